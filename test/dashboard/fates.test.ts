@@ -3,7 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import t from 'tap'
 import { connect, DeadLetter, RetryLater } from '../../src/client/index.ts'
 import type { Letters } from '../../src/dashboard/deadLetters/deadLetters.ts'
-import type { Fate } from '../../src/dashboard/messages/fates.ts'
+import type { GroupState } from '../../src/dashboard/messages/fates.ts'
 import type { Found } from '../../src/dashboard/messages/find.ts'
 import type { Message } from '../../src/dashboard/messages/message.ts'
 import { silentLogger } from '../../src/platform/index.ts'
@@ -33,16 +33,16 @@ class Order {
     return rows[0]!
   }
 
-  async fate(group: string): Promise<Fate | undefined> {
+  async fate(group: string): Promise<GroupState | undefined> {
     return (await this.row()).groups.find(({ name }) => name === group)
   }
 
   /** Resolves when a client, which acts by itself, has brought the message to a state. */
-  async reach(group: string, state: Fate['state']): Promise<Fate> {
+  async reach(group: string, state: GroupState['state']): Promise<GroupState> {
     for (let looks = 0; ; looks++) {
-      const fate = await this.fate(group)
-      if (fate?.state === state) return fate
-      if (looks === 1_000) throw new Error(`not ${state}: ${JSON.stringify(fate)}`)
+      const outcome = await this.fate(group)
+      if (outcome?.state === state) return outcome
+      if (looks === 1_000) throw new Error(`not ${state}: ${JSON.stringify(outcome)}`)
       await pause(30)
     }
   }

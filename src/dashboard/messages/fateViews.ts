@@ -5,7 +5,7 @@ import type { Html, View } from '../page.ts'
 import type { Say, Text } from '../texts/texts.ts'
 import type { TraceRow } from '../traces/traces.ts'
 import { actionLink, groupLink, messagePath, time } from '../views/html.ts'
-import type { Event, Fate, State } from './fates.ts'
+import type { Event, GroupState, State } from './fates.ts'
 
 /** `{0}` is the number of the retry, `{1}` the time, `{2}` the group's filter. */
 const WORDS: Readonly<Record<State, readonly [tone: string, first: Text, retried?: Text]>> = {
@@ -38,11 +38,16 @@ const WORDS: Readonly<Record<State, readonly [tone: string, first: Text, retried
 const NEEDS_MEMBER: readonly State[] = ['waiting', 'behind', 'retry']
 
 /** Returns a state as a sentence, with the reason and the handler's progress. */
-export function fateText(fate: Fate, nowMs: number, { say }: View): Html {
-  const [tone, first, retried = first] = WORDS[fate.state]
-  const at = shortTime(fate.atMs, nowMs)
-  const text = say(fate.retry > 0 ? retried : first, fate.retry, at, fate.filter ?? '')
-  return html`<strong class="${tone}">${text}</strong>${fate.reason === '' ? '' : html`: <span class="reason">${fate.reason}</span>`}${progressOf(fate.progress, say)}`
+export function groupStateText(groupState: GroupState, nowMs: number, { say }: View): Html {
+  const [tone, first, retried = first] = WORDS[groupState.state]
+  const at = shortTime(groupState.atMs, nowMs)
+  const text = say(
+    groupState.retry > 0 ? retried : first,
+    groupState.retry,
+    at,
+    groupState.filter ?? ''
+  )
+  return html`<strong class="${tone}">${text}</strong>${groupState.reason === '' ? '' : html`: <span class="reason">${groupState.reason}</span>`}${progressOf(groupState.progress, say)}`
 }
 
 /** Omits the date if it is today. */
@@ -63,13 +68,18 @@ function progressOf(json: string, say: Say): Html | string {
 }
 
 /** Creates the card of one group: its state, an explanation, and the available actions. */
-export function fateCard(fate: Fate, page: { id: string; nowMs: number }, view: View): Html {
+export function groupStateCard(
+  groupState: GroupState,
+  page: { id: string; nowMs: number },
+  view: View
+): Html {
   const { say } = view
-  const { name, state, stack } = fate
+  const { name, state, stack } = groupState
   const link = (action: string, text: Text): Html | string =>
     actionLink(view, action, text, { id: page.id, group: name })
-  const offers = (remedy: Fate['remedies'][number]): boolean => fate.remedies.includes(remedy)
-  const mayRepeat = fate.filter !== '' && ['consumed', 'passed', 'dead'].includes(state)
+  const offers = (remedy: GroupState['remedies'][number]): boolean =>
+    groupState.remedies.includes(remedy)
+  const mayRepeat = groupState.filter !== '' && ['consumed', 'passed', 'dead'].includes(state)
   const actions = [
     offers('retry') ? link('retryMessage', 'Retry now') : '',
     offers('resend') && !offers('retry') ? link('resendMessage', 'Resend') : '',
@@ -78,29 +88,29 @@ export function fateCard(fate: Fate, page: { id: string; nowMs: number }, view: 
     mayRepeat ? link('consumeMessage', 'Consume again') : ''
   ]
   return html`<li class="${WORDS[state][0]}"><div class="group">${name === '' ? '' : groupLink(view, name)}</div>
-<div class="state"><p>${fateText(fate, page.nowMs, view)}</p>
-${notesOf(fate, page.nowMs, view).map(note => html`<small>${note}</small>`)}
+<div class="state"><p>${groupStateText(groupState, page.nowMs, view)}</p>
+${notesOf(groupState, page.nowMs, view).map(note => html`<small>${note}</small>`)}
 ${stack === '' ? '' : html`<details><summary>${say('Stack')}</summary><code class="stack">${stack}</code></details>`}
 </div><div class="links">${actions}</div></li>`
 }
 
-function notesOf(fate: Fate, nowMs: number, view: View): (Html | string)[] {
+function notesOf(groupState: GroupState, nowMs: number, view: View): (Html | string)[] {
   const { say } = view
-  const { state, filter, blockerId, resentMs, client } = fate
+  const { state, filter, blockerId, resentMs, client } = groupState
   const notes = [
     blockerId !== '' &&
       html`<a href="${view.to(messagePath(blockerId))}">${say('Show the message that blocks it')}</a>`,
-    fate.isBlocking && say('Later messages of its queue or key wait for it.'),
+    groupState.isBlocking && say('Later messages of its queue or key wait for it.'),
     resentMs > 0 && say('Resent at {0}.', shortTime(resentMs, nowMs)),
     client !== '' && `${say('Client')}: ${client}`,
-    !fate.mayConsume && say('The settings of the group forbid it to consume.'),
+    !groupState.mayConsume && say('The settings of the group forbid it to consume.'),
     filter === '' &&
-      !fate.isPopping &&
+      !groupState.isPopping &&
       NEEDS_MEMBER.includes(state) &&
       say('No members connected.'),
     filter === '' &&
       state === 'consumed' &&
-      fate.retry === 0 &&
+      groupState.retry === 0 &&
       resentMs === 0 &&
       say('Or excluded by a filter: no registered member reports one.')
   ]

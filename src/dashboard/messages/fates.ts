@@ -51,7 +51,7 @@ const STATES = [
 ] as const
 export type State = (typeof STATES)[number]
 
-export const fateRow = z.object({
+export const groupStateRow = z.object({
   name: z.string().describe('the consumer group; empty if the topic has none yet'),
   state: z.enum(STATES).describe('see docs/operating/console.md'),
   consumed: z.boolean().describe('whether the state is `consumed`'),
@@ -75,7 +75,7 @@ export const fateRow = z.object({
   copyId: z.string().describe('the copy that the state is about'),
   remedies: z.array(z.enum(['retry', 'skip', 'resend']))
 })
-export type Fate = z.output<typeof fateRow>
+export type GroupState = z.output<typeof groupStateRow>
 
 export const eventRow = z.object({
   kind: z.enum(['accepted', 'stored', 'failed', 'dead', 'resent', 'corrected']),
@@ -87,17 +87,17 @@ export const eventRow = z.object({
 })
 export type Event = z.output<typeof eventRow>
 
-export interface Fates {
+export interface GroupStates {
   /** Topic that the message was sent to. */
   readonly topic: string
-  readonly groups: Fate[]
+  readonly groups: GroupState[]
   readonly moreGroups: number
   readonly events: Event[]
   /** Whether all retries and dead letters were searched. */
   readonly isComplete: boolean
 }
 
-const NO_FATE = {
+const EMPTY_STATE = {
   consumed: false,
   retry: 0,
   atMs: 0,
@@ -116,11 +116,11 @@ const NO_FATE = {
 }
 
 /** `keeper` is the broker group that stores the message. */
-export async function fatesOf(
+export async function groupStatesOf(
   source: ClusterSource,
   message: ReceivedMessage,
   keeper: BrokerData | undefined
-): Promise<Fates> {
+): Promise<GroupStates> {
   const { admin } = source
   if (keeper === undefined || leaderAddress(keeper) === null)
     return await byOffsets(source, message, keeper)
@@ -139,7 +139,7 @@ export async function fatesOf(
   const nobody = { name: '', expression: '', isPopping: false, mayConsume: true }
   const groups = (found.groups.length > 0 ? found.groups : [nobody]).flatMap(group => {
     const report = reports.find(each => each.group === group.name)
-    return fateOf(found, group, report) ?? []
+    return groupStateOf(found, group, report) ?? []
   })
   groups.sort(
     (a, b) => STATES.indexOf(a.state) - STATES.indexOf(b.state) || compareText(a.name, b.name)
@@ -148,16 +148,16 @@ export async function fatesOf(
 }
 
 /** Returns null if the group never received the message, or its copies have expired. */
-function fateOf(
+function groupStateOf(
   found: Whereabouts,
   { name, expression, isPopping, mayConsume }: TrackedGroup,
   report: HandlerReport | undefined
-): Fate | null {
+): GroupState | null {
   const copy = currentCopy(found, name) ?? currentCopy(found, '')
   if (copy === undefined || copy.state === 'STORED') return null
   const resent = found.copies.findLast(each => each.group === name && isResent(each))
   const state = stateOf(copy, found.isComplete)
-  const fate: Fate = {
+  const groupState: GroupState = {
     name,
     state,
     consumed: state === 'consumed',
@@ -179,8 +179,8 @@ function fateOf(
   // An older report refers to a previous copy.
   const isCurrent = report !== undefined && report.updatedTimestamp >= copy.storeTimestamp
   return isCurrent && (state === 'running' || state === 'inFlight')
-    ? withReport(fate, report)
-    : fate
+    ? withReport(groupState, report)
+    : groupState
 }
 
 function stateOf(copy: PlacedCopy, isComplete: boolean): State {
@@ -219,12 +219,12 @@ const PLAIN = {
 } as const
 
 /** Adds what only the consumer knows, while it has the message. */
-function withReport(fate: Fate, report: HandlerReport): Fate {
+function withReport(groupState: GroupState, report: HandlerReport): GroupState {
   const { state, attempt, progress, clientId: client, nextDeliveryTimestamp: atMs } = report
   // A key's delivery may have begun since the report.
-  if (attempt <= fate.retry) return fate
+  if (attempt <= groupState.retry) return groupState
   const failure = report.reason === '' ? {} : { reason: report.reason, stack: report.stack }
-  const known = { ...fate, ...failure, progress, client }
+  const known = { ...groupState, ...failure, progress, client }
   if (state === 'RUNNING') return { ...known, state: 'running', retry: attempt - 1, atMs: 0 }
   return state === 'FAILED' && atMs > 0 ? { ...known, state: 'retry', retry: attempt, atMs } : known
 }
@@ -265,23 +265,23 @@ async function byOffsets(
   { admin }: ClusterSource,
   { topic, queue, queueOffset, storeTimestamp }: ReceivedMessage,
   keeper: BrokerData | undefined
-): Promise<Fates> {
+): Promise<GroupStates> {
   const none = { topic, groups: [], moreGroups: 0, events: [], isComplete: false }
   const address = anyAddress(keeper)
   if (address === null) return none
-  const fateOf = async (name: string): Promise<Fate> => {
+  const groupStateOf = async (name: string): Promise<GroupState> => {
     if (queue.topic === dlqTopic(name))
-      return { ...NO_FATE, name, state: 'dead', atMs: storeTimestamp }
+      return { ...EMPTY_STATE, name, state: 'dead', atMs: storeTimestamp }
     const { offsetTable } = await admin.offsets.consumeStats(address, name, queue.topic)
     const own = offsetTable.find(([{ queueId }]) => queueId === queue.queueId)
     const isPassed = (own?.[1].consumerOffset ?? 0) > queueOffset
-    return { ...NO_FATE, name, state: isPassed ? 'passed' : 'waiting' }
+    return { ...EMPTY_STATE, name, state: isPassed ? 'passed' : 'waiting' }
   }
   try {
     const names = isGroupTopic(queue.topic)
       ? [queue.topic.replace(/^%\w+%/, '')]
       : await admin.topics.consumerGroups(address, queue.topic)
-    return { ...none, groups: await Promise.all(names.map(fateOf)) }
+    return { ...none, groups: await Promise.all(names.map(groupStateOf)) }
   } catch (error) {
     if (isRefusal(error, ResponseCode.NO_PERMISSION)) return none
     throw error

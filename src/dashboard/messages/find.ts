@@ -8,8 +8,8 @@ import { NotFoundError } from '../errors.ts'
 import { type Html, page, type Question, type View } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import { messagePath, time, topicLink } from '../views/html.ts'
-import { fateRow, fatesOf } from './fates.ts'
-import { fateText } from './fateViews.ts'
+import { groupStateRow, groupStatesOf } from './fates.ts'
+import { groupStateText } from './fateViews.ts'
 import { messageById } from './message.ts'
 import { messageRow, rowOf } from './search.ts'
 
@@ -21,7 +21,7 @@ const GROUPS_SHOWN = 4
 const KEY_MAX = 1_000
 
 const findResponse = z.object({
-  rows: z.array(messageRow.extend({ groups: z.array(fateRow) })).describe('newest first'),
+  rows: z.array(messageRow.extend({ groups: z.array(groupStateRow) })).describe('newest first'),
   hasMore: z.boolean().describe('whether the searched topics may have older ones'),
   next: z.string().describe('`after` for the remaining topics; empty if all were searched'),
   failures: z
@@ -65,7 +65,7 @@ async function loadFound(source: ClusterSource, question: Question): Promise<Fou
     const message = await messageOrNull(source, id)
     if (message === null) continue
     const keeper = await source.admin.messages.keeper(message)
-    const { topic, groups } = await fatesOf(source, message, keeper)
+    const { topic, groups } = await groupStatesOf(source, message, keeper)
     rows.push({ ...rowOf(message, reader), broker: keeper?.brokerName ?? '', topic, groups })
   }
   return { rows, hasMore: hasMore || messages.length > ROWS_MAX, next, failures, nowMs }
@@ -127,7 +127,7 @@ function foundBody(key: string, found: Found, view: View): Html {
     const more = groups.length - GROUPS_SHOWN
     return html`<li><div class="group">${topicLink(view, topic)}<small>${time(storeMs)}</small></div>
 <div class="state"><a class="preview" href="${to(messagePath(id))}">${text.trim() || say('(empty)')}</a>
-${groups.slice(0, GROUPS_SHOWN).map(fate => html`<p>${fate.name === '' ? '' : html`<span class="name">${fate.name}</span> `}${fateText(fate, nowMs, view)}</p>`)}
+${groups.slice(0, GROUPS_SHOWN).map(groupState => html`<p>${groupState.name === '' ? '' : html`<span class="name">${groupState.name}</span> `}${groupStateText(groupState, nowMs, view)}</p>`)}
 ${more > 0 ? html`<small>${say('and {0} more', more)}</small>` : ''}
 </div><div class="links"><a class="button" href="${to(messagePath(id))}">${say('Open')}</a></div></li>`
   })

@@ -7,7 +7,7 @@ import type { Question } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import { traceRow, tracesOf } from '../traces/traces.ts'
 import { BODY_FORMS, shownBody } from './bodies.ts'
-import { eventRow, fateRow, fatesOf } from './fates.ts'
+import { eventRow, groupStateRow, groupStatesOf } from './fates.ts'
 
 export const messageResponse = z.object({
   id: z.string(),
@@ -27,7 +27,7 @@ export const messageResponse = z.object({
   storeMs: z.number(),
   storeHost: z.string(),
   retries: z.int(),
-  groups: z.array(fateRow).describe("state for the topic's groups, the stuck ones first"),
+  groups: z.array(groupStateRow).describe("state for the topic's groups, the stuck ones first"),
   moreGroups: z.int().describe('groups that are left out'),
   isComplete: z.boolean().describe('whether all retries and dead letters were searched'),
   events: z.array(eventRow).describe('what brokers have stored of it, oldest first'),
@@ -62,7 +62,7 @@ export async function loadMessage(source: ClusterSource, question: Question): Pr
     storeMs: message.storeTimestamp,
     storeHost: message.storeHost,
     retries: message.reconsumeTimes,
-    ...(await fatesOf(source, message, keeper)),
+    ...(await groupStatesOf(source, message, keeper)),
     nowMs: source.clock.wallMs(),
     ...traced
   }

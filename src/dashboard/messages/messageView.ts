@@ -9,7 +9,7 @@ import {
 import type { Html, Shown, View } from '../page.ts'
 import { actionLink, facts, messagePath, number, time, topicLink } from '../views/html.ts'
 import { BODY_FORMS } from './bodies.ts'
-import { fateCard, traceLine } from './fateViews.ts'
+import { groupStateCard, traceLine } from './fateViews.ts'
 import type { Message } from './message.ts'
 
 /** Reserved properties that applications set. */
@@ -66,7 +66,7 @@ function states(message: Message, view: View): Html {
       say('A group that began later, or skipped its backlog, counts as having consumed it.')
   ]
   return html`<h2>${say('Consumer groups')}</h2>
-${groups.length === 0 ? html`<p class="empty">${say(isComplete ? 'No consumer groups.' : 'Unknown')}</p>` : html`<ul class="fates">${groups.map(fate => fateCard(fate, message, view))}</ul>`}
+${groups.length === 0 ? html`<p class="empty">${say(isComplete ? 'No consumer groups.' : 'Unknown')}</p>` : html`<ul class="fates">${groups.map(groupState => groupStateCard(groupState, message, view))}</ul>`}
 ${notes.map(note => (note === false ? '' : html`<small>${note}</small>`))}`
 }
 

@@ -5,7 +5,7 @@ import { type Action, action, labelled, nameField, type Scope } from '../action.
 import { TextError } from '../errors.ts'
 import type { ClusterSource } from '../source.ts'
 import { messagePath } from '../views/html.ts'
-import { type Fate, fatesOf } from './fates.ts'
+import { type GroupState, groupStatesOf } from './fates.ts'
 import { messageById } from './message.ts'
 
 /** Largest body that is offered for a correction, bytes. */
@@ -15,7 +15,7 @@ const fields = z.object({ id: nameField('Message'), group: nameField('Group') })
 type Named = z.output<typeof fields>
 
 interface Found {
-  readonly groups: readonly Fate[]
+  readonly groups: readonly GroupState[]
   readonly topic: string
   readonly uniqueId: string
 }
@@ -23,18 +23,18 @@ interface Found {
 async function found(source: ClusterSource, id: string): Promise<Found> {
   const message = await messageById(source, id)
   const keeper = await source.admin.messages.keeper(message)
-  return { ...(await fatesOf(source, message, keeper)), uniqueId: message.messageId }
+  return { ...(await groupStatesOf(source, message, keeper)), uniqueId: message.messageId }
 }
 
 /** Rejects if the action does not apply to the group's state. */
 async function curable(
   source: ClusterSource,
   { id, group }: Named,
-  remedy: Fate['remedies'][number]
-): Promise<Found & { fate: Fate }> {
+  remedy: GroupState['remedies'][number]
+): Promise<Found & { groupState: GroupState }> {
   const all = await found(source, id)
-  const fate = all.groups.find(({ name }) => name === group)
-  if (fate?.remedies.includes(remedy)) return { ...all, fate }
+  const groupState = all.groups.find(({ name }) => name === group)
+  if (groupState?.remedies.includes(remedy)) return { ...all, groupState }
   throw new TextError('The state of the message for {0} has changed. Check it again.', [group])
 }
 
@@ -51,10 +51,10 @@ const retryMessage = action({
   fields,
   isComplete: true,
   effect: async (named, { source, say }) => {
-    const { fate, topic, uniqueId } = await curable(source, named, 'retry')
+    const { groupState, topic, uniqueId } = await curable(source, named, 'retry')
     return [
       say('{0} receives the message {1} of {2} now.', named.group, uniqueId, topic),
-      ...atConsumer(fate, say)
+      ...atConsumer(groupState, say)
     ]
   },
   commands: async (named, source) => [['retryMessage', ...(await words(source, named))]],
@@ -68,25 +68,25 @@ const skipMessage = action({
   isComplete: true,
   isDangerous: true,
   effect: async (named, { source, say }) => {
-    const { fate, topic, uniqueId } = await curable(source, named, 'skip')
+    const { groupState, topic, uniqueId } = await curable(source, named, 'skip')
     // Only a waiting retry can be resent as it is.
-    const text = fate.remedies.includes('resend')
+    const text = groupState.remedies.includes('resend')
       ? '{0} does not retry the message {1} of {2}. Its page can resend it until it expires.'
       : 'The message {1} of {2} becomes a dead letter of {0}, which continues without it.'
-    return [say(text, named.group, uniqueId, topic), ...atConsumer(fate, say)]
+    return [say(text, named.group, uniqueId, topic), ...atConsumer(groupState, say)]
   },
   commands: async (named, source) => [['skipMessage', ...(await words(source, named))]],
   next
 })
 
-function atConsumer({ state }: Fate, say: Scope['say']): string[] {
+function atConsumer({ state }: GroupState, say: Scope['say']): string[] {
   return state === 'running' || state === 'inFlight'
     ? [say('A consumer may still be working on it.')]
     : []
 }
 
 async function resendEffect(named: Named, { source, say }: Scope): Promise<string[]> {
-  const { fate, topic, uniqueId } = await curable(source, named, 'resend')
+  const { groupState, topic, uniqueId } = await curable(source, named, 'resend')
   return [
     say(
       '{0} receives the message {1} of {2} again, with a fresh retry count, outside the order of its queue or key. Other groups do not.',
@@ -94,7 +94,7 @@ async function resendEffect(named: Named, { source, say }: Scope): Promise<strin
       uniqueId,
       topic
     ),
-    ...(fate.remedies.includes('retry') ? [say('The pending retry is dropped.')] : [])
+    ...(groupState.remedies.includes('retry') ? [say('The pending retry is dropped.')] : [])
   ]
 }
 
@@ -112,8 +112,8 @@ const resendMessage = action({
  * Returns the body that the group received last. Rejects if a form could not preserve its bytes.
  */
 async function bodyOf(source: ClusterSource, named: Named): Promise<string> {
-  const { fate } = await curable(source, named, 'resend')
-  const { body, undecoded } = await messageById(source, fate.copyId)
+  const { groupState } = await curable(source, named, 'resend')
+  const { body, undecoded } = await messageById(source, groupState.copyId)
   const text = body.toString('utf8')
   if (
     undecoded !== null ||

@@ -1,4 +1,4 @@
-import { CHINESE_FATES } from './chineseFates.ts'
+import { CHINESE_STATES } from './chineseFates.ts'
 import { CHINESE_KEYS } from './chineseKeys.ts'
 
 /**
@@ -480,5 +480,5 @@ export const CHINESE = {
     '将向消费组 {0} 重新投递 {1} 条死信消息，并重新计算重试次数；其他消费组不受影响。',
   '{0} has no dead letters to resend': '消费组 {0} 没有待重发的死信消息',
   ...CHINESE_KEYS,
-  ...CHINESE_FATES
+  ...CHINESE_STATES
 }

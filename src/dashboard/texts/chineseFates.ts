@@ -1,5 +1,5 @@
 /** Texts about message states and recurring jobs; a part of `CHINESE`. */
-export const CHINESE_FATES = {
+export const CHINESE_STATES = {
   // Search
   'Find by key or id': '按 Key 或 ID 查找',
   'Messages with {0}': '包含 {0} 的消息',

@@ -73,7 +73,7 @@ export class DueWork<T> {
   readonly #term: LeaderTerm
   /** The items of each entry in flight. */
   readonly flights = new Set<readonly T[]>()
-  #fate: 'known' | 'inDoubt' | 'failed' = 'known'
+  #outcome: 'known' | 'inDoubt' | 'failed' = 'known'
   #state: 'asleep' | 'working' = 'asleep'
   /** Earliest wake-up time requested during a round. */
   #askedMs = NEVER
@@ -138,7 +138,7 @@ export class DueWork<T> {
     this.signal.throwIfAborted()
     // An earlier entry has failed or become uncertain since this round began: nothing may overtake
     // it.
-    if (this.#fate !== 'known') return 0
+    if (this.#outcome !== 'known') return 0
     if (done.length === 0) return taken
     const mark = job.markOf(done, messages)
     const present = messages.filter(message => message !== null)
@@ -180,7 +180,7 @@ export class DueWork<T> {
   /** Resolves when no entry is in flight. Rejects if one never reached the log. */
   async landed(): Promise<void> {
     while (this.flights.size > 0) await this.#nextLanding()
-    if (this.#fate === 'failed') throw new Error('an entry did not reach the log')
+    if (this.#outcome === 'failed') throw new Error('an entry did not reach the log')
   }
 
   async #pack(
@@ -220,7 +220,7 @@ export class DueWork<T> {
     const stored = storeOnce(this.#broker, this.#term, messages, mark, {
       moves: job.moves,
       onUncertain: () => {
-        if (this.#fate === 'known') this.#fate = 'inDoubt'
+        if (this.#outcome === 'known') this.#outcome = 'inDoubt'
       }
     })
     if (typeof stored === 'string') return stored
@@ -237,10 +237,10 @@ export class DueWork<T> {
 
   #land(items: readonly T[], reachedLog: boolean): void {
     this.flights.delete(items)
-    if (!reachedLog) this.#fate = 'failed'
-    else if (this.flights.size === 0 && this.#fate === 'inDoubt') this.#fate = 'known'
+    if (!reachedLog) this.#outcome = 'failed'
+    else if (this.flights.size === 0 && this.#outcome === 'inDoubt') this.#outcome = 'known'
     this.#landed()
-    if (this.flights.size === 0 && this.#fate === 'failed') this.wake()
+    if (this.flights.size === 0 && this.#outcome === 'failed') this.wake()
   }
 
   async #nextLanding(): Promise<void> {
@@ -273,8 +273,8 @@ export class DueWork<T> {
       return AT_ONCE
     }
     this.#askedMs = NEVER
-    if (this.#fate === 'failed') {
-      this.#fate = 'known'
+    if (this.#outcome === 'failed') {
+      this.#outcome = 'known'
       this.#options.goBack?.()
       return this.#options.timeMs() + RETRY_MS
     }
@@ -297,7 +297,7 @@ export class DueWork<T> {
   #mustWait(): boolean {
     const { size } = this.flights
     if (size === 0) return false
-    return size >= this.#options.flightsMax || this.#fate !== 'known' || this.#tasks.length > 0
+    return size >= this.#options.flightsMax || this.#outcome !== 'known' || this.#tasks.length > 0
   }
 
   #warn(error: unknown): void {

@@ -17,7 +17,7 @@ export interface DueContext extends Pick<CoreContext, 'platform' | 'logger' | 's
 }
 
 /** Interval for polling an entry whose outcome is unknown, in ms. */
-const FATE_LOOK_MS = 100
+const OUTCOME_POLL_MS = 100
 
 /** Records in the log that a unit of work is done. */
 export interface Mark {
@@ -107,7 +107,7 @@ async function settled(
     onUncertain?.()
     while (!(await mark.isSet())) {
       term.throwIfEnded()
-      await pause(platform.clock, FATE_LOOK_MS)
+      await pause(platform.clock, OUTCOME_POLL_MS)
     }
   }
   if (!moves)

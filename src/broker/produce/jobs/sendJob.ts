@@ -26,7 +26,7 @@ const MS_PER_HOUR = 3_600_000
 /** How long a client may retry its own send, however short its `withinMs` is, in ms. */
 const REPEATED_WITHIN_MS = 120_000
 /** Interval for polling an entry whose outcome is unknown, in ms. */
-const FATE_LOOK_MS = 100
+const OUTCOME_POLL_MS = 100
 
 /** Creates the handler of SEND_JOB. */
 export function sendJob(path: SendPath): Handler<ProduceContext> {
@@ -123,7 +123,7 @@ async function sendOnce(
   const isStored = async (): Promise<boolean> =>
     (await firstOf(store, name, sinceMs).catch(() => null))?.key === ownId
   while (outcome.reason === 'timeout' && term.isActive && !(await isStored()))
-    await pause(platform.clock, FATE_LOOK_MS)
+    await pause(platform.clock, OUTCOME_POLL_MS)
   return null
 }
 
