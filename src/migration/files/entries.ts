@@ -73,7 +73,7 @@ export class ImportedMessages implements DatedProposal {
 }
 
 /** Packs consecutive messages into entries. */
-export class EntryFiller {
+export class EntryBuilder {
   readonly #bytesMax: number
   readonly #roomMax: number
   #entry: ImportedMessages | null = null

@@ -15,7 +15,7 @@ import {
   StoredMessageView
 } from '../../store/parts.ts'
 import { offsetCommands, ownOffsets } from '../live/settingsChanges.ts'
-import { commandEntries, EntryFiller, NO_PAIR, propertyPair } from './entries.ts'
+import { commandEntries, EntryBuilder, NO_PAIR, propertyPair } from './entries.ts'
 import { LightPlaces } from './lightPlaces.ts'
 import { SourceError, SourceLog } from './sourceLog.ts'
 import { readSettings, type SourceSettings } from './sourceSettings.ts'
@@ -177,23 +177,23 @@ async function* messageEntries(
   const log = await SourceLog.open(platform.disk, root, logDirectory)
   const chooser = new Chooser(plan)
   const message = new StoredMessageView()
-  const filler = new EntryFiller(bytesMax, entryBytesMax(segmentBytes))
+  const builder = new EntryBuilder(bytesMax, entryBytesMax(segmentBytes))
   for await (const { bytes, places, firstByte } of log.blocks()) {
     for (const at of places) {
       message.read(bytes, at, bytes.length)
       if (!chooser.takes(bytes, message, firstByte + at)) continue
       if (chooser.renewed.length > 0) {
-        const before = filler.take()
+        const before = builder.take()
         if (before !== null) yield before
         const drops = chooser.renewed.map(name => ({ name, maxOffset: null }))
         yield* commandEntries([{ type: 'lightDrop', drops }], message.storeTimestamp, bytesMax)
       }
-      const full = filler.add(message, chooser.queueOffset, chooser.pair)
+      const full = builder.add(message, chooser.queueOffset, chooser.pair)
       if (full !== null) yield full
     }
     progress('writing', percentOf(firstByte + bytes.length, log.bytes))
   }
-  const last = filler.take()
+  const last = builder.take()
   if (last !== null) yield last
 }
 

@@ -17,7 +17,7 @@ import {
   StoredMessageView,
   TIMER_TOPIC
 } from '../../store/parts.ts'
-import { EntryFiller, ImportedMessages, NO_PAIR, propertyPair } from '../files/entries.ts'
+import { EntryBuilder, ImportedMessages, NO_PAIR, propertyPair } from '../files/entries.ts'
 import { type LightPlace, LightPlaces } from '../files/lightPlaces.ts'
 import { firstOpenHalf, LoggedTransactions } from '../files/loggedTransactions.ts'
 import { ledgerRecordAt, type RecordReader, recordAt } from '../files/records.ts'
@@ -57,7 +57,7 @@ export class MasterLogCopy {
   /** Next offsets by topic and queue id, where they differ from the store's. */
   readonly #ends = new Map<string, Map<number, number>>()
   readonly #message = new StoredMessageView()
-  #filler = new EntryFiller(0, 0)
+  #builder = new EntryBuilder(0, 0)
   /** Writes that are not applied yet. */
   #writes: Promise<unknown>[] = []
   #isBroken = false
@@ -137,7 +137,7 @@ export class MasterLogCopy {
     if (end === 0) return
     const neededBytes = ENTRY_HEADER_BYTES + bytes.length + places.length * PAIR_BYTES
     const entryBytes = Math.min(BATCH_BYTES_TARGET, this.#entryBytesMax, neededBytes)
-    this.#filler = new EntryFiller(entryBytes, this.#entryBytesMax)
+    this.#builder = new EntryBuilder(entryBytes, this.#entryBytesMax)
     const message = this.#message
     for (const at of places) {
       message.read(bytes, at, bytes.length)
@@ -149,7 +149,7 @@ export class MasterLogCopy {
       this.position = position
       return
     }
-    const last = this.#filler.take()
+    const last = this.#builder.take()
     if (last !== null) await this.#append(last, this.#progress(position))
     else this.#execute(this.#progress(position))
     await this.#settle()
@@ -314,7 +314,7 @@ export class MasterLogCopy {
       this.#ends.set(topic, ends)
     }
     ends.set(queueId, next + 1)
-    const full = this.#filler.add(this.#message, next, pair)
+    const full = this.#builder.add(this.#message, next, pair)
     return full === null ? null : this.#append(full, this.#progress(physicalOffset))
   }
 
@@ -396,7 +396,7 @@ export class MasterLogCopy {
 
   /** Resolves when the messages before the current one are applied. */
   async #flush(): Promise<void> {
-    const gathered = this.#filler.take()
+    const gathered = this.#builder.take()
     if (gathered !== null)
       await this.#append(gathered, this.#progress(this.#message.physicalOffset))
     await this.#settle()

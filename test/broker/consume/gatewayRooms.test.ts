@@ -3,8 +3,8 @@ import type { AdminContext } from '../../../src/broker/admin/context.ts'
 import {
   isFullOfSessions,
   Rooms,
-  retainedFiller,
-  sessionsFiller
+  topRetainedUsage,
+  topSessionUsage
 } from '../../../src/broker/consume/gateways/rooms.ts'
 import { FairLimits } from '../../../src/broker/core/limits/index.ts'
 import { silentLogger } from '../../../src/platform/index.ts'
@@ -27,7 +27,7 @@ t.test(
       set(space, `cameras/${count++}`, picture)
     t.equal(count, 64)
     t.equal(
-      retainedFiller(tables),
+      topRetainedUsage(tables),
       'topic cameras: 64 take 256 MB, the largest is cameras/0 with 4096 KB'
     )
     t.equal(rooms.admits({ space, key: 'cameras/0', value: picture }), true, 'a newer picture')
@@ -38,8 +38,8 @@ t.test(
       set(space, `cameras/${i}`, null)
       set('gateway:sessions', `panel-${i}`, picture)
     }
-    t.equal(retainedFiller(tables), null)
-    t.match(sessionsFiller(tables), /^sessions: 64 take 256 MB, the largest is panel-0 /)
+    t.equal(topRetainedUsage(tables), null)
+    t.match(topSessionUsage(tables), /^sessions: 64 take 256 MB, the largest is panel-0 /)
     t.equal(rooms.admits({ space, key: 'cameras/0', value: picture }), true)
   }
 )

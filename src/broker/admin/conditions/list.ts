@@ -2,7 +2,7 @@ import { quarantinedText } from '../../../protocol/index.ts'
 import type { MemberStatus } from '../../../raft/index.ts'
 import type { LossCause } from '../../../store/index.ts'
 import type { ClusterContext } from '../../cluster/context.ts'
-import { retainedFiller, sessionsFiller } from '../../consume/gateways/index.ts'
+import { topRetainedUsage, topSessionUsage } from '../../consume/gateways/index.ts'
 import { compactedBytesMax, compactedBytesSpare } from '../../produce/intake/index.ts'
 import { backupAgeMs } from './backups.ts'
 import {
@@ -180,14 +180,14 @@ export const conditions: readonly Condition[] = [
     name: 'sessionsFull',
     severity: 'critical',
     says: 'The quota for MQTT sessions is exhausted',
-    find: ({ store }) => sessionsFiller(store.tables)
+    find: ({ store }) => topSessionUsage(store.tables)
   },
   {
     code: 'LMQ4018',
     name: 'retainedFull',
     severity: 'warning',
     says: 'A topic has exhausted its quota for retained messages',
-    find: ({ store }) => retainedFiller(store.tables)
+    find: ({ store }) => topRetainedUsage(store.tables)
   },
   {
     code: 'LMQ4019',

@@ -6,7 +6,7 @@ import { gatewayStore } from './gatewayStore.ts'
 import type { GatewayPops } from './pops.ts'
 import { Rooms } from './rooms.ts'
 
-export { retainedFiller, sessionsFiller } from './rooms.ts'
+export { topRetainedUsage, topSessionUsage } from './rooms.ts'
 
 /** Handlers for gateways of other protocols, which keep their state in the log. */
 export function gatewayHandlers(

@@ -65,7 +65,7 @@ export function roomForSessions(tables: StoreTables): { full: boolean; free: num
 }
 
 /** Describes the top user of the session quota; returns null if it is not exhausted. */
-export function sessionsFiller(tables: StoreTables): string | null {
+export function topSessionUsage(tables: StoreTables): string | null {
   if (!isFullOfSessions(tables)) return null
   const { owner, count } = tables.valueShares(GATEWAY_SPACE).largest()!
   return `${owner}: ${useOf(tables, `${GATEWAY_SPACE}${owner}`, count)}`
@@ -74,7 +74,7 @@ export function sessionsFiller(tables: StoreTables): string | null {
 /**
  * Describes the topic that has exhausted its quota for retained messages; returns null if none has.
  */
-export function retainedFiller(tables: StoreTables): string | null {
+export function topRetainedUsage(tables: StoreTables): string | null {
   const shares = tables.valueShares(RETAINED_SPACES)
   const { owner = '', count = 0 } = shares.largest() ?? {}
   if (count + shares.total + RETAINED_MESSAGE_LENGTH <= RETAINED_LENGTH_MAX) return null
