@@ -140,7 +140,7 @@ export class AmqpGateway {
       home: storages.home,
       id: this.#engine.backend.clientId,
       group: (group, topic, subscribed, ended) => this.#shared(group, topic, subscribed, ended),
-      forget: (group, topic) => this.#forget(group, topic)
+      deleteGroup: (group, topic) => this.#deleteGroup(group, topic)
     })
     this.#subscriptions = subscriptions
     return {
@@ -290,7 +290,7 @@ export class AmqpGateway {
     }
   }
 
-  async #forget(group: string, topic: string): Promise<void> {
+  async #deleteGroup(group: string, topic: string): Promise<void> {
     for (const [key, { feed, users, closing }] of this.#feeds) {
       if (users > 0 || this.#groups.get(feed) !== group) continue
       // The next subscription of that name must not find the feed or its buffered messages.
@@ -403,7 +403,7 @@ export class AmqpGateway {
     connection.on('connection_close', closed)
     frames.on('gone', () => {
       this.#sockets.delete(frames)
-      this.#storages?.forget(socket)
+      this.#storages?.remove(socket)
       closed()
       // `rhea` restarts these timers if the connection ends while it is reading.
       platform.clock.turnEnd(() => {

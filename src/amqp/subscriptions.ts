@@ -56,7 +56,7 @@ export interface SubscriptionsHost {
    */
   group(group: string, topic: string, subscribed: Subscribed, ended: (() => void) | null): Joined
   /** Deletes the group and its messages on all brokers. */
-  forget(group: string, topic: string): Promise<void>
+  deleteGroup(group: string, topic: string): Promise<void>
 }
 
 /**
@@ -154,7 +154,7 @@ export class Subscriptions {
       }
     }
     await this.#checkRoom(user)
-    if (before !== null) await this.#host.forget(groupOf(key, before), before.topic)
+    if (before !== null) await this.#host.deleteGroup(groupOf(key, before), before.topic)
     const sinceMs = this.#host.clock.wallMs()
     await this.#store(key, { topic, selector, sinceMs, user, group: durableGroup })
     return this.#host.group(durableGroup, topic, 'now', null)
@@ -190,7 +190,7 @@ export class Subscriptions {
     if (begun === undefined) {
       this.#sinceMs.set(used, this.#host.clock.wallMs())
       begun = this.#keep(used).then(async () => {
-        const sinceMs = await this.#forgetUnused(used)
+        const sinceMs = await this.#deleteIfUnused(used)
         if (sinceMs === null) return 'now'
         this.#sinceMs.set(used, sinceMs)
         await this.#keep(used)
@@ -207,7 +207,7 @@ export class Subscriptions {
     if (this.#isClosed) return
     const ending = this.#host.home
       .change({ space: SHARED_SPACE, key: this.#keyOf(used) })
-      .then(() => this.#forgetUnused(used))
+      .then(() => this.#deleteIfUnused(used))
       .catch((error: unknown) => {
         // Its next consumer deletes the group first.
         if (!this.#isClosed)
@@ -233,7 +233,7 @@ export class Subscriptions {
    * Deletes the group and its offsets, unless another gateway has consumers. Resolves to the
    * wall-clock time at which those began, ms, or null if there are none.
    */
-  async #forgetUnused(used: string): Promise<number | null> {
+  async #deleteIfUnused(used: string): Promise<number | null> {
     const { home, clock, logger } = this.#host
     const nowMs = clock.wallMs()
     const own = this.#keyOf(used)
@@ -249,7 +249,7 @@ export class Subscriptions {
     await Promise.all(over.map(key => home.change({ space: SHARED_SPACE, key })))
     if (begins.length > 0) return Math.min(...begins)
     try {
-      await this.#host.forget(group, topic)
+      await this.#host.deleteGroup(group, topic)
     } catch (error) {
       // An unreachable broker must not keep consumers from using the others.
       const reason = reasonOf(error)
@@ -268,7 +268,7 @@ export class Subscriptions {
     const known = await this.find(key)
     if (known === null || known.user !== found.user) return
     await this.#host.home.change({ space: SPACE, key })
-    await this.#host.forget(groupOf(key, known), known.topic)
+    await this.#host.deleteGroup(groupOf(key, known), known.topic)
   }
 }
 

@@ -43,13 +43,13 @@ export function onAbort(signal: AbortSignal | undefined, callback: () => void): 
 /** Settles like `work`, or rejects as soon as the signal fires. `work` is not cancelled. */
 export async function abortable<T>(signal: AbortSignal | undefined, work: Promise<T>): Promise<T> {
   if (signal === undefined) return work
-  let forget = (): void => {}
+  let unsubscribe = (): void => {}
   const stopped = new Promise<never>((_, reject) => {
-    forget = onAbort(signal, () => reject(abortError(signal)))
+    unsubscribe = onAbort(signal, () => reject(abortError(signal)))
   })
   try {
     return await Promise.race([work, stopped])
   } finally {
-    forget()
+    unsubscribe()
   }
 }

@@ -43,7 +43,7 @@ export class Recent<T> {
     return found
   }
 
-  forget(key: string): void {
+  evict(key: string): void {
     this.#entries.delete(key)
   }
 

@@ -77,7 +77,7 @@ export class Runner {
       await note(reasonOf(error))
       throw error
     } finally {
-      scope.source.forget()
+      scope.source.clearCache()
     }
     await note('done')
     return { commands, output }

@@ -99,7 +99,7 @@ export class ClusterSource {
   async reconnect(): Promise<void> {
     const before = this.#admin
     this.#admin = new Admin(this.#options)
-    this.forget()
+    this.clearCache()
     await before.close()
   }
 
@@ -144,7 +144,7 @@ export class ClusterSource {
   }
 
   /** Clears the cached responses after a change. */
-  forget(): void {
+  clearCache(): void {
     this.#cached = cachedOf(this.admin, this.clock)
   }
 

@@ -51,7 +51,7 @@ export class AccessCheck {
   /** The last known change. Null before the first response, and for a broker of 0.1.0. */
   #known: Pick<AccessNews, 'epoch' | 'count'> | null = null
   /** Monotonic time at which all decisions were last invalidated, ms. */
-  #forgottenMs: number
+  #invalidatedMs: number
   #looking: Timer | null = null
   #changes = 0
   readonly #poll: PeriodicTask
@@ -68,7 +68,7 @@ export class AccessCheck {
     })
     this.#reviews = new PeriodicTask(clock, () => this.#review())
     this.#responses = new Recent(clock, LIFE_MS, question => this.#decide(question))
-    this.#forgottenMs = clock.monotonicMs()
+    this.#invalidatedMs = clock.monotonicMs()
   }
 
   /**
@@ -131,7 +131,7 @@ export class AccessCheck {
     // Brokers of 0.1.0 cannot authorize a client without a signature.
     if (this.#known === null && AccessQuestion.decode(question).isProven === true) refusal = null
     // Do not cache rejections, because brokers report no changes for a user that did not exist.
-    if (refusal !== null) this.#responses.forget(question)
+    if (refusal !== null) this.#responses.evict(question)
     return refusal
   }
 
@@ -148,14 +148,14 @@ export class AccessCheck {
     const known = this.#known
     if (known?.epoch === epoch && count <= known.count) return
     this.#known = { epoch, count }
-    this.#forget(known?.epoch === epoch ? users : null)
+    this.#invalidate(known?.epoch === epoch ? users : null)
   }
 
   /** Invalidates the decisions about these users, or about all if null. */
-  #forget(users: readonly string[] | null): void {
+  #invalidate(users: readonly string[] | null): void {
     this.#responses.clear()
     this.#changes += 1
-    if (users === null) this.#forgottenMs = this.#clock.monotonicMs()
+    if (users === null) this.#invalidatedMs = this.#clock.monotonicMs()
     for (const user of users ?? this.#watchers.keys())
       for (const watcher of this.#watchers.get(user) ?? []) this.#due.add(watcher)
     if (this.#due.size > 0) void this.#reviews.run()
@@ -164,7 +164,7 @@ export class AccessCheck {
   #look(): void {
     if (this.#due.size > 0) void this.#reviews.run()
     if (this.#known === null) {
-      if (this.#clock.monotonicMs() - this.#forgottenMs > LIFE_MS) this.#forget(null)
+      if (this.#clock.monotonicMs() - this.#invalidatedMs > LIFE_MS) this.#invalidate(null)
     } else void this.#poll.run()
   }
 

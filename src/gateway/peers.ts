@@ -222,12 +222,12 @@ export class Peers {
     await this.#host.adopt(gateway)
     // A gateway that was only partitioned will retry its last requests, so keep their sequence
     // numbers.
-    if (version.includes(STOPPED)) await this.#forgetRequests(requesterOf(gateway))
+    if (version.includes(STOPPED)) await this.#clearSequences(requesterOf(gateway))
     await home.change({ ...place, version: next })
     this.#others.delete(gateway)
   }
 
-  async #forgetRequests(key: string): Promise<void> {
+  async #clearSequences(key: string): Promise<void> {
     for (const storage of this.#host.storages.all())
       await storage.change({ space: SEQUENCES_SPACE, key })
   }

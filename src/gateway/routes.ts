@@ -97,7 +97,7 @@ export class FollowedTopic {
   readonly #backend: ClientInstance
   readonly #topic: string
   readonly #found: Found
-  readonly #forget: () => void
+  readonly #unregister: () => void
   readonly #sinceMs: number
   readonly #searched: Promise<unknown>
   #taken: Promise<unknown> = Promise.resolve()
@@ -108,12 +108,12 @@ export class FollowedTopic {
     topic: string,
     found: Found,
     madeMs: number | null,
-    forget: () => void
+    unregister: () => void
   ) {
     this.#backend = backend
     this.#topic = topic
     this.#found = found
-    this.#forget = forget
+    this.#unregister = unregister
     this.#sinceMs = madeMs ?? backend.platform.clock.wallMs()
     const searched = this.#route()
     this.#searched = searched.catch(() => {})
@@ -161,7 +161,7 @@ export class FollowedTopic {
 
   close(): void {
     this.#state = 'closed'
-    this.#forget()
+    this.#unregister()
   }
 
   /**

@@ -131,7 +131,7 @@ export class GatewayStorages {
   }
 
   /** Removes a connection that has ended. */
-  forget(connection: Readable): void {
+  remove(connection: Readable): void {
     this.#held.delete(connection)
   }
 

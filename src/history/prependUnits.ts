@@ -31,7 +31,7 @@ export async function prependUnits(
     if (blockEnd > queue.flushedOffset) queue.flushedCrc = crcUpTo(at, queue.flushedOffset)
     else changes.push(files.checks.record(queue, at, crcUpTo(at, blockEnd)))
     if (blockEnd > queue.syncedOffset) queue.syncedCrc = crcUpTo(at, queue.syncedOffset)
-    files.forgetBlock(queue, at)
+    files.evictBlock(queue, at)
   }
   queue.minOffset = first
   queue.checkedFrom = first

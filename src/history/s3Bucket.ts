@@ -170,7 +170,7 @@ export class S3Bucket implements Bucket {
           hasMoved = true
           continue
         }
-        if (STALE_KEY_CODES.includes(code)) this.#connection.forgetCredentials()
+        if (STALE_KEY_CODES.includes(code)) this.#connection.clearCredentials()
         // A wrong address is reported at once.
         const mayPass =
           (status >= 500 && status !== 501) ||

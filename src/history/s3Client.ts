@@ -104,7 +104,7 @@ export class S3Connection {
   }
 
   /** Makes the next request resolve the credentials again. */
-  forgetCredentials(): void {
+  clearCredentials(): void {
     this.#current = null
   }
 

@@ -62,7 +62,7 @@ export class MqttGateway {
   /** Shared: a closure for each connection would take memory while it is idle. */
   readonly #closed = (connection: MqttConnection): void => {
     this.#connections.delete(connection)
-    this.#context?.storages.forget(connection)
+    this.#context?.storages.remove(connection)
   }
 
   constructor(options: MqttGatewayOptions) {

@@ -25,7 +25,7 @@ export class Room {
   /** Counts a session with its new length, and returns the result of `storing` it. */
   async count<T>(session: MqttSession, length: number, storing: Promise<T>): Promise<T> {
     const growth = Math.max(0, length - (this.#sessions.get(session)?.length ?? 0))
-    this.forget(session)
+    this.remove(session)
     const owner = session.user || session.address
     this.#sessions.set(session, { owner, length })
     this.#add(owner, length)
@@ -38,7 +38,7 @@ export class Room {
   }
 
   /** Stops counting a session that this gateway no longer has. */
-  forget(session: MqttSession): void {
+  remove(session: MqttSession): void {
     const known = this.#sessions.get(session)
     if (known === undefined) return
     this.#sessions.delete(session)

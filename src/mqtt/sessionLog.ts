@@ -108,10 +108,10 @@ export class SessionLog {
       const storing = storages.home.change({ space: SESSIONS_SPACE, key, version, value })
       const conflict = await this.room.count(session, key.length + value.length, storing)
       if (conflict === null) return null
-      this.room.forget(session)
+      this.room.remove(session)
       return { present: parse(conflict.value) }
     } catch (error) {
-      this.room.forget(session)
+      this.room.remove(session)
       if (!(error instanceof RangeError)) throw error
       // An older state would skip messages. With no stored state, the client learns that its
       // session starts over.
@@ -134,14 +134,14 @@ export class SessionLog {
     await this.#saving.get(session)?.running
     const { clientId, version } = session
     await this.#host.storages.home.change({ space: SESSIONS_SPACE, key: clientId, version })
-    if (session.received.size > 0) this.forgetReceived(clientId)
+    if (session.received.size > 0) this.clearReceived(clientId)
   }
 
   /**
    * Removes the markers of a client's unreleased QoS 2 messages. Otherwise a later message with the
    * same identifier would be mistaken for a duplicate.
    */
-  forgetReceived(clientId: string): void {
+  clearReceived(clientId: string): void {
     for (const storage of this.#host.storages.all())
       storage.send(null, [{ space: RECEIVED_SPACE, key: clientId }], null)
   }

@@ -216,8 +216,8 @@ export class Sessions implements SessionHost {
     }
     this.#wills.leave(present, !isPresent, link !== null)
     if (isPresent) return { session: present, isPresent }
-    this.#forget(present)
-    if (present.received.size > 0) this.#log.forgetReceived(wish.clientId)
+    this.#remove(present)
+    if (present.received.size > 0) this.#log.clearReceived(wish.clientId)
     const session = new MqttSession(wish.clientId, this)
     session.version = present.version
     this.#sessions.set(wish.clientId, session)
@@ -246,7 +246,7 @@ export class Sessions implements SessionHost {
         this.#sessions.set(clientId, session)
         if (stored !== null) await this.#wills.leaveStored(stored.record, clientId, record === null)
         if (record !== null) await this.#restore(session, session.restored!)
-        else if ((stored?.record.expirySeconds ?? 0) > 0) this.#log.forgetReceived(clientId)
+        else if ((stored?.record.expirySeconds ?? 0) > 0) this.#log.clearReceived(clientId)
         return { session, isPresent: record !== null }
       }
       if (session.isOver) throw new Error('the session is too large')
@@ -310,7 +310,7 @@ export class Sessions implements SessionHost {
       this.#wills.leave(session, !session.isDurable, link !== null)
       if (session.isDurable) await this.#log.release(session)
       else await this.#log.remove(session)
-      this.#forget(session)
+      this.#remove(session)
     })
   }
 
@@ -395,7 +395,7 @@ export class Sessions implements SessionHost {
       await restore(this.#host, session, record, record.sinceMs ?? this.#nowMs(), this.#parked)
     } catch (error) {
       if (this.#sessions.get(session.clientId) === session) this.#sessions.delete(session.clientId)
-      this.#log.room.forget(session)
+      this.#log.room.remove(session)
       throw error
     }
   }
@@ -403,7 +403,7 @@ export class Sessions implements SessionHost {
   /** Ends a session without a connection. */
   #end(session: MqttSession): void {
     this.#wills.leave(session, true, false)
-    this.#forget(session)
+    this.#remove(session)
     void this.#mutex.run(session.clientId, () => this.#log.remove(session))
   }
 
@@ -412,16 +412,16 @@ export class Sessions implements SessionHost {
     const { link } = session
     session.detach(this.#nowMs())
     link?.takenOver()
-    this.#forget(session)
+    this.#remove(session)
   }
 
-  #forget(session: MqttSession): void {
+  #remove(session: MqttSession): void {
     const { readTopics, router } = this.#host
     session.isOver = true
     this.#parked.delete(session)
-    this.#log.room.forget(session)
+    this.#log.room.remove(session)
     if (this.#sessions.get(session.clientId) === session) this.#sessions.delete(session.clientId)
-    for (const source of sourcesOf(this.#host.readTopics, session)) source.forget(session)
+    for (const source of sourcesOf(this.#host.readTopics, session)) source.removeReader(session)
     for (const { filter, share } of session.subscriptions.values()) {
       if (share !== null) continue
       router.remove(session, filter)

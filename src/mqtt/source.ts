@@ -91,7 +91,7 @@ export class Source<Reader> extends Tail<PulledMessage> {
 
   override close(): void {
     super.close()
-    for (const reader of this.#late.keys()) this.forget(reader)
+    for (const reader of this.#late.keys()) this.removeReader(reader)
     this.#lane.merge.moved()
     for (const { reached } of this.#awaited) reached()
   }
@@ -139,7 +139,7 @@ export class Source<Reader> extends Tail<PulledMessage> {
   /** Lets the reader continue at `offset`, at once or when it calls `resume`. */
   continueAt(reader: Reader, offset: number, isPaused: boolean): void {
     if (offset >= this.position || this.isClosed) {
-      this.forget(reader)
+      this.removeReader(reader)
       if (offset > this.position) this.#ahead.set(reader, offset)
       return
     }
@@ -165,7 +165,7 @@ export class Source<Reader> extends Tail<PulledMessage> {
     const late = this.#late.get(reader)
     if (late === undefined) return
     late.offset = Math.max(late.offset, offset)
-    if (late.offset >= this.position) this.forget(reader)
+    if (late.offset >= this.position) this.removeReader(reader)
   }
 
   /** Keeps a lagging reader's new subscription from receiving older messages. */
@@ -191,7 +191,7 @@ export class Source<Reader> extends Tail<PulledMessage> {
     this.#lane.catchUp.resume(reader)
   }
 
-  forget(reader: Reader): void {
+  removeReader(reader: Reader): void {
     this.#ahead.delete(reader)
     if (!this.#late.delete(reader)) return
     this.returns += 1

@@ -159,7 +159,7 @@ export async function unsubscribe(
     const late = [...readTopics.sourcesOf(filter)].filter(source => source.isLate(session))
     if (late.length > 0) {
       const needed = sourcesOf(readTopics, session)
-      for (const source of late) if (!needed.has(source)) source.forget(session)
+      for (const source of late) if (!needed.has(source)) source.removeReader(session)
     }
     readTopics.remove(filter)
   }

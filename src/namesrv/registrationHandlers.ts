@@ -59,7 +59,7 @@ export function registrationHandlers(context: NameServerContext): [number, Reque
     const conflict = holders.conflict(registration, leader)
     if (conflict?.isRefused === true) {
       const note = `it is empty, and the name belongs to ${conflict.address}`
-      lastTables.forget(brokerAddr)
+      lastTables.remove(brokerAddr)
       if (rejections.hasChanged(note, brokerAddr))
         log.warn('LMQ7025: Broker registration rejected', { brokerName, brokerAddr, note })
       return response(ResponseCode.SUCCESS, null, { nameHeldBy: conflict.address })
@@ -76,7 +76,7 @@ export function registrationHandlers(context: NameServerContext): [number, Reque
       note: result.note
     }
     if (result.outcome === 'refused') {
-      lastTables.forget(brokerAddr)
+      lastTables.remove(brokerAddr)
       if (rejections.hasChanged(result.note, brokerAddr))
         log.warn('LMQ7026: Broker registration rejected', fields)
     } else {
@@ -104,7 +104,7 @@ export function registrationHandlers(context: NameServerContext): [number, Reque
 
   const unregister: RequestHandler = request => {
     const { brokerName, brokerAddr } = readIdentity(request)
-    lastTables.forget(brokerAddr)
+    lastTables.remove(brokerAddr)
     claims.unregister(brokerName, brokerAddr)
     if (table.unregister(brokerName, brokerAddr)) {
       log.info('Broker unregistered', { brokerName, brokerAddr })
@@ -218,7 +218,7 @@ class LastTables {
     return tables
   }
 
-  forget(brokerAddr: string): void {
+  remove(brokerAddr: string): void {
     for (const key of this.#byAddress.keys())
       if (key.startsWith(`${brokerAddr} `)) this.#remove(key)
   }

@@ -98,7 +98,7 @@ export class DirectFile {
   }
 
   /** Clears the cached blocks. */
-  forget(): void {
+  clearCache(): void {
     this.#lastAt = -1
     this.#lastEnd = -1
   }
@@ -141,7 +141,7 @@ export class DirectFile {
       let at = blockOf(position)
       let filled = position - at
       if (filled > 0) (await this.#block(at)).copy(stage.piece, 0, 0, filled)
-      if (at < this.#lastEnd && this.#lastAt < end) this.forget()
+      if (at < this.#lastEnd && this.#lastAt < end) this.clearCache()
       for (const buffer of buffers) {
         for (let taken = 0; taken < buffer.length; ) {
           const count = buffer.copy(stage.piece, filled, taken)

@@ -149,7 +149,7 @@ class RealFile implements DiskFile {
 
   async truncate(length: number): Promise<void> {
     const direct = await this.#direct
-    direct?.forget()
+    direct?.clearCache()
     await new Promise<void>((resolve, reject) =>
       fs.ftruncate(this.#descriptor, length, error => (error ? reject(error) : resolve()))
     )

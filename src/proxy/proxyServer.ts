@@ -119,7 +119,7 @@ export class ProxyServer {
             return { status: OK }
           },
           NotifyClientTermination: async (_request, call) => {
-            await clients.forget(call.clientId)
+            await clients.remove(call.clientId)
             return { status: OK }
           }
         },

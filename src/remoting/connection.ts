@@ -191,7 +191,7 @@ export class SocketConnection implements OwnedConnection {
     this.closed = true
     this.#closeReason = reason
     this.#output.discard()
-    this.#forgetInput()
+    this.#discardInput()
     this.#socket.destroy()
   }
 
@@ -214,7 +214,7 @@ export class SocketConnection implements OwnedConnection {
     if (this.closed) return
     this.closed = true
     this.#closeReason = reason
-    this.#forgetInput()
+    this.#discardInput()
     this.#socket.end()
   }
 
@@ -409,7 +409,7 @@ export class SocketConnection implements OwnedConnection {
     if (change !== 0) this.#endpoint.inputChanged(change)
   }
 
-  #forgetInput(): void {
+  #discardInput(): void {
     this.#input.discard()
     this.#accountInput(0)
   }
@@ -435,7 +435,7 @@ export class SocketConnection implements OwnedConnection {
     const reason = this.#closeReason ?? error?.message ?? 'closed by the peer'
     this.#closeReason = reason
     this.#output.discard()
-    this.#forgetInput()
+    this.#discardInput()
     const output = this.accountedOutputBytes
     this.accountedOutputBytes = 0
     this.#socketBytes = 0

@@ -68,23 +68,23 @@ export class Invocations {
   responded(response: RemotingCommand): boolean {
     const invocation = this.#waiting.get(response.opaque)
     if (invocation === undefined) return false
-    this.#forget(invocation)?.responded(response)
+    this.#remove(invocation)?.responded(response)
     return true
   }
 
   expired(invocation: Invocation): void {
     const message = `${this.#remoteAddress} did not respond within ${Math.ceil(invocation.timeoutMs)} ms`
-    this.#forget(invocation)?.failed(new RemotingError('LMQ_REQUEST_TIMEOUT', message))
+    this.#remove(invocation)?.failed(new RemotingError('LMQ_REQUEST_TIMEOUT', message))
     this.#pending(invocation.sinceTick, invocation.timeoutMs)
   }
 
   /** Fails all requests, because the connection has closed. */
   fail(error: RemotingError): void {
-    for (const invocation of [...this.#waiting.values()]) this.#forget(invocation)?.failed(error)
+    for (const invocation of [...this.#waiting.values()]) this.#remove(invocation)?.failed(error)
   }
 
   /** Ends a request. Returns its receiver; null if it has ended before. */
-  #forget(invocation: Invocation): ResponseReceiver | null {
+  #remove(invocation: Invocation): ResponseReceiver | null {
     const { receiver } = invocation
     // Discarded tables of the Map still point to the invocation until a full collection. Through
     // the receiver they would retain the response's body, and cause such a collection for each 64

@@ -137,7 +137,7 @@ export class OutputBuffer {
     for (const chunk of this.#full) this.#pool.give(chunk)
     this.#full.length = 0
     if (this.#chunk !== null) this.#pool.give(this.#chunk)
-    this.#forgetChunk()
+    this.#clearChunk()
   }
 
   /**
@@ -148,7 +148,7 @@ export class OutputBuffer {
     this.#parts = []
     this.#full = []
     this.#lent = []
-    this.#forgetChunk()
+    this.#clearChunk()
     this.pendingBytes = 0
   }
 
@@ -156,7 +156,7 @@ export class OutputBuffer {
    * Also clears the last reservation; otherwise ten thousand idle connections would each retain a
    * chunk.
    */
-  #forgetChunk(): void {
+  #clearChunk(): void {
     this.#chunk = null
     this.#reservation.buffer = EMPTY
     this.#pieceStart = 0

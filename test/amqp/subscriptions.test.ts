@@ -18,7 +18,7 @@ t.test('a subscription that ends while its broker is away can begin again', asyn
     home: home as unknown as GatewayStorage,
     id: 'gateway',
     group: (_group, _topic, _subscribed, ended) => ({ leave: ended }) as unknown as Joined,
-    forget: async () => {
+    deleteGroup: async () => {
       forgotten += 1
     }
   })

@@ -165,7 +165,7 @@ t.test('a crowd is served in shifts, and misses nothing that arrives between two
   }
   t.equal(source.returns, 1 + 1_024)
   source.pass(messages[2] as never)
-  source.forget(sessions[2_999]!)
+  source.removeReader(sessions[2_999]!)
   for (const shift of shifts) {
     shift()
     await turn()

@@ -114,7 +114,7 @@ t.test("a client's messages are redelivered soon after it leaves", async t => {
   const { renewals, changes } = start()
   for (let i = 0; i < 100; i++) renewals.add('c', owner, receiptAt(i))
   renewals.add('other', owner, R)
-  renewals.forget('c')
+  renewals.release('c')
   await turn()
   t.equal(changes.length, 100)
   t.ok(changes.every(({ invisibleMs }) => invisibleMs === 1_000))
@@ -125,7 +125,7 @@ t.test('a message whose acknowledgement is pending is not released', async t => 
   const { renewals, changes } = start()
   for (const receipt of [R, receiptAt(1)]) renewals.add('c', owner, receipt)
   await renewals.settle('c', R)
-  renewals.forget('c')
+  renewals.release('c')
   await turn()
   t.strictSame(
     changes.map(({ handle }) => handle),
@@ -183,7 +183,7 @@ t.test('a stopping proxy renews and releases nothing, but still resolves receipt
   await pass(50_000)
   renewals.close()
   await pass(5 * MINUTE_MS)
-  renewals.forget('c')
+  renewals.release('c')
   await turn()
   t.equal(changes.length, 1)
   t.equal(await renewals.settle('c', R), `${renewed(1, 1)} 77`)

@@ -66,7 +66,7 @@ export class ClientInstance {
   readonly #greeting = new Map<string, { done: Promise<void>; next: Promise<void> | null }>()
   /** The instance whose routes this one shares, or null if it has its own. */
   readonly #host: ClientInstance | null
-  readonly #forgetRoutes: () => void
+  readonly #unwatchRoutes: () => void
   #closed: boolean = false
 
   /**
@@ -100,7 +100,7 @@ export class ClientInstance {
     this.#membership = membership
     this.#heartbeat = platform.clock.every(options.heartbeatIntervalMs, () => this.heartbeatAll())
     this.#host = host ?? null
-    this.#forgetRoutes = this.routes.onChange((route, before) => this.#routeChanged(route, before))
+    this.#unwatchRoutes = this.routes.onChange((route, before) => this.#routeChanged(route, before))
     if (host === undefined)
       this.routes.onLeader(({ brokerName, addresses }) =>
         this.events.emit('leaderChanged', { brokerName, address: addresses.get(LEADER_ID) ?? null })
@@ -194,7 +194,7 @@ export class ClientInstance {
     if (this.#closed) return
     this.#closed = true
     this.#heartbeat.cancel()
-    this.#forgetRoutes()
+    this.#unwatchRoutes()
     if (this.#host === null) this.routes.close()
     const { producerGroups, consumer } = this.#membership
     const goodbyes = [

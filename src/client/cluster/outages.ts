@@ -10,7 +10,7 @@ const REMINDER_MS = 60_000
  * An entry is evicted after this long without a failure, ms. Its queue or broker may no longer
  * exist.
  */
-const FORGET_MS = 120_000
+const EVICT_MS = 120_000
 
 interface Failing {
   readonly sinceMs: number
@@ -57,7 +57,7 @@ export class Outages {
   #note(work: unknown, nowMs: number): Failing {
     this.#failing ??= new Map()
     for (const [old, { lastMs }] of this.#failing) {
-      if (nowMs - lastMs < FORGET_MS) break
+      if (nowMs - lastMs < EVICT_MS) break
       this.#failing.delete(old)
     }
     const failing = this.#failing.get(work) ?? { sinceMs: nowMs, lastMs: nowMs, isReported: false }

@@ -202,7 +202,7 @@ export class PushConsumer {
   unsubscribe(topic: string): void {
     const full = this.#full(topic)
     this.#group.subscriptions.delete(full)
-    this.#keyed.forget(full)
+    this.#keyed.remove(full)
     this.#idle.delete(full)
     for (const process of [...this.#group.queues.values()]) {
       if (process.queue.topic === full) this.#release(process)
@@ -508,7 +508,7 @@ export class PushConsumer {
       await atMost(instance.platform.clock, options.closeTimeoutMs, this.#service.idle(process))
       process.drop()
       await offsets.persist(HANDOVER_WITHIN_MS)
-      offsets.forget(process.queue)
+      offsets.remove(process.queue)
       await this.#locks.unlock([process.queue], HANDOVER_WITHIN_MS)
     })().finally(() => {
       this.#releasing.delete(key)

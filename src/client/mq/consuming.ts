@@ -110,8 +110,8 @@ export async function startConsumer(
     listener
   })
   made(consumer)
-  const forget = onAbort(signal, () => void consumer.close())
-  consumer.on('closing', forget)
+  const unsubscribe = onAbort(signal, () => void consumer.close())
+  consumer.on('closing', unsubscribe)
   try {
     if (sql !== undefined) consumer.subscribeSql(name, sql)
     else consumer.subscribe(name, typeof tags === 'string' ? tags : tags.join('||'))

@@ -45,7 +45,7 @@ export class KeyedTopics {
     return isKeyed
   }
 
-  forget(topic: string): void {
+  remove(topic: string): void {
     this.#keep(topic, [])
     this.#isKeyed.delete(topic)
   }

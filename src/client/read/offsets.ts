@@ -33,7 +33,7 @@ export interface OffsetStore {
    */
   persist(withinMs?: number): Promise<void>
   /** Removes a queue that moved to another member. */
-  forget(queue: MessageQueue): void
+  remove(queue: MessageQueue): void
 }
 
 interface Progress {
@@ -72,7 +72,7 @@ export class RemoteOffsetStore implements OffsetStore {
     await Promise.all(changed.map(progress => this.#store(progress, withinMs)))
   }
 
-  forget(queue: MessageQueue): void {
+  remove(queue: MessageQueue): void {
     this.#progress.delete(queueKey(queue))
   }
 
@@ -170,7 +170,7 @@ export class LocalOffsetStore implements OffsetStore {
     }
   }
 
-  forget(): void {
+  remove(): void {
     // A broadcasting client keeps all queues.
   }
 

@@ -63,20 +63,20 @@ async function exchange(
   const correlationId = newId()
   const replied = requests.wait({ correlationId, topic: message.topic, timeoutMs, place }, withinMs)
   const giveUp = (): void => requests.giveUp(correlationId)
-  const forget = onAbort(signal, giveUp)
+  const unsubscribe = onAbort(signal, giveUp)
   // Nothing awaits this promise until the message was sent.
-  replied.then(forget, forget)
+  replied.then(unsubscribe, unsubscribe)
   try {
     const marks = requests.marks(correlationId, timeoutMs)
     const { messageId } = await sendMarked(message, { ...options, withinMs }, marks)
     if (options.onProgress !== undefined && signal?.aborted !== true) {
       const end = watchProgress(instance, topic, messageId, options.onProgress)
-      const forgetEnd = onAbort(signal, end)
-      replied.finally(forgetEnd).then(end, end)
+      const unsubscribeEnd = onAbort(signal, end)
+      replied.finally(unsubscribeEnd).then(end, end)
     }
   } catch (error) {
     giveUp()
-    forget()
+    unsubscribe()
     throw error
   }
   return replied

@@ -90,7 +90,7 @@ export class LoggedTransactions {
   }
 
   /** Evicts half messages before the queue offset `first`, unless the log may still repeat them. */
-  forget(first: number): void {
+  evict(first: number): void {
     const untilMs = this.#storedMs - ROUND_MS
     for (const [id, { queueOffset, storedMs }] of this.#newest)
       if (queueOffset < first && storedMs < untilMs) this.#newest.delete(id)

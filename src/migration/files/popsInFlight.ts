@@ -41,7 +41,7 @@ export class PopsInFlight {
       const left = leftOf(fields, start)
       const revivedMs = Number(fields['pt']) + Number(fields['it']) + REVIVE_LAG_MS
       if (left.size > 0) this.#batches.set(key, { group, topic, queueId, revivedMs, left })
-      if (this.#batches.size >= this.#lookAt) this.#forget(timeMs)
+      if (this.#batches.size >= this.#lookAt) this.#evictRevived(timeMs)
       return
     }
     const batch = this.#batches.get(key)
@@ -56,7 +56,7 @@ export class PopsInFlight {
    * Returns the first offset of each queue that is still in flight when the log ends at `timeMs`.
    */
   first(timeMs: number): ConsumerOffset[] {
-    this.#forget(timeMs)
+    this.#evictRevived(timeMs)
     const found = new Map<string, ConsumerOffset>()
     for (const { group, topic, queueId, left } of this.#batches.values()) {
       const key = [group, topic, queueId].join('\0')
@@ -67,7 +67,7 @@ export class PopsInFlight {
   }
 
   /** Drops revived messages: they are in a retry topic. */
-  #forget(timeMs: number): void {
+  #evictRevived(timeMs: number): void {
     for (const [key, { revivedMs }] of this.#batches)
       if (revivedMs < timeMs) this.#batches.delete(key)
     this.#lookAt = Math.max(LOOK_AT, this.#batches.size * 2)

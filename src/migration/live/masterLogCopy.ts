@@ -181,7 +181,7 @@ export class MasterLogCopy {
   ): Promise<void> {
     const settings = shared ?? (await this.#settings())
     const offsets = ownOffsets(settings.offsets, popped)
-    this.#transactions.forget(firstOpenHalf(settings))
+    this.#transactions.evict(firstOpenHalf(settings))
     for (const command of settingsChanges(this.#store, { ...settings, offsets })) {
       this.#execute(command)
       if (command.type === 'deleteTopic') this.#ends.delete(command.topic)

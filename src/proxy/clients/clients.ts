@@ -66,7 +66,7 @@ export class Clients {
     this.#clientsMax = clientsMax
     this.#listener = listener
     this.#access = access
-    this.#sweep = options.platform.clock.every(SWEEP_MS, () => this.#forgetSilent())
+    this.#sweep = options.platform.clock.every(SWEEP_MS, () => this.#evictIdle())
   }
 
   find(id: string): ProxyClient | undefined {
@@ -98,7 +98,7 @@ export class Clients {
     const pass = this.#access?.pass(call, refusal => {
       const client = own()
       stream.fail(refusal)
-      if (client !== undefined) void this.forget(client.id)
+      if (client !== undefined) void this.remove(client.id)
     })
     const admitted = Promise.resolve(this.#access?.check('Telemetry', {}, call, pass))
     admitted.catch(error => stream.fail(error))
@@ -131,7 +131,7 @@ export class Clients {
   }
 
   /** Removes a client that terminates. Does nothing if it is unknown. */
-  async forget(id: string): Promise<void> {
+  async remove(id: string): Promise<void> {
     const client = this.#clients.get(id)
     if (client === undefined) return
     this.#clients.delete(id)
@@ -141,7 +141,7 @@ export class Clients {
 
   async close(): Promise<void> {
     this.#sweep.cancel()
-    await Promise.all([...this.#clients.keys()].map(id => this.forget(id)))
+    await Promise.all([...this.#clients.keys()].map(id => this.remove(id)))
   }
 
   async #settle(
@@ -173,7 +173,7 @@ export class Clients {
       return known
     }
     if (known?.user !== user) this.#checkRoom(user)
-    if (known !== undefined) void this.forget(id)
+    if (known !== undefined) void this.remove(id)
     const client = new ProxyClient(this.#options, this.#backend, id, user, profile)
     this.#clients.set(id, client)
     this.#listener.opened(client)
@@ -193,10 +193,10 @@ export class Clients {
     throw new CallRefusal(Code.TOO_MANY_REQUESTS, reason)
   }
 
-  #forgetSilent(): void {
+  #evictIdle(): void {
     const nowMs = this.#nowMs()
     for (const { id, seenMs } of this.#clients.values())
-      if (nowMs - seenMs > SILENCE_MS) void this.forget(id)
+      if (nowMs - seenMs > SILENCE_MS) void this.remove(id)
   }
 
   #nowMs(): number {

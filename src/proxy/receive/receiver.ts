@@ -113,7 +113,7 @@ export class Receiver {
     // Clients retry an attempt whose response was lost. They are alive, so renewals would hide its
     // messages for hours. Brokers return ordered and lite messages again on their own.
     if (last?.attemptId === asked.attemptId && !asked.isOrderly && !asked.isLite)
-      this.#renewals.forget(call.clientId, last.receipts)
+      this.#renewals.release(call.clientId, last.receipts)
     const popped = await this.#poll(instance, asked, waitMs, call)
     if (popped.length === 0) return this.#nothing('no new message')
     const delivered = await this.#sift(popped, asked, settings, request.autoRenew)

@@ -114,7 +114,7 @@ export class Receiving {
 
   closed(client: ProxyClient): void {
     this.#relays.closed(client)
-    this.#renewals.forget(client.id)
+    this.#renewals.release(client.id)
   }
 
   close(): void {

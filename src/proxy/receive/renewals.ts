@@ -100,7 +100,7 @@ export class Renewals {
     const holder: LeaseHolder = {
       renewalMs: ({ sinceMs, untilMs, renewals }, nowMs) => {
         const isAlive = this.#options.isAlive(clientId) ?? nowMs - consumer.seenMs <= SILENCE_MS
-        if (!isAlive || nowMs - sinceMs >= WORK_MS_MAX) this.forget(clientId, [text])
+        if (!isAlive || nowMs - sinceMs >= WORK_MS_MAX) this.release(clientId, [text])
         else if (untilMs - nowMs <= LEFT_MS) return LENGTHS_MS[renewals] ?? LENGTHS_MS.at(-1)!
         return null
       },
@@ -141,7 +141,7 @@ export class Renewals {
    * Releases messages that a client did not receive or, by default, all that it holds because it
    * has disconnected. Skips those with a pending acknowledgement.
    */
-  forget(clientId: string, receipts?: readonly string[]): void {
+  release(clientId: string, receipts?: readonly string[]): void {
     const all = this.#consumers.get(clientId)?.held
     if (this.#isClosed || all === undefined) return
     for (const text of receipts ?? [...all.keys()]) {

@@ -22,7 +22,7 @@ function configurationCommitted(s: RaftState): void {
   if (committed === null || committed.index <= s.toldConfigurationIndex) return
   s.toldConfigurationIndex = committed.index
   const before = s.log.configurations[0]
-  s.log.forgetConfigurationsBefore(committed.index)
+  s.log.dropConfigurationsBefore(committed.index)
   noteOwnPart(s, before?.configuration ?? null, committed.configuration)
   s.emit({ kind: 'configurationChanged' })
 }

@@ -269,7 +269,7 @@ function cutConflict(s: RaftState, role: FollowerRole, entry: EntrySummary): App
     `entries ${fromIndex} to ${log.lastIndex} conflict with the log of the leader: truncated`
   )
   const forgets = fromIndex < entry.index
-  if (forgets) forget(s, fromIndex)
+  if (forgets) enterRecovery(s, fromIndex)
   role.passedIndex = Math.min(role.passedIndex, fromIndex - 1)
   s.emit(log.cutFrom(fromIndex, forgets))
   s.configurationChanged()
@@ -280,7 +280,7 @@ function cutConflict(s: RaftState, role: FollowerRole, entry: EntrySummary): App
  * Marks the node as recovering (R-D6): the truncated entries may have been acknowledged, including
  * to voters of the configurations that are truncated with them.
  */
-function forget(s: RaftState, fromIndex: number): void {
+function enterRecovery(s: RaftState, fromIndex: number): void {
   const lost = s.log.configurations.filter(({ index }) => index >= fromIndex)
   s.lostConfigurations = [
     ...s.lostConfigurations,

@@ -184,7 +184,7 @@ export class LogState {
   }
 
   /** Removes configurations older than the committed one, which can never take effect again. */
-  forgetConfigurationsBefore(committedIndex: number): void {
+  dropConfigurationsBefore(committedIndex: number): void {
     while ((this.configurations[1]?.index ?? committedIndex + 1) <= committedIndex)
       this.configurations.shift()
   }

@@ -122,7 +122,7 @@ export class Places {
   }
 
   /** Evicts entries before `index`, unless they are recent. */
-  forgetBefore(index: number): void {
+  evictBefore(index: number): void {
     const first = Math.min(index, this.#recentFrom)
     if (first <= this.#first) return
     this.#head += first - this.#first

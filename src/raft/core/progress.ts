@@ -93,13 +93,13 @@ export class Progress {
   becomeProbe(nextIndex: number): void {
     this.state = 'probe'
     this.nextIndex = nextIndex
-    this.#forgetFrames()
+    this.#resetInFlight()
   }
 
   becomeReplicate(nextIndex: number): void {
     this.state = 'replicate'
     this.nextIndex = nextIndex
-    this.#forgetFrames()
+    this.#resetInFlight()
   }
 
   becomeSnapshot(firstIndex: number): void {
@@ -108,10 +108,10 @@ export class Progress {
     this.snapshot = null
     this.offerTicks = 0
     this.stuckTicks = 0
-    this.#forgetFrames()
+    this.#resetInFlight()
   }
 
-  #forgetFrames(): void {
+  #resetInFlight(): void {
     this.#frames.length = 0
     this.inFlightBytes = 0
     this.probeSent = false

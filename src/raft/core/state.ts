@@ -310,7 +310,7 @@ export class RaftState {
     this.configurationChanged()
     this.effects.length = 0
     this.toldConfigurationIndex = this.committedConfiguration?.index ?? 0
-    this.log.forgetConfigurationsBefore(this.toldConfigurationIndex)
+    this.log.dropConfigurationsBefore(this.toldConfigurationIndex)
   }
 
   emit(effect: Effect): void {

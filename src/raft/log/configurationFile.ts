@@ -82,14 +82,14 @@ export class ConfigurationFile {
   add(item: StoredConfiguration, committedIndex: number): void {
     this.items = this.items.filter(({ index }) => index < item.index)
     this.items.push(item)
-    this.#forgetBefore(committedIndex)
+    this.#dropBefore(committedIndex)
     while (this.items.length > 1 && sizeOf(this.items) > payloadBytesMax(SLOTS.slotBytes))
       this.items.shift()
     this.#dirty = true
   }
 
   /** Only the newest committed entry can take effect again. */
-  #forgetBefore(committedIndex: number): void {
+  #dropBefore(committedIndex: number): void {
     const last = this.items.findLastIndex(({ index }) => index <= committedIndex)
     if (last > 0) this.items.splice(0, last)
   }

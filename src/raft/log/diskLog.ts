@@ -144,7 +144,7 @@ export class DiskLog extends ReadableLog implements RaftLog {
     const lastIndex = fromIndex - 1
     this.tail.cut(fromIndex)
     if (!forgets) this.files.configurations.cut(fromIndex)
-    this.reader.forget(positions[0])
+    this.reader.evictFrom(positions[0])
     this.waits.changed()
     this.cuts += 1
     // `lastTimeMs` stays, because time never goes backwards.
@@ -174,7 +174,7 @@ export class DiskLog extends ReadableLog implements RaftLog {
     if (index <= this.commitIndex) return
     this.commitIndex = index
     this.committedPosition = this.index.places.endAt(index)
-    this.index.places.forgetBefore(index)
+    this.index.places.evictBefore(index)
     this.#watermark.moved(this.syncedIndex, this.#commitOnDisk)
   }
 
@@ -216,7 +216,7 @@ export class DiskLog extends ReadableLog implements RaftLog {
     this.#listener?.trimmed?.(index)
     this.index.trimTo(index)
     this.tail.trim(index)
-    this.reader.forget()
+    this.reader.evictFrom()
     this.waits.changed()
     await this.segmentFiles.dropBelow(position, path => this.#preparer.takeOver(path))
     await this.units.trimBefore(index)

@@ -91,7 +91,7 @@ export class EntryReader {
   }
 
   /** Drops cached blocks at or after `position`; all by default. */
-  forget(position = 0): void {
+  evictFrom(position = 0): void {
     const dropped = this.#blocks.filter(block => block.end > position)
     this.#blocks = this.#blocks.filter(block => block.end <= position)
     this.#bytes = this.#blocks.reduce((sum, block) => sum + block.bytes, 0)

@@ -76,12 +76,12 @@ export class CatchUp {
   }
 
   /** Drops the batch of a disconnected peer. */
-  forget(peer: string): void {
+  evict(peer: string): void {
     this.#pieces.delete(peer)
   }
 
   /** Drops all batches when leadership ends, because the log may be truncated from then on. */
-  forgetAll(): void {
+  clear(): void {
     this.#reign += 1
     this.#pieces.clear()
   }

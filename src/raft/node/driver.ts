@@ -310,7 +310,7 @@ export class Driver {
   }
 
   streamDown(peer: string): void {
-    this.catchUp.forget(peer)
+    this.catchUp.evict(peer)
     this.deliver({ kind: 'linkDown', peer })
   }
 

@@ -177,7 +177,7 @@ export class Effects {
       this.#parts.transport,
       this.#parts.snapshots.giver
     )) {
-      this.#parts.catchUp.forget(peer)
+      this.#parts.catchUp.evict(peer)
       this.#parts.push({ kind: 'linkDown', peer })
     }
   }
@@ -227,7 +227,7 @@ export class Effects {
     if (name === 'candidate') this.elections += 1
     if (name !== 'leader') {
       this.#parts.proposer.drop()
-      this.#parts.catchUp.forgetAll()
+      this.#parts.catchUp.clear()
       this.#parts.commits.reset()
       this.#parts.reads.failAll(leaderId)
     }

@@ -411,7 +411,7 @@ export class PeerStream {
     if (state.kind === 'up') state.pings.cancel()
     else state.deadline?.cancel()
     this.#pending = []
-    this.#sent.forget()
+    this.#sent.abandon()
     if (!this.#isStranger && !this.#isRefused) this.#logBreak(state, error)
     this.#isRefused = false
     const refused = (error as NodeJS.ErrnoException | null)?.code === 'ECONNREFUSED'

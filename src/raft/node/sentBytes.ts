@@ -41,7 +41,7 @@ export class SentBytes {
    * Abandons the memory without releasing it, because the closed socket may still have been using
    * it.
    */
-  forget(): void {
+  abandon(): void {
     this.#views = []
     this.#ends = []
     this.#givenBytes = 0

@@ -163,7 +163,7 @@ export class Appender implements ProposalSource {
   append(message: MessageInput, waiter: AppendWaiter): AppendRefusal | null {
     let cursor: TopicCursor | AppendRefusal | undefined = this.#cursors.get(message.topic)
     if (cursor === undefined) {
-      this.#forgetCursors()
+      this.#evictCursors()
       cursor = this.#newCursor(message.topic)
     }
     if (typeof cursor === 'string') return this.#refused(cursor)
@@ -197,7 +197,7 @@ export class Appender implements ProposalSource {
     // The topic's queues restart after its deletion, so the deletion must be the end of its entry.
     if (commands.some(command => command.type === 'deleteTopic')) return 'illegal'
     const encoded = commands.map(encodeCommand)
-    this.#forgetCursors()
+    this.#evictCursors()
     let size = 0
     const offsets = this.#light.placeAll(messages)
     for (const [i, message] of messages.entries()) {
@@ -399,7 +399,7 @@ export class Appender implements ProposalSource {
   }
 
   #cursorOf(topic: string): TopicCursor | null {
-    this.#forgetCursors()
+    this.#evictCursors()
     const cursor = this.#cursors.get(topic) ?? this.#newCursor(topic)
     return typeof cursor === 'string' ? null : cursor
   }
@@ -430,7 +430,7 @@ export class Appender implements ProposalSource {
    * Clears the cache if it is full and all assigned offsets are applied. A batch without waiters
    * may still be pending.
    */
-  #forgetCursors(): void {
+  #evictCursors(): void {
     if (this.#cursors.size < CURSORS_MAX) return
     if (this.#pending.isEmpty && this.#open === null) this.#cursors.clear()
   }

@@ -248,7 +248,7 @@ export class MessageBatch extends PendingEntry implements Proposal {
     const batchWaiters = this.#batchWaiters
     while (this.#batchesTold < batchWaiters.length)
       tellStored(batchWaiters[this.#batchesTold++]!, late)
-    this.#forget()
+    this.#clearWaiters()
   }
 
   override failed(reason: AppendFailure): void {
@@ -260,7 +260,7 @@ export class MessageBatch extends PendingEntry implements Proposal {
         batchWaiters[this.#batchesTold++]!.failed(reason)
     }
     if (reason === 'timeout') this.#keepLate()
-    else this.#forget()
+    else this.#clearWaiters()
     this.failCommands(reason)
   }
 
@@ -301,7 +301,7 @@ export class MessageBatch extends PendingEntry implements Proposal {
     this.#moved = true
   }
 
-  #forget(): void {
+  #clearWaiters(): void {
     this.#waiters.length = 0
     this.#batchWaiters.length = 0
     this.#told = 0

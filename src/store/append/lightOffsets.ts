@@ -107,7 +107,7 @@ export class LightOffsets {
       // Nothing is pending, so an empty queue can be evicted.
       if (queue.maxOffset === 0 && queue.nextOffset === this.#firstOffset(queue))
         queue.nextOffset = 0
-      this.#table.forgetEmpty(queue)
+      this.#table.removeIfEmpty(queue)
     }
     this.#assigned.length = 0
   }

@@ -200,7 +200,7 @@ export class CompactedTable implements CompactedView {
   }
 
   /** Removes keys, unless they have received newer messages. */
-  forget(topicName: string, lasts: readonly LastRef[]): void {
+  removeKeys(topicName: string, lasts: readonly LastRef[]): void {
     const topic = this.#topics.get(topicName)
     if (topic === undefined) return
     const none = { offset: 0, place: 0, size: 0, tags: 0, isCopy: false, takesRoom: false }

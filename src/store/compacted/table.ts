@@ -41,7 +41,7 @@ export const compactionTable = {
     forgetKeys: command({
       number: 60,
       apply({ compacted }: Own, { topic, lasts }: { topic: string; lasts: readonly LastRef[] }) {
-        compacted.forget(topic, lasts)
+        compacted.removeKeys(topic, lasts)
         return true
       }
     })

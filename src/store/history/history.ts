@@ -17,8 +17,8 @@ import { jsonValues, NUMBER_VALUES, ValueMap } from '../values/valueMap.ts'
 const HEAD = new ValueMap('history', jsonValues<HistoryHead>())
 const HEAD_KEY = 'head'
 /** Position of the latest deletion whose record was evicted. */
-const FORGOTTEN = new ValueMap('history', NUMBER_VALUES)
-const FORGOTTEN_KEY = 'forgotten'
+const EVICTED = new ValueMap('history', NUMBER_VALUES)
+const EVICTED_KEY = 'forgotten'
 /** By first position. */
 const SEGMENTS = new ValueMap('historySegments', jsonValues<StoredSegment>())
 /** Positions of deletions, by topic. */
@@ -167,11 +167,11 @@ export class HistoryTable {
     // Any name that is not in use may have had its record evicted. These two kinds need no
     // settings.
     const isInUse = this.#values.hasTopic(topic) || isSystemTopic(topic) || isLightQueue(topic)
-    return isInUse ? 0 : this.#forgotten
+    return isInUse ? 0 : this.#evicted
   }
 
-  get #forgotten(): number {
-    return FORGOTTEN.get(this.#values, FORGOTTEN_KEY) ?? 0
+  get #evicted(): number {
+    return EVICTED.get(this.#values, EVICTED_KEY) ?? 0
   }
 
   /**
@@ -189,11 +189,11 @@ export class HistoryTable {
   topicDeleted(topic: string, position: number): void {
     if (!this.isOn || position <= this.bornAt(topic)) return
     this.#values.apply(DELETED.put(topic, position))
-    this.#forgetOldest()
+    this.#evictOldest()
   }
 
   /** Evicts the oldest records above the limit, because tiered storage may never expire. */
-  #forgetOldest(): void {
+  #evictOldest(): void {
     if (DELETED.size(this.#values) <= DELETED_NAMES_MAX) return
     const unused = [...DELETED.entries(this.#values)].filter(
       ([topic]) => !this.#values.hasTopic(topic)
@@ -203,7 +203,7 @@ export class HistoryTable {
     const oldest = unused.reduce((min, [, at]) => Math.min(min, at), Infinity)
     for (const [topic, at] of unused)
       if (at === oldest) this.#values.apply(DELETED.put(topic, null))
-    this.#values.apply(FORGOTTEN.put(FORGOTTEN_KEY, Math.max(oldest, this.#forgotten)))
+    this.#values.apply(EVICTED.put(EVICTED_KEY, Math.max(oldest, this.#evicted)))
   }
 
   /** Returns whether anything changed. `position` is that of the command's entry. */
@@ -272,7 +272,7 @@ export class HistoryTable {
   #expire(position: number): boolean {
     for (const [topic, at] of [...DELETED.entries(this.#values)])
       if (at < position) this.#values.apply(DELETED.put(topic, null))
-    if (this.#forgotten < position) this.#values.apply(FORGOTTEN.put(FORGOTTEN_KEY, null))
+    if (this.#evicted < position) this.#values.apply(EVICTED.put(EVICTED_KEY, null))
     const gone = this.segments.slice(0, this.#indexFrom(position))
     for (const { firstPosition } of gone)
       this.#values.apply(SEGMENTS.put(String(firstPosition), null))

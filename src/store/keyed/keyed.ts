@@ -144,7 +144,7 @@ export class KeyedTable implements KeyedView {
    * Removes a group's progress, so that it resumes from its consumer offsets. Returns false if it
    * had none.
    */
-  forget(topic: string, group: string): boolean {
+  clear(topic: string, group: string): boolean {
     const progress = this.#all.size === 0 ? undefined : this.#all.get(`${topic}@${group}`)
     if (progress === undefined) return false
     for (const key of progress.keys.keys()) this.#put(progress, key, null)
@@ -157,7 +157,7 @@ export class KeyedTable implements KeyedView {
   remove(group: string | undefined, topic: string | undefined): void {
     for (const each of this.#all.values())
       if ((group ?? each.group) === each.group && (topic ?? each.topic) === each.topic)
-        this.forget(each.topic, each.group)
+        this.clear(each.topic, each.group)
   }
 
   capture(into: KeyValueChange[]): void {

@@ -47,7 +47,7 @@ function apply(tables: Needs, { change }: { change: KeyedChange }, { timeMs }: E
     if (isBlocked || offsetOf(tables, queue) !== offset) return false
   }
   if (!tables.keyed.change(change, timeMs)) return false
-  for (const [queueId] of change.expected) tables.orders.forget({ group, topic, queueId })
+  for (const [queueId] of change.expected) tables.orders.clear({ group, topic, queueId })
   for (const [queueId, offset] of change.offsets)
     putOffset(tables, { group, topic, queueId }, offset)
   return true
@@ -92,7 +92,7 @@ export const keyedTable = {
   },
   groupDeleted: ({ keyed }, group) => keyed.remove(group, undefined),
   offsetsDeleted: ({ keyed }, group, topic) => keyed.remove(group, topic),
-  progressReplaced: ({ keyed }, topic, group) => keyed.forget(topic, group),
+  progressReplaced: ({ keyed }, topic, group) => keyed.clear(topic, group),
   isDelivering: ({ keyed }, topic, group, sinceMs) =>
     (keyed.find(topic, group)?.timeMs ?? Number.NEGATIVE_INFINITY) >= sinceMs,
   ordersTopic,

@@ -69,12 +69,12 @@ export class LightCheckpoint {
   }
 
   /** Deletes the queue's record. */
-  forget(queue: LightQueue): void {
+  deleteRecord(queue: LightQueue): void {
     if (queue.saved !== Saved.nowhere) this.#gone.push(lightKey(queue))
   }
 
   /** Deletes blocks that end at `until` or before. */
-  forgetBlocks(queue: LightQueue, until: number): void {
+  deleteBlocks(queue: LightQueue, until: number): void {
     for (let block = blockOf(queue.minOffset); (block + 1) * BLOCK_UNITS <= until; block++)
       this.#gone.push(blockKey(queue.name, block))
   }
@@ -87,7 +87,7 @@ export class LightCheckpoint {
     const records = this.#records
     this.#untilRenewal = Math.max(JOURNAL_SHARE, Math.ceil(JOURNAL_MIN / records.count))
     if (this.#renewing === this.#renewingUntil) {
-      this.#journal.forget(this.#renewedUntil)
+      this.#journal.trim(this.#renewedUntil)
       this.#renewedUntil = this.#journal.sequence
       this.#renewing = 0
       this.#renewingUntil = records.queues.end

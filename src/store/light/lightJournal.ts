@@ -56,7 +56,7 @@ export class LightJournal {
   }
 
   /** The next capture deletes records before `sequence`: their queues have records of their own. */
-  forget(sequence: number): void {
+  trim(sequence: number): void {
     this.#until = sequence
   }
 

@@ -233,7 +233,7 @@ export class LightTable implements LightView {
   }
 
   /** Deletes all offsets of the group. */
-  forgetOffsets(group: string): void {
+  deleteOffsets(group: string): void {
     for (const queue of this.all()) {
       const reader = queue.readerOf(group)
       if (reader === null || reader.offset < 0) continue
@@ -244,7 +244,7 @@ export class LightTable implements LightView {
   }
 
   /** Removes the queues of all lite topics of a parent. */
-  forgetParent(parent: string): void {
+  removeParent(parent: string): void {
     for (const queue of this.all(lightQueueOf(parent, ''))) this.#remove(queue)
   }
 
@@ -262,17 +262,17 @@ export class LightTable implements LightView {
     this.#gaps.remove(queue.name)
     for (let reader = queue.readers; reader !== null; reader = reader.next)
       for (const client of reader.clients) this.#leave(client, queue, false)
-    this.#checkpoint.forgetBlocks(queue, queue.maxOffset)
-    this.#checkpoint.forget(queue)
+    this.#checkpoint.deleteBlocks(queue, queue.maxOffset)
+    this.#checkpoint.deleteRecord(queue)
     if (queue.nextOffset <= end) queue.nextOffset = 0
     // The journal still has messages under the old number.
     queue.beginAnew(++this.#records.lastNumber)
-    this.forgetEmpty(queue)
+    this.removeIfEmpty(queue)
   }
 
   #prune(queue: LightQueue): void {
     queue.pruneReaders()
-    this.forgetEmpty(queue)
+    this.removeIfEmpty(queue)
   }
 
   /** Advances the queue's start if its first messages were trimmed from the log. */
@@ -281,7 +281,7 @@ export class LightTable implements LightView {
     const start = this.startPosition
     if (queue.first === NO_UNIT || units.position(queue.first) >= start) return
     while (queue.first !== NO_UNIT && units.position(queue.first) < start) queue.drop()
-    this.#checkpoint.forgetBlocks(queue, queue.memoryFrom)
+    this.#checkpoint.deleteBlocks(queue, queue.memoryFrom)
     queue.minOffset = queue.memoryFrom
     this.#checkpoint.note(queue)
   }
@@ -357,13 +357,13 @@ export class LightTable implements LightView {
   }
 
   /** Removes a queue that has no messages, no readers and no pending message. */
-  forgetEmpty(queue: LightQueue): void {
+  removeIfEmpty(queue: LightQueue): void {
     if (queue.isGone) return
     // A message that this leader has appended, and that is not applied yet, decides where the queue
     // begins; the next one must follow it.
     const isAwaited = queue.nextOffset > queue.maxOffset
     if (!queue.isEmpty || isAwaited) return
-    this.#checkpoint.forget(queue)
+    this.#checkpoint.deleteRecord(queue)
     this.#records.remove(queue.record)
   }
 }

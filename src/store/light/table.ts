@@ -36,7 +36,7 @@ function drop({ light, orders }: Needs, { drops }: { drops: readonly LightDrop[]
   for (const drop of drops) {
     const groups = light.groupsOf(drop.name)
     if (!light.drop(drop)) continue
-    for (const group of groups) orders.forget({ group, topic: drop.name, queueId: 0 })
+    for (const group of groups) orders.clear({ group, topic: drop.name, queueId: 0 })
     any = true
   }
   return any
@@ -73,7 +73,7 @@ export const lightTable = {
   },
   deletingTopic({ topics, light, orders }, topic) {
     if (topicTypeOf(topics.get(topic)) !== 'LITE') return
-    light.forgetParent(topic)
+    light.removeParent(topic)
     orders.removeLite(topic)
   },
   groupDeleted: ({ light }, group) => light.endGroup(group),

@@ -109,7 +109,7 @@ export function deleteOffsets(
 ): boolean {
   const { light, offsetRecords } = tables
   let any = false
-  if (topic === undefined && group !== undefined) light.forgetOffsets(group)
+  if (topic === undefined && group !== undefined) light.deleteOffsets(group)
   if (topic !== undefined && light.has(topic))
     for (const each of group === undefined ? light.groupsOf(topic) : [group])
       any = light.putOffset(each, topic, -1) || any

@@ -61,5 +61,5 @@ export const popOrderTable = {
   save: ({ orders }, into) => orders.records.save(into),
   groupDeleted: ({ orders }, group) => orders.remove(group, undefined),
   offsetsDeleted: ({ orders }, group, topic) => orders.remove(group, topic),
-  offsetReset: ({ orders }, queue) => orders.forget(queue)
+  offsetReset: ({ orders }, queue) => orders.clear(queue)
 } satisfies Table<Needs>

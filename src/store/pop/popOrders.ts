@@ -142,7 +142,7 @@ export class PopOrderTable {
   }
 
   /** Removes the batch, because the group's offset was set. Returns false if there was none. */
-  forget(queue: PopQueueRef): boolean {
+  clear(queue: PopQueueRef): boolean {
     return this.records.delete(orderName(queue))
   }
 

@@ -94,7 +94,7 @@ export class QueueFiles {
       this.#named.delete(path)
     }
     await this.write(queue, firstUnit, bytes)
-    this.forgetBlock(queue, firstUnit)
+    this.evictBlock(queue, firstUnit)
   }
 
   /** The units [from, to) were written by an earlier process: the next `syncAll` includes them. */
@@ -202,7 +202,7 @@ export class QueueFiles {
   }
 
   /** Drops the block from the cache, because it changed in the file or is not valid. */
-  forgetBlock(queue: ConsumeQueue, first: number): void {
+  evictBlock(queue: ConsumeQueue, first: number): void {
     this.#blocks.delete(blockKey(queue, first))
   }
 

@@ -101,7 +101,7 @@ export class DerivedRepair {
     }
     const blocks = addTo(this.#blocks, queue, first)
     this.#blockCount += 1
-    this.#host.files.forgetBlock(queue, first)
+    this.#host.files.evictBlock(queue, first)
     // Log one line per queue: a lost file has many blocks.
     if (blocks.size === 1) {
       const { topic, queueId } = queue

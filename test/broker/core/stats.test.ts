@@ -19,7 +19,7 @@ t.test('statistics show a minute, an hour and a day as the original samples them
   t.equal(stats.find('QUEUE_PUT_SIZE', 'T@0')?.value, 30_000)
   t.equal(stats.find('TOPIC_PUT_NUMS', 'U'), null)
   t.equal(stats.putTotal, 300)
-  stats.forgetTopic('T')
+  stats.removeTopic('T')
   t.equal(stats.find('QUEUE_PUT_SIZE', 'T@0'), null)
   stats.stop()
 })

@@ -126,7 +126,7 @@ t.test('delays and retries', async t => {
     t.equal(count('TOPIC_PUT_NUMS', '%DLQ%BG'), 1, 'a send of its own is one')
     t.equal(puts.value, before + 1)
     t.equal(count('SNDBCK2DLQ_TIMES', 'me@BT@BG@SEND_BACK_TO_DLQ'), 1)
-    broker.stats.forgetGroup('BG')
+    broker.stats.removeGroup('BG')
     t.equal(count('SNDBCK2DLQ_TIMES', 'me@BT@BG@SEND_BACK_TO_DLQ'), undefined)
   })
 

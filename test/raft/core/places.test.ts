@@ -56,7 +56,7 @@ t.test('many entries go through without a growing list', async t => {
   const known = places(1 << 30, 100)
   for (let index = 5; index <= 10_000; index++) {
     known.add(index * 64, 64, index)
-    known.forgetBefore(index - 10)
+    known.evictBefore(index - 10)
   }
   t.equal(known.recentFrom, 9901)
   t.same([known.positionAt(9901), known.headerCrcAt(9901)], [9901 * 64, 9901])

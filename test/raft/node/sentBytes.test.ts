@@ -16,7 +16,7 @@ t.test('bytes passed to a socket are retained until the socket has written them'
   t.equal(blocks.freeBytes, 3000)
   const lost = blocks.take(1000)
   sent.given([lost])
-  sent.forget()
+  sent.abandon()
   sent.given([blocks.take(1000)])
   sent.waiting(0)
   t.equal(blocks.freeBytes, 2000, 'what a broken connection had is not used again')

@@ -15,7 +15,7 @@ type Needs = Pick<CoreContext, 'store' | 'storeHost'>
 /** Maximum number of latest messages per lookup. */
 const PLACES_MAX = 8_192
 /** Maximum number of tombstones that one command removes, at up to 450 bytes each. */
-const FORGOTTEN_MAX = 128
+const EVICTIONS_MAX = 128
 /** Maximum time a tombstone is retained for a consumer group, from its store time, in ms. */
 const TOMBSTONE_MS_MAX = 7 * 86_400_000
 
@@ -89,7 +89,7 @@ export async function* lastCopies(
     const commands = []
     while (lasts.length > 0)
       commands.push(
-        store.execute({ type: 'forgetKeys', topic, lasts: lasts.splice(0, FORGOTTEN_MAX) })
+        store.execute({ type: 'forgetKeys', topic, lasts: lasts.splice(0, EVICTIONS_MAX) })
       )
     await Promise.all(commands)
   }

@@ -17,7 +17,7 @@ import { type GroupSettings, POP_MESSAGES_MAX } from '../../../store/index.ts'
 import { gatewayValues } from '../../consume/gateways/rooms.ts'
 import { liteGroupOf } from '../../consume/lite/index.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
-import { forgetAwaited } from '../../metadata/groups/index.ts'
+import { removeAwaited } from '../../metadata/groups/index.ts'
 import { TOPIC_QUEUES_MAX } from '../../metadata/topics/index.ts'
 import type { AdminContext } from '../context.ts'
 import {
@@ -124,13 +124,13 @@ export async function removeGroup(
     .map(each => ({ cause: 'command' as const, groups: [group], ...each }))
   const command = { type: 'deleteGroup', group, cleanOffsets } as const
   const { changed } = await store.losses.execute(command, lost)
-  if (cleanOffsets) broker.resets.forget({ group })
+  if (cleanOffsets) broker.resets.remove({ group })
   // Otherwise the next member of a shared subscription would get all messages since its start.
   const shares = gatewayValues(SHARES_SPACE)
   if (shares.has(broker.store.tables, group)) await broker.store.execute(shares.put(group, null))
-  await broker.forbidden.forget({ group })
-  await forgetAwaited(broker.store, (_, waiting) => waiting === group)
-  if (broker.config.values.autoDeleteUnusedStats) broker.stats.forgetGroup(group)
+  await broker.forbidden.remove({ group })
+  await removeAwaited(broker.store, (_, waiting) => waiting === group)
+  if (broker.config.values.autoDeleteUnusedStats) broker.stats.removeGroup(group)
   if (changed)
     broker.logger.info('Subscription group deleted', { group, cleanOffsets, by: caller.address })
 }

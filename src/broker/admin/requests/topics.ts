@@ -23,7 +23,7 @@ import {
 import { gatewayValues } from '../../consume/gateways/rooms.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import { StatName } from '../../core/stats/index.ts'
-import { forgetAwaited } from '../../metadata/groups/index.ts'
+import { removeAwaited } from '../../metadata/groups/index.ts'
 import { isStatic, mappingDetailOf, type StaticTopic } from '../../metadata/staticTopics/index.ts'
 import { isLiteParent, ownerOfGroupName, queueCount } from '../../metadata/topics/index.ts'
 import type { AdminContext } from '../context.ts'
@@ -145,10 +145,10 @@ export async function removeTopic(
   // In-flight messages may have timed out meanwhile and recreated their retry topics.
   await deleteRetryTopics(topic, groups, broker)
   await deleteRetained(topic, broker)
-  broker.resets.forget({ topic })
-  await broker.forbidden.forget({ topic })
-  await forgetAwaited(broker.store, awaited => awaited === topic)
-  if (broker.config.values.autoDeleteUnusedStats) broker.stats.forgetTopic(topic)
+  broker.resets.remove({ topic })
+  await broker.forbidden.remove({ topic })
+  await removeAwaited(broker.store, awaited => awaited === topic)
+  if (broker.config.values.autoDeleteUnusedStats) broker.stats.removeTopic(topic)
   if (changed) broker.logger.info('Topic deleted', { topic, by: caller.address })
 }
 

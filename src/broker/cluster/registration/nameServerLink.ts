@@ -121,7 +121,7 @@ export class NameServerLink {
 
   /** Removes this broker from the routes if it is listed. Resolves after 3 s at most. */
   async unregister(): Promise<void> {
-    this.#forget()
+    this.#clearPending()
     if (!this.#isRegistered) return
     this.#isRegistered = false
     this.otherLog = null
@@ -142,7 +142,7 @@ export class NameServerLink {
   close(): void {
     this.#isOpen = false
     this.#retry?.cancel()
-    this.#forget()
+    this.#clearPending()
   }
 
   /** Registers again soon: a name server that was restarted knows no broker. */
@@ -156,7 +156,7 @@ export class NameServerLink {
     })
   }
 
-  #forget(): void {
+  #clearPending(): void {
     this.#isTableDue = false
     this.#topics.clear()
     for (const tell of this.#waiting.splice(0)) tell()

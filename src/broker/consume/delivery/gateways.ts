@@ -15,7 +15,7 @@ const SILENT_MS = 10_000
 /** The same timeout if its connection has closed. */
 const GONE_MS = 3_000
 /** Silence after which other gateways no longer wait for its messages, ms. */
-const FORGET_MS = 15_000
+const EVICT_MS = 15_000
 
 interface Report {
   atMs: number
@@ -104,7 +104,7 @@ export class Gateways {
       if (silentMs < (report.connection?.closed === true ? GONE_MS : SILENT_MS)) continue
       if (report.isReleased !== true) this.#release(gateway)
       report.isReleased = true
-      if (silentMs >= FORGET_MS) this.#reports.delete(gateway)
+      if (silentMs >= EVICT_MS) this.#reports.delete(gateway)
     }
   }
 }

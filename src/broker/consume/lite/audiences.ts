@@ -203,16 +203,16 @@ export class Subscribers {
     this.#wakeOne(subscriber)
   }
 
-  forget(group: string, clientId: string): void {
+  remove(group: string, clientId: string): void {
     const clients = this.#byClient.get(group)
     if (clients?.delete(clientId) === true && clients.size === 0) this.#byClient.delete(group)
   }
 
   /** Evicts clients without a request since `beforeMs`. */
-  forgetSilent(beforeMs: number): void {
+  removeIdle(beforeMs: number): void {
     for (const [group, clients] of this.#byClient)
       for (const [clientId, { seenMs, waiting }] of clients)
-        if (seenMs < beforeMs && waiting.size === 0) this.forget(group, clientId)
+        if (seenMs < beforeMs && waiting.size === 0) this.remove(group, clientId)
   }
 
   /** Notifies all groups of a lite topic of its new message. */

@@ -105,7 +105,7 @@ export class LiteExpiry {
       if (Math.max(seenMs, this.#startedMs) > beforeMs) continue
       await this.#subscriptions.remove(group, id)
     }
-    this.#subscribers().forgetSilent(beforeMs)
+    this.#subscribers().removeIdle(beforeMs)
   }
 
   /** Returns the lifetimes by parent. */

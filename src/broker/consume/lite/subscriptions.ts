@@ -197,7 +197,7 @@ export class LiteSubscriptions {
   async remove(group: string, clientId: string): Promise<void> {
     const { store } = this.#broker
     const client = store.tables.light.client(group, clientId)
-    this.#subscribers().forget(group, clientId)
+    this.#subscribers().remove(group, clientId)
     if (client === undefined) return
     const names = Array.from(client.queues, ({ name }) => name)
     for (let at = 0; at < names.length; at += REMOVED_AT_ONCE) {

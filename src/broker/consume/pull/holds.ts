@@ -44,7 +44,7 @@ export class PullHolds {
     this.#polls = new LongPolls(clock, store, room, {
       lookMs: LOOK_MS,
       isOver: (pull, nowMs) => pull.deadlineMs <= nowMs || pull.unchecked,
-      left: pull => this.#forget(pull),
+      left: pull => this.#remove(pull),
       again: pull => this.#again(pull)
     })
   }
@@ -114,7 +114,7 @@ export class PullHolds {
     }
   }
 
-  #forget(pull: Pull): void {
+  #remove(pull: Pull): void {
     const queues = this.#topics.get(pull.topic)
     const waiting = queues?.get(pull.queueId)
     if (queues === undefined || waiting?.delete(pull) !== true || waiting.size > 0) return

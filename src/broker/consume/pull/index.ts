@@ -21,7 +21,7 @@ export function pulling(
         // Their queues may continue on another broker.
         for (const topic of tables.staticTopics) holds.wake(topic)
         for (const { group, topic, queueId } of offsetsBack)
-          stats.forgetPulled(group, topic, queueId)
+          stats.clearPulled(group, topic, queueId)
       })
     },
     stop() {

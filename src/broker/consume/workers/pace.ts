@@ -14,7 +14,7 @@ const LONG_MS_MAX = 3_600_000
  */
 export class Pace {
   /** Time from which its state equals that of a new limiter, so that it can be evicted. */
-  forgetMs = 0
+  expiresMs = 0
   /** Time at which the last permit was due. */
   #lastMs: number
   /** Ends of the short and the long retry schedule. */
@@ -38,7 +38,7 @@ export class Pace {
       nextMs = sinceMs - Math.floor(SLACK_MS / intervalMs) * intervalMs
     const count = Math.max(0, Math.min(wanted, Math.floor((nowMs - nextMs) / intervalMs) + 1))
     if (count > 0) this.#lastMs = nextMs + (count - 1) * intervalMs
-    this.forgetMs = Math.max(this.nextMs(intervalMs) + SLACK_MS, this.#shortMs, this.#longMs)
+    this.expiresMs = Math.max(this.nextMs(intervalMs) + SLACK_MS, this.#shortMs, this.#longMs)
     return count
   }
 
@@ -54,7 +54,7 @@ export class Pace {
       atMs = Math.max(atMs, Math.min(this.#longMs, nowMs + LONG_MS_MAX))
       this.#longMs = atMs + intervalMs
     }
-    this.forgetMs = Math.max(this.forgetMs, atMs + intervalMs)
+    this.expiresMs = Math.max(this.expiresMs, atMs + intervalMs)
     return atMs - nowMs
   }
 }

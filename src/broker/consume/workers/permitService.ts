@@ -87,8 +87,8 @@ export class PermitService {
   lead(term: LeaderTerm): void {
     const { store } = this.#broker
     this.#ledMs = store.raft.timeMs()
-    term.every(SWEEP_MS, () => this.#forget(store.raft.timeMs()))
-    term.onEnd(() => this.#forget(Number.POSITIVE_INFINITY))
+    term.every(SWEEP_MS, () => this.#sweep(store.raft.timeMs()))
+    term.onEnd(() => this.#sweep(Number.POSITIVE_INFINITY))
   }
 
   handlers(): Handler<ConsumeContext>[] {
@@ -225,16 +225,16 @@ export class PermitService {
   }
 
   /** Completes all held requests. Evicts the limiters of deleted groups, and expired ones. */
-  #forget(timeMs: number): void {
+  #sweep(timeMs: number): void {
     for (const [group, limited] of this.#groups) {
       const isDeleted = this.#broker.groups.find(group) === undefined
       const nowMs = isDeleted ? Number.POSITIVE_INFINITY : timeMs
       const { keys, waiters, pace, team } = limited
       limited.timer?.cancel()
       for (const waiter of waiters.splice(0)) waiter.respond(0)
-      for (const [key, { forgetMs }] of keys)
-        if (forgetMs <= nowMs && keys.delete(key)) this.#shares.remove(team)
-      if (keys.size === 0 && (pace?.forgetMs ?? 0) <= nowMs) this.#groups.delete(group)
+      for (const [key, { expiresMs }] of keys)
+        if (expiresMs <= nowMs && keys.delete(key)) this.#shares.remove(team)
+      if (keys.size === 0 && (pace?.expiresMs ?? 0) <= nowMs) this.#groups.delete(group)
     }
   }
 }

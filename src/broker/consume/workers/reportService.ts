@@ -69,8 +69,8 @@ export class ReportService {
 
   lead(term: LeaderTerm): void {
     const { clock } = this.#broker.platform
-    term.every(SWEEP_MS, () => this.#forget(clock.monotonicMs()))
-    term.onEnd(() => this.#forget(Number.POSITIVE_INFINITY))
+    term.every(SWEEP_MS, () => this.#removeExpired(clock.monotonicMs()))
+    term.onEnd(() => this.#removeExpired(Number.POSITIVE_INFINITY))
   }
 
   handlers(): Handler<ConsumeContext>[] {
@@ -186,7 +186,7 @@ export class ReportService {
     reports.delete(name)
   }
 
-  #forget(nowMs: number): void {
+  #removeExpired(nowMs: number): void {
     for (const [group, { reports }] of this.#groups) {
       for (const [name, { untilMs }] of reports)
         if (untilMs <= nowMs) this.#remove(group, reports, name)

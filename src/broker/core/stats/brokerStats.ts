@@ -195,20 +195,20 @@ export class BrokerStats {
     const nowMs = this.#dates.wallMs()
     for (const items of this.#items.values())
       for (const item of items.values()) item.sample(this.#round, nowMs)
-    if (this.#round % SAMPLES_PER_HOUR === 0) this.#forgetIdle()
+    if (this.#round % SAMPLES_PER_HOUR === 0) this.#evictIdle()
   }
 
   /**
    * Evicts idle items. Otherwise programs that use a new group name at each start would fill the
    * table. RocketMQ does so only if `maxStatsIdleTimeInMinutes` is set.
    */
-  #forgetIdle(): void {
+  #evictIdle(): void {
     for (const [name, items] of this.#items)
       for (const [key, item] of items)
         if (item.isIdle && !name.startsWith('BROKER_')) this.#drop(items, key)
-    forgetIdleQueues(this.#puts)
+    evictIdleQueues(this.#puts)
     for (const [group, topics] of this.#gets) {
-      forgetIdleQueues(topics)
+      evictIdleQueues(topics)
       if (topics.size === 0) this.#gets.delete(group)
     }
   }
@@ -328,7 +328,7 @@ export class BrokerStats {
   }
 
   /** Clears the delivered offset of a group whose offset was reset. */
-  forgetPulled(group: string, topic: string, queueId: number): void {
+  clearPulled(group: string, topic: string, queueId: number): void {
     const stats = this.#gets.get(group)?.get(topic)?.[queueId]
     if (stats !== undefined) stats.nextOffset = -1
   }
@@ -395,7 +395,7 @@ export class BrokerStats {
   }
 
   /** Removes the statistics of a deleted topic (autoDeleteUnusedStats). */
-  forgetTopic(topic: string): void {
+  removeTopic(topic: string): void {
     this.#puts.delete(topic)
     this.sizes.delete(topic)
     for (const topics of this.#gets.values()) topics.delete(topic)
@@ -404,7 +404,7 @@ export class BrokerStats {
   }
 
   /** Removes the statistics of a deleted group (autoDeleteUnusedStats). */
-  forgetGroup(group: string): void {
+  removeGroup(group: string): void {
     this.#gets.delete(group)
     for (const items of this.#items.values())
       for (const key of items.keys())
@@ -417,7 +417,7 @@ export class BrokerStats {
   }
 }
 
-function forgetIdleQueues(topics: Map<string, { queueNums: StatItem }[]>): void {
+function evictIdleQueues(topics: Map<string, { queueNums: StatItem }[]>): void {
   for (const [topic, queues] of topics) {
     queues.forEach((stats, queueId) => {
       if (stats.queueNums.isIdle) delete queues[queueId]

@@ -37,7 +37,7 @@ export async function awaitTopics(store: Store, group: string, topics: string[])
 }
 
 /** Removes the pairs of deleted topics or groups. Rejects like `Store.execute`. */
-export async function forgetAwaited(
+export async function removeAwaited(
   store: Store,
   isDeleted: (topic: string, group: string) => boolean
 ): Promise<void> {

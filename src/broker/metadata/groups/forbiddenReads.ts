@@ -36,7 +36,7 @@ export class ForbiddenReads {
   }
 
   /** Removes the bans of a deleted group or topic. */
-  async forget(of: { group?: string; topic?: string }): Promise<void> {
+  async remove(of: { group?: string; topic?: string }): Promise<void> {
     for (const [group, topics] of this.byGroup())
       for (const topic of topics)
         if (of.group === group || of.topic === topic) await this.set(group, topic, false)

@@ -9,7 +9,7 @@ import { NotLeaderError } from '../../../raft/index.ts'
 import type { GroupSettings, Store } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
-import { forgetAwaited } from './awaitedTopics.ts'
+import { removeAwaited } from './awaitedTopics.ts'
 import { newGroup, UnusedGroups } from './unusedGroups.ts'
 
 /** Pause after a search that found no unused group, ms. */
@@ -144,7 +144,7 @@ export class GroupService {
       // intervene.
       const unused = found.filter(group => this.#unused.isUnused(group))
       await Promise.all(unused.map(group => this.#remove(group, cleanOffsets)))
-      await forgetAwaited(this.#store, (_, group) => this.find(group) === undefined)
+      await removeAwaited(this.#store, (_, group) => this.find(group) === undefined)
       if (unused.length > 0)
         this.#logger.info('Evicted unused groups to free capacity', { groups: unused.length })
       else this.#clearAgainMs = this.#clock.monotonicMs() + LOOK_AGAIN_MS

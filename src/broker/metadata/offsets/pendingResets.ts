@@ -59,7 +59,7 @@ export class PendingResets {
   }
 
   /** Removes the resets of a deleted topic or group. */
-  forget(of: { group?: string; topic?: string }): void {
+  remove(of: { group?: string; topic?: string }): void {
     for (const key of RESETS.keys(this.#store.tables)) {
       const [topic, group] = key.split('@')
       if (of.topic === topic || of.group === group) this.#end(key)

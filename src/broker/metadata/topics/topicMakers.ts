@@ -18,7 +18,7 @@ export class TopicMakers implements SharesView {
       if (topics)
         for (const topic of this.#pending)
           if (store.tables.topics.has(topic)) this.#pending.delete(topic)
-      for (const topic of deletedTopics) this.#forgetMissing(topic)
+      for (const topic of deletedTopics) this.#removeIfMissing(topic)
     })
   }
 
@@ -45,10 +45,10 @@ export class TopicMakers implements SharesView {
   /** Ends a creation, successful or not. */
   settled(topic: string): void {
     this.#pending.delete(topic)
-    this.#forgetMissing(topic)
+    this.#removeIfMissing(topic)
   }
 
-  #forgetMissing(topic: string): void {
+  #removeIfMissing(topic: string): void {
     const host = this.#hosts.get(topic)
     if (host === undefined || this.#pending.has(topic) || this.#store.tables.topics.has(topic))
       return

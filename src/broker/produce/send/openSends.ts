@@ -227,7 +227,7 @@ export class OpenSends {
    */
   leadsNoMore(): void {
     for (const open of this.#inOrder) {
-      if (!open.isStored) this.#forget(open)
+      if (!open.isStored) this.#remove(open)
       for (const send of open.waiting.splice(0)) this.#outcome.fail(send, 'notLeader')
     }
   }
@@ -296,7 +296,7 @@ export class OpenSends {
     if (waiter instanceof BatchSendWaiter)
       waiter.batchPhysicalOffsets =
         attempt?.batchPhysicalOffsets ?? found.map(open => open.messages[0]!.physicalOffset)
-    for (const open of found) if (open.senders === null) this.#forget(open)
+    for (const open of found) if (open.senders === null) this.#remove(open)
     this.#logger.debug('Retried send deduplicated: responding with its first result', {
       topic: message.topic,
       key: message.key
@@ -336,7 +336,7 @@ export class OpenSends {
     return open
   }
 
-  #forget(open: OpenSend): void {
+  #remove(open: OpenSend): void {
     const { name } = open.messages[0]!
     const others = this.#byName.get(name)
     const at = others?.indexOf(open) ?? -1
@@ -358,9 +358,9 @@ export class OpenSends {
         }
       if (open.senders !== null && open.isStored && isBacklogRead) {
         if (open.senders.every(({ closed }) => closed)) open.senders = null
-        else this.#forget(open)
+        else this.#remove(open)
       }
-      if (open.untilMs <= nowMs && open.waiting.length === 0) this.#forget(open)
+      if (open.untilMs <= nowMs && open.waiting.length === 0) this.#remove(open)
       else if (this.#byName.get(open.messages[0]!.name)?.includes(open) === true) kept.push(open)
     }
     this.#inOrder = kept
