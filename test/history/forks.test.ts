@@ -39,8 +39,8 @@ t.test('both branches go on in one bucket, and each reads its own messages', asy
   const { selfId } = first.store.raft.status()
   await halt(first)
   await cp(directory, copy, { recursive: true })
-  const founder = { platform, logger: silentLogger, selfId, raftAddress: '127.0.0.1:1' }
-  await promoteSlave({ ...founder, directory: copy })
+  const bootstrapMember = { platform, logger: silentLogger, selfId, raftAddress: '127.0.0.1:1' }
+  await promoteSlave({ ...bootstrapMember, directory: copy })
   const changed: string[] = []
   const branches = Object.entries({ old: await start(directory), new: await start(copy, changed) })
   await Promise.all(branches.map(([name, broker]) => offload(broker, name)))

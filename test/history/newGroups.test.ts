@@ -115,9 +115,15 @@ t.test('a reader lives through a restore from the bucket to a point in time', as
   await halt(old)
 
   const directory = newDirectory()
-  const founder = { platform, logger: silentLogger, directory, selfId, raftAddress: '127.0.0.1:1' }
+  const bootstrapMember = {
+    platform,
+    logger: silentLogger,
+    directory,
+    selfId,
+    raftAddress: '127.0.0.1:1'
+  }
   const plan = await planBackupRestore(target, untilMs)
-  await restoreBackup({ ...founder, target, plan, progress() {} })
+  await restoreBackup({ ...bootstrapMember, target, plan, progress() {} })
   const heir = await startBroker(t, { ...SMALL_HISTORY, storePathRootDir: directory }, options)
   await serving(heir)
   const fresh = ['a', 'b', 'c']
@@ -156,8 +162,14 @@ t.test('a restored group drops what the old one has expired since the restore po
   await halt(old)
 
   const directory = newDirectory()
-  const founder = { platform, logger: silentLogger, directory, selfId, raftAddress: '127.0.0.1:1' }
-  await restoreBackup({ ...founder, target, plan, progress() {} })
+  const bootstrapMember = {
+    platform,
+    logger: silentLogger,
+    directory,
+    selfId,
+    raftAddress: '127.0.0.1:1'
+  }
+  await restoreBackup({ ...bootstrapMember, target, plan, progress() {} })
   const heir = await startBroker(t, { ...SMALL_HISTORY, storePathRootDir: directory }, options)
   await serving(heir)
   await until(() => /is missing/.test(heir.store.history.status?.indexProblem ?? ''))

@@ -212,8 +212,8 @@ export class SimCluster {
   async #startBroker(process: SimProcess): Promise<void> {
     const { machine, platform } = process
     const { plan } = this
-    const isFounder = this.brokers.indexOf(machine) < FOUNDERS
-    const known = isFounder ? this.brokers.slice(0, FOUNDERS) : this.brokers
+    const isBootstrapMember = this.brokers.indexOf(machine) < FOUNDERS
+    const known = isBootstrapMember ? this.brokers.slice(0, FOUNDERS) : this.brokers
     const peers = known.map(({ name, ip }) => `${name}-${ip}:${RAFT_PORT}`).join(';')
     const entries = Object.entries({
       brokerClusterName: CLUSTER,

@@ -4,7 +4,7 @@ import { compareText, parsePropertiesFile } from '../../protocol/index.ts'
 import { type ConfigCopy, effectiveText } from './configCopy.ts'
 
 /** `dLegerSelfId` of the three brokers that bootstrap the group. */
-const FOUNDER_IDS = ['n0', 'n1', 'n2'] as const
+const BOOTSTRAP_IDS = ['n0', 'n1', 'n2'] as const
 /** `dLegerSelfId` of brokers that can be added. */
 const FURTHER_IDS = ['n3', 'n4'] as const
 /** Folder of `conf` with one Raft group. */
@@ -153,7 +153,7 @@ export async function readLayout(
       .sort(compareText)
   const brokers = await Promise.all(
     isRaft
-      ? FOUNDER_IDS.map(broker)
+      ? BOOTSTRAP_IDS.map(broker)
       : conf === GROUPS_CONF
         ? (await filesLike(/^broker-(.+)\.conf$/)).map(broker)
         : (await filesLike(/^(.+)\.properties$/)).map(masterOrSlave)

@@ -33,7 +33,7 @@ export function ageApplicants(s: RaftState, count: number): void {
  */
 export function keepsConnection(s: RaftState, hello: ConnectionFacts): boolean {
   const { configuration } = s
-  if (configuration === null || s.onlyFounded || s.beganOtherwise(hello.clusterId)) return true
+  if (configuration === null || s.onlyBootstrapped || s.beganOtherwise(hello.clusterId)) return true
   if (hello.configurationVersion > configuration.version && s.role.kind !== 'leader') return true
   return s.mayBeMember(hello.nodeId, hello.nodeUid)
 }

@@ -168,7 +168,7 @@ export const VoteReason = {
   notUpToDate: 3,
   hearsLeader: 4,
   recovering: 5,
-  notFounded: 6,
+  notBootstrapped: 6,
   unknownCandidate: 7,
   stopped: 8
 } as const

@@ -424,7 +424,7 @@ export class RaftState {
   }
 
   /** Whether it has persisted the bootstrap members but has no entry yet. */
-  get onlyFounded(): boolean {
+  get onlyBootstrapped(): boolean {
     return this.log.configurations.length === 0 && this.clusterId === ''
   }
 

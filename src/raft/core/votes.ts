@@ -149,7 +149,7 @@ export function receiveVote(s: RaftState, from: NodeId, m: VoteMessage): void {
 
 function judge(s: RaftState, m: VoteMessage): VoteReason {
   // R-D7: a candidate with an entry belongs to the group that exists, and its log names the voters.
-  if (s.configuration === null && m.lastIndex === 0) return VoteReason.notFounded
+  if (s.configuration === null && m.lastIndex === 0) return VoteReason.notBootstrapped
   if (!mayBeVoter(s, m)) return VoteReason.unknownCandidate
   if (m.pre ? m.term <= s.term : m.term < s.term) return VoteReason.olderTerm
   // R-E3, R-E4: an active leader is not replaced unless it transfers leadership itself.

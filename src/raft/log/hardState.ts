@@ -4,7 +4,7 @@ import { UnusableLogError } from './errors.ts'
 import { Latency } from './latency.ts'
 import { isShortage, RETRY_SHORTAGE_MS } from './shortage.ts'
 import { SlotFile, type SlotFormat } from './slotFile.ts'
-import type { Founder, HardState } from './types.ts'
+import type { BootstrapMember, HardState } from './types.ts'
 
 /**
  * The hard state is stored in two files (SlotFile). With a single one, damage to the newest slot
@@ -83,9 +83,9 @@ function encode(state: StoredState): Buffer {
   w.string(state.uid)
   w.string(state.clusterId)
   w.string(state.bootId)
-  for (const founder of state.founders) {
-    w.string(founder.id)
-    w.string(founder.uid)
+  for (const member of state.founders) {
+    w.string(member.id)
+    w.string(member.uid)
   }
   w.string(state.install)
   w.string(state.fileIdentity)
@@ -108,13 +108,13 @@ function decode(payload: Buffer): StoredState {
   const commit = r.number()
   const start = { index: r.number(), term: r.number(), headerCrc: r.number(), position: r.number() }
   const flags = r.number()
-  const founderCount = r.number()
+  const memberCount = r.number()
   const vote = r.string()
   const uid = r.string()
   const clusterId = r.string()
   const bootId = r.string()
-  const founders: Founder[] = []
-  for (let i = 0; i < founderCount; i++) founders.push({ id: r.string(), uid: r.string() })
+  const founders: BootstrapMember[] = []
+  for (let i = 0; i < memberCount; i++) founders.push({ id: r.string(), uid: r.string() })
   const install = version < 2 ? '' : r.string()
   const fileIdentity = version < 3 ? '' : r.string()
   return {

@@ -6,7 +6,7 @@ export type { Fault } from '../core/index.ts'
 export type FlushMode = 'sync' | 'async'
 
 /** A member of the group's first configuration (R-D7). */
-export interface Founder {
+export interface BootstrapMember {
   readonly id: string
   /** 32 hexadecimal digits, generated when the member's directory was created. */
   readonly uid: string
@@ -33,7 +33,7 @@ export interface HardState {
   /** '' until the configuration entry with the id is committed. */
   readonly clusterId: string
   /** Empty until the group's first start is complete. */
-  readonly founders: readonly Founder[]
+  readonly founders: readonly BootstrapMember[]
   /**
    * Boot in which the log was last known to be intact. '' makes the next start behave as after a
    * power loss.

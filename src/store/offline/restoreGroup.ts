@@ -16,7 +16,7 @@ export interface RestoreOptions extends CheckOptions {
   readonly plan: RestorePlan
 }
 
-interface Founder
+interface BootstrapMember
   extends Pick<RestoreOptions, 'platform' | 'logger' | 'directory' | 'selfId' | 'raftAddress'> {
   /** Address for clients, if it is known. */
   readonly brokerAddress?: string
@@ -90,7 +90,7 @@ function mustHaveState({ report, firstIndex, cutFrom }: RestorePlan): void {
  * Promotes a slave's store to that of a master: everything in its log counts as committed. Rejects
  * with UnusableLogError if the log is damaged; `restoreGroup` discards the damaged part.
  */
-export async function promoteSlave(options: Founder): Promise<NewGroup> {
+export async function promoteSlave(options: BootstrapMember): Promise<NewGroup> {
   const lock = await lockStore(options.platform.disk, options.directory)
   try {
     return await newGroupOf(options, null)
@@ -99,7 +99,7 @@ export async function promoteSlave(options: Founder): Promise<NewGroup> {
   }
 }
 
-async function newGroupOf(options: Founder, cutFrom: number | null): Promise<NewGroup> {
+async function newGroupOf(options: BootstrapMember, cutFrom: number | null): Promise<NewGroup> {
   const { platform, directory, logger, selfId, raftAddress, brokerAddress = '' } = options
   const { disk, clock, random, host } = platform
   return await makeNewGroup({

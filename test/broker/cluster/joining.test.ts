@@ -38,33 +38,33 @@ t.test('members with raftJoin join and leave automatically', async t => {
     })
   // It founds no group, but waits for one.
   const early = await open(1)
-  const founder = await open(0)
-  await serving(founder)
-  await new TestClient(t, founder.address).send('T', 'first')
+  const bootstrapMember = await open(0)
+  await serving(bootstrapMember)
+  await new TestClient(t, bootstrapMember.address).send('T', 'first')
   const late = await open(2)
-  await until(() => voters(founder) === 'n0,n1,n2')
+  await until(() => voters(bootstrapMember) === 'n0,n1,n2')
   t.notOk(early.isLeader())
 
   await late.stop(() => Promise.resolve(false))
-  t.equal(voters(founder), 'n0,n1,n2', 'one that only restarts stays a member')
+  t.equal(voters(bootstrapMember), 'n0,n1,n2', 'one that only restarts stays a member')
   const again = await open(2)
   await until(() => again.member.hasState())
   await again.stop(() => Promise.resolve(true))
-  t.equal(voters(founder), 'n0,n1', 'one that leaves does not')
+  t.equal(voters(bootstrapMember), 'n0,n1', 'one that leaves does not')
 
   const back = await open(2)
-  await until(() => voters(founder) === 'n0,n1,n2')
+  await until(() => voters(bootstrapMember) === 'n0,n1,n2')
   await halt(back)
   await rm(`${directory}/2`, { recursive: true })
   const emptied = await open(2)
-  await until(() => emptied.member.hasState() && voters(founder) === 'n0,n1,n2')
+  await until(() => emptied.member.hasState() && voters(bootstrapMember) === 'n0,n1,n2')
   t.equal((await new TestClient(t, emptied.address).read('T', 0)).length, 1)
 
   // The last but one voter is needed for its own removal.
   await emptied.stop(() => Promise.resolve(true))
   await early.stop(() => Promise.resolve(true))
-  t.equal(voters(founder), 'n0')
-  t.equal((await new TestClient(t, founder.address).send('T', 'last')).code, 0)
+  t.equal(voters(bootstrapMember), 'n0')
+  t.equal((await new TestClient(t, bootstrapMember.address).send('T', 'last')).code, 0)
 })
 
 t.test(

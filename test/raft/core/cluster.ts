@@ -65,7 +65,7 @@ export class Cluster implements World {
   /** `spares`: further nodes that are no members and list the founders and themselves. */
   addNodes(
     count: number,
-    founded: boolean,
+    bootstrapped: boolean,
     settings: Partial<NodeSettings> = {},
     spares = 0
   ): void {
@@ -83,7 +83,8 @@ export class Cluster implements World {
       brokerAddress: `${id}:10911`,
       priority: 0
     }))
-    for (const id of founded ? ids : []) this.node(id).hard = { ...this.node(id).hard, founders }
+    for (const id of bootstrapped ? ids : [])
+      this.node(id).hard = { ...this.node(id).hard, founders }
     for (const dialer of all)
       for (const acceptor of all)
         if (dialer !== acceptor)

@@ -79,23 +79,23 @@ t.test(
     const cluster = await Cluster.of(t, 3, SMALL)
     await cluster.start()
     const texts: string[] = []
-    const founder = await cluster.leader()
-    const [wiped] = cluster.followersOf(founder) as [TestNode]
+    const bootstrapMember = await cluster.leader()
+    const [wiped] = cluster.followersOf(bootstrapMember) as [TestNode]
     const added = await cluster.further()
     await added.start()
     await until(() => added.logged('waits until it is added'), 'it waits')
     const change = { op: 'add', id: added.id, raftAddress: null, priority: null } as const
-    let response = await founder.raft.changeMembership(change)
+    let response = await bootstrapMember.raft.changeMembership(change)
     // It may have reached only followers so far.
     while (response.refusal === 'notAsked') {
       await cluster.pass(20)
-      response = await founder.raft.changeMembership(change)
+      response = await bootstrapMember.raft.changeMembership(change)
     }
     t.match(response, { refusal: null })
     await until(() => added.raft.status().membership === 'voter', 'it is a voter')
-    await propose(founder, texts, 60)
+    await propose(bootstrapMember, texts, 60)
     await cluster.agreeOn(texts)
-    t.ok(await founder.raft.transferLeadership(added.id))
+    t.ok(await bootstrapMember.raft.transferLeadership(added.id))
     await until(() => added.raft.ready, 'it leads')
     await trim(cluster.nodes)
     await wiped.kill()

@@ -146,32 +146,32 @@ export class Scenario {
   /** All disks are lost. A backup, perhaps of a log before the last fork, becomes a new group. */
   async #restore(): Promise<void> {
     const world = this.#world
-    const [founder, ...others] = world.firstSite
+    const [bootstrapMember, ...others] = world.firstSite
     const backup = this.#dice.pick(this.#backups)
     await this.#work()
     this.#clients.suspendSomeReaders()
     world.step(backup === this.#backups.at(-1) ? 'restore' : 'restore of an earlier log')
     for (const machine of world.brokers) world.wipe(machine)
     this.#checker.restored(backup.beganMs)
-    const process = world.spawn(founder!)
+    const process = world.spawn(bootstrapMember!)
     await restoreBackup({
       platform: process.platform,
       logger: world.logger(process),
       target: backup.target,
       plan: await planBackupRestore(backup.target, null),
       directory: STORE,
-      selfId: founder!.name,
-      raftAddress: `${founder!.ip}:${RAFT_PORT}`,
+      selfId: bootstrapMember!.name,
+      raftAddress: `${bootstrapMember!.ip}:${RAFT_PORT}`,
       openState: directory => world.openState(process, directory),
       progress() {}
     })
-    world.kill(founder!)
-    world.start(founder!)
+    world.kill(bootstrapMember!)
+    world.start(bootstrapMember!)
     await this.#workAfterFork()
     await world.leader()
     for (const machine of world.brokers) world.start(machine)
     for (const { name } of others)
-      await world.mqadmin('raftAddMember', '-b', world.addressOf(founder!), '-i', name)
+      await world.mqadmin('raftAddMember', '-b', world.addressOf(bootstrapMember!), '-i', name)
   }
 
   /** The topic is deleted, and created again by the operator or by the producer's next send. */
