@@ -88,12 +88,12 @@ export class LedgerMQServer extends Server<Listeners> implements CustomTransport
       for (const listen of this.#waiting.splice(0)) listen(client)
       await Promise.all(
         [...this.messageHandlers].map(([topic, handler]) => {
-          const given = { ...consume, group: `${group}-${topic}` }
+          const consumeOptions = { ...consume, group: `${group}-${topic}` }
           const run = (value: unknown, delivery: Delivery): Promise<unknown> =>
             this.#handle(handler, value, delivery)
           return handler.isEventHandler === true
-            ? client.consume(topic, given, run)
-            : client.answer(topic, given, run)
+            ? client.consume(topic, consumeOptions, run)
+            : client.answer(topic, consumeOptions, run)
         })
       )
       callback()

@@ -128,13 +128,13 @@ export interface AddressRange {
 
 /** @throws AuthError */
 export function parseRange(text: string): AddressRange {
-  const [address = '', given, ...more] = text.split('/')
+  const [address = '', prefixLength, ...more] = text.split('/')
   try {
     const ip = encodeAddress(address)
-    const bits = given === undefined ? ip.length * 8 : Number(given)
+    const bits = prefixLength === undefined ? ip.length * 8 : Number(prefixLength)
     if (
       more.length === 0 &&
-      given !== '' &&
+      prefixLength !== '' &&
       Number.isInteger(bits) &&
       bits >= 0 &&
       bits <= ip.length * 8

@@ -39,9 +39,10 @@ export async function runQuickstart(
     if (run === null)
       throw new Error(`unknown program ${className}: use ${PREFIX}Producer or ${PREFIX}Consumer`)
     if (argv.length > 0) throw new Error(`${program} takes no arguments, not "${argv.join(' ')}"`)
-    const given = io.env['NAMESRV_ADDR'] ?? ''
-    if (given.trim() === '') throw new Error('set NAMESRV_ADDR to the host:port of a name server')
-    const nameServers = [...parseNameServers(given)]
+    const addresses = io.env['NAMESRV_ADDR'] ?? ''
+    if (addresses.trim() === '')
+      throw new Error('set NAMESRV_ADDR to the host:port of a name server')
+    const nameServers = [...parseNameServers(addresses)]
     return await run(io, nameServers, options)
   } catch (error) {
     io.stderr(`${program}: ${reasonOf(error)}\n`)

@@ -47,8 +47,8 @@ export function temporaryAddress(isTopic: boolean, id: string): string {
   return `temporary-${isTopic ? 'topic' : 'queue'}:${id}`
 }
 
-export function capabilitiesOf(given: string | readonly string[] | null): readonly string[] {
-  return typeof given === 'string' ? [given] : (given ?? [])
+export function capabilitiesOf(value: string | readonly string[] | null): readonly string[] {
+  return typeof value === 'string' ? [value] : (value ?? [])
 }
 
 /** Returns the consumer group that reads a queue. No two queues share one, nor its messages. */

@@ -276,10 +276,10 @@ export class Conversation {
   async #makeTemporary(
     link: Link,
     ending: 'receiver_close' | 'sender_close',
-    { capabilities: given, durable }: Terminus
+    { capabilities: offered, durable }: Terminus
   ): Promise<{ readonly address: string }> {
     await this.#access.permit('create a temporary destination')
-    const capabilities = capabilitiesOf(given)
+    const capabilities = capabilitiesOf(offered)
     const isTopic = capabilities.includes('temporary-topic')
     const text = temporaryAddress(isTopic, this.#context.newId())
     const fields = {

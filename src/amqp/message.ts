@@ -92,9 +92,9 @@ export function readSent(bytes: Buffer, nowMs: number): SentMessage {
       continue
     }
     if (code === Section.header) {
-      const [durable, given, ttl] = simpleFieldsAt(bytes, valueAt)
+      const [durable, specified, ttl] = simpleFieldsAt(bytes, valueAt)
       isDurable = durable === true
-      if (typeof given === 'number') priority = given
+      if (typeof specified === 'number') priority = specified
       if (typeof ttl === 'number') properties.push([Name.expires, String(nowMs + ttl)])
       continue
     }
@@ -189,8 +189,8 @@ export function storedProperties(
 
 /** Returns the priority, from 0 to 9. A RocketMQ producer's may be higher, or missing. */
 export function priorityOf({ properties }: ReceivedMessage): number {
-  const given = Number(properties.get(MessageProperty.PRIORITY) ?? PRIORITY_DEFAULT)
-  return given >= 0 ? Math.min(given, PRIORITY_MAX) : PRIORITY_DEFAULT
+  const specified = Number(properties.get(MessageProperty.PRIORITY) ?? PRIORITY_DEFAULT)
+  return specified >= 0 ? Math.min(specified, PRIORITY_MAX) : PRIORITY_DEFAULT
 }
 
 /**

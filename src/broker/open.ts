@@ -6,7 +6,7 @@ import {
   reasonOf
 } from '../platform/index.ts'
 import { encodeHost, hostText } from '../protocol/index.ts'
-import { isGivenUp, type RaftOptions, type RaftTimings } from '../raft/index.ts'
+import { isDiverged, type RaftOptions, type RaftTimings } from '../raft/index.ts'
 import { RemotingClient, RemotingServer, serverLimitsOn } from '../remoting/index.ts'
 import { openStore, type Store, type StoreOptions, type StoreSettings } from '../store/index.ts'
 import { Broker } from './broker.ts'
@@ -204,7 +204,7 @@ function openStoreFor(
       ...(options.raftTimings === undefined ? {} : { timings: options.raftTimings }),
       onFatal: reason => {
         logger.error('LMQ3061: Broker stopped by a fatal error', { reason })
-        const isAhead = settings.part === 'slave' && isGivenUp(reason)
+        const isAhead = settings.part === 'slave' && isDiverged(reason)
         const noted = isAhead ? noteAhead(settings, platform) : Promise.resolve()
         void noted
           .catch(error =>

@@ -157,8 +157,8 @@ function resolveTrace(trace: ClientOptions['trace']): ResolvedOptions['trace'] {
  * @throws {@link ClientError} `BAD_ARGUMENT` if there is no address, or one is not of the form
  *   `host:port`.
  */
-export function parseNameServers(given: string | readonly string[]): readonly string[] {
-  const texts: readonly unknown[] = typeof given === 'string' ? [given] : given
+export function parseNameServers(provided: string | readonly string[]): readonly string[] {
+  const texts: readonly unknown[] = typeof provided === 'string' ? [provided] : provided
   if (!Array.isArray(texts) || texts.some(text => typeof text !== 'string'))
     throw badArgument('nameServers must be a string such as "host:9876", or a list of them')
   const addresses = (texts as readonly string[])

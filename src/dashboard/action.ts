@@ -62,23 +62,23 @@ export interface Action<F extends z.ZodObject = z.ZodObject> {
    * Returns sentences that describe the effect: on which objects, and on how many messages, clients
    * or groups. Rejects, for example with NotFoundError, if the action does not apply.
    */
-  readonly effect: (given: z.output<F>, scope: Scope) => Promise<readonly string[]>
+  readonly effect: (input: z.output<F>, scope: Scope) => Promise<readonly string[]>
   readonly commands?: (
-    given: z.output<F>,
+    input: z.output<F>,
     source: ClusterSource
   ) => Promise<readonly CommandWords[]>
   /** Changes the console's own state. */
-  readonly change?: (given: z.output<F>, source: ClusterSource) => Promise<void>
+  readonly change?: (input: z.output<F>, source: ClusterSource) => Promise<void>
   /** Returns a failure that the output reports although the commands succeeded, or null. */
   readonly problem?: (output: string) => Text | null
   /** Returns the path of the page that shows the result. */
-  readonly next: (given: z.output<F>) => string
+  readonly next: (input: z.output<F>) => string
 }
 
 /** Declares an action; its functions receive the fields' types. */
-export function action<F extends z.ZodObject>(given: Action<F>): Action {
+export function action<F extends z.ZodObject>(input: Action<F>): Action {
   // The fields are parsed before any function is called.
-  return given as unknown as Action
+  return input as unknown as Action
 }
 
 /** Adds a field's label and, below it, a hint. */

@@ -38,11 +38,11 @@ export class ActionPages {
     view: View,
     viewer: Viewer
   ): Promise<{ status: 200 | 400; body: object }> {
-    const given: unknown = await context.req.json().catch(() => null)
-    const parsed = this.#action.fields.strict().safeParse(given)
+    const input: unknown = await context.req.json().catch(() => null)
+    const parsed = this.#action.fields.strict().safeParse(input)
     if (!parsed.success) {
       const error = parsed.error.issues.map(issue => `${issue.path.join('.')}: ${issue.message}`)
-      return { status: 400, body: { error: given === null ? 'Send JSON' : error.join('; ') } }
+      return { status: 400, body: { error: input === null ? 'Send JSON' : error.join('; ') } }
     }
     const scope = { source: this.#source, say: view.say }
     if (view.question.of('preview') !== '')
@@ -56,8 +56,8 @@ export class ActionPages {
   /** Shows the form, or the confirmation if the link had all fields. */
   async ask(view: View): Promise<Shown> {
     const fields = Object.keys(this.#action.fields.shape)
-    const given = fields.map(name => [name, view.question.of(name)] as const)
-    const sent = new Map(given.filter(([, value]) => value !== ''))
+    const input = fields.map(name => [name, view.question.of(name)] as const)
+    const sent = new Map(input.filter(([, value]) => value !== ''))
     if (this.#action.isComplete) return this.take(view, sent, null)
     const present = await this.#action.present?.(this.#source, view.question)
     return this.#form(view, { ...Object.fromEntries(sent), ...present }, [])
@@ -107,14 +107,14 @@ export class ActionPages {
     return JSON.stringify([this.#source.admin.nameServers.addresses, present])
   }
 
-  async #run(view: View, given: z.output<Action['fields']>, viewer: Viewer): Promise<Shown> {
+  async #run(view: View, input: z.output<Action['fields']>, viewer: Viewer): Promise<Shown> {
     const { say, to } = view
     const scope = { source: this.#source, say }
-    const { commands, output } = await this.#runner.run(this.#action, given, scope, viewer.name)
+    const { commands, output } = await this.#runner.run(this.#action, input, scope, viewer.name)
     const problem = this.#action.problem?.(output) ?? null
     return {
       title: say(this.#action.title),
-      body: html`<p class="${problem === null ? 'good' : 'bad'}" role="status">${say(problem ?? 'Done.')} <a href="${to(this.#action.next(given))}">${say('Continue')}</a></p>
+      body: html`<p class="${problem === null ? 'good' : 'bad'}" role="status">${say(problem ?? 'Done.')} <a href="${to(this.#action.next(input))}">${say('Continue')}</a></p>
 ${output === '' ? '' : html`<pre>${output}</pre>`}${commandLines(say, commands)}`
     }
   }

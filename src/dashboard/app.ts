@@ -173,11 +173,11 @@ export function appOf(options: AppOptions): Hono<Env> {
 
   // The equivalent login for scripts written for RocketMQ's dashboard.
   app.post('/login/login.do', limited(LOGIN_BYTES_MAX), async context => {
-    const given = new Map(
+    const input = new Map(
       Object.entries({ ...context.req.query(), ...(await context.req.parseBody()) })
     )
-    const name = String(given.get('username') ?? '')
-    if (!(await viewers.login(context, name, String(given.get('password') ?? ''))))
+    const name = String(input.get('username') ?? '')
+    if (!(await viewers.login(context, name, String(input.get('password') ?? ''))))
       return context.json(failure('Bad username or password!'))
     const data = { loginUserName: name, contextPath: basePath }
     return context.json({ status: 0, data, errMsg: null })
@@ -376,8 +376,8 @@ function limited(bytesMax: number): MiddlewareHandler {
 }
 
 function questionOf({ req }: Context): Question {
-  const given = Object.entries(req.queries()).map(([name, values]) => [name, values.join(',')])
-  const fields: Record<string, string> = { ...Object.fromEntries(given), ...req.param() }
+  const input = Object.entries(req.queries()).map(([name, values]) => [name, values.join(',')])
+  const fields: Record<string, string> = { ...Object.fromEntries(input), ...req.param() }
   return { of: name => (Object.hasOwn(fields, name) ? fields[name]! : '') }
 }
 

@@ -67,7 +67,7 @@ export interface Page extends Data {
   readonly show: (model: object, view: View) => Shown
 }
 
-export function page<M extends object>(given: {
+export function page<M extends object>(input: {
   path: string
   summary: string
   fields?: Readonly<Record<string, string>>
@@ -77,7 +77,7 @@ export function page<M extends object>(given: {
   show: (model: M, view: View) => Shown
 }): Page {
   // `show` receives the result of `load`.
-  return { fields: {}, ...given, show: given.show as Page['show'] }
+  return { fields: {}, ...input, show: input.show as Page['show'] }
 }
 
 /** Whether the text contains the field `q`, ignoring case. */

@@ -40,9 +40,9 @@ export class Runner {
     this.#audit = audit
   }
 
-  async preview(action: Action, given: z.output<Action['fields']>, scope: Scope): Promise<Preview> {
-    const effect = [...(await action.effect(given, scope))]
-    const commands = (await action.commands?.(given, scope.source)) ?? []
+  async preview(action: Action, input: z.output<Action['fields']>, scope: Scope): Promise<Preview> {
+    const effect = [...(await action.effect(input, scope))]
+    const commands = (await action.commands?.(input, scope.source)) ?? []
     return { effect, commands: commands.map(words => this.#line(scope, words)) }
   }
 
@@ -52,12 +52,12 @@ export class Runner {
    */
   async run(
     action: Action,
-    given: z.output<Action['fields']>,
+    input: z.output<Action['fields']>,
     scope: Scope,
     user: string
   ): Promise<Outcome> {
-    const effect = [...(await action.effect(given, { ...scope, say: speaker('en') }))]
-    const lines = (await action.commands?.(given, scope.source)) ?? []
+    const effect = [...(await action.effect(input, { ...scope, say: speaker('en') }))]
+    const lines = (await action.commands?.(input, scope.source)) ?? []
     const commands = lines.map(words => this.#line(scope, words))
     const note = (outcome: string): Promise<void> =>
       this.#audit.write({
@@ -72,7 +72,7 @@ export class Runner {
     let output = ''
     try {
       for (const words of lines) output += await this.#run([...words, ...nameServers(scope)])
-      await action.change?.(given, scope.source)
+      await action.change?.(input, scope.source)
     } catch (error) {
       await note(reasonOf(error))
       throw error

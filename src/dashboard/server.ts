@@ -136,7 +136,7 @@ export async function openDashboard(options: DashboardOptions): Promise<Listener
 }
 
 /** Returns the path with a leading and no trailing slash; empty for the root. */
-function basePathOf(given = ''): string {
-  const path = given.replace(/^\/+|\/+$/g, '')
+function basePathOf(configured = ''): string {
+  const path = configured.replace(/^\/+|\/+$/g, '')
   return path === '' ? '' : `/${path}`
 }

@@ -36,9 +36,9 @@ export interface Kind<S extends object, P extends { cluster: string; broker: str
 export function settingsActions<S extends object, P extends { cluster: string; broker: string }>(
   kind: Kind<S, P>
 ): readonly [create: Action, change: Action] {
-  type Given = S & { readonly place: string }
+  type Input = S & { readonly place: string }
   const { field, fields, texts } = kind
-  const nameIn = (given: object): string => String((given as Record<string, unknown>)[field])
+  const nameIn = (input: object): string => String((input as Record<string, unknown>)[field])
   const placed = async (source: ClusterSource, name: string, place: string): Promise<P[]> =>
     (await kind.find(source, name)).filter(
       ({ cluster, broker }) => place === '' || isIn(place, cluster, broker)
@@ -46,22 +46,22 @@ export function settingsActions<S extends object, P extends { cluster: string; b
   const shared = {
     fields,
     choices: async (source: ClusterSource) => ({ place: await places(source) }),
-    commands: async (given: Given, source: ClusterSource): Promise<CommandWords[]> => {
-      const name = nameIn(given)
-      const [before] = await placed(source, name, given.place)
-      const at = await placeWords(source, given.place)
-      return [[kind.command, ...at, `-${field[0]}`, name, ...kind.words(given, before)]]
+    commands: async (input: Input, source: ClusterSource): Promise<CommandWords[]> => {
+      const name = nameIn(input)
+      const [before] = await placed(source, name, input.place)
+      const at = await placeWords(source, input.place)
+      return [[kind.command, ...at, `-${field[0]}`, name, ...kind.words(input, before)]]
     },
-    next: (given: Given) => kind.pathOf(nameIn(given))
+    next: (input: Input) => kind.pathOf(nameIn(input))
   }
   const create = {
     ...shared,
     ...kind.create,
-    effect: async (given: Given, { source, say }: Scope) => {
-      const name = nameIn(given)
-      if ((await placed(source, name, given.place)).length > 0)
+    effect: async (input: Input, { source, say }: Scope) => {
+      const name = nameIn(input)
+      if ((await placed(source, name, input.place)).length > 0)
         throw new TextError(texts.known, [name])
-      return [kind.created(name, given.place, given, say)]
+      return [kind.created(name, input.place, input, say)]
     }
   }
   const change = {
@@ -73,10 +73,10 @@ export function settingsActions<S extends object, P extends { cluster: string; b
       if (first === undefined) throw new NotFoundError(texts.unknown, [name])
       return { [field]: name, ...kind.settingsOf(first) }
     },
-    effect: async (given: Given, { source, say }: Scope) => {
-      const present = await placed(source, nameIn(given), given.place)
-      if (present.length === 0) throw new NotFoundError(texts.unknown, [nameIn(given)])
-      const changes = present.flatMap(each => differences(each, given, say))
+    effect: async (input: Input, { source, say }: Scope) => {
+      const present = await placed(source, nameIn(input), input.place)
+      if (present.length === 0) throw new NotFoundError(texts.unknown, [nameIn(input)])
+      const changes = present.flatMap(each => differences(each, input, say))
       return changes.length === 0 ? [say('Changes nothing.')] : changes
     }
   }

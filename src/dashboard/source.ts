@@ -77,9 +77,9 @@ export class ClusterSource {
 
   constructor(
     options: ClientOptions,
-    given: Pick<ClusterSource, 'clock' | 'audit' | 'history' | 'schemas' | 'sources' | 'proxies'>
+    parts: Pick<ClusterSource, 'clock' | 'audit' | 'history' | 'schemas' | 'sources' | 'proxies'>
   ) {
-    const { clock, audit, history, schemas, sources, proxies } = given
+    const { clock, audit, history, schemas, sources, proxies } = parts
     this.#options = options
     this.#admin = new Admin(options)
     this.audit = audit

@@ -87,9 +87,9 @@ export class AccessCheck {
   refusalOfRequest(
     claimant: Claimant,
     code: number,
-    given: Readonly<Record<string, string>>
+    requestFields: Readonly<Record<string, string>>
   ): Promise<string | null> {
-    const fields = new Map(Object.entries({ ...given, ...this.#demands }))
+    const fields = new Map(Object.entries({ ...requestFields, ...this.#demands }))
     const question = AccessQuestion.encode({ ...claimant, code, fields })
     if (question.length > QUESTION_BYTES_MAX)
       return Promise.resolve('the name of the account, topic or group is too long')

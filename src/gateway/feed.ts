@@ -148,7 +148,7 @@ export class Feed {
 
   #leave(item: Item): void {
     if (this.#isOver) this.#origin.accepted?.(item)
-    else this.#origin.givenBack?.(item)
+    else this.#origin.released?.(item)
   }
 
   join(consumer: Consumer): void {

@@ -178,9 +178,9 @@ export class GroupOrigin implements Origin, LeaseHolder {
     this.#pops.acknowledge(this.#group, this.passedOn(item))
   }
 
-  givenBack(item: Item): void {
+  released(item: Item): void {
     const failures = item.failures - item.message.reconsumeTimes
-    this.#pops.giveBack(this.#group, this.passedOn(item), AGAIN_MS, failures)
+    this.#pops.release(this.#group, this.passedOn(item), AGAIN_MS, failures)
   }
 
   dead(item: Item): void {

@@ -64,8 +64,8 @@ export class GatewayNotices<Notice extends object> {
     const end = signed.indexOf(' ')
     const text = signed.slice(end + 1)
     const proof = this.#proofOf(text)
-    const given = Buffer.from(signed.slice(0, Math.max(end, 0)), 'hex')
-    if (given.length !== proof.length || !timingSafeEqual(given, proof))
+    const received = Buffer.from(signed.slice(0, Math.max(end, 0)), 'hex')
+    if (received.length !== proof.length || !timingSafeEqual(received, proof))
       throw new Error('a notice is not from a gateway with the same account')
     const notice = JSON.parse(text) as Notice & Sent
     const { from, sentMs } = notice

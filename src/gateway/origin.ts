@@ -26,7 +26,7 @@ export interface Origin {
   close?(): void
   accepted?(item: Item): void
   /** Releases a message that no consumer here will receive. */
-  givenBack?(item: Item): void
+  released?(item: Item): void
   /** Dead-letters a message that failed too often, or that its consumer rejected. */
   dead?(item: Item): void
   /** Hands a message over to another gateway. */

@@ -207,7 +207,7 @@ export class GatewayPops {
   /**
    * Releases the message for redelivery after `delayMs`, adding `failures` to its delivery count.
    */
-  giveBack(group: string, message: PoppedMessage, delayMs: number, failures: number): void {
+  release(group: string, message: PoppedMessage, delayMs: number, failures: number): void {
     this.leases.release(deliveryOf(group, message), { delayMs, failures })
   }
 

@@ -85,12 +85,12 @@ export class S3Connection {
     this.#options = options
     this.#http = new HttpClient(variables('AWS_CA_BUNDLE'))
     this.#region = options.region || variables('AWS_REGION') || variables('AWS_DEFAULT_REGION')
-    const given =
+    const configured =
       options.endpoint || variables('AWS_ENDPOINT_URL_S3') || variables('AWS_ENDPOINT_URL')
-    if (given && !/^https?:\/\/[^@?#\s]+$/.test(given))
+    if (configured && !/^https?:\/\/[^@?#\s]+$/.test(configured))
       throw new Error("the bucket's endpoint must look like https://host:port, without a password")
-    const endpoint = given?.replace(/\/+$/, '').replace('{bucket}', bucket)
-    const namesBucket = given?.includes('{bucket}') === true
+    const endpoint = configured?.replace(/\/+$/, '').replace('{bucket}', bucket)
+    const namesBucket = configured?.includes('{bucket}') === true
     this.bucket = namesBucket ? endpoint! : bucket
     if (namesBucket) this.#addressing = { endpoint: endpoint!, bucketEndpoint: true }
     else this.#addressing = endpoint ? { endpoint, forcePathStyle: true } : {}

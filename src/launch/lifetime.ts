@@ -4,7 +4,7 @@ import {
   endProcess,
   fileProblem,
   findSupervisor,
-  giveToMe,
+  chownAdvice,
   type Logger,
   type Logging,
   showSourcePlaces
@@ -171,5 +171,5 @@ function otherwise(place: number | string | undefined): string {
 function ifDenied(path: string | undefined): string {
   const setting = settingOf(path)
   if (setting !== 'storePathRootDir') return otherwise(path)
-  return `: ${giveToMe(placeOf(setting)!)}`
+  return `: ${chownAdvice(placeOf(setting)!)}`
 }

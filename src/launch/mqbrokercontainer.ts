@@ -65,15 +65,15 @@ await main(async () => {
     KEYS.get(name)
   )
   for (const key of unknown) logger.warn(`LMQ7012: Unknown key in the configuration: ${key}`)
-  const given = (name: string): string | undefined => values.get(name)?.toString() || undefined
-  const nameServers = options.namesrvAddr ?? given('namesrvAddr') ?? environment.namesrvAddress
+  const configured = (name: string): string | undefined => values.get(name)?.toString() || undefined
+  const nameServers = options.namesrvAddr ?? configured('namesrvAddr') ?? environment.namesrvAddress
   const port = Number(values.get('listenPort') ?? LISTEN_PORT)
-  const files = options.brokerConfigFiles ?? given('brokerConfigPaths') ?? ''
-  const host = given('bindAddress')
+  const files = options.brokerConfigFiles ?? configured('brokerConfigPaths') ?? ''
+  const host = configured('bindAddress')
   const problems: string[] = []
   const accounts = {
-    initAuthenticationUser: given('initAuthenticationUser') ?? '',
-    innerClientAuthenticationCredentials: given('innerClientAuthenticationCredentials') ?? ''
+    initAuthenticationUser: configured('initAuthenticationUser') ?? '',
+    innerClientAuthenticationCredentials: configured('innerClientAuthenticationCredentials') ?? ''
   }
   // Without rules, every request requires one of these accounts.
   const gate = operatorsGate(initialUsers(accounts, problems), new Map(), logger)

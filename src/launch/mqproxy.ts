@@ -63,8 +63,8 @@ await main(async () => {
 
 function brokerArguments(options: Options): string[] {
   const { brokerConfigPath, proxyConfigPath, namesrvAddr } = options
-  const given = { '-c': brokerConfigPath, '--proxyConfigPath': proxyConfigPath, '-n': namesrvAddr }
-  const words = Object.entries(given).flatMap(([name, value]) =>
+  const values = { '-c': brokerConfigPath, '--proxyConfigPath': proxyConfigPath, '-n': namesrvAddr }
+  const words = Object.entries(values).flatMap(([name, value]) =>
     value === undefined ? [] : [name, value]
   )
   return ['--enable-proxy', ...words]

@@ -35,7 +35,7 @@ export async function keepingOwner<T>(
 }
 
 /** Returns advice, without a final period, for a store that this process may not open. */
-export function giveToMe(directory: string): string {
+export function chownAdvice(directory: string): string {
   const user = `${process.getuid?.() ?? 'USER'}:${process.getgid?.() ?? 'GROUP'}`
   return `make this user the owner of the store. As root, run "mkdir -p ${directory} && chown -R ${user} ${directory}"`
 }

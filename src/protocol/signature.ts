@@ -53,9 +53,9 @@ export function withoutCredentials(fields: Readonly<Fields>): Fields {
  */
 export function isSignedWith(secretKey: string, request: RemotingCommand): boolean {
   const fields = request.extFields ?? {}
-  const given = Buffer.from(fields[AccessField.SIGNATURE] ?? '', 'base64')
+  const actual = Buffer.from(fields[AccessField.SIGNATURE] ?? '', 'base64')
   const fits = (leftOut: string | null): boolean =>
-    isSame(given, digest(secretKey, fields, request.body, leftOut))
+    isSame(actual, digest(secretKey, fields, request.body, leftOut))
   return fits(null) || (UNIQUE_KEY_QUERY in fields && fits(UNIQUE_KEY_QUERY))
 }
 
@@ -68,8 +68,8 @@ export function isTextSignedWith(secretKey: string, text: string, signature: str
   return isSame(Buffer.from(signature, 'hex'), expected)
 }
 
-function isSame(given: Buffer, expected: Buffer): boolean {
-  return given.length === expected.length && timingSafeEqual(given, expected)
+function isSame(actual: Buffer, expected: Buffer): boolean {
+  return actual.length === expected.length && timingSafeEqual(actual, expected)
 }
 
 /** Compares two secret keys in constant time. */

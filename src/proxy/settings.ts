@@ -95,13 +95,13 @@ export function parseProxySettings(text: string): {
   /** Keys without an effect. */
   ignored: readonly string[]
 } {
-  let given: unknown
+  let parsed: unknown
   try {
-    given = parseLenientJson(text.replace(/^\uFEFF/, ''))
+    parsed = parseLenientJson(text.replace(/^\uFEFF/, ''))
   } catch (error) {
     throw new Error(`invalid JSON: ${reasonOf(error)}`, { cause: error })
   }
-  const { known, ignored } = byOurNames(given)
+  const { known, ignored } = byOurNames(parsed)
   const read = form.safeParse(known)
   if (!read.success) {
     const [issue] = read.error.issues
@@ -117,16 +117,16 @@ const names = new Map(Object.keys(form.shape).map(name => [spelled(name), name])
  * RocketMQ matches keys case-insensitively, with or without `_` and `-` (fastjson); the exact
  * spelling wins.
  */
-function byOurNames(given: unknown): { known: unknown; ignored: readonly string[] } {
-  if (typeof given !== 'object' || given === null || Array.isArray(given))
-    return { known: given, ignored: [] }
+function byOurNames(parsed: unknown): { known: unknown; ignored: readonly string[] } {
+  if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed))
+    return { known: parsed, ignored: [] }
   const known: Record<string, unknown> = {}
   const ignored: string[] = []
-  for (const [key, value] of Object.entries(given)) {
+  for (const [key, value] of Object.entries(parsed)) {
     if (value === null) continue
     const name = names.get(spelled(key))
     if (name === undefined) ignored.push(key)
-    else if (name === key || !Object.hasOwn(given, name)) known[name] = value
+    else if (name === key || !Object.hasOwn(parsed, name)) known[name] = value
   }
   return { known, ignored }
 }

@@ -1,4 +1,4 @@
-export { ELECTION_TIMEOUT_MS, isGivenUp } from './core/index.ts'
+export { ELECTION_TIMEOUT_MS, isDiverged } from './core/index.ts'
 export { UnusableLogError } from './log/errors.ts'
 export type { SegmentInfo, VerifiedRange } from './log/index.ts'
 export {

@@ -27,7 +27,7 @@ export class ChunkPool {
     return free.pop() ?? Buffer.allocUnsafeSlow(bytes)
   }
 
-  give(chunk: Buffer): void {
+  release(chunk: Buffer): void {
     if (chunk.length === OUTPUT_CHUNK_BYTES) {
       if (this.#large.length < LARGE_CHUNKS_MAX) this.#large.push(chunk)
     } else if (this.#small.length < SMALL_CHUNKS_MAX) this.#small.push(chunk)
@@ -134,9 +134,9 @@ export class OutputBuffer {
     if (this.pendingBytes > 0) return
     for (const { view, blocks } of this.#lent) blocks.release(view)
     this.#lent.length = 0
-    for (const chunk of this.#full) this.#pool.give(chunk)
+    for (const chunk of this.#full) this.#pool.release(chunk)
     this.#full.length = 0
-    if (this.#chunk !== null) this.#pool.give(this.#chunk)
+    if (this.#chunk !== null) this.#pool.release(this.#chunk)
     this.#clearChunk()
   }
 

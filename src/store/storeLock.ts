@@ -5,7 +5,7 @@
  */
 import { join } from 'node:path'
 import { Level } from 'level'
-import { type Disk, giveToMe } from '../platform/index.ts'
+import { type Disk, chownAdvice } from '../platform/index.ts'
 import { StateOpenError } from './database/keyValueStore.ts'
 import { mustNotBeForeign } from './storeOwner.ts'
 
@@ -49,7 +49,7 @@ export function lockError(directory: string, error: unknown): StateOpenError {
       cause: error
     })
   if (/Permission denied/i.test(reason))
-    return new StateOpenError(`No permission for ${directory}: ${giveToMe(directory)}`, {
+    return new StateOpenError(`No permission for ${directory}: ${chownAdvice(directory)}`, {
       cause: error
     })
   return new StateOpenError(`the store ${directory} cannot be locked: ${reason}`, { cause: error })

@@ -74,8 +74,8 @@ export const updateUser = changing(
     ]
   },
   'update user',
-  ({ args, admin }, address, given) => {
-    const password = given ?? undefined
+  ({ args, admin }, address, newPassword) => {
+    const password = newPassword ?? undefined
     const [userType, userStatus] = ['t', 's'].map(name => args.get(name) ?? undefined)
     if ((password ?? userType ?? userStatus) === undefined)
       throw new UsageError('specify -p, -f, -t or -s')

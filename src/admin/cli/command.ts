@@ -79,33 +79,32 @@ export class Arguments {
 
   /** Returns the trimmed value; null if the option is missing. */
   get(short: string): string | null {
-    const given = this.#values.get(short)
-    return typeof given === 'string' ? given.trim() : null
+    const raw = this.#values.get(short)
+    return typeof raw === 'string' ? raw.trim() : null
   }
 
   /** Returns the value of a required option. */
   need(short: string): string {
-    const given = this.get(short)
-    if (given === null) throw new UsageError(`the option -${short} is missing`)
-    return given
+    const raw = this.get(short)
+    if (raw === null) throw new UsageError(`the option -${short} is missing`)
+    return raw
   }
 
   whole(short: string, fallback: number): number {
-    const given = this.get(short)
-    if (given === null) return fallback
-    if (!/^-?\d+$/.test(given))
-      throw new UsageError(`-${short} needs a whole number, not "${given}"`)
-    return Number(given)
+    const raw = this.get(short)
+    if (raw === null) return fallback
+    if (!/^-?\d+$/.test(raw)) throw new UsageError(`-${short} needs a whole number, not "${raw}"`)
+    return Number(raw)
   }
 
   /** Returns a boolean option, which most RocketMQ options write as the text `true` or `false`. */
   truth(short: string, fallback: boolean): boolean {
-    const given = this.get(short)
-    if (given === null) return fallback
-    if (!/^(true|false)$/i.test(given)) {
-      throw new UsageError(`-${short} needs true or false, not "${given}"`)
+    const raw = this.get(short)
+    if (raw === null) return fallback
+    if (!/^(true|false)$/i.test(raw)) {
+      throw new UsageError(`-${short} needs true or false, not "${raw}"`)
     }
-    return given.toLowerCase() === 'true'
+    return raw.toLowerCase() === 'true'
   }
 }
 
@@ -163,15 +162,14 @@ export class CommandContext {
    * broker does not need any, because none may be left after a disaster.
    */
   get nameServers(): readonly string[] {
-    const given =
-      this.args.get('n') ?? this.#access.nameServers ?? this.io.env['NAMESRV_ADDR'] ?? ''
-    if (given.trim() === '' && this.args.get('b') !== null) return [LOCAL_NAME_SERVER]
-    if (given.trim() === '') {
+    const raw = this.args.get('n') ?? this.#access.nameServers ?? this.io.env['NAMESRV_ADDR'] ?? ''
+    if (raw.trim() === '' && this.args.get('b') !== null) return [LOCAL_NAME_SERVER]
+    if (raw.trim() === '') {
       throw new CommandError(
         'no name server given: use -n host:port, or set NAMESRV_ADDR in the environment, or choose a cluster with mqadmin context'
       )
     }
-    return parseNameServers(given)
+    return parseNameServers(raw)
   }
 
   /** Prints text formatted by `format`. */

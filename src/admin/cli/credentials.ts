@@ -12,8 +12,8 @@ const FILE = 'conf/tools.yml'
 export async function readToolCredentials(
   io: Pick<CommandIo, 'env' | 'platform' | 'stderr'>
 ): Promise<ToolCredentials> {
-  const given = keysOf(io.env['LEDGERMQ_ACCESS_KEY'], io.env['LEDGERMQ_SECRET_KEY'])
-  if (given !== null) return given
+  const fromEnv = keysOf(io.env['LEDGERMQ_ACCESS_KEY'], io.env['LEDGERMQ_SECRET_KEY'])
+  if (fromEnv !== null) return fromEnv
   const path = `${io.env['ROCKETMQ_HOME'] ?? ''}/${FILE}`
   try {
     if (!(await io.platform.disk.exists(path))) return {}

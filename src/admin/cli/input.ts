@@ -53,10 +53,10 @@ export async function* readLines(io: CommandIo, path: string): AsyncGenerator<st
  */
 export async function readSecret(
   io: CommandIo,
-  given: string | null,
+  argument: string | null,
   path: string | null = null
 ): Promise<string | null> {
-  if (path === null && given !== '-') return given
+  if (path === null && argument !== '-') return argument
   for await (const line of readLines(io, path ?? '-')) return line
   throw new CommandError(`${path === null || path === '-' ? 'standard input' : path} is empty`)
 }

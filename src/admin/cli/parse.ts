@@ -30,9 +30,9 @@ export function parseArguments(command: Command, words: readonly string[]): Argu
   const values = new Map<string, string | true>()
   if (parser.args[0] !== undefined) values.set('', parser.args[0])
   for (const [at, option] of parser.options.entries()) {
-    const given: unknown = parser.getOptionValue(option.attributeName())
+    const provided: unknown = parser.getOptionValue(option.attributeName())
     const { short, long } = options[at]!
-    if (typeof given === 'string' || given === true) values.set(short || long, given)
+    if (typeof provided === 'string' || provided === true) values.set(short || long, provided)
   }
   if (values.has('h')) return null
   for (const { short, long, required } of options) {
@@ -41,8 +41,8 @@ export function parseArguments(command: Command, words: readonly string[]): Argu
   }
   const group = command.oneOf
   if (group !== undefined) {
-    const given = group.filter(short => values.has(short)).length
-    if (given !== 1) throw new UsageError(`specify one of -${group[0]} and -${group[1]}`)
+    const provided = group.filter(short => values.has(short)).length
+    if (provided !== 1) throw new UsageError(`specify one of -${group[0]} and -${group[1]}`)
   }
   return new Arguments(values)
 }

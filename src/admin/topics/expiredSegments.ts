@@ -12,14 +12,14 @@ export async function dropExpired(
   context: CommandContext,
   topic: string,
   configs: Configs,
-  givesUp: boolean
+  force: boolean
 ): Promise<void> {
   const moved = [...leadingSegments(configs)].filter(([, segments]) => segments.length > 1)
   const older = new Set(moved.flatMap(([, segments]) => segments.slice(0, -1).map(s => s.bname)))
   const filled = new Set<string>()
   const { brokers } = await context.admin.nameServers.clusters()
   for (const brokerName of older) {
-    if (!brokers.has(brokerName) && givesUp) continue
+    if (!brokers.has(brokerName) && force) continue
     if (!brokers.has(brokerName))
       throw new CommandError(
         `no name server knows ${brokerName}, which may have messages of ${topic}: start it, or discard them with -fr true`

@@ -22,8 +22,8 @@ export function parseConfig(
   )
   const hasBucket = new Map(named).get('historyBucket')?.trim().startsWith('s3://') === true
   const parsed = parseEntries(named, name => specOf(name, hasBucket))
-  const given = Object.fromEntries(parsed.values) as Partial<ConfigValues>
-  return { ...parsed, values: { ...defaultValues(), ...defaults, ...given } }
+  const specified = Object.fromEntries(parsed.values) as Partial<ConfigValues>
+  return { ...parsed, values: { ...defaultValues(), ...defaults, ...specified } }
 }
 
 /** Like `keySpec`. With tiered storage, a segment may be deleted from the disks immediately. */

@@ -245,9 +245,9 @@ function memberTls(values: ConfigValues, problems: string[]): MemberTls | null {
   const keyPath = values.raftTlsKeyPath.trim()
   const certPath = values.raftTlsCertPath.trim()
   const caPath = values.raftTlsCaPath.trim()
-  const given = [keyPath, certPath, caPath].filter(path => path !== '').length
-  if (given === 0) return null
-  if (given < 3)
+  const specifiedCount = [keyPath, certPath, caPath].filter(path => path !== '').length
+  if (specifiedCount === 0) return null
+  if (specifiedCount < 3)
     problems.push(
       'raftTlsKeyPath, raftTlsCertPath and raftTlsCaPath belong together: set all three'
     )

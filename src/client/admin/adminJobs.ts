@@ -250,13 +250,13 @@ export class JobAdmin {
 }
 
 function fieldsOf(selector: MessageSelector): Fields {
-  const given = Object.entries(typeof selector === 'object' ? (selector ?? {}) : {}).filter(
+  const entries = Object.entries(typeof selector === 'object' ? (selector ?? {}) : {}).filter(
     ([name, value]) => SELECTORS.includes(name) && value !== undefined
   )
-  const [first] = given
-  if (given.length !== 1 || typeof first![1] !== 'string' || first![1] === '')
+  const [first] = entries
+  if (entries.length !== 1 || typeof first![1] !== 'string' || first![1] === '')
     throw badArgument('name the message by one of { messageId }, { key } and { deduplicationKey }')
-  return Object.fromEntries(given)
+  return Object.fromEntries(entries)
 }
 
 /** Rethrows the error, adding advice if the broker does not support the request. */

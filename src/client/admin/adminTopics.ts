@@ -36,9 +36,9 @@ export class TopicAdmin {
    */
   async put(
     broker: string,
-    given: Partial<Responses.TopicConfig> & { topicName: string }
+    settings: Partial<Responses.TopicConfig> & { topicName: string }
   ): Promise<Responses.TopicConfig> {
-    const config = TopicConfig.of(given)
+    const config = TopicConfig.of(settings)
     const attributes = [...config.attributes].map(([name, value]) =>
       /^[+-]/.test(name) ? (name.startsWith('+') ? `${name}=${value}` : name) : `+${name}=${value}`
     )
@@ -159,9 +159,9 @@ export class TopicAdmin {
    */
   async putGroup(
     broker: string,
-    given: Partial<Responses.SubscriptionGroupConfig> & { groupName: string }
+    settings: Partial<Responses.SubscriptionGroupConfig> & { groupName: string }
   ): Promise<Responses.SubscriptionGroupConfig> {
-    const config = SubscriptionGroupConfig.of(given)
+    const config = SubscriptionGroupConfig.of(settings)
     const body = SubscriptionGroupConfig.encode(config)
     const code = RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP
     await this.#instance.caller.ask(broker, code, {}, { body })

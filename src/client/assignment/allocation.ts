@@ -112,12 +112,12 @@ export function nearbyAllocation(
       const queuesByRoom = byRoom(queues, queue => rooms.ofQueue(queue))
       const clientsByRoom = byRoom(clients, client => rooms.ofClient(client))
       const own = rooms.ofClient(self)
-      const given = [...allocate(within, self, queuesByRoom.get(own), clientsByRoom.get(own))]
+      const assigned = [...allocate(within, self, queuesByRoom.get(own), clientsByRoom.get(own))]
       for (const room of [...queuesByRoom.keys()].sort(compareText)) {
         if (room === own || clientsByRoom.has(room)) continue
-        given.push(...allocate(within, self, queuesByRoom.get(room), clients))
+        assigned.push(...allocate(within, self, queuesByRoom.get(room), clients))
       }
-      return given
+      return assigned
     }
   }
 }

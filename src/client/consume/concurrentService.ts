@@ -183,7 +183,7 @@ export class ConcurrentService implements ConsumeService {
     // Broadcasting has no retry topic, so failed messages are finished.
     if (!this.#group.options.clustering) finished.push(...failed)
     else if (failed.length > 0) {
-      const kept = await this.#giveBack(failed, call, finished)
+      const kept = await this.#sendBack(failed, call, finished)
       if (kept.length > 0) this.#again(queue, kept)
     }
     this.#finish(queue, finished)
@@ -192,7 +192,7 @@ export class ConcurrentService implements ConsumeService {
   /**
    * Sends messages back. Adds those that the broker accepted to `finished` and returns the others.
    */
-  async #giveBack(
+  async #sendBack(
     failed: readonly ReceivedMessage[],
     retry: Retry,
     finished: ReceivedMessage[]

@@ -11,12 +11,12 @@ let consumers = 0
  */
 export class ListenerFrame {
   readonly #name = `ledgermqListener${++consumers}`
-  readonly call: (...given: Parameters<MessageListener>) => Promise<unknown>
+  readonly call: (...args: Parameters<MessageListener>) => Promise<unknown>
 
   constructor(listener: MessageListener) {
     const named = {
-      async [this.#name](...given: Parameters<MessageListener>): Promise<unknown> {
-        return await listener(...given)
+      async [this.#name](...args: Parameters<MessageListener>): Promise<unknown> {
+        return await listener(...args)
       }
     }
     this.call = named[this.#name]!

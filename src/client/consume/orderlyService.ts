@@ -120,7 +120,7 @@ export class OrderlyService implements ConsumeService {
       this.#finish(queue, batch)
       return 0
     }
-    const { gone, left } = await this.#giveUp(batch, call)
+    const { gone, left } = await this.#countFailure(batch, call)
     if (gone.length > 0) this.#finish(queue, gone)
     if (left.length === 0) return 0
     reporter.paused(call, pauseMs)
@@ -161,7 +161,7 @@ export class OrderlyService implements ConsumeService {
    * `deadLettered` contains those that failed permanently or exhausted their retries. They were
    * sent to the retry topic, which dead-letters them.
    */
-  async #giveUp(
+  async #countFailure(
     batch: readonly ReceivedMessage[],
     { isDead, failure }: ListenerCall
   ): Promise<{ gone: ReceivedMessage[]; left: ReceivedMessage[] }> {

@@ -147,10 +147,10 @@ export function isDelayed(message: Message): boolean {
 
 function propertiesOf(message: Message, uniqueKey: string): Map<string, string> {
   const properties = new Map<string, string>()
-  const given = message.properties ?? {}
-  for (const [name, value] of given instanceof Map
-    ? userProperties(given)
-    : Object.entries(given)) {
+  const provided = message.properties ?? {}
+  for (const [name, value] of provided instanceof Map
+    ? userProperties(provided)
+    : Object.entries(provided)) {
     if (RESERVED.has(name))
       throw badArgument(
         `the property name ${name} is reserved; pass the properties of a received message as they are`
@@ -184,8 +184,8 @@ function propertiesOf(message: Message, uniqueKey: string): Map<string, string> 
 
 function setTime(properties: Map<string, string>, message: Message, level: number): void {
   const { deliverAtMs, delayMs } = message
-  const given = [level > 0 ? level : undefined, deliverAtMs, delayMs]
-  if (given.filter(each => each !== undefined).length > 1) {
+  const provided = [level > 0 ? level : undefined, deliverAtMs, delayMs]
+  if (provided.filter(each => each !== undefined).length > 1) {
     throw badArgument('a message can have only one of delayLevel, deliverAtMs and delayMs')
   }
   for (const [name, key, ms] of [

@@ -228,8 +228,8 @@ export class Client {
     topic: T,
     options: ConsumeOptions
   ): AsyncGenerator<Delivery<OutputOf<T>>, void, undefined> {
-    const given = { concurrency: 1, ...options }
-    return deliveriesOf<OutputOf<T>>(handler => this.consume(topic, given, handler))
+    const provided = { concurrency: 1, ...options }
+    return deliveriesOf<OutputOf<T>>(handler => this.consume(topic, provided, handler))
   }
 
   /**
@@ -263,12 +263,12 @@ export class Client {
   async request(
     topic: AnyTopic,
     question: unknown,
-    given?: StandardSchema | QuestionOptions | null,
+    provided?: StandardSchema | QuestionOptions | null,
     last?: QuestionOptions
   ): Promise<unknown> {
-    const isSchema = typeof given === 'function' || (given && '~standard' in given)
-    const schema = isSchema || last !== undefined ? (given as StandardSchema | null) : null
-    const options = last ?? (isSchema ? {} : ((given ?? {}) as QuestionOptions))
+    const isSchema = typeof provided === 'function' || (provided && '~standard' in provided)
+    const schema = isSchema || last !== undefined ? (provided as StandardSchema | null) : null
+    const options = last ?? (isSchema ? {} : ((provided ?? {}) as QuestionOptions))
     if (schema) checkSchema(schema)
     checkOptions(options)
     checkNames('request', options)
@@ -353,10 +353,10 @@ export class Client {
       )
     const sender = new TransactionalSender(this.#producer, this.#options, topic, check, options)
     this.#transactionGroups.add(group)
-    return async (value, work, given = {}) => {
-      checkOptions(given)
-      checkNames('a transaction', given)
-      return sender.send(value, work, given)
+    return async (value, work, provided = {}) => {
+      checkOptions(provided)
+      checkNames('a transaction', provided)
+      return sender.send(value, work, provided)
     }
   }
 

@@ -24,10 +24,10 @@ const GROUP_DEFAULT = 'ledgermq'
  */
 export async function connect(
   nameServers?: string | readonly string[] | ConnectOptions,
-  given: ConnectOptions = {}
+  provided: ConnectOptions = {}
 ): Promise<Client> {
   const isAddress = typeof nameServers === 'string' || Array.isArray(nameServers)
-  const options = isAddress ? { ...given, nameServers } : (nameServers ?? given)
+  const options = isAddress ? { ...provided, nameServers } : (nameServers ?? provided)
   checkOptions(options)
   checkNames('connect', options)
   const { signal, ...others } = options as ConnectOptions

@@ -60,8 +60,8 @@ export function checkSchema(schema: StandardSchema): void {
   throw badArgument('the schema does not implement Standard Schema, as those of Zod 3.24 do')
 }
 
-export function nameOf(given: AnyTopic): string {
-  const name = typeof given === 'string' ? given : given?.name
+export function nameOf(anyTopic: AnyTopic): string {
+  const name = typeof anyTopic === 'string' ? anyTopic : anyTopic?.name
   checkTopic(name)
   return name
 }

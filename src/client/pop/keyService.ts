@@ -84,7 +84,7 @@ export class KeyService {
     for (const lane of lanes) {
       this.#hold(lane)
       if (this.#isStopped) {
-        this.#giveBack(lane, 0)
+        this.#release(lane, 0)
         continue
       }
       const done = this.#slots
@@ -124,7 +124,7 @@ export class KeyService {
     await atMost(clock, options.closeTimeoutMs, Promise.all(this.#lanes.values()))
     this.#leases.close()
     for (const lane of this.#lanes.keys()) {
-      if (!lane.isLost) this.#giveBack(lane, 0)
+      if (!lane.isLost) this.#release(lane, 0)
       lane.lose()
     }
     const settled = popsEnded.then(() => this.#leases.flush())
@@ -136,14 +136,14 @@ export class KeyService {
     const { messages } = lane
     while (messages.length > 0 && lane.isHeld(instance.platform.clock.monotonicMs())) {
       const subscription = subscriptions.get(lane.queue.topic)
-      if (this.#isHalted(lane) || subscription === undefined) return this.#giveBack(lane, 0)
+      if (this.#isHalted(lane) || subscription === undefined) return this.#release(lane, 0)
       const batch = messages.slice(0, options.messagesPerCall)
       // Brokers compare only the hashes of tags, and none for lite topics.
       const wanted = batch.filter(({ tag }) => accepts(subscription, tag))
       if (rateLimit !== null && wanted.length > 0) {
         const waitMs = await this.#waitOf(rateLimit, lane, wanted)
         if (lane.isLost) return
-        if (waitMs !== null || this.#isHalted(lane)) return this.#giveBack(lane, waitMs ?? 0)
+        if (waitMs !== null || this.#isHalted(lane)) return this.#release(lane, waitMs ?? 0)
       }
       const call = wanted.length === 0 ? null : await callListener(this.#group, lane, wanted)
       if (lane.isLost) return
@@ -153,7 +153,7 @@ export class KeyService {
       if (!isOver) {
         const pauseMs = pauseOf(call, batch[0]!)
         reporter.paused(call, pauseMs)
-        return this.#giveBack(lane, pauseMs, batch.length, call.failure)
+        return this.#release(lane, pauseMs, batch.length, call.failure)
       }
       for (const done of this.#endLeases(lane, batch.length)) this.#leases.acknowledge(done)
     }
@@ -192,7 +192,7 @@ export class KeyService {
    * Releases the batch's messages for redelivery after `pauseMs`. The first `failed` of them count
    * as failed deliveries.
    */
-  #giveBack(lane: Lane, pauseMs: number, failed = 0, failure: Failure | null = null): void {
+  #release(lane: Lane, pauseMs: number, failed = 0, failure: Failure | null = null): void {
     const deliveries = this.#endLeases(lane)
     // One request suspends a whole lite topic.
     const suspends = lane.liteTopic !== null && failed === 0

@@ -62,8 +62,8 @@ async function exchange(
   const withinMs = Math.max(1, untilMs - clock.monotonicMs())
   const correlationId = newId()
   const replied = requests.wait({ correlationId, topic: message.topic, timeoutMs, place }, withinMs)
-  const giveUp = (): void => requests.giveUp(correlationId)
-  const unsubscribe = onAbort(signal, giveUp)
+  const cancel = (): void => requests.cancel(correlationId)
+  const unsubscribe = onAbort(signal, cancel)
   // Nothing awaits this promise until the message was sent.
   replied.then(unsubscribe, unsubscribe)
   try {
@@ -75,7 +75,7 @@ async function exchange(
       replied.finally(unsubscribeEnd).then(end, end)
     }
   } catch (error) {
-    giveUp()
+    cancel()
     unsubscribe()
     throw error
   }

@@ -31,7 +31,7 @@ import {
 import type { ProducerParts, SendOptions } from './producerParts.ts'
 import { queueOfGroup } from './queueOfGroup.ts'
 import { recallMessage } from './recall.ts'
-import { failedReply, isGivenUp, Requests, replyTo } from './requests.ts'
+import { failedReply, isExpired, Requests, replyTo } from './requests.ts'
 import { fixedQueue, type QueueChoice, roundRobin, Sender, selectedQueue } from './sender.ts'
 import { type SendParts, type SendResult, singleParts } from './sendRequest.ts'
 
@@ -285,7 +285,7 @@ export class Producer {
   isGivenUp(request: ReceivedMessage): boolean {
     checkReceived(request)
     const { platform, logger } = this.#instance
-    const isLate = isGivenUp(request, platform.clock.wallMs())
+    const isLate = isExpired(request, platform.clock.wallMs())
     if (isLate) {
       const { topic, messageId, storeTimestamp } = request
       logger.debug('A request has expired', { topic, messageId, storeTimestamp })
@@ -414,7 +414,7 @@ export class Producer {
       checkStarted: () => this.#checkStarted(),
       newId: () => this.#uniqueKeys.next(this.#instance.platform.clock.wallMs()),
       prepare: (message, marks) => this.#prepare(message, true, marks),
-      sendMarked: (...given) => this.sendMarked(...given)
+      sendMarked: (...args) => this.sendMarked(...args)
     }
   }
 

@@ -90,7 +90,7 @@ export class Requests {
   }
 
   /** Removes a pending request, for example one that could not be sent. */
-  giveUp(correlationId: string): void {
+  cancel(correlationId: string): void {
     this.#waiting.get(correlationId)?.timer.cancel()
     this.#waiting.delete(correlationId)
   }
@@ -117,7 +117,7 @@ export class Requests {
     const correlationId = properties.get(MessageProperty.CORRELATION_ID) ?? ''
     const waiting = this.#waiting.get(correlationId)
     if (waiting !== undefined) {
-      this.giveUp(correlationId)
+      this.cancel(correlationId)
       const reply = replyMessage(fields, properties, command.body)
       if (!properties.has(REPLY_ERROR)) waiting.resolve(reply)
       else {
@@ -167,7 +167,7 @@ export function isRequest({ properties }: ReceivedMessage): boolean {
  * Whether the sender of a request has stopped waiting (its TTL): `nowMs` is compared with the time
  * at which the broker stored it.
  */
-export function isGivenUp(request: ReceivedMessage, nowMs: number): boolean {
+export function isExpired(request: ReceivedMessage, nowMs: number): boolean {
   const ttlMs = Number(request.properties.get(MessageProperty.TTL) || Number.NaN)
   return isRequest(request) && nowMs > request.storeTimestamp + ttlMs + CLOCKS_DIFFER_MS
 }

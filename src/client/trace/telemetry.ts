@@ -45,8 +45,8 @@ export function traceSend<T>(
   run: (traced: readonly Message[]) => Promise<T>
 ): Promise<T> {
   const topic = messages[0]?.topic ?? ''
-  const trace = (given: Record<string, string>): Promise<T> => {
-    const headers = { ...given }
+  const trace = (injected: Record<string, string>): Promise<T> => {
+    const headers = { ...injected }
     const traced = (): Promise<T> => run(messages.map(message => withHeaders(message, headers)))
     return published(channels.send, { group, topic, count: messages.length, headers }, traced)
   }

@@ -88,9 +88,9 @@ export class ConsoleAccounts {
 }
 
 /** Returns an IPv4 address unchanged, or the first half of an IPv6 address. */
-function networkOf(given: string): string {
+function networkOf(input: string): string {
   // Dual-stack sockets report IPv4 addresses as IPv4-mapped IPv6 addresses.
-  const address = given.replace(/^::ffff:(?=\d+\.)/i, '')
+  const address = input.replace(/^::ffff:(?=\d+\.)/i, '')
   if (!address.includes(':')) return address
   const [head = [], tail = []] = address.split('::').map(part => part.split(':'))
   const zeros = new Array<string>(Math.max(0, 8 - head.length - tail.length)).fill('0')
@@ -100,8 +100,8 @@ function networkOf(given: string): string {
 function isRight(password: string, secret: string): Promise<boolean> {
   if (IS_HASH.test(secret)) return compare(password, secret)
   if (secret === NO_PASSWORD) return Promise.resolve(false)
-  const [given, wanted] = [password, secret].map(text => createHash('sha256').update(text).digest())
-  return Promise.resolve(timingSafeEqual(given!, wanted!))
+  const [input, wanted] = [password, secret].map(text => createHash('sha256').update(text).digest())
+  return Promise.resolve(timingSafeEqual(input!, wanted!))
 }
 
 function readAccounts(text: string): ReadonlyMap<string, Account> {

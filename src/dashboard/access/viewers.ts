@@ -62,9 +62,9 @@ export class Viewers {
     if (accounts === null) return { name: 'local', role }
     const named = userHeader === null ? undefined : context.req.header(userHeader)
     if (named) return { name: named, role: (await accounts.find(named))?.role ?? 'reader' }
-    const given = auth(context.req.raw)
-    if (given !== undefined)
-      return accounts.login(given.username, given.password, this.#addressOf(context))
+    const credentials = auth(context.req.raw)
+    if (credentials !== undefined)
+      return accounts.login(credentials.username, credentials.password, this.#addressOf(context))
     return this.#session(accounts, getCookie(context, COOKIE))
   }
 

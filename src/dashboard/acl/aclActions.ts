@@ -151,15 +151,15 @@ export const createPolicy = action({
   title: 'Create policy',
   fields: policyFields,
   choices,
-  effect: async (given, { source, say }) => {
-    const { user, place, resource, permissions, decision } = given
+  effect: async (input, { source, say }) => {
+    const { user, place, resource, permissions, decision } = input
     await knownUser(source, place, user)
     const { policies } = await aclOf(source)
     if (policies.filter(isOf(place, user)).some(policy => policy.resource === resource))
       throw new TextError('{0} has a policy for {1} already', [user, resource])
     return [say('{0}: {1} {2} on {3}.', user, say(decision), permissions.join(', '), resource)]
   },
-  commands: (given, source) => policyWords('createAcl', given, source),
+  commands: (input, source) => policyWords('createAcl', input, source),
   next
 })
 
@@ -184,7 +184,7 @@ export const changePolicy = action({
       say('{0}: {1} {2} on {3}.', user, say(decision), permissions.join(', '), resource)
     ]
   },
-  commands: (given, source) => policyWords('updateAcl', given, source),
+  commands: (input, source) => policyWords('updateAcl', input, source),
   next
 })
 

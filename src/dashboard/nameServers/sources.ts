@@ -61,12 +61,12 @@ export class KnownSources implements Sources {
   static async open(options: SourcesOptions): Promise<KnownSources> {
     const sources = new KnownSources(options)
     const kept = (await sources.#file.read()) ?? []
-    const given = options.nameServers.map(nameOf)
-    sources.#first = given[0]!
-    for (const name of [...given, ...kept]) {
+    const configured = options.nameServers.map(nameOf)
+    sources.#first = configured[0]!
+    for (const name of [...configured, ...kept]) {
       if (sources.#entries.has(name)) continue
       sources.#entries.set(name, await sources.#open(name))
-      if (!given.includes(name)) sources.#added.add(name)
+      if (!configured.includes(name)) sources.#added.add(name)
     }
     return sources
   }
@@ -137,7 +137,7 @@ export class KnownSources implements Sources {
     const { platform, logger, directory, audit, schemas, prometheus } = this.#options
     const isFirst = name === this.#first
     const client = { ...this.#options.client, nameServers: name, platform, logger }
-    const given = {
+    const configured = {
       clock: platform.clock,
       audit,
       schemas,
@@ -148,7 +148,7 @@ export class KnownSources implements Sources {
       const clusters = async (): Promise<Iterable<string>> =>
         (await source.clusters()).clusters.keys()
       const source: ClusterSource = new ClusterSource(client, {
-        ...given,
+        ...configured,
         history: new Prometheus(prometheus, clusters)
       })
       return { source, history: null, close: () => source.admin.close() }
@@ -156,7 +156,7 @@ export class KnownSources implements Sources {
     const folder = isFirst ? 'history' : `history-${encodeURIComponent(name)}`
     const path = `${directory}/${folder}`
     const history = await History.open(path, logger)
-    const source = new ClusterSource(client, { ...given, history })
+    const source = new ClusterSource(client, { ...configured, history })
     const sampler = new Sampler(source, history, logger)
     sampler.start()
     return {

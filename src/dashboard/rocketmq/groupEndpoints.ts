@@ -148,19 +148,19 @@ export const GROUP_CHANGES: Changes = {
     return true
   },
   'consumer/createOrUpdate.do': async ({ source, list, object, run }) => {
-    const given = object('subscriptionGroupConfig')
-    const group = String(given['groupName'])
+    const input = object('subscriptionGroupConfig')
+    const group = String(input['groupName'])
     const known = new Set((await groupConfigs(source, group)).map(({ broker }) => broker))
     for (const place of await placesOf({ source, list })) {
       const isKnown = [...known].some(broker => place.endsWith(`/${broker}`))
       await run(isKnown ? changeGroup : createGroup, {
         group,
         place,
-        mayConsume: given['consumeEnable'] ?? true,
-        mayBroadcast: given['consumeBroadcastEnable'] ?? true,
-        inOrder: given['consumeMessageOrderly'] ?? false,
-        retries: given['retryMaxTimes'] ?? 16,
-        retryQueues: given['retryQueueNums'] ?? 1
+        mayConsume: input['consumeEnable'] ?? true,
+        mayBroadcast: input['consumeBroadcastEnable'] ?? true,
+        inOrder: input['consumeMessageOrderly'] ?? false,
+        retries: input['retryMaxTimes'] ?? 16,
+        retryQueues: input['retryQueueNums'] ?? 1
       })
     }
     return true

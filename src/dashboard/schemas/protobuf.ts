@@ -27,8 +27,8 @@ export const compile: Compile = (text, name) => {
   const unfinished = new Set<protobuf.Type>()
   countMessages(root, unfinished, steps => work.spend(steps))
   type.setup()
-  return (body, given) => {
-    work = given
+  return (body, budget) => {
+    work = budget
     // `within` may have stopped a setup, and left a decoder that counts nothing.
     for (const each of unfinished) each.setup()
     const json: unknown = protojson.toJson(type, type.decode(exactReader(body)))

@@ -37,12 +37,12 @@ export const setSchema = action({
   name: 'setSchema',
   title: 'Set schema',
   fields: schemaFields,
-  effect: async (given, { source, say }) => {
-    await routeOf(source, given.topic)
-    await source.schemas.check(schemaOf(given))
-    return [say('The console decodes the messages of {0} with this schema.', given.topic)]
+  effect: async (input, { source, say }) => {
+    await routeOf(source, input.topic)
+    await source.schemas.check(schemaOf(input))
+    return [say('The console decodes the messages of {0} with this schema.', input.topic)]
   },
-  change: (given, { schemas }) => schemas.set(given.topic, schemaOf(given)),
+  change: (input, { schemas }) => schemas.set(input.topic, schemaOf(input)),
   next: topicPath
 })
 

@@ -45,8 +45,8 @@ export const importFile = action({
   }),
   choices: async source => ({ place: await places(source) }),
   effect: async ({ place, file }, { source, say }) => {
-    const [given, present] = [contentIn(file) ?? NOTHING, await contentOf(source, place)]
-    const { topics, groups, users, acls } = given
+    const [input, present] = [contentIn(file) ?? NOTHING, await contentOf(source, place)]
+    const { topics, groups, users, acls } = input
     const names = (content: Content): [string[], string[], string[]] => [
       content.topics.map(({ topicName }) => topicName),
       content.groups.map(({ groupName }) => groupName),

@@ -23,7 +23,7 @@ interface HeldPort {
   listener: number | null
 }
 
-interface Given {
+interface HandOff {
   readonly client: net.Socket
   readonly port: HeldPort
   readonly isUnread: boolean
@@ -39,7 +39,7 @@ export class Ports {
   readonly #ports = new Map<string, HeldPort>()
   readonly #relays = new Map<SupervisorRelay, HeldPort>()
   /** Connections that the broker has not accepted yet, by id. */
-  readonly #given = new Map<number, Given>()
+  readonly #handOffs = new Map<number, HandOff>()
   readonly #tell: Tell
   #standIns: StandIns = { members: [], key: '', tls: null }
   /**
@@ -81,8 +81,8 @@ export class Ports {
         this.#close(message.id)
         break
       case 'taken':
-        this.#given.get(message.connection)?.client.destroy()
-        this.#given.delete(message.connection)
+        this.#handOffs.get(message.connection)?.client.destroy()
+        this.#handOffs.delete(message.connection)
         break
       case 'standIns':
         this.#standIns = message.standIns
@@ -93,7 +93,7 @@ export class Ports {
       case 'ready':
         this.#isReady = true
         for (const [relay, port] of [...this.#relays])
-          relay.handOver((client, received) => this.#give(port, client, received))
+          relay.handOver((client, received) => this.#handOff(port, client, received))
         break
       default: // The message is for `BrokerProcess`.
     }
@@ -104,11 +104,11 @@ export class Ports {
     this.#isReady = false
     this.#rejection.reset()
     for (const port of this.#ports.values()) port.listener = null
-    for (const { client, port, isUnread } of this.#given.values()) {
+    for (const { client, port, isUnread } of this.#handOffs.values()) {
       if (isUnread) this.#relay(client, port)
       else client.resetAndDestroy()
     }
-    this.#given.clear()
+    this.#handOffs.clear()
   }
 
   #listen({ id, port, host }: Extract<FromBroker, { type: 'listen' }>): void {
@@ -143,7 +143,7 @@ export class Ports {
 
   #accepted(port: HeldPort, client: net.Socket): void {
     client.on('error', () => {})
-    if (this.#isReady) this.#give(port, client, NOTHING)
+    if (this.#isReady) this.#handOff(port, client, NOTHING)
     else this.#relay(client, port)
   }
 
@@ -158,14 +158,14 @@ export class Ports {
     this.#relays.set(relay, port)
   }
 
-  #give(port: HeldPort, client: net.Socket, received: Buffer): void {
+  #handOff(port: HeldPort, client: net.Socket, received: Buffer): void {
     const { listener } = port
     if (listener === null) {
       client.resetAndDestroy()
       return
     }
     const connection = ++this.#lastConnection
-    this.#given.set(connection, { client, port, isUnread: received.length === 0 })
+    this.#handOffs.set(connection, { client, port, isUnread: received.length === 0 })
     const text = received.toString('base64')
     this.#tell({ type: 'connection', connection, listener, received: text }, client)
   }

@@ -34,7 +34,7 @@ const PULLS: ReadonlySet<number> = new Set([
 const POPS: ReadonlySet<number> = new Set([RequestCode.POP_MESSAGE, RequestCode.NOTIFICATION])
 
 /** Receives a client's connection together with the bytes already read from it. */
-export type Give = (client: net.Socket, received: Buffer) => void
+export type HandOff = (client: net.Socket, received: Buffer) => void
 
 /**
  * One client's connection while the broker is down: its frames are relayed to another member.
@@ -58,7 +58,7 @@ export class SupervisorRelay {
   #member: net.Socket | null = null
   #timer: NodeJS.Timeout | undefined
   #relays: boolean = false
-  #give: Give | null = null
+  #handOff: HandOff | null = null
 
   /** `client` is paused. `ended` is called once, when the relay is finished. */
   constructor(client: net.Socket, standIns: () => StandIns, ended: () => void) {
@@ -71,8 +71,8 @@ export class SupervisorRelay {
   }
 
   /** Hands the connection over as soon as no response would be lost. */
-  handOver(give: Give): void {
-    this.#give = give
+  handOver(handOff: HandOff): void {
+    this.#handOff = handOff
     this.#drain()
   }
 
@@ -163,7 +163,7 @@ export class SupervisorRelay {
 
   /** Reads the client's next requests, unless they should go to the broker. */
   #flow(): void {
-    if (this.#give === null) this.#client.resume()
+    if (this.#handOff === null) this.#client.resume()
   }
 
   #guarded(take: (chunk: Buffer) => void): (chunk: Buffer) => void {
@@ -205,10 +205,10 @@ export class SupervisorRelay {
    * Hands the connection to the broker if a handover is pending and no other request is in flight.
    */
   #drain(): void {
-    const give = this.#give
-    if (give === null || this.#client.destroyed) return
+    const handOff = this.#handOff
+    if (handOff === null || this.#client.destroyed) return
     if (!this.#relays) {
-      this.#finish(give)
+      this.#finish(handOff)
       return
     }
     const waiting = [...this.#open.values()]
@@ -217,7 +217,7 @@ export class SupervisorRelay {
     const again = waiting.flatMap(pull => encodeCommand(pullAgain(pull)))
     this.#client.pause()
     this.#leave()
-    this.#client.write(Buffer.concat(again), () => this.#finish(give))
+    this.#client.write(Buffer.concat(again), () => this.#finish(handOff))
   }
 
   #leave(): void {
@@ -227,7 +227,7 @@ export class SupervisorRelay {
     member?.removeAllListeners('close').removeAllListeners('data').destroy()
   }
 
-  #finish(give: Give): void {
+  #finish(handOff: HandOff): void {
     const client = this.#client
     if (client.destroyed) return
     this.#leave()
@@ -236,7 +236,7 @@ export class SupervisorRelay {
     stopReading(client)
     const received = Buffer.concat([this.#requests.takeRest(), unread ?? Buffer.alloc(0)])
     this.#ended()
-    give(client, received)
+    handOff(client, received)
   }
 
   readonly #closed = (): void => {

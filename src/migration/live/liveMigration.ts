@@ -15,7 +15,7 @@ import { Follower, NOT_CONNECTED } from './follower.ts'
 import { MasterRelay } from './masterRelay.ts'
 import { Masters } from './masters.ts'
 import { changedSettings, isTaken, restoreText } from './state.ts'
-import { giveBack, retire, TakeOver } from './takeOver.ts'
+import { restoreSettings, retire, TakeOver } from './takeOver.ts'
 
 /** Maximum replication lag at which a cutover may begin, bytes. */
 const BEHIND_BYTES_MAX = 16 * 1024 * 1024
@@ -66,7 +66,7 @@ class LiveMigration implements Migration {
     }
     this.#work = { follower: new Follower(this.#broker, masters), takeOver: null }
     // A cutover is aborted when the leadership ends.
-    void this.#insist(() => giveBack(this.#broker, masters))
+    void this.#insist(() => restoreSettings(this.#broker, masters))
   }
 
   stop(): void {

@@ -210,7 +210,7 @@ export class TakeOver {
 }
 
 /** Restores the original settings of the replicated brokers, if a cutover has changed them. */
-export async function giveBack(broker: ClusterContext, masters: Masters): Promise<void> {
+export async function restoreSettings(broker: ClusterContext, masters: Masters): Promise<void> {
   const changed = changedSettings(broker.store)
   if (changed === null) return
   const restoreMaster = async (): Promise<void> => {

@@ -21,7 +21,7 @@ export type BeanOf<F extends Forms> = ValuesOf<F, Exclude<keyof F, OptionalKeys<
 /** Form (JSON codec) of an object that is a body, or part of one. */
 export interface Bean<T> extends Form<T> {
   /** Creates an object, with RocketMQ's defaults for missing fields. */
-  of(given?: Partial<T>): T
+  of(input?: Partial<T>): T
   /** Encodes the body. */
   encode(value: T): Buffer
   /** Throws ProtocolError LMQ_BAD_BODY, also if there is no body. */
@@ -41,9 +41,9 @@ export function bean<F extends Forms>(name: string, forms: F): Bean<BeanOf<F>> {
     }
     return `{${body}}`
   }
-  const readFields = (given: JsonObject, path: string): T => {
+  const readFields = (input: JsonObject, path: string): T => {
     const made: Record<string, unknown> = {}
-    const value = keys.every(key => given[key] !== undefined) ? given : spelledAs(keys, given)
+    const value = keys.every(key => input[key] !== undefined) ? input : spelledAs(keys, input)
     for (const key of keys) {
       const field = forms[key]!.read(value[key], path && `${path}.${key}`)
       if (field !== undefined) made[key] = field
@@ -59,7 +59,7 @@ export function bean<F extends Forms>(name: string, forms: F): Bean<BeanOf<F>> {
   return {
     read,
     write,
-    of: (given = {}) => ({ ...readFields({}, name), ...given }),
+    of: (input = {}) => ({ ...readFields({}, name), ...input }),
     encode: value => Buffer.from(write(value)),
     decode: body => {
       const value = parseJson(body, name)
@@ -78,14 +78,14 @@ export function bean<F extends Forms>(name: string, forms: F): Bean<BeanOf<F>> {
  * .NET, spell them differently: RocketMQ ignores case, `_` and `-` (`smartMatch` in fastjson 1.2's
  * `JavaBeanDeserializer`). Exact names take precedence.
  */
-function spelledAs(keys: readonly string[], given: JsonObject): JsonObject {
+function spelledAs(keys: readonly string[], input: JsonObject): JsonObject {
   const others = new Map<string, string>()
-  for (const name of Object.keys(given)) if (!keys.includes(name)) others.set(plain(name), name)
-  if (others.size === 0) return given
-  const found: JsonObject = { ...given }
+  for (const name of Object.keys(input)) if (!keys.includes(name)) others.set(plain(name), name)
+  if (others.size === 0) return input
+  const found: JsonObject = { ...input }
   for (const key of keys) {
     const other = others.get(plain(key))
-    if (given[key] === undefined && other !== undefined) found[key] = given[other]!
+    if (input[key] === undefined && other !== undefined) found[key] = input[other]!
   }
   return found
 }

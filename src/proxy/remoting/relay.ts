@@ -57,10 +57,12 @@ export class BrokerRelay {
   }
 
   /** Resolves to null if there is no response, or only one that would mislead the client. */
-  async toBroker(given: RemotingCommand): Promise<RemotingCommand | null> {
+  async toBroker(original: RemotingCommand): Promise<RemotingCommand | null> {
     const demands = this.#demands
     const request =
-      demands === null ? given : { ...given, extFields: { ...given.extFields, ...demands } }
+      demands === null
+        ? original
+        : { ...original, extFields: { ...original.extFields, ...demands } }
     try {
       if (request.code === RequestCode.HEART_BEAT) {
         if (!HeartbeatData.decode(request.body).withoutSub)

@@ -9,15 +9,15 @@ import {
   type NodeId
 } from './types.ts'
 
-const GIVEN_UP_ADVICE =
+const DIVERGED_ADVICE =
   'The group continued without entries that are committed here, as happens after raftForceRecover: keep this directory, which contains what the others lack, and start this node with an empty one'
 const NOBODY: readonly NodeId[] = []
 
 /**
  * Whether a node stopped with this reason because its group lacks entries that are committed here.
  */
-export function isGivenUp(reason: string): boolean {
-  return reason.endsWith(GIVEN_UP_ADVICE)
+export function isDiverged(reason: string): boolean {
+  return reason.endsWith(DIVERGED_ADVICE)
 }
 
 /** Handles appends on a follower (R-L1 to R-L5, R-C3) and replies to them. */
@@ -141,7 +141,7 @@ function check(s: RaftState, role: FollowerRole, m: AppendMessage): AppendResult
   if (m.prevIndex > s.commitIndex) return AppendResult.conflict
   fatal(
     s,
-    `conflict below the commit index ${s.commitIndex}: entry ${m.prevIndex} has term ${ownTerm} here and ${m.prevTerm} at the leader ${m.leaderId}. ${GIVEN_UP_ADVICE}`,
+    `conflict below the commit index ${s.commitIndex}: entry ${m.prevIndex} has term ${ownTerm} here and ${m.prevTerm} at the leader ${m.leaderId}. ${DIVERGED_ADVICE}`,
     false
   )
   return null
@@ -252,7 +252,7 @@ function cutConflict(s: RaftState, role: FollowerRole, entry: EntrySummary): App
   if (entry.index <= s.commitIndex) {
     fatal(
       s,
-      `conflict below the commit index ${s.commitIndex}: entry ${entry.index} has term ${log.terms.termAt(entry.index)} here and ${entry.term} (position ${entry.positionBytes}, header CRC ${entry.headerCrc}) at the leader. ${GIVEN_UP_ADVICE}`,
+      `conflict below the commit index ${s.commitIndex}: entry ${entry.index} has term ${log.terms.termAt(entry.index)} here and ${entry.term} (position ${entry.positionBytes}, header CRC ${entry.headerCrc}) at the leader. ${DIVERGED_ADVICE}`,
       false
     )
     return null

@@ -1,5 +1,5 @@
 export { Faults } from './faults.ts'
-export { isGivenUp } from './follower.ts'
+export { isDiverged } from './follower.ts'
 export { type Cut, LogIndex } from './logIndex.ts'
 export { BLANK_BYTES, entryPosition } from './place.ts'
 export { type Place, Places } from './places.ts'

@@ -191,7 +191,7 @@ function replyToVote(s: RaftState, to: NodeId, m: VoteMessage, reason: VoteReaso
   const granted = reason === VoteReason.none
   const intact = intactLast(s)
   const own = { index: s.log.lastIndex, term: s.log.lastTerm }
-  const givesUp = !isAtLeast({ index: m.lastIndex, term: m.lastTerm }, own)
+  const losesEntries = !isAtLeast({ index: m.lastIndex, term: m.lastTerm }, own)
   const reply: VoteReplyMessage = {
     type: 'voteReply',
     term: granted && m.pre ? m.term : s.term,
@@ -203,7 +203,7 @@ function replyToVote(s: RaftState, to: NodeId, m: VoteMessage, reason: VoteReaso
     voterUid: s.options.selfUid,
     // A node that was never bootstrapped has nothing and may not vote. If it counted as intact,
     // others would wait for it forever (R-D6w).
-    recovering: s.recovering || (granted && !m.pre ? givesUp : s.configuration === null),
+    recovering: s.recovering || (granted && !m.pre ? losesEntries : s.configuration === null),
     damaged: s.damaged,
     intactIndex: intact.index,
     intactTerm: intact.term,

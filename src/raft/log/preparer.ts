@@ -336,7 +336,7 @@ export class Preparer {
    */
   async #failed(error: Error): Promise<void> {
     this.#logger.warn('LMQ1033: Could not preallocate log space', { error: error.message })
-    const path = await this.#giveUpSpare().catch(() => null)
+    const path = await this.#abandonSpare().catch(() => null)
     if (path !== null) await this.#segments.disk.remove(path).catch(() => {})
     if (isShortage(error)) await this.#pause(PAUSE_AFTER_SHORTAGE_MS)
     else this.#stopped = true
@@ -346,11 +346,11 @@ export class Preparer {
     this.#stopped = true
     this.#wake?.()
     await Promise.all([this.#running, this.#remover.stop()])
-    await this.#giveUpSpare()
+    await this.#abandonSpare()
   }
 
   /** Closes the unfinished spare and resolves to its path. */
-  async #giveUpSpare(): Promise<string | null> {
+  async #abandonSpare(): Promise<string | null> {
     const spare = this.#spare
     if (spare === null) return null
     this.#spare = null

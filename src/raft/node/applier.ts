@@ -79,7 +79,7 @@ export class Applier {
         this.#readOn()
         return
       }
-      turnBytes += this.#give(entries, this.#targetIndex)
+      turnBytes += this.#applyBatch(entries, this.#targetIndex)
       if (this.#stopped) return
     }
   }
@@ -113,7 +113,7 @@ export class Applier {
           )
           return
         }
-        this.#give(entries, limit)
+        this.#applyBatch(entries, limit)
         // Let the event loop run before the next batch.
         this.#pause()
       },
@@ -128,7 +128,7 @@ export class Applier {
   }
 
   /** Applies entries up to `lastIndex`. Returns their bytes. */
-  #give(entries: Entry[], lastIndex: number): number {
+  #applyBatch(entries: Entry[], lastIndex: number): number {
     const count = lastIndex - this.#appliedIndex
     if (entries.length > count) entries.length = count
     const last = entries.at(-1)

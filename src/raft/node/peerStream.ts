@@ -128,7 +128,7 @@ export class PeerStream {
   #refusedInARow = 0
   /** Consecutive connections that the peer closed without replying to the Hello. */
   #cutInARow = 0
-  #proofGiven = false
+  #reportedGone = false
   #pingsPending = 0
   /** Monotonic time of the first pending ping. */
   #pingedMs = 0
@@ -236,7 +236,7 @@ export class PeerStream {
     if (this.#state.kind !== 'up') return
     const { socket } = this.#state
     for (const buffer of buffers) this.traffic.sentBytes += buffer.length
-    this.#sent.given(buffers)
+    this.#sent.written(buffers)
     socket.write(buffers)
     this.#sent.waiting(socket.bufferedBytes)
     if (socket.bufferedBytes > BUFFERED_BYTES_MAX) {
@@ -354,7 +354,7 @@ export class PeerStream {
       this.#events.refusedBy(this.#id, refusal)
       return
     }
-    this.#proofGiven = false
+    this.#reportedGone = false
     this.#pingsPending = 0
     this.#clockReading = null
     const pings = this.#platform.clock.every(PING_PERIOD_MS, () => this.#ping(socket))
@@ -421,7 +421,7 @@ export class PeerStream {
     let delayMs = 0
     // A refused connection proves nothing at an address that never accepted one.
     const mayProve = this.#addresses.length === 1 || this.#stoodAt === this.#address
-    if (refused && mayProve && this.#refusedInARow === 1 && !this.#proofGiven)
+    if (refused && mayProve && this.#refusedInARow === 1 && !this.#reportedGone)
       delayMs = PROOF_RETRY_MS
     else if (!wasUp || this.#isStranger) {
       delayMs = this.#nextBackoff()
@@ -431,8 +431,8 @@ export class PeerStream {
     const timer = this.#platform.clock.after(delayMs, () => this.#connect())
     this.#state = { kind: 'waiting', timer }
     if (wasUp) this.#events.streamDown(this.#id)
-    if (mayProve && this.#refusedInARow >= 2 && !this.#proofGiven) {
-      this.#proofGiven = true
+    if (mayProve && this.#refusedInARow >= 2 && !this.#reportedGone) {
+      this.#reportedGone = true
       this.#events.peerGone(this.#id)
     }
   }

@@ -6,18 +6,18 @@ export class SentBytes {
   #views: Buffer[] = []
   /** End of each buffer, counted over everything handed to the socket. */
   #ends: number[] = []
-  #givenBytes = 0
+  #writtenBytes = 0
 
   constructor(blocks: Blocks) {
     this.#blocks = blocks
   }
 
   /** Records buffers that were handed to the socket; each has one hold. */
-  given(views: readonly Buffer[]): void {
+  written(views: readonly Buffer[]): void {
     for (const view of views) {
-      this.#givenBytes += view.length
+      this.#writtenBytes += view.length
       this.#views.push(view)
-      this.#ends.push(this.#givenBytes)
+      this.#ends.push(this.#writtenBytes)
     }
   }
 
@@ -26,7 +26,7 @@ export class SentBytes {
    * including other writes.
    */
   waiting(bytes: number): void {
-    const takenBytes = this.#givenBytes - bytes
+    const takenBytes = this.#writtenBytes - bytes
     let count = 0
     while (count < this.#ends.length && this.#ends[count]! <= takenBytes) {
       this.#blocks.release(this.#views[count]!)
@@ -44,6 +44,6 @@ export class SentBytes {
   abandon(): void {
     this.#views = []
     this.#ends = []
-    this.#givenBytes = 0
+    this.#writtenBytes = 0
   }
 }

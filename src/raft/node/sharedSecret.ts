@@ -60,8 +60,8 @@ export class SharedSecret {
   }
 }
 
-function isSame(given: string, expected: string): boolean {
+function isSame(actual: string, expected: string): boolean {
   return (
-    given.length === expected.length && timingSafeEqual(Buffer.from(given), Buffer.from(expected))
+    actual.length === expected.length && timingSafeEqual(Buffer.from(actual), Buffer.from(expected))
   )
 }

@@ -26,7 +26,7 @@ const PROGRESS_MS = 10_000
 const DAMAGES_MAX = 3
 /** Space left free on disk beside the copy. */
 const RESERVE_BYTES = 256 * 1024 * 1024
-const GIVEN_UP = Symbol('abandoned')
+const ABANDONED = Symbol('abandoned')
 
 export interface ReceiverHost {
   /** Requests a chunk from the source. The request may be lost. */
@@ -43,7 +43,7 @@ interface Fetch {
 
 interface Awaited {
   readonly part: MissingPart
-  resolve(bytes: Buffer | typeof GIVEN_UP): void
+  resolve(bytes: Buffer | typeof ABANDONED): void
   readonly timer: Timer
 }
 
@@ -191,7 +191,7 @@ export class SnapshotReceiver {
       }
       const bytes = await this.#pull(current, part)
       if (this.#current !== current || this.#stopped) break
-      if (bytes === GIVEN_UP) return `${current.source} no longer keeps it`
+      if (bytes === ABANDONED) return `${current.source} no longer keeps it`
       await copy.write(part, bytes)
       const nowMs = this.#clock.monotonicMs()
       if (nowMs - toldMs < PROGRESS_MS) continue
@@ -209,7 +209,7 @@ export class SnapshotReceiver {
     return 'another one is copied instead'
   }
 
-  #pull(current: Fetch, part: MissingPart): Promise<Buffer | typeof GIVEN_UP> {
+  #pull(current: Fetch, part: MissingPart): Promise<Buffer | typeof ABANDONED> {
     const { snapshotId } = current.manifest
     const { file: name, offset, bytes: length } = part
     const ask = (): void => this.#host.ask(current.source, { snapshotId, name, offset, length })
@@ -228,7 +228,7 @@ export class SnapshotReceiver {
     const { part } = awaited
     if (reply.name !== part.file || reply.offset !== part.offset) return
     if (reply.gone) {
-      this.#settle(GIVEN_UP)
+      this.#settle(ABANDONED)
       return
     }
     const isWhole = payload.length > 0 && payload.length <= part.bytes
@@ -244,7 +244,7 @@ export class SnapshotReceiver {
     this.#settle(Buffer.from(payload))
   }
 
-  #settle(bytes: Buffer | typeof GIVEN_UP): void {
+  #settle(bytes: Buffer | typeof ABANDONED): void {
     const awaited = this.#awaited
     this.#awaited = null
     awaited?.timer.cancel()
@@ -253,7 +253,7 @@ export class SnapshotReceiver {
 
   #cancel(): void {
     this.#current = null
-    this.#settle(GIVEN_UP)
+    this.#settle(ABANDONED)
   }
 
   /** Removes a copy that is no longer needed. */
@@ -280,7 +280,7 @@ export class SnapshotReceiver {
   /** Resolves when nothing is being written any more. */
   async stop(): Promise<void> {
     this.#stopped = true
-    this.#settle(GIVEN_UP)
+    this.#settle(ABANDONED)
     await this.#run
   }
 }

@@ -3,7 +3,7 @@ import { Level } from 'level'
 import {
   type Disk,
   endOfTurn,
-  giveToMe,
+  chownAdvice,
   type Logger,
   Mutex,
   type Platform
@@ -70,9 +70,12 @@ async function openLevel(
       })
     }
     if (/Permission denied/i.test(cause?.message ?? ''))
-      throw new StateOpenError(`No permission for ${directory}: ${giveToMe(dirname(directory))}`, {
-        cause: error
-      })
+      throw new StateOpenError(
+        `No permission for ${directory}: ${chownAdvice(dirname(directory))}`,
+        {
+          cause: error
+        }
+      )
     throw new StateOpenError(
       cause?.code === 'LEVEL_LOCKED'
         ? `the state database ${directory} is held by another process: check whether this broker is already running`

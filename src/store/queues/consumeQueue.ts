@@ -61,7 +61,7 @@ export class ConsumeQueue implements Arrival {
   /**
    * Offset after the last message that was delivered to a pull or pop since the store was opened.
    */
-  givenOffset = 0
+  deliveredOffset = 0
   /** Units below this offset are in the queue's files. */
   flushedOffset = 0
   /** Units below this offset are in the files and fdatasynced. */

@@ -40,12 +40,12 @@ export class GappedQueue implements ReadableQueue {
     return this.gaps.offsetOf(this.units.checkedFrom)
   }
 
-  get givenOffset(): number {
-    return this.units.givenOffset ?? 0
+  get deliveredOffset(): number {
+    return this.units.deliveredOffset ?? 0
   }
 
-  set givenOffset(offset: number) {
-    if (this.units.givenOffset !== undefined) this.units.givenOffset = offset
+  set deliveredOffset(offset: number) {
+    if (this.units.deliveredOffset !== undefined) this.units.deliveredOffset = offset
   }
 
   get removed(): boolean {

@@ -40,12 +40,12 @@ class UnfinishedQueue implements ReadableQueue {
     return this.queue.maxOffset
   }
 
-  get givenOffset(): number {
-    return this.queue.givenOffset
+  get deliveredOffset(): number {
+    return this.queue.deliveredOffset
   }
 
-  set givenOffset(offset: number) {
-    this.queue.givenOffset = offset
+  set deliveredOffset(offset: number) {
+    this.queue.deliveredOffset = offset
   }
 
   get removed(): boolean {

@@ -65,8 +65,8 @@ export class Reader {
   }
 
   /** Returns the offset after the last message of a queue that this member has delivered. */
-  givenOffset(topic: string, queueId: number): number {
-    return this.#host.queues.find(topic, queueId)?.givenOffset ?? 0
+  deliveredOffset(topic: string, queueId: number): number {
+    return this.#host.queues.find(topic, queueId)?.deliveredOffset ?? 0
   }
 
   pull(request: PullRequest): PullResult | Promise<PullResult> {
@@ -311,8 +311,8 @@ export class Reader {
         }
       }
       selection.add(position, size)
-      if (!isPeek && selection.next > (queue.givenOffset ?? selection.next))
-        queue.givenOffset = selection.next
+      if (!isPeek && selection.next > (queue.deliveredOffset ?? selection.next))
+        queue.deliveredOffset = selection.next
     }
   }
 

@@ -3,7 +3,7 @@
  * Then the faults end. All keys except a stuck one must finish, and finally that one too.
  */
 import * as operations from '../../../src/broker/consume/keyed/operations.ts'
-import type { Given } from '../../../src/broker/consume/keyed/serving.ts'
+import type { KeyedDelivery } from '../../../src/broker/consume/keyed/serving.ts'
 import {
   encodeProperties,
   putPhysicalOffset,
@@ -229,7 +229,7 @@ class Run {
         if (!world.isCalm) world.after(dice.below(200), () => dispatcher.cancel(want))
         return true
       },
-      answer: (given: Given | null) => {
+      answer: (given: KeyedDelivery | null) => {
         const deliveries =
           given === null ? [] : this.#delivered(given, attempt, askedMs + invisibleMs)
         if (given !== null && !world.isCalm && dice.chance(0.1)) {
@@ -248,7 +248,7 @@ class Run {
     dispatcher.pop(want)
   }
 
-  #delivered({ popTime, messages }: Given, attempt: string, untilMs: number): Delivery[] {
+  #delivered({ popTime, messages }: KeyedDelivery, attempt: string, untilMs: number): Delivery[] {
     const { world } = this
     const byKey = new Map<string, Delivery>()
     for (const { stored } of messages) {

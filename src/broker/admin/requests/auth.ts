@@ -71,36 +71,36 @@ function shownUser(user: User, isForSuper: boolean): UserInfo {
 
 function userRequest(
   code: number,
-  change: (old: User | undefined, given: UserInfo) => UserInfo
+  change: (old: User | undefined, requested: UserInfo) => UserInfo
 ): Handler<SecurityContext> {
   return handler(code, true, async (request, broker) => {
     const username = field(request, 'username')
     if (username === '') return invalidParameter(request, 'The username is blank')
-    const given = { ...UserInfo.decode(request.body), username }
+    const requested = { ...UserInfo.decode(request.body), username }
     const verb = code === RequestCode.AUTH_CREATE_USER ? 'create' : 'update'
     await broker.auth.putUser(username, old => {
-      if (old?.isSuper === true || given.userType?.toLowerCase() === 'super')
+      if (old?.isSuper === true || requested.userType?.toLowerCase() === 'super')
         checkSuper(request, broker, verb)
-      return change(old, given)
+      return change(old, requested)
     })
     return success()
   })
 }
 
-const createUser = userRequest(RequestCode.AUTH_CREATE_USER, (old, given) => {
-  if (old !== undefined && !isSameUser(old, parseUser(given)))
+const createUser = userRequest(RequestCode.AUTH_CREATE_USER, (old, requested) => {
+  if (old !== undefined && !isSameUser(old, parseUser(requested)))
     throw new AuthError('The user is existed')
-  return given
+  return requested
 })
 
-const updateUser = userRequest(RequestCode.AUTH_UPDATE_USER, (old, given) => {
+const updateUser = userRequest(RequestCode.AUTH_UPDATE_USER, (old, requested) => {
   if (old === undefined) throw new AuthError('The user is not exist')
   const { password, userType, userStatus } = userInfo(old)
   return {
-    username: given.username,
-    password: given.password || password,
-    userType: given.userType || userType,
-    userStatus: given.userStatus || userStatus
+    username: requested.username,
+    password: requested.password || password,
+    userType: requested.userType || userType,
+    userStatus: requested.userStatus || userStatus
   }
 })
 

@@ -160,7 +160,7 @@ export class Sites {
     if (member === null) return
     const index = this.#file.content.restoredIndex
     const fork = { logId, lastIndex: index, lastTerm: 0, commitIndex: index, proof: '' }
-    await this.#giveWay(member, fork, 'The group of this restored store is alive')
+    await this.#yieldTo(member, fork, 'The group of this restored store is alive')
   }
 
   /** Returns whether the witness confirms that no slave is taking over this log. */
@@ -200,7 +200,7 @@ export class Sites {
     const fork = status.forks.find(known => known.logId === logId)
     if (fork === undefined) return false
     const suspicion = this.#distrustReason(status, fork)
-    if (suspicion === null) await this.#giveWay(address, fork, 'Another site has taken over')
+    if (suspicion === null) await this.#yieldTo(address, fork, 'Another site has taken over')
     else if (this.#ignoredTakeover.hasChanged(suspicion)) {
       this.#broker.logger.warn(`LMQ3021: Ignoring a failover: the broker ${suspicion}`, { address })
     }
@@ -220,7 +220,7 @@ export class Sites {
     return membershipProof(memberKeyOf(this.#broker.store), 'takeover', logId, null)
   }
 
-  async #giveWay(heir: string, fork: Fork, reason: string): Promise<void> {
+  async #yieldTo(heir: string, fork: Fork, reason: string): Promise<void> {
     if (this.#isSuperseded || !this.#poll.isScheduled) return
     this.#isSuperseded = true
     const { config, platform, logger } = this.#broker

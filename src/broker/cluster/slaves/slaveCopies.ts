@@ -72,7 +72,7 @@ export class SlaveCopies<T extends Copied> {
   stop(): void {
     this.#looking?.cancel()
     this.#timer?.cancel()
-    for (const { send } of this.#waiting.splice(0)) this.#giveUp(send)
+    for (const { send } of this.#waiting.splice(0)) this.#timeOut(send)
   }
 
   /** Returns true if `respond` is called later; otherwise sets the response code. */
@@ -112,13 +112,13 @@ export class SlaveCopies<T extends Copied> {
     this.#timer = null
     const nowMs = this.#platform.clock.monotonicMs()
     while (this.#waiting.length > 0 && this.#waiting[0]!.untilMs <= nowMs)
-      this.#giveUp(this.#waiting.shift()!.send)
+      this.#timeOut(this.#waiting.shift()!.send)
     const next = this.#waiting[0]
     if (next !== undefined)
       this.#timer = this.#platform.clock.after(next.untilMs - nowMs, () => this.#expire())
   }
 
-  #giveUp(send: T): void {
+  #timeOut(send: T): void {
     send.code = ResponseCode.FLUSH_SLAVE_TIMEOUT
     this.#response(send)
   }

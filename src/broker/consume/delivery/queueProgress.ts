@@ -50,20 +50,20 @@ export abstract class QueueProgress implements GroupProgress {
       if (stored < 0 && !readsAll && !queues.isUntrimmed(topic, queueId)) continue
       // Deleted messages have no store time and do not count as lag.
       const consumed = Math.min(end, Math.max(first, stored))
-      const givenOut = stats.pulledOffset(group, topic, queueId, { consumed, end })
+      const delivered = stats.pulledOffset(group, topic, queueId, { consumed, end })
       // A pop moves the offset before its messages are acknowledged.
       const queue = { group, topic, queueId }
       const popped = tables.pops.inFlight(queue)
       const oldest = Math.min(consumed, Math.max(first, tables.pops.ranges(queue)[0]?.[0] ?? end))
       lag.messages += queues.count(topic, queueId, consumed, end) + popped
-      lag.inFlight += queues.count(topic, queueId, consumed, givenOut) + popped
+      lag.inFlight += queues.count(topic, queueId, consumed, delivered) + popped
       const storedMs = async (offset: number): Promise<number> => {
         const timeMs = offset < end ? await lookups.storeTimeAt(topic, queueId, offset, true) : -1
         return timeMs > 0 ? timeMs : Number.POSITIVE_INFINITY
       }
       const sinceMs = await storedMs(oldest)
       lag.sinceMs = Math.min(lag.sinceMs, sinceMs)
-      const unreadMs = givenOut === oldest ? sinceMs : await storedMs(givenOut)
+      const unreadMs = delivered === oldest ? sinceMs : await storedMs(delivered)
       lag.unreadSinceMs = Math.min(lag.unreadSinceMs, unreadMs)
     }
     return lag

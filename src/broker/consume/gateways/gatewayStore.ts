@@ -79,7 +79,7 @@ const TOO_LARGE: SendRefusal = {
 
 const KEYS = Buffer.from(MessageProperty.KEYS)
 
-const GIVEN_OUT_AGAIN = 'a message that the transaction acknowledges was redelivered'
+const REDELIVERED = 'a message that the transaction acknowledges was redelivered'
 
 const MOVED: SendRefusal = {
   code: ResponseCode.NOT_LEADER_FOR_QUEUE,
@@ -270,7 +270,7 @@ class GatewayRequest {
       if (acks.length > 0) {
         const located = this.#pops.acknowledgements(acks)
         // Without messages, the acknowledgements may be those of the first attempt.
-        if (located === null && messages.length > 0) return rolledBack(GIVEN_OUT_AGAIN)
+        if (located === null && messages.length > 0) return rolledBack(REDELIVERED)
         commands.push({ type: 'popAcks', acks: located ?? [] })
       }
       commands.push(SEQUENCES.put(gateway, [sequence, ...result.refused.map(({ at }) => at)]))

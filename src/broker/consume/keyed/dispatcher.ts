@@ -16,7 +16,7 @@ import type { Worker } from './key.ts'
 import type { Operation } from './operations.ts'
 import { Reading } from './reading.ts'
 import { GRACE_MS } from './readyKeys.ts'
-import { type Given, Serving, type Want } from './serving.ts'
+import { type KeyedDelivery, Serving, type Want } from './serving.ts'
 
 /** Maximum number of read rounds after which a pop that cannot wait gets an empty response. */
 const ROUNDS_MAX = 8
@@ -31,7 +31,7 @@ interface Pending {
 /** Responses that a round sends once its command is applied. */
 interface Owed {
   readonly operations: (Pending & { changed: boolean })[]
-  readonly pops: (readonly [Want, Given])[]
+  readonly pops: (readonly [Want, KeyedDelivery])[]
 }
 
 export class Dispatcher {
@@ -156,7 +156,7 @@ export class Dispatcher {
       return
     }
     for (const { resolve, changed } of owed.operations) resolve(changed)
-    for (const [want, given] of owed.pops.splice(0)) want.respond(given)
+    for (const [want, delivery] of owed.pops.splice(0)) want.respond(delivery)
     if (reading.serial === 0) this.#reading = null
     const { registry } = reading
     const hasMore = isFull || reading.readMs <= registry.nowMs
@@ -243,17 +243,21 @@ export class Dispatcher {
   }
 
   /** Resolves to false if the pop received nothing and still waits. */
-  async #fill(want: Want, owed: Owed, choose: () => Promise<Given | null>): Promise<boolean> {
+  async #fill(
+    want: Want,
+    owed: Owed,
+    choose: () => Promise<KeyedDelivery | null>
+  ): Promise<boolean> {
     if (this.#fresh.get(want) === 0) this.#fresh.set(want, 1)
     const filling = { want, isCancelled: false }
     this.#filling = filling
-    const given = await choose().finally(() => {
+    const delivery = await choose().finally(() => {
       this.#filling = null
     })
-    if (given === null && !filling.isCancelled) return false
+    if (delivery === null && !filling.isCancelled) return false
     this.#remove(want)
-    if (given === null) want.respond(null)
-    else owed.pops.push([want, given])
+    if (delivery === null) want.respond(null)
+    else owed.pops.push([want, delivery])
     return true
   }
 

@@ -34,7 +34,7 @@ import { Dispatcher } from './dispatcher.ts'
 import { KEYED_LIMITS, type KeyedHost } from './host.ts'
 import { type Operation, release } from './operations.ts'
 import { responseOf } from './response.ts'
-import type { Given, Want } from './serving.ts'
+import type { KeyedDelivery, Want } from './serving.ts'
 import { topicLog } from './topicLog.ts'
 
 type Needs = Pick<
@@ -234,11 +234,11 @@ export class Dispatchers {
           resolve(null)
           return true
         },
-        respond: given =>
+        respond: delivery =>
           respond(
-            given === null
+            delivery === null
               ? emptyResponse(pop, orderedHead(store.dates.wallMs()), isFull)
-              : this.#found(pop, given)
+              : this.#found(pop, delivery)
           ),
         fail: error => {
           if (!(error instanceof NotLeaderError)) {
@@ -253,10 +253,10 @@ export class Dispatchers {
     })
   }
 
-  #found(pop: PopRequest, given: Given): RemotingCommand {
+  #found(pop: PopRequest, delivery: KeyedDelivery): RemotingCommand {
     const { stats, platform, config, store } = this.#broker
     const tookMs = platform.clock.monotonicMs() - pop.arrivedMs
-    for (const { queueId, position, stored } of given.messages)
+    for (const { queueId, position, stored } of delivery.messages)
       stats.got(pop.group, pop.topic, queueId, {
         messages: 1,
         bytes: stored.length,
@@ -264,7 +264,7 @@ export class Dispatchers {
         behindBytes: store.lookups.endPosition - position - stored.length,
         lastStoreMs: getStoreTimestamp(stored, 0)
       })
-    return responseOf(pop, given, config.settings.brokerName)
+    return responseOf(pop, delivery, config.settings.brokerName)
   }
 
   #isKeyed(topic: string): boolean {

@@ -194,7 +194,7 @@ export class KeyRegistry {
    * Delivers the first `count` outstanding messages to a worker. `counts` is whether their delivery
    * count increases.
    */
-  give(key: Key, count: number, worker: Worker, lease: Lease, counts: boolean): void {
+  deliver(key: Key, count: number, worker: Worker, lease: Lease, counts: boolean): void {
     const out = key.out!
     this.#setLoad(key, false)
     this.#setAttempt(key, lease.attempt)

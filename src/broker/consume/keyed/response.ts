@@ -2,7 +2,7 @@ import { POP_ORDER_REVIVE_QUEUE, type RemotingCommand, RetryMark } from '../../.
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { type DeliveredQueue, foundResponse, orderedHead } from '../delivery/responses.ts'
 import { underOwnTopic } from '../delivery/retryMessage.ts'
-import type { Given } from './serving.ts'
+import type { KeyedDelivery } from './serving.ts'
 
 /**
  * Maximum distance of a message from its queue's first one in the response. Clients acknowledge
@@ -12,11 +12,15 @@ const SPREAD_MAX = 1_024
 const mark = RetryMark.none
 
 /** Returns the response to a pop, in the form of one that is ordered by queue. */
-export function responseOf(pop: PopRequest, given: Given, brokerName: string): RemotingCommand {
-  const { popTime } = given
+export function responseOf(
+  pop: PopRequest,
+  delivery: KeyedDelivery,
+  brokerName: string
+): RemotingCommand {
+  const { popTime } = delivery
   const { invisibleMs } = pop
   const queues = new Map<number, DeliveredQueue & { offsets: number[]; retries: number[] }>()
-  const messages = given.messages.map(({ queueId, offset, deliveries, stored }) => {
+  const messages = delivery.messages.map(({ queueId, offset, deliveries, stored }) => {
     const queue = queues.get(queueId) ?? {
       mark,
       queueId,

@@ -29,12 +29,12 @@ export interface Want {
   /** Called once if no messages are available yet. Returns false if the pop cannot wait. */
   hold(): boolean
   /** Completes the pop; null for an empty response. */
-  respond(given: Given | null): void
+  respond(given: KeyedDelivery | null): void
   fail(error: unknown): void
 }
 
 /** Messages for one pop, in log order. */
-export interface Given {
+export interface KeyedDelivery {
   readonly popTime: number
   readonly messages: readonly (KeyMessage & { readonly stored: Buffer })[]
 }
@@ -74,7 +74,12 @@ export class Serving {
    * Delivers up to `keysMax` ready keys to a pop; returns null if there are none. See
    * `ReadyKeys.take`.
    */
-  async fill(want: Want, worker: Worker, keysMax: number, beforeMs: number): Promise<Given | null> {
+  async fill(
+    want: Want,
+    worker: Worker,
+    keysMax: number,
+    beforeMs: number
+  ): Promise<KeyedDelivery | null> {
     const picks: Picked[] = []
     const bytesMax = this.#bytes + RESPONSE_BYTES
     let room = want.maxMessages
@@ -87,13 +92,13 @@ export class Serving {
     }
     for (const { key, stored } of picks)
       key.notBeforeMs = this.#registry.nowMs + stored.length * this.#policy.restMs
-    return this.#give(picks, want, worker, true)
+    return this.#deliver(picks, want, worker, true)
   }
 
   /**
    * Delivers the messages of a lost response to the retried pop; returns null if there were none.
    */
-  async repeat(want: Want, worker: Worker): Promise<Given | null> {
+  async repeat(want: Want, worker: Worker): Promise<KeyedDelivery | null> {
     const picks: Picked[] = []
     let room = want.maxMessages
     for (const key of want.attempt === undefined ? [] : this.#registry.ofAttempt(want.attempt)) {
@@ -108,7 +113,7 @@ export class Serving {
       picks.push({ key, stored })
       room -= given
     }
-    return this.#give(picks, want, worker, false)
+    return this.#deliver(picks, want, worker, false)
   }
 
   /** Holds the exhausted keys, or dead-letters their first messages. */
@@ -164,7 +169,12 @@ export class Serving {
     return stored
   }
 
-  #give(picks: readonly Picked[], want: Want, worker: Worker, counts: boolean): Given | null {
+  #deliver(
+    picks: readonly Picked[],
+    want: Want,
+    worker: Worker,
+    counts: boolean
+  ): KeyedDelivery | null {
     if (picks.length === 0) return null
     const { attempt, gateway } = want
     // Handles of a key's earlier deliveries must differ, also within one millisecond.
@@ -175,7 +185,7 @@ export class Serving {
       // The supposedly lost response may have arrived, so a retry never shortens the invisible
       // time.
       const visibleMs = counts ? lease.visibleMs : Math.max(lease.visibleMs, out.visibleMs)
-      this.#registry.give(key, stored.length, worker, { ...lease, visibleMs }, counts)
+      this.#registry.deliver(key, stored.length, worker, { ...lease, visibleMs }, counts)
       return stored.map((bytes, i) => ({ ...out.messages[i]!, stored: bytes }))
     })
     return { popTime, messages: messages.sort((a, b) => a.position - b.position) }

@@ -14,7 +14,7 @@ export interface LiteGroup {
   /** Whether a lite topic's offset is reset when another client takes it over. */
   readonly restartsTakenOver: boolean
   /** Whether a lite topic's offset is reset when a client unsubscribes. */
-  readonly restartsGivenUp: boolean
+  readonly resetsOnUnsubscribe: boolean
 }
 
 /** Returns null for an ordinary group. */
@@ -29,6 +29,6 @@ export function liteGroupOf(group: GroupSettings | undefined): LiteGroup | null 
     isWildcard: attributes['lite.sub.wildcard'] !== undefined,
     quota: Number(attributes['lite.sub.client.quota'] ?? QUOTA),
     restartsTakenOver: isOn('lite.sub.reset.offset.exclusive'),
-    restartsGivenUp: isOn('lite.sub.reset.offset.unsubscribe')
+    resetsOnUnsubscribe: isOn('lite.sub.reset.offset.unsubscribe')
   }
 }

@@ -155,7 +155,7 @@ export class LiteSubscriptions {
     remove: readonly string[]
   ): Promise<[string, number][]> {
     if (action === 'PARTIAL_REMOVE')
-      return lite.restartsGivenUp ? remove.map(name => [name, 0] as [string, number]) : []
+      return lite.resetsOnUnsubscribe ? remove.map(name => [name, 0] as [string, number]) : []
     if (action !== 'PARTIAL_ADD') return []
     const offsets: [string, number][] = []
     if (lite.isExclusive && lite.restartsTakenOver)

@@ -3,7 +3,7 @@ import type { PopCheckpoint } from '../../../store/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { type InFlight, placeOf } from './inFlight.ts'
-import { givenOut, Taken } from './take.ts'
+import { asDelivered, Taken } from './take.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'config' | 'store'>
 
@@ -88,7 +88,7 @@ export class FormerPops {
       startOffset,
       offsets,
       mark: retryMarkOf(topic),
-      messages: givenOut(this.#broker, pop, taken, batch, stored),
+      messages: asDelivered(this.#broker, pop, taken, batch, stored),
       bytes,
       behindBytes: 0,
       lastStoreMs: getStoreTimestamp(stored.at(-1)!, 0),

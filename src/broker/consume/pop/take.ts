@@ -383,7 +383,13 @@ export class Taker {
     // It is awaited after all queues were read.
     done.catch(() => {})
     const mark = retryMarkOf(queue.topic)
-    const messages = givenOut(this.#broker, pop, taken, { ...queue, startOffset: offset }, stored)
+    const messages = asDelivered(
+      this.#broker,
+      pop,
+      taken,
+      { ...queue, startOffset: offset },
+      stored
+    )
     taken.count += messages.length
     taken.bytes += result.bytes
     taken.queues.push({
@@ -457,7 +463,7 @@ export class Taker {
 /**
  * Returns messages of one queue as a pop delivers them: retried ones under their original topic.
  */
-export function givenOut(
+export function asDelivered(
   { config }: Pick<ConsumeContext, 'config'>,
   pop: PopRequest,
   { popTime, reviveQueueId }: Taken,

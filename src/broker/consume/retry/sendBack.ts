@@ -79,8 +79,8 @@ export function consumerSendBack(intake: Intake): Handler<ConsumeContext> {
         )
       const bytes = await broker.store.lookups.namedMessage(offset)
       const message = bytes === null ? null : decodeStoredMessage(bytes)
-      const isGivenUp = delayLevel < 0 && message !== null
-      const mode = isGivenUp ? broker.modes.forGroup(message.topic, groupName) : null
+      const isAbandoned = delayLevel < 0 && message !== null
+      const mode = isAbandoned ? broker.modes.forGroup(message.topic, groupName) : null
       if (group.retryQueueNums <= 0 && mode?.needsRetryQueues !== false)
         return response(ResponseCode.SUCCESS)
       if (bytes === null || message === null || isOfLostTail(fields, message, broker))
@@ -96,7 +96,7 @@ export function consumerSendBack(intake: Intake): Handler<ConsumeContext> {
       const origin = optionalText(fields, 'originTopic')
       if (origin !== null && retryTopicsOfPop(origin, groupName, broker).includes(message.topic))
         message.properties.set(MessageProperty.RETRY_TOPIC, origin)
-      const given =
+      const requested =
         request.version >= Version.V3_4_9 ? optionalInt(fields, 'maxReconsumeTimes') : null
       const back: SendBack = {
         group,
@@ -104,7 +104,7 @@ export function consumerSendBack(intake: Intake): Handler<ConsumeContext> {
         message,
         delayLevel,
         failure,
-        maxReconsumeTimes: retriesOf({ retryMaxTimes: given ?? group.retryMaxTimes }),
+        maxReconsumeTimes: retriesOf({ retryMaxTimes: requested ?? group.retryMaxTimes }),
         unitMode: optionalBoolean(fields, 'unitMode') ?? false,
         owner: fields?.['Owner']
       }

@@ -148,9 +148,9 @@ export class PermitService {
     this.#shares.add(team)
     return new Promise(resolve => {
       const sinceMs = platform.clock.monotonicMs() - waitedMs
-      const respond = (given: number): void => {
+      const respond = (grantedPermits: number): void => {
         this.#shares.remove(team)
-        resolve(granted(given))
+        resolve(granted(grantedPermits))
       }
       const at = waiters.findLastIndex(other => other.sinceMs <= sinceMs) + 1
       waiters.splice(at, 0, { count, intervalMs, sinceMs, caller, respond })

@@ -26,8 +26,8 @@ export function oldKeyOf({ tables }: Store): string | undefined {
  * Returns whether the old key is valid, because a member that supports nothing else is in the
  * group.
  */
-export function isOldKey(store: Store, given: string | undefined): boolean {
-  if (given === undefined || given !== oldKeyOf(store)) return false
+export function isOldKey(store: Store, presented: string | undefined): boolean {
+  if (presented === undefined || presented !== oldKeyOf(store)) return false
   const { peers } = store.raft.status()
   return peers.some(
     ({ capabilities }) => capabilities !== null && (capabilities & Capability.proof) === 0

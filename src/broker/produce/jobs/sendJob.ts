@@ -35,8 +35,8 @@ export function sendJob(path: SendPath): Handler<ProduceContext> {
   return {
     code: JobRequestCode.SEND_JOB,
     needsLeader: true,
-    handle(given, caller, broker) {
-      const fields = given.extFields
+    handle(original, caller, broker) {
+      const fields = original.extFields
       const topic = requiredText(fields, 'b')
       const priority = optionalInt(fields, 'priority')
       const key = optionalText(fields, 'deduplicationKey')
@@ -44,10 +44,10 @@ export function sendJob(path: SendPath): Handler<ProduceContext> {
       const refusal =
         topicRefusal(topic, broker.topics.find(topic), priority) ??
         (key === null ? null : (keyRefusal('deduplicationKey', key) ?? tooLong(withinMs, broker)))
-      if (refusal !== null) return path.responses.refusal(refusal, given.version)
+      if (refusal !== null) return path.responses.refusal(refusal, original.version)
       // A delayed message loses its priority, but keeps the queue.
       const queue = priority === null ? {} : { e: String(priority) }
-      const request = { ...given, extFields: { ...fields, ...queue, m: 'false' } }
+      const request = { ...original, extFields: { ...fields, ...queue, m: 'false' } }
       if (key === null) return sendWith(path, request, caller, broker, null)
       const name = noteName('sent', topic, key)
       return mutex.run(name, () => sendOnce(path, request, caller, broker, { name, withinMs }))

@@ -135,8 +135,8 @@ class GeneralSend {
     const { topics } = this.#broker
     const topic =
       topics.find(header.topic) ?? (await topics.ensureRetry(groupName, 1, header.unitMode))
-    const given = header.version >= Version.V3_4_9 ? header.maxReconsumeTimes : null
-    const max = retriesOf({ retryMaxTimes: given ?? group.retryMaxTimes })
+    const requestedMax = header.version >= Version.V3_4_9 ? header.maxReconsumeTimes : null
+    const max = retriesOf({ retryMaxTimes: requestedMax ?? group.retryMaxTimes })
     // Orderly consumers before 5.1.4 count one attempt less than others. RocketMQ recognizes them
     // by their queue locks.
     const { tables } = this.#broker.store

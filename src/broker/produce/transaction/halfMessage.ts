@@ -57,7 +57,11 @@ export function committedMessage(half: HalfMessage, broker: ProduceContext): Mes
 }
 
 /** Returns the copy for TRANS_CHECK_MAX_TIME_TOPIC of a message that was not resolved in time. */
-export function givenUpMessage(half: HalfMessage, storeHost: Buffer, checks: number): MessageInput {
+export function abandonedMessage(
+  half: HalfMessage,
+  storeHost: Buffer,
+  checks: number
+): MessageInput {
   return {
     ...storedAgain(half.bytes, SystemTopic.TRANS_CHECK_MAX_TIME, 0, storeHost),
     properties: withCheckTimes(half.stored, checks)

@@ -9,7 +9,7 @@ import type { ProduceContext } from '../context.ts'
 import { AbsentGroups } from './absentGroups.ts'
 import { CheckProducers, checkCommand } from './checkProducers.ts'
 import type { Endings } from './endings.ts'
-import { givenUpMessage, type HalfMessage, readHalf } from './halfMessage.ts'
+import { abandonedMessage, type HalfMessage, readHalf } from './halfMessage.ts'
 
 type Needs = Pick<
   ProduceContext,
@@ -162,8 +162,8 @@ export class TransactionChecks {
   async #round(signal: AbortSignal): Promise<number> {
     if (this.#broker.store.raft.timeMs() < this.#notBeforeMs) return this.#notBeforeMs
     try {
-      const { checks, givenUp, more } = await this.#takeDue(signal)
-      await Promise.all(givenUp.map(half => this.#tryToGiveUp(half, signal)))
+      const { checks, abandoned, more } = await this.#takeDue(signal)
+      await Promise.all(abandoned.map(half => this.#tryToAbandon(half, signal)))
       signal.throwIfAborted()
       if (checks.length > 0) await this.#ask(checks, signal)
       return more ? AT_ONCE : this.#due.nextDueMs
@@ -177,14 +177,14 @@ export class TransactionChecks {
   /** Takes due transactions up to the limits. `more`: others may be due. */
   async #takeDue(
     signal: AbortSignal
-  ): Promise<{ checks: DueCheck[]; givenUp: HalfMessage[]; more: boolean }> {
+  ): Promise<{ checks: DueCheck[]; abandoned: HalfMessage[]; more: boolean }> {
     const { store, config } = this.#broker
     const checks: DueCheck[] = []
-    const givenUp: HalfMessage[] = []
+    const abandoned: HalfMessage[] = []
     let bytes = 0
-    while (checks.length + givenUp.length < CHECKS_MAX && bytes < CHECK_BYTES_MAX) {
+    while (checks.length + abandoned.length < CHECKS_MAX && bytes < CHECK_BYTES_MAX) {
       const nowMs = store.raft.timeMs()
-      if (this.#due.nextDueMs > nowMs) return { checks, givenUp, more: false }
+      if (this.#due.nextDueMs > nowMs) return { checks, abandoned, more: false }
       const physicalOffset = this.#due.take()!
       const transaction = store.tables.transactions.get(physicalOffset)
       if (transaction === undefined) continue
@@ -202,12 +202,12 @@ export class TransactionChecks {
       }
       bytes += half.bytes.length
       const expired = this.#expiryMs(transaction) <= nowMs
-      if (expired || transaction.checks >= config.values.transactionCheckMax) givenUp.push(half)
+      if (expired || transaction.checks >= config.values.transactionCheckMax) abandoned.push(half)
       else if (this.#producers.isThere(half)) checks.push({ half, times: transaction.checks + 1 })
-      else if (this.#waitsUntilMs(transaction) <= nowMs) givenUp.push(half)
+      else if (this.#waitsUntilMs(transaction) <= nowMs) abandoned.push(half)
       else this.#wait(half, transaction)
     }
-    return { checks, givenUp, more: true }
+    return { checks, abandoned, more: true }
   }
 
   #wait(half: HalfMessage, transaction: UnresolvedTransaction): void {
@@ -272,9 +272,9 @@ export class TransactionChecks {
   }
 
   /** Abandons a transaction. If that fails, it becomes due again later, and the others continue. */
-  async #tryToGiveUp(half: HalfMessage, signal: AbortSignal): Promise<void> {
+  async #tryToAbandon(half: HalfMessage, signal: AbortSignal): Promise<void> {
     try {
-      await this.#giveUp(half, signal)
+      await this.#abandon(half, signal)
     } catch (error) {
       if (signal.aborted) return
       const { physicalOffset } = half.stored
@@ -288,14 +288,14 @@ export class TransactionChecks {
   }
 
   /** Stores a copy for operators and closes the transaction. */
-  async #giveUp(half: HalfMessage, signal: AbortSignal): Promise<void> {
+  async #abandon(half: HalfMessage, signal: AbortSignal): Promise<void> {
     const { store, storeHost } = this.#broker
     const { physicalOffset } = half.stored
     await this.#ensureTopic(SystemTopic.TRANS_CHECK_MAX_TIME)
     await this.#endings.exclusively(physicalOffset, async () => {
       const transaction = store.tables.transactions.get(physicalOffset)
       if (transaction === undefined || signal.aborted) return
-      const copy = givenUpMessage(half, storeHost, transaction.checks)
+      const copy = abandonedMessage(half, storeHost, transaction.checks)
       const ending = await this.#endings.close(physicalOffset, copy)
       if (ending === 'ended') {
         const { group, realTopic: topic } = half

@@ -179,7 +179,7 @@ export class Withdrawals {
     if (isOrderedByKey(attributes) || isCompacted(attributes)) return false
     if (properties.has(MessageProperty.INNER_MULTI_QUEUE_OFFSET)) return false
     return (
-      store.reader.givenOffset(topic, queueId) <= queueOffset &&
+      store.reader.deliveredOffset(topic, queueId) <= queueOffset &&
       groups.every(group => store.tables.consumerOffset(group, topic, queueId) <= queueOffset)
     )
   }
@@ -215,7 +215,7 @@ function readOffsets({ reader, queues }: Store, topic: string): ReadOffsets {
     countedMs: Math.floor(reader.countedMs),
     queues: queues
       .queueIds(topic)
-      .map(queueId => ({ queueId, offset: reader.givenOffset(topic, queueId) }))
+      .map(queueId => ({ queueId, offset: reader.deliveredOffset(topic, queueId) }))
   }
 }
 

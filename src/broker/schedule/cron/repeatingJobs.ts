@@ -138,10 +138,12 @@ export class RepeatingJobs implements Feature<ScheduleContext> {
     const cron = requiredText(fields, 'cron')
     const timeZone = requiredText(fields, 'timeZone')
     const body = request.body ?? Buffer.alloc(0)
-    const given = decodeProperties(Buffer.from(optionalText(fields, 'properties') ?? ''))
-    given.delete(MessageProperty.UNIQ_KEY)
-    const properties = propertiesText(given)
-    const priority = given.get(MessageProperty.PRIORITY)
+    const requestedProperties = decodeProperties(
+      Buffer.from(optionalText(fields, 'properties') ?? '')
+    )
+    requestedProperties.delete(MessageProperty.UNIQ_KEY)
+    const properties = propertiesText(requestedProperties)
+    const priority = requestedProperties.get(MessageProperty.PRIORITY)
     const refusal =
       keyRefusal('key', key) ??
       topicRefusal(topic, topics.find(topic), priority === undefined ? null : Number(priority))

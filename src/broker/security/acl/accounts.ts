@@ -80,8 +80,8 @@ export function splitEntry(entry: string): readonly [string, string] | null {
     : [name, permission]
 }
 
-function parseVersion(given: unknown): DataVersion {
-  const fields = isNothing(given) ? {} : fieldsOf(given, 'dataVersion')
+function parseVersion(rawVersion: unknown): DataVersion {
+  const fields = isNothing(rawVersion) ? {} : fieldsOf(rawVersion, 'dataVersion')
   const number = (name: string): number => {
     const value = Number(textOf(fields, name))
     if (!Number.isSafeInteger(value)) throw new AclError(`${name} of dataVersion is not a number`)

@@ -133,10 +133,10 @@ export class AuthService implements Accounts {
   }
 
   /** Adds policies to a subject. They replace its present ones for the same resources. */
-  putAcl(subject: string, given: AclInfo): Promise<void> {
+  putAcl(subject: string, requested: AclInfo): Promise<void> {
     return this.#mutex.run(async () => {
       const key = this.#subjectKey(subject)
-      const { policies } = checkedAcl(given)
+      const { policies } = checkedAcl(requested)
       const merged = (this.acl(key)?.policies ?? []).concat(policies).reduce(mergePolicy, [])
       await this.#put(ACLS.put(key, { subject: key, policies: merged }))
     })
