@@ -139,7 +139,7 @@ export class PopReader extends Reader {
   override async start(): Promise<void> {
     await super.start()
     await this.instance.routes.refresh(this.#options.topic)
-    await this.instance.greetAll()
+    await this.instance.registerAll()
   }
 
   /** Resolves to no messages after `waitMs`. */

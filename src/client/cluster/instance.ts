@@ -19,7 +19,7 @@ import { anyAddress, type BrokerData, LEADER_ID, leaderAddress, type TopicRoute 
 import { RouteCache } from './routeCache.ts'
 
 /** Delay before a heartbeat to a broker that closed our connection, ms. */
-const GREET_AGAIN_MS = 1_000
+const REREGISTER_MS = 1_000
 
 /** Heartbeat data of one consumer group. */
 export interface ConsumerMembership {
@@ -169,15 +169,15 @@ export class ClientInstance {
 
   /** Sends a heartbeat to every broker of the known routes. Logs failures. */
   heartbeatAll(): void {
-    this.greetAll().catch(() => {})
+    this.registerAll().catch(() => {})
   }
 
   /** Sends heartbeats and resolves when each broker has responded or failed. */
-  async greetAll(): Promise<void> {
+  async registerAll(): Promise<void> {
     // A missing topic may be created on any broker, which must then know its subscribers. All
     // brokers host this topic.
     if (this.#awaitsTopic()) await this.routes.get(SystemTopic.SELF_TEST).catch(() => null)
-    await Promise.all(this.#addresses().map(address => this.#greet(address)))
+    await Promise.all(this.#addresses().map(address => this.#register(address)))
   }
 
   /**
@@ -186,7 +186,7 @@ export class ClientInstance {
    */
   async introduce(): Promise<void> {
     const strangers = this.#addresses().filter(address => !this.#greeted.has(address))
-    await Promise.all(strangers.map(address => this.#greet(address)))
+    await Promise.all(strangers.map(address => this.#register(address)))
   }
 
   /** Unregisters from all brokers, then closes all connections. Idempotent. */
@@ -238,10 +238,10 @@ export class ClientInstance {
    * Sends a heartbeat, with at most one in flight per broker. All topics of a new consumer get
    * their routes at once, and each heartbeat lists all of them.
    */
-  #greet(address: string): Promise<void> {
+  #register(address: string): Promise<void> {
     const running = this.#greeting.get(address)
     if (running !== undefined) {
-      running.next ??= running.done.then(() => this.#greet(address))
+      running.next ??= running.done.then(() => this.#register(address))
       return running.next
     }
     const done = this.#sendHeartbeat(address).finally(() => this.#greeting.delete(address))
@@ -292,9 +292,9 @@ export class ClientInstance {
     this.events.emit('lost', { address, reason })
     this.routes.refreshAt(address)
     if (!this.#greeted.delete(address)) return
-    this.platform.clock.after(GREET_AGAIN_MS, () => {
+    this.platform.clock.after(REREGISTER_MS, () => {
       if (this.#addresses().includes(address) && !this.#greeted.has(address)) {
-        void this.#greet(address)
+        void this.#register(address)
       }
     })
   }
@@ -309,7 +309,7 @@ export class ClientInstance {
         const isNew = !old.has(address) || (id === LEADER_ID && !leadersBefore.has(address))
         if (!wanted || !isNew) continue
         this.outages.ended(address)
-        void this.#greet(address)
+        void this.#register(address)
       }
     }
     if (before !== null && this.#host === null) {

@@ -268,7 +268,7 @@ export class PushConsumer {
       this.#subscribe(tagSubscription(retryTopic(options.group), '*', this.#now()))
     }
     this.#state = 'started'
-    await instance.greetAll()
+    await instance.registerAll()
     if (this.closed) return
     const { clock } = instance.platform
     this.#timers.push(

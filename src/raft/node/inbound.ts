@@ -169,7 +169,7 @@ export class Inbound {
             const isFirst = nonces === null
             nonces ??= this.#challenge(socket, hello)
             if (isFirst && nonces !== null) continue
-            session = this.#greet(socket, hello, nonces, traffic)
+            session = this.#completeHandshake(socket, hello, nonces, traffic)
             if (session === null) {
               deaf = true
               return
@@ -248,7 +248,7 @@ export class Inbound {
     return { code: WireRefuseCode.secret, remark }
   }
 
-  #greet(
+  #completeHandshake(
     socket: Socket,
     hello: Hello,
     nonces: Nonces | null,
