@@ -132,7 +132,7 @@ export class Exchange {
   }
 
   /** Handles a notice of any gateway. */
-  async heard(signed: string): Promise<void> {
+  async onNotice(signed: string): Promise<void> {
     const { id, clock, notices } = this.#host
     try {
       const notice = notices.read(signed)

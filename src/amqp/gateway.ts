@@ -217,7 +217,7 @@ export class AmqpGateway {
       selector: '',
       seen: 0,
       matches: () => true,
-      take: ({ message }) => void exchange.heard(message.body.toString('utf8'))
+      take: ({ message }) => void exchange.onNotice(message.body.toString('utf8'))
     })
     // After a failure the origin keeps retrying, and other gateways repeat their queries.
     await this.#notices.opened.catch(() => {})

@@ -35,7 +35,7 @@ export class GatewayNotices<Notice extends object> {
   readonly #options: GatewayNoticesOptions
   #lastMs = 0
   /** Time of each gateway's last notice, most recent last. */
-  readonly #heard = new BoundedMap<string, number>(SENDERS_MAX)
+  readonly #lastSeen = new BoundedMap<string, number>(SENDERS_MAX)
 
   constructor(options: GatewayNoticesOptions) {
     this.#options = options
@@ -73,11 +73,11 @@ export class GatewayNotices<Notice extends object> {
     const ageMs = Math.round(this.#options.clock.wallMs()) - sentMs
     if (!(Math.abs(ageMs) <= AGE_MAX_MS))
       throw new Error(`a notice is ${ageMs} ms old: it is a copy, or the gateways' clocks differ`)
-    const heardMs = this.#heard.get(from) ?? 0
+    const lastSeenMs = this.#lastSeen.get(from) ?? 0
     // A recorded time that is too far ahead to be accepted now came from a wrong clock.
-    const isMisdated = heardMs - (sentMs + ageMs) > AGE_MAX_MS
-    if (sentMs <= heardMs && !isMisdated) throw new Error('a notice was stored again')
-    this.#heard.set(from, sentMs)
+    const isMisdated = lastSeenMs - (sentMs + ageMs) > AGE_MAX_MS
+    if (sentMs <= lastSeenMs && !isMisdated) throw new Error('a notice was stored again')
+    this.#lastSeen.set(from, sentMs)
     return notice
   }
 

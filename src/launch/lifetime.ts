@@ -123,16 +123,16 @@ export async function serve(
   )
   // A terminal or systemd sends the signal to both processes. That counts once and does not
   // expedite the stop.
-  const heard = (signal: string, count: number): void => {
+  const onSignal = (signal: string, count: number): void => {
     if (count <= (received.get(signal) ?? count)) return
     received.set(signal, count)
     stop(signal)
   }
   for (const signal of received.keys()) {
     let count = 0
-    process.on(signal, () => heard(signal, ++count))
+    process.on(signal, () => onSignal(signal, ++count))
   }
-  supervisor?.onSignal(heard)
+  supervisor?.onSignal(onSignal)
   process.on('uncaughtExceptionMonitor', error => {
     logger.error('LMQ7007: Uncaught exception, exiting', { error })
     logging.writeNow()

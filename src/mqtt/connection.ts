@@ -78,7 +78,7 @@ export class MqttConnection implements PacketReceiver, Reception {
   #output: Buffer[] = []
   #outputBytes = 0
   /** Monotonic time of the last packet, ms. */
-  #heardMs: number
+  #lastPacketMs: number
   /** Longest silence, ms; infinite for a client without keep alive. */
   silenceMs: number = CONNECT_WITHIN_MS
 
@@ -91,7 +91,7 @@ export class MqttConnection implements PacketReceiver, Reception {
     this.#outputs = parts.outputs
     this.#logger = parts.logger
     this.#clock = parts.clock
-    this.#heardMs = parts.clock.monotonicMs()
+    this.#lastPacketMs = parts.clock.monotonicMs()
   }
 
   start(handler: PacketHandler): void {
@@ -126,7 +126,7 @@ export class MqttConnection implements PacketReceiver, Reception {
   }
 
   packet(packet: Packet): void {
-    this.#heardMs = this.#clock.monotonicMs()
+    this.#lastPacketMs = this.#clock.monotonicMs()
     if (packet.cmd === 'connect') this.version ??= packet.protocolVersion ?? 4
     if (!this.#isBusy) this.#handle(packet)
     else {
@@ -152,7 +152,7 @@ export class MqttConnection implements PacketReceiver, Reception {
   check(nowMs: number): void {
     // A paused connection cannot receive pings.
     if (this.#reading !== 'on') return
-    if (nowMs - this.#heardMs > this.silenceMs) this.close(Reason.KEEP_ALIVE_TIMEOUT)
+    if (nowMs - this.#lastPacketMs > this.silenceMs) this.close(Reason.KEEP_ALIVE_TIMEOUT)
   }
 
   /** Stops reading, which slows the client down. */
@@ -165,7 +165,7 @@ export class MqttConnection implements PacketReceiver, Reception {
   resume(): void {
     if (this.#reading !== 'paused' || (this.#waiting?.length ?? 0) > 0) return
     this.#reading = 'on'
-    this.#heardMs = this.#clock.monotonicMs()
+    this.#lastPacketMs = this.#clock.monotonicMs()
     this.socket.resume()
   }
 

@@ -160,7 +160,7 @@ export class MqttGateway {
     const notices: GatewayNotices<Notice> = this.#engine.notices(
       storedProperties(NOTICE_TOPIC, GATEWAY_TOPIC, { clientId: '' }, { qos: 1, retain: false })
     )
-    const heard = (signed: Buffer): void => {
+    const onNotice = (signed: Buffer): void => {
       try {
         const notice = notices.read(signed.toString('utf8'))
         if (notice === null) return
@@ -179,7 +179,7 @@ export class MqttGateway {
       opening: (topic, sources): Promise<void> => sessions.opening(topic, sources),
       arrived: (source, offset, message) => {
         if (message.topic === NOTICE_TOPIC && source.queue.topic === GATEWAY_TOPIC)
-          return heard(message.payload)
+          return onNotice(message.payload)
         if (message.retain) readTopics.keep(source.queue.topic, message)
         router.arrived(source, offset, message)
       },

@@ -35,7 +35,7 @@ export class Http2Connection {
   #streams = 0
   /** Monotonic times, ms: idle since, last input, last check, and end of the session. */
   #idleSinceMs: number
-  #heardMs: number
+  #lastInputMs: number
   #checkedMs: number
   #endedMs: number | null = null
   #isPinged = false
@@ -53,7 +53,7 @@ export class Http2Connection {
     this.#session = session
     this.#clock = clock
     this.#idleSinceMs = clock.monotonicMs()
-    this.#heardMs = this.#idleSinceMs
+    this.#lastInputMs = this.#idleSinceMs
     this.#checkedMs = this.#idleSinceMs
     // Without a listener an error would end the process. "close" follows it.
     session.on('error', () => {})
@@ -88,7 +88,7 @@ export class Http2Connection {
     }
     this.#measureInput(nowMs)
     const idleForMs = this.#streams > 0 ? 0 : nowMs - this.#idleSinceMs
-    const silentMs = nowMs - this.#heardMs
+    const silentMs = nowMs - this.#lastInputMs
     if (this.#floods >= FLOODS_MAX) session.destroy(undefined, ENHANCE_YOUR_CALM)
     else if (!this.#hasPreface) {
       if (idleForMs >= PREFACE_TIMEOUT_MS) this.destroy()
@@ -118,7 +118,7 @@ export class Http2Connection {
     const { bytesRead, bytesWritten } = this.#socket
     const read = bytesRead - this.#readBytes
     if (read > 0) {
-      this.#heardMs = nowMs
+      this.#lastInputMs = nowMs
       this.#isPinged = false
     }
     const overhead = read - this.#allowedBytes - (bytesWritten - this.#sentBytes) * OVERHEAD_SHARE

@@ -72,7 +72,7 @@ export class Supervisor {
   constructor(situation: Situation) {
     this.situation = situation
     process.on('message', (message: FromSupervisor, socket?: net.Socket) =>
-      this.#heard(message, socket)
+      this.#onMessage(message, socket)
     )
     // The ports closed with the supervisor, and another broker may start on this store immediately.
     process.on('disconnect', () => process.kill(process.pid, 'SIGKILL'))
@@ -108,7 +108,7 @@ export class Supervisor {
     this.tell({ type: 'obedient' })
   }
 
-  #heard(message: FromSupervisor, socket: net.Socket | undefined): void {
+  #onMessage(message: FromSupervisor, socket: net.Socket | undefined): void {
     switch (message.type) {
       case 'signal':
         this.#onSignal(message.signal, message.count)

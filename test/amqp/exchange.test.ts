@@ -57,18 +57,18 @@ t.test('only gateways can pass messages on', async t => {
   const passed = { offsetMessageId: '1', brokerName: 'b', failures: 0 }
   const messages = ['lost', 'found'].map(handle => ({ ...passed, handle }))
   const notice = { kind: 'pass', to: 'me', group: 'g', messages } as const
-  await exchange.heard(noticesOf('you', 'a guess').sign(notice))
-  await exchange.heard(JSON.stringify(notice))
+  await exchange.onNotice(noticesOf('you', 'a guess').sign(notice))
+  await exchange.onNotice(JSON.stringify(notice))
   t.strictSame(taken, [])
   const signed = you.sign(notice)
-  await exchange.heard(signed)
-  await exchange.heard(signed)
+  await exchange.onNotice(signed)
+  await exchange.onNotice(signed)
   t.strictSame(taken, [{ handle: 'found' }], 'once, and one that is lost holds up no other')
 })
 
 t.test('a gateway gets no more messages than its capacity', async t => {
   const { exchange, told } = start(t)
-  await exchange.heard(you.sign({ kind: 'tell', group: 'g', selectors: [''], room: 3 }))
+  await exchange.onNotice(you.sign({ kind: 'tell', group: 'g', selectors: [''], room: 3 }))
   t.match(told, [{ kind: 'pass', to: 'you', messages: { length: 3 } }])
   while (told.length < 2) await new Promise(resolve => setTimeout(resolve, 5))
   t.match(told[1], { kind: 'ask', group: 'g' }, 'and is asked again for the rest')
@@ -77,7 +77,7 @@ t.test('a gateway gets no more messages than its capacity', async t => {
 t.test('a full gateway responds once it has capacity', async t => {
   const { exchange, feed, told } = start(t)
   feed.room = 0
-  await exchange.heard(you.sign({ kind: 'ask', group: 'g' }))
+  await exchange.onNotice(you.sign({ kind: 'ask', group: 'g' }))
   t.strictSame(told, [])
   feed.room = 2
   exchange.roomy('g')

@@ -140,7 +140,7 @@ export class Nodes {
     node.child = child
     node.wanted = true
     for (const stream of [child.stdout, child.stderr]) {
-      stream.setEncoding('utf8').on('data', (text: string) => this.#heard(node, text))
+      stream.setEncoding('utf8').on('data', (text: string) => this.#received(node, text))
     }
     child.once('exit', () => {
       node.child = null
@@ -284,7 +284,7 @@ export class Nodes {
     }
   }
 
-  #heard(node: Node, text: string): void {
+  #received(node: Node, text: string): void {
     node.output?.write(text)
     const lines = text.split('\n').filter(line => line !== '')
     node.lastLines = [...node.lastLines, ...lines].slice(-LAST_WORDS_LINES)

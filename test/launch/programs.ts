@@ -29,7 +29,7 @@ export class Program {
   readonly ended: Promise<Ended>
   stdout = ''
   stderr = ''
-  #heard: () => void = () => {}
+  #received: () => void = () => {}
 
   constructor(t: Test, file: string, argv: readonly string[], { env, cwd }: RunOptions = {}) {
     const home = t.testdirName
@@ -50,17 +50,17 @@ export class Program {
     })
     this.child.stdout!.setEncoding('utf8').on('data', text => {
       this.stdout += text
-      this.#heard()
+      this.#received()
     })
     this.child.stderr!.setEncoding('utf8').on('data', text => {
       this.stderr += text
-      this.#heard()
+      this.#received()
     })
     this.ended = new Promise((resolve, reject) => {
       this.child.once('error', reject)
       this.child.once('close', (status, signal) => {
         resolve({ status, signal, stdout: this.stdout, stderr: this.stderr })
-        this.#heard()
+        this.#received()
       })
     })
     t.after(async () => {
@@ -81,7 +81,7 @@ export class Program {
         throw new Error(`ended with ${status} without ${pattern}: ${stdout}${stderr}`)
       }
       await new Promise<void>(resolve => {
-        this.#heard = resolve
+        this.#received = resolve
       })
     }
   }

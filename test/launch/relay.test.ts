@@ -76,7 +76,7 @@ class Client {
   readonly closed: Promise<unknown>
   readonly #reader = new FrameReader()
   readonly #responses: RemotingCommand[] = []
-  #heard = (): void => {}
+  #received = (): void => {}
   /** Resolves when the relay reports it. */
   readonly ended: Promise<void>
 
@@ -90,12 +90,12 @@ class Client {
     this.accepted = accepted
     this.closed = new Promise(resolve => socket.once('close', resolve))
     socket.on('error', () => {})
-    socket.on('close', () => this.#heard())
+    socket.on('close', () => this.#received())
     socket.on('data', chunk => {
       this.#reader.push(chunk)
       for (let frame = this.#reader.next(); frame !== null; frame = this.#reader.next())
         this.#responses.push(decodeCommand(frame))
-      this.#heard()
+      this.#received()
     })
     accepted.on('error', () => {})
     let end = (): void => {}
@@ -135,7 +135,7 @@ class Client {
     while (this.#responses.length === 0) {
       if (this.socket.destroyed) throw new Error('the connection ended without an answer')
       await new Promise<void>(resolve => {
-        this.#heard = resolve
+        this.#received = resolve
       })
     }
     return this.#responses.shift()!

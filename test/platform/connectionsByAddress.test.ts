@@ -130,16 +130,16 @@ t.test('the limit holds at the supervisor while the broker is gone', async t => 
   const listen = (port: number): Promise<number> =>
     new Promise(resolve => {
       listening = resolve
-      ports.heard({ type: 'listen', id: 1, ...place, port })
+      ports.onMessage({ type: 'listen', id: 1, ...place, port })
     })
   const port = await listen(0)
-  ports.heard({ type: 'addressLimit', max: 2, exempt: [] })
+  ports.onMessage({ type: 'addressLimit', max: 2, exempt: [] })
   ports.brokerEnded()
   await connectTo(t, port)
   await connectTo(t, port)
   await once((await connectTo(t, port)).resume(), 'close')
   await listen(port)
-  ports.heard({ type: 'ready' })
-  ports.heard({ type: 'close', id: 1 })
+  ports.onMessage({ type: 'ready' })
+  ports.onMessage({ type: 'close', id: 1 })
   t.equal(given, 2)
 })

@@ -166,14 +166,14 @@ t.test('requests that cannot be served get a status', async t => {
 t.test('a stream in both directions ends when the client has ended it', async t => {
   const { client } = await serve(t)
   const stream = (client as never as { Talk(): NodeJS.ReadWriteStream }).Talk()
-  const heard: string[] = []
-  stream.on('data', message => heard.push(String(message)))
+  const received: string[] = []
+  stream.on('data', message => received.push(String(message)))
   const ended = once(stream, 'status')
   for (const word of ['one', 'two', 'three']) stream.write(Buffer.from(word) as never)
-  await until(() => heard.length === 3)
+  await until(() => received.length === 3)
   stream.end()
   t.match(await ended, [{ code: status.OK }])
-  t.strictSame(heard, ['one', 'two', 'three'])
+  t.strictSame(received, ['one', 'two', 'three'])
 })
 
 t.test('a call ends at its deadline, and when its client leaves', async t => {

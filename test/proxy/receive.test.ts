@@ -214,10 +214,10 @@ t.test('consumers behind the proxy', async t => {
     const body = randomBytes(30_000)
     for (let i = 0; i < 8; i++) await producer.send({ topic: 'Half', body })
     const gone = new AbortController()
-    const heard = (part: Part): void => {
+    const received = (part: Part): void => {
       if (part.message !== undefined) gone.abort()
     }
-    await t.rejects(client.receive(asking('Half'), { gone: gone.signal, heard }))
+    await t.rejects(client.receive(asking('Half'), { gone: gone.signal, heard: received }))
     const again = new Set<string>()
     while (again.size < 8)
       for (const message of messagesOf(await client.receive(asking('Half'))))

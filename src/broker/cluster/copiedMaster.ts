@@ -18,7 +18,7 @@ export interface CopyStatus {
   readonly position: number
   readonly end: number
   /** Time of the last data from the master, ms since 1970. */
-  readonly heardMs: number
+  readonly lastReceivedMs: number
 }
 
 /**

@@ -78,7 +78,7 @@ export class Client {
     this.#jobs = new Jobs(producer)
     this.#logger = resolveOptions(options).logger
     this.#events = new Events(this.#logger)
-    this.#hear(producer)
+    this.#forwardEvents(producer)
   }
 
   /**
@@ -462,7 +462,7 @@ export class Client {
         if (running.count > 0) this.#warnOfLate(consumed, running.count)
       }
       consumer.on('closing', () => void closed().then(ended))
-      this.#hear(consumer)
+      this.#forwardEvents(consumer)
     })
   }
 
@@ -472,7 +472,7 @@ export class Client {
     this.#logger.warn(text, { ...consumed, messages })
   }
 
-  #hear(part: Part): void {
+  #forwardEvents(part: Part): void {
     for (const name of EVENT_NAMES) {
       if (name !== 'closing') part.on(name, event => this.#events.emit(name, event as never))
     }

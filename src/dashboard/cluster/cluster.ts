@@ -58,23 +58,23 @@ export async function loadCluster(source: ClusterSource): Promise<Cluster> {
   return { groups: await Promise.all(groups), proxies: await loadProxies(source) }
 }
 
-interface Heard extends Member {
+interface QueriedMember extends Member {
   readonly raft: RaftStatus | null
 }
 
 async function groupOf(source: ClusterSource, broker: BrokerData): Promise<BrokerGroup> {
-  const heard = await Promise.all(
+  const queried = await Promise.all(
     [...broker.addresses].map(([brokerId, address]) => ask(source, brokerId, address))
   )
-  const statuses = heard.map(({ raft }) => raft).filter(raft => raft !== null)
+  const statuses = queried.map(({ raft }) => raft).filter(raft => raft !== null)
   // Without a quorum there is no leader, but each member still knows the others.
   const known = statuses.find(({ role }) => role === 'leader') ?? statuses[0] ?? null
   const members = [
-    ...heard.map(({ raft, ...member }) => {
+    ...queried.map(({ raft, ...member }) => {
       const told = known?.members.find(({ brokerAddr }) => brokerAddr === member.address)
       return { ...member, nodeId: member.nodeId ?? told?.id ?? null, behind: behind(member, known) }
     }),
-    ...missing(heard, known)
+    ...missing(queried, known)
   ]
   return {
     cluster: broker.cluster,
@@ -93,11 +93,11 @@ function behind({ address }: Member, known: RaftStatus | null): number | null {
 }
 
 /** Returns members of the Raft group that name servers have evicted for missing heartbeats. */
-function missing(heard: readonly Heard[], known: RaftStatus | null): Member[] {
-  const ids = new Set(heard.map(({ raft }) => raft?.selfId))
+function missing(queried: readonly QueriedMember[], known: RaftStatus | null): Member[] {
+  const ids = new Set(queried.map(({ raft }) => raft?.selfId))
   return (known?.members ?? [])
     .filter(({ id }) => !ids.has(id))
-    .filter(({ brokerAddr }) => !heard.some(({ address }) => address === brokerAddr))
+    .filter(({ brokerAddr }) => !queried.some(({ address }) => address === brokerAddr))
     .map(
       ({ id, brokerAddr, role, lagEntries, connected }): Member => ({
         address: brokerAddr,
@@ -112,7 +112,11 @@ function missing(heard: readonly Heard[], known: RaftStatus | null): Member[] {
     )
 }
 
-async function ask(source: ClusterSource, brokerId: number, address: string): Promise<Heard> {
+async function ask(
+  source: ClusterSource,
+  brokerId: number,
+  address: string
+): Promise<QueriedMember> {
   const unknown = { address, brokerId, behind: null }
   try {
     // RocketMQ's own brokers have no Raft status.

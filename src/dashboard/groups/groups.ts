@@ -148,13 +148,13 @@ export async function connections(
   brokers: readonly string[],
   group: string
 ): Promise<ConsumerConnection[]> {
-  const heard = brokers.map(address =>
+  const requests = brokers.map(address =>
     source.admin.topics.consumerConnection(address, group).catch((error: unknown) => {
       if (isRefusal(error, ResponseCode.CONSUMER_NOT_ONLINE)) return null
       throw error
     })
   )
-  const found = (await Promise.all(heard)).filter(connection => connection !== null)
+  const found = (await Promise.all(requests)).filter(connection => connection !== null)
   return found.sort((a, b) => b.connectionSet.length - a.connectionSet.length)
 }
 

@@ -108,13 +108,13 @@ function identityOf({ settings, values }: LiveConfig): string {
 function untilServing(child: ChildProcess): Promise<void> {
   return new Promise((resolve, reject) => {
     let said = ''
-    const heard = (text: Buffer): void => {
+    const onData = (text: Buffer): void => {
       said = (said + text.toString()).slice(-1_000)
       if (!SERVES.test(said)) return
-      child.stdout!.off('data', heard)
+      child.stdout!.off('data', onData)
       resolve()
     }
-    child.stdout!.on('data', heard)
+    child.stdout!.on('data', onData)
     child.once('error', reject)
     child.once('close', status =>
       reject(new Error(`the broker exited with status ${status}; see its output for the reason`))

@@ -76,7 +76,7 @@ export class BrokerProcess {
       env: { ...process.env, [SITUATION_VARIABLE]: JSON.stringify(situation) }
     })
     this.#child = child
-    child.on('message', message => this.#heard(message as FromBroker))
+    child.on('message', message => this.#onMessage(message as FromBroker))
     child.once('error', ({ message }) => {
       process.stderr.write(`${this.#command} cannot be started: ${message}\n`)
       process.exit(1)
@@ -92,10 +92,10 @@ export class BrokerProcess {
     this.#child?.send(message, socket, { keepOpen: true }, () => {})
   }
 
-  #heard(message: FromBroker): void {
+  #onMessage(message: FromBroker): void {
     if (message.type === 'obedient') this.#isObedient = true
     else if (message.type === 'ending') this.#isEnding = true
-    else this.#ports.heard(message)
+    else this.#ports.onMessage(message)
     if (message.type === 'ready') {
       this.#hasServed = true
       this.#refusals = 0

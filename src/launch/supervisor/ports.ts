@@ -72,7 +72,7 @@ export class Ports {
     return this.#standIns.members.length > 0
   }
 
-  heard(message: FromBroker): void {
+  onMessage(message: FromBroker): void {
     switch (message.type) {
       case 'listen':
         this.#listen(message)

@@ -26,7 +26,7 @@ export class Follower {
   /** The latest copy; null before the first connection. */
   copy: MasterLogCopy | null = null
   /** Time of the last data from the master, ms since 1970. */
-  heardMs = 0
+  receivedMs = 0
   /** The reason why copying is interrupted; null while it works. */
   trouble: string | null = NOT_CONNECTED
 
@@ -121,7 +121,7 @@ export class Follower {
         settingsMs = clock.monotonicMs()
       }
       const bytes = await link.read()
-      this.heardMs = clock.wallMs()
+      this.receivedMs = clock.wallMs()
       if (link.term > copiedTerm(store)) await store.execute(noteTerm(link.term))
       await copy.copy(bytes)
       if (bytes.length > 0) link.report(copy.position)

@@ -37,13 +37,13 @@ export class HaLink implements LogLink {
   /** Next byte of the master's log. */
   #end: number
   #reported: number
-  #heardMs: number
+  #receivedMs: number
   readonly #arrivals = new Arrivals()
 
   /** `position`: first byte to read. */
   constructor(o: { clock: Clock; network: Network; host: string; port: number; position: number }) {
     this.#clock = o.clock
-    this.#heardMs = o.clock.monotonicMs()
+    this.#receivedMs = o.clock.monotonicMs()
     this.start = o.position
     this.#end = o.position
     if (o.position === 0) {
@@ -90,13 +90,13 @@ export class HaLink implements LogLink {
   }
 
   #look(): void {
-    if (this.#clock.monotonicMs() - this.#heardMs > SILENCE_MS)
+    if (this.#clock.monotonicMs() - this.#receivedMs > SILENCE_MS)
       this.#fail(new Error(`the master sent nothing for ${SILENCE_MS / 1000} s`))
     else this.report(this.#reported)
   }
 
   #received(bytes: Buffer): void {
-    this.#heardMs = this.#clock.monotonicMs()
+    this.#receivedMs = this.#clock.monotonicMs()
     for (let at = 0; at < bytes.length && !this.#arrivals.hasFailed; ) {
       if (this.#frameBytes > 0) {
         const some = bytes.subarray(at, at + this.#frameBytes)

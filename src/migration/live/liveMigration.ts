@@ -112,7 +112,12 @@ class LiveMigration implements Migration {
     const follower = this.#work?.follower
     if (follower === undefined) return null
     const { end } = await this.#masters.current.log().catch(() => ({ end: 0 }))
-    return { master: this.master, position: follower.position, end, heardMs: follower.heardMs }
+    return {
+      master: this.master,
+      position: follower.position,
+      end,
+      lastReceivedMs: follower.receivedMs
+    }
   }
 
   async takeOver(): Promise<TakeOverResult> {

@@ -92,7 +92,7 @@ export function noteSurvey(s: RaftState, m: VoteReplyMessage): void {
 
 export function ageSurvey(s: RaftState, count: number): void {
   for (const report of s.survey.values()) report.ticksAgo += count
-  const leaderless = !s.whole && s.heardLeaderId === null && allResponded(s)
+  const leaderless = !s.whole && s.activeLeaderId === null && allResponded(s)
   const before = s.leaderlessTicks
   s.leaderlessTicks = leaderless ? before + count : 0
   const limit = PATIENCE_TIMEOUTS * s.ticks.election
@@ -152,7 +152,7 @@ function holdsOwnDemotion(s: RaftState, uid: Uid, report: Survey): boolean {
 
 /** Returns the last entry of the most up-to-date log if R-D6w applies now, otherwise null. */
 export function greatestLog(s: RaftState): LastEntry | null {
-  if (s.whole || s.heardLeaderId !== null || !knowsVoters(s)) return null
+  if (s.whole || s.activeLeaderId !== null || !knowsVoters(s)) return null
   if (!allResponded(s)) return null
   let greatest = intactLast(s)
   const whole = new Set<Uid>()

@@ -495,7 +495,7 @@ export class RaftState {
   /**
    * The active leader: this node, or one that has neither timed out nor is known to be dead (R-E4).
    */
-  get heardLeaderId(): NodeId | null {
+  get activeLeaderId(): NodeId | null {
     if (this.role.kind === 'leader') return this.selfId
     if (this.role.kind !== 'follower' || this.role.leaderGone) return null
     return this.sinceLeaderTicks < this.ticks.silence ? this.role.leaderId : null

@@ -153,7 +153,7 @@ function judge(s: RaftState, m: VoteMessage): VoteReason {
   if (!mayBeVoter(s, m)) return VoteReason.unknownCandidate
   if (m.pre ? m.term <= s.term : m.term < s.term) return VoteReason.olderTerm
   // R-E3, R-E4: an active leader is not replaced unless it transfers leadership itself.
-  if (!m.force && s.heardLeaderId !== null) return VoteReason.hearsLeader
+  if (!m.force && s.activeLeaderId !== null) return VoteReason.hearsLeader
   if (!m.pre && m.term > s.term) becomeFollower(s, m.term, null)
   if (!m.pre && s.vote !== null && s.vote !== m.candidateId) return VoteReason.votedForAnother
   return judgeLog(s, m)
@@ -199,7 +199,7 @@ function replyToVote(s: RaftState, to: NodeId, m: VoteMessage, reason: VoteReaso
     granted,
     pre: m.pre,
     reason,
-    leaderId: s.heardLeaderId ?? '',
+    leaderId: s.activeLeaderId ?? '',
     voterUid: s.options.selfUid,
     // A node that was never bootstrapped has nothing and may not vote. If it counted as intact,
     // others would wait for it forever (R-D6w).

@@ -80,7 +80,7 @@ export class GroupClock {
     this.#leastMs = least[half - 1] ?? Number.NEGATIVE_INFINITY
     this.#mostMs = most[half] ?? Number.POSITIVE_INFINITY
     this.#comparedMs = nowMs
-    const heard = 1 + readings.filter(reading => reading !== null).length
-    if (2 * heard > 1 + readings.length) this.#isSettled = true
+    const responded = 1 + readings.filter(reading => reading !== null).length
+    if (2 * responded > 1 + readings.length) this.#isSettled = true
   }
 }

@@ -72,8 +72,8 @@ export class Handshakes {
 
   /** See `RaftStatus.strangers`. */
   get strangers(): string[] {
-    for (const [address, heardMs] of this.#strangers)
-      if (this.#options.platform.clock.monotonicMs() - heardMs > STRANGER_MS)
+    for (const [address, seenMs] of this.#strangers)
+      if (this.#options.platform.clock.monotonicMs() - seenMs > STRANGER_MS)
         this.#strangers.delete(address)
     return [...this.#strangers.keys()]
   }

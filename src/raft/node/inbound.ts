@@ -99,7 +99,7 @@ export class Inbound {
   }
 
   /** Returns the state of the connection that the peer opened; null if there is none. */
-  heardOf(peerId: string): Heard | null {
+  connectionOf(peerId: string): InboundConnection | null {
     return this.#sessions.get(peerId) ?? null
   }
 
@@ -150,7 +150,7 @@ export class Inbound {
     const traffic = new Traffic()
     let session: PeerSession | null = null
     let nonces: Nonces | null = null
-    let heard = true
+    let isActive = true
     /** Rejected or broken: further bytes are ignored. */
     let deaf = false
     let watch: Timer = clock.after(HANDSHAKE_MS, () =>
@@ -160,7 +160,7 @@ export class Inbound {
       if (deaf) return
       this.receivedBytes += bytes
       traffic.receivedBytes += bytes
-      heard = true
+      isActive = true
       try {
         reader.received(bytes)
         for (let frame = reader.next(); frame !== null; frame = reader.next()) {
@@ -178,15 +178,15 @@ export class Inbound {
             reader.frameBytesMax = FRAME_BYTES_MAX
             watch.cancel()
             watch = clock.every(SILENCE_MS, () => {
-              if (!heard) socket.destroy(new Error('nothing was received, not even a ping'))
-              heard = false
+              if (!isActive) socket.destroy(new Error('nothing was received, not even a ping'))
+              isActive = false
             })
           } else if (frame.type === FrameType.ping) {
             const pong = pongCodec.encode({ wallMs: Math.max(0, Math.floor(clock.wallMs())) })
             socket.write([encodeFrameHead(FrameType.pong, pong, 0)])
             traffic.secondPassed()
             session.pingedMs = clock.wallMs()
-            session.process.heardMs = clock.monotonicMs()
+            session.process.lastSeenMs = clock.monotonicMs()
           } else if (this.#sessions.get(session.peerId) === session) {
             this.#events.frame(session.peerId, frame)
           }
@@ -305,14 +305,14 @@ function helloOf(frame: Frame): Hello {
   return helloCodec.decode(frame.header)
 }
 
-export interface Heard {
+export interface InboundConnection {
   readonly traffic: Traffic
   /** Wall-clock time of its last ping, or of its Hello. */
   readonly pingedMs: number
   readonly process: RemoteProcess
 }
 
-interface PeerSession extends Heard {
+interface PeerSession extends InboundConnection {
   pingedMs: number
   peerId: string
   hello: Hello

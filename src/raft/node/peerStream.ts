@@ -398,7 +398,7 @@ export class PeerStream {
   #ponged({ header }: Frame): void {
     this.#pingsPending = 0
     const nowMs = this.#platform.clock.monotonicMs()
-    if (this.#process !== null) this.#process.heardMs = nowMs
+    if (this.#process !== null) this.#process.lastSeenMs = nowMs
     const { wallMs } = pongCodec.decode(header)
     if (wallMs === 0) return
     this.#clockReading = { leastMs: wallMs - nowMs, mostMs: wallMs - this.#pingedMs }

@@ -21,12 +21,12 @@ export interface RemoteProcess {
   readonly processId: string
   /** Time at which it opened its node, by this process' monotonic clock. */
   readonly startedMs: number
-  heardMs: number
+  lastSeenMs: number
 }
 
 export function remoteProcessOf(hello: Hello, socket: Socket | null, nowMs: number): RemoteProcess {
   const { nodeUid, processId, aliveMs } = hello
-  return { socket, nodeUid, processId, startedMs: nowMs - aliveMs, heardMs: nowMs }
+  return { socket, nodeUid, processId, startedMs: nowMs - aliveMs, lastSeenMs: nowMs }
 }
 
 /**
@@ -35,7 +35,7 @@ export function remoteProcessOf(hello: Hello, socket: Socket | null, nowMs: numb
  */
 export function areTwo(known: RemoteProcess, newcomer: RemoteProcess, nowMs: number): boolean {
   if (known.processId === '' || newcomer.processId === '') return false
-  return known.processId !== newcomer.processId && nowMs - known.heardMs < SILENT_MS
+  return known.processId !== newcomer.processId && nowMs - known.lastSeenMs < SILENT_MS
 }
 
 export function isOlder(a: RemoteProcess, b: RemoteProcess): boolean {

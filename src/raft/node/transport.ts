@@ -101,7 +101,7 @@ export class Transport {
     const nowMs = clock.monotonicMs()
     const newcomer = remoteProcessOf(hello, null, nowMs)
     const id = hello.nodeId
-    for (const other of [this.#inbound.heardOf(id)?.process, this.#streams.get(id)?.process]) {
+    for (const other of [this.#inbound.connectionOf(id)?.process, this.#streams.get(id)?.process]) {
       if (other == null || !areTwo(other, newcomer, nowMs)) continue
       if (isOlder(other, newcomer)) return refusalOfCopy(id, other)
       other.socket?.destroy(new Error(`an older process runs as ${id}`))
@@ -166,11 +166,11 @@ export class Transport {
   /** Returns the traffic with the peer in the last second, over both connections. */
   lastSecondWith(peerId: string): LastSecond {
     const own = this.#streams.get(peerId)?.traffic
-    const heard = this.#inbound.heardOf(peerId)
+    const inbound = this.#inbound.connectionOf(peerId)
     return {
-      sentBytes: (own?.sentInSecond ?? 0) + (heard?.traffic.sentInSecond ?? 0),
-      receivedBytes: (own?.receivedInSecond ?? 0) + (heard?.traffic.receivedInSecond ?? 0),
-      pingedMs: heard?.pingedMs ?? 0
+      sentBytes: (own?.sentInSecond ?? 0) + (inbound?.traffic.sentInSecond ?? 0),
+      receivedBytes: (own?.receivedInSecond ?? 0) + (inbound?.traffic.receivedInSecond ?? 0),
+      pingedMs: inbound?.pingedMs ?? 0
     }
   }
 

@@ -209,15 +209,15 @@ t.test('workers of the test cluster', async t => {
 
   t.test('an asker hears the progress of its request', async t => {
     await scene('Asked', 'concurrent')
-    const heard = new Collector<unknown>()
+    const received = new Collector<unknown>()
     await using _ = await mq.answer('Asked', { group: 'Asked' }, async (_, { progress }) => {
       progress('half')
-      await heard.reach(1)
+      await received.reach(1)
       return 'whole'
     })
-    const onProgress = (value: unknown) => heard.add(value)
+    const onProgress = (value: unknown) => received.add(value)
     t.equal(await mq.request('Asked', 1, { timeoutMs: PATIENCE_MS, onProgress }), 'whole')
-    t.strictSame(heard.items, ['half'])
+    t.strictSame(received.items, ['half'])
   })
 
   function chargeCard(reason = 'card rejected'): Error {

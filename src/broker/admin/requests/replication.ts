@@ -46,8 +46,13 @@ const haStatus: Handler<ClusterContext> = {
   async handle(_request, _caller, { store, config, migration }) {
     const copy = await migration?.status()
     if (copy) {
-      const { master: masterAddr, position: maxOffset, end: masterFlushOffset, heardMs } = copy
-      const times = { lastReadTimestamp: heardMs, lastWriteTimestamp: heardMs }
+      const {
+        master: masterAddr,
+        position: maxOffset,
+        end: masterFlushOffset,
+        lastReceivedMs
+      } = copy
+      const times = { lastReadTimestamp: lastReceivedMs, lastWriteTimestamp: lastReceivedMs }
       const haClientRuntimeInfo = HAClientRuntimeInfo.of({
         masterAddr,
         maxOffset,

@@ -61,7 +61,7 @@ export class Subscriber {
   }
 
   /** Records the sender of a request. */
-  heardFrom(clientId: string, user: string, { connection, forwarded }: Caller): void {
+  recordSender(clientId: string, user: string, { connection, forwarded }: Caller): void {
     if (!forwarded) this.connection = connection
     this.#owner = { clientId, user, forwarded }
   }

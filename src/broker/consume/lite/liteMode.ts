@@ -113,7 +113,7 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     const subscriber = this.#subscribers().of(group, clientId)
     subscriber.seenMs = broker.platform.clock.monotonicMs()
     subscriber.poppedMs = broker.platform.clock.wallMs()
-    if (origin !== null) subscriber.heardFrom(clientId, origin.sender.user, origin.caller)
+    if (origin !== null) subscriber.recordSender(clientId, origin.sender.user, origin.caller)
     pop.origin = null
     return broker.topics.find(pop.topic)!
   }

@@ -96,7 +96,7 @@ export class LiteSubscriptions {
     await this.#broker.store.featureLevel.require('lightQueues')
     const subscriber = this.#subscribers().of(group, clientId)
     subscriber.seenMs = this.#broker.platform.clock.monotonicMs()
-    subscriber.heardFrom(clientId, sender.user, caller)
+    subscriber.recordSender(clientId, sender.user, caller)
     if (lite.isWildcard)
       return action === 'PARTIAL_ADD'
         ? response(

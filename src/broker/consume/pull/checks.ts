@@ -133,7 +133,7 @@ export class PullChecks {
     if ((pull.sysFlag & PullSysFlag.subscription) !== 0) return this.#ownFilter(pull, pull)
     const consumers = this.#broker.consumers.find(pull.group)
     if (!group.consumeBroadcastEnable) {
-      if (consumers === undefined) return notHeard(undefined, undefined)
+      if (consumers === undefined) return missingHeartbeatResponse(undefined, undefined)
       if (consumers.messageModel === BROADCASTING)
         return response(
           ResponseCode.NO_PERMISSION,
@@ -170,7 +170,7 @@ export class PullChecks {
         expressionType: asked.expressionType
       })
     pull.unheard = true
-    return notHeard(consumers, subscription)
+    return missingHeartbeatResponse(consumers, subscription)
   }
 
   #groupFilter(pull: Pull, subscription: Subscription): RemotingCommand | null {
@@ -249,7 +249,7 @@ export class PullChecks {
 const CLASS_FILTER = 'class'
 
 /** Returns RocketMQ's rejection of a pull whose consumer's last heartbeat is missing. */
-function notHeard(
+function missingHeartbeatResponse(
   consumers: ConsumerGroup | undefined,
   subscription: Subscription | undefined
 ): RemotingCommand {

@@ -14,7 +14,7 @@ const QUERY_TIMEOUT_MS = 500
 export const OWN_CONSUMERS_ONLY = '__LMQ_OWN'
 
 /** Returns the client ids of a group's consumers whose heartbeats this member has received. */
-export function heardConsumerIds(broker: MetadataContext, group: string): string[] {
+export function localConsumerIds(broker: MetadataContext, group: string): string[] {
   const members = broker.consumers.find(group)?.members.values() ?? []
   return [...new Set([...members].map(({ clientId }) => clientId))]
 }
@@ -25,7 +25,7 @@ export function heardConsumerIds(broker: MetadataContext, group: string): string
  * queues. This happens to a restarted leader when the group transfers the leadership back to it.
  */
 export async function consumerIds(broker: MetadataContext, group: string): Promise<string[]> {
-  const ids = heardConsumerIds(broker, group)
+  const ids = localConsumerIds(broker, group)
   if (broker.knowsConsumers()) return ids
   const question = request(RequestCode.GET_CONSUMER_LIST_BY_GROUP, {
     consumerGroup: group,

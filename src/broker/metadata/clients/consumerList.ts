@@ -7,7 +7,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
-import { consumerIds, heardConsumerIds, OWN_CONSUMERS_ONLY } from './consumerIds.ts'
+import { consumerIds, localConsumerIds, OWN_CONSUMERS_ONLY } from './consumerIds.ts'
 
 /**
  * GET_CONSUMER_LIST_BY_GROUP (38), as RocketMQ's `ConsumerManageProcessor`. An empty list is an
@@ -22,7 +22,7 @@ export const consumerList: Handler<MetadataContext> = {
     const name = requiredText(request.extFields, 'consumerGroup')
     const isMembers = caller.forwarded && request.extFields?.[OWN_CONSUMERS_ONLY] !== undefined
     const consumerIdList = isMembers
-      ? heardConsumerIds(broker, name)
+      ? localConsumerIds(broker, name)
       : await consumerIds(broker, name)
     if (consumerIdList.length === 0)
       return response(ResponseCode.SYSTEM_ERROR, `no consumer for this group, ${name}`)

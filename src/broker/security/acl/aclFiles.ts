@@ -48,7 +48,7 @@ export class AclFiles {
   /** Files by path. If two have the same account, the first one counts. */
   #known = new Map<string, Known>()
   /** Texts of the log that were already examined. */
-  readonly #heard = new Map<string, string>()
+  readonly #examined = new Map<string, string>()
   /** Time of the last change of the log written to each file, ms since 1970. */
   #marks: Record<string, number> = {}
   #marksSaved = true
@@ -123,8 +123,8 @@ export class AclFiles {
   adopt(texts: ReadonlyMap<string, string>): boolean {
     let changed = false
     for (const [path, text] of texts) {
-      if (this.#heard.get(path) === text) continue
-      this.#heard.set(path, text)
+      if (this.#examined.get(path) === text) continue
+      this.#examined.set(path, text)
       const file = parseAclFile(text, this.yaml)
       const changedMs = file?.version.timestamp ?? 0
       if (changedMs <= (this.#marks[path] ?? 0)) continue
