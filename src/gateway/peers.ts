@@ -13,7 +13,7 @@ const STOP_LOOK_MS = 10
  * Time after which another gateway joins a takeover, because the successor may be alive but hung,
  * ms.
  */
-const HEIR_WITHIN_MS = 10_000
+const SUCCESSOR_WITHIN_MS = 10_000
 
 /** Offset by queue. */
 export type Positions = Readonly<Record<string, number>>
@@ -38,7 +38,7 @@ interface Beat extends Round {
   /** Whether a request to the gateway has timed out since this heartbeat. */
   isSilent: boolean
   /** Monotonic time since which its successor has not changed, ms. */
-  readonly heirMs: number
+  readonly successorMs: number
 }
 
 export interface PeersHost {
@@ -136,7 +136,7 @@ export class Peers {
     await this.#warned(async () => {
       await this.#look()
       for (const [gateway, beat] of this.#others) {
-        if (this.#takingOver.has(gateway) || !this.#needsHeir(beat)) continue
+        if (this.#takingOver.has(gateway) || !this.#needsSuccessor(beat)) continue
         // A takeover may hang, and must not stop this gateway from monitoring the others.
         this.#takingOver.add(gateway)
         void this.#warned(() => this.#takeOverFrom(gateway, beat)).then(() =>
@@ -146,13 +146,16 @@ export class Peers {
     })
   }
 
-  #needsHeir(beat: Beat): boolean {
+  #needsSuccessor(beat: Beat): boolean {
     const { clientId, platform } = this.#host.backend
     // This gateway is still the successor if its last attempt failed.
     if (hasEnded(beat) || beat.heir === clientId) return true
     // Two successors are harmless, because each session goes to the first one that changes its
     // version.
-    return beat.heir !== undefined && platform.clock.monotonicMs() - beat.heirMs >= HEIR_WITHIN_MS
+    return (
+      beat.heir !== undefined &&
+      platform.clock.monotonicMs() - beat.successorMs >= SUCCESSOR_WITHIN_MS
+    )
   }
 
   async #warned(act: () => Promise<void>): Promise<void> {
@@ -202,8 +205,9 @@ export class Peers {
       [...present].map(([gateway, said], at) => {
         const known = before.get(gateway)
         const isSilent = known?.version === said.version && known.isSilent
-        const heirMs = known !== undefined && known.heir === said.heir ? known.heirMs : nowMs
-        return [gateway, { ...said, isSilent, heirMs, isDead: dead.includes(keepers[at]!) }]
+        const successorMs =
+          known !== undefined && known.heir === said.heir ? known.successorMs : nowMs
+        return [gateway, { ...said, isSilent, successorMs, isDead: dead.includes(keepers[at]!) }]
       })
     )
   }

@@ -53,8 +53,8 @@ t.test('tiered storage follows a failover and the failback', async t => {
   const taken = await sites.mqadmin('siteTakeOver', '-b', sites.of(SLAVE).address, '-y')
   t.equal(taken.status, 0, taken.text)
   await offload(sites.of(SLAVE), 'second site')
-  const heir = folderOf(sites.of(SLAVE))
-  t.not(heir, old)
+  const successor = folderOf(sites.of(SLAVE))
+  t.not(successor, old)
   t.strictSame(await bodies(() => sites.of(SLAVE)), ['both', 'second site'])
   t.strictSame(await bodies(() => sites.of('n0')), ['both', 'first site only'])
 
@@ -62,7 +62,7 @@ t.test('tiered storage follows a failover and the failback', async t => {
   const back = await sites.mqadmin('siteLeadBack', '-b', sites.of('n0').address)
   t.equal(back.status, 0, back.text)
   await offload(sites.of('n0'), 'back')
-  t.equal(folderOf(sites.of('n0')), heir)
+  t.equal(folderOf(sites.of('n0')), successor)
   t.strictSame(await bodies(() => sites.of('n0')), ['both', 'second site', 'back'])
   const [, directory = ''] = /n0 has quarantined .*: (\S+)/.exec(back.text) ?? []
   const aside = await startBroker(t, { ...SMALL_HISTORY, storePathRootDir: directory }, options)
@@ -83,10 +83,10 @@ t.test('tiered storage follows raftRestore', async t => {
   const where = ['-p', settings.storePathRootDir, '-i', selfId, '-a', '127.0.0.1:1']
   const made = await mqadmin('raftRestore', ...where, '-y')
   t.equal(made.status, 0, made.text)
-  const heir = await startBroker(t, settings, { openHistory: bucket.history(changed) })
-  await serving(heir)
-  await offload(heir, 'after')
-  t.strictSame(await bodies(() => heir), ['before', 'after'])
+  const successor = await startBroker(t, settings, { openHistory: bucket.history(changed) })
+  await serving(successor)
+  await offload(successor, 'after')
+  t.strictSame(await bodies(() => successor), ['before', 'after'])
   t.notMatch(changed.join(' '), old.slice('g/'.length), 'the old folder is left alone')
 })
 
@@ -124,16 +124,16 @@ t.test('a reader lives through a restore from the bucket to a point in time', as
   }
   const plan = await planBackupRestore(target, untilMs)
   await restoreBackup({ ...bootstrapMember, target, plan, progress() {} })
-  const heir = await startBroker(t, { ...SMALL_HISTORY, storePathRootDir: directory }, options)
-  await serving(heir)
+  const successor = await startBroker(t, { ...SMALL_HISTORY, storePathRootDir: directory }, options)
+  await serving(successor)
   const fresh = ['a', 'b', 'c']
-  for (const body of fresh) await send(heir.store, message('T', 0, body))
-  const read = messagesOf(await pull(heir.store, { topic: 'T', offset }))
+  for (const body of fresh) await send(successor.store, message('T', 0, body))
+  const read = messagesOf(await pull(successor.store, { topic: 'T', offset }))
   t.strictSame(
     read.map(({ body }) => String(body).trim()),
     fresh
   )
-  t.strictSame(await bodies(() => heir), ['offloaded', 'kept', ...fresh])
+  t.strictSame(await bodies(() => successor), ['offloaded', 'kept', ...fresh])
 })
 
 t.test('a restored group drops what the old one has expired since the restore point', async t => {
@@ -170,12 +170,12 @@ t.test('a restored group drops what the old one has expired since the restore po
     raftAddress: '127.0.0.1:1'
   }
   await restoreBackup({ ...bootstrapMember, target, plan, progress() {} })
-  const heir = await startBroker(t, { ...SMALL_HISTORY, storePathRootDir: directory }, options)
-  await serving(heir)
-  await until(() => /is missing/.test(heir.store.history.status?.indexProblem ?? ''))
-  await t.rejects(readAll(heir.store, 'T'), /still indexing/)
-  heir.config.update([['historyReservedTime', '2']])
-  await heir.store.cleanExpired()
-  await until(() => heir.store.history.status?.indexProblem === null)
-  t.strictSame(await bodies(() => heir), ['kept', 'kept too'])
+  const successor = await startBroker(t, { ...SMALL_HISTORY, storePathRootDir: directory }, options)
+  await serving(successor)
+  await until(() => /is missing/.test(successor.store.history.status?.indexProblem ?? ''))
+  await t.rejects(readAll(successor.store, 'T'), /still indexing/)
+  successor.config.update([['historyReservedTime', '2']])
+  await successor.store.cleanExpired()
+  await until(() => successor.store.history.status?.indexProblem === null)
+  t.strictSame(await bodies(() => successor), ['kept', 'kept too'])
 })

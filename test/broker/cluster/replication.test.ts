@@ -109,25 +109,25 @@ t.test('the state of the group, as the tools of RocketMQ 5 ask for it', async t 
     t.equal(before.epochList.at(-1)?.endOffset, 2 ** 63, 'it goes on')
     await group.kill(leader)
     await until(() => followers.some(broker => broker.isLeader()))
-    const heir = followers.findIndex(broker => broker.isLeader())
-    const after = await epochs(slaves[heir]!)
+    const successor = followers.findIndex(broker => broker.isLeader())
+    const after = await epochs(slaves[successor]!)
     const [last, next] = after.epochList.slice(-2)
     t.equal(last?.epoch, before.epochList.at(-1)?.epoch)
     t.equal(last?.endOffset, before.maxOffset)
     t.equal(next?.startOffset, before.maxOffset)
     t.ok(after.maxOffset > before.maxOffset)
-    const other = slaves[1 - heir]!
+    const other = slaves[1 - successor]!
     const isSame = ({ maxOffset }: EpochEntryCache): boolean => maxOffset === after.maxOffset
     const same = await eventually(() => epochs(other), isSame)
     t.strictSame(same.epochList, after.epochList)
   })
 
   t.test('a member that is down is no longer listed as a slave', async t => {
-    const heir = followers.findIndex(broker => broker.isLeader())
-    const info = await haStatus(slaves[heir]!)
+    const successor = followers.findIndex(broker => broker.isLeader())
+    const info = await haStatus(slaves[successor]!)
     t.strictSame(
       info.haConnectionInfo.map(({ addr }) => addr),
-      [followers[1 - heir]!.address]
+      [followers[1 - successor]!.address]
     )
   })
 })

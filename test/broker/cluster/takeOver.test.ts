@@ -31,23 +31,23 @@ t.test('a slave with a changed brokerRole replaces a lost master', async t => {
   const queue = { consumerGroup: 'G', topic: 'T', queueId: 0 }
   await atSlave.ask(RequestCode.UPDATE_CONSUMER_OFFSET, { ...queue, commitOffset: 1 })
   await halt(slave)
-  const heir = await pair.open(1, { brokerRole: 'ASYNC_MASTER' })
-  await serving(heir)
-  t.equal(heir.brokerId(), 0)
-  const client = new TestClient(t, heir.address)
+  const successor = await pair.open(1, { brokerRole: 'ASYNC_MASTER' })
+  await serving(successor)
+  t.equal(successor.brokerId(), 0)
+  const client = new TestClient(t, successor.address)
   const { extFields } = await client.send('T', 'after')
-  t.equal(Number(extFields?.['queueOffset']), heir.store.tables.epochs.current?.firstOffset)
+  t.equal(Number(extFields?.['queueOffset']), successor.store.tables.epochs.current?.firstOffset)
   t.strictSame(bodies(await client.read('T', 0)), ['before', 'after'])
-  await until(() => heir.store.tables.consumerOffset('G', 'T', 0) === 1)
+  await until(() => successor.store.tables.consumerOffset('G', 'T', 0) === 1)
 
   t.test('with slaves of its own', async t => {
     const next = await pair.open(2)
-    await caughtUp(next, heir)
+    await caughtUp(next, successor)
     t.strictSame(bodies(await new TestClient(t, next.address).read('T', 0)), ['before', 'after'])
 
-    await mqadmin('raftPromote', '-b', heir.address)
+    await mqadmin('raftPromote', '-b', successor.address)
     await halt(next)
-    await halt(heir)
+    await halt(successor)
     const both = [await pair.open(1, { brokerRole: 'ASYNC_MASTER' }), await pair.open(2)]
     await until(() => both.some(broker => broker.isLeader()))
     t.pass('and with one that votes, after a restart of both')

@@ -166,10 +166,10 @@ export class Sites {
   /** Returns whether the witness confirms that no slave is taking over this log. */
   async #askWitness(logId: string): Promise<boolean> {
     try {
-      const heir = await this.#notedHeir(logId)
+      const newPrimary = await this.#notedHeir(logId)
       this.#witnessSays =
-        heir === null ? 'responds late' : `reports that ${heir} has taken over ${logId}`
-      return heir === null
+        newPrimary === null ? 'responds late' : `reports that ${newPrimary} has taken over ${logId}`
+      return newPrimary === null
     } catch (error) {
       this.#witnessSays = `does not respond (${reasonOf(error)})`
       return false
@@ -208,19 +208,19 @@ export class Sites {
   }
 
   /** Returns why this store must not be quarantined in favor of that broker, or null if it must. */
-  #distrustReason(heir: SiteStatusBody, fork: Fork): string | null {
+  #distrustReason(newPrimary: SiteStatusBody, fork: Fork): string | null {
     // Any process may respond at a slave's address. A member without the key has no state to lose.
     const hasKey = memberKeyOf(this.#broker.store) !== ''
     if (hasKey && fork.proof !== this.#proof(fork.logId))
       return 'does not prove that it was a slave of this group'
-    return heir.logId === '' ? 'has lost its store since' : null
+    return newPrimary.logId === '' ? 'has lost its store since' : null
   }
 
   #proof(logId: string): string {
     return membershipProof(memberKeyOf(this.#broker.store), 'takeover', logId, null)
   }
 
-  async #yieldTo(heir: string, fork: Fork, reason: string): Promise<void> {
+  async #yieldTo(newPrimary: string, fork: Fork, reason: string): Promise<void> {
     if (this.#isSuperseded || !this.#poll.isScheduled) return
     this.#isSuperseded = true
     const { config, platform, logger } = this.#broker
@@ -229,12 +229,12 @@ export class Sites {
     const quarantinedStore = { ...(await this.#countedWhenQuiet(fork)), directory }
     const quarantined = [...this.#file.content.setAside, quarantinedStore].slice(-REMEMBERED_MAX)
     logger.warn(`LMQ3022: ${reason}. Quarantining this store and copying that site`, {
-      heir,
+      heir: newPrimary,
       onlyHere: quarantinedText(quarantinedStore),
       oldStore: directory
     })
     await this.#file.change({ step: 'setAside', setAside: quarantined, restoredIndex: 0 })
-    this.#restart(`${reason}: restarting to copy the log of ${heir}.`)
+    this.#restart(`${reason}: restarting to copy the log of ${newPrimary}.`)
   }
 
   /** Counts again while entries arrive: the leader may learn of the failover a moment later. */
@@ -264,8 +264,9 @@ export class Sites {
     this.#isTakingOver = true
     try {
       if (witness !== '') {
-        const heir = await this.#notedHeir(logId)
-        if (heir !== null && heir !== address) throw new Error(`${heir} has taken over`)
+        const newPrimary = await this.#notedHeir(logId)
+        if (newPrimary !== null && newPrimary !== address)
+          throw new Error(`${newPrimary} has taken over`)
         const fields = { namespace: WITNESS_NAMESPACE, key: logId, value: address }
         succeeded(await this.#ask(witness, RequestCode.PUT_KV_CONFIG, fields))
       }
@@ -273,14 +274,14 @@ export class Sites {
       this.#isTakingOver = false
       return `the witness ${witness} does not agree (${reasonOf(error)}), so another site may be accepting writes`
     }
-    this.#restartAsHeir(witness === '' ? 0 : LEASE_MS + LEASE_MARGIN_MS).catch(error => {
+    this.#restartAsPrimary(witness === '' ? 0 : LEASE_MS + LEASE_MARGIN_MS).catch(error => {
       this.#isTakingOver = false
       logger.error('LMQ3023: The failover failed', { reason: reasonOf(error) })
     })
     return null
   }
 
-  async #restartAsHeir(waitMs: number): Promise<void> {
+  async #restartAsPrimary(waitMs: number): Promise<void> {
     const { store, platform, logger } = this.#broker
     logger.warn('LMQ3024: Taking over from the other site', { waitMs })
     await pause(platform.clock, waitMs)
