@@ -23,7 +23,7 @@ export interface BrokerOptions {
   /** Replaces fileReservedTime, which is in hours; for simulations. */
   fileReservedMs?: number
   /** Replaces historyReservedTime in the same way. */
-  historyReservedMs?: number
+  tieredRetentionMs?: number
   /** Called with the reason when the broker has stopped itself permanently. */
   onFatal?: (reason: string) => void
   /** Called with the reason when a failover requires the broker to be stopped and reopened. */
@@ -31,7 +31,7 @@ export interface BrokerOptions {
   /** Required if the configuration has `rocketmqMaster`, else unused. */
   openMigration?: OpenMigration | undefined
   /** Required if the configuration has `historyBucket`. */
-  openHistory?: StoreOptions['openHistory']
+  openTieredStore?: StoreOptions['openTieredStore']
   /** Replaces LevelDB and the connection to the Raft node, for simulations. */
   adapters?: Pick<StoreOptions, 'openState' | 'openNode'>
 }
@@ -56,7 +56,7 @@ export async function openBroker(
   const migrates = settings.rocketmqMasters.length > 0
   if (migrates && options.openMigration === undefined)
     throw new Error('rocketmqMaster needs a broker that bin/mqbroker starts')
-  if (settings.history !== null && options.openHistory === undefined)
+  if (settings.tiered !== null && options.openTieredStore === undefined)
     throw new Error('historyBucket needs a broker that bin/mqbroker starts')
   if (settings.memberTls !== null) await checkTls(memberTlsSettings(settings.memberTls))
   // As RocketMQ 5.3.3, which knows only users: files from 4.x may have both keys.
@@ -128,8 +128,8 @@ function storeSettings({ settings, values }: LiveConfig, options: BrokerOptions)
     diskForcePercent: settings.diskForcePercent,
     diskFullPercent: settings.diskFullPercent,
     cleanFileForcibly: values.cleanFileForciblyEnable,
-    historyEnds: settings.historyEnds,
-    historyReservedMs: options.historyReservedMs ?? settings.historyReservedMs,
+    tieredEnds: settings.tieredEnds,
+    tieredReservedMs: options.tieredRetentionMs ?? settings.tieredRetentionMs,
     historyWhenDiskFull: values.historyWhenDiskFull,
     pullLimits: {
       memoryBytes: values.maxTransferBytesOnMessageInMemory,
@@ -215,7 +215,7 @@ function openStoreFor(
           .then(() => options.onFatal?.(reason))
       }
     },
-    openHistory: options.openHistory,
+    openTieredStore: options.openTieredStore,
     consumeQueueFileBytes: settings.consumeQueueFileBytes,
     scrubBytesPerSecond: values.scrubBytesPerSecond,
     // The copy of a RocketMQ master keeps that master's offsets.

@@ -3,7 +3,7 @@
  * be open in the object store. When it ends, some stores delete or truncate the object of that
  * name, even if a later upload has completed it.
  */
-import type { HistoryHost, StoredSegment } from '../store/parts.ts'
+import type { TieredHost, StoredSegment } from '../store/parts.ts'
 import { PART_BYTES, type Range } from './layout.ts'
 
 /** At one attempt every 15 s, these last for eight years. */
@@ -65,13 +65,13 @@ export class SegmentAttempts {
 export class Attempts {
   /** No attempt of this member, or of an earlier leader, is higher. Those of later leaders are. */
   highest = 0
-  readonly #host: Pick<HistoryHost, 'featureLevel' | 'tables'>
+  readonly #host: Pick<TieredHost, 'featureLevel' | 'tables'>
   #term = 0
   #current: { key: string; stored: StoredSegment | null; attempts: SegmentAttempts } | null = null
   /** Key of the segment that became the next one in this term, until its upload begins. */
   #untouched: string | null = null
 
-  constructor(host: Pick<HistoryHost, 'featureLevel' | 'tables'>) {
+  constructor(host: Pick<TieredHost, 'featureLevel' | 'tables'>) {
     this.#host = host
   }
 
@@ -86,7 +86,7 @@ export class Attempts {
 
   /** Called when this leader has recorded a segment or a folder. No leader has uploaded past it. */
   advance(): void {
-    const { head } = this.#host.tables.history
+    const { head } = this.#host.tables.tiered
     this.#current = null
     this.#untouched = head === null ? null : `${head.folder} ${head.stored}`
   }

@@ -7,8 +7,8 @@ import { crc32 } from 'node:zlib'
 import { atMostAwake, reasonOf } from '../platform/index.ts'
 import {
   damageOf,
-  type HistoryHost,
-  type HistoryPoint,
+  type TieredHost,
+  type TieredPoint,
   readCatalog,
   readIfIntact,
   readIfThere,
@@ -60,8 +60,8 @@ interface Run {
 
 export class Auditor implements TrimVerifier {
   /** The recorded point, if an object that it needs is lost. */
-  lostPoint: HistoryPoint | null = null
-  readonly #host: HistoryHost
+  lostPoint: TieredPoint | null = null
+  readonly #host: TieredHost
   readonly #bucket: Bucket
   readonly #uploadFails: () => boolean
   /** By the position of the part. */
@@ -72,11 +72,11 @@ export class Auditor implements TrimVerifier {
   /** Next part of the walk; null before this leader's first step. */
   #position: number | null = null
   /** Objects of the last point that the walk has yet to check. */
-  #pointParts: { point: HistoryPoint; parts: StoredPart[] } | null = null
+  #pointParts: { point: TieredPoint; parts: StoredPart[] } | null = null
   /** Monotonic times, ms. */
   #dueMs = { parts: 0, point: 0, lost: 0 }
 
-  constructor(host: HistoryHost, bucket: Bucket, uploadFails: () => boolean) {
+  constructor(host: TieredHost, bucket: Bucket, uploadFails: () => boolean) {
     this.#host = host
     this.#bucket = bucket
     this.#uploadFails = uploadFails
@@ -128,12 +128,12 @@ export class Auditor implements TrimVerifier {
   }
 
   async #readBack(run: Run, until: number): Promise<void> {
-    const { history } = this.#host.tables
+    const { tiered } = this.#host.tables
     try {
       while (run.position < Math.min(until, this.#lostFrom(run.position))) {
-        const segment = history.segmentAt(run.position)
+        const segment = tiered.segmentAt(run.position)
         if (segment === undefined) return
-        const end = history.endOf(segment)
+        const end = tiered.endOf(segment)
         for (let at = run.position; at < end; at += PART_BYTES) {
           if (this.#run !== run || !this.#host.node().ready) return
           const isIntact = await this.#check(segment, at, true)
@@ -154,7 +154,7 @@ export class Auditor implements TrimVerifier {
   /** Does one step of each walk. */
   async step(): Promise<false> {
     const { node, tables } = this.#host
-    const { head } = tables.history
+    const { head } = tables.tiered
     if (!node().ready || head === null || head.logId !== node().status().logId) {
       this.#lost.clear()
       this.#position = null
@@ -170,19 +170,18 @@ export class Auditor implements TrimVerifier {
 
   async #checkNextPart(): Promise<void> {
     const { tables, platform } = this.#host
-    const { history } = tables
-    if (history.segments.length === 0) return
+    const { tiered } = tables
+    if (tiered.segments.length === 0) return
     // Leaders that change often would otherwise never reach the end.
-    this.#position ??=
-      history.segments[platform.random.below(history.segments.length)]!.firstPosition
-    const position = history.storedFrom(this.#position)
-    const segment = history.segmentAt(position)
+    this.#position ??= tiered.segments[platform.random.below(tiered.segments.length)]!.firstPosition
+    const position = tiered.storedFrom(this.#position)
+    const segment = tiered.segmentAt(position)
     if (segment === undefined) {
       this.#position = 0
       this.#dueMs.parts = this.#nowMs + REST_MS
       return
     }
-    this.#position = Math.min(history.endOf(segment), position + PART_BYTES)
+    this.#position = Math.min(tiered.endOf(segment), position + PART_BYTES)
     if (!this.#lost.has(position)) await this.#check(segment, position, false)
   }
 
@@ -198,7 +197,7 @@ export class Auditor implements TrimVerifier {
     if (!isIntact) this.#dueMs.lost = this.#nowMs + (lost.isDeep ? REST_MS : REST_MS / 6)
   }
 
-  async #checkPoint(folder: string, point: HistoryPoint): Promise<void> {
+  async #checkPoint(folder: string, point: TieredPoint): Promise<void> {
     const { tables, logger } = this.#host
     const target = inFolder(this.#bucket, folder)
     let reason: string | null = null
@@ -212,19 +211,19 @@ export class Auditor implements TrimVerifier {
       if (catalog === null) reason = 'its name, manifest or catalog is missing or damaged'
       else if ((await readIfThere(this.#bucket, markerName(folder))) === null)
         reason = `${markerName(folder)} is missing`
-      const pieces = catalog?.log.filter(({ first }) => first >= tables.history.head!.stored) ?? []
+      const pieces = catalog?.log.filter(({ first }) => first >= tables.tiered.head!.stored) ?? []
       this.#pointParts = { point, parts: [...pieces, ...(catalog?.state ?? [])] }
     } else {
       const { name, first, end } = this.#pointParts.parts.pop()!
       reason = await damageOf(target, name, end - first)
       // The parts of a sealed segment replace its chunks.
-      if (name.startsWith('log/') && tables.history.segmentAt(first)?.folder === folder)
+      if (name.startsWith('log/') && tables.tiered.segmentAt(first)?.folder === folder)
         reason = null
     }
     if (reason === null && this.#pointParts.parts.length > 0) return
     this.#pointParts = null
     this.#dueMs.point = this.#nowMs + REST_MS
-    if (reason === null || point !== tables.history.head?.point || point === this.lostPoint) return
+    if (reason === null || point !== tables.tiered.head?.point || point === this.lostPoint) return
     this.lostPoint = point
     logger.warn(
       'LMQ2001: The last restore point in tiered storage is unusable; writing a new one',
@@ -248,7 +247,7 @@ export class Auditor implements TrimVerifier {
       if (isDeep || known?.isDeep === false) this.#lost.delete(first)
       return true
     }
-    if (known !== undefined || this.#host.tables.history.segmentAt(first) !== segment) return false
+    if (known !== undefined || this.#host.tables.tiered.segmentAt(first) !== segment) return false
     const isOnDisk = this.#isOnDisk(segment)
     if (this.#lost.size >= LOST_MAX && !(isOnDisk && this.#lost.size < 2 * LOST_MAX)) return false
     this.#lost.set(first, { segment, reason, isDeep })
@@ -260,7 +259,7 @@ export class Auditor implements TrimVerifier {
   }
 
   async #damageOf(segment: StoredSegment, first: number, isDeep: boolean): Promise<string | null> {
-    const whole = { first: segment.firstPosition, end: this.#host.tables.history.endOf(segment) }
+    const whole = { first: segment.firstPosition, end: this.#host.tables.tiered.endOf(segment) }
     const part = sliceAt(whole, first, PART_BYTES)
     const attempt = attemptAt(segment, first)
     const name = sumsName(segment.folder, first, attempt)
@@ -291,7 +290,7 @@ export class Auditor implements TrimVerifier {
   /** Evicts parts whose segments have expired or were uploaded again, and returns the others. */
   #stillLost(): Lost[] {
     for (const [first, { segment }] of this.#lost)
-      if (this.#host.tables.history.segmentAt(first) !== segment) this.#lost.delete(first)
+      if (this.#host.tables.tiered.segmentAt(first) !== segment) this.#lost.delete(first)
     return [...this.#lost.values()]
   }
 

@@ -13,7 +13,7 @@ import {
   belongsToQueue,
   type ConsumeQueue,
   encodeNumber,
-  type HistoryHost,
+  type TieredHost,
   type KeySink,
   type StoredMessageView,
   scanMessages,
@@ -55,11 +55,11 @@ class Units {
 }
 
 export class Backfill {
-  readonly #host: HistoryHost
+  readonly #host: TieredHost
   #hasBegun = false
   #isStopped = false
 
-  constructor(host: HistoryHost) {
+  constructor(host: TieredHost) {
     this.#host = host
   }
 
@@ -72,12 +72,12 @@ export class Backfill {
     const { tables, unindexed, machine, checkpoints, index, logger } = this.#host
     const { before } = unindexed
     if (before === 0 || machine.isReplaying || tables.trim.position < before) return false
-    const segment = tables.history.segments.findLast(({ firstPosition }) => firstPosition < before)
+    const segment = tables.tiered.segments.findLast(({ firstPosition }) => firstPosition < before)
     if (segment === undefined) return await this.#finish()
     if (!this.#hasBegun)
       logger.info('Indexing tiered storage', { bytes: before - tables.keptFrom(0) })
     this.#hasBegun = true
-    const stored = { first: segment.firstPosition, end: tables.history.endOf(segment) }
+    const stored = { first: segment.firstPosition, end: tables.tiered.endOf(segment) }
     const range = sliceAt(stored, Math.min(before, stored.end) - 1, STEP_BYTES)
     const found = new Map<ConsumeQueue, Units>()
     if (index === null) await this.#scan(range, found, NO_KEYS, async () => {})
@@ -107,7 +107,7 @@ export class Backfill {
       if (physicalOffset < first || !belongsToQueue(view.sysFlag)) return
       const queue = queues.findByBytes(bytes, view.topicStart, view.topicEnd, view.queueId)
       if (queue === null || queue.lacksFrom < 0) return
-      if (physicalOffset < tables.history.bornAt(queue.topic)) return
+      if (physicalOffset < tables.tiered.bornAt(queue.topic)) return
       view.scanProperties()
       addKeys(keys, view, queue.keySeed, entryIndex)
       const unit = tables.gaps.of(queue.topic, queue.queueId).unitOf(view.queueOffset)
@@ -139,7 +139,7 @@ export class Backfill {
     const { tables } = this.#host
     const isWanted = (): boolean => !queue.removed && range.first >= tables.keptFrom(0)
     while (isWanted() && units.end < queue.minOffset) {
-      const position = tables.history.gapFrom(range.end)
+      const position = tables.tiered.gapFrom(range.end)
       if (position < 0)
         throw new Error(
           `queue ${queue.topic}/${queue.queueId}: tiered storage lacks unit ${units.end}`

@@ -1,16 +1,16 @@
 import type { LiveConfig } from '../broker/index.ts'
 import { type Clock, environment } from '../platform/index.ts'
-import type { OpenHistory } from '../store/index.ts'
-import { historyIn } from './openHistory.ts'
+import type { OpenTieredStore } from '../store/index.ts'
+import { tieredStoreIn } from './openHistory.ts'
 import { S3Bucket } from './s3Bucket.ts'
 import type { S3Options } from './s3Client.ts'
 
 const MINUTE_MS = 60_000
 
 /** Returns the tiered storage of a broker that has `historyBucket` set. */
-export function brokerHistory(config: LiveConfig, clock: Clock): OpenHistory {
+export function brokerTieredStore(config: LiveConfig, clock: Clock): OpenTieredStore {
   const { settings, values } = config
-  return historyIn({
+  return tieredStoreIn({
     group: settings.raftGroup,
     description: `cluster ${settings.clusterName}, broker ${settings.brokerName}`,
     cacheBytes: values.historyCacheBytes,
@@ -24,7 +24,7 @@ export function brokerHistory(config: LiveConfig, clock: Clock): OpenHistory {
 export function bucketOptions({ settings, values }: LiveConfig, clock: Clock): S3Options {
   return {
     clock,
-    ...settings.history!,
+    ...settings.tiered!,
     variables: environment,
     keys: () => ({ accessKeyId: values.historyAccessKey, secretAccessKey: values.historySecretKey })
   }

@@ -1,6 +1,6 @@
 import type { BackupTarget } from '../store/index.ts'
 import { readIfThere, readManifest, readPoints } from '../store/parts.ts'
-import { LATEST_HISTORY, MARKERS } from './layout.ts'
+import { LATEST_FOLDER, MARKERS } from './layout.ts'
 
 /**
  * Returns the folder from which a group is restored: that of its backups, unless tiered storage is
@@ -16,17 +16,17 @@ export async function folderToRestore(
   if (backup !== undefined && untilMs !== null && untilMs <= backup.timeMs) return group
   const found: { folder: string; text: string; logId: () => Promise<string> }[] = []
   // R-H10: the listing may omit the newest folder.
-  const newest = String((await readIfThere(target, LATEST_HISTORY)) ?? '').match(/^\w+$/m) ?? []
+  const newest = String((await readIfThere(target, LATEST_FOLDER)) ?? '').match(/^\w+$/m) ?? []
   for (const id of new Set([...(await target.list(MARKERS)), ...newest])) {
     const folder = `${group}/${id}`
-    const history = await open(folder)
-    const last = (await readPoints(history)).at(-1)
+    const tiered = await open(folder)
+    const last = (await readPoints(tiered)).at(-1)
     if (last === undefined || last.timeMs <= (backup?.timeMs ?? 0)) continue
     const whose = String((await readIfThere(target, `${MARKERS}/${id}`)) ?? 'no marker').trim()
     found.push({
       folder,
       text: `${folder} (${whose}, until ${new Date(last.timeMs).toISOString()})`,
-      logId: async () => (await readManifest(history, last)).configuration.clusterId
+      logId: async () => (await readManifest(tiered, last)).configuration.clusterId
     })
   }
   const [first, second] = found

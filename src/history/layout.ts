@@ -21,7 +21,7 @@ export { PART_BYTES }
 export const BLOCK_BYTES = 1024 * 1024
 /** Folder that contains a marker object for each of a group's tiered storage folders. */
 export const MARKERS = 'histories'
-export const LATEST_HISTORY = 'latest/history'
+export const LATEST_FOLDER = 'latest/history'
 const CRCS_AT = 12
 
 /** Positions [first, end) of the log. */

@@ -1,16 +1,16 @@
-import type { OpenHistory } from '../store/index.ts'
+import type { OpenTieredStore } from '../store/index.ts'
 import type { RequestCounts } from '../store/parts.ts'
 import { Auditor } from './auditor.ts'
 import { Backfill } from './backfill.ts'
 import { type Bucket, counted } from './bucket.ts'
 import { DownloadPace } from './pace.ts'
 import { Probe } from './probe.ts'
-import { HistoryReader } from './reader.ts'
+import { TieredReader } from './reader.ts'
 import { Remover } from './remover.ts'
 import { RetryingTask } from './retryingTask.ts'
 import { Uploader, type UploadSettings } from './uploader.ts'
 
-export interface HistoryOptions extends UploadSettings {
+export interface TieredStoreOptions extends UploadSettings {
   /** Memory for blocks that were read from the bucket, bytes. */
   readonly cacheBytes: number
   /** Returns the download limit for consumers while producers are active; 0 or absent for none. */
@@ -20,20 +20,14 @@ export interface HistoryOptions extends UploadSettings {
 }
 
 /** Returns the store's `openTieredStore` option. */
-export function historyIn(options: HistoryOptions): OpenHistory {
+export function tieredStoreIn(options: TieredStoreOptions): OpenTieredStore {
   return host => {
     const { logger, tables } = host
     const { clock } = host.platform
     const requests = new Map<string, RequestCounts>()
     const bucket = counted(options.openBucket(), requests)
     const pace = new DownloadPace(host, options.readBytesPerSecond ?? (() => 0))
-    const reader = new HistoryReader(
-      host.platform,
-      tables.history,
-      bucket,
-      pace,
-      options.cacheBytes
-    )
+    const reader = new TieredReader(host.platform, tables.tiered, bucket, pace, options.cacheBytes)
     const probe = new Probe(host, bucket, options.group)
     const auditor: Auditor = new Auditor(host, bucket, () => upload.lastingProblem !== null)
     const uploader = new Uploader(host, bucket, options, { probe, auditor })

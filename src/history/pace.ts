@@ -2,7 +2,7 @@
  * Gives sends priority over consumers of tiered storage. A consumer that lags far behind uses all
  * the CPU it can get, so a leader rate-limits its downloads while it accepts sends.
  */
-import type { HistoryHost } from '../store/parts.ts'
+import type { TieredHost } from '../store/parts.ts'
 
 /** Below this send rate, downloads are not limited. */
 const SENDS_PER_SECOND_MIN = 50
@@ -12,7 +12,7 @@ const CATCH_UP = 2
 /** Maximum delay of a download, so that its pull gets a response in time, ms. */
 const DELAY_MS_MAX = 1_000
 
-export type PaceHost = Pick<HistoryHost, 'counters' | 'node' | 'platform'>
+export type PaceHost = Pick<TieredHost, 'counters' | 'node' | 'platform'>
 
 export class DownloadPace {
   readonly #host: PaceHost

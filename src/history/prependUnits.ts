@@ -1,13 +1,13 @@
 import { crc32 } from 'node:zlib'
 import type { KeyValueChange } from '../store/index.ts'
-import { type ConsumeQueue, type HistoryHost, UNIT_BYTES } from '../store/parts.ts'
+import { type ConsumeQueue, type TieredHost, UNIT_BYTES } from '../store/parts.ts'
 
 /**
  * Prepends units to a queue and extends the checksums over them. Call it within
  * `Checkpoints.amend`. It changes nothing once `isNeeded` returns false.
  */
 export async function prependUnits(
-  { files, machine }: Pick<HistoryHost, 'files' | 'machine'>,
+  { files, machine }: Pick<TieredHost, 'files' | 'machine'>,
   queue: ConsumeQueue,
   { first, bytes }: { readonly first: number; readonly bytes: Buffer },
   changes: KeyValueChange[],

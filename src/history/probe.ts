@@ -3,7 +3,7 @@
  * (docs/operating/object-stores.md).
  */
 import { type Random, reasonOf } from '../platform/index.ts'
-import { type HistoryHost, readIfThere, writeVerified } from '../store/parts.ts'
+import { type TieredHost, readIfThere, writeVerified } from '../store/parts.ts'
 import type { Bucket } from './bucket.ts'
 
 const OBJECT_BYTES = 1_024
@@ -112,12 +112,12 @@ export async function* probeBucket(
 
 /** A member's probe of its bucket. It runs at the start, and again until the store passes. */
 export class Probe {
-  readonly #host: Pick<HistoryHost, 'platform' | 'logger'>
+  readonly #host: Pick<TieredHost, 'platform' | 'logger'>
   readonly #bucket: Bucket
   readonly #group: string
   #passing: Promise<void> | null = null
 
-  constructor(host: Pick<HistoryHost, 'platform' | 'logger'>, bucket: Bucket, group: string) {
+  constructor(host: Pick<TieredHost, 'platform' | 'logger'>, bucket: Bucket, group: string) {
     this.#host = host
     this.#bucket = bucket
     this.#group = group

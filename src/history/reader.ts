@@ -11,7 +11,7 @@ import {
   entrySize,
   headerIsSound
 } from '../raft/index.ts'
-import type { BucketReader, HistoryView, StoredSegment } from '../store/parts.ts'
+import type { BucketReader, TieredView, StoredSegment } from '../store/parts.ts'
 import type { Bucket } from './bucket.ts'
 import { DOWNLOADS_MAX, Downloads, type Place, type Purpose } from './downloads.ts'
 import { BLOCK_BYTES, PART_BYTES, type Range, sliceAt } from './layout.ts'
@@ -37,10 +37,10 @@ interface Block {
   wasUsed: boolean
 }
 
-export class HistoryReader implements BucketReader {
+export class TieredReader implements BucketReader {
   readonly #clock: Clock
   readonly #blocks: Blocks
-  readonly #history: HistoryView
+  readonly #tiered: TieredView
   readonly #downloads: Downloads
   readonly #pace: DownloadPace
   readonly #cacheBytes: number
@@ -57,14 +57,14 @@ export class HistoryReader implements BucketReader {
 
   constructor(
     platform: Pick<Platform, 'blocks' | 'clock'>,
-    history: HistoryView,
+    tiered: TieredView,
     bucket: Bucket,
     pace: DownloadPace,
     cacheBytes: number
   ) {
     this.#clock = platform.clock
     this.#blocks = platform.blocks
-    this.#history = history
+    this.#tiered = tiered
     this.#downloads = new Downloads(platform, bucket)
     this.#pace = pace
     this.#cacheBytes = cacheBytes
@@ -108,10 +108,10 @@ export class HistoryReader implements BucketReader {
   }
 
   async *entries(from: number, until: number): AsyncGenerator<readonly Entry[]> {
-    for (let position = this.#history.storedFrom(from); position < until; ) {
-      const segment = this.#history.segmentAt(position)!
+    for (let position = this.#tiered.storedFrom(from); position < until; ) {
+      const segment = this.#tiered.segmentAt(position)!
       yield* this.#entriesOf(segment, position, until)
-      position = this.#history.storedFrom(this.#history.endOf(segment))
+      position = this.#tiered.storedFrom(this.#tiered.endOf(segment))
     }
   }
 
@@ -154,12 +154,12 @@ export class HistoryReader implements BucketReader {
   }
 
   #rangeOf(segment: StoredSegment): Range {
-    return { first: segment.firstPosition, end: this.#history.endOf(segment) }
+    return { first: segment.firstPosition, end: this.#tiered.endOf(segment) }
   }
 
   /** Returns the block that contains the position; undefined if the bucket has none. */
   #placeAt(position: number): Place | undefined {
-    const segment = this.#history.segmentAt(position)
+    const segment = this.#tiered.segmentAt(position)
     if (segment === undefined) return undefined
     const whole = this.#rangeOf(segment)
     const { first, end } = sliceAt(whole, position, BLOCK_BYTES)
@@ -170,7 +170,7 @@ export class HistoryReader implements BucketReader {
   #placesOf(position: number, length: number): Place[] {
     const first = this.#placeAt(position)
     const end = position + length
-    if (first === undefined || length > READ_BYTES_MAX || end > this.#history.endOf(first.segment))
+    if (first === undefined || length > READ_BYTES_MAX || end > this.#tiered.endOf(first.segment))
       return []
     const places = [first]
     while (places.at(-1)!.end < end) places.push(this.#placeAt(places.at(-1)!.end)!)

@@ -5,7 +5,7 @@
 import { decodeManifest } from '../raft/index.ts'
 import {
   type BackupPoint,
-  type HistoryHost,
+  type TieredHost,
   numbersOf,
   readIfIntact,
   readIfThere
@@ -16,12 +16,12 @@ import { type Bucket, inFolder } from './bucket.ts'
 const PAGE = 200
 
 export class Remover {
-  readonly #host: HistoryHost
+  readonly #host: TieredHost
   readonly #bucket: Bucket
   /** The start position before which the last scan found no objects. */
   #cleared = 0
 
-  constructor(host: HistoryHost, bucket: Bucket) {
+  constructor(host: TieredHost, bucket: Bucket) {
     this.#host = host
     this.#bucket = bucket
   }
@@ -29,7 +29,7 @@ export class Remover {
   /** Resolves to whether more may be left. */
   async step(): Promise<boolean> {
     const { tables, node } = this.#host
-    const { head } = tables.history
+    const { head } = tables.tiered
     const start = tables.keptFrom(0)
     if (!node().ready || head?.logId !== node().status().logId || start <= this.#cleared)
       return false

@@ -9,9 +9,9 @@ import {
 import {
   decodeCommands,
   differenceFrom,
-  type HistoryChange,
-  type HistoryHead,
-  type HistoryHost,
+  type TieredChange,
+  type TieredHead,
+  type TieredHost,
   nameOf,
   numbersOf,
   readIfThere,
@@ -48,12 +48,12 @@ export class ForeignPartError extends Error {
 
 /** Resolves to the change that records the segment, once all of it was read back (R-H1). */
 export async function uploadSegment(
-  host: HistoryHost,
+  host: TieredHost,
   bucket: Bucket,
-  { folder, beganAt }: HistoryHead,
+  { folder, beganAt }: TieredHead,
   range: EntryRange,
   attempts: SegmentAttempts
-): Promise<Extract<HistoryChange, { kind: 'stored' }>> {
+): Promise<Extract<TieredChange, { kind: 'stored' }>> {
   const deleted: [string, number][] = []
   const seen: { last: Entry | null; messages: Entry | null; firstStoreMs: number | null } = {
     last: null,
@@ -89,7 +89,7 @@ export async function uploadSegment(
     await Promise.allSettled(uploads)
   }
   const last = seen.last!
-  const before = host.tables.history.segments.findLast(each => each.firstPosition < range.first)
+  const before = host.tables.tiered.segments.findLast(each => each.firstPosition < range.first)
   const ownMs = seen.messages === null ? 0 : lastStoreTime(seen.messages)
   const lastStoreMs = Math.max(before?.lastStoreMs ?? 0, ownMs)
   const used = attempts.publish()

@@ -6,9 +6,9 @@
  * determine them, and the log accepts no more records from it.
  */
 import {
-  type HistoryChange,
-  type HistoryHead,
-  type HistoryHost,
+  type TieredChange,
+  type TieredHead,
+  type TieredHost,
   readIfThere,
   readLatest,
   type StoredSegment,
@@ -17,7 +17,7 @@ import {
 import { Attempts } from './attempts.ts'
 import type { Auditor } from './auditor.ts'
 import { type Bucket, BucketError, inFolder, NOT_ENCRYPTED } from './bucket.ts'
-import { attemptAt, LATEST_HISTORY, markerName, sumsName } from './layout.ts'
+import { attemptAt, LATEST_FOLDER, markerName, sumsName } from './layout.ts'
 import type { EntryRange } from './logParts.ts'
 import type { Probe } from './probe.ts'
 import { ForeignPartError, removePieces, uploadSegment } from './uploadSegment.ts'
@@ -35,7 +35,7 @@ export interface UploadSettings {
 }
 
 export class Uploader {
-  readonly #host: HistoryHost
+  readonly #host: TieredHost
   readonly #bucket: Bucket
   readonly #settings: UploadSettings
   readonly #probe: Probe
@@ -51,7 +51,7 @@ export class Uploader {
   #pointError: unknown = null
 
   constructor(
-    host: HistoryHost,
+    host: TieredHost,
     bucket: Bucket,
     settings: UploadSettings,
     checks: { probe: Probe; auditor: Auditor }
@@ -89,7 +89,7 @@ export class Uploader {
 
   async #work(): Promise<boolean> {
     const { tables, node, logger } = this.#host
-    const { head } = tables.history
+    const { head } = tables.tiered
     this.#attempts.leadIn(node().term)
     // A restored group has another id. Its predecessor may still run, and owns the old folder.
     if (head?.logId !== node().status().logId) return await this.#begin()
@@ -128,7 +128,7 @@ export class Uploader {
     await this.#host.featureLevel.require('tieredStorage')
     const { logId } = node().status()
     const folder = `${this.#settings.group}/${platform.random.bytes(ID_BYTES).toString('hex')}`
-    const after = tables.history.head?.folder ?? null
+    const after = tables.tiered.head?.folder ?? null
     this.#checkedTerm = 0
     await this.#record({ kind: 'begin', folder, after, logId, segmentBytes })
     this.#attempts.advance()
@@ -137,7 +137,7 @@ export class Uploader {
   }
 
   /** Rejects if this member's bucket is not the one that earlier leaders wrote to. */
-  async #checkBucket(head: HistoryHead): Promise<void> {
+  async #checkBucket(head: TieredHead): Promise<void> {
     const { term } = this.#host.node()
     const mayLackMarker = head.point !== null && head.point === this.#auditor.lostPoint
     if (term === this.#checkedTerm && !mayLackMarker) return
@@ -147,14 +147,14 @@ export class Uploader {
     const marker = Buffer.from(`${description}\n`)
     if ((await readIfThere(this.#bucket, markerName(folder)))?.equals(marker) !== true) {
       const id = Buffer.from(`${folder.slice(folder.lastIndexOf('/') + 1)}\n`)
-      await this.#bucket.write(`${group}/${LATEST_HISTORY}`, id)
+      await this.#bucket.write(`${group}/${LATEST_FOLDER}`, id)
       await writeVerified(this.#bucket, markerName(folder), marker)
     }
     this.#checkedTerm = term
   }
 
-  async #mustBeOurs({ folder, point }: HistoryHead): Promise<void> {
-    const own = this.#host.tables.history.segments.filter(each => each.folder === folder)
+  async #mustBeOurs({ folder, point }: TieredHead): Promise<void> {
+    const own = this.#host.tables.tiered.segments.filter(each => each.folder === folder)
     const last = own.at(-1)
     // Whatever the bucket lacks can still be uploaded from the disk.
     if (last === undefined || own[0]!.firstPosition >= this.#host.log().startPosition) return
@@ -170,7 +170,7 @@ export class Uploader {
   #nextSealed(): EntryRange | null {
     const { tables, node } = this.#host
     const segments = node().segments()
-    const at = segments.findIndex(each => each.firstPosition === tables.history.head?.stored)
+    const at = segments.findIndex(each => each.firstPosition === tables.tiered.head?.stored)
     const next = at < 0 ? undefined : segments[at + 1]
     // With ASYNC_FLUSH, a power loss may lose committed entries that no disk has synced.
     const finalIndex = Math.min(node().commitIndex, node().durableIndex)
@@ -179,7 +179,7 @@ export class Uploader {
     return { first, end: next.firstPosition, firstIndex, lastIndex: next.firstIndex - 1 }
   }
 
-  async #store(head: HistoryHead, range: EntryRange): Promise<void> {
+  async #store(head: TieredHead, range: EntryRange): Promise<void> {
     const attempts = this.#attempts.of(head.folder, range.first, null)
     const change = await uploadSegment(this.#host, this.#bucket, head, range, attempts)
     await this.#record(change)
@@ -190,7 +190,7 @@ export class Uploader {
   }
 
   /** Uploads the lost parts of a stored segment again. */
-  async #repair(head: HistoryHead, stored: StoredSegment): Promise<void> {
+  async #repair(head: TieredHead, stored: StoredSegment): Promise<void> {
     const { folder, firstPosition, firstIndex, lastIndex } = stored
     const range = {
       first: firstPosition,
@@ -212,16 +212,16 @@ export class Uploader {
 
   /** Leftover chunks are deleted when the segment expires. */
   async #removePieces(segment: StoredSegment): Promise<void> {
-    const range = { first: segment.firstPosition, end: this.#host.tables.history.endOf(segment) }
+    const range = { first: segment.firstPosition, end: this.#host.tables.tiered.endOf(segment) }
     await removePieces(this.#bucket, range, segment, this.#attempts.highest).catch(() => {})
   }
 
-  async #record(change: HistoryChange): Promise<void> {
+  async #record(change: TieredChange): Promise<void> {
     const { changed } = await this.#host.execute({ type: 'tiered', change })
     if (!changed) throw new Error('the state of tiered storage changed concurrently')
   }
 
-  #isPointDue({ point }: HistoryHead): boolean {
+  #isPointDue({ point }: TieredHead): boolean {
     const { node, machine, tables, log } = this.#host
     // Segments that await local deletion may be in no folder, or in another group's.
     if (log().startPosition < tables.trim.position) return false
@@ -231,7 +231,7 @@ export class Uploader {
     return node().timeMs() - point.timeMs >= this.#settings.pointIntervalMs()
   }
 
-  async #tryPoint(head: HistoryHead): Promise<void> {
+  async #tryPoint(head: TieredHead): Promise<void> {
     if (this.#nowMs < this.#pointRetryMs) throw this.#pointError
     try {
       await this.#writePoint(head)
@@ -243,7 +243,7 @@ export class Uploader {
     }
   }
 
-  async #writePoint(head: HistoryHead): Promise<void> {
+  async #writePoint(head: TieredHead): Promise<void> {
     const { folder, point: before } = head
     const point = await writePoint(this.#host, inFolder(this.#bucket, folder), head, {
       reusesPieces: before !== this.#auditor.lostPoint,
@@ -258,7 +258,7 @@ export class Uploader {
     await this.#record({ kind: 'point', folder, point })
     this.#isCatalogStale = false
     const sealed =
-      before === null ? undefined : this.#host.tables.history.segmentAt(before.position - 1)
+      before === null ? undefined : this.#host.tables.tiered.segmentAt(before.position - 1)
     if (sealed?.folder === folder && sealed.attempts !== undefined) await this.#removePieces(sealed)
   }
 }

@@ -9,9 +9,9 @@ import {
   catalogName,
   damageOf,
   encodeCatalog,
-  type HistoryHead,
-  type HistoryHost,
-  type HistoryPoint,
+  type TieredHead,
+  type TieredHost,
+  type TieredPoint,
   logPart,
   POINT_STATE,
   publishPoint,
@@ -37,11 +37,11 @@ export interface PointSteps {
 
 /** Resolves to the point's record once all of its objects are verified. `target` is its folder. */
 export async function writePoint(
-  host: HistoryHost,
+  host: TieredHost,
   target: BackupTarget,
-  head: HistoryHead,
+  head: TieredHead,
   steps: PointSteps
-): Promise<HistoryPoint> {
+): Promise<TieredPoint> {
   const { node, dates, machine, tables, checkpoints, saveState, platform } = host
   const path = join(host.directory, POINT_STATE)
   try {
@@ -72,11 +72,11 @@ export async function writePoint(
 }
 
 function storedParts(
-  { tables }: HistoryHost,
-  { folder, segmentBytes }: HistoryHead,
+  { tables }: TieredHost,
+  { folder, segmentBytes }: TieredHead,
   { firstPosition }: CopiedSegment
 ): StoredPart[] {
-  const stored = tables.history.segmentAt(firstPosition)
+  const stored = tables.tiered.segmentAt(firstPosition)
   if (stored?.folder !== folder) throw new Error('the log was trimmed meanwhile')
   const end = firstPosition + segmentBytes
   const parts: StoredPart[] = []
@@ -89,9 +89,9 @@ function storedParts(
  * Uploads what was appended to the active segment since the last point. Resolves to all its chunks.
  */
 async function uploadPieces(
-  { log, platform }: HistoryHost,
+  { log, platform }: TieredHost,
   target: BackupTarget,
-  { point }: HistoryHead,
+  { point }: TieredHead,
   manifest: Manifest,
   previous: BackupPoint | undefined,
   { reusesPieces, nextAttempt }: PointSteps
@@ -133,7 +133,7 @@ async function intactPieces(
 
 /** Needs no attempt numbers: a failed point is retried with another timestamp. */
 async function uploadState(
-  { platform }: HistoryHost,
+  { platform }: TieredHost,
   target: BackupTarget,
   point: BackupPoint,
   path: string,
@@ -158,13 +158,13 @@ async function uploadState(
 
 /** Returns the segments that were deleted locally since the last point, up to a gap among them. */
 function earlierSegments(
-  { tables }: HistoryHost,
-  { folder, point, segmentBytes }: HistoryHead,
+  { tables }: TieredHost,
+  { folder, point, segmentBytes }: TieredHead,
   start: number
 ): CopiedSegment[] {
   const earlier: CopiedSegment[] = []
   for (let end = start; point !== null && end >= point.position; end -= segmentBytes) {
-    const segment = tables.history.segmentAt(end - 1)
+    const segment = tables.tiered.segmentAt(end - 1)
     if (segment?.folder !== folder) break
     const { firstPosition, firstIndex, lastIndex, lastHeaderCrc, bytes } = segment
     earlier.push({ firstPosition, firstIndex, lastIndex, lastHeaderCrc, bytes })

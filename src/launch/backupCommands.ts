@@ -39,7 +39,7 @@ async function openTarget(
     const { bucketOptions, S3Bucket } = await import('../history/index.ts')
     const { clock } = platform
     const options =
-      config && isHistoryBucket(root, config) ? bucketOptions(config, clock) : { clock }
+      config && isTieredBucket(root, config) ? bucketOptions(config, clock) : { clock }
     return new S3Bucket({ ...options, variables: name => io.env[name], place, retries: S3_RETRIES })
   }
   if (/^\w+:\/\//.test(place)) throw new CommandError(`-d ${place}: use ${PLACE}`)
@@ -47,8 +47,8 @@ async function openTarget(
   return folderTarget(platform.disk, place)
 }
 
-function isHistoryBucket(place: string, { settings }: LiveConfig): boolean {
-  return settings.history?.place.replace(/\/+$/, '') === place.replace(/\/+$/, '')
+function isTieredBucket(place: string, { settings }: LiveConfig): boolean {
+  return settings.tiered?.place.replace(/\/+$/, '') === place.replace(/\/+$/, '')
 }
 
 function sizeText(bytes: number): string {
@@ -208,8 +208,8 @@ const restore: Command = {
     }
     if (!args.has('i') && !args.has('f')) await mustNotRun(context, settings)
     const { folderToRestore } = await import('../history/index.ts')
-    const isOwn = isHistoryBucket(args.need('d'), config)
-    if (!isOwn && settings.history !== null && args.need('d').startsWith('s3://'))
+    const isOwn = isTieredBucket(args.need('d'), config)
+    if (!isOwn && settings.tiered !== null && args.need('d').startsWith('s3://'))
       context.warn(
         `-d is not the historyBucket of ${configFile}: its endpoint and keys are not used`
       )

@@ -44,6 +44,6 @@ async function optionsOf({
   const { openBrokerConfig } = await import('./brokerConfig.ts')
   const { bucketOptions } = await import('../history/index.ts')
   const config = await openBrokerConfig(file, undefined, readEnvironment(), platform)
-  if (config.settings.history === null) throw new CommandError(`${file} has no historyBucket`)
+  if (config.settings.tiered === null) throw new CommandError(`${file} has no historyBucket`)
   return { ...bucketOptions(config, platform.clock), folder: `${config.settings.raftGroup}/probes` }
 }

@@ -113,12 +113,12 @@ await main(async () => {
     let started: Broker | null = null
     const probes = await startProbes(settings, logger, () => started)
     const migrates = config.settings.rocketmqMasters.length > 0
-    const history = settings.history === null ? null : await import('../history/index.ts')
+    const tiered = settings.tiered === null ? null : await import('../history/index.ts')
     // Later, loading it would stall a running member.
-    await history?.loadS3Sdk()
+    await tiered?.loadS3Sdk()
     const broker = await openBroker(config, platform, logger, {
       openMigration: migrates ? (await import('../migration/index.ts')).openMigration : undefined,
-      openHistory: history?.brokerHistory(config, clock),
+      openTieredStore: tiered?.brokerTieredStore(config, clock),
       onFatal: reason => fail(reason, ENDED_BY_ITSELF),
       onRestart: reason => {
         // The second call skips the grace period for clients to move.

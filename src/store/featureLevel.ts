@@ -41,7 +41,7 @@ const LEVELS = [
   {
     features: { tieredStorage: 'tiered storage' },
     capability: Capability.level2,
-    isImplied: tables => tables.history.isOn
+    isImplied: tables => tables.tiered.isOn
   },
   {
     features: { epochs: 'log epochs', objectAttempts: 'attempt numbers in object names' },

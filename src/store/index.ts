@@ -24,7 +24,7 @@ export {
   StateOpenError
 } from './database/keyValueStore.ts'
 export { type GatedFeature, UpgradeRequiredError } from './featureLevel.ts'
-export type { HistoryStatus, OpenHistory } from './history/service.ts'
+export type { TieredStatus, OpenTieredStore } from './history/service.ts'
 export {
   failureBytes,
   firstOpen,

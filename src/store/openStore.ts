@@ -103,8 +103,8 @@ function liveSettings(options: StoreOptions): Pick<Lasting, 'retention' | 'pullL
       diskForcePercent: options.diskForcePercent ?? 85,
       diskFullPercent: options.diskFullPercent ?? DISK_FULL_PERCENT,
       cleanFileForcibly: options.cleanFileForcibly ?? true,
-      historyEnds: options.historyEnds ?? false,
-      historyReservedMs: options.historyReservedMs ?? Number.POSITIVE_INFINITY,
+      tieredEnds: options.tieredEnds ?? false,
+      tieredReservedMs: options.tieredReservedMs ?? Number.POSITIVE_INFINITY,
       historyWhenDiskFull: options.historyWhenDiskFull ?? 'DELETE_CONSUMED',
       cleanIntervalMs: options.cleanIntervalMs ?? 10_000
     }
@@ -261,7 +261,7 @@ async function openOn(
       restored.delayLevelsMs ??
       DELAY_LEVEL_SECONDS.map(seconds => seconds * 1000),
     segmentBytes: options.raft.segmentBytes,
-    openHistory: options.openHistory ?? null,
+    openTieredStore: options.openTieredStore ?? null,
     uniqueQueueOffsets: options.uniqueQueueOffsets ?? false,
     entryBytesMax: entryBytesMax(options.raft.segmentBytes),
     pullLimits: lasting.pullLimits,

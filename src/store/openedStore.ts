@@ -11,7 +11,7 @@ import type { StoreCounters } from './counters.ts'
 import { Dates } from './dates.ts'
 import { type Epoch, nextEpoch } from './epochs/epochs.ts'
 import { FeatureLevel } from './featureLevel.ts'
-import type { History, HistoryStatus } from './history/service.ts'
+import type { TieredStore, TieredStatus } from './history/service.ts'
 import { Machine } from './machine.ts'
 import { ReadableQueues } from './read/readableQueues.ts'
 import type { Reader } from './read/reader.ts'
@@ -49,9 +49,9 @@ export interface StoreRuntime {
 }
 
 /** The state of tiered storage on this member. */
-export interface HistoryRuntime {
+export interface TieredRuntime {
   /** null if this member has no bucket. */
-  readonly status: HistoryStatus | null
+  readonly status: TieredStatus | null
   /** Bytes in tiered storage that this member's queues and key index do not cover yet. */
   readonly unindexedBytes: number
   /** The reason why the leader cannot free disk space; null if it can, or does not need to. */
@@ -78,7 +78,7 @@ export class OpenedStore implements StateMachine {
   readonly #scrubber: Scrubber
   readonly #trimmer: Trimmer
   readonly #whole: WholeLog
-  readonly #history: History | null
+  readonly #tiered: TieredStore | null
   #node: RaftNode | null = null
   #started = false
   #termWithoutEpoch = 0
@@ -130,7 +130,7 @@ export class OpenedStore implements StateMachine {
     )
     const machine = this.#machine
     const unindexed = { before: restored.unindexedBefore }
-    const bucket = () => this.#history?.reader ?? null
+    const bucket = () => this.#tiered?.reader ?? null
     const whole = new WholeLog({ tables, unindexed, log, bucket })
     this.#whole = whole
     const shared = {
@@ -155,7 +155,7 @@ export class OpenedStore implements StateMachine {
         queues: readable,
         counters,
         whole,
-        log: () => (tables.history.isOn ? whole : this.node.log),
+        log: () => (tables.tiered.isOn ? whole : this.node.log),
         offsetAt: (queue, position) => lookups.offsetAt(queue, position),
         whenBack: (...block) => this.#repair.whenBack(...block),
         compacted: tables.compacted,
@@ -191,8 +191,8 @@ export class OpenedStore implements StateMachine {
       peers: () => this.node.status().peers,
       execute: command => this.appender.execute(command)
     })
-    this.#history =
-      parts.openHistory?.({
+    this.#tiered =
+      parts.openTieredStore?.({
         ...shared,
         unindexed,
         checkpoints,
@@ -201,14 +201,14 @@ export class OpenedStore implements StateMachine {
         execute: command => this.appender.execute(command),
         saveState: path => this.saveState(path)
       }) ?? null
-    const hasBucket = this.#history !== null
+    const hasBucket = this.#tiered !== null
     this.retention = new Retention(
       {
         ...shared,
         lookups,
         losses,
         hasBucket,
-        verifier: this.#history?.verifier ?? null,
+        verifier: this.#tiered?.verifier ?? null,
         trimmer: this.#trimmer,
         pinned: events.pinned.tell
       },
@@ -244,7 +244,7 @@ export class OpenedStore implements StateMachine {
     this.#checkpoints.start()
     this.#repair.start()
     this.#scrubber.start()
-    this.#history?.start()
+    this.#tiered?.start()
   }
 
   apply(entries: Parameters<StateMachine['apply']>[0]): void {
@@ -325,12 +325,12 @@ export class OpenedStore implements StateMachine {
     return lossesOfTopic({ tables: this.tables, readable: this.queues }, topic)
   }
 
-  get history(): HistoryRuntime {
-    const leads = this.tables.history.isOn && this.appender.ready
+  get tiered(): TieredRuntime {
+    const leads = this.tables.tiered.isOn && this.appender.ready
     return {
-      status: this.#history?.status ?? null,
+      status: this.#tiered?.status ?? null,
       unindexedBytes: this.#whole.indexedPosition - this.#whole.keptFrom(0),
-      obstacle: leads ? this.retention.history.obstacle : null
+      obstacle: leads ? this.retention.tiered.obstacle : null
     }
   }
 
@@ -377,7 +377,7 @@ export class OpenedStore implements StateMachine {
     const { clock } = this.#parts.platform
     const { state, files, index, logger } = this.#parts
     const retentionStopped = this.retention.stop()
-    const historyStopped = this.#history?.stop()
+    const tieredStopped = this.#tiered?.stop()
     if (this.appender.ready) this.offsets.flush()
     this.appender.refuseAll()
     const grace = new Promise<void>(resolve => {
@@ -406,7 +406,7 @@ export class OpenedStore implements StateMachine {
         }
       )
     }
-    await historyStopped
+    await tieredStopped
     await index?.close()
     await files.close()
     await state.close()

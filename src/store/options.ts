@@ -1,7 +1,7 @@
 import type { Logger, Platform } from '../platform/index.ts'
 import type { ProposalSource, RaftNode, RaftOptions, StateMachine } from '../raft/index.ts'
 import type { KeyValueStore } from './database/keyValueStore.ts'
-import type { OpenHistory } from './history/service.ts'
+import type { OpenTieredStore } from './history/service.ts'
 import type { PullLimits } from './read/pull.ts'
 import type { WhenDiskFull } from './retention/historyRetention.ts'
 
@@ -35,11 +35,11 @@ export interface StoreOptions {
   /** [cleanFileForciblyEnable] Default true. */
   cleanFileForcibly?: boolean
   /** [historyBucket] Default: this member has no bucket. */
-  openHistory?: OpenHistory | undefined
+  openTieredStore?: OpenTieredStore | undefined
   /** [historyBucket=none] Default false. */
-  historyEnds?: boolean
+  tieredEnds?: boolean
   /** [historyReservedTime] Default: no limit. */
-  historyReservedMs?: number
+  tieredReservedMs?: number
   /** [historyWhenDiskFull] Default DELETE_CONSUMED. */
   historyWhenDiskFull?: WhenDiskFull
   /** [cleanResourceInterval] Default 10 000. */

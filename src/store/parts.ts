@@ -31,13 +31,13 @@ export { damageOf, differenceFrom, isMissing, readIfThere, writeVerified } from 
 export { encodeNumber } from './checkpoint/tablesCodec.ts'
 export { isEpochOffset } from './epochs/epochs.ts'
 export type {
-  HistoryChange,
-  HistoryHead,
-  HistoryPoint,
-  HistoryView,
+  TieredChange,
+  TieredHead,
+  TieredPoint,
+  TieredView,
   StoredSegment
 } from './history/history.ts'
-export type { History, HistoryHost, RequestCounts } from './history/service.ts'
+export type { TieredStore, TieredHost, RequestCounts } from './history/service.ts'
 export { topicSeed } from './keys/keyHash.ts'
 export { addKeys, type KeySink } from './keys/keySink.ts'
 export { feedsLightQueues } from './light/lightQueue.ts'

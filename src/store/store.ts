@@ -21,7 +21,7 @@ import type { StoreCounters } from './counters.ts'
 import type { Dates } from './dates.ts'
 import type { FeatureLevel } from './featureLevel.ts'
 import type { StoreEvents } from './listeners.ts'
-import type { HistoryRuntime, OpenedStore, StoreRuntime } from './openedStore.ts'
+import type { TieredRuntime, OpenedStore, StoreRuntime } from './openedStore.ts'
 import type { StoreSettings } from './options.ts'
 import type { QueuePositions } from './read/queuePositions.ts'
 import type { ReadableQueues } from './read/readableQueues.ts'
@@ -279,8 +279,8 @@ export class Store {
   /**
    * The status of tiered storage on this member. `tables.tiered` describes the bucket's content.
    */
-  get history(): HistoryRuntime {
-    return this.#current.history
+  get tiered(): TieredRuntime {
+    return this.#current.tiered
   }
 
   /** All code that deletes or drops acknowledged messages must go through this. */

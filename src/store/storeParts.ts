@@ -3,7 +3,7 @@ import type { WriteGate } from './append/writeGate.ts'
 import type { Restored } from './checkpoint/restore.ts'
 import type { StoreCounters } from './counters.ts'
 import type { KeyValueStore } from './database/keyValueStore.ts'
-import type { OpenHistory } from './history/service.ts'
+import type { OpenTieredStore } from './history/service.ts'
 import type { KeyIndex } from './keys/keyIndex.ts'
 import type { StoreEvents } from './listeners.ts'
 import type { QueueFiles } from './queues/queueFiles.ts'
@@ -34,7 +34,7 @@ export interface StoreParts {
   readonly delayLevelsMs: readonly number[]
   readonly segmentBytes: number
   /** null if this member has no bucket. */
-  readonly openHistory: OpenHistory | null
+  readonly openTieredStore: OpenTieredStore | null
   readonly uniqueQueueOffsets: boolean
   readonly entryBytesMax: number
   readonly pullLimits: PullLimits

@@ -2,7 +2,7 @@ import { mkdirSync } from 'node:fs'
 import root, { type Test } from 'tap'
 import { type Broker, LiveConfig, openBroker } from '../../src/broker/index.ts'
 import type { BrokerOptions } from '../../src/broker/open.ts'
-import { brokerHistory } from '../../src/history/index.ts'
+import { brokerTieredStore } from '../../src/history/index.ts'
 import { openMigration } from '../../src/migration/index.ts'
 import {
   createRealPlatform,
@@ -97,7 +97,8 @@ export async function startBroker(
   const config = new LiveConfig(entries, file, host)
   const broker = await openBroker(config, host, logger, {
     openMigration,
-    openHistory: config.settings.history === null ? undefined : brokerHistory(config, host.clock),
+    openTieredStore:
+      config.settings.tiered === null ? undefined : brokerTieredStore(config, host.clock),
     adapters: fewZeros,
     ...rest
   })

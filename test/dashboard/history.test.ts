@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import t from 'tap'
-import type { Charts, HistoryAnswer } from '../../src/dashboard/history/charts.ts'
+import type { Charts, HistoryResponse } from '../../src/dashboard/history/charts.ts'
 import { History } from '../../src/dashboard/history/history.ts'
 import { seriesOf } from '../../src/dashboard/history/series.ts'
 import { serveMetrics, silentLogger } from '../../src/platform/index.ts'
@@ -135,7 +135,7 @@ t.test('Prometheus has the history', needs('prometheus'), async t => {
     await producer.send({ topic: 'Orders', body: 'x' })
     await got.reach(sent)
     const response = await console.fetch(`/api/history?${fields}`)
-    const found = (await response.json()) as HistoryAnswer
+    const found = (await response.json()) as HistoryResponse
     const last = found.series?.map(({ values }) => values.findLast(value => value !== null))
     if (last?.slice(0, 3).every(value => (value ?? 0) > 0)) {
       t.equal(last[3], undefined)

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { parseAmqpSettings } from '../../src/amqp/settings.ts'
 import { authKeys } from '../../src/broker/config/authKeys.ts'
-import { historyKeys } from '../../src/broker/config/historyKeys.ts'
+import { tieredKeys } from '../../src/broker/config/historyKeys.ts'
 import { configKeys } from '../../src/broker/config/index.ts'
 import { ownKeys } from '../../src/broker/config/ownKeys.ts'
 import { popKeys } from '../../src/broker/config/popKeys.ts'
@@ -20,7 +20,7 @@ const named =
 
 /** Sections of the broker's settings. A key is in the first one that matches, else in "Messages". */
 const SECTIONS: Readonly<Record<string, (name: string) => boolean>> = {
-  'Tiered storage': name => name in historyKeys,
+  'Tiered storage': name => name in tieredKeys,
   'Access control': name => name in authKeys || name.startsWith('acl'),
   Metrics: named(/^metrics|Stats$/),
   'Names and addresses': named(
@@ -78,7 +78,7 @@ function keyTable(entries: readonly Entry[]): string {
   return table(
     ['Key', 'Default', 'Applies', 'Description'],
     entries.map(([name, spec]) => [
-      code(name) + (name in ownKeys || name in historyKeys ? '\\*' : ''),
+      code(name) + (name in ownKeys || name in tieredKeys ? '\\*' : ''),
       defaultOf(spec.default),
       spec.effect,
       text(spec.doc) + allowedValues(spec)

@@ -18,7 +18,7 @@ let cluster: Cluster
 
 t.before(async () => {
   const settings = { ...SMALL_HISTORY, enablePropertyFilter: 'true' }
-  cluster = await startCluster(t, 1, settings, { openHistory: bucket.history() })
+  cluster = await startCluster(t, 1, settings, { openTieredStore: bucket.history() })
   await cluster.settled()
 })
 t.afterEach(() => {

@@ -23,7 +23,7 @@ t.test('both branches go on in one bucket, and each reads its own messages', asy
   const bucket = new MemoryBucket()
   const start = async (directory: string, changed: string[] = []): Promise<Broker> => {
     const settings = { ...SMALL_HISTORY, storePathRootDir: directory }
-    const broker = await startBroker(t, settings, { openHistory: bucket.history(changed) })
+    const broker = await startBroker(t, settings, { openTieredStore: bucket.history(changed) })
     await serving(broker)
     return broker
   }
@@ -35,7 +35,7 @@ t.test('both branches go on in one bucket, and each reads its own messages', asy
   const [directory, copy] = [newDirectory(), newDirectory()]
   const first = await start(directory)
   await offload(first, 'both')
-  const { folder } = first.store.tables.history.head!
+  const { folder } = first.store.tables.tiered.head!
   const { selfId } = first.store.raft.status()
   await halt(first)
   await cp(directory, copy, { recursive: true })
@@ -55,9 +55,9 @@ t.test('a full disk costs no segment that the folder before has', t =>
     const { cluster, bucket, store } = scene
     scene.leader.config.update([['historyWhenDiskFull', 'DELETE_ANY']])
     await scene.send('T', MANY)
-    await scene.until('stored', () => store.tables.history.head!.stored >= 3 * SEGMENT_BYTES)
+    await scene.until('stored', () => store.tables.tiered.head!.stored >= 3 * SEGMENT_BYTES)
     bucket.faults.add('away')
-    const { folder: after, logId, segmentBytes } = store.tables.history.head!
+    const { folder: after, logId, segmentBytes } = store.tables.tiered.head!
     const change = { kind: 'begin', folder: 'g/heir', after, logId, segmentBytes } as const
     await store.execute({ type: 'tiered', change })
     t.equal(store.tables.trim.position, 0)
@@ -68,13 +68,13 @@ t.test('a full disk costs no segment that the folder before has', t =>
     for (const [at, { disk }] of cluster.brokers.entries()) disk.shownBytes = sizes[at]!
     t.equal(store.losses.of('gap'), null)
     bucket.faults.clear()
-    await scene.until('a point', () => store.tables.history.head!.point !== null)
+    await scene.until('a point', () => store.tables.tiered.head!.point !== null)
     // Members check their disks once a second.
     await cluster.scheduler.delay(3_000)
     await scene.send('T', MANY)
     await scene.offload()
     t.strictSame(await readAll(store, 'T'), names('T', 0, 2 * MANY))
-    const { segments } = store.tables.history
+    const { segments } = store.tables.tiered
     t.strictSame([segments[0]!.folder, segments.at(-1)!.folder], [after, 'g/heir'])
     t.ok(segments.every(({ firstPosition }, at) => firstPosition === at * SEGMENT_BYTES))
   })
@@ -83,9 +83,9 @@ t.test('a full disk costs no segment that the folder before has', t =>
 t.test('the log of a backup starts at the position in its state', t =>
   onCluster(t, {}, async scene => {
     const { store, cluster } = scene
-    await scene.until('a point', () => store.tables.history.head!.point !== null)
+    await scene.until('a point', () => store.tables.tiered.head!.point !== null)
     await scene.send('T', MANY)
-    await scene.until('stored', () => store.tables.history.head!.stored >= 3 * SEGMENT_BYTES)
+    await scene.until('stored', () => store.tables.tiered.head!.stored >= 3 * SEGMENT_BYTES)
     const { saveState } = OpenedStore.prototype
     let known = -1
     OpenedStore.prototype.saveState = async function (path) {
@@ -105,8 +105,8 @@ t.test('the log of a backup starts at the position in its state', t =>
 t.test('a restore takes the newest copy, also while its group goes on', t =>
   onCluster(t, {}, async scene => {
     const { store, bucket } = scene
-    await scene.until('a point', () => store.tables.history.head!.point !== null)
-    const { folder } = store.tables.history.head!
+    await scene.until('a point', () => store.tables.tiered.head!.point !== null)
+    const { folder } = store.tables.tiered.head!
     const target = targetOf(bucket, folder)
     const [point] = await readPoints(target)
     const manifest = decodeManifest(await target.read(pointName(point!)))!

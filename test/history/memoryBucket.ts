@@ -2,8 +2,8 @@
 import type { Broker } from '../../src/broker/index.ts'
 import { newTopic } from '../../src/broker/metadata/topics/index.ts'
 import { scatter } from '../../src/history/bucket.ts'
-import { type Bucket, BucketError, historyIn } from '../../src/history/index.ts'
-import type { OpenHistory } from '../../src/store/index.ts'
+import { type Bucket, BucketError, tieredStoreIn } from '../../src/history/index.ts'
+import type { OpenTieredStore } from '../../src/store/index.ts'
 import { type Settings, until } from '../broker/helpers.ts'
 import { message, send } from '../store/helpers.ts'
 import { SEGMENT_BYTES } from './onCluster.ts'
@@ -28,7 +28,7 @@ export class MemoryBucket {
   }
 
   /** Returns a broker's `openHistory`, without a cache. It notes the names which it changes. */
-  history(changed: string[] = []): OpenHistory {
+  history(changed: string[] = []): OpenTieredStore {
     const { objects } = this
     const bucket: Bucket = {
       list: async (folder, page) =>
@@ -54,7 +54,7 @@ export class MemoryBucket {
       close() {}
     }
     const settings = { group: 'g', description: '', pointIntervalMs: () => 3_600_000 }
-    return historyIn({ ...settings, cacheBytes: 0, openBucket: () => bucket })
+    return tieredStoreIn({ ...settings, cacheBytes: 0, openBucket: () => bucket })
   }
 }
 
@@ -63,7 +63,7 @@ export async function toBucket({ store, topics }: Broker): Promise<void> {
   const end = store.runtime().logEndPosition
   await topics.ensure(newTopic('Filler', 1))
   for (let i = 0; i < 5; i++) await send(store, message('Filler', 0, ''.padEnd(SEGMENT_BYTES / 4)))
-  await until(() => (store.tables.history.head?.stored ?? 0) >= end)
+  await until(() => (store.tables.tiered.head?.stored ?? 0) >= end)
   store.configure({ fileReservedMs: 0 })
   await until(() => {
     if (store.tables.trim.position < end) store.cleanExpired().catch(() => {})

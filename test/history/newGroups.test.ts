@@ -30,11 +30,11 @@ async function offload(broker: Broker, body: string): Promise<void> {
 }
 
 async function bodies(broker: () => Broker): Promise<string[]> {
-  await until(() => broker().store.history.unindexedBytes === 0)
+  await until(() => broker().store.tiered.unindexedBytes === 0)
   return await readAll(broker().store, 'T')
 }
 
-const folderOf = ({ store }: Broker): string => store.tables.history.head!.folder
+const folderOf = ({ store }: Broker): string => store.tables.tiered.head!.folder
 
 t.test('tiered storage follows a failover and the failback', async t => {
   const bucket = new MemoryBucket()
@@ -74,7 +74,7 @@ t.test('tiered storage follows raftRestore', async t => {
   const bucket = new MemoryBucket()
   const changed: string[] = []
   const settings = { ...SMALL_HISTORY, storePathRootDir: newDirectory() }
-  const first = await startBroker(t, settings, { openHistory: bucket.history() })
+  const first = await startBroker(t, settings, { openTieredStore: bucket.history() })
   await serving(first)
   await offload(first, 'before')
   const old = folderOf(first)
@@ -83,7 +83,7 @@ t.test('tiered storage follows raftRestore', async t => {
   const where = ['-p', settings.storePathRootDir, '-i', selfId, '-a', '127.0.0.1:1']
   const made = await mqadmin('raftRestore', ...where, '-y')
   t.equal(made.status, 0, made.text)
-  const successor = await startBroker(t, settings, { openHistory: bucket.history(changed) })
+  const successor = await startBroker(t, settings, { openTieredStore: bucket.history(changed) })
   await serving(successor)
   await offload(successor, 'after')
   t.strictSame(await bodies(() => successor), ['before', 'after'])
@@ -97,7 +97,7 @@ t.test('a reader lives through a restore from the bucket to a point in time', as
   const old = await startBroker(t, SMALL_HISTORY, options)
   await serving(old)
   await offload(old, 'offloaded')
-  const pointOf = (): number => old.store.tables.history.head?.point?.index ?? 0
+  const pointOf = (): number => old.store.tables.tiered.head?.point?.index ?? 0
   const nextPoint = async (): Promise<void> => {
     const before = pointOf()
     platform.advance(2 * HOUR_MS)
@@ -146,13 +146,13 @@ t.test('a restored group drops what the old one has expired since the restore po
   await offload(old, 'expired')
   const { position } = old.store.tables.trim
   platform.advance(1.5 * HOUR_MS)
-  await until(() => (old.store.tables.history.head?.point?.start ?? 0) >= position)
+  await until(() => (old.store.tables.tiered.head?.point?.start ?? 0) >= position)
   await offload(old, 'kept')
   await offload(old, 'kept too')
-  const { index } = old.store.tables.history.head!.point!
+  const { index } = old.store.tables.tiered.head!.point!
   old.config.update([['historyReservedTime', '0']])
   platform.advance(HOUR_MS)
-  await until(() => old.store.tables.history.head!.point!.index > index)
+  await until(() => old.store.tables.tiered.head!.point!.index > index)
   const target = targetOf(bucket, folderOf(old))
   const plan = await planBackupRestore(target, null)
   old.config.update([['historyReservedTime', '2']])
@@ -172,10 +172,10 @@ t.test('a restored group drops what the old one has expired since the restore po
   await restoreBackup({ ...bootstrapMember, target, plan, progress() {} })
   const successor = await startBroker(t, { ...SMALL_HISTORY, storePathRootDir: directory }, options)
   await serving(successor)
-  await until(() => /is missing/.test(successor.store.history.status?.indexProblem ?? ''))
+  await until(() => /is missing/.test(successor.store.tiered.status?.indexProblem ?? ''))
   await t.rejects(readAll(successor.store, 'T'), /still indexing/)
   successor.config.update([['historyReservedTime', '2']])
   await successor.store.cleanExpired()
-  await until(() => successor.store.history.status?.indexProblem === null)
+  await until(() => successor.store.tiered.status?.indexProblem === null)
   t.strictSame(await bodies(() => successor), ['kept', 'kept too'])
 })

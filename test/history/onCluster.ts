@@ -103,7 +103,7 @@ export class Scene {
   async indexed(machine: Machine): Promise<Store> {
     await this.until(
       'the history is indexed',
-      () => this.cluster.running.get(machine)?.store.history.unindexedBytes === 0
+      () => this.cluster.running.get(machine)?.store.tiered.unindexedBytes === 0
     )
     return this.storeOf(machine)
   }
@@ -137,7 +137,7 @@ export function byKey(
   key: string
 ): ReturnType<Store['lookups']['query']> {
   const range = { beginTimestamp: 0, endTimestamp: Number.MAX_SAFE_INTEGER }
-  return store.lookups.query({ topic, key, maxMessages: 1000, withHistory: true, ...range })
+  return store.lookups.query({ topic, key, maxMessages: 1000, includeTiered: true, ...range })
 }
 
 export function names(name: string, from: number, to: number): string[] {
@@ -176,7 +176,7 @@ export async function onCluster(
     await scene.until(
       'the history begins',
       () =>
-        cluster.running.size === 3 && cluster.leader() !== null && scene.store.tables.history.isOn
+        cluster.running.size === 3 && cluster.leader() !== null && scene.store.tables.tiered.isOn
     )
     await play(scene)
   }

@@ -8,8 +8,8 @@ import { onCluster } from './onCluster.ts'
 
 t.test('a point is whole in a bucket that lacks the one before', t =>
   onCluster(t, { pointMs: 20_000 }, async scene => {
-    const target = targetOf(scene.bucket, scene.store.tables.history.head!.folder)
-    await scene.until('a point', () => scene.store.tables.history.head!.point !== null)
+    const target = targetOf(scene.bucket, scene.store.tables.tiered.head!.folder)
+    await scene.until('a point', () => scene.store.tables.tiered.head!.point !== null)
     // The operator corrects the name of the bucket before the first segment is full.
     scene.bucket.objects.clear()
     await scene.store.raft.transferLeadership()
@@ -25,7 +25,7 @@ t.test('a point is whole in a bucket that lacks the one before', t =>
 t.test('a restore leaves out later commands, also if no message lies between', t =>
   onCluster(t, { pointMs: 60_000 }, async scene => {
     const { store, cluster } = scene
-    const target = targetOf(scene.bucket, store.tables.history.head!.folder)
+    const target = targetOf(scene.bucket, store.tables.tiered.head!.folder)
     const moments: [timeMs: number, index: number][] = []
     const note = async (): Promise<void> => {
       await cluster.scheduler.delay(2_000)

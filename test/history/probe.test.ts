@@ -58,7 +58,7 @@ for (const [title, { says, page, encryption = '' }] of Object.entries(UNFIT))
     const settings = { ...historyKeys(aws.url), historyEncryption: encryption }
     const broker = await startBroker(t, settings)
     await serving(broker)
-    await eventually(async () => says.test(broker.store.history.status!.uploadProblem ?? ''))
+    await eventually(async () => says.test(broker.store.tiered.status!.uploadProblem ?? ''))
     await eventually(async () =>
       (await findings(broker)).some(
         ({ condition, details }) => condition.name === 'historyStoreUnfit' && says.test(details)

@@ -3,9 +3,9 @@ import t from 'tap'
 import { type Bucket, scatter } from '../../src/history/bucket.ts'
 import { BLOCK_BYTES, encodeSums } from '../../src/history/layout.ts'
 import { DownloadPace, type PaceHost } from '../../src/history/pace.ts'
-import { HistoryReader } from '../../src/history/reader.ts'
+import { TieredReader } from '../../src/history/reader.ts'
 import { ReusedBlocks } from '../../src/platform/index.ts'
-import type { HistoryView, StoredSegment } from '../../src/store/parts.ts'
+import type { TieredView, StoredSegment } from '../../src/store/parts.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 
 const MIB = BLOCK_BYTES
@@ -35,7 +35,7 @@ function readerOf(segmentBytes: number, cacheBytes: number) {
         ? undefined
         : { folder: 'f', firstPosition: position - (position % segmentBytes) },
     endOf: ({ firstPosition }: StoredSegment) => firstPosition + segmentBytes
-  } as unknown as HistoryView
+  } as unknown as TieredView
   /** Blocks of each request. */
   const requests: number[] = []
   const bucket = {
@@ -51,7 +51,7 @@ function readerOf(segmentBytes: number, cacheBytes: number) {
   const counters = { putMessages: 0, putBytes: 0 }
   const host = { counters, node: () => member, platform: { clock } } as unknown as PaceHost
   const pace = new DownloadPace(host, () => member.limit)
-  const reader = new HistoryReader({ clock, blocks }, history, bucket, pace, cacheBytes)
+  const reader = new TieredReader({ clock, blocks }, history, bucket, pace, cacheBytes)
   return {
     ...{ reader, requests, clock, blocks, member },
     /** Lets a second pass with so many sends. */

@@ -63,7 +63,7 @@ t.test('a leader that lacks indexes hands over to a member that has them (R-H8)'
     await scene.until('it is ready', () => cluster.leader() === joined)
     await scene.send('T', 1)
     await scene.until('it hands over', () => ![null, joined].includes(cluster.leader()))
-    t.ok(scene.storeOf(joined).history.unindexedBytes > 0)
+    t.ok(scene.storeOf(joined).tiered.unindexedBytes > 0)
     bucket.faults.clear()
     await scene.indexed(joined)
     t.ok(await scene.store.raft.transferLeadership(selfId))
@@ -94,7 +94,7 @@ t.test('a damaged object is never delivered or skipped, and statistics do withou
     await scene.store.execute({ type: 'deleteTopic', topic: 'Gone' })
     await scene.offload()
     const { store, bucket } = scene
-    const { folder } = store.tables.history.head!
+    const { folder } = store.tables.tiered.head!
     const name = bucket.names(`${folder}/log`).find(each => each.endsWith('65536'))
     const object = bucket.objects.get(`${folder}/log/${name}`)!
     object[30_000]! ^= 1

@@ -31,7 +31,7 @@ function bodyOf(number: number): Buffer {
 }
 
 async function offloaded({ store }: Broker): Promise<void> {
-  await until(() => store.tables.history.head?.stored === SEGMENT_BYTES, 120_000)
+  await until(() => store.tables.tiered.head?.stored === SEGMENT_BYTES, 120_000)
   await store.cleanExpired()
   await until(() => store.runtime().logStartPosition === SEGMENT_BYTES)
 }
@@ -78,7 +78,7 @@ for (const [program, name] of Object.entries(STORES)) {
     const platform = movedPlatform()
     const broker = await startBroker(t, settings, { logger, platform })
     await serving(broker)
-    await until(() => broker.store.tables.history.head?.point != null, 120_000)
+    await until(() => broker.store.tables.tiered.head?.point != null, 120_000)
     const client = new TestClient(t, broker.address)
     for (const number of all)
       await client.send('T', bodyOf(number), { props: { KEYS: `k${number}` } })
@@ -90,7 +90,7 @@ for (const [program, name] of Object.entries(STORES)) {
     t.equal(found?.queueOffset, 23)
     const byId = await client.ask(RequestCode.VIEW_MESSAGE_BY_ID, { offset: found!.physicalOffset })
     t.equal(byId.body?.length, found!.totalSize)
-    const { folder } = broker.store.tables.history.head!
+    const { folder } = broker.store.tables.tiered.head!
     const bucket = objects.bucket()
     t.teardown(() => bucket.close())
     const parts = await bucket.list(`${folder}/sums`)
@@ -103,7 +103,7 @@ for (const [program, name] of Object.entries(STORES)) {
 
     platform.advance(3_600_000)
     await until(
-      () => (broker.store.tables.history.head?.point?.position ?? 0) > SEGMENT_BYTES,
+      () => (broker.store.tables.tiered.head?.point?.position ?? 0) > SEGMENT_BYTES,
       120_000
     )
     const restore = async (...more: string[]): Promise<Broker> => {
@@ -115,10 +115,10 @@ for (const [program, name] of Object.entries(STORES)) {
       const restored = await startBroker(t, own)
       await serving(restored)
       const { store } = restored
-      await until(() => store.history.unindexedBytes === 0, 120_000)
+      await until(() => store.tiered.unindexedBytes === 0, 120_000)
       await until(
         () =>
-          store.tables.history.head?.folder !== folder && store.tables.history.head?.point != null,
+          store.tables.tiered.head?.folder !== folder && store.tables.tiered.head?.point != null,
         120_000
       )
       return restored

@@ -108,8 +108,8 @@ t.test('the operator may choose sends over unconsumed messages, or tiered storag
     await commit(scene.store, await outage(scene))
     scene.leader.config.update([['historyWhenDiskFull', 'REFUSE_SENDS']])
     shrinkDisks(scene)
-    await scene.until('it is rejected', () => scene.store.history.obstacle !== null)
-    t.match(scene.store.history.obstacle, /REFUSE_SENDS/)
+    await scene.until('it is rejected', () => scene.store.tiered.obstacle !== null)
+    t.match(scene.store.tiered.obstacle, /REFUSE_SENDS/)
     t.equal(scene.store.losses.of('gap'), null)
     await commit(scene.store, 0)
     scene.leader.config.update([['historyWhenDiskFull', 'DELETE_ANY']])
@@ -179,7 +179,7 @@ t.test('expired segments are removed from queues and bucket, and the operator is
     await scene.send('T', MANY)
     await scene.offload()
     const { position } = scene.store.tables.trim
-    const { folder } = scene.store.tables.history.head!
+    const { folder } = scene.store.tables.tiered.head!
     await cluster.scheduler.delay(15_000)
     await scene.send('T', MANY)
     await scene.offload()
@@ -208,12 +208,12 @@ t.test('historyBucket=none abandons tiered storage, and reports what was lost', 
     await scene.send('T', MANY + 2)
     await scene.offload()
     const { store } = scene
-    store.configure({ historyEnds: true })
-    const { folder } = store.tables.history.head!
+    store.configure({ tieredEnds: true })
+    const { folder } = store.tables.tiered.head!
     await scene.until('it is given up', async () => {
       await store.cleanExpired()
       // These members still have a bucket, so they begin a new one.
-      return store.tables.history.head?.folder !== folder && store.queues.minOffset('T', 0) > 0
+      return store.tables.tiered.head?.folder !== folder && store.queues.minOffset('T', 0) > 0
     })
     const first = store.losses.of('expired')!.total
     t.strictSame(await readAll(store, 'T'), names('T', first, MANY + 2))
@@ -222,7 +222,7 @@ t.test('historyBucket=none abandons tiered storage, and reports what was lost', 
 
 t.test('a restore reaches a moment whose segments left the disks between two points', t =>
   onCluster(t, { pointMs: 20_000 }, async scene => {
-    const { head } = scene.store.tables.history
+    const { head } = scene.store.tables.tiered
     const target = targetOf(scene.bucket, head!.folder)
     await scene.until('a point', async () => (await readPoints(target)).length === 1)
     await scene.send('T', 2 * MANY)
@@ -242,7 +242,7 @@ t.test('a leader with another bucket uploads nothing, and one with a twin moves 
     const { bucket, cluster } = scene
     await scene.send('T', MANY)
     await scene.offload()
-    const { folder, stored } = scene.store.tables.history.head!
+    const { folder, stored } = scene.store.tables.tiered.head!
     const objects = [...bucket.objects]
     await scene.store.raft.transferLeadership()
     await scene.until('a leader', () => cluster.leader() !== null)
@@ -251,14 +251,14 @@ t.test('a leader with another bucket uploads nothing, and one with a twin moves 
     bucket.objects.clear()
     bucket.faults.clear()
     await scene.until('it says so', () =>
-      /same historyBucket/.test(scene.store.history.status!.uploadProblem ?? '')
+      /same historyBucket/.test(scene.store.tiered.status!.uploadProblem ?? '')
     )
     t.equal(bucket.objects.size, 0)
     for (const [name, bytes] of objects) bucket.objects.set(name, bytes)
     const name = sumsName(folder, stored, 0)
     bucket.objects.set(name, encodeSums(name, { entryPosition: stored, crcs: [1] }))
     await scene.offload()
-    t.not(scene.store.tables.history.head!.folder, folder)
+    t.not(scene.store.tables.tiered.head!.folder, folder)
     t.strictSame(await readAll(scene.store, 'T'), names('T', 0, 2 * MANY))
   })
 )

@@ -18,8 +18,8 @@ const TIMINGS = { tickMs: 500, heartbeatMs: 1_000, electionTimeoutMs: 4_000 }
 async function stored(scene: Scene): Promise<string> {
   scene.store.configure({ fileReservedMs: Number.POSITIVE_INFINITY })
   await scene.send('T', MANY + 2)
-  await scene.until('stored', () => scene.store.tables.history.head!.stored >= 3 * SEGMENT_BYTES)
-  const { folder } = scene.store.tables.history.head!
+  await scene.until('stored', () => scene.store.tables.tiered.head!.stored >= 3 * SEGMENT_BYTES)
+  const { folder } = scene.store.tables.tiered.head!
   const name = scene.bucket.names(`${folder}/log`).find(each => each.includes('65536'))
   return `${folder}/log/${name}`
 }
@@ -50,7 +50,7 @@ t.test('a segment stays on the disks while the store keeps other bytes than it c
     {},
     async scene => {
       const { bucket, store } = scene
-      await scene.until('a point', () => store.tables.history.head!.point !== null)
+      await scene.until('a point', () => store.tables.tiered.head!.point !== null)
       bucket.kept = (name, bytes) => (name.includes('/log/') ? Buffer.alloc(bytes.length) : bytes)
       await scene.send('T', MANY)
       await scene.until(
@@ -60,7 +60,7 @@ t.test('a segment stays on the disks while the store keeps other bytes than it c
       t.match(await scene.conditions(), { historyBehind: /confirmed a write, but .* other bytes/ })
       t.equal(store.tables.trim.position, 0)
       t.ok(
-        bucket.names(`${store.tables.history.head!.folder}/log`).length <= 3,
+        bucket.names(`${store.tables.tiered.head!.folder}/log`).length <= 3,
         'attempts do not pile up'
       )
       bucket.kept = (_name, bytes) => bytes
@@ -90,7 +90,7 @@ t.test('no part is written twice, by one leader or by two', t =>
       const writes = bucket.requests.filter(request => /^PUT .*\/(log|sums)\//.test(request))
       t.equal(new Set(writes).size, writes.length)
       t.strictSame(await readAll(scene.store, 'T'), names('T', 0, 2 * MANY))
-      t.equal(await restoreUnlisted(scene), scene.store.tables.history.head!.point!.index)
+      t.equal(await restoreUnlisted(scene), scene.store.tables.tiered.head!.point!.index)
     },
     TIMINGS
   )
@@ -118,7 +118,7 @@ t.test('full disks keep a segment that the bucket has lost and does not take aga
     scene.bucket.faults.add('full')
     for (const { disk } of scene.cluster.brokers)
       disk.shownBytes = Math.ceil((disk.usedBytes() - 0.5 * SEGMENT_BYTES) / 0.85)
-    await scene.until('the operator is told', () => scene.store.history.obstacle !== null)
+    await scene.until('the operator is told', () => scene.store.tiered.obstacle !== null)
     await scene.cluster.scheduler.delay(5_000)
     t.match(await scene.conditions(), {
       historyFillsDisk: /has lost/,

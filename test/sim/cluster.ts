@@ -1,6 +1,6 @@
 import { type Broker, LiveConfig, openBroker } from '../../src/broker/index.ts'
 import type { BrokerOptions } from '../../src/broker/open.ts'
-import { historyIn } from '../../src/history/index.ts'
+import { tieredStoreIn } from '../../src/history/index.ts'
 import { NameServer, NamesrvConfig } from '../../src/namesrv/index.ts'
 import { openRaft } from '../../src/raft/index.ts'
 import { Archive } from './archive.ts'
@@ -263,8 +263,8 @@ export class SimCluster {
     const { history } = this.plan
     if (history === null) return {}
     return {
-      historyReservedMs: history.reservedMs ?? Number.POSITIVE_INFINITY,
-      openHistory: historyIn({
+      tieredRetentionMs: history.reservedMs ?? Number.POSITIVE_INFINITY,
+      openTieredStore: tieredStoreIn({
         group: 'g',
         description: CLUSTER,
         cacheBytes: 2 * this.plan.segmentBytes,

@@ -36,7 +36,7 @@ export function targetOf(
   }
 }
 
-export class HistoryJudge {
+export class HistoryEvaluate {
   readonly #cluster: SimCluster
   readonly #bucket: SimBucket
   /** CRC of everything that was ever written to a part or its checksums. */
@@ -66,16 +66,16 @@ export class HistoryJudge {
     const stores = [...cluster.running.values()].map(({ store }) => store)
     for (const { tables } of stores) this.#start = Math.max(this.#start, tables.keptFrom(0))
     for (const { tables, losses } of stores) {
-      const { history, trim } = tables
-      if (history.head === null) continue
-      if (trim.position > history.head.stored)
+      const { tiered, trim } = tables
+      if (tiered.head === null) continue
+      if (trim.position > tiered.head.stored)
         cluster.violation(`R-H2: the log starts at ${trim.position}, beyond what is stored`)
-      if (history.gapFrom(tables.keptFrom(0)) >= 0 && losses.of('gap') === null)
+      if (tiered.gapFrom(tables.keptFrom(0)) >= 0 && losses.of('gap') === null)
         cluster.violation('R-H2: the history has a gap of which nobody was told')
-      for (const segment of history.segments) {
+      for (const segment of tiered.segments) {
         const { folder, firstPosition: first } = segment
         const attempt = attemptAt(segment, first)
-        const part = partName(folder, { first, end: history.endOf(segment) }, attempt)
+        const part = partName(folder, { first, end: tiered.endOf(segment) }, attempt)
         for (const name of [part, sumsName(folder, first, attempt)])
           if (first >= this.#start && !this.#bucket.objects.has(name))
             cluster.violation(`R-H1, R-H4, R-H9: ${name} is recorded as stored, and missing`)
@@ -128,7 +128,7 @@ export class HistoryJudge {
 
   /** Each point has all its bytes, and a restore reaches the times between two points. */
   async #restores({ tables }: Store): Promise<string | null> {
-    const target = targetOf(this.#bucket, tables.history.head!.folder)
+    const target = targetOf(this.#bucket, tables.tiered.head!.folder)
     const points = await readPoints(target)
     if (points.length === 0) return 'R-H5: the history has no point'
     const states = await readStateParts(target)
@@ -188,7 +188,7 @@ async function lookUp(
           maxMessages: 64,
           beginTimestamp: 0,
           endTimestamp: Number.MAX_SAFE_INTEGER,
-          withHistory: true
+          includeTiered: true
         })
       ).messages.some(found => decodeStoredMessage(found).physicalOffset === physicalOffset)
   }

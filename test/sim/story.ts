@@ -12,7 +12,7 @@ import {
 } from './clientChecks.ts'
 import type { SimCluster } from './cluster.ts'
 import type { Faults } from './faults.ts'
-import { HistoryJudge } from './history.ts'
+import { HistoryEvaluate } from './history.ts'
 import { stateText } from './judge.ts'
 import { KEY_TOPIC, type KeyClients } from './keys.ts'
 import type { LightWork } from './lights.ts'
@@ -111,7 +111,7 @@ export class Story {
   async tell(): Promise<void> {
     const cluster = this.#cluster
     const workload = this.#workload
-    const history = cluster.bucket === null ? null : new HistoryJudge(cluster, cluster.bucket)
+    const history = cluster.bucket === null ? null : new HistoryEvaluate(cluster, cluster.bucket)
     cluster.startAll()
     await this.#within(START_MS, 'the cluster comes up', workload.start())
     if (this.#pops !== null) await this.#within(START_MS, 'POP clients start', this.#pops.start())
@@ -210,17 +210,14 @@ export class Story {
   async #indexed(): Promise<void> {
     await this.#until('the history is indexed everywhere', () => {
       const stores = this.#memberStores()
-      return this.#equal() && stores!.every(({ history }) => history.unindexedBytes === 0)
+      return this.#equal() && stores!.every(({ tiered }) => tiered.unindexedBytes === 0)
     })
   }
 
-  async #judgeHistory(history: HistoryJudge): Promise<void> {
+  async #judgeHistory(history: HistoryEvaluate): Promise<void> {
     await this.#indexed()
     const stores = this.#memberStores()!
-    await this.#until(
-      'the history has a point',
-      () => stores[0]!.tables.history.head?.point != null
-    )
+    await this.#until('the history has a point', () => stores[0]!.tables.tiered.head?.point != null)
     let failure: unknown = null
     await this.#until(
       'the history can be read',

@@ -1,7 +1,7 @@
 import { enumKey, intKey, type Keys, longKey, stringKey } from '../../protocol/index.ts'
 
 /** Keys for tiered storage (docs/operating/tiered-storage.md). RocketMQ does not have them. */
-export const historyKeys = {
+export const tieredKeys = {
   historyBucket: stringKey(
     '',
     'start',
@@ -69,7 +69,7 @@ export interface BucketSettings {
  * The value of `historyBucket` that disables tiered storage permanently. An empty value could be an
  * oversight.
  */
-export const NO_HISTORY = 'none'
+export const NO_TIERED_STORAGE = 'none'
 
 type Values = Record<
   | 'historyBucket'
@@ -85,7 +85,7 @@ type Values = Record<
 /** Returns null if the broker has no bucket. */
 export function bucketSettings(values: Values, problems: string[]): BucketSettings | null {
   const place = values.historyBucket.trim()
-  if (place === '' || place === NO_HISTORY) return null
+  if (place === '' || place === NO_TIERED_STORAGE) return null
   const encryption = values.historyEncryption.trim()
   const kmsKeyId = values.historyKmsKeyId.trim()
   // The value is not quoted because it may contain a password.

@@ -135,7 +135,7 @@ export class LiveConfig {
     const forbidden = [...ALWAYS_FORBIDDEN, ...this.values.configBlackList.split(';')]
     for (const [name, text] of entries) {
       if (forbidden.includes(name)) throw new ConfigForbiddenError(name)
-      const spec = specOf(name, this.settings.history !== null)
+      const spec = specOf(name, this.settings.tiered !== null)
       if (spec === undefined) {
         result.unknown.push(name)
         continue

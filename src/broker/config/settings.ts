@@ -2,7 +2,7 @@ import { type InitialUser, initialUsers, innerCredentials } from '../../access/i
 import type { MemberTls, Platform } from '../../platform/index.ts'
 import { ConfigError, type Credentials, encodeAddress } from '../../protocol/index.ts'
 import { parseDelayLevels } from './delayLevels.ts'
-import { type BucketSettings, bucketSettings, NO_HISTORY } from './historyKeys.ts'
+import { type BucketSettings, bucketSettings, NO_TIERED_STORAGE } from './historyKeys.ts'
 import { followerBrokerId, type PeerAddress, parsePeers } from './peers.ts'
 import type { ConfigValues } from './table.ts'
 
@@ -69,11 +69,11 @@ export interface Settings {
   readonly deleteHours: readonly number[]
   readonly fileReservedMs: number
   /** Null if this broker has no tiered storage. */
-  readonly history: BucketSettings | null
+  readonly tiered: BucketSettings | null
   /** `historyBucket=none`. */
-  readonly historyEnds: boolean
+  readonly tieredEnds: boolean
   /** Infinite for no limit. */
-  readonly historyReservedMs: number
+  readonly tieredRetentionMs: number
   readonly diskMaxUsedRatio: number
   /** Disk usage from which the oldest segments are deleted at any age, per cent. */
   readonly diskForcePercent: number
@@ -327,9 +327,9 @@ export function compileSettings(values: ConfigValues, platform: Platform): Setti
     flushIntervalMs: values.flushIntervalCommitLog,
     deleteHours: hours(values.deleteWhen, problems),
     fileReservedMs: values.fileReservedTime * MS_PER_HOUR,
-    history: bucketSettings(values, problems),
-    historyEnds: values.historyBucket.trim() === NO_HISTORY,
-    historyReservedMs: values.historyReservedTime * MS_PER_HOUR || Number.POSITIVE_INFINITY,
+    tiered: bucketSettings(values, problems),
+    tieredEnds: values.historyBucket.trim() === NO_TIERED_STORAGE,
+    tieredRetentionMs: values.historyReservedTime * MS_PER_HOUR || Number.POSITIVE_INFINITY,
     diskMaxUsedRatio: Math.min(95, Math.max(10, values.diskMaxUsedSpaceRatio)) / 100,
     diskForcePercent: Math.min(98, Math.max(30, values.diskSpaceCleanForciblyRatio)),
     diskFullPercent: Math.min(99, Math.max(35, values.diskSpaceWarningLevelRatio)),

@@ -1,7 +1,7 @@
 import { type KeySpec, nettyKeys, type ValuesOf } from '../../protocol/index.ts'
 import { authKeys } from './authKeys.ts'
 import { brokerKeys } from './brokerKeys.ts'
-import { historyKeys } from './historyKeys.ts'
+import { tieredKeys } from './historyKeys.ts'
 import { ignoredKeys, unsupportedKeys } from './ignoredKeys.ts'
 import { ownKeys } from './ownKeys.ts'
 import { popKeys } from './popKeys.ts'
@@ -18,7 +18,7 @@ export const configKeys = {
   ...nettyKeys,
   ...authKeys,
   ...ownKeys,
-  ...historyKeys,
+  ...tieredKeys,
   ...unsupportedKeys,
   ...ignoredKeys
 } as const

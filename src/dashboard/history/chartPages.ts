@@ -5,7 +5,7 @@ import { groupLink, number, table, topicLink } from '../views/html.ts'
 import {
   type Charts,
   chartsResponse,
-  historyAnswer,
+  historyResponse,
   loadCharts,
   loadHistory,
   SPANS,
@@ -35,7 +35,7 @@ export const HISTORY = {
       'names of up to 20 series, one in a line, such as "topic Orders in", "group billing lag"',
     ...TIME_FIELDS
   },
-  answer: historyAnswer,
+  answer: historyResponse,
   load: loadHistory
 }
 

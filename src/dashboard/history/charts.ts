@@ -28,7 +28,7 @@ export function spanOf(question: Question, nowMs: number): { fromMs: number; toM
   return { fromMs: nowMs - SPANS[span], toMs: nowMs }
 }
 
-export const historyAnswer = z.object({
+export const historyResponse = z.object({
   fromMs: z.number().describe('time of the first value, ms since 1970'),
   stepMs: z.number().describe('interval between values'),
   series: z.array(
@@ -38,13 +38,13 @@ export const historyAnswer = z.object({
     })
   )
 })
-export type HistoryAnswer = z.output<typeof historyAnswer>
+export type HistoryResponse = z.output<typeof historyResponse>
 
 /** Returns the series listed in the field `series`, one per line. */
 export async function loadHistory(
   source: ClusterSource,
   question: Question
-): Promise<HistoryAnswer> {
+): Promise<HistoryResponse> {
   const nowMs = source.clock.wallMs()
   const { fromMs, toMs } = spanOf(question, nowMs)
   const names = question.of('series').split('\n').filter(Boolean).slice(0, SERIES_MAX)

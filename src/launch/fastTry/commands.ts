@@ -33,7 +33,7 @@ export async function run(
 ): Promise<void> {
   switch (verb) {
     case 'start':
-      if (target === 'history') return startHistory(session)
+      if (target === 'history') return startTieredStorage(session)
       return target === null ? startAll(session) : startMember(session, await pick(session, target))
     case 'stop':
       return target === null ? stopAll(session) : stopOne(session, await pick(session, target))
@@ -63,7 +63,7 @@ function startedByName(layout: Layout): Member[] {
     layout.mqtt,
     layout.amqp,
     layout.dashboard,
-    layout.history
+    layout.objectStoreMember
   ]
 }
 
@@ -114,16 +114,16 @@ async function startAll(session: FastTrySession): Promise<void> {
 }
 
 /** Starts the object store, and brokers that use it. Those that run without it are restarted. */
-async function startHistory(session: FastTrySession): Promise<void> {
+async function startTieredStorage(session: FastTrySession): Promise<void> {
   const { layout, platform, processes, print } = session
   if (layout.conf !== RAFT_CONF)
     throw new Error(`Tiered storage is preconfigured for conf/${RAFT_CONF} only.`)
-  const wasOn = await platform.disk.exists(layout.history.config.file)
+  const wasOn = await platform.disk.exists(layout.objectStoreMember.config.file)
   if (!wasOn && (await processes.pid(layout.namesrv)) !== null) await stopAll(session)
   await rememberConf(session)
-  await startMember(session, layout.history)
+  await startMember(session, layout.objectStoreMember)
   for (const member of await usualMembers(session))
-    if (member !== layout.history) await startMember(session, member)
+    if (member !== layout.objectStoreMember) await startMember(session, member)
   const { leader } = await untilLeader(session)
   print('')
   await readFromBucket(session, leader)

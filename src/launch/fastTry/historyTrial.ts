@@ -44,7 +44,9 @@ export async function readFromBucket(session: FastTrySession, leader: Member): P
       maxMessages: 1
     })
     print(`The disks now begin at byte ${await logOffset('Min')} of the log.`)
-    print(`Read "${messages[0]?.body}" from s3://history/mq on port ${layout.history.port}.`)
+    print(
+      `Read "${messages[0]?.body}" from s3://history/mq on port ${layout.objectStoreMember.port}.`
+    )
   } finally {
     await Promise.all([producer.close(), admin.close()])
   }

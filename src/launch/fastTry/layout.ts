@@ -38,8 +38,8 @@ const MQTT_PORTS = { mqttPort: 1_883, mqttTlsPort: 8_883, mqttWebSocketPort: 8_0
  */
 const MQTT_SUITE = 'forbiddenFilters=test/nosubscribe\nkeepAliveMaxSeconds=60\ntopicAliasMaximum=32'
 /** The object store uses this port and the next seven. */
-const HISTORY_PORT = 8_333
-const HISTORY_KEYS = { accessKey: 'fast-try', secretKey: 'fast-try-secret' }
+const OBJECT_STORE_PORT = 8_333
+const OBJECT_STORE_KEYS = { accessKey: 'fast-try', secretKey: 'fast-try-secret' }
 /** Parent of the stores in the sample configuration files. */
 const SAMPLE_ROOT = '/tmp/rmqstore'
 const PORT_OFFSET_MAX = 65_535 - 40_915
@@ -80,7 +80,7 @@ export interface Layout {
   amqp: Member
   dashboard: Member
   /** Object store for the group's tiered storage; also started on request. */
-  history: Member
+  objectStoreMember: Member
 }
 
 /**
@@ -105,8 +105,8 @@ export async function readLayout(
     outputFile: join(stateDirectory, 'logs', `${name}.out`),
     pidFile: join(stateDirectory, 'run', `${name}.pid`)
   })
-  const history = { ...objectStore(stateDirectory, portOffset), ...member('history') }
-  const hasHistory = wantsHistory || (await disk.exists(history.config.file))
+  const objectStoreMember = { ...objectStore(stateDirectory, portOffset), ...member('history') }
+  const hasTieredStorage = wantsHistory || (await disk.exists(objectStoreMember.config.file))
   const broker = async (id: string): Promise<Member> => {
     const sample = join(root, 'conf', conf, `broker-${id}.conf`)
     if (!(await disk.exists(sample))) {
@@ -117,7 +117,7 @@ export async function readLayout(
       file: join(stateDirectory, 'conf', `broker-${id}.conf`),
       sampleText: portOffset === 0 ? sampleText : shifted(sampleText, portOffset, stateDirectory)
     }
-    if (hasHistory) config.sampleText += historyLines(history.port)
+    if (hasTieredStorage) config.sampleText += tieredStorageLines(objectStoreMember.port)
     const { port, raftPort } = portsOf(await effectiveText(config, disk), config.file)
     return {
       name: id,
@@ -240,7 +240,7 @@ export async function readLayout(
     mqtt,
     amqp,
     dashboard,
-    history
+    objectStoreMember
   }
 }
 
@@ -248,9 +248,9 @@ function objectStore(
   stateDirectory: string,
   portOffset: number
 ): Pick<Member, 'name' | 'port' | 'ports' | 'config' | 'command'> {
-  const port = HISTORY_PORT + portOffset
+  const port = OBJECT_STORE_PORT + portOffset
   const actions = ['Admin', 'Read', 'Write', 'List']
-  const identities = [{ name: 'fast-try', credentials: [HISTORY_KEYS], actions }]
+  const identities = [{ name: 'fast-try', credentials: [OBJECT_STORE_KEYS], actions }]
   const file = join(stateDirectory, 'history', 'keys.json')
   return {
     name: 'history',
@@ -261,12 +261,12 @@ function objectStore(
   }
 }
 
-function historyLines(port: number): string {
+function tieredStorageLines(port: number): string {
   return `
 historyBucket=s3://history/mq
 historyEndpoint=http://127.0.0.1:${port}
-historyAccessKey=${HISTORY_KEYS.accessKey}
-historySecretKey=${HISTORY_KEYS.secretKey}
+historyAccessKey=${OBJECT_STORE_KEYS.accessKey}
+historySecretKey=${OBJECT_STORE_KEYS.secretKey}
 # To see it work at once: small segments, which leave the disks as soon as the bucket has them.
 mappedFileSizeCommitLog=1048576
 fileReservedTime=0

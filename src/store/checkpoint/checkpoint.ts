@@ -419,10 +419,10 @@ function* chain<T>(...lists: Iterable<T>[]): Generator<T> {
 function layoutOf({
   epochs,
   gaps,
-  history,
+  tiered,
   light
 }: Tables): Pick<MetaRecord, 'version' | 'light' | 'history'> {
   if (epochs.current !== null || !gaps.isEmpty)
-    return { version: 4, light: light.isOn, history: history.isOn }
-  return history.isOn ? { version: 3, light: light.isOn } : { version: light.isOn ? 2 : 1 }
+    return { version: 4, light: light.isOn, history: tiered.isOn }
+  return tiered.isOn ? { version: 3, light: light.isOn } : { version: light.isOn ? 2 : 1 }
 }

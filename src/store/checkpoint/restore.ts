@@ -136,7 +136,7 @@ export async function restore(
     else queue.restore({ ...record, minOffset, maxOffset, maxCrc })
   }
   // Keys of trimmed messages are not needed, unless tiered storage keeps the messages.
-  const keysDone = Math.max((tables.history.head?.firstIndex ?? meta.trim.index) - 1, keysSaved)
+  const keysDone = Math.max((tables.tiered.head?.firstIndex ?? meta.trim.index) - 1, keysSaved)
   const indexes = {
     tables: meta.appliedIndex,
     queues: filesWhole ? (meta.queuesIndex ?? meta.appliedIndex) : meta.syncedIndex,

@@ -30,7 +30,7 @@ const MAGIC = 0x4c4d5153
 const PLAIN_VERSION = 1
 const COPIES_VERSION = 2
 const LIGHT_VERSION = 3
-const HISTORY_VERSION = 4
+const TIERED_VERSION = 4
 const GAPS_VERSION = 5
 const HEADER_BYTES = 8
 const END = 0xffff_ffff
@@ -121,7 +121,7 @@ async function writeDump(
         if (kind === RecordKind.meta) {
           meta = JSON.parse(value.toString('utf8')) as MetaRecord
           if (version < LIGHT_VERSION && meta.version === 2) return null
-          if (version < HISTORY_VERSION && meta.version === 3) return null
+          if (version < TIERED_VERSION && meta.version === 3) return null
           if (version < GAPS_VERSION && meta.version === 4) return null
         }
         const lengths = Buffer.alloc(8)
@@ -162,12 +162,12 @@ export async function loadState(
     let changes: KeyValueChange[] = []
     let meta: MetaRecord | null = null
     // The meta record comes before those of queues.
-    const lacksHistory = (): boolean =>
+    const lacksTiered = (): boolean =>
       (meta?.history ?? meta?.version === 3) && install.firstPosition > 0
     for await (const { key, value } of recordsOf(file)) {
       const kind = String.fromCharCode(key[0]!)
       if (kind === RecordKind.meta) meta = JSON.parse(value.toString('utf8')) as MetaRecord
-      else if (kind === RecordKind.queue) changes.push(endOfQueue(key, value, lacksHistory()))
+      else if (kind === RecordKind.queue) changes.push(endOfQueue(key, value, lacksTiered()))
       else changes.push({ key, value })
       if (changes.length < BATCH_RECORDS) continue
       await state.write(changes, { sync: false })
@@ -176,7 +176,7 @@ export async function loadState(
     if (meta?.appliedIndex !== install.index)
       throw new Error(`${file.path} is not the state of snapshot ${install.snapshotId}`)
     const before = install.firstIndex - 1
-    if (lacksHistory())
+    if (lacksTiered())
       changes.push(
         encodeNumber('keysSaved', before),
         encodeNumber('unindexed', install.firstPosition)
@@ -201,7 +201,7 @@ export async function loadState(
  * Returns the record of a queue that is still empty here. Its first message in the log determines
  * where it starts (machine.ts).
  */
-function endOfQueue(key: Buffer, value: Buffer, lacksHistory: boolean): KeyValueChange {
+function endOfQueue(key: Buffer, value: Buffer, lacksTiered: boolean): KeyValueChange {
   const { topic, queueId, minOffset, maxOffset, lacksFrom = minOffset } = decodeQueue(key, value)
   return encodeQueue({
     topic,
@@ -213,7 +213,7 @@ function endOfQueue(key: Buffer, value: Buffer, lacksHistory: boolean): KeyValue
     syncedCrc: 0,
     // The start of the block in which the queue continues is not on this node.
     checkedFrom: maxOffset,
-    lacksFrom: lacksHistory ? Math.min(lacksFrom, minOffset) : -1
+    lacksFrom: lacksTiered ? Math.min(lacksFrom, minOffset) : -1
   })
 }
 

@@ -14,7 +14,7 @@ import type { CopiedSegment } from '../../raft/index.ts'
 import type { TopicRecords } from '../epochs/topicEpochs.ts'
 import { jsonValues, NUMBER_VALUES, ValueMap } from '../values/valueMap.ts'
 
-const HEAD = new ValueMap('history', jsonValues<HistoryHead>())
+const HEAD = new ValueMap('history', jsonValues<TieredHead>())
 const HEAD_KEY = 'head'
 /** Position of the latest deletion whose record was evicted. */
 const EVICTED = new ValueMap('history', NUMBER_VALUES)
@@ -43,7 +43,7 @@ export interface StoredSegment extends CopiedSegment {
 }
 
 /** A restore point: a moment to which the group can be restored from the bucket. */
-export interface HistoryPoint {
+export interface TieredPoint {
   /** Last entry, and its end. */
   readonly index: number
   readonly position: number
@@ -53,7 +53,7 @@ export interface HistoryPoint {
   readonly timeMs: number
 }
 
-export interface HistoryHead {
+export interface TieredHead {
   /** The only folder that this group writes to, or deletes from. */
   readonly folder: string
   /** Cluster id of the group that chose the folder. */
@@ -64,10 +64,10 @@ export interface HistoryHead {
   readonly firstIndex: number
   /** Next position to upload. Everything before it is in the bucket, in a gap, or expired. */
   readonly stored: number
-  readonly point: HistoryPoint | null
+  readonly point: TieredPoint | null
 }
 
-export type HistoryChange =
+export type TieredChange =
   /**
    * Continues in a new folder. The local log is uploaded again, so that restore points need only
    * one folder; until then, the old records remain valid. `after` is the previous folder.
@@ -83,16 +83,16 @@ export type HistoryChange =
   | { kind: 'stored'; segment: StoredSegment; deleted: readonly (readonly [string, number])[] }
   /** Parts of a stored segment were lost in the bucket, and uploaded again. */
   | { kind: 'repaired'; folder: string; firstPosition: number; attempts: readonly number[] }
-  | { kind: 'point'; folder: string; point: HistoryPoint }
+  | { kind: 'point'; folder: string; point: TieredPoint }
   /** Expires the segments before a position. */
   | { kind: 'expire'; position: number }
   /** Has no effect until everything before the local log has expired. */
   | { kind: 'end' }
 
 /** Read-only view of `TieredTable`. */
-export type HistoryView = Readonly<
+export type TieredView = Readonly<
   Pick<
-    HistoryTable,
+    TieredTable,
     | 'isOn'
     | 'head'
     | 'segments'
@@ -105,9 +105,9 @@ export type HistoryView = Readonly<
   >
 >
 
-export class HistoryTable {
+export class TieredTable {
   isOn = false
-  head: HistoryHead | null = null
+  head: TieredHead | null = null
   /** By position. */
   segments: StoredSegment[] = []
   readonly #values: TopicRecords
@@ -208,7 +208,7 @@ export class HistoryTable {
 
   /** Returns whether anything changed. `position` is that of the command's entry. */
   apply(
-    change: HistoryChange,
+    change: TieredChange,
     trim: { readonly index: number; readonly position: number },
     position: number
   ): boolean {
@@ -285,7 +285,7 @@ export class HistoryTable {
     this.#values.apply(SEGMENTS.put(String(segment.firstPosition), segment))
   }
 
-  #setHead(head: HistoryHead | null): void {
+  #setHead(head: TieredHead | null): void {
     this.head = head
     this.isOn = head !== null
     this.#values.apply(HEAD.put(HEAD_KEY, head))

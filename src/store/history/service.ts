@@ -14,7 +14,7 @@ import type { TrimVerifier } from '../retention/historyRetention.ts'
 import type { Command } from '../state/commands.ts'
 import type { CommandResult } from '../state/types.ts'
 
-export interface HistoryHost extends Omit<WholeLogHost, 'bucket'> {
+export interface TieredHost extends Omit<WholeLogHost, 'bucket'> {
   readonly platform: Platform
   readonly logger: Logger
   readonly directory: string
@@ -35,7 +35,7 @@ export interface HistoryHost extends Omit<WholeLogHost, 'bucket'> {
 }
 
 /** The status of tiered storage on this member. */
-export interface HistoryStatus {
+export interface TieredStatus {
   /** Time since the uploads were last caught up, ms; 0 unless this member is the leader. */
   readonly behindMs: number
   /** Reasons for persistent failures; null while the task succeeds. */
@@ -60,9 +60,9 @@ export interface RequestCounts {
   bytes: number
 }
 
-export interface History {
+export interface TieredStore {
   readonly reader: BucketReader
-  readonly status: HistoryStatus
+  readonly status: TieredStatus
   readonly verifier: TrimVerifier
   start(): void
   /** Resolves when it no longer uses the store. */
@@ -70,4 +70,4 @@ export interface History {
 }
 
 /** Called for each opening of the store. */
-export type OpenHistory = (host: HistoryHost) => History
+export type OpenTieredStore = (host: TieredHost) => TieredStore

@@ -1,4 +1,4 @@
-import type { HistoryView } from '../history/history.ts'
+import type { TieredView } from '../history/history.ts'
 import type { GroupsView } from '../metadata/groups.ts'
 import { moveOffset, type OffsetTables } from '../metadata/offsets.ts'
 import type { TopicsView } from '../metadata/topics.ts'
@@ -28,7 +28,7 @@ export interface View {
 }
 
 export interface Needs extends Own, OffsetTables, TopicsView, GroupsView, TrimView {
-  readonly history: HistoryView
+  readonly tiered: TieredView
 }
 
 function popTake(tables: Needs, { take }: { take: PopTake }): boolean {
@@ -52,8 +52,8 @@ function popChange({ pops }: Needs, { change }: { change: PopChange }): boolean 
 }
 
 /** Consumers of tiered storage always have old messages in flight. The bucket keeps those. */
-function pinned({ pops, history, trim }: Needs): number {
-  if (!history.isOn) return pops.oldestPosition
+function pinned({ pops, tiered, trim }: Needs): number {
+  if (!tiered.isOn) return pops.oldestPosition
   let position = Number.POSITIVE_INFINITY
   for (const { oldestPosition } of pops.all())
     if (oldestPosition >= trim.position) position = Math.min(position, oldestPosition)

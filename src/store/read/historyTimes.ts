@@ -1,5 +1,5 @@
 /** Maps between store times and positions in tiered storage, without a request to the bucket. */
-import type { HistoryView } from '../history/history.ts'
+import type { TieredView } from '../history/history.ts'
 
 /**
  * Returns the log range [from, to) in which `timeMs` falls. Messages before it were stored before
@@ -7,22 +7,22 @@ import type { HistoryView } from '../history/history.ts'
  * local log.
  */
 export function rangeOfTime(
-  history: HistoryView,
+  tiered: TieredView,
   localPosition: number,
   timeMs: number
 ): [from: number, to: number] {
-  const segment = history.segments.find(({ lastStoreMs }) => lastStoreMs >= timeMs)
+  const segment = tiered.segments.find(({ lastStoreMs }) => lastStoreMs >= timeMs)
   if (segment === undefined || segment.firstPosition >= localPosition)
     return [localPosition, Number.POSITIVE_INFINITY]
   const { firstPosition, firstStoreMs } = segment
-  return [firstPosition, firstStoreMs >= timeMs ? firstPosition : history.endOf(segment)]
+  return [firstPosition, firstStoreMs >= timeMs ? firstPosition : tiered.endOf(segment)]
 }
 
 /** Estimates the store time at a position, or at the next one that is stored; -1 if none is. */
-export function roughStoreTime(history: HistoryView, position: number): number {
-  const segment = history.segmentAt(position)
+export function roughStoreTime(tiered: TieredView, position: number): number {
+  const segment = tiered.segmentAt(position)
   if (segment === undefined || segment.lastStoreMs === 0) {
-    const next = history.segments.find(
+    const next = tiered.segments.find(
       ({ firstPosition, lastStoreMs }) => firstPosition > position && lastStoreMs > 0
     )
     return next?.firstStoreMs ?? -1

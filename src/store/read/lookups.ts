@@ -49,7 +49,7 @@ export interface KeyQuery {
   beginTimestamp: number
   endTimestamp: number
   /** Whether to search tiered storage too. By default, only the local log is searched. */
-  withHistory?: boolean
+  includeTiered?: boolean
   /** Receives the messages one by one, newest first, instead of the result. */
   visit?: (message: Buffer) => void
 }
@@ -253,12 +253,12 @@ export class Lookups {
   ): Promise<number> {
     const { readable, whole, tables } = this.#host
     const queue = readable.find(topic, queueId)
-    if (isUnbuilt(queue, offset)) return roughStoreTime(tables.history, 0)
+    if (isUnbuilt(queue, offset)) return roughStoreTime(tables.tiered, 0)
     const unit = queue === undefined ? null : await this.unitOf(queue, offset)
     if (unit === null) return -1
     const position = unit.physicalOffset
     if (!whole.isRemote(position)) return await this.#storeTimeOf(position)
-    const roughMs = roughStoreTime(tables.history, position)
+    const roughMs = roughStoreTime(tables.tiered, position)
     if (isRough || whole.isFailing) return roughMs
     return await this.#storeTimeOf(position).catch(() => roughMs)
   }
@@ -289,9 +289,9 @@ export class Lookups {
 
   /** Returns the store time of the oldest message that any queue still has; -1 if all are empty. */
   async earliestLogTime(): Promise<number> {
-    const { trim, history } = this.#host.tables
+    const { trim, tiered } = this.#host.tables
     const { position } = trim
-    if (this.#host.tables.keptFrom(0) < position) return roughStoreTime(history, 0)
+    if (this.#host.tables.keptFrom(0) < position) return roughStoreTime(tiered, 0)
     if (this.#earliest.timeMs < 0 || this.#earliest.position !== position)
       this.#earliest = { position, timeMs: await this.#earliestTime() }
     return this.#earliest.timeMs
@@ -341,9 +341,9 @@ export class Lookups {
     boundary: 'lower' | 'upper'
   ): Promise<[low: number, high: number]> {
     const { tables, whole } = this.#host
-    if (!tables.history.isOn) return [queue.minOffset, queue.maxOffset]
+    if (!tables.tiered.isOn) return [queue.minOffset, queue.maxOffset]
     const fromMs = boundary === 'lower' ? timestamp : timestamp + 1
-    const [from, to] = rangeOfTime(tables.history, tables.trim.position, fromMs)
+    const [from, to] = rangeOfTime(tables.tiered, tables.trim.position, fromMs)
     if (from < whole.indexedPosition && isUnbuilt(queue, queue.minOffset))
       throw new Error(NOT_INDEXED)
     return [await this.offsetAt(queue, from), await this.offsetAt(queue, to)]
@@ -387,8 +387,8 @@ export class Lookups {
     const topic = Buffer.from(query.topic)
     const key = Buffer.from(query.key)
     const hash = keyHash(topicSeed(topic), key, 0, key.length)
-    const withHistory = query.withHistory === true && !tables.compacted.has(query.topic)
-    const localPosition = withHistory ? 0 : this.#host.log().startPosition
+    const includeTiered = query.includeTiered === true && !tables.compacted.has(query.topic)
+    const localPosition = includeTiered ? 0 : this.#host.log().startPosition
     const fromPosition = Math.max(localPosition, this.#startOf(query.topic))
     const positions = await index.search(
       hash,
@@ -427,8 +427,8 @@ export class Lookups {
       count += 1
       visit(message)
     }
-    if (withHistory && count < query.maxMessages) {
-      const [from] = rangeOfTime(tables.history, tables.trim.position, query.beginTimestamp)
+    if (includeTiered && count < query.maxMessages) {
+      const [from] = rangeOfTime(tables.tiered, tables.trim.position, query.beginTimestamp)
       if (whole.isRemote(from) && from < whole.indexedPosition) incomplete ??= NOT_INDEXED
     }
     return {
@@ -445,8 +445,8 @@ export class Lookups {
    * Returns the position before which the topic's keys belong to a deleted topic of the same name.
    */
   #startOf(topic: string): number {
-    const { topicEpochs, history } = this.#host.tables
-    return Math.max(topicEpochs.startOf(topic), history.bornAt(topic))
+    const { topicEpochs, tiered } = this.#host.tables
+    return Math.max(topicEpochs.startOf(topic), tiered.bornAt(topic))
   }
 
   async #span(queue: ReadableQueue, offset: number, into: UnitSpan): Promise<boolean> {

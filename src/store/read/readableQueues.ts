@@ -130,10 +130,10 @@ export class ReadableQueues extends QueuePositions {
 
   /** As `find`, but by unit numbers instead of offsets (offsetGaps.ts). */
   findUnits(topic: string, queueId: number): ReadableQueue | undefined {
-    const { light, history } = this.#tables
+    const { light, tiered } = this.#tables
     if (!light.has(topic)) {
       const queue = this.#queues.find(topic, queueId)
-      const isWhole = !history.isOn || queue === undefined || queue.lacksFrom < 0
+      const isWhole = !tiered.isOn || queue === undefined || queue.lacksFrom < 0
       return isWhole ? queue : new UnfinishedQueue(queue)
     }
     const queue = queueId === 0 ? light.find(topic) : undefined

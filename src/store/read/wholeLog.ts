@@ -53,7 +53,7 @@ export class WholeLog implements MessageLog {
   /** First position from which on this member's queues and key index have all messages. */
   get indexedPosition(): number {
     const { tables, unindexed } = this.#host
-    return Math.max(this.keptFrom(0), tables.history.isOn ? unindexed.before : 0)
+    return Math.max(this.keptFrom(0), tables.tiered.isOn ? unindexed.before : 0)
   }
 
   /** Whether a read from the bucket would probably fail now. */
@@ -63,7 +63,7 @@ export class WholeLog implements MessageLog {
 
   /** Whether only the bucket can have this position. */
   isRemote(position: number): boolean {
-    return this.#host.tables.history.isOn && position < this.#host.log().startPosition
+    return this.#host.tables.tiered.isOn && position < this.#host.log().startPosition
   }
 
   /** Returns the first position from this one on that retention has not deleted. */
@@ -103,7 +103,7 @@ export class WholeLog implements MessageLog {
 
   /** See `BucketReader`. */
   expect(positions: readonly number[], purpose: Purpose): void {
-    if (!this.#host.tables.history.isOn) return
+    if (!this.#host.tables.tiered.isOn) return
     const remote = positions.filter(position => this.isRemote(position))
     this.#host.bucket()?.expect(remote, purpose)
   }

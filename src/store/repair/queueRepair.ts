@@ -186,7 +186,7 @@ export class QueueRepair {
       const unit = number - (job?.first ?? 0)
       if (job === undefined || unit >= job.units) return
       if (view.physicalOffset < job.fromPosition || view.physicalOffset >= job.endPosition) return
-      if (view.physicalOffset < tables.history.bornAt(queue.topic)) return
+      if (view.physicalOffset < tables.tiered.bornAt(queue.topic)) return
       view.scanProperties()
       // If a topic was deleted and recreated, the log contains several messages with this offset.
       // The last one counts.
@@ -279,15 +279,15 @@ export class QueueRepair {
 
   /** Points the units whose messages were lost in a gap of tiered storage into that gap. */
   #fillGaps({ queue, first, found, bytes, fromPosition, endPosition, isPartial }: Job): void {
-    const { history } = this.#host.tables
-    if (!history.isOn || isPartial) return
+    const { tiered } = this.#host.tables
+    if (!tiered.isOn || isPartial) return
     let position = fromPosition
     for (let unit = Math.max(0, queue.minOffset - first); unit < found.length; unit++) {
       if (found[unit] === 1) {
         position = unitPosition(bytes, unit * UNIT_BYTES)
         continue
       }
-      position = history.gapFrom(position)
+      position = tiered.gapFrom(position)
       const next = found.indexOf(1, unit)
       const before = next === -1 ? endPosition : unitPosition(bytes, next * UNIT_BYTES)
       if (position < 0 || position > before) return

@@ -84,7 +84,7 @@ export class DiskUsage implements DiskUsageView {
 
   get mustTrim(): boolean {
     // Uploaded segments can be deleted without data loss.
-    return this.#isTight && (this.#settings.cleanFileForcibly || this.#host.tables.history.isOn)
+    return this.#isTight && (this.#settings.cleanFileForcibly || this.#host.tables.tiered.isOn)
   }
 
   get #isTight(): boolean {

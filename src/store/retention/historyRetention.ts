@@ -17,12 +17,12 @@ import { type CountingHost, lossesOfTrim } from './unconsumed.ts'
 /** Which segments may be deleted from a full disk although they are not uploaded. */
 export type WhenDiskFull = 'DELETE_CONSUMED' | 'REFUSE_SENDS' | 'DELETE_ANY'
 
-export interface HistorySettings {
+export interface TieredSettings {
   /** Infinite for no limit. */
-  historyReservedMs: number
+  tieredReservedMs: number
   historyWhenDiskFull: WhenDiskFull
   /** Whether the operator has turned tiered storage off. */
-  historyEnds: boolean
+  tieredEnds: boolean
   cleanFileForcibly: boolean
 }
 
@@ -41,7 +41,7 @@ export interface TrimVerifier {
   verify(from: number, until: number): Promise<TrimVerdict>
 }
 
-export interface HistoryRetentionHost extends CountingHost {
+export interface TieredRetentionHost extends CountingHost {
   /** null if this member has no bucket. */
   readonly verifier: TrimVerifier | null
   readonly logger: Logger
@@ -53,13 +53,13 @@ export interface HistoryRetentionHost extends CountingHost {
   pinned(position: number): void
 }
 
-export class HistoryRetention {
+export class TieredRetention {
   /** The reason why the last pass could not free disk space; null if it did, or did not need to. */
   obstacle: string | null = null
-  readonly #host: HistoryRetentionHost
-  readonly #settings: HistorySettings
+  readonly #host: TieredRetentionHost
+  readonly #settings: TieredSettings
 
-  constructor(host: HistoryRetentionHost, settings: HistorySettings) {
+  constructor(host: TieredRetentionHost, settings: TieredSettings) {
     this.#host = host
     this.#settings = settings
   }
@@ -71,7 +71,7 @@ export class HistoryRetention {
   async expire(byDate: boolean): Promise<boolean> {
     const { tables, losses, logger, whole } = this.#host
     const from = tables.keptFrom(0)
-    if (this.#settings.historyEnds && from === tables.trim.position) {
+    if (this.#settings.tieredEnds && from === tables.trim.position) {
       const { changed } = await losses.execute({ type: 'tiered', change: { kind: 'end' } }, [])
       if (changed)
         logger.warn('LMQ2034: Tiered storage is turned off. Its objects remain in the bucket')
@@ -79,7 +79,7 @@ export class HistoryRetention {
     }
     const to = this.#expiredUntil(from, byDate)
     // Losses are counted in the queues. With `tieredEnds`, those are no longer built.
-    if (to === from || (to < whole.indexedPosition && !this.#settings.historyEnds)) return false
+    if (to === from || (to < whole.indexedPosition && !this.#settings.tieredEnds)) return false
     if (!this.#isUnpinned(to)) return false
     const lost = await lossesOfTrim(this.#host, { from, early: to, to })
     logger.info('Deleting expired segments from tiered storage', { position: to })
@@ -89,21 +89,21 @@ export class HistoryRetention {
 
   /** Ends at a gap, whose messages were counted when they were lost. */
   #expiredUntil(from: number, byDate: boolean): number {
-    const { history, trim } = this.#host.tables
-    const { historyEnds, historyReservedMs: reservedMs } = this.#settings
+    const { tiered, trim } = this.#host.tables
+    const { tieredEnds, tieredReservedMs: reservedMs } = this.#settings
     const node = this.#host.node()
     const isExpired = ({ lastTimeMs, lastStoreMs }: StoredSegment): boolean =>
       lastTimeMs + reservedMs < node.timeMs() ||
       (byDate && lastStoreMs + reservedMs < node.wallMs())
     // R-H5: the latest point stays restorable.
-    const needed = historyEnds ? undefined : history.head?.point?.start
+    const needed = tieredEnds ? undefined : tiered.head?.point?.start
     const limit = Math.min(trim.position, needed ?? trim.position)
     const held = firstHeld(this.#host.tables, node.timeMs())
     let to = from
-    for (const segment of history.segments) {
+    for (const segment of tiered.segments) {
       if (segment.firstPosition !== to || to >= limit) break
-      if (!historyEnds && (!isExpired(segment) || history.endOf(segment) > held)) break
-      to = history.endOf(segment)
+      if (!tieredEnds && (!isExpired(segment) || tiered.endOf(segment) > held)) break
+      to = tiered.endOf(segment)
     }
     return to
   }
@@ -114,7 +114,7 @@ export class HistoryRetention {
    */
   async trim(starts: readonly SegmentInfo[], isUrgent: boolean): Promise<boolean> {
     const { tables, losses, logger } = this.#host
-    const stored = tables.history.storedUntil
+    const stored = tables.tiered.storedUntil
     const wanted = starts.findLast(({ firstPosition }) => firstPosition <= stored)
     if (wanted === undefined) return await this.#makeGap(starts, stored)
     const safe = await this.#safeUntil(wanted.firstPosition, isUrgent)
@@ -149,7 +149,7 @@ export class HistoryRetention {
     logger.error('LMQ2035: Deleting a segment whose objects the bucket has lost', {
       position: from
     })
-    return tables.history.endOf(tables.history.segmentAt(from)!)
+    return tables.tiered.endOf(tables.tiered.segmentAt(from)!)
   }
 
   /** Deletes segments that are not uploaded, as far as the operator's policy allows. */
@@ -160,7 +160,7 @@ export class HistoryRetention {
     let obstacle = cleanFileForcibly
       ? `historyWhenDiskFull is ${rule}`
       : 'cleanFileForciblyEnable is false'
-    const from = tables.history.gapTakesAll ? tables.keptFrom(0) : stored
+    const from = tables.tiered.gapTakesAll ? tables.keptFrom(0) : stored
     for (let count = rule === 'REFUSE_SENDS' ? 0 : starts.length; count > 0; count >>= 1) {
       const { firstIndex: index, firstPosition: position } = starts[count - 1]!
       const lost = await lossesOfTrim(this.#host, { from, early: from, to: position })

@@ -15,9 +15,9 @@ import { TABLES } from '../state/tableList.ts'
 import type { Tables } from '../state/tables.ts'
 import { DiskUsage, type DiskUsageHost, type DiskUsageSettings, ofMajority } from './diskUsage.ts'
 import {
-  HistoryRetention,
-  type HistoryRetentionHost,
-  type HistorySettings
+  TieredRetention,
+  type TieredRetentionHost,
+  type TieredSettings
 } from './historyRetention.ts'
 import { firstHeld } from './holds.ts'
 import type { Trimmer } from './trimmer.ts'
@@ -38,14 +38,14 @@ const STEP_MS = 1_000
  */
 const PINNED_BYTES = 16 * 1024 * 1024
 
-export interface RetentionSettings extends DiskUsageSettings, HistorySettings {
+export interface RetentionSettings extends DiskUsageSettings, TieredSettings {
   fileReservedMs: number
   deleteWhenHours: readonly number[]
   diskMaxUsedPercent: number
   cleanIntervalMs: number
 }
 
-export interface RetentionHost extends DiskUsageHost, HistoryRetentionHost {
+export interface RetentionHost extends DiskUsageHost, TieredRetentionHost {
   readonly tables: Tables
   readonly queues: QueueTable
   readonly lookups: CompactedLookups
@@ -78,14 +78,14 @@ export class Retention {
    */
   #distance = { ms: 0, sinceMs: 0 }
   readonly diskUsage: DiskUsage
-  readonly history: HistoryRetention
+  readonly tiered: TieredRetention
 
   constructor(host: RetentionHost, settings: RetentionSettings) {
     this.#host = host
     this.#settings = settings
     this.#passes = new PeriodicTask(host.clock, () => this.#tryPass())
     this.diskUsage = new DiskUsage(host, settings)
-    this.history = new HistoryRetention(host, settings)
+    this.tiered = new TieredRetention(host, settings)
     const nowMs = host.clock.monotonicMs()
     this.#cleanDueMs = nowMs + settings.cleanIntervalMs
     this.#distance.sinceMs = nowMs
@@ -139,8 +139,7 @@ export class Retention {
     const { node, lookups, tables } = this.#host
     const { fileReservedMs } = this.#settings
     // With tiered storage, held records are read from the bucket.
-    if (!tables.history.isOn && next.firstPosition > firstHeld(tables, node().timeMs()))
-      return false
+    if (!tables.tiered.isOn && next.firstPosition > firstHeld(tables, node().timeMs())) return false
     if (segment.lastTimeMs + fileReservedMs < node().timeMs()) return true
     if (!manual && !this.#areClocksSettled) return false
     const storedMs = await lookups.storeTimeFrom(next.firstIndex)
@@ -180,8 +179,8 @@ export class Retention {
       const { node, tables } = this.#host
       try {
         const isTrimmed = await this.#deleteSegments(manual)
-        if (!tables.history.isOn || !node().ready) return isTrimmed
-        return (await this.history.expire(manual || this.#areClocksSettled)) || isTrimmed
+        if (!tables.tiered.isOn || !node().ready) return isTrimmed
+        return (await this.tiered.expire(manual || this.#areClocksSettled)) || isTrimmed
       } catch (error) {
         if (error instanceof NotLeaderError) return false
         throw error
@@ -199,8 +198,8 @@ export class Retention {
       .filter(({ firstPosition }) => firstPosition >= from)
     const roomFrom = this.#roomFrom()
     const { count, expired } = await this.#countToDrop(segments, manual, roomFrom)
-    if (tables.history.isOn)
-      return await this.history.trim(segments.slice(1, count + 1), roomFrom > from)
+    if (tables.tiered.isOn)
+      return await this.tiered.trim(segments.slice(1, count + 1), roomFrom > from)
     const first = segments[count]
     if (count === 0 || first === undefined) return false
     const { firstIndex: index, firstPosition: position } = first
@@ -225,10 +224,10 @@ export class Retention {
     const { node, tables, hasBucket } = this.#host
     const settings = this.#settings
     // Tiered storage that is configured but not yet started holds back as much as an empty bucket.
-    const stored = tables.history.head?.stored ?? (hasBucket ? 0 : Number.POSITIVE_INFINITY)
+    const stored = tables.tiered.head?.stored ?? (hasBucket ? 0 : Number.POSITIVE_INFINITY)
     const byTime =
       manual ||
-      tables.history.isOn ||
+      tables.tiered.isOn ||
       this.diskUsage.usedPercent > settings.diskMaxUsedPercent ||
       node().status().peers.some(isShortOfRoom) ||
       settings.deleteWhenHours.includes(new Date(this.#host.node().wallMs()).getHours())
@@ -241,7 +240,7 @@ export class Retention {
     // Segments of `count` that can be deleted now.
     let free = 0
     // The limit spreads out deletions that lose messages.
-    const countMax = tables.history.isOn ? segments.length : SEGMENTS_A_PASS
+    const countMax = tables.tiered.isOn ? segments.length : SEGMENTS_A_PASS
     while (count < countMax && count + 1 < segments.length) {
       const segment = segments[count]!
       const next = segments[count + 1]!

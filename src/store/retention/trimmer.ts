@@ -43,7 +43,7 @@ export class Trimmer {
    * The start of tiered storage to which queues and key index were trimmed; null without tiered
    * storage.
    */
-  #historyStart: number | null = null
+  #tieredStart: number | null = null
 
   constructor(host: TrimmerHost) {
     this.#host = host
@@ -51,15 +51,15 @@ export class Trimmer {
 
   /** Starts a trim if one was decided and is not done. One at a time. */
   look(): void {
-    if (this.#host.tables.history.isOn) this.#historyStart ??= -1
+    if (this.#host.tables.tiered.isOn) this.#tieredStart ??= -1
     if (this.#stopped || this.#running !== null) return
-    if (!this.#isDue() && !this.#hasHistoryMoved()) return
+    if (!this.#isDue() && !this.#hasTieredStartMoved()) return
     const { position } = this.#host.tables.trim
     this.#running = this.#run().then(
       () => {
         this.#running = null
         // Another trim may have been decided meanwhile.
-        if (this.#host.tables.trim.position > position || this.#hasHistoryMoved()) this.look()
+        if (this.#host.tables.trim.position > position || this.#hasTieredStartMoved()) this.look()
       },
       (error: unknown) => {
         this.#running = null
@@ -87,9 +87,9 @@ export class Trimmer {
     return position <= node().snapshotFloor || this.#host.mustTrim()
   }
 
-  #hasHistoryMoved(): boolean {
+  #hasTieredStartMoved(): boolean {
     const { tables, machine } = this.#host
-    const trimmed = this.#historyStart
+    const trimmed = this.#tieredStart
     return trimmed !== null && trimmed < tables.keptFrom(0) && !machine.isReplaying
   }
 
@@ -97,7 +97,7 @@ export class Trimmer {
     const { tables, queues, files, index, checkpoints, logger, node } = this.#host
     const { index: firstIndex, position } = tables.trim
     const isDue = this.#isDue()
-    const hasHistory = tables.history.isOn
+    const isTiered = tables.tiered.isOn
     const start = tables.keptFrom(0)
     // Below the new min offsets, pulls find last messages of keys in the state database only.
     if (tables.compacted.unwritten > 0) await checkpoints.sync()
@@ -107,12 +107,12 @@ export class Trimmer {
       // A compacted topic does not use tiered storage: its readers need the last values, which are
       // relocated.
       const isCompacted = tables.compacted.has(queue.topic)
-      if (!isCompacted && start === this.#historyStart) continue
+      if (!isCompacted && start === this.#tieredStart) continue
       if (await this.#moveMin(queue, isCompacted ? position : start)) moved.push(queue)
     }
-    if (start !== this.#historyStart) await this.#settleLight()
+    if (start !== this.#tieredStart) await this.#settleLight()
     const durable = (): Promise<number> => checkpoints.sync().then(() => node().durableIndex)
-    if (isDue && hasHistory && index !== null) await index.saveBefore(firstIndex, position, durable)
+    if (isDue && isTiered && index !== null) await index.saveBefore(firstIndex, position, durable)
     else await checkpoints.sync()
     if (this.#stopped) return
     if (isDue) await node().trimPrefix(firstIndex, position)
@@ -121,7 +121,7 @@ export class Trimmer {
       if (!queue.removed) await files.trim(queue, queue.minOffset)
     }
     await index?.trim(start)
-    this.#historyStart = hasHistory ? start : null
+    this.#tieredStart = isTiered ? start : null
     if (isDue) logger.info('Log trimmed', { firstIndex, position, queues: moved.length })
   }
 

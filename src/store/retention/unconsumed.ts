@@ -36,7 +36,7 @@ export async function lossesOfTrim(host: CountingHost, range: TrimRange): Promis
   const { clock, lookups, readable } = host
   const losses: Loss[] = []
   const deleted = new Map<string, number>()
-  const isOfHistory = range.from < host.tables.trim.position
+  const isTiered = range.from < host.tables.trim.position
   let looked = 0
   for (const { topic, name, queueId, readers: all, isLight } of queuesOf(host, null)) {
     if (++looked % QUEUES_A_TURN === 0) await endOfTurn(clock)
@@ -51,7 +51,7 @@ export async function lossesOfTrim(host: CountingHost, range: TrimRange): Promis
     // The trim before this one may not have moved the queue's start yet.
     const known = await lookups.offsetAt(queue, range.from)
     // Units that are not built yet belong to the oldest part of tiered storage.
-    const from = known === queue.builtOffset && isOfHistory ? queue.minOffset : known
+    const from = known === queue.builtOffset && isTiered ? queue.minOffset : known
     const early = await lookups.offsetAt(queue, range.early)
     deleted.set(name, (deleted.get(name) ?? 0) + count(from, to))
     const readers = all === null ? null : await atCursors(host, name, queue, all)

@@ -1,7 +1,7 @@
 import { compactionTable } from '../compacted/table.ts'
 import { delayTable } from '../delays/table.ts'
 import { epochTable, topicEpochTable } from '../epochs/table.ts'
-import { historyTable } from '../history/table.ts'
+import { tieredTable } from '../history/table.ts'
 import { keyedTable } from '../keyed/table.ts'
 import { lightTable } from '../light/table.ts'
 import { lockTable } from '../locks/table.ts'
@@ -26,7 +26,7 @@ export const TABLES = [
   trimTable,
   epochTable,
   topicEpochTable,
-  historyTable,
+  tieredTable,
   lightTable,
   lockTable,
   transactionTable,

@@ -1,5 +1,5 @@
 /** The start of the log, as decided by the group. */
-import type { HistoryTable } from '../history/history.ts'
+import type { TieredTable } from '../history/history.ts'
 import { command, type Dispatcher, type Table } from './table.ts'
 
 /** Index and position of the log's first entry. */
@@ -17,7 +17,7 @@ export interface TrimView {
 
 export interface Needs extends Dispatcher {
   trim: LogStart
-  readonly history: HistoryTable
+  readonly tiered: TieredTable
 }
 
 /** `makesGap` allows trimming beyond what is uploaded to tiered storage. */
@@ -31,16 +31,16 @@ export function oldestReadable(tables: Dispatcher): number {
 }
 
 function trimPrefix(tables: Needs, { index, position, makesGap }: Trim): boolean {
-  const { history } = tables
+  const { tiered } = tables
   if (position <= tables.trim.position) return false
-  const isStored = position <= history.storedUntil
+  const isStored = position <= tiered.storedUntil
   // R-H2: the leader may have decided before tiered storage was started.
-  if (history.isOn && !isStored && makesGap !== true) return false
+  if (tiered.isOn && !isStored && makesGap !== true) return false
   // Check again here: a message may have been pinned after the leader decided on the trim.
   if (position > Math.min(...tables.collect('oldestOnDisk'))) return false
   if (!isStored && position > oldestReadable(tables)) return false
   tables.trim = { index, position }
-  history.skipTo(position)
+  tiered.skipTo(position)
   tables.notify('trimmed')
   return true
 }
@@ -50,14 +50,14 @@ export const trimTable = {
   view: (tables): TrimView => ({
     trim: tables.trim,
     keptFrom: position =>
-      Math.min(tables.history.storedFrom(position), Math.max(position, tables.trim.position))
+      Math.min(tables.tiered.storedFrom(position), Math.max(position, tables.trim.position))
   }),
   commands: {
     /** Moves the log's start to entry `index` at byte `position`. Proposed by the store itself. */
     trimPrefix: command({ number: 13, apply: trimPrefix })
   },
   invariants: {
-    'uploads continue within the log': ({ history, trim }) =>
-      history.head === null || history.head.stored >= trim.position
+    'uploads continue within the log': ({ tiered, trim }) =>
+      tiered.head === null || tiered.head.stored >= trim.position
   }
 } satisfies Table<Needs>

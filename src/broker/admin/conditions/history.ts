@@ -9,24 +9,24 @@ const LAGGING_MS = 900_000
 /** Returns the bytes of the log that are not uploaded yet, including the active segment. */
 export function unstoredBytes(store: Store): number {
   const { logStartPosition, logEndPosition } = store.runtime()
-  return Math.max(0, logEndPosition - (store.tables.history.head?.stored ?? logStartPosition))
+  return Math.max(0, logEndPosition - (store.tables.tiered.head?.stored ?? logStartPosition))
 }
 
 export function uploadLag(store: Store): string | null {
-  const { behindMs = 0, uploadProblem = null } = store.history.status ?? {}
+  const { behindMs = 0, uploadProblem = null } = store.tiered.status ?? {}
   if (behindMs < (uploadProblem === null ? LAGGING_MS : FAILING_MS)) return null
   const lag = `${Math.ceil(unstoredBytes(store) / MIB)} MiB, for ${Math.floor(behindMs / 1000)} s`
   return `${lag}: ${uploadProblem ?? 'the upload is slower than the log grows'}`
 }
 
 export function bucketProblem(store: Store): string | null {
-  const { status } = store.history
-  if (status === null) return store.tables.history.isOn ? NO_BUCKET : null
+  const { status } = store.tiered
+  if (status === null) return store.tables.tiered.isOn ? NO_BUCKET : null
   return status.readProblem ?? status.removalProblem
 }
 
 export function indexingLeft(store: Store): string | null {
-  const { unindexedBytes, status } = store.history
+  const { unindexedBytes, status } = store.tiered
   if (unindexedBytes === 0) return null
   const problem = status?.indexProblem ?? null
   return `${Math.ceil(unindexedBytes / MIB)} MiB are left${problem === null ? '' : `: ${problem}`}`

@@ -104,7 +104,7 @@ export const conditions: readonly Condition[] = [
     severity: 'critical',
     says: 'Segments that are not uploaded to tiered storage fill the disks, so sends will be rejected',
     ofGroup: true,
-    find: ({ store }) => store.history.obstacle
+    find: ({ store }) => store.tiered.obstacle
   },
   {
     code: 'LMQ4008',
@@ -126,7 +126,7 @@ export const conditions: readonly Condition[] = [
     name: 'historyStoreUnfit',
     severity: 'warning',
     says: 'The object store for tiered storage has not passed the probe, so this member uploads nothing',
-    find: ({ store }) => store.history.status?.probeProblem ?? null
+    find: ({ store }) => store.tiered.status?.probeProblem ?? null
   },
   {
     code: 'LMQ4011',
@@ -134,7 +134,7 @@ export const conditions: readonly Condition[] = [
     severity: 'critical',
     says: 'Objects in tiered storage are missing or damaged',
     ofGroup: true,
-    find: ({ store }) => store.history.status?.lostObjects ?? null
+    find: ({ store }) => store.tiered.status?.lostObjects ?? null
   },
   {
     code: 'LMQ4012',

@@ -3,10 +3,10 @@ import type { Families } from '../../core/families.ts'
 import { unstoredBytes } from '../conditions/index.ts'
 
 /** Adds the state of tiered storage, if the group uses it. */
-export function historyMetrics({ store }: CoreContext, families: Families): void {
-  const { head, segments } = store.tables.history
+export function tieredMetrics({ store }: CoreContext, families: Families): void {
+  const { head, segments } = store.tables.tiered
   if (head === null) return
-  const { status, unindexedBytes } = store.history
+  const { status, unindexedBytes } = store.tiered
   const gauge = (name: string, help: string, value: number): void =>
     families.gauge(`ledgermq_history_${name}`, help, value)
   gauge('bytes', 'Sealed segments in the bucket', segments.length * head.segmentBytes)

@@ -3,7 +3,7 @@ import type { ConsumeContext } from '../../consume/context.ts'
 import type { Feature } from '../../core/feature.ts'
 import { clientMetrics } from './clients.ts'
 import { conditionMetrics, lossMetrics } from './conditions.ts'
-import { historyMetrics } from './history.ts'
+import { tieredMetrics } from './history.ts'
 import { lagMetrics } from './lag.ts'
 import { limitMetrics } from './limits.ts'
 import { messageMetrics } from './messages.ts'
@@ -24,7 +24,7 @@ export function brokerMetrics(broker: ClusterContext & ConsumeContext): Feature 
       clientMetrics(broker, families)
       limitMetrics(broker, families)
       lossMetrics(broker, families)
-      historyMetrics(broker, families)
+      tieredMetrics(broker, families)
       await conditionMetrics(broker, families)
       await raftMetrics(broker, families)
       await stateMetrics(broker, families)

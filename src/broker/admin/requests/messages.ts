@@ -56,7 +56,7 @@ const queryMessage: Handler<MetadataContext> = {
       maxMessages: Math.max(1, Math.min(wanted, maxMsgsNumBatch)),
       beginTimestamp: requiredLong(fields, 'beginTimestamp'),
       endTimestamp: requiredLong(fields, 'endTimestamp'),
-      withHistory: true
+      includeTiered: true
     })
     const position = {
       indexLastUpdateTimestamp: String(found.lastUpdateTimestamp),

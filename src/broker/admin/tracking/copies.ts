@@ -53,7 +53,7 @@ export class CopyReader {
   #bytes = 0
   /** Whether all searches so far returned complete results. */
   isComplete: boolean = true
-  #historyFailure: string | null = null
+  #tieredFailure: string | null = null
 
   constructor({ store, platform }: Pick<CoreContext, 'store' | 'platform'>) {
     this.#pace = new Pace(platform.clock)
@@ -72,7 +72,7 @@ export class CopyReader {
 
   /** The reason why messages in tiered storage may be missing, or null. */
   get problem(): string | null {
-    return this.#historyFailure ?? (this.#store.history.unindexedBytes > 0 ? NOT_INDEXED : null)
+    return this.#tieredFailure ?? (this.#store.tiered.unindexedBytes > 0 ? NOT_INDEXED : null)
   }
 
   /** Resolves to null if no message can be read at the position. */
@@ -91,9 +91,9 @@ export class CopyReader {
   async #bytesAt(position: number): Promise<Buffer | null> {
     const { lookups, raft } = this.#store
     // Each failing read of the bucket may take seconds.
-    if (this.#historyFailure !== null && position < raft.log.startPosition) return null
+    if (this.#tieredFailure !== null && position < raft.log.startPosition) return null
     return await lookups.namedMessage(position).catch((error: unknown) => {
-      this.#historyFailure = reasonOf(error)
+      this.#tieredFailure = reasonOf(error)
       return null
     })
   }
@@ -103,7 +103,7 @@ export class CopyReader {
     await this.#pace.step(STEPS_OF_SEARCH)
     const positions = await this.#store.lookups.positionsOfKey(topic, key, max + 1)
     if (positions === null || positions.length > max) this.isComplete = false
-    if (this.#store.history.unindexedBytes > 0) this.isComplete = false
+    if (this.#store.tiered.unindexedBytes > 0) this.isComplete = false
     const copies: Copy[] = []
     for (const position of positions?.slice(0, max) ?? []) {
       const copy = await this.at(position)

@@ -70,8 +70,8 @@ export class LiteExpiry {
     await this.#endSilent()
     const { store } = this.#broker
     const lives = this.#lives()
-    const { history, trim } = store.tables
-    const offloaded = history.segments.findLast(each => each.firstPosition < trim.position)
+    const { tiered, trim } = store.tables
+    const offloaded = tiered.segments.findLast(each => each.firstPosition < trim.position)
     let drops: { name: string; maxOffset: number }[] = []
     const lost: Loss[] = []
     let looked = 0

@@ -28,9 +28,9 @@ async function* copiesBefore(
   { store, storeHost }: CoreContext,
   before: number
 ): AsyncGenerator<MessageInput> {
-  const { pops, history, trim } = store.tables
+  const { pops, tiered, trim } = store.tables
   // Messages in tiered storage block only its expiry, not local retention.
-  const from = history.isOn && before > trim.position ? trim.position : 0
+  const from = tiered.isOn && before > trim.position ? trim.position : 0
   const inTheWay = [...pops.all()]
     .filter(({ oldestPosition }) => oldestPosition >= from && oldestPosition < before)
     .flatMap(checkpoint => checkpoint.remainingOffsets().map(offset => ({ checkpoint, offset })))
