@@ -228,7 +228,7 @@ export class Broker implements AdminContext {
    */
   stop(leaves?: () => Promise<boolean>): Promise<void> {
     if (this.#stopping !== null) {
-      this.member.hurry()
+      this.member.expedite()
       return this.#stopping
     }
     this.#stopping = this.#stop(leaves)

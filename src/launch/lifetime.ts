@@ -19,7 +19,7 @@ const SIGNALS = ['SIGTERM', 'SIGINT']
 
 export const STOP_LIMIT_MS = 30_000
 /** Timeout for a stop after a second signal, ms. */
-const HURRY_MS = 10_000
+const EXPEDITED_STOP_MS = 10_000
 
 /**
  * Runs a program. An exception is printed as one line on stderr, and the program exits with
@@ -108,7 +108,7 @@ export async function serve(
       endLogged(0)
       return
     }
-    const limitMs = signals === 1 ? (service.stopLimitMs ?? STOP_LIMIT_MS) : HURRY_MS
+    const limitMs = signals === 1 ? (service.stopLimitMs ?? STOP_LIMIT_MS) : EXPEDITED_STOP_MS
     clock.after(limitMs, () => fail('The graceful stop timed out: exiting without it.', 1))
     service.stop().then(() => endLogged(0), failed('LMQ7006: Stop failed', 1))
   }

@@ -29,22 +29,22 @@ export type HandoverOutcome = 'moved' | 'alone' | 'hurried'
 export class Handover {
   readonly #broker: Needs
   readonly #forwarder: Forwarder
-  readonly #hurry: Promise<void>
-  #resolveHurry: () => void = () => {}
+  readonly #expedition: Promise<void>
+  #resolveExpedition: () => void = () => {}
   #hurried: boolean = false
 
   constructor(broker: Needs, forwarder: Forwarder) {
     this.#broker = broker
     this.#forwarder = forwarder
-    this.#hurry = new Promise(resolve => {
-      this.#resolveHurry = resolve
+    this.#expedition = new Promise(resolve => {
+      this.#resolveExpedition = resolve
     })
   }
 
   /** Ends all waits: stop() was called twice. */
-  hurry(): void {
+  expedite(): void {
     this.#hurried = true
-    this.#resolveHurry()
+    this.#resolveExpedition()
   }
 
   async run(): Promise<HandoverOutcome> {
@@ -90,7 +90,7 @@ export class Handover {
         if (clock.monotonicMs() >= untilMs || !this.#hasClients()) resolve()
       })
     })
-    await Promise.race([this.#hurry, gone])
+    await Promise.race([this.#expedition, gone])
     ;(looking as Timer | null)?.cancel()
   }
 

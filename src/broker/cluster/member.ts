@@ -287,8 +287,8 @@ export class Member {
   }
 
   /** Ends the waits of `handOver`. */
-  hurry(): void {
-    this.#handover?.hurry()
+  expedite(): void {
+    this.#handover?.expedite()
   }
 
   /** Stops the server and the store, after `handOver`. */

@@ -3,7 +3,7 @@ import type { AppendMessage } from '../core/index.ts'
 
 /** Under continuous load, the next entry arrives sooner than this. */
 const WAIT_MS = 2
-const HURRY_MS = 1_000
+const EXPEDITE_MS = 1_000
 
 interface News {
   readonly message: AppendMessage
@@ -20,7 +20,7 @@ export class CommitNotices {
   readonly #send: (to: string, message: AppendMessage) => void
   readonly #waiting = new Map<string, News>()
   #timer: Timer | null = null
-  #hurryUntilMs = 0
+  #expediteUntilMs = 0
 
   /** `send` is called for notices that no append has replaced in time. */
   constructor(clock: Clock, send: (to: string, message: AppendMessage) => void) {
@@ -31,15 +31,15 @@ export class CommitNotices {
   /** Returns false if the notice must be sent now. */
   keeps(to: string, message: AppendMessage): boolean {
     const nowMs = this.#clock.monotonicMs()
-    if (nowMs < this.#hurryUntilMs) return false
+    if (nowMs < this.#expediteUntilMs) return false
     this.#waiting.set(to, { message, sinceMs: nowMs })
     this.#timer ??= this.#clock.after(WAIT_MS, this.#look)
     return true
   }
 
   /** Sends all notices without delay for a while. */
-  hurry(): void {
-    this.#hurryUntilMs = this.#clock.monotonicMs() + HURRY_MS
+  expedite(): void {
+    this.#expediteUntilMs = this.#clock.monotonicMs() + EXPEDITE_MS
   }
 
   /** Drops the notice, because an append has superseded it. */

@@ -296,7 +296,7 @@ export class Driver {
 
   judgeHello(hello: Hello): HandshakeRefusal | null {
     const refusal = this.#judgeOrigin(hello) ?? this.handshakes.judgeHello(hello)
-    if (refusal === null) this.transport.hurry(hello.nodeId)
+    if (refusal === null) this.transport.reconnectNow(hello.nodeId)
     return refusal
   }
 
@@ -319,7 +319,7 @@ export class Driver {
   }
 
   inboundDown(peer: string): void {
-    this.transport.hurry(peer)
+    this.transport.reconnectNow(peer)
   }
 
   refusedBy(peer: string, { code, remark }: HandshakeRefusal): void {

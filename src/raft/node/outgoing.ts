@@ -63,8 +63,8 @@ export class Outgoing {
     this.#transport.send(to, message, entries)
   }
 
-  hurryNotices(): void {
-    this.#news.hurry()
+  expediteNotices(): void {
+    this.#news.expedite()
   }
 
   stop(): void {

@@ -184,7 +184,7 @@ export class PeerStream {
   }
 
   /** Connects at once instead of after the backoff, because something has changed. */
-  hurry(): void {
+  reconnectNow(): void {
     if (this.#state.kind !== 'waiting') return
     this.#state.timer.cancel()
     this.#connect()
@@ -210,7 +210,7 @@ export class PeerStream {
     this.#logger.info(`Address of ${this.#id} changed`, {
       addresses: addresses.map(({ host, port }) => `${host}:${port}`).join(' ')
     })
-    this.hurry()
+    this.reconnectNow()
   }
 
   keepOnly(keeps: (hello: Hello) => boolean): void {

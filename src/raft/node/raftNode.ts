@@ -254,7 +254,7 @@ export class Node implements RaftNode {
   }
 
   followersAreAsked(): void {
-    this.#driver.outgoing.hurryNotices()
+    this.#driver.outgoing.expediteNotices()
   }
 
   changeMembership(change: MembershipChange): Promise<ChangeResult> {

@@ -129,8 +129,8 @@ export class Transport {
    * Connects to a peer immediately instead of after the backoff, because it connected to this node
    * or was lost.
    */
-  hurry(peerId: string): void {
-    this.#streams.get(peerId)?.hurry()
+  reconnectNow(peerId: string): void {
+    this.#streams.get(peerId)?.reconnectNow()
   }
 
   /** Sends requests on the own stream and replies on the peer's. Discarded without a connection. */

@@ -46,7 +46,7 @@ t.test('a commit notice waits to piggyback on an append', async t => {
   clock.advance(10)
   t.same(sent, ['n2 7', 'n1 21'], 'the newest is enough')
 
-  waiting.hurry()
+  waiting.expedite()
   t.notOk(waiting.keeps('n1', news(22)), 'not where followers are asked')
   clock.advance(1_000)
   t.ok(waiting.keeps('n1', news(22)))
