@@ -267,7 +267,7 @@ t.test('a history is written as OpenChaos writes it', async t => {
 })
 
 /** A checked cluster with one fault and this history. */
-function judged(events: readonly HistoryEvent[], complaints: string[] = []): Episode {
+function evaluated(events: readonly HistoryEvent[], complaints: string[] = []): Episode {
   const history = [...events, fault(5, 'start'), fault(60, 'healed'), fault(70, 'end')]
   return {
     number: 1,
@@ -283,7 +283,7 @@ function judged(events: readonly HistoryEvent[], complaints: string[] = []): Epi
 }
 
 t.test('the table has each kind of fault, its gaps and the sums', async t => {
-  const text = summaryLines([judged(good), judged(good)]).join('\n')
+  const text = summaryLines([evaluated(good), evaluated(good)]).join('\n')
   t.match(text, /\| kill \| 2 \| 0 \| 0\.04 s \| 0\.04 s \| 0\.04 s \|/)
   t.match(text, /2 faults in 2 clusters, 6 sends, 6 acknowledged, 0 lost or changed/)
 })
@@ -293,10 +293,10 @@ t.test(
   async t => {
     const directory = t.testdir()
     const tap = join(directory, 'tap')
-    await writeTap(tap, [judged(good)], 7, null)
+    await writeTap(tap, [evaluated(good)], 7, null)
     t.notMatch(readFileSync(tap, 'utf8'), /^not ok/m)
     t.match(readFileSync(tap, 'utf8'), /^ok 1 - chaos seed 7: kill of n0, 45 ms[\s\S]*^1\.\.3$/m)
-    const bad = judged([...sends, ...stored.slice(0, 2)], ['kill of n0: not whole'])
+    const bad = evaluated([...sends, ...stored.slice(0, 2)], ['kill of n0: not whole'])
     await writeTap(tap, [bad], 7, 'the run ended early')
     const lines = readFileSync(tap, 'utf8').split('\n')
     const failed = lines.filter(line => line.startsWith('not ok')).join('\n')

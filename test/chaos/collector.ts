@@ -51,7 +51,7 @@ bus.serve<CollectorRequest>(Subject.collector, async request => {
   output?.end()
   if (output !== null) await finished(output)
   output = null
-  return judge(file)
+  return evaluate(file)
 })
 
 async function complete(batches: Record<string, number>): Promise<void> {
@@ -68,7 +68,7 @@ async function complete(batches: Record<string, number>): Promise<void> {
   }
 }
 
-function judge(history: string): Judgement {
+function evaluate(history: string): Judgement {
   const events = readHistory(history)
   const acknowledged = events.filter(event => event.op === 'send' && event.kind === 'ok')
   const firstMs = events.find(event => event.op === 'send')?.at ?? 0

@@ -2,7 +2,7 @@ import process from 'node:process'
 import t from 'tap'
 import { thorough } from '../helpers/needs.ts'
 import { FuzzRun } from './fuzzRun.ts'
-import { judge } from './judge.ts'
+import { evaluate } from './judge.ts'
 
 /** A fixed share of the tests' time, the same requests each time; `npm run fuzz` draws others, for as long as one likes. */
 const SECONDS = 3
@@ -23,6 +23,6 @@ t.test(
     t.comment(
       `${findings.requests} requests, ${findings.answers} answers, ${findings.noises} noises; ${health.sent} messages sent and read beside them`
     )
-    t.strictSame(judge(report), [])
+    t.strictSame(evaluate(report), [])
   }
 )

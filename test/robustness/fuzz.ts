@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import process from 'node:process'
 import { parseArgs } from 'node:util'
 import { FuzzRun } from './fuzzRun.ts'
-import { judge } from './judge.ts'
+import { evaluate } from './judge.ts'
 
 /**
  * `node build/test/robustness/fuzz.js [--seconds N] [--seed S] [--members 1|3]`: fuzzes a name server and a group of three
@@ -39,7 +39,7 @@ try {
     `well-behaved client: ${health.sent} sent, ${health.received} received, send ms p50 ${health.send.p50.toFixed(1)} p99 ${health.send.p99.toFixed(1)} max ${health.send.max.toFixed(1)}`
   )
   console.log(`warnings:\n${end.warnings.join('\n')}`)
-  const complaints = judge(report)
+  const complaints = evaluate(report)
   console.log(complaints.length === 0 ? 'nothing to complain about' : complaints.join('\n'))
   process.exitCode = complaints.length === 0 ? 0 : 1
 } finally {

@@ -15,7 +15,7 @@ const WARN_LINES_PER_SECOND_MAX = 60
 const LOG_BYTES_PER_LINE_MAX = 2_000
 
 /** Returns the failures of a run as sentences; empty if there are none. */
-export function judge({ findings, health, warm, end, seconds }: FuzzReport): string[] {
+export function evaluate({ findings, health, warm, end, seconds }: FuzzReport): string[] {
   const complaints = [...findings.complaints, ...health.complaints]
   const { lines, logBytes } = end
   if (end.errors.length > 0) complaints.push(`log lines of level error: ${end.errors.join('\n')}`)

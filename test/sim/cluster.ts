@@ -6,7 +6,7 @@ import { openRaft } from '../../src/raft/index.ts'
 import { Archive } from './archive.ts'
 import { SimBucket } from './bucket.ts'
 import type { Dice } from './dice.ts'
-import { Judge } from './judge.ts'
+import { Evaluate } from './judge.ts'
 import { Machine, type SimProcess } from './machine.ts'
 import { SimNetwork } from './network.ts'
 import { mayTrim, type Plan } from './plan.ts'
@@ -27,7 +27,7 @@ export class SimCluster {
   readonly plan: Plan
   readonly scheduler = new Scheduler()
   readonly network: SimNetwork
-  readonly judge: Judge
+  readonly judge: Evaluate
   /** null: nothing goes from the log. */
   readonly archive: Archive | null
   /** null if the group has no tiered storage. */
@@ -77,7 +77,7 @@ export class SimCluster {
     this.spares = plan.faults.has('members')
       ? [3, 4].map(i => machine(`n${i}`, `10.0.0.${10 + i}`))
       : []
-    this.judge = new Judge({
+    this.judge = new Evaluate({
       archive: this.archive,
       syncFlush: plan.syncFlush,
       membersChange: plan.faults.has('members'),

@@ -49,7 +49,7 @@ interface Member {
   recovering: boolean
 }
 
-export interface JudgeOptions {
+export interface EvaluateOptions {
   readonly syncFlush: boolean
   readonly segmentBytes: number
   readonly logDirectory: string
@@ -63,8 +63,8 @@ export interface JudgeOptions {
  * Watches the brokers' logs and state: what is applied anywhere is one sequence for ever, on a majority of
  * disks when it is first applied, and leads to the same state on all of them.
  */
-export class Judge {
-  readonly #o: JudgeOptions
+export class Evaluate {
+  readonly #o: EvaluateOptions
   readonly #members = new Map<string, Member>()
   readonly #committed: Committed[] = []
   readonly #leaders = new Map<number, string>()
@@ -77,7 +77,7 @@ export class Judge {
   statesCompared = 0
   electionsWon = 0
 
-  constructor(options: JudgeOptions) {
+  constructor(options: EvaluateOptions) {
     this.#o = options
   }
 

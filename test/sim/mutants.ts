@@ -87,7 +87,7 @@ async function hunt(build: string, mutant: Mutant, seeds: string): Promise<Verdi
 /** Test files that have passed without a planted bug. */
 const passing = new Set<string>()
 
-async function judge(mutant: Mutant, seeds: string): Promise<Verdict> {
+async function evaluate(mutant: Mutant, seeds: string): Promise<Verdict> {
   const stale = plant(mutant)
   if (stale !== null) return { kind: 'broken', report: stale, seed: null }
   const verdict = await hunt(COPY, mutant, seeds)
@@ -120,7 +120,7 @@ const rows: string[] = []
 for (const mutant of MUTANTS) {
   if (chosen !== undefined && !chosen.includes(mutant.id)) continue
   const seeds = mutant.by === 'core' ? values['core-seeds'] : values.seeds
-  const verdict = await judge(mutant, seeds)
+  const verdict = await evaluate(mutant, seeds)
   if (verdict.kind !== 'found') missed.push(mutant.id)
   rows.push(rowOf(mutant, seeds, verdict))
   console.log(rows.at(-1))

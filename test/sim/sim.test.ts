@@ -7,7 +7,7 @@ import type { RaftNode } from '../../src/raft/index.ts'
 import { thorough } from '../helpers/needs.ts'
 import { Campaign } from './campaign.ts'
 import { guardGlobals } from './guard.ts'
-import { Judge } from './judge.ts'
+import { Evaluate } from './judge.ts'
 import type { Machine } from './machine.ts'
 import { MUTANTS } from './mutantList.ts'
 import { NOTHING_WANTED, type Plan } from './plan.ts'
@@ -195,7 +195,7 @@ t.test('messages lost to small disks are reported to the operator', async t => {
 })
 
 t.test("a log's disk contents are queried from the last process that had it", t => {
-  const { judge, machine, violations } = judgeOfOne()
+  const { judge, machine, violations } = evaluateOfOne()
   const process = (starts: number, ends: number, stopReason: string | null): void => {
     let status = { lastIndex: starts, durableIndex: starts, stopReason: null as string | null }
     const node = { term: 1, status: () => ({ ...status, trouble: null, commitIndex: 0 }) }
@@ -216,7 +216,7 @@ t.test("a log's disk contents are queried from the last process that had it", t 
 })
 
 t.test('a member that recovered before the power went is not asked to recover still', t => {
-  const { judge, machine, violations } = judgeOfOne()
+  const { judge, machine, violations } = evaluateOfOne()
   const process = (starts: string | null, ends: string | null): void => {
     let trouble = starts
     const status = { lastIndex: 9, durableIndex: 9, stopReason: null, commitIndex: 0 }
@@ -297,9 +297,9 @@ t.test('nothing that was acknowledged is lost in a share of disturbed clusters',
 })
 
 /** A judge of a group of one machine, `n0`. */
-function judgeOfOne(): { judge: Judge; machine: Machine; violations: string[] } {
+function evaluateOfOne(): { judge: Evaluate; machine: Machine; violations: string[] } {
   const violations: string[] = []
-  const judge = new Judge({
+  const evaluate = new Evaluate({
     syncFlush: false,
     segmentBytes: 65_536,
     logDirectory: '/log',
@@ -309,6 +309,6 @@ function judgeOfOne(): { judge: Judge; machine: Machine; violations: string[] } 
     violation: text => violations.push(text)
   })
   const machine = { name: 'n0' } as Machine
-  judge.add(machine)
-  return { judge, machine, violations }
+  evaluate.add(machine)
+  return { judge: evaluate, machine, violations }
 }

@@ -203,7 +203,7 @@ export class Story {
     if (lossless) this.gone = workload.unconsumed(trimmed)
     await this.#faults.disks.judge(this.gone)
     await this.#compareUnits()
-    if (history !== null) await this.#judgeHistory(history)
+    if (history !== null) await this.#evaluateHistory(history)
   }
 
   /** Waits until all members have the group's state, and have indexed its tiered storage. */
@@ -214,7 +214,7 @@ export class Story {
     })
   }
 
-  async #judgeHistory(history: HistoryEvaluate): Promise<void> {
+  async #evaluateHistory(history: HistoryEvaluate): Promise<void> {
     await this.#indexed()
     const stores = this.#memberStores()!
     await this.#until('the history has a point', () => stores[0]!.tables.tiered.head?.point != null)

@@ -99,7 +99,11 @@ async function checkGroup(
     status = await statusOfGroup(context, group)
   } catch (error) {
     if (!(error instanceof NoStatusError)) throw error
-    return judgeWithoutStatus(group, error, await checkBrokers(context, group.addresses.values()))
+    return evaluateWithoutStatus(
+      group,
+      error,
+      await checkBrokers(context, group.addresses.values())
+    )
   }
   const { leaderId, leaderless, trouble, members, selfId } = status
   const reached = members.filter(({ connected }) => connected).map(({ brokerAddr }) => brokerAddr)
@@ -150,7 +154,7 @@ function strangers({ brokerName, addresses }: BrokerData, status: RaftStatus): F
 }
 
 /** Evaluates a group in which no broker reports a Raft status. */
-function judgeWithoutStatus(
+function evaluateWithoutStatus(
   { brokerName, addresses }: BrokerData,
   { failures, message }: NoStatusError,
   findings: readonly Finding[]

@@ -56,10 +56,13 @@ async function writeAll(context: CommandContext, broker: string, group: string):
       context.warn(`${clientId}: ${reasonOf(error)}`)
     }
   }
-  if (found.size > 0) judge(context, found)
+  if (found.size > 0) printAnalysis(context, found)
 }
 
-function judge(context: CommandContext, found: ReadonlyMap<string, ConsumerRunningInfo>): void {
+function printAnalysis(
+  context: CommandContext,
+  found: ReadonlyMap<string, ConsumerRunningInfo>
+): void {
   const nowMs = context.platform.clock.wallMs()
   if (!haveSameSubscriptions(found, nowMs)) {
     context.print('%n%nWARN: Different subscription in the same group of consumer!!!%n')

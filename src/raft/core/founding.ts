@@ -12,7 +12,7 @@ import { type HelloFacts, type Member, type NodeId, RefuseCode } from './types.t
  * Processes a Hello or HelloReply. Returns false if it is rejected; an effect contains the reason.
  */
 export function helloSeen(s: RaftState, peer: NodeId, hello: HelloFacts): boolean {
-  const code = judge(s, peer, hello)
+  const code = checkHello(s, peer, hello)
   if (code !== RefuseCode.none) {
     const remark = remarkFor(s, code, hello)
     s.emit({ kind: 'refuseHello', peer, code, remark })
@@ -45,7 +45,7 @@ export function linkOf(s: RaftState, peer: NodeId): PeerLink {
   return link
 }
 
-function judge(s: RaftState, peer: NodeId, hello: HelloFacts): RefuseCode {
+function checkHello(s: RaftState, peer: NodeId, hello: HelloFacts): RefuseCode {
   if (peer !== hello.nodeId || peer === s.selfId) return RefuseCode.self
   if (s.clusterId !== '' && hello.clusterId !== '' && hello.clusterId !== s.clusterId)
     return RefuseCode.clusterId

@@ -29,7 +29,7 @@ export function changeMembership(s: RaftState, requestId: number, change: Member
   const { role } = s
   const verdict =
     role.kind === 'leader'
-      ? (notNow(s, role) ?? judge(s, role, change))
+      ? (notNow(s, role) ?? evaluate(s, role, change))
       : { refusal: 'notLeader' as const, text: 'this node is not the leader' }
   if (role.kind !== 'leader' || 'refusal' in verdict || verdict.members === null) {
     const refusal = 'refusal' in verdict ? verdict.refusal : null
@@ -64,14 +64,14 @@ function notNow(s: RaftState, role: LeaderRole): Refused | null {
   return null
 }
 
-function judge(s: RaftState, role: LeaderRole, change: MembershipChange): Refused | Accepted {
+function evaluate(s: RaftState, role: LeaderRole, change: MembershipChange): Refused | Accepted {
   switch (change.op) {
     case 'add':
-      return judgeAdd(s, role, change)
+      return evaluateAdd(s, role, change)
     case 'remove':
-      return judgeRemove(s, role, change.id)
+      return evaluateRemove(s, role, change.id)
     case 'update':
-      return judgeUpdate(s, role, change)
+      return evaluateUpdate(s, role, change)
   }
 }
 
@@ -85,7 +85,7 @@ function isActive(s: RaftState, role: LeaderRole, member: Member): boolean {
   return p?.linked === true && p.sinceContactTicks < s.ticks.election
 }
 
-function judgeAdd(
+function evaluateAdd(
   s: RaftState,
   role: LeaderRole,
   change: Extract<MembershipChange, { op: 'add' }>
@@ -147,7 +147,7 @@ function withLearner(
   return [...others, learner]
 }
 
-function judgeRemove(s: RaftState, role: LeaderRole, id: NodeId): Refused | Accepted {
+function evaluateRemove(s: RaftState, role: LeaderRole, id: NodeId): Refused | Accepted {
   const known = membersOf(s, id)
   if (known.length === 0)
     return {
@@ -182,7 +182,7 @@ function mayDrop(s: RaftState, role: LeaderRole, id: NodeId): boolean {
 }
 
 /** A priority below 0 demotes a voter, under the same conditions as its removal. */
-function judgeUpdate(
+function evaluateUpdate(
   s: RaftState,
   role: LeaderRole,
   change: Extract<MembershipChange, { op: 'update' }>
@@ -192,7 +192,7 @@ function judgeUpdate(
     return { refusal: 'unknownMember', text: `${id} is not a member of the group` }
   const demotes = (change.priority ?? 0) < 0 && s.voters.some(voter => voter.id === id)
   if (demotes) {
-    const removal = judgeRemove(s, role, id)
+    const removal = evaluateRemove(s, role, id)
     if ('refusal' in removal) return removal
     if (membersOf(s, id).length > 1)
       return { refusal: 'pending', text: `${id} is replacing its disk: try again afterwards` }

@@ -131,7 +131,7 @@ export function campaignTick(s: RaftState, role: CampaignRole, count: number): v
 
 export function receiveVote(s: RaftState, from: NodeId, m: VoteMessage): void {
   if (m.candidateId !== from) return
-  const reason = judge(s, m)
+  const reason = evaluateVote(s, m)
   if (reason !== VoteReason.none) {
     replyToVote(s, from, m, reason)
     return
@@ -147,7 +147,7 @@ export function receiveVote(s: RaftState, from: NodeId, m: VoteMessage): void {
   replyToVote(s, from, m, reason)
 }
 
-function judge(s: RaftState, m: VoteMessage): VoteReason {
+function evaluateVote(s: RaftState, m: VoteMessage): VoteReason {
   // R-D7: a candidate with an entry belongs to the group that exists, and its log names the voters.
   if (s.configuration === null && m.lastIndex === 0) return VoteReason.notBootstrapped
   if (!mayBeVoter(s, m)) return VoteReason.unknownCandidate
@@ -156,7 +156,7 @@ function judge(s: RaftState, m: VoteMessage): VoteReason {
   if (!m.force && s.activeLeaderId !== null) return VoteReason.hearsLeader
   if (!m.pre && m.term > s.term) becomeFollower(s, m.term, null)
   if (!m.pre && s.vote !== null && s.vote !== m.candidateId) return VoteReason.votedForAnother
-  return judgeLog(s, m)
+  return evaluateLog(s, m)
 }
 
 /**
@@ -171,7 +171,7 @@ function mayBeVoter(s: RaftState, m: VoteMessage): boolean {
 }
 
 /** R-E2, with the exceptions for nodes that may have lost acknowledged entries (R-D6, R-D6w). */
-function judgeLog(s: RaftState, m: VoteMessage): VoteReason {
+function evaluateLog(s: RaftState, m: VoteMessage): VoteReason {
   const candidate = { index: m.lastIndex, term: m.lastTerm }
   if (!s.recovering && isAtLeast(candidate, { index: s.log.lastIndex, term: s.log.lastTerm }))
     return VoteReason.none

@@ -294,19 +294,19 @@ export class Driver {
     return this.handshakes.hello()
   }
 
-  judgeHello(hello: Hello): HandshakeRefusal | null {
-    const refusal = this.#judgeOrigin(hello) ?? this.handshakes.judgeHello(hello)
+  checkHello(hello: Hello): HandshakeRefusal | null {
+    const refusal = this.#checkOrigin(hello) ?? this.handshakes.checkHello(hello)
     if (refusal === null) this.transport.reconnectNow(hello.nodeId)
     return refusal
   }
 
   streamUp(peerId: string, reply: HelloReply): HandshakeRefusal | null {
-    return this.#judgeOrigin(reply) ?? this.handshakes.judgeReply(peerId, reply)
+    return this.#checkOrigin(reply) ?? this.handshakes.checkReply(peerId, reply)
   }
 
   /** Another group may have a member with the same id, which is not a copy of this group's. */
-  #judgeOrigin(hello: Hello): HandshakeRefusal | null {
-    return this.handshakes.judgeGroup(hello) ?? this.transport.judgeProcess(hello)
+  #checkOrigin(hello: Hello): HandshakeRefusal | null {
+    return this.handshakes.checkGroup(hello) ?? this.transport.checkProcess(hello)
   }
 
   streamDown(peer: string): void {

@@ -97,27 +97,27 @@ export class Handshakes {
     }
   }
 
-  judgeHello(hello: Hello): HandshakeRefusal | null {
+  checkHello(hello: Hello): HandshakeRefusal | null {
     const refusal =
       this.#ask({ kind: 'hello', peer: hello.nodeId, hello: factsOf(hello) }) ??
       // Checked after the core, which counts it among the bootstrap members, so that the others can
       // bootstrap the group without it.
-      this.#judgeSegments(hello)
+      this.#checkSegments(hello)
     if (refusal === null) this.#remember(hello)
     else if (refusal.code === RefuseCode.clusterId && this.strangers.length < STRANGERS_MAX)
       this.#strangers.set(hello.brokerAddress, this.#options.platform.clock.monotonicMs())
     return refusal
   }
 
-  judgeReply(peer: string, reply: HelloReply): HandshakeRefusal | null {
+  checkReply(peer: string, reply: HelloReply): HandshakeRefusal | null {
     const refusal =
-      this.#judgeSegments(reply) ?? this.#ask({ kind: 'linkUp', peer, hello: factsOf(reply) })
+      this.#checkSegments(reply) ?? this.#ask({ kind: 'linkUp', peer, hello: factsOf(reply) })
     if (refusal === null) this.#remember(reply)
     return refusal
   }
 
   /** Rejects members of other groups and other protocols. Comes before all other checks. */
-  judgeGroup(hello: Hello): HandshakeRefusal | null {
+  checkGroup(hello: Hello): HandshakeRefusal | null {
     if (hello.protocol !== WIRE_PROTOCOL) {
       const remark = `${hello.nodeId} speaks protocol ${hello.protocol}, expected ${WIRE_PROTOCOL}`
       return { code: WireRefuseCode.protocol, remark }
@@ -131,7 +131,7 @@ export class Handshakes {
    * Rejects other segment sizes. Entries never straddle two segments, so the logs would diverge at
    * the end of the first one.
    */
-  #judgeSegments({ nodeId, segmentBytes }: Hello): HandshakeRefusal | null {
+  #checkSegments({ nodeId, segmentBytes }: Hello): HandshakeRefusal | null {
     const own = this.#options.segmentBytes
     if (segmentBytes === 0 || segmentBytes === own) return null
     const remark = `mappedFileSizeCommitLog is ${segmentBytes} at ${nodeId} and ${own} at ${this.#options.selfId}, and must be the same at all members: start the one that differs with the others' value and an empty store`

@@ -40,7 +40,7 @@ const REFUSALS_KEPT_MAX = 64
 export interface InboundEvents {
   hello(): Hello
   /** Returns null if the peer is accepted; its messages follow. */
-  judgeHello(hello: Hello): HandshakeRefusal | null
+  checkHello(hello: Hello): HandshakeRefusal | null
   /** The peer's connection was lost. */
   inboundDown(peerId: string): void
   /** Throws WireError if the frame cannot be decoded. */
@@ -237,7 +237,7 @@ export class Inbound {
   }
 
   /** Returns why the peer's proof does not suffice; null if it does or none is needed. */
-  #judgeProof(hello: Hello, nonces: Nonces | null): HandshakeRefusal | null {
+  #checkProof(hello: Hello, nonces: Nonces | null): HandshakeRefusal | null {
     const secret = this.#secret
     if (secret === null) return null
     if (nonces !== null ? secret.isOpener(hello, nonces) : !secret.isRequired) return null
@@ -254,8 +254,8 @@ export class Inbound {
     nonces: Nonces | null,
     traffic: Traffic
   ): PeerSession | null {
-    const proofRefusal = this.#judgeProof(hello, nonces)
-    const refusal = proofRefusal ?? this.#events.judgeHello(hello)
+    const proofRefusal = this.#checkProof(hello, nonces)
+    const refusal = proofRefusal ?? this.#events.checkHello(hello)
     const reply = helloReplyCodec.encode({
       ...(proofRefusal === null ? this.#events.hello() : EMPTY_REPLY),
       refuseCode: refusal?.code ?? 0,

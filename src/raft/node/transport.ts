@@ -96,7 +96,7 @@ export class Transport {
    * one is the older, closes the other's connections. Returns null if there is no other running
    * process.
    */
-  judgeProcess(hello: Hello): HandshakeRefusal | null {
+  checkProcess(hello: Hello): HandshakeRefusal | null {
     const { clock } = this.#options.platform
     const nowMs = clock.monotonicMs()
     const newcomer = remoteProcessOf(hello, null, nowMs)

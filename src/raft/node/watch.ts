@@ -83,16 +83,16 @@ export class DiskWatch {
     // Some file systems do not report their size. Then only a failed write shows that the disk is
     // full.
     if (totalBytes > 0) this.#freePermille = Math.floor((freeBytes * 1000) / totalBytes)
-    this.#judge(isNew)
+    this.#evaluate(isNew)
   }
 
   /** A write of the log found no space, or found some again. */
   full(full: boolean): void {
     this.#full = full
-    this.#judge()
+    this.#evaluate()
   }
 
-  #judge(mustTell = false): void {
+  #evaluate(mustTell = false): void {
     const used = 1 - this.#freePermille / 1000
     const level = this.#full ? 'full' : used > this.#refuseRatio() ? 'refuse' : 'room'
     if (level === this.#level && level === 'room' && !mustTell) return

@@ -103,15 +103,15 @@ export class DiskUsage implements DiskUsageView {
     this.usedPercent = totalBytes === 0 ? 0 : Math.ceil((1 - freeBytes / totalBytes) * 100)
     if (!this.#isTight) this.foreignBytes = 0
     if (!this.mustTrim) this.trimTo = 0
-    this.#judgeFull()
+    this.#evaluateFull()
     if (thorough && totalBytes > 0) {
       this.#compareSize(totalBytes)
-      await this.#judgeLog(space)
+      await this.#evaluateLog(space)
     }
     node().spaceSeen(space, this.trimTo)
   }
 
-  #judgeFull(): void {
+  #evaluateFull(): void {
     const { logger, directory } = this.#host
     const percent = this.usedPercent
     const { diskFullPercent } = this.#settings
@@ -140,7 +140,7 @@ export class DiskUsage implements DiskUsageView {
     )
   }
 
-  async #judgeLog(before: DiskSpace): Promise<void> {
+  async #evaluateLog(before: DiskSpace): Promise<void> {
     const { clock, disk, directory, node } = this.#host
     const beganMs = clock.monotonicMs()
     if (beganMs < (this.#isTight ? this.#measureMs.may : this.#measureMs.must)) return

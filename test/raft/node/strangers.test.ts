@@ -267,7 +267,7 @@ t.test("an impostor at a member's address is retried like an unreachable member"
   await new Promise<void>(resolve => server.listen(0, '127.0.0.1', resolve))
   const { port } = server.address() as net.AddressInfo
   const lines: string[] = []
-  let judged = 0
+  let evaluated = 0
   const log = (message: string): void => void lines.push(message)
   const stream = new PeerStream(
     createRealPlatform(),
@@ -277,7 +277,7 @@ t.test("an impostor at a member's address is retried like an unreachable member"
     {
       hello: () => HELLO,
       streamUp: () => {
-        judged += 1
+        evaluated += 1
         return { code: WireRefuseCode.group, remark: 'another uid' }
       },
       streamDown: () => {},
@@ -294,7 +294,7 @@ t.test("an impostor at a member's address is retried like an unreachable member"
   })
   const fromMs = performance.now()
   stream.start()
-  await until(() => judged >= 4, 'several attempts')
+  await until(() => evaluated >= 4, 'several attempts')
   const passedMs = performance.now() - fromMs
   t.ok(passedMs >= 3 * 200, `${connections} connections in ${passedMs} ms`)
   t.strictSame(lines, ['LMQ1048: A node other than n1 responded at its address: another uid'])
