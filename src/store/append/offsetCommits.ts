@@ -156,7 +156,7 @@ export class OffsetCommits {
       commands.push({ type: 'commitOffsets', offsets: forward })
     const sent: Sent = { seq: ++this.#sentSeq, entries: waiting }
     this.#inFlight.push(sent)
-    const flight = new Flight(commands.length, failure => this.#landed(sent, waiters, failure))
+    const flight = new Flight(commands.length, failure => this.#completed(sent, waiters, failure))
     for (const command of commands) {
       const refusal = this.#host.propose(command, flight)
       if (refusal !== null) flight.failed(refusal)
@@ -190,7 +190,7 @@ export class OffsetCommits {
     for (const wait of settling) wait.resolve()
   }
 
-  #landed(sent: Sent, waiters: OffsetWaiter[], failure: string | null): void {
+  #completed(sent: Sent, waiters: OffsetWaiter[], failure: string | null): void {
     this.#inFlight.splice(this.#inFlight.indexOf(sent), 1)
     for (const waiter of waiters) {
       if (failure === null) waiter.done()
@@ -253,11 +253,11 @@ export class OffsetCommits {
 class Flight implements CommandWaiter {
   #left: number
   #failure: string | null = null
-  readonly #landed: (failure: string | null) => void
+  readonly #completed: (failure: string | null) => void
 
-  constructor(commands: number, landed: (failure: string | null) => void) {
+  constructor(commands: number, completed: (failure: string | null) => void) {
     this.#left = commands
-    this.#landed = landed
+    this.#completed = completed
   }
 
   applied(_result: CommandResult): void {
@@ -271,6 +271,6 @@ class Flight implements CommandWaiter {
 
   #one(): void {
     this.#left -= 1
-    if (this.#left === 0) this.#landed(this.#failure)
+    if (this.#left === 0) this.#completed(this.#failure)
   }
 }

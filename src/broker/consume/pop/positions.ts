@@ -70,17 +70,17 @@ export class PopPositions {
     this.#positions.set(name, position)
     try {
       const { changed } = await this.#store.execute(command)
-      this.#landed(name, position)
+      this.#completed(name, position)
       return changed
     } catch (error) {
       if (error instanceof StoreError && error.reason === 'timeout')
         void this.#settle(name, position)
-      else this.#landed(name, position)
+      else this.#completed(name, position)
       throw error
     }
   }
 
-  #landed(name: string, position: Position): void {
+  #completed(name: string, position: Position): void {
     position.pending -= 1
     if (position.pending === 0 && this.#positions.get(name) === position)
       this.#positions.delete(name)
@@ -100,7 +100,7 @@ export class PopPositions {
       }
       await pause(this.#clock, SETTLE_MS)
     }
-    this.#landed(name, position)
+    this.#completed(name, position)
   }
 }
 

@@ -78,7 +78,7 @@ export class DueWork<T> {
   /** Earliest wake-up time requested during a round. */
   #askedMs = NEVER
   readonly #tasks: Task[] = []
-  #landed: () => void = () => {}
+  #onSettled: () => void = () => {}
 
   constructor(broker: DueContext, term: LeaderTerm, options: DueWorkOptions) {
     this.#term = term
@@ -88,7 +88,7 @@ export class DueWork<T> {
     this.#alarm = new DueAlarm(term, timeMs, sleepMsMax, () => this.wake())
     term.onEnd(() => {
       for (const task of this.#tasks.splice(0)) task.reject(term.notLeader())
-      this.#landed()
+      this.#onSettled()
     })
   }
 
@@ -163,7 +163,7 @@ export class DueWork<T> {
     for (let at = 0; at < items.length; ) {
       const taken = await this.deliver(job, items.slice(at))
       if (typeof taken === 'string') throw new Error(`the log rejected the messages: ${taken}`)
-      await this.landed()
+      await this.drained()
       at += taken
     }
   }
@@ -178,7 +178,7 @@ export class DueWork<T> {
   }
 
   /** Resolves when no entry is in flight. Rejects if one never reached the log. */
-  async landed(): Promise<void> {
+  async drained(): Promise<void> {
     while (this.flights.size > 0) await this.#nextLanding()
     if (this.#outcome === 'failed') throw new Error('an entry did not reach the log')
   }
@@ -239,13 +239,13 @@ export class DueWork<T> {
     this.flights.delete(items)
     if (!reachedLog) this.#outcome = 'failed'
     else if (this.flights.size === 0 && this.#outcome === 'inDoubt') this.#outcome = 'known'
-    this.#landed()
+    this.#onSettled()
     if (this.flights.size === 0 && this.#outcome === 'failed') this.wake()
   }
 
   async #nextLanding(): Promise<void> {
     await new Promise<void>(resolve => {
-      this.#landed = resolve
+      this.#onSettled = resolve
     })
     this.signal.throwIfAborted()
   }

@@ -184,7 +184,7 @@ export class Ticker {
       const ticks = [...times.keys()].map((name): Change => ({ name, commands: [] }))
       if (typeof (await this.#work.deliver(this.#ticking, ticks)) === 'string')
         return nowMs + RETRY_MS
-      await this.#work.landed()
+      await this.#work.drained()
       return AT_ONCE
     } finally {
       for (const [name, atMs] of times) {

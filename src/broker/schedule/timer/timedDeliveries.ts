@@ -96,7 +96,7 @@ export class TimedDeliveries {
   async #change(job: DueJob<TimerRef>, timers: readonly TimerRef[]): Promise<number> {
     const taken = await this.#work.deliver(job, timers)
     if (typeof taken === 'string') throw new Error(`the log rejected the messages: ${taken}`)
-    await this.#work.landed()
+    await this.#work.drained()
     this.#cursor.reread()
     return taken
   }
@@ -113,7 +113,7 @@ export class TimedDeliveries {
   }
 
   readonly #deliverMisdated = async (timers: readonly TimerRef[]): Promise<void> => {
-    await this.#work.landed()
+    await this.#work.drained()
     const waiting: TimerRef[] = []
     for (const timer of timers) if (await this.#waits(timer)) waiting.push(timer)
     await this.end(this.#delivery, waiting)
