@@ -128,7 +128,7 @@ async function measure(work: Work, inflight: number, pid: string | null): Promis
   let done = 0
   let ends = false
   let times: number[] = []
-  const lane = async (): Promise<void> => {
+  const sender = async (): Promise<void> => {
     while (!ends) {
       const startMs = performance.now()
       // Not "done += await": other loops change it meanwhile.
@@ -138,7 +138,7 @@ async function measure(work: Work, inflight: number, pid: string | null): Promis
     }
   }
   const cpu = (): number => (pid === null ? 0 : cpuSeconds(pid) * 1e6)
-  const lanes = Array.from({ length: inflight }, lane)
+  const senders = Array.from({ length: inflight }, sender)
   await pause(WARMUP_MS)
   times = []
   const before = { done, cpu: cpu(), ms: performance.now() }
@@ -147,17 +147,17 @@ async function measure(work: Work, inflight: number, pid: string | null): Promis
   const perSecond = (count / (performance.now() - before.ms)) * 1000
   const micros = (cpu() - before.cpu) / count
   ends = true
-  await Promise.all(lanes)
+  await Promise.all(senders)
   return { perSecond, micros, p50Ms: median(times) }
 }
 
 /** Sends a number of messages, so that a busy machine warms a proxy as well as a quiet one. */
 async function warmUp({ send }: Candidate): Promise<void> {
   let left = Number(values.warmup)
-  const lane = async (): Promise<void> => {
+  const sender = async (): Promise<void> => {
     while (left-- > 0) await send()
   }
-  await Promise.all(Array.from({ length: Number(values.inflight) }, lane))
+  await Promise.all(Array.from({ length: Number(values.inflight) }, sender))
 }
 
 function median(numbers: readonly number[]): number {

@@ -178,13 +178,13 @@ const queueIds = Array.from({ length: queueCount }, (_, queueId) => queueId)
 /** Resolves when all queues are read to their ends; never in the other modes. */
 async function readAll(): Promise<void> {
   const groups = Array.from({ length: Number(values.groups) }, (_, i) => `bench_consumer_${i}`)
-  const lanes = groups.flatMap(group =>
+  const senders = groups.flatMap(group =>
     values.mode === 'follow'
       ? [{ group, queues: queueIds }]
       : queueIds.map(queueId => ({ group, queues: [queueId] }))
   )
   await Promise.all(
-    lanes.map(
+    senders.map(
       ({ group, queues }) => new Promise<void>(resolve => new Reader(group, queues, resolve))
     )
   )

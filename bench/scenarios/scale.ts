@@ -109,13 +109,13 @@ async function sends(pid: string, to: string, seconds: number): Promise<Figures>
   const cpu = cpuSeconds(pid)
   const endMs = performance.now() + seconds * 1_000
   let sent = 0
-  const lane = async (): Promise<void> => {
+  const sender = async (): Promise<void> => {
     while (performance.now() < endMs) {
       await one()
       sent += 1
     }
   }
-  await Promise.all(Array.from({ length: IN_FLIGHT }, lane))
+  await Promise.all(Array.from({ length: IN_FLIGHT }, sender))
   return {
     p50Us: tookUs[Math.floor(tookUs.length / 2)]!,
     p99Us: tookUs[Math.floor(tookUs.length * 0.99)]!,
@@ -169,7 +169,7 @@ async function fill(): Promise<void> {
   )
   let next = 0
   const batches = Math.ceil(backlog / BATCH)
-  const lane = async (): Promise<void> => {
+  const sender = async (): Promise<void> => {
     while (next < batches) {
       const at = next++
       const topic = topics === 0 ? 'BenchmarkTest' : topicName(at % topics)
@@ -177,7 +177,7 @@ async function fill(): Promise<void> {
       await store(sendFields(topic, queueId, true), batch)
     }
   }
-  await Promise.all(Array.from({ length: 16 }, lane))
+  await Promise.all(Array.from({ length: 16 }, sender))
 }
 
 function say(name: string, figure: string | number): void {

@@ -50,7 +50,7 @@ export interface Membership {
 }
 
 /** The pop state for one broker group. */
-interface Lane {
+interface PopState {
   /** One object for each pop of a round, see `GatewayPops.pop`. */
   readonly targets: Target[]
   /** Pops of the next round. */
@@ -97,8 +97,8 @@ export class GroupOrigin implements Origin, LeaseHolder {
       if (subscribed !== null)
         await Promise.all(queues.map(queue => this.#pops.place(group, queue, beginMs)))
       for (const brokerName of brokerNames) {
-        const lane = { targets: [{ topic, brokerName }], width: 1, checkMs: 0 }
-        add({ read: wish => this.#read(lane, wish) })
+        const popState = { targets: [{ topic, brokerName }], width: 1, checkMs: 0 }
+        add({ read: wish => this.#read(popState, wish) })
       }
     })
     return this.#followed.opened
@@ -116,9 +116,9 @@ export class GroupOrigin implements Origin, LeaseHolder {
   }
 
   /** Redelivered messages are popped first and in any order, so they are returned together. */
-  async #read(lane: Lane, wish: Wish): Promise<readonly ReceivedMessage[]> {
-    const { targets } = lane
-    if (this.#pops.clock.monotonicMs() >= lane.checkMs) await this.#checkOrder(lane)
+  async #read(popState: PopState, wish: Wish): Promise<readonly ReceivedMessage[]> {
+    const { targets } = popState
+    if (this.#pops.clock.monotonicMs() >= popState.checkMs) await this.#checkOrder(popState)
     if (this.#isClosed) return []
     const { isSearching, countMax = RETURNED_MAX } = wish
     const all: PoppedMessage[] = []
@@ -128,18 +128,18 @@ export class GroupOrigin implements Origin, LeaseHolder {
       let hasReturned = true;
       hasReturned && all.length < countMax && bytes < RETURNED_BYTES_MAX;
     ) {
-      while (targets.length < lane.width) targets.push({ ...targets[0]! })
+      while (targets.length < popState.width) targets.push({ ...targets[0]! })
       const before = { count: all.length, bytes }
       const results = await Promise.allSettled(
         targets
-          .slice(0, lane.width)
+          .slice(0, popState.width)
           .map(target => this.#pops.pop(this.#group, target, countMax - all.length, invisibleMs))
       )
       hasReturned = false
       for (const result of results) {
         if (result.status === 'rejected') {
           // Brokers reject unordered pops as soon as the topic orders by key.
-          lane.checkMs = 0
+          popState.checkMs = 0
           continue
         }
         const [first] = result.value
@@ -152,12 +152,12 @@ export class GroupOrigin implements Origin, LeaseHolder {
           all.push(message)
         }
       }
-      const isFull = all.length - before.count === lane.width * MESSAGES_PER_POP
+      const isFull = all.length - before.count === popState.width * MESSAGES_PER_POP
       // A pop without a response is retried, because the next leader may have its messages.
       if (results.every(({ status }) => status === 'fulfilled')) {
-        if (!isSearching || !isFull) lane.width = 1
+        if (!isSearching || !isFull) popState.width = 1
         else if (bytes - before.bytes < SEARCHING_BYTES)
-          lane.width = Math.min(2 * lane.width, SEARCHING_POPS_MAX)
+          popState.width = Math.min(2 * popState.width, SEARCHING_POPS_MAX)
       }
       if (this.#isClosed) return all
       if (all.length === 0 && results[0]?.status === 'rejected') throw results[0].reason
@@ -168,10 +168,10 @@ export class GroupOrigin implements Origin, LeaseHolder {
     return all
   }
 
-  async #checkOrder(lane: Lane): Promise<void> {
-    this.byKey = await this.#pops.ordersByKey(this.#group, lane.targets[0]!)
-    for (const target of lane.targets) target.byKey = this.byKey
-    lane.checkMs = this.#pops.clock.monotonicMs() + ORDER_CHECK_MS
+  async #checkOrder(popState: PopState): Promise<void> {
+    this.byKey = await this.#pops.ordersByKey(this.#group, popState.targets[0]!)
+    for (const target of popState.targets) target.byKey = this.byKey
+    popState.checkMs = this.#pops.clock.monotonicMs() + ORDER_CHECK_MS
   }
 
   accepted(item: Item): void {

@@ -8,7 +8,7 @@ import {
 import { Mutex } from '../platform/index.ts'
 import { retainedSpace } from '../protocol/index.ts'
 import { Retained } from './retained.ts'
-import { type Lane, Source, type SourceHost } from './source.ts'
+import { type GroupLog, Source, type SourceHost } from './source.ts'
 
 export interface ReadTopicHost<Reader> extends SourceHost<Reader> {
   readonly storages: GatewayStorages
@@ -27,7 +27,7 @@ export class ReadTopic<Reader> {
   readonly followed: FollowedTopic
   readonly sources: Source<Reader>[] = []
   readonly #host: ReadTopicHost<Reader>
-  readonly #laneOf: (brokerName: string) => Lane<Reader>
+  readonly #groupLogOf: (brokerName: string) => GroupLog<Reader>
   /** Number of filters that need it, excluding those that begin with a wildcard. */
   users = 0
   #closed: boolean = false
@@ -40,9 +40,9 @@ export class ReadTopic<Reader> {
     topic: string,
     host: ReadTopicHost<Reader>,
     madeMs: number | null,
-    laneOf: (brokerName: string) => Lane<Reader>
+    groupLogOf: (brokerName: string) => GroupLog<Reader>
   ) {
-    this.#laneOf = laneOf
+    this.#groupLogOf = groupLogOf
     this.topic = topic
     this.retained = new Retained(topic)
     this.#host = host
@@ -67,7 +67,7 @@ export class ReadTopic<Reader> {
     await Promise.all(brokerNames.map(name => storages.of(name).readAll(space, load)))
     if (this.#closed) return
     const sources = queues.map(
-      (queue, at) => new Source(queue, offsets[at]!, this.#host, this.#laneOf(queue.brokerName))
+      (queue, at) => new Source(queue, offsets[at]!, this.#host, this.#groupLogOf(queue.brokerName))
     )
     this.sources.push(...sources)
     await this.#host.opening?.(this.topic, sources)

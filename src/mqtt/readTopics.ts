@@ -6,7 +6,7 @@ import { Merge } from './merge.ts'
 import type { MqttMessage } from './message.ts'
 import { firstLevelOf, rocketTopicOf } from './names.ts'
 import { ReadTopic, type ReadTopicHost } from './readTopic.ts'
-import type { Lane, Source } from './source.ts'
+import type { GroupLog, Source } from './source.ts'
 
 /** Interval at which new topics are polled, ms. Gateways also notify each other. */
 const LOOK_MS = 1_000
@@ -20,7 +20,7 @@ export class ReadTopics<Reader> {
   readonly #host: ReadTopicHost<Reader>
   readonly #byName = new Map<string, ReadTopic<Reader>>()
   /** By broker group. */
-  readonly #lanes = new Map<string, Lane<Reader>>()
+  readonly #groupLogs = new Map<string, GroupLog<Reader>>()
   /** Number of filters that begin with a wildcard: they need all topics. */
   #wildcards = 0
   /**
@@ -137,20 +137,20 @@ export class ReadTopics<Reader> {
       this.#host.backend.logger.error('LMQ6204: Too many topics: one is not read', { topic })
       return null
     }
-    const read = new ReadTopic(topic, this.#host, madeMs, name => this.#laneOf(name))
+    const read = new ReadTopic(topic, this.#host, madeMs, name => this.#groupLogOf(name))
     this.#byName.set(topic, read)
     return read
   }
 
-  #laneOf(brokerName: string): Lane<Reader> {
-    let lane = this.#lanes.get(brokerName)
-    if (lane === undefined) {
+  #groupLogOf(brokerName: string): GroupLog<Reader> {
+    let groupLog = this.#groupLogs.get(brokerName)
+    if (groupLog === undefined) {
       const { clock } = this.#host.backend.platform
       const merge = new Merge(clock, topic => this.#sourcesAt(topic, brokerName))
-      lane = { merge, catchUp: new CatchUp(clock) }
-      this.#lanes.set(brokerName, lane)
+      groupLog = { merge, catchUp: new CatchUp(clock) }
+      this.#groupLogs.set(brokerName, groupLog)
     }
-    return lane
+    return groupLog
   }
 
   /** Resolves to the queues of a topic that subscribers need, even if it was just created. */

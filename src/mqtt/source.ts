@@ -16,7 +16,7 @@ const STANDSTILL_MAX_MS = 2_000
 const CATCH_UP_MAX_MS = 6_000
 
 /** Parts that the queues of one broker group share, because they are in one log. */
-export interface Lane<Reader> {
+export interface GroupLog<Reader> {
   readonly merge: Merge
   readonly catchUp: CatchUp<Reader>
 }
@@ -56,7 +56,7 @@ export class Source<Reader> extends Tail<PulledMessage> {
   /** Name in stored sessions. */
   readonly key: string
   readonly #host: SourceHost<Reader>
-  readonly #lane: Lane<Reader>
+  readonly #groupLog: GroupLog<Reader>
   readonly #late = new Map<Reader, Late>()
   /** Offsets of readers that another gateway has served beyond `position`. */
   readonly #ahead = new Map<Reader, number>()
@@ -65,9 +65,14 @@ export class Source<Reader> extends Tail<PulledMessage> {
   /** Subscribers that wait for `position` to reach an offset. */
   readonly #awaited = new Set<{ readonly offset: number; readonly reached: () => void }>()
 
-  constructor(queue: MessageQueue, position: number, host: SourceHost<Reader>, lane: Lane<Reader>) {
+  constructor(
+    queue: MessageQueue,
+    position: number,
+    host: SourceHost<Reader>,
+    groupLog: GroupLog<Reader>
+  ) {
     super(host.backend, queue, position, readPulled)
-    this.#lane = lane
+    this.#groupLog = groupLog
     this.key = `${queue.topic} ${queue.brokerName} ${queue.queueId}`
     this.#host = host
   }
@@ -77,14 +82,14 @@ export class Source<Reader> extends Tail<PulledMessage> {
     while (!this.isClosed) {
       const result = await this.readNew()
       if (result === null) continue
-      await this.#lane.merge.pass(this, result.messages)
+      await this.#groupLog.merge.pass(this, result.messages)
       if (this.isClosed) return
       // In a recreated queue, the same offsets refer to different messages.
       const isNew = result.nextOffset < this.position
       this.position = result.nextOffset
       for (const [reader, offset] of this.#ahead)
         if (isNew || offset <= this.position) this.#ahead.delete(reader)
-      this.#lane.merge.moved()
+      this.#groupLog.merge.moved()
       for (const { offset, reached } of this.#awaited) if (offset <= this.position) reached()
     }
   }
@@ -92,7 +97,7 @@ export class Source<Reader> extends Tail<PulledMessage> {
   override close(): void {
     super.close()
     for (const reader of this.#late.keys()) this.removeReader(reader)
-    this.#lane.merge.moved()
+    this.#groupLog.merge.moved()
     for (const { reached } of this.#awaited) reached()
   }
 
@@ -103,12 +108,12 @@ export class Source<Reader> extends Tail<PulledMessage> {
 
   /** Readers that lag in a queue of this broker group and are being served. */
   get catchingUp(): ReadonlySet<Reader> {
-    return this.#lane.catchUp.served
+    return this.#groupLog.catchUp.served
   }
 
   /** Those of them that are offered missed messages at this moment. */
   get shift(): ReadonlySet<Reader> {
-    return this.#lane.catchUp.shift
+    return this.#groupLog.catchUp.shift
   }
 
   isLate(reader: Reader): boolean {
@@ -144,20 +149,20 @@ export class Source<Reader> extends Tail<PulledMessage> {
       return
     }
     this.#fallBehind(reader, offset)
-    if (isPaused) this.#lane.catchUp.pause(reader)
+    if (isPaused) this.#groupLog.catchUp.pause(reader)
     else this.resume(reader)
   }
 
   /** Defers a new message if the reader lags in another queue. Returns whether it did. */
   defers(reader: Reader, offset: number): boolean {
-    const isLate = this.#lane.catchUp.isLate(reader)
+    const isLate = this.#groupLog.catchUp.isLate(reader)
     if (isLate) this.#fallBehind(reader, offset)
     return isLate
   }
 
   #fallBehind(reader: Reader, offset: number): void {
     this.#late.set(reader, { offset, begins: null })
-    this.#lane.catchUp.add(reader, this)
+    this.#groupLog.catchUp.add(reader, this)
   }
 
   /** Records that a lagging reader was offered everything before `offset`. */
@@ -188,14 +193,14 @@ export class Source<Reader> extends Tail<PulledMessage> {
 
   /** Resumes a reader that has capacity again. */
   resume(reader: Reader): void {
-    this.#lane.catchUp.resume(reader)
+    this.#groupLog.catchUp.resume(reader)
   }
 
   removeReader(reader: Reader): void {
     this.#ahead.delete(reader)
     if (!this.#late.delete(reader)) return
     this.returns += 1
-    this.#lane.catchUp.remove(reader, this)
+    this.#groupLog.catchUp.remove(reader, this)
   }
 
   /** Resolves to the offset after the last stored message, or 0 if no leader responds in time. */
@@ -244,7 +249,7 @@ export class Source<Reader> extends Tail<PulledMessage> {
   /** Delivers a message to the lagging readers that wait for it and that `isServed` selects. */
   passMissed(stored: PulledMessage, isServed: (reader: Reader) => boolean): void {
     const at = stored.queueOffset
-    const { catchUp } = this.#lane
+    const { catchUp } = this.#groupLog
     const wants = (reader: Reader): boolean => {
       const late = this.#late.get(reader)
       if (late === undefined || late.offset > at) return false

@@ -118,11 +118,11 @@ function outOfOrder(stored: readonly Seen[]): string[] {
   for (const { queueId, queueOffset, body } of stored) {
     if (known.has(body)) continue
     known.add(body)
-    const [lane = '', sequence = ''] = body.split(':')
-    const before = highest.get(lane) ?? -1
+    const [sender = '', sequence = ''] = body.split(':')
+    const before = highest.get(sender) ?? -1
     if (Number(sequence) < before)
-      found.push(`${body} at ${queueId}@${queueOffset} stands behind ${lane}:${before}`)
-    else highest.set(lane, Number(sequence))
+      found.push(`${body} at ${queueId}@${queueOffset} stands behind ${sender}:${before}`)
+    else highest.set(sender, Number(sequence))
   }
   return found
 }

@@ -39,11 +39,17 @@ export class JavaClients {
   static async start(
     { version, topic, group }: JavaClient,
     nameServers: string,
-    laneMs: number,
+    senderMs: number,
     recorder: Recorder,
     tell: (event: HistoryEvent) => void
   ): Promise<JavaClients> {
-    const args = [...defaultClientArgs(version, 'Chaos'), nameServers, topic, group, String(laneMs)]
+    const args = [
+      ...defaultClientArgs(version, 'Chaos'),
+      nameServers,
+      topic,
+      group,
+      String(senderMs)
+    ]
     const clients = new JavaClients(args, recorder, tell)
     await new Promise<void>(resolve => {
       clients.#started = resolve

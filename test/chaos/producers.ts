@@ -6,7 +6,7 @@ import {
 } from '../../src/client/index.ts'
 import type { Recorder } from './bus.ts'
 import { sharedNowMs } from './events.ts'
-import { asApplication, LANE, LOOSE, LOOSE_SENDER, ORDERED, pause, QUEUES } from './topics.ts'
+import { asApplication, SENDER, LOOSE, LOOSE_SENDER, ORDERED, pause, QUEUES } from './topics.ts'
 
 /** Pauses between sends, ms. */
 export interface Pace {
@@ -51,7 +51,7 @@ export class Producers {
 
   start(): void {
     for (const [number, queue] of this.#queues.entries()) {
-      this.#work.push(this.#lane(`${LANE}${number}`, queue))
+      this.#work.push(this.#sender(`${SENDER}${number}`, queue))
     }
     this.#work.push(this.#loose())
   }
@@ -71,7 +71,7 @@ export class Producers {
   }
 
   /** One message after the other to one queue. */
-  async #lane(sender: string, queue: MessageQueue): Promise<void> {
+  async #sender(sender: string, queue: MessageQueue): Promise<void> {
     for (let sequence = 0; this.#working; sequence += 1) {
       await this.#untilStored(sender, sequence, ORDERED, { queue })
       await pause(this.#pace.laneMs)

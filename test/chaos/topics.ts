@@ -15,9 +15,9 @@ export type JavaClient = (typeof JAVA_CLIENTS)[number]
 /** Topic of sends that only test whether one is accepted. */
 export const PROBE = 'Probe'
 export const QUEUES = 4
-export const LANE = 'lane'
+export const SENDER = 'lane'
 export const LOOSE_SENDER = 'loose'
-const JAVA_LANE = 'java'
+const JAVA_SENDER = 'java'
 
 export const ORDERLY_GROUP = 'orderly'
 export const CONCURRENT_GROUP = 'concurrent'
@@ -25,7 +25,7 @@ export const REGISTER_GROUP = 'register'
 
 /** Rules for the history of our load. */
 export const RULES: Rules = {
-  inOrder: sender => sender.startsWith(LANE) || sender.startsWith(JAVA_LANE),
+  inOrder: sender => sender.startsWith(SENDER) || sender.startsWith(JAVA_SENDER),
   groups: new Map<string, string[]>([
     [ORDERLY_GROUP, [ORDERED]],
     [CONCURRENT_GROUP, [ORDERED, LOOSE]],

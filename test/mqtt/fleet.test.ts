@@ -14,7 +14,7 @@ const turn = (): Promise<void> => new Promise(resolve => setImmediate(resolve))
 /** A source at `position` that passes its messages to a router. */
 function routedSource(position: number) {
   const clock = new FakeClock()
-  const lane = { catchUp: new CatchUp<MqttSession>(clock) }
+  const sender = { catchUp: new CatchUp<MqttSession>(clock) }
   const router = new Router({ known: () => true, ask: async () => {} })
   const host = {
     backend: { closed: false },
@@ -23,7 +23,7 @@ function routedSource(position: number) {
     missed: router.missed.bind(router)
   } as SourceHost<MqttSession>
   const queue = { topic: 'Fleet', brokerName: 'b', queueId: 0 }
-  const source = new Source(queue, position, host, lane as never)
+  const source = new Source(queue, position, host, sender as never)
   /** Adds a session that is late at offset 0. `got` collects the offsets of its messages. */
   const subscribe = (filter: string, got: number[]): MqttSession => {
     const offer = (_: unknown, offset: number): boolean => got.push(offset) > 0

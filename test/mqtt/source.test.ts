@@ -13,8 +13,8 @@ async function behind() {
     caller: { ask: async () => ({ extFields: { offset: '100' } }) }
   }
   const queue = { topic: 'T', brokerName: 'b', queueId: 0 }
-  const lane = { merge: { moved() {} } }
-  const source = new Source(queue, 0, { backend } as unknown as SourceHost<never>, lane as never)
+  const sender = { merge: { moved() {} } }
+  const source = new Source(queue, 0, { backend } as unknown as SourceHost<never>, sender as never)
   let waits = true
   void source.caughtUp().then(() => {
     waits = false

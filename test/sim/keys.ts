@@ -30,7 +30,7 @@ export class KeyClients {
   readonly #cluster: SimCluster
   readonly #dice: Dice
   readonly #process: SimProcess
-  readonly #lanes: Promise<void>[] = []
+  readonly #senders: Promise<void>[] = []
   readonly #closers: { close(): Promise<void> }[] = []
   readonly #sent = new Set<string>()
   readonly #delivered = new Set<string>()
@@ -74,13 +74,13 @@ export class KeyClients {
       this.#closers.push(client)
     }
     this.#consumer = consumer
-    this.#begin(this.#sendLane(producer, this.#dice.fork('send')))
-    for (let i = 0; i < CONSUMERS; i++) this.#begin(this.#popLane(this.#dice.fork(`pop${i}`)))
+    this.#begin(this.#sendSender(producer, this.#dice.fork('send')))
+    for (let i = 0; i < CONSUMERS; i++) this.#begin(this.#popSender(this.#dice.fork(`pop${i}`)))
   }
 
   async finish(): Promise<void> {
     this.#working = false
-    await Promise.all(this.#lanes)
+    await Promise.all(this.#senders)
   }
 
   /** Takes all that is left. `gone` returns the bodies that retention has deleted. */
@@ -100,16 +100,16 @@ export class KeyClients {
     await Promise.all(this.#closers.map(closer => closer.close()))
   }
 
-  #begin(lane: Promise<void>): void {
-    this.#lanes.push(lane)
-    lane.catch(error => this.#cluster.violation(`a client of keys failed: ${String(error)}`))
+  #begin(sender: Promise<void>): void {
+    this.#senders.push(sender)
+    sender.catch(error => this.#cluster.violation(`a client of keys failed: ${String(error)}`))
   }
 
   #patiently<T>(run: () => Promise<T>): Promise<T> {
     return patiently(this.#process, RETRY_MS, run)
   }
 
-  async #sendLane(producer: Producer, dice: Dice): Promise<void> {
+  async #sendSender(producer: Producer, dice: Dice): Promise<void> {
     for (let sequence = 0; this.#working; ) {
       // The producer uses the queues round robin, so each key is in both.
       await this.#patiently(async () => {
@@ -122,7 +122,7 @@ export class KeyClients {
     }
   }
 
-  async #popLane(dice: Dice): Promise<void> {
+  async #popSender(dice: Dice): Promise<void> {
     while (this.#working) {
       await this.#consume(Math.round(dice.between(...INVISIBLE_MS)), () => dice.next())
       await pause(this.#process, dice.between(0, 4 * this.#cluster.plan.pauseMs))

@@ -23,7 +23,7 @@ export class LightWork {
   readonly #cluster: SimCluster
   readonly #dice: Dice
   readonly #process: SimProcess
-  #lane: Promise<void> = Promise.resolve()
+  #sender: Promise<void> = Promise.resolve()
   #working = true
   /** By kind. */
   readonly counts = new Map<string, number>()
@@ -35,15 +35,15 @@ export class LightWork {
   }
 
   start(): void {
-    this.#lane = this.#work()
-    this.#lane.catch((error: unknown) =>
+    this.#sender = this.#work()
+    this.#sender.catch((error: unknown) =>
       this.#cluster.violation(`the work with light queues failed: ${String(error)}`)
     )
   }
 
   async finish(): Promise<void> {
     this.#working = false
-    await this.#lane
+    await this.#sender
   }
 
   async #work(): Promise<void> {

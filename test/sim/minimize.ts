@@ -44,11 +44,11 @@ export async function minimizeCluster(
     fails({ ...short, faults: new Set(kept) })
   )
   const few = { ...short, faults: new Set(keptFaults) }
-  const keptLanes = await shrinkList(lanes, kept => fails({ ...few, lanes: new Set(kept) }))
+  const keptSenders = await shrinkList(lanes, kept => fails({ ...few, lanes: new Set(kept) }))
   print(
-    `${plays} runs: ${keptFaults.length} of ${happened.length} faults and ${keptLanes.length} of ${lanes.length} clients are left`
+    `${plays} runs: ${keptFaults.length} of ${happened.length} faults and ${keptSenders.length} of ${lanes.length} clients are left`
   )
-  return { ...few, lanes: new Set(keptLanes) }
+  return { ...few, lanes: new Set(keptSenders) }
 }
 
 /** Prints the run's plan, the end of its log and its result. Returns true if it passed. */

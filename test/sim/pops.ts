@@ -32,7 +32,7 @@ export class PopClients {
   readonly #cluster: SimCluster
   readonly #dice: Dice
   readonly #process: SimProcess
-  readonly #lanes: Promise<void>[] = []
+  readonly #senders: Promise<void>[] = []
   readonly #closers: { close(): Promise<void> }[] = []
   readonly #sent = new Set<string>()
   readonly #seen = new Map<string, Place>()
@@ -82,14 +82,14 @@ export class PopClients {
       this.#closers.push(client)
     }
     this.#consumer = consumer
-    this.#begin(this.#sendLane(producer, this.#dice.fork('send')))
-    for (let i = 0; i < 2; i++) this.#begin(this.#popLane(consumer, this.#dice.fork(`pop${i}`)))
+    this.#begin(this.#sendSender(producer, this.#dice.fork('send')))
+    for (let i = 0; i < 2; i++) this.#begin(this.#popSender(consumer, this.#dice.fork(`pop${i}`)))
   }
 
   /** The client loops finish their current operation and stop. */
   async finish(): Promise<void> {
     this.#working = false
-    await Promise.all(this.#lanes)
+    await Promise.all(this.#senders)
   }
 
   /** Takes all that is left; resolves when nothing is in flight and nothing of what was sent is missing. `gone`: by retention. */
@@ -118,9 +118,11 @@ export class PopClients {
     await Promise.all(this.#closers.map(closer => closer.close()))
   }
 
-  #begin(lane: Promise<void>): void {
-    this.#lanes.push(lane)
-    lane.catch((error: unknown) => this.#cluster.violation(`a POP client failed: ${String(error)}`))
+  #begin(sender: Promise<void>): void {
+    this.#senders.push(sender)
+    sender.catch((error: unknown) =>
+      this.#cluster.violation(`a POP client failed: ${String(error)}`)
+    )
   }
 
   #pause(ms: number): Promise<void> {
@@ -131,7 +133,7 @@ export class PopClients {
     return patiently(this.#process, RETRY_MS, run)
   }
 
-  async #sendLane(producer: Producer, dice: Dice): Promise<void> {
+  async #sendSender(producer: Producer, dice: Dice): Promise<void> {
     for (let sequence = 0; this.#working; sequence += 1) {
       let attempt = 0
       await this.#patiently(async () => {
@@ -143,7 +145,7 @@ export class PopClients {
     }
   }
 
-  async #popLane(consumer: PopReader, dice: Dice): Promise<void> {
+  async #popSender(consumer: PopReader, dice: Dice): Promise<void> {
     while (this.#working) {
       const invisibleMs = Math.round(dice.between(...INVISIBLE_MS))
       const calledMs = this.#nowMs

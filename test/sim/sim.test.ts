@@ -132,8 +132,8 @@ t.test('an orderly group that sends messages back keeps up with the senders', th
 
 t.test('a group whose log is trimmed and whose members change is whole in the end', async t => {
   // Waiting messages keep the log: none of these clients sends any.
-  const lanes = new Set(['send0', 'batch0', 'register0', 'sample', 'steps'])
-  const cut = { untilMs: null, faults: null, lanes }
+  const senders = new Set(['send0', 'batch0', 'register0', 'sample', 'steps'])
+  const cut = { untilMs: null, faults: null, lanes: senders }
   const operated = (plan: Plan): Plan => ({
     ...plan,
     faults: new Map([
@@ -158,8 +158,8 @@ t.test('a group whose log is trimmed and whose members change is whole in the en
 })
 
 t.test('the checkers of stored offsets hold when a power loss begins an epoch', async t => {
-  const lanes = new Set(['register0', 'register1', 'steps'])
-  const cut = { untilMs: 10_000, faults: new Set(['powerLossAll:1']), lanes }
+  const senders = new Set(['register0', 'register1', 'steps'])
+  const cut = { untilMs: 10_000, faults: new Set(['powerLossAll:1']), lanes: senders }
   const wanted = { faults: ['transfer'], flush: null } as const
   const { violations, lines, registerReads } = await runSeed(EPOCH_SEED, undefined, cut, wanted)
   t.strictSame(violations, [])

@@ -23,7 +23,7 @@ export class Steps {
   readonly #dice: Dice
   readonly #process: SimProcess
   readonly #client: RemotingClient
-  #lane: Promise<void> = Promise.resolve()
+  #sender: Promise<void> = Promise.resolve()
   #working = true
   #tried = ARBITRARY_OFFSETS_FROM
   /** Lower bound of the group's offset. */
@@ -39,15 +39,15 @@ export class Steps {
   }
 
   start(): void {
-    this.#lane = this.#walk()
-    this.#lane.catch((error: unknown) =>
+    this.#sender = this.#walk()
+    this.#sender.catch((error: unknown) =>
       this.#cluster.violation(`a client of offsets failed: ${String(error)}`)
     )
   }
 
   async finish(): Promise<void> {
     this.#working = false
-    await this.#lane
+    await this.#sender
   }
 
   /**

@@ -32,7 +32,7 @@ export class TimedClient {
   readonly #process: SimProcess
   readonly #messages = new Map<string, Timed>()
   readonly #closers: { close(): Promise<void> }[] = []
-  readonly #lanes: Promise<void>[] = []
+  readonly #senders: Promise<void>[] = []
   #reader: QueueReader | null = null
   #producer: Producer | null = null
   /** Their due times, by correct clocks. */
@@ -70,16 +70,16 @@ export class TimedClient {
     }
     this.#reader = reader
     this.#producer = producer
-    const lane = this.#lane(producer)
-    this.#lanes.push(lane)
-    lane.catch((error: unknown) =>
+    const sender = this.#sender(producer)
+    this.#senders.push(sender)
+    sender.catch((error: unknown) =>
       this.#cluster.violation(`a client of timed messages failed: ${String(error)}`)
     )
   }
 
   async finish(): Promise<void> {
     this.#working = false
-    await Promise.all(this.#lanes)
+    await Promise.all(this.#senders)
   }
 
   async close(): Promise<void> {
@@ -170,7 +170,7 @@ export class TimedClient {
     return patiently(this.#process, RETRY_MS, run)
   }
 
-  async #lane(producer: Producer): Promise<void> {
+  async #sender(producer: Producer): Promise<void> {
     const dice = this.#dice
     for (let sequence = 0; this.#working; sequence += 1) {
       const body = String(sequence)

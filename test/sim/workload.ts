@@ -75,7 +75,7 @@ export class Workload {
   /** Where consumers run; others may run theirs there too. */
   readonly consumerProcess: SimProcess
   readonly #only: ReadonlySet<string> | null
-  readonly #lanes: Promise<void>[] = []
+  readonly #senders: Promise<void>[] = []
   readonly #closers: { close(): Promise<void> }[] = []
   #members: readonly PushConsumer[] = []
   #working = true
@@ -143,23 +143,23 @@ export class Workload {
     const clients = [...registers, ...(plan.transactionLanes > 0 ? [transactions] : [])]
     for (const client of clients) await this.#patiently(() => client.start())
     this.#closers.push(admin, producer, reader, ...clients, ...members)
-    for (let lane = 0; lane < plan.lanes; lane++) {
-      this.#begin(`send${lane}`, dice => this.#lane(producer, lane, dice))
+    for (let sender = 0; sender < plan.lanes; sender++) {
+      this.#begin(`send${sender}`, dice => this.#sender(producer, sender, dice))
     }
     for (let i = 0; i < plan.batchLanes; i++) {
-      this.#begin(`batch${i}`, dice => this.#batchLane(producer, plan.lanes + i, dice))
+      this.#begin(`batch${i}`, dice => this.#batchSender(producer, plan.lanes + i, dice))
     }
     for (let i = 0; i < plan.delayLanes; i++) {
-      this.#begin(`delay${i}`, dice => this.#delayLane(producer, i, dice))
+      this.#begin(`delay${i}`, dice => this.#delaySender(producer, i, dice))
     }
     for (let i = 0; i < plan.transactionLanes; i++) {
-      this.#begin(`transaction${i}`, dice => this.#transactionLane(transactions, i, dice))
+      this.#begin(`transaction${i}`, dice => this.#transactionSender(transactions, i, dice))
     }
     for (const [i, register] of registers.entries()) {
-      this.#begin(`register${i}`, dice => this.#registerLane(register, this.#queues[0]!, i, dice))
-      this.#begin(`end${i}`, dice => this.#endLane(register, dice))
+      this.#begin(`register${i}`, dice => this.#registerSender(register, this.#queues[0]!, i, dice))
+      this.#begin(`end${i}`, dice => this.#endSender(register, dice))
     }
-    this.#begin('sample', () => this.#sampleLane(admin))
+    this.#begin('sample', () => this.#sampleSender(admin))
   }
 
   /**
@@ -169,9 +169,9 @@ export class Workload {
     this.laneNames.push(name)
     if (this.#only?.has(name) === false) return
     this.sends ||= name.startsWith('send')
-    const lane = run(this.#dice.fork(name))
-    this.#lanes.push(lane)
-    lane.catch((error: unknown) => this.#cluster.violation(`a client failed: ${String(error)}`))
+    const sender = run(this.#dice.fork(name))
+    this.#senders.push(sender)
+    sender.catch((error: unknown) => this.#cluster.violation(`a client failed: ${String(error)}`))
   }
 
   #verdict(body: string): TransactionVerdict {
@@ -185,7 +185,7 @@ export class Workload {
   /** Stops the client loops after their current operation; resolves when each has its response. */
   async finish(): Promise<void> {
     this.#working = false
-    await Promise.all(this.#lanes)
+    await Promise.all(this.#senders)
   }
 
   async readAll(): Promise<Seen[]> {
@@ -329,27 +329,27 @@ export class Workload {
     return { queueId: queue.queueId, queueOffset, body: nameOf(body) }
   }
 
-  #body(lane: number, sequence: number, dice: Dice): string {
+  #body(sender: number, sequence: number, dice: Dice): string {
     const { bodyBytesMax } = this.#cluster.plan
-    return padded(`${lane}:${sequence}`, 8 + dice.below(bodyBytesMax))
+    return padded(`${sender}:${sequence}`, 8 + dice.below(bodyBytesMax))
   }
 
-  async #lane(producer: Producer, lane: number, dice: Dice): Promise<void> {
-    const queue = this.#queues[lane % QUEUES]!
+  async #sender(producer: Producer, sender: number, dice: Dice): Promise<void> {
+    const queue = this.#queues[sender % QUEUES]!
     for (let sequence = 0; this.#working; sequence += 1) {
-      const body = this.#body(lane, sequence, dice)
+      const body = this.#body(sender, sequence, dice)
       const callMs = this.#nowMs
-      this.triedMs.set(`${lane}:${sequence}`, callMs)
+      this.triedMs.set(`${sender}:${sequence}`, callMs)
       const { queueOffset } = await this.#patiently(() =>
-        producer.send({ topic: TOPIC, body, keys: `k${lane}` }, { queue })
+        producer.send({ topic: TOPIC, body, keys: `k${sender}` }, { queue })
       )
-      this.#acknowledged(lane, sequence, queue, queueOffset, callMs)
+      this.#acknowledged(sender, sequence, queue, queueOffset, callMs)
       await this.#pause(dice.between(0, 2 * this.#cluster.plan.pauseMs))
     }
   }
 
   #acknowledged(
-    lane: number,
+    sender: number,
     sequence: number,
     { queueId }: MessageQueue,
     queueOffset: number,
@@ -357,32 +357,32 @@ export class Workload {
   ): void {
     const atMs = this.#process.platform.clock.monotonicMs()
     const returnMs = this.#nowMs
-    this.acknowledged.push({ lane, sequence, queueId, queueOffset, atMs, callMs, returnMs })
+    this.acknowledged.push({ lane: sender, sequence, queueId, queueOffset, atMs, callMs, returnMs })
   }
 
-  async #batchLane(producer: Producer, lane: number, dice: Dice): Promise<void> {
-    const queue = this.#queues[lane % QUEUES]!
+  async #batchSender(producer: Producer, sender: number, dice: Dice): Promise<void> {
+    const queue = this.#queues[sender % QUEUES]!
     for (let sequence = 0; this.#working; ) {
       const count = 1 + dice.below(6)
       const first = sequence
       const callMs = this.#nowMs
       const messages = Array.from({ length: count }, (_, i) => ({
         topic: TOPIC,
-        body: this.#body(lane, first + i, dice)
+        body: this.#body(sender, first + i, dice)
       }))
-      for (let i = 0; i < count; i++) this.triedMs.set(`${lane}:${first + i}`, callMs)
+      for (let i = 0; i < count; i++) this.triedMs.set(`${sender}:${first + i}`, callMs)
       const { queueOffset } = await this.#patiently(() => producer.sendBatch(messages, { queue }))
       for (let i = 0; i < count; i++) {
-        this.#acknowledged(lane, first + i, queue, queueOffset + i, callMs)
+        this.#acknowledged(sender, first + i, queue, queueOffset + i, callMs)
       }
       sequence += count
       await this.#pause(dice.between(0, 2 * this.#cluster.plan.pauseMs))
     }
   }
 
-  async #delayLane(producer: Producer, lane: number, dice: Dice): Promise<void> {
+  async #delaySender(producer: Producer, sender: number, dice: Dice): Promise<void> {
     for (let sequence = 0; this.#working; sequence += 1) {
-      const body = `${lane}:${sequence}`
+      const body = `${sender}:${sequence}`
       const delayLevel = 1 + dice.below(DELAY_LEVELS_MAX)
       await this.#patiently(() => producer.send({ topic: DELAYED_TOPIC, body, delayLevel }))
       this.delayedAcknowledged.push(body)
@@ -394,9 +394,13 @@ export class Workload {
    * Each local transaction has a predetermined outcome; half of them report it only when the broker
    * checks.
    */
-  async #transactionLane(producer: TransactionProducer, lane: number, dice: Dice): Promise<void> {
+  async #transactionSender(
+    producer: TransactionProducer,
+    sender: number,
+    dice: Dice
+  ): Promise<void> {
     for (let sequence = 0; this.#working; sequence += 1) {
-      const body = `${lane}:${sequence}`
+      const body = `${sender}:${sequence}`
       const transaction: Transaction = {
         verdict: dice.chance(0.6) ? 'commit' : 'rollback',
         acknowledged: false
@@ -409,10 +413,10 @@ export class Workload {
   }
 
   /** Two clients write and read one stored offset; what they saw is checked at the end. */
-  async #registerLane(
+  async #registerSender(
     consumer: QueueReader,
     queue: MessageQueue,
-    lane: number,
+    sender: number,
     dice: Dice
   ): Promise<void> {
     const history: Operation<RegisterCall>[] = this.registers.get(queue.queueId) ?? []
@@ -420,7 +424,7 @@ export class Workload {
     for (let next = 1; this.#working; ) {
       if (dice.chance(0.5)) {
         await this.#patiently(async () => {
-          const value = ARBITRARY_OFFSETS_FROM + 2 * next++ + lane
+          const value = ARBITRARY_OFFSETS_FROM + 2 * next++ + sender
           const call: RegisterCall = { kind: 'write', value }
           const callMs = this.#nowMs
           try {
@@ -445,7 +449,7 @@ export class Workload {
     }
   }
 
-  async #endLane(consumer: QueueReader, dice: Dice): Promise<void> {
+  async #endSender(consumer: QueueReader, dice: Dice): Promise<void> {
     while (this.#working) {
       const queue = dice.pick(this.#queues)
       let callMs = 0
@@ -460,7 +464,7 @@ export class Workload {
     }
   }
 
-  async #sampleLane(admin: Admin): Promise<void> {
+  async #sampleSender(admin: Admin): Promise<void> {
     while (this.#working) {
       try {
         const [address] = await admin.leaders(CLUSTER)

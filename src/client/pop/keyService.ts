@@ -9,7 +9,7 @@ import { accepts } from '../read/subscription.ts'
 import type { Sender } from '../send/sender.ts'
 import { atMost } from '../sleeper.ts'
 import type { PopDelivery } from './ackBatcher.ts'
-import { type Lane, lanesOf } from './lane.ts'
+import { type KeyBatch, keyBatchesOf } from './lane.ts'
 import { type LeaseHolder, PopLeases } from './popLeases.ts'
 
 /**
@@ -41,7 +41,7 @@ export class KeyService {
   readonly #slots: Slots
   readonly #sender: Sender
   /** Maps each batch to a promise that resolves when it is processed. */
-  readonly #lanes = new Map<Lane, Promise<void>>()
+  readonly #keyBatches = new Map<KeyBatch, Promise<void>>()
   readonly #leases: PopLeases
   /**
    * Broker groups whose messages were released for lack of permits. Their pops acquire permits
@@ -67,7 +67,7 @@ export class KeyService {
   /** Resolves to the number of further keys that can be handled now; 0 after `close`. */
   async room(): Promise<number> {
     while (!this.#isStopped) {
-      const room = this.#group.options.concurrency - this.#lanes.size
+      const room = this.#group.options.concurrency - this.#keyBatches.size
       if (room > 0 && !this.#isPaused) return room
       await new Promise<void>(resolve => this.#onRoom.push(resolve))
     }
@@ -77,30 +77,33 @@ export class KeyService {
   /** Takes ownership of the messages in a pop response. */
   add(messages: readonly PoppedMessage[]): void {
     const { options } = this.#group
-    const lanesIn = (some: readonly PoppedMessage[]): Lane[] => [
-      ...lanesOf(some, options.liteTopics !== null)
+    const keyBatchesIn = (some: readonly PoppedMessage[]): KeyBatch[] => [
+      ...keyBatchesOf(some, options.liteTopics !== null)
     ]
-    const lanes = options.orderly ? lanesIn(messages) : messages.flatMap(one => lanesIn([one]))
-    for (const lane of lanes) {
-      this.#hold(lane)
+    const keyBatches = options.orderly
+      ? keyBatchesIn(messages)
+      : messages.flatMap(one => keyBatchesIn([one]))
+    for (const keyBatch of keyBatches) {
+      this.#hold(keyBatch)
       if (this.#isStopped) {
-        this.#release(lane, 0)
+        this.#release(keyBatch, 0)
         continue
       }
       const done = this.#slots
-        .run(() => this.#work(lane))
+        .run(() => this.#work(keyBatch))
         .finally(() => {
-          this.#endLeases(lane)
-          this.#lanes.delete(lane)
+          this.#endLeases(keyBatch)
+          this.#keyBatches.delete(keyBatch)
           this.#wake()
         })
-      this.#lanes.set(lane, done)
+      this.#keyBatches.set(keyBatch, done)
     }
   }
 
   /** Starts no further listener call for a lite topic whose subscription has ended. */
   leave(liteTopic: string): void {
-    for (const lane of this.#lanes.keys()) if (lane.liteTopic === liteTopic) lane.isLeaving = true
+    for (const keyBatch of this.#keyBatches.keys())
+      if (keyBatch.liteTopic === liteTopic) keyBatch.isLeaving = true
   }
 
   pause(): void {
@@ -121,54 +124,58 @@ export class KeyService {
     const { clock } = instance.platform
     this.#isStopped = true
     this.#wake()
-    await atMost(clock, options.closeTimeoutMs, Promise.all(this.#lanes.values()))
+    await atMost(clock, options.closeTimeoutMs, Promise.all(this.#keyBatches.values()))
     this.#leases.close()
-    for (const lane of this.#lanes.keys()) {
-      if (!lane.isLost) this.#release(lane, 0)
-      lane.lose()
+    for (const keyBatch of this.#keyBatches.keys()) {
+      if (!keyBatch.isLost) this.#release(keyBatch, 0)
+      keyBatch.lose()
     }
     const settled = popsEnded.then(() => this.#leases.flush())
     await atMost(clock, CLOSE_WITHIN_MS, settled)
   }
 
-  async #work(lane: Lane): Promise<void> {
+  async #work(keyBatch: KeyBatch): Promise<void> {
     const { options, subscriptions, instance, rateLimit, reporter } = this.#group
-    const { messages } = lane
-    while (messages.length > 0 && lane.isHeld(instance.platform.clock.monotonicMs())) {
-      const subscription = subscriptions.get(lane.queue.topic)
-      if (this.#isHalted(lane) || subscription === undefined) return this.#release(lane, 0)
+    const { messages } = keyBatch
+    while (messages.length > 0 && keyBatch.isHeld(instance.platform.clock.monotonicMs())) {
+      const subscription = subscriptions.get(keyBatch.queue.topic)
+      if (this.#isHalted(keyBatch) || subscription === undefined) return this.#release(keyBatch, 0)
       const batch = messages.slice(0, options.messagesPerCall)
       // Brokers compare only the hashes of tags, and none for lite topics.
       const wanted = batch.filter(({ tag }) => accepts(subscription, tag))
       if (rateLimit !== null && wanted.length > 0) {
-        const waitMs = await this.#waitOf(rateLimit, lane, wanted)
-        if (lane.isLost) return
-        if (waitMs !== null || this.#isHalted(lane)) return this.#release(lane, waitMs ?? 0)
+        const waitMs = await this.#waitOf(rateLimit, keyBatch, wanted)
+        if (keyBatch.isLost) return
+        if (waitMs !== null || this.#isHalted(keyBatch)) return this.#release(keyBatch, waitMs ?? 0)
       }
-      const call = wanted.length === 0 ? null : await callListener(this.#group, lane, wanted)
-      if (lane.isLost) return
+      const call = wanted.length === 0 ? null : await callListener(this.#group, keyBatch, wanted)
+      if (keyBatch.isLost) return
       const isOver =
         call === null || call.verdict === 'done' || (await this.#sendBack(wanted, call))
-      if (lane.isLost) return
+      if (keyBatch.isLost) return
       if (!isOver) {
         const pauseMs = pauseOf(call, batch[0]!)
         reporter.paused(call, pauseMs)
-        return this.#release(lane, pauseMs, batch.length, call.failure)
+        return this.#release(keyBatch, pauseMs, batch.length, call.failure)
       }
-      for (const done of this.#endLeases(lane, batch.length)) this.#leases.acknowledge(done)
+      for (const done of this.#endLeases(keyBatch, batch.length)) this.#leases.acknowledge(done)
     }
   }
 
-  #isHalted(lane: Lane): boolean {
-    return lane.isLeaving || this.#isPaused || this.#isStopped
+  #isHalted(keyBatch: KeyBatch): boolean {
+    return keyBatch.isLeaving || this.#isPaused || this.#isStopped
   }
 
   /**
    * Resolves to the pause of a batch whose next message gets no permit, ms, or null if it has one.
    */
-  async #waitOf(limit: RateLimit, lane: Lane, next: PoppedMessage[]): Promise<number | null> {
+  async #waitOf(
+    limit: RateLimit,
+    keyBatch: KeyBatch,
+    next: PoppedMessage[]
+  ): Promise<number | null> {
     if ((await limit.permits(1, false)) === 0) {
-      this.throttled.add(lane.queue.brokerName)
+      this.throttled.add(keyBatch.queue.brokerName)
       return 0
     }
     const [waitMs] = (await limit.keyWaits(next, false)) ?? [NO_RESPONSE_PAUSE_MS]
@@ -192,10 +199,10 @@ export class KeyService {
    * Releases the batch's messages for redelivery after `pauseMs`. The first `failed` of them count
    * as failed deliveries.
    */
-  #release(lane: Lane, pauseMs: number, failed = 0, failure: Failure | null = null): void {
-    const deliveries = this.#endLeases(lane)
+  #release(keyBatch: KeyBatch, pauseMs: number, failed = 0, failure: Failure | null = null): void {
+    const deliveries = this.#endLeases(keyBatch)
     // One request suspends a whole lite topic.
-    const suspends = lane.liteTopic !== null && failed === 0
+    const suspends = keyBatch.liteTopic !== null && failed === 0
     for (const [at, delivery] of (suspends ? deliveries.slice(0, 1) : deliveries).entries())
       this.#leases.release(delivery, {
         delayMs: pauseMs,
@@ -206,30 +213,30 @@ export class KeyService {
       })
   }
 
-  #hold(lane: Lane): void {
+  #hold(keyBatch: KeyBatch): void {
     const { group } = this.#group.options
-    const { queue, liteTopic } = lane
+    const { queue, liteTopic } = keyBatch
     const { topic, brokerName } = queue
     const holder: LeaseHolder = {
       renewalMs: ({ untilMs }, nowMs) => (untilMs - nowMs <= HOLD_MS - RENEWAL_MS ? HOLD_MS : null),
-      lost: () => this.#lose(lane)
+      lost: () => this.#lose(keyBatch)
     }
-    for (const message of lane.messages) {
+    for (const message of keyBatch.messages) {
       const delivery = { group, topic, brokerName, liteTopic, handle: message.handle }
-      lane.leases.set(message, this.#leases.hold(delivery, HOLD_MS, holder))
+      keyBatch.leases.set(message, this.#leases.hold(delivery, HOLD_MS, holder))
     }
   }
 
-  #lose(lane: Lane): void {
-    this.#endLeases(lane)
-    lane.lose()
+  #lose(keyBatch: KeyBatch): void {
+    this.#endLeases(keyBatch)
+    keyBatch.lose()
   }
 
   /** Removes the first `count` messages from the batch, and stops renewing them. */
-  #endLeases(lane: Lane, count = lane.messages.length): PopDelivery[] {
-    return lane.messages.splice(0, count).map(message => {
-      const lease = lane.leases.get(message)!
-      lane.leases.delete(message)
+  #endLeases(keyBatch: KeyBatch, count = keyBatch.messages.length): PopDelivery[] {
+    return keyBatch.messages.splice(0, count).map(message => {
+      const lease = keyBatch.leases.get(message)!
+      keyBatch.leases.delete(message)
       this.#leases.end(lease)
       return lease.delivery
     })

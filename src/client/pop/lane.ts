@@ -4,7 +4,7 @@ import type { PoppedMessage } from '../read/pop.ts'
 import type { Lease } from './popLeases.ts'
 
 /** The messages of one key or lite topic that a single pop returned, in order. */
-export class Lane {
+export class KeyBatch {
   readonly queue: MessageQueue
   /** null for a key. */
   readonly liteTopic: string | null
@@ -37,14 +37,18 @@ export class Lane {
 }
 
 /** Groups a pop response by key. A message without a key forms its own batch. */
-export function lanesOf(messages: readonly PoppedMessage[], isLite: boolean): Iterable<Lane> {
-  const lanes = new Map<string | PoppedMessage, Lane>()
+export function keyBatchesOf(
+  messages: readonly PoppedMessage[],
+  isLite: boolean
+): Iterable<KeyBatch> {
+  const keyBatches = new Map<string | PoppedMessage, KeyBatch>()
   for (const message of messages) {
     const property = (name: string) => message.properties.get(name)
     const key = isLite ? property(MessageProperty.LITE_TOPIC) : orderKeyOf(property)
-    const lane = lanes.get(key ?? message) ?? new Lane(message.queue, isLite ? (key ?? null) : null)
-    lanes.set(key ?? message, lane)
-    lane.messages.push(Object.assign(message, { reconsumeTimes: message.deliveryAttempt - 1 }))
+    const keyBatch =
+      keyBatches.get(key ?? message) ?? new KeyBatch(message.queue, isLite ? (key ?? null) : null)
+    keyBatches.set(key ?? message, keyBatch)
+    keyBatch.messages.push(Object.assign(message, { reconsumeTimes: message.deliveryAttempt - 1 }))
   }
-  return lanes.values()
+  return keyBatches.values()
 }

@@ -5,7 +5,7 @@ import {
   type Handler,
   RetryLater
 } from '../../../src/client/index.ts'
-import { lanesOf } from '../../../src/client/pop/lane.ts'
+import { keyBatchesOf } from '../../../src/client/pop/lane.ts'
 import type { PoppedMessage } from '../../../src/client/read/pop.ts'
 import { movedPlatform } from '../../broker/helpers.ts'
 import { Collector, startCluster, until } from '../cluster.ts'
@@ -120,9 +120,9 @@ t.test('a topic that orders by key, with one queue', async t => {
   t.test('handles the messages of one MQTT topic sequentially', async t => {
     const message = (originMqttTopic: string) =>
       ({ properties: new Map(Object.entries({ originMqttTopic })) }) as unknown as PoppedMessage
-    const lanes = lanesOf(['a', 'b', 'a'].map(message), false)
+    const senders = keyBatchesOf(['a', 'b', 'a'].map(message), false)
     t.strictSame(
-      Array.from(lanes, ({ messages }) => messages.length),
+      Array.from(senders, ({ messages }) => messages.length),
       [2, 1]
     )
   })
