@@ -71,10 +71,10 @@ export function costs(
   }
 }
 
-const REST_LOOK_MS = 2_000
+const REST_CHECK_MS = 2_000
 const REST_SHARE = 0.1
 /** Longer than the pause between two checkpoints may be. */
-const REST_LOOKS = 18
+const REST_CHECKS = 18
 const REST_ROUNDS_MAX = 150
 
 /**
@@ -82,12 +82,12 @@ const REST_ROUNDS_MAX = 150
  * the messages arrive.
  */
 export async function rested(pid: string): Promise<void> {
-  const looks = [cpuSeconds(pid)]
+  const checks = [cpuSeconds(pid)]
   for (let left = REST_ROUNDS_MAX; left > 0; left--) {
-    await new Promise(resolve => setTimeout(resolve, REST_LOOK_MS))
-    looks.push(cpuSeconds(pid))
-    if (looks.length <= REST_LOOKS) continue
-    const spent = looks.at(-1)! - looks.shift()!
-    if (spent * 1_000 < REST_LOOKS * REST_LOOK_MS * REST_SHARE) return
+    await new Promise(resolve => setTimeout(resolve, REST_CHECK_MS))
+    checks.push(cpuSeconds(pid))
+    if (checks.length <= REST_CHECKS) continue
+    const spent = checks.at(-1)! - checks.shift()!
+    if (spent * 1_000 < REST_CHECKS * REST_CHECK_MS * REST_SHARE) return
   }
 }

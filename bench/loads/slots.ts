@@ -3,7 +3,7 @@ export const NONE = -1
 
 const MICROS_PER_SECOND = 1_000_000
 /** How often an open loop checks for due sends: the finest resolution of Node.js timers. */
-const LOOK_MS = 1
+const CHECK_MS = 1
 
 /**
  * The schedule of an open loop: send number `n` across all connections is due at `firstUs + n *
@@ -103,12 +103,12 @@ export function slotsOf(schedule: Schedule | null, connection: number, count: nu
  * Starts a schedule: from now on, each connection's callback, by its number, is called when one of
  * its sends is due.
  */
-export function beginSchedule(schedule: Schedule | null, looks: readonly (() => void)[]): void {
+export function beginSchedule(schedule: Schedule | null, checks: readonly (() => void)[]): void {
   if (schedule === null) return
   schedule.firstUs = nowUs()
   let next = 0
   setInterval(() => {
     const now = nowUs()
-    for (; dueAt(schedule, next) <= now; next += 1) looks[next % looks.length]!()
-  }, LOOK_MS)
+    for (; dueAt(schedule, next) <= now; next += 1) checks[next % checks.length]!()
+  }, CHECK_MS)
 }

@@ -22,7 +22,7 @@ const HEAP = '1g'
 const SECONDS_PER_LINE = 10
 const LEVEL_LINES = 2
 const WARM_UP_LINES_MAX = 15
-const LOOK_MS = 50
+const CHECK_MS = 50
 /** The first line appears after ten or twenty seconds. */
 const LINE_TIMEOUT_MS = 60_000
 
@@ -104,7 +104,7 @@ export async function measureProducer(
         if (child.exitCode !== null || performance.now() > deadlineMs) {
           throw new Error(`the Java producer gave ${said.length} of ${count} lines:\n${output}`)
         }
-        await new Promise(resolve => setTimeout(resolve, LOOK_MS))
+        await new Promise(resolve => setTimeout(resolve, CHECK_MS))
       }
     }
     let first: ProducerLine[] = []

@@ -73,8 +73,8 @@ function fail(why: string): never {
 }
 
 const numbers = Array.from({ length: connectionCount }, (_, i) => i)
-const looks = await Promise.all(numbers.map(load)).catch((error: Error) => fail(error.message))
-beginSchedule(schedule, looks)
+const checks = await Promise.all(numbers.map(load)).catch((error: Error) => fail(error.message))
+beginSchedule(schedule, checks)
 const watched = watchedProcesses(values.pid)
 const report = await window.measure(Number(values.warmup), Number(values.seconds), watched, 1)
 console.log(JSON.stringify({ ...report, ...(rate > 0 ? { targetPerSecond: rate } : {}) }))

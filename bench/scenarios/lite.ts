@@ -183,7 +183,7 @@ interface State {
   readonly files: number
 }
 
-async function look(what: string): Promise<State> {
+async function check(what: string): Promise<State> {
   const { pid } = broker
   if (options.rocketmq === undefined) await rested(pid)
   else {
@@ -216,14 +216,14 @@ const bytesEach = (with_: State, without: State): string =>
 
 async function compareMemory(): Promise<void> {
   await fill(PLAIN)
-  const plain = await look('ordinary messages')
+  const plain = await check('ordinary messages')
   const plainStart = await restart(null)
-  const plainAgain = await look('after a restart')
+  const plainAgain = await check('after a restart')
   await fill(PARENT)
   await subscribe()
-  const lite = await look(`${lites} lite topics`)
+  const lite = await check(`${lites} lite topics`)
   const start = await restart(clients - 1)
-  const again = await look('after a restart')
+  const again = await check('after a restart')
   process.stdout.write(
     `each takes ${bytesEach(lite, plain)} bytes, ${bytesEach(again, plainAgain)} after a restart; ` +
       `ready after ${start} s, ${plainStart} s without them\n`

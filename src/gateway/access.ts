@@ -9,7 +9,7 @@ import { AccessNews, AccessQuestion, CHECK_ACCESS } from '../protocol/index.ts'
  */
 const LIFE_MS = 20_000
 /** Interval at which a broker is polled for changed users, ms. */
-const LOOK_MS = 250
+const POLL_MS = 250
 /** Number of clients whose permissions are rechecked concurrently. */
 const REVIEWS_MAX = 500
 /** Maximum size of a query, bytes. Responses are cached by their query. */
@@ -52,7 +52,7 @@ export class AccessCheck {
   #known: Pick<AccessNews, 'epoch' | 'count'> | null = null
   /** Monotonic time at which all decisions were last invalidated, ms. */
   #invalidatedMs: number
-  #looking: Timer | null = null
+  #pollTimer: Timer | null = null
   #changes = 0
   readonly #poll: PeriodicTask
   readonly #reviews: PeriodicTask
@@ -120,11 +120,11 @@ export class AccessCheck {
 
   close(): void {
     this.#isClosed = true
-    this.#looking?.cancel()
+    this.#pollTimer?.cancel()
   }
 
   async #decide(question: string): Promise<string | null> {
-    if (!this.#isClosed) this.#looking ??= this.#clock.every(LOOK_MS, () => this.#look())
+    if (!this.#isClosed) this.#pollTimer ??= this.#clock.every(POLL_MS, () => this.#onPollTimer())
     let refusal = await this.#ask(Buffer.from(question))
     if (this.#known === null && Object.keys(this.#demands).length > 0)
       refusal ??= 'the brokers cannot check clients for this proxy: upgrade them'
@@ -161,7 +161,7 @@ export class AccessCheck {
     if (this.#due.size > 0) void this.#reviews.run()
   }
 
-  #look(): void {
+  #onPollTimer(): void {
     if (this.#due.size > 0) void this.#reviews.run()
     if (this.#known === null) {
       if (this.#clock.monotonicMs() - this.#invalidatedMs > LIFE_MS) this.#invalidate(null)

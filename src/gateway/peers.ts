@@ -8,7 +8,7 @@ const SEQUENCES_SPACE = `${GATEWAY_SPACE}sequences`
 const BEAT_MS = 2_000
 /** Suffix of a heartbeat's version: the gateway has shut down cleanly. */
 const STOPPED = '!'
-const STOP_LOOK_MS = 10
+const STOP_POLL_MS = 10
 /**
  * Time after which another gateway joins a takeover, because the successor may be alive but hung,
  * ms.
@@ -87,7 +87,7 @@ export class Peers {
   /** Resolves when the others know this gateway. */
   async start(): Promise<void> {
     await this.#beat()
-    await this.#look()
+    await this.#readPeers()
     // Clients need not wait until all sessions are taken over: each can claim its own.
     void this.#takeover.run()
     this.#heartbeat.every(BEAT_MS)
@@ -97,7 +97,7 @@ export class Peers {
   async stop(): Promise<void> {
     await this.#heartbeat.stop()
     await this.#takeover.stop()
-    while (this.#takingOver.size > 0) await pause(this.#host.backend.platform.clock, STOP_LOOK_MS)
+    while (this.#takingOver.size > 0) await pause(this.#host.backend.platform.clock, STOP_POLL_MS)
     await this.#beat(STOPPED)
   }
 
@@ -134,7 +134,7 @@ export class Peers {
   /** Finds dead gateways, and takes over their sessions. */
   async #succeed(): Promise<void> {
     await this.#warned(async () => {
-      await this.#look()
+      await this.#readPeers()
       for (const [gateway, beat] of this.#others) {
         if (this.#takingOver.has(gateway) || !this.#needsSuccessor(beat)) continue
         // A takeover may hang, and must not stop this gateway from monitoring the others.
@@ -189,7 +189,7 @@ export class Peers {
   }
 
   /** Reads the heartbeats of the others, and queries the leader for dead gateways. */
-  async #look(): Promise<void> {
+  async #readPeers(): Promise<void> {
     const { storages, space, backend } = this.#host
     const present = new Map<string, Round & { version: string }>()
     await storages.home.readAll(space, (gateway, value) => {

@@ -10,7 +10,7 @@ import type { ClientInstance } from '../client/parts.ts'
 import { PeriodicTask, pause, reasonOf } from '../platform/index.ts'
 
 /** Interval at which missing topics are polled, ms. */
-const LOOK_MS = 500
+const POLL_MS = 500
 /**
  * Maximum number of missing topics that are queried individually. For more, listing all topics is
  * cheaper.
@@ -41,7 +41,7 @@ export class Routes {
 
   constructor(backend: ClientInstance) {
     this.#backend = backend
-    this.#poll = new PeriodicTask(backend.platform.clock, () => this.#look())
+    this.#poll = new PeriodicTask(backend.platform.clock, () => this.#pollMissing())
     backend.routes.onChange(route => {
       for (const each of this.#followed.get(route.topic) ?? []) each.changed(route)
     })
@@ -58,16 +58,16 @@ export class Routes {
       if (this.#followed.size === 0) this.#poll.cancel()
     })
     this.#followed.set(topic, others.add(followed))
-    if (!this.#poll.isScheduled) this.#poll.every(LOOK_MS)
+    if (!this.#poll.isScheduled) this.#poll.every(POLL_MS)
     return followed
   }
 
   /** Looks a topic up immediately, because a message may have created it. */
   made(topic: string): void {
-    for (const each of this.#followed.get(topic) ?? []) void each.look()
+    for (const each of this.#followed.get(topic) ?? []) void each.lookUp()
   }
 
-  async #look(): Promise<void> {
+  async #pollMissing(): Promise<void> {
     const { routes, logger, closed } = this.#backend
     if (closed) return this.#poll.cancel()
     // The lookup also keeps a known route in the cache, which updates it.
@@ -149,7 +149,7 @@ export class FollowedTopic {
   }
 
   /** Resolves when it is known whether the topic exists now. Never rejects. */
-  async look(): Promise<void> {
+  async lookUp(): Promise<void> {
     await this.#searched
     const route = this.#state === 'missing' ? await this.#route().catch(() => null) : null
     if (route !== null) this.changed(route)

@@ -11,9 +11,9 @@ import type { Timer } from '../platform/index.ts'
 import { ResponseCode, SystemTopic } from '../protocol/index.ts'
 import { GatewayStorage } from './storage.ts'
 
-const ROUTE_LOOK_MS = 100
+const ROUTE_POLL_MS = 100
 /** Number of polls for a first broker between two warnings. */
-const WARN_LOOKS = 100
+const POLLS_PER_WARNING = 100
 /** Every broker group has it. */
 const EVERYWHERE = SystemTopic.SELF_TEST
 const HOME_QUEUES = 4
@@ -154,16 +154,16 @@ export class GatewayStorages {
 
 /** Waits for servers that start together with the gateway, as under Kubernetes or Compose. */
 async function awaitedHome(backend: ClientInstance, topicName: string): Promise<string> {
-  for (let looks = 0; ; looks++) {
+  for (let polls = 0; ; polls++) {
     try {
       return await homeOf(backend, topicName)
     } catch (error) {
       if (!(error instanceof ClientError && error.retryable) || error.code === 'REFUSED')
         throw error
-      if (looks % WARN_LOOKS === 0)
+      if (polls % POLLS_PER_WARNING === 0)
         backend.logger.warn('LMQ6112: Waiting for a name server', { problem: error.message })
     }
-    await pause(backend.platform.clock, ROUTE_LOOK_MS)
+    await pause(backend.platform.clock, ROUTE_POLL_MS)
   }
 }
 
@@ -174,7 +174,7 @@ async function awaitedHome(backend: ClientInstance, topicName: string): Promise<
 async function homeOf(backend: ClientInstance, topicName: string): Promise<string> {
   const { routes, platform, logger } = backend
   const nameServers = new NameServerAdmin(backend)
-  for (let looks = 0; ; looks++) {
+  for (let polls = 0; ; polls++) {
     const noted = await nameServers.kv(HOMES, topicName)
     const route = await routes.refresh(topicName)
     const present = route?.queues.map(({ brokerName }) => brokerName) ?? []
@@ -190,7 +190,7 @@ async function homeOf(backend: ClientInstance, topicName: string): Promise<strin
     const problem =
       leader === undefined ? 'it has no leader' : await makeTopic(backend, leader, topicName)
     if (problem !== null) {
-      if (looks % WARN_LOOKS === 0)
+      if (polls % POLLS_PER_WARNING === 0)
         logger.warn(
           'LMQ6113: The broker group that serves the gateways is not ready: waiting for it',
           {
@@ -199,7 +199,7 @@ async function homeOf(backend: ClientInstance, topicName: string): Promise<strin
           }
         )
     } else if (noted === null) await nameServers.putKv(HOMES, topicName, home!)
-    await pause(platform.clock, ROUTE_LOOK_MS)
+    await pause(platform.clock, ROUTE_POLL_MS)
   }
 }
 

@@ -233,12 +233,12 @@ export class Auditor implements TrimVerifier {
 
   /** Resolves to whether a part is intact, and remembers if not. Rejects if the bucket fails. */
   async #check(segment: StoredSegment, first: number, isDeep: boolean): Promise<boolean> {
-    const look = (): Promise<string | null> => this.#damageOf(segment, first, isDeep)
+    const inspect = (): Promise<string | null> => this.#damageOf(segment, first, isDeep)
     // One bad response does not prove that the object is lost.
-    const isIntact = (await look().catch(reasonOf)) === null
+    const isIntact = (await inspect().catch(reasonOf)) === null
     const reason = isIntact
       ? null
-      : await look().catch((error: unknown) => {
+      : await inspect().catch((error: unknown) => {
           this.#failure = { reason: reasonOf(error), atMs: this.#nowMs }
           throw error
         })

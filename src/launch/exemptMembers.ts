@@ -4,7 +4,7 @@ import { parseHostText } from '../protocol/index.ts'
 import type { Environment } from './environment.ts'
 
 /** Interval between lookups of the members and their addresses, ms. */
-const LOOK_MS = 2_000
+const REFRESH_MS = 2_000
 
 /**
  * Keeps the other members exempt from the per-address connection limit, and sends the limit to the
@@ -20,7 +20,7 @@ export function exemptMembers(
   const { connectionsPerAddress: max, unlimitedAddresses } = environment
   if (max === Number.POSITIVE_INFINITY) return
   /** `known`: addresses by host. A host keeps its last one while its name does not resolve. */
-  const look = async (known: ReadonlyMap<string, string>): Promise<void> => {
+  const refresh = async (known: ReadonlyMap<string, string>): Promise<void> => {
     const { selfId, members } = store.raft.status()
     const hosts = members
       .flatMap(({ id, raftAddress, brokerAddress }) =>
@@ -35,7 +35,7 @@ export function exemptMembers(
     const exempt = [...unlimitedAddresses, ...found.values()]
     limitConnectionsByAddress(max, logger, exempt)
     supervisor?.tell({ type: 'addressLimit', max, exempt })
-    clock.after(LOOK_MS, () => void look(found))
+    clock.after(REFRESH_MS, () => void refresh(found))
   }
-  void look(new Map())
+  void refresh(new Map())
 }

@@ -8,7 +8,7 @@ import { apiOfPod } from './kubernetes/api.ts'
  */
 const LEADER_LABEL = 'ledgermq/leader-of'
 /** Interval between checks whether this broker is the leader, ms. */
-const LOOK_MS = 250
+const POLL_MS = 250
 /** Interval at which a leader reconciles the pods with its group, ms. */
 const REPEAT_MS = 10_000
 /** Delay after a failed call, ms. */
@@ -40,13 +40,13 @@ export class Kubernetes {
   /** @throws Error if this host is not a pod of a StatefulSet. */
   constructor(broker: Broker, logger: Logger) {
     this.#broker = broker
-    this.#poll = new PeriodicTask(broker.platform.clock, () => this.#look())
+    this.#poll = new PeriodicTask(broker.platform.clock, () => this.#reconcile())
     this.#logger = logger
     this.#pod = podOf(hostname())
   }
 
   start(): void {
-    this.#poll.every(LOOK_MS)
+    this.#poll.every(POLL_MS)
   }
 
   stop(): void {
@@ -65,7 +65,7 @@ export class Kubernetes {
     }
   }
 
-  async #look(): Promise<void> {
+  async #reconcile(): Promise<void> {
     const { clock } = this.#broker.platform
     if (!this.#broker.member.acceptsWrites()) this.#dueMs = 0
     else if (clock.monotonicMs() >= this.#dueMs) {

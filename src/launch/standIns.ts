@@ -3,8 +3,8 @@ import type { Clock, StandIns, Supervisor, Timer, TlsSettings } from '../platfor
 import { tlsOfEnvironment } from './environment.ts'
 
 /** Intervals for polling the group, ms: before the broker is ready for clients, and afterwards. */
-const STARTING_LOOK_MS = 50
-const LOOK_MS = 1_000
+const STARTING_POLL_MS = 50
+const POLL_MS = 1_000
 /**
  * Timeout after which the broker receives clients regardless, ms. Without a leader no other member
  * could serve them either.
@@ -19,18 +19,18 @@ export function reportStandIns(broker: Broker, clock: Clock, supervisor: Supervi
   const tls = tlsOfEnvironment()
   const startedMs = clock.monotonicMs()
   let told = ''
-  const look = (): void => {
+  const poll = (): void => {
     const standIns = standInsOf(broker, tls)
     const text = JSON.stringify(standIns)
     if (text !== told) supervisor.tell({ type: 'standIns', standIns })
     told = text
   }
-  const starting: Timer = clock.every(STARTING_LOOK_MS, () => {
+  const starting: Timer = clock.every(STARTING_POLL_MS, () => {
     if (!isFit(broker) && clock.monotonicMs() - startedMs < PATIENCE_MS) return
     starting.cancel()
-    look()
+    poll()
     supervisor.tell({ type: 'ready' })
-    clock.every(LOOK_MS, look)
+    clock.every(POLL_MS, poll)
   })
 }
 

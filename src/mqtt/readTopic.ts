@@ -53,7 +53,7 @@ export class ReadTopic<Reader> {
   async sourcesAt(brokerName: string): Promise<readonly Source<Reader>[]> {
     const own = (): Source<Reader>[] =>
       this.sources.filter(({ queue }) => queue.brokerName === brokerName)
-    await this.followed.look()
+    await this.followed.lookUp()
     if (this.followed.brokerNames.has(brokerName) && own().length === 0) await this.followed.ready()
     return own()
   }

@@ -9,7 +9,7 @@ import { ReadTopic, type ReadTopicHost } from './readTopic.ts'
 import type { GroupLog, Source } from './source.ts'
 
 /** Interval at which new topics are polled, ms. Gateways also notify each other. */
-const LOOK_MS = 1_000
+const POLL_MS = 1_000
 /** Interval at which unused topics are closed and expired messages removed, ms. */
 const SWEEP_MS = 60_000
 /** Maximum number of RocketMQ topics that a gateway reads. */
@@ -30,14 +30,14 @@ export class ReadTopics<Reader> {
   #all: Promise<void> | null = null
   readonly #timers: readonly Timer[]
   /** Wall-clock time of the last list of topics, ms. Topics that were missing there are new. */
-  #lookedMs: number
+  #polledMs: number
 
   constructor(host: ReadTopicHost<Reader>) {
     this.#host = host
     const { clock } = host.backend.platform
-    this.#lookedMs = clock.wallMs()
+    this.#polledMs = clock.wallMs()
     this.#timers = [
-      new PeriodicTask(clock, () => this.#look()).every(LOOK_MS),
+      new PeriodicTask(clock, () => this.#poll()).every(POLL_MS),
       clock.every(SWEEP_MS, () => this.#sweep())
     ]
   }
@@ -82,7 +82,7 @@ export class ReadTopics<Reader> {
   async add(filter: string): Promise<boolean> {
     if (beginsWithWildcard(filter)) {
       this.#wildcards += 1
-      if (this.#all === null) this.#lookedMs = this.#host.backend.platform.clock.wallMs()
+      if (this.#all === null) this.#polledMs = this.#host.backend.platform.clock.wallMs()
       this.#all ??= this.#topics().then(topics => this.#addAll(topics, null))
       try {
         await this.#all
@@ -97,7 +97,7 @@ export class ReadTopics<Reader> {
       if (read === null) return false
       read.users += 1
       // The topic may exist by now. Its old messages are for earlier subscribers only.
-      await known?.followed.look()
+      await known?.followed.lookUp()
     }
     await Promise.all([...this.of(filter)].map(({ followed }) => followed.ready()))
     return true
@@ -127,7 +127,7 @@ export class ReadTopics<Reader> {
 
   /** Reads a topic that a message has just created, if wildcards need it. */
   made(topic: string): void {
-    if (this.#wildcards > 0 && !this.#byName.has(topic)) this.#open(topic, this.#lookedMs)
+    if (this.#wildcards > 0 && !this.#byName.has(topic)) this.#open(topic, this.#polledMs)
   }
 
   /** Returns null if too many topics are read. */
@@ -157,7 +157,7 @@ export class ReadTopics<Reader> {
   async #sourcesAt(topic: string, brokerName: string): Promise<readonly Source<Reader>[]> {
     if (this.#wildcards > 0 && !this.#byName.has(topic)) {
       const route = await this.#host.backend.routes.refresh(topic).catch(() => null)
-      if (route !== null) this.#addAll([topic], this.#lookedMs)
+      if (route !== null) this.#addAll([topic], this.#polledMs)
     }
     return (await this.#byName.get(topic)?.sourcesAt(brokerName)) ?? []
   }
@@ -199,13 +199,13 @@ export class ReadTopics<Reader> {
   }
 
   /** Polls for new topics, which filters that begin with a wildcard need. */
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     if (this.#wildcards === 0) return
     try {
-      const lookedMs = this.#host.backend.platform.clock.wallMs()
+      const polledMs = this.#host.backend.platform.clock.wallMs()
       const topics = await this.#topics()
-      if (this.#wildcards > 0) this.#addAll(topics, this.#lookedMs)
-      this.#lookedMs = lookedMs
+      if (this.#wildcards > 0) this.#addAll(topics, this.#polledMs)
+      this.#polledMs = polledMs
     } catch (error) {
       const reason = reasonOf(error)
       this.#host.backend.logger.warn('LMQ6205: Topics could not be listed, retrying', { reason })

@@ -27,7 +27,7 @@ const RELEASE_WITHIN_MS = 1_500
  */
 const RELEASE_MAX_MS = 7_000
 /** The first and the longest interval at which this gateway polls for the release. */
-const RELEASE_LOOK_MS = { first: 20, longest: 200 }
+const RELEASE_POLL_MS = { first: 20, longest: 200 }
 /** Interval at which expired sessions and due wills are processed, ms. */
 const SWEEP_MS = 500
 /** Sessions of a dead gateway that are taken over at the same time. */
@@ -269,15 +269,15 @@ export class Sessions implements SessionHost {
     const { owner } = present.record
     if (!this.gateways.isResponsive(owner)) return present
     askFor(clientId, owner)
-    let lookMs = RELEASE_LOOK_MS.first
+    let pollMs = RELEASE_POLL_MS.first
     const endMs = clock.monotonicMs() + RELEASE_MAX_MS
     // Count the pauses rather than elapsed time, because a slow broker also delays the other
     // gateway.
     let pausedMs = 0
     while (stored?.record.owner === owner && this.gateways.isResponsive(owner)) {
-      await pause(clock, lookMs)
-      pausedMs += lookMs
-      lookMs = Math.min(2 * lookMs, RELEASE_LOOK_MS.longest)
+      await pause(clock, pollMs)
+      pausedMs += pollMs
+      pollMs = Math.min(2 * pollMs, RELEASE_POLL_MS.longest)
       stored = await this.#log.read(clientId)
       const isLate = pausedMs >= RELEASE_WITHIN_MS || clock.monotonicMs() >= endMs
       if (isLate && stored?.record.owner === owner) this.gateways.markUnresponsive(owner)

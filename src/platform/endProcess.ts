@@ -1,6 +1,6 @@
 /** Time for pending file operations at the end of the process, ms. */
 const FILES_MS = 2_000
-const FILES_LOOK_MS = 10
+const FILES_POLL_MS = 10
 
 /**
  * Exits with this status. Node.js then waits for pending file operations, forever if a disk or
@@ -8,11 +8,11 @@ const FILES_LOOK_MS = 10
  */
 export function endProcess(status: number): void {
   const untilMs = performance.now() + FILES_MS
-  const look = (): void => {
+  const poll = (): void => {
     if (!process.getActiveResourcesInfo().some(name => name.startsWith('FSReq')))
       process.exit(status)
     if (performance.now() >= untilMs) process.kill(process.pid, 'SIGKILL')
-    setTimeout(look, FILES_LOOK_MS)
+    setTimeout(poll, FILES_POLL_MS)
   }
-  look()
+  poll()
 }

@@ -1,7 +1,7 @@
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 
-const LOOK_PERIOD_MS = 5_000
+const ADJUST_PERIOD_MS = 5_000
 /** With a smaller value a large heap would be collected constantly. */
 const PERCENT_MIN = 100
 const PERCENT_MAX = 2_000
@@ -16,13 +16,13 @@ const PERCENT_MAX = 2_000
  * 15.1, and 40 MB more memory.
  */
 export function allowGarbage(bytes: number): void {
-  const look = (): void => {
+  const adjust = (): void => {
     const percent = (bytes / getHeapStatistics().used_heap_size) * 100
     const bounded = Math.round(Math.min(Math.max(percent, PERCENT_MIN), PERCENT_MAX))
     setFlagsFromString(`--heap-growing-percent=${bounded}`)
   }
-  look()
-  setInterval(look, LOOK_PERIOD_MS).unref()
+  adjust()
+  setInterval(adjust, ADJUST_PERIOD_MS).unref()
 }
 
 /**

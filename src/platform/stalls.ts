@@ -9,7 +9,7 @@ export class Stalls {
   readonly #clock: Clock
   readonly #listeners: (() => void)[] = []
   #timer: Timer | null = null
-  #lookedMs = 0
+  #checkedMs = 0
   /** Time for which the process has run since the last stall, ms. */
   #awakeMs = Number.POSITIVE_INFINITY
 
@@ -19,10 +19,10 @@ export class Stalls {
 
   /** Starts monitoring. */
   start(): void {
-    this.#lookedMs = this.#clock.monotonicMs()
+    this.#checkedMs = this.#clock.monotonicMs()
     this.#timer = this.#clock.every(BEAT_MS, () => {
       this.#awakeMs += BEAT_MS
-      this.look()
+      this.check()
     })
   }
 
@@ -39,11 +39,11 @@ export class Stalls {
   }
 
   /** Checks for a stall now. After one, sockets may be read before any timer runs. */
-  look(): void {
+  check(): void {
     if (this.#timer === null) return
     const nowMs = this.#clock.monotonicMs()
-    const hasStalled = nowMs - this.#lookedMs >= STALL_MS
-    this.#lookedMs = nowMs
+    const hasStalled = nowMs - this.#checkedMs >= STALL_MS
+    this.#checkedMs = nowMs
     if (!hasStalled) return
     // The overdue beat follows at once.
     this.#awakeMs = -BEAT_MS

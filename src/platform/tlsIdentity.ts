@@ -4,7 +4,7 @@ import type { Logger } from './logger.ts'
 import { reasonOf } from './reasonOf.ts'
 import type { TlsFiles } from './tls.ts'
 
-const LOOK_AGAIN_MS = 500
+const RECHECK_MS = 500
 
 /** Key and certificates for a new connection; read again when the files have changed. */
 export interface TlsIdentity {
@@ -36,7 +36,7 @@ export class FileIdentity implements TlsIdentity {
   readonly #side: 'server' | 'client'
   readonly #logger: Logger
   #good: SecureContextOptions | null = null
-  #lookedMs = Number.NEGATIVE_INFINITY
+  #checkedMs = Number.NEGATIVE_INFINITY
   /** Start time of the check whose result applies. An earlier check may finish after it. */
   #knownMs = Number.NEGATIVE_INFINITY
   /** Reason why the current files cannot be used; empty if they can. */
@@ -50,8 +50,8 @@ export class FileIdentity implements TlsIdentity {
 
   async current(): Promise<SecureContextOptions> {
     const nowMs = performance.now()
-    if (this.#good !== null && nowMs - this.#lookedMs < LOOK_AGAIN_MS) return this.#good
-    this.#lookedMs = nowMs
+    if (this.#good !== null && nowMs - this.#checkedMs < RECHECK_MS) return this.#good
+    this.#checkedMs = nowMs
     try {
       const read = await this.#read()
       await this.#check(read)
@@ -66,9 +66,9 @@ export class FileIdentity implements TlsIdentity {
   }
 
   /** Logs a problem once, and again when it is resolved. */
-  #told(problem: string, lookedMs: number): void {
-    if (lookedMs < this.#knownMs) return
-    this.#knownMs = lookedMs
+  #told(problem: string, checkedMs: number): void {
+    if (checkedMs < this.#knownMs) return
+    this.#knownMs = checkedMs
     if (problem === this.#problem) return
     this.#problem = problem
     const side = this.#side

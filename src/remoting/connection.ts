@@ -231,7 +231,7 @@ export class SocketConnection implements OwnedConnection {
       this.activeTick = this.#endpoint.wheel.now
       this.#socket.write(this.#output.take())
     }
-    this.#lookAtSocket()
+    this.#checkSocket()
     this.#resumeIfPossible()
   }
 
@@ -240,7 +240,7 @@ export class SocketConnection implements OwnedConnection {
     const { limits, wheel } = this.#endpoint
     const msOf = (sinceTick: number): number => (wheel.now - sinceTick) * TICK_MS
     if (this.#connected) {
-      this.#lookAtSocket()
+      this.#checkSocket()
       if (this.#socketBytes > 0 && msOf(this.#stalledSinceTick) >= limits.outputStallMs) {
         this.drop(`read none of ${this.bufferedBytes} pending bytes for ${limits.outputStallMs} ms`)
         return
@@ -304,7 +304,7 @@ export class SocketConnection implements OwnedConnection {
       // With much output in one tick, flush before checking the limit.
       this.activeTick = this.#endpoint.wheel.now
       this.#socket.write(this.#output.take())
-      this.#lookAtSocket()
+      this.#checkSocket()
     }
     if (this.bufferedBytes > outputMaxBytes && this.#connected) {
       this.drop(`${this.bufferedBytes} bytes of output pending, limit ${outputMaxBytes}`)
@@ -316,7 +316,7 @@ export class SocketConnection implements OwnedConnection {
     }
   }
 
-  #lookAtSocket(): void {
+  #checkSocket(): void {
     const bytes = this.#socket.bufferedBytes
     if (bytes === 0) this.#output.released()
     if (bytes < this.#socketBytes || this.#socketBytes === 0) {
@@ -332,7 +332,7 @@ export class SocketConnection implements OwnedConnection {
   #drained(): void {
     if (this.closed) return
     this.activeTick = this.#endpoint.wheel.now
-    this.#lookAtSocket()
+    this.#checkSocket()
     this.#resumeIfPossible()
   }
 

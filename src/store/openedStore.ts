@@ -123,7 +123,7 @@ export class OpenedStore implements StateMachine {
         delayLevelsMs: parts.delayLevelsMs,
         applied: events.applied.tell,
         queuesRemoved: removed => this.#checkpoints.queuesRemoved(removed),
-        trimDecided: () => clock.turnEnd(() => this.#trimmer.look())
+        trimDecided: () => clock.turnEnd(() => this.#trimmer.check())
       },
       restored.indexes,
       restored.appliedPosition
@@ -258,7 +258,7 @@ export class OpenedStore implements StateMachine {
     this.appender.roleChanged(status.ready, status.term)
     if (status.ready && this.#needsEpoch()) this.#beginEpoch(status.term)
     if (wasReady && !status.ready) this.offsets.clear('notLeader')
-    if (status.ready) this.#trimmer.look()
+    if (status.ready) this.#trimmer.check()
     this.#parts.events.roles.tell(status)
   }
 
@@ -358,7 +358,7 @@ export class OpenedStore implements StateMachine {
    * as possible. For offline tools.
    */
   async repairDerived(): Promise<void> {
-    await this.#scrubber.lookAtDerived()
+    await this.#scrubber.verifyDerived()
     await this.#repair.settle()
   }
 

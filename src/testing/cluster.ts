@@ -252,11 +252,11 @@ function observe(socket: Socket, onReceived: () => void): void {
 /** Resolves when the broker leads and the name server knows its topics. */
 async function serving(broker: Broker): Promise<void> {
   await new Promise<void>(resolve => {
-    const look = (): void => {
+    const check = (): void => {
       if (broker.isLeader()) resolve()
     }
-    broker.store.onRole(look)
-    look()
+    broker.store.onRole(check)
+    check()
   })
   await broker.topics.ensureSystemTopics()
   await broker.registration.topicsChanged([SystemTopic.AUTO_CREATE])

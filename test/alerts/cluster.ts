@@ -28,13 +28,13 @@ export type Labels = Record<string, string>
 /** Resolves to the first result that is not false or undefined. Failures count as not yet. */
 export async function until<T>(
   what: string,
-  look: () => Promise<T | false | undefined>
+  check: () => Promise<T | false | undefined>
 ): Promise<T> {
   const endMs = performance.now() + PATIENCE_MS
   let failure: unknown = ''
   while (performance.now() < endMs) {
     try {
-      const found = await look()
+      const found = await check()
       if (found !== false && found !== undefined) return found
     } catch (error) {
       failure = error

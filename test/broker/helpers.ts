@@ -171,10 +171,10 @@ export function serving(broker: Broker): Promise<void> {
 /** Polls every 5 ms, or every 20 ms in a long wait. Use it when there is no event to wait for. */
 export async function until(condition: () => boolean, timeoutMs = PATIENCE_MS): Promise<void> {
   const endMs = platform.clock.monotonicMs() + timeoutMs
-  for (let looks = 0; !condition(); looks++) {
+  for (let checks = 0; !condition(); checks++) {
     if (platform.clock.monotonicMs() > endMs)
       throw new Error(`not within ${timeoutMs} ms: ${condition}`)
-    await pause(platform.clock, looks < 40 ? 5 : 20)
+    await pause(platform.clock, checks < 40 ? 5 : 20)
   }
 }
 

@@ -39,10 +39,10 @@ class Order {
 
   /** Resolves when a client, which acts by itself, has brought the message to a state. */
   async reach(group: string, state: GroupState['state']): Promise<GroupState> {
-    for (let looks = 0; ; looks++) {
+    for (let checks = 0; ; checks++) {
       const outcome = await this.fate(group)
       if (outcome?.state === state) return outcome
-      if (looks === 1_000) throw new Error(`not ${state}: ${JSON.stringify(outcome)}`)
+      if (checks === 1_000) throw new Error(`not ${state}: ${JSON.stringify(outcome)}`)
       await pause(30)
     }
   }

@@ -34,13 +34,13 @@ t.test('a consumer that leaves does not make the others rescan all messages', as
   const { clock } = platform
   const options = { clock, logger: silentLogger, skipsUnwanted: false, deliveriesMax: 16 }
   const feed = new Feed(origin as unknown as Origin, options)
-  let looks = 0
+  let checks = 0
   const consumer = (): Consumer => ({
     wants: true,
     selector: 'no',
     seen: 0,
     matches: () => {
-      looks += 1
+      checks += 1
       return false
     },
     take: () => {},
@@ -50,10 +50,10 @@ t.test('a consumer that leaves does not make the others rescan all messages', as
   feed.join(stays)
   feed.join(leaves)
   await feed.drain(stays)
-  t.equal(looks, 20)
+  t.equal(checks, 20)
   feed.leave(leaves)
   feed.offer()
-  t.equal(looks, 20)
+  t.equal(checks, 20)
 })
 
 /** A feed of `count` messages, the first two in one group, and a consumer of those it `selects`. */

@@ -1,7 +1,7 @@
 import type { Clock, Platform, Timer } from '../../src/platform/index.ts'
 
 /** How often timers check the time, ms. A longer gap between two checks is a stall. */
-const LOOK_MS = 100
+const CHECK_MS = 100
 const GAP_MS_MAX = 150
 /** Time that an operation of the disk takes at most by this clock, ms. */
 const DISK_MS_MAX = 50
@@ -28,12 +28,12 @@ export function steady(real: Platform): Platform {
 
   function after(delayMs: number, callback: () => void): Timer {
     const dueMs = monotonicMs() + delayMs
-    const look = (): void => {
+    const check = (): void => {
       const leftMs = dueMs - monotonicMs()
       if (leftMs < 1) callback()
-      else timer = real.clock.after(Math.min(Math.ceil(leftMs), LOOK_MS), look)
+      else timer = real.clock.after(Math.min(Math.ceil(leftMs), CHECK_MS), check)
     }
-    let timer = real.clock.after(Math.min(delayMs, LOOK_MS), look)
+    let timer = real.clock.after(Math.min(delayMs, CHECK_MS), check)
     return { cancel: () => timer.cancel() }
   }
 

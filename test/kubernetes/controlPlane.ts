@@ -20,7 +20,7 @@ const CONTROLLERS = [
   'serviceaccount,root-ca-cert-publisher,endpointslice,persistentvolume-binder,pvc-protection'
 ].join()
 const PATIENCE_MS = 600_000
-const LOOK_MS = 250
+const CHECK_MS = 250
 
 // biome-ignore lint/suspicious/noExplicitAny: the API server checks their fields.
 export type Manifest = Record<string, any>
@@ -148,11 +148,11 @@ export function pause(ms: number): Promise<void> {
 }
 
 /** Resolves to the first truthy result. A rejection counts as not yet. */
-export async function until<T>(what: string, look: () => T | Promise<T>): Promise<NonNullable<T>> {
+export async function until<T>(what: string, check: () => T | Promise<T>): Promise<NonNullable<T>> {
   const untilMs = performance.now() + PATIENCE_MS
-  for (let cause: unknown; ; await pause(LOOK_MS)) {
+  for (let cause: unknown; ; await pause(CHECK_MS)) {
     try {
-      const result = await look()
+      const result = await check()
       if (result) return result
     } catch (error) {
       cause = error

@@ -10,20 +10,20 @@ export interface Rendered {
   readonly broker: Manifest
 }
 
-type Look = (rendered: Rendered) => unknown
+type Check = (rendered: Rendered) => unknown
 
 /** Returns the one result for all items; throws if they differ. */
-function same(items: readonly Manifest[], look: (item: Manifest) => unknown): unknown {
-  const results = new Set(items.map(item => JSON.stringify(look(item) ?? null)))
+function same(items: readonly Manifest[], check: (item: Manifest) => unknown): unknown {
+  const results = new Set(items.map(item => JSON.stringify(check(item) ?? null)))
   if (results.size !== 1) throw new Error(`they differ: ${[...results].join(', ')}`)
   return JSON.parse([...results][0]!)
 }
 const ofPods =
-  (look: (spec: Manifest) => unknown): Look =>
+  (check: (spec: Manifest) => unknown): Check =>
   ({ pods }) =>
-    same(pods, pod => look(pod['spec']))
-const ofContainers = (look: (container: Manifest) => unknown): Look =>
-  ofPods(spec => look(spec['containers'][0]))
+    same(pods, pod => check(pod['spec']))
+const ofContainers = (check: (container: Manifest) => unknown): Check =>
+  ofPods(spec => check(spec['containers'][0]))
 const named = (items: Manifest[], name: string): Manifest =>
   items.find(each => each['name'] === name)!
 const brokerContainer = ({ broker }: Rendered): Manifest => broker['spec'].containers[0]
@@ -38,7 +38,7 @@ const sidecar = { name: 'sidecar', image: 'sidecar' }
 const resources = { requests: { cpu: 2, memory: '3Gi' }, limits: { memory: '4Gi' } }
 const peer = { namespaceSelector: { matchLabels: { team: 'shop' } } }
 
-export const EFFECTS: Record<string, readonly [values: Manifest, look: Look, wanted: unknown]> = {
+export const EFFECTS: Record<string, readonly [values: Manifest, check: Check, wanted: unknown]> = {
   image: [
     { image: { repository: 'example.com/mq', digest: 'sha256:ab', pullPolicy: 'Always' } },
     ofContainers(({ image, imagePullPolicy }) => [image, imagePullPolicy]),

@@ -58,9 +58,9 @@ t.test(
   async t => {
     const { source, router, offered, sessions } = fleet()
     router.arrived(source, 10, MESSAGE)
-    const looks = t.capture(source, 'isLate', source.isLate)
+    const checks = t.capture(source, 'isLate', source.isLate)
     router.arrived(source, 11, MESSAGE)
-    t.equal(looks().length, 2)
+    t.equal(checks().length, 2)
     source.advance(sessions[7]!, 10)
     router.arrived(source, 12, MESSAGE)
     t.strictSame(offered, [1_000, 1_000, 7, 1_000])
@@ -70,7 +70,7 @@ t.test(
 t.test('a missed message visits only those that are back', async t => {
   const { source, router, offered, sessions } = fleet()
   source.resume(sessions[7]!)
-  const looks = t.capture(source, 'hasMissed', source.hasMissed)
+  const checks = t.capture(source, 'hasMissed', source.hasMissed)
   router.missed(
     source,
     0,
@@ -78,7 +78,7 @@ t.test('a missed message visits only those that are back', async t => {
     () => true,
     () => {}
   )
-  t.strictSame([offered, looks().length], [[7], 1])
+  t.strictSame([offered, checks().length], [[7], 1])
 })
 
 t.test('a single resumed session is served immediately, a burst once it is complete', async t => {

@@ -256,7 +256,7 @@ t.test('files that change are used by the next connection, once they fit togethe
   performance.now = () => now() + aheadMs
   t.teardown(() => Reflect.deleteProperty(performance, 'now'))
   // The port also polls on a timer, and connections do not wait for that poll.
-  const lookUntilLines = async (lines: number): Promise<void> => {
+  const checkUntilLines = async (lines: number): Promise<void> => {
     do {
       aheadMs += 600
       await ask(networkOf({ connects: true }), port, hello)
@@ -272,21 +272,21 @@ t.test('files that change are used by the next connection, once they fit togethe
   copyFileSync(server.certPath!, old)
   t.same(await ask(trusts(old), port, hello), hello)
   replace(server.certPath!, cert)
-  await lookUntilLines(1)
+  await checkUntilLines(1)
   t.same(await ask(trusts(old), port, hello), hello, 'its key is still the old one')
   const kept = 'LMQ7034: New TLS files invalid: the previous certificate stays in use'
   const trouble = `the certificate ${server.certPath} does not match the key ${server.keyPath}`
   t.match(logger.lines, [{ level: 'error', message: kept, fields: { side: 'server' } }])
   t.ok(String(logger.lines[0]?.fields['trouble']).startsWith(trouble), 'which file, and why')
-  await lookUntilLines(1)
+  await checkUntilLines(1)
   t.same(await ask(trusts(old), port, hello), hello)
   t.equal(logger.lines.length, 1, 'said once')
   replace(server.keyPath!, key)
-  await lookUntilLines(2)
+  await checkUntilLines(2)
   t.same(await ask(trusts(server.certPath!), port, hello), hello)
   t.match(logger.lines[1], { level: 'info', message: 'TLS files valid again' })
   rmSync(server.certPath!)
-  await lookUntilLines(3)
+  await checkUntilLines(3)
   t.same(await ask(networkOf({ connects: true }), port, hello), hello)
   t.match(logger.lines[2], { level: 'error', message: kept, fields: { problem: /ENOENT.*server/ } })
 })

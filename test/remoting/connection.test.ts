@@ -79,11 +79,11 @@ function bytesOf(command: RemotingCommand): Buffer {
 
 function until(condition: () => boolean): Promise<void> {
   return new Promise(resolve => {
-    const look = (): void => {
+    const check = (): void => {
       if (condition()) resolve()
-      else setImmediate(look)
+      else setImmediate(check)
     }
-    look()
+    check()
   })
 }
 

@@ -65,7 +65,7 @@ export class RequestAttacker {
       this.#findings.requests += 1
       const roomLeft = socket.write(bytes)
       if (!roomLeft || this.#waiting.size >= WAITING_MAX) await this.#progress()
-      this.#lookForLate()
+      this.#checkForLate()
       if (performance.now() - this.#connectedMs > CONNECTION_MS_MAX) await this.#renew()
     }
     await this.#settle()
@@ -88,7 +88,7 @@ export class RequestAttacker {
   async #settle(): Promise<void> {
     while (this.#waiting.size > 0 && this.#socket !== null) {
       await this.#progress()
-      this.#lookForLate()
+      this.#checkForLate()
     }
   }
 
@@ -104,7 +104,7 @@ export class RequestAttacker {
     this.#wake = null
   }
 
-  #lookForLate(): void {
+  #checkForLate(): void {
     const nowMs = performance.now()
     for (const [opaque, { code, sentMs, text }] of this.#waiting) {
       if (nowMs - sentMs < RESPONSE_MS_MAX) return

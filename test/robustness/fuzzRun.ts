@@ -16,7 +16,7 @@ const LIMITS = { maxTopics: '1500', maxGroups: '1500', maxSubscriptionsPerGroup:
 /** Names, some of which get created. */
 const NAMES = ['fuzzed-0', 'fuzzed-1', 'fuzzed-2', '%RETRY%fuzzed-1', '%DLQ%fuzzed-2', 'Bench8']
 
-const LOOK_PAUSE_MS = 250
+const CHECK_PAUSE_MS = 250
 const COMPLAINTS_MAX = 200
 
 export interface FuzzOptions {
@@ -113,7 +113,7 @@ export class FuzzRun {
     // It is awaited below; until then a failure must not count as unhandled.
     working.catch(() => {})
     const startMs = performance.now()
-    const looking = this.#look(neighbour, findings)
+    const looking = this.#check(neighbour, findings)
     const warm = await this.#wait(runMs, victim, findings)
     for (const attacker of attackers) attacker.stop()
     await working
@@ -129,10 +129,10 @@ export class FuzzRun {
    * Lets a client repeatedly query the data that it stored: accepted input may still harm the
    * victim.
    */
-  async #look(neighbour: Neighbour, findings: Findings): Promise<void> {
+  async #check(neighbour: Neighbour, findings: Findings): Promise<void> {
     while (!this.#over && findings.complaints.length < COMPLAINTS_MAX) {
       findings.complaints.push(...(await neighbour.complaints()))
-      await pause(LOOK_PAUSE_MS)
+      await pause(CHECK_PAUSE_MS)
     }
   }
 

@@ -59,7 +59,7 @@ export class Neighbour {
   /** Returns what is not as it was, in words; empty when all is well. */
   async complaints(): Promise<string[]> {
     const complaints: string[] = []
-    const look = async (what: string, wanted: unknown, find: () => Promise<unknown>) => {
+    const check = async (what: string, wanted: unknown, find: () => Promise<unknown>) => {
       const found = await find().catch((error: unknown) => String(error))
       if (!isDeepStrictEqual(found, wanted))
         complaints.push(`${what}: ${JSON.stringify(found)}, not ${JSON.stringify(wanted)}`)
@@ -67,7 +67,7 @@ export class Neighbour {
     const { topics, offsets, brokers, messages, nameServers } = this.#admin
     const queue = this.#queue!
     const queues = QUEUES + (++this.#rounds % 2)
-    await look('the change of a topic is in its route', queues, async () => {
+    await check('the change of a topic is in its route', queues, async () => {
       const settings = { topicName: this.#topic, readQueueNums: queues, writeQueueNums: queues }
       await topics.put(await this.#broker(), settings)
       // Immediate, unless the machine is so busy that the broker responds before its name server.
@@ -78,31 +78,31 @@ export class Neighbour {
         await pause(20)
       }
     })
-    await look('messages', ['0', '1', '2'], async () =>
+    await check('messages', ['0', '1', '2'], async () =>
       (await messages.pull(queue, 0)).messages.map(({ body }) => body.toString())
     )
-    await look('offset', [OFFSET, MESSAGES], async () => {
+    await check('offset', [OFFSET, MESSAGES], async () => {
       const { offsetTable } = await offsets.consumeStats(await this.#broker(), this.#group)
       const own = [...offsetTable].find(([{ queueId }]) => queueId === queue.queueId)?.[1]
       return [own?.consumerOffset, own?.brokerOffset]
     })
-    await look('table of groups', RETRIES, async () => {
+    await check('table of groups', RETRIES, async () => {
       const all = await topics.groups(await this.#broker())
       return all.get(this.#group)?.retryMaxTimes
     })
-    await look('table of topics', queues, async () => {
+    await check('table of topics', queues, async () => {
       const all = await topics.all(await this.#broker())
       return all.get(this.#topic)?.writeQueueNums
     })
-    await look('list of topics', true, async () =>
+    await check('list of topics', true, async () =>
       (await nameServers.topics()).includes(this.#topic)
     )
-    await look('progress of all groups', true, async () => {
+    await check('progress of all groups', true, async () => {
       const { consumeStatsList } = await brokers.consumeStats(await this.#broker(), false, 10_000)
       return consumeStatsList.some(groups => groups.has(this.#group))
     })
     // After a restart the producer is in it with its next heartbeat only.
-    await look('table of producers', 'readable', async () => {
+    await check('table of producers', 'readable', async () => {
       await brokers.producers(await this.#broker())
       return 'readable'
     })

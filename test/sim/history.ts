@@ -12,7 +12,7 @@ import { type Archived, archived } from './archive.ts'
 import type { SimBucket } from './bucket.ts'
 import type { SimCluster } from './cluster.ts'
 
-const LOOK_MS = 250
+const CHECK_MS = 250
 /** Messages of each queue that are also looked up by id, key and time. */
 const SAMPLES = 3
 
@@ -48,20 +48,20 @@ export class HistoryEvaluate {
     this.#cluster = cluster
     this.#bucket = bucket
     bucket.onChange = (name, bytes) => {
-      this.#look()
+      this.#check()
       if (bytes === null || !/\/(log|sums)\//.test(name)) return
       if ((this.#written.get(name) ?? crc32(bytes)) !== crc32(bytes))
         cluster.violation(`R-H3: ${name} is written with other bytes than before`)
       this.#written.set(name, crc32(bytes))
     }
     const again = (): void => {
-      this.#look()
-      cluster.scheduler.after(LOOK_MS, null, 'sim', again)
+      this.#check()
+      cluster.scheduler.after(CHECK_MS, null, 'sim', again)
     }
-    cluster.scheduler.after(LOOK_MS, null, 'sim', again)
+    cluster.scheduler.after(CHECK_MS, null, 'sim', again)
   }
 
-  #look(): void {
+  #check(): void {
     const cluster = this.#cluster
     const stores = [...cluster.running.values()].map(({ store }) => store)
     for (const { tables } of stores) this.#start = Math.max(this.#start, tables.keptFrom(0))
@@ -118,7 +118,7 @@ export class HistoryEvaluate {
           if (wanted !== undefined && !wanted.body.equals(archived(message).body))
             return `${name} has another message at ${at}`
         }
-        const wrong = pulls < SAMPLES && read.length > 0 ? await lookUp(store, read[0]!) : null
+        const wrong = pulls < SAMPLES && read.length > 0 ? await checkUp(store, read[0]!) : null
         if (wrong !== null) return `${name}: the message at ${offset} is not found by ${wrong}`
         offset = Math.max(offset + 1, nextBeginOffset)
       }
@@ -168,7 +168,7 @@ async function isWhole(log: StoredBytes, { segments }: Manifest): Promise<boolea
 }
 
 /** Returns the first way by which a message is not found; null if all find it. */
-async function lookUp(
+async function checkUp(
   { lookups, queues }: Store,
   message: ReturnType<typeof decodeStoredMessage>
 ): Promise<string | null> {

@@ -11,7 +11,7 @@ import { Story } from './story.ts'
 import { TimedClient } from './timers.ts'
 import { Workload } from './workload.ts'
 
-const LOOK_EVERY_EVENTS = 20
+const CHECK_EVERY_EVENTS = 20
 /** Runs in which clients consume by POP too. */
 const POP_SHARE = 0.4
 /** In which an offset is committed in every way that there is. */
@@ -104,10 +104,10 @@ export async function runSeed(
   }
   const release = guardGlobals(what => cluster.violation(what))
   process.on('unhandledRejection', rejected)
-  let countdown = LOOK_EVERY_EVENTS
+  let countdown = CHECK_EVERY_EVENTS
   scheduler.afterEvent = () => {
     if (--countdown > 0) return
-    countdown = LOOK_EVERY_EVENTS
+    countdown = CHECK_EVERY_EVENTS
     judge.look()
   }
   const asideDice = dice.fork('aside')

@@ -48,7 +48,7 @@ const START_MS = 60_000
 const CALM_MS = 90_000
 /** Longer than any stall and any request. */
 const SETTLE_MS = 15_000
-const LOOK_MS = 50
+const CHECK_MS = 50
 const LATE_MS_MAX = 1_000
 /** For two members to become whole, and then to go on without the third; the longest time without an acknowledgement meanwhile. */
 const WHOLE_MS = 20_000
@@ -271,7 +271,7 @@ export class Story {
     const startedMs = scheduler.nowMs
     while (!areWhole()) {
       if (scheduler.nowMs - startedMs > WHOLE_MS) return
-      await scheduler.delay(LOOK_MS)
+      await scheduler.delay(CHECK_MS)
     }
     const { acknowledged, sends } = this.#workload
     if (!sends) return
@@ -279,7 +279,7 @@ export class Story {
     let seen = acknowledged.length
     let seenMs = wholeMs
     while (scheduler.nowMs - wholeMs < ASIDE_MS || seenMs === wholeMs) {
-      await scheduler.delay(LOOK_MS)
+      await scheduler.delay(CHECK_MS)
       if (!areWhole()) return
       if (acknowledged.length > seen) {
         seen = acknowledged.length
@@ -550,7 +550,7 @@ export class Story {
       if (scheduler.nowMs > deadlineMs) {
         throw new Error(`in vain for ${CALM_MS} ms: ${what} ${lacks()}`)
       }
-      await scheduler.delay(LOOK_MS)
+      await scheduler.delay(CHECK_MS)
     }
   }
 

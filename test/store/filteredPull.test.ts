@@ -103,9 +103,9 @@ t.test('data that is not in memory is read from the files, with the same result'
   }
   const wanted = Array.from({ length: 143 }, (_, i) => `m${i * 7}`)
   t.strictSame(seen, wanted)
-  const looks = new BodyFilter(() => false)
-  await pull(again.store, { filter: looks })
-  t.equal(looks.looks, 8, 'so many reads from the disk for one pull')
+  const checks = new BodyFilter(() => false)
+  await pull(again.store, { filter: checks })
+  t.equal(checks.looks, 8, 'so many reads from the disk for one pull')
   t.ok(again.store.counters.getFromDisk > 0)
   await again.store.stop()
 })

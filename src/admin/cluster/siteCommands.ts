@@ -27,9 +27,9 @@ import { timeText } from '../text/format.ts'
 
 /** A command times out after this long without progress, ms. */
 const PATIENCE_MS = 60_000
-const LOOK_MS = 100
+const POLL_MS = 100
 /** A slave has caught up if it has everything that was committed this long ago, ms. */
-const COPY_LOOK_MS = 1_000
+const CATCH_UP_POLL_MS = 1_000
 
 type Member = RaftStatus['members'][number]
 
@@ -127,7 +127,7 @@ async function patiently<T>(context: CommandContext, ask: () => Promise<T>): Pro
       if (platform.clock.monotonicMs() > endMs) throw error
       if (isFirst) context.warn(`Waiting for up to a minute: ${reasonOf(error)}`)
     }
-    await pause(platform.clock, COPY_LOOK_MS)
+    await pause(platform.clock, CATCH_UP_POLL_MS)
   }
 }
 
@@ -173,7 +173,7 @@ async function force(context: CommandContext, target: Target, status: RaftStatus
   while ((await admin.brokers.raftStatus(address).catch(() => null))?.role !== 'leader') {
     if (platform.clock.monotonicMs() > endMs)
       throw new CommandError(`${selfId} does not lead yet: see its log`)
-    await pause(platform.clock, LOOK_MS)
+    await pause(platform.clock, POLL_MS)
   }
   say(`${selfId} leads, alone. When the other site is back: mqadmin siteLeadBack`)
 }
@@ -240,7 +240,7 @@ async function moveTo(context: CommandContext, target: Target): Promise<void> {
     lastState = step.state
     if (clock.monotonicMs() > endMs)
       throw new CommandError(`${step.state}: see raftStatus, then repeat this command`)
-    await pause(clock, step.copied === undefined ? LOOK_MS : COPY_LOOK_MS)
+    await pause(clock, step.copied === undefined ? POLL_MS : CATCH_UP_POLL_MS)
   }
 }
 

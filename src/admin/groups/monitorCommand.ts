@@ -51,10 +51,10 @@ function tell(context: CommandContext, text: string): void {
 async function attempt(
   context: CommandContext,
   what: string,
-  look: () => Promise<void>
+  check: () => Promise<void>
 ): Promise<void> {
   try {
-    await look()
+    await check()
   } catch (error) {
     // No member is connected, or the group was deleted after the list was fetched.
     if (isRefusal(error, ResponseCode.CONSUMER_NOT_ONLINE)) return

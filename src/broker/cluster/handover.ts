@@ -12,9 +12,9 @@ type Needs = Pick<
  * 2.5 s.
  */
 const DRAIN_MS = 3_000
-const DRAIN_LOOK_MS = 5
+const DRAIN_POLL_MS = 5
 /** Interval for checking whether the clients of a stopping broker have disconnected, in ms. */
-const GRACE_LOOK_MS = 250
+const GRACE_POLL_MS = 250
 
 /**
  * `moved`: another member leads and requests can be forwarded to it. `alone`: no member leads or
@@ -84,14 +84,14 @@ export class Handover {
       leader: store.raft.status().leaderId,
       graceMs: Math.round(untilMs - nowMs)
     })
-    let looking: Timer | null = null
+    let pollTimer: Timer | null = null
     const gone = new Promise<void>(resolve => {
-      looking = clock.every(GRACE_LOOK_MS, () => {
+      pollTimer = clock.every(GRACE_POLL_MS, () => {
         if (clock.monotonicMs() >= untilMs || !this.#hasClients()) resolve()
       })
     })
     await Promise.race([this.#expedition, gone])
-    ;(looking as Timer | null)?.cancel()
+    ;(pollTimer as Timer | null)?.cancel()
   }
 
   /**
@@ -110,7 +110,7 @@ export class Handover {
     const { clock } = this.#broker.platform
     const untilMs = clock.monotonicMs() + timeoutMs
     while (holds() && !this.#hurried && clock.monotonicMs() < untilMs)
-      await pause(clock, DRAIN_LOOK_MS)
+      await pause(clock, DRAIN_POLL_MS)
   }
 
   #hasForwarded(): boolean {

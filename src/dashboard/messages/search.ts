@@ -186,7 +186,7 @@ export async function* partsBack<T>(
   { take, reader }: { readonly take: TakeValue<T>; readonly reader: BodyReader }
 ): AsyncGenerator<Found<T> | null> {
   const isWanted = filterOf(question, reader)
-  const look: Take<T> = async message => {
+  const inspect: Take<T> = async message => {
     await reader.rest()
     return isWanted === null || isWanted(message) ? { value: take(message, reader) } : null
   }
@@ -196,7 +196,12 @@ export async function* partsBack<T>(
   if (queues === null) yield null
   else
     do {
-      const { found, olderMs }: Step<T> = await newest(source, queues, { sinceMs, beforeMs }, look)
+      const { found, olderMs }: Step<T> = await newest(
+        source,
+        queues,
+        { sinceMs, beforeMs },
+        inspect
+      )
       yield { values: found.flatMap(({ kept }) => (kept === null ? [] : [kept.value])), olderMs }
       beforeMs = olderMs
     } while (beforeMs !== null)

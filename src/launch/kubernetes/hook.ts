@@ -2,7 +2,7 @@ import type { CommandContext } from '../../admin/index.ts'
 import { LogOnce, pause, reasonOf } from '../../platform/index.ts'
 import type { KubernetesApi } from './api.ts'
 
-const LOOK_MS = 1_000
+const POLL_MS = 1_000
 
 /** An entry of a StatefulSet's `volumeClaimTemplates`. */
 export interface ClaimTemplate {
@@ -85,7 +85,7 @@ export async function waitFor(
 ): Promise<void> {
   const { clock } = context.platform
   const untilMs = clock.monotonicMs() + seconds * 1000
-  for (const progress = new LogOnce(); ; await pause(clock, LOOK_MS)) {
+  for (const progress = new LogOnce(); ; await pause(clock, POLL_MS)) {
     const text = await obstacle().catch(reasonOf)
     if (text === null) return
     if (clock.monotonicMs() >= untilMs) throw new Error(`timed out after ${seconds} s: ${text}`)

@@ -6,7 +6,7 @@ import type { ConsumerOffset } from '../../store/index.ts'
  * redelivered.
  */
 const REVIVE_LAG_MS = 60_000
-const LOOK_AT = 10_000
+const SWEEP_SIZE = 10_000
 
 interface Batch extends Omit<ConsumerOffset, 'offset'> {
   readonly revivedMs: number
@@ -20,7 +20,7 @@ interface Batch extends Omit<ConsumerOffset, 'offset'> {
  */
 export class PopsInFlight {
   readonly #batches = new Map<string, Batch>()
-  #lookAt = LOOK_AT
+  #sweepSize = SWEEP_SIZE
 
   /** Adds a record of the revive topic, stored at `timeMs`. `tags`: ck, ack or bAck. */
   add(tags: string, body: Buffer, timeMs: number): void {
@@ -41,7 +41,7 @@ export class PopsInFlight {
       const left = leftOf(fields, start)
       const revivedMs = Number(fields['pt']) + Number(fields['it']) + REVIVE_LAG_MS
       if (left.size > 0) this.#batches.set(key, { group, topic, queueId, revivedMs, left })
-      if (this.#batches.size >= this.#lookAt) this.#evictRevived(timeMs)
+      if (this.#batches.size >= this.#sweepSize) this.#evictRevived(timeMs)
       return
     }
     const batch = this.#batches.get(key)
@@ -70,7 +70,7 @@ export class PopsInFlight {
   #evictRevived(timeMs: number): void {
     for (const [key, { revivedMs }] of this.#batches)
       if (revivedMs < timeMs) this.#batches.delete(key)
-    this.#lookAt = Math.max(LOOK_AT, this.#batches.size * 2)
+    this.#sweepSize = Math.max(SWEEP_SIZE, this.#batches.size * 2)
   }
 }
 

@@ -177,6 +177,6 @@ export function hasTimers(settings: ReadonlyMap<string, string>): boolean {
 /** Returns the position in a master's log of the oldest half message that may be open. */
 async function oldestTransaction(master: RemoteBroker): Promise<number> {
   const halves = new HalfMessages(master.messages.bind(master))
-  const [oldest] = await halves.look(await master.shared())
+  const [oldest] = await halves.poll(await master.shared())
   return oldest === undefined ? Number.POSITIVE_INFINITY : getPhysicalOffset(oldest, 0)
 }

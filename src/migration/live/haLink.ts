@@ -63,7 +63,7 @@ export class HaLink implements LogLink {
     this.#socket.onClose(error =>
       this.#fail(error ?? new Error('the master closed the connection'))
     )
-    this.#timer = o.clock.every(REPORT_MS, () => this.#look())
+    this.#timer = o.clock.every(REPORT_MS, () => this.#checkIdle())
   }
 
   /** Resolves to an empty buffer on the master's heartbeats, every 5 s. */
@@ -89,7 +89,7 @@ export class HaLink implements LogLink {
     this.#fail(new Error('closed'))
   }
 
-  #look(): void {
+  #checkIdle(): void {
     if (this.#clock.monotonicMs() - this.#receivedMs > SILENCE_MS)
       this.#fail(new Error(`the master sent nothing for ${SILENCE_MS / 1000} s`))
     else this.report(this.#reported)

@@ -6,7 +6,7 @@ import { type LogLink, START_ANEW } from './logLink.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
 
 /** Poll interval for new entries, ms. */
-const LOOK_MS = 50
+const POLL_MS = 50
 /** Maximum number of requests in flight: 256 MiB if all messages suddenly have the maximum size. */
 const REQUESTS_MAX = 64
 /** Bytes requested ahead, assuming that entries are no larger than the last ones. */
@@ -80,8 +80,8 @@ export class LedgerLink implements LogLink {
 
   async #run(): Promise<void> {
     while (!this.#arrivals.hasFailed) {
-      if (this.#arrivals.isFull) await pause(this.#clock, LOOK_MS)
-      else if (this.#position >= this.#committed) await this.#look()
+      if (this.#arrivals.isFull) await pause(this.#clock, POLL_MS)
+      else if (this.#position >= this.#committed) await this.#poll()
       else await this.#fetch()
     }
   }
@@ -108,14 +108,14 @@ export class LedgerLink implements LogLink {
   }
 
   /** Polls the end of the committed entries, and pauses if nothing is new. */
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     // An entry that was uncommitted when it was requested may have been replaced since.
     this.#asked = []
     const before = this.#committed
     this.#committed = (await this.#broker.log()).end
     if (this.#committed > before) return
     this.#arrivals.deliver()
-    await pause(this.#clock, LOOK_MS)
+    await pause(this.#clock, POLL_MS)
     // A deposed leader may miss the next leader's entries for a long time.
     const leader = await this.#member.leaderId()
     if (leader !== this.#member.id)

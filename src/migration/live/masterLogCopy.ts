@@ -238,7 +238,7 @@ export class MasterLogCopy {
     if (physicalOffset < this.#copiedTo) return null
     if (topic === TIMER_TOPIC) return this.#takeTimer()
     if (isOwnTopic(topic) || !isQueued(topic, sysFlag)) return null
-    if (this.#timersReadMs > 0) this.#lookAtDelivery(topic)
+    if (this.#timersReadMs > 0) this.#recordDelivery(topic)
     if (queueOffset === this.#next(topic, queueId) && this.#store.tables.topics.has(topic))
       return this.#addOrdinary(topic)
     return this.#takeFirst(topic)
@@ -345,7 +345,7 @@ export class MasterLogCopy {
   }
 
   /** Records that the master has delivered a timer message, if the current message is one. */
-  #lookAtDelivery(topic: string): void {
+  #recordDelivery(topic: string): void {
     const message = this.#message
     if (propertyOf(message, deliveredName) === null) return
     this.#delivered.add(timerName(topic, propertyOf(message, uniqueKeyName)))

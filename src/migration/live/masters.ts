@@ -31,7 +31,7 @@ export class Masters {
    */
   async find(): Promise<Master> {
     const [only] = this.brokers
-    const master = this.brokers.length === 1 ? await this.#look(only!) : await this.#leader()
+    const master = this.brokers.length === 1 ? await this.#inspect(only!) : await this.#leader()
     checkMaster(master, this.#context, this.brokers.length)
     this.current = master.broker
     return master
@@ -49,11 +49,11 @@ export class Masters {
 
   /** Whether a broker is the leader of its DLedger group; true if it is not in one. */
   async leads(broker: RemoteBroker): Promise<boolean> {
-    const { member } = await this.#look(broker)
+    const { member } = await this.#inspect(broker)
     return member === null || (await member.leaderId()) === member.id
   }
 
-  async #look(broker: RemoteBroker): Promise<Master> {
+  async #inspect(broker: RemoteBroker): Promise<Master> {
     const settings = await broker.settings()
     const isMember = settings.get('enableDLegerCommitLog') === 'true'
     const member = isMember ? new LedgerMember(broker.host, settings, this.#context.client) : null
@@ -61,8 +61,8 @@ export class Masters {
   }
 
   async #leader(): Promise<Master> {
-    const looks = await Promise.allSettled(this.brokers.map(broker => this.#look(broker)))
-    const found = looks.flatMap(look => (look.status === 'fulfilled' ? [look.value] : []))
+    const results = await Promise.allSettled(this.brokers.map(broker => this.#inspect(broker)))
+    const found = results.flatMap(result => (result.status === 'fulfilled' ? [result.value] : []))
     for (const master of found) {
       if (master.member === null)
         throw new Error(

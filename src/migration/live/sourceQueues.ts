@@ -27,7 +27,7 @@ export class HalfMessages {
   /**
    * Reads what was added since the last call. Resolves to all that may be open, the oldest first.
    */
-  async look(settings: SharedSettings): Promise<readonly Buffer[]> {
+  async poll(settings: SharedSettings): Promise<readonly Buffer[]> {
     const first = firstOpenHalf(settings)
     this.#halves = this.#halves.filter(half => getQueueOffset(half, 0) >= first)
     this.#next = Math.max(this.#next, first)

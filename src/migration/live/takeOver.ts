@@ -95,7 +95,7 @@ export class TakeOver {
     await this.#mustLead()
     for (const [address, name] of Object.entries(names))
       await rename(this.#broker, this.#masters.at(address), name + REPLACED_SUFFIX)
-    await halves.look(await master.shared())
+    await halves.poll(await master.shared())
 
     this.step = 'the last messages are copied'
     const heldMs = clock.monotonicMs()
@@ -108,7 +108,7 @@ export class TakeOver {
     await this.#masterMustLead()
     const shared = await master.shared()
     const [open, popped, ends] = await Promise.all([
-      halves.look(shared),
+      halves.poll(shared),
       readPopped(shared, read, clock.wallMs()),
       this.#ends(different)
     ])

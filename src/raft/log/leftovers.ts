@@ -65,7 +65,7 @@ async function piecesBehind(
 ): Promise<Piece[]> {
   const buffer = Buffer.allocUnsafe(CHUNK_BYTES + ENTRY_HEADER_BYTES)
   const found: Piece[] = []
-  const look = async (at: number, length: number, isLeft: (bytes: Buffer) => boolean) => {
+  const scan = async (at: number, length: number, isLeft: (bytes: Buffer) => boolean) => {
     let got = length
     try {
       got = await segments.read(segment, buffer, length, at)
@@ -76,11 +76,11 @@ async function piecesBehind(
     found.push({ at, length: got })
   }
   const clearance = segments.clearance(from)
-  await look(from, clearance.length, bytes => !bytes.equals(clearance.subarray(0, bytes.length)))
+  await scan(from, clearance.length, bytes => !bytes.equals(clearance.subarray(0, bytes.length)))
   const end = Math.min(segment.preparedBytes, from + lengthMax)
   for (let at = from; at < end; at += CHUNK_BYTES) {
     const length = Math.min(CHUNK_BYTES + ENTRY_HEADER_BYTES, end - at)
-    await look(at, length, bytes => findHeader(bytes, segment.firstPosition + at) !== -1)
+    await scan(at, length, bytes => findHeader(bytes, segment.firstPosition + at) !== -1)
   }
   return found
 }

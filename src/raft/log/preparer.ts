@@ -119,7 +119,7 @@ export class Preparer {
 
   /** Takes over the file of a trimmed segment: recycles it as the next spare, or deletes it. */
   async takeOver(path: string): Promise<void> {
-    await this.#lookAtSpace()
+    await this.#checkSpace()
     if (this.#wantsTrimmed() && this.#segments.segmentBytes <= this.#bytesMax)
       await this.#keep(path)
     else this.#remover.remove(path)
@@ -131,7 +131,7 @@ export class Preparer {
   }
 
   /** Adapts the limits to the free space, except with `warm`. */
-  async #lookAtSpace(): Promise<void> {
+  async #checkSpace(): Promise<void> {
     const nowMs = this.#clock.monotonicMs()
     if (this.#options.warm || nowMs < this.#spaceDueMs) return
     this.#spaceDueMs = nowMs + SPACE_PERIOD_MS
@@ -194,7 +194,7 @@ export class Preparer {
   }
 
   async #run(): Promise<void> {
-    await this.#lookAtSpace()
+    await this.#checkSpace()
     if (this.#options.spare && !this.#spareReady && this.#spare === null) {
       const path = joinPath(this.#segments.directory, SPARE_NAME)
       this.#spareReady = await this.#segments.disk.exists(path)

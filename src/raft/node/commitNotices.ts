@@ -33,7 +33,7 @@ export class CommitNotices {
     const nowMs = this.#clock.monotonicMs()
     if (nowMs < this.#expediteUntilMs) return false
     this.#waiting.set(to, { message, sinceMs: nowMs })
-    this.#timer ??= this.#clock.after(WAIT_MS, this.#look)
+    this.#timer ??= this.#clock.after(WAIT_MS, this.#sendDue)
     return true
   }
 
@@ -53,7 +53,7 @@ export class CommitNotices {
     this.#waiting.clear()
   }
 
-  readonly #look = (): void => {
+  readonly #sendDue = (): void => {
     this.#timer = null
     const nowMs = this.#clock.monotonicMs()
     for (const [to, { message, sinceMs }] of this.#waiting) {
@@ -61,6 +61,6 @@ export class CommitNotices {
       this.#waiting.delete(to)
       this.#send(to, message)
     }
-    if (this.#waiting.size > 0) this.#timer = this.#clock.after(WAIT_MS, this.#look)
+    if (this.#waiting.size > 0) this.#timer = this.#clock.after(WAIT_MS, this.#sendDue)
   }
 }

@@ -78,9 +78,9 @@ export class Node implements RaftNode {
       apply: entries => machine.apply(entries),
       roleChanged: () => {
         machine.roleChanged(this.status())
-        this.#look()
+        this.#checkWaiters()
       },
-      committed: () => this.#look(),
+      committed: () => this.#checkWaiters(),
       transferEnded: end => this.#transferEnded(end),
       peerAddressChanged: peerId => {
         if (this.#phase === 'running' && peerId === this.leaderId) {
@@ -422,7 +422,7 @@ export class Node implements RaftNode {
     })
   }
 
-  #look(): void {
+  #checkWaiters(): void {
     if (this.#waiters.size > 0) for (const waiter of [...this.#waiters]) waiter()
   }
 

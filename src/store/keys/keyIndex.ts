@@ -115,7 +115,7 @@ export class KeyIndex implements KeySink {
   }
 
   /** Sets the runs without checking or deleting files. For offline tools. */
-  look(runs: readonly RunRecord[]): void {
+  inspect(runs: readonly RunRecord[]): void {
     this.#runs = [...runs]
   }
 

@@ -133,7 +133,7 @@ async function checkDerived({
     }
     await files.close()
     const runs: { run: RunRecord; isWhole: boolean }[] = []
-    index.look(restored.runs)
+    index.inspect(restored.runs)
     for (const [i, run] of restored.runs.entries()) {
       runs.push({ run, isWhole: await index.verify(run, async () => {}) })
       progress?.('keys', percentOf(i + 1, restored.runs.length))

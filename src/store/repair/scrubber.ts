@@ -122,7 +122,7 @@ export class Scrubber {
    * Verifies queues and key index immediately, without throttling. Use it only while the scrubber
    * is not running.
    */
-  async lookAtDerived(): Promise<void> {
+  async verifyDerived(): Promise<void> {
     await this.#queues()
     await this.#keys()
   }

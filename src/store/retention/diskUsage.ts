@@ -95,7 +95,7 @@ export class DiskUsage implements DiskUsageView {
    * Reads the free space and reports it to the Raft node. With `thorough`, also determines what
    * uses the rest.
    */
-  async look(thorough: boolean): Promise<void> {
+  async check(thorough: boolean): Promise<void> {
     const { disk, directory, node } = this.#host
     const space = await disk.space(directory)
     const { totalBytes, freeBytes } = space

@@ -70,7 +70,7 @@ export class Retention {
   readonly #settings: RetentionSettings
   #timer: Timer | null = null
   readonly #passes: PeriodicTask
-  #looking: Promise<unknown> = Promise.resolve()
+  #checking: Promise<unknown> = Promise.resolve()
   readonly #cleanings = new Mutex()
   #cleanDueMs: number
   /**
@@ -92,14 +92,14 @@ export class Retention {
   }
 
   async start(): Promise<void> {
-    await this.diskUsage.look(false)
+    await this.diskUsage.check(false)
     this.#timer = this.#host.clock.every(SPACE_INTERVAL_MS, () => this.#tick())
   }
 
   /** Starts no more passes. Resolves when the current one has stopped writing files. */
   async stop(): Promise<void> {
     this.#timer?.cancel()
-    await Promise.allSettled([this.#looking])
+    await Promise.allSettled([this.#checking])
   }
 
   /**
@@ -151,14 +151,14 @@ export class Retention {
   }
 
   async #pass(): Promise<void> {
-    this.#looking = this.diskUsage.look(true)
-    await this.#looking
+    this.#checking = this.diskUsage.check(true)
+    await this.#checking
     const nowMs = this.#host.clock.monotonicMs()
     const isAsked = this.#roomFrom() > this.#host.node().log.startPosition
     const urgent = isAsked || this.diskUsage.usedPercent > this.#settings.diskForcePercent
     if (nowMs < this.#cleanDueMs && !urgent) return
     this.#cleanDueMs = nowMs + this.#settings.cleanIntervalMs
-    this.#host.trimmer.look()
+    this.#host.trimmer.check()
     await this.#clean(false)
   }
 

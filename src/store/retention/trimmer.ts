@@ -50,7 +50,7 @@ export class Trimmer {
   }
 
   /** Starts a trim if one was decided and is not done. One at a time. */
-  look(): void {
+  check(): void {
     if (this.#host.tables.tiered.isOn) this.#tieredStart ??= -1
     if (this.#stopped || this.#running !== null) return
     if (!this.#isDue() && !this.#hasTieredStartMoved()) return
@@ -59,7 +59,7 @@ export class Trimmer {
       () => {
         this.#running = null
         // Another trim may have been decided meanwhile.
-        if (this.#host.tables.trim.position > position || this.#hasTieredStartMoved()) this.look()
+        if (this.#host.tables.trim.position > position || this.#hasTieredStartMoved()) this.check()
       },
       (error: unknown) => {
         this.#running = null
@@ -131,10 +131,10 @@ export class Trimmer {
    */
   async #settleLight(): Promise<void> {
     const { tables, clock } = this.#host
-    let looked = 0
+    let checked = 0
     for (const queue of tables.light.all()) {
       tables.light.settle(queue)
-      if (++looked % LIGHT_A_TURN !== 0) continue
+      if (++checked % LIGHT_A_TURN !== 0) continue
       await endOfTurn(clock)
       if (this.#stopped) return
     }

@@ -37,9 +37,9 @@ export async function lossesOfTrim(host: CountingHost, range: TrimRange): Promis
   const losses: Loss[] = []
   const deleted = new Map<string, number>()
   const isTiered = range.from < host.tables.trim.position
-  let looked = 0
+  let checked = 0
   for (const { topic, name, queueId, readers: all, isLight } of queuesOf(host, null)) {
-    if (++looked % QUEUES_A_TURN === 0) await endOfTurn(clock)
+    if (++checked % QUEUES_A_TURN === 0) await endOfTurn(clock)
     // A compacted topic loses only messages that newer ones have replaced.
     if (host.tables.compacted.has(topic)) continue
     const queue = readable.find(name, queueId)

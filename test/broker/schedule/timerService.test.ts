@@ -173,7 +173,7 @@ t.test('a message is delivered when it is due, not before', async t => {
 t.test('one scan serves many scheduled messages, and new arrivals are not missed', async t => {
   const stage = await leading()
   for (let ms = 1; ms <= 600; ms++) stage.add(ms)
-  const looks = stage.looks
+  const checks = stage.looks
   const sent = (): string[] => stage.appends.flatMap(({ bodies }) => bodies)
   const step = async (): Promise<void> => {
     await stage.pass(1)
@@ -181,7 +181,7 @@ t.test('one scan serves many scheduled messages, and new arrivals are not missed
   }
   for (let ms = 1; ms <= 300; ms++) await step()
   t.equal(sent().length, 300)
-  t.ok(stage.looks - looks < 10, `${stage.looks - looks} looks`)
+  t.ok(stage.looks - checks < 10, `${stage.looks - checks} looks`)
   // Between two that were read ahead, before all of them, and after them.
   for (const ms of [150, 0, 900]) stage.add(ms)
   for (let ms = 301; ms <= 600; ms++) await step()

@@ -31,7 +31,7 @@ export class ConditionLog {
 
   constructor(broker: ClusterContext) {
     this.#broker = broker
-    this.#poll = new PeriodicTask(broker.platform.clock, () => this.#look())
+    this.#poll = new PeriodicTask(broker.platform.clock, () => this.#check())
     this.#throttle = new LogThrottle(broker.platform.clock, REPEAT_MS)
   }
 
@@ -43,7 +43,7 @@ export class ConditionLog {
     this.#poll.cancel()
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     const { logger } = this.#broker
     let found: Finding[]
     try {

@@ -199,7 +199,7 @@ export class Forwarder {
    * known.
    */
   #mayBeAbandoned({ request }: Forwarded): boolean {
-    this.#stalls.look()
+    this.#stalls.check()
     const canHold = this.#config.values.forwardHoldMillis > 4 * AFTER_STALL_MS
     return canHold && !isOneway(request) && this.#stalls.endedWithin(AFTER_STALL_MS)
   }

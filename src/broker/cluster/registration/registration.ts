@@ -15,7 +15,7 @@ const GATHER_MS = 20
  */
 const TABLE_BYTES_PER_MS = 20_000
 /** Interval at which the group learns whether clients find this broker, ms. */
-const LOOK_MS = 1_000
+const CHECK_INTERVAL_MS = 1_000
 /**
  * Thresholds for the age of a name server's last response, in ms. When the leader has lost all name
  * servers, the other members register again after the first, and consider a name server lost after
@@ -42,7 +42,7 @@ export class Registration {
   readonly #host: NameServerHost
   #nameServers: NameServerLink[]
   #timer: Timer | null = null
-  #looking: Timer | null = null
+  #checkTimer: Timer | null = null
   #gather: Timer | null = null
   #running: boolean = false
   /**
@@ -103,7 +103,7 @@ export class Registration {
     this.#timer = this.#clock.every(this.#config.settings.registerPeriodMs, () =>
       this.registerNow()
     )
-    this.#looking = this.#clock.every(LOOK_MS, () => this.#look())
+    this.#checkTimer = this.#clock.every(CHECK_INTERVAL_MS, () => this.#checkListed())
     this.registerNow()
   }
 
@@ -149,7 +149,7 @@ export class Registration {
    * name server at different times. If the leader has lost all of them, the others verify theirs,
    * so that it does not transfer the leadership needlessly.
    */
-  #look(): void {
+  #checkListed(): void {
     const { raft } = this.#store
     const isUnsure = raft.leaderUnlisted
     if (isUnsure && this.#isMember())
@@ -214,7 +214,7 @@ export class Registration {
     if (!this.#running) return
     this.#running = false
     this.#timer?.cancel()
-    this.#looking?.cancel()
+    this.#checkTimer?.cancel()
     this.#gather?.cancel()
     for (const nameServer of this.#nameServers) nameServer.close()
     await Promise.all(this.#nameServers.map(nameServer => nameServer.unregister()))

@@ -25,7 +25,7 @@ import type { SiteFile } from './siteFile.ts'
 
 type Needs = Pick<ClusterContext, 'platform' | 'logger' | 'config' | 'store' | 'client' | 'address'>
 
-const LOOK_MS = 1_000
+const POLL_INTERVAL_MS = 1_000
 const ASK_TIMEOUT_MS = 2_000
 /** Lease duration: how long a group with a witness accepts writes after a query, in ms. */
 const LEASE_MS = 10_000
@@ -52,7 +52,7 @@ export class Sites {
   readonly #restart: (reason: string) => void
   readonly #poll: PeriodicTask
   /** Whether the slaves were polled since startup: they may have taken over meanwhile. */
-  #hasLooked: boolean = false
+  #hasPolled: boolean = false
   /** Monotonic time, ms; null without a witness. */
   #leaseEndMs: number | null = null
   /** Null until the first query has finished. */
@@ -70,13 +70,13 @@ export class Sites {
   ) {
     this.restored = new RestoredStore(broker, file, otherLogs, (at, code) => this.#ask(at, code))
     this.#broker = broker
-    this.#poll = new PeriodicTask(broker.platform.clock, () => this.#look())
+    this.#poll = new PeriodicTask(broker.platform.clock, () => this.#pollSites())
     this.#file = file
     this.#restart = restart
   }
 
   start(): void {
-    void this.#poll.every(LOOK_MS).run()
+    void this.#poll.every(POLL_INTERVAL_MS).run()
   }
 
   stop(): void {
@@ -86,7 +86,7 @@ export class Sites {
   /** Whether this broker may accept writes if it leads. Checked for each send. */
   get mayWrite(): boolean {
     return (
-      this.#hasLooked && !this.#isSuperseded && !this.#isLeaseOver && !this.restored.awaitsMembers
+      this.#hasPolled && !this.#isSuperseded && !this.#isLeaseOver && !this.restored.awaitsMembers
     )
   }
 
@@ -97,7 +97,7 @@ export class Sites {
 
   /** Why the lease has expired, or null if it has not. */
   get leaseProblem(): string | null {
-    if (!this.#hasLooked || this.#witnessSays === null || !this.#isLeaseOver) return null
+    if (!this.#hasPolled || this.#witnessSays === null || !this.#isLeaseOver) return null
     return `the witness ${this.#witness} ${this.#witnessSays}`
   }
 
@@ -118,7 +118,7 @@ export class Sites {
     return this.#broker.config.values.siteWitness.trim()
   }
 
-  async #look(): Promise<void> {
+  async #pollSites(): Promise<void> {
     if (this.#isSuperseded) return
     const { store, platform, logger } = this.#broker
     const { logId, members, selfId, membership } = store.raft.status()
@@ -130,7 +130,7 @@ export class Sites {
     const hasWitness = this.#witness !== '' && logId !== ''
     const hasJoined = this.follows && belongs
     if (slaves.length === 0 && !hasWitness && !hasJoined && !this.restored.isProvisional) {
-      this.#hasLooked = true
+      this.#hasPolled = true
       return
     }
     // The lease starts at the query: a failover that the response does not reflect began later.
@@ -146,16 +146,16 @@ export class Sites {
         )
       ])
       if (hasJoined) await this.#file.change({ follows: false })
-      if (this.restored.isProvisional) await this.#lookForGroup(logId)
+      if (this.restored.isProvisional) await this.#checkForGroup(logId)
     } catch (error) {
       logger.error('LMQ3020: Failed to save the site state', { reason: reasonOf(error) })
     } finally {
-      this.#hasLooked = true
+      this.#hasPolled = true
     }
   }
 
   /** Quarantines a restored store if its group is alive. */
-  async #lookForGroup(logId: string): Promise<void> {
+  async #checkForGroup(logId: string): Promise<void> {
     const member = await this.restored.findGroup()
     if (member === null) return
     const index = this.#file.content.restoredIndex
@@ -244,7 +244,7 @@ export class Sites {
     for (;;) {
       const { lastIndex } = store.raft.status()
       const counted = await forkedMessages(store.raft.log, fork)
-      await pause(platform.clock, LOOK_MS)
+      await pause(platform.clock, POLL_INTERVAL_MS)
       if (store.raft.status().lastIndex === lastIndex) return counted
       if (platform.clock.monotonicMs() > endMs) return { ...counted, isPartial: true }
     }

@@ -31,7 +31,7 @@ type Needs = Pick<
 >
 
 /** Interval of checks whether master and slave can reach each other, ms. */
-const LOOK_MS = 1_000
+const POLL_INTERVAL_MS = 1_000
 const CALL_TIMEOUT_MS = 3_000
 /**
  * Time without a master after which a slave acts as one, ms. A master that its supervisor restarts
@@ -40,7 +40,7 @@ const CALL_TIMEOUT_MS = 3_000
 const ACT_AFTER_MS = 3_000
 /** How long joining is retried while the master has not seen this slave's connection yet, in ms. */
 const UNHEARD_MS = 2_000
-const UNHEARD_LOOK_MS = 50
+const RETRY_INTERVAL_MS = 50
 /** Time limit for leaving the group, which may need a new leader first, ms. */
 const LEAVE_MS = 5 * ELECTION_TIMEOUT_MS
 const LEADER_ID = 0
@@ -74,21 +74,21 @@ export class MasterLink {
   /** `connected` is called with each check that finds the master. */
   constructor(broker: Needs, connected: () => void) {
     this.#broker = broker
-    this.#poll = new PeriodicTask(broker.platform.clock, () => this.#look())
+    this.#poll = new PeriodicTask(broker.platform.clock, () => this.#check())
     this.#connected = connected
   }
 
   start(): void {
     const { part, joins } = this.#broker.config.settings
     if (part === 'member' && !joins && !this.#broker.sites.follows) return
-    void this.#poll.every(LOOK_MS).run()
+    void this.#poll.every(POLL_INTERVAL_MS).run()
   }
 
   stop(): void {
     this.#poll.cancel()
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     try {
       await this.#settle(this.#broker.store.raft.status())
       this.#missingMaster.reset()
@@ -191,7 +191,7 @@ export class MasterLink {
       if (refusal === '' || refusal === 'unknownMember') return
       if (!PASSING_REFUSALS.includes(refusal) || clock.monotonicMs() > untilMs)
         throw new Error(text)
-      await pause(clock, UNHEARD_LOOK_MS)
+      await pause(clock, RETRY_INTERVAL_MS)
     }
   }
 
@@ -234,7 +234,7 @@ export class MasterLink {
       if (clock.monotonicMs() > untilMs && refusal !== 'notAsked') throw new Error(text)
       if (clock.monotonicMs() > untilMs)
         throw new Error(`the master cannot be reached at ${hostText(place)}`)
-      await pause(clock, UNHEARD_LOOK_MS)
+      await pause(clock, RETRY_INTERVAL_MS)
     }
   }
 

@@ -10,7 +10,7 @@ import type { Store } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 
 /** Interval for checking the slaves' lag, in ms. */
-const LOOK_MS = 1_000
+const POLL_INTERVAL_MS = 1_000
 
 /** A stored send whose response waits for replication to slaves. */
 export interface Copied {
@@ -41,7 +41,7 @@ export class SlaveCopies<T extends Copied> {
   readonly #response: (send: T) => void
   readonly #waiting: Waiting<T>[] = []
   #timer: Timer | null = null
-  #looking: Timer | null = null
+  #pollTimer: Timer | null = null
   /** Whether a connected slave lags by less than `haSlaveFallbehindMax`; null if not known yet. */
   #isInReach: boolean | null = null
 
@@ -65,12 +65,14 @@ export class SlaveCopies<T extends Copied> {
   }
 
   start(): void {
-    this.#looking = new PeriodicTask(this.#platform.clock, () => this.#look()).every(LOOK_MS)
+    this.#pollTimer = new PeriodicTask(this.#platform.clock, () => this.#checkLag()).every(
+      POLL_INTERVAL_MS
+    )
   }
 
   /** Responds to all waiting sends. */
   stop(): void {
-    this.#looking?.cancel()
+    this.#pollTimer?.cancel()
     this.#timer?.cancel()
     for (const { send } of this.#waiting.splice(0)) this.#timeOut(send)
   }
@@ -123,7 +125,7 @@ export class SlaveCopies<T extends Copied> {
     this.#response(send)
   }
 
-  async #look(): Promise<void> {
+  async #checkLag(): Promise<void> {
     if (!this.#store.ready) return
     try {
       const { followers, endPosition } = await this.#store.raft.replication()

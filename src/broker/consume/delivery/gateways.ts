@@ -6,7 +6,7 @@ import type { ConsumeContext } from '../context.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'term'>
 
-const LOOK_MS = 1_000
+const CHECK_INTERVAL_MS = 1_000
 /**
  * Silence after which a gateway is considered dead, in ms. Each of its requests counts as a
  * heartbeat.
@@ -34,7 +34,7 @@ export class Gateways {
   readonly #release: (gateway: number) => void
   /** The last heartbeat of each gateway, identified as in `PopTake`. */
   readonly #reports = new Map<number, Report>()
-  #lookedMs = 0
+  #lastCheckMs = 0
   /** Monotonic time since which this leader has listened for heartbeats, in ms. */
   #startedMs = 0
 
@@ -48,10 +48,10 @@ export class Gateways {
   lead(term: LeaderTerm, known: Iterable<number>): void {
     const { platform } = this.#broker
     const atMs = platform.clock.monotonicMs()
-    this.#lookedMs = atMs
+    this.#lastCheckMs = atMs
     this.#startedMs = atMs
     for (const gateway of known) this.#reports.set(gateway, { atMs, connection: null })
-    term.every(LOOK_MS, () => this.#look())
+    term.every(CHECK_INTERVAL_MS, () => this.#check())
     term.onEnd(() => this.#reports.clear())
   }
 
@@ -70,7 +70,7 @@ export class Gateways {
   isDead(gateway: number): boolean {
     const atMs = this.#reports.get(gateway)?.atMs ?? this.#startedMs
     // Using the time of the last check excludes a stall of this node that has just ended.
-    return this.#broker.term.isActive && this.#lookedMs - atMs >= SILENT_MS
+    return this.#broker.term.isActive && this.#lastCheckMs - atMs >= SILENT_MS
   }
 
   /**
@@ -92,14 +92,14 @@ export class Gateways {
     return false
   }
 
-  #look(): void {
+  #check(): void {
     const nowMs = this.#broker.platform.clock.monotonicMs()
     // This node was stalled for that long and could not read heartbeats.
-    const pausedMs = nowMs - this.#lookedMs - LOOK_MS
-    this.#lookedMs = nowMs
-    if (pausedMs > LOOK_MS) this.#startedMs += pausedMs
+    const pausedMs = nowMs - this.#lastCheckMs - CHECK_INTERVAL_MS
+    this.#lastCheckMs = nowMs
+    if (pausedMs > CHECK_INTERVAL_MS) this.#startedMs += pausedMs
     for (const [gateway, report] of this.#reports) {
-      if (pausedMs > LOOK_MS) report.atMs += pausedMs
+      if (pausedMs > CHECK_INTERVAL_MS) report.atMs += pausedMs
       const silentMs = nowMs - report.atMs
       if (silentMs < (report.connection?.closed === true ? GONE_MS : SILENT_MS)) continue
       if (report.isReleased !== true) this.#release(gateway)

@@ -3,7 +3,7 @@ import type { Arrival } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { LongPolls, type PollRoom } from '../../core/waiting/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import { POLL_LOOK_MS, type PopRequest } from './popRequest.ts'
+import { POLL_CHECK_MS, type PopRequest } from './popRequest.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'config' | 'store'>
 
@@ -27,14 +27,14 @@ export class PopHolds {
   readonly #retryTopics = new Map<string, { topic: string; group: string }>()
   #accepts: boolean = false
   /** Pops that are scanning their queues, and whether a message arrived meanwhile. */
-  readonly #looking = new Map<PopRequest, boolean>()
+  readonly #scanning = new Map<PopRequest, boolean>()
 
   /** `again` runs a pop that was woken. */
   constructor(broker: Needs, room: PollRoom, again: (pop: PopRequest) => void) {
     const { platform, store } = broker
     this.#broker = broker
     this.#polls = new LongPolls(platform.clock, store, room, {
-      lookMs: POLL_LOOK_MS,
+      checkIntervalMs: POLL_CHECK_MS,
       isOver: (pop, nowMs) =>
         pop.isOver(nowMs) ||
         (pop.freeMs !== Number.POSITIVE_INFINITY && pop.freeMs <= store.raft.timeMs()),
@@ -42,7 +42,7 @@ export class PopHolds {
       again
     })
     store.onApplied(({ arrivals }) => {
-      if (this.#looking.size > 0) this.#miss(arrivals)
+      if (this.#scanning.size > 0) this.#miss(arrivals)
       this.#polls.arrived(arrivals, this.#heed)
     })
   }
@@ -64,16 +64,16 @@ export class PopHolds {
    * Runs `scan`, which searches the queues of a pop. `missed` is whether a message arrived
    * meanwhile.
    */
-  async looking<T>(
+  async scanning<T>(
     pop: PopRequest,
-    look: () => Promise<T>
+    scan: () => Promise<T>
   ): Promise<{ found: T; missed: boolean }> {
-    this.#looking.set(pop, false)
+    this.#scanning.set(pop, false)
     try {
-      const found = await look()
-      return { found, missed: this.#looking.get(pop) === true }
+      const found = await scan()
+      return { found, missed: this.#scanning.get(pop) === true }
     } finally {
-      this.#looking.delete(pop)
+      this.#scanning.delete(pop)
     }
   }
 
@@ -120,12 +120,12 @@ export class PopHolds {
 
   /** Notifies held and scanning pops that the group's offset of a queue was set. */
   offsetSet(topic: string, group: string, queueId: number): void {
-    for (const pop of this.#looking.keys())
+    for (const pop of this.#scanning.keys())
       if (
         pop.group === group &&
         [pop.topic, ...popRetryTopics(pop.topic, pop.group)].includes(topic)
       )
-        this.#looking.set(pop, true)
+        this.#scanning.set(pop, true)
     this.wakeQueue(topic, group, queueId)
   }
 
@@ -155,9 +155,9 @@ export class PopHolds {
   }
 
   #miss(arrivals: readonly Arrival[]): void {
-    for (const pop of this.#looking.keys()) {
+    for (const pop of this.#scanning.keys()) {
       const names = [pop.topic, ...popRetryTopics(pop.topic, pop.group)]
-      if (arrivals.some(({ topic }) => names.includes(topic))) this.#looking.set(pop, true)
+      if (arrivals.some(({ topic }) => names.includes(topic))) this.#scanning.set(pop, true)
     }
   }
 

@@ -101,7 +101,7 @@ export class PopRequest implements RequestHead {
 
   /** Returns whether it must not be held (any longer); `nowMs` is monotonic. */
   isOver(nowMs: number): boolean {
-    return this.deadlineMs - POLL_LOOK_MS <= nowMs
+    return this.deadlineMs - POLL_CHECK_MS <= nowMs
   }
 }
 
@@ -118,7 +118,7 @@ export function pollMsOf(request: RemotingCommand): number {
 }
 
 /** Interval for checking poll deadlines, in ms. A long poll ends at most this much early. */
-export const POLL_LOOK_MS = 50
+export const POLL_CHECK_MS = 50
 /** Upper bound for the duration of any client's call, in ms. */
 export const POLL_MS_MAX = 600_000
 

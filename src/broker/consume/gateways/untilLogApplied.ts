@@ -2,7 +2,7 @@ import { pause } from '../../../platform/index.ts'
 import type { ConsumeContext } from '../context.ts'
 
 /** Interval for polling the applied index, in ms. A disk takes about as long for an entry. */
-const LOOK_MS = 1
+const POLL_INTERVAL_MS = 1
 
 /**
  * Resolves when all entries that this leader's log contained at the call are applied. The last ones
@@ -13,5 +13,5 @@ export async function untilLogApplied({
   platform
 }: Pick<ConsumeContext, 'platform' | 'store'>): Promise<void> {
   const { lastIndex } = store.raft.status()
-  while ((await store.raft.readIndex()) < lastIndex) await pause(platform.clock, LOOK_MS)
+  while ((await store.raft.readIndex()) < lastIndex) await pause(platform.clock, POLL_INTERVAL_MS)
 }

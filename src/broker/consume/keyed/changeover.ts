@@ -7,7 +7,7 @@ import type { ConsumeContext } from '../context.ts'
 type Needs = Pick<ConsumeContext, 'store' | 'config' | 'gate'>
 
 /** Interval for checking whether a changeover has finished, in ms. */
-export const CHANGEOVER_LOOK_MS = 100
+export const CHANGEOVER_POLL_MS = 100
 /**
  * Maximum time for which an unordered delivery blocks all keys, in ms. A gateway may renew it
  * indefinitely.

@@ -10,7 +10,7 @@
 
 import { endOfTurn } from '../../../platform/index.ts'
 import { DueAlarm } from '../../core/due/index.ts'
-import { CHANGEOVER_LOOK_MS } from './changeover.ts'
+import { CHANGEOVER_POLL_MS } from './changeover.ts'
 import { type KeyedHost, policyOf } from './host.ts'
 import type { Worker } from './key.ts'
 import type { Operation } from './operations.ts'
@@ -138,7 +138,7 @@ export class Dispatcher {
     if (reading === null) {
       for (const { resolve } of this.#operations.splice(0)) resolve(false)
       this.#holdFresh(false)
-      if (this.hasPops) this.#alarm.set(host.timeMs() + CHANGEOVER_LOOK_MS)
+      if (this.hasPops) this.#alarm.set(host.timeMs() + CHANGEOVER_POLL_MS)
       return
     }
     reading.registry.advance(host.timeMs())

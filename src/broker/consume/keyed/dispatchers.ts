@@ -26,7 +26,7 @@ import { checkRead } from '../delivery/checks.ts'
 import { firstOffset } from '../delivery/firstOffset.ts'
 import type { PopHolds } from '../delivery/holds.ts'
 import type { PopPolls } from '../delivery/polls.ts'
-import { POLL_LOOK_MS, type PopRequest } from '../delivery/popRequest.ts'
+import { POLL_CHECK_MS, type PopRequest } from '../delivery/popRequest.ts'
 import { emptyResponse, orderedHead } from '../delivery/responses.ts'
 import { deadMessage } from '../delivery/retryMessage.ts'
 import { leftRetries, obstacleOf } from './changeover.ts'
@@ -100,7 +100,7 @@ export class Dispatchers {
     this.#limit = limit
     this.#notifications = notifications
     this.#polls = new LongPolls(platform.clock, store, room, {
-      lookMs: POLL_LOOK_MS,
+      checkIntervalMs: POLL_CHECK_MS,
       isOver: (pop, nowMs) => pop.isOver(nowMs),
       left: pop => this.#cancels.get(pop)?.(),
       again: () => {}

@@ -31,7 +31,7 @@ import type { PopRequest } from '../delivery/popRequest.ts'
 import { storeOffsets } from '../delivery/queueProgress.ts'
 import { changedResponse, notInFlightResponse } from '../delivery/responses.ts'
 import { keyHandlers } from './admin.ts'
-import { CHANGEOVER_LOOK_MS, leftRetries, obstacleOf } from './changeover.ts'
+import { CHANGEOVER_POLL_MS, leftRetries, obstacleOf } from './changeover.ts'
 import { Dispatchers } from './dispatchers.ts'
 import { policyOf } from './host.ts'
 import { messageState } from './messageState.ts'
@@ -134,7 +134,7 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
     const { store, term } = this.#broker
     return this.#polls.notify(asked, () => {
       if (leftRetries(this.#broker, topic, group) !== undefined) return 0
-      if (!this.serves(topic, group)) return store.raft.timeMs() + CHANGEOVER_LOOK_MS
+      if (!this.serves(topic, group)) return store.raft.timeMs() + CHANGEOVER_POLL_MS
       return term.find(Dispatchers)?.readyMs(topic, group) ?? 0
     })
   }

@@ -6,7 +6,7 @@ import { DueQueue } from '../../core/due/index.ts'
 import type { LitePopRequest } from './litePopRequest.ts'
 
 /** Interval for checking blocked lite topics, in ms. */
-const LOOK_MS = 100
+const CHECK_INTERVAL_MS = 100
 
 import type { Caller } from '../../core/caller.ts'
 
@@ -245,7 +245,7 @@ export class Subscribers {
     const blocked = { name, group }
     this.#blocked.set(key, blocked)
     this.#due.add(this.#freeMs(blocked), blocked)
-    this.#timer ??= this.#clock.every(LOOK_MS, () => this.#look())
+    this.#timer ??= this.#clock.every(CHECK_INTERVAL_MS, () => this.#checkBlocked())
   }
 
   #freeMs({ name, group }: Blocked): number {
@@ -265,7 +265,7 @@ export class Subscribers {
     }
   }
 
-  #look(): void {
+  #checkBlocked(): void {
     const nowMs = this.#store.raft.timeMs()
     while (this.#due.nextDueMs <= nowMs) {
       const blocked = this.#due.take()!

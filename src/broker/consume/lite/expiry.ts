@@ -74,7 +74,7 @@ export class LiteExpiry {
     const offloaded = tiered.segments.findLast(each => each.firstPosition < trim.position)
     let drops: { name: string; maxOffset: number }[] = []
     const lost: Loss[] = []
-    let looked = 0
+    let scanned = 0
     const flush = async (): Promise<void> => {
       if (drops.length === 0) return
       const dropped = drops
@@ -91,7 +91,7 @@ export class LiteExpiry {
           lost.push({ cause: 'noGroup', topic, groups: [], messages: maxOffset - minOffset })
       }
       if (drops.length >= DROPS_MAX) await flush()
-      if (++looked % SLICE === 0) await pause(this.#clock, PAUSE_MS)
+      if (++scanned % SLICE === 0) await pause(this.#clock, PAUSE_MS)
       if (!term.isActive) return
     }
     await flush()

@@ -22,7 +22,7 @@ import type {
   Tracked
 } from '../delivery/mode.ts'
 import type { PopPolls } from '../delivery/polls.ts'
-import { POLL_LOOK_MS, type PopRequest } from '../delivery/popRequest.ts'
+import { POLL_CHECK_MS, type PopRequest } from '../delivery/popRequest.ts'
 import {
   emptyResponse,
   logBusyResponse,
@@ -50,7 +50,7 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     super(broker, polls)
     this.#subscribers = subscribers
     this.#held = new LongPolls<LitePopRequest>(broker.platform.clock, broker.store, polls.room, {
-      lookMs: POLL_LOOK_MS,
+      checkIntervalMs: POLL_CHECK_MS,
       isOver: (pop, nowMs) => pop.isOver(nowMs),
       left: pop => subscribers().find(pop.group, pop.clientId)?.waiting.delete(pop),
       again: polls.resume
@@ -120,13 +120,13 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
 
   override async take(pop: LitePopRequest): Promise<RemotingCommand | null> {
     const subscriber = this.#subscribers().of(pop.group, pop.clientId)
-    const looked = new Map<string, LightQueue>()
-    const { taken, delivered } = await this.#take(pop, subscriber, looked)
+    const scanned = new Map<string, LightQueue>()
+    const { taken, delivered } = await this.#take(pop, subscriber, scanned)
     if (delivered.length === 0)
       return taken.busy ? logBusyResponse() : this.#holdOr(pop, subscriber)
     subscriber.last = {
       attemptId: pop.attemptId,
-      queues: delivered.map(({ topic }) => looked.get(topic)!)
+      queues: delivered.map(({ topic }) => scanned.get(topic)!)
     }
     return this.found(pop, taken, delivered)
   }
@@ -137,9 +137,9 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     if ('code' in checked) return checked
     const { group } = asked
     const subscriber = this.#subscribers().of(group, asked.clientId)
-    const looked = new Map<string, LightQueue>()
-    for (const topic of this.#names(asked, subscriber, looked)) {
-      const queue = looked.get(topic)!
+    const scanned = new Map<string, LightQueue>()
+    for (const topic of this.#names(asked, subscriber, scanned)) {
+      const queue = scanned.get(topic)!
       if (this.isFree({ group, topic, queueId: 0 })) {
         // The lite topic stays in the ready list for the pop that follows.
         subscriber.add(queue)
@@ -195,14 +195,14 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     this.broker.stats.got(pop.group, pop.topic, 0, got)
   }
 
-  async #take(pop: LitePopRequest, subscriber: Subscriber, looked: Map<string, LightQueue>) {
+  async #take(pop: LitePopRequest, subscriber: Subscriber, scanned: Map<string, LightQueue>) {
     try {
       const taker = this.broker.term.get(Taker)
-      const taken = await taker.takeLight(pop, this.#names(pop, subscriber, looked))
+      const taken = await taker.takeLight(pop, this.#names(pop, subscriber, scanned))
       return { taken, delivered: await this.polls.commits.wait(taken) }
     } finally {
       // Also after an error: their commands may be in the log.
-      for (const queue of looked.values()) this.#subscribers().block(queue, pop.group)
+      for (const queue of scanned.values()) this.#subscribers().block(queue, pop.group)
     }
   }
 
@@ -210,19 +210,19 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
   *#names(
     pop: LitePopRequest,
     subscriber: Subscriber,
-    looked: Map<string, LightQueue>
+    scanned: Map<string, LightQueue>
   ): Generator<string> {
     const ofParent = lightQueueOf(pop.topic, '')
     const isWildcard = liteGroupOf(this.broker.groups.find(pop.group))?.isWildcard === true
     for (const queue of subscriber.candidates(pop.attemptId)) {
       // The group may have been bound to another parent before. Access is checked for this one.
       if (!queue.name.startsWith(ofParent)) continue
-      if (looked.has(queue.name) || !hasMore(this.broker.store, queue, pop.group)) continue
+      if (scanned.has(queue.name) || !hasMore(this.broker.store, queue, pop.group)) continue
       // The subscription may have ended, or another client may have taken it over, since the lite
       // topic became ready.
       const clients = queue.readerOf(pop.group)?.clients ?? []
       if (!isWildcard && !clients.some(({ id }) => id === pop.clientId)) continue
-      looked.set(queue.name, queue)
+      scanned.set(queue.name, queue)
       yield queue.name
     }
   }

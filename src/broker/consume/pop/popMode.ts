@@ -57,7 +57,7 @@ export abstract class PopMode extends QueueProgress {
     reviveQueueId: number
   ): Promise<RemotingCommand | null> {
     const { pops, commits } = this.polls
-    const { found: taken, missed } = await pops.looking(pop, () =>
+    const { found: taken, missed } = await pops.scanning(pop, () =>
       this.#read(pop, topic, reviveQueueId)
     )
     if (taken.queues.length === 0) return this.#holdOr(pop, taken, missed)

@@ -37,7 +37,7 @@ export class PullRetries {
    * Starts moving messages if there are any and no connected member reads the topic itself. Call it
    * for each pop; it returns immediately.
    */
-  look(group: string): void {
+  check(group: string): void {
     const topic = retryTopic(group)
     const queues = this.#broker.topics.find(topic)?.readQueueNums ?? 0
     for (let queueId = 0; queueId < queues; queueId++) {

@@ -133,7 +133,7 @@ export class Taker {
    */
   async take(pop: PopRequest, topic: TopicSettings, reviveQueueId: number): Promise<Taken> {
     const { store, topics } = this.#broker
-    if (!pop.order) this.#pullRetries.look(pop.group)
+    if (!pop.order) this.#pullRetries.check(pop.group)
     const taken = new Taken(store.dates.wallMs(), reviveQueueId)
     if (pop.fromMax && pop.queueId < 0 && !pop.order && topicTypeOf(topic) === 'PRIORITY')
       await this.#place(pop, taken, topic)
@@ -284,9 +284,9 @@ export class Taker {
     // The group's offset was reset already.
     if (resets.find(queue.group, queue.topic, queue.queueId) !== null)
       resets.followed(queue.group, queue.topic, queue.queueId)
-    const looked = await this.#look(pop, taken, queue, known)
-    if (looked === null) return
-    const { offset, result } = looked
+    const read = await this.#tryRead(pop, taken, queue, known)
+    if (read === null) return
+    const { offset, result } = read
     const next = passing.includes(result.status) ? Math.max(offset, result.nextBeginOffset) : offset
     if (result.messageCount > 0) this.#found(pop, taken, queue, { known, offset, result })
     else if (next !== known) {
@@ -304,7 +304,7 @@ export class Taker {
    * Resolves to null if the queue cannot be read. Messages from other queues are already invisible
    * and must be delivered: pops that fail each time would use up their retries.
    */
-  async #look(
+  async #tryRead(
     pop: PopRequest,
     taken: Taken,
     queue: PopQueueRef,

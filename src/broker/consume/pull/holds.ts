@@ -9,7 +9,7 @@ import type { Pull } from './pull.ts'
 /** Number of pulls that may be held regardless of the settings. One takes about 0.5 KB. */
 const HOLDS = 100_000
 /** Precision of the long-polling timeout, in ms. */
-const LOOK_MS = 500
+const CHECK_INTERVAL_MS = 500
 /** Upper bound for the duration of any client's call, in ms. */
 const HOLD_MS_MAX = 600_000
 
@@ -42,7 +42,7 @@ export class PullHolds {
       () => Math.max(HOLDS, config.values.pullThreadPoolQueueCapacity)
     )
     this.#polls = new LongPolls(clock, store, room, {
-      lookMs: LOOK_MS,
+      checkIntervalMs: CHECK_INTERVAL_MS,
       isOver: (pull, nowMs) => pull.deadlineMs <= nowMs || pull.unchecked,
       left: pull => this.#remove(pull),
       again: pull => this.#again(pull)

@@ -15,7 +15,7 @@ export interface LongPoll extends PollCost {
 
 export interface LongPollsOptions<T> {
   /** Interval for checking poll timeouts, in ms. */
-  readonly lookMs: number
+  readonly checkIntervalMs: number
   /** Returns whether a poll must not wait any longer; `nowMs` is monotonic. */
   readonly isOver: (poll: T, nowMs: number) => boolean
   /** Called when a poll stops waiting, before it is rerun. */
@@ -57,7 +57,7 @@ export class LongPolls<T extends LongPoll> {
   add(poll: T): boolean {
     if (!this.#room.enter(poll)) return false
     this.#waiting.add(poll)
-    this.#timer ??= this.#clock.every(this.#options.lookMs, () => this.#look())
+    this.#timer ??= this.#clock.every(this.#options.checkIntervalMs, () => this.#checkTimeouts())
     return true
   }
 
@@ -69,7 +69,7 @@ export class LongPolls<T extends LongPoll> {
 
   wakeAll(): void {
     for (const poll of this.#waiting) this.wake(poll)
-    this.#endLooks()
+    this.#stopTimerIfIdle()
   }
 
   /** Calls `onArrival` for each arrival if any poll waits. */
@@ -99,16 +99,16 @@ export class LongPolls<T extends LongPoll> {
     return isMatch
   }
 
-  #look(): void {
+  #checkTimeouts(): void {
     const nowMs = this.#clock.monotonicMs()
     for (const poll of this.#waiting) {
       if (poll.connection.closed) this.#remove(poll)
       else if (this.#options.isOver(poll, nowMs)) this.wake(poll)
     }
-    this.#endLooks()
+    this.#stopTimerIfIdle()
   }
 
-  #endLooks(): void {
+  #stopTimerIfIdle(): void {
     if (this.#waiting.size > 0) return
     this.#timer?.cancel()
     this.#timer = null

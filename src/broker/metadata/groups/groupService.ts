@@ -13,7 +13,7 @@ import { removeAwaited } from './awaitedTopics.ts'
 import { newGroup, UnusedGroups } from './unusedGroups.ts'
 
 /** Pause after a search that found no unused group, ms. */
-const LOOK_AGAIN_MS = 5_000
+const RESCAN_MS = 5_000
 /** Maximum number of groups that are created concurrently. */
 const MAKING_MAX = 10_000
 
@@ -147,7 +147,7 @@ export class GroupService {
       await removeAwaited(this.#store, (_, group) => this.find(group) === undefined)
       if (unused.length > 0)
         this.#logger.info('Evicted unused groups to free capacity', { groups: unused.length })
-      else this.#clearAgainMs = this.#clock.monotonicMs() + LOOK_AGAIN_MS
+      else this.#clearAgainMs = this.#clock.monotonicMs() + RESCAN_MS
     } finally {
       this.#clearing = null
     }

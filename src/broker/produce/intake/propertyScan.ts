@@ -136,11 +136,12 @@ export class PropertyScan {
         (first === FIRST_OF_POP && startsWith(source, at, end, POP_NAME)) ||
         (first === FIRST_OF_DISPATCH && this.#isDispatch(source, at, end))
       )
-      const looked = first === FIRST_OF_DELAY || first === FIRST_OF_T || first === FIRST_OF_PRIORITY
+      const isRelevant =
+        first === FIRST_OF_DELAY || first === FIRST_OF_T || first === FIRST_OF_PRIORITY
       const copiedTo = to
       if (keep) while (at < end && source[at] !== PAIR_END) target[to++] = source[at++]!
       else while (at < end && source[at] !== PAIR_END) at++
-      if (looked) this.#look(source, start, at, copiedTo)
+      if (isRelevant) this.#inspect(source, start, at, copiedTo)
       if (keep && at > start) target[to++] = PAIR_END
       at++
     }
@@ -156,7 +157,7 @@ export class PropertyScan {
     return true
   }
 
-  #look(source: Buffer, start: number, end: number, copiedTo: number): void {
+  #inspect(source: Buffer, start: number, end: number, copiedTo: number): void {
     if (startsWith(source, start, end, DELAY_NAME))
       this.delayLevel = parseLevel(source, start + DELAY_NAME.length + 1, end)
     else if (startsWith(source, start, end, TRANSACTION_NAME))

@@ -14,7 +14,7 @@ import { BatchSendWaiter, OpenSend, SendWaiter } from './waiters.ts'
 /** Maximum number of tracked messages. Further ones are not deduplicated. */
 const MESSAGES_MAX = 65_536
 /** Period of checks for expired entries, ms. */
-const LOOK_PERIOD_MS = 250
+const SWEEP_MS = 250
 /** Time after a stall in which its backlog and connection closes are read, in ms. */
 const BACKLOG_MS = 2_000
 
@@ -69,7 +69,7 @@ export class OpenSends {
   #inOrder: OpenSend[] = []
   #messages = 0
   #timer: Timer | null = null
-  #lookScheduled: boolean = false
+  #isScanScheduled: boolean = false
   #full: boolean = false
   #stopped: boolean = false
 
@@ -91,7 +91,7 @@ export class OpenSends {
     o.stalls.onStall(() => this.#openPending(true))
     o.store.onApplied(({ inherited }) => {
       // Commits may be the first thing that is read after a stall.
-      o.stalls.look()
+      o.stalls.check()
       for (const { bytes, at, timeMs } of inherited) {
         if (timeMs < o.store.raft.timeMs() - this.#windowMs()) continue
         const message = storedSend(bytes, at)
@@ -110,19 +110,19 @@ export class OpenSends {
    * closed in it.
    */
   closed(): void {
-    this.#lookLater()
+    this.#scheduleScan()
   }
 
   /** Scans for sends whose clients received a timeout. */
   tookTooLong(): void {
-    this.#lookLater()
+    this.#scheduleScan()
   }
 
-  #lookLater(): void {
-    if (this.#lookScheduled || this.#windowMs() === 0) return
-    this.#lookScheduled = true
+  #scheduleScan(): void {
+    if (this.#isScanScheduled || this.#windowMs() === 0) return
+    this.#isScanScheduled = true
     this.#clock.turnEnd(() => {
-      this.#lookScheduled = false
+      this.#isScanScheduled = false
       this.#openPending(false)
     })
   }
@@ -199,7 +199,7 @@ export class OpenSends {
     if (connection.id !== this.#lastSender) {
       // A retry that a stall has caused can only arrive on another connection.
       this.#lastSender = connection.id
-      this.#stalls.look()
+      this.#stalls.check()
     }
     if (this.#messages === 0 || !mayBeRepeated(header)) return false
     const sent = messagesOf(header, body)
@@ -332,7 +332,7 @@ export class OpenSends {
     else others.push(open)
     this.#inOrder.push(open)
     this.#messages += messages.length
-    this.#timer ??= this.#clock.every(LOOK_PERIOD_MS, () => this.#look())
+    this.#timer ??= this.#clock.every(SWEEP_MS, () => this.#sweep())
     return open
   }
 
@@ -346,7 +346,7 @@ export class OpenSends {
     this.#messages -= open.messages.length
   }
 
-  #look(): void {
+  #sweep(): void {
     const nowMs = this.#clock.monotonicMs()
     const isBacklogRead = !this.#stalls.endedWithin(BACKLOG_MS)
     const kept: OpenSend[] = []

@@ -3,7 +3,7 @@ import { DueQueue } from '../../core/due/index.ts'
 import type { Asked } from './checkProducers.ts'
 
 /** Interval for polling whether producers have reconnected, in ms. */
-const LOOK_MS = 500
+const POLL_INTERVAL_MS = 500
 
 /**
  * Transactions whose group has no producer for their topic connected to this node. They are not
@@ -51,7 +51,7 @@ export class AbsentGroups {
       this.#groups.set(keyOf(asked), { asked, waiting })
     }
     waiting.add(untilMs, physicalOffset)
-    this.#timer ??= this.#clock.every(LOOK_MS, () => this.#look())
+    this.#timer ??= this.#clock.every(POLL_INTERVAL_MS, () => this.#poll())
   }
 
   clear(): void {
@@ -60,7 +60,7 @@ export class AbsentGroups {
     this.#timer = null
   }
 
-  #look(): void {
+  #poll(): void {
     const nowMs = this.#timeMs()
     let any = false
     for (const [key, { asked, waiting }] of this.#groups) {

@@ -37,8 +37,8 @@ const FEW_FACTOR = 1.5
 const SWEEP_MAX = 2_000
 const SWEEP_PAUSE_MS = 60_000
 /** How many times a member polls whether it has applied a mark, and the interval in ms. */
-const LOOKS_MAX = 80
-const LOOK_MS = 5
+const POLLS_MAX = 80
+const POLL_INTERVAL_MS = 5
 
 export type Outcome = 'cancelled' | 'uncertain' | 'tooLate'
 
@@ -227,9 +227,9 @@ export const getReadOffsets: Handler<ScheduleContext> = {
   async handle({ extFields }, _caller, { store, platform }) {
     const topic = requiredText(extFields, 'topic')
     const positions = requiredText(extFields, 'positions').split(' ').map(Number)
-    for (let looks = 0; !positions.every(at => isWithdrawn(store.tables, topic, at)); looks++) {
-      if (looks === LOOKS_MAX) return response(ResponseCode.SYSTEM_BUSY, 'this member lags')
-      await pause(platform.clock, LOOK_MS)
+    for (let polls = 0; !positions.every(at => isWithdrawn(store.tables, topic, at)); polls++) {
+      if (polls === POLLS_MAX) return response(ResponseCode.SYSTEM_BUSY, 'this member lags')
+      await pause(platform.clock, POLL_INTERVAL_MS)
     }
     return response(ResponseCode.SUCCESS, null, null, ReadOffsets.encode(readOffsets(store, topic)))
   }

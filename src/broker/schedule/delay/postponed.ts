@@ -12,7 +12,7 @@ type Needs = Pick<
 /** By log position. */
 const POSTPONED = new ValueMap('postponedDelays', numberLists<[level: number, offset: number]>())
 /** Interval at which they are read again, ms. */
-const LOOK_MS = 1_000
+const POLL_INTERVAL_MS = 1_000
 
 /**
  * Delayed messages that were due but unreadable, so their levels continued without them. The log
@@ -27,7 +27,7 @@ export class PostponedDelays {
     this.#work = new DueWork(broker, term, {
       name: 'postponed delayed messages',
       timeMs: () => broker.store.raft.timeMs(),
-      sleepMsMax: LOOK_MS,
+      sleepMsMax: POLL_INTERVAL_MS,
       flightsMax: 1,
       round: () => this.#round()
     })
@@ -48,7 +48,7 @@ export class PostponedDelays {
       place
     )
     await store.execute(POSTPONED.put(String(physicalOffset), [level, offset]))
-    this.#work.wakeAt(store.raft.timeMs() + LOOK_MS)
+    this.#work.wakeAt(store.raft.timeMs() + POLL_INTERVAL_MS)
   }
 
   async #round(): Promise<number> {
@@ -61,7 +61,9 @@ export class PostponedDelays {
         due.push({ physicalOffset: Number(physicalOffset) })
     }
     const taken = await this.#work.deliver(this.#delivery, due)
-    return typeof taken === 'number' && taken < due.length ? AT_ONCE : store.raft.timeMs() + LOOK_MS
+    return typeof taken === 'number' && taken < due.length
+      ? AT_ONCE
+      : store.raft.timeMs() + POLL_INTERVAL_MS
   }
 
   readonly #delivery: DueJob<{ readonly physicalOffset: number }> = {

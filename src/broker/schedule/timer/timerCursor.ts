@@ -49,7 +49,7 @@ export class TimerCursor {
   async due(): Promise<readonly TimerRef[]> {
     this.#heedArrivals()
     if (this.#ahead.length === 0) await this.#readAhead()
-    if (this.#lookAgain()) await this.#readAhead()
+    if (this.#retryDeferred()) await this.#readAhead()
     const nowMs = this.#store.dates.wallMs()
     const waiting = this.#ahead.findIndex(({ dueMs }) => dueMs > nowMs)
     return this.#ahead.slice(0, Math.min(waiting < 0 ? this.#ahead.length : waiting, TIMERS_MAX))
@@ -85,7 +85,7 @@ export class TimerCursor {
   }
 
   /** Rewinds to unreadable messages when their backoff has ended; returns whether it did. */
-  #lookAgain(): boolean {
+  #retryDeferred(): boolean {
     const leftMs = this.#deferredUntilMs - this.#store.dates.wallMs()
     // More than the whole pause is left if the clocks were set back.
     if (this.#deferred.size === 0 || (leftMs > 0 && leftMs <= AGAIN_MS)) return false

@@ -15,7 +15,7 @@ import { type AclChange, changedText, checkAccount } from './changes.ts'
 import { AclError } from './error.ts'
 
 /** Period of checks for changed files, ms: an edit reaches open connections within a second. */
-const LOOK_PERIOD_MS = 500
+const POLL_INTERVAL_MS = 500
 /** Files that admins changed, by path below the home folder. */
 const LOGGED_FILES = new ValueMap('acl', TEXT_VALUES)
 const NO_VERSION: DataVersion = { counter: 0, stateVersion: 0, timestamp: 0 }
@@ -71,7 +71,7 @@ export class AccessControl implements Accounts {
     store.onApplied(({ tables }) => {
       if (tables.values) this.#adopt()
     })
-    this.#reload.every(LOOK_PERIOD_MS)
+    this.#reload.every(POLL_INTERVAL_MS)
   }
 
   stop(): void {

@@ -68,7 +68,7 @@ export class AclFiles {
     const files = new AclFiles(options, await loadYaml())
     const marks = await files.#read(options.marksPath)
     if (marks !== null) files.#marks = JSON.parse(marks)
-    await files.#look((_path, reason) => {
+    await files.#scan((_path, reason) => {
       throw new AclError(reason)
     })
     return files
@@ -79,7 +79,7 @@ export class AclFiles {
    * invalid file is logged, and its previous rules remain in effect.
    */
   refresh(): Promise<boolean> {
-    return this.#look((path, reason) => {
+    return this.#scan((path, reason) => {
       if (this.#problems.get(path) === reason) return
       this.#problems.set(path, reason)
       this.#options.logger.error(
@@ -140,13 +140,13 @@ export class AclFiles {
     return changed
   }
 
-  async #look(failed: (path: string, reason: string) => void): Promise<boolean> {
+  async #scan(failed: (path: string, reason: string) => void): Promise<boolean> {
     const { mainFile } = this.#options
     let changed = false
     const paths = new Set([...(await this.#pathsIn(FOLDER)), mainFile, ...this.#known.keys()])
     for (const path of paths) {
       try {
-        if (await this.#lookAt(path)) changed = true
+        if (await this.#scanFile(path)) changed = true
       } catch (error) {
         failed(path, `${this.#options.home}/${path}: ${reasonOf(error)}`)
       }
@@ -156,7 +156,7 @@ export class AclFiles {
   }
 
   /** Returns whether the file's content changed. */
-  async #lookAt(path: string): Promise<boolean> {
+  async #scanFile(path: string): Promise<boolean> {
     const text = await this.#read(`${this.#options.home}/${path}`)
     const known = this.#known.get(path) ?? { seen: null, text: '', file: null, unwritten: false }
     if (known.unwritten && !this.#isAsNew(text, known)) {

@@ -3,7 +3,7 @@ import type { Clock, Logger, Timer } from '../../../platform/index.ts'
 import type { Connection, RemotingServer } from '../../../remoting/index.ts'
 
 /** Delay until a change of a user or policy applies to open connections, in ms. */
-const LOOK_MS = 300
+const RECHECK_DELAY_MS = 300
 /**
  * Maximum number of permissions recorded per connection. One that uses more is closed by any
  * change.
@@ -28,7 +28,7 @@ export class UsedAccess {
     this.#clock = clock
     this.#logger = logger
     this.#accounts = accounts
-    accounts.onChange(() => this.#lookSoon())
+    accounts.onChange(() => this.#scheduleRecheck())
     server.onClose(connection => {
       this.#used.delete(connection)
       this.#trusted.delete(connection)
@@ -54,15 +54,15 @@ export class UsedAccess {
   }
 
   /** The delay lets the response to the change be written first. */
-  #lookSoon(): void {
+  #scheduleRecheck(): void {
     if (this.#used.size + this.#trusted.size === 0 || this.#timer !== null) return
-    this.#timer = this.#clock.after(LOOK_MS, () => {
+    this.#timer = this.#clock.after(RECHECK_DELAY_MS, () => {
       this.#timer = null
-      this.#look()
+      this.#recheck()
     })
   }
 
-  #look(): void {
+  #recheck(): void {
     for (const [connection, users] of this.#trusted) {
       const { remoteHostBytes: host, remoteAddress: address } = connection
       const isListed = (user: string | null): boolean =>
