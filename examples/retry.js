@@ -5,17 +5,17 @@ import { connect, DeadLetter, RetryLater } from 'ledgermq'
 const mq = await connect()
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => void mq.close())
 
-let isMended = false
+let isRepaired = false
 await mq.consume('ExampleBills', { group: 'example_bills', retries: 5 }, (bill, { attempt }) => {
   console.log(`${bill}, delivery ${attempt}`)
   if (bill === 'late' && attempt === 1) throw new RetryLater({ afterMs: 500 })
-  if (bill === 'wrong' && !isMended) throw new DeadLetter('nobody has this address')
+  if (bill === 'wrong' && !isRepaired) throw new DeadLetter('nobody has this address')
 })
 mq.on('deadLetter', () => void sendDeadLettersAgain())
 for (const bill of ['good', 'late', 'wrong']) await mq.send('ExampleBills', bill)
 
 async function sendDeadLettersAgain() {
-  isMended = true
+  isRepaired = true
   for await (const { message, reason, sendAgain } of mq.deadLetters('example_bills')) {
     console.log(`dead letter ${message.json()}: ${reason}`)
     await sendAgain()

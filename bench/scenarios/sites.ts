@@ -182,9 +182,9 @@ async function measure(link: ReturnType<typeof spawn>): Promise<boolean> {
   show('from the cut until a new message is consumed', secondsSince(cutMs))
 
   link.kill('SIGUSR2')
-  const mendedMs = performance.now()
+  const repairedMs = performance.now()
   const report = await mqadmin('siteLeadBack', '-c', 'C', '-i', 'n0')
-  show('from the repair until the first site leads', secondsSince(mendedMs))
+  show('from the repair until the first site leads', secondsSince(repairedMs))
   load.isOn = false
   await eventually(() => load.open === 0)
   clearInterval(sending)

@@ -62,9 +62,9 @@ t.test('messages are found, followed, consumed again, and brought back', inBrows
   const got = new Collector<unknown>()
   const dead = new Collector<unknown>()
   mq.on('deadLetter', letter => dead.add(letter))
-  let isMended = false
+  let isRepaired = false
   await mq.consume('Orders', { group: 'billing' }, value => {
-    if (!isMended) throw new DeadLetter(`no price ${HOSTILE}`)
+    if (!isRepaired) throw new DeadLetter(`no price ${HOSTILE}`)
     got.add(value)
   })
   for (const name of ['a', 'b', 'c'])
@@ -97,7 +97,7 @@ t.test('messages are found, followed, consumed again, and brought back', inBrows
   await page.getByRole('link', { name: 'Consume again' }).click()
   t.match(await confirm(page, 'Consume again'), 'consumes a message of Orders now')
   t.match(await page.locator('main').innerText(), /The consumer failed.*no price <img/s)
-  isMended = true
+  isRepaired = true
 
   await page.goto(`${console.url}/dead-letters`)
   await page.getByRole('link', { name: 'billing' }).click()

@@ -368,7 +368,7 @@ export class FakeNode implements RaftNode {
     const entries = await this.log.readEntries(fromIndex, maxBytes)
     let bytes = 0
     for (const entry of entries) bytes += entry.bytes.length
-    return { nextIndex: fromIndex + entries.length, bytes, damagedEntries: 0, mendedUnits: 0 }
+    return { nextIndex: fromIndex + entries.length, bytes, damagedEntries: 0, repairedUnits: 0 }
   }
 
   segments(): SegmentInfo[] {

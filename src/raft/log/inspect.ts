@@ -138,7 +138,7 @@ async function readAll(
   log.listen(NOBODY)
   while (nextIndex <= log.lastIndex) {
     const found = await log.verify(nextIndex, STEP_BYTES, visit)
-    badUnits += found.mendedUnits
+    badUnits += found.repairedUnits
     if (found.nextIndex <= nextIndex) break
     nextIndex = found.nextIndex
     progress?.(position - startPosition, allBytes)

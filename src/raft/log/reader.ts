@@ -217,7 +217,7 @@ export class EntryReader {
     const recent = tail.entry(index)
     if (recent !== null) return placeOf(recent)
     const unit = await this.#host.units.unit(index)
-    return unit === null ? this.#mend(index) : { index, ...unit }
+    return unit === null ? this.#repairUnits(index) : { index, ...unit }
   }
 
   #notThere(position: number): LogError {
@@ -267,7 +267,7 @@ export class EntryReader {
    * Locates an entry whose index unit is damaged by walking the headers from the nearest earlier
    * entry with a known position. Repairs the units along the way.
    */
-  async #mend(index: number): Promise<Place> {
+  async #repairUnits(index: number): Promise<Place> {
     const { segmentFiles: segments, faults } = this.#host
     const segment = segments.ofIndex(index)
     let from = index

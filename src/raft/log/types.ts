@@ -105,7 +105,7 @@ export interface VerifiedRange {
   readonly nextIndex: number
   readonly bytes: number
   readonly damagedEntries: number
-  readonly mendedUnits: number
+  readonly repairedUnits: number
 }
 
 export interface LatencySummary {

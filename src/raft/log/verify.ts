@@ -34,7 +34,7 @@ export async function verifyRange(
   let nextIndex = Math.max(fromIndex, host.firstIndex)
   let bytes = 0
   let damagedEntries = 0
-  let mendedUnits = 0
+  let repairedUnits = 0
   while (bytes < maxBytes && nextIndex <= host.writtenIndex) {
     if (host.faults.has(nextIndex)) {
       damagedEntries += 1
@@ -57,13 +57,13 @@ export async function verifyRange(
     }
     for (const entry of entries) bytes += entry.bytes.length
     visit(entries)
-    mendedUnits += await mendUnits(host, entries, cuts)
+    repairedUnits += await repairUnits(host, entries, cuts)
     nextIndex += entries.length
   }
-  return { nextIndex, bytes, damagedEntries, mendedUnits }
+  return { nextIndex, bytes, damagedEntries, repairedUnits }
 }
 
-async function mendUnits(
+async function repairUnits(
   host: VerifyHost,
   entries: readonly Entry[],
   cuts: number
@@ -72,16 +72,16 @@ async function mendUnits(
   const count = Math.min(entries.length, host.units.writtenIndex - first + 1)
   if (count <= 0) return 0
   const raw = await host.units.readRaw(first, count)
-  let mended = 0
+  let repaired = 0
   for (let i = 0; i < count; i++) {
     const { index, position } = entries[i]!
     const unit = unitOf(entries[i]!)
     const found = getUnit(raw, i * UNIT_BYTES, index)
     const isSame = found?.headerCrc === unit.headerCrc && found.position === position
     if (isSame && found.bodyCrc === unit.bodyCrc) continue
-    if (cuts !== host.cuts || index < host.firstIndex) return mended
+    if (cuts !== host.cuts || index < host.firstIndex) return repaired
     await host.units.rewrite(index, unit).catch(ignoreShortage)
-    mended += 1
+    repaired += 1
   }
-  return mended
+  return repaired
 }

@@ -166,7 +166,7 @@ export class OfflineNode implements RaftNode {
   }
 
   async verify(fromIndex: number): Promise<VerifiedRange> {
-    return { nextIndex: fromIndex, bytes: 0, damagedEntries: 0, mendedUnits: 0 }
+    return { nextIndex: fromIndex, bytes: 0, damagedEntries: 0, repairedUnits: 0 }
   }
 
   status(): RaftStatus {

@@ -181,7 +181,7 @@ export class Scrubber {
     const node = this.#host.node()
     while (record.nextIndex <= node.durableIndex) {
       const found = await node.verify(record.nextIndex, STEP_BYTES)
-      record.damaged += found.damagedEntries + found.mendedUnits
+      record.damaged += found.damagedEntries + found.repairedUnits
       if (found.nextIndex <= record.nextIndex) return
       record.nextIndex = found.nextIndex
       const first = node.log.firstIndex

@@ -93,10 +93,10 @@ t.test('with one broker', async t => {
       code: 'BAD_ARGUMENT',
       message: /after JSON: at: .*z\.coerce\.date\(\)/
     })
-    const Mended = topic('Dated', z.object({ at: z.coerce.date(), note: z.string().optional() }))
+    const Repaired = topic('Dated', z.object({ at: z.coerce.date(), note: z.string().optional() }))
     const got = new Collector<unknown>()
-    await using _ = await mq.consume(Mended, { group: 'dated' }, ({ at }) => got.add(at))
-    await mq.send(Mended, { at: new Date(5), note: undefined })
+    await using _ = await mq.consume(Repaired, { group: 'dated' }, ({ at }) => got.add(at))
+    await mq.send(Repaired, { at: new Date(5), note: undefined })
     t.strictSame(await got.reach(1), [new Date(5)])
     for (const [value, message] of [
       [{ list: [{ picture: Buffer.from('x') }] }, /^"picture" is a Uint8Array, .*base64/],
@@ -384,9 +384,9 @@ t.test('with one broker', async t => {
   t.test('dead letters are read, and sent to their group again', async t => {
     const got = new Collector<unknown>()
     const others = new Collector<unknown>()
-    let mended = false
+    let repaired = false
     const handler = (value: unknown): void => {
-      if (!mended) throw new DeadLetter(`not yet: ${value}`)
+      if (!repaired) throw new DeadLetter(`not yet: ${value}`)
       got.add(value)
     }
     await using _ = await mq.consume('Buried', { group: 'burying' }, handler)
@@ -396,7 +396,7 @@ t.test('with one broker', async t => {
     await mq.send('Buried', 'a', { tag: 'T', keys: 'k', properties: { own: 'x' } })
     await mq.send('Buried', 'b')
     await dead.reach(2)
-    mended = true
+    repaired = true
     const read = async (): Promise<string[]> => {
       const reasons: string[] = []
       for await (const letter of mq.deadLetters('burying')) reasons.push(letter.reason!)
@@ -430,9 +430,9 @@ t.test('with one broker', async t => {
 
   t.test('dead letters that were neither sent again nor discarded stay', async t => {
     const got = new Collector<unknown>()
-    let mended = false
+    let repaired = false
     await using _ = await mq.consume('Chosen', { group: 'choosing' }, value => {
-      if (!mended) throw new DeadLetter(String(value))
+      if (!repaired) throw new DeadLetter(String(value))
       got.add(value)
     })
     const dead = new Collector<unknown>()
@@ -441,7 +441,7 @@ t.test('with one broker', async t => {
       await mq.send('Chosen', value)
       await dead.reach(index + 1)
     }
-    mended = true
+    repaired = true
     const read = async (client = mq): Promise<(string | null)[]> => {
       const reasons: (string | null)[] = []
       for await (const { reason } of client.deadLetters('choosing')) reasons.push(reason)
