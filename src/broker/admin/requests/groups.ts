@@ -251,8 +251,10 @@ function groupRefusal(
 ): RemotingCommand | null {
   const problem = groupProblem(wanted.groupName)
   if (problem !== null) return invalidParameter(request, groupProblemText(problem))
-  const misfit = rangeProblem(wanted, RANGES) ?? policyProblem(wanted.groupRetryPolicy)
-  return misfit === null ? null : invalidParameter(request, `group[${wanted.groupName}] ${misfit}`)
+  const invalidSetting = rangeProblem(wanted, RANGES) ?? policyProblem(wanted.groupRetryPolicy)
+  return invalidSetting === null
+    ? null
+    : invalidParameter(request, `group[${wanted.groupName}] ${invalidSetting}`)
 }
 
 /**

@@ -98,12 +98,12 @@ export function topicRefusal(
   const present = broker.topics.find(name)
   // A topic that already has more queues, for example from a RocketMQ store, can still be changed.
   const queuesMax = Math.max(TOPIC_QUEUES_MAX, present === undefined ? 0 : queueCount(present))
-  const misfit = rangeProblem(wanted, [
+  const mismatch = rangeProblem(wanted, [
     ['readQueueNums', 0, queuesMax],
     ['writeQueueNums', 0, queuesMax],
     ...RANGES
   ])
-  if (misfit !== null) return invalidParameter(request, `topic[${name}] ${misfit}`)
+  if (mismatch !== null) return invalidParameter(request, `topic[${name}] ${mismatch}`)
   const used = mapping === undefined ? 0 : queuesUsed(mapping, broker.config.settings.brokerName)
   if (Math.min(wanted.readQueueNums, wanted.writeQueueNums) < used)
     return invalidParameter(
@@ -150,9 +150,9 @@ export async function putTopic(
   broker: ConsumeContext
 ): Promise<void> {
   const present = broker.topics.find(settings.topicName)
-  const misfit = isCompacted(settings.attributes) ? compactionMisfit(settings) : null
-  if (misfit !== null)
-    throw new AttributeError(`${CLEANUP_POLICY}=COMPACTION is not supported for ${misfit}`)
+  const mismatch = isCompacted(settings.attributes) ? compactionMismatch(settings) : null
+  if (mismatch !== null)
+    throw new AttributeError(`${CLEANUP_POLICY}=COMPACTION is not supported for ${mismatch}`)
   if (present === undefined) {
     if (broker.topics.isFull)
       throw new LimitReachedError(
@@ -177,7 +177,7 @@ export async function putTopic(
 }
 
 /** Returns the kind of the topic if its readers would miss relocated values, or null. */
-function compactionMisfit(settings: TopicSettings): string | null {
+function compactionMismatch(settings: TopicSettings): string | null {
   const { topicName, attributes, mapping } = settings
   if (isGroupTopic(topicName) || isSystemTopic(topicName))
     return 'retry, dead-letter and system topics'
