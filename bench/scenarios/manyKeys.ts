@@ -47,7 +47,7 @@ const { values: options } = parseArgs({
   }
 })
 const keys = Number(options.keys)
-const news = Number(options.news)
+const updates = Number(options.news)
 const KEYED = 'Keyed'
 const PLAIN = 'Plain'
 const GROUP = 'workers'
@@ -163,23 +163,23 @@ async function measureKeys(): Promise<void> {
     const startedMs = clock.monotonicMs()
     await popAll(keys, true)
     const rate = Math.round((keys * 1_000) / (clock.monotonicMs() - startedMs))
-    await fill(broker, news)
+    await fill(broker, updates)
     const timesMs: number[] = []
-    for (let i = 0; i < Math.min(TIMED_POPS, news); i++) {
+    for (let i = 0; i < Math.min(TIMED_POPS, updates); i++) {
       const askedMs = performance.now()
       if ((await pop(1, false)) !== 1) throw new Error('a pop found nothing')
       timesMs.push(performance.now() - askedMs)
     }
     const waiting = (await heapBytes()) - before
-    await popAll(news - timesMs.length, false)
+    await popAll(updates - timesMs.length, false)
     const taken = (await heapBytes()) - before
     timesMs.sort((a, b) => a - b)
     const ms = (share: number): string => timesMs[Math.floor(timesMs.length * share)]!.toFixed(2)
     const each = (bytes: number, count: number): string => (bytes / count).toFixed(0)
     process.stdout.write(
       `${keys} keys consumed at ${rate} messages a second\n` +
-        `${news} with news: a pop takes ${ms(0.5)} ms with its commit and its client (99 %: ${ms(0.99)} ms)\n` +
-        `heap for each key: ${each(waiting, keys)} bytes while the news wait, ${each(taken, keys)} when all are in flight (${each(taken, news)} for each of those)\n`
+        `${updates} with news: a pop takes ${ms(0.5)} ms with its commit and its client (99 %: ${ms(0.99)} ms)\n` +
+        `heap for each key: ${each(waiting, keys)} bytes while the news wait, ${each(taken, keys)} when all are in flight (${each(taken, updates)} for each of those)\n`
     )
   } finally {
     await tool.close()

@@ -1,7 +1,7 @@
 import { type ProtocolPermission, protocolPermissions } from '../access/index.ts'
 import { type AnyBroker, Recent } from '../client/parts.ts'
 import { type Clock, PeriodicTask, type Timer } from '../platform/index.ts'
-import { AccessNews, AccessQuestion, CHECK_ACCESS } from '../protocol/index.ts'
+import { AccessUpdates, AccessQuestion, CHECK_ACCESS } from '../protocol/index.ts'
 
 /**
  * Time for which a permission is cached, ms. Brokers of 0.1.0 report no changes, so it applies
@@ -49,7 +49,7 @@ export class AccessCheck {
   readonly #watchers = new Map<string, Set<AccessWatcher>>()
   readonly #due = new Set<AccessWatcher>()
   /** The last known change. Null before the first response, and for a broker of 0.1.0. */
-  #known: Pick<AccessNews, 'epoch' | 'count'> | null = null
+  #known: Pick<AccessUpdates, 'epoch' | 'count'> | null = null
   /** Monotonic time at which all decisions were last invalidated, ms. */
   #invalidatedMs: number
   #pollTimer: Timer | null = null
@@ -140,11 +140,11 @@ export class AccessCheck {
     const since = this.#known?.count ?? 0
     const response = await this.#brokers.ask(CHECK_ACCESS, { since }, body === null ? {} : { body })
     if (response.body === null || response.body.length === 0) this.#known = null
-    else this.#take(AccessNews.decode(response.body))
+    else this.#take(AccessUpdates.decode(response.body))
     return response.extFields?.['refusal'] ?? null
   }
 
-  #take({ epoch, count, users }: AccessNews): void {
+  #take({ epoch, count, users }: AccessUpdates): void {
     const known = this.#known
     if (known?.epoch === epoch && count <= known.count) return
     this.#known = { epoch, count }

@@ -1,20 +1,25 @@
 import t from 'tap'
 import type { AnyBroker } from '../../src/client/parts.ts'
 import { AccessCheck, AccessPass } from '../../src/gateway/index.ts'
-import { AccessNews, Demand, response } from '../../src/protocol/index.ts'
+import { AccessUpdates, Demand, response } from '../../src/protocol/index.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 
 const claimant = { accessKey: 'shop', address: '10.0.0.1', signature: 's', signedText: 't' }
 const SEND = { kind: 'send', topic: 'Orders' } as const
 
 /** A pass with one permission, and its broker. `news` is null for a 0.1.0 broker. */
-async function scene(news: AccessNews | null, demands = {}) {
+async function scene(updates: AccessUpdates | null, demands = {}) {
   const clock = new FakeClock()
-  const broker = { news, refusal: null as string | null, answers: true }
+  const broker = { news: updates, refusal: null as string | null, answers: true }
   const ask = async () => {
     if (!broker.answers) throw new Error('no broker answers')
     const fields = broker.refusal === null ? null : { refusal: broker.refusal }
-    return response(0, null, fields, broker.news === null ? null : AccessNews.encode(broker.news))
+    return response(
+      0,
+      null,
+      fields,
+      broker.news === null ? null : AccessUpdates.encode(broker.news)
+    )
   }
   const check = new AccessCheck({ ask } as unknown as AnyBroker, clock, demands)
   const lost: string[] = []
@@ -30,12 +35,12 @@ async function scene(news: AccessNews | null, demands = {}) {
   return { broker, lost, first, pass }
 }
 
-const NEWS = { epoch: 'a', count: 0, users: [] }
+const UPDATES = { epoch: 'a', count: 0, users: [] }
 
 t.test(
   'a change of its user ends a pass within a second, that of another user does not',
   async t => {
-    const { broker, lost, pass } = await scene(NEWS)
+    const { broker, lost, pass } = await scene(UPDATES)
     Object.assign(broker, { refusal: 'denied', news: { epoch: 'a', count: 1, users: ['other'] } })
     await pass(1_000)
     t.strictSame(lost, [])
@@ -48,11 +53,11 @@ t.test(
 t.test(
   'decisions stay valid while no broker responds, and another broker reevaluates them',
   async t => {
-    const { broker, lost, pass } = await scene(NEWS)
+    const { broker, lost, pass } = await scene(UPDATES)
     broker.answers = false
     await pass(2_000)
     t.strictSame(lost, [])
-    Object.assign(broker, { answers: true, refusal: 'denied', news: { ...NEWS, epoch: 'b' } })
+    Object.assign(broker, { answers: true, refusal: 'denied', news: { ...UPDATES, epoch: 'b' } })
     await pass(500)
     t.strictSame(lost, ['denied'])
   }

@@ -17,7 +17,7 @@ const CHANGE_WAIT_MS = 800
 /**
  * A change this recent is reported immediately, because the caller may not know of it yet. In ms.
  */
-const NEWS_MS = 1_500
+const RECENT_CHANGE_MS = 1_500
 const CHANGE_POLL_MS = 20
 
 /**
@@ -66,7 +66,7 @@ async function change(broker: Probed): Promise<void> {
   const beganMs = clock.monotonicMs()
   const before = broker.member.acceptsWrites()
   while (
-    beganMs - broker.member.roleChangedMs > NEWS_MS &&
+    beganMs - broker.member.roleChangedMs > RECENT_CHANGE_MS &&
     broker.member.acceptsWrites() === before &&
     clock.monotonicMs() - beganMs < CHANGE_WAIT_MS
   )

@@ -5,7 +5,7 @@ const WAITING_BYTES_MAX = 16 * 1024 * 1024
 export class Arrivals {
   #chunks: Buffer[] = []
   #waitingBytes = 0
-  #isNews = false
+  #hasUpdates = false
   #failure: Error | null = null
   #reader: { resolve(bytes: Buffer): void; reject(error: Error): void } | null = null
 
@@ -26,7 +26,7 @@ export class Arrivals {
 
   /** Resolves `read`, even if no byte has arrived. */
   deliver(): void {
-    this.#isNews = true
+    this.#hasUpdates = true
     this.#resolve()
   }
 
@@ -49,12 +49,12 @@ export class Arrivals {
 
   #resolve(): void {
     const reader = this.#reader
-    if (reader === null || !this.#isNews) return
+    if (reader === null || !this.#hasUpdates) return
     const chunks = this.#chunks
     this.#reader = null
     this.#chunks = []
     this.#waitingBytes = 0
-    this.#isNews = false
+    this.#hasUpdates = false
     reader.resolve(Buffer.concat(chunks))
   }
 }

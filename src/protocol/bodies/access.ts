@@ -32,7 +32,7 @@ export const AccessQuestion = bean('AccessQuestion', {
 export type AccessQuestion = Of<typeof AccessQuestion>
 
 /** Users that have changed since a broker was queried about them. Brokers of 0.1.0 send none. */
-export const AccessNews = bean('AccessNews', {
+export const AccessUpdates = bean('AccessNews', {
   /** Number of changes in this epoch. */
   count: integer(),
   /** Identifies a broker's list of changes. If it differs, any user may have changed. */
@@ -40,7 +40,7 @@ export const AccessNews = bean('AccessNews', {
   /** Changed users, skipping as many as the request's field `since` specifies. */
   users: list(text())
 })
-export type AccessNews = Of<typeof AccessNews>
+export type AccessUpdates = Of<typeof AccessUpdates>
 
 /**
  * Fields with which a proxy requires brokers to check a client's request, even if they check no

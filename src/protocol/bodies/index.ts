@@ -1,5 +1,5 @@
 /** All JSON bodies. Each name is both a type and a codec with `of`, `encode` and `decode`. */
-export { AccessNews, AccessQuestion, CHECK_ACCESS, CLIENT_OWNER, Demand } from './access.ts'
+export { AccessUpdates, AccessQuestion, CHECK_ACCESS, CLIENT_OWNER, Demand } from './access.ts'
 export {
   AclInfo,
   AclInfos,

@@ -5,7 +5,7 @@ import type { AppendMessage } from '../core/index.ts'
 const WAIT_MS = 2
 const EXPEDITE_MS = 1_000
 
-interface News {
+interface Notice {
   readonly message: AppendMessage
   readonly sinceMs: number
 }
@@ -18,7 +18,7 @@ interface News {
 export class CommitNotices {
   readonly #clock: Clock
   readonly #send: (to: string, message: AppendMessage) => void
-  readonly #waiting = new Map<string, News>()
+  readonly #waiting = new Map<string, Notice>()
   #timer: Timer | null = null
   #expediteUntilMs = 0
 

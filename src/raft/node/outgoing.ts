@@ -14,7 +14,7 @@ export class Outgoing {
   readonly #catchUp: CatchUp
   readonly #term: () => number
   readonly #manifestOf: (snapshotId: string) => Buffer | null
-  readonly #news: CommitNotices
+  readonly #notices: CommitNotices
 
   /** `term` returns the current term, or -1 if nothing may be sent any more. */
   constructor(
@@ -30,22 +30,22 @@ export class Outgoing {
     this.#catchUp = catchUp
     this.#term = term
     this.#manifestOf = manifestOf
-    this.#news = new CommitNotices(clock, (to, news) => {
-      if (term() !== news.term) return
-      transport.send(to, news, NO_ENTRIES)
+    this.#notices = new CommitNotices(clock, (to, notice) => {
+      if (term() !== notice.term) return
+      transport.send(to, notice, NO_ENTRIES)
       transport.flush()
     })
   }
 
   /** Sends with the next flush, or a moment later if the message may wait. */
   send({ to, message, mayWait }: Extract<Effect, { kind: 'send' }>): void {
-    if (mayWait && message.type === 'append' && this.#news.keeps(to, message)) return
+    if (mayWait && message.type === 'append' && this.#notices.keeps(to, message)) return
     if (message.type === 'snapshotOffer') {
       const manifest = this.#manifestOf(message.snapshotId)
       if (manifest !== null) this.#transport.send(to, message, [{ bytes: manifest }])
       return
     }
-    if (message.type === 'append') this.#news.told(to)
+    if (message.type === 'append') this.#notices.told(to)
     if (message.type !== 'append' || message.count === 0) {
       this.#transport.send(to, message, NO_ENTRIES)
       return
@@ -64,11 +64,11 @@ export class Outgoing {
   }
 
   expediteNotices(): void {
-    this.#news.expedite()
+    this.#notices.expedite()
   }
 
   stop(): void {
-    this.#news.stop()
+    this.#notices.stop()
   }
 
   /**

@@ -18,6 +18,6 @@ t.test(
       records
     )
     t.equal(searches, 1)
-    t.equal(subscribers.hasNews, false)
+    t.equal(subscribers.mayHaveMessages, false)
   }
 )

@@ -3,7 +3,7 @@ import type { AppendMessage } from '../../../src/raft/core/index.ts'
 import { CommitNotices } from '../../../src/raft/node/commitNotices.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
 
-function news(commit: number): AppendMessage {
+function updates(commit: number): AppendMessage {
   return {
     type: 'append',
     term: 1,
@@ -27,29 +27,29 @@ t.test('a commit notice waits to piggyback on an append', async t => {
   const sent: string[] = []
   const waiting = new CommitNotices(clock, (to, { commit }) => sent.push(`${to} ${commit}`))
 
-  waiting.keeps('n1', news(7))
-  waiting.keeps('n2', news(7))
+  waiting.keeps('n1', updates(7))
+  waiting.keeps('n2', updates(7))
   waiting.told('n1')
   t.same(sent, [], 'not at once')
   clock.advance(10)
   t.same(sent, ['n2 7'], 'and goes alone when none comes')
 
   for (let commit = 8; commit < 20; commit += 1) {
-    waiting.keeps('n1', news(commit))
+    waiting.keeps('n1', updates(commit))
     clock.advance(1)
     waiting.told('n1')
   }
   t.same(sent, ['n2 7'], 'nothing is sent while appends follow each other')
 
-  waiting.keeps('n1', news(20))
-  waiting.keeps('n1', news(21))
+  waiting.keeps('n1', updates(20))
+  waiting.keeps('n1', updates(21))
   clock.advance(10)
   t.same(sent, ['n2 7', 'n1 21'], 'the newest is enough')
 
   waiting.expedite()
-  t.notOk(waiting.keeps('n1', news(22)), 'not where followers are asked')
+  t.notOk(waiting.keeps('n1', updates(22)), 'not where followers are asked')
   clock.advance(1_000)
-  t.ok(waiting.keeps('n1', news(22)))
+  t.ok(waiting.keeps('n1', updates(22)))
   waiting.stop()
   clock.advance(10)
   t.equal(sent.length, 2, 'nothing leaves a node that has stopped')

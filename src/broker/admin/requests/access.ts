@@ -7,7 +7,7 @@ import {
 } from '../../../access/index.ts'
 import {
   AccessField,
-  AccessNews,
+  AccessUpdates,
   AccessQuestion,
   CHECK_ACCESS,
   DataVersion,
@@ -152,9 +152,9 @@ export const checkAccess: Handler<SecurityContext> = {
     if (extFields?.['demands'] !== undefined) broker.gate.expectDemands()
     const hasQuestion = body !== null && body.length > 0
     const refusal = hasQuestion ? refusalOf(AccessQuestion.decode(body), broker) : null
-    const news = broker.accountChanges.news(optionalInt(extFields, 'since') ?? 0)
+    const updates = broker.accountChanges.changesSince(optionalInt(extFields, 'since') ?? 0)
     const fields = refusal === null ? null : { refusal: refusal.remark ?? 'permission denied' }
-    return response(ResponseCode.SUCCESS, null, fields, AccessNews.encode(news))
+    return response(ResponseCode.SUCCESS, null, fields, AccessUpdates.encode(updates))
   }
 }
 

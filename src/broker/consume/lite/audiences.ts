@@ -30,7 +30,7 @@ export class Subscriber {
    * Ready list: lite topics that received a message or became free, oldest first. Each appears
    * once, keyed by its record, so the subscriptions bound its size.
    */
-  readonly #news = new Map<number, LightQueue>()
+  readonly #ready = new Map<number, LightQueue>()
   /**
    * The rest of the scan with which a new leader or client finds older messages; null when it is
    * finished.
@@ -77,7 +77,7 @@ export class Subscriber {
   }
 
   add(queue: LightQueue): void {
-    this.#news.set(queue.record, queue)
+    this.#ready.set(queue.record, queue)
   }
 
   /** Rescans all lite topics. */
@@ -87,8 +87,8 @@ export class Subscriber {
   }
 
   /** Whether it may have messages to consume. */
-  get hasNews(): boolean {
-    return this.#news.size > 0 || this.#search !== null
+  get mayHaveMessages(): boolean {
+    return this.#ready.size > 0 || this.#search !== null
   }
 
   /**
@@ -96,8 +96,8 @@ export class Subscriber {
    */
   *candidates(attemptId: string | null): Generator<LightQueue> {
     if (attemptId !== null && attemptId === this.last.attemptId) yield* this.last.queues
-    for (const [record, queue] of this.#news) {
-      this.#news.delete(record)
+    for (const [record, queue] of this.#ready) {
+      this.#ready.delete(record)
       yield queue
     }
     for (let left = SEARCH_MAX; this.#search !== null && left > 0; left--) {

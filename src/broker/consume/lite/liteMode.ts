@@ -232,7 +232,7 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     if (pop.isOver(platform.clock.monotonicMs()) || !store.ready) return this.#empty(pop, false)
     if (!this.#held.add(pop)) return this.#empty(pop, true)
     subscriber.waiting.add(pop)
-    if (subscriber.hasNews) this.#held.wake(pop)
+    if (subscriber.mayHaveMessages) this.#held.wake(pop)
     return null
   }
 

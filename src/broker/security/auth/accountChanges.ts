@@ -1,6 +1,6 @@
 import type { Account, Accounts } from '../../../access/index.ts'
 import type { Random } from '../../../platform/index.ts'
-import type { AccessNews } from '../../../protocol/index.ts'
+import type { AccessUpdates } from '../../../protocol/index.ts'
 
 /** Maximum number of retained changes. A proxy that missed more rechecks all its clients. */
 const CHANGES_MAX = 1_000
@@ -34,7 +34,7 @@ export class AccountChanges {
   }
 
   /** Returns the changes after the first `since` ones of this epoch. */
-  news(since: number): AccessNews {
+  changesSince(since: number): AccessUpdates {
     if (this.#mayHaveChanged) this.#compare()
     this.#epoch ||= this.#random.bytes(8).toString('hex')
     return { epoch: this.#epoch, count: this.#changed.length, users: this.#changed.slice(since) }
