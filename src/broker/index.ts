@@ -8,7 +8,7 @@ export {
   type OpenMigration,
   type Submit
 } from './cluster/migration.ts'
-export { noteRestore } from './cluster/sites/index.ts'
+export { recordRestore } from './cluster/sites/index.ts'
 export {
   configKeys,
   IMPORTANT_KEYS,

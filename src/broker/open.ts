@@ -13,7 +13,7 @@ import { Broker } from './broker.ts'
 import type { OpenMigration } from './cluster/migration.ts'
 import { mustHaveOwnName } from './cluster/registration/index.ts'
 import { SiteFile } from './cluster/sites/index.ts'
-import { noteAhead, openAsMaster, quarantineStore } from './cluster/slaves/index.ts'
+import { markAheadOfMaster, openAsMaster, quarantineStore } from './cluster/slaves/index.ts'
 import { type LiveConfig, reportKeys, type Settings } from './config/index.ts'
 import { AccessControl } from './security/acl/index.ts'
 
@@ -205,8 +205,8 @@ function openStoreFor(
       onFatal: reason => {
         logger.error('LMQ3061: Broker stopped by a fatal error', { reason })
         const isAhead = settings.part === 'slave' && isDiverged(reason)
-        const noted = isAhead ? noteAhead(settings, platform) : Promise.resolve()
-        void noted
+        const marked = isAhead ? markAheadOfMaster(settings, platform) : Promise.resolve()
+        void marked
           .catch(error =>
             logger.error('LMQ3062: Failed to mark the store for quarantine', {
               reason: reasonOf(error)

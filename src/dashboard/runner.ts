@@ -59,7 +59,7 @@ export class Runner {
     const effect = [...(await action.effect(input, { ...scope, say: speaker('en') }))]
     const lines = (await action.commands?.(input, scope.source)) ?? []
     const commands = lines.map(words => this.#line(scope, words))
-    const note = (outcome: string): Promise<void> =>
+    const record = (outcome: string): Promise<void> =>
       this.#audit.write({
         atMs: this.#platform.clock.wallMs(),
         user,
@@ -68,18 +68,18 @@ export class Runner {
         commands,
         outcome
       })
-    await note('started')
+    await record('started')
     let output = ''
     try {
       for (const words of lines) output += await this.#run([...words, ...nameServers(scope)])
       await action.change?.(input, scope.source)
     } catch (error) {
-      await note(reasonOf(error))
+      await record(reasonOf(error))
       throw error
     } finally {
       scope.source.clearCache()
     }
-    await note('done')
+    await record('done')
     return { commands, output }
   }
 

@@ -175,16 +175,16 @@ async function homeOf(backend: ClientInstance, topicName: string): Promise<strin
   const { routes, platform, logger } = backend
   const nameServers = new NameServerAdmin(backend)
   for (let polls = 0; ; polls++) {
-    const noted = await nameServers.kv(HOMES, topicName)
+    const recorded = await nameServers.kv(HOMES, topicName)
     const route = await routes.refresh(topicName)
     const present = route?.queues.map(({ brokerName }) => brokerName) ?? []
-    if (noted !== null && present.includes(noted)) return noted
+    if (recorded !== null && present.includes(recorded)) return recorded
     const [first] = present
-    if (noted === null && first !== undefined) {
+    if (recorded === null && first !== undefined) {
       await nameServers.putKv(HOMES, topicName, first)
       return first
     }
-    const home = noted ?? (await firstGroup(backend, nameServers))
+    const home = recorded ?? (await firstGroup(backend, nameServers))
     const { brokers } = await nameServers.clusters()
     const leader = home === null ? undefined : brokers.get(home)?.addresses.get(0)
     const problem =
@@ -198,7 +198,7 @@ async function homeOf(backend: ClientInstance, topicName: string): Promise<strin
             problem
           }
         )
-    } else if (noted === null) await nameServers.putKv(HOMES, topicName, home!)
+    } else if (recorded === null) await nameServers.putKv(HOMES, topicName, home!)
     await pause(platform.clock, ROUTE_POLL_MS)
   }
 }

@@ -155,7 +155,7 @@ export class Backfill {
     const { queues, machine, checkpoints, unindexed, logger } = this.#host
     await checkpoints.amend(async changes => {
       for (const queue of queues.all()) {
-        if (queue.lacksFrom >= 0) machine.noteChanged(queue)
+        if (queue.lacksFrom >= 0) machine.markDirty(queue)
         queue.lacksFrom = -1
       }
       unindexed.before = 0

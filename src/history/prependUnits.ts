@@ -35,5 +35,5 @@ export async function prependUnits(
   }
   queue.minOffset = first
   queue.checkedFrom = first
-  machine.noteChanged(queue)
+  machine.markDirty(queue)
 }

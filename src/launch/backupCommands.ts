@@ -226,10 +226,10 @@ const restore: Command = {
         `Older messages stay in the bucket${isOwn ? '' : ': the broker needs it as its historyBucket'}.\n`
       )
     mustBeConfirmed(context)
-    const { noteRestore } = await import('../broker/index.ts')
+    const { noteRestore: recordRestore } = await import('../broker/index.ts')
     const isProvisional = args.has('i') && settings.part === 'member'
     await keepingOwner(directory, true, async () => {
-      await noteRestore(platform.disk, directory, {
+      await recordRestore(platform.disk, directory, {
         restoredIndex: isProvisional ? plan.manifest.index : 0,
         restoredMembers: args.whole('m', settings.joins || peers.length > 1 ? 0 : 1)
       })

@@ -58,10 +58,10 @@ export function registrationHandlers(context: NameServerContext): [number, Reque
     const leader = table.groups.get(brokerName)?.members.get(LEADER_ID)
     const conflict = holders.conflict(registration, leader)
     if (conflict?.isRefused === true) {
-      const note = `it is empty, and the name belongs to ${conflict.address}`
+      const reason = `it is empty, and the name belongs to ${conflict.address}`
       lastTables.remove(brokerAddr)
-      if (rejections.hasChanged(note, brokerAddr))
-        log.warn('LMQ7025: Broker registration rejected', { brokerName, brokerAddr, note })
+      if (rejections.hasChanged(reason, brokerAddr))
+        log.warn('LMQ7025: Broker registration rejected', { brokerName, brokerAddr, note: reason })
       return response(ResponseCode.SUCCESS, null, { nameHeldBy: conflict.address })
     }
     const result = table.register(registration, connection, context.nowMs())

@@ -256,7 +256,7 @@ export class Machine {
       this.#arrivals.push(queue)
     }
     queue.append(message.physicalOffset, message.size, tagsCode)
-    this.noteChanged(queue)
+    this.markDirty(queue)
   }
 
   /** Continues the queue at the message's offset. Throws if no gap explains that offset. */
@@ -357,12 +357,12 @@ export class Machine {
       // After a power loss the command may be applied again.
       if (queue.maxOffset > 0) continue
       queue.beginAt(offset)
-      this.noteChanged(queue)
+      this.markDirty(queue)
     }
   }
 
   /** Marks the queue's record as dirty. */
-  noteChanged(queue: ConsumeQueue): void {
+  markDirty(queue: ConsumeQueue): void {
     if (queue.changed) return
     queue.changed = true
     this.changedQueues.push(queue)

@@ -173,7 +173,7 @@ export class OpenedStore implements StateMachine {
     this.#repair = new DerivedRepair({
       ...shared,
       checkpoints,
-      noteChanged: queue => machine.noteChanged(queue)
+      markDirty: queue => machine.markDirty(queue)
     })
     this.#scrubber = new Scrubber(shared, parts.scrub, restored.scrub)
     const mustTrim = (): boolean => this.retention.diskUsage.mustTrim

@@ -38,7 +38,7 @@ export class Outages {
   /** Logs a failure of `work`, which is any value that identifies it. */
   failed(work: unknown, message: string, error: unknown, fields: LogFields = {}): void {
     const nowMs = this.#clock.monotonicMs()
-    const failing = this.#note(work, nowMs)
+    const failing = this.#record(work, nowMs)
     const all = { ...fields, error: asError(error).message }
     if (!mayPass(error) && !failing.isReported) failing.isReported = true
     else if (nowMs - failing.sinceMs < QUIET_MS || nowMs < this.#remindMs) {
@@ -54,7 +54,7 @@ export class Outages {
     this.#failing?.delete(work)
   }
 
-  #note(work: unknown, nowMs: number): Failing {
+  #record(work: unknown, nowMs: number): Failing {
     this.#failing ??= new Map()
     for (const [old, { lastMs }] of this.#failing) {
       if (nowMs - lastMs < EVICT_MS) break

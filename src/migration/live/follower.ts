@@ -8,7 +8,7 @@ import { MasterLogCopy } from './masterLogCopy.ts'
 import type { Master, Masters } from './masters.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
 import { HalfMessages } from './sourceQueues.ts'
-import { copiedTerm, copiedTo, noteCopied, noteTerm } from './state.ts'
+import { copiedTerm, copiedTo, recordCopied, recordTerm } from './state.ts'
 
 /** A transient problem. */
 export const NOT_CONNECTED = 'not connected yet'
@@ -106,7 +106,7 @@ export class Follower {
       segmentBytes: config.settings.segmentBytes,
       position: link.start,
       copiedTo,
-      progress: noteCopied,
+      progress: recordCopied,
       settings: () => broker.shared(),
       isLedger: master.member !== null
     })
@@ -122,7 +122,7 @@ export class Follower {
       }
       const bytes = await link.read()
       this.receivedMs = clock.wallMs()
-      if (link.term > copiedTerm(store)) await store.execute(noteTerm(link.term))
+      if (link.term > copiedTerm(store)) await store.execute(recordTerm(link.term))
       await copy.copy(bytes)
       if (bytes.length > 0) link.report(copy.position)
     }
@@ -155,7 +155,7 @@ export class Follower {
       if (store.queues.topics().length > 0)
         throw new Error(`this group has messages of its own: ${START_ANEW}`)
       const start = Math.max(0, log.start)
-      await store.execute(noteCopied(start))
+      await store.execute(recordCopied(start))
       return start
     }
     if (position < log.start)

@@ -11,7 +11,7 @@ export function copiedTo({ tables }: Store): number | null {
   return NUMBERS.get(tables, POSITION) ?? null
 }
 
-export function noteCopied(position: number): Command {
+export function recordCopied(position: number): Command {
   return NUMBERS.put(POSITION, position)
 }
 
@@ -20,7 +20,7 @@ export function copiedTerm({ tables }: Store): number {
   return NUMBERS.get(tables, TERM) ?? 0
 }
 
-export function noteTerm(term: number): Command {
+export function recordTerm(term: number): Command {
   return NUMBERS.put(TERM, term)
 }
 
@@ -30,7 +30,7 @@ export function isTaken({ tables }: Store): boolean {
 }
 
 /** Returns the command that records that the group has replaced the master at this address. */
-export function noteTaken(master: string): Command {
+export function recordTaken(master: string): Command {
   return ADDRESSES.put(TAKEN, master)
 }
 
@@ -63,6 +63,6 @@ export function changedSettings({ tables }: Store): ChangedSettings | null {
   return SETTINGS.get(tables, ANNOUNCED) ?? null
 }
 
-export function noteChanged(changed: ChangedSettings | null): Command {
+export function recordChanged(changed: ChangedSettings | null): Command {
   return SETTINGS.put(ANNOUNCED, changed)
 }

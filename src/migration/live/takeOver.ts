@@ -8,7 +8,7 @@ import type { Masters } from './masters.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
 import { rename } from './rename.ts'
 import { HalfMessages, readPopped } from './sourceQueues.ts'
-import { changedSettings, noteChanged, noteTaken } from './state.ts'
+import { changedSettings, recordChanged, recordTaken } from './state.ts'
 
 type Needs = Pick<
   ClusterContext,
@@ -76,7 +76,7 @@ export class TakeOver {
     const settings = await master.settings()
     const own = Object.fromEntries(CHANGED.map(key => [key, settings.get(key) ?? '']))
     const names = await this.#names()
-    await store.execute(noteChanged({ master: master.address, settings: own, names }))
+    await store.execute(recordChanged({ master: master.address, settings: own, names }))
     // Setting brokerPermission makes it register immediately.
     const { address: brokerIP1, port } = parseHostText(address)!
     const { brokerPermission = '' } = own
@@ -118,7 +118,7 @@ export class TakeOver {
       await copy.timersRead(await master.timersReadMs())
       await copy.endDelivered()
     }
-    await copy.finish(copy.unresolved(open), noteTaken(master.address))
+    await copy.finish(copy.unresolved(open), recordTaken(master.address))
     logger.info('This group has replaced a RocketMQ master', {
       master: master.address,
       brokerName: own['brokerName'] ?? '',
@@ -226,7 +226,7 @@ export async function restoreSettings(broker: ClusterContext, masters: Masters):
       rename(broker, masters.at(address), name)
     )
   ])
-  await broker.store.execute(noteChanged(null))
+  await broker.store.execute(recordChanged(null))
   broker.logger.warn('LMQ8004: Cutover aborted; the RocketMQ master stays in service', {
     master: changed.master
   })
@@ -253,7 +253,7 @@ export async function retire(broker: ClusterContext, masters: Masters): Promise<
       change(masters.at(address), { brokerPermission: NO_PERMISSION })
     )
   ])
-  await broker.store.execute(noteChanged(null))
+  await broker.store.execute(recordChanged(null))
 }
 
 /** Changes settings only if they differ: RocketMQ rewrites its file and re-registers each time. */

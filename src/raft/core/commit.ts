@@ -23,7 +23,7 @@ function configurationCommitted(s: RaftState): void {
   s.toldConfigurationIndex = committed.index
   const before = s.log.configurations[0]
   s.log.dropConfigurationsBefore(committed.index)
-  noteOwnPart(s, before?.configuration ?? null, committed.configuration)
+  detectRemoval(s, before?.configuration ?? null, committed.configuration)
   s.emit({ kind: 'configurationChanged' })
 }
 
@@ -45,7 +45,7 @@ function learnClusterId(s: RaftState): void {
  * configurations from before it joined, so only one that follows a configuration containing this
  * node counts.
  */
-function noteOwnPart(s: RaftState, before: Configuration | null, now: Configuration): void {
+function detectRemoval(s: RaftState, before: Configuration | null, now: Configuration): void {
   const listed = s.isListedIn(now)
   if (listed || !s.isListedIn(before)) {
     if (listed) s.removed = false

@@ -1,4 +1,4 @@
-import { noteApplicant } from './members.ts'
+import { recordJoinRequest } from './members.ts'
 import { becomeFollower } from './roles.ts'
 import { type PeerLink, type RaftState, REMOVED_ADVICE } from './state.ts'
 import { type HelloFacts, type Member, type NodeId, RefuseCode } from './types.ts'
@@ -67,7 +67,7 @@ function checkHello(s: RaftState, peer: NodeId, hello: HelloFacts): RefuseCode {
   // that never formed.
   const wasMember = memberRole !== 'none' && hello.clusterId !== ''
   const wasVoter = wasMember && memberRole === 'voter'
-  noteApplicant(s, peer, { uid, wasVoter, raftAddress, brokerAddress })
+  recordJoinRequest(s, peer, { uid, wasVoter, raftAddress, brokerAddress })
   const committed = s.committedConfiguration?.configuration
   const idIsTaken = members.some(known => known.id === peer)
   if (

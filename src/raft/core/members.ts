@@ -10,7 +10,11 @@ const APPLICANTS_MAX = 64
  * Records the join request of a non-member that sent a Hello. The leader may add it, automatically
  * or on request.
  */
-export function noteApplicant(s: RaftState, id: NodeId, facts: Omit<Applicant, 'ticksAgo'>): void {
+export function recordJoinRequest(
+  s: RaftState,
+  id: NodeId,
+  facts: Omit<Applicant, 'ticksAgo'>
+): void {
   s.applicants.delete(id)
   s.applicants.set(id, { ...facts, ticksAgo: 0 })
   if (s.applicants.size <= APPLICANTS_MAX) return

@@ -40,7 +40,7 @@ export function snapshotFailed(s: RaftState, peer: NodeId, reason: string): void
  * Handles a follower that lost its state database and has trimmed the entries needed to rebuild it.
  * Its log is intact, so it keeps accepting entries, acknowledging and voting in the meantime.
  */
-export function noteLackOfState(s: RaftState, p: Progress, lacksState: boolean): void {
+export function updateLacksState(s: RaftState, p: Progress, lacksState: boolean): void {
   if (p.lacksState === lacksState) return
   p.lacksState = lacksState
   if (!lacksState || p.state === 'snapshot') return

@@ -77,7 +77,7 @@ function isMajorityLost(s: RaftState, whole: ReadonlySet<Uid>): boolean {
   })
 }
 
-export function noteSurvey(s: RaftState, m: VoteReplyMessage): void {
+export function recordVoterReport(s: RaftState, m: VoteReplyMessage): void {
   if (!votersToPoll(s).some(({ id, uid }) => id === m.voterId && uid === m.voterUid)) return
   s.survey.set(m.voterUid, {
     ticksAgo: 0,

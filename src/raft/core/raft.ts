@@ -11,7 +11,7 @@ import { propose } from './proposals.ts'
 import { countVoters, progressOf } from './quorum.ts'
 import { readIndex } from './reads.ts'
 import {
-  noteDamage,
+  recordDamage,
   receiveRepair,
   receiveRepairReply,
   repairGoesOn,
@@ -166,7 +166,7 @@ export class Raft implements RaftCore {
         forceRecover(s, event.without)
         return
       case 'damaged':
-        noteDamage(s, event.faults)
+        recordDamage(s, event.faults)
         this.#leaveTrouble()
         return
       case 'snapshotReady':

@@ -118,7 +118,7 @@ export function receiveRepairReply(
  * on that entry is aborted (R-E8), because as leader this node would truncate what the votes were
  * granted for.
  */
-export function noteDamage(s: RaftState, faults: readonly Fault[]): void {
+export function recordDamage(s: RaftState, faults: readonly Fault[]): void {
   for (const fault of faults) {
     if (!s.log.index.addFault(fault)) continue
     s.report('error', `LMQ1014: entry ${fault.index} is damaged on this disk`)

@@ -4,7 +4,7 @@ import {
   intactLast,
   isAtLeast,
   knowsVoters,
-  noteSurvey,
+  recordVoterReport,
   votersToPoll,
   recoveryCampaign
 } from './powerLossRecovery.ts'
@@ -220,7 +220,7 @@ export function receiveVoteReply(s: RaftState, from: NodeId, m: VoteReplyMessage
   // Only the disk on the current connection counts: an earlier one promised nothing for its
   // successor (R-D7).
   if (!s.isLinked(from) || s.links.get(from)?.uid !== m.voterUid) return
-  if (m.pre && !s.whole) noteSurvey(s, m)
+  if (m.pre && !s.whole) recordVoterReport(s, m)
   if (!s.isVoterWith(m.voterId, m.voterUid)) return
   if (!m.granted && m.term > s.term) {
     becomeFollower(s, m.term, null)

@@ -3,9 +3,9 @@
  * the saved one. Such a file reflects an earlier state of the node and lacks its later votes and
  * acknowledgements (R-D7).
  */
-export function isOtherFile(noted: string, found: string): boolean {
-  if (noted === '' || found === '') return false
-  const [inode, born = '0'] = noted.split('.')
+export function isOtherFile(saved: string, found: string): boolean {
+  if (saved === '' || found === '') return false
+  const [inode, born = '0'] = saved.split('.')
   const [inodeNow, bornNow = '0'] = found.split('.')
   return inode !== inodeNow || (born !== '0' && bornNow !== '0' && born !== bornNow)
 }

@@ -90,7 +90,7 @@ export class BackupCopy {
 
   async #checkSizes(parts: readonly StoredPart[]): Promise<void> {
     const check = async ({ name, first, end }: StoredPart): Promise<void> =>
-      this.#note(name, await damageOf(this.#options.target, name, end - first))
+      this.#recordDamage(name, await damageOf(this.#options.target, name, end - first))
     for (let at = 0; at < parts.length; at += SIZE_CHECKS_AT_ONCE)
       await Promise.all(parts.slice(at, at + SIZE_CHECKS_AT_ONCE).map(check))
   }
@@ -112,7 +112,7 @@ export class BackupCopy {
         return first + at + chunk.length < end || found === crc
       }
       if (!this.damage.has(name))
-        this.#note(name, await damageOf(target, name, end - first, isRight))
+        this.#recordDamage(name, await damageOf(target, name, end - first, isRight))
     }
     return 0
   }
@@ -135,7 +135,7 @@ export class BackupCopy {
         part = await this.#copy(await read(from, to), (...rest) => logPart(from, to, ...rest))
       } else if (part.crc === null) {
         const bytes = await read(part.first, part.end)
-        this.#note(part.name, await differenceFrom(this.#options.target, part.name, bytes))
+        this.#recordDamage(part.name, await differenceFrom(this.#options.target, part.name, bytes))
         if (this.damage.has(part.name)) continue
         part = { ...part, crc: crc32(bytes) }
       }
@@ -180,7 +180,7 @@ export class BackupCopy {
     }
   }
 
-  #note(name: string, damage: string | null): void {
+  #recordDamage(name: string, damage: string | null): void {
     if (damage !== null) this.damage.set(name, damage)
   }
 

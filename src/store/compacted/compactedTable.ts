@@ -182,7 +182,7 @@ export class CompactedTable implements CompactedView {
     const topic = this.#topics.get(topicName)
     if (topic === undefined || message.keysEnd === message.keysStart) return
     const kind = isTombstone(message) ? 'tombstone' : 'value'
-    this.#note(topic, kind, message, message)
+    this.#record(topic, kind, message, message)
     if (kind === 'value') this.#recent.bytes += message.size
   }
 
@@ -196,7 +196,7 @@ export class CompactedTable implements CompactedView {
     original.scanProperties()
     const name = Buffer.from(copy.bytes.subarray(original.topicStart, original.topicEnd))
     const topic = this.#topics.get(name.toString())
-    if (topic !== undefined) this.#note(topic, 'copy', original, copy)
+    if (topic !== undefined) this.#record(topic, 'copy', original, copy)
   }
 
   /** Removes keys, unless they have received newer messages. */
@@ -212,7 +212,7 @@ export class CompactedTable implements CompactedView {
   }
 
   /** The last parameter is the message itself, or its copy. */
-  #note(
+  #record(
     topic: Topic,
     kind: KeyChange['kind'],
     message: StoredMessageView,

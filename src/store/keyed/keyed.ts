@@ -135,7 +135,7 @@ export class KeyedTable implements KeyedView {
     progress.serial = serial
     progress.cursor = cursor
     progress.timeMs = timeMs
-    this.#note(`${topic}@${group}`, serial > 1, { serial, cursor, timeMs })
+    this.#markDirty(`${topic}@${group}`, serial > 1, { serial, cursor, timeMs })
     for (const [key, state] of keys) this.#put(progress, key, state)
     return true
   }
@@ -149,7 +149,7 @@ export class KeyedTable implements KeyedView {
     if (progress === undefined) return false
     for (const key of progress.keys.keys()) this.#put(progress, key, null)
     this.#all.delete(`${topic}@${group}`)
-    this.#note(`${topic}@${group}`, true, null)
+    this.#markDirty(`${topic}@${group}`, true, null)
     return true
   }
 
@@ -203,7 +203,7 @@ export class KeyedTable implements KeyedView {
     else keys.set(key, state)
     if (existed && state === null) this.shares.remove(group)
     else if (!existed && state !== null) this.shares.add(group)
-    this.#note(`${topic}@${group}@${key}`, existed, state)
+    this.#markDirty(`${topic}@${group}@${key}`, existed, state)
   }
 
   #countFailures(group: string, state: KeyState | null | undefined, sign: 1 | -1): void {
@@ -218,7 +218,7 @@ export class KeyedTable implements KeyedView {
    * Marks a record as changed. One that was created and deleted between two captures is never
    * written.
    */
-  #note(name: string, existed: boolean, value: object | null): void {
+  #markDirty(name: string, existed: boolean, value: object | null): void {
     const isStored = this.#dirty.get(name)?.isStored ?? existed
     if (value === null && !isStored) this.#dirty.delete(name)
     else this.#dirty.set(name, { value, isStored })

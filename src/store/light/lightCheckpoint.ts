@@ -51,7 +51,7 @@ export class LightCheckpoint {
   }
 
   /** Marks the queue for the next checkpoint. */
-  note(queue: LightQueue): void {
+  markDirty(queue: LightQueue): void {
     if (queue.isGone || queue.saved === Saved.soon) return
     queue.saved = Saved.soon
     this.#changed.push(queue)
@@ -60,7 +60,7 @@ export class LightCheckpoint {
   /** Records the queue's last message, which is not its first. */
   took(queue: LightQueue, position: number, size: number, tags: number): void {
     const isLong = queue.maxOffset - queue.memoryFrom >= 2 * BLOCK_UNITS
-    if (isLong || queue.saved === Saved.nowhere) this.note(queue)
+    if (isLong || queue.saved === Saved.nowhere) this.markDirty(queue)
     else if (queue.saved !== Saved.soon) {
       queue.saved = Saved.inJournal
       this.#journal.add(queue, position, size, tags)

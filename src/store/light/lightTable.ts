@@ -140,7 +140,7 @@ export class LightTable implements LightView {
     queue.maxOffset += 1
     queue.storedS = Math.floor(message.storeTimestamp / 1_000)
     // The journal does not record where a queue begins.
-    if (isFirst) this.#checkpoint.note(queue)
+    if (isFirst) this.#checkpoint.markDirty(queue)
     else this.#checkpoint.took(queue, message.physicalOffset, message.size, tags)
     return new LightArrival(queue, tags)
   }
@@ -158,7 +158,7 @@ export class LightTable implements LightView {
     if (queue === undefined || reader === undefined || reader === null) return false
     reader.offset = offset
     if (offset < 0) this.#prune(queue)
-    this.#checkpoint.note(queue)
+    this.#checkpoint.markDirty(queue)
     return true
   }
 
@@ -199,7 +199,7 @@ export class LightTable implements LightView {
       client.queues.add(queue)
       reader.clients = reader.clients.length === 0 ? client.singleton : [...reader.clients, client]
       this.subscriptions += 1
-      this.#checkpoint.note(queue)
+      this.#checkpoint.markDirty(queue)
       any = true
     }
     if (client.queues.size > 0) this.#clients.set(key, client)
@@ -222,7 +222,7 @@ export class LightTable implements LightView {
     this.subscriptions -= 1
     if (client.queues.size === 0) this.#clients.delete(clientKey(client.group, client.id))
     if (prunes) this.#prune(queue)
-    this.#checkpoint.note(queue)
+    this.#checkpoint.markDirty(queue)
     return true
   }
 
@@ -239,7 +239,7 @@ export class LightTable implements LightView {
       if (reader === null || reader.offset < 0) continue
       reader.offset = -1
       this.#prune(queue)
-      this.#checkpoint.note(queue)
+      this.#checkpoint.markDirty(queue)
     }
   }
 
@@ -283,7 +283,7 @@ export class LightTable implements LightView {
     while (queue.first !== NO_UNIT && units.position(queue.first) < start) queue.drop()
     this.#checkpoint.deleteBlocks(queue, queue.memoryFrom)
     queue.minOffset = queue.memoryFrom
-    this.#checkpoint.note(queue)
+    this.#checkpoint.markDirty(queue)
   }
 
   /** Returns false if the unit is not in memory. */

@@ -33,7 +33,7 @@ export interface QueueRepairHost {
   log(): LogReader
   appliedPosition(): number
   /** Marks the queue's record as dirty. */
-  noteChanged(queue: ConsumeQueue): void
+  markDirty(queue: ConsumeQueue): void
   /** Whether the block is known to be damaged and must be rebuilt. */
   isDamaged(queue: ConsumeQueue, first: number): boolean
   /** Called when the block is rebuilt, or not needed any more. */
@@ -331,7 +331,7 @@ export class QueueRepair {
     if (synced > 0 && synced * UNIT_BYTES < bytes.length) {
       queue.syncedCrc = checkedCrc(queue, first, bytes.subarray(0, synced * UNIT_BYTES))
     }
-    this.#host.noteChanged(queue)
+    this.#host.markDirty(queue)
   }
 }
 

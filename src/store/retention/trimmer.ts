@@ -150,7 +150,7 @@ export class Trimmer {
     const low = await lookups.offsetAt(queue, position)
     if (low === first || queue.removed) return false
     queue.minOffset = low
-    machine.noteChanged(queue)
+    machine.markDirty(queue)
     return true
   }
 }

@@ -178,7 +178,7 @@ async function entriesOf(
 function entryOf(copy: Copy, group: string): MessageCopy {
   const { id, topic, queueId, queueOffset, storeTimestamp } = copy
   // The properties of a message in its original topic are controlled by its producer.
-  const noted = (name: string): string =>
+  const propertyOf = (name: string): string =>
     copy.group === '' ? '' : (copy.properties.get(name) ?? '')
   const isDead = copy.target === dlqTopic(group)
   return MessageCopy.of({
@@ -190,9 +190,9 @@ function entryOf(copy: Copy, group: string): MessageCopy {
     storeTimestamp,
     group,
     retries: copy.reconsumeTimes,
-    reason: (isDead ? noted(DEAD_LETTER_REASON) : '') || noted(RETRY_REASON),
-    stack: noted(FAILURE_STACK),
-    isRateLimited: noted(RATE_LIMITED) !== '',
-    isCorrected: noted(BODY_CORRECTED) !== ''
+    reason: (isDead ? propertyOf(DEAD_LETTER_REASON) : '') || propertyOf(RETRY_REASON),
+    stack: propertyOf(FAILURE_STACK),
+    isRateLimited: propertyOf(RATE_LIMITED) !== '',
+    isCorrected: propertyOf(BODY_CORRECTED) !== ''
   })
 }

@@ -1,2 +1,2 @@
-export { noteRestore, SiteFile } from './siteFile.ts'
+export { recordRestore, SiteFile } from './siteFile.ts'
 export { Sites } from './sites.ts'

@@ -101,7 +101,7 @@ export class SiteFile {
  * Records, before a store is restored into `directory`, whether it is provisional
  * (`RestoredStore`). `restoredIndex` is 0 if it is not.
  */
-export async function noteRestore(
+export async function recordRestore(
   disk: Disk,
   directory: string,
   restored: Pick<SiteFileBody, 'restoredIndex' | 'restoredMembers'>

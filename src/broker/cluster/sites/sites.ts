@@ -166,7 +166,7 @@ export class Sites {
   /** Returns whether the witness confirms that no slave is taking over this log. */
   async #askWitness(logId: string): Promise<boolean> {
     try {
-      const newPrimary = await this.#notedHeir(logId)
+      const newPrimary = await this.#recordedPrimary(logId)
       this.#witnessSays =
         newPrimary === null ? 'responds late' : `reports that ${newPrimary} has taken over ${logId}`
       return newPrimary === null
@@ -177,7 +177,7 @@ export class Sites {
   }
 
   /** Returns the address of the new primary that the witness has recorded, or null. */
-  async #notedHeir(logId: string): Promise<string | null> {
+  async #recordedPrimary(logId: string): Promise<string | null> {
     const fields = { namespace: WITNESS_NAMESPACE, key: logId }
     const response = await this.#ask(this.#witness, RequestCode.GET_KV_CONFIG, fields)
     if (response.code === ResponseCode.QUERY_NOT_FOUND) return null
@@ -264,7 +264,7 @@ export class Sites {
     this.#isTakingOver = true
     try {
       if (witness !== '') {
-        const newPrimary = await this.#notedHeir(logId)
+        const newPrimary = await this.#recordedPrimary(logId)
         if (newPrimary !== null && newPrimary !== address)
           throw new Error(`${newPrimary} has taken over`)
         const fields = { namespace: WITNESS_NAMESPACE, key: logId, value: address }

@@ -1,5 +1,5 @@
 export { KeptOffsets } from './keptOffsets.ts'
 export { MasterLink } from './masterLink.ts'
-export { moveStore, noteAhead, quarantineStore } from './setAside.ts'
+export { moveStore, markAheadOfMaster, quarantineStore } from './setAside.ts'
 export { SlaveCopies } from './slaveCopies.ts'
 export { openAsMaster } from './takeOver.ts'

@@ -11,7 +11,7 @@ const PARTS = ['state', 'consumequeue', 'index', 'raft']
  * Records that this slave's log diverges from its master's: the master has lost messages, for
  * example after a power failure with ASYNC_FLUSH, and has stored others at their positions.
  */
-export async function noteAhead(
+export async function markAheadOfMaster(
   { rootDirectory }: Settings,
   { disk, clock }: Platform
 ): Promise<void> {

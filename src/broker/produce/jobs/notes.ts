@@ -11,24 +11,24 @@ import { hostBits } from '../intake/delivery.ts'
 import { encodePair } from '../intake/index.ts'
 
 /** The colon keeps clients from sending to it. */
-const NOTES_TOPIC = 'ledgermq:notes'
+const MARKERS_TOPIC = 'ledgermq:notes'
 const BODY = Buffer.from('-')
 
 /**
  * `sent`: the next message of the entry has this deduplication key. `cancelled`: the message with
  * this UNIQ_KEY was cancelled. `change`: records nothing; it makes commands share an entry.
  */
-export type NoteKind = 'sent' | 'cancelled' | 'change'
+export type MarkerKind = 'sent' | 'cancelled' | 'change'
 
 /** Returns the index key of a marker. `key` may have any length and characters. */
-export function noteName(kind: NoteKind, topic: string, key: string): string {
+export function markerName(kind: MarkerKind, topic: string, key: string): string {
   const text = JSON.stringify([kind, topic, key])
   return createHash('sha256').update(text).digest('base64url').slice(0, 24)
 }
 
-export function note(name: string, storeHost: Buffer): MessageInput {
+export function markerRecord(name: string, storeHost: Buffer): MessageInput {
   return {
-    topic: NOTES_TOPIC,
+    topic: MARKERS_TOPIC,
     queueId: 0,
     flag: 0,
     // Prepared messages are in no consume queue.
@@ -47,9 +47,9 @@ export function note(name: string, storeHost: Buffer): MessageInput {
  * Resolves to the newest marker of this name stored at or after `sinceMs`, or null. Rejects if it
  * may be among damaged messages.
  */
-export async function findNote(store: Store, name: string, sinceMs = 0): Promise<Buffer | null> {
+export async function findMarker(store: Store, name: string, sinceMs = 0): Promise<Buffer | null> {
   const { messages, unreadable } = await store.lookups.query({
-    topic: NOTES_TOPIC,
+    topic: MARKERS_TOPIC,
     key: name,
     maxMessages: 1,
     beginTimestamp: sinceMs,
@@ -71,7 +71,7 @@ export async function wasCancelled(
   store: Store,
   copy: { topic: string; messageId: string; physicalOffset: number; storeTimestamp: number }
 ): Promise<boolean> {
-  const name = noteName('cancelled', copy.topic, copy.messageId)
-  const found = await findNote(store, name, copy.storeTimestamp)
+  const name = markerName('cancelled', copy.topic, copy.messageId)
+  const found = await findMarker(store, name, copy.storeTimestamp)
   return found !== null && getPhysicalOffset(found, 0) > copy.physicalOffset
 }

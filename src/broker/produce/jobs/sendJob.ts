@@ -20,7 +20,7 @@ import { recallHandle } from '../intake/recallHandle.ts'
 import { type Append, type SendPath, type StoredSend, sendWith, storedSend } from '../send/index.ts'
 import { illegal, keyRefusal, topicRefusal } from './checks.ts'
 import { holdLog } from './holdLog.ts'
-import { findNote, note, noteName, unreadableError, wasCancelled } from './notes.ts'
+import { findMarker, markerRecord, markerName, unreadableError, wasCancelled } from './notes.ts'
 
 const MS_PER_HOUR = 3_600_000
 /** How long a client may retry its own send, however short its `withinMs` is, in ms. */
@@ -49,7 +49,7 @@ export function sendJob(path: SendPath): Handler<ProduceContext> {
       const queue = priority === null ? {} : { e: String(priority) }
       const request = { ...original, extFields: { ...fields, ...queue, m: 'false' } }
       if (key === null) return sendWith(path, request, caller, broker, null)
-      const name = noteName('sent', topic, key)
+      const name = markerName('sent', topic, key)
       return mutex.run(name, () => sendOnce(path, request, caller, broker, { name, withinMs }))
     }
   }
@@ -64,7 +64,7 @@ function tooLong(withinMs: number, { config }: ProduceContext): ReturnType<typeo
 
 /** Resolves to the last message with a deduplication key's marker, or null. */
 export async function firstOf(store: Store, name: string, sinceMs = 0): Promise<StoredSend | null> {
-  const found = await findNote(store, name, sinceMs)
+  const found = await findMarker(store, name, sinceMs)
   if (found === null) return null
   const message = await store.lookups.messageAt(getPhysicalOffset(found, 0) + found.length)
   if (message === null) throw unreadableError()
@@ -102,7 +102,7 @@ async function sendOnce(
   const accepted: [Parameters<Append>[1], Promise<AppendResult>][] = []
   const response = await sendWith(path, request, caller, broker, (message, waiter) => {
     // Only in the term of the search: another leader may have stored the key since.
-    const result = term.tryAppend([note(name, storeHost), message], { commands: [] })
+    const result = term.tryAppend([markerRecord(name, storeHost), message], { commands: [] })
     if (typeof result === 'string') return result
     accepted.push([waiter, result])
     return null

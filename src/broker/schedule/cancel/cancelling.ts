@@ -19,7 +19,12 @@ import type { Feature } from '../../core/feature.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import { deliveryAt } from '../../produce/intake/delivery.ts'
 import { holdLog } from '../../produce/jobs/holdLog.ts'
-import { note, noteName, unreadableError, wasCancelled } from '../../produce/jobs/notes.ts'
+import {
+  markerRecord,
+  markerName,
+  unreadableError,
+  wasCancelled
+} from '../../produce/jobs/notes.ts'
 import { firstOf } from '../../produce/jobs/sendJob.ts'
 import type { ScheduleContext } from '../context.ts'
 import { DelayLevels } from '../delay/index.ts'
@@ -88,7 +93,7 @@ export class Cancelling implements Feature<ScheduleContext> {
     if (key !== null) return { topic, key, isId: false }
     const once = optionalText(fields, 'deduplicationKey')
     if (once === null) return { topic, key: requiredText(fields, 'messageId'), isId: true }
-    const first = await firstOf(this.#broker.store, noteName('sent', topic, once))
+    const first = await firstOf(this.#broker.store, markerName('sent', topic, once))
     return first?.topic === topic ? { topic, key: first.key, isId: true } : null
   }
 
@@ -247,7 +252,7 @@ export class Cancelling implements Feature<ScheduleContext> {
   async #instead(copy: Copy, ending: Ending): Promise<MessageInput | null> {
     const broker = this.#broker
     if (ending === 'cancel')
-      return note(noteName('cancelled', copy.topic, copy.messageId), broker.storeHost)
+      return markerRecord(markerName('cancelled', copy.topic, copy.messageId), broker.storeHost)
     const message = await deliveryAt(broker, copy.physicalOffset)
     if (message === 'unreadable') throw unreadableError()
     return message

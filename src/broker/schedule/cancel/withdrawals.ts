@@ -18,7 +18,7 @@ import type { Handler } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { askOtherMembers } from '../../metadata/clients/consumerIds.ts'
-import { note, noteName, wasCancelled } from '../../produce/jobs/notes.ts'
+import { markerRecord, markerName, wasCancelled } from '../../produce/jobs/notes.ts'
 import type { ScheduleContext } from '../context.ts'
 import type { Copy } from './copies.ts'
 
@@ -122,14 +122,14 @@ export class Withdrawals {
     const fresh = possible.filter(copy => !isMarked(copy) && this.#mayWithdraw(copy, groups))
     if (fresh.length > 0) {
       await this.admit(fresh)
-      await this.#store([noteName('change', topic, '')], this.markOf(fresh), term)
+      await this.#store([markerName('change', topic, '')], this.markOf(fresh), term)
     }
     const open = copies.filter(copy => isMarked(copy) && !cancelled.has(copy))
     const unread = open.length === 0 ? [] : await this.#unread(topic, open, term)
     if (unread.length > 0) {
       // Consumers will read past them, which advances the members' delivered offsets, so the result
       // is recorded.
-      const names = unread.map(({ messageId }) => noteName('cancelled', topic, messageId))
+      const names = unread.map(({ messageId }) => markerName('cancelled', topic, messageId))
       await this.#store(names, { commands: [], isSet: () => wasCancelled(store, unread[0]!) }, term)
       for (const copy of unread) cancelled.add(copy)
     }
@@ -142,8 +142,8 @@ export class Withdrawals {
   /** Stores marker records and a mark as one entry. */
   async #store(names: readonly string[], mark: Mark, term: LeaderTerm): Promise<void> {
     const broker = this.#broker
-    const notes = names.map(name => note(name, broker.storeHost))
-    const stored = storeOnce(broker, term, notes, mark, { moves: true })
+    const markers = names.map(name => markerRecord(name, broker.storeHost))
+    const stored = storeOnce(broker, term, markers, mark, { moves: true })
     if (stored === 'notLeader') throw term.notLeader()
     if (typeof stored === 'string' || !(await stored))
       throw new Error('the log rejected the cancellation: try again')

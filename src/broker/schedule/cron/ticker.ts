@@ -3,7 +3,7 @@ import { type MessageInput, Shares } from '../../../store/index.ts'
 import { AT_ONCE, type DueJob, DueQueue, DueWork, RETRY_MS } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { SendRefusal } from '../../produce/intake/index.ts'
-import { note, noteName } from '../../produce/jobs/notes.ts'
+import { markerRecord, markerName } from '../../produce/jobs/notes.ts'
 import type { ScheduleContext } from '../context.ts'
 import {
   areSet,
@@ -273,6 +273,7 @@ export class Ticker {
   readonly #changing: DueJob<Change> = {
     moves: true,
     markOf: this.#markOf,
-    messageOf: async ({ name }) => note(noteName('change', '', name), this.#broker.storeHost)
+    messageOf: async ({ name }) =>
+      markerRecord(markerName('change', '', name), this.#broker.storeHost)
   }
 }

@@ -134,7 +134,7 @@ export class TimedDeliveries {
     markOf: this.#markOf,
     messageOf: async timer => {
       const message = await deliveryAt(this.#broker, timer.position, (delivery, stored) =>
-        withNotes(delivery, stored, this.#broker.store.dates.wallMs())
+        withTimerStamps(delivery, stored, this.#broker.store.dates.wallMs())
       )
       if (message !== 'unreadable') return message
       this.#broker.logger.warn('LMQ3076: Timer message cannot be read; retrying later', {
@@ -163,7 +163,7 @@ export class TimedDeliveries {
 }
 
 /** Adds RocketMQ's properties for when a message was enqueued and dequeued, if they fit. */
-function withNotes(message: MessageInput, stored: Buffer, nowMs: number): MessageInput {
+function withTimerStamps(message: MessageInput, stored: Buffer, nowMs: number): MessageInput {
   const plain = withoutLevelTime(message.properties)
   if (plain !== null) return { ...message, properties: plain }
   const properties = Buffer.concat([
