@@ -55,7 +55,7 @@ export interface TieredRuntime {
   /** Bytes in tiered storage that this member's queues and key index do not cover yet. */
   readonly unindexedBytes: number
   /** The reason why the leader cannot free disk space; null if it can, or does not need to. */
-  readonly obstacle: string | null
+  readonly blocker: string | null
 }
 
 export class OpenedStore implements StateMachine {
@@ -330,7 +330,7 @@ export class OpenedStore implements StateMachine {
     return {
       status: this.#tiered?.status ?? null,
       unindexedBytes: this.#whole.indexedPosition - this.#whole.keptFrom(0),
-      obstacle: leads ? this.retention.tiered.obstacle : null
+      blocker: leads ? this.retention.tiered.blocker : null
     }
   }
 

@@ -118,7 +118,7 @@ t.test('full disks keep a segment that the bucket has lost and does not take aga
     scene.bucket.faults.add('full')
     for (const { disk } of scene.cluster.brokers)
       disk.shownBytes = Math.ceil((disk.usedBytes() - 0.5 * SEGMENT_BYTES) / 0.85)
-    await scene.until('the operator is told', () => scene.store.tiered.obstacle !== null)
+    await scene.until('the operator is told', () => scene.store.tiered.blocker !== null)
     await scene.cluster.scheduler.delay(5_000)
     t.match(await scene.conditions(), {
       historyFillsDisk: /has lost/,

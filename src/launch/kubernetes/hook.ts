@@ -81,12 +81,12 @@ export interface Hook {
 export async function waitFor(
   { context }: Pick<Hook, 'context'>,
   seconds: number,
-  obstacle: () => Promise<string | null>
+  blocker: () => Promise<string | null>
 ): Promise<void> {
   const { clock } = context.platform
   const untilMs = clock.monotonicMs() + seconds * 1000
   for (const progress = new LogOnce(); ; await pause(clock, POLL_MS)) {
-    const text = await obstacle().catch(reasonOf)
+    const text = await blocker().catch(reasonOf)
     if (text === null) return
     if (clock.monotonicMs() >= untilMs) throw new Error(`timed out after ${seconds} s: ${text}`)
     if (progress.hasChanged(text)) context.print('Waiting: %s%n', text)

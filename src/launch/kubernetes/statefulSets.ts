@@ -56,7 +56,7 @@ interface Claim extends ClaimTemplate {
  * Returns why a rolling update of the set is unsafe, or null if it is safe. Kubernetes would stop a
  * member while another one is down.
  */
-export async function obstacleToUpdate({ api }: Hook, wanted: WantedSet): Promise<string | null> {
+export async function updateBlocker({ api }: Hook, wanted: WantedSet): Promise<string | null> {
   const set = await api.find<StatefulSet>(`statefulsets/${wanted.name}`)
   if (set === null) return null
   const count = Math.min(set.spec.replicas, wanted.replicas)
@@ -76,7 +76,7 @@ export async function obstacleToUpdate({ api }: Hook, wanted: WantedSet): Promis
 }
 
 /** Returns what the set's rolling update still has to do, or null if it is complete. */
-export async function obstacleToRollout({ api }: Hook, name: string): Promise<string | null> {
+export async function rolloutBlocker({ api }: Hook, name: string): Promise<string | null> {
   const set = await api.find<StatefulSet>(`statefulsets/${name}`)
   if (set === null) return `there is no StatefulSet ${name}`
   const { replicas } = set.spec

@@ -4,7 +4,7 @@ import { reasonOf } from '../../platform/index.ts'
 import type { KubernetesApi } from './api.ts'
 import { ensureTopic, ensureUser, healthyGroups, roundTrips, spreadOnce } from './groups.ts'
 import { type Hook, type Plan, waitFor } from './hook.ts'
-import { alignClaims, mustNotShrink, obstacleToRollout, obstacleToUpdate } from './statefulSets.ts'
+import { alignClaims, mustNotShrink, rolloutBlocker, updateBlocker } from './statefulSets.ts'
 
 const SECRET_KEYS = ['admin-password', 'inner-password', 'raft-secret']
 const SECRET_BYTES = 24
@@ -48,7 +48,7 @@ async function prepare(hook: Hook): Promise<void> {
   for (const set of sets) await mustNotShrink(hook, set)
   await ensureCredentials(hook)
   for (const set of healthySeconds === 0 ? [] : sets)
-    await waitFor(hook, healthySeconds, () => obstacleToUpdate(hook, set)).catch(error => {
+    await waitFor(hook, healthySeconds, () => updateBlocker(hook, set)).catch(error => {
       const advice = 'Nothing was changed. To upgrade nevertheless, set hooks.healthySeconds=0'
       throw new Error(`${reasonOf(error)}. ${advice}`, { cause: error })
     })
@@ -76,7 +76,7 @@ async function ensureCredentials({ context, api, plan }: Hook): Promise<void> {
 async function finish(hook: Hook): Promise<void> {
   const { context, plan } = hook
   for (const { name } of plan.sets)
-    await waitFor(hook, plan.timeoutSeconds, () => obstacleToRollout(hook, name))
+    await waitFor(hook, plan.timeoutSeconds, () => rolloutBlocker(hook, name))
   const groups = await healthyGroups(hook, plan.timeoutSeconds)
   if (groups.length === 0) return
   for (const group of groups) if (group.spreads) await spreadOnce(hook, group)

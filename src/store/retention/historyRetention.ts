@@ -55,7 +55,7 @@ export interface TieredRetentionHost extends CountingHost {
 
 export class TieredRetention {
   /** The reason why the last pass could not free disk space; null if it did, or did not need to. */
-  obstacle: string | null = null
+  blocker: string | null = null
   readonly #host: TieredRetentionHost
   readonly #settings: TieredSettings
 
@@ -137,13 +137,13 @@ export class TieredRetention {
       lostFrom: Number.POSITIVE_INFINITY,
       isStalled: true
     }
-    this.obstacle = null
+    this.blocker = null
     if (!isUrgent || intactUntil > from) return intactUntil
     // They were verified after their upload, and the alternative is to reject sends.
     if (lostFrom > from) return isStalled ? Math.min(wanted, lostFrom) : from
     const { cleanFileForcibly, historyWhenDiskFull } = this.#settings
     if (!isStalled || !cleanFileForcibly || historyWhenDiskFull !== 'DELETE_ANY') {
-      this.obstacle = `the bucket has lost objects of the segment at ${from}`
+      this.blocker = `the bucket has lost objects of the segment at ${from}`
       return from
     }
     logger.error('LMQ2035: Deleting a segment whose objects the bucket has lost', {
@@ -157,7 +157,7 @@ export class TieredRetention {
     const { tables, losses, logger } = this.#host
     const { cleanFileForcibly, historyWhenDiskFull } = this.#settings
     const rule = cleanFileForcibly ? historyWhenDiskFull : 'REFUSE_SENDS'
-    let obstacle = cleanFileForcibly
+    let blocker = cleanFileForcibly
       ? `historyWhenDiskFull is ${rule}`
       : 'cleanFileForciblyEnable is false'
     const from = tables.tiered.gapTakesAll ? tables.keptFrom(0) : stored
@@ -167,10 +167,10 @@ export class TieredRetention {
       const unread = lost.find(({ cause }) => cause !== 'early')
       if (unread !== undefined && rule !== 'DELETE_ANY') {
         const whose = unread.groups.length > 0 ? unread.groups.join(', ') : 'no group yet'
-        obstacle = `they have unconsumed messages of ${unread.topic} (${whose})`
-      } else if (!this.#isUnpinned(position)) obstacle = 'POP messages are in flight'
+        blocker = `they have unconsumed messages of ${unread.topic} (${whose})`
+      } else if (!this.#isUnpinned(position)) blocker = 'POP messages are in flight'
       else {
-        this.obstacle = null
+        this.blocker = null
         logger.warn('LMQ2036: Deleting segments that are not uploaded', {
           from,
           to: position,
@@ -181,7 +181,7 @@ export class TieredRetention {
         return true
       }
     }
-    this.obstacle = starts.length === 0 ? null : obstacle
+    this.blocker = starts.length === 0 ? null : blocker
     return false
   }
 

@@ -104,7 +104,7 @@ export const conditions: readonly Condition[] = [
     severity: 'critical',
     says: 'Segments that are not uploaded to tiered storage fill the disks, so sends will be rejected',
     ofGroup: true,
-    find: ({ store }) => store.tiered.obstacle
+    find: ({ store }) => store.tiered.blocker
   },
   {
     code: 'LMQ4008',

@@ -30,7 +30,7 @@ export function leftRetries(
 }
 
 /** Returns why a group cannot start consuming by key yet; null if it can, or has started. */
-export function obstacleOf(broker: Needs, topic: string, group: string): string | null {
+export function blockerOf(broker: Needs, topic: string, group: string): string | null {
   const { tables, raft, dates } = broker.store
   if (tables.keyed.find(topic, group) !== undefined) return null
   if (leftRetries(broker, topic, group) !== undefined) return 'retries of unordered pops come first'

@@ -29,7 +29,7 @@ import type { PopPolls } from '../delivery/polls.ts'
 import { POLL_CHECK_MS, type PopRequest } from '../delivery/popRequest.ts'
 import { emptyResponse, orderedHead } from '../delivery/responses.ts'
 import { deadMessage } from '../delivery/retryMessage.ts'
-import { leftRetries, obstacleOf } from './changeover.ts'
+import { leftRetries, blockerOf } from './changeover.ts'
 import { Dispatcher } from './dispatcher.ts'
 import { KEYED_LIMITS, type KeyedHost } from './host.ts'
 import { type Operation, release } from './operations.ts'
@@ -324,11 +324,11 @@ export class Dispatchers {
       firstOffset: (queueId, fromMax) =>
         firstOffset(this.#broker, { group, topic, queueId }, fromMax, true),
       isChangingOver: () => {
-        const obstacle = obstacleOf(this.#broker, topic, group)
-        if (obstacle === null) return false
+        const blocker = blockerOf(this.#broker, topic, group)
+        if (blocker === null) return false
         warn(
           'LMQ3040: A group cannot consume by key until its earlier deliveries have finished',
-          obstacle
+          blocker
         )
         // Only a new pop reads the retry topics.
         if (leftRetries(this.#broker, topic, group) !== undefined)

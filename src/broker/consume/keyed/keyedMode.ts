@@ -31,7 +31,7 @@ import type { PopRequest } from '../delivery/popRequest.ts'
 import { storeOffsets } from '../delivery/queueProgress.ts'
 import { changedResponse, notInFlightResponse } from '../delivery/responses.ts'
 import { keyHandlers } from './admin.ts'
-import { CHANGEOVER_POLL_MS, leftRetries, obstacleOf } from './changeover.ts'
+import { CHANGEOVER_POLL_MS, leftRetries, blockerOf } from './changeover.ts'
 import { Dispatchers } from './dispatchers.ts'
 import { policyOf } from './host.ts'
 import { messageState } from './messageState.ts'
@@ -108,7 +108,7 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
     // Until a group starts consuming by key, its queues determine whether there is something to
     // pop.
     if (pop.code === RequestCode.NOTIFICATION)
-      return pop.order && (this.serves(topic, group) || obstacleOf(broker, topic, group) !== null)
+      return pop.order && (this.serves(topic, group) || blockerOf(broker, topic, group) !== null)
     // Gateways and proxies that do not know the topic's order yet would take held keys.
     if (pop.order || pop.gateway !== undefined) return true
     return (
