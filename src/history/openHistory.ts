@@ -3,7 +3,7 @@ import type { RequestCounts } from '../store/parts.ts'
 import { Auditor } from './auditor.ts'
 import { Backfill } from './backfill.ts'
 import { type Bucket, counted } from './bucket.ts'
-import { DownloadPace } from './pace.ts'
+import { DownloadLimiter } from './pace.ts'
 import { Probe } from './probe.ts'
 import { TieredReader } from './reader.ts'
 import { Remover } from './remover.ts'
@@ -26,8 +26,14 @@ export function tieredStoreIn(options: TieredStoreOptions): OpenTieredStore {
     const { clock } = host.platform
     const requests = new Map<string, RequestCounts>()
     const bucket = counted(options.openBucket(), requests)
-    const pace = new DownloadPace(host, options.readBytesPerSecond ?? (() => 0))
-    const reader = new TieredReader(host.platform, tables.tiered, bucket, pace, options.cacheBytes)
+    const limiter = new DownloadLimiter(host, options.readBytesPerSecond ?? (() => 0))
+    const reader = new TieredReader(
+      host.platform,
+      tables.tiered,
+      bucket,
+      limiter,
+      options.cacheBytes
+    )
     const probe = new Probe(host, bucket, options.group)
     const auditor: Auditor = new Auditor(host, bucket, () => upload.lastingProblem !== null)
     const uploader = new Uploader(host, bucket, options, { probe, auditor })

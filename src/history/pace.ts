@@ -12,10 +12,10 @@ const CATCH_UP = 2
 /** Maximum delay of a download, so that its pull gets a response in time, ms. */
 const DELAY_MS_MAX = 1_000
 
-export type PaceHost = Pick<TieredHost, 'counters' | 'node' | 'platform'>
+export type LimiterHost = Pick<TieredHost, 'counters' | 'node' | 'platform'>
 
-export class DownloadPace {
-  readonly #host: PaceHost
+export class DownloadLimiter {
+  readonly #host: LimiterHost
   readonly #limit: () => number
   #sample: { atMs: number; messages: number; bytes: number }
   #sent = { messagesPerSecond: 0, bytesPerSecond: 0 }
@@ -23,7 +23,7 @@ export class DownloadPace {
   #freeMs = 0
 
   /** `limit` returns bytes a second; 0 for none. */
-  constructor(host: PaceHost, limit: () => number) {
+  constructor(host: LimiterHost, limit: () => number) {
     this.#host = host
     this.#limit = limit
     this.#sample = { atMs: host.platform.clock.monotonicMs(), messages: 0, bytes: 0 }

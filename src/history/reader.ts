@@ -15,7 +15,7 @@ import type { BucketReader, TieredView, StoredSegment } from '../store/parts.ts'
 import type { Bucket } from './bucket.ts'
 import { DOWNLOADS_MAX, Downloads, type Place, type Purpose } from './downloads.ts'
 import { BLOCK_BYTES, PART_BYTES, type Range, sliceAt } from './layout.ts'
-import type { DownloadPace } from './pace.ts'
+import type { DownloadLimiter } from './pace.ts'
 
 /** Read timeout, below the clients' request timeout of 3 s, ms. The download continues. */
 const PATIENCE_MS = 2_500
@@ -42,7 +42,7 @@ export class TieredReader implements BucketReader {
   readonly #blocks: Blocks
   readonly #tiered: TieredView
   readonly #downloads: Downloads
-  readonly #pace: DownloadPace
+  readonly #limiter: DownloadLimiter
   readonly #cacheBytes: number
   /**
    * Keyed by first position, oldest first. Eviction is FIFO, or used blocks would evict prefetched
@@ -59,14 +59,14 @@ export class TieredReader implements BucketReader {
     platform: Pick<Platform, 'blocks' | 'clock'>,
     tiered: TieredView,
     bucket: Bucket,
-    pace: DownloadPace,
+    limiter: DownloadLimiter,
     cacheBytes: number
   ) {
     this.#clock = platform.clock
     this.#blocks = platform.blocks
     this.#tiered = tiered
     this.#downloads = new Downloads(platform, bucket)
-    this.#pace = pace
+    this.#limiter = limiter
     this.#cacheBytes = cacheBytes
   }
 
@@ -200,7 +200,7 @@ export class TieredReader implements BucketReader {
     const isCramped = this.#clock.monotonicMs() - this.#crampedMs < CRAMPED_MS
     // While producers are active, a large download and the pulls that it unblocks would be one long
     // burst.
-    const runBytes = isCramped || this.#pace.isSlow ? BLOCK_BYTES : RUN_BYTES
+    const runBytes = isCramped || this.#limiter.isSlow ? BLOCK_BYTES : RUN_BYTES
     for (let position = end; position < end + AHEAD_RUNS * runBytes; ) {
       const place = this.#placeAt(position)
       if (place === undefined) return
@@ -236,7 +236,7 @@ export class TieredReader implements BucketReader {
   /** Starts to download consecutive blocks of a part into the cache. */
   #load(places: readonly Place[], purpose: Purpose, isEarly: boolean): void {
     const bytes = places.at(-1)!.end - places[0]!.first
-    const delayMs = purpose === 'consume' ? this.#pace.delayMs(bytes, AHEAD_RUNS) : 0
+    const delayMs = purpose === 'consume' ? this.#limiter.delayMs(bytes, AHEAD_RUNS) : 0
     this.#requests += 1
     const blocks = this.#download(places, purpose, delayMs).finally(() => {
       this.#requests -= 1

@@ -2,7 +2,7 @@
  * Rate at which store times advance while they are ahead of the wall clock. Durations that count
  * from a store time, such as delay levels, are then off by at most a tenth.
  */
-const PACE = 0.9
+const SLEW_RATE = 0.9
 
 /** A smaller lead of the store time does not indicate a wrong clock, ms. */
 const WRONG_MS = 60_000
@@ -100,6 +100,6 @@ export class Dates {
 
   #storeMs(logMs: number): number {
     const { storeMs, logMs: sinceMs } = this.#last
-    return Math.max(this.wallMs(), storeMs + Math.max(0, logMs - sinceMs) * PACE)
+    return Math.max(this.wallMs(), storeMs + Math.max(0, logMs - sinceMs) * SLEW_RATE)
   }
 }

@@ -3,7 +3,7 @@ import { strFromU8, unzipSync } from 'fflate'
 import t from 'tap'
 import { connect, DeadLetter } from '../../src/client/index.ts'
 import type { Letters } from '../../src/dashboard/deadLetters/deadLetters.ts'
-import { timeAtPace } from '../../src/dashboard/history/catchUp.ts'
+import { timeAtRate } from '../../src/dashboard/history/catchUp.ts'
 import { shownBody } from '../../src/dashboard/messages/bodies.ts'
 import type { Message } from '../../src/dashboard/messages/message.ts'
 import type { Messages } from '../../src/dashboard/messages/messages.ts'
@@ -32,9 +32,9 @@ t.test('bodies are shown as JSON, text or bytes', async t => {
 })
 
 t.test('the time to clear a lag is estimated from its rate', async t => {
-  t.equal(timeAtPace([null, 500, 450, 400], 10_000, 400), 80_000)
-  t.equal(timeAtPace([400, 400], 10_000, 400), null)
-  t.equal(timeAtPace([null, null], 10_000, 400), null)
+  t.equal(timeAtRate([null, 500, 450, 400], 10_000, 400), 80_000)
+  t.equal(timeAtRate([400, 400], 10_000, 400), null)
+  t.equal(timeAtRate([null, null], 10_000, 400), null)
 })
 
 t.test('a slow response pauses the live messages for at most ten seconds', async t => {

@@ -2,7 +2,7 @@ import { crc32 } from 'node:zlib'
 import t from 'tap'
 import { type Bucket, scatter } from '../../src/history/bucket.ts'
 import { BLOCK_BYTES, encodeSums } from '../../src/history/layout.ts'
-import { DownloadPace, type PaceHost } from '../../src/history/pace.ts'
+import { DownloadLimiter, type LimiterHost } from '../../src/history/pace.ts'
 import { TieredReader } from '../../src/history/reader.ts'
 import { ReusedBlocks } from '../../src/platform/index.ts'
 import type { TieredView, StoredSegment } from '../../src/store/parts.ts'
@@ -49,8 +49,8 @@ function readerOf(segmentBytes: number, cacheBytes: number) {
   const blocks = new ReusedBlocks(MIB, memory => memory.fill(FREED))
   const member = { ready: true, limit: 10 * MIB }
   const counters = { putMessages: 0, putBytes: 0 }
-  const host = { counters, node: () => member, platform: { clock } } as unknown as PaceHost
-  const pace = new DownloadPace(host, () => member.limit)
+  const host = { counters, node: () => member, platform: { clock } } as unknown as LimiterHost
+  const pace = new DownloadLimiter(host, () => member.limit)
   const reader = new TieredReader({ clock, blocks }, history, bucket, pace, cacheBytes)
   return {
     ...{ reader, requests, clock, blocks, member },

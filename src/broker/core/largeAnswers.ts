@@ -44,22 +44,22 @@ export class LargeResponses {
   run(
     queues: number,
     connection: Connection,
-    make: (pace: Pace) => Promise<RemotingCommand>
+    make: (yielder: Yielder) => Promise<RemotingCommand>
   ): Promise<RemotingCommand | null> {
-    const pace = new Pace(this.#clock)
-    if (queues <= QUEUES_AT_ONCE) return make(pace)
+    const yielder = new Yielder(this.#clock)
+    if (queues <= QUEUES_AT_ONCE) return make(yielder)
     if (queues > QUEUES_MAX)
       return refuse(`${queues} queues do not fit into a response, the limit is ${QUEUES_MAX}`)
     if (this.#mutex.pending >= WAITING_MAX)
       return refuse(
         `${WAITING_MAX} requests with large responses are already waiting, try again later`
       )
-    return this.#mutex.run(async () => (connection.closed ? null : make(pace)))
+    return this.#mutex.run(async () => (connection.closed ? null : make(yielder)))
   }
 }
 
 /** Yields to the event loop periodically during long-running work. */
-export class Pace {
+export class Yielder {
   readonly #clock: Clock
   #steps = 0
 

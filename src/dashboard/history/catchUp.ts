@@ -3,7 +3,7 @@ import type { Values } from './history.ts'
 import { seriesOf } from './series.ts'
 
 /** Window over which the rate is measured, ms. */
-const PACE_MS = 300_000
+const WINDOW_MS = 300_000
 
 /**
  * Returns the time until a group has consumed its lag at the rate of the last five minutes, ms.
@@ -18,12 +18,12 @@ export async function timeToCatchUp(
   const nowMs = clock.wallMs()
   const wanted = [seriesOf.groupLag(group)]
   // A failure here must not fail the whole page.
-  const found = await history.read(wanted, nowMs - PACE_MS, nowMs, nowMs).catch(() => null)
-  return found === null ? null : timeAtPace(found.series[0]!, found.stepMs, lag)
+  const found = await history.read(wanted, nowMs - WINDOW_MS, nowMs, nowMs).catch(() => null)
+  return found === null ? null : timeAtRate(found.series[0]!, found.stepMs, lag)
 }
 
 /** Extrapolates from the first and last value when the lag will reach zero. */
-export function timeAtPace(values: Values, stepMs: number, lag: number): number | null {
+export function timeAtRate(values: Values, stepMs: number, lag: number): number | null {
   const from = values.findIndex(value => value !== null)
   const to = values.findLastIndex(value => value !== null)
   const gone = from === -1 ? 0 : values[from]! - values[to]!

@@ -203,13 +203,13 @@ export class Preparer {
       const busy = this.#isBusy() && !this.#options.warm
       const written = (await this.#zeroSpare()) || (busy ? 0 : await this.#zeroAhead())
       if (written === 0 && !(busy && this.#wantsZeros())) return
-      const paceMs = (written / this.#pace()) * 1000
-      await this.#pause(busy ? Math.max(paceMs / BUSY_SHARE, BUSY_PAUSE_MS) : paceMs)
+      const delayMs = (written / this.#rate()) * 1000
+      await this.#pause(busy ? Math.max(delayMs / BUSY_SHARE, BUSY_PAUSE_MS) : delayMs)
     }
   }
 
   /** Returns the preallocation rate in bytes per second. */
-  #pace(): number {
+  #rate(): number {
     const { warm, bytesPerSecond } = this.#options
     const isGrowing = this.#growth > bytesPerSecond * WARM_GROWTH_SHARE
     return warm && isGrowing

@@ -1,6 +1,6 @@
 import t from 'tap'
 import type { AdminContext } from '../../../src/broker/admin/context.ts'
-import { Pace } from '../../../src/broker/consume/workers/pace.ts'
+import { RateLimiter } from '../../../src/broker/consume/workers/pace.ts'
 import { PermitService } from '../../../src/broker/consume/workers/permitService.ts'
 import { ReportService } from '../../../src/broker/consume/workers/reportService.ts'
 import type { Caller } from '../../../src/broker/core/handler.ts'
@@ -59,7 +59,7 @@ function leader(mayReadGroups = true) {
 
 t.test('a rate limiter keeps its rate, with a burst of at most 50 ms', async t => {
   for (const rate of [0.5, 7, 100, 20_000]) {
-    const pace = new Pace(0, 1_000 / rate)
+    const pace = new RateLimiter(0, 1_000 / rate)
     let permits = 0
     for (let nowMs = 60_000; nowMs < 70_000; nowMs += 13)
       permits += pace.take(1e6, 1_000 / rate, nowMs)
@@ -70,7 +70,7 @@ t.test('a rate limiter keeps its rate, with a burst of at most 50 ms', async t =
 t.test(
   'a backlog is scheduled at its rate, and an early request is not moved to the end',
   async t => {
-    const pace = new Pace(0, 400)
+    const pace = new RateLimiter(0, 400)
     pace.take(1, 400, 0)
     t.strictSame(
       Array.from({ length: 6 }, () => pace.lineUp(400, 0)),

@@ -3,7 +3,7 @@ import type { ConsumeContext } from '../../consume/context.ts'
 import { type Lag, noLag } from '../../consume/delivery/index.ts'
 import type { Families, Labels } from '../../core/families.ts'
 import { groupLabels } from '../../core/families.ts'
-import { Pace } from '../../core/largeAnswers.ts'
+import { Yielder } from '../../core/largeAnswers.ts'
 import { awaitedTopics } from '../../metadata/groups/index.ts'
 
 interface LabelledLag extends Lag {
@@ -35,7 +35,7 @@ export async function lagMetrics(broker: ConsumeContext, families: Families): Pr
 
 async function collect(broker: ConsumeContext): Promise<LabelledLag[]> {
   await broker.store.offsets.settle()
-  const pace = new Pace(broker.platform.clock)
+  const yielder = new Yielder(broker.platform.clock)
   const lags: LabelledLag[] = []
   for (const key of consumed(broker)) {
     const [topic, group] = key.split('@') as [string, string]
@@ -46,7 +46,7 @@ async function collect(broker: ConsumeContext): Promise<LabelledLag[]> {
       const labels = { ...groupLabels(topic, group), is_retry: String(is_retry) }
       const lag = { labels, ...noLag() }
       for (const source of sources)
-        add(lag, await broker.modes.forGroup(source, group).lag(source, group, pace))
+        add(lag, await broker.modes.forGroup(source, group).lag(source, group, yielder))
       if (lag.messages > 0 || !is_retry) lags.push(lag)
     }
     await lagOn([topic], isRetry)

@@ -13,7 +13,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { TopicSettings } from '../../../store/index.ts'
 import type { Handler } from '../../core/handler.ts'
-import type { Pace } from '../../core/largeAnswers.ts'
+import type { Yielder } from '../../core/largeAnswers.ts'
 import { StatName } from '../../core/stats/index.ts'
 import type { AdminContext } from '../context.ts'
 import { subscriptionDataOf } from './clients.ts'
@@ -37,10 +37,10 @@ const consumeStats: Handler<AdminContext> = {
       if (settings !== undefined) topics.push(settings)
     }
     const queues = topics.reduce((sum, { readQueueNums }) => sum + readQueueNums, 0)
-    return await broker.largeResponses.run(queues, caller.connection, async pace => {
+    return await broker.largeResponses.run(queues, caller.connection, async yielder => {
       const stats = ConsumeStats.of()
       for (const settings of topics)
-        await addTopic(stats, group, settings, settings.readQueueNums, broker, pace)
+        await addTopic(stats, group, settings, settings.readQueueNums, broker, yielder)
       return success(ConsumeStats.encode(stats))
     })
   }
@@ -75,12 +75,12 @@ async function addTopic(
   settings: TopicSettings,
   queues: number,
   broker: AdminContext,
-  pace: Pace
+  yielder: Yielder
 ): Promise<void> {
   const topic = settings.topicName
   const { brokerName } = broker.config.settings
   for (let queueId = 0; queueId < queues; queueId++) {
-    await pace.step()
+    await yielder.step()
     stats.offsetTable.push([
       { brokerName, queueId, topic },
       await queueProgress(group, topic, queueId, broker)
@@ -136,7 +136,7 @@ const brokerConsumeStats: Handler<AdminContext> = {
     let queues = 0
     for (const topics of topicsOf.values())
       for (const { writeQueueNums } of topics) queues += isSummed ? 1 : writeQueueNums
-    return await broker.largeResponses.run(queues, caller.connection, async pace => {
+    return await broker.largeResponses.run(queues, caller.connection, async yielder => {
       const list = ConsumeStatsList.of({ brokerAddr: broker.address })
       for (const [group, topics] of topicsOf) {
         const ofTopics: ConsumeStats[] = []
@@ -144,8 +144,8 @@ const brokerConsumeStats: Handler<AdminContext> = {
         for (const settings of topics) {
           if (live !== null && !live.has(settings.topicName)) continue
           const stats = ConsumeStats.of()
-          if (isSummed) await addSum(stats, group, settings, broker, pace)
-          else await addTopic(stats, group, settings, settings.writeQueueNums, broker, pace)
+          if (isSummed) await addSum(stats, group, settings, broker, yielder)
+          else await addTopic(stats, group, settings, settings.writeQueueNums, broker, yielder)
           for (const [, { brokerOffset, consumerOffset, pullOffset }] of stats.offsetTable) {
             list.totalDiff += brokerOffset - consumerOffset
             list.totalInflightDiff += pullOffset - consumerOffset
@@ -168,10 +168,10 @@ async function addSum(
   group: string,
   { topicName: topic, writeQueueNums }: TopicSettings,
   broker: AdminContext,
-  pace: Pace
+  yielder: Yielder
 ): Promise<void> {
   const { store, config } = broker
-  await pace.step(writeQueueNums)
+  await yielder.step(writeQueueNums)
   const offsets = store.tables.offsets.get(`${topic}@${group}`)
   let [brokerOffset, consumerOffset] = [0, 0]
   for (let queueId = 0; queueId < writeQueueNums; queueId++) {
@@ -182,7 +182,7 @@ async function addSum(
     brokerOffset += all
     consumerOffset += Math.min(all, store.queues.count(topic, queueId, first, consumed))
   }
-  const backlog = await broker.modes.forGroup(topic, group).backlog?.(topic, group, pace)
+  const backlog = await broker.modes.forGroup(topic, group).backlog?.(topic, group, yielder)
   if (backlog !== undefined) consumerOffset = brokerOffset - backlog
   const sum = { brokerOffset, consumerOffset, pullOffset: consumerOffset, lastTimestamp: 0 }
   const { brokerName } = config.settings

@@ -33,7 +33,7 @@ const deleteTopicList: Handler<AdminContext> = {
     )
     if (refusal !== null) return refusal
     const rate = broker.config.values.batchDeleteTopicMaxRate
-    await paced(topics, rate, broker, topic => removeTopic(topic, caller, broker))
+    await removeThrottled(topics, rate, broker, topic => removeTopic(topic, caller, broker))
     return success()
   }
 }
@@ -52,7 +52,9 @@ const deleteGroupList: Handler<AdminContext> = {
     )
     if (refusal !== null) return refusal
     const rate = broker.config.values.batchDeleteSubscriptionGroupMaxRate
-    await paced(groups, rate, broker, group => removeGroup(group, cleanOffset, caller, broker))
+    await removeThrottled(groups, rate, broker, group =>
+      removeGroup(group, cleanOffset, caller, broker)
+    )
     return success()
   }
 }
@@ -75,7 +77,7 @@ function listRefusal(
 /**
  * Removes the names one by one, at most `perSecond` per second; unthrottled if that is 0 or less.
  */
-async function paced(
+async function removeThrottled(
   names: readonly string[],
   perSecond: number,
   { platform: { clock } }: AdminContext,

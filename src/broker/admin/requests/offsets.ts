@@ -252,17 +252,17 @@ const allConsumerOffsets: Handler<AdminContext> = {
     let count = light.count
     for (const queues of offsets.values()) count += queues.size
     const size = Math.ceil(count / OFFSETS_PER_QUEUE_OF_STATS)
-    return await broker.largeResponses.run(size, caller.connection, async pace => {
+    return await broker.largeResponses.run(size, caller.connection, async yielder => {
       const offsetTable = new Map<string, Map<number, number>>()
       for (const [key, queues] of offsets) {
         offsetTable.set(key, new Map(queues))
-        await pace.step()
+        await yielder.step()
       }
       for (const { name, readers } of light.all()) {
         for (let reader = readers; reader !== null; reader = reader.next)
           if (reader.offset >= 0)
             offsetTable.set(`${name}@${reader.group}`, new Map([[0, reader.offset]]))
-        await pace.step()
+        await yielder.step()
       }
       return success(ConsumerOffsetSerializeWrapper.encode({ offsetTable }))
     })

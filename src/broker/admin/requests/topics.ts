@@ -263,12 +263,12 @@ const topicStats: Handler<AdminContext> = {
     if (settings === undefined) return topicUnknown(topic)
     const { brokerName } = broker.config.settings
     const queues = queueCount(settings)
-    return await broker.largeResponses.run(queues, caller.connection, async pace => {
+    return await broker.largeResponses.run(queues, caller.connection, async yielder => {
       const stats = TopicStatsTable.of({
         topicPutTps: broker.stats.find(StatName.TOPIC_PUT_NUMS, topic)?.spans().minute.tps ?? 0
       })
       for (let queueId = 0; queueId < queues; queueId++) {
-        await pace.step()
+        await yielder.step()
         stats.offsetTable.push([
           { brokerName, queueId, topic },
           await queueRange(topic, queueId, broker)

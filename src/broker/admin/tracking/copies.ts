@@ -15,7 +15,7 @@ import {
 } from '../../../protocol/index.ts'
 import { NOT_INDEXED, type Store } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
-import { Pace } from '../../core/largeAnswers.ts'
+import { Yielder } from '../../core/largeAnswers.ts'
 import { ownerOfGroupName } from '../../metadata/topics/index.ts'
 
 /** Internal topics that contain messages until they are delivered to their real topic. */
@@ -48,7 +48,7 @@ export interface Copy extends Omit<StoredMessage, 'body'> {
 /** Reads messages for one request, each once, and yields to other requests. */
 export class CopyReader {
   readonly #store: Store
-  readonly #pace: Pace
+  readonly #yielder: Yielder
   readonly #read = new Map<number, Copy | null>()
   #bytes = 0
   /** Whether all searches so far returned complete results. */
@@ -56,7 +56,7 @@ export class CopyReader {
   #tieredFailure: string | null = null
 
   constructor({ store, platform }: Pick<CoreContext, 'store' | 'platform'>) {
-    this.#pace = new Pace(platform.clock)
+    this.#yielder = new Yielder(platform.clock)
     this.#store = store
   }
 
@@ -84,7 +84,7 @@ export class CopyReader {
     this.#bytes += bytes?.length ?? 0
     const copy = bytes === null ? null : copyOf(bytes, this.#store)
     this.#read.set(position, copy)
-    await this.#pace.step(1 + (bytes?.length ?? 0) / BYTES_OF_STEP)
+    await this.#yielder.step(1 + (bytes?.length ?? 0) / BYTES_OF_STEP)
     return copy
   }
 
@@ -100,7 +100,7 @@ export class CopyReader {
 
   /** Returns up to `max` of a topic's messages with this key or UNIQ_KEY, newest first. */
   async withKey(topic: string, key: string, max: number): Promise<Copy[]> {
-    await this.#pace.step(STEPS_OF_SEARCH)
+    await this.#yielder.step(STEPS_OF_SEARCH)
     const positions = await this.#store.lookups.positionsOfKey(topic, key, max + 1)
     if (positions === null || positions.length > max) this.isComplete = false
     if (this.#store.tiered.unindexedBytes > 0) this.isComplete = false

@@ -8,7 +8,7 @@ import {
 } from '../../../protocol/index.ts'
 import { isWithdrawn, type Store } from '../../../store/index.ts'
 import type { Handler } from '../../core/handler.ts'
-import { Pace } from '../../core/largeAnswers.ts'
+import { Yielder } from '../../core/largeAnswers.ts'
 import { type Copy, CopyReader } from './copies.ts'
 import type { Pops } from './track.ts'
 
@@ -42,13 +42,13 @@ export function openMessages(pops: Pops): Handler {
         if (!groups.has(name)) groups.set(name, OpenOfGroup.of({ name }))
         return groups.get(name)!
       }
-      const pace = new Pace(platform.clock)
+      const yielder = new Yielder(platform.clock)
       const reader = new CopyReader(broker)
-      const places = await waitingOf(store, pace)
+      const places = await waitingOf(store, yielder)
       let isComplete = places.every(({ length }) => length < OF_PLACE_MAX)
       const still = new Map<number, Known>()
       for (const { position } of places.flat().sort((a, b) => a.dueMs - b.dueMs)) {
-        await pace.step()
+        await yielder.step()
         let retry = known.get(position)
         if (retry === undefined) {
           const copy = reader.count < READS_MAX ? await reader.at(position) : null
@@ -81,7 +81,10 @@ interface Waiting {
 }
 
 /** Returns the first timer messages, and the first messages of each delay level. */
-async function waitingOf({ lookups, queues, tables }: Store, pace: Pace): Promise<Waiting[][]> {
+async function waitingOf(
+  { lookups, queues, tables }: Store,
+  yielder: Yielder
+): Promise<Waiting[][]> {
   const { SCHEDULE } = SystemTopic
   const start = { dueMs: 0, position: 0 }
   const places: Waiting[][] = [
@@ -95,7 +98,7 @@ async function waitingOf({ lookups, queues, tables }: Store, pace: Pace): Promis
       const units = await lookups.units(SCHEDULE, queueId, first + length, OF_PLACE_MAX - length)
       if (units.length === 0) break
       for (const unit of units) level.push({ position: unit.physicalOffset, dueMs: unit.tagsCode })
-      await pace.step(units.length)
+      await yielder.step(units.length)
     }
     places.push(level)
   }

@@ -8,7 +8,7 @@ import type {
 } from '../../../protocol/index.ts'
 import type { PopAck, PopQueueRef, TopicSettings } from '../../../store/index.ts'
 import type { Caller } from '../../core/caller.ts'
-import type { Pace } from '../../core/largeAnswers.ts'
+import type { Yielder } from '../../core/largeAnswers.ts'
 import type { PopRequest } from './popRequest.ts'
 
 /**
@@ -29,9 +29,9 @@ export interface GroupProgress {
    * only.
    */
   reset(reset: Reset): Promise<RemotingCommand | null>
-  lag(topic: string, group: string, pace: Pace): Promise<Lag>
+  lag(topic: string, group: string, yielder: Yielder): Promise<Lag>
   /** Counts the unconsumed messages. Only for modes whose consumer offsets do not show that. */
-  backlog?(topic: string, group: string, pace: Pace): Promise<number>
+  backlog?(topic: string, group: string, yielder: Yielder): Promise<number>
   /** Resolves to the state of a message for the group. */
   stateOf(message: Tracked, at: QueuePosition): Promise<MessageState>
 }

@@ -1,5 +1,5 @@
 import { offsetMessageId, RETRY_PREFIX, type RemotingCommand } from '../../../protocol/index.ts'
-import type { Pace } from '../../core/largeAnswers.ts'
+import type { Yielder } from '../../core/largeAnswers.ts'
 import { isAwaited } from '../../metadata/groups/index.ts'
 import { isStatic } from '../../metadata/staticTopics/index.ts'
 import type { ConsumeContext } from '../context.ts'
@@ -33,7 +33,7 @@ export abstract class QueueProgress implements GroupProgress {
     return storeOffsets(reset, this.broker)
   }
 
-  async lag(topic: string, group: string, pace: Pace): Promise<Lag> {
+  async lag(topic: string, group: string, yielder: Yielder): Promise<Lag> {
     const { store, stats, topics } = this.broker
     const { tables, queues, lookups } = store
     const lag = noLag()
@@ -43,7 +43,7 @@ export abstract class QueueProgress implements GroupProgress {
     // As in 5.3, a group that has consumed nothing yet has no lag: it may start at the end.
     if (!readsAll && !tables.offsets.has(`${topic}@${group}`)) return lag
     for (let queueId = 0; queueId < settings.readQueueNums; queueId++) {
-      await pace.step()
+      await yielder.step()
       const first = Math.max(0, queues.minOffset(topic, queueId))
       const end = queues.maxOffset(topic, queueId)
       const stored = tables.consumerOffset(group, topic, queueId)

@@ -11,7 +11,7 @@ import type { PopAck, PopQueueRef, TopicSettings } from '../../../store/index.ts
 import type { Families } from '../../core/families.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { Handler } from '../../core/handler.ts'
-import { Pace } from '../../core/largeAnswers.ts'
+import { Yielder } from '../../core/largeAnswers.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import type { ConsumeContext } from '../context.ts'
@@ -94,7 +94,7 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
   metrics(families: Families): Promise<void> {
     const { store, platform, term } = this.#broker
     const groups = term.isActive ? [...this.#table.all()] : []
-    return keyMetrics(families, groups, store, new Pace(platform.clock))
+    return keyMetrics(families, groups, store, new Yielder(platform.clock))
   }
 
   serves(topic: string, group: string): boolean {
@@ -227,8 +227,8 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
   }
 
   /** Offsets stay at the oldest open message, while other keys have advanced. */
-  async backlog(topic: string, group: string, pace: Pace): Promise<number> {
-    await pace.step(this.#table.find(topic, group)?.keys.size ?? 0)
+  async backlog(topic: string, group: string, yielder: Yielder): Promise<number> {
+    await yielder.step(this.#table.find(topic, group)?.keys.size ?? 0)
     return await keyLag(this.#broker.store, topic, group)
   }
 

@@ -9,7 +9,7 @@ import {
   type Store
 } from '../../../store/index.ts'
 import { type Families, groupLabels, type Labels } from '../../core/families.ts'
-import type { Pace } from '../../core/largeAnswers.ts'
+import type { Yielder } from '../../core/largeAnswers.ts'
 import { countFrom, type Offsets, offsetsAt, topicLog } from './topicLog.ts'
 
 /** A delivery that lasts longer counts as stuck, ms. */
@@ -115,13 +115,13 @@ export async function keyMetrics(
   families: Families,
   groups: readonly KeyedProgress[],
   store: Store,
-  pace: Pace
+  yielder: Yielder
 ): Promise<void> {
   const open: [Labels, number][] = []
   const stuck: [Labels, number][] = []
   // The cardinality limit drops the last values.
   for (const { topic, group, keys } of groups.toSorted((a, b) => b.keys.size - a.keys.size)) {
-    await pace.step(1 + keys.size)
+    await yielder.step(1 + keys.size)
     const nowMs = store.raft.timeMs()
     const counts: Partial<Record<KeyInfo['state'], number>> = {}
     for (const record of keys.values()) {

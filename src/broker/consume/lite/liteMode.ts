@@ -9,7 +9,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { LightQueue, PopQueueRef, TopicSettings } from '../../../store/index.ts'
 import type { Caller } from '../../core/handler.ts'
-import type { Pace } from '../../core/largeAnswers.ts'
+import type { Yielder } from '../../core/largeAnswers.ts'
 import { LongPolls } from '../../core/waiting/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import type {
@@ -168,8 +168,8 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     return null
   }
 
-  override lag(topic: string, group: string, pace: Pace): Promise<Lag> {
-    return liteLag(topic, group, pace, this.broker)
+  override lag(topic: string, group: string, yielder: Yielder): Promise<Lag> {
+    return liteLag(topic, group, yielder, this.broker)
   }
 
   /** Notifies the group's clients that a light message queue is unblocked. */

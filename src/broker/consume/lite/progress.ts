@@ -1,6 +1,6 @@
 /** Lag and reset of a lite group, over all lite topics that it reads. */
 import type { ConsumerOffset, LightQueue } from '../../../store/index.ts'
-import { Pace } from '../../core/largeAnswers.ts'
+import { Yielder } from '../../core/largeAnswers.ts'
 import type { ConsumeContext } from '../context.ts'
 import { type Lag, noLag, type Reset } from '../delivery/mode.ts'
 import { queuesOf, unreadOf } from './audiences.ts'
@@ -19,13 +19,13 @@ const AGES_MAX = 100
 export async function liteLag(
   parent: string,
   group: string,
-  pace: Pace,
+  yielder: Yielder,
   broker: Needs
 ): Promise<Lag> {
   const { store } = broker
   const lag = noLag()
   let ages = 0
-  await eachQueue(parent, group, pace, broker, queue => {
+  await eachQueue(parent, group, yielder, broker, queue => {
     const open = unreadOf(store, queue, group)
     if (open === 0) return
     const topic = queue.name
@@ -69,8 +69,8 @@ export async function resetLite(reset: Reset, broker: Needs): Promise<void> {
   const { group, timestamp, force } = reset
   const offsets: ConsumerOffset[] = []
   const flush = () => store.execute({ type: 'setOffsets', offsets: offsets.splice(0) })
-  const pace = new Pace(platform.clock)
-  await eachQueue(reset.topic.topicName, group, pace, broker, async ({ name: topic }) => {
+  const yielder = new Yielder(platform.clock)
+  await eachQueue(reset.topic.topicName, group, yielder, broker, async ({ name: topic }) => {
     const offset =
       timestamp < 0
         ? store.queues.maxOffset(topic, 0)
@@ -88,7 +88,7 @@ export async function resetLite(reset: Reset, broker: Needs): Promise<void> {
 async function eachQueue(
   parent: string,
   group: string,
-  pace: Pace,
+  yielder: Yielder,
   { store, groups }: Needs,
   visit: (queue: LightQueue) => Promise<void> | undefined
 ): Promise<void> {
@@ -96,7 +96,7 @@ async function eachQueue(
   for (const queue of queuesOf(store, parent)) {
     const visiting = readsAll || queue.readerOf(group) ? visit(queue) : undefined
     if (visiting !== undefined) await visiting
-    const pausing = pace.step()
+    const pausing = yielder.step()
     if (pausing !== null) await pausing
   }
 }

@@ -12,7 +12,7 @@ const LONG_MS_MAX = 3_600_000
  * accumulate. Each call specifies the interval, so a changed rate applies immediately. Times are
  * log time.
  */
-export class Pace {
+export class RateLimiter {
   /** Time from which its state equals that of a new limiter, so that it can be evicted. */
   expiresMs = 0
   /** Time at which the last permit was due. */

@@ -18,7 +18,7 @@ import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { shortName } from '../../core/shortName.ts'
 import type { ConsumeContext } from '../context.ts'
-import { Pace, SLACK_MS } from './pace.ts'
+import { RateLimiter, SLACK_MS } from './pace.ts'
 import { teamOf } from './team.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'term' | 'groups' | 'limits' | 'gate'>
@@ -54,8 +54,8 @@ interface Limited {
   /** Owner of its entries: the team that made the first request. */
   readonly team: string
   /** Null until a member requests permits for the group as a whole. */
-  pace: Pace | null
-  readonly keys: Map<string, Pace>
+  limiter: RateLimiter | null
+  readonly keys: Map<string, RateLimiter>
   /** Waiting requests, longest waiting first. */
   readonly waiters: Waiter[]
   timer: Timer | null
@@ -139,9 +139,9 @@ export class PermitService {
   ): HandlerResult {
     const { store, platform } = this.#broker
     const { waiters, team } = limited
-    limited.pace ??= this.#newPace(intervalMs)
+    limited.limiter ??= this.#newLimiter(intervalMs)
     const wanted = waiters.length === 0 ? count : 0
-    const permits = limited.pace.take(wanted, intervalMs, store.raft.timeMs())
+    const permits = limited.limiter.take(wanted, intervalMs, store.raft.timeMs())
     if (permits > 0 || waitedMs === null) return granted(permits)
     if (waiters.length >= WAITERS_MAX || !this.#admits(limited))
       return response(ResponseCode.SYSTEM_BUSY, 'too many consumers wait for permits, try again')
@@ -163,19 +163,19 @@ export class PermitService {
     const { store, platform } = this.#broker
     const { clock } = platform
     const { waiters } = limited
-    const pace = limited.pace!
+    const limiter = limited.limiter!
     const nowMs = store.raft.timeMs()
     limited.timer?.cancel()
     limited.timer = null
     while (waiters.length > 0) {
       const { count, intervalMs, caller } = waiters[0]!
       const isGone = caller.connection.closed
-      const permits = isGone ? 0 : pace.take(count, intervalMs, nowMs, sinceMs)
+      const permits = isGone ? 0 : limiter.take(count, intervalMs, nowMs, sinceMs)
       if (isGone || permits > 0) {
         waiters.shift()!.respond(permits)
         continue
       }
-      const delayMs = Math.max(1, Math.ceil(pace.nextMs(intervalMs) - nowMs))
+      const delayMs = Math.max(1, Math.ceil(limiter.nextMs(intervalMs) - nowMs))
       const lateMs = clock.monotonicMs() + delayMs + SLACK_MS
       // A leader that was stalled must not catch up with a burst.
       const serve = (): void =>
@@ -189,17 +189,17 @@ export class PermitService {
   #takeOfKey(limited: Limited, key: string, intervalMs: number, isInLine: boolean): number {
     const nowMs = this.#broker.store.raft.timeMs()
     const { keys, team } = limited
-    let pace = keys.get(key)
-    if (pace === undefined) {
+    let limiter = keys.get(key)
+    if (limiter === undefined) {
       // Evicting another key instead would let that one exceed its rate. Each wait costs a write,
       // and capacity is freed only as intervals end.
       if (!this.#admits(limited)) return Math.max(SWEEP_MS, Math.ceil(intervalMs / 10))
       this.#shares.add(team)
-      pace = this.#newPace(intervalMs)
-      keys.set(key, pace)
+      limiter = this.#newLimiter(intervalMs)
+      keys.set(key, limiter)
     }
-    if (pace.take(1, intervalMs, nowMs) > 0) return 0
-    const waitMs = isInLine ? pace.lineUp(intervalMs, nowMs) : pace.nextMs(intervalMs) - nowMs
+    if (limiter.take(1, intervalMs, nowMs) > 0) return 0
+    const waitMs = isInLine ? limiter.lineUp(intervalMs, nowMs) : limiter.nextMs(intervalMs) - nowMs
     return Math.max(1, Math.ceil(waitMs))
   }
 
@@ -211,14 +211,14 @@ export class PermitService {
     return this.#limit.admits(team, own + 1, own < FEW_ENTRIES ? FEW_FACTOR : 1)
   }
 
-  #newPace(intervalMs: number): Pace {
-    return new Pace(this.#ledMs + Math.min(intervalMs, TAKEOVER_MS), intervalMs)
+  #newLimiter(intervalMs: number): RateLimiter {
+    return new RateLimiter(this.#ledMs + Math.min(intervalMs, TAKEOVER_MS), intervalMs)
   }
 
   #obtain(group: string, team: string): Limited {
     let limited = this.#groups.get(group)
     if (limited === undefined) {
-      limited = { team, pace: null, keys: new Map(), waiters: [], timer: null }
+      limited = { team, limiter: null, keys: new Map(), waiters: [], timer: null }
       this.#groups.set(group, limited)
     }
     return limited
@@ -229,12 +229,12 @@ export class PermitService {
     for (const [group, limited] of this.#groups) {
       const isDeleted = this.#broker.groups.find(group) === undefined
       const nowMs = isDeleted ? Number.POSITIVE_INFINITY : timeMs
-      const { keys, waiters, pace, team } = limited
+      const { keys, waiters, limiter, team } = limited
       limited.timer?.cancel()
       for (const waiter of waiters.splice(0)) waiter.respond(0)
       for (const [key, { expiresMs }] of keys)
         if (expiresMs <= nowMs && keys.delete(key)) this.#shares.remove(team)
-      if (keys.size === 0 && (pace?.expiresMs ?? 0) <= nowMs) this.#groups.delete(group)
+      if (keys.size === 0 && (limiter?.expiresMs ?? 0) <= nowMs) this.#groups.delete(group)
     }
   }
 }
