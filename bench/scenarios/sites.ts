@@ -41,7 +41,7 @@ const SLAVE = `${SECOND}:10911`
 const MEMBERS = [0, 1, 2].map(at => `${FIRST}:${10_911 + 10 * at}`)
 const TOPIC = 'Orders'
 const GROUP = 'billing'
-const PATIENCE_MS = 120_000
+const TIMEOUT_MS = 120_000
 const TICK_MS = 10
 const OPEN_MAX = 2_000
 
@@ -52,7 +52,7 @@ const admin = new Admin({ nameServers: `${SECOND}:9876`, logger: silentLogger })
 const show = (what: string, value: string | number): void => console.log(`${what}: ${value}`)
 const secondsSince = (ms: number): string => `${((performance.now() - ms) / 1000).toFixed(1)} s`
 const eventually = (holds: () => Promise<boolean> | boolean): Promise<boolean> =>
-  until(PATIENCE_MS, async () => (await holds()) || null)
+  until(TIMEOUT_MS, async () => (await holds()) || null)
 
 /** This process is in the second site. Returns the link to the first. */
 async function layLink(): Promise<ReturnType<typeof spawn>> {
@@ -101,7 +101,7 @@ async function startSites(): Promise<void> {
     await broker(`n${at}`, address, [...group, `dLegerSelfId=n${at}`])
   await broker('s10', SLAVE, ['brokerRole=SLAVE', 'brokerId=10'])
   await eventually(async () => (await admin.brokers.raftStatus(SLAVE)).membership === 'learner')
-  await until(PATIENCE_MS, () => admin.createTopic('C', TOPIC, { queues: 4 }).then(() => true))
+  await until(TIMEOUT_MS, () => admin.createTopic('C', TOPIC, { queues: 4 }).then(() => true))
 }
 
 async function mqadmin(...line: string[]): Promise<string> {

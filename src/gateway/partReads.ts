@@ -90,7 +90,7 @@ export class PartReads {
     }
     const waits = (): void => release(clock.monotonicMs() + NOTHING_MS)
     /** Deadline for waiting on failing reads; null if the last one succeeded. */
-    let patienceMs: number | null = null
+    let deadlineMs: number | null = null
     while (!host.isClosed()) {
       const room = host.room()
       const countMax = room === undefined ? undefined : room - this.#reserved
@@ -103,22 +103,22 @@ export class PartReads {
         continue
       }
       read.begunMs = clock.monotonicMs()
-      read.quietMs = patienceMs ?? read.begunMs + LEADER_WITHIN_MS
+      read.quietMs = deadlineMs ?? read.begunMs + LEADER_WITHIN_MS
       // Only redelivered messages are read in larger batches.
       read.reserved = Math.min(countMax ?? 0, READ_FULL)
       try {
         const messages = await part.read({ isSearching: host.isSearching(), countMax, waits })
         if (messages === null) break
         if (messages.length < READ_FULL) read.endSeenMs = read.begunMs
-        patienceMs = null
+        deadlineMs = null
         release(read.begunMs + NOTHING_MS)
         host.arrived(messages)
         // Parts that were waiting for capacity go first.
         if (room !== undefined) await Promise.resolve()
       } catch (error) {
         if (host.isClosed()) break
-        patienceMs ??= clock.monotonicMs() + LEADER_WITHIN_MS
-        release(patienceMs)
+        deadlineMs ??= clock.monotonicMs() + LEADER_WITHIN_MS
+        release(deadlineMs)
         logger.debug('A queue cannot be read, trying again', { reason: reasonOf(error) })
         await pause(clock, RETRY_MS)
       }

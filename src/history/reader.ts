@@ -18,7 +18,7 @@ import { BLOCK_BYTES, PART_BYTES, type Range, sliceAt } from './layout.ts'
 import type { DownloadLimiter } from './pace.ts'
 
 /** Read timeout, below the clients' request timeout of 3 s, ms. The download continues. */
-const PATIENCE_MS = 2_500
+const READ_TIMEOUT_MS = 2_500
 /** Maximum size of one request. A part is a multiple of it. */
 const RUN_BYTES = 4 * BLOCK_BYTES
 /** Number of read-ahead requests per consumer. */
@@ -273,8 +273,8 @@ export class TieredReader implements BucketReader {
 
   #inTime<T>(work: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
-      const timer = this.#clock.after(PATIENCE_MS, () =>
-        reject(this.#failed(new Error(`the bucket has not responded for ${PATIENCE_MS} ms`)))
+      const timer = this.#clock.after(READ_TIMEOUT_MS, () =>
+        reject(this.#failed(new Error(`the bucket has not responded for ${READ_TIMEOUT_MS} ms`)))
       )
       void work.then(resolve, reject).finally(() => timer.cancel())
     })

@@ -4,7 +4,7 @@
 import type { Network } from '../platform/index.ts'
 
 /** How long a port that is in use is retried, ms; the same as for a server. */
-const PATIENCE_MS = 3_000
+const BIND_RETRY_MS = 3_000
 
 const settings = new Map<number | string, string>()
 
@@ -43,7 +43,7 @@ export async function tryPorts(network: Network, ports: readonly WantedPort[]): 
   const tried = ports.map(async ({ setting, port, host }) => {
     if (port === 0) return
     chosenBy(setting, port)
-    const options = { port, patienceMs: PATIENCE_MS, ...(host === undefined ? {} : { host }) }
+    const options = { port, patienceMs: BIND_RETRY_MS, ...(host === undefined ? {} : { host }) }
     const listener = await network.listen(options, socket => socket.destroy())
     await listener.close()
   })

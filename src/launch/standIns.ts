@@ -9,7 +9,7 @@ const POLL_MS = 1_000
  * Timeout after which the broker receives clients regardless, ms. Without a leader no other member
  * could serve them either.
  */
-const PATIENCE_MS = 30_000
+const READY_TIMEOUT_MS = 30_000
 
 /**
  * Reports the fallback brokers to the supervisor, and reports once when this broker can serve
@@ -26,7 +26,7 @@ export function reportStandIns(broker: Broker, clock: Clock, supervisor: Supervi
     told = text
   }
   const starting: Timer = clock.every(STARTING_POLL_MS, () => {
-    if (!isFit(broker) && clock.monotonicMs() - startedMs < PATIENCE_MS) return
+    if (!isFit(broker) && clock.monotonicMs() - startedMs < READY_TIMEOUT_MS) return
     starting.cancel()
     poll()
     supervisor.tell({ type: 'ready' })

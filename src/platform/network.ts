@@ -45,7 +45,7 @@ export interface ListenOptions {
    * Time for which an occupied port is retried, ms. Default 0. A broker's usual port is in the
    * range for outgoing connections, so any program's connection may use it for a moment.
    */
-  patienceMs?: number
+  bindRetryMs?: number
   /**
    * Whether connections are reset instead of closed gracefully when this process dies or on
    * `destroy`, if the system supports it.

@@ -99,7 +99,7 @@ export function createRealNetwork(
   return {
     async listen(options: ListenOptions, onConnection): Promise<Listener> {
       const offered = encryptionOf(options.tls)
-      const deadlineMs = realClock.monotonicMs() + (options.patienceMs ?? 0)
+      const deadlineMs = realClock.monotonicMs() + (options.bindRetryMs ?? 0)
       for (;;) {
         try {
           return await listenOnce(options, offered, isBackground, onConnection)

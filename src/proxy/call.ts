@@ -32,7 +32,7 @@ const WITHOUT_PRIORITY = /^5\.[01]\./
 const RESPONSE_MARGIN_MS = 100
 
 /** Returns the time for which a call may wait for a leader, ms. */
-export function patienceMs({ deadlineMs }: Call, clock: Clock): number {
+export function leaderTimeoutMs({ deadlineMs }: Call, clock: Clock): number {
   return Math.max(1, Math.min(LEADER_WITHIN_MS, deadlineMs - clock.wallMs() - RESPONSE_MARGIN_MS))
 }
 

@@ -202,7 +202,7 @@ export interface LogReader {
    * Returns the result of one of these reads. If it hits a damaged entry, waits up to `timeoutMs`
    * for the repair.
    */
-  patiently<T>(read: () => Promise<T>, patienceMs: number): Promise<T>
+  patiently<T>(read: () => Promise<T>, timeoutMs: number): Promise<T>
   /** Returns the index of the entry at `position`, committed or not. Rejects like `read`. */
   indexAt(position: number): Promise<number>
   /**

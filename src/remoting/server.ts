@@ -19,7 +19,7 @@ import type {
 } from './types.ts'
 
 /** Time for which listening on an occupied port is retried, ms. */
-const LISTEN_PATIENCE_MS = 3_000
+const BIND_RETRY_MS = 3_000
 
 /** Interval at which listening on an occupied second port is retried, ms. */
 const SECOND_PORT_RETRY_MS = 5_000
@@ -119,14 +119,14 @@ export class RemotingServer {
   async start(): Promise<void> {
     if (this.#listener !== null) return
     const { port, secondPort } = this.#options
-    this.#listener = await this.#listenAt(port, LISTEN_PATIENCE_MS)
+    this.#listener = await this.#listenAt(port, BIND_RETRY_MS)
     this.#endpoint.start()
     if (secondPort !== undefined) await this.#listenBesides(secondPort, true)
   }
 
-  #listenAt(port: number, patienceMs: number): Promise<Listener> {
+  #listenAt(port: number, bindRetryMs: number): Promise<Listener> {
     const { network, host, supervised = false } = this.#options
-    const options = { port, patienceMs, supervised, resetOnDeath: true, tls: true }
+    const options = { port, patienceMs: bindRetryMs, supervised, resetOnDeath: true, tls: true }
     return network.listen(host === undefined ? options : { ...options, host }, socket =>
       this.#accept(socket)
     )

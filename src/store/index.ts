@@ -69,7 +69,7 @@ export {
   type PullRequest,
   type PullResult,
   PullStatus,
-  REPAIR_PATIENCE_MS
+  REPAIR_TIMEOUT_MS
 } from './read/pull.ts'
 export { NOT_INDEXED } from './read/readableQueues.ts'
 export { NO_BUCKET } from './read/wholeLog.ts'

@@ -21,7 +21,7 @@ export const IDS = ['n0', 'n1', 'n2']
 export const NAME_SERVERS = '127.0.0.1:9876;127.0.0.1:9877'
 export const DISK_MIB = 1024
 const PROMETHEUS = '127.0.0.1:9090'
-const PATIENCE_MS = 150_000
+const TIMEOUT_MS = 150_000
 
 export type Labels = Record<string, string>
 
@@ -30,7 +30,7 @@ export async function until<T>(
   what: string,
   check: () => Promise<T | false | undefined>
 ): Promise<T> {
-  const endMs = performance.now() + PATIENCE_MS
+  const endMs = performance.now() + TIMEOUT_MS
   let failure: unknown = ''
   while (performance.now() < endMs) {
     try {

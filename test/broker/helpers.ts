@@ -35,7 +35,7 @@ export const ofBroker = { CLUSTER: 'C', MSG_REGION: 'DefaultRegion', TRACE_ON: '
 export const platform = createRealPlatform()
 
 /** Slow machines elect and deliver late; nothing waits for so long when all is well. */
-export const PATIENCE_MS = 30_000
+export const TIMEOUT_MS = 30_000
 
 export type Settings = Partial<Record<string, string>>
 
@@ -169,7 +169,7 @@ export function serving(broker: Broker): Promise<void> {
 }
 
 /** Polls every 5 ms, or every 20 ms in a long wait. Use it when there is no event to wait for. */
-export async function until(condition: () => boolean, timeoutMs = PATIENCE_MS): Promise<void> {
+export async function until(condition: () => boolean, timeoutMs = TIMEOUT_MS): Promise<void> {
   const endMs = platform.clock.monotonicMs() + timeoutMs
   for (let checks = 0; !condition(); checks++) {
     if (platform.clock.monotonicMs() > endMs)
@@ -180,12 +180,12 @@ export async function until(condition: () => boolean, timeoutMs = PATIENCE_MS): 
 
 /** Polls every 20 ms. Resolves to the first truthy result. */
 export async function eventually<T>(ask: () => Promise<T | null | undefined | false>): Promise<T> {
-  for (const endMs = performance.now() + PATIENCE_MS; performance.now() < endMs; ) {
+  for (const endMs = performance.now() + TIMEOUT_MS; performance.now() < endMs; ) {
     const response = await ask()
     if (response) return response
     await new Promise(resolve => setTimeout(resolve, 20))
   }
-  throw new Error(`not within ${PATIENCE_MS} ms: ${ask}`)
+  throw new Error(`not within ${TIMEOUT_MS} ms: ${ask}`)
 }
 
 interface PullOptions {
@@ -238,7 +238,7 @@ export class TestClient {
     code: number,
     fields: Record<string, string | number | boolean> | null = null,
     body: Buffer | null = null,
-    timeoutMs = PATIENCE_MS
+    timeoutMs = TIMEOUT_MS
   ): Promise<RemotingCommand> {
     return this.remoting.invoke(this.address, this.command(code, fields, body), timeoutMs)
   }

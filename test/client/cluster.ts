@@ -13,7 +13,7 @@ import {
   halt,
   memberSettings,
   newDirectory,
-  PATIENCE_MS,
+  TIMEOUT_MS,
   platform,
   type Settings,
   type StartOptions,
@@ -22,7 +22,7 @@ import {
 } from '../broker/helpers.ts'
 import { startNameServer } from '../namesrv/helpers.ts'
 
-export { PATIENCE_MS, until }
+export { TIMEOUT_MS, until }
 
 /** A name server and one broker, or three in one Raft group, in this process. */
 export interface Cluster {
@@ -54,7 +54,7 @@ export async function startCluster(
   const common = { namesrvAddr: nameServer, ...given }
   const settings = members === 1 ? [common] : await memberSettings(members, common)
   const brokers = await Promise.all(settings.map(each => startBroker(t, each, options)))
-  const admin = new Admin({ nameServers: nameServer, callTimeoutMs: PATIENCE_MS })
+  const admin = new Admin({ nameServers: nameServer, callTimeoutMs: TIMEOUT_MS })
   t.teardown(() => admin.close())
   const leader = (): Broker => {
     const found = brokers.find(broker => broker.isLeader())
@@ -123,7 +123,7 @@ export class Collector<T> {
   }
 
   /** Rejects after a time limit with what is missing. */
-  async reach(count: number, timeoutMs = PATIENCE_MS): Promise<T[]> {
+  async reach(count: number, timeoutMs = TIMEOUT_MS): Promise<T[]> {
     if (this.items.length >= count) return this.items
     let timer: NodeJS.Timeout | undefined
     await Promise.race([

@@ -3,7 +3,7 @@ import { Producer, PushConsumer, type ReceivedMessage } from '../../src/client/i
 import { hostText, parseOffsetMessageId } from '../../src/protocol/index.ts'
 import { thorough } from '../helpers/needs.ts'
 import { QueueReader } from '../helpers/readers.ts'
-import { Collector, PATIENCE_MS, startCluster } from './cluster.ts'
+import { Collector, TIMEOUT_MS, startCluster } from './cluster.ts'
 
 t.test('a failover passes unnoticed (3 brokers)', async t => {
   const cluster = await startCluster(t, 3)
@@ -12,9 +12,9 @@ t.test('a failover passes unnoticed (3 brokers)', async t => {
   const producer = new Producer({
     group: 'PG',
     nameServers: cluster.nameServer,
-    retryWithinMs: PATIENCE_MS,
+    retryWithinMs: TIMEOUT_MS,
     // A failed send must trigger the lookup of the new leader.
-    routePollIntervalMs: 2 * PATIENCE_MS
+    routePollIntervalMs: 2 * TIMEOUT_MS
   })
   await producer.start()
   t.teardown(() => producer.close())
@@ -77,7 +77,7 @@ t.test('requests, times and shared queues outlive a leader (3 brokers)', thoroug
   const cluster = await startCluster(t, 3, { recallMessageEnable: 'true' })
   const leader = await cluster.settled()
   for (const topic of ['Asked', 'Timed', 'Pulled']) await cluster.topic(topic, 2)
-  const options = { group: 'PG', nameServers: cluster.nameServer, retryWithinMs: PATIENCE_MS }
+  const options = { group: 'PG', nameServers: cluster.nameServer, retryWithinMs: TIMEOUT_MS }
   const producer = new Producer({ ...options, trace: { topic: 'Traces' } })
   const answerer = new Producer({ ...options, group: 'Answerers' })
   t.teardown(() => Promise.all([producer.close(), answerer.close()]))
@@ -100,7 +100,7 @@ t.test('requests, times and shared queues outlive a leader (3 brokers)', thoroug
   await Promise.all([consumer.start(), reader.start()])
   const read = async (count: number): Promise<string[]> => {
     const found: string[] = []
-    const untilMs = Date.now() + PATIENCE_MS
+    const untilMs = Date.now() + TIMEOUT_MS
     while (found.length < count && Date.now() < untilMs) {
       for (const queue of await reader.queues('Pulled')) {
         const from = (await reader.committed(queue)) ?? 0
@@ -112,7 +112,7 @@ t.test('requests, times and shared queues outlive a leader (3 brokers)', thoroug
     return found
   }
   const ask = async (body: string): Promise<string> =>
-    (await producer.request({ topic: 'Asked', body }, { timeoutMs: PATIENCE_MS })).body.toString()
+    (await producer.request({ topic: 'Asked', body }, { timeoutMs: TIMEOUT_MS })).body.toString()
 
   t.equal(await ask('before'), 'before')
   await producer.send({ topic: 'Timed', body: 'soon', delayMs: 2_000 })

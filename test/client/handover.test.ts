@@ -5,7 +5,7 @@ import {
   type Cluster,
   Collector,
   consume,
-  PATIENCE_MS,
+  TIMEOUT_MS,
   producerOf,
   startCluster,
   until
@@ -80,7 +80,7 @@ t.test('queues change hands', async t => {
       queues
     })
     // The consumer waits this long unless a response confirms that the owner is gone.
-    const { got } = await consume(t, cluster, 'Gone', { closeTimeoutMs: 2 * PATIENCE_MS })
+    const { got } = await consume(t, cluster, 'Gone', { closeTimeoutMs: 2 * TIMEOUT_MS })
     await got.reach(1)
   })
 

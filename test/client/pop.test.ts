@@ -2,7 +2,7 @@ import t from 'tap'
 import { type ClientError, Producer, type SendOptions } from '../../src/client/index.ts'
 import { popRetryTopic } from '../../src/protocol/index.ts'
 import { type PoppedMessage, PopReader, type PopReaderOptions } from '../helpers/readers.ts'
-import { PATIENCE_MS, startCluster, until } from './cluster.ts'
+import { TIMEOUT_MS, startCluster, until } from './cluster.ts'
 
 const texts = (messages: readonly PoppedMessage[]): string[] =>
   messages.map(message => message.body.toString())
@@ -26,7 +26,7 @@ t.test('the requests of POP', async t => {
   /** Receives until this many have arrived. */
   const receive = async (consumer: PopReader, count: number): Promise<PoppedMessage[]> => {
     const found: PoppedMessage[] = []
-    const untilMs = Date.now() + PATIENCE_MS
+    const untilMs = Date.now() + TIMEOUT_MS
     while (found.length < count && Date.now() < untilMs)
       found.push(...(await consumer.receive({ waitMs: 1_000 })))
     return found
@@ -130,7 +130,7 @@ t.test('goes on with the next leader', async t => {
     group: 'G',
     nameServers: cluster.nameServer,
     maxMessages: 4,
-    retryWithinMs: PATIENCE_MS,
+    retryWithinMs: TIMEOUT_MS,
     topic: 'Fail'
   })
   t.teardown(() => consumer.close())
@@ -140,7 +140,7 @@ t.test('goes on with the next leader', async t => {
   await cluster.kill(leader)
   const seen = new Set(texts(before))
   await consumer.ack(...before)
-  const untilMs = Date.now() + PATIENCE_MS
+  const untilMs = Date.now() + TIMEOUT_MS
   while (seen.size < 40 && Date.now() < untilMs) {
     const messages = await consumer.receive({ waitMs: 500 }).catch((error: ClientError) => {
       t.ok(error.retryable, error.message)

@@ -9,7 +9,7 @@ import {
   RequestCode,
   response
 } from '../../src/protocol/index.ts'
-import { PATIENCE_MS, platform, until } from '../broker/helpers.ts'
+import { TIMEOUT_MS, platform, until } from '../broker/helpers.ts'
 import {
   refuse,
   type ScriptedBroker,
@@ -29,9 +29,9 @@ async function start(
     group: 'PG',
     nameServers: nameServer.address,
     // Tests count sends and delay responses: a stall must not cause a retry.
-    sendTimeoutMs: PATIENCE_MS,
-    callTimeoutMs: PATIENCE_MS,
-    retryWithinMs: PATIENCE_MS,
+    sendTimeoutMs: TIMEOUT_MS,
+    callTimeoutMs: TIMEOUT_MS,
+    retryWithinMs: TIMEOUT_MS,
     ...given
   })
   test.teardown(() => producer.close())
@@ -343,7 +343,7 @@ t.test('a request waits for a leader, as every send does', async t => {
   const { leader } = nameServer
   nameServer.leader = null
   const producer = await start(t, nameServer)
-  const request = producer.request({ topic: 'T', body: 'x' }, { timeoutMs: PATIENCE_MS })
+  const request = producer.request({ topic: 'T', body: 'x' }, { timeoutMs: TIMEOUT_MS })
   const ended = t.rejects(request, { code: 'CLOSED' }, 'nobody replies here')
   const { asked } = nameServer
   await until(() => nameServer.asked > asked + 1)
@@ -448,11 +448,11 @@ t.test('sends above the limit wait for a permit if configured to', async t => {
     return new Promise(resolve => held.push(() => resolve(stored(request))))
   })
   const sends = Array.from({ length: 10 }, (_, i) => producer.send({ topic: 'T', body: `${i}` }))
-  const patience = new AbortController()
-  const impatient = producer.send({ topic: 'T', body: 'late' }, { signal: patience.signal })
+  const timeout = new AbortController()
+  const impatient = producer.send({ topic: 'T', body: 'late' }, { signal: timeout.signal })
   await until(() => held.length === 3)
   t.equal(producer.inFlight, 3)
-  patience.abort()
+  timeout.abort()
   await t.rejects(impatient, { code: 'ABORTED' })
   const closed = producer.close()
   for (let released = 0; released < 10; released++) {

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { consume, PATIENCE_MS, producerOf, startCluster, until } from './cluster.ts'
+import { consume, TIMEOUT_MS, producerOf, startCluster, until } from './cluster.ts'
 
 t.test('with one broker', async t => {
   const cluster = await startCluster(t, 1)
@@ -18,7 +18,7 @@ t.test('with one broker', async t => {
     })
     const replies = await Promise.all(
       ['a', 'b', 'c'.repeat(100)].map(body =>
-        asker.request({ topic: 'Asked', body }, { timeoutMs: PATIENCE_MS })
+        asker.request({ topic: 'Asked', body }, { timeoutMs: TIMEOUT_MS })
       )
     )
     const [, , long] = replies
@@ -43,7 +43,7 @@ t.test('with one broker', async t => {
     })
     const noRequest = { ...long!, properties: new Map() }
     await t.rejects(answerer.reply(noRequest, 'x'), { code: 'BAD_ARGUMENT' })
-    const waiting = asker.request({ ...silent, body: 'last' }, { timeoutMs: PATIENCE_MS })
+    const waiting = asker.request({ ...silent, body: 'last' }, { timeoutMs: TIMEOUT_MS })
     const closed = t.rejects(waiting, { code: 'CLOSED' })
     // Not by their number: the question before may have been stored never, or several times.
     await until(() => got.items.some(({ body }) => String(body) === 'last'))

@@ -8,7 +8,7 @@ import { freePort } from '../helpers/freePorts.ts'
 import { PopReader } from '../helpers/readers.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'
 import { startNameServer } from '../namesrv/helpers.ts'
-import { Collector, consume, PATIENCE_MS, producerOf, startCluster, until } from './cluster.ts'
+import { Collector, consume, TIMEOUT_MS, producerOf, startCluster, until } from './cluster.ts'
 
 t.test('a group that was there before its topic gets all messages', async t => {
   // No topic's route leads a consumer to the broker.
@@ -80,7 +80,7 @@ t.test('connect waits for a name server for retryWithinMs', async t => {
   const impatient = { nameServers: address, logger: silentLogger, retryWithinMs: 1 }
   await t.rejects(connect(impatient), { code: 'NO_NAME_SERVER' })
   const logger = new RecordingLogger()
-  const connecting = connect(address, { logger, retryWithinMs: PATIENCE_MS })
+  const connecting = connect(address, { logger, retryWithinMs: TIMEOUT_MS })
   await until(() => logger.messages('warn').includes('LMQ5007: Waiting for a name server'))
   await startNameServer(t, { settings: { listenPort } })
   await t.resolves((await connecting).close())
@@ -95,7 +95,7 @@ t.test('a consumer with an SQL92 filter starts while its leader is away', async 
     nameServers: nameServer,
     group: 'G',
     logger: silentLogger,
-    retryWithinMs: PATIENCE_MS,
+    retryWithinMs: TIMEOUT_MS,
     listener: () => {}
   })
   t.teardown(() => consumer.close())

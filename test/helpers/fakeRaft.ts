@@ -96,11 +96,11 @@ export class FakeLog implements LogReader {
     return await this.read(position, size)
   }
 
-  async patiently<T>(read: () => Promise<T>, patienceMs: number): Promise<T> {
+  async patiently<T>(read: () => Promise<T>, timeoutMs: number): Promise<T> {
     try {
       return await read()
     } catch (error) {
-      if (this.repair === null || patienceMs <= 0) throw error
+      if (this.repair === null || timeoutMs <= 0) throw error
       await this.repair
       this.damagedFrom = Number.MAX_SAFE_INTEGER
       return await read()

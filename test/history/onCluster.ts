@@ -16,7 +16,7 @@ export const SEGMENT_BYTES = 65_536
 const BODY_BYTES = 4_000
 /** Messages that fill a segment. */
 export const A_SEGMENT = 16
-const PATIENCE_MS = 120_000
+const TIMEOUT_MS = 120_000
 
 export class Scene {
   readonly cluster: SimCluster
@@ -46,7 +46,7 @@ export class Scene {
 
   async until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
     const { scheduler } = this.cluster
-    const endMs = scheduler.nowMs + PATIENCE_MS
+    const endMs = scheduler.nowMs + TIMEOUT_MS
     while (!(await holds())) {
       if (scheduler.nowMs > endMs) throw new Error(`in vain: ${what}`)
       await scheduler.delay(100)
@@ -119,7 +119,7 @@ export async function readAll(store: Store, topic: string): Promise<string[]> {
   const bodies: string[] = []
   let failures = 0
   for (let offset = store.queues.minOffset(topic, 0); offset < store.queues.maxOffset(topic, 0); ) {
-    const result = await pull(store, { topic, offset, patienceMs: 60_000 }).catch(error => {
+    const result = await pull(store, { topic, offset, repairTimeoutMs: 60_000 }).catch(error => {
       // A pull waits for the repair of one block.
       if (error instanceof QueueDamagedError && ++failures < 100) return null
       throw error

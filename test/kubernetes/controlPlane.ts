@@ -19,7 +19,7 @@ const CONTROLLERS = [
   'statefulset,deployment,replicaset,job,cronjob,garbagecollector,namespace,disruption',
   'serviceaccount,root-ca-cert-publisher,endpointslice,persistentvolume-binder,pvc-protection'
 ].join()
-const PATIENCE_MS = 600_000
+const TIMEOUT_MS = 600_000
 const CHECK_MS = 250
 
 // biome-ignore lint/suspicious/noExplicitAny: the API server checks their fields.
@@ -149,7 +149,7 @@ export function pause(ms: number): Promise<void> {
 
 /** Resolves to the first truthy result. A rejection counts as not yet. */
 export async function until<T>(what: string, check: () => T | Promise<T>): Promise<NonNullable<T>> {
-  const untilMs = performance.now() + PATIENCE_MS
+  const untilMs = performance.now() + TIMEOUT_MS
   for (let cause: unknown; ; await pause(CHECK_MS)) {
     try {
       const result = await check()

@@ -14,7 +14,7 @@ import { chartSteps } from '../../src/launch/kubernetes/steps.ts'
 import type { Platform } from '../../src/platform/index.ts'
 import { DEFAULT_PULL_LIMITS } from '../../src/store/read/reader.ts'
 import { platform, serving, startBroker } from '../broker/helpers.ts'
-import { PATIENCE_MS } from '../client/cluster.ts'
+import { TIMEOUT_MS } from '../client/cluster.ts'
 import { startNameServer } from '../namesrv/helpers.ts'
 import type { Manifest } from './controlPlane.ts'
 
@@ -185,7 +185,7 @@ t.test('groups get their users and topics, and a new one its share', async t => 
     broker.store.configure({ pullLimits: { ...DEFAULT_PULL_LIMITS, memoryReachBytes: 0 } })
     return { name, members: 1, address: broker.address, spreads: name !== 'a' }
   }
-  const admin = new Admin({ nameServers, ...account, callTimeoutMs: PATIENCE_MS })
+  const admin = new Admin({ nameServers, ...account, callTimeoutMs: TIMEOUT_MS })
   t.teardown(() => admin.close())
   const api = new Objects('1Gi')
   const step = (line: string, plan: Partial<Plan> = {}) => run(line, api, plan, env)

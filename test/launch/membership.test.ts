@@ -2,7 +2,7 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { Producer, type SendResult } from '../../src/client/index.ts'
-import { PATIENCE_MS } from '../broker/helpers.ts'
+import { TIMEOUT_MS } from '../broker/helpers.ts'
 import { freePort } from '../helpers/freePorts.ts'
 import { QueueReader } from '../helpers/readers.ts'
 import { bin, Program, mqadmin as runMqadmin } from './programs.ts'
@@ -144,7 +144,7 @@ async function until(
   condition: () => boolean | Promise<boolean>,
   what: string | (() => string)
 ): Promise<void> {
-  const deadline = performance.now() + PATIENCE_MS
+  const deadline = performance.now() + TIMEOUT_MS
   while (!(await condition())) {
     if (performance.now() > deadline) {
       throw new Error(`waited in vain for ${typeof what === 'string' ? what : what()}`)

@@ -12,7 +12,7 @@ import {
 import type { Test } from 'tap'
 import { MqttGateway, parseMqttSettings } from '../../src/mqtt/index.ts'
 import { createRealPlatform, silentLogger, TLS_DEFAULTS } from '../../src/platform/index.ts'
-import { PATIENCE_MS, platform as real } from '../broker/helpers.ts'
+import { TIMEOUT_MS, platform as real } from '../broker/helpers.ts'
 
 /** A gateway in this process; stopped with the test. `more`: of its file. */
 export async function startGateway(
@@ -84,12 +84,12 @@ export class MqttClient {
 
   /** Removes and returns the first packet of a kind. Rejects if the connection ends, or after a time limit. */
   async next<Cmd extends Packet['cmd']>(cmd: Cmd): Promise<Extract<Packet, { cmd: Cmd }>> {
-    const endMs = performance.now() + PATIENCE_MS
+    const endMs = performance.now() + TIMEOUT_MS
     for (;;) {
       const at = this.packets.findIndex(packet => packet.cmd === cmd)
       if (at >= 0) return this.packets.splice(at, 1)[0] as Extract<Packet, { cmd: Cmd }>
       if (this.closed) throw new Error(`the connection ended without ${cmd}`)
-      if (performance.now() > endMs) throw new Error(`no ${cmd} within ${PATIENCE_MS} ms`)
+      if (performance.now() > endMs) throw new Error(`no ${cmd} within ${TIMEOUT_MS} ms`)
       await new Promise<void>(resolve => {
         const timer = setTimeout(resolve, 1_000)
         this.#waiting.push(() => {

@@ -8,7 +8,7 @@ import { evaluate } from './judge.ts'
 const SECONDS = 3
 const SEED = '46'
 /** Other tests share the machine. `npm run fuzz` holds the broker to a client's usual 3 s. */
-const PATIENCE_MS = 15_000
+const TIMEOUT_MS = 15_000
 
 t.test(
   `${SECONDS} s of hostile requests and noise: all answered or dropped, and a well-behaved client does not notice`,
@@ -16,7 +16,7 @@ t.test(
   async t => {
     const seed = Number(process.env['FUZZ_SEED'] ?? SEED)
     t.comment(`seed ${seed}: FUZZ_SEED=${seed} or npm run fuzz -- --members 1 --seed ${seed}`)
-    const limits = { seconds: SECONDS, patienceMs: PATIENCE_MS }
+    const limits = { seconds: SECONDS, patienceMs: TIMEOUT_MS }
     const run = new FuzzRun({ ...limits, seed, members: 1, directory: t.testdir() })
     const report = await run.run()
     const { findings, health } = report

@@ -45,20 +45,20 @@ export class HealthyClient {
   #reading: Promise<unknown> = Promise.resolve()
 
   /** A call fails when its timeout expires. */
-  constructor(nameServer: string, name: string, patienceMs = 3_000) {
+  constructor(nameServer: string, name: string, timeoutMs = 3_000) {
     this.#topic = `${name}-topic`
     this.#producer = new Producer({
       nameServers: nameServer,
       group: `${name}-producers`,
       retries: 0,
-      retryWithinMs: patienceMs,
-      sendTimeoutMs: patienceMs,
-      callTimeoutMs: patienceMs
+      retryWithinMs: timeoutMs,
+      sendTimeoutMs: timeoutMs,
+      callTimeoutMs: timeoutMs
     })
     this.#consumer = new QueueReader({
       nameServers: nameServer,
       group: `${name}-consumers`,
-      callTimeoutMs: patienceMs
+      callTimeoutMs: timeoutMs
     })
   }
 

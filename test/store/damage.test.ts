@@ -332,8 +332,8 @@ t.test('a pull that waits gets the messages of a damaged queue', async t => {
   const { log } = first
   log.damagedFrom = log.entries[2]!.position
   const again = await open({ ...first, directory })
-  await t.rejects(pull(again.store, { patienceMs: 20 }), /rebuilt/, 'not for ever')
-  const patient = pull(again.store, { patienceMs: 20_000 })
+  await t.rejects(pull(again.store, { repairTimeoutMs: 20 }), /rebuilt/, 'not for ever')
+  const patient = pull(again.store, { repairTimeoutMs: 20_000 })
   log.damagedFrom = Number.MAX_SAFE_INTEGER
   t.equal(bodies(await patient)[0], 'body 0')
   await again.store.stop()

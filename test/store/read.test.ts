@@ -200,10 +200,10 @@ t.test(
     log.repair = new Promise(resolve => {
       repaired = resolve
     })
-    const served = await pull(store, { patienceMs: 1_000 })
+    const served = await pull(store, { repairTimeoutMs: 1_000 })
     t.match(served, { messageCount: 3, nextBeginOffset: 3 }, 'what is there does not wait')
     await t.rejects(pull(store, { offset: 3 }), /nothing to read/, 'without patience')
-    const patient = pull(store, { offset: 3, patienceMs: 1_000 })
+    const patient = pull(store, { offset: 3, repairTimeoutMs: 1_000 })
     const found = store.lookups.messageAt(second[1]!.physicalOffset)
     repaired()
     t.match(await patient, { status: 'FOUND', messageCount: 3, nextBeginOffset: 6 })

@@ -11,7 +11,7 @@ import {
   topic
 } from '../../src/client/index.ts'
 import { startCluster } from '../../src/testing/index.ts'
-import { Collector, PATIENCE_MS } from '../client/cluster.ts'
+import { Collector, TIMEOUT_MS } from '../client/cluster.ts'
 import { PopReader } from '../helpers/readers.ts'
 
 const DAY_MS = 86_400_000
@@ -169,7 +169,7 @@ t.test(
     console.log('closed another one')`
     const given = ['--no-warnings', '--input-type=module', '--eval', program]
     // It loads a whole broker first.
-    const limit = { timeout: 4 * PATIENCE_MS }
+    const limit = { timeout: 4 * TIMEOUT_MS }
     const { stdout } = await promisify(execFile)(process.execPath, given, limit)
     t.equal(stdout, 'received\nclosed another one\n')
   }

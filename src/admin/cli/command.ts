@@ -288,9 +288,9 @@ export class CommandContext {
    * Yields the address of `-b`, or the leader of each broker group of the cluster of `-c`, as
    * `Admin.eachLeader` does.
    */
-  async *targets(patienceMs?: number): AsyncGenerator<string, void> {
+  async *targets(timeoutMs?: number): AsyncGenerator<string, void> {
     const broker = this.args.get('b')
-    if (broker === null) yield* this.admin.eachLeader(this.args.need('c'), patienceMs)
+    if (broker === null) yield* this.admin.eachLeader(this.args.need('c'), timeoutMs)
     else yield broker
   }
 

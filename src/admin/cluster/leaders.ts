@@ -3,7 +3,7 @@ import { pause } from '../../platform/index.ts'
 import { type CommandContext, CommandError } from '../cli/command.ts'
 
 /** Time to wait for a broker group to elect a leader, ms. */
-const PATIENCE_MS = 15_000
+const ELECTION_WAIT_MS = 15_000
 const RETRY_MS = 200
 
 /**
@@ -28,7 +28,7 @@ export async function atLeader<T>(
   ask: (address: string) => Promise<T>
 ): Promise<T> {
   const { clock } = platform
-  const untilMs = clock.monotonicMs() + PATIENCE_MS
+  const untilMs = clock.monotonicMs() + ELECTION_WAIT_MS
   for (;;) {
     try {
       const { brokers } = await admin.nameServers.clusters()

@@ -26,7 +26,7 @@ import {
 import { timeText } from '../text/format.ts'
 
 /** A command times out after this long without progress, ms. */
-const PATIENCE_MS = 60_000
+const TIMEOUT_MS = 60_000
 const POLL_MS = 100
 /** A slave has caught up if it has everything that was committed this long ago, ms. */
 const CATCH_UP_POLL_MS = 1_000
@@ -118,7 +118,7 @@ async function inEachGroup(
  */
 async function patiently<T>(context: CommandContext, ask: () => Promise<T>): Promise<T> {
   const { platform } = context
-  const endMs = platform.clock.monotonicMs() + PATIENCE_MS
+  const endMs = platform.clock.monotonicMs() + TIMEOUT_MS
   for (let isFirst = true; ; isFirst = false) {
     try {
       return await ask()
@@ -169,7 +169,7 @@ async function force(context: CommandContext, target: Target, status: RaftStatus
   const { body } = await admin.ask(address, RaftRequestCode.SITE_TAKE_OVER)
   const { refusal, text } = RaftResponseBody.decode(body)
   if (refusal !== '') throw new CommandError(text)
-  const endMs = platform.clock.monotonicMs() + PATIENCE_MS
+  const endMs = platform.clock.monotonicMs() + TIMEOUT_MS
   while ((await admin.brokers.raftStatus(address).catch(() => null))?.role !== 'leader') {
     if (platform.clock.monotonicMs() > endMs)
       throw new CommandError(`${selfId} does not lead yet: see its log`)
@@ -202,7 +202,7 @@ async function moveTo(context: CommandContext, target: Target): Promise<void> {
   const { clock } = context.platform
   const { address, say } = target
   let hasMoved = false
-  let endMs = clock.monotonicMs() + PATIENCE_MS
+  let endMs = clock.monotonicMs() + TIMEOUT_MS
   let lastState = ''
   let goalIndex: number | null = null
   for (;;) {
@@ -235,7 +235,7 @@ async function moveTo(context: CommandContext, target: Target): Promise<void> {
     }
     if (step.copied !== undefined) context.progress(step.state, ...step.copied)
     if (step.state !== lastState || step.copied !== undefined)
-      endMs = clock.monotonicMs() + PATIENCE_MS
+      endMs = clock.monotonicMs() + TIMEOUT_MS
     if (step.state !== lastState) say(step.state)
     lastState = step.state
     if (clock.monotonicMs() > endMs)

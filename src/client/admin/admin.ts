@@ -109,11 +109,11 @@ export class Admin {
    */
   async *eachLeader(
     cluster: string,
-    patienceMs: number = ELECTION_MS
+    timeoutMs: number = ELECTION_MS
   ): AsyncGenerator<string, void> {
     const { clock } = this.#instance.platform
     const reached = new Set<string>()
-    const deadlineMs = clock.monotonicMs() + patienceMs
+    const deadlineMs = clock.monotonicMs() + timeoutMs
     for (;;) {
       const without: string[] = []
       for (const group of await this.nameServers.clusterBrokers(cluster)) {

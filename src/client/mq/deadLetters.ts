@@ -27,7 +27,7 @@ import { type AnyTopic, decodeFrom, nameOf, type OutputOf } from './topic.ts'
 
 const MESSAGES_PER_PULL = 32
 /** Time for which calls are repeated while a broker group has no leader, ms. */
-const PATIENCE_MS = 10_000
+const RETRY_WITHIN_MS = 10_000
 /** Time until the name servers know a group that has just started, ms. */
 const NEW_GROUP_MS = 500
 const NEW_GROUP_PAUSE_MS = 100
@@ -100,7 +100,7 @@ export function senderOfCopies(instance: ClientInstance, binaryHeaders: boolean)
   return new Sender(instance, {
     group: 'CLIENT_INNER_PRODUCER',
     sendTimeoutMs: 3_000,
-    retryWithinMs: PATIENCE_MS,
+    retryWithinMs: RETRY_WITHIN_MS,
     retries: 2,
     newTopicQueues: 1,
     binaryHeaders
@@ -245,6 +245,6 @@ export class DeadLetters {
   }
 
   #patiently<T>(queue: MessageQueue, run: () => Promise<T>): Promise<T> {
-    return patiently(this.#instance, queue.topic, PATIENCE_MS, run)
+    return patiently(this.#instance, queue.topic, RETRY_WITHIN_MS, run)
   }
 }

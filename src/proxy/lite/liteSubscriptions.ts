@@ -5,7 +5,7 @@ import {
 } from '../../client/parts.ts'
 import { reasonOf } from '../../platform/index.ts'
 import { LiteSubscription, RequestCode } from '../../protocol/index.ts'
-import { patienceMs } from '../call.ts'
+import { leaderTimeoutMs } from '../call.ts'
 import type { ProxyClient } from '../clients/client.ts'
 import type { ProxyContext } from '../context.ts'
 import type { UnaryCalls, UnaryHandler } from '../handlers.ts'
@@ -49,7 +49,7 @@ export class LiteSubscriptions {
     const offsetOption = action === 'PARTIAL_ADD' ? optionOf(request) : undefined
     const clientId = call.clientId
     const instance = client?.instance ?? this.#context.backend
-    await tellBrokers(instance, topic, patienceMs(call, instance.platform.clock), {
+    await tellBrokers(instance, topic, leaderTimeoutMs(call, instance.platform.clock), {
       ...LiteSubscription.of({ action, clientId, group, topic, version: request.version ?? 0 }),
       liteTopicSet: [...liteTopicSet],
       offsetOption

@@ -12,7 +12,7 @@ import { Code } from '../wire/index.ts'
 import { type Receipt, receiptText } from './receipts.ts'
 
 /** Time to wait for a new leader before the client gets an error, ms. */
-const PATIENCE_MS = 10_000
+const LEADER_TIMEOUT_MS = 10_000
 /** Margin for the response before the client's deadline, ms. */
 const RESPONSE_MARGIN_MS = 200
 /** The delay level that dead-letters a message. */
@@ -42,14 +42,14 @@ export class Deliveries {
   }
 
   /** Returns the time that a call may wait for a new leader, ms. */
-  patienceOf(call: Call): number {
-    return Math.min(PATIENCE_MS, call.deadlineMs - this.nowMs() - RESPONSE_MARGIN_MS)
+  timeoutOf(call: Call): number {
+    return Math.min(LEADER_TIMEOUT_MS, call.deadlineMs - this.nowMs() - RESPONSE_MARGIN_MS)
   }
 
   async acknowledge(
     { group, topic }: Owner,
     { brokerName, handle, liteTopic }: Receipt,
-    withinMs = PATIENCE_MS
+    withinMs = LEADER_TIMEOUT_MS
   ): Promise<void> {
     await this.#ask(topic, brokerName, withinMs, () =>
       this.#leases.acknowledged({ group, topic, brokerName, handle, liteTopic })
@@ -61,7 +61,7 @@ export class Deliveries {
     owner: Owner,
     receipt: Receipt,
     invisibleMs: number,
-    withinMs = PATIENCE_MS,
+    withinMs = LEADER_TIMEOUT_MS,
     suspends = false
   ): Promise<string> {
     return this.#change(owner, receipt, { invisibleMs, withinMs, keepsHandle: false, suspends })
@@ -76,7 +76,7 @@ export class Deliveries {
     owner: Owner,
     receipt: Receipt,
     invisibleMs: number,
-    withinMs = PATIENCE_MS
+    withinMs = LEADER_TIMEOUT_MS
   ): Promise<string> {
     return this.#change(owner, receipt, { invisibleMs, withinMs, keepsHandle: true })
   }

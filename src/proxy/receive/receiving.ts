@@ -66,7 +66,7 @@ export class Receiving {
     const entries = await Promise.all(
       request.entries.map(async ({ messageId, receiptHandle }) => {
         const status = await this.#settling(owner, call, receiptHandle, receipt =>
-          this.#deliveries.acknowledge(owner, receipt, this.#deliveries.patienceOf(call))
+          this.#deliveries.acknowledge(owner, receipt, this.#deliveries.timeoutOf(call))
         ).then(() => OK, failureStatus)
         return { messageId, receiptHandle, status }
       })
@@ -86,7 +86,7 @@ export class Receiving {
         owner,
         receipt,
         invisibleMs,
-        this.#deliveries.patienceOf(call),
+        this.#deliveries.timeoutOf(call),
         request.suspend === true
       )
     )
@@ -146,8 +146,8 @@ export class Receiving {
       const receipt = readReceipt(current, this.#deliveries.nowMs())
       if (!receipt.isUncertain) return receipt
       // Another proxy delivered the message and may have renewed it.
-      const patienceMs = this.#deliveries.patienceOf(call)
-      const renewed = this.#deliveries.renew(owner, receipt, RENEWED_INVISIBLE_MS, patienceMs)
+      const timeoutMs = this.#deliveries.timeoutOf(call)
+      const renewed = this.#deliveries.renew(owner, receipt, RENEWED_INVISIBLE_MS, timeoutMs)
       return readReceipt(await renewed, 0)
     } catch (error) {
       this.#renewals.settled(call.clientId, original, true)

@@ -1,7 +1,7 @@
 import type { TopicRoute } from '../../client/index.ts'
 import { pause } from '../../platform/index.ts'
 import { parseHostText } from '../../protocol/index.ts'
-import { type Call, patienceMs, typeFor } from '../call.ts'
+import { type Call, leaderTimeoutMs, typeFor } from '../call.ts'
 import type { ProxyContext } from '../context.ts'
 import type { UnaryHandler } from '../handlers.ts'
 import { liteParentOf } from '../lite/liteGroups.ts'
@@ -65,7 +65,7 @@ export class Routes {
       routes,
       platform: { clock }
     } = backend
-    const untilMs = clock.monotonicMs() + patienceMs(call, clock) - LEADERLESS_PAUSE_MS
+    const untilMs = clock.monotonicMs() + leaderTimeoutMs(call, clock) - LEADERLESS_PAUSE_MS
     const isLed = (route: TopicRoute | null): boolean =>
       route?.brokers.some(broker => broker.addresses.has(0)) === true
     let route = await routes.get(topic)

@@ -7,7 +7,7 @@ import {
   roundRobin,
   Sender
 } from '../../client/parts.ts'
-import { type Call, patienceMs, typeFor } from '../call.ts'
+import { type Call, leaderTimeoutMs, typeFor } from '../call.ts'
 import type { ProxyContext } from '../context.ts'
 import type { UnaryHandler } from '../handlers.ts'
 import { topicOf } from '../names.ts'
@@ -97,7 +97,7 @@ export class Sending {
       group: topic,
       topic,
       recallHandle: request.recallHandle,
-      withinMs: patienceMs(call, this.#context.backend.platform.clock)
+      withinMs: leaderTimeoutMs(call, this.#context.backend.platform.clock)
     })
     return { status: OK, messageId }
   }
@@ -117,7 +117,7 @@ export class Sending {
       const { messageGroup, liteTopic, keys = [] } = message.systemProperties ?? {}
       const group = messageGroup || liteTopic || (byKeys ? keys.join(' ') : '')
       const choice = group === '' ? this.#anyQueue : queueOfGroup(group)
-      const withinMs = patienceMs(call, this.#context.backend.platform.clock)
+      const withinMs = leaderTimeoutMs(call, this.#context.backend.platform.clock)
       const result = await this.#sender.send(parts, choice, { withinMs })
       return {
         status: statusOf(STATUS[result.status]),

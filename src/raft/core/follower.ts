@@ -109,7 +109,7 @@ export function followLeader(s: RaftState, from: NodeId, term: number): Follower
   s.sinceLeaderTicks = 0
   s.electionTicks = 0
   if (s.removed) letIn(s, from)
-  if (s.patienceTicks < s.ticks.election) s.waitFullTimeout()
+  if (s.timeoutTicks < s.ticks.election) s.waitFullTimeout()
   role.leaderGone = false
   s.goneForGood = NOBODY
   role.leaderIncarnation = s.links.get(from)?.incarnation ?? 0

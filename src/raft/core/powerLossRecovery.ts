@@ -12,7 +12,7 @@ import type { Configuration, Member, NodeId, Uid, VoteReplyMessage } from './typ
  * Number of election timeouts during which all voters respond and none has an active leader.
  * Applies to a node that is recovering but not damaged.
  */
-const PATIENCE_TIMEOUTS = 5
+const LEADERLESS_TIMEOUTS = 5
 /** More terms than a lost voter can have been ahead. */
 const FORCED_TERMS = 1_000_000
 
@@ -70,7 +70,7 @@ function configurationsToAsk(s: RaftState): (readonly Member[])[] {
  * knowledge.
  */
 function isMajorityLost(s: RaftState, whole: ReadonlySet<Uid>): boolean {
-  if (!s.damaged && s.leaderlessTicks >= PATIENCE_TIMEOUTS * s.ticks.election) return true
+  if (!s.damaged && s.leaderlessTicks >= LEADERLESS_TIMEOUTS * s.ticks.election) return true
   return configurationsToAsk(s).some(members => {
     const voters = members.filter(({ role }) => role === 'voter')
     return voters.filter(({ uid }) => whole.has(uid)).length < (voters.length >> 1) + 1
@@ -95,7 +95,7 @@ export function ageSurvey(s: RaftState, count: number): void {
   const leaderless = !s.whole && s.activeLeaderId === null && allResponded(s)
   const before = s.leaderlessTicks
   s.leaderlessTicks = leaderless ? before + count : 0
-  const limit = PATIENCE_TIMEOUTS * s.ticks.election
+  const limit = LEADERLESS_TIMEOUTS * s.ticks.election
   if (before < limit && s.leaderlessTicks >= limit) reportWaitForLearner(s)
 }
 

@@ -238,7 +238,7 @@ export class Raft implements RaftCore {
         s.sinceLeaderTicks += count
         s.electionTicks += count
         role.sinceReplyTicks += count
-        if (s.electionTicks >= s.patienceTicks) campaign(s)
+        if (s.electionTicks >= s.timeoutTicks) campaign(s)
         return
       case 'preCandidate':
       case 'candidate':

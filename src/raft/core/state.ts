@@ -242,7 +242,7 @@ export class RaftState {
   sinceLeaderTicks: number
   electionTicks = 0
   /** Value of `electionTicks` at which the next campaign starts. */
-  patienceTicks = 0
+  timeoutTicks = 0
 
   /** Invariant: never decreases, and never exceeds `log.validIndex` (R-C4). */
   commitIndex: number
@@ -511,9 +511,9 @@ export class RaftState {
   }
 
   /** Restarts the wait for the next campaign. */
-  waitTicks(patience: number): void {
+  waitTicks(timeout: number): void {
     this.electionTicks = 0
-    this.patienceTicks = patience
+    this.timeoutTicks = timeout
   }
 
   waitFullTimeout(): void {

@@ -139,7 +139,7 @@ export interface RaftLog {
   /** See LogReader.readSized. */
   readSized(position: number, headBytes: number, sizeOf: SizeOf): Promise<Buffer>
   /** See LogReader. */
-  patiently<T>(read: () => Promise<T>, patienceMs: number): Promise<T>
+  patiently<T>(read: () => Promise<T>, timeoutMs: number): Promise<T>
 
   /** Resolves to the index of the entry at `position`. Rejects like `readEntries`. */
   indexAt(position: number): Promise<number>

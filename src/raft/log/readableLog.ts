@@ -135,8 +135,8 @@ export abstract class ReadableLog {
     return this.reader.sizedBytes(position, headBytes, sizeOf)
   }
 
-  patiently<T>(read: () => Promise<T>, patienceMs: number): Promise<T> {
-    return this.waits.patiently(read, patienceMs)
+  patiently<T>(read: () => Promise<T>, timeoutMs: number): Promise<T> {
+    return this.waits.patiently(read, timeoutMs)
   }
 
   async indexAt(position: number): Promise<number> {

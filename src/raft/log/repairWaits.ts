@@ -27,8 +27,8 @@ export class RepairWaits {
    * Returns the result of `read`, and retries it if it hit a damaged entry that is then repaired
    * within `timeoutMs`.
    */
-  async patiently<T>(read: () => Promise<T>, patienceMs: number): Promise<T> {
-    const endMs = this.#clock.monotonicMs() + patienceMs
+  async patiently<T>(read: () => Promise<T>, timeoutMs: number): Promise<T> {
+    const endMs = this.#clock.monotonicMs() + timeoutMs
     for (;;) {
       try {
         return await read()

@@ -21,7 +21,7 @@ import type { Nonces, SharedSecret } from './sharedSecret.ts'
 import { Traffic } from './traffic.ts'
 
 /** How long a port that is in use is retried. */
-const LISTEN_PATIENCE_MS = 3000
+const BIND_RETRY_MS = 3000
 /** Timeout for the first frame. */
 const HANDSHAKE_MS = 5000
 /** A connection without a ping for this long is dead; they come every second. */
@@ -78,7 +78,7 @@ export class Inbound {
 
   async listen(port: number): Promise<void> {
     this.#listener = await this.#platform.network.listen(
-      { port, patienceMs: LISTEN_PATIENCE_MS },
+      { port, bindRetryMs: BIND_RETRY_MS },
       socket => this.#accept(socket)
     )
   }

@@ -20,7 +20,7 @@ const PIECE_BYTES = 1024 * 1024
  * A chunk is requested again after this time, because the connection was lost or the source is
  * slow.
  */
-const PIECE_PATIENCE_MS = 3000
+const CHUNK_TIMEOUT_MS = 3000
 const PROGRESS_MS = 10_000
 /** Maximum attempts to fetch a file that fails verification. */
 const DAMAGES_MAX = 3
@@ -214,7 +214,7 @@ export class SnapshotReceiver {
     const { file: name, offset, bytes: length } = part
     const ask = (): void => this.#host.ask(current.source, { snapshotId, name, offset, length })
     return new Promise(resolve => {
-      this.#awaited = { part, resolve, timer: this.#clock.every(PIECE_PATIENCE_MS, ask) }
+      this.#awaited = { part, resolve, timer: this.#clock.every(CHUNK_TIMEOUT_MS, ask) }
       ask()
     })
   }

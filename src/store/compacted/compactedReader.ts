@@ -139,8 +139,8 @@ export class CompactedReader extends Reader {
     const log = this.#host.log()
     try {
       const read = (): Promise<Buffer> => log.read(place, size)
-      const patienceMs = isFirst ? (request.patienceMs ?? 0) : 0
-      const message = originalOf(log.peek(place, size) ?? (await log.patiently(read, patienceMs)))
+      const timeoutMs = isFirst ? (request.repairTimeoutMs ?? 0) : 0
+      const message = originalOf(log.peek(place, size) ?? (await log.patiently(read, timeoutMs)))
       if (firstStranger(message, queue, offset) === -1) return message
       throw new Error(`${queue.topic}/${queue.queueId}: the copy of ${offset} is not at ${place}`)
     } catch (error) {

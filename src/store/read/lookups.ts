@@ -22,7 +22,7 @@ import {
 import { readTimers, readTimersBefore, type TimerRef } from '../timers/timers.ts'
 import { BucketWait, limited } from './bucketWait.ts'
 import { rangeOfTime, roughStoreTime } from './historyTimes.ts'
-import { type PullLimits, REPAIR_PATIENCE_MS } from './pull.ts'
+import { type PullLimits, REPAIR_TIMEOUT_MS } from './pull.ts'
 import { NOT_INDEXED, type ReadableQueue, type ReadableQueues } from './readableQueues.ts'
 import type { WholeLog } from './wholeLog.ts'
 
@@ -117,7 +117,7 @@ export class Lookups {
   async namedMessage(position: number, wait?: BucketWait): Promise<Buffer | null> {
     const [place = position] = this.#host.tables.collect('copyOf', position)
     try {
-      const message = await this.#message(place, REPAIR_PATIENCE_MS, wait)
+      const message = await this.#message(place, REPAIR_TIMEOUT_MS, wait)
       return message === null ? null : originalOf(message)
     } catch (error) {
       // The position is inside an entry, or the message is trimmed or damaged.
@@ -134,10 +134,10 @@ export class Lookups {
   }
 
   /** As `messageAt`, but rejects if the message is unreadable. */
-  async #message(position: number, patienceMs: number, wait?: BucketWait): Promise<Buffer | null> {
+  async #message(position: number, timeoutMs: number, wait?: BucketWait): Promise<Buffer | null> {
     const { whole } = this.#host
     try {
-      if (!whole.isRemote(position)) return await this.#localMessage(position, patienceMs)
+      if (!whole.isRemote(position)) return await this.#localMessage(position, timeoutMs)
     } catch (error) {
       // The segment may have been deleted locally during the read.
       if (!whole.isRemote(position)) throw error
@@ -161,7 +161,7 @@ export class Lookups {
     return unit?.physicalOffset === view.physicalOffset
   }
 
-  async #localMessage(position: number, patienceMs: number): Promise<Buffer | null> {
+  async #localMessage(position: number, timeoutMs: number): Promise<Buffer | null> {
     const log = this.#host.log()
     const end = this.#host.appliedPosition()
     if (!Number.isSafeInteger(position)) return null
@@ -171,7 +171,7 @@ export class Lookups {
       head === null
         ? await log.patiently(
             () => log.readSized(position, MESSAGE_HEAD_BYTES, messageSize),
-            patienceMs
+            timeoutMs
           )
         : log.peek(position, messageSize(head))
     if (message === null || position + message.length > end) return null
@@ -277,7 +277,7 @@ export class Lookups {
     const { whole } = this.#host
     const read = (): Promise<Buffer> => whole.lookUp(position, STORE_TIME_REACH_BYTES)
     const head = whole.peek(position, STORE_TIME_REACH_BYTES)
-    return readStoreTime(head ?? (await whole.patiently(read, REPAIR_PATIENCE_MS)), 0)
+    return readStoreTime(head ?? (await whole.patiently(read, REPAIR_TIMEOUT_MS)), 0)
   }
 
   /** Returns the store time of the first message at or after an entry; -1 if none is near. */
@@ -413,8 +413,8 @@ export class Lookups {
       if (isCut) break
       if (whole.isRemote(position)) whole.expect(positions.slice(at), 'lookUp')
       // Wait for the repair of one damaged message per query at most.
-      const patienceMs = unreadable === 0 ? REPAIR_PATIENCE_MS : 0
-      const message = await this.#message(position, patienceMs).catch((error: unknown) => {
+      const timeoutMs = unreadable === 0 ? REPAIR_TIMEOUT_MS : 0
+      const message = await this.#message(position, timeoutMs).catch((error: unknown) => {
         if (whole.isRemote(position)) incomplete = reasonOf(error)
         else unreadable += 1
         return null

@@ -40,7 +40,7 @@ export interface PullRequest {
    * How long to wait for a peer to repair the first message if the log is damaged there, ms. If
    * absent, the pull does not wait.
    */
-  patienceMs?: number
+  repairTimeoutMs?: number
   /**
    * A time budget that this pull shares with others. If absent, the normal read timeout applies.
    */
@@ -53,7 +53,7 @@ export interface PullRequest {
 }
 
 /** For pulls with a waiting client: well below the clients' own timeout of 10 s. */
-export const REPAIR_PATIENCE_MS = 3_000
+export const REPAIR_TIMEOUT_MS = 3_000
 
 /** Filters by the stored bytes of a message. */
 export interface MessageFilter {

@@ -80,9 +80,9 @@ export class Reader {
 
   /** Retries the pull once the damaged units are rebuilt, within the request's repair timeout. */
   async #retry(request: PullRequest, error: unknown): Promise<PullResult> {
-    const { patienceMs } = request
-    if (!(error instanceof QueueDamagedError) || patienceMs === undefined) throw error
-    if (!(await this.#host.whenBack(error.queue, error.first, patienceMs))) throw error
+    const { repairTimeoutMs: timeoutMs } = request
+    if (!(error instanceof QueueDamagedError) || timeoutMs === undefined) throw error
+    if (!(await this.#host.whenBack(error.queue, error.first, timeoutMs))) throw error
     return await this.#pull(request)
   }
 
@@ -209,10 +209,10 @@ export class Reader {
     selection.lackedSize = 0
     selection.diskReads += 1
     try {
-      const patienceMs = isFirst ? (request.patienceMs ?? 0) : 0
+      const timeoutMs = isFirst ? (request.repairTimeoutMs ?? 0) : 0
       selection.read = await log.patiently(
         () => this.#load(request, position, size, true),
-        patienceMs
+        timeoutMs
       )
       return null
     } catch (error) {
@@ -378,12 +378,12 @@ export class Reader {
       const length = selection.lengths[chunks.length]!
       try {
         // Messages already in memory do not wait for a repair.
-        const patienceMs = chunks.length === 0 ? (request.patienceMs ?? 0) : 0
+        const timeoutMs = chunks.length === 0 ? (request.repairTimeoutMs ?? 0) : 0
         const read = (): Promise<Buffer> => this.#load(request, position, length, hold)
         const chunk = log.peek(position, length, hold)
         // A pull waits for the bucket once at most.
         if (chunk === null && chunks.length > 0 && whole.isRemote(position)) break
-        chunks.push(chunk ?? (await log.patiently(read, patienceMs)))
+        chunks.push(chunk ?? (await log.patiently(read, timeoutMs)))
       } catch (error) {
         // Return the messages before the unreadable position. The client pulls the rest again.
         if (chunks.length > 0) break

@@ -97,8 +97,8 @@ export class WholeLog implements MessageLog {
     return await this.#bucket.read(position, length, purpose, hold)
   }
 
-  patiently<T>(read: () => Promise<T>, patienceMs: number): Promise<T> {
-    return this.#host.log().patiently(read, patienceMs)
+  patiently<T>(read: () => Promise<T>, timeoutMs: number): Promise<T> {
+    return this.#host.log().patiently(read, timeoutMs)
   }
 
   /** See `BucketReader`. */

@@ -131,12 +131,12 @@ export class DerivedRepair {
    * Resolves to true when the block is rebuilt or no longer needed. Resolves to false after
    * `timeoutMs`, or if too many readers are waiting.
    */
-  whenBack(queue: ConsumeQueue, first: number, patienceMs: number): Promise<boolean> {
+  whenBack(queue: ConsumeQueue, first: number, timeoutMs: number): Promise<boolean> {
     if (!this.#isDamaged(queue, first)) return Promise.resolve(true)
-    if (this.#stopped || patienceMs <= 0 || this.#waiters.size >= WAITING_MAX)
+    if (this.#stopped || timeoutMs <= 0 || this.#waiters.size >= WAITING_MAX)
       return Promise.resolve(false)
     return new Promise(resolve => {
-      const timer = this.#host.clock.after(patienceMs, () => this.#release(waiter, false))
+      const timer = this.#host.clock.after(timeoutMs, () => this.#release(waiter, false))
       const waiter: Waiter = { queue, first, timer, resolve }
       this.#waiters.add(waiter)
     })

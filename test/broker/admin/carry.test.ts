@@ -23,7 +23,7 @@ import { PopClient, type Popped } from '../popClient.ts'
 import { Group } from '../threeMembers.ts'
 
 const SEGMENT_BYTES = 262_144
-const PATIENCE_MS = 60_000
+const TIMEOUT_MS = 60_000
 /** Delay of the first level. */
 const SOON_MS = 100_000
 const HOUR_MS = 3_600_000
@@ -161,7 +161,7 @@ t.test('no message that waits keeps a full disk from losing old ones', async t =
   })
   await until(() => broker.store.runtime().diskFull)
   t.match(await client.send('Filler', 'x'), { remark: /disk is full/ })
-  await until(() => broker.store.runtime().logStartPosition >= waiting.end, PATIENCE_MS)
+  await until(() => broker.store.runtime().logStartPosition >= waiting.end, TIMEOUT_MS)
   isFull = false
   await halt(broker)
   const again = await startBroker(t, { ...settings, ...more }, { platform })
@@ -187,7 +187,7 @@ t.test('a leader failure during relocation loses and duplicates no message', tho
   const { leader: next } = await group.settled()
   await until(
     () => followers.every(({ store }) => store.runtime().logStartPosition >= waiting.end),
-    PATIENCE_MS
+    TIMEOUT_MS
   )
   isFull = false
   client.address = next.address

@@ -13,7 +13,7 @@ import {
   signRequest
 } from '../../../src/protocol/index.ts'
 import { RemotingClient } from '../../../src/remoting/index.ts'
-import { PATIENCE_MS, platform, until } from '../helpers.ts'
+import { TIMEOUT_MS, platform, until } from '../helpers.ts'
 import { Group } from '../threeMembers.ts'
 
 const FORWARDED_REQUEST = 9_900
@@ -56,7 +56,7 @@ t.test('the key of the members proves membership, once and to one broker', async
     const response = await client.invoke(
       followers[0]!.address,
       signed(newTopic('Signed')),
-      PATIENCE_MS
+      TIMEOUT_MS
     )
     t.equal(response.code, ResponseCode.SUCCESS, response.remark ?? '')
     t.ok(leader.topics.find('Signed'))
@@ -64,39 +64,39 @@ t.test('the key of the members proves membership, once and to one broker', async
 
   t.test('knowing the key does not grant an account', async t => {
     const link = client.open(leader.address)
-    const number = challengeOf(await link.invoke(request(CHALLENGE), PATIENCE_MS))
+    const number = challengeOf(await link.invoke(request(CHALLENGE), TIMEOUT_MS))
     const proof = membershipProof(key, leader.address, number, null)
-    t.equal((await link.invoke(introduce(proof, null), PATIENCE_MS)).code, ResponseCode.SUCCESS)
-    const unsigned = await link.invoke(forwarded(newTopic('Unsigned')), PATIENCE_MS)
+    t.equal((await link.invoke(introduce(proof, null), TIMEOUT_MS)).code, ResponseCode.SUCCESS)
+    const unsigned = await link.invoke(forwarded(newTopic('Unsigned')), TIMEOUT_MS)
     t.equal(unsigned.code, ResponseCode.NO_PERMISSION)
     t.equal(leader.topics.find('Unsigned'), undefined)
-    const response = await link.invoke(forwarded(signed(newTopic('AsMember'))), PATIENCE_MS)
+    const response = await link.invoke(forwarded(signed(newTopic('AsMember'))), TIMEOUT_MS)
     t.equal(response.code, ResponseCode.SUCCESS, 'a member that forwards for an admin')
   })
 
   t.test('a proof that somebody has read is of no use', async t => {
     const first = client.open(leader.address)
-    const number = challengeOf(await first.invoke(request(CHALLENGE), PATIENCE_MS))
+    const number = challengeOf(await first.invoke(request(CHALLENGE), TIMEOUT_MS))
     const proof = membershipProof(key, leader.address, number, null)
-    await first.invoke(introduce(proof, null), PATIENCE_MS)
+    await first.invoke(introduce(proof, null), TIMEOUT_MS)
     const second = client.open(leader.address)
     t.equal(
-      (await second.invoke(introduce(proof, null), PATIENCE_MS)).code,
+      (await second.invoke(introduce(proof, null), TIMEOUT_MS)).code,
       ResponseCode.NO_PERMISSION
     )
-    await second.invoke(request(CHALLENGE), PATIENCE_MS)
+    await second.invoke(request(CHALLENGE), TIMEOUT_MS)
     t.equal(
-      (await second.invoke(introduce(proof, null), PATIENCE_MS)).code,
+      (await second.invoke(introduce(proof, null), TIMEOUT_MS)).code,
       ResponseCode.NO_PERMISSION
     )
-    const response = await second.invoke(forwarded(signed(newTopic('Again'))), PATIENCE_MS)
+    const response = await second.invoke(forwarded(signed(newTopic('Again'))), TIMEOUT_MS)
     t.equal(response.code, ResponseCode.NO_PERMISSION)
   })
 
   t.test('a key that members of 0.1.0 would send counts only while there is one', async t => {
     const old = leader.store.tables.values('broker').get('forwardKey')!
     const command = forwarded(signed(newTopic('Old')), { __LMQ_FWD: old })
-    const response = await client.invoke(leader.address, command, PATIENCE_MS)
+    const response = await client.invoke(leader.address, command, TIMEOUT_MS)
     t.equal(response.code, ResponseCode.NO_PERMISSION)
   })
 })

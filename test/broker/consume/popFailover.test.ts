@@ -2,7 +2,7 @@ import t from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'
 import { RequestCode, ResponseCode } from '../../../src/protocol/index.ts'
 import { thorough } from '../../helpers/needs.ts'
-import { halt, movedPlatform, PATIENCE_MS, platform, until } from '../helpers.ts'
+import { halt, movedPlatform, TIMEOUT_MS, platform, until } from '../helpers.ts'
 import { PopClient, type Popped } from '../popClient.ts'
 import { Group } from '../threeMembers.ts'
 
@@ -35,7 +35,7 @@ async function sendAll(client: PopClient, name: string, count: number, queues = 
 /** Until a pop of the topic's only queue waits at the client's broker. */
 async function untilPolled(client: PopClient, name: string): Promise<void> {
   const asked = { consumerGroup: 'G', topic: name, queueId: -1 }
-  const endMs = clock.monotonicMs() + PATIENCE_MS
+  const endMs = clock.monotonicMs() + TIMEOUT_MS
   while (clock.monotonicMs() < endMs) {
     const response = await client.ask(RequestCode.POLLING_INFO, asked)
     if (response.extFields?.['pollingNum'] === '1') return

@@ -21,7 +21,7 @@ import {
   type Cluster,
   Collector,
   consume,
-  PATIENCE_MS,
+  TIMEOUT_MS,
   producerOf,
   startCluster
 } from '../../client/cluster.ts'
@@ -81,7 +81,7 @@ t.test('queues move to a new group while both groups change their leaders', thor
   const { a, b } = await twoGroups(t, 3)
   t.testdir()
   await mqadmin(t, a, 'updateStaticTopic -b a -t Moving -qn 4')
-  const producer = await producerOf(t, a, { retryWithinMs: PATIENCE_MS })
+  const producer = await producerOf(t, a, { retryWithinMs: TIMEOUT_MS })
   const { got } = await consume(t, a, 'Moving', { orderly: true })
   const route = await a.admin.route('Moving')
   const queues = [0, 1, 2, 3].map(queueId => ({

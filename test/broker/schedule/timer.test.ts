@@ -28,7 +28,7 @@ import { Group } from '../threeMembers.ts'
 
 const timerTopic = 'rmq_sys_wheel_timer'
 /** A busy machine is slow. */
-const patienceMs = 30_000
+const timeoutMs = 30_000
 const { clock } = platform
 
 function pause(ms: number): Promise<void> {
@@ -376,7 +376,7 @@ t.test(
 
     const { client } = await life()
     const servingMs = clock.wallMs()
-    const untilMs = clock.monotonicMs() + patienceMs
+    const untilMs = clock.monotonicMs() + timeoutMs
     for (const queueId of [0, 1])
       while ((await client.read('K', queueId, count - 1)).length === 0) {
         if (clock.monotonicMs() > untilMs) throw new Error(`not all came to queue ${queueId}`)

@@ -10,7 +10,7 @@ import {
   topic
 } from '../../../src/client/index.ts'
 import type { LogFields } from '../../../src/platform/index.ts'
-import { Collector, PATIENCE_MS, startCluster, until } from '../cluster.ts'
+import { Collector, TIMEOUT_MS, startCluster, until } from '../cluster.ts'
 
 const Order = z.object({ id: z.number(), total: z.number() })
 type Order = z.infer<typeof Order>
@@ -185,7 +185,7 @@ t.test('with one broker', async t => {
       if (id === 13) throw new Error('no such article')
       return id === 14 ? ({ price: 'free' } as unknown as { price: number }) : { price: id * 2 }
     })
-    const signal = AbortSignal.timeout(PATIENCE_MS)
+    const signal = AbortSignal.timeout(TIMEOUT_MS)
     t.strictSame(await mq.request(PriceAsked, { id: 1 }, Price, { signal }), { price: 2 })
     t.strictSame(await mq.request(PriceAsked, { id: 2 }, null, { signal }), { price: 4 })
     await t.rejects(mq.request(PriceAsked, { id: 13 }, Price, { signal }), {
@@ -231,7 +231,7 @@ t.test('with one broker', async t => {
       seen.add(question)
       return 'yes'
     })
-    t.equal(await mq.request('Late', 'in time', { timeoutMs: PATIENCE_MS }), 'yes')
+    t.equal(await mq.request('Late', 'in time', { timeoutMs: TIMEOUT_MS }), 'yes')
     t.strictSame(new Set(await seen.reach(2)), new Set(['first', 'in time']))
   })
 
@@ -486,7 +486,7 @@ t.test('with one broker', async t => {
     for (const whole of [false, true]) {
       const other = await connect(cluster.nameServer)
       const closed = new Collector<true>()
-      const options = { group: `closing_${whole}`, closeTimeoutMs: 2 * PATIENCE_MS }
+      const options = { group: `closing_${whole}`, closeTimeoutMs: 2 * TIMEOUT_MS }
       const consumer = await other.consume('Closing', options, async () => {
         await new Promise(resolve => setTimeout(resolve, 5))
         await (whole ? other : consumer).close()

@@ -3,12 +3,12 @@ import { Admin, connect, type Delivery, RetryLater } from '../../../src/client/i
 import { startCluster } from '../../../src/testing/index.ts'
 import { eventually } from '../../broker/helpers.ts'
 import { mqadmin } from '../../launch/programs.ts'
-import { Collector, PATIENCE_MS } from '../cluster.ts'
+import { Collector, TIMEOUT_MS } from '../cluster.ts'
 
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS
 /** For large messages, and a thousand sends at a time. */
-const PATIENT = { callTimeoutMs: PATIENCE_MS, sendTimeoutMs: PATIENCE_MS }
+const PATIENT = { callTimeoutMs: TIMEOUT_MS, sendTimeoutMs: TIMEOUT_MS }
 
 t.test('jobs in the cluster for tests', async t => {
   // No retry falls due unless the test moves the clock.
@@ -19,7 +19,7 @@ t.test('jobs in the cluster for tests', async t => {
     ...PATIENT,
     onError: error => problems.add(error.message)
   })
-  const admin = new Admin({ nameServers: cluster.address, callTimeoutMs: PATIENCE_MS })
+  const admin = new Admin({ nameServers: cluster.address, callTimeoutMs: TIMEOUT_MS })
   t.teardown(async () => {
     await Promise.all([mq.close(), admin.close()])
     await cluster.close()

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { type Client, type ClientEvents, connect, RetryLater } from '../../../src/client/index.ts'
-import { type Cluster, Collector, PATIENCE_MS, startCluster, until } from '../cluster.ts'
+import { type Cluster, Collector, TIMEOUT_MS, startCluster, until } from '../cluster.ts'
 
 const LITE = { attributes: { 'message.type': 'LITE' }, queues: 1 }
 
@@ -17,7 +17,7 @@ t.test('lite topics', async t => {
   const cluster = await startCluster(t, 3)
   const { clusterName } = (await cluster.settled()).config.settings
   await cluster.admin.createTopic(clusterName, 'Chats', LITE)
-  const mq = await connect(cluster.nameServer, { onError() {}, retryWithinMs: PATIENCE_MS })
+  const mq = await connect(cluster.nameServer, { onError() {}, retryWithinMs: TIMEOUT_MS })
   t.teardown(() => mq.close())
   const listen = async (group: string, liteTopics: string[]) => {
     const got = new Collector<string>()

@@ -3,7 +3,7 @@ import t from 'tap'
 import { connect } from '../../../src/client/index.ts'
 import { createRealPlatform } from '../../../src/platform/index.ts'
 import { startCluster } from '../../../src/testing/index.ts'
-import { Collector, PATIENCE_MS, until } from '../cluster.ts'
+import { Collector, TIMEOUT_MS, until } from '../cluster.ts'
 
 t.test('any number of calls have one listener on their signal, and all end with it', async t => {
   await using cluster = await startCluster()
@@ -51,6 +51,6 @@ t.test('transactions of all groups use the connections of their client', async t
   await using other = await connect(cluster.address)
   await mq.send('Asked', 'creates the topic')
   await other.answer('Asked', { group: 'answerers' }, () => 'yes')
-  t.equal(await mq.request('Asked', '?', { timeoutMs: PATIENCE_MS }), 'yes', 'replies still arrive')
+  t.equal(await mq.request('Asked', '?', { timeoutMs: TIMEOUT_MS }), 'yes', 'replies still arrive')
   t.equal(connects().length, 2, 'name server and broker')
 })

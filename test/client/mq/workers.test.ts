@@ -13,7 +13,7 @@ import {
 import { silentLogger } from '../../../src/platform/index.ts'
 import { startCluster } from '../../../src/testing/index.ts'
 import { eventually } from '../../broker/helpers.ts'
-import { Collector, PATIENCE_MS } from '../cluster.ts'
+import { Collector, TIMEOUT_MS } from '../cluster.ts'
 
 /** One call in 100 s: only the cluster's clock lets a second one begin. */
 const RATE = 0.01
@@ -216,7 +216,7 @@ t.test('workers of the test cluster', async t => {
       return 'whole'
     })
     const onProgress = (value: unknown) => received.add(value)
-    t.equal(await mq.request('Asked', 1, { timeoutMs: PATIENCE_MS, onProgress }), 'whole')
+    t.equal(await mq.request('Asked', 1, { timeoutMs: TIMEOUT_MS, onProgress }), 'whole')
     t.strictSame(received.items, ['half'])
   })
 

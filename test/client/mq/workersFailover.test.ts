@@ -2,7 +2,7 @@ import t from 'tap'
 import { connect, RetryLater } from '../../../src/client/index.ts'
 import { silentLogger } from '../../../src/platform/index.ts'
 import { startProxy } from '../../proxy/rpcClient.ts'
-import { Collector, PATIENCE_MS, startCluster, until } from '../cluster.ts'
+import { Collector, TIMEOUT_MS, startCluster, until } from '../cluster.ts'
 
 const RATE = 20
 const MESSAGES = 60
@@ -15,7 +15,7 @@ t.test('a rate limit, progress and the reason of a key outlast the counting lead
   await second.topic('Mail', 2)
   const { admin } = first
   await admin.createTopic('C', 'Keys', { queues: 1, attributes: { 'order.by': 'KEY' } })
-  const mq = await connect(first.nameServer, { logger: silentLogger, retryWithinMs: PATIENCE_MS })
+  const mq = await connect(first.nameServer, { logger: silentLogger, retryWithinMs: TIMEOUT_MS })
   t.teardown(() => mq.close())
 
   const released = new Collector<null>()
@@ -72,7 +72,7 @@ t.test('the next broker group counts when the first one has lost its majority', 
   await first.topic('Mail', 1)
   await second.topic('Mail', 1)
   const proxy = await startProxy(t, first.nameServer)
-  const options = { logger: silentLogger, retryWithinMs: PATIENCE_MS }
+  const options = { logger: silentLogger, retryWithinMs: TIMEOUT_MS }
   const direct = await connect(first.nameServer, options)
   const proxied = await connect(`127.0.0.1:${proxy.remotingPort}`, options)
   const clients = Object.entries({ direct, proxied })

@@ -23,7 +23,7 @@ import { ClientInstance, pop, resolveOptions, tagSubscription } from '../../../s
 import { until } from '../../broker/helpers.ts'
 
 const CLUSTER = 'RaftCluster'
-const PATIENCE_MS = 60_000
+const TIMEOUT_MS = 60_000
 const QUIET_MS = 1_500
 /** Time after which messages are redelivered if a dead leader did not finish their delivery. */
 const HIDDEN_MS = 60_000
@@ -73,7 +73,7 @@ class Client {
   }
 
   async ready(): Promise<this> {
-    await until(() => this.lines.includes('ready') || this.#child.exitCode !== null, PATIENCE_MS)
+    await until(() => this.lines.includes('ready') || this.#child.exitCode !== null, TIMEOUT_MS)
     if (!this.lines.includes('ready')) throw new Error(`ended early: ${this.lines.join('; ')}`)
     return this
   }
@@ -83,7 +83,7 @@ class Client {
     const count = (): number => this.all('sent').length + this.all('failed').length
     const before = count()
     this.say(...messages)
-    await until(() => count() === before + messages.length, PATIENCE_MS)
+    await until(() => count() === before + messages.length, TIMEOUT_MS)
   }
 
   async end(): Promise<void> {
@@ -167,7 +167,7 @@ for (const client of clients) {
         const bodies = numbered(50, 'm')
         await producer.send(...bodies)
         t.strictSame(producer.all('failed'), [])
-        await until(() => receiver.got.length >= 50, PATIENCE_MS)
+        await until(() => receiver.got.length >= 50, TIMEOUT_MS)
         await pause(QUIET_MS)
         t.strictSame(receiver.got.toSorted(byText), bodies.toSorted(byText), 'each comes once')
       })
@@ -179,7 +179,7 @@ for (const client of clients) {
       const bodies = ['a', 'b!', 'c', 'd']
       await producer.send(...bodies.map(body => `${body} group one`))
       t.strictSame(producer.all('failed'), [])
-      await until(() => receiver.got.length >= 4, PATIENCE_MS)
+      await until(() => receiver.got.length >= 4, TIMEOUT_MS)
       await pause(QUIET_MS)
       if (can('ordered retries'))
         t.strictSame(receiver.got, bodies, 'in order, also after a failure')
@@ -198,12 +198,12 @@ for (const client of clients) {
         t.strictSame(producer.all('failed'), [])
         await takeAndHang(admin, group, topic)
         const receiver = await consumer()
-        await until(() => receiver.got.length >= 6, PATIENCE_MS)
+        await until(() => receiver.got.length >= 6, TIMEOUT_MS)
         const of = (all: string[], key: string): string[] => all.filter(body => body[0] === key)
         t.strictSame(of(receiver.got, 's'), [], 'a key waits alone for its consumer')
         for (const address of await admin.leaders(CLUSTER))
           await admin.offsets.changeKey(address, { group, topic, key: 's', action: 'RETRY' })
-        await until(() => receiver.got.length >= 8, PATIENCE_MS)
+        await until(() => receiver.got.length >= 8, TIMEOUT_MS)
         await pause(QUIET_MS)
         for (const key of 'sab') t.strictSame(of(receiver.got, key), of(bodies, key), `key ${key}`)
       })
@@ -215,7 +215,7 @@ for (const client of clients) {
       const startMs = performance.now()
       await producer.send('later delay 4')
       t.strictSame(producer.all('failed'), [])
-      await until(() => receiver.got.length > 0, PATIENCE_MS)
+      await until(() => receiver.got.length > 0, TIMEOUT_MS)
       // Most clients cut the time to seconds.
       t.ok(performance.now() - startMs > 2_900, 'not before its time')
     })
@@ -226,7 +226,7 @@ for (const client of clients) {
       await greet(producer, receiver, ' end commit')
       await producer.send('yes end commit', 'no end rollback', 'checked end check')
       t.strictSame(producer.all('failed'), [])
-      await until(() => receiver.got.length >= 2, PATIENCE_MS)
+      await until(() => receiver.got.length >= 2, TIMEOUT_MS)
       await pause(QUIET_MS)
       t.strictSame(receiver.got.toSorted(byText), ['checked', 'yes'])
     })
@@ -241,7 +241,7 @@ for (const client of clients) {
         await producer.send('low priority 1', 'high priority 7', 'middle priority 4')
         t.strictSame(producer.all('failed'), [])
         const receiver = await consumer()
-        await until(() => receiver.got.length >= 3, PATIENCE_MS)
+        await until(() => receiver.got.length >= 3, TIMEOUT_MS)
         t.strictSame(receiver.got, ['high', 'middle', 'low'], 'the highest comes first')
       })
 
@@ -252,7 +252,7 @@ for (const client of clients) {
         await greet(producer, receiver, ' lite one')
         await producer.send('a lite one', 'x lite two', 'b lite one', 'c lite one')
         t.strictSame(producer.all('failed'), [])
-        await until(() => receiver.got.length >= 3, PATIENCE_MS)
+        await until(() => receiver.got.length >= 3, TIMEOUT_MS)
         await pause(QUIET_MS)
         t.strictSame(receiver.got, ['a', 'b', 'c'], 'in order, and only its own')
       })
@@ -275,14 +275,14 @@ for (const client of clients) {
         }
         await faults
         const done = (): number => producer.all('sent').length + producer.all('failed').length
-        await until(() => done() === before + 200, PATIENCE_MS)
+        await until(() => done() === before + 200, TIMEOUT_MS)
         t.strictSame(producer.all('failed'), [], 'no send fails')
         const longestMs = Math.max(...producer.all('sent').map(line => Number(line.split(' ')[1])))
         t.comment(`longest send: ${longestMs} ms`)
         t.ok(longestMs <= PAUSE_MAX_MS, 'no send takes longer than a second')
         const startMs = performance.now()
         const missing = (): string[] => bodies.filter(body => !receiver.got.includes(body))
-        await until(() => missing().length === 0, PATIENCE_MS + HIDDEN_MS).catch(() => null)
+        await until(() => missing().length === 0, TIMEOUT_MS + HIDDEN_MS).catch(() => null)
         t.strictSame(missing(), [], 'each is received')
         t.comment(`last message received ${Math.round(performance.now() - startMs)} ms later`)
       })

@@ -328,8 +328,8 @@ t.test('a damaged entry is found when it is read, and repaired in place', async 
 t.test('a waiting reader blocks on a damaged entry until it is repaired, or times out', async t => {
   const { disk, a, made } = await withCommitted(30)
   for (const entry of [made[11]!, made[12]!]) flip(disk, entry, 300)
-  const patient = (position: number, lengthBytes: number, patienceMs: number): Promise<Buffer> =>
-    a.log.patiently(() => a.log.read(position, lengthBytes), patienceMs)
+  const patient = (position: number, lengthBytes: number, timeoutMs: number): Promise<Buffer> =>
+    a.log.patiently(() => a.log.read(position, lengthBytes), timeoutMs)
   const at = made[11]!.position + 64
   const other = made[12]!.position + 64
   const waiting = [patient(at, 10, 1e6), patient(at, 20, 1e6)]

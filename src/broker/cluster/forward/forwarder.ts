@@ -187,8 +187,8 @@ export class Forwarder {
     const { oldKey, connection } = link
     const command = wrapForwarded(item.request, { oldKey, address: item.caller.address, heldMs })
     this.#inFlight++
-    const patienceMs = item.handler.heldMs?.(item.request) ?? 0
-    const timeoutMs = this.#config.values.forwardTimeoutMillis + patienceMs
+    const longPollMs = item.handler.heldMs?.(item.request) ?? 0
+    const timeoutMs = this.#config.values.forwardTimeoutMillis + longPollMs
     connection.call(command, timeoutMs, item)
     return true
   }

@@ -15,7 +15,7 @@ import {
   type PopQueueRef,
   type PullResult,
   PullStatus,
-  REPAIR_PATIENCE_MS,
+  REPAIR_TIMEOUT_MS,
   StoreError,
   type TopicSettings
 } from '../../../store/index.ts'
@@ -336,7 +336,7 @@ export class Taker {
     const isSingle =
       pop.retriesSeparately && this.#broker.store.tables.popOrder(queue) !== undefined
     // Wait for a repair once per pop, and only while it hides no messages from others.
-    const patienceMs = taken.count === 0 && taken.unreadable === null ? REPAIR_PATIENCE_MS : 0
+    const repairWaitMs = taken.count === 0 && taken.unreadable === null ? REPAIR_TIMEOUT_MS : 0
     taken.bucketWait ??= this.#broker.store.lookups.bucketWait(BUCKET_WAIT_MS)
     // Followers' queues may be read at any time; a pop reads only the leader's.
     return await this.#broker.store.reader.pull({
@@ -347,7 +347,7 @@ export class Taker {
       maxSpan: SPAN_MAX,
       tagHashes,
       filter,
-      patienceMs,
+      repairTimeoutMs: repairWaitMs,
       bucketWait: taken.bucketWait
     })
   }

@@ -19,7 +19,7 @@ import {
   TOOLS_GROUP
 } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
-import { type PullResult, PullStatus, REPAIR_PATIENCE_MS } from '../../../store/index.ts'
+import { type PullResult, PullStatus, REPAIR_TIMEOUT_MS } from '../../../store/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import {
   isLogical,
@@ -218,7 +218,7 @@ export class PullPath {
       isPeek: pull.group === TOOLS_GROUP || pull.group === COPYING_GROUP,
       tagHashes: pull.tagHashes,
       filter: pull.filter,
-      patienceMs: REPAIR_PATIENCE_MS,
+      repairTimeoutMs: REPAIR_TIMEOUT_MS,
       holdsChunks: true
     })
     if (!(result instanceof Promise)) {

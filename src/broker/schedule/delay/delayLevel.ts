@@ -23,7 +23,7 @@ const FLIGHTS_MAX = 4
 const MOVE_PAUSE_MS = 20
 const SLEEP_MS_MAX = 500
 /** How long an unreadable message blocks later ones, in ms. Most are repaired by then. */
-const PATIENCE_MS = 1_000
+const REPAIR_WAIT_MS = 1_000
 /** Store times come from several leaders' clocks, which differ a little, ms. */
 const CLOCK_SKEW_MS = 10_000
 
@@ -183,7 +183,7 @@ export class DelayLevel {
     const nowMs = this.#broker.store.raft.timeMs()
     if (this.#unreadable.physicalOffset !== physicalOffset)
       this.#unreadable = { physicalOffset, sinceMs: nowMs }
-    if (nowMs - this.#unreadable.sinceMs < PATIENCE_MS) return false
+    if (nowMs - this.#unreadable.sinceMs < REPAIR_WAIT_MS) return false
     await this.#postponed.add({ physicalOffset, level: this.#level, offset })
     return true
   }
