@@ -33,7 +33,7 @@ const SEGMENT_BYTES = 1024 ** 3
 
 /** Our clusters run side by side, each in its own slot. */
 const OFFSET_BETWEEN = 100
-export const PLACES = {
+export const POSITIONS = {
   warm: 0,
   fresh: 1,
   empty: 2,
@@ -77,7 +77,7 @@ export class LedgerMq implements System {
   readonly security: Security
   readonly #checkout: string
   #root: string
-  readonly #place: number
+  readonly #position: number
   /** Lines that the brokers' configuration has besides. */
   readonly #settings: readonly string[]
   #session: FastTrySession | null = null
@@ -85,14 +85,14 @@ export class LedgerMq implements System {
   /** `settings`: `key=value` each, for the configuration of all three brokers. */
   constructor(
     space: Space,
-    place: keyof typeof PLACES | number = space,
+    position: keyof typeof POSITIONS | number = space,
     settings: readonly string[] = [],
     { security = 'open', checkout }: Variant = {}
   ) {
     this.security = security
     this.#root = this.#checkout = resolve(checkout ?? '.')
     this.space = space
-    this.#place = typeof place === 'number' ? place : PLACES[place]
+    this.#position = typeof position === 'number' ? position : POSITIONS[position]
     this.#settings = [
       ...(space === 'warm' ? ['warmMapedFileEnable=true'] : []),
       ...SECURITY_SETTINGS[security],
@@ -106,7 +106,7 @@ export class LedgerMq implements System {
     const platform = createRealPlatform()
     if (this.#settings.length > 0) this.#root = await rootWith(this.#settings, this.#root)
     const first = parsePortOffset(process.env['PORT_OFFSET'] ?? PORT_OFFSET_DEFAULT)
-    const offset = first + this.#place * OFFSET_BETWEEN
+    const offset = first + this.#position * OFFSET_BETWEEN
     const layout = await readLayout(this.#root, offset, platform.disk)
     this.#session = {
       platform,

@@ -19,8 +19,8 @@ import process from 'node:process'
 import { setTimeout as pause } from 'node:timers/promises'
 import { cpuSeconds, peakMb, residentMb } from '../harness/processes.ts'
 
-const [, , places = '1883', first = '5', ...more] = process.argv
-const ports = places.split(',').map(Number)
+const [, , positions = '1883', first = '5', ...more] = process.argv
+const ports = positions.split(',').map(Number)
 
 const KEEP_ALIVE_SECONDS = 60
 const PING_MS = 30_000
@@ -196,29 +196,29 @@ async function idle(): Promise<void> {
   const sockets: Socket[] = []
   let lost = 0
   let lostMs = 0
-  const add = async (i: number, place: number): Promise<void> => {
+  const add = async (i: number, position: number): Promise<void> => {
     try {
       const socket = await open(
         `idle-${process.pid}-${i}`,
         () => {},
         addressOf(i),
-        ports[place % ports.length]
+        ports[position % ports.length]
       )
       socket.write(subscription(`Idle/${process.pid}-${i}/#`))
       sockets[i] = socket
       socket.once('close', () => {
         if (lost++ === 0) lostMs = performance.now()
-        void again(i, place + 1)
+        void again(i, position + 1)
       })
     } catch {
       await pause(IDLE_RETRY_MS)
-      await add(i, place + 1)
+      await add(i, position + 1)
     }
   }
-  const again = async (i: number, place: number): Promise<void> => {
+  const again = async (i: number, position: number): Promise<void> => {
     // Clients do not all reconnect at the same moment.
     await pause(Math.random() * IDLE_RETRY_MS)
-    await add(i, place)
+    await add(i, position)
     if (--lost === 0) console.log(`all were connected again after ${since(lostMs)} s`)
   }
   const ping = Buffer.from([0xc0, 0])

@@ -180,8 +180,8 @@ class Connection {
   constructor(template: Template, number: number) {
     this.#template = template
     this.#slots = slotsOf(schedule, number, inflight)
-    const places = liteCount || topicCount * queueCount
-    this.#turn = Math.floor((number * places) / connectionCount)
+    const positions = liteCount || topicCount * queueCount
+    this.#turn = Math.floor((number * positions) / connectionCount)
     const frames: Buffer[] = []
     for (let slot = 0; slot < inflight && !values.rotate; slot += 1) {
       const frame = template.make(slot, OPAQUE_BASE + slot)

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process'
 import os from 'node:os'
 import process from 'node:process'
 import { Floor } from '../clusters/floor.ts'
-import { LedgerMq, PLACES } from '../clusters/ledgermq.ts'
+import { LedgerMq, POSITIONS } from '../clusters/ledgermq.ts'
 import { LOADS, type Load, type Options, type PeerName, type RowName } from '../harness/options.ts'
 import { takeTurns } from '../harness/rounds.ts'
 import { measurePairs, measureRow, start, startPeers, stop, warmUp } from '../harness/running.ts'
@@ -165,7 +165,7 @@ function variantsOf({ rows, spaces: [space], settings, against }: Options): Ledg
     variants.push(new LedgerMq(space, 'accounts', settings, { security: 'accounts' }))
   if (rows.includes('tls')) variants.push(new LedgerMq(space, 'tls', settings, { security: 'tls' }))
   for (const [i, checkout] of against.entries())
-    variants.push(new LedgerMq(space, PLACES.others + i, settings, { checkout }))
+    variants.push(new LedgerMq(space, POSITIONS.others + i, settings, { checkout }))
   return variants
 }
 

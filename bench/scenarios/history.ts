@@ -133,7 +133,7 @@ async function rcloneCat({ url }: ObjectStore): Promise<number> {
     '--s3-secret-access-key',
     KEYS.secretAccessKey
   ]
-  const place = [
+  const position = [
     ':s3:history/mq',
     '--include',
     '**/log/*',
@@ -143,7 +143,7 @@ async function rcloneCat({ url }: ObjectStore): Promise<number> {
     'SeaweedFS'
   ]
   const beganMs = performance.now()
-  const child = spawn(join(folder, 'rclone'), ['cat', '--config', '', ...keys, ...place], {
+  const child = spawn(join(folder, 'rclone'), ['cat', '--config', '', ...keys, ...position], {
     stdio: ['ignore', 'pipe', 'inherit'],
     env: {}
   })

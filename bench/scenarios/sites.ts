@@ -71,8 +71,8 @@ async function layLink(): Promise<ReturnType<typeof spawn>> {
 async function start(host: string, program: string, name: string, lines: string[]): Promise<void> {
   const file = join(directory, `${name}.conf`)
   await writeFile(file, lines.join('\n'))
-  const place = host === FIRST ? ['ip', 'netns', 'exec', 'first'] : []
-  const [command, ...args] = [...place, join(root, 'bin', program), '-c', file]
+  const position = host === FIRST ? ['ip', 'netns', 'exec', 'first'] : []
+  const [command, ...args] = [...position, join(root, 'bin', program), '-c', file]
   const env = { LEDGERMQ_LOG_DIR: join(directory, `logs-${name}`) }
   children.spawn(command!, args, join(directory, `${name}.out`), env)
 }

@@ -17,7 +17,7 @@ import { type Rules, UPDATE } from './rules.ts'
 import type { Words } from './words.ts'
 
 /** The address of a client, as its connection reports it. */
-export interface Place extends Host {
+export interface Origin extends Host {
   readonly remoteAddress: string
 }
 
@@ -25,7 +25,7 @@ export interface Place extends Host {
 export interface Sender {
   /** Access key of the request; '' if it has none. */
   readonly user: string
-  readonly place: Place
+  readonly origin: Origin
   /** Request code. */
   readonly code: number
   /** Whether the sender's proxy demands that its policies are enforced. */
@@ -35,10 +35,10 @@ export interface Sender {
 /** Replaces the name of a resource in a rejection that must not reveal it. */
 const SECRET_NAME = '(that of the message)'
 
-export function senderOf(request: RemotingCommand, place: Place): Sender {
+export function senderOf(request: RemotingCommand, origin: Origin): Sender {
   return {
     user: nameIn(request),
-    place,
+    origin,
     code: request.code,
     isDemanded: has(request, Demand.AUTHORIZATION)
   }
@@ -71,11 +71,11 @@ export interface GateOptions {
   /** Codes that need no policy; null if no request needs one. */
   readonly unruled: ReadonlySet<number> | null
   /** Called for each permission that a request from this address used. */
-  readonly used?: (place: Place, decision: Decision) => void
+  readonly used?: (origin: Origin, decision: Decision) => void
   /**
    * Called for each request admitted by its address only. `user` is null for the global whitelist.
    */
-  readonly trusted?: (place: Place, user: string | null) => void
+  readonly trusted?: (origin: Origin, user: string | null) => void
   /** Returns the group whose policy applies to a group name; by default that group itself. */
   readonly ownerOfGroup?: (name: string) => string
 }
@@ -132,7 +132,7 @@ export class AccessGate {
    */
   refusal(
     request: RemotingCommand,
-    place: Place,
+    origin: Origin,
     proof: Proof = isSignedWith,
     rules: Rules = this.#o.rules
   ): RemotingCommand | null {
@@ -142,26 +142,26 @@ export class AccessGate {
     const mustSign = has(request, Demand.AUTHENTICATION)
     if (isDemanded || mustSign) this.expectDemands()
     if (!this.isOn || rules.get(code)?.open === true) return null
-    if (this.#trusts(place)) return null
+    if (this.#trusts(origin)) return null
     try {
       const isStranger = mustSign || unsigned?.has(code) === false
-      const reason = isStranger ? this.#stranger(request, place, proof) : null
-      if (reason !== null) return this.#refused(request, place, reason)
+      const reason = isStranger ? this.#stranger(request, origin, proof) : null
+      if (reason !== null) return this.#refused(request, origin, reason)
       const account = accounts.find(nameIn(request))
-      if (account?.isTrustedFrom(place.remoteHostBytes) === true) {
-        this.#o.trusted?.(place, account.name)
+      if (account?.isTrustedFrom(origin.remoteHostBytes) === true) {
+        this.#o.trusted?.(origin, account.name)
         return null
       }
       if (isDemanded || this.#isRuled(code)) {
         // Handlers give better error messages for missing fields.
         const needs = account?.isSuper === true ? this.operating : needsOf(request, rules, cluster)
-        if (needs.length > 0) return this.lack(senderOf(request, place), needs)
+        if (needs.length > 0) return this.lack(senderOf(request, origin), needs)
       }
-      if (account !== undefined) this.#o.used?.(place, account.asSuch(place))
+      if (account !== undefined) this.#o.used?.(origin, account.asSuch(origin))
       return null
     } catch (error) {
       // An unreadable body may name topics that cannot be checked.
-      return this.#refused(request, place, reasonOf(error))
+      return this.#refused(request, origin, reasonOf(error))
     }
   }
 
@@ -174,29 +174,29 @@ export class AccessGate {
     signed: SignedValues,
     code: number,
     body: Buffer,
-    place: Place,
+    origin: Origin,
     topic: string,
     group: string | null
   ): boolean {
     const { accounts, rules } = this.#o
-    if (this.#trusts(place)) return true
+    if (this.#trusts(origin)) return true
     const rule = rules.get(code)
     // Retry topics, dead-letter topics and light message queues belong to another resource.
     if (rule === undefined || rule.more !== undefined || topic.startsWith('%')) return false
     const account = accounts.find(signed.accessKey)
     if (account?.enabled !== true || !signed.areSignedWith(account.signingKey, body)) return false
-    if (!this.#isRuled(code)) return this.#use(place, account.asSuch(place))
+    if (!this.#isRuled(code)) return this.#use(origin, account.asSuch(origin))
     return (
-      this.#use(place, account.decide('Topic', topic, rule.actions, place)) &&
+      this.#use(origin, account.decide('Topic', topic, rule.actions, origin)) &&
       (group === null ||
-        this.#use(place, this.#decide(account, 'Group', group, rule.actions, place)))
+        this.#use(origin, this.#decide(account, 'Group', group, rule.actions, origin)))
     )
   }
 
   /** Returns whether the address needs no account, and records that if so. */
-  #trusts(place: Place): boolean {
-    if (!this.#o.accounts.trusts(place.remoteHostBytes)) return false
-    this.#o.trusted?.(place, null)
+  #trusts(origin: Origin): boolean {
+    if (!this.#o.accounts.trusts(origin.remoteHostBytes)) return false
+    this.#o.trusted?.(origin, null)
     return true
   }
 
@@ -205,16 +205,16 @@ export class AccessGate {
     type: ResourceType,
     name: string,
     actions: readonly Action[],
-    place: Place
+    origin: Origin
   ): Decision {
     const owner = type === 'Group' ? this.#o.ownerOfGroup?.(name) : undefined
-    return account.decide(type, owner ?? name, actions, place)
+    return account.decide(type, owner ?? name, actions, origin)
   }
 
   /** Returns whether the decision allows the request, and records its use if so. */
-  #use(place: Place, decision: Decision): boolean {
+  #use(origin: Origin, decision: Decision): boolean {
     if (decision.outcome !== 'allow') return false
-    this.#o.used?.(place, decision)
+    this.#o.used?.(origin, decision)
     return true
   }
 
@@ -225,19 +225,19 @@ export class AccessGate {
    */
   lack(sender: Sender, needs: readonly Need[], isSecret: boolean = false): RemotingCommand | null {
     const { words } = this.#o
-    const { user, place, code } = sender
+    const { user, origin, code } = sender
     const account = this.#accountOf(sender)
     if (account === null) return null
-    if (account === undefined) return this.#refused(sender, place, words.unknownSubject(user))
-    if (!account.enabled) return this.#refused(sender, place, words.disabled(user))
+    if (account === undefined) return this.#refused(sender, origin, words.unknownSubject(user))
+    if (!account.enabled) return this.#refused(sender, origin, words.disabled(user))
     for (const { resource, actions } of needs) {
-      const decision = this.#decide(account, resource.type, resource.name, actions, place)
-      if (this.#use(place, decision)) continue
-      const reason = words.lack(decision, place.remoteHost, code)
-      if (!isSecret) return this.#refused(sender, place, reason)
+      const decision = this.#decide(account, resource.type, resource.name, actions, origin)
+      if (this.#use(origin, decision)) continue
+      const reason = words.lack(decision, origin.remoteHost, code)
+      if (!isSecret) return this.#refused(sender, origin, reason)
       const need = { resource: { type: resource.type, name: SECRET_NAME }, actions }
-      const told = words.lack({ ...decision, need }, place.remoteHost, code)
-      return this.#refused(sender, place, reason, told)
+      const told = words.lack({ ...decision, need }, origin.remoteHost, code)
+      return this.#refused(sender, origin, reason, told)
     }
     return null
   }
@@ -248,7 +248,8 @@ export class AccessGate {
     if (account === null) return true
     if (account?.enabled !== true) return false
     return (
-      this.#decide(account, resource.type, resource.name, actions, sender.place).outcome === 'allow'
+      this.#decide(account, resource.type, resource.name, actions, sender.origin).outcome ===
+      'allow'
     )
   }
 
@@ -260,28 +261,28 @@ export class AccessGate {
 
   /** Returns the response that rejects a sender for this reason, in this server's wording. */
   refuse(sender: Sender, reason: string): RemotingCommand {
-    return this.#refused(sender, sender.place, reason)
+    return this.#refused(sender, sender.origin, reason)
   }
 
   /** Returns null if the sender needs no permissions, undefined if its account does not exist. */
-  #accountOf({ user, place, code, isDemanded }: Sender): Account | null | undefined {
+  #accountOf({ user, origin, code, isDemanded }: Sender): Account | null | undefined {
     const { accounts } = this.#o
-    if (!(isDemanded || this.#isRuled(code)) || accounts.trusts(place.remoteHostBytes)) return null
+    if (!(isDemanded || this.#isRuled(code)) || accounts.trusts(origin.remoteHostBytes)) return null
     const account = accounts.find(user)
-    return account?.isTrustedFrom(place.remoteHostBytes) === true ? null : account
+    return account?.isTrustedFrom(origin.remoteHostBytes) === true ? null : account
   }
 
   #isRuled(code: number): boolean {
     return this.#o.unruled?.has(code) === false
   }
 
-  #stranger(request: RemotingCommand, place: Place, proof: Proof): string | null {
+  #stranger(request: RemotingCommand, origin: Origin, proof: Proof): string | null {
     const { accounts, words } = this.#o
     const name = nameIn(request)
     if (name === '') return words.nameless
     const account = accounts.find(name)
     if (account === undefined) return words.unknown(name)
-    if (account.isTrustedFrom(place.remoteHostBytes)) return null
+    if (account.isTrustedFrom(origin.remoteHostBytes)) return null
     if (!account.enabled) return words.disabled(name)
     const isKnown = proof(account.secretKey, request) || repeatsItsOwnKey(request, account)
     return isKnown ? null : words.badSignature(name)
@@ -289,12 +290,12 @@ export class AccessGate {
 
   #refused(
     { code }: { code: number },
-    place: Place,
+    origin: Origin,
     reason: string,
     told: string = reason
   ): RemotingCommand {
     const { logger, words } = this.#o
-    logger.warn('LMQ7001: Access denied', { reason, code, address: place.remoteAddress })
+    logger.warn('LMQ7001: Access denied', { reason, code, address: origin.remoteAddress })
     return response(words.code, words.prefix + told)
   }
 }

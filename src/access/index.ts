@@ -8,7 +8,14 @@ export {
   questionRules
 } from './doorRules.ts'
 export { AuthError } from './error.ts'
-export { AccessGate, type Accounts, type Place, type Proof, type Sender, senderOf } from './gate.ts'
+export {
+  AccessGate,
+  type Accounts,
+  type Origin,
+  type Proof,
+  type Sender,
+  senderOf
+} from './gate.ts'
 export {
   INITIAL_USER_KEYS,
   type InitialUser,

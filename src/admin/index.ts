@@ -15,7 +15,7 @@ export { messageTracks } from './messages/messageTrack.ts'
 export { resentMsOf } from './messages/resendCommand.ts'
 export {
   currentCopy,
-  type PlacedCopy,
+  type LocatedCopy,
   remediesOf,
   type Whereabouts,
   whereaboutsOf

@@ -154,7 +154,7 @@ export class AmqpGateway {
       send: (socket, message, waiter, identity) => {
         const { routes } = this.#engine.backend
         if (routes.known(message.topic) === null) routes.refreshSoon(message.topic)
-        const { storage, spread } = storages.placeFor(message.topic, message.spread)
+        const { storage, spread } = storages.locate(message.topic, message.spread)
         storage.send({ ...message, spread }, [], waiter, identity)
         if (storage.isFull) storages.hold(socket.socket)
       },

@@ -1,6 +1,6 @@
 import type { ReceivedMessage } from '../client/index.ts'
 import {
-  FIRST_PLACE,
+  FIRST_POSITION,
   MessageProperty,
   PROPERTIES_BYTES_MAX,
   propertiesText
@@ -38,7 +38,7 @@ const Name = {
 const OWN: ReadonlySet<string> = new Set([
   ...Object.values(Name),
   ...Object.values(MessageProperty),
-  FIRST_PLACE,
+  FIRST_POSITION,
   '__BORNHOST',
   'BORN_TIMESTAMP',
   'TRACE_CONTEXT'

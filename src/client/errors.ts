@@ -118,8 +118,8 @@ export function asError(thrown: unknown): Error {
  * Replaces an error's stack with that of `callSite`, because the stack of a timer or connection
  * callback does not lead to the application.
  */
-export function placed(error: ClientError, place: Error): ClientError {
-  const [, ...frames] = (place.stack ?? '').split('\n')
+export function withCallSite(error: ClientError, callSite: Error): ClientError {
+  const [, ...frames] = (callSite.stack ?? '').split('\n')
   error.stack = [`${error.name}: ${error.message}`, ...frames].join('\n')
   return error
 }

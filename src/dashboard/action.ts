@@ -98,14 +98,14 @@ export function countField(title: Text, least: number, most: number, hint?: Text
 }
 
 /** Field for a cluster, or for one of its broker groups as `cluster/broker`. */
-export const placeField = labelled(
+export const locationField = labelled(
   z.string().trim().min(1).max(NAME_MAX),
   'Cluster or broker',
   'A cluster applies to all of its brokers'
 )
 
 /** Returns the values of `locationField`, with clusters first so that they are the default. */
-export async function places(source: ClusterSource): Promise<readonly string[]> {
+export async function locations(source: ClusterSource): Promise<readonly string[]> {
   const { clusters } = await source.clusters()
   const names = [...clusters.keys()].sort()
   const single = names.flatMap(cluster =>
@@ -118,13 +118,16 @@ export async function places(source: ClusterSource): Promise<readonly string[]> 
  * Returns the option that selects a location: `-c cluster`, or `-b host:port` of a broker group's
  * leader.
  */
-export async function placeWords(source: ClusterSource, place: string): Promise<CommandWords> {
-  const [cluster = '', broker] = place.split('/')
+export async function locationWords(
+  source: ClusterSource,
+  location: string
+): Promise<CommandWords> {
+  const [cluster = '', broker] = location.split('/')
   if (broker === undefined) return ['-c', cluster]
   return ['-b', await source.leaderOf(broker)]
 }
 
 /** Returns whether a broker group belongs to a location. */
-export function isIn(place: string, cluster: string, broker: string): boolean {
-  return place === cluster || place === `${cluster}/${broker}`
+export function isIn(location: string, cluster: string, broker: string): boolean {
+  return location === cluster || location === `${cluster}/${broker}`
 }

@@ -1,5 +1,12 @@
 import type { z } from 'zod'
-import { type Action, type CommandWords, isIn, places, placeWords, type Scope } from './action.ts'
+import {
+  type Action,
+  type CommandWords,
+  isIn,
+  locations,
+  locationWords,
+  type Scope
+} from './action.ts'
 import { NotFoundError, TextError } from './errors.ts'
 import type { Question } from './page.ts'
 import type { ClusterSource } from './source.ts'
@@ -20,7 +27,7 @@ export interface Kind<S extends object, P extends { cluster: string; broker: str
   readonly labels: Readonly<Record<keyof S, Text>>
   /** Returns the broker groups that have the object. */
   readonly find: (source: ClusterSource, name: string) => Promise<readonly P[]>
-  readonly settingsOf: (placed: P) => S
+  readonly settingsOf: (located: P) => S
   /** Returns a sentence with the effect of a creation. */
   readonly created: (name: string, place: string, settings: S, say: Say) => string
   /** Returns the side effects of a change. */
@@ -39,17 +46,17 @@ export function settingsActions<S extends object, P extends { cluster: string; b
   type Input = S & { readonly place: string }
   const { field, fields, texts } = kind
   const nameIn = (input: object): string => String((input as Record<string, unknown>)[field])
-  const placed = async (source: ClusterSource, name: string, place: string): Promise<P[]> =>
+  const located = async (source: ClusterSource, name: string, place: string): Promise<P[]> =>
     (await kind.find(source, name)).filter(
       ({ cluster, broker }) => place === '' || isIn(place, cluster, broker)
     )
   const shared = {
     fields,
-    choices: async (source: ClusterSource) => ({ place: await places(source) }),
+    choices: async (source: ClusterSource) => ({ place: await locations(source) }),
     commands: async (input: Input, source: ClusterSource): Promise<CommandWords[]> => {
       const name = nameIn(input)
-      const [before] = await placed(source, name, input.place)
-      const at = await placeWords(source, input.place)
+      const [before] = await located(source, name, input.place)
+      const at = await locationWords(source, input.place)
       return [[kind.command, ...at, `-${field[0]}`, name, ...kind.words(input, before)]]
     },
     next: (input: Input) => kind.pathOf(nameIn(input))
@@ -59,7 +66,7 @@ export function settingsActions<S extends object, P extends { cluster: string; b
     ...kind.create,
     effect: async (input: Input, { source, say }: Scope) => {
       const name = nameIn(input)
-      if ((await placed(source, name, input.place)).length > 0)
+      if ((await located(source, name, input.place)).length > 0)
         throw new TextError(texts.known, [name])
       return [kind.created(name, input.place, input, say)]
     }
@@ -69,12 +76,12 @@ export function settingsActions<S extends object, P extends { cluster: string; b
     ...kind.change,
     present: async (source: ClusterSource, question: Question) => {
       const name = question.of(field)
-      const [first] = await placed(source, name, question.of('place'))
+      const [first] = await located(source, name, question.of('place'))
       if (first === undefined) throw new NotFoundError(texts.unknown, [name])
       return { [field]: name, ...kind.settingsOf(first) }
     },
     effect: async (input: Input, { source, say }: Scope) => {
-      const present = await placed(source, nameIn(input), input.place)
+      const present = await located(source, nameIn(input), input.place)
       if (present.length === 0) throw new NotFoundError(texts.unknown, [nameIn(input)])
       const changes = present.flatMap(each => differences(each, input, say))
       return changes.length === 0 ? [say('Changes nothing.')] : changes
@@ -83,11 +90,11 @@ export function settingsActions<S extends object, P extends { cluster: string; b
   // The fields are parsed before any function is called.
   return [create as unknown as Action, change as unknown as Action]
 
-  function differences(placed: P, after: S, say: Say): string[] {
-    const before = kind.settingsOf(placed)
+  function differences(located: P, after: S, say: Say): string[] {
+    const before = kind.settingsOf(located)
     const changed = (Object.keys(kind.labels) as (keyof S)[])
       .filter(name => before[name] !== after[name])
-      .map(name => `${placed.broker}: ${say(kind.labels[name])} ${before[name]} → ${after[name]}`)
+      .map(name => `${located.broker}: ${say(kind.labels[name])} ${before[name]} → ${after[name]}`)
     return [...changed, ...(kind.warnings?.(before, after, say) ?? [])]
   }
 }

@@ -31,7 +31,7 @@ const SILENT_MS = 1_500
 const ALL_GROUPS_TIMEOUT_MS = 15_000
 
 /** A broker group, with the member that serves its requests. */
-export interface Place {
+export interface BrokerLocation {
   readonly cluster: string
   readonly broker: string
   /** `host:port` of the leader, or of another member if the leader does not respond. */
@@ -152,7 +152,7 @@ export class ClusterSource {
    * Returns the broker groups that have a responding member. A group that is down only removes its
    * own rows from the pages.
    */
-  async places(): Promise<Place[]> {
+  async locations(): Promise<BrokerLocation[]> {
     return (await this.#asked()).flatMap(({ data, address }) =>
       address === null ? [] : [{ cluster: data.cluster, broker: data.brokerName, address }]
     )
@@ -160,7 +160,7 @@ export class ClusterSource {
 
   /** Returns the addresses of `locations`. */
   async brokers(): Promise<string[]> {
-    return (await this.places()).map(({ address }) => address)
+    return (await this.locations()).map(({ address }) => address)
   }
 
   /**

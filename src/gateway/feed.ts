@@ -1,6 +1,6 @@
 import type { ReceivedMessage } from '../client/index.ts'
 import { type Clock, type Logger, LogOnce, pause, type Timer } from '../platform/index.ts'
-import { FIRST_PLACE, javaHash } from '../protocol/index.ts'
+import { FIRST_POSITION, javaHash } from '../protocol/index.ts'
 import type { Item, Origin } from './origin.ts'
 import { PartReads } from './partReads.ts'
 
@@ -412,7 +412,7 @@ export class Feed {
         message,
         priority: priorityOf?.(message) ?? 0,
         group,
-        ...placeOf(message),
+        ...positionOf(message),
         failures,
         stamp: 0
       }
@@ -427,9 +427,9 @@ export class Feed {
  * Returns where the message was first stored, because a message that a gateway released is stored
  * again.
  */
-function placeOf(message: ReceivedMessage): { storedMs: number; position: number } {
+function positionOf(message: ReceivedMessage): { storedMs: number; position: number } {
   const [storedMs = 0, position = 0] =
-    message.properties.get(FIRST_PLACE)?.split(' ').map(Number) ?? []
+    message.properties.get(FIRST_POSITION)?.split(' ').map(Number) ?? []
   return storedMs > 0 && position >= 0
     ? { storedMs, position }
     : { storedMs: message.storeTimestamp, position: message.commitLogOffset }

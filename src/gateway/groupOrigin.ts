@@ -95,7 +95,7 @@ export class GroupOrigin implements Origin, LeaseHolder {
       const subscribed = await this.#membership.subscribed
       const beginMs = subscribed === 'now' ? sinceMs : subscribed
       if (subscribed !== null)
-        await Promise.all(queues.map(queue => this.#pops.place(group, queue, beginMs)))
+        await Promise.all(queues.map(queue => this.#pops.setStartOffset(group, queue, beginMs)))
       for (const brokerName of brokerNames) {
         const popState = { targets: [{ topic, brokerName }], width: 1, checkMs: 0 }
         add({ read: wish => this.#read(popState, wish) })

@@ -220,14 +220,14 @@ export class Peers {
     const next = `${version}+`
     const said: Round = { round, atMs, positions, heir: backend.clientId }
     const value = `${next} ${JSON.stringify(said)}`
-    const place = { space, key: gateway }
-    if ((await home.change({ ...place, value, version })) !== null) return
+    const location = { space, key: gateway }
+    if ((await home.change({ ...location, value, version })) !== null) return
     backend.logger.warn('LMQ6104: A gateway is dead, taking over its sessions', { gateway })
     await this.#host.adopt(gateway)
     // A gateway that was only partitioned will retry its last requests, so keep their sequence
     // numbers.
     if (version.includes(STOPPED)) await this.#clearSequences(requesterOf(gateway))
-    await home.change({ ...place, version: next })
+    await home.change({ ...location, version: next })
     this.#others.delete(gateway)
   }
 

@@ -98,7 +98,7 @@ export class GatewayPops {
    * Sets a new group's start position in a queue (`beginOf`), because a pop would begin at the
    * start of a young queue. Rejects with a ClientError if there is no leader for ten seconds.
    */
-  place(group: string, queue: MessageQueue, sinceMs: number | null): Promise<void> {
+  setStartOffset(group: string, queue: MessageQueue, sinceMs: number | null): Promise<void> {
     return patiently(this.#backend, queue.topic, RETRY_WITHIN_MS, async () => {
       if ((await queryOffset(this.#backend, group, queue, false)) !== null) return
       const offset = await beginOf(this.#backend, queue, sinceMs, 0)

@@ -205,10 +205,10 @@ export class GatewayStorage {
 
   /** Removes a value, or only a certain version of it. Repeated calls cost nothing. */
   remove(space: string, key: string, version?: string): void {
-    const place = `${space}\0${key}`
-    if (this.#removing.has(place)) return
-    this.#removing.add(place)
-    void this.change({ space, key, version }).then(() => this.#removing.delete(place))
+    const fullKey = `${space}\0${key}`
+    if (this.#removing.has(fullKey)) return
+    this.#removing.add(fullKey)
+    void this.change({ space, key, version }).then(() => this.#removing.delete(fullKey))
   }
 
   /** Resolves to a value; undefined if there is none. */
@@ -378,8 +378,8 @@ export class GatewayStorage {
           : await this.#store(() => body, 0)
       this.#changing.unshift(...part.splice(part.length - left))
       for (const { at } of refused) part[at]?.reject(new RangeError('it is too large for the log'))
-      const byPlace = new Map(conflicts.map(({ at, value }) => [at, { value }]))
-      for (const [at, { resolve }] of part.entries()) resolve(byPlace.get(at) ?? null)
+      const byIndex = new Map(conflicts.map(({ at, value }) => [at, { value }]))
+      for (const [at, { resolve }] of part.entries()) resolve(byIndex.get(at) ?? null)
     }
     this.#isChanging = false
   }

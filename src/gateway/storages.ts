@@ -86,7 +86,7 @@ export class GatewayStorages {
    * there. Messages with the same `spread` stay in order. A missing topic is created on the home
    * group.
    */
-  placeFor(
+  locate(
     topic: string,
     spread: number
   ): { readonly storage: GatewayStorage; readonly spread: number } {

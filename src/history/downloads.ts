@@ -23,7 +23,7 @@ const SUMS_MAX = 1024
 export type Purpose = Parameters<BucketReader['read']>[2]
 
 /** A block, with the part and the segment that it belongs to. */
-export interface Place extends Range {
+export interface BlockLocation extends Range {
   readonly part: Range
   readonly segment: StoredSegment
 }
@@ -53,7 +53,11 @@ export class Downloads {
    * Downloads consecutive blocks of a part in one request, after `delayMs`. Each is held once in
    * `platform.blocks`. Tries twice: stores reject a request now and then.
    */
-  async get(places: readonly Place[], purpose: Purpose, delayMs: number): Promise<Buffer[]> {
+  async get(
+    locations: readonly BlockLocation[],
+    purpose: Purpose,
+    delayMs: number
+  ): Promise<Buffer[]> {
     if (delayMs > 0) {
       this.#delayed[purpose] += 1
       await pause(this.#platform.clock, delayMs)
@@ -62,7 +66,7 @@ export class Downloads {
     if (this.#running < DOWNLOADS_MAX) this.#running += 1
     else await new Promise<void>(resolve => this.#waiting[purpose].push(resolve))
     try {
-      return await this.#verified(places).catch(() => this.#verified(places))
+      return await this.#verified(locations).catch(() => this.#verified(locations))
     } finally {
       const last = this.#turn
       this.#turn = last === 'consume' ? 'lookUp' : 'consume'
@@ -76,23 +80,23 @@ export class Downloads {
    * After a failure, leaves the buffers to the garbage collector: a request may still write to
    * them.
    */
-  async #verified(places: readonly Place[]): Promise<Buffer[]> {
+  async #verified(locations: readonly BlockLocation[]): Promise<Buffer[]> {
     const { blocks, clock } = this.#platform
-    const { segment, part, first } = places[0]!
+    const { segment, part, first } = locations[0]!
     const name = partName(segment.folder, part, attemptAt(segment, part.first))
     // Odd sizes would stay in the pool unused.
-    const buffers = places.map(({ first, end }) =>
+    const buffers = locations.map(({ first, end }) =>
       end - first === BLOCK_BYTES ? blocks.take(BLOCK_BYTES) : Buffer.allocUnsafeSlow(end - first)
     )
     const [{ crcs }, bytes] = await Promise.all([
       this.sumsOf(segment, part),
       this.#bucket.readInto(name, first - part.first, buffers)
     ])
-    if (bytes !== places.at(-1)!.end - first)
+    if (bytes !== locations.at(-1)!.end - first)
       throw new Error(`${name} is damaged: it has another size`)
-    for (const [i, place] of places.entries()) {
+    for (const [i, location] of locations.entries()) {
       if (i > 0) await endOfTurn(clock)
-      const at = place.first - part.first
+      const at = location.first - part.first
       if (crc32(buffers[i]!) !== crcs[at / BLOCK_BYTES])
         throw new Error(`${name} is damaged in the MiB from byte ${at} on`)
     }

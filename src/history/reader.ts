@@ -13,7 +13,7 @@ import {
 } from '../raft/index.ts'
 import type { BucketReader, TieredView, StoredSegment } from '../store/parts.ts'
 import type { Bucket } from './bucket.ts'
-import { DOWNLOADS_MAX, Downloads, type Place, type Purpose } from './downloads.ts'
+import { DOWNLOADS_MAX, Downloads, type BlockLocation, type Purpose } from './downloads.ts'
 import { BLOCK_BYTES, PART_BYTES, type Range, sliceAt } from './layout.ts'
 import type { DownloadLimiter } from './pace.ts'
 
@@ -80,24 +80,25 @@ export class TieredReader implements BucketReader {
   }
 
   peek(position: number, length: number, hold = false): Buffer | null {
-    const places = this.#placesOf(position, length)
-    const blocks = places.map(place => this.#cached(place))
-    if (places.length === 0 || blocks.includes(null)) return null
-    return this.#lend(blocks as Buffer[], position - places[0]!.first, length, hold)
+    const locations = this.#locationsOf(position, length)
+    const blocks = locations.map(location => this.#cached(location))
+    if (locations.length === 0 || blocks.includes(null)) return null
+    return this.#lend(blocks as Buffer[], position - locations[0]!.first, length, hold)
   }
 
   async read(position: number, length: number, purpose: Purpose, hold = false): Promise<Buffer> {
-    const places = this.#placesOf(position, length)
-    if (places.length === 0) throw new Error(`tiered storage has no ${length} bytes at ${position}`)
+    const locations = this.#locationsOf(position, length)
+    if (locations.length === 0)
+      throw new Error(`tiered storage has no ${length} bytes at ${position}`)
     // One block may leave the cache while another is awaited.
-    const held = places.map(async place => {
-      const block = this.#cached(place) ?? (await this.#block(place, purpose))
+    const held = locations.map(async location => {
+      const block = this.#cached(location) ?? (await this.#block(location, purpose))
       this.#blocks.hold(block)
       return block
     })
-    this.#readAhead(places.at(-1)!)
+    this.#readAhead(locations.at(-1)!)
     const blocks = await this.#inTime(Promise.all(held))
-    const bytes = this.#lend(blocks, position - places[0]!.first, length, hold)
+    const bytes = this.#lend(blocks, position - locations[0]!.first, length, hold)
     for (const block of blocks) this.#blocks.release(block)
     return bytes
   }
@@ -126,10 +127,14 @@ export class TieredReader implements BucketReader {
       const next = position + rest.length
       if (next >= whole.end)
         throw new Error(`the entry at ${position} in tiered storage is truncated`)
-      const places = this.#placesOf(next, sliceAt(whole, next, RUN_BYTES).end - next)
-      if (places.length === 0) throw new Error(`tiered storage has no entry at ${position}`)
-      const blocks = await this.#download(places, 'consume')
-      rest = Buffer.concat([rest, blocks[0]!.subarray(next - places[0]!.first), ...blocks.slice(1)])
+      const locations = this.#locationsOf(next, sliceAt(whole, next, RUN_BYTES).end - next)
+      if (locations.length === 0) throw new Error(`tiered storage has no entry at ${position}`)
+      const blocks = await this.#download(locations, 'consume')
+      rest = Buffer.concat([
+        rest,
+        blocks[0]!.subarray(next - locations[0]!.first),
+        ...blocks.slice(1)
+      ])
       for (const block of blocks) this.#blocks.release(block)
       let entries: Entry[] = []
       let takenBytes = 0
@@ -158,7 +163,7 @@ export class TieredReader implements BucketReader {
   }
 
   /** Returns the block that contains the position; undefined if the bucket has none. */
-  #placeAt(position: number): Place | undefined {
+  #locationAt(position: number): BlockLocation | undefined {
     const segment = this.#tiered.segmentAt(position)
     if (segment === undefined) return undefined
     const whole = this.#rangeOf(segment)
@@ -167,14 +172,14 @@ export class TieredReader implements BucketReader {
   }
 
   /** Returns the blocks with these bytes; none unless one stored segment has them all. */
-  #placesOf(position: number, length: number): Place[] {
-    const first = this.#placeAt(position)
+  #locationsOf(position: number, length: number): BlockLocation[] {
+    const first = this.#locationAt(position)
     const end = position + length
     if (first === undefined || length > READ_BYTES_MAX || end > this.#tiered.endOf(first.segment))
       return []
-    const places = [first]
-    while (places.at(-1)!.end < end) places.push(this.#placeAt(places.at(-1)!.end)!)
-    return places
+    const locations = [first]
+    while (locations.at(-1)!.end < end) locations.push(this.#locationAt(locations.at(-1)!.end)!)
+    return locations
   }
 
   /** Returns `length` bytes of consecutive blocks, from `at` in the first one on. */
@@ -186,25 +191,25 @@ export class TieredReader implements BucketReader {
     return first.subarray(at, at + length)
   }
 
-  #cached(place: Place): Buffer | null {
-    const block = this.#cache.get(place.first)
+  #cached(location: BlockLocation): Buffer | null {
+    const block = this.#cache.get(location.first)
     if (block === undefined) return null
-    if (!block.wasUsed) this.#readAhead(place)
+    if (!block.wasUsed) this.#readAhead(location)
     block.wasUsed = true
     return block.bytes
   }
 
-  #readAhead({ first, end }: Place): void {
-    const before = this.#placeAt(first - 1)
+  #readAhead({ first, end }: BlockLocation): void {
+    const before = this.#locationAt(first - 1)
     if (before === undefined || this.#cache.get(before.first)?.wasUsed !== true) return
     const isCramped = this.#clock.monotonicMs() - this.#crampedMs < CRAMPED_MS
     // While producers are active, a large download and the pulls that it unblocks would be one long
     // burst.
     const runBytes = isCramped || this.#limiter.isSlow ? BLOCK_BYTES : RUN_BYTES
     for (let position = end; position < end + AHEAD_RUNS * runBytes; ) {
-      const place = this.#placeAt(position)
-      if (place === undefined) return
-      const run = sliceAt(place.part, position, runBytes)
+      const location = this.#locationAt(position)
+      if (location === undefined) return
+      const run = sliceAt(location.part, position, runBytes)
       this.#fetchEarly(position, run.end - position, 'consume')
       position = run.end
     }
@@ -213,35 +218,35 @@ export class TieredReader implements BucketReader {
   /** Starts one request for the missing part of this range, if there is download capacity. */
   #fetchEarly(position: number, length: number, purpose: Purpose): void {
     if (this.#requests >= DOWNLOADS_MAX / 2 || this.isFailing) return
-    const places = this.#placesOf(position, length)
-    const isMissing = ({ first }: Place): boolean =>
+    const locations = this.#locationsOf(position, length)
+    const isMissing = ({ first }: BlockLocation): boolean =>
       !this.#cache.has(first) && !this.#loading.has(first)
-    const from = places.findIndex(isMissing)
+    const from = locations.findIndex(isMissing)
     if (from === -1) return
-    const until = places.findIndex((place, i) => i > from && !isMissing(place))
-    this.#load(places.slice(from, until === -1 ? undefined : until), purpose, true)
+    const until = locations.findIndex((location, i) => i > from && !isMissing(location))
+    this.#load(locations.slice(from, until === -1 ? undefined : until), purpose, true)
   }
 
   /**
    * Resolves to a block that is not in the cache. It is valid until the end of the event loop tick.
    */
-  #block(place: Place, purpose: Purpose): Promise<Buffer> {
-    if (!this.#loading.has(place.first)) {
+  #block(location: BlockLocation, purpose: Purpose): Promise<Buffer> {
+    if (!this.#loading.has(location.first)) {
       if (this.#downloads.isCrowded(purpose)) throw new Error('too many reads wait for the bucket')
-      this.#load([place], purpose, false)
+      this.#load([location], purpose, false)
     }
-    return this.#loading.get(place.first)!
+    return this.#loading.get(location.first)!
   }
 
   /** Starts to download consecutive blocks of a part into the cache. */
-  #load(places: readonly Place[], purpose: Purpose, isEarly: boolean): void {
-    const bytes = places.at(-1)!.end - places[0]!.first
+  #load(locations: readonly BlockLocation[], purpose: Purpose, isEarly: boolean): void {
+    const bytes = locations.at(-1)!.end - locations[0]!.first
     const delayMs = purpose === 'consume' ? this.#limiter.delayMs(bytes, AHEAD_RUNS) : 0
     this.#requests += 1
-    const blocks = this.#download(places, purpose, delayMs).finally(() => {
+    const blocks = this.#download(locations, purpose, delayMs).finally(() => {
       this.#requests -= 1
     })
-    for (const [i, { first }] of places.entries()) {
+    for (const [i, { first }] of locations.entries()) {
       const loading = blocks
         .then(all => this.#keep(first, { bytes: all[i]!, isEarly, wasUsed: false }))
         .finally(() => this.#loading.delete(first))
@@ -265,8 +270,8 @@ export class TieredReader implements BucketReader {
     return added.bytes
   }
 
-  #download(places: readonly Place[], purpose: Purpose, delayMs = 0): Promise<Buffer[]> {
-    return this.#downloads.get(places, purpose, delayMs).catch((error: unknown) => {
+  #download(locations: readonly BlockLocation[], purpose: Purpose, delayMs = 0): Promise<Buffer[]> {
+    return this.#downloads.get(locations, purpose, delayMs).catch((error: unknown) => {
       throw this.#failed(error)
     })
   }

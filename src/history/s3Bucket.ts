@@ -27,8 +27,8 @@ export class S3Bucket implements Bucket {
 
   /** Throws if the location is not a bucket URL, or if the endpoint is malformed. */
   constructor(options: S3Options) {
-    const [, bucket, path = ''] = /^s3:\/\/([^/]+)(?:\/(.*?))?\/*$/.exec(options.place) ?? []
-    if (bucket === undefined) throw new Error(`${options.place}: use s3://bucket/path`)
+    const [, bucket, path = ''] = /^s3:\/\/([^/]+)(?:\/(.*?))?\/*$/.exec(options.location) ?? []
+    if (bucket === undefined) throw new Error(`${options.location}: use s3://bucket/path`)
     this.#options = options
     this.#path = path === '' ? '' : `${path}/`
     this.#connection = new S3Connection(options, bucket)

@@ -26,7 +26,7 @@ export interface S3Keys {
 export interface S3Options {
   readonly clock: Clock
   /** s3://bucket or s3://bucket/path. */
-  readonly place: string
+  readonly location: string
   /** Returns the AWS environment variables, the fallback for settings that are empty or absent. */
   readonly variables: (name: string) => string | undefined
   readonly endpoint?: string

@@ -22,7 +22,7 @@ const DAY_MS = 86_400_000
 const MIB = 1024 * 1024
 /** About a minute in total. */
 const S3_RETRIES = 10
-const PLACE = 'a directory, or s3://bucket/path'
+const LOCATION_HELP = 'a directory, or s3://bucket/path'
 
 /**
  * Returns the location of one group's backups under `-d`. If that is the `historyBucket` of
@@ -34,21 +34,26 @@ async function openTarget(
   config?: LiveConfig
 ): Promise<BackupTarget> {
   const root = args.need('d').replace(/\/+$/, '')
-  const place = `${root}/${group}`
-  if (place.startsWith('s3://')) {
+  const location = `${root}/${group}`
+  if (location.startsWith('s3://')) {
     const { bucketOptions, S3Bucket } = await import('../history/index.ts')
     const { clock } = platform
     const options =
       config && isTieredBucket(root, config) ? bucketOptions(config, clock) : { clock }
-    return new S3Bucket({ ...options, variables: name => io.env[name], place, retries: S3_RETRIES })
+    return new S3Bucket({
+      ...options,
+      variables: name => io.env[name],
+      location,
+      retries: S3_RETRIES
+    })
   }
-  if (/^\w+:\/\//.test(place)) throw new CommandError(`-d ${place}: use ${PLACE}`)
+  if (/^\w+:\/\//.test(location)) throw new CommandError(`-d ${location}: use ${LOCATION_HELP}`)
   const { folderTarget } = await loadStore()
-  return folderTarget(platform.disk, place)
+  return folderTarget(platform.disk, location)
 }
 
-function isTieredBucket(place: string, { settings }: LiveConfig): boolean {
-  return settings.tiered?.place.replace(/\/+$/, '') === place.replace(/\/+$/, '')
+function isTieredBucket(location: string, { settings }: LiveConfig): boolean {
+  return settings.tiered?.location.replace(/\/+$/, '') === location.replace(/\/+$/, '')
 }
 
 function sizeText(bytes: number): string {
@@ -62,7 +67,7 @@ const backup: Command = {
   options: [
     value('b', 'brokerAddr', 'member to copy from, host:port'),
     value('c', 'clusterName', 'copy every group of this cluster, from its leader'),
-    required('d', 'directory', `${PLACE}; each group gets a directory of its own there`),
+    required('d', 'directory', `${LOCATION_HELP}; each group gets a directory of its own there`),
     value('k', 'keepDays', 'then remove backups that are older (default: keep all)'),
     value(
       'l',
@@ -158,7 +163,7 @@ const restore: Command = {
   description:
     'Create a new broker from a backup. It is the first member of a new group: see docs/operating/backup.md.',
   options: [
-    required('d', 'directory', `the backup location, or historyBucket: ${PLACE}`),
+    required('d', 'directory', `the backup location, or historyBucket: ${LOCATION_HELP}`),
     required(
       'c',
       'configFile',

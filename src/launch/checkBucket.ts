@@ -26,12 +26,12 @@ export const checkBucket: Command = {
         context.platform.random
       )) {
         context.write(`${result.padEnd(8)} ${title}${details === '' ? '' : `: ${details}`}\n`)
-        if (result === 'FAILED') throw new CommandError(`${options.place} is not suitable`)
+        if (result === 'FAILED') throw new CommandError(`${options.location} is not suitable`)
       }
     } finally {
       bucket.close()
     }
-    context.write(`${options.place} is suitable.\n`)
+    context.write(`${options.location} is suitable.\n`)
   }
 }
 
@@ -40,7 +40,7 @@ async function optionsOf({
   platform
 }: CommandContext): Promise<Omit<S3Options, 'variables'> & { folder: string }> {
   const file = args.get('c')
-  if (file === null) return { clock: platform.clock, place: args.need('d'), folder: 'probes' }
+  if (file === null) return { clock: platform.clock, location: args.need('d'), folder: 'probes' }
   const { openBrokerConfig } = await import('./brokerConfig.ts')
   const { bucketOptions } = await import('../history/index.ts')
   const config = await openBrokerConfig(file, undefined, readEnvironment(), platform)

@@ -7,9 +7,9 @@ import {
   chownAdvice,
   type Logger,
   type Logging,
-  showSourcePlaces
+  mapStackTraces
 } from '../platform/index.ts'
-import { placeOf, settingOf } from './places.ts'
+import { pathOf, settingOf } from './places.ts'
 
 /** Exit status that a shell shows for SIGPIPE, 128 + 13. */
 const PIPE_CLOSED = 141
@@ -26,7 +26,7 @@ const EXPEDITED_STOP_MS = 10_000
  * `failureStatus`. If its output pipe is closed (`… | head`), it exits silently.
  */
 export async function main(run: () => Promise<void>, failureStatus = 1): Promise<void> {
-  showSourcePlaces()
+  mapStackTraces()
   for (const stream of [process.stdout, process.stderr]) stream.on('error', endWithoutReader)
   outliveTerminal()
   try {
@@ -162,8 +162,8 @@ export function sentence(error: unknown): string {
   return problem === null ? error.message : `${problem}.`
 }
 
-function otherwise(place: number | string | undefined): string {
-  const setting = settingOf(place)
+function otherwise(portOrPath: number | string | undefined): string {
+  const setting = settingOf(portOrPath)
   return setting === null ? '' : `: set another ${setting}`
 }
 
@@ -171,5 +171,5 @@ function otherwise(place: number | string | undefined): string {
 function ifDenied(path: string | undefined): string {
   const setting = settingOf(path)
   if (setting !== 'storePathRootDir') return otherwise(path)
-  return `: ${chownAdvice(placeOf(setting)!)}`
+  return `: ${chownAdvice(pathOf(setting)!)}`
 }

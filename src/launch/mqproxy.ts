@@ -34,8 +34,11 @@ await main(async () => {
       .allowExcessArguments()
   )
   const environment = readEnvironment()
-  const place = { configFile: options.proxyConfigPath, rocketmqHome: environment.rocketmqHome }
-  const mode = options.proxyMode ?? (await modeOfFile(place, createRealPlatform().disk))
+  const configLocation = {
+    configFile: options.proxyConfigPath,
+    rocketmqHome: environment.rocketmqHome
+  }
+  const mode = options.proxyMode ?? (await modeOfFile(configLocation, createRealPlatform().disk))
   if (mode === 'LOCAL') {
     process.argv.splice(2, process.argv.length, ...brokerArguments(options))
     await import('./mqbroker.ts')
@@ -48,7 +51,7 @@ await main(async () => {
   const { clock } = platform
   await serve({ clock, logging, logger, failureStatus: START_FAILED }, async () => {
     const start = {
-      ...place,
+      ...configLocation,
       nameServers: options.namesrvAddr ?? environment.namesrvAddress,
       mode
     }

@@ -9,21 +9,21 @@ const BIND_RETRY_MS = 3_000
 const settings = new Map<number | string, string>()
 
 /** Remembers the setting of a port, or of a path with everything below it. */
-export function chosenBy(setting: string, place: number | string): void {
-  settings.set(place, setting)
+export function chosenBy(setting: string, portOrPath: number | string): void {
+  settings.set(portOrPath, setting)
 }
 
 /** Returns the setting that chose a port or path; null if unknown. */
-export function settingOf(place: number | string | undefined): string | null {
-  if (typeof place !== 'string') return settings.get(place ?? -1) ?? null
+export function settingOf(portOrPath: number | string | undefined): string | null {
+  if (typeof portOrPath !== 'string') return settings.get(portOrPath ?? -1) ?? null
   for (const [known, setting] of settings)
-    if (typeof known === 'string' && `${place}/`.startsWith(`${known}/`)) return setting
+    if (typeof known === 'string' && `${portOrPath}/`.startsWith(`${known}/`)) return setting
   return null
 }
 
 /** Returns the directory that a setting chose. */
-export function placeOf(setting: string): string | null {
-  for (const [place, name] of settings) if (name === setting) return String(place)
+export function pathOf(setting: string): string | null {
+  for (const [portOrPath, name] of settings) if (name === setting) return String(portOrPath)
   return null
 }
 

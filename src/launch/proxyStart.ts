@@ -80,10 +80,10 @@ function tlsOf(settings: ProxySettings, home: string): TlsSettings {
 
 /** Returns the mode that the proxy's file names. */
 export async function modeOfFile(
-  place: Pick<ProxyStart, 'configFile' | 'rocketmqHome'>,
+  configLocation: Pick<ProxyStart, 'configFile' | 'rocketmqHome'>,
   disk: Disk
 ): Promise<ProxyStart['mode']> {
-  return (await readSettings(place, disk)).settings.proxyMode
+  return (await readSettings(configLocation, disk)).settings.proxyMode
 }
 
 async function readSettings(

@@ -62,8 +62,8 @@ function isWhole(packet: Packet): boolean {
 }
 
 /** A truncated property is null, -1 or, for a subscription, false. A repeated one is a list. */
-function areWhole(place: string, properties: object = {}): boolean {
-  const allowed = PROPERTIES[place] ?? ACK_PROPERTIES
+function areWhole(packetType: string, properties: object = {}): boolean {
+  const allowed = PROPERTIES[packetType] ?? ACK_PROPERTIES
   return Object.entries(properties).every(
     ([name, value]) =>
       (name === 'userProperties' || allowed.includes(name)) &&

@@ -86,8 +86,8 @@ export class MqttGateway {
     return this.#portAt(2)
   }
 
-  #portAt(place: number): number {
-    const listener = this.#listeners[place]
+  #portAt(index: number): number {
+    const listener = this.#listeners[index]
     if (listener === undefined) throw new Error('the gateway is not listening: call start() first')
     return listener.port
   }

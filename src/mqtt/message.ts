@@ -1,6 +1,6 @@
 import type { IPublishPacket, QoS, UserProperties } from 'mqtt-packet'
 import {
-  FIRST_PLACE,
+  FIRST_POSITION,
   MessageProperty,
   ORIGIN_MQTT_TOPIC,
   propertiesText
@@ -55,7 +55,7 @@ const OWN: ReadonlySet<string> = new Set([
   ...Object.values(Name),
   ...Object.values(MessageProperty),
   ORIGIN_MQTT_TOPIC,
-  FIRST_PLACE,
+  FIRST_POSITION,
   '__BORNHOST',
   'BORN_TIMESTAMP',
   'TRACE_CONTEXT'

@@ -1,7 +1,7 @@
 import { rocketTopicOf } from './names.ts'
 import type { Delivery, Outbox } from './outbox.ts'
 import { beginsWithWildcard, type ReadTopics } from './readTopics.ts'
-import type { StoredPlace } from './sessionRecord.ts'
+import type { StoredPosition } from './sessionRecord.ts'
 import type { Source } from './source.ts'
 import type { Subscription } from './subscription.ts'
 
@@ -26,7 +26,7 @@ export class Parked<Session extends Resumed<Session>> {
   /** Offsets by key of the queue. */
   readonly offsets = new Map<string, number>()
   /** Waiting messages, with their packet identifiers if they were sent. */
-  deliveries: { readonly place: StoredPlace; readonly id: number | null }[] = []
+  deliveries: { readonly position: StoredPosition; readonly id: number | null }[] = []
   readonly #readTopics: ReadTopics<Session>
   /** Filters from before the takeover. Later ones receive no old messages. */
   readonly #filters: Set<string>
@@ -62,9 +62,9 @@ export class Parked<Session extends Resumed<Session>> {
   }
 
   /** Keeps a message that may be in an absent queue, after the offsets. Returns whether it does. */
-  keepDelivery(place: StoredPlace, id: number | null): boolean {
-    const isKept = this.waitsFor(topicOfPlace(place))
-    if (isKept) this.deliveries.push({ place, id })
+  keepDelivery(position: StoredPosition, id: number | null): boolean {
+    const isKept = this.waitsFor(topicOfPosition(position))
+    if (isKept) this.deliveries.push({ position, id })
     return isKept
   }
 
@@ -93,8 +93,8 @@ export class Parked<Session extends Resumed<Session>> {
     )
     if (session.isOver || !this.#needs(topic)) return
     const byKey = new Map(sources.map(source => [source.key, source]))
-    this.deliveries = this.deliveries.filter(({ place, id }) => {
-      const delivery = deliveryAt(this.#readTopics, byKey, place, false)
+    this.deliveries = this.deliveries.filter(({ position, id }) => {
+      const delivery = deliveryAt(this.#readTopics, byKey, position, false)
       if (delivery !== null)
         session.outbox.backlog.push(id === null ? delivery : { ...delivery, id })
       return delivery === null
@@ -116,7 +116,7 @@ export class Parked<Session extends Resumed<Session>> {
     this.#topics.delete(topic)
     this.missing.delete(topic)
     for (const key of this.offsets.keys()) if (topicOfKey(key) === topic) this.offsets.delete(key)
-    this.deliveries = this.deliveries.filter(({ place }) => topicOfPlace(place) !== topic)
+    this.deliveries = this.deliveries.filter(({ position }) => topicOfPosition(position) !== topic)
   }
 
   #needs(topic: string): boolean {
@@ -130,7 +130,7 @@ export class Parked<Session extends Resumed<Session>> {
 export function deliveryAt<Session>(
   readTopics: ReadTopics<Session>,
   sources: ReadonlyMap<string, Source<Session>>,
-  [key, offset, qos]: StoredPlace,
+  [key, offset, qos]: StoredPosition,
   isReceived: boolean
 ): Delivery<Session> | null {
   const source = sources.get(key) ?? null
@@ -144,6 +144,6 @@ function topicOfKey(key: string): string {
   return key.slice(0, key.indexOf(' '))
 }
 
-function topicOfPlace([key, offset]: StoredPlace): string {
+function topicOfPosition([key, offset]: StoredPosition): string {
   return offset < 0 ? rocketTopicOf(key) : topicOfKey(key)
 }

@@ -72,11 +72,11 @@ export class Publisher {
   }
 
   /** Returns the broker group for a topic, and the number that chooses the queue there. */
-  placeOf({ rocketTopic, hash }: Destination): {
+  locate({ rocketTopic, hash }: Destination): {
     readonly storage: GatewayStorage
     readonly spread: number
   } {
-    return this.#host.storages.placeFor(rocketTopic, hash)
+    return this.#host.storages.locate(rocketTopic, hash)
   }
 
   /** Stores a message. `changes` are applied atomically with it. */
@@ -89,7 +89,7 @@ export class Publisher {
   ): void {
     const { topic, payload } = publication
     const { rocketTopic } = destination
-    const { storage, spread } = this.placeOf(destination)
+    const { storage, spread } = this.locate(destination)
     const message = {
       topic: rocketTopic,
       spread,

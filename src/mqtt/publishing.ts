@@ -85,7 +85,7 @@ export class Publishing {
     const { publisher } = this.#gateway
     const { session } = this.#connected
     const { qos, messageId: id = 0 } = packet
-    const { storage } = publisher.placeOf(to)
+    const { storage } = publisher.locate(to)
     if (storage.isFull) this.#gateway.storages.hold(this.#connection)
     if (qos === 0) {
       this.#send(packet, to, [], null)

@@ -1,6 +1,6 @@
 import type { Delivery } from './outbox.ts'
 import type { MqttSession } from './session.ts'
-import { type SessionRecord, type StoredPlace, storedWill } from './sessionRecord.ts'
+import { type SessionRecord, type StoredPosition, storedWill } from './sessionRecord.ts'
 import type { Source } from './source.ts'
 
 /** Returns a session as it is stored. `sources`: queues that its subscriptions need. */
@@ -27,17 +27,17 @@ export function recordOf(
   const outbox = isDurable && session.hasOutbox ? session.outbox : null
   // QoS 0 messages are for the current connection only.
   const backlog =
-    outbox?.backlog.filter(({ qos, id }) => qos > 0 && id === undefined).map(placeOf) ?? []
+    outbox?.backlog.filter(({ qos, id }) => qos > 0 && id === undefined).map(storedPositionOf) ?? []
   // Messages of shared subscriptions can go to any member.
   const inFlight = [...(outbox?.inFlight ?? [])]
     .filter(([, { settled }]) => settled === undefined)
-    .map(([id, delivery]) => [id, delivery.isReceived, placeOf(delivery)] as const)
+    .map(([id, delivery]) => [id, delivery.isReceived, storedPositionOf(delivery)] as const)
   for (const delivery of outbox?.backlog ?? [])
-    if (delivery.id !== undefined) inFlight.push([delivery.id, false, placeOf(delivery)])
+    if (delivery.id !== undefined) inFlight.push([delivery.id, false, storedPositionOf(delivery)])
   for (const [key, offset] of parked?.offsets ?? []) late[key] = offset
-  for (const { id, place } of parked?.deliveries ?? [])
-    if (id === null) backlog.push(place)
-    else inFlight.push([id, false, place])
+  for (const { id, position } of parked?.deliveries ?? [])
+    if (id === null) backlog.push(position)
+    else inFlight.push([id, false, position])
   // Spreading one object into another would cost more than all the rest.
   return {
     owner,
@@ -55,6 +55,6 @@ export function recordOf(
   }
 }
 
-function placeOf({ source, offset, message, qos }: Delivery<MqttSession>): StoredPlace {
+function storedPositionOf({ source, offset, message, qos }: Delivery<MqttSession>): StoredPosition {
   return source === null ? [message?.topic ?? '', -1, qos] : [source.key, offset, qos]
 }

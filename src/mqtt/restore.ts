@@ -76,15 +76,15 @@ export async function restore(
   const parked = new Parked(readTopics, own, sinceMs)
   for (const [key, offset] of Object.entries(record.late))
     if (!sources.has(key)) parked.keepOffset(key, offset)
-  for (const [id, isReceived, place] of record.inFlight) {
-    const delivery = deliveryAt(readTopics, sources, place, isReceived)
+  for (const [id, isReceived, position] of record.inFlight) {
+    const delivery = deliveryAt(readTopics, sources, position, isReceived)
     if (delivery !== null) session.outbox.inFlight.set(id, delivery)
-    else if (parked.keepDelivery(place, id)) session.outbox.reserve(id)
+    else if (parked.keepDelivery(position, id)) session.outbox.reserve(id)
   }
-  for (const place of record.backlog) {
-    const delivery = deliveryAt(readTopics, sources, place, false)
+  for (const position of record.backlog) {
+    const delivery = deliveryAt(readTopics, sources, position, false)
     if (delivery !== null) session.outbox.backlog.push(delivery)
-    else parked.keepDelivery(place, null)
+    else parked.keepDelivery(position, null)
   }
   session.parked = parked.isEmpty ? null : parked
   if (!parked.isEmpty) waiting.add(session)

@@ -4,7 +4,7 @@ import type { Subscription } from './subscription.ts'
 import type { Will } from './will.ts'
 
 /** A waiting message: key of its queue and offset, or topic of a retained message and -1. */
-export type StoredPlace = readonly [key: string, offset: number, qos: QoS]
+export type StoredPosition = readonly [key: string, offset: number, qos: QoS]
 
 /** A session in the log. */
 export interface SessionRecord {
@@ -31,8 +31,12 @@ export interface SessionRecord {
    * checkpoints provide it.
    */
   readonly sinceMs?: number | undefined
-  readonly backlog: readonly StoredPlace[]
-  readonly inFlight: readonly (readonly [id: number, isReceived: boolean, place: StoredPlace])[]
+  readonly backlog: readonly StoredPosition[]
+  readonly inFlight: readonly (readonly [
+    id: number,
+    isReceived: boolean,
+    position: StoredPosition
+  ])[]
 }
 
 interface StoredWill {

@@ -9,7 +9,7 @@ const maps = new Map<string, WeakRef<SourceMap>>()
  * Makes stack traces name files and lines of the sources. `--enable-source-maps` does that too, but
  * keeps all maps in memory from the start: 6 MB in a broker.
  */
-export function showSourcePlaces(): void {
+export function mapStackTraces(): void {
   Error.prepareStackTrace = (error, trace) =>
     [String(error), ...trace.map(site => `    at ${inSources(site)}`)].join('\n')
 }
@@ -20,10 +20,10 @@ function inSources(site: NodeJS.CallSite): string {
   const text = String(site)
   if (file === null || line === null || column === null || !file.startsWith('file:')) return text
   try {
-    const place = mapOf(file).findEntry(line - 1, column - 1)
-    if (!('originalSource' in place)) return text
-    const source = fileURLToPath(new URL(place.originalSource, file))
-    const original = `${source}:${place.originalLine + 1}:${place.originalColumn + 1}`
+    const entry = mapOf(file).findEntry(line - 1, column - 1)
+    if (!('originalSource' in entry)) return text
+    const source = fileURLToPath(new URL(entry.originalSource, file))
+    const original = `${source}:${entry.originalLine + 1}:${entry.originalColumn + 1}`
     return text.replace(`${file}:${line}:${column}`, original)
   } catch {
     // Dependencies have no map.

@@ -117,7 +117,7 @@ export { type JsonObject, type JsonValue, ObjectKeyed } from './json/value.ts'
 export { LanguageCode, languageCode, languageName } from './languageCodes.ts'
 export {
   isLogicalBrokerName,
-  isPlaced,
+  hasLogicalOffset,
   logicalBrokerName,
   logicalOffset,
   logicalQueuesOf,

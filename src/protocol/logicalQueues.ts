@@ -32,7 +32,7 @@ export function isLogicalBrokerName(brokerName: string): boolean {
 }
 
 /** Returns whether the segment's logical offset is known. It is unknown while a queue moves. */
-export function isPlaced({ logicOffset }: Segment): boolean {
+export function hasLogicalOffset({ logicOffset }: Segment): boolean {
   return logicOffset >= 0
 }
 
@@ -50,8 +50,8 @@ export function segmentOffset({ logicOffset, startOffset }: Segment, offset: num
  * Returns undefined if no segment has a logical offset.
  */
 export function segmentAt(segments: readonly Segment[], offset: number): Segment | undefined {
-  const placed = segments.filter(isPlaced)
-  return placed.findLast(({ logicOffset }) => logicOffset <= offset) ?? placed[0]
+  const positioned = segments.filter(hasLogicalOffset)
+  return positioned.findLast(({ logicOffset }) => logicOffset <= offset) ?? positioned[0]
 }
 
 /**

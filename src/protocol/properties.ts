@@ -163,23 +163,23 @@ export class PropertyFinder {
       while (nameEnd < end && bytes[nameEnd] !== NAME_END && bytes[nameEnd] !== PAIR_END) nameEnd++
       let pairEnd = nameEnd
       while (pairEnd < end && bytes[pairEnd] !== PAIR_END) pairEnd++
-      const place = nameEnd + 1 < pairEnd ? this.#placeOf(at, nameEnd - at) : -1
-      if (place >= 0) {
-        ranges[2 * place] = nameEnd + 1
-        ranges[2 * place + 1] = pairEnd
+      const slot = nameEnd + 1 < pairEnd ? this.#slotOf(at, nameEnd - at) : -1
+      if (slot >= 0) {
+        ranges[2 * slot] = nameEnd + 1
+        ranges[2 * slot + 1] = pairEnd
       }
       at = pairEnd + 1
     }
   }
 
-  #placeOf(at: number, length: number): number {
+  #slotOf(at: number, length: number): number {
     const bytes = this.#bytes
-    for (let place = 0; place < this.#encoded.length; place++) {
-      const name = this.#encoded[place]!
+    for (let slot = 0; slot < this.#encoded.length; slot++) {
+      const name = this.#encoded[slot]!
       if (name.length !== length) continue
       let matched = 0
       while (matched < length && bytes[at + matched] === name[matched]) matched++
-      if (matched === length) return place
+      if (matched === length) return slot
     }
     return -1
   }
@@ -189,10 +189,10 @@ export class PropertyFinder {
    * registered.
    */
   get(name: string): string | undefined {
-    const place = this.#names.indexOf(name)
-    if (place < 0) throw new RangeError(`the property ${name} is not registered`)
-    const start = this.#ranges[2 * place]!
-    const end = this.#ranges[2 * place + 1]!
+    const slot = this.#names.indexOf(name)
+    if (slot < 0) throw new RangeError(`the property ${name} is not registered`)
+    const start = this.#ranges[2 * slot]!
+    const end = this.#ranges[2 * slot + 1]!
     if (start === end) return undefined
     const first = this.#bytes[start]!
     return end === start + 1 && first < 0x80

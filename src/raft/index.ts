@@ -56,7 +56,7 @@ export type {
   SavedState,
   StateMachine,
   StopOptions,
-  TermPlace
+  TermPosition
 } from './types.ts'
 export { NO_COUNTERS, NotLeaderError, RaftStartError } from './types.ts'
 export { Capability } from './wire/index.ts'

@@ -117,7 +117,7 @@ export interface Replication {
 }
 
 /** Start of a term in the log. */
-export interface TermPlace {
+export interface TermPosition {
   readonly term: number
   readonly position: number
 }

@@ -10,7 +10,7 @@ import type {
   MembershipChange,
   RaftStatus,
   Replication,
-  TermPlace
+  TermPosition
 } from './status.ts'
 import type { FileRange } from './wire/index.ts'
 
@@ -254,7 +254,7 @@ export interface GroupAffairs {
   forceRecover(withoutIds: readonly string[]): ChangeResult
   replication(): Promise<Replication>
   /** Resolves to the start of each term; the first one starts where the log does. */
-  termPlaces(): Promise<readonly TermPlace[]>
+  termPositions(): Promise<readonly TermPosition[]>
 }
 
 export interface RaftNode extends GroupAffairs {

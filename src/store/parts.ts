@@ -51,7 +51,7 @@ export { decodeCommands, encodeCommand } from './state/commandCodec.ts'
 export {
   belongsToQueue,
   PAIR_END,
-  placeCopies,
+  stampCopies,
   propertyOf,
   readStoreTime,
   StoredMessageView

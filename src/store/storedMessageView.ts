@@ -48,7 +48,7 @@ export function belongsToQueue(sysFlag: number): boolean {
  * Fills in the fields that the leader knows when the entry gets its position. Returns the message's
  * size.
  */
-export function placeMessage(
+export function stampMessage(
   view: DataView,
   at: number,
   physicalOffset: number,
@@ -63,7 +63,7 @@ export function placeMessage(
  * Fills in the positions of `count` messages copied from another log, which keep their store times.
  * `position`: that of the first, at `at`. Returns the last store time.
  */
-export function placeCopies(
+export function stampCopies(
   bytes: Uint8Array,
   at: number,
   count: number,

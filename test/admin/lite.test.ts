@@ -14,7 +14,7 @@ import {
 import { RecordedServer } from './recordedServer.ts'
 
 const PARENT = 'cap_topic'
-const PLACE = { parentTopic: PARENT, group: 'G' }
+const POSITION = { parentTopic: PARENT, group: 'G' }
 const STORED_MS = Date.UTC(2026, 11, 22, 10, 34, 24, 148)
 const LAG = { liteTopic: 'a', lagCount: 2, earliestUnconsumedTimestamp: STORED_MS }
 
@@ -80,7 +80,7 @@ t.test('commands for lite topics print what those of RocketMQ 5.5.0 do', async t
     '[c@G]'
   ])
 
-  const client = LiteClientInfo.of({ ...PLACE, clientId: 'c', liteTopicCount: -1 })
+  const client = LiteClientInfo.of({ ...POSITION, clientId: 'c', liteTopicCount: -1 })
   respond(RequestCode.GET_LITE_CLIENT_INFO, LiteClientInfo.encode(client))
   t.match((await run('getLiteClientInfo', '-p', PARENT, '-g', 'G', '-c', 'c', '-s')).slice(0, 4), [
     `Lite Client Info: [${PARENT}] [G] [c]`,
@@ -90,7 +90,7 @@ t.test('commands for lite topics print what those of RocketMQ 5.5.0 do', async t
   ])
 
   const lags = { lagCountTopK: [LAG], lagTimestampTopK: [LAG] }
-  const group = LiteGroupInfo.of({ ...PLACE, ...lags, totalLagCount: 2 })
+  const group = LiteGroupInfo.of({ ...POSITION, ...lags, totalLagCount: 2 })
   respond(RequestCode.GET_LITE_GROUP_INFO, LiteGroupInfo.encode(group))
   const lines = await run('getLiteGroupInfo', '-p', PARENT, '-g', 'G')
   t.strictSame(lines.slice(0, 2), [`Lite Group Info: [G] [${PARENT}]`, 'Total Lag Count: 2'])

@@ -582,7 +582,7 @@ t.test('a shared subscription that is not durable ends with its consumers', asyn
   const capabilities = ['topic', 'shared', 'global']
   const durable = subscriptionGroup(subscriptionKey('workers', '', capabilities), 'Shifts', '')
   const group = `${durable}-shared`
-  const hasPlace = (): boolean =>
+  const hasPosition = (): boolean =>
     cluster.leader().store.tables.consumerOffset(group, 'Shifts', 0) >= 0
   const join = async (at: number): Promise<rhea.Receiver> => {
     const source = { address: 'Shifts', capabilities }
@@ -591,7 +591,7 @@ t.test('a shared subscription that is not durable ends with its consumers', asyn
     return receiver
   }
   const day = [await join(0), await join(1)]
-  t.ok(hasPlace())
+  t.ok(hasPosition())
   day[0]!.close()
   // The other gateway still has a consumer.
   await new Promise(resolve => setTimeout(resolve, 1_500))
@@ -599,7 +599,7 @@ t.test('a shared subscription that is not durable ends with its consumers', asyn
   await send(sender, { body: 'day' })
   t.equal((await coming).message?.body, 'day')
   day[1]!.close()
-  await until(() => !hasPlace())
+  await until(() => !hasPosition())
   await send(sender, { body: 'night' })
   const morning = await join(0)
   const first = next(morning, 'message')

@@ -1,5 +1,5 @@
 import { committedBeyondDelivery, orderedDelivery, registers, resolverOf } from './checkGroups.ts'
-import type { HistoryEvent, OffsetEvent, PlaceEvent, SendEvent } from './events.ts'
+import type { HistoryEvent, OffsetEvent, PositionEvent, SendEvent } from './events.ts'
 import { isLeap } from './history.ts'
 
 /** Checks a history of sends and deliveries (docs/internals/durability.md). */
@@ -49,8 +49,8 @@ export class Report {
 
 export function check(events: readonly HistoryEvent[], rules: Rules): Findings {
   const sends: SendEvent[] = []
-  const stored: PlaceEvent[] = []
-  const delivered: PlaceEvent[] = []
+  const stored: PositionEvent[] = []
+  const delivered: PositionEvent[] = []
   const offsets: OffsetEvent[] = []
   const terms = new Map<number, Set<string>>()
   const faultMs = new Map<number, [startMs: number, endMs: number]>()
@@ -65,15 +65,15 @@ export function check(events: readonly HistoryEvent[], rules: Rules): Findings {
       terms.set(event.term, (terms.get(event.term) ?? new Set()).add(event.client))
     } else offsets.push(event)
   }
-  const places = valuesByPlace(stored)
+  const positions = valuesByPosition(stored)
   const report = new Report()
   const punctual = stored.filter(event => !isLate(event))
-  const gone = notWhereAcknowledged(sends, valuesByPlace(punctual))
+  const gone = notWhereAcknowledged(sends, valuesByPosition(punctual))
   report.add('lost or changed', gone)
   report.add('invented', invented(sends, stored))
   report.add('hole', holes(stored))
   report.add('out of order', outOfOrder(stored, rules))
-  report.add('delivered something else', deliveredOtherwise(delivered, places))
+  report.add('delivered something else', deliveredOtherwise(delivered, positions))
   report.add('not delivered', notDelivered(punctual, delivered, rules))
   const resolve = resolverOf(stored)
   report.add('delivered out of order', orderedDelivery(delivered, rules.orderlyGroups, resolve))
@@ -94,42 +94,42 @@ export function check(events: readonly HistoryEvent[], rules: Rules): Findings {
   }
 }
 
-export function placeOf(event: { topic: string; queue?: number; offset?: number }): string {
+export function positionOf(event: { topic: string; queue?: number; offset?: number }): string {
   return `${event.topic}/${event.queue}@${event.offset}`
 }
 
-function isLate(event: PlaceEvent): boolean {
+function isLate(event: PositionEvent): boolean {
   return event.op === 'stored' && event.late === true
 }
 
-function valuesByPlace(stored: readonly PlaceEvent[]): Map<string, string> {
-  return new Map(stored.map(event => [placeOf(event), event.value]))
+function valuesByPosition(stored: readonly PositionEvent[]): Map<string, string> {
+  return new Map(stored.map(event => [positionOf(event), event.value]))
 }
 
 function notWhereAcknowledged(
   sends: readonly SendEvent[],
-  places: ReadonlyMap<string, string>
+  positions: ReadonlyMap<string, string>
 ): string[] {
   const found: string[] = []
   for (const send of sends) {
     if (send.kind !== 'ok') continue
-    const place = placeOf(send)
-    const value = places.get(place)
+    const position = positionOf(send)
+    const value = positions.get(position)
     if (value !== send.value) {
-      found.push(`${send.value} was acknowledged at ${place}, where ${value ?? 'nothing'} lies`)
+      found.push(`${send.value} was acknowledged at ${position}, where ${value ?? 'nothing'} lies`)
     }
   }
   return found
 }
 
-function invented(sends: readonly SendEvent[], stored: readonly PlaceEvent[]): string[] {
+function invented(sends: readonly SendEvent[], stored: readonly PositionEvent[]): string[] {
   const asked = new Set(sends.map(send => `${send.topic} ${send.value}`))
   return stored
     .filter(event => !asked.has(`${event.topic} ${event.value}`))
-    .map(event => `${event.value} at ${placeOf(event)} was never sent`)
+    .map(event => `${event.value} at ${positionOf(event)} was never sent`)
 }
 
-function holes(stored: readonly PlaceEvent[]): string[] {
+function holes(stored: readonly PositionEvent[]): string[] {
   const found: string[] = []
   for (const [queue, events] of byQueue(stored)) {
     let next = 0
@@ -146,7 +146,7 @@ function holes(stored: readonly PlaceEvent[]): string[] {
  * For a synchronous sender, the first copies of its messages have increasing offsets; a retry may
  * add a duplicate later.
  */
-function outOfOrder(stored: readonly PlaceEvent[], rules: Rules): string[] {
+function outOfOrder(stored: readonly PositionEvent[], rules: Rules): string[] {
   const found: string[] = []
   for (const [queue, events] of byQueue(stored)) {
     const highest = new Map<string, number>()
@@ -166,31 +166,31 @@ function outOfOrder(stored: readonly PlaceEvent[], rules: Rules): string[] {
 }
 
 function deliveredOtherwise(
-  delivered: readonly PlaceEvent[],
-  places: ReadonlyMap<string, string>
+  delivered: readonly PositionEvent[],
+  positions: ReadonlyMap<string, string>
 ): string[] {
   const found: string[] = []
   for (const event of delivered) {
-    const value = places.get(placeOf(event))
+    const value = positions.get(positionOf(event))
     if (value === event.value) continue
     found.push(
-      `${event.client} got ${event.value} at ${placeOf(event)}, where ${value ?? 'nothing'} lies`
+      `${event.client} got ${event.value} at ${positionOf(event)}, where ${value ?? 'nothing'} lies`
     )
   }
   return found
 }
 
 function notDelivered(
-  stored: readonly PlaceEvent[],
-  delivered: readonly PlaceEvent[],
+  stored: readonly PositionEvent[],
+  delivered: readonly PositionEvent[],
   rules: Rules
 ): string[] {
-  const got = new Set(delivered.map(event => `${event.client} ${placeOf(event)}`))
+  const got = new Set(delivered.map(event => `${event.client} ${positionOf(event)}`))
   const found: string[] = []
   for (const [group, topics] of rules.groups) {
     for (const event of stored) {
-      if (!topics.includes(event.topic) || got.has(`${group} ${placeOf(event)}`)) continue
-      found.push(`${event.value} at ${placeOf(event)} to ${group}`)
+      if (!topics.includes(event.topic) || got.has(`${group} ${positionOf(event)}`)) continue
+      found.push(`${event.value} at ${positionOf(event)} to ${group}`)
     }
   }
   return found
@@ -205,7 +205,7 @@ function twoLeaders(terms: ReadonlyMap<number, ReadonlySet<string>>): string[] {
 /** A second copy has a reason when the send failed once, took long enough for the client to try again within it, or met a fault. */
 function repeated(
   sends: readonly SendEvent[],
-  stored: readonly PlaceEvent[],
+  stored: readonly PositionEvent[],
   faultsMs: readonly (readonly [startMs: number, endMs: number])[]
 ): { duplicates: number; unexplained: string[] } {
   const copies = new Map<string, number>()
@@ -235,8 +235,8 @@ function repeated(
   return { duplicates, unexplained }
 }
 
-function byQueue(stored: readonly PlaceEvent[]): Map<string, PlaceEvent[]> {
-  const queues = new Map<string, PlaceEvent[]>()
+function byQueue(stored: readonly PositionEvent[]): Map<string, PositionEvent[]> {
+  const queues = new Map<string, PositionEvent[]>()
   for (const event of stored) {
     const name = `${event.topic}/${event.queue}`
     const events = queues.get(name)

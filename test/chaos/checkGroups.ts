@@ -1,12 +1,12 @@
 import { type Gap, QueueGaps } from '../../src/protocol/index.ts'
-import type { HistoryEvent, OffsetEvent, PlaceEvent } from './events.ts'
+import type { HistoryEvent, OffsetEvent, PositionEvent } from './events.ts'
 import { isLeap } from './history.ts'
 
 /** Returns the offset of the first message at or after `offset`: a queue leaps at a fork (R-F2). */
 export type Resolve = (topic: string, queue: number, offset: number) => number
 
 /** Finds the gaps among the stored messages, which are in the order of their queues. */
-export function resolverOf(stored: readonly PlaceEvent[]): Resolve {
+export function resolverOf(stored: readonly PositionEvent[]): Resolve {
   const queues = new Map<string, { end: number; gaps: Gap[] }>()
   for (const { topic, queue, offset } of stored) {
     const known = queues.get(`${topic}/${queue}`) ?? { end: 0, gaps: [] }
@@ -20,7 +20,7 @@ export function resolverOf(stored: readonly PlaceEvent[]): Resolve {
 
 /** Checks that an orderly group skips no message of a queue. Repetitions are allowed. */
 export function orderedDelivery(
-  delivered: readonly PlaceEvent[],
+  delivered: readonly PositionEvent[],
   orderlyGroups: ReadonlySet<string>,
   resolve: Resolve
 ): string[] {

@@ -8,8 +8,8 @@ import {
 import { RequestCode } from '../../src/protocol/index.ts'
 import { QueueReader } from '../helpers/readers.ts'
 import type { Recorder } from './bus.ts'
-import { placeOf } from './check.ts'
-import { type PlaceEvent, sharedNowMs } from './events.ts'
+import { positionOf } from './check.ts'
+import { type PositionEvent, sharedNowMs } from './events.ts'
 import { valueIn } from './producers.ts'
 import { CLUSTER } from './systems.ts'
 import {
@@ -79,9 +79,9 @@ export class Consumers {
       for (const queue of await this.#reader.queues(topic)) this.#read.set(queue, 0)
     }
     for (const queue of this.#read.keys()) {
-      for (const place of await this.#readOn(queue)) {
+      for (const position of await this.#readOn(queue)) {
         for (const [group, subscribed] of RULES.groups) {
-          if (subscribed.includes(queue.topic)) wanted.push(`${group} ${place}`)
+          if (subscribed.includes(queue.topic)) wanted.push(`${group} ${position}`)
         }
       }
     }
@@ -103,23 +103,23 @@ export class Consumers {
   }
 
   /** A delivery that another process got. */
-  saw(event: PlaceEvent): void {
-    this.#got.add(`${event.client} ${placeOf(event)}`)
+  saw(event: PositionEvent): void {
+    this.#got.add(`${event.client} ${positionOf(event)}`)
     this.delivered += 1
   }
 
   #take(group: string, messages: readonly ReceivedMessage[]): void {
     const head = { at: sharedNowMs(), client: group, op: 'deliver', kind: 'ok' } as const
     for (const { topic, queue, queueOffset, body } of messages) {
-      const place = { topic, queue: queue.queueId, offset: queueOffset }
-      this.#recorder.add({ ...head, ...place, value: valueIn(body) })
-      this.#got.add(`${group} ${placeOf(place)}`)
+      const position = { topic, queue: queue.queueId, offset: queueOffset }
+      this.#recorder.add({ ...head, ...position, value: valueIn(body) })
+      this.#got.add(`${group} ${positionOf(position)}`)
       this.delivered += 1
     }
   }
 
   async #readOn(queue: MessageQueue, more: { late?: true } = {}): Promise<string[]> {
-    const places: string[] = []
+    const positions: string[] = []
     const { topic } = queue
     const head = { client: 'reader', op: 'stored', kind: 'ok', topic, ...more } as const
     const end = await this.#reader.maxOffset(queue)
@@ -131,7 +131,7 @@ export class Consumers {
       for (const { queueOffset, body } of page.messages) {
         const event = { ...head, queue: queue.queueId, offset: queueOffset, value: valueIn(body) }
         this.#recorder.add({ at: sharedNowMs(), ...event })
-        places.push(placeOf(event))
+        positions.push(positionOf(event))
       }
       if (page.nextOffset <= offset) {
         throw new Error(`${queue.topic}/${queue.queueId} cannot be read beyond ${offset} of ${end}`)
@@ -139,7 +139,7 @@ export class Consumers {
       offset = page.nextOffset
     }
     this.#read.set(queue, offset)
-    return places
+    return positions
   }
 
   /** Repeats a read: damaged data is fetched or rebuilt meanwhile. */

@@ -5,7 +5,7 @@ import process from 'node:process'
  * One line of a history (NDJSON). `at` is ms of the machine's monotonic clock, the same for all processes of a run.
  * A send or a commit is an `invoke` line and one with its outcome; `unknown` may have happened or not.
  */
-export type HistoryEvent = SendEvent | PlaceEvent | OffsetEvent | FaultEvent | LeaderEvent
+export type HistoryEvent = SendEvent | PositionEvent | OffsetEvent | FaultEvent | LeaderEvent
 
 interface Head {
   at: number
@@ -50,7 +50,7 @@ export interface StoredEvent extends Placed {
   late?: boolean
 }
 
-export type PlaceEvent = DeliverEvent | StoredEvent
+export type PositionEvent = DeliverEvent | StoredEvent
 
 /**
  * A group's committed offset: `commit` writes it, `read` queries it; `sample` is what a broker

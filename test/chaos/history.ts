@@ -55,14 +55,14 @@ export function check(history: History): Findings {
       violations.push(`${kind}: and ${found.length - EXAMPLES_MAX} more`)
     }
   }
-  const places = new Map<string, string>()
+  const positions = new Map<string, string>()
   for (const { queueId, queueOffset, body } of history.stored) {
-    places.set(`${queueId}@${queueOffset}`, body)
+    positions.set(`${queueId}@${queueOffset}`, body)
   }
-  report('lost or changed', notWhereAcknowledged(history.acknowledged, places))
+  report('lost or changed', notWhereAcknowledged(history.acknowledged, positions))
   report('hole', holes(history.stored))
   report('out of order', outOfOrder(history.stored))
-  report('delivered something else', deliveredOtherwise(history.delivered, places))
+  report('delivered something else', deliveredOtherwise(history.delivered, positions))
   report('not delivered', notDelivered(history))
   report('committed offset fell', fallen(history.committed))
   return {
@@ -76,11 +76,11 @@ export function check(history: History): Findings {
 
 function notWhereAcknowledged(
   acknowledged: readonly Acknowledged[],
-  places: ReadonlyMap<string, string>
+  positions: ReadonlyMap<string, string>
 ): string[] {
   const found: string[] = []
   for (const { lane, sequence, queueId, queueOffset } of acknowledged) {
-    const body = places.get(`${queueId}@${queueOffset}`)
+    const body = positions.get(`${queueId}@${queueOffset}`)
     if (body !== `${lane}:${sequence}`) {
       found.push(
         `${lane}:${sequence} was acknowledged at ${queueId}@${queueOffset}, where ${body ?? 'nothing'} lies`
@@ -129,11 +129,11 @@ function outOfOrder(stored: readonly Seen[]): string[] {
 
 function deliveredOtherwise(
   delivered: readonly Seen[],
-  places: ReadonlyMap<string, string>
+  positions: ReadonlyMap<string, string>
 ): string[] {
   const found: string[] = []
   for (const { queueId, queueOffset, body } of delivered) {
-    const stored = places.get(`${queueId}@${queueOffset}`)
+    const stored = positions.get(`${queueId}@${queueOffset}`)
     if (stored !== body)
       found.push(`${body} at ${queueId}@${queueOffset}, where ${stored ?? 'nothing'} lies`)
   }

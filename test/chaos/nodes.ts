@@ -21,7 +21,7 @@ import {
   injectSocket,
   NAME_SERVERS,
   nameServerList,
-  type Place,
+  type Position,
   portOf,
   RAFT_PORT,
   type System
@@ -59,7 +59,7 @@ export class Nodes {
   readonly #system: System
   readonly #root: string
   readonly #nodes = new Map<string, Node>()
-  #places = new Map<string, Place>()
+  #positions = new Map<string, Position>()
   #mounted: string[] = []
   #tellLeader: (node: string, term: number) => void = () => {}
 
@@ -91,7 +91,7 @@ export class Nodes {
   }): Promise<{ nameServers: string; brokers: Record<string, string> }> {
     const names = [...NAME_SERVERS, ...BROKERS]
     if (this.#nodes.size === 0) await this.#makeNodes(names)
-    this.#places = new Map()
+    this.#positions = new Map()
     for (const node of this.#nodes.values()) {
       node.output?.end()
       node.output = null
@@ -104,7 +104,12 @@ export class Nodes {
       const directory = join(this.#root, `episode-${episode}`, name)
       const store = join(directory, 'store')
       await mkdir(store, { recursive: true })
-      this.#places.set(name, { directory, store, address: this.links.address(name), certificates })
+      this.#positions.set(name, {
+        directory,
+        store,
+        address: this.links.address(name),
+        certificates
+      })
       if (!smallDisks || !BROKERS.some(broker => broker === name)) continue
       await exec('mount', ['-t', 'tmpfs', '-o', `size=${SMALL_DISK}`, 'tmpfs', store])
       this.#mounted.push(store)
@@ -112,7 +117,7 @@ export class Nodes {
     await Promise.all(NAME_SERVERS.map(name => this.start(name)))
     await Promise.all(BROKERS.map(name => this.start(name)))
     const brokers = BROKERS.map(name => [`${this.links.address(name)}:${portOf(name)}`, name])
-    return { nameServers: nameServerList(this.#places), brokers: Object.fromEntries(brokers) }
+    return { nameServers: nameServerList(this.#positions), brokers: Object.fromEntries(brokers) }
   }
 
   /** Ends all nodes and takes their disks away. Only their output in `logs` and `out` stays. */
@@ -121,16 +126,17 @@ export class Nodes {
     await Promise.all([...this.#nodes.keys()].map(name => this.end(name, 'SIGKILL')))
     for (const store of this.#mounted) await exec('umount', [store])
     this.#mounted = []
-    for (const { store } of this.#places.values()) await rm(store, { recursive: true, force: true })
+    for (const { store } of this.#positions.values())
+      await rm(store, { recursive: true, force: true })
   }
 
   /** Resolves when it accepts connections or has exited; see `ended`. */
   async start(name: string): Promise<void> {
     const node = this.#node(name)
     if (node.child !== null) return
-    const { program, args, env } = await this.#system.prepare(name, this.#places)
-    const place = this.#place(name)
-    node.output ??= createWriteStream(join(place.directory, 'out'), { flags: 'a' })
+    const { program, args, env } = await this.#system.prepare(name, this.#positions)
+    const position = this.#position(name)
+    node.output ??= createWriteStream(join(position.directory, 'out'), { flags: 'a' })
     const child = spawn('ip', ['netns', 'exec', name, program, ...args], {
       stdio: ['ignore', 'pipe', 'pipe'],
       // A group of its own: one with a stopped member gets SIGHUP when the shell that began it goes.
@@ -146,7 +152,7 @@ export class Nodes {
       node.child = null
     })
     const deadlineMs = this.nowMs() + this.#system.startTimeoutMs
-    while (node.child !== null && !(await responses(place.address, portOf(name)))) {
+    while (node.child !== null && !(await responses(position.address, portOf(name)))) {
       if (this.nowMs() > deadlineMs) throw new Error(`${name} does not open its port`)
       await pause(POLL_MS)
     }
@@ -192,11 +198,11 @@ export class Nodes {
   async harm(name: string, harm: Harm, seed: number): Promise<string> {
     const done = await harmStore(
       harm,
-      this.#place(name).store,
+      this.#position(name).store,
       this.#system.logFolders(name),
       new Seeded(seed)
     )
-    return done.replace(`${this.#place(name).store}/`, '')
+    return done.replace(`${this.#position(name).store}/`, '')
   }
 
   /** Throws noise at the broker's port for members, and resolves to the number of connections. */
@@ -211,7 +217,7 @@ export class Nodes {
     const attackers = Array.from({ length: STRANGERS }, (_, n) => {
       const dice = new Dice(seed + n)
       const maker = new FrameMaker(dice, [GROUP])
-      return new NoiseAttacker([RAFT_PORT], dice, maker, findings, this.#place(name).address)
+      return new NoiseAttacker([RAFT_PORT], dice, maker, findings, this.#position(name).address)
     })
     const working = attackers.map(attacker => attacker.run())
     await pause(holdMs)
@@ -227,13 +233,13 @@ export class Nodes {
 
   /** Copies the disk of a node that is down, and keeps the copy beside it. */
   async backup(name: string): Promise<void> {
-    const { directory, store } = this.#place(name)
+    const { directory, store } = this.#position(name)
     await rm(join(directory, BACKUP), { recursive: true, force: true })
     await cp(store, join(directory, BACKUP), { recursive: true, preserveTimestamps: true })
   }
 
   async putBack(name: string): Promise<void> {
-    const { directory, store } = this.#place(name)
+    const { directory, store } = this.#position(name)
     // The disk itself may be mounted there.
     for (const file of await readdir(store)) await rm(join(store, file), { recursive: true })
     await cp(join(directory, BACKUP), store, { recursive: true, preserveTimestamps: true })
@@ -242,7 +248,7 @@ export class Nodes {
 
   /** Fills a small disk. */
   async fill(name: string): Promise<void> {
-    const { store } = this.#place(name)
+    const { store } = this.#position(name)
     const { bavail, bsize } = await statfs(store)
     const handle = await open(join(store, FILLER), 'w')
     const block = Buffer.alloc(bsize, 1)
@@ -255,12 +261,12 @@ export class Nodes {
   }
 
   async free(name: string): Promise<void> {
-    await rm(join(this.#place(name).store, FILLER), { force: true })
+    await rm(join(this.#position(name).store, FILLER), { force: true })
   }
 
   /** Resolves when the broker has taken the order. */
   inject(name: string, order: InjectOrder): Promise<void> {
-    const path = injectSocket(this.#place(name))
+    const path = injectSocket(this.#position(name))
     return new Promise((resolve, reject) => {
       const socket = connect(path, () => socket.end(JSON.stringify(order)))
       socket.resume()
@@ -300,10 +306,10 @@ export class Nodes {
     return node
   }
 
-  #place(name: string): Place {
-    const place = this.#places.get(name)
-    if (place === undefined) throw new Error(`there is no node ${name}`)
-    return place
+  #position(name: string): Position {
+    const position = this.#positions.get(name)
+    if (position === undefined) throw new Error(`there is no node ${name}`)
+    return position
   }
 }
 

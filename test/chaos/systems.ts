@@ -26,7 +26,7 @@ const HISTORY = {
   historyPointMinutes: 1
 }
 
-export interface Place {
+export interface Position {
   /** Everything of the node lies below it. */
   directory: string
   /** Its data; what is harmed. */
@@ -50,20 +50,20 @@ export interface System {
   /** Folders below a store that hold the replicated log. */
   logFolders(node: string): readonly string[]
   /** Writes the node's configuration and returns its start command. */
-  prepare(node: string, places: ReadonlyMap<string, Place>): Promise<Command>
+  prepare(node: string, positions: ReadonlyMap<string, Position>): Promise<Command>
 }
 
 /** Where a broker of ours takes the orders of `inject.ts`. */
-export function injectSocket(place: Place): string {
-  return join(place.directory, 'inject.sock')
+export function injectSocket(position: Position): string {
+  return join(position.directory, 'inject.sock')
 }
 
 export function portOf(node: string): number {
   return node.startsWith('ns') ? NAME_SERVER_PORT : BROKER_PORT
 }
 
-export function nameServerList(places: ReadonlyMap<string, Place>): string {
-  return NAME_SERVERS.map(name => `${places.get(name)?.address}:${NAME_SERVER_PORT}`).join(';')
+export function nameServerList(positions: ReadonlyMap<string, Position>): string {
+  return NAME_SERVERS.map(name => `${positions.get(name)?.address}:${NAME_SERVER_PORT}`).join(';')
 }
 
 export async function openSystem(
@@ -77,23 +77,23 @@ export async function openSystem(
   return new RocketMq(classPath.text, flush)
 }
 
-function nameServerConfig(place: Place): string {
-  return `listenPort=${NAME_SERVER_PORT}\nkvConfigPath=${place.directory}/kvConfig.json\n`
+function nameServerConfig(position: Position): string {
+  return `listenPort=${NAME_SERVER_PORT}\nkvConfigPath=${position.directory}/kvConfig.json\n`
 }
 
 function brokerConfig(
   node: string,
-  places: ReadonlyMap<string, Place>,
+  positions: ReadonlyMap<string, Position>,
   more: Readonly<Record<string, string | number>>
 ): string {
-  const { store, address } = places.get(node)!
-  const peers = BROKERS.map(id => `${id}-${places.get(id)?.address}:${RAFT_PORT}`)
+  const { store, address } = positions.get(node)!
+  const peers = BROKERS.map(id => `${id}-${positions.get(id)?.address}:${RAFT_PORT}`)
   const entries = {
     brokerClusterName: CLUSTER,
     brokerName: GROUP,
     brokerIP1: address,
     listenPort: BROKER_PORT,
-    namesrvAddr: nameServerList(places),
+    namesrvAddr: nameServerList(positions),
     storePathRootDir: store,
     storePathCommitLog: join(store, 'commitlog'),
     enableDLegerCommitLog: 'true',
@@ -147,17 +147,17 @@ class LedgerMq implements System {
     return ['raft/data']
   }
 
-  async prepare(node: string, places: ReadonlyMap<string, Place>): Promise<Command> {
-    const place = places.get(node)!
+  async prepare(node: string, positions: ReadonlyMap<string, Position>): Promise<Command> {
+    const position = positions.get(node)!
     const root = process.cwd()
-    const logs = join(place.directory, 'logs')
+    const logs = join(position.directory, 'logs')
     await mkdir(logs, { recursive: true })
-    const file = join(place.directory, 'conf')
+    const file = join(position.directory, 'conf')
     const inject = pathToFileURL(join(root, 'build/test/chaos/inject.js')).href
     const tls = IS_SECURE ? { JAVA_OPT_EXT: '-Dtls.server.mode=enforcing' } : {}
     const env = { ROCKETMQ_HOME: root, LEDGERMQ_LOG_DIR: logs, ...tls }
     if (node.startsWith('ns')) {
-      await writeFile(file, nameServerConfig(place) + linesOf(IS_SECURE ? ACCOUNTS : {}))
+      await writeFile(file, nameServerConfig(position) + linesOf(IS_SECURE ? ACCOUNTS : {}))
       return { program: join(root, 'bin/mqnamesrv'), args: ['-c', file], env }
     }
     const more = {
@@ -167,16 +167,16 @@ class LedgerMq implements System {
       cleanFileForciblyEnable: 'false',
       ...(IS_SECURE ? CHECKS : {}),
       ...(HAS_BUCKET ? HISTORY : {}),
-      ...(place.certificates === null ? {} : tlsOf(node, place.certificates))
+      ...(position.certificates === null ? {} : tlsOf(node, position.certificates))
     }
-    await writeFile(file, brokerConfig(node, places, more))
+    await writeFile(file, brokerConfig(node, positions, more))
     return {
       program: join(root, 'bin/mqbroker'),
       args: ['-c', file],
       env: {
         ...env,
         LEDGERMQ_NODE_OPTIONS: `--import=${inject}`,
-        LEDGERMQ_CHAOS_SOCKET: injectSocket(place)
+        LEDGERMQ_CHAOS_SOCKET: injectSocket(position)
       }
     }
   }
@@ -198,23 +198,26 @@ class RocketMq implements System {
     return [`dledger-${node}/data`]
   }
 
-  async prepare(node: string, places: ReadonlyMap<string, Place>): Promise<Command> {
-    const place = places.get(node)!
-    await mkdir(place.directory, { recursive: true })
-    await writeLogging(place.directory)
-    const file = join(place.directory, 'conf.properties')
+  async prepare(node: string, positions: ReadonlyMap<string, Position>): Promise<Command> {
+    const position = positions.get(node)!
+    await mkdir(position.directory, { recursive: true })
+    await writeLogging(position.directory)
+    const file = join(position.directory, 'conf.properties')
     const isNameServer = node.startsWith('ns')
     const more = { sendMessageThreadPoolNums: 16, flushDiskType: this.#flush }
-    await writeFile(file, isNameServer ? nameServerConfig(place) : brokerConfig(node, places, more))
+    await writeFile(
+      file,
+      isNameServer ? nameServerConfig(position) : brokerConfig(node, positions, more)
+    )
     const heap = isNameServer ? '256m' : '1g'
     const main = isNameServer ? 'namesrv.NamesrvStartup' : 'broker.BrokerStartup'
     return {
       program: 'java',
       args: [
-        ...[`-Xms${heap}`, `-Xmx${heap}`, ...JAVA_17_FLAGS, `-Duser.home=${place.directory}`],
+        ...[`-Xms${heap}`, `-Xmx${heap}`, ...JAVA_17_FLAGS, `-Duser.home=${position.directory}`],
         ...['-cp', this.#classPath, `org.apache.rocketmq.${main}`, '-c', file]
       ],
-      env: { ROCKETMQ_HOME: place.directory }
+      env: { ROCKETMQ_HOME: position.directory }
     }
   }
 }

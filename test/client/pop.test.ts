@@ -80,8 +80,8 @@ t.test('the requests of POP', async t => {
       await producer.send({ topic: 'Twice', body: 'new' }, queue(0))
       const messages = await receive(consumer, 2)
       t.strictSame(texts(messages), ['old', 'new'])
-      const places = messages.map(({ queueOffset, queue }) => [queue.queueId, queueOffset])
-      t.strictSame(places, [
+      const positions = messages.map(({ queueOffset, queue }) => [queue.queueId, queueOffset])
+      t.strictSame(positions, [
         [0, 0],
         [0, 0]
       ])

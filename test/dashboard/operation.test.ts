@@ -129,11 +129,11 @@ t.test('a cluster is set up with the file of another one', inBrowser, async t =>
   const [from, to] = await Promise.all([startCluster(t, 1), startCluster(t, 1)])
   await Promise.all([from.settled(), to.settled()])
   const [old, fresh] = [await openConsole(t, from.nameServer), await openConsole(t, to.nameServer)]
-  const place = 'C'
-  await old.post('createTopic', { topic: 'Orders', place, writeQueues: 3, type: 'FIFO' })
-  await old.post('createGroup', { group: 'billing', place, retries: 3 })
-  await old.post('createUser', { user: 'alice', place, password: 'top-secret' })
-  const policy = { user: 'alice', place, resource: 'Topic:Orders', permissions: ['Sub'] }
+  const position = 'C'
+  await old.post('createTopic', { topic: 'Orders', place: position, writeQueues: 3, type: 'FIFO' })
+  await old.post('createGroup', { group: 'billing', place: position, retries: 3 })
+  await old.post('createUser', { user: 'alice', place: position, password: 'top-secret' })
+  const policy = { user: 'alice', place: position, resource: 'Topic:Orders', permissions: ['Sub'] }
   t.equal((await old.post('createPolicy', policy)).status, 200)
   t.notMatch(await old.text('/api/export?place=C'), 'top-secret')
   const file = await old.text('/api/export?place=C&passwords=1')

@@ -203,14 +203,25 @@ async function fill(console: Console, mq: Awaited<ReturnType<typeof connect>>): 
     const response = await console.post(name, fields)
     if (response.status !== 200) throw new Error(`${name}: ${await response.text()}`)
   }
-  const place = 'shop'
+  const position = 'shop'
   const types = ['FIFO', 'TRANSACTION', 'NORMAL', 'DELAY', 'NORMAL', 'NORMAL']
   for (const [i, topic] of TOPICS.entries())
-    await post('createTopic', { topic, place, type: types[i], writeQueues: 4, readQueues: 4 })
-  await post('createUser', { user: 'shop', place, password: 'a', type: 'Normal' })
-  await post('createUser', { user: 'operator', place, password: 'a', type: 'Super' })
+    await post('createTopic', {
+      topic,
+      place: position,
+      type: types[i],
+      writeQueues: 4,
+      readQueues: 4
+    })
+  await post('createUser', { user: 'shop', place: position, password: 'a', type: 'Normal' })
+  await post('createUser', { user: 'operator', place: position, password: 'a', type: 'Super' })
   const permissions = ['Pub', 'Sub']
-  await post('createPolicy', { user: 'shop', place, resource: 'Topic:Orders', permissions })
+  await post('createPolicy', {
+    user: 'shop',
+    place: position,
+    resource: 'Topic:Orders',
+    permissions
+  })
   const billed = new Collector<unknown>()
   for (const group of GROUPS)
     await mq.consume('Orders', { group, retries: 5 }, (value, { attempt }) => {

@@ -76,7 +76,7 @@ function failureOf(
     .filter(line => /^[-+](?!-- |\+\+ )/.test(line))
     .map(line => `${line[0] === '-' ? 'expected' : 'found'} ${line.slice(1).trim()}`)
   const inFile = String(stack ?? '').match(/\btest\/[\w/]+\.test\.ts:\d+/)?.[0]
-  const place = inFile ?? (at?.fileName === undefined ? null : `${at.fileName}:${at.lineNumber}`)
+  const position = inFile ?? (at?.fileName === undefined ? null : `${at.fileName}:${at.lineNumber}`)
   const what = [title, ...changes].join('; ').slice(0, REASON_MAX)
   // Later subtests may need the earlier ones, so the whole test of the top level runs.
   const grep = titles[0]?.replace(/[^\w ,:;-]/g, '.')
@@ -85,7 +85,7 @@ function failureOf(
   return {
     where: file ?? report,
     titles,
-    reason: place === null ? what : `${what} (${place})`,
+    reason: position === null ? what : `${what} (${position})`,
     command: file === null ? other : `${only}scripts/test-one.sh ${file}`
   }
 }

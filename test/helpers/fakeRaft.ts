@@ -18,7 +18,7 @@ import {
   type Replication,
   type SegmentInfo,
   type StateMachine,
-  type TermPlace,
+  type TermPosition,
   type VerifiedRange
 } from '../../src/raft/index.ts'
 
@@ -341,7 +341,7 @@ export class FakeNode implements RaftNode {
     }
   }
 
-  async termPlaces(): Promise<readonly TermPlace[]> {
+  async termPositions(): Promise<readonly TermPosition[]> {
     return []
   }
 

@@ -135,7 +135,7 @@ export class MemoryDisk {
       if (this.#killedAt === 'page' && reached < bytes.length) {
         reached = Math.max(0, reached - ((position + reached) % PAGE_BYTES))
       }
-      this.#place(inode, bytes.subarray(0, reached), position)
+      this.#position(inode, bytes.subarray(0, reached), position)
     }
     this.#writing.clear()
     this.#failures = []
@@ -185,7 +185,7 @@ export class MemoryDisk {
   /** Writes bytes directly into a file, bypassing the process. */
   overwrite(path: string, position: number, bytes: Buffer): void {
     const inode = this.#must(path)
-    this.#place(inode, bytes, position)
+    this.#position(inode, bytes, position)
     this.flush(inode, snapshot(inode))
   }
 
@@ -285,10 +285,14 @@ export class MemoryDisk {
     const isLimited = this.capacityBytes < Number.MAX_SAFE_INTEGER
     const free = isLimited ? this.capacityBytes - this.usedBytes() : growth
     if (growth > free) {
-      this.#place(inode, bytes.subarray(0, Math.max(0, inode.length + free - position)), position)
+      this.#position(
+        inode,
+        bytes.subarray(0, Math.max(0, inode.length + free - position)),
+        position
+      )
       throw systemError('ENOSPC', 'write', path)
     }
-    this.#place(inode, bytes, position)
+    this.#position(inode, bytes, position)
   }
 
   truncate(inode: Inode, length: number): void {
@@ -372,7 +376,7 @@ export class MemoryDisk {
     this.#changes.push(change)
   }
 
-  #place(inode: Inode, bytes: Buffer, position: number): void {
+  #position(inode: Inode, bytes: Buffer, position: number): void {
     if (bytes.length === 0) return
     const end = position + bytes.length
     inode.cached = grown(inode.cached, end)

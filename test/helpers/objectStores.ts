@@ -21,14 +21,14 @@ export const KEYS = {
   accessKeyId: `GK${'c0ffee'.repeat(4)}`,
   secretAccessKey: 'c0ffee00'.repeat(8)
 }
-export const PLACE = 's3://history/mq'
+export const POSITION = 's3://history/mq'
 const START_MS = 180_000
 const SLOW_MS = 4_000
 
 /** Returns a broker's keys for a store at this address. */
 export function historyKeys(endpoint: string): Record<string, string> {
   return {
-    historyBucket: PLACE,
+    historyBucket: POSITION,
     historyEndpoint: endpoint,
     historyAccessKey: KEYS.accessKeyId,
     historySecretKey: KEYS.secretAccessKey
@@ -52,7 +52,7 @@ export class ObjectStore {
 
   bucket(more: Partial<S3Options> = {}): S3Bucket {
     const { clock } = createRealPlatform()
-    const options = { clock, place: PLACE, endpoint: this.url, keys: () => KEYS }
+    const options = { clock, place: POSITION, endpoint: this.url, keys: () => KEYS }
     return new S3Bucket({ ...options, variables: () => undefined, ...more })
   }
 

@@ -19,7 +19,7 @@ const EXPIRED = '<Error><Code>ExpiredToken</Code></Error>'
 /** The SDK reads the variables of its process, so this starts one. */
 function checkBucket(
   env: Record<string, string>,
-  place = 's3://history/mq'
+  position = 's3://history/mq'
 ): Promise<{ isFit: boolean; out: string; err: string }> {
   const all = {
     PATH: process.env['PATH'],
@@ -28,7 +28,7 @@ function checkBucket(
     ...env
   }
   return new Promise(resolve => {
-    execFile('bin/mqadmin', ['checkBucket', '-d', place], { env: all }, (error, out, err) =>
+    execFile('bin/mqadmin', ['checkBucket', '-d', position], { env: all }, (error, out, err) =>
       resolve({ isFit: error === null, out, err })
     )
   })

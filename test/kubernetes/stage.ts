@@ -82,8 +82,8 @@ export class Stage {
   }
 
   /** Runs helm for the release `ledgermq`, or the one of `namespace/release`. */
-  async helm(command: string, place: string, ...args: string[]): Promise<string> {
-    const [namespace = '', release = 'ledgermq'] = place.split('/')
+  async helm(command: string, position: string, ...args: string[]): Promise<string> {
+    const [namespace = '', release = 'ledgermq'] = position.split('/')
     const line = [command, release, '--namespace', namespace, '--timeout', '15m', ...args]
     return (await exec('helm', line)).stdout
   }
@@ -136,8 +136,8 @@ export class Stage {
     writeFileSync('/mnt/s3.json', JSON.stringify({ identities }))
     await exec('mkdir', ['/mnt/s3'])
     const sizes = ['-master.volumeSizeLimitMB=64', '-volume.max=50']
-    const places = ['-dir=/mnt/s3', `-ip=${HARNESS_ADDRESS}`, '-s3.config=/mnt/s3.json']
-    this.plane.daemon('weed', 'server', '-s3', ...places, ...sizes)
+    const positions = ['-dir=/mnt/s3', `-ip=${HARNESS_ADDRESS}`, '-s3.config=/mnt/s3.json']
+    this.plane.daemon('weed', 'server', '-s3', ...positions, ...sizes)
     const client = new AwsClient({
       accessKeyId: accessKey,
       secretAccessKey: secretKey,

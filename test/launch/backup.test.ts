@@ -148,14 +148,14 @@ async function configFile(root: string, name: string, ...more: string[]): Promis
 
 t.test('a running group is backed up, and restored as it was, to the last message', async t => {
   const root = t.testdir()
-  const place = join(root, 'backups')
+  const position = join(root, 'backups')
   const group = await Group.start(t, { mappedFileSizeCommitLog: String(SEGMENT_BYTES) })
   const { leader } = await group.settled()
   const backup = (...more: string[]): Promise<string> =>
-    done(t, 'backup', '-b', leader.address, '-d', place, ...more)
+    done(t, 'backup', '-b', leader.address, '-d', position, ...more)
   const restored = async (name: string, ...more: string[]): Promise<string> => {
     const file = await configFile(root, name)
-    await done(t, 'restore', '-d', place, '-c', file, ...more, '-y')
+    await done(t, 'restore', '-d', position, '-c', file, ...more, '-y')
     return join(root, name)
   }
 
@@ -180,7 +180,7 @@ t.test('a running group is backed up, and restored as it was, to the last messag
   t.equal(last.length, 16 * WAVE)
 
   t.test('nobody else on the machine can read it', async t => {
-    const entries = await readdir(place, { recursive: true, withFileTypes: true })
+    const entries = await readdir(position, { recursive: true, withFileTypes: true })
     const files = entries.filter(entry => entry.isFile())
     t.ok(files.length > 3)
     for (const { parentPath, name } of files)
@@ -222,7 +222,7 @@ t.test('a running group is backed up, and restored as it was, to the last messag
   })
   t.test('old backups are removed, except the last one before the time to keep', async t => {
     const { disk } = platform
-    const folder = join(place, 'g')
+    const folder = join(position, 'g')
     const points = await disk.list(join(folder, 'points'))
     t.equal(points.length, 2)
     for (const { name } of points) {
@@ -243,7 +243,7 @@ t.test('a running group is backed up, and restored as it was, to the last messag
   })
   t.test('all but the last backups are removed, unless they are young enough', async t => {
     const count = async (kind: string): Promise<number> =>
-      (await platform.disk.list(join(place, 'g', kind))).length
+      (await platform.disk.list(join(position, 'g', kind))).length
     await fill(t, leader, 1)
     t.notMatch(await backup('-k', '14', '-l', '1'), /removed/)
     t.match(await backup('-l', '1'), /removed old backups: [23]\./)
@@ -253,14 +253,14 @@ t.test('a running group is backed up, and restored as it was, to the last messag
       (await contentOf(await restored('newest'))).messages,
       await messages(leader.store)
     )
-    t.match(await mqadmin('backup', '-b', leader.address, '-d', place, '-l', '0'), { status: 1 })
+    t.match(await mqadmin('backup', '-b', leader.address, '-d', position, '-l', '0'), { status: 1 })
   })
   t.test('a restore before each start happens once, and never beside a running group', async t => {
     const { server } = await startNameServer(t)
     const namesrvAddr = `127.0.0.1:${server.port}`
     const start = async (name: string, nameServers: string): Promise<Ran> => {
       const file = await configFile(root, name, 'brokerName=b', `namesrvAddr=${nameServers}`)
-      return await mqadmin('restore', '-d', place, '-c', file, '--ifNeeded', '-y')
+      return await mqadmin('restore', '-d', position, '-c', file, '--ifNeeded', '-y')
     }
     t.match(await start('pod', '127.0.0.1:1'), { status: 1, err: /no name server responds/ })
     t.match(await start('pod', namesrvAddr), { status: 0, out: /Restored into/ })
@@ -275,18 +275,18 @@ t.test('a running group is backed up, and restored as it was, to the last messag
   })
   t.test('invalid requests are rejected with the reason', async t => {
     const file = await configFile(root, 'last')
-    const again = await mqadmin('restore', '-d', place, '-c', file, '-y')
+    const again = await mqadmin('restore', '-d', position, '-c', file, '-y')
     t.match(again, { status: 1, err: /already contains a store/ })
     const fresh = await configFile(root, 'fresh')
-    const asked = await mqadmin('restore', '-d', place, '-c', fresh)
+    const asked = await mqadmin('restore', '-d', position, '-c', fresh)
     t.match(asked, { status: 1, out: /^g as of /, err: /nothing was changed: add -y/ })
-    const misnamed = await mqadmin('restore', '-d', place, '-c', fresh, '-g', 'other')
+    const misnamed = await mqadmin('restore', '-d', position, '-c', fresh, '-g', 'other')
     t.match(misnamed, { status: 1, err: /no complete backup of this group: .* -g$/m })
-    const late = await mqadmin('restore', '-d', place, '-c', fresh, '-t', '99999999999999')
+    const late = await mqadmin('restore', '-d', position, '-c', fresh, '-t', '99999999999999')
     t.match(late, { status: 1, err: /the last backup is from/ })
     const other = await Group.start(t)
     const { address } = (await other.settled()).leader
-    const foreign = await mqadmin('backup', '-b', address, '-d', place)
+    const foreign = await mqadmin('backup', '-b', address, '-d', position)
     t.match(foreign, { status: 1, err: /backups of another group/ })
   })
 })

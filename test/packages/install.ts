@@ -34,9 +34,9 @@ export function installPacked(): string {
     const { name, dependencies, peerDependencies } = JSON.parse(
       readFileSync(join(folder, 'package.json'), 'utf8')
     ) as { name: string; dependencies?: object; peerDependencies?: object }
-    const place = join(project, 'node_modules', name)
-    mkdirSync(place, { recursive: true })
-    execFileSync('tar', ['xzf', join(project, file!), '-C', place, '--strip-components=1'])
+    const position = join(project, 'node_modules', name)
+    mkdirSync(position, { recursive: true })
+    execFileSync('tar', ['xzf', join(project, file!), '-C', position, '--strip-components=1'])
     installed[name] = `file:${file}`
     for (const dependency of Object.keys({ ...dependencies, ...peerDependencies })) {
       // Optional peers are not installed.
@@ -50,9 +50,9 @@ export function installPacked(): string {
 
 /** Makes an installed package of this repository visible in the project. */
 export function link(project: string, name: string): void {
-  const place = join(project, 'node_modules', name)
-  mkdirSync(dirname(place), { recursive: true })
-  symlinkSync(resolve('node_modules', name), place)
+  const position = join(project, 'node_modules', name)
+  mkdirSync(dirname(position), { recursive: true })
+  symlinkSync(resolve('node_modules', name), position)
 }
 
 /** Returns a compiler's diagnostics for files of the project; empty if they type-check. */

@@ -17,19 +17,25 @@ import {
 import type { FromBroker } from '../../src/platform/supervision.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 
-const place = { host: '127.0.0.1', port: 0 }
+const position = { host: '127.0.0.1', port: 0 }
 const SERVERS: Record<string, () => Promise<Listener>> = {
   TCP: () =>
-    createRealPlatform().network.listen(place, socket => {
+    createRealPlatform().network.listen(position, socket => {
       socket.onClose(() => {})
       socket.onData({ room: () => Buffer.alloc(64), received: () => socket.write([Buffer.of(1)]) })
     }),
   WebSockets: () =>
     listenForWebSockets(
-      { ...place, tls: TLS_DEFAULTS, connectionsMax: 100, subprotocols: [], messageBytesMax: 100 },
+      {
+        ...position,
+        tls: TLS_DEFAULTS,
+        connectionsMax: 100,
+        subprotocols: [],
+        messageBytesMax: 100
+      },
       () => {}
     ),
-  HTTP: () => serveText({ ...place, handle: async () => null })
+  HTTP: () => serveText({ ...position, handle: async () => null })
 }
 
 /** Resolves to whether the server responds instead of closing the connection. */
@@ -52,7 +58,7 @@ for (const [name, listen] of Object.entries(SERVERS))
       await listener.close()
     })
     const connect = async (localAddress: string): Promise<net.Socket> => {
-      const socket = net.connect({ ...place, port: listener.port, localAddress })
+      const socket = net.connect({ ...position, port: listener.port, localAddress })
       sockets.push(socket.on('error', () => {}))
       await once(socket, 'connect')
       return socket
@@ -69,7 +75,7 @@ for (const [name, listen] of Object.entries(SERVERS))
 
 /** Resolves to a connection that lasts until the test ends. */
 async function connectTo(t: Test, port: number): Promise<net.Socket> {
-  const socket = net.connect({ ...place, port }).on('error', () => {})
+  const socket = net.connect({ ...position, port }).on('error', () => {})
   t.teardown(() => {
     limitConnectionsByAddress(Number.POSITIVE_INFINITY, silentLogger)
     socket.destroy()
@@ -130,7 +136,7 @@ t.test('the limit holds at the supervisor while the broker is gone', async t => 
   const listen = (port: number): Promise<number> =>
     new Promise(resolve => {
       listening = resolve
-      ports.onMessage({ type: 'listen', id: 1, ...place, port })
+      ports.onMessage({ type: 'listen', id: 1, ...position, port })
     })
   const port = await listen(0)
   ports.onMessage({ type: 'addressLimit', max: 2, exempt: [] })

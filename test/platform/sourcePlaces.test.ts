@@ -1,12 +1,12 @@
 import t from 'tap'
-import { showSourcePlaces } from '../../src/platform/index.ts'
+import { mapStackTraces } from '../../src/platform/index.ts'
 
 t.test('stack traces name the sources', t => {
   const { prepareStackTrace } = Error
   t.teardown(() => {
     Error.prepareStackTrace = prepareStackTrace
   })
-  showSourcePlaces()
+  mapStackTraces()
   const [text, first = ''] = new TypeError('why').stack!.split('\n')
   t.equal(text, 'TypeError: why')
   t.match(first, /^ {4}at .*\/test\/platform\/sourcePlaces\.test\.ts:10:\d+\)?$/)

@@ -126,16 +126,16 @@ export class HealthyClient {
     this.#hasSentAll = true
     await this.#reading
     await Promise.all([this.#producer.close(), this.#consumer.close()])
-    const places = new Map<string, string>()
+    const positions = new Map<string, string>()
     for (const [queueId, sent] of this.#sent)
-      for (const message of sent) places.set(bodyOf(message), `${queueId} ${message}`)
+      for (const message of sent) positions.set(bodyOf(message), `${queueId} ${message}`)
     for (const [queueId, sent] of this.#sent) {
       // The producer retries a send when the leader changes, so an acknowledged message may have a
       // duplicate.
       const received = (this.#received.get(queueId) ?? []).filter(
         message =>
           !this.#uncertain.has(bodyOf(message)) &&
-          (places.get(bodyOf(message)) ?? `${queueId} ${message}`) === `${queueId} ${message}`
+          (positions.get(bodyOf(message)) ?? `${queueId} ${message}`) === `${queueId} ${message}`
       )
       const differs = sent.findIndex((message, at) => received[at] !== message)
       if (differs >= 0 || received.length !== sent.length)

@@ -15,7 +15,7 @@ const BY_LINES: readonly FaultKind[] = ['killInElection', 'rotAtStart']
 const HOUR_MS = 3_600_000
 const LOG_DATA = '/raft/data/'
 /** Share of full disks on which written blocks can be overwritten. */
-const IN_PLACE_SHARE = 0.5
+const IN_POSITION_SHARE = 0.5
 const ROT_AT_START_SHARE = 0.6
 
 /** Injects faults according to the plan until it is stopped; `heal` then restores everything. */
@@ -317,7 +317,7 @@ export class Faults {
         disk.capacityBytes = disk.usedBytes() + dice.below(100_000)
         const spanMs = this.#spanMs()
         // On a copy-on-write file system, preallocated zeros reserve no space.
-        const unfill = dice.chance(IN_PLACE_SHARE) ? () => {} : this.#fillLog()
+        const unfill = dice.chance(IN_POSITION_SHARE) ? () => {} : this.#fillLog()
         this.#later(spanMs, () => {
           disk.capacityBytes = Number.MAX_SAFE_INTEGER
           unfill()

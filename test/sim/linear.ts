@@ -125,9 +125,9 @@ export const queueModel: Model<number, QueueCall> = {
  * contradiction, or null.
  */
 export function checkQueue(operations: readonly Operation<QueueCall>[]): string | null {
-  const place = ({ call }: Operation<QueueCall>): number =>
+  const position = ({ call }: Operation<QueueCall>): number =>
     call.kind === 'send' ? 2 * call.offset + 1 : 2 * call.offset
-  const sorted = [...operations].sort((a, b) => place(b) - place(a))
+  const sorted = [...operations].sort((a, b) => position(b) - position(a))
   let sends = 0
   for (const { call } of sorted) if (call.kind === 'send') sends += 1
   let next = sends
@@ -135,7 +135,7 @@ export function checkQueue(operations: readonly Operation<QueueCall>[]): string 
   let earliest: Operation<QueueCall> | null = null
   for (let at = 0; at < sorted.length; ) {
     let end = at
-    while (end < sorted.length && place(sorted[end]!) === place(sorted[at]!)) end += 1
+    while (end < sorted.length && position(sorted[end]!) === position(sorted[at]!)) end += 1
     const same = sorted.slice(at, end)
     const { kind, offset } = same[0]!.call
     if (kind === 'send' && same.length > 1) return `offset ${offset} was given ${same.length} times`

@@ -14,7 +14,7 @@ const WAIT_MS = 1_000
 const INVISIBLE_MS = [2_000, 20_000] as const
 
 /** A message at its position; a retried one has another position. */
-interface Place {
+interface Position {
   readonly body: string
   /**
    * Calls of the pop that delivered it; a message acknowledged before the second one is finished in
@@ -35,7 +35,7 @@ export class PopClients {
   readonly #senders: Promise<void>[] = []
   readonly #closers: { close(): Promise<void> }[] = []
   readonly #sent = new Set<string>()
-  readonly #seen = new Map<string, Place>()
+  readonly #seen = new Map<string, Position>()
   readonly #delivered = new Set<string>()
   /** By message: acknowledged while it was hidden for sure. */
   readonly #done = new Set<string>()
@@ -205,17 +205,17 @@ export class PopClients {
   #saw(message: PoppedMessage, calledMs: number): void {
     const body = message.body.toString()
     const { queueId } = message.queue
-    const place = `${message.handle.split(' ')[4]} ${queueId}@${message.queueOffset}`
-    const before = this.#seen.get(place)
+    const position = `${message.handle.split(' ')[4]} ${queueId}@${message.queueOffset}`
+    const before = this.#seen.get(position)
     const lossless = this.#cluster.judge.lossesMs.length === 0
     if (before !== undefined && lossless)
       this.#cluster.violation(
-        `a pop gave ${place} out twice: ${before.body} (called at ${before.calledMs}) and ${body} (called at ${calledMs})`
+        `a pop gave ${position} out twice: ${before.body} (called at ${before.calledMs}) and ${body} (called at ${calledMs})`
       )
     if (this.#done.has(message.messageId) && lossless)
-      this.#cluster.violation(`${body} came again after it was acknowledged, as ${place}`)
+      this.#cluster.violation(`${body} came again after it was acknowledged, as ${position}`)
     if (this.#delivered.has(body)) this.#again += 1
-    this.#seen.set(place, { body, calledMs })
+    this.#seen.set(position, { body, calledMs })
     this.#delivered.add(body)
   }
 }

@@ -374,7 +374,7 @@ export class RuleCounter {
     const counts = new Map<string, number>()
     for (const entry of RULES) {
       const url = `${this.#root}src/${entry.file}`
-      const offset = placeOf(entry, readFileSync(fileURLToPath(url), 'utf8'))
+      const offset = positionOf(entry, readFileSync(fileURLToPath(url), 'utf8'))
       const script = scripts.get(url)
       counts.set(nameOf(entry), script === undefined ? 0 : countAt(script, offset))
     }
@@ -391,7 +391,7 @@ export function nameOf({ rule: name, what }: Rule): string {
 }
 
 /** Returns the reason why a rule's location is not found in its file, or null. */
-export function placeTrouble(
+export function positionFault(
   { file, at }: Rule,
   root = new URL('../../', import.meta.url)
 ): string | null {
@@ -399,7 +399,7 @@ export function placeTrouble(
   return count === 0 ? `${file} has not: ${at}` : null
 }
 
-function placeOf({ file, at }: Rule, text: string): number {
+function positionOf({ file, at }: Rule, text: string): number {
   const offset = text.indexOf(at)
   if (offset < 0) throw new Error(`${file} has not: ${at}`)
   return offset + at.length - 1

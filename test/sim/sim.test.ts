@@ -11,7 +11,7 @@ import { Evaluate } from './judge.ts'
 import type { Machine } from './machine.ts'
 import { MUTANTS } from './mutantList.ts'
 import { NOTHING_WANTED, type Plan } from './plan.ts'
-import { nameOf, placeTrouble, RULES } from './rules.ts'
+import { nameOf, positionFault, RULES } from './rules.ts'
 import { runSeed } from './run.ts'
 
 /** A busy machine leaves this test little CPU. */
@@ -59,7 +59,7 @@ t.test(
 )
 
 t.test('every counted rule and every planted bug has its location in the program', async t => {
-  for (const rule of RULES) t.equal(placeTrouble(rule), null, nameOf(rule))
+  for (const rule of RULES) t.equal(positionFault(rule), null, nameOf(rule))
   for (const { id, edits } of MUTANTS) {
     for (const { file, from } of edits) {
       const text = readFileSync(new URL(`../../src/${file}`, import.meta.url), 'utf8')

@@ -66,7 +66,7 @@ interface Others {
   readonly keys: KeyClients | null
 }
 
-interface Place {
+interface Position {
   readonly queueId: number
   readonly queueOffset: number
 }
@@ -355,7 +355,7 @@ export class Story {
         delivered = new Map()
         const readable = await timed.read()
         for (const { body, storeTimestamp } of [
-          ...this.#trimmed(TIMED_TOPIC, readable.map(placeOf)),
+          ...this.#trimmed(TIMED_TOPIC, readable.map(positionOf)),
           ...readable
         ]) {
           const times = delivered.get(body.toString())
@@ -403,7 +403,7 @@ export class Story {
    * Returns the messages of a topic that were applied and then trimmed from a member's log, except
    * those that were read: members trim at times of their own, and any of them may have been asked.
    */
-  #trimmed(topic: string, readable: readonly Place[] = []): Archived[] {
+  #trimmed(topic: string, readable: readonly Position[] = []): Archived[] {
     const { archive, running } = this.#cluster
     if (archive === null) return []
     const stores = [...running.values()].map(({ store }) => store)
@@ -425,7 +425,7 @@ export class Story {
   /** Bodies of all that was ever stored in a topic. */
   async #everIn(topic: string, read: () => Promise<ReceivedMessage[]>): Promise<string[]> {
     const readable = await read()
-    return [...this.#trimmed(topic, readable.map(placeOf)), ...readable].map(({ body }) =>
+    return [...this.#trimmed(topic, readable.map(positionOf)), ...readable].map(({ body }) =>
       body.toString()
     )
   }
@@ -560,11 +560,11 @@ export class Story {
   }
 }
 
-function placeOf({ queue: { queueId }, queueOffset }: ReceivedMessage): Place {
+function positionOf({ queue: { queueId }, queueOffset }: ReceivedMessage): Position {
   return { queueId, queueOffset }
 }
 
-function keyOf({ queueId, queueOffset }: Place): string {
+function keyOf({ queueId, queueOffset }: Position): string {
   return `${queueId}@${queueOffset}`
 }
 

@@ -228,11 +228,11 @@ export class Workload {
 
   /** Returns how many of these were acknowledged, and never reached one of the groups. */
   unconsumed(stored: readonly Seen[]): number {
-    const placeOf = (m: Seen | Acknowledged): string => `${m.queueId}@${m.queueOffset}`
-    const acknowledged = new Set(this.acknowledged.map(placeOf))
+    const positionOf = (m: Seen | Acknowledged): string => `${m.queueId}@${m.queueOffset}`
+    const acknowledged = new Set(this.acknowledged.map(positionOf))
     const seen = new Set(this.delivered.map(({ body }) => body))
     const isConsumed = (body: string): boolean => seen.has(body) && this.deliveredToShared.has(body)
-    return stored.filter(m => acknowledged.has(placeOf(m)) && !isConsumed(m.body)).length
+    return stored.filter(m => acknowledged.has(positionOf(m)) && !isConsumed(m.body)).length
   }
 
   /**
@@ -241,7 +241,7 @@ export class Workload {
   describeConsumers(): string {
     const leader = this.#cluster.leader()
     const tables = leader === null ? null : this.#cluster.running.get(leader)!.store.tables
-    const places = [GROUP, SHARED_GROUP].map(group => {
+    const positions = [GROUP, SHARED_GROUP].map(group => {
       const offsets = this.#queues.map(
         ({ queueId }) => `${queueId}@${tables?.consumerOffset(group, TOPIC, queueId)}`
       )
@@ -251,7 +251,7 @@ export class Workload {
       member =>
         `${member.clientId} ${member.assignment.map(q => `${q.topic.slice(0, 8)}/${q.queueId}`).join(' ')}`
     )
-    return [...places, ...owners].join('; ')
+    return [...positions, ...owners].join('; ')
   }
 
   async close(): Promise<void> {

@@ -42,7 +42,7 @@ function member(first: number, last: number, timeMs: number): BackupSource {
   }
 }
 
-class Place implements BackupTarget {
+class Position implements BackupTarget {
   readonly files = new Map<string, Buffer>()
   /** Names that listings leave out. */
   hidden = /^$/
@@ -97,30 +97,30 @@ class Place implements BackupTarget {
 }
 
 t.test('a backup of a member that has trimmed less keeps its log', async t => {
-  const place = new Place()
+  const position = new Position()
   for (const source of [member(0, 2, 10), member(2, 3, 20), member(1, 4, 30)])
-    await place.backUp(source, 2)
-  t.strictSame(await place.numbers('points'), [4, 5])
-  t.strictSame(await place.numbers('log'), [1_000, 2_000, 3_000, 4_000])
+    await position.backUp(source, 2)
+  t.strictSame(await position.numbers('points'), [4, 5])
+  t.strictSame(await position.numbers('log'), [1_000, 2_000, 3_000, 4_000])
 })
 
 t.test('a backup keeps its state after the clocks were set back', async t => {
-  const place = new Place()
+  const position = new Position()
   for (const source of [member(0, 0, 10), member(0, 1, 900), member(0, 2, 30)])
-    await place.backUp(source, 2)
-  t.strictSame(await place.numbers('state'), [2, 3])
+    await position.backUp(source, 2)
+  t.strictSame(await position.numbers('state'), [2, 3])
 })
 
 t.test('a backup fails if another run has removed its parts', async t => {
-  const place = new Place()
+  const position = new Position()
   const slow = member(0, 1, 10)
   const read: BackupSource['read'] = async (id, name, ...range) => {
     if (Number(name) === SEGMENT_BYTES)
-      for (const other of [member(2, 2, 20), member(2, 3, 30)]) await place.backUp(other, 1)
+      for (const other of [member(2, 2, 20), member(2, 3, 30)]) await position.backUp(other, 1)
     return await slow.read(id, name, ...range)
   }
-  await t.rejects(place.backUp({ ...slow, read }, null), /another run has removed/)
-  t.strictSame(await place.numbers('points'), [4])
+  await t.rejects(position.backUp({ ...slow, read }, null), /another run has removed/)
+  t.strictSame(await position.numbers('points'), [4])
 })
 
 const DAMAGES: Record<string, Buffer | null> = {
@@ -133,66 +133,67 @@ const DAMAGES: Record<string, Buffer | null> = {
 for (const [how, bytes] of Object.entries(DAMAGES)) {
   t.test(`a part that is ${how} is copied again, whichever run has left it`, async t => {
     for (const isComplete of [true, false]) {
-      const place = new Place()
-      await place.backUp(member(0, 1, 10), null)
-      const name = `log/${(await place.list('log'))[0]}`
+      const position = new Position()
+      await position.backUp(member(0, 1, 10), null)
+      const name = `log/${(await position.list('log'))[0]}`
       if (!isComplete)
-        for (const key of place.files.keys()) if (!key.startsWith('log/')) place.files.delete(key)
-      if (bytes === null) place.files.delete(name)
-      else place.files.set(name, bytes)
-      const { copiedBytes } = await place.backUp(member(0, 1, 20), null)
+        for (const key of position.files.keys())
+          if (!key.startsWith('log/')) position.files.delete(key)
+      if (bytes === null) position.files.delete(name)
+      else position.files.set(name, bytes)
+      const { copiedBytes } = await position.backUp(member(0, 1, 20), null)
       t.equal(copiedBytes, ENTRY_BYTES + 1, 'that part and the state')
-      t.equal(await place.restore(), 20)
+      t.equal(await position.restore(), 20)
     }
   })
 
   t.test(`a backup fails if the store confirms a part that is ${how}`, async t => {
-    const place = new Place()
-    place.store = (name, written) => {
+    const position = new Position()
+    position.store = (name, written) => {
       const kept = name.startsWith('log/') ? bytes : written
-      if (kept !== null) place.files.set(name, kept)
+      if (kept !== null) position.files.set(name, kept)
     }
-    await t.rejects(place.backUp(member(0, 1, 10), null), /the store confirmed a write, but/)
-    t.strictSame(await place.list('points'), [])
+    await t.rejects(position.backUp(member(0, 1, 10), null), /the store confirmed a write, but/)
+    t.strictSame(await position.list('points'), [])
   })
 }
 
 t.test('uploads that time out, and delete their object later, cost no backup', async t => {
-  const place = new Place()
+  const position = new Position()
   const stalled: string[] = []
-  place.store = (name, bytes) => {
+  position.store = (name, bytes) => {
     if (name.startsWith('log/') && stalled.length < 6 && stalled.push(name) > 0)
       throw new Error('no answer')
-    place.files.set(name, bytes)
+    position.files.set(name, bytes)
   }
-  await t.rejects(place.backUp(member(0, 1, 10), null), /no answer/)
-  await place.backUp(member(0, 1, 20), null)
-  for (const name of stalled) place.files.delete(name)
-  t.equal(await place.restore(), 20)
+  await t.rejects(position.backUp(member(0, 1, 10), null), /no answer/)
+  await position.backUp(member(0, 1, 20), null)
+  for (const name of stalled) position.files.delete(name)
+  t.equal(await position.restore(), 20)
 })
 
 t.test('restores and retention do not depend on listings', async t => {
-  const place = new Place()
-  for (const at of [1, 2, 3, 4]) await place.backUp(member(2 * at, 2 * at, 10 * at), null)
-  place.hidden = /^(log|state)\/|^points\/.*[234]0$/
-  t.equal(await place.restore(), 40)
-  t.equal((await planBackupRestore(place, 25)).timeMs, 20)
-  place.hidden = /^points\/.*[234]0$/
-  await place.backUp(member(10, 10, 50), 3)
-  place.hidden = /^$/
-  t.strictSame(await place.numbers('points'), [7, 9, 11])
-  t.strictSame(await place.numbers('log'), [6_000, 8_000, 10_000])
+  const position = new Position()
+  for (const at of [1, 2, 3, 4]) await position.backUp(member(2 * at, 2 * at, 10 * at), null)
+  position.hidden = /^(log|state)\/|^points\/.*[234]0$/
+  t.equal(await position.restore(), 40)
+  t.equal((await planBackupRestore(position, 25)).timeMs, 20)
+  position.hidden = /^points\/.*[234]0$/
+  await position.backUp(member(10, 10, 50), 3)
+  position.hidden = /^$/
+  t.strictSame(await position.numbers('points'), [7, 9, 11])
+  t.strictSame(await position.numbers('log'), [6_000, 8_000, 10_000])
 })
 
 t.test('a lost newest point fails the restore; half of an unfinished one does not', async t => {
-  const place = new Place()
-  for (const timeMs of [10, 20]) await place.backUp(member(0, 0, timeMs), null)
-  const newest = `points/${(await place.list('points'))[1]}`
-  place.files.set(newest.replace(/20$/, '30'), place.files.get(newest)!.subarray(0, 50))
-  t.equal(await place.restore(), 20)
-  place.files.delete(newest)
-  await t.rejects(place.restore(), /is missing or damaged: specify an earlier time with -t/)
-  t.equal((await planBackupRestore(place, 10)).timeMs, 10)
-  await place.backUp(member(0, 0, 40), 2)
-  t.equal(await place.restore(), 40)
+  const position = new Position()
+  for (const timeMs of [10, 20]) await position.backUp(member(0, 0, timeMs), null)
+  const newest = `points/${(await position.list('points'))[1]}`
+  position.files.set(newest.replace(/20$/, '30'), position.files.get(newest)!.subarray(0, 50))
+  t.equal(await position.restore(), 20)
+  position.files.delete(newest)
+  await t.rejects(position.restore(), /is missing or damaged: specify an earlier time with -t/)
+  t.equal((await planBackupRestore(position, 10)).timeMs, 10)
+  await position.backUp(member(0, 0, 40), 2)
+  t.equal(await position.restore(), 40)
 })

@@ -18,8 +18,8 @@ async function prepare(store: Store): Promise<{ half: number; popped: number[] }
   const settings = { topicFilterType: 'SINGLE_TAG', topicSysFlag: 0, order: false } as const
   await store.execute({ type: 'putTopic', topic: { ...topic, ...settings } })
   await store.execute({ type: 'putGroup', group: { groupName: 'G' } as never })
-  const places = { REAL_TOPIC: 'T', REAL_QID: '0' }
-  const half = await send(store, message('RMQ_SYS_TRANS_HALF_TOPIC', 0, 'half', places))
+  const positions = { REAL_TOPIC: 'T', REAL_QID: '0' }
+  const half = await send(store, message('RMQ_SYS_TRANS_HALF_TOPIC', 0, 'half', positions))
   const popped: number[] = []
   for (const body of ['a', 'b'])
     popped.push((await send(store, message('T', 0, body))).physicalOffset)
@@ -48,7 +48,7 @@ t.test('a copy replaces a message that is about to be trimmed', async t => {
   await relocate(store, half, null)
   await relocate(store, popped[0]!, POPPED)
   t.equal((await store.execute(trim)).changed, false, 'one of them still is')
-  const place = await relocate(store, popped[1]!, POPPED)
+  const position = await relocate(store, popped[1]!, POPPED)
 
   const replica = await openFake(join(directory, 'replica'), { log: log.fork() })
   replica.log.learn(log)
@@ -61,8 +61,8 @@ t.test('a copy replaces a message that is about to be trimmed', async t => {
   t.equal((await again.execute(trim)).changed, true, 'after a restart too')
   t.strictSame(await again.lookups.messageAt(half), original, 'under its old place, byte for byte')
   const checkpoint = again.tables.pops.find(POPPED)!
-  t.equal(checkpoint.copyOf(1), place)
-  const second = decodeStoredMessage((await again.lookups.messageAt(place))!)
+  t.equal(checkpoint.copyOf(1), position)
+  const second = decodeStoredMessage((await again.lookups.messageAt(position))!)
   t.match(second, { topic: 'T', queueOffset: 1, physicalOffset: popped[1] })
   t.equal(second.body.toString(), 'b')
   t.equal(again.queues.maxOffset('T', 0), 2, 'a copy is in no queue')
@@ -75,7 +75,7 @@ t.test('a late or duplicate copy changes only the position', async t => {
   const { half, popped } = await prepare(store)
   await relocate(store, half, null)
   const newest = await relocate(store, half, null)
-  t.equal(store.tables.transactions.get(half)?.place, newest)
+  t.equal(store.tables.transactions.get(half)?.copyPosition, newest)
   const change = { ...POPPED, offset: 1, newPopTime: 2_000, newInvisibleMs: 9_000 }
   await relocate(store, popped[1]!, POPPED)
   await store.execute({ type: 'popChange', change })

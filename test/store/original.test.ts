@@ -83,12 +83,12 @@ t.test('messages that RocketMQ stored read back the same from our store', async 
     [0, 1, 2, 3].map(queueId => store.queues.maxOffset('Fill0', queueId)),
     [48, 55, 50, 50]
   )
-  const places = [
+  const positions = [
     ['bk3', 'Fill0', 1, 53],
     ['k10', 'Fill1', 2, 0],
     ['k307', 'Fill1', 1, 49]
   ] as const
-  for (const [key, topic, queueId, queueOffset] of places) {
+  for (const [key, topic, queueId, queueOffset] of positions) {
     for (const searched of ['Fill0', 'Fill1', 'Fill2']) {
       const found = await store.lookups.query({
         topic: searched,

@@ -354,8 +354,8 @@ async function printProgress(
   showClient: boolean
 ): Promise<void> {
   const { args, admin } = context
-  const place = args.get('c')
-  const brokers = place === null ? undefined : await admin.topicBrokers(place)
+  const routeName = args.get('c')
+  const brokers = routeName === null ? undefined : await admin.topicBrokers(routeName)
   const { table: stored, tps } = await progressOf(context, group, args.get('t'), brokers)
   const table = await withLogicalQueues(context, stored)
   if (table.length === 0) {

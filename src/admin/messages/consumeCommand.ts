@@ -90,8 +90,8 @@ async function followQueue(context: CommandContext, queue: MessageQueue): Promis
 function followedText(message: ReceivedMessage, body: string): string {
   const { storeTimestamp, topic, queue, queueOffset, tag, keys } = message
   const marks = [...(tag === null ? [] : [tag]), ...keys].map(mark => `[${mark}] `).join('')
-  const place = `${topic} ${queue.brokerName}/${queue.queueId}@${queueOffset}`
-  return `${timeWithMillis(storeTimestamp)} ${place} ${marks}${body}\n`
+  const position = `${topic} ${queue.brokerName}/${queue.queueId}@${queueOffset}`
+  return `${timeWithMillis(storeTimestamp)} ${position} ${marks}${body}\n`
 }
 
 function checkConsumeArguments(context: CommandContext, count: number): void {

@@ -2,7 +2,7 @@
 import type { Admin } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import { type Command, type CommandContext, CommandError, required, value } from '../cli/command.ts'
-import { currentCopy, type PlacedCopy, remediesOf, whereaboutsOf } from './whereabouts.ts'
+import { currentCopy, type LocatedCopy, remediesOf, whereaboutsOf } from './whereabouts.ts'
 
 const SKIP_REASON = 'skipped by an operator'
 
@@ -84,7 +84,7 @@ function namedIn({ args }: CommandContext): Named {
 }
 
 /** Returns the group's current copy. Rejects if the action does not apply to its state. */
-async function curable(admin: Admin, named: Named, remedy: Remedy): Promise<PlacedCopy> {
+async function curable(admin: Admin, named: Named, remedy: Remedy): Promise<LocatedCopy> {
   const { topic, group, uniqueKey } = named
   const copy = currentCopy(await whereaboutsOf(admin, named), group)
   if (copy !== undefined && remediesOf(copy).includes(remedy)) return copy
@@ -98,7 +98,7 @@ async function curable(admin: Admin, named: Named, remedy: Remedy): Promise<Plac
  * Like `actionableCopy`, for use after the brokers found no pending retry. Rejects if one is
  * pending now.
  */
-async function undelayed(admin: Admin, named: Named, remedy: Remedy): Promise<PlacedCopy> {
+async function undelayed(admin: Admin, named: Named, remedy: Remedy): Promise<LocatedCopy> {
   const copy = await curable(admin, named, remedy)
   mustBe(copy.state !== 'DELAYED')
   return copy
@@ -108,13 +108,13 @@ function mustBe(isChanged: boolean): void {
   if (!isChanged) throw new CommandError('the state of the message has changed: check it again')
 }
 
-async function changeKey(admin: Admin, copy: PlacedCopy, action: 'RETRY' | 'SKIP'): Promise<void> {
+async function changeKey(admin: Admin, copy: LocatedCopy, action: 'RETRY' | 'SKIP'): Promise<void> {
   const { address, group, topic, key } = copy
   mustBe(await admin.offsets.changeKey(address, { group, topic, key, action }))
 }
 
 /** Stores the dead letter first, so a failure in between leaves two copies rather than none. */
-async function deadLetterAndSkip(admin: Admin, copy: PlacedCopy, named: Named): Promise<void> {
+async function deadLetterAndSkip(admin: Admin, copy: LocatedCopy, named: Named): Promise<void> {
   const { address, group, topic, queueId, queueOffset } = copy
   if (copy.handle === '') mustBe(await isAtConsumer(admin, copy))
   await admin.tracking.deadLetter(address, copy, SKIP_REASON)
@@ -130,7 +130,7 @@ async function deadLetterAndSkip(admin: Admin, copy: PlacedCopy, named: Named): 
  * Queries the consumer of an ordered queue, because the broker's offset lags seconds behind the
  * consumer's.
  */
-async function isAtConsumer(admin: Admin, copy: PlacedCopy): Promise<boolean> {
+async function isAtConsumer(admin: Admin, copy: LocatedCopy): Promise<boolean> {
   const { address, topic, group, clientId, brokerName, queueId } = copy
   // Consumers behind a proxy do not respond.
   const status = await admin.offsets.consumerStatus(address, topic, group).catch(() => null)
@@ -141,7 +141,7 @@ async function isAtConsumer(admin: Admin, copy: PlacedCopy): Promise<boolean> {
 }
 
 /** Marks a dead letter as resent if all earlier ones have been. */
-async function settle(admin: Admin, copy: PlacedCopy): Promise<void> {
+async function settle(admin: Admin, copy: LocatedCopy): Promise<void> {
   const { address, group, topic, brokerName, queueId, queueOffset } = copy
   const queue = { topic, brokerName, queueId }
   const first = (await admin.offsets.get(group, queue)) ?? 0

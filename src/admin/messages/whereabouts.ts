@@ -4,7 +4,7 @@
 import { type Admin, ClientError, leaderAddress } from '../../client/index.ts'
 import type { MessageCopy, TrackedGroup, TrackedMessage } from '../../protocol/index.ts'
 
-export interface PlacedCopy extends MessageCopy {
+export interface LocatedCopy extends MessageCopy {
   readonly brokerName: string
   /** `host:port` of the leader that stores it. */
   readonly address: string
@@ -12,7 +12,7 @@ export interface PlacedCopy extends MessageCopy {
 
 export interface Whereabouts extends Omit<TrackedMessage, 'copies'> {
   /** Oldest first. */
-  readonly copies: PlacedCopy[]
+  readonly copies: LocatedCopy[]
 }
 
 /** Identifies a message by one of its copies, or by its producer-assigned id. */
@@ -70,8 +70,8 @@ function merged(parts: readonly Whereabouts[]): Whereabouts {
   }
   // A producer that retries a send may store the message on two broker groups.
   const original = parts.flatMap(part => part.copies).find(({ state }) => state === 'STORED')
-  const isRepeated = ({ topic: place, brokerName }: PlacedCopy): boolean =>
-    place === topic && brokerName !== original?.brokerName
+  const isRepeated = ({ topic: copyTopic, brokerName }: LocatedCopy): boolean =>
+    copyTopic === topic && brokerName !== original?.brokerName
   return {
     topic,
     uniqueKey,
@@ -91,7 +91,7 @@ const OPEN: readonly MessageCopy['state'][] = ['IN_FLIGHT', 'PAUSED', 'HELD']
  * Returns the copy that determines a group's state, or undefined if the group has none. An empty
  * group name refers to the message itself.
  */
-export function currentCopy({ copies }: Whereabouts, group: string): PlacedCopy | undefined {
+export function currentCopy({ copies }: Whereabouts, group: string): LocatedCopy | undefined {
   const own = copies.filter(copy => copy.group === group)
   const newest = own.at(-1)
   if (newest === undefined || !OVER.includes(newest.state)) return newest

@@ -1,6 +1,6 @@
 import { type BrokerData, isRefusal } from '../../client/index.ts'
 import {
-  isPlaced,
+  hasLogicalOffset,
   logicalOffset,
   ResponseCode,
   type Segment,
@@ -259,7 +259,7 @@ async function executePlan(context: CommandContext, plan: Plan, force: boolean):
     )
     for (const [queueId, segments] of led) {
       const [before, last] = segments.slice(-2)
-      if (last === undefined || before?.bname !== brokerName || isPlaced(last)) continue
+      if (last === undefined || before?.bname !== brokerName || hasLogicalOffset(last)) continue
       const end = offsetTable.find(([queue]) => queue.queueId === before.queueId)?.[1].maxOffset
       if (end === undefined) throw new CommandError(`${brokerName} has no queue ${before.queueId}`)
       const moved = { ...last, logicOffset: continuedAt(before, end, endsAreFinal) }

@@ -1,6 +1,6 @@
 import { compareText, type StaticTopicConfig } from '../../client/index.ts'
 import {
-  isPlaced,
+  hasLogicalOffset,
   type Segment,
   TopicConfig,
   TopicQueueMappingDetail
@@ -41,7 +41,8 @@ export function isConsistent(configs: Configs): boolean {
       mappingDetail.epoch === epoch && mappingDetail.totalQueues === totalQueues
   )
   const led = leadingSegments(configs)
-  const isWhole = led.size === totalQueues && [...led.values()].every(all => all.every(isPlaced))
+  const isWhole =
+    led.size === totalQueues && [...led.values()].every(all => all.every(hasLogicalOffset))
   return same && isWhole
 }
 
@@ -86,7 +87,7 @@ export function planRest(
   for (const [brokerName, { mappingDetail }] of configs)
     for (const [queueId, segments] of mappingDetail.hostedQueues) {
       const [before, last] = segments.slice(-2)
-      if (last?.bname !== brokerName || isPlaced(last)) continue
+      if (last?.bname !== brokerName || hasLogicalOffset(last)) continue
       const old = configs.get(before!.bname)
       if (old === undefined)
         throw new CommandError(`queue ${queueId} of ${topic} is moving: start ${before!.bname}`)

@@ -58,7 +58,7 @@ export const tieredKeys = {
 
 /** Address of the bucket, and how the object store encrypts new objects. */
 export interface BucketSettings {
-  readonly place: string
+  readonly location: string
   readonly endpoint: string
   readonly region: string
   readonly encryption: string
@@ -84,12 +84,12 @@ type Values = Record<
 
 /** Returns null if the broker has no bucket. */
 export function bucketSettings(values: Values, problems: string[]): BucketSettings | null {
-  const place = values.historyBucket.trim()
-  if (place === '' || place === NO_TIERED_STORAGE) return null
+  const location = values.historyBucket.trim()
+  if (location === '' || location === NO_TIERED_STORAGE) return null
   const encryption = values.historyEncryption.trim()
   const kmsKeyId = values.historyKmsKeyId.trim()
   // The value is not quoted because it may contain a password.
-  if (!/^s3:\/\/[\w.-]+(\/\S*)?$/.test(place))
+  if (!/^s3:\/\/[\w.-]+(\/\S*)?$/.test(location))
     problems.push('historyBucket: use s3://bucket/path, or none')
   if ((values.historyAccessKey === '') !== (values.historySecretKey === ''))
     problems.push('historyAccessKey and historySecretKey belong together: set both')
@@ -100,5 +100,5 @@ export function bucketSettings(values: Values, problems: string[]): BucketSettin
   const endpoint = values.historyEndpoint.trim()
   if (endpoint !== '' && !/^https?:\/\/[^@?#\s]+$/.test(endpoint))
     problems.push('historyEndpoint: use https://host:port, without a password')
-  return { place, endpoint, region: values.historyRegion.trim(), encryption, kmsKeyId }
+  return { location, endpoint, region: values.historyRegion.trim(), encryption, kmsKeyId }
 }

@@ -1,4 +1,4 @@
-import { type Place, type Sender, senderOf } from '../../access/index.ts'
+import { type Origin, type Sender, senderOf } from '../../access/index.ts'
 import type { RemotingCommand } from '../../protocol/index.ts'
 import type { Connection } from '../../remoting/index.ts'
 
@@ -20,7 +20,7 @@ export interface Caller {
 }
 
 /** Returns the address of the client itself, for `AccessGate`. */
-export function placeOf({ connection, address, hostBytes, forwarded }: Caller): Place {
+export function originOf({ connection, address, hostBytes, forwarded }: Caller): Origin {
   if (!forwarded) return connection
   const remoteHost = address.slice(0, address.lastIndexOf(':')).replace(/^\[|\]$/g, '')
   return { remoteHost, remoteHostBytes: hostBytes, remoteAddress: address }
@@ -28,5 +28,5 @@ export function placeOf({ connection, address, hostBytes, forwarded }: Caller): 
 
 /** Returns the client that sent a request, for `AccessGate`. */
 export function clientOf(request: RemotingCommand, caller: Caller): Sender {
-  return senderOf(request, placeOf(caller))
+  return senderOf(request, originOf(caller))
 }

@@ -11,7 +11,7 @@ import type { MessageQueue } from '../cluster/queue.ts'
 import { anyAddress, type BrokerData, type TopicRoute } from '../cluster/route.ts'
 import { badArgument, ClientError } from '../errors.ts'
 import { type ReceivedMessage, readMessages } from '../message/received.ts'
-import { offsetByTime, placeOf, queueEdge } from '../read/offsets.ts'
+import { offsetByTime, queueFields, queueEdge } from '../read/offsets.ts'
 import { type PullResult, pull } from '../read/pull.ts'
 import { getReports } from '../read/reports.ts'
 import { tagSubscription } from '../read/subscription.ts'
@@ -245,7 +245,7 @@ export class MessageAdmin {
   async earliestStoreTime(queue: MessageQueue): Promise<number> {
     const address = await this.#instance.leaderOf(queue)
     const code = RequestCode.GET_EARLIEST_MSG_STORETIME
-    const response = await this.#instance.caller.ask(address, code, placeOf(queue))
+    const response = await this.#instance.caller.ask(address, code, queueFields(queue))
     return numberField(address, response, 'timestamp')
   }
 

@@ -12,7 +12,7 @@ import {
 import { readBody } from '../cluster/bodies.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
-import { placeOf, queryOffset } from '../read/offsets.ts'
+import { queueFields, queryOffset } from '../read/offsets.ts'
 import type * as Responses from './adminAnswers.ts'
 
 /** These requests scan all queues of a group, or call a client. */
@@ -154,7 +154,7 @@ export class OffsetAdmin {
     commitOffset: number
   ): Promise<void> {
     const code = RequestCode.UPDATE_CONSUMER_OFFSET
-    const fields = { consumerGroup, ...placeOf(queue), commitOffset }
+    const fields = { consumerGroup, ...queueFields(queue), commitOffset }
     await this.#instance.caller.ask(broker, code, fields)
   }
 

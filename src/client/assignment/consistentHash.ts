@@ -13,15 +13,15 @@ const VIRTUAL_NODES_DEFAULT = 10
  * @throws {@link ClientError} `BAD_ARGUMENT` unless `virtualNodes` is an integer of at least 1.
  */
 export function consistentHashAllocation(virtualNodes?: number): AllocationStrategy {
-  const places = whole('virtualNodes', virtualNodes, VIRTUAL_NODES_DEFAULT, 1)
+  const points = whole('virtualNodes', virtualNodes, VIRTUAL_NODES_DEFAULT, 1)
   return {
     name: 'CONSISTENT_HASH',
     allocate(self, queues, clients) {
       const ring = new Map<number, string>()
       for (const client of clients) {
         // The later one wins if two points have the same hash.
-        for (let place = 0; place < places; place++)
-          ring.set(ringHash(`${client}-${place}`), client)
+        for (let point = 0; point < points; point++)
+          ring.set(ringHash(`${client}-${point}`), client)
       }
       const hashes = [...ring.keys()].sort((a, b) => a - b)
       return queues.filter(queue => {

@@ -30,8 +30,8 @@ export interface PullLoopHooks {
 /** Pulls messages for one process queue until it is revoked. */
 export class PullLoop {
   /** Resolves when the start position is known, or the first try to find it has failed. */
-  readonly placed: Promise<void>
-  #place!: () => void
+  readonly positioned: Promise<void>
+  #markPositioned!: () => void
   readonly #group: ConsumerGroup
   readonly #queue: ProcessQueue
   readonly #service: ConsumeService
@@ -54,8 +54,8 @@ export class PullLoop {
     this.#service = service
     this.#hooks = hooks
     this.#sleeper = new Sleeper(group.instance.platform.clock)
-    this.placed = new Promise(resolve => {
-      this.#place = resolve
+    this.positioned = new Promise(resolve => {
+      this.#markPositioned = resolve
     })
   }
 
@@ -71,7 +71,7 @@ export class PullLoop {
         if (this.#ended) return
         pauseMs = this.#failed(error)
       }
-      this.#place()
+      this.#markPositioned()
       if (pauseMs > 0) await this.#sleeper.sleep(pauseMs)
     }
   }
@@ -94,7 +94,7 @@ export class PullLoop {
   /** Stops pulling. Messages already pulled may still be consumed. */
   end(): void {
     this.#ended = true
-    this.#place()
+    this.#markPositioned()
     this.#interrupt?.()
     this.#sleeper.stop()
   }
@@ -108,7 +108,7 @@ export class PullLoop {
     }
     if (this.#ended) return 0
     queue.nextPullOffset ??= await this.#startOffset()
-    this.#place()
+    this.#markPositioned()
     if (this.#ended) return 0
     if (this.#isFull()) return FULL_PAUSE_MS
     const result = await this.#pull(queue.nextPullOffset)

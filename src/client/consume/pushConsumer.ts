@@ -42,7 +42,7 @@ import { Slots } from './slots.ts'
 /** How long `close` retries the last commit, ms. Must exceed ELECTION_TIMEOUT_MS. */
 const CLOSE_COMMIT_WITHIN_MS = 3_000
 /** Time for which `start` waits for the start positions of its queues, ms. */
-const PLACED_WITHIN_MS = 5_000
+const POSITIONED_WITHIN_MS = 5_000
 
 /**
  * Delivers the messages of subscribed topics to a listener. The constructor throws `BAD_ARGUMENT`
@@ -289,8 +289,10 @@ export class PushConsumer {
     await this.#rebalancer.run()
     // A new group starts at the end of a queue. That position must be fixed before the caller's
     // next send.
-    const placed = [...this.#loops.values()].map(loop => loop.placed).concat(this.#keyed.placed)
-    await atMost(clock, PLACED_WITHIN_MS, Promise.all(placed))
+    const positioned = [...this.#loops.values()]
+      .map(loop => loop.positioned)
+      .concat(this.#keyed.positioned)
+    await atMost(clock, POSITIONED_WITHIN_MS, Promise.all(positioned))
   }
 
   /**

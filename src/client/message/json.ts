@@ -77,8 +77,8 @@ function checkConvertible(value: object, name: string): void {
   const advice = isBytes
     ? "send a string, such as buffer.toString('base64')"
     : `send ${kind === 'Map' ? 'Object.fromEntries(map)' : '[...set]'}`
-  const place = name === '' ? 'the value' : `"${name}"`
-  throw badArgument(`${place} is a ${kind}, which does not survive JSON: ${advice}`)
+  const location = name === '' ? 'the value' : `"${name}"`
+  throw badArgument(`${location} is a ${kind}, which does not survive JSON: ${advice}`)
 }
 
 function encodeText(text: string): Buffer {

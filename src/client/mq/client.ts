@@ -113,7 +113,7 @@ export class Client {
       const send = (body: Buffer): Promise<SendResult> =>
         options === NO_OPTIONS
           ? this.#producer.send({ topic: name, body })
-          : sender.send({ ...options, topic: name, body }, placed(options))
+          : sender.send({ ...options, topic: name, body }, withQueueSelector(options))
       const encoded = encodeFor(topic, value)
       return encoded instanceof Promise ? encoded.then(send) : send(encoded)
     } catch (error) {
@@ -276,7 +276,10 @@ export class Client {
     const encoded = encodeFor(topic, question)
     const body = encoded instanceof Promise ? await encoded : encoded
     const message = { ...options, topic: nameOf(topic), body }
-    return decodeReply(schema ?? null, await this.#producer.request(message, placed(options)))
+    return decodeReply(
+      schema ?? null,
+      await this.#producer.request(message, withQueueSelector(options))
+    )
   }
 
   /**
@@ -486,7 +489,7 @@ export class Client {
 /**
  * Adds the choice of a queue by `shardingKey`, as RocketMQ's `SelectMessageQueueByHash` does it.
  */
-function placed(options: ValueOptions): SendOptions {
+function withQueueSelector(options: ValueOptions): SendOptions {
   const { shardingKey, queue, selectQueue, liteTopic } = options
   if (shardingKey === undefined || (queue ?? selectQueue ?? liteTopic) !== undefined) return options
   const hash = javaHash(shardingKey)

@@ -44,13 +44,13 @@ export class Jobs {
         throw badArgument('deduplicationKey must be a non-empty string')
       fields['deduplicationKey'] = key
       fields['withinMs'] = String(whole('withinMs', withinMs, DEDUPLICATION_MS, 1))
-      const isPlaced = (options.queue ?? options.selectQueue ?? options.liteTopic) !== undefined
+      const hasQueue = (options.queue ?? options.selectQueue ?? options.liteTopic) !== undefined
       const selectQueue = (queues: readonly MessageQueue[]): MessageQueue => {
         const brokerName = groupOfKey(queues, key)
         const near = queues.filter(queue => queue.brokerName === brokerName)
         return near[this.#turn++ % near.length]!
       }
-      sending = isPlaced ? others : { ...others, selectQueue }
+      sending = hasQueue ? others : { ...others, selectQueue }
     }
     const marks = { sysFlag: 0, properties, request: { code: JobRequestCode.SEND_JOB, fields } }
     const result = await this.#parts.sendMarked(message, sending, marks).catch(explainUnsupported)

@@ -24,8 +24,8 @@ export class KeyedTopics {
     this.#service = service
   }
 
-  get placed(): Promise<void>[] {
-    return this.#all().map(loop => loop.placed)
+  get positioned(): Promise<void>[] {
+    return this.#all().map(loop => loop.positioned)
   }
 
   /**

@@ -21,13 +21,13 @@ const REFUSED_PAUSE_MS = 3_000
 /** Pops messages from one broker group, for as many keys as the consumer has capacity for. */
 export class PopLoop {
   /** Resolves when the broker has fixed the group's start position, or the loop has ended. */
-  readonly placed: Promise<void>
+  readonly positioned: Promise<void>
   readonly #group: ConsumerGroup
   readonly #service: KeyService
   readonly #target: PopTarget
   readonly #sleeper: Sleeper
   readonly #ended: Promise<void>
-  #isPlaced: boolean = false
+  #isPositioned: boolean = false
   #isEnded: boolean = false
 
   constructor(group: ConsumerGroup, service: KeyService, target: PopTarget) {
@@ -35,11 +35,11 @@ export class PopLoop {
     this.#service = service
     this.#target = target
     this.#sleeper = new Sleeper(group.instance.platform.clock)
-    let placed = (): void => {}
-    this.placed = new Promise(resolve => {
-      placed = resolve
+    let positioned = (): void => {}
+    this.positioned = new Promise(resolve => {
+      positioned = resolve
     })
-    this.#ended = this.#run(placed).finally(placed)
+    this.#ended = this.#run(positioned).finally(positioned)
   }
 
   /** Stops popping. Resolves when the service has received the last response. */
@@ -49,7 +49,7 @@ export class PopLoop {
     return this.#ended
   }
 
-  async #run(placed: () => void): Promise<void> {
+  async #run(positioned: () => void): Promise<void> {
     const { random } = this.#group.instance.platform
     const { rateLimit, options } = this.#group
     const { throttled } = this.#service
@@ -73,15 +73,15 @@ export class PopLoop {
       size = attemptId === null ? most : Math.max(size, most)
       attemptId ??= random.bytes(12).toString('hex')
       try {
-        if (!this.#isPlaced) await this.#placeByTime()
+        if (!this.#isPositioned) await this.#positionByTime()
         const messages = await this.#pop(size, attemptId, permits === 0)
         isBusy = messages.length > 0
         if (isThrottled && !isBusy) throttled.delete(brokerName)
         rateLimit?.keep(permits)
         attemptId = null
         this.#group.instance.outages.ended(this)
-        this.#isPlaced = true
-        placed()
+        this.#isPositioned = true
+        positioned()
         if (messages.length > 0) this.#service.add(messages)
       } catch (error) {
         if (!this.#isEnded) await this.#failed(error)
@@ -93,7 +93,7 @@ export class PopLoop {
     const { instance, options, subscriptions } = this.#group
     const { group, consumeFrom, liteTopics } = options
     const { clientId } = instance
-    const waitMs = this.#isPlaced && waits ? WAIT_MS : 0
+    const waitMs = this.#isPositioned && waits ? WAIT_MS : 0
     const call = { maxMessages, invisibleMs: HOLD_MS, waitMs, attemptId }
     if (liteTopics !== null)
       return popLite(instance, { group, clientId }, this.#target, { ...call, retriesAlone: true })
@@ -113,7 +113,7 @@ export class PopLoop {
    * Commits the start position of a new group that starts at a timestamp, which a pop request
    * cannot express.
    */
-  async #placeByTime(): Promise<void> {
+  async #positionByTime(): Promise<void> {
     const { instance, options } = this.#group
     if (typeof options.consumeFrom === 'string' || options.liteTopics !== null) return
     const route = await instance.routes.get(this.#target.topic)

@@ -211,7 +211,7 @@ function anyQueueOf(topic: string): MessageQueue {
  * Returns the header fields that identify a queue. For a static topic, 5.x brokers treat the id as
  * a logical queue id unless `lo` is false.
  */
-export function placeOf({ topic, brokerName, queueId }: MessageQueue): Fields {
+export function queueFields({ topic, brokerName, queueId }: MessageQueue): Fields {
   const lo = isLogicalBrokerName(brokerName) ? null : false
   return { topic, queueId, bname: brokerName, lo }
 }
@@ -259,7 +259,7 @@ async function askProgress(
   const response = await instance.caller.call(
     address,
     RequestCode.QUERY_CONSUMER_OFFSET,
-    { consumerGroup: group, ...placeOf(queue), ...fields },
+    { consumerGroup: group, ...queueFields(queue), ...fields },
     { timeoutMs: OFFSET_CALL_TIMEOUT_MS }
   )
   if (response.code === ResponseCode.QUERY_NOT_FOUND) return null
@@ -291,7 +291,7 @@ export async function commitOffset(
     RequestCode.UPDATE_CONSUMER_OFFSET,
     {
       consumerGroup: group,
-      ...placeOf(queue),
+      ...queueFields(queue),
       commitOffset: offset
     },
     { timeoutMs: OFFSET_CALL_TIMEOUT_MS }
@@ -310,7 +310,7 @@ export async function queueEdge(
   queue: MessageQueue
 ): Promise<number> {
   const address = await instance.replica(queue.topic, queue.brokerName, queue.queueId)
-  const response = await instance.caller.ask(address, code, placeOf(queue), {
+  const response = await instance.caller.ask(address, code, queueFields(queue), {
     timeoutMs: EDGE_CALL_TIMEOUT_MS
   })
   return numberField(address, response, 'offset')
@@ -326,7 +326,7 @@ export async function offsetByTime(
   const response = await instance.caller.ask(
     address,
     RequestCode.SEARCH_OFFSET_BY_TIMESTAMP,
-    { ...placeOf(queue), timestamp: timestampMs },
+    { ...queueFields(queue), timestamp: timestampMs },
     { timeoutMs: EDGE_CALL_TIMEOUT_MS }
   )
   return numberField(address, response, 'offset')

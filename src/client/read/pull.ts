@@ -11,7 +11,7 @@ import { anyAddress, LEADER_ID } from '../cluster/route.ts'
 import { ClientError, refused } from '../errors.ts'
 import { type ReceivedMessage, readMessages } from '../message/received.ts'
 import { traceReceive } from '../trace/telemetry.ts'
-import { placeOf } from './offsets.ts'
+import { queueFields } from './offsets.ts'
 import type { Subscription } from './subscription.ts'
 
 /**
@@ -102,7 +102,7 @@ async function pullOnce<Message>(
     RequestCode.PULL_MESSAGE,
     {
       consumerGroup: options.group,
-      ...placeOf(queue),
+      ...queueFields(queue),
       queueOffset: options.offset,
       // Callers pass differences of offsets, which are huge across a gap.
       maxMsgNums: Math.min(options.maxMessages, INT_MAX),

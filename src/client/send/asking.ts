@@ -31,7 +31,7 @@ export function ask(
   requests: Requests,
   message: Message,
   options: RequestOptions,
-  place: Error
+  callSite: Error
 ): Promise<ReceivedMessage> {
   producer.checkStarted()
   checkMessage(message)
@@ -41,7 +41,7 @@ export function ask(
   if (options.onProgress !== undefined) checkFunction('onProgress', options.onProgress)
   const standardMs = signal === undefined ? REQUEST_TIMEOUT_MS : REQUEST_TIMEOUT_WITH_SIGNAL_MS
   const timeoutMs = positive('timeoutMs', options.timeoutMs, standardMs)
-  return abortable(signal, exchange(producer, requests, message, options, { timeoutMs, place }))
+  return abortable(signal, exchange(producer, requests, message, options, { timeoutMs, callSite }))
 }
 
 async function exchange(
@@ -49,7 +49,7 @@ async function exchange(
   requests: Requests,
   message: Message,
   options: RequestOptions,
-  { timeoutMs, place }: Pick<Asked, 'timeoutMs' | 'place'>
+  { timeoutMs, callSite }: Pick<Asked, 'timeoutMs' | 'place'>
 ): Promise<ReceivedMessage> {
   const { clock } = instance.platform
   const { signal } = options
@@ -61,7 +61,10 @@ async function exchange(
   checkSignal(signal)
   const withinMs = Math.max(1, untilMs - clock.monotonicMs())
   const correlationId = newId()
-  const replied = requests.wait({ correlationId, topic: message.topic, timeoutMs, place }, withinMs)
+  const replied = requests.wait(
+    { correlationId, topic: message.topic, timeoutMs, callSite },
+    withinMs
+  )
   const cancel = (): void => requests.cancel(correlationId)
   const unsubscribe = onAbort(signal, cancel)
   // Nothing awaits this promise until the message was sent.

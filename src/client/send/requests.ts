@@ -9,7 +9,7 @@ import {
   response
 } from '../../protocol/index.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
-import { badArgument, ClientError, closedError, placed } from '../errors.ts'
+import { badArgument, ClientError, closedError, withCallSite } from '../errors.ts'
 import { unpackBody } from '../message/compression.ts'
 import { jsonOf } from '../message/json.ts'
 import type { MessageMarks } from '../message/outgoing.ts'
@@ -29,7 +29,7 @@ export interface Asked {
   /** The application's timeout, ms. */
   readonly timeoutMs: number
   /** Created in the call of the application. */
-  readonly place: Error
+  readonly callSite: Error
 }
 
 interface Waiting extends Asked {
@@ -74,7 +74,7 @@ export class Requests {
 
   /** Rejects with TIMEOUT if no reply came in time, with CLOSED after `close`. */
   wait(asked: Asked, withinMs: number): Promise<ReceivedMessage> {
-    const { correlationId, topic, timeoutMs, place } = asked
+    const { correlationId, topic, timeoutMs, callSite } = asked
     if (this.#waiting.size >= REQUESTS_MAX) {
       const message = `${REQUESTS_MAX} requests are already waiting for a reply`
       return Promise.reject(new ClientError('TOO_MANY_IN_FLIGHT', message))
@@ -83,7 +83,7 @@ export class Requests {
       const timer = this.#instance.platform.clock.after(withinMs, () => {
         this.#waiting.delete(correlationId)
         const text = `no reply to the request to ${topic} within ${Math.round(timeoutMs)} ms: check that its consumer is running, or increase timeoutMs`
-        reject(placed(new ClientError('TIMEOUT', text), place))
+        reject(withCallSite(new ClientError('TIMEOUT', text), callSite))
       })
       this.#waiting.set(correlationId, { ...asked, timer, resolve, reject })
     })
@@ -122,7 +122,7 @@ export class Requests {
       if (!properties.has(REPLY_ERROR)) waiting.resolve(reply)
       else {
         const text = `the consumer of ${waiting.topic} failed to handle the request, see its log: ${reply.body.toString('utf8')}`
-        waiting.reject(placed(new ClientError('ANSWER_FAILED', text), waiting.place))
+        waiting.reject(withCallSite(new ClientError('ANSWER_FAILED', text), waiting.callSite))
       }
     }
     return response(ResponseCode.SUCCESS, null)

@@ -177,16 +177,16 @@ export class TransactionProducer extends Producer {
       stored.status === 'SEND_OK'
         ? await this.#ask(() => this.#listener.executeLocal(message, stored))
         : 'rollback'
-    const place = parseOffsetMessageId(stored.offsetMessageId)
+    const position = parseOffsetMessageId(stored.offsetMessageId)
     let discarded = false
-    if (place !== null && verdict !== 'unknown')
+    if (position !== null && verdict !== 'unknown')
       discarded = await this.#end(verdict, this.instance.routes.groupOf(stored.queue), null, {
         topic: this.instance.namespace.full(message.topic),
         tags: message.tag ?? null,
         keys: keysText(message.keys),
         region: null,
         halfQueueOffset: String(stored.queueOffset),
-        commitLogOffset: String(place.physicalOffset),
+        commitLogOffset: String(position.physicalOffset),
         messageId: stored.messageId,
         transactionId: stored.messageId,
         fromCheck: false

@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { type AuthAcl, type AuthUser, compareText } from '../../client/index.ts'
 import { isFound, type Question } from '../page.ts'
-import type { ClusterSource, Place } from '../source.ts'
+import type { ClusterSource, BrokerLocation } from '../source.ts'
 
 export const USER_TYPES = ['Normal', 'Super'] as const
 export const USER_STATES = ['enable', 'disable'] as const
@@ -41,16 +41,17 @@ export async function loadAcl(source: ClusterSource, question: Question): Promis
   const users = new Map<string, User>()
   const policies = new Map<string, Policy>()
   let isOn = false
-  for (const place of await source.places()) {
+  for (const location of await source.locations()) {
     const { auth, brokers } = source.admin
     const [found, acls, config] = await Promise.all([
-      auth.users(place.address),
-      auth.acls(place.address),
-      brokers.config(place.address)
+      auth.users(location.address),
+      auth.acls(location.address),
+      brokers.config(location.address)
     ])
     isOn ||= config.get('authenticationEnabled') === 'true'
-    for (const each of found) merge(users, place, userOf(each))
-    for (const each of acls) for (const policy of policiesOf(each)) merge(policies, place, policy)
+    for (const each of found) merge(users, location, userOf(each))
+    for (const each of acls)
+      for (const policy of policiesOf(each)) merge(policies, location, policy)
   }
   return {
     isOn,
@@ -66,7 +67,7 @@ export async function loadAcl(source: ClusterSource, question: Question): Promis
 /** Adds a broker group to an otherwise equal row, or adds a new row. */
 function merge<R extends { cluster: string; brokers: string[] }>(
   rows: Map<string, R>,
-  { cluster, broker }: Place,
+  { cluster, broker }: BrokerLocation,
   row: Omit<R, 'cluster' | 'brokers'>
 ): void {
   const key = JSON.stringify([cluster, row])

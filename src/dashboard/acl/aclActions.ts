@@ -6,9 +6,9 @@ import {
   isIn,
   labelled,
   nameField,
-  placeField,
-  places,
-  placeWords,
+  locationField,
+  locations,
+  locationWords,
   Secret
 } from '../action.ts'
 import { NotFoundError, TextError } from '../errors.ts'
@@ -22,7 +22,7 @@ const password = z.string().trim().min(1).max(PASSWORD_MAX)
 const type = labelled(z.enum(USER_TYPES), 'Type', 'Super users may do everything').default('Normal')
 
 const choices = async (source: ClusterSource): Promise<{ place: readonly string[] }> => ({
-  place: await places(source)
+  place: await locations(source)
 })
 const next = (): string => '/acl'
 
@@ -31,7 +31,7 @@ export const createUser = action({
   title: 'Create user',
   fields: z.object({
     user,
-    place: placeField,
+    place: locationField,
     password: labelled(password, 'Password', 'Also the secret key of clients').meta({
       input: 'password'
     }),
@@ -51,7 +51,7 @@ export const createUser = action({
   commands: async ({ user, place, password, type }, source) => [
     [
       'createUser',
-      ...(await placeWords(source, place)),
+      ...(await locationWords(source, place)),
       ...['-u', user, '-p', new Secret(password), '-t', type]
     ]
   ],
@@ -63,7 +63,7 @@ export const changeUser = action({
   title: 'Change user',
   fields: z.object({
     user,
-    place: placeField,
+    place: locationField,
     password: labelled(password, 'New password', 'Empty: stays as it is')
       .meta({ input: 'password' })
       .optional(),
@@ -94,7 +94,7 @@ export const changeUser = action({
   commands: async ({ user, place, password, type, status }, source) => [
     [
       'updateUser',
-      ...(await placeWords(source, place)),
+      ...(await locationWords(source, place)),
       ...['-u', user, '-t', type, '-s', status],
       ...(password === undefined ? [] : ['-p', new Secret(password)])
     ]
@@ -105,7 +105,7 @@ export const changeUser = action({
 export const deleteUser = action({
   name: 'deleteUser',
   title: 'Delete user',
-  fields: z.object({ user, place: placeField }),
+  fields: z.object({ user, place: locationField }),
   isComplete: true,
   isDangerous: true,
   effect: async ({ user, place }, { source, say }) => {
@@ -114,7 +114,7 @@ export const deleteUser = action({
     return [say('Deletes the user {0} with {1} policies.', user, policies.length)]
   },
   commands: async ({ user, place }, source) => [
-    ['deleteUser', ...(await placeWords(source, place)), '-u', user]
+    ['deleteUser', ...(await locationWords(source, place)), '-u', user]
   ],
   next
 })
@@ -134,7 +134,7 @@ const resource = labelled(
 
 const policyFields = z.object({
   user,
-  place: placeField,
+  place: locationField,
   resource,
   permissions: labelled(z.array(z.enum(PERMISSIONS)).min(1), 'Permissions'),
   decision: labelled(z.enum(DECISIONS), 'Decision').default('Allow'),
@@ -191,7 +191,7 @@ export const changePolicy = action({
 export const deletePolicy = action({
   name: 'deletePolicy',
   title: 'Delete policy',
-  fields: z.object({ user, place: placeField, resource }),
+  fields: z.object({ user, place: locationField, resource }),
   isComplete: true,
   isDangerous: true,
   effect: async ({ user, place, resource }, { source, say }) => {
@@ -199,7 +199,7 @@ export const deletePolicy = action({
     return [say('Before: {0} {1} on {2}.', decision, actions.join(', '), resource)]
   },
   commands: async ({ user, place, resource }, source) => [
-    ['deleteAcl', ...(await placeWords(source, place)), '-s', `User:${user}`, '-r', resource]
+    ['deleteAcl', ...(await locationWords(source, place)), '-s', `User:${user}`, '-r', resource]
   ],
   next
 })
@@ -259,7 +259,7 @@ async function policyWords(
   return [
     [
       command,
-      ...(await placeWords(source, place)),
+      ...(await locationWords(source, place)),
       ...['-s', `User:${user}`, '-r', resource, '-a', permissions.join(','), '-d', decision],
       ...(from ? ['-i', from] : [])
     ]

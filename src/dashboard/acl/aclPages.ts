@@ -30,7 +30,7 @@ ${table<User>(
     { title: 'User', of: ({ name }) => name },
     { title: 'Type', of: ({ type }) => word(type, view) },
     { title: 'State', of: ({ status }) => word(status, view) },
-    { title: 'Brokers', of: placeText },
+    { title: 'Brokers', of: locationText },
     { title: 'Actions', of: user => userLinks(user, view) }
   ],
   users,
@@ -45,7 +45,7 @@ ${table<Policy>(
     { title: 'Permissions', of: ({ actions }) => actions.join(', ') },
     { title: 'Decision', of: ({ decision }) => word(decision, view) },
     { title: 'From', of: ({ sourceIps }) => sourceIps.join(', ') || say('everywhere') },
-    { title: 'Brokers', of: placeText },
+    { title: 'Brokers', of: locationText },
     { title: 'Actions', of: policy => policyLinks(policy, view) }
   ],
   policies,
@@ -57,7 +57,13 @@ function word(text: string, { say }: View): string {
   return isText(text) ? say(text) : text
 }
 
-function placeText({ cluster, brokers }: { cluster: string; brokers: readonly string[] }): string {
+function locationText({
+  cluster,
+  brokers
+}: {
+  cluster: string
+  brokers: readonly string[]
+}): string {
   return `${cluster} / ${brokers.join(', ')}`
 }
 

@@ -7,7 +7,7 @@ import {
   countField,
   labelled,
   nameField,
-  placeField,
+  locationField,
   type Scope
 } from '../action.ts'
 import { NotFoundError } from '../errors.ts'
@@ -16,7 +16,7 @@ import { settingsActions } from '../settings.ts'
 import type { ClusterSource } from '../source.ts'
 import type { Say } from '../texts/texts.ts'
 import { routeOf } from '../topics/topics.ts'
-import { connections, groupConfigs, type PlacedGroup } from './groups.ts'
+import { connections, groupConfigs, type LocatedGroup } from './groups.ts'
 
 const RETRIES_MAX = 1_000
 const RETRY_QUEUES_MAX = 1_000
@@ -26,7 +26,7 @@ const topic = nameField('Topic')
 
 const groupFields = z.object({
   group,
-  place: placeField,
+  place: locationField,
   mayConsume: labelled(z.boolean(), 'May consume').default(true),
   mayBroadcast: labelled(z.boolean(), 'May broadcast').default(true),
   inOrder: labelled(
@@ -41,7 +41,7 @@ const groupFields = z.object({
 })
 type Settings = Omit<z.output<typeof groupFields>, 'group' | 'place'>
 
-export const [createGroup, changeGroup] = settingsActions<Settings, PlacedGroup>({
+export const [createGroup, changeGroup] = settingsActions<Settings, LocatedGroup>({
   field: 'group',
   fields: groupFields,
   create: { name: 'createGroup', title: 'Create group' },

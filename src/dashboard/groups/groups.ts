@@ -172,7 +172,7 @@ const progressRow = z.object({
     .describe('store time of the last consumed message, ms since 1970; 0 if unknown')
 })
 
-const groupPlace = z.object({
+const groupLocation = z.object({
   cluster: z.string(),
   broker: z.string(),
   mayConsume: z.boolean(),
@@ -195,7 +195,7 @@ export const groupResponse = z.object({
       'time until the lag is 0 at the rate of the last minutes; null if it does not shrink'
     ),
   ...consumption,
-  places: z.array(groupPlace).describe('settings at each broker group'),
+  places: z.array(groupLocation).describe('settings at each broker group'),
   queues: z.array(progressRow),
   keyed: z.array(keysResponse).describe('its topics that are ordered by key'),
   members: z.array(
@@ -280,7 +280,7 @@ export async function loadGroup(source: ClusterSource, question: Question): Prom
   }
 }
 
-export interface PlacedGroup {
+export interface LocatedGroup {
   readonly cluster: string
   readonly broker: string
   /** `host:port` of the leader, or of any member while there is none. */
@@ -289,11 +289,11 @@ export interface PlacedGroup {
 }
 
 /** Returns a group's settings at each broker group that has it. */
-export async function groupConfigs(source: ClusterSource, group: string): Promise<PlacedGroup[]> {
-  const found: PlacedGroup[] = []
-  for (const place of await source.places()) {
-    const config = (await source.groups(place.address)).get(group)
-    if (config !== undefined) found.push({ ...place, config })
+export async function groupConfigs(source: ClusterSource, group: string): Promise<LocatedGroup[]> {
+  const found: LocatedGroup[] = []
+  for (const location of await source.locations()) {
+    const config = (await source.groups(location.address)).get(group)
+    if (config !== undefined) found.push({ ...location, config })
   }
   return found
 }

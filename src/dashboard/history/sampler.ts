@@ -61,8 +61,8 @@ export class Sampler {
     const add = (name: string, value: number): void => {
       figures.set(name, (figures.get(name) ?? 0) + value)
     }
-    const places = await this.#source.places()
-    for (const { broker, address } of places) {
+    const locations = await this.#source.locations()
+    for (const { broker, address } of locations) {
       const info = await this.#source.figures(address)
       const rate = (name: string): number => Number.parseFloat(info.get(name) ?? '') || 0
       add(seriesOf.brokerIn(broker), rate('putTps'))
@@ -76,7 +76,7 @@ export class Sampler {
             if (topic !== undefined) add(seriesOf.topicOut(topic), consumeTps)
           }
     }
-    await this.#askTopics(places.map(({ address }) => address))
+    await this.#askTopics(locations.map(({ address }) => address))
     for (const [topic, rate] of this.#rates) add(seriesOf.topicIn(topic), rate)
     return figures
   }

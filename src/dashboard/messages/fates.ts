@@ -2,7 +2,7 @@
 import { z } from 'zod'
 import {
   currentCopy,
-  type PlacedCopy,
+  type LocatedCopy,
   remediesOf,
   type Whereabouts,
   whereaboutsOf
@@ -183,7 +183,7 @@ function groupStateOf(
     : groupState
 }
 
-function stateOf(copy: PlacedCopy, isComplete: boolean): State {
+function stateOf(copy: LocatedCopy, isComplete: boolean): State {
   switch (copy.state) {
     case 'DELAYED':
       if (copy.group === '') return 'delayed'
@@ -230,11 +230,11 @@ function withReport(groupState: GroupState, report: HandlerReport): GroupState {
 }
 
 /** Retries count at least one failure, and wait before they reach the retry topic. */
-function isResent({ topic, group, retries, isRateLimited }: PlacedCopy): boolean {
+function isResent({ topic, group, retries, isRateLimited }: LocatedCopy): boolean {
   return topic === retryTopic(group) && retries === 0 && !isRateLimited
 }
 
-function eventsOf(copies: readonly PlacedCopy[]): Event[] {
+function eventsOf(copies: readonly LocatedCopy[]): Event[] {
   const original = copies.find(({ state }) => state === 'STORED')
   const events: Event[] = []
   const last = new Map<string, Event>()
@@ -253,7 +253,7 @@ function eventsOf(copies: readonly PlacedCopy[]): Event[] {
   return events
 }
 
-function kindOf(copy: PlacedCopy): Event['kind'] {
+function kindOf(copy: LocatedCopy): Event['kind'] {
   if (copy.group === '') return copy.state === 'STORED' ? 'stored' : 'accepted'
   if (copy.topic === dlqTopic(copy.group)) return 'dead'
   if (isResent(copy)) return copy.isCorrected ? 'corrected' : 'resent'

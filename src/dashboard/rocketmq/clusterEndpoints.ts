@@ -103,20 +103,20 @@ export const CLUSTER_CHANGES: Changes = {
   'acl/createUser.do': call => putUser(call, createUser),
   'acl/updateUser.do': call => putUser(call, changeUser),
   'acl/deleteUser.do': async call => {
-    await call.run(deleteUser, { user: call.of('username'), place: placeOf(call) })
+    await call.run(deleteUser, { user: call.of('username'), place: locationOf(call) })
     return true
   },
   'acl/createAcl.do': call => putPolicies(call, createPolicy),
   'acl/updateAcl.do': call => putPolicies(call, changePolicy),
   'acl/deleteAcl.do': async call => {
     const user = call.of('subject').replace(/^User:/, '')
-    await call.run(deletePolicy, { user, place: placeOf(call), resource: call.of('resource') })
+    await call.run(deletePolicy, { user, place: locationOf(call), resource: call.of('resource') })
     return true
   }
 }
 
 /** Returns the cluster, or the chosen broker group of it. */
-function placeOf({ of }: ChangeCall): string {
+function locationOf({ of }: ChangeCall): string {
   return of('brokerName') === '' ? of('clusterName') : `${of('clusterName')}/${of('brokerName')}`
 }
 
@@ -124,7 +124,7 @@ async function putUser(call: ChangeCall, action: typeof createUser): Promise<tru
   const { username, password, userType, userStatus } = call.object('userInfo')
   await call.run(action, {
     user: username,
-    place: placeOf(call),
+    place: locationOf(call),
     ...(password ? { password } : {}),
     type: String(userType).toLowerCase() === 'super' ? 'Super' : 'Normal',
     ...(action === changeUser
@@ -152,7 +152,7 @@ async function putPolicies(call: ChangeCall, action: typeof createPolicy): Promi
     for (const each of [resource].flat())
       await call.run(action, {
         user,
-        place: placeOf(call),
+        place: locationOf(call),
         resource: each,
         permissions: actions,
         decision,

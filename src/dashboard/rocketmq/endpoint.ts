@@ -24,12 +24,12 @@ export type Reads = Readonly<Record<string, (call: ReadCall) => Promise<unknown>
 export type Changes = Readonly<Record<string, (call: ChangeCall) => Promise<unknown>>>
 
 /** Returns the broker groups of the lists `clusterNameList` and `brokerNameList`. */
-export async function placesOf({
+export async function locationsOf({
   source,
   list
 }: Pick<ReadCall, 'source' | 'list'>): Promise<string[]> {
   const [clusters, brokers] = [list('clusterNameList'), list('brokerNameList')]
-  return (await source.places())
+  return (await source.locations())
     .filter(({ cluster, broker }) => clusters.includes(cluster) || brokers.includes(broker))
     .map(({ cluster, broker }) => `${cluster}/${broker}`)
 }

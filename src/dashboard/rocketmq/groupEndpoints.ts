@@ -19,7 +19,7 @@ import { runningInfo } from '../groups/owners.ts'
 import {
   type ChangeCall,
   type Changes,
-  placesOf,
+  locationsOf,
   plain,
   type ReadCall,
   type Reads
@@ -151,7 +151,7 @@ export const GROUP_CHANGES: Changes = {
     const input = object('subscriptionGroupConfig')
     const group = String(input['groupName'])
     const known = new Set((await groupConfigs(source, group)).map(({ broker }) => broker))
-    for (const place of await placesOf({ source, list })) {
+    for (const place of await locationsOf({ source, list })) {
       const isKnown = [...known].some(broker => place.endsWith(`/${broker}`))
       await run(isKnown ? changeGroup : createGroup, {
         group,

@@ -10,7 +10,7 @@ import {
   TYPES
 } from '../topics/topicActions.ts'
 import { topicConfigs } from '../topics/topics.ts'
-import { type Changes, placesOf, plain, type ReadCall, type Reads } from './endpoint.ts'
+import { type Changes, locationsOf, plain, type ReadCall, type Reads } from './endpoint.ts'
 import { topicProgress } from './groupEndpoints.ts'
 
 /** Returns the name that RocketMQ's dashboard has for a kind. */
@@ -35,9 +35,9 @@ export const TOPIC_READS: Reads = {
     }
   },
   'topic/stats.query': async ({ source, of }) => {
-    const placed = await topicConfigs(source, of('topic'))
-    if (placed.length === 0) throw new NotFoundError('No topic {0}', [of('topic')])
-    const stats = placed.map(({ address }) => source.admin.topics.stats(address, of('topic')))
+    const located = await topicConfigs(source, of('topic'))
+    if (located.length === 0) throw new NotFoundError('No topic {0}', [of('topic')])
+    const stats = located.map(({ address }) => source.admin.topics.stats(address, of('topic')))
     const offsets = (await Promise.all(stats)).flatMap(({ offsetTable }) => offsetTable)
     return { offsetTable: plain(offsets) }
   },
@@ -59,8 +59,8 @@ export const TOPIC_READS: Reads = {
   },
   'topic/queryTopicConsumerInfo.query': async call => ({ groupList: await groupsOf(call) }),
   'topic/examineTopicConfig.query': async ({ source, of }) => {
-    const placed = await topicConfigs(source, of('topic'))
-    return placed
+    const located = await topicConfigs(source, of('topic'))
+    return located
       .filter(({ broker }) => of('brokerName') === '' || of('brokerName') === broker)
       .map(({ cluster, broker, config }) => ({
         clusterNameList: [cluster],
@@ -79,7 +79,7 @@ export const TOPIC_CHANGES: Changes = {
   'topic/createOrUpdate.do': async ({ source, of, list, run }) => {
     const topic = of('topicName')
     const known = new Set((await topicConfigs(source, topic)).map(({ broker }) => broker))
-    for (const place of await placesOf({ source, list })) {
+    for (const place of await locationsOf({ source, list })) {
       const isKnown = [...known].some(broker => place.endsWith(`/${broker}`))
       await run(isKnown ? changeTopic : createTopic, {
         topic,

@@ -7,10 +7,10 @@ import {
   TopicSysFlag,
   TYPE_ATTRIBUTE
 } from '../../protocol/index.ts'
-import { type Action, action, countField, labelled, nameField, placeField } from '../action.ts'
+import { type Action, action, countField, labelled, nameField, locationField } from '../action.ts'
 import { settingsActions } from '../settings.ts'
 import type { Say } from '../texts/texts.ts'
-import { type PlacedTopic, routeOf, topicConfigs, topicPath } from './topics.ts'
+import { type LocatedTopic, routeOf, topicConfigs, topicPath } from './topics.ts'
 
 const QUEUES_MAX = 4_096
 const ACCESS = { 'read and write': 6, 'read only': 4, 'write only': 2, 'no access': 0 } as const
@@ -30,7 +30,7 @@ const topic = nameField('Topic')
 
 const topicFields = z.object({
   topic,
-  place: placeField,
+  place: locationField,
   writeQueues: countField('Write queues', 0, QUEUES_MAX).default(8),
   readQueues: countField('Read queues', 0, QUEUES_MAX).default(8),
   access: labelled(z.enum(ACCESSES), 'Access').default('read and write'),
@@ -43,7 +43,7 @@ const topicFields = z.object({
 })
 type Settings = Omit<z.output<typeof topicFields>, 'topic' | 'place'>
 
-export const [createTopic, changeTopic] = settingsActions<Settings, PlacedTopic>({
+export const [createTopic, changeTopic] = settingsActions<Settings, LocatedTopic>({
   field: 'topic',
   fields: topicFields,
   create: { name: 'createTopic', title: 'Create topic' },
@@ -95,8 +95,8 @@ export const deleteTopic = action({
     await routeOf(source, topic)
     let messages = 0
     const groups = new Set<string>()
-    const placed = await topicConfigs(source, topic)
-    for (const { address } of placed) {
+    const located = await topicConfigs(source, topic)
+    for (const { address } of located) {
       const { offsetTable } = await source.admin.topics.stats(address, topic)
       for (const [, range] of offsetTable)
         messages += gapsOf(range).count(range.minOffset, range.maxOffset)

@@ -59,7 +59,7 @@ const queueRow = z.object({
   lastMs: z.number().describe('store time of its newest message, ms since 1970; 0 if none')
 })
 
-const topicPlace = z.object({
+const topicLocation = z.object({
   cluster: z.string(),
   broker: z.string(),
   addresses: z.array(z.string()).describe('host:port of each member, the leader first'),
@@ -71,7 +71,7 @@ const topicPlace = z.object({
 export const topicResponse = z.object({
   name: z.string(),
   kind: z.enum(TOPIC_KINDS),
-  places: z.array(topicPlace),
+  places: z.array(topicLocation),
   queues: z.array(queueRow),
   groups: z.array(z.object({ name: z.string(), lag: z.int() })),
   schema: schema.nullable().describe('decodes the bodies of its messages; null if there is none')
@@ -109,7 +109,7 @@ export async function loadTopic(source: ClusterSource, question: Question): Prom
   return {
     name,
     kind: config === undefined ? 'normal' : kindOf(config, ownTopics(await source.clusters())),
-    places: placesOf(route),
+    places: locationsOf(route),
     queues,
     groups: Array.from(lags, ([name, lag]) => ({ name, lag })),
     schema: source.schemas.of(name)
@@ -131,7 +131,7 @@ export async function routeOf({ admin }: ClusterSource, topic: string): Promise<
   return route
 }
 
-function placesOf({ brokers, queues }: TopicRoute): Topic['places'] {
+function locationsOf({ brokers, queues }: TopicRoute): Topic['places'] {
   return brokers.map(({ cluster, brokerName, addresses }) => {
     const data = queues.find(queue => queue.brokerName === brokerName)
     return {
@@ -145,7 +145,7 @@ function placesOf({ brokers, queues }: TopicRoute): Topic['places'] {
   })
 }
 
-export interface PlacedTopic {
+export interface LocatedTopic {
   readonly cluster: string
   readonly broker: string
   /** `host:port` of the leader, or of any member while there is none. */
@@ -154,9 +154,9 @@ export interface PlacedTopic {
 }
 
 /** Returns a topic's settings at each broker group that has it. */
-export async function topicConfigs(source: ClusterSource, topic: string): Promise<PlacedTopic[]> {
-  const found: PlacedTopic[] = []
-  for (const { cluster, broker, address } of await source.places()) {
+export async function topicConfigs(source: ClusterSource, topic: string): Promise<LocatedTopic[]> {
+  const found: LocatedTopic[] = []
+  for (const { cluster, broker, address } of await source.locations()) {
     const config = (await source.topics(address)).get(topic)
     if (config !== undefined) found.push({ cluster, broker, address, config })
   }

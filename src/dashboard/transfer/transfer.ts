@@ -23,14 +23,14 @@ export interface Content {
  * Reads the content of a cluster, or of one of its broker groups as `cluster/broker`. Numbers of
  * queues are those of one broker group.
  */
-export async function contentOf(source: ClusterSource, place: string): Promise<Content> {
+export async function contentOf(source: ClusterSource, location: string): Promise<Content> {
   const topics = new Map<string, TopicConfig>()
   const groups = new Map<string, SubscriptionGroupConfig>()
   const users = new Map<string, AuthUser>()
   const acls = new Map<string, AuthAcl>()
   const own = ownTopics(await source.clusters())
-  for (const { cluster, broker, address } of await source.places()) {
-    if (!isIn(place, cluster, broker)) continue
+  for (const { cluster, broker, address } of await source.locations()) {
+    if (!isIn(location, cluster, broker)) continue
     const { auth } = source.admin
     for (const [name, topic] of await source.topics(address))
       if (isUserTopic(topic, own)) topics.set(name, topic)

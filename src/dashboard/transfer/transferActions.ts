@@ -6,9 +6,9 @@ import {
   type CommandWords,
   FileWord,
   labelled,
-  placeField,
-  places,
-  placeWords,
+  locationField,
+  locations,
+  locationWords,
   Secret
 } from '../action.ts'
 import type { Say, Text } from '../texts/texts.ts'
@@ -34,7 +34,7 @@ export const importFile = action({
   name: 'importFile',
   title: 'Import',
   fields: z.object({
-    place: placeField,
+    place: locationField,
     file: labelled(
       z
         .string()
@@ -43,7 +43,7 @@ export const importFile = action({
       'File'
     ).meta({ input: 'file' })
   }),
-  choices: async source => ({ place: await places(source) }),
+  choices: async source => ({ place: await locations(source) }),
   effect: async ({ place, file }, { source, say }) => {
     const [input, present] = [contentIn(file) ?? NOTHING, await contentOf(source, place)]
     const { topics, groups, users, acls } = input
@@ -66,7 +66,7 @@ export const importFile = action({
   },
   commands: async ({ place, file }, source) => {
     const { topics, groups, users, acls } = contentIn(file) ?? NOTHING
-    const at = await placeWords(source, place)
+    const at = await locationWords(source, place)
     const known = new Set((await contentOf(source, place)).users.map(({ username }) => username))
     const lines: CommandWords[] = []
     for (const [i, part] of partsOf(topics).entries())

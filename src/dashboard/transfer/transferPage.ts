@@ -1,6 +1,6 @@
 import { html } from 'hono/html'
 import { z } from 'zod'
-import { places } from '../action.ts'
+import { locations } from '../action.ts'
 import { page } from '../page.ts'
 import { actionLink } from '../views/html.ts'
 
@@ -9,7 +9,7 @@ export const TRANSFER_PAGES = [
     path: '/transfer',
     summary: 'Clusters and brokers whose content can be exported through /export',
     response: z.object({ places: z.array(z.string()).readonly() }),
-    load: async source => ({ places: await places(source) }),
+    load: async source => ({ places: await locations(source) }),
     show: ({ places }, view) => {
       const { say, to, mayChange } = view
       return {

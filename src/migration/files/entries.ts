@@ -11,7 +11,7 @@ import {
   CommandBatch,
   encodeCommand,
   PAIR_END,
-  placeCopies,
+  stampCopies,
   type StoredMessageView
 } from '../../store/parts.ts'
 import { SourceError } from './sourceLog.ts'
@@ -68,7 +68,7 @@ export class ImportedMessages implements DatedProposal {
   }
 
   seal(bodyPosition: number): void {
-    placeCopies(this.#bytes, ENTRY_HEADER_BYTES, this.count, bodyPosition)
+    stampCopies(this.#bytes, ENTRY_HEADER_BYTES, this.count, bodyPosition)
   }
 }
 

@@ -16,7 +16,7 @@ import {
 } from '../../store/parts.ts'
 import { offsetCommands, ownOffsets } from '../live/settingsChanges.ts'
 import { commandEntries, EntryBuilder, NO_PAIR, propertyPair } from './entries.ts'
-import { LightPlaces } from './lightPlaces.ts'
+import { LightPlacements } from './lightPlaces.ts'
 import { SourceError, SourceLog } from './sourceLog.ts'
 import { readSettings, type SourceSettings } from './sourceSettings.ts'
 import { isOwnTopic, type Survey, surveyLog } from './survey.ts'
@@ -100,9 +100,9 @@ export async function importStore(options: ImportOptions): Promise<void> {
     // The import becomes valid when it is renamed.
     const unfinished = join(directory, 'import')
     await disk.remove(unfinished)
-    const place = { disk, clock, random, logger, directory: unfinished, bootId }
-    await writeNewLog({ ...place, segmentBytes }, entriesOf(options))
-    await makeNewGroup({ ...place, selfId, raftAddress, cutFrom: null, isComplete: true })
+    const placement = { disk, clock, random, logger, directory: unfinished, bootId }
+    await writeNewLog({ ...placement, segmentBytes }, entriesOf(options))
+    await makeNewGroup({ ...placement, selfId, raftAddress, cutFrom: null, isComplete: true })
     await disk.rename(unfinished, join(directory, 'raft'))
     await disk.syncDirectory(directory)
   } finally {
@@ -178,8 +178,8 @@ async function* messageEntries(
   const chooser = new Chooser(plan)
   const message = new StoredMessageView()
   const builder = new EntryBuilder(bytesMax, entryBytesMax(segmentBytes))
-  for await (const { bytes, places, firstByte } of log.blocks()) {
-    for (const at of places) {
+  for await (const { bytes, starts, firstByte } of log.blocks()) {
+    for (const at of starts) {
       message.read(bytes, at, bytes.length)
       if (!chooser.takes(bytes, message, firstByte + at)) continue
       if (chooser.renewed.length > 0) {
@@ -203,7 +203,7 @@ class Chooser {
   pair = NO_PAIR
   /** Light message queues that restart with this message. */
   renewed: readonly string[] = []
-  readonly #light = new LightPlaces(() => 0)
+  readonly #light = new LightPlacements(() => 0)
   readonly #plan: ImportPlan
   #halves = 0
   #timers = 0
@@ -233,9 +233,9 @@ class Chooser {
       return false
     if (survey.hasLightQueues) {
       message.scanProperties()
-      const place = this.#light.place(topic, message)
-      this.pair = place?.pair ?? NO_PAIR
-      this.renewed = place?.renewed ?? []
+      const placement = this.#light.assign(topic, message)
+      this.pair = placement?.pair ?? NO_PAIR
+      this.renewed = placement?.renewed ?? []
     }
     return true
   }

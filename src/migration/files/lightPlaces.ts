@@ -13,14 +13,14 @@ import { NO_PAIR } from './entries.ts'
 const REPEATS_MAX = 100
 
 /** The offsets of a copied message in light message queues. */
-export interface LightPlace {
+export interface LightPlacement {
   /** Properties that put the copy at the right offsets; empty if it already has them. */
   readonly pair: Buffer
   /** Light message queues that end before this message and restart with it. */
   readonly renewed: readonly string[]
 }
 
-const UNCHANGED: LightPlace = { pair: NO_PAIR, renewed: [] }
+const UNCHANGED: LightPlacement = { pair: NO_PAIR, renewed: [] }
 
 /** A light message queue that a message names. `end` is the queue's end before it, 0 if empty. */
 interface Named {
@@ -35,7 +35,7 @@ interface Named {
  * copies into a message's light message queues. The next message occupies the offsets of those
  * copies.
  */
-export class LightPlaces {
+export class LightPlacements {
   readonly #endOf: (name: string) => number
   readonly #ends = new Map<string, number>()
 
@@ -47,7 +47,7 @@ export class LightPlaces {
   }
 
   /** Returns null if the message is in no LMQ. Its properties must have been scanned. */
-  place(topic: string, message: StoredMessageView): LightPlace | null {
+  assign(topic: string, message: StoredMessageView): LightPlacement | null {
     const { bytes, lightStart, lightEnd, lightOffsetsStart, lightOffsetsEnd } = message
     if (lightOffsetsEnd === 0 || !feedsLightQueues(topic)) return null
     const texts = (start: number, end: number): string[] =>
@@ -69,9 +69,9 @@ export class LightPlaces {
     }
     if (queues.length === 0) return null
     if (!isTwice && queues.every(isNext)) return UNCHANGED
-    const place = placeOf(queues, REPEATS_MAX)
-    const propertiesBytes = message.propertiesEnd - message.propertiesStart + place.pair.length
-    return propertiesBytes < PROPERTIES_BYTES_MAX ? place : placeOf(queues, 0)
+    const placement = placementOf(queues, REPEATS_MAX)
+    const propertiesBytes = message.propertiesEnd - message.propertiesStart + placement.pair.length
+    return propertiesBytes < PROPERTIES_BYTES_MAX ? placement : placementOf(queues, 0)
   }
 
   /** Clears the cached ends, which the store now has. */
@@ -84,7 +84,7 @@ function isNext({ offset, end }: Named): boolean {
   return end === 0 || offset === end
 }
 
-function placeOf(queues: readonly Named[], repeatsMax: number): LightPlace {
+function placementOf(queues: readonly Named[], repeatsMax: number): LightPlacement {
   const renewed: string[] = []
   const names: string[] = []
   const offsets: number[] = []

@@ -27,7 +27,7 @@ const ROUND_MS = 70_000
 /** The newest half message of a transaction. */
 interface Half {
   readonly queueOffset: number
-  readonly place: number
+  readonly position: number
   readonly isCommitted: boolean
   /** Store time of the transaction's last message, ms since 1970. */
   readonly storedMs: number
@@ -54,13 +54,13 @@ export class LoggedTransactions {
    * Records a message whose properties have been scanned. `position` identifies it in the result of
    * `open`.
    */
-  see(topic: string, message: StoredMessageView, place: number): void {
+  see(topic: string, message: StoredMessageView, position: number): void {
     const { bytes, at, queueOffset, physicalOffset, sysFlag, storeTimestamp: storedMs } = message
     this.#storedMs = storedMs
     if (topic === SystemTopic.TRANS_HALF) {
       const id = idOf(message, physicalOffset)
       const isCommitted = this.#newest.get(id)?.isCommitted ?? false
-      this.#newest.set(id, { queueOffset, place, isCommitted, storedMs })
+      this.#newest.set(id, { queueOffset, position, isCommitted, storedMs })
       this.#last = queueOffset
     } else if (topic === SystemTopic.TRANS_OP_HALF) {
       getBodyRange(bytes, at, this.#body)
@@ -68,7 +68,7 @@ export class LoggedTransactions {
       for (const half of endedHalves(body)) this.#ended.add(half)
     } else if ((sysFlag & MessageSysFlag.transactionMask) === MessageSysFlag.transactionCommit) {
       const id = idOf(message, getPreparedTransactionOffset(bytes, at))
-      const half = this.#newest.get(id) ?? { queueOffset: this.#last, place }
+      const half = this.#newest.get(id) ?? { queueOffset: this.#last, position }
       this.#newest.set(id, { ...half, isCommitted: true, storedMs })
     }
   }
@@ -84,8 +84,8 @@ export class LoggedTransactions {
   /** Returns the positions of open half messages, starting at a queue offset. */
   open(first: number): Set<number> {
     const found = new Set<number>()
-    for (const { queueOffset, place, isCommitted } of this.#newest.values())
-      if (queueOffset >= first && !isCommitted && !this.#ended.has(queueOffset)) found.add(place)
+    for (const { queueOffset, position, isCommitted } of this.#newest.values())
+      if (queueOffset >= first && !isCommitted && !this.#ended.has(queueOffset)) found.add(position)
     return found
   }
 
@@ -103,9 +103,9 @@ export class LoggedTransactions {
  * `position` is that of the half message, in case an old client sets no UNIQ_KEY. The born
  * timestamp identifies the send: a message object that is sent again keeps its UNIQ_KEY.
  */
-function idOf(message: StoredMessageView, place: number): string {
+function idOf(message: StoredMessageView, position: number): string {
   const { bytes, at, uniqueKeyStart, uniqueKeyEnd } = message
-  if (uniqueKeyStart === uniqueKeyEnd) return String(place)
+  if (uniqueKeyStart === uniqueKeyEnd) return String(position)
   const key = Buffer.from(bytes.subarray(uniqueKeyStart, uniqueKeyEnd)).toString('latin1')
   return `${key} ${getBornTimestamp(bytes, at)}`
 }

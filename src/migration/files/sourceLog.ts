@@ -22,7 +22,7 @@ interface SourceFile {
 export interface SourceBlock {
   readonly bytes: Buffer
   /** Start of each message in `bytes`. */
-  readonly places: readonly number[]
+  readonly starts: readonly number[]
   /**
    * Position of the block's first byte across all files. Unlike log positions, it never decreases.
    */
@@ -185,16 +185,16 @@ class FileReader {
       const got = await this.#file.read(window, 0, wanted, start)
       const bytes = window.subarray(0, got)
       const isLast = start + got >= size || got < wanted
-      const places: number[] = []
+      const starts: number[] = []
       let at = 0
       let step: RecordStep = null
       for (;;) {
         step = this.#step(bytes, at, start)
         if (step === null || step === 'end' || 'blankEnd' in step) break
-        if (step.messageAt !== null) places.push(step.messageAt)
+        if (step.messageAt !== null) starts.push(step.messageAt)
         at = step.next
       }
-      if (places.length > 0) yield { bytes, places, firstByte: this.#firstByte + start }
+      if (starts.length > 0) yield { bytes, starts, firstByte: this.#firstByte + start }
       const isFull = step === null ? isLast && at === got : step !== 'end'
       if (isFull) return
       if (step === 'end' || isLast) {

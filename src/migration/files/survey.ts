@@ -79,9 +79,9 @@ export async function surveyLog(
   progress: (bytes: number) => void
 ): Promise<Survey> {
   const walk = new Walk(settings)
-  for await (const { bytes, places, firstByte } of log.blocks()) {
-    for (const at of places) walk.see(bytes, at, firstByte + at)
-    progress(firstByte + places.at(-1)!)
+  for await (const { bytes, starts, firstByte } of log.blocks()) {
+    for (const at of starts) walk.see(bytes, at, firstByte + at)
+    progress(firstByte + starts.at(-1)!)
   }
   return walk.result()
 }

@@ -43,7 +43,7 @@ export class LedgerLink implements LogLink {
   /** Pending requests for the next entries, starting at `#index`. */
   #asked: Promise<EntryResponse>[] = []
 
-  private constructor(o: LedgerLinkOptions, first: Place) {
+  private constructor(o: LedgerLinkOptions, first: EntryLocation) {
     this.#clock = o.clock
     this.#broker = o.broker
     this.#member = o.member
@@ -178,7 +178,7 @@ export interface LedgerLinkOptions {
   readonly copied: { readonly position: number; readonly term: number }
 }
 
-interface Place {
+interface EntryLocation {
   readonly index: number
   readonly position: number
 }
@@ -187,7 +187,7 @@ interface Place {
  * Returns the last entry before `position`, or the oldest remaining one. `end` is the end of the
  * log. Positions increase with the index, so a binary search needs about thirty requests.
  */
-async function find(member: LedgerMember, position: number, end: number): Promise<Place> {
+async function find(member: LedgerMember, position: number, end: number): Promise<EntryLocation> {
   let low = 0
   let high = Math.ceil(end / ENTRY_BYTES_MIN)
   let first: LedgerEntry | null = null

@@ -18,7 +18,7 @@ import {
   TIMER_TOPIC
 } from '../../store/parts.ts'
 import { EntryBuilder, ImportedMessages, NO_PAIR, propertyPair } from '../files/entries.ts'
-import { type LightPlace, LightPlaces } from '../files/lightPlaces.ts'
+import { type LightPlacement, LightPlacements } from '../files/lightPlaces.ts'
 import { firstOpenHalf, LoggedTransactions } from '../files/loggedTransactions.ts'
 import { ledgerRecordAt, type RecordReader, recordAt } from '../files/records.ts'
 import { SourceError } from '../files/sourceLog.ts'
@@ -71,7 +71,7 @@ export class MasterLogCopy {
   /** The log before this byte was copied earlier, and is read only for transaction outcomes. */
   readonly #copiedTo: number
   readonly #transactions = new LoggedTransactions()
-  readonly #light: LightPlaces
+  readonly #light: LightPlacements
   /** The master has delivered timer messages up to this time, ms since 1970. */
   #timersReadMs = 0
   /**
@@ -109,7 +109,7 @@ export class MasterLogCopy {
     this.#copiedTo = o.copiedTo
     this.#progress = o.progress
     this.#settings = o.settings
-    this.#light = new LightPlaces(name => o.store.tables.light.find(name)?.maxOffset ?? 0)
+    this.#light = new LightPlacements(name => o.store.tables.light.find(name)?.maxOffset ?? 0)
     this.#recordAt = o.isLedger ? ledgerRecordAt : recordAt
   }
 
@@ -133,13 +133,13 @@ export class MasterLogCopy {
 
   /** Copies the complete records in `bytes`, and advances `position` past them. */
   async #copyRecords(bytes: Buffer): Promise<void> {
-    const { places, end } = this.#recordsIn(bytes)
+    const { starts, end } = this.#recordsIn(bytes)
     if (end === 0) return
-    const neededBytes = ENTRY_HEADER_BYTES + bytes.length + places.length * PAIR_BYTES
+    const neededBytes = ENTRY_HEADER_BYTES + bytes.length + starts.length * PAIR_BYTES
     const entryBytes = Math.min(BATCH_BYTES_TARGET, this.#entryBytesMax, neededBytes)
     this.#builder = new EntryBuilder(entryBytes, this.#entryBytesMax)
     const message = this.#message
-    for (const at of places) {
+    for (const at of starts) {
       message.read(bytes, at, bytes.length)
       const written = this.#take(bytes.toString('utf8', message.topicStart, message.topicEnd))
       if (written !== null) await written
@@ -157,16 +157,16 @@ export class MasterLogCopy {
     this.position = position
   }
 
-  #recordsIn(bytes: Buffer): { places: number[]; end: number } {
-    const places: number[] = []
+  #recordsIn(bytes: Buffer): { starts: number[]; end: number } {
+    const starts: number[] = []
     let at = 0
     for (;;) {
       const record = this.#recordAt(bytes, at, this.position + at)
       if (record === 'end')
         throw new SourceError(`the master's log has no valid message at ${this.position + at}`)
-      if (record === null) return { places, end: at }
-      if ('blankEnd' in record) return { places, end: record.blankEnd }
-      if (record.messageAt !== null) places.push(record.messageAt)
+      if (record === null) return { starts, end: at }
+      if ('blankEnd' in record) return { starts, end: record.blankEnd }
+      if (record.messageAt !== null) starts.push(record.messageAt)
       at = record.next
     }
   }
@@ -288,14 +288,14 @@ export class MasterLogCopy {
 
   /** Adds the message to the ends of its queues. */
   #addOrdinary(topic: string): Promise<void> | null {
-    const place = this.#light.place(topic, this.#message)
-    if (place === null) return this.#add(topic, NO_PAIR)
-    if (this.#store.tables.light.isOn && place.renewed.length === 0)
-      return this.#add(topic, place.pair)
-    return this.#renewLight(topic, place)
+    const placement = this.#light.assign(topic, this.#message)
+    if (placement === null) return this.#add(topic, NO_PAIR)
+    if (this.#store.tables.light.isOn && placement.renewed.length === 0)
+      return this.#add(topic, placement.pair)
+    return this.#renewLight(topic, placement)
   }
 
-  async #renewLight(topic: string, { pair, renewed }: LightPlace): Promise<void> {
+  async #renewLight(topic: string, { pair, renewed }: LightPlacement): Promise<void> {
     await this.#flush()
     await this.#store.featureLevel.require('lightQueues')
     const drops = renewed.map(name => ({ name, maxOffset: null }))

@@ -33,7 +33,7 @@ export function retainedSpace(rocketTopic: string): string {
  * Property of a message that a gateway had popped and that is redelivered: its original store time
  * and log position, separated by a space. They determine its position in the order.
  */
-export const FIRST_PLACE = 'GATEWAY_FIRST_PLACE'
+export const FIRST_POSITION = 'GATEWAY_FIRST_PLACE'
 
 /** Maximum number of changes in one request. */
 export const GATEWAY_CHANGES_MAX = 1_000

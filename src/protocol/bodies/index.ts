@@ -74,7 +74,7 @@ export {
 export {
   decodeGatewayStore,
   encodeGatewayStore,
-  FIRST_PLACE,
+  FIRST_POSITION,
   GATEWAY_CHANGES_MAX,
   GATEWAY_READ,
   GATEWAY_SPACE,

@@ -118,7 +118,7 @@ export function matchKnownSend(
     const from = at + piece.length
     at = readValue(bytes, from, end, values[i]!, into)
     if (at < 0) return false
-    if (signed !== null) placeValue(bytes, from, at, values[i]!, signed)
+    if (signed !== null) recordValue(bytes, from, at, values[i]!, signed)
   }
   const last = pieces[values.length]!
   return at + last.length === end && last.standsAt(words, at)
@@ -132,7 +132,7 @@ function copyRuns({ accessKey, runs }: KnownSend, signed: SignedValues): void {
 }
 
 /** Records the value that was just read. */
-function placeValue(
+function recordValue(
   bytes: Buffer,
   at: number,
   end: number,

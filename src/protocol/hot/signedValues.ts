@@ -38,7 +38,7 @@ export class SigningKey {
 }
 
 /** A header field whose value is `source[at, at + length)`. */
-class FieldPlace {
+class FieldRange {
   name = ''
   source: Buffer = EMPTY
   at = 0
@@ -64,9 +64,9 @@ class FieldPlace {
 export class SignedValues extends HotHeader {
   /** Empty if the request names none. */
   accessKey = ''
-  readonly signature = new FieldPlace()
+  readonly signature = new FieldRange()
   /** The first `count` are the signed fields, sorted by name. */
-  readonly fields: FieldPlace[] = Array.from({ length: FIELDS_MAX }, () => new FieldPlace())
+  readonly fields: FieldRange[] = Array.from({ length: FIELDS_MAX }, () => new FieldRange())
   count = 0
   /** Input of the inner hash: pad, values, body. */
   readonly #input = Buffer.allocUnsafeSlow(BLOCK_BYTES + VALUES_BYTES_MAX + COPIED_BYTES_MAX)
@@ -102,16 +102,16 @@ export class SignedValues extends HotHeader {
   /** Returns false if the name has another value already, or if there are too many fields. */
   #insert(name: string, source: Buffer, at: number, length: number): boolean {
     const { fields } = this
-    let place = this.count
-    while (place > 0 && fields[place - 1]!.name > name) place--
+    let slot = this.count
+    while (slot > 0 && fields[slot - 1]!.name > name) slot--
     // A signed binary header of the Java client (4.9.8, `rocketMQProtocolEncode`) has each field
     // of a send twice: from the header's class, and from `extFields`.
-    if (place > 0 && fields[place - 1]!.name === name)
-      return fields[place - 1]!.equals(source, at, length)
+    if (slot > 0 && fields[slot - 1]!.name === name)
+      return fields[slot - 1]!.equals(source, at, length)
     if (this.count === FIELDS_MAX) return false
     const field = fields[this.count]!
-    for (let i = this.count++; i > place; i--) fields[i] = fields[i - 1]!
-    fields[place] = field
+    for (let i = this.count++; i > slot; i--) fields[i] = fields[i - 1]!
+    fields[slot] = field
     field.name = name
     field.set(source, at, length)
     return true

@@ -98,7 +98,7 @@ export class Deliveries {
    * Rejects with INVALID_RECEIPT_HANDLE if a client's receipt contains the position of another
    * topic's message, which the group could then read in its dead-letter queue.
    */
-  async checkPlace(
+  async checkPosition(
     { group, topic }: Owner,
     { brokerName, commitLogOffset }: Receipt
   ): Promise<void> {

@@ -61,11 +61,11 @@ export function readReceipt(text: string, nowMs: number): Receipt {
   const isRenewed = renewed !== ''
   if (isOver && !isRenewed)
     throw new CallRefusal(Code.INVALID_RECEIPT_HANDLE, 'receipt handle is expired')
-  const place = Number(fields[HANDLE_FIELDS] ?? -1)
+  const position = Number(fields[HANDLE_FIELDS] ?? -1)
   return {
     handle: fields.slice(0, HANDLE_FIELDS).join(' '),
     brokerName,
-    commitLogOffset: Number.isSafeInteger(place) && place >= 0 ? place : null,
+    commitLogOffset: Number.isSafeInteger(position) && position >= 0 ? position : null,
     isUncertain: isOver && isRenewed,
     liteTopic
   }

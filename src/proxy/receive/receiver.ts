@@ -107,9 +107,9 @@ export class Receiver {
       isLite: client?.consumer?.isLite === true,
       maxKeys: request.autoRenew || client?.consumer?.isPush === true ? 1 : RECEIVE_BATCH
     }
-    const place = `${asked.brokerNames[0]} ${topic}`
-    const last = client?.lastResponses.get(place)
-    client?.lastResponses.delete(place)
+    const key = `${asked.brokerNames[0]} ${topic}`
+    const last = client?.lastResponses.get(key)
+    client?.lastResponses.delete(key)
     // Clients retry an attempt whose response was lost. They are alive, so renewals would hide its
     // messages for hours. Brokers return ordered and lite messages again on their own.
     if (last?.attemptId === asked.attemptId && !asked.isOrderly && !asked.isLite)
@@ -121,7 +121,7 @@ export class Receiver {
     if (request.autoRenew) {
       const receipts = delivered.map(({ receipt }) => receipt)
       for (const receipt of receipts) this.#renewals.add(call.clientId, asked.owner, receipt)
-      client?.lastResponses.set(place, { attemptId: asked.attemptId, receipts })
+      client?.lastResponses.set(key, { attemptId: asked.attemptId, receipts })
     }
     const named = request.messageQueue!.topic!
     return {

@@ -97,7 +97,7 @@ export class Receiving {
     async (request, call) => {
       const owner: Owner = { group: groupOf(request.group), topic: topicOf(request.topic) }
       await this.#settling(owner, call, request.receiptHandle, async receipt => {
-        await this.#deliveries.checkPlace(owner, receipt)
+        await this.#deliveries.checkPosition(owner, receipt)
         await this.#deliveries.deadLetter(owner, receipt, request.messageId)
       })
       return { status: OK }

@@ -4,7 +4,7 @@ import { CallRefusal } from '../status.ts'
 import { Code } from '../wire/index.ts'
 
 /** Position of a transaction's half message. */
-export interface HalfPlace {
+export interface HalfPosition {
   readonly brokerName: string
   readonly halfQueueOffset: string
   readonly commitLogOffset: string
@@ -15,8 +15,8 @@ export interface HalfPlace {
  * commitLogOffset`. So any proxy can end the transaction at any time; with RocketMQ only the proxy
  * that took the send can, for 30 s.
  */
-export function encodeTransactionId(place: HalfPlace): string {
-  const { brokerName, halfQueueOffset, commitLogOffset } = place
+export function encodeTransactionId(position: HalfPosition): string {
+  const { brokerName, halfQueueOffset, commitLogOffset } = position
   return Buffer.from(`v1 ${halfQueueOffset} ${commitLogOffset} ${brokerName}`).toString('base64url')
 }
 
@@ -25,17 +25,18 @@ export function transactionId(
   { queueOffset, offsetMessageId }: SendResult,
   brokerName: string
 ): string {
-  const place = parseOffsetMessageId(offsetMessageId)
-  if (place === null) throw new Error(`malformed message id from the broker: "${offsetMessageId}"`)
+  const position = parseOffsetMessageId(offsetMessageId)
+  if (position === null)
+    throw new Error(`malformed message id from the broker: "${offsetMessageId}"`)
   return encodeTransactionId({
     brokerName,
     halfQueueOffset: String(queueOffset),
-    commitLogOffset: String(place.physicalOffset)
+    commitLogOffset: String(position.physicalOffset)
   })
 }
 
 /** Throws a CallRejection for an invalid id. */
-export function decodeTransactionId(id: string): HalfPlace {
+export function decodeTransactionId(id: string): HalfPosition {
   const text = Buffer.from(id, 'base64url').toString()
   const [, halfQueueOffset, commitLogOffset, brokerName] = /^v1 (\d+) (\d+) (.+)$/.exec(text) ?? []
   if (halfQueueOffset === undefined || commitLogOffset === undefined || brokerName === undefined)

@@ -231,11 +231,11 @@ function healFaults(s: RaftState, entries: readonly EntrySummary[], from: number
   for (let at = from; at < entries.length; at++) {
     const entry = entries[at] as EntrySummary
     if (entry.index > certain) return
-    if (s.log.faults.get(entry.index) !== null) healInPlace(s, entry)
+    if (s.log.faults.get(entry.index) !== null) repairInPlace(s, entry)
   }
 }
 
-export function healInPlace(s: RaftState, entry: EntrySummary): void {
+export function repairInPlace(s: RaftState, entry: EntrySummary): void {
   if (s.log.isBeingRewritten(entry.index)) return
   s.emit({ kind: 'rewrite', writeSeq: s.log.rewriteIssued(entry), index: entry.index })
   if (entry.configuration !== null) s.configurationChanged()
@@ -299,16 +299,16 @@ function append(s: RaftState, entries: readonly EntrySummary[], from: number): b
   let configured = false
   for (let at = from; at < entries.length; at++) {
     const entry = entries[at] as EntrySummary
-    const place = log.placeFor(entry.sizeBytes)
-    if (place !== entry.positionBytes) {
+    const position = log.positionFor(entry.sizeBytes)
+    if (position !== entry.positionBytes) {
       fatal(
         s,
-        `entry ${entry.index} of term ${entry.term} is at position ${entry.positionBytes} in the leader's log and would be at ${place} here, after term ${log.lastTerm}`,
+        `entry ${entry.index} of term ${entry.term} is at position ${entry.positionBytes} in the leader's log and would be at ${position} here, after term ${log.lastTerm}`,
         false
       )
       return false
     }
-    log.add(entry.term, place, entry.sizeBytes, entry.headerCrc, entry.configuration)
+    log.add(entry.term, position, entry.sizeBytes, entry.headerCrc, entry.configuration)
     configured ||= entry.configuration !== null
   }
   if (configured) s.configurationChanged()

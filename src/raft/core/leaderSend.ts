@@ -72,7 +72,7 @@ export function pump(s: RaftState, role: LeaderRole, p: Progress): void {
   }
   if (p.state !== 'replicate' || p.readRequestId !== 0) return
   while (p.nextIndex <= s.log.lastIndex && hasRoom(s, p)) {
-    if (!s.log.places.isRecent(p.nextIndex)) {
+    if (!s.log.locations.isRecent(p.nextIndex)) {
       requestRead(s, p)
       return
     }
@@ -94,9 +94,12 @@ function isLosingVote(s: RaftState, p: Progress): boolean {
 function probe(s: RaftState, role: LeaderRole, p: Progress): void {
   let bytes = 0
   let last = p.nextIndex - 1
-  while (s.log.places.isRecent(last + 1) && bytes + s.log.places.sizeAt(last + 1) <= PROBE_BYTES) {
+  while (
+    s.log.locations.isRecent(last + 1) &&
+    bytes + s.log.locations.sizeAt(last + 1) <= PROBE_BYTES
+  ) {
     last++
-    bytes += s.log.places.sizeAt(last)
+    bytes += s.log.locations.sizeAt(last)
   }
   p.probeSent = true
   sendAppend(s, role, p, p.nextIndex - 1, last - p.nextIndex + 1, bytes)
@@ -109,10 +112,13 @@ function hasRoom(s: RaftState, p: Progress): boolean {
 function sendFromTail(s: RaftState, role: LeaderRole, p: Progress): void {
   const first = p.nextIndex
   let last = first
-  let bytes = s.log.places.sizeAt(first)
-  while (last < s.log.lastIndex && bytes + s.log.places.sizeAt(last + 1) <= s.limits.frameBytes) {
+  let bytes = s.log.locations.sizeAt(first)
+  while (
+    last < s.log.lastIndex &&
+    bytes + s.log.locations.sizeAt(last + 1) <= s.limits.frameBytes
+  ) {
     last++
-    bytes += s.log.places.sizeAt(last)
+    bytes += s.log.locations.sizeAt(last)
   }
   sendAppend(s, role, p, first - 1, last - first + 1, bytes)
   p.sent(last, bytes)
@@ -125,7 +131,7 @@ function requestRead(s: RaftState, p: Progress): void {
     peer: p.id,
     requestId: p.readRequestId,
     firstIndex: p.nextIndex,
-    lastIndex: Math.min(s.log.lastIndex, s.log.places.recentFrom - 1),
+    lastIndex: Math.min(s.log.lastIndex, s.log.locations.recentFrom - 1),
     maxBytes: s.limits.frameBytes
   })
 }

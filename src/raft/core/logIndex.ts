@@ -1,5 +1,5 @@
 import type { Fault, Faults } from './faults.ts'
-import type { Place, Places } from './places.ts'
+import type { EntryLocation, EntryLocations } from './places.ts'
 import type { TermMap } from './termMap.ts'
 
 /** Describes a truncation, for a disk log that performs it after the index has already changed. */
@@ -20,12 +20,12 @@ export interface Cut {
  */
 export class LogIndex {
   readonly terms: TermMap
-  readonly places: Places
+  readonly locations: EntryLocations
   readonly faults: Faults
 
-  constructor(terms: TermMap, places: Places, faults: Faults) {
+  constructor(terms: TermMap, locations: EntryLocations, faults: Faults) {
     this.terms = terms
-    this.places = places
+    this.locations = locations
     this.faults = faults
   }
 
@@ -39,13 +39,13 @@ export class LogIndex {
 
   /** End of the last entry. */
   get endPosition(): number {
-    return this.places.endAt(this.lastIndex)
+    return this.locations.endAt(this.lastIndex)
   }
 
   /** Appends an entry. The CRC of a leader's own one is unknown until it is sealed. */
   add(term: number, position: number, sizeBytes: number, headerCrc: number): void {
     this.terms.append(this.lastIndex + 1, term)
-    this.places.add(position, sizeBytes, headerCrc)
+    this.locations.add(position, sizeBytes, headerCrc)
   }
 
   /** Completes an entry that has its header CRC now, or appends it. */
@@ -57,7 +57,7 @@ export class LogIndex {
     headerCrc: number
   ): void {
     if (index > this.lastIndex) this.add(term, position, sizeBytes, headerCrc)
-    else this.places.seal(index, headerCrc)
+    else this.locations.seal(index, headerCrc)
   }
 
   /** Removes `fromIndex` and everything after it. */
@@ -68,9 +68,9 @@ export class LogIndex {
     return {
       fromIndex,
       lastTerm: this.terms.termAt(last),
-      lastHeaderCrc: this.places.headerCrcAt(last),
-      end: this.places.endAt(last),
-      positions: this.places.cutFrom(fromIndex)
+      lastHeaderCrc: this.locations.headerCrcAt(last),
+      end: this.locations.endAt(last),
+      positions: this.locations.cutFrom(fromIndex)
     }
   }
 
@@ -89,10 +89,10 @@ export class LogIndex {
   }
 
   /** Marks a damaged entry as repaired. Returns false if it was not damaged. */
-  heal({ index, term, position, sizeBytes, headerCrc }: Place, prevCrc: number): boolean {
+  heal({ index, term, position, sizeBytes, headerCrc }: EntryLocation, prevCrc: number): boolean {
     if (!this.faults.heal(index, prevCrc)) return false
     this.terms.correct(index, term)
-    this.places.correct(index, position, sizeBytes, headerCrc)
+    this.locations.correct(index, position, sizeBytes, headerCrc)
     return true
   }
 }

@@ -1,7 +1,7 @@
 import type { Fault, Faults } from './faults.ts'
 import type { LogIndex } from './logIndex.ts'
 import { entryPosition } from './place.ts'
-import type { Places } from './places.ts'
+import type { EntryLocations } from './places.ts'
 import type { TermMap } from './termMap.ts'
 import type { Configuration, Effect, EntrySummary, Limits, LogFacts } from './types.ts'
 
@@ -26,7 +26,7 @@ export interface ConfigurationAt {
 export class LogState {
   readonly index: LogIndex
   readonly terms: TermMap
-  readonly places: Places
+  readonly locations: EntryLocations
   readonly faults: Faults
   readonly configurations: ConfigurationAt[]
   readonly #segmentBytes: number
@@ -39,9 +39,9 @@ export class LogState {
   constructor(facts: LogFacts, segmentBytes: number, limits: Limits) {
     this.index = facts.index
     this.terms = facts.index.terms
-    this.places = facts.index.places
+    this.locations = facts.index.locations
     this.faults = facts.index.faults
-    this.places.limitRecent(limits.tailBytes, limits.tailEntries)
+    this.locations.limitRecent(limits.tailBytes, limits.tailEntries)
     this.configurations = [...facts.configurations]
     this.#segmentBytes = segmentBytes
     this.#durableIndex = facts.index.lastIndex
@@ -91,7 +91,7 @@ export class LogState {
   }
 
   /** Returns the position at which an entry of this size will be written. */
-  placeFor(sizeBytes: number): number {
+  positionFor(sizeBytes: number): number {
     return entryPosition(this.index.endPosition, sizeBytes, this.#segmentBytes)
   }
 

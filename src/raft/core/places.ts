@@ -1,5 +1,5 @@
 /** An entry of the log, without its bytes. */
-export interface Place {
+export interface EntryLocation {
   readonly index: number
   readonly term: number
   readonly position: number
@@ -20,7 +20,7 @@ const WIDTH = 3
  * truncated. The driver has the recent ones in memory, so frames can be planned without the bytes;
  * older ones are read by `readEntries`.
  */
-export class Places {
+export class EntryLocations {
   readonly #numbers: number[] = []
   /** Elements before it are unused; they are removed together once there are many. */
   #head = 0
@@ -32,7 +32,7 @@ export class Places {
   #entriesLimit = 0
 
   /** `base` is an entry that is never truncated, or the log's start. No entry is in memory yet. */
-  constructor(base: Omit<Place, 'term'>) {
+  constructor(base: Omit<EntryLocation, 'term'>) {
     this.#first = base.index
     this.#last = base.index
     this.#recentFrom = base.index + 1

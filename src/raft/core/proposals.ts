@@ -61,7 +61,7 @@ function appendOwn(
   token: number,
   configuration: Configuration | null
 ): void {
-  const positionBytes = s.log.placeFor(sizeBytes)
+  const positionBytes = s.log.positionFor(sizeBytes)
   s.log.add(s.term, positionBytes, sizeBytes, 0, configuration)
   if (configuration !== null) {
     s.configurationChanged()

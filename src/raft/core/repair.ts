@@ -1,5 +1,5 @@
 import { advanceFollowerCommit } from './commit.ts'
-import { healInPlace, isNameless, takeEntries } from './follower.ts'
+import { repairInPlace, isNameless, takeEntries } from './follower.ts'
 import { becomeFollower } from './roles.ts'
 import type { RaftState } from './state.ts'
 import {
@@ -100,7 +100,7 @@ export function receiveRepairReply(
   if (m.answer === RepairResult.have) {
     if (fault.headerCrc !== entry.headerCrc) return
     if (fault.term !== null && fault.position !== entry.positionBytes) return
-    healInPlace(s, entry)
+    repairInPlace(s, entry)
     return
   }
   // `leaders` is handled like an append of that one entry, and only from the leader of this term

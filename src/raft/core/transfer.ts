@@ -153,9 +153,9 @@ export function isFit(s: RaftState, p: Progress): boolean {
  */
 export function isCaughtUp(s: RaftState, p: Progress): boolean {
   if (p.matchIndex === s.log.lastIndex) return true
-  const { places } = s.log
-  if (!places.isRecent(p.matchIndex + 1)) return false
-  return s.log.index.endPosition - places.positionAt(p.matchIndex + 1) <= s.limits.windowBytes
+  const { locations } = s.log
+  if (!locations.isRecent(p.matchIndex + 1)) return false
+  return s.log.index.endPosition - locations.positionAt(p.matchIndex + 1) <= s.limits.windowBytes
 }
 
 /** Returns the voters that could lead at once. */

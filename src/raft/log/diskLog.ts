@@ -1,4 +1,4 @@
-import type { Cut, Place } from '../core/index.ts'
+import type { Cut, EntryLocation } from '../core/index.ts'
 import { storedConfiguration } from './configurations.ts'
 import { mustContinue } from './continuity.ts'
 import { type Entry, EntryKind, entryHeaderCrc } from './entry.ts'
@@ -44,7 +44,7 @@ export class DiskLog extends ReadableLog implements RaftLog {
     this.#indexed = this.lastIndex
     this.commitIndex = Math.max(parts.recovery.commit, this.hardState.start.index)
     this.#released = this.hardState.start.index
-    this.committedPosition = this.index.places.endAt(this.commitIndex)
+    this.committedPosition = this.index.locations.endAt(this.commitIndex)
     this.#writer = new SegmentWriter(
       parts.segments,
       options.clock,
@@ -173,8 +173,8 @@ export class DiskLog extends ReadableLog implements RaftLog {
     }
     if (index <= this.commitIndex) return
     this.commitIndex = index
-    this.committedPosition = this.index.places.endAt(index)
-    this.index.places.evictBefore(index)
+    this.committedPosition = this.index.locations.endAt(index)
+    this.index.locations.evictBefore(index)
     this.#watermark.moved(this.syncedIndex, this.#commitOnDisk)
   }
 
@@ -334,9 +334,9 @@ export class DiskLog extends ReadableLog implements RaftLog {
   }
 
   /** Called by the repairer. */
-  repaired(place: Place, prevCrc: number): void {
-    this.#listener?.repaired?.(place.index)
-    this.index.heal(place, prevCrc)
+  repaired(location: EntryLocation, prevCrc: number): void {
+    this.#listener?.repaired?.(location.index)
+    this.index.heal(location, prevCrc)
     this.waits.changed()
   }
 

@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib'
-import { BLANK_BYTES, type Place } from '../core/index.ts'
+import { BLANK_BYTES, type EntryLocation } from '../core/index.ts'
 
 /**
  * The core defines how positions are computed, because leader, followers and files must agree on
@@ -184,7 +184,7 @@ export function entryIsSound(bytes: Buffer): boolean {
   return headerIsSound(bytes) && entrySize(bytes) === bytes.length && bodyIsSound(bytes)
 }
 
-export function placeOf({ index, term, position, bytes }: Entry): Place {
+export function locationOf({ index, term, position, bytes }: Entry): EntryLocation {
   return { index, term, position, sizeBytes: bytes.length, headerCrc: entryHeaderCrc(bytes) }
 }
 

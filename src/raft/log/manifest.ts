@@ -142,11 +142,17 @@ export async function logPart(
   for (const [at, { firstPosition, firstIndex }] of infos.entries()) {
     const next = infos[at + 1]
     const lastIndex = next === undefined ? index : next.firstIndex - 1
-    const place = await log.shipping.placeOf(lastIndex)
-    endPosition = place.position + place.sizeBytes
+    const location = await log.shipping.locate(lastIndex)
+    endPosition = location.position + location.sizeBytes
     const used = endPosition - firstPosition
     const bytes = next === undefined ? used : Math.min(segmentBytes, used + BLANK_HEADER_BYTES)
-    segments.push({ firstPosition, firstIndex, lastIndex, lastHeaderCrc: place.headerCrc, bytes })
+    segments.push({
+      firstPosition,
+      firstIndex,
+      lastIndex,
+      lastHeaderCrc: location.headerCrc,
+      bytes
+    })
   }
   const last = segments.at(-1)
   const indexTerm = log.termAt(index)

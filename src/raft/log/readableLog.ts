@@ -56,7 +56,7 @@ export abstract class ReadableLog {
     this.files = parts
     this.lastIndex = index.lastIndex
     this.lastTerm = index.terms.lastTerm
-    this.lastHeaderCrc = index.places.headerCrcAt(index.lastIndex)
+    this.lastHeaderCrc = index.locations.headerCrcAt(index.lastIndex)
     this.lastTimeMs = parts.lastTimeMs
     this.endPosition = index.endPosition
     this.writtenIndex = index.lastIndex
@@ -116,7 +116,7 @@ export abstract class ReadableLog {
     const fault = this.faults.get(index)
     if (fault !== null) return fault.headerCrc
     try {
-      return (await this.reader.place(index)).headerCrc
+      return (await this.reader.locate(index)).headerCrc
     } catch (error) {
       if (error instanceof LogError) return null
       throw error
@@ -141,7 +141,7 @@ export abstract class ReadableLog {
 
   async indexAt(position: number): Promise<number> {
     this.mustBeOpen()
-    return (await this.reader.placeAt(position)).index
+    return (await this.reader.locateAt(position)).index
   }
 
   verify(

@@ -1,4 +1,4 @@
-import type { Faults, Place } from '../core/index.ts'
+import type { Faults, EntryLocation } from '../core/index.ts'
 import {
   decodeEntry,
   ENTRY_HEADER_BYTES,
@@ -14,7 +14,7 @@ import {
   entrySize,
   entryTerm,
   headerIsSound,
-  placeOf,
+  locationOf,
   positionAfter
 } from './entry.ts'
 import { DamagedEntryError, LogError, TrimmedError } from './errors.ts'
@@ -138,15 +138,15 @@ export class EntryReader {
     const known = this.#entryInMemory(position)
     if (known !== null) return this.#lend(known, hold)
     this.#host.mustBeOpen()
-    const place = await this.placeAt(position)
-    const coming = this.#comingWith(place)
+    const location = await this.locateAt(position)
+    const coming = this.#comingWith(location)
     if (coming !== null) {
       // That read may fail because of another entry, and the log may be truncated in the meantime.
       await coming.catch(() => {})
       return await this.#entryAt(position, scattered, hold)
     }
-    const ahead = !scattered || this.#goesOn(place)
-    const block = await this.#loadKept(place, ahead)
+    const ahead = !scattered || this.#goesOn(location)
+    const block = await this.#loadKept(location, ahead)
     const entry = entryIn(block, position)
     if (entry !== null) this.#lend(entry, hold)
     this.#letGo(block)
@@ -169,13 +169,13 @@ export class EntryReader {
     return entry
   }
 
-  #comingWith({ position, sizeBytes }: Place): Promise<Block> | null {
+  #comingWith({ position, sizeBytes }: EntryLocation): Promise<Block> | null {
     for (const loading of this.#loading)
       if (loading.position <= position && position + sizeBytes <= loading.end) return loading.block
     return null
   }
 
-  #goesOn({ position }: Place): boolean {
+  #goesOn({ position }: EntryLocation): boolean {
     const isNear = (read: { readonly position: number; readonly end: number }): boolean =>
       read.position < position && position - read.end < GOES_ON_BYTES
     for (const loading of this.#loading) if (isNear(loading)) return true
@@ -186,15 +186,15 @@ export class EntryReader {
    * Loads a block and holds it once more for the caller, because later blocks may push it out of
    * the cache.
    */
-  async #loadKept(place: Place, ahead: boolean): Promise<Block> {
+  async #loadKept(location: EntryLocation, ahead: boolean): Promise<Block> {
     const bytesMax = ahead ? READ_BYTES : SCATTERED_READ_BYTES
-    const block = this.#load(place, bytesMax, ahead).then(read => {
+    const block = this.#load(location, bytesMax, ahead).then(read => {
       this.#host.tail.blocks.hold(read.memory)
       this.#keep(read)
       return read
     })
-    const end = place.position + Math.max(place.sizeBytes, bytesMax)
-    const loading = { position: place.position, end, block }
+    const end = location.position + Math.max(location.sizeBytes, bytesMax)
+    const loading = { position: location.position, end, block }
     this.#loading.add(loading)
     try {
       return await block
@@ -204,18 +204,18 @@ export class EntryReader {
   }
 
   async entriesFrom(index: number, bytesMax: number): Promise<readonly Entry[]> {
-    const block = await this.#load(await this.place(index), Math.min(bytesMax, READ_BYTES), false)
+    const block = await this.#load(await this.locate(index), Math.min(bytesMax, READ_BYTES), false)
     return block.entries
   }
 
   /** Resolves to the location of entry `index`, which must be in the log. */
-  async place(index: number): Promise<Place> {
+  async locate(index: number): Promise<EntryLocation> {
     const { tail, faults, firstIndex, startPosition } = this.#host
     if (index < firstIndex) throw new TrimmedError(`entry ${index}`, firstIndex, startPosition)
     const fault = faults.get(index)
     if (fault !== null) throw new DamagedEntryError(fault)
     const recent = tail.entry(index)
-    if (recent !== null) return placeOf(recent)
+    if (recent !== null) return locationOf(recent)
     const unit = await this.#host.units.unit(index)
     return unit === null ? this.#repairUnits(index) : { index, ...unit }
   }
@@ -232,7 +232,7 @@ export class EntryReader {
   }
 
   /** Resolves to the location of the entry at `position`. */
-  async placeAt(position: number): Promise<Place> {
+  async locateAt(position: number): Promise<EntryLocation> {
     const { segmentFiles: segments, tail, startPosition, endPosition, firstIndex } = this.#host
     if (position < startPosition || position >= endPosition) throw this.#notThere(position)
     let found = tail.indexAt(position)
@@ -245,29 +245,29 @@ export class EntryReader {
       if (tail.first <= high) high = tail.first - 1
       while (low < high) {
         const middle = Math.floor((low + high + 1) / 2)
-        const place = await this.#placeOrFault(middle)
-        if (place <= position) low = middle
+        const location = await this.#positionOf(middle)
+        if (location <= position) low = middle
         else high = middle - 1
       }
       found = low
     }
-    const place = await this.place(found)
-    if (position < place.position || position >= place.position + place.sizeBytes) {
+    const location = await this.locate(found)
+    if (position < location.position || position >= location.position + location.sizeBytes) {
       throw this.#notThere(position)
     }
-    return place
+    return location
   }
 
   /** Returns the position of an entry, damaged or not. */
-  async #placeOrFault(index: number): Promise<number> {
-    return this.#host.faults.get(index)?.position ?? (await this.place(index)).position
+  async #positionOf(index: number): Promise<number> {
+    return this.#host.faults.get(index)?.position ?? (await this.locate(index)).position
   }
 
   /**
    * Locates an entry whose index unit is damaged by walking the headers from the nearest earlier
    * entry with a known position. Repairs the units along the way.
    */
-  async #repairUnits(index: number): Promise<Place> {
+  async #repairUnits(index: number): Promise<EntryLocation> {
     const { segmentFiles: segments, faults } = this.#host
     const segment = segments.ofIndex(index)
     let from = index
@@ -294,41 +294,45 @@ export class EntryReader {
         if (!faults.has(index)) this.#host.damaged(fault)
         throw new DamagedEntryError(fault)
       }
-      const place: Place = {
+      const location: EntryLocation = {
         index: at,
         position: end,
         sizeBytes: entrySize(header),
         headerCrc: entryHeaderCrc(header),
         term: entryTerm(header)
       }
-      const unit = { ...place, bodyCrc: entryBodyCrc(header) }
+      const unit = { ...location, bodyCrc: entryBodyCrc(header) }
       await this.#host.units.rewrite(at, unit).catch(ignoreShortage)
-      if (at === index) return place
-      end += place.sizeBytes
+      if (at === index) return location
+      end += location.sizeBytes
     }
   }
 
   /** `reused`: into pooled memory that is released later. */
-  async #load(place: Place, bytesMax: number, reused: boolean): Promise<Block> {
+  async #load(location: EntryLocation, bytesMax: number, reused: boolean): Promise<Block> {
     for (;;) {
       const cuts = this.#host.cuts
-      const memory = this.#memoryFor(place, bytesMax, reused)
-      const block = memory === null ? null : await this.#read(place, memory)
+      const memory = this.#memoryFor(location, bytesMax, reused)
+      const block = memory === null ? null : await this.#read(location, memory)
       if (block !== null && cuts === this.#host.cuts) return block
       if (memory !== null) this.#host.tail.blocks.release(memory)
-      if (place.position < this.#host.startPosition) throw this.#notThere(place.position)
+      if (location.position < this.#host.startPosition) throw this.#notThere(location.position)
       if (cuts !== this.#host.cuts) {
-        if (this.#isGone(place)) throw this.#notThere(place.position)
+        if (this.#isGone(location)) throw this.#notThere(location.position)
         continue
       }
-      const fault = faultOf(place)
-      if (!this.#host.faults.has(place.index)) this.#host.damaged(fault)
+      const fault = faultOf(location)
+      if (!this.#host.faults.has(location.index)) this.#host.damaged(fault)
       throw new DamagedEntryError(fault)
     }
   }
 
   /** Returns memory for the read, or null if the entry's segment was deleted. */
-  #memoryFor({ position, sizeBytes }: Place, bytesMax: number, reused: boolean): Buffer | null {
+  #memoryFor(
+    { position, sizeBytes }: EntryLocation,
+    bytesMax: number,
+    reused: boolean
+  ): Buffer | null {
     const { segmentFiles: segments, tail } = this.#host
     const segment = segments.at(position)
     if (segment === null) return null
@@ -342,26 +346,27 @@ export class EntryReader {
   }
 
   /** Returns null if the first entry is damaged. Later ones are used up to the first that is. */
-  async #read(place: Place, buffer: Buffer): Promise<Block | null> {
+  async #read(location: EntryLocation, buffer: Buffer): Promise<Block | null> {
     const { segmentFiles: segments, faults } = this.#host
-    const segment = segments.at(place.position)
+    const segment = segments.at(location.position)
     if (segment === null) return null
-    const at = place.position - segment.firstPosition
+    const at = location.position - segment.firstPosition
     let got: number
     try {
       got = await segments.read(segment, buffer, buffer.length, at)
     } catch {
       // Possibly only a later part is unreadable.
-      got = await segments.read(segment, buffer, place.sizeBytes, at).catch(() => 0)
+      got = await segments.read(segment, buffer, location.sizeBytes, at).catch(() => 0)
     }
-    if (got < place.sizeBytes) return null
-    const first = buffer.subarray(0, place.sizeBytes)
-    if (!entryIsSound(first) || entryHeaderCrc(first) !== place.headerCrc) return null
-    if (entryIndex(first) !== place.index || entryPosition(first) !== place.position) return null
+    if (got < location.sizeBytes) return null
+    const first = buffer.subarray(0, location.sizeBytes)
+    if (!entryIsSound(first) || entryHeaderCrc(first) !== location.headerCrc) return null
+    if (entryIndex(first) !== location.index || entryPosition(first) !== location.position)
+      return null
     const entries = [decodeEntry(first)]
-    let end = place.sizeBytes
-    let crc = place.headerCrc
-    for (let index = place.index + 1; end + ENTRY_HEADER_BYTES <= got; index++) {
+    let end = location.sizeBytes
+    let crc = location.headerCrc
+    for (let index = location.index + 1; end + ENTRY_HEADER_BYTES <= got; index++) {
       if (faults.has(index) || index > this.#host.lastIndex) break
       if (entryMagic(buffer, end) !== ENTRY_MAGIC) break
       const size = entrySize(buffer, end)
@@ -370,14 +375,20 @@ export class EntryReader {
       const follows =
         entryIndex(bytes) === index &&
         entryPrevCrc(bytes) === crc &&
-        entryPosition(bytes) === positionAfter(place.position + end, size, segments.segmentBytes)
+        entryPosition(bytes) === positionAfter(location.position + end, size, segments.segmentBytes)
       if (!follows || this.#isReplaced(index, entryHeaderCrc(bytes)) || !entryIsSound(bytes)) break
       entries.push(decodeEntry(bytes))
       crc = entryHeaderCrc(bytes)
       end += size
     }
     const bytes = Math.max(buffer.buffer.byteLength, BLOCK_BYTES_MIN)
-    return { entries, position: place.position, end: place.position + end, bytes, memory: buffer }
+    return {
+      entries,
+      position: location.position,
+      end: location.position + end,
+      bytes,
+      memory: buffer
+    }
   }
 
   /**
@@ -390,7 +401,7 @@ export class EntryReader {
     return recent !== null && entryHeaderCrc(recent.bytes) !== headerCrc
   }
 
-  #isGone({ index, headerCrc }: Place): boolean {
+  #isGone({ index, headerCrc }: EntryLocation): boolean {
     return index > this.#host.lastIndex || this.#isReplaced(index, headerCrc)
   }
 
@@ -409,7 +420,7 @@ export class EntryReader {
   }
 }
 
-function faultOf({ index, position, sizeBytes, term, headerCrc }: Place): Fault {
+function faultOf({ index, position, sizeBytes, term, headerCrc }: EntryLocation): Fault {
   return { index, position, sizeBytes, term, headerCrc }
 }
 

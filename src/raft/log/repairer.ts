@@ -1,5 +1,5 @@
 import type { Clock, Logger } from '../../platform/index.ts'
-import type { Faults, Place } from '../core/index.ts'
+import type { Faults, EntryLocation } from '../core/index.ts'
 import {
   decodeEntry,
   entryHeaderCrc,
@@ -7,7 +7,7 @@ import {
   entryIsSound,
   entryPosition,
   entryPrevCrc,
-  placeOf
+  locationOf
 } from './entry.ts'
 import { RepairError } from './errors.ts'
 import { type IndexFile, unitOf } from './indexFile.ts'
@@ -25,7 +25,7 @@ export interface RepairHost {
   mustWork(): void
   fail(operation: 'write', error: Error): void
   /** Called when the entry is repaired. */
-  repaired(place: Place, prevCrc: number): void
+  repaired(location: EntryLocation, prevCrc: number): void
 }
 
 /** Writes damaged entries back in place, one at a time. */
@@ -105,7 +105,7 @@ export class Repairer {
     const entry = decodeEntry(bytes)
     await this.#host.units.rewrite(index, unitOf(entry))
     if (position === segment.firstPosition) segment.firstIndex = index
-    this.#host.repaired(placeOf(entry), entryPrevCrc(bytes))
+    this.#host.repaired(locationOf(entry), entryPrevCrc(bytes))
     this.#logger.info('Repaired a damaged entry', { index, left: this.#host.faults.size })
   }
 

@@ -1,4 +1,4 @@
-import { Faults, LogIndex, type Place, Places, TermMap } from '../core/index.ts'
+import { Faults, LogIndex, type EntryLocation, EntryLocations, TermMap } from '../core/index.ts'
 import {
   BLANK_HEADER_BYTES,
   BLANK_MAGIC,
@@ -32,7 +32,7 @@ export const SEARCH_BYTES = 32 * 1024 * 1024
 const FAULTS_MAX = 65_536
 
 /** An entry as it was found. */
-export interface Found extends Place {
+export interface Found extends EntryLocation {
   /** 0 if unknown. */
   readonly timeMs: number
 }
@@ -76,7 +76,7 @@ export class Scanner {
   droppedUnknown = false
   readonly #o: ScanOptions
   #last: Found
-  #places: Places | null = null
+  #locations: EntryLocations | null = null
   /** null if unknown; then the chain is not checked. */
   #prevCrc: number | null
   #prevTerm: number
@@ -102,7 +102,7 @@ export class Scanner {
 
   /** Returns the index of the log, with the locations of all entries after `keepFrom`. */
   index(): LogIndex {
-    return new LogIndex(this.#terms, this.#places ?? new Places(this.#last), this.faults)
+    return new LogIndex(this.#terms, this.#locations ?? new EntryLocations(this.#last), this.faults)
   }
 
   get lastTimeMs(): number {
@@ -306,8 +306,8 @@ export class Scanner {
     this.#terms.append(meta.index, Math.max(meta.term, this.#terms.lastTerm))
     if (meta.index > watermark && this.aboveWatermark === null) this.aboveWatermark = meta.position
     if (meta.index > keepFrom) {
-      this.#places ??= new Places(this.#last)
-      this.#places.addFound(meta.position, meta.sizeBytes, meta.headerCrc)
+      this.#locations ??= new EntryLocations(this.#last)
+      this.#locations.addFound(meta.position, meta.sizeBytes, meta.headerCrc)
     }
     this.#last = meta
     this.nextIndex = meta.index + 1
@@ -339,7 +339,7 @@ export class Scanner {
     this.#prevCrc = prevCrc
     this.#prevTerm = Math.min(this.#prevTerm, meta.term)
     this.#last = { ...last, term: identified ? before.term : this.#prevTerm, headerCrc: prevCrc }
-    this.#places?.correct(last.index, last.position, last.sizeBytes, prevCrc)
+    this.#locations?.correct(last.index, last.position, last.sizeBytes, prevCrc)
     this.#terms.cutFrom(last.index)
     this.#terms.append(last.index, Math.max(this.#last.term, this.#terms.lastTerm))
     return true

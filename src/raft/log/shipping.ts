@@ -1,4 +1,4 @@
-import type { Place } from '../core/index.ts'
+import type { EntryLocation } from '../core/index.ts'
 import type { EntryReader } from './reader.ts'
 import type { Segments } from './segments.ts'
 
@@ -13,8 +13,8 @@ export class Shipping {
   }
 
   /** Rejects with DamagedEntryError or TrimmedError. */
-  placeOf(index: number): Promise<Place> {
-    return this.#reader.place(index)
+  locate(index: number): Promise<EntryLocation> {
+    return this.#reader.locate(index)
   }
 
   /**

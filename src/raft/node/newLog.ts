@@ -60,8 +60,8 @@ export async function writeNewLog(
       const timeMs = Math.max(proposal.timeMs, log.lastTimeMs)
       proposal.seal(position + ENTRY_HEADER_BYTES, timeMs)
       const index = log.lastIndex + 1
-      const place = { index, term: TERM, position, prevCrc: log.lastHeaderCrc }
-      written = writes.append(sealEntry(bytes, { ...place, kind, flags, count, timeMs }))
+      const location = { index, term: TERM, position, prevCrc: log.lastHeaderCrc }
+      written = writes.append(sealEntry(bytes, { ...location, kind, flags, count, timeMs }))
       // The next entry or the next `await` reports its error.
       written.catch(() => {})
       log.commitTo(index)
@@ -98,8 +98,8 @@ export async function copyNewLog(
     await copy.close()
   }
   const configurationBody = Buffer.from(encodeConfiguration(manifest.configuration))
-  const place = { disk, clock, directory, unitsPerIndexFile: UNITS_PER_INDEX_FILE }
-  await switchToCopy({ ...place, configurationBody }, manifest, null)
+  const location = { disk, clock, directory, unitsPerIndexFile: UNITS_PER_INDEX_FILE }
+  await switchToCopy({ ...location, configurationBody }, manifest, null)
 }
 
 async function* nothing(): AsyncGenerator<never> {}

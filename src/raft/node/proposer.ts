@@ -17,7 +17,7 @@ import type { EntryClock } from './entryClock.ts'
 const PULL_BYTES = 4 * 1024 * 1024
 
 /** Position of an own entry, as the core decided. */
-export interface OwnPlace {
+export interface Placement {
   index: number
   term: number
   positionBytes: number
@@ -166,43 +166,52 @@ export class Proposer {
    * Creates the entry for which the core chose a position: the offered proposal, or one of the
    * core's own.
    */
-  append(place: OwnPlace, writeSeq: number): Entry {
+  append(placement: Placement, writeSeq: number): Entry {
     const timeMs = this.#entryClock.next()
-    if (place.token === 0) return this.#appendCoreEntry(place, timeMs, writeSeq)
+    if (placement.token === 0) return this.#appendCoreEntry(placement, timeMs, writeSeq)
     const proposal = this.#held
-    if (proposal === null || place.token !== this.#tokenOffered) {
-      throw new Error(`entry ${place.index} was placed, but its proposal is not there`)
+    if (proposal === null || placement.token !== this.#tokenOffered) {
+      throw new Error(`entry ${placement.index} was placed, but its proposal is not there`)
     }
     this.#held = null
     this.#fromReserve = false
     this.proposed += 1
-    proposal.seal(place.positionBytes + ENTRY_HEADER_BYTES, timeMs)
+    proposal.seal(placement.positionBytes + ENTRY_HEADER_BYTES, timeMs)
     const { bytes, kind, flags, count } = proposal
-    const entry = this.#seal(bytes, place, kind, flags, count, timeMs)
+    const entry = this.#seal(bytes, placement, kind, flags, count, timeMs)
     this.#log.append([entry], writeSeq)
-    proposal.appended(place.index, place.term)
+    proposal.appended(placement.index, placement.term)
     return entry
   }
 
-  #appendCoreEntry(place: OwnPlace, timeMs: number, writeSeq: number): Entry {
+  #appendCoreEntry(placement: Placement, timeMs: number, writeSeq: number): Entry {
     const body =
-      place.configuration === null ? new Uint8Array(0) : encodeConfiguration(place.configuration)
+      placement.configuration === null
+        ? new Uint8Array(0)
+        : encodeConfiguration(placement.configuration)
     const bytes = Buffer.allocUnsafeSlow(ENTRY_HEADER_BYTES + body.length)
     bytes.set(body, ENTRY_HEADER_BYTES)
-    const entry = this.#seal(bytes, place, place.entryKind, place.isFork ? FLAG_FORK : 0, 0, timeMs)
+    const entry = this.#seal(
+      bytes,
+      placement,
+      placement.entryKind,
+      placement.isFork ? FLAG_FORK : 0,
+      0,
+      timeMs
+    )
     this.#log.append([entry], writeSeq)
     return entry
   }
 
   #seal(
     bytes: Buffer,
-    place: OwnPlace,
+    placement: Placement,
     kind: EntryKind,
     flags: number,
     count: number,
     timeMs: number
   ): Entry {
-    const { index, term, positionBytes: position } = place
+    const { index, term, positionBytes: position } = placement
     const prevCrc = this.#log.lastHeaderCrc
     return sealEntry(bytes, { index, term, position, kind, flags, count, timeMs, prevCrc })
   }

@@ -23,13 +23,13 @@ import {
   type SavedState,
   type StateMachine,
   type StopOptions,
-  type TermPlace
+  type TermPosition
 } from '../types.ts'
 import { encodeConfiguration, type FileRange } from '../wire/index.ts'
 import { Driver } from './driver.ts'
 import type { DriverHost, DriverParts, TransferEnd } from './driverHost.ts'
 import { troubleOf, whyLeaderless, whyNotBegun } from './leaderless.ts'
-import { replicationOf, termPlacesOf } from './replication.ts'
+import { replicationOf, termPositionsOf } from './replication.ts'
 import { memberStatuses, peerStatuses } from './statuses.ts'
 
 /** How long a clean shutdown waits for pending entries to be committed (R-T). */
@@ -317,8 +317,8 @@ export class Node implements RaftNode {
     return replicationOf(core, log, transport, memberStatuses(this.#driver, this.#options))
   }
 
-  termPlaces(): Promise<readonly TermPlace[]> {
-    return termPlacesOf(this.#driver.log)
+  termPositions(): Promise<readonly TermPosition[]> {
+    return termPositionsOf(this.#driver.log)
   }
 
   async trimPrefix(index: number, position: number): Promise<void> {

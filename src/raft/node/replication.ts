@@ -1,6 +1,6 @@
 import type { RaftCore } from '../core/index.ts'
 import { LogError, type RaftLog } from '../log/index.ts'
-import type { FollowerProgress, MemberStatus, Replication, TermPlace } from '../types.ts'
+import type { FollowerProgress, MemberStatus, Replication, TermPosition } from '../types.ts'
 import type { Transport } from './transport.ts'
 
 /** Newest terms that are reported; each may cost a read from the disk. */
@@ -41,7 +41,7 @@ async function endOf(log: RaftLog, index: number): Promise<number | null> {
   if (index > log.lastIndex) return null
   if (index === log.firstIndex - 1) return log.startPosition
   try {
-    const { position, sizeBytes } = await log.shipping.placeOf(index)
+    const { position, sizeBytes } = await log.shipping.locate(index)
     return position + sizeBytes
   } catch (error) {
     if (error instanceof LogError) return null
@@ -50,11 +50,11 @@ async function endOf(log: RaftLog, index: number): Promise<number | null> {
 }
 
 /** Returns where each term begins in the log, the newest last. */
-export async function termPlacesOf(log: RaftLog): Promise<TermPlace[]> {
-  const places: TermPlace[] = []
+export async function termPositionsOf(log: RaftLog): Promise<TermPosition[]> {
+  const positions: TermPosition[] = []
   for (const { term, firstIndex } of log.index.terms.starts.slice(-TERMS_MAX)) {
     const position = await endOf(log, firstIndex - 1)
-    if (position !== null) places.push({ term, position })
+    if (position !== null) positions.push({ term, position })
   }
-  return places
+  return positions
 }

@@ -168,7 +168,7 @@ export class Appender implements ProposalSource {
     }
     if (typeof cursor === 'string') return this.#refused(cursor)
     if (cursor.deleted) return this.#refused('topicDeleted')
-    const offsets = this.#light.place(message)
+    const offsets = this.#light.assign(message)
     const size = this.#writer.prepare(message, cursor.topicBytes, offsets)
     const refusal = this.#intakeRefusal(size) ?? messageRefusal(message, offsets.length)
     if (refusal !== null) return this.#refused(refusal)
@@ -199,7 +199,7 @@ export class Appender implements ProposalSource {
     const encoded = commands.map(encodeCommand)
     this.#evictCursors()
     let size = 0
-    const offsets = this.#light.placeAll(messages)
+    const offsets = this.#light.assignAll(messages)
     for (const [i, message] of messages.entries()) {
       const cursor = this.#cursors.get(message.topic) ?? this.#newCursor(message.topic)
       const refusal =

@@ -12,7 +12,7 @@ import type { Dates } from '../dates.ts'
 import type { LightQueue } from '../light/lightQueue.ts'
 import { FLAG_COMMANDS_TRAILER, TRAILER_LENGTH_BYTES } from '../state/commandCodec.ts'
 import type { CommandResult } from '../state/types.ts'
-import { placeCopies, placeMessage } from '../storedMessageView.ts'
+import { stampCopies, stampMessage } from '../storedMessageView.ts'
 import type { AppendFailure, AppendWaiter, BatchAppendWaiter, PendingVisitor } from './append.ts'
 
 /** A batch is closed when it reaches this size. */
@@ -212,7 +212,7 @@ export class MessageBatch extends PendingEntry implements Proposal {
 
   seal(bodyPosition: number, timeMs: number): void {
     if (this.#isCopied) {
-      const storeMs = placeCopies(this.bytes, ENTRY_HEADER_BYTES, this.count, bodyPosition)
+      const storeMs = stampCopies(this.bytes, ENTRY_HEADER_BYTES, this.count, bodyPosition)
       this.#dates.copied({ storeMs, logMs: timeMs })
       return
     }
@@ -222,7 +222,7 @@ export class MessageBatch extends PendingEntry implements Proposal {
     this.#bodyPosition = bodyPosition
     let at = ENTRY_HEADER_BYTES
     for (let i = 0; i < this.count; i++)
-      at += placeMessage(view, at, bodyPosition + at - ENTRY_HEADER_BYTES, storeMs)
+      at += stampMessage(view, at, bodyPosition + at - ENTRY_HEADER_BYTES, storeMs)
     for (const waiter of this.#waiters) {
       waiter.physicalOffset += bodyPosition
       waiter.storeTimestamp = storeMs

@@ -46,7 +46,7 @@ export class LightOffsets {
    * Returns the property to append to the message's own, or an empty array. It is valid until the
    * next call. Must be followed by `accepted` or `rejected`.
    */
-  place({ topic, properties, lightAt }: MessageInput): Uint8Array {
+  assign({ topic, properties, lightAt }: MessageInput): Uint8Array {
     if (lightAt === undefined || lightAt < 0) return NO_OFFSETS
     if (!this.#table.isOn || !feedsLightQueues(topic)) return NO_OFFSETS
     let to = NAME.length
@@ -87,9 +87,9 @@ export class LightOffsets {
   }
 
   /** Like `assign`, for the messages of one entry. The returned properties stay valid. */
-  placeAll(messages: readonly MessageInput[]): Uint8Array[] {
+  assignAll(messages: readonly MessageInput[]): Uint8Array[] {
     return messages.map(message => {
-      const pair = this.place(message)
+      const pair = this.assign(message)
       return pair === NO_OFFSETS ? pair : Buffer.from(pair)
     })
   }

@@ -237,16 +237,16 @@ export async function restoreBackup(options: RestoreBackupOptions): Promise<NewG
     // The restored log becomes valid when it is renamed.
     const unfinished = join(directory, 'restore')
     for (const name of ['restore', ...DERIVED_DIRECTORIES]) await disk.remove(join(directory, name))
-    const place = { disk, clock, random, logger, directory: unfinished, bootId }
+    const common = { disk, clock, random, logger, directory: unfinished, bootId }
     const { segmentBytes } = manifest
-    await copyNewLog({ ...place, segmentBytes }, manifest, await partsOf(options))
+    await copyNewLog({ ...common, segmentBytes }, manifest, await partsOf(options))
     const install = await pendingInstall(disk, clock, unfinished)
     if (plan.base !== null) {
       const path = join(directory, 'state')
       const state = await (options.openState?.(path) ?? openLevelStore(path, platform, logger))
       await loadState(disk, state, install!, bootId).finally(() => state.close())
     }
-    group = await makeNewGroup({ ...place, selfId, raftAddress, cutFrom: null })
+    group = await makeNewGroup({ ...common, selfId, raftAddress, cutFrom: null })
     await disk.rename(unfinished, join(directory, 'raft'))
     await disk.syncDirectory(directory)
   } finally {

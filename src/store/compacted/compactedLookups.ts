@@ -28,7 +28,7 @@ export class CompactedLookups extends Lookups {
     if (!compacted.has(topic) || (unit?.physicalOffset ?? -1) >= trim.position) return unit
     const [last] = await this.lastMessages.relocated({ topic, queueId }, offset, offset + 1, 1)
     if (last === undefined) return unit
-    return { physicalOffset: last.place, size: last.size, tagsCode: last.tags }
+    return { physicalOffset: last.position, size: last.size, tagsCode: last.tags }
   }
 
   override async isInDisk(topic: string, queueId: number, offset: number): Promise<boolean> {
@@ -81,7 +81,7 @@ export class CompactedLookups extends Lookups {
       const isSame = (message: Buffer): boolean =>
         getQueueId(message, 0) === queueId && getQueueOffset(message, 0) === last?.offset
       if (last === null || !last.isCopy || messages.some(isSame)) continue
-      const message = await this.messageAt(last.place)
+      const message = await this.messageAt(last.position)
       const timeMs = message === null ? Number.NaN : readStoreTime(message, 0)
       if (message === null) result.unreadable += 1
       else if (timeMs >= beginTimestamp && timeMs <= endTimestamp) messages.unshift(message)
@@ -108,7 +108,7 @@ export class CompactedLookups extends Lookups {
     to: number
   ): Promise<number | null> {
     const [last] = await this.lastMessages.relocated({ topic, queueId }, from, to, 1)
-    const stored = last === undefined ? null : await this.messageAt(last.place)
+    const stored = last === undefined ? null : await this.messageAt(last.position)
     return stored === null ? null : readStoreTime(stored, 0)
   }
 }

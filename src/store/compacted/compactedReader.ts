@@ -87,7 +87,7 @@ export class CompactedReader extends Reader {
     const chunks: Buffer[] = []
     let bytes = 0
     let next = lasts.length < max ? start : lasts.at(-1)!.offset + 1
-    let place = this.#host.log().committedPosition
+    let position = this.#host.log().committedPosition
     for (const last of lasts) {
       if (tagHashes !== null && !tagHashes.has(last.tags)) continue
       const isFull = chunks.length >= count || (bytes > 0 && bytes + last.size > bytesMax)
@@ -101,7 +101,7 @@ export class CompactedReader extends Reader {
       if (filter !== null && !filter.matches(message, 0)) continue
       chunks.push(message)
       bytes += message.length
-      place = last.place
+      position = last.position
     }
     // The first copy was relocated again and trimmed during the read.
     if (queue.removed || (chunks.length === 0 && next === lasts[0]?.offset))
@@ -121,7 +121,7 @@ export class CompactedReader extends Reader {
       chunks,
       bytes,
       messageCount: chunks.length,
-      behindBytes: this.#host.log().committedPosition - place,
+      behindBytes: this.#host.log().committedPosition - position,
       lastStoreTimestamp: readStoreTime(chunks.at(-1)!, 0)
     }
   }
@@ -133,20 +133,22 @@ export class CompactedReader extends Reader {
   async #read(
     request: PullRequest,
     queue: ReadableQueue,
-    { offset, place, size }: LastMessage,
+    { offset, position, size }: LastMessage,
     isFirst: boolean
   ): Promise<Buffer | null> {
     const log = this.#host.log()
     try {
-      const read = (): Promise<Buffer> => log.read(place, size)
+      const read = (): Promise<Buffer> => log.read(position, size)
       const timeoutMs = isFirst ? (request.repairTimeoutMs ?? 0) : 0
-      const message = originalOf(log.peek(place, size) ?? (await log.patiently(read, timeoutMs)))
+      const message = originalOf(log.peek(position, size) ?? (await log.patiently(read, timeoutMs)))
       if (firstStranger(message, queue, offset) === -1) return message
-      throw new Error(`${queue.topic}/${queue.queueId}: the copy of ${offset} is not at ${place}`)
+      throw new Error(
+        `${queue.topic}/${queue.queueId}: the copy of ${offset} is not at ${position}`
+      )
     } catch (error) {
       if (!isFirst) return null
       const [now] = await this.#host.lastMessages.relocated(queue, offset, offset + 1, 1)
-      if (now?.place !== place) return null
+      if (now?.position !== position) return null
       throw error
     }
   }

@@ -67,7 +67,7 @@ class Changes {
   readonly byTopic = new Map<Topic, KeyChanges>()
   count = 0
   bytes = 0
-  firstPlace = Number.POSITIVE_INFINITY
+  firstPosition = Number.POSITIVE_INFINITY
 
   of(topic: Topic): KeyChanges {
     let changes = this.byTopic.get(topic)
@@ -127,8 +127,8 @@ export class CompactedTable implements CompactedView {
   }
 
   /** Position of the first message that the state database does not know; infinite if none. */
-  get firstUnwrittenPlace(): number {
-    return Math.min(this.#recent.firstPlace, this.#capturing.firstPlace)
+  get firstUnwrittenPosition(): number {
+    return Math.min(this.#recent.firstPosition, this.#capturing.firstPosition)
   }
 
   get isClearing(): boolean {
@@ -204,10 +204,10 @@ export class CompactedTable implements CompactedView {
     const topic = this.#topics.get(topicName)
     if (topic === undefined) return
     const none = { offset: 0, place: 0, size: 0, tags: 0, isCopy: false, takesRoom: false }
-    for (const { name, place } of lasts)
+    for (const { name, place: position } of lasts)
       this.#recent
         .of(topic)
-        .add(Buffer.from(name, 'latin1'), { kind: 'forget', from: place, ...none })
+        .add(Buffer.from(name, 'latin1'), { kind: 'forget', from: position, ...none })
     this.#recent.count += lasts.length
   }
 
@@ -216,21 +216,21 @@ export class CompactedTable implements CompactedView {
     topic: Topic,
     kind: KeyChange['kind'],
     message: StoredMessageView,
-    { physicalOffset: place, size }: StoredMessageView
+    { physicalOffset: position, size }: StoredMessageView
   ): void {
     const recent = this.#recent
     recent.of(topic).add(nameOfKey(message), {
       kind,
       from: message.physicalOffset,
       offset: message.queueOffset,
-      place,
+      position,
       size,
       tags: tagsHash(message),
       isCopy: kind === 'copy',
       takesRoom: kind !== 'tombstone'
     })
     recent.count += 1
-    recent.firstPlace = Math.min(recent.firstPlace, place)
+    recent.firstPosition = Math.min(recent.firstPosition, position)
   }
 
   /** Takes the changes since the last call; null if there is nothing to write. */

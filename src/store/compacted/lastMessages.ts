@@ -13,8 +13,8 @@ import {
   type LastMessage,
   nameKey,
   offsetKey,
-  placeIn,
-  placeKey
+  positionIn,
+  positionKey
 } from './records.ts'
 
 export class LastMessages {
@@ -48,24 +48,24 @@ export class LastMessages {
   }
 
   /** Returns the first `max` log positions of the topic's last messages in [`from`, `to`). */
-  async places(topic: string, from: number, to: number, max: number): Promise<number[]> {
+  async positions(topic: string, from: number, to: number, max: number): Promise<number[]> {
     const id = this.#tables.compacted.idOf(topic)
     if (id === undefined || from >= to) return []
-    const pairs = await this.#first(placeKey(id, from), placeKey(id, to), max)
-    return pairs.map(([key]) => placeIn(key))
+    const pairs = await this.#first(positionKey(id, from), positionKey(id, to), max)
+    return pairs.map(([key]) => positionIn(key))
   }
 
   /**
    * Returns the first log position that may hold a last message; infinite without compacted topics.
    * `appliedPosition`: later entries may hold any.
    */
-  async firstPlace(appliedPosition: number): Promise<number> {
+  async firstPosition(appliedPosition: number): Promise<number> {
     const { compacted, trim } = this.#tables
     if (!compacted.isUsed) return Number.POSITIVE_INFINITY
     // Read this first: a checkpoint may move changes from memory to the database during the reads.
-    let first = Math.min(appliedPosition, compacted.firstUnwrittenPlace)
+    let first = Math.min(appliedPosition, compacted.firstUnwrittenPosition)
     for (const topic of compacted.topics())
-      first = (await this.places(topic, trim.position, first, 1))[0] ?? first
+      first = (await this.positions(topic, trim.position, first, 1))[0] ?? first
     return first
   }
 

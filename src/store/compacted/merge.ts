@@ -13,7 +13,7 @@ import {
   type LastMessage,
   nameKey,
   offsetKey,
-  placeKey,
+  positionKey,
   queueIdOf
 } from './records.ts'
 
@@ -89,14 +89,14 @@ export class KeyChanges {
     if (last === old) return
     if (old !== null) {
       count(totals, old, -1)
-      into.push(placeKey(id, old.place), null)
+      into.push(positionKey(id, old.position), null)
       if (old.isCopy) into.push(offsetKey(id, queueIdOf(name), old.offset), null)
     }
     const value = last === null ? null : encodeLast(last, encodedLast)
     into.push(nameKey(id, name), value)
     if (last === null) return
     count(totals, last, 1)
-    into.push(placeKey(id, last.place), NO_VALUE)
+    into.push(positionKey(id, last.position), NO_VALUE)
     if (last.isCopy) into.push(offsetKey(id, queueIdOf(name), last.offset), value)
   }
 }
@@ -112,7 +112,7 @@ function* inParts<T>(items: Iterable<T>): Generator<T[]> {
 }
 
 function next(last: LastMessage | null, change: Buffer): LastMessage | null {
-  const isMeant = last?.place === getInt64(change, LAST_BYTES + 1)
+  const isMeant = last?.position === getInt64(change, LAST_BYTES + 1)
   switch (KINDS[change[LAST_BYTES]!]!) {
     case 'value':
       return decodeLast(change)

@@ -26,7 +26,7 @@ export interface LastMessage {
   /** Offset in its queue, which never changes. */
   readonly offset: number
   /** Log position and size of the message, or of its newest copy. */
-  readonly place: number
+  readonly position: number
   readonly size: number
   readonly tags: number
   readonly isCopy: boolean
@@ -69,13 +69,13 @@ export function nameKey(id: number, name: Buffer): Buffer {
   return key
 }
 
-export function placeKey(id: number, place: number): Buffer {
+export function positionKey(id: number, position: number): Buffer {
   const key = partKey(id, 'p', 8)
-  putInt64(key, key.length - 8, place)
+  putInt64(key, key.length - 8, position)
   return key
 }
 
-export function placeIn(key: Buffer): number {
+export function positionIn(key: Buffer): number {
   return getInt64(key, key.length - 8)
 }
 
@@ -88,9 +88,9 @@ export function offsetKey(id: number, queueId: number, offset: number): Buffer {
 
 /** Encodes `last` at the start of `value`, and returns `value`. */
 export function encodeLast(last: LastMessage, value: Buffer): Buffer {
-  const { offset, place, size, tags, isCopy, takesRoom } = last
+  const { offset, position, size, tags, isCopy, takesRoom } = last
   putInt64(value, 0, offset)
-  putInt64(value, 8, place)
+  putInt64(value, 8, position)
   putInt32(value, 16, size)
   putInt32(value, 20, tags)
   value[24] = isCopy ? 1 : takesRoom ? 0 : 2
@@ -100,7 +100,7 @@ export function encodeLast(last: LastMessage, value: Buffer): Buffer {
 export function decodeLast(value: Buffer): LastMessage {
   return {
     offset: getInt64(value, 0),
-    place: getInt64(value, 8),
+    position: getInt64(value, 8),
     size: getInt32(value, 16),
     tags: getInt32(value, 20),
     isCopy: value[24] === 1,

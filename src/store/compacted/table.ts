@@ -22,7 +22,7 @@ export interface View {
 export interface Log {
   readonly lookups: {
     readonly endPosition: number
-    readonly lastMessages: { firstPlace(before: number): Promise<number> }
+    readonly lastMessages: { firstPosition(before: number): Promise<number> }
   }
 }
 
@@ -64,5 +64,5 @@ export const compactionTable = {
   copyApplied({ compacted }, copy) {
     if (isLastCopy(copy)) compacted.relocated(copy)
   },
-  pinned: (_, { lookups }) => lookups.lastMessages.firstPlace(lookups.endPosition)
+  pinned: (_, { lookups }) => lookups.lastMessages.firstPosition(lookups.endPosition)
 } satisfies Table<Own & ValueTables & TopicsView, Log>

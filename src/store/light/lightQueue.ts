@@ -53,7 +53,7 @@ export class LightQueue {
     this.#records = records
     this.#page = records.queues.pageOf(record)
     this.#halves = records.queues.halvesOf(record)
-    this.#at = records.queues.placeOf(record)
+    this.#at = records.queues.indexOf(record)
     this.#number = this.#page[this.#at + Field.number]!
   }
 

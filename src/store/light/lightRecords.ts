@@ -83,9 +83,9 @@ export class LightRecords<Client> {
 
   /** Removes an empty queue. */
   remove(record: number): void {
-    const place = this.#nameOf(record)
-    this.#byName.remove(this.names.hashAt(place, this.#seed), record)
-    this.names.remove(place)
+    const position = this.#nameOf(record)
+    this.#byName.remove(this.names.hashAt(position, this.#seed), record)
+    this.names.remove(position)
     this.queues.remove(record)
     this.count -= 1
   }

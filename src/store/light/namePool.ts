@@ -24,13 +24,13 @@ export class NamePool {
   /** Stores the name in `bytes` from `start` to `end`. Returns its position. */
   add(bytes: Uint8Array, start: number, end: number): number {
     const units = unitsOf(end - start)
-    const place = this.#free.get(units)?.pop() ?? this.#take(units)
-    const page = this.#pageOf(place)
-    let at = startOf(place)
+    const position = this.#free.get(units)?.pop() ?? this.#take(units)
+    const page = this.#pageOf(position)
+    let at = startOf(position)
     page.writeUInt16BE(end - start, at)
     at += LENGTH_BYTES
     for (let from = start; from < end; from++) page[at++] = bytes[from]!
-    return place
+    return position
   }
 
   #take(units: number): number {
@@ -43,69 +43,70 @@ export class NamePool {
   }
 
   /** Frees the position for another name of about the same length. */
-  remove(place: number): void {
-    const units = unitsOf(this.#lengthAt(place))
+  remove(position: number): void {
+    const units = unitsOf(this.#lengthAt(position))
     const free = this.#free.get(units)
-    if (free === undefined) this.#free.set(units, [place])
-    else free.push(place)
+    if (free === undefined) this.#free.set(units, [position])
+    else free.push(position)
   }
 
-  textAt(place: number): string {
-    const start = startOf(place) + LENGTH_BYTES
-    return this.#pageOf(place).toString('utf8', start, start + this.#lengthAt(place))
+  textAt(position: number): string {
+    const start = startOf(position) + LENGTH_BYTES
+    return this.#pageOf(position).toString('utf8', start, start + this.#lengthAt(position))
   }
 
   /** Returns the name's `keyHash`. */
-  hashAt(place: number, seed: number): number {
-    const start = startOf(place) + LENGTH_BYTES
-    return keyHash(seed, this.#pageOf(place), start, start + this.#lengthAt(place))
+  hashAt(position: number, seed: number): number {
+    const start = startOf(position) + LENGTH_BYTES
+    return keyHash(seed, this.#pageOf(position), start, start + this.#lengthAt(position))
   }
 
   /** Returns a copy of the name, prefixed with an ASCII character. */
-  bytesAt(place: number, before: string): Buffer {
-    const length = this.#lengthAt(place)
-    const page = this.#pageOf(place)
-    const at = startOf(place) + LENGTH_BYTES
+  bytesAt(position: number, before: string): Buffer {
+    const length = this.#lengthAt(position)
+    const page = this.#pageOf(position)
+    const at = startOf(position) + LENGTH_BYTES
     const copy = Buffer.allocUnsafe(1 + length)
     copy[0] = before.charCodeAt(0)
     for (let i = 0; i < length; i++) copy[1 + i] = page[at + i]!
     return copy
   }
 
-  isAt(place: number, bytes: Uint8Array, start: number, end: number): boolean {
-    return this.#lengthAt(place) === end - start && this.#beginsWith(place, bytes, start, end)
+  isAt(position: number, bytes: Uint8Array, start: number, end: number): boolean {
+    return this.#lengthAt(position) === end - start && this.#beginsWith(position, bytes, start, end)
   }
 
   /** Whether the name at `position` begins with `prefix`. */
-  hasPrefix(place: number, prefix: Uint8Array): boolean {
+  hasPrefix(position: number, prefix: Uint8Array): boolean {
     return (
-      this.#lengthAt(place) >= prefix.length && this.#beginsWith(place, prefix, 0, prefix.length)
+      this.#lengthAt(position) >= prefix.length &&
+      this.#beginsWith(position, prefix, 0, prefix.length)
     )
   }
 
-  #beginsWith(place: number, bytes: Uint8Array, start: number, end: number): boolean {
-    const page = this.#pageOf(place)
-    const at = startOf(place) + LENGTH_BYTES - start
+  #beginsWith(position: number, bytes: Uint8Array, start: number, end: number): boolean {
+    const page = this.#pageOf(position)
+    const at = startOf(position) + LENGTH_BYTES - start
     // Names usually differ at the end.
     for (let from = end - 1; from >= start; from--)
       if (page[at + from] !== bytes[from]) return false
     return true
   }
 
-  #lengthAt(place: number): number {
-    const page = this.#pageOf(place)
-    const at = startOf(place)
+  #lengthAt(position: number): number {
+    const page = this.#pageOf(position)
+    const at = startOf(position)
     return (page[at]! << 8) | page[at + 1]!
   }
 
-  #pageOf(place: number): Buffer {
-    return this.#pages[place >>> PAGE_BITS]!
+  #pageOf(position: number): Buffer {
+    return this.#pages[position >>> PAGE_BITS]!
   }
 }
 
 /** Returns the position's byte offset in its page. */
-function startOf(place: number): number {
-  return (place & PAGE_MASK) << UNIT_BITS
+function startOf(position: number): number {
+  return (position & PAGE_MASK) << UNIT_BITS
 }
 
 function unitsOf(length: number): number {

@@ -49,19 +49,19 @@ export class Records {
   }
 
   get(record: number, field: number): number {
-    return this.pageOf(record)[this.placeOf(record) + field]!
+    return this.pageOf(record)[this.indexOf(record) + field]!
   }
 
   set(record: number, field: number, value: number): void {
-    this.pageOf(record)[this.placeOf(record) + field] = value
+    this.pageOf(record)[this.indexOf(record) + field] = value
   }
 
   getHalf(record: number, half: number): number {
-    return this.halvesOf(record)[2 * this.placeOf(record) + half]!
+    return this.halvesOf(record)[2 * this.indexOf(record) + half]!
   }
 
   setHalf(record: number, half: number, value: number): void {
-    this.halvesOf(record)[2 * this.placeOf(record) + half] = value
+    this.halvesOf(record)[2 * this.indexOf(record) + half] = value
   }
 
   /** Returns the array that holds the record. A record never moves to another array. */
@@ -75,7 +75,7 @@ export class Records {
   }
 
   /** Returns the index of the record's first field in its array. */
-  placeOf(record: number): number {
+  indexOf(record: number): number {
     return (record & PAGE_MASK) * this.#width
   }
 }

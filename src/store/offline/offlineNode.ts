@@ -15,7 +15,7 @@ import {
   type Replication,
   type SegmentInfo,
   type StateMachine,
-  type TermPlace,
+  type TermPosition,
   type VerifiedRange
 } from '../../raft/index.ts'
 
@@ -142,7 +142,7 @@ export class OfflineNode implements RaftNode {
     }
   }
 
-  async termPlaces(): Promise<readonly TermPlace[]> {
+  async termPositions(): Promise<readonly TermPosition[]> {
     return []
   }
 

@@ -105,9 +105,9 @@ export class PopCheckpoint implements PopCheckpointRef {
   }
 
   /** Called when a copy of one of its messages was applied. */
-  relocated(offset: number, place: number): void {
+  relocated(offset: number, copyPosition: number): void {
     this.#copies ??= new Map()
-    this.#copies.set(offset, place)
+    this.#copies.set(offset, copyPosition)
   }
 
   /** Lower bound of the log positions of its messages. */
@@ -336,10 +336,10 @@ export class PopTable implements PopView {
   /**
    * Called when a copy of a message was applied. Ignored if the message is not in flight any more.
    */
-  relocated(ref: PopCheckpointRef, offset: number, place: number): void {
+  relocated(ref: PopCheckpointRef, offset: number, copyPosition: number): void {
     const checkpoint = this.find(ref)
     if (checkpoint?.has(offset) !== true) return
-    checkpoint.relocated(offset, place)
+    checkpoint.relocated(offset, copyPosition)
     this.#dirty.add(checkpoint)
   }
 

@@ -208,9 +208,9 @@ export function encodeCheckpointRecord(record: PopCheckpointRecord, gone: boolea
   writer.i64(record.position)
   writer.u32(record.left)
   writer.offsets(record.offsets)
-  for (const [offset, place] of record.copies ?? []) {
+  for (const [offset, position] of record.copies ?? []) {
     writer.i64(offset)
-    writer.i64(place)
+    writer.i64(position)
   }
   if (record.failures !== undefined) {
     writer.i64(FAILURES_OFFSET)

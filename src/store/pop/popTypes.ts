@@ -76,5 +76,5 @@ export interface PopCheckpointRecord extends PopCheckpointRef {
   /** As in `PopChange`. */
   readonly failures?: number | undefined
   /** Log positions of copies. */
-  readonly copies?: readonly (readonly [offset: number, place: number])[]
+  readonly copies?: readonly (readonly [offset: number, position: number])[]
 }

@@ -115,13 +115,13 @@ export class Lookups {
    * otherwise assume that the message was deleted.
    */
   async namedMessage(position: number, wait?: BucketWait): Promise<Buffer | null> {
-    const [place = position] = this.#host.tables.collect('copyOf', position)
+    const [current = position] = this.#host.tables.collect('copyOf', position)
     try {
-      const message = await this.#message(place, REPAIR_TIMEOUT_MS, wait)
+      const message = await this.#message(current, REPAIR_TIMEOUT_MS, wait)
       return message === null ? null : originalOf(message)
     } catch (error) {
       // The position is inside an entry, or the message is trimmed or damaged.
-      if (!this.#host.whole.isRemote(place) || this.isGone(place)) return null
+      if (!this.#host.whole.isRemote(current) || this.isGone(current)) return null
       throw new Error(`tiered storage cannot be read, try again: ${reasonOf(error)}`, {
         cause: error
       })

@@ -97,7 +97,7 @@ export const transactionTable = {
     [RECORD]: {
       load: ({ unresolved }, key, value) =>
         unresolved.put(decodeTransaction(getInt64(key, 1), value)),
-      namesCopy: (_, value) => decodeTransaction(0, value).place !== undefined
+      namesCopy: (_, value) => decodeTransaction(0, value).copyPosition !== undefined
     }
   },
   save({ unresolved }, into) {
@@ -116,7 +116,7 @@ export const transactionTable = {
     const { physicalOffset, checkpoint } = readRelocated(copy)
     if (checkpoint === null) unresolved.relocated(physicalOffset, copy.physicalOffset)
   },
-  copyOf: ({ unresolved }, position) => unresolved.byOffset.get(position)?.place,
+  copyOf: ({ unresolved }, position) => unresolved.byOffset.get(position)?.copyPosition,
   oldestOnDisk: ({ unresolved }) => unresolved.oldestPosition,
   pinned: ({ unresolved }) => unresolved.oldestPosition,
   invariants: {

@@ -10,7 +10,7 @@ import { propertyOf, type StoredMessageView } from '../storedMessageView.ts'
 
 const RECORD_BYTES = 28
 /** Size of a copy's position, with its marker. */
-const PLACE_BYTES = 9
+const COPY_POSITION_BYTES = 9
 const CHECK_BYTES = 12
 /** RocketMQ's limit for group names. A longer name counts as no group. */
 const GROUP_CHARACTERS_MAX = 255
@@ -40,7 +40,7 @@ export interface UnresolvedTransaction {
   /** The message's REAL_TOPIC; '' in the same cases. */
   readonly topic: string
   /** Log position of the newest copy; absent if there is none. */
-  readonly place?: number
+  readonly copyPosition?: number
 }
 
 /** Check number `times` of a transaction. */
@@ -133,18 +133,18 @@ export class TransactionTable {
    * Called when a copy of the half message was applied. Ignored if the transaction is already
    * resolved.
    */
-  relocated(physicalOffset: number, place: number): void {
+  relocated(physicalOffset: number, copyPosition: number): void {
     const transaction = this.#byOffset.get(physicalOffset)
     if (transaction === undefined) return
-    transaction.place = place
+    transaction.copyPosition = copyPosition
     this.#dirty.add(physicalOffset)
   }
 
   /** Lower bound of the log positions of unresolved half messages; infinite if there are none. */
   get oldestPosition(): number {
     let oldest = Number.POSITIVE_INFINITY
-    for (const { physicalOffset, place } of this.#byOffset.values())
-      oldest = Math.min(oldest, place ?? physicalOffset)
+    for (const { physicalOffset, copyPosition } of this.#byOffset.values())
+      oldest = Math.min(oldest, copyPosition ?? physicalOffset)
     return oldest
   }
 }
@@ -168,22 +168,25 @@ function immunityOf(message: StoredMessageView): number {
 export function encodeTransaction(transaction: UnresolvedTransaction): Buffer {
   const names = Buffer.from(transaction.group + TOPIC_MARK + transaction.topic)
   // A group name may contain a 00, which must not be mistaken for the marker.
-  const { physicalOffset, place = names.includes(0) ? physicalOffset : undefined } = transaction
-  const placeAt = RECORD_BYTES + names.length
-  const bytes = Buffer.alloc(place === undefined ? placeAt : placeAt + PLACE_BYTES)
+  const { physicalOffset, copyPosition = names.includes(0) ? physicalOffset : undefined } =
+    transaction
+  const copyPositionAt = RECORD_BYTES + names.length
+  const bytes = Buffer.alloc(
+    copyPosition === undefined ? copyPositionAt : copyPositionAt + COPY_POSITION_BYTES
+  )
   putInt64(bytes, 0, transaction.storedMs)
   putInt64(bytes, 8, transaction.immunityMs)
   putInt32(bytes, 16, transaction.checks)
   putInt64(bytes, 20, transaction.checkedMs)
   bytes.set(names, RECORD_BYTES)
-  if (place !== undefined) putInt64(bytes, placeAt + 1, place)
+  if (copyPosition !== undefined) putInt64(bytes, copyPositionAt + 1, copyPosition)
   return bytes
 }
 
 export function decodeTransaction(physicalOffset: number, bytes: Buffer): UnresolvedTransaction {
-  const placeAt = bytes.length - PLACE_BYTES
-  const hasPlace = placeAt >= RECORD_BYTES && bytes[placeAt] === 0
-  const names = bytes.toString('utf8', RECORD_BYTES, hasPlace ? placeAt : bytes.length)
+  const copyPositionAt = bytes.length - COPY_POSITION_BYTES
+  const hasCopy = copyPositionAt >= RECORD_BYTES && bytes[copyPositionAt] === 0
+  const names = bytes.toString('utf8', RECORD_BYTES, hasCopy ? copyPositionAt : bytes.length)
   const [group = '', topic = ''] = names.split(TOPIC_MARK)
   return {
     physicalOffset,
@@ -193,7 +196,7 @@ export function decodeTransaction(physicalOffset: number, bytes: Buffer): Unreso
     checkedMs: getInt64(bytes, 20),
     group,
     topic,
-    ...(hasPlace ? { place: getInt64(bytes, placeAt + 1) } : {})
+    ...(hasCopy ? { copyPosition: getInt64(bytes, copyPositionAt + 1) } : {})
   }
 }
 

@@ -77,11 +77,18 @@ t.test('last values survive a backup, and the loss of all queue files', async t 
   await halt(broker)
 
   const directory = newDirectory()
-  const place = { platform, logger: silentLogger, directory }
+  const position = { platform, logger: silentLogger, directory }
   const plan = await planBackupRestore(target, null)
-  await restoreBackup({ ...place, target, plan, selfId, raftAddress: '127.0.0.1:0', progress() {} })
+  await restoreBackup({
+    ...position,
+    target,
+    plan,
+    selfId,
+    raftAddress: '127.0.0.1:0',
+    progress() {}
+  })
   await disk.remove(`${directory}/consumequeue`)
-  await rebuildStore({ ...place, everything: false })
+  await rebuildStore({ ...position, everything: false })
   const restored = await startBroker(t, { ...smallSegments, storePathRootDir: directory })
   await serving(restored)
   client.address = restored.address

@@ -69,7 +69,7 @@ async function cut(stage: Pick<Stage, 'broker'>, client: TestClient): Promise<vo
   await until(() => closed)
 }
 
-const place = (response: RemotingCommand): unknown => {
+const position = (response: RemotingCommand): unknown => {
   const { queueOffset, msgId, queueId } = response.extFields ?? {}
   return [response.code, queueId, queueOffset, msgId]
 }
@@ -261,7 +261,7 @@ t.test('a new leader knows which sends its predecessor may not have acknowledged
   t.equal(repeatedBatch.extFields?.['msgId']?.split(',').length, 2)
   t.equal(a.broker.store.queues.maxOffset('T', 0), before + 3)
   const wanted = await client.send('T', 'answered', keyed('K0'))
-  t.notSame(place(wanted), place(responded), 'what was answered before is no repetition')
+  t.notSame(position(wanted), position(responded), 'what was answered before is no repetition')
   t.equal(a.broker.store.queues.maxOffset('T', 0), before + 4)
 })
 
@@ -304,7 +304,7 @@ t.test('a second failover keeps all sends that are still pending', async t => {
     a.node.followNext()
     a.node.lead()
     a.node.automatic = true
-    t.notSame(place(await client.send('T', 'answered', keyed('K3'))), place(first))
+    t.notSame(position(await client.send('T', 'answered', keyed('K3'))), position(first))
   })
 })
 
@@ -353,7 +353,7 @@ t.test('after a stall, attempts and closed connections are read in any order', a
     sends.push(send(a.client(), 'S1'), send(a.client(), 'S1'))
     a.node.automatic = true
     a.node.commit()
-    const [first, ...repeated] = (await Promise.all(sends)).map(place)
+    const [first, ...repeated] = (await Promise.all(sends)).map(position)
     t.strictSame(repeated, [first, first])
     t.equal(stored(), before + 1)
   })
@@ -367,11 +367,11 @@ t.test('after a stall, attempts and closed connections are read in any order', a
       const again = await a.client().send('T', 'S3', keyed('S3'))
       return again.extFields?.['msgId'] !== received.extFields?.['msgId']
     })
-    t.strictSame(place(await a.client().send('T', 'S2', keyed('S2'))), place(first))
+    t.strictSame(position(await a.client().send('T', 'S2', keyed('S2'))), position(first))
   })
   t.test('a second send over the same connection is not a retry', async t => {
     const client = a.client()
-    t.strictNotSame(place(await send(client, 'S4')), place(await send(client, 'S4')))
+    t.strictNotSame(position(await send(client, 'S4')), position(await send(client, 'S4')))
   })
 })
 

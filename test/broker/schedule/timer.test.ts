@@ -112,8 +112,8 @@ t.test('a message is delivered at its specified time', async t => {
     for (const [i, { body, props }] of wishes.entries()) {
       const sent = await client.send('T', body, { queueId: 1, tags: 'a', props })
       t.equal(sent.code, 0, sent.remark ?? '')
-      const place = { queueId: '1', queueOffset: String(i + 1) }
-      t.match(sent.extFields, place, 'its place in the timer topic')
+      const position = { queueId: '1', queueOffset: String(i + 1) }
+      t.match(sent.extFields, position, 'its place in the timer topic')
     }
     moved.advance(30_000)
     const came: { body: string; dueMs: number; lateMs: number; message: StoredMessage }[] = []

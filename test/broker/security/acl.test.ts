@@ -20,7 +20,7 @@ import { platform } from '../helpers.ts'
 
 const yaml = await loadYaml()
 const host = (address: string): Buffer => encodeHost(address, 40_000)
-const placeOf = (address: string) => ({
+const positionOf = (address: string) => ({
   remoteHost: address,
   remoteHostBytes: host(address),
   remoteAddress: `${address}:40000`
@@ -98,7 +98,7 @@ t.test('requests are rejected in the original’s order and words', async t => {
     onChange: () => {}
   })
   const refusal = (command: RemotingCommand, from: string): string | null => {
-    const response = gate.refusal(command, placeOf(from))
+    const response = gate.refusal(command, positionOf(from))
     if (response === null) return null
     t.equal(response.code, 1)
     return response.remark!.replace('org.apache.rocketmq.acl.common.AclException: ', '')
@@ -279,7 +279,7 @@ class Member {
   asks(accessKey: string, secretKey = accessKey): string | null {
     const command = request(RequestCode.CHECK_CLIENT_CONFIG, {}, null)
     signRequest(command, { accessKey, secretKey })
-    return gateOf(this.control).refusal(command, placeOf('10.0.0.1'))?.remark ?? null
+    return gateOf(this.control).refusal(command, positionOf('10.0.0.1'))?.remark ?? null
   }
 
   /** Reloads the files until the condition is true. */

@@ -120,11 +120,11 @@ t.test('a key belongs to one of several broker groups', async t => {
   await b.topic('T', 2)
   const [one, two] = [await connected(), await connected()]
   for (const key of keys) await one.every('@yearly', 'T', 2, { key })
-  const places = async () => (await two.repeatingJobs('T')).map(job => job.brokerName).join('')
-  t.equal(await places(), 'aaaaaaaa', 'jobs stay when a group is added')
+  const positions = async () => (await two.repeatingJobs('T')).map(job => job.brokerName).join('')
+  t.equal(await positions(), 'aaaaaaaa', 'jobs stay when a group is added')
   // Its hash is 98: the third of four queues.
   await one.every('@yearly', 'T', 2, { key: 'k0', shardingKey: 'b' })
-  t.equal(await places(), 'baaaaaaa', 'unless their sharding key leads elsewhere')
+  t.equal(await positions(), 'baaaaaaa', 'unless their sharding key leads elsewhere')
   const send = (mq: typeof one, key: string) => mq.send('T', key, { deduplicationKey: key })
   const sent = await Promise.all(keys.map(key => send(one, key)))
   t.equal(new Set(sent.map(({ queue }) => queue.brokerName)).size, 2)

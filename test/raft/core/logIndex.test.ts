@@ -1,10 +1,10 @@
 import t from 'tap'
-import { Faults, LogIndex, Places, TermMap } from '../../../src/raft/core/index.ts'
+import { Faults, LogIndex, EntryLocations, TermMap } from '../../../src/raft/core/index.ts'
 
 /** Entries 1 to 5 of 100 bytes and term 1, whose header CRCs are 10 times their index. */
 function filled(): LogIndex {
-  const places = new Places({ index: 0, position: 0, sizeBytes: 0, headerCrc: 0 })
-  const index = new LogIndex(new TermMap(0, 0), places, new Faults())
+  const positions = new EntryLocations({ index: 0, position: 0, sizeBytes: 0, headerCrc: 0 })
+  const index = new LogIndex(new TermMap(0, 0), positions, new Faults())
   for (let at = 1; at <= 5; at++) index.add(1, (at - 1) * 100, 100, at * 10)
   return index
 }
@@ -31,7 +31,7 @@ t.test('an own entry gets its header CRC once it is sealed', async t => {
   const index = filled()
   index.add(2, 500, 64, 0)
   index.complete(6, 2, 500, 64, 99)
-  t.same([index.lastIndex, index.places.headerCrcAt(6)], [6, 99])
+  t.same([index.lastIndex, index.locations.headerCrcAt(6)], [6, 99])
   index.complete(7, 2, 564, 64, 88)
   t.same([index.lastIndex, index.endPosition], [7, 628], 'without a core it is added')
 })
@@ -42,9 +42,9 @@ t.test('damage and its repair count once, regardless of who reports them', async
   t.ok(index.addFault(fault))
   t.notOk(index.addFault(fault))
   t.notOk(index.addFault({ ...fault, index: 6 }), 'there is no such entry')
-  const place = { index: 3, term: 1, position: 200, sizeBytes: 100, headerCrc: 30 }
-  t.ok(index.heal(place, 20))
-  t.notOk(index.heal(place, 20))
+  const position = { index: 3, term: 1, position: 200, sizeBytes: 100, headerCrc: 30 }
+  t.ok(index.heal(position, 20))
+  t.notOk(index.heal(position, 20))
   index.trimTo(3)
   index.trimTo(3)
   t.same([index.firstIndex, index.terms.termAt(2), index.terms.termAt(1)], [3, 1, 0])

@@ -1,15 +1,15 @@
 import t from 'tap'
-import { Places } from '../../../src/raft/core/places.ts'
+import { EntryLocations } from '../../../src/raft/core/places.ts'
 
 /** Known from entry 4 on, which ends at 100; `limits` are those of the recent ones. */
-function places(bytes: number, entries: number): Places {
-  const made = new Places({ index: 4, position: 60, sizeBytes: 40, headerCrc: 44 })
+function positions(bytes: number, entries: number): EntryLocations {
+  const made = new EntryLocations({ index: 4, position: 60, sizeBytes: 40, headerCrc: 44 })
   made.limitRecent(bytes, entries)
   return made
 }
 
 t.test('the newest entries are recent, within the limits', async t => {
-  const known = places(1000, 3)
+  const known = positions(1000, 3)
   known.add(100, 400, 55)
   known.add(500, 400, 66)
   t.same(
@@ -29,7 +29,7 @@ t.test('the newest entries are recent, within the limits', async t => {
 t.test(
   'a truncation reports where the removed entries were, and the next entry takes their index',
   async t => {
-    const known = places(1000, 2)
+    const known = positions(1000, 2)
     for (let at = 0; at < 4; at++) known.add(100 + at * 100, 100, at)
     t.same(known.cutFrom(6), [200, 300, 400])
     t.equal(known.endAt(5), 200)
@@ -43,7 +43,7 @@ t.test(
 )
 
 t.test('entries that recovery found are known, and none of them is recent', async t => {
-  const known = new Places({ index: 0, position: 0, sizeBytes: 0, headerCrc: 0 })
+  const known = new EntryLocations({ index: 0, position: 0, sizeBytes: 0, headerCrc: 0 })
   known.addFound(0, 70, 7)
   known.addFound(70, 70, 8)
   known.limitRecent(1000, 10)
@@ -53,7 +53,7 @@ t.test('entries that recovery found are known, and none of them is recent', asyn
 })
 
 t.test('many entries go through without a growing list', async t => {
-  const known = places(1 << 30, 100)
+  const known = positions(1 << 30, 100)
   for (let index = 5; index <= 10_000; index++) {
     known.add(index * 64, 64, index)
     known.evictBefore(index - 10)

@@ -12,7 +12,7 @@ import {
   type Member,
   type Message,
   type NodeId,
-  Places,
+  EntryLocations,
   Raft,
   type RaftCoreOptions,
   RepairResult,
@@ -170,7 +170,7 @@ export class TestNode {
     for (const index of [...this.headless]) if (!this.bad.has(index)) this.headless.delete(index)
     const before = log[this.startIndex - 1]
     const terms = new TermMap(this.startIndex, before?.term ?? 0)
-    const places = new Places({
+    const positions = new EntryLocations({
       index: this.startIndex,
       position: before === undefined ? 0 : before.positionBytes + before.sizeBytes,
       sizeBytes: 0,
@@ -180,7 +180,7 @@ export class TestNode {
       // An unknown term is assumed to be the previous one, and the position is uncertain.
       const isKnown = !this.headless.has(index)
       terms.append(index, isKnown || index === this.startIndex + 1 ? term : terms.lastTerm)
-      places.addFound(positionBytes, isKnown ? sizeBytes : 0, isKnown ? headerCrc : 0)
+      positions.addFound(positionBytes, isKnown ? sizeBytes : 0, isKnown ? headerCrc : 0)
     }
     let position = 0
     const faults = [...this.bad]
@@ -194,7 +194,7 @@ export class TestNode {
         if (!this.headless.has(index - 1)) position = fault.position
         return { ...fault, position, term: null, headerCrc: named ? fault.headerCrc : null }
       })
-    this.#index = new LogIndex(terms, places, new Faults(faults))
+    this.#index = new LogIndex(terms, positions, new Faults(faults))
     const options: RaftCoreOptions = {
       selfId: this.id,
       selfUid: this.uid,

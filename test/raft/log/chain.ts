@@ -14,8 +14,8 @@ export function chain(count: number, firstIndex = 5, start = 4096, startCrc = 77
     const bytes = Buffer.alloc(ENTRY_HEADER_BYTES + at * 10, at)
     const kind = EntryKind.messages
     const index = firstIndex + at
-    const place = { index, term: 2, position, kind, flags: 0, count: 1, timeMs: 9, prevCrc }
-    entries.push(sealEntry(bytes, place))
+    const location = { index, term: 2, position, kind, flags: 0, count: 1, timeMs: 9, prevCrc }
+    entries.push(sealEntry(bytes, location))
     prevCrc = bytes.readUInt32BE(60)
     position += bytes.length
   }

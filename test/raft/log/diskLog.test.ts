@@ -76,8 +76,8 @@ async function replacing(directory: string, fromIndex: number): Promise<[RaftLog
   const { endPosition: position, lastHeaderCrc: prevCrc } = log
   const bytes = Buffer.alloc(ENTRY_HEADER_BYTES + 30, 9)
   const kind = EntryKind.messages
-  const place = { index: fromIndex, term: 3, position, kind, flags: 0, count: 1, timeMs: 9 }
-  log.append([sealEntry(bytes, { ...place, prevCrc })], 3)
+  const location = { index: fromIndex, term: 3, position, kind, flags: 0, count: 1, timeMs: 9 }
+  log.append([sealEntry(bytes, { ...location, prevCrc })], 3)
   return [log, letGo]
 }
 

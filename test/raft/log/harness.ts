@@ -196,7 +196,7 @@ export async function readAll(process: Process): Promise<Entry[]> {
 }
 
 /** Where a byte of the log lies on the disk. */
-export function place(
+export function location(
   position: number,
   segmentBytes: number = SEGMENT_BYTES
 ): { path: string; at: number } {
@@ -206,7 +206,7 @@ export function place(
 
 /** Flips a bit of an entry, `byte` bytes after its start. */
 export function flip(disk: MemoryDisk, entry: Entry, byte: number): void {
-  const { path, at } = place(entry.position)
+  const { path, at } = location(entry.position)
   disk.corrupt(path, at + byte)
 }
 
@@ -219,7 +219,7 @@ export function isClearBehind(
   position: number,
   segmentBytes = SEGMENT_BYTES
 ): boolean {
-  const { path, at } = place(position, segmentBytes)
+  const { path, at } = location(position, segmentBytes)
   const file = disk.contents(path)
   const clearance = file.subarray(at, appendBlockEnd(at) + APPEND_BLOCK_BYTES)
   return clearance.every(byte => byte === 0) && findHeader(file, position - at, at) === -1

@@ -22,7 +22,7 @@ import {
   logOptions,
   notTold,
   Process,
-  place,
+  location,
   readAll,
   SEGMENT_BYTES
 } from './harness.ts'
@@ -234,7 +234,7 @@ t.test(
   'damage at the end of the log leaves the node recovering: what followed it may be gone',
   async t => {
     const { disk, made } = await dead(NO_WATERMARK)
-    const { path, at } = place(made[ENTRIES - 2]!.position)
+    const { path, at } = location(made[ENTRIES - 2]!.position)
     disk.shorten(path, at + 100)
     const b = await Process.start(disk)
     t.same([...b.log.faults.keys()], [ENTRIES - 1, ENTRIES], 'known by their units')
@@ -252,10 +252,10 @@ t.test(
 t.test('the last files are gone: damage, which is fetched again into new ones', async t => {
   for (const gone of [1, 2]) {
     const { disk, made } = await dead(NO_WATERMARK)
-    const last = place(made[ENTRIES - 1]!.position).path
+    const last = location(made[ENTRIES - 1]!.position).path
     const files = disk.paths().filter(path => path.startsWith(`${DATA}/0`) && path <= last)
     for (const path of files.slice(-gone)) disk.delete(path)
-    const first = made.findIndex(({ position }) => place(position).path === files.at(-gone)) + 1
+    const first = made.findIndex(({ position }) => location(position).path === files.at(-gone)) + 1
     for (const start of ['first', 'second']) {
       const b = await Process.start(disk)
       t.same(
@@ -290,7 +290,7 @@ async function deadAcrossPages(ofPage: number): Promise<Dead & { file: string; a
   await process.written()
   await process.rest()
   disk.kill()
-  const { path: file, at } = place(made[2]!.position)
+  const { path: file, at } = location(made[2]!.position)
   return { disk, made, file, at }
 }
 
@@ -337,7 +337,7 @@ t.test(
   async t => {
     for (const left of [null, 0, 30, 100]) {
       const { disk, made } = await dead(NO_WITNESS)
-      const { path, at } = place(made[ENTRIES - 2]!.position)
+      const { path, at } = location(made[ENTRIES - 2]!.position)
       if (left === null) disk.delete(path)
       else disk.shorten(path, at + left)
       const b = await Process.start(disk)
@@ -397,7 +397,7 @@ t.test(
     const { disk, made } = await dead(NO_WITNESS)
     await notTold(disk, ENTRIES - 2)
     for (const { position } of made.slice(-2)) {
-      const { path, at } = place(position)
+      const { path, at } = location(position)
       disk.overwrite(path, at, Buffer.alloc(ENTRY_HEADER_BYTES))
     }
     const b = await Process.start(disk)
@@ -541,7 +541,7 @@ t.test('a lost write under a good one is found by the chain', async t => {
   const { disk, made } = await dead(NO_WATERMARK)
   const old = Buffer.from(made[36]!.bytes).fill(9, 64)
   sealEntry(old, { ...made[36]!, prevCrc: entryHeaderCrc(made[35]!.bytes) })
-  const { path, at } = place(made[36]!.position)
+  const { path, at } = location(made[36]!.position)
   disk.overwrite(path, at, old)
   const b = await Process.start(disk)
   t.match(b.log.recovery.faults, [{ index: 37, headerCrc: entryHeaderCrc(made[36]!.bytes) }])

@@ -1,7 +1,7 @@
 import t from 'tap'
 import type { Entry } from '../../../src/raft/log/index.ts'
 import { MemoryDisk } from '../../helpers/memoryDisk.ts'
-import { DATA, isClearBehind, notTold, Process, place } from './harness.ts'
+import { DATA, isClearBehind, notTold, Process, location } from './harness.ts'
 
 /** Space for many old entries after the new ones. */
 const ROUND_BYTES = 65_536
@@ -38,7 +38,7 @@ t.test('a trimmed segment is reused as is, and none of its old entries reappears
     const { disk, made } = await inRecycled(5)
     const { position } = made.at(-5)!
     t.equal(position % ROUND_BYTES, 0)
-    const file = disk.contents(place(position, ROUND_BYTES).path)
+    const file = disk.contents(location(position, ROUND_BYTES).path)
     t.ok(
       file.subarray(12_000).some(byte => byte !== 0),
       'old entries'
@@ -58,7 +58,7 @@ t.test('a trimmed segment is reused as is, and none of its old entries reappears
 t.test('a last entry that is lost is missed in a segment with old entries too', async t => {
   for (const harm of ['header', 'body', 'block'] as const) {
     const { disk, made } = await inRecycled(5)
-    const { path, at } = place(made.at(-1)!.position, ROUND_BYTES)
+    const { path, at } = location(made.at(-1)!.position, ROUND_BYTES)
     if (harm === 'block') disk.overwrite(path, at, Buffer.alloc(80))
     else disk.corrupt(path, at + (harm === 'header' ? 12 : 300))
     // After a power loss the mark may be an older one.

@@ -74,8 +74,8 @@ t.test('entries of a frame', async t => {
     const make = (body: Uint8Array): Buffer => {
       const bytes = Buffer.concat([Buffer.alloc(ENTRY_HEADER_BYTES), body])
       const kind = EntryKind.configuration
-      const place = { index: 1, term: 1, position: 0, kind, flags: 0, count: 0, timeMs: 9 }
-      return sealEntry(bytes, { ...place, prevCrc: 0 }).bytes
+      const position = { index: 1, term: 1, position: 0, kind, flags: 0, count: 0, timeMs: 9 }
+      return sealEntry(bytes, { ...position, prevCrc: 0 }).bytes
     }
     const { summaries } = receiveEntries(make(encodeConfiguration(configuration)), 1, 1)
     t.strictSame(summaries[0]?.configuration, configuration)

@@ -13,7 +13,7 @@ import { compactedBytesSpare } from '../../produce/intake/index.ts'
 type Needs = Pick<CoreContext, 'store' | 'storeHost'>
 
 /** Maximum number of latest messages per lookup. */
-const PLACES_MAX = 8_192
+const POSITIONS_MAX = 8_192
 /** Maximum number of tombstones that one command removes, at up to 450 bytes each. */
 const EVICTIONS_MAX = 128
 /** Maximum time a tombstone is retained for a consumer group, from its store time, in ms. */
@@ -57,13 +57,13 @@ export async function* lastCopies(
   spareBytes: number
 ): AsyncGenerator<MessageInput> {
   for (let from = store.tables.trim.position; from < before; ) {
-    const places = await store.lookups.lastMessages.places(topic, from, before, PLACES_MAX)
-    from = places.length < PLACES_MAX ? before : places.at(-1)! + 1
+    const positions = await store.lookups.lastMessages.positions(topic, from, before, POSITIONS_MAX)
+    from = positions.length < POSITIONS_MAX ? before : positions.at(-1)! + 1
     const all = store.tables.groupsOf(topic)
     const lasts: LastRef[] = []
     const unread = { groups: new Set<string>(), messages: 0 }
-    for (const place of places) {
-      const stored = await store.lookups.messageAt(place)
+    for (const position of positions) {
+      const stored = await store.lookups.messageAt(position)
       // A message that cannot be read now keeps its segment.
       if (stored === null) continue
       const name = deletedKey(stored)
@@ -80,7 +80,7 @@ export async function* lastCopies(
         yield lastCopy(stored, storeHost)
         continue
       }
-      lasts.push({ name, place })
+      lasts.push({ name, place: position })
       for (const group of groups) unread.groups.add(group)
       if (groups.length > 0) unread.messages += 1
     }

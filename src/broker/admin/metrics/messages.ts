@@ -74,15 +74,15 @@ function deadLetters({ stats }: MetadataContext): Values {
   const totals = new Map<string, number>()
   for (const [key, { value }] of stats.items(StatName.SNDBCK2DLQ_TIMES)) {
     const [group, topic] = key.split('@').reverse().slice(1)
-    const place = `${topic}@${group}`
-    totals.set(place, (totals.get(place) ?? 0) + value)
+    const topicAndGroup = `${topic}@${group}`
+    totals.set(topicAndGroup, (totals.get(topicAndGroup) ?? 0) + value)
   }
   // Orderly consumers, proxies and POP store dead letters without sending them back (36).
   for (const [topic, { value }] of stats.items(StatName.TOPIC_PUT_NUMS)) {
     if (!topic.startsWith(DLQ_PREFIX)) continue
     const group = topic.slice(DLQ_PREFIX.length)
-    const place = `${retryTopic(group)}@${group}`
-    totals.set(place, (totals.get(place) ?? 0) + value)
+    const topicAndGroup = `${retryTopic(group)}@${group}`
+    totals.set(topicAndGroup, (totals.get(topicAndGroup) ?? 0) + value)
   }
-  return Array.from(totals, ([place, value]) => [outgoing(place), value])
+  return Array.from(totals, ([topicAndGroup, value]) => [outgoing(topicAndGroup), value])
 }

@@ -1,6 +1,6 @@
 import {
   protocolPermissions,
-  type Place,
+  type Origin,
   type Proof,
   questionRules,
   senderOf
@@ -162,7 +162,7 @@ function refusalOf(
   { accessKey, address, code, fields, isProven, signature, signedText }: AccessQuestion,
   { gate, accountChanges }: SecurityContext
 ): RemotingCommand | null {
-  const place: Place = {
+  const origin: Origin = {
     remoteHost: address,
     remoteHostBytes: encodeHost(address, 0),
     remoteAddress: address
@@ -173,9 +173,9 @@ function refusalOf(
   })
   const proof: Proof = secretKey =>
     isProven === true || isTextSignedWith(secretKey, signedText, signature)
-  accountChanges.asked(accessKey, place.remoteHostBytes)
-  const refusal = gate.refusal(asked, place, proof, questionRules)
-  const sender = senderOf(asked, place)
+  accountChanges.asked(accessKey, origin.remoteHostBytes)
+  const refusal = gate.refusal(asked, origin, proof, questionRules)
+  const sender = senderOf(asked, origin)
   if (refusal !== null || code !== protocolPermissions.use.code || gate.isClient(sender))
     return refusal
   return gate.refuse(sender, `User:${accessKey} has no permission for any topic.`)

@@ -299,7 +299,7 @@ async function putGroup(
 ): Promise<void> {
   const known = broker.groups.find(settings.groupName) !== undefined
   const put = () => broker.store.execute({ type: 'putGroup', group: settings })
-  await (known ? put() : broker.groups.place(settings.groupName, put))
+  await (known ? put() : broker.groups.withCapacity(settings.groupName, put))
   broker.logger.info(known ? 'Subscription group changed' : 'Subscription group created', {
     group: settings.groupName,
     consumeEnable: settings.consumeEnable,

@@ -98,7 +98,7 @@ const epochCache: Handler<ClusterContext> = {
   async handle(_request, _caller, broker) {
     const { raft } = broker.store
     const { clusterName, brokerName } = broker.config.settings
-    const terms = await raft.termPlaces()
+    const terms = await raft.termPositions()
     const { endPosition } = await raft.replication()
     return success(
       EpochEntryCache.encode({

@@ -16,7 +16,7 @@ import type { Pops } from './track.ts'
  * Maximum number of messages inspected per delay level and among timer messages, earliest due
  * first.
  */
-const OF_PLACE_MAX = 10_000
+const PER_SOURCE_MAX = 10_000
 /** Maximum number of messages that one request reads. The next request continues. */
 const READS_MAX = 5_000
 /** Maximum number of retries that a response lists per group. */
@@ -44,10 +44,10 @@ export function openMessages(pops: Pops): Handler {
       }
       const yielder = new Yielder(platform.clock)
       const reader = new CopyReader(broker)
-      const places = await waitingOf(store, yielder)
-      let isComplete = places.every(({ length }) => length < OF_PLACE_MAX)
+      const sources = await waitingOf(store, yielder)
+      let isComplete = sources.every(({ length }) => length < PER_SOURCE_MAX)
       const still = new Map<number, Known>()
-      for (const { position } of places.flat().sort((a, b) => a.dueMs - b.dueMs)) {
+      for (const { position } of sources.flat().sort((a, b) => a.dueMs - b.dueMs)) {
         await yielder.step()
         let retry = known.get(position)
         if (retry === undefined) {
@@ -87,20 +87,20 @@ async function waitingOf(
 ): Promise<Waiting[][]> {
   const { SCHEDULE } = SystemTopic
   const start = { dueMs: 0, position: 0 }
-  const places: Waiting[][] = [
-    await lookups.timers(start, Number.MAX_SAFE_INTEGER - 1, OF_PLACE_MAX)
+  const sources: Waiting[][] = [
+    await lookups.timers(start, Number.MAX_SAFE_INTEGER - 1, PER_SOURCE_MAX)
   ]
   for (const queueId of queues.queueIds(SCHEDULE)) {
     const first = Math.max(tables.delayProgress(queueId + 1), queues.minOffset(SCHEDULE, queueId))
     const level: Waiting[] = []
-    while (level.length < OF_PLACE_MAX) {
+    while (level.length < PER_SOURCE_MAX) {
       const { length } = level
-      const units = await lookups.units(SCHEDULE, queueId, first + length, OF_PLACE_MAX - length)
+      const units = await lookups.units(SCHEDULE, queueId, first + length, PER_SOURCE_MAX - length)
       if (units.length === 0) break
       for (const unit of units) level.push({ position: unit.physicalOffset, dueMs: unit.tagsCode })
       await yielder.step(units.length)
     }
-    places.push(level)
+    sources.push(level)
   }
-  return places
+  return sources
 }

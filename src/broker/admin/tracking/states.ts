@@ -27,9 +27,10 @@ const UNLESS_LEFT_OUT: readonly MessageState['state'][] = [
 export async function stateOf(copy: Copy, group: string, broker: Needs): Promise<MessageState> {
   if (holdsWaitingMessages(copy.topic)) return await ofWaiting(copy, broker)
   if (group === '') return { state: 'STORED' }
-  const place = { group, topic: copy.topic, queueId: copy.queueId, offset: copy.queueOffset }
-  if (copy.topic === dlqTopic(group)) return { state: isPassed(place, broker) ? 'SETTLED' : 'DEAD' }
-  const found = await broker.modes.forGroup(copy.topic, group).stateOf(copy, place)
+  const location = { group, topic: copy.topic, queueId: copy.queueId, offset: copy.queueOffset }
+  if (copy.topic === dlqTopic(group))
+    return { state: isPassed(location, broker) ? 'SETTLED' : 'DEAD' }
+  const found = await broker.modes.forGroup(copy.topic, group).stateOf(copy, location)
   if (!UNLESS_LEFT_OUT.includes(found.state)) return found
   const unit = await broker.store.lookups.unit(copy.topic, copy.queueId, copy.queueOffset)
   // The index still contains the messages of a topic that was deleted and recreated.

@@ -143,10 +143,10 @@ async function copiesOf(
     dlqTopic(group)
   ])
   const found = new Set(named === null ? [] : [named])
-  for (const place of uniqueKey === '' ? [] : [...WAITING_TOPICS, topic, ...ofGroups]) {
-    if (store.queues.queueIds(place).length === 0) continue
-    const max = WAITING_TOPICS.includes(place) ? OF_WAITING_MAX : OF_TOPIC_MAX
-    for (const copy of await reader.withKey(place, uniqueKey, max))
+  for (const searchedTopic of uniqueKey === '' ? [] : [...WAITING_TOPICS, topic, ...ofGroups]) {
+    if (store.queues.queueIds(searchedTopic).length === 0) continue
+    const max = WAITING_TOPICS.includes(searchedTopic) ? OF_WAITING_MAX : OF_TOPIC_MAX
+    for (const copy of await reader.withKey(searchedTopic, uniqueKey, max))
       if (copy.uniqueKey === uniqueKey && copy.origin === topic) found.add(copy)
   }
   // A producer that repeats a send stores the id twice.

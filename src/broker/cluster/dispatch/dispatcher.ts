@@ -14,7 +14,7 @@ import {
 import { NotLeaderError } from '../../../raft/index.ts'
 import type { Connection, RequestHandler } from '../../../remoting/index.ts'
 import { UpgradeRequiredError } from '../../../store/index.ts'
-import { placeOf } from '../../core/caller.ts'
+import { originOf } from '../../core/caller.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import { isOldKey } from '../../core/members/keys.ts'
 import {
@@ -124,7 +124,7 @@ export class Dispatcher {
   #refusalOfForwarded(request: RemotingCommand, caller: Caller): RemotingCommand | null {
     const isSigned = request.extFields?.[AccessField.ACCESS_KEY] !== undefined
     if (!isSigned && OWN_CODES.has(request.code)) return null
-    return this.#broker.gate.refusal(request, placeOf(caller))
+    return this.#broker.gate.refusal(request, originOf(caller))
   }
 
   #unwrap(

@@ -286,7 +286,7 @@ export class Sites {
     logger.warn('LMQ3024: Taking over from the other site', { waitMs })
     await pause(platform.clock, waitMs)
     if (!this.#poll.isScheduled) return
-    const lastTerm = (await store.raft.termPlaces()).at(-1)?.term ?? store.raft.term
+    const lastTerm = (await store.raft.termPositions()).at(-1)?.term ?? store.raft.term
     const { logId, lastIndex, commitIndex, membership } = store.raft.status()
     // The link recovered, and an operator has performed a planned switchover.
     if (membership !== 'learner' || this.#isSuperseded)

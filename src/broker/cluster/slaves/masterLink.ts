@@ -46,7 +46,7 @@ const LEAVE_MS = 5 * ELECTION_TIMEOUT_MS
 const LEADER_ID = 0
 
 /** A broker of the group, as others reach it. */
-interface Place {
+interface Endpoint {
   readonly id: string
   readonly host: string
   readonly port: number
@@ -143,7 +143,7 @@ export class MasterLink {
     return own !== undefined && port > 0 && own.raftAddress !== this.#raftAddress
   }
 
-  get #self(): Place {
+  get #self(): Endpoint {
     const { peers, selfId } = this.#broker.config.settings
     return peers.find(({ id }) => id === selfId)!
   }
@@ -207,10 +207,10 @@ export class MasterLink {
     if (group !== settings.raftGroup)
       throw new Error(`${address} is a broker of ${group}, not of ${settings.raftGroup}`)
     const leader = members.find(({ id }) => id === leaderId)
-    const place = parseHostText(settings.masterAddress ?? leader?.raftAddr ?? '')
-    if (place === null || place.port === 0)
+    const endpoint = parseHostText(settings.masterAddress ?? leader?.raftAddr ?? '')
+    if (endpoint === null || endpoint.port === 0)
       throw new Error(`the master at ${address} is not ready yet`)
-    raft.meet({ id: leaderId, host: place.address, port: place.port })
+    raft.meet({ id: leaderId, host: endpoint.address, port: endpoint.port })
     if (membership === 'learner') {
       const own = this.#broker.store.raft.status().members.find(({ id }) => id === selfId)
       if (members.some(({ uid }) => uid === own?.uid)) return
@@ -233,7 +233,7 @@ export class MasterLink {
       if (!PASSING_REFUSALS.includes(refusal)) throw new Error(text)
       if (clock.monotonicMs() > untilMs && refusal !== 'notAsked') throw new Error(text)
       if (clock.monotonicMs() > untilMs)
-        throw new Error(`the master cannot be reached at ${hostText(place)}`)
+        throw new Error(`the master cannot be reached at ${hostText(endpoint)}`)
       await pause(clock, RETRY_INTERVAL_MS)
     }
   }
@@ -276,9 +276,9 @@ export class MasterLink {
     // The master may be alive unless all name servers report it missing.
     if (failures.length > 0 || nameServers.length === 0) this.#missedSinceMs = null
     else this.#missedSinceMs ??= this.#broker.platform.clock.monotonicMs()
-    const place = parseHostText(masterAddress ?? '')
+    const endpoint = parseHostText(masterAddress ?? '')
     // By default haListenPort is the port after listenPort.
-    if (place !== null) return hostText({ ...place, port: place.port - 1 })
+    if (endpoint !== null) return hostText({ ...endpoint, port: endpoint.port - 1 })
     if (failures.length > 0) throw new Error(`no response from ${failures.join(', ')}`)
     throw new Error(`no broker ${brokerName} with id 0 is registered at ${nameServers.join(';')}`)
   }

@@ -5,7 +5,7 @@ import {
   encodePopHandle,
   encodeProperties,
   type Failure,
-  FIRST_PLACE,
+  FIRST_POSITION,
   isGroupTopic,
   MessageProperty,
   offsetIdOf,
@@ -33,8 +33,8 @@ export function revivedMessage(
   const properties = propertiesOf(message)
   if (message.reconsumeTimes === 0 || !properties.has(MessageProperty.FIRST_POP_TIME))
     properties.set(MessageProperty.FIRST_POP_TIME, String(checkpoint.popTime))
-  if (checkpoint.gateway !== undefined && !properties.has(FIRST_PLACE))
-    properties.set(FIRST_PLACE, `${message.storeTimestamp} ${message.physicalOffset}`)
+  if (checkpoint.gateway !== undefined && !properties.has(FIRST_POSITION))
+    properties.set(FIRST_POSITION, `${message.storeTimestamp} ${message.physicalOffset}`)
   return retried(stored, retryTopic, properties, checkpoint.failures, storeHost)
 }
 

@@ -36,7 +36,7 @@ import type { Handler } from '../../core/handler.ts'
 import {
   forbidden,
   ILLEGAL,
-  IN_PLACE,
+  IN_CHOSEN_QUEUE,
   type NewTopic,
   type SendRefusal
 } from '../../produce/intake/index.ts'
@@ -164,9 +164,9 @@ async function change(
       break
     }
     const { space, key, version } = wanted
-    const place = `${space}\0${key}`
-    const value = changed.has(place)
-      ? changed.get(place)
+    const changeKey = `${space}\0${key}`
+    const value = changed.has(changeKey)
+      ? changed.get(changeKey)
       : gatewayValues(space).get(store.tables, key)
     // Already stored: the response to the first attempt was lost.
     if (value === wanted.value) continue
@@ -177,7 +177,7 @@ async function change(
         result.refused.push(told(at, TOO_LARGE))
       }
       executing.push(store.execute(commandOf(wanted)).catch(failed))
-      changed.set(place, wanted.value)
+      changed.set(changeKey, wanted.value)
     } else {
       result.conflicts.push({ at, value })
       conflictsLength += value?.length ?? 0
@@ -358,7 +358,7 @@ class GatewayRequest {
     const head = { flag: 0, sysFlag: 0, bornTimestamp: message.bornTimestamp, reconsumeTimes: 0 }
     return (
       intake.refusal(topic, queueId, this.#address) ??
-      intake.check(topic, queueId, false, IN_PLACE) ??
+      intake.check(topic, queueId, false, IN_CHOSEN_QUEUE) ??
       intake.keptInput(topic, head, bornHost, body)
     )
   }

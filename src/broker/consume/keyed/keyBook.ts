@@ -80,7 +80,7 @@ export class KeyRegistry {
         for (const message of out.messages) this.#byMessage.set(nameOf(message), key)
         this.#setAttempt(key, out.attempt)
       }
-      this.place(key)
+      this.classify(key)
     }
   }
 
@@ -105,7 +105,7 @@ export class KeyRegistry {
       const key = this.#due.take()!
       if (key.dueMs !== dueMs) continue
       key.dueMs = Number.POSITIVE_INFINITY
-      this.place(key)
+      this.classify(key)
     }
   }
 
@@ -142,7 +142,7 @@ export class KeyRegistry {
       if (waiting !== key.waiting || (isCounted && key.isRewound)) this.#dirty.add(key)
       key.waiting = waiting
       if (isCounted) key.isRewound = false
-      this.place(key)
+      this.classify(key)
     }
   }
 
@@ -155,7 +155,7 @@ export class KeyRegistry {
       const key = this.ready.take(worker, isEmpty, beforeMs)
       // It may have changed since it became ready.
       if (key === null || (key.freeMs <= this.nowMs && key.out?.isVoid !== true)) return key
-      this.place(key)
+      this.classify(key)
     }
   }
 
@@ -254,7 +254,7 @@ export class KeyRegistry {
   }
 
   /** Moves a key into the collection that matches its state. */
-  place(key: Key): void {
+  classify(key: Key): void {
     const { nowMs } = this
     const { freeMs } = key
     if (key.out?.isVoid === true && freeMs <= nowMs)
@@ -336,7 +336,7 @@ export class KeyRegistry {
 
   #changed(key: Key): void {
     this.#dirty.add(key)
-    this.place(key)
+    this.classify(key)
   }
 
   /** Returns false if the key's list is full. */

@@ -18,7 +18,7 @@ export function acknowledge(messages: readonly Delivered[]): Operation {
       const found = registry.delivery(message)
       if (found === null) continue
       registry.finish(found.key, found.i)
-      registry.place(found.key)
+      registry.classify(found.key)
       any = true
     }
     return any

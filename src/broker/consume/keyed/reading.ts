@@ -104,7 +104,7 @@ export class Reading {
           // Only this key pauses: the messages of others may be readable.
           const pauseMs = AGAIN_MS * Math.ceil(registry.starving.size / SLICES_MAX)
           key.notBeforeMs = registry.nowMs + Math.min(pauseMs, PAUSE_MS_MAX)
-          registry.place(key)
+          registry.classify(key)
         }
       }
       if (this.#needsAhead && this.#aheadMs <= registry.nowMs) {

@@ -125,7 +125,7 @@ export class Serving {
         await deadLetter(this.#host, registry, key)
       } catch (error) {
         this.#postpone(key, 'LMQ3042: Failed to store a dead letter; retrying later', error)
-        registry.place(key)
+        registry.classify(key)
       }
     }
     await Promise.all(this.#exhausted.map(settle))
@@ -165,7 +165,7 @@ export class Serving {
         break
       }
     }
-    if (stored.length === 0) registry.place(key)
+    if (stored.length === 0) registry.classify(key)
     return stored
   }
 
@@ -211,6 +211,6 @@ export async function deadLetter(host: KeyedHost, registry: KeyRegistry, key: Ke
   const { deliveries = 0, failure = null } = key.out?.messages[0] ?? {}
   if (stored !== null) await host.deadLetter(Buffer.from(stored), deliveries, failure)
   registry.finish(key, 0)
-  if (key.out === undefined) registry.place(key)
+  if (key.out === undefined) registry.classify(key)
   else registry.update(key, { state: 'given', given: 0 })
 }

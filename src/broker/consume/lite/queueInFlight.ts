@@ -26,8 +26,10 @@ export async function queueInFlight(
   const liteTopic = optionalText(extFields, 'liteTopic') ?? ''
   if (liteTopic !== '') return { group, topic: lightQueueOf(topic, liteTopic), queueId: 0 }
   if (!isLiteParent(broker.topics.find(topic))) return null
-  const place = Number(requiredText(extFields, 'extraInfo').split(' ')[POSITION_FIELD])
-  const bytes = Number.isSafeInteger(place) ? await broker.store.lookups.messageAt(place) : null
+  const position = Number(requiredText(extFields, 'extraInfo').split(' ')[POSITION_FIELD])
+  const bytes = Number.isSafeInteger(position)
+    ? await broker.store.lookups.messageAt(position)
+    : null
   const message = bytes === null ? null : decodeStoredMessage(bytes)
   // The client chose the position, and rejections name the queue.
   const named =

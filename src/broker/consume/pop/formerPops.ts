@@ -2,7 +2,7 @@ import { getStoreTimestamp, popRetryTopics, retryMarkOf } from '../../../protoco
 import type { PopCheckpoint } from '../../../store/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
-import { type InFlight, placeOf } from './inFlight.ts'
+import { type InFlight, positionOf } from './inFlight.ts'
 import { asDelivered, Taken } from './take.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'config' | 'store'>
@@ -73,8 +73,8 @@ export class FormerPops {
     const offsets = batch.offsets()
     const stored: Buffer[] = []
     for (const offset of offsets) {
-      const place = await placeOf(store, batch, offset)
-      const message = place === null ? null : await store.lookups.messageAt(place)
+      const position = await positionOf(store, batch, offset)
+      const message = position === null ? null : await store.lookups.messageAt(position)
       if (message === null) return
       stored.push(message)
     }

@@ -159,7 +159,7 @@ export class InFlight {
 }
 
 /** Returns the log position of a popped message, or null if it was deleted. */
-export async function placeOf(
+export async function positionOf(
   store: Store,
   checkpoint: PopCheckpoint,
   offset: number

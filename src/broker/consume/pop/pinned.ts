@@ -1,7 +1,7 @@
 import { relocatedCopy, type MessageInput } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import { meanSize, type PinnedMessages, SIZE_SAMPLES } from '../../core/pinned.ts'
-import { placeOf } from './inFlight.ts'
+import { positionOf } from './inFlight.ts'
 
 /** Pins in-flight messages. After relocation their checkpoint refers to the copy. */
 export function pinnedPops(broker: CoreContext): PinnedMessages {
@@ -14,7 +14,7 @@ export function pinnedPops(broker: CoreContext): PinnedMessages {
       for (const checkpoint of store.tables.pops.all()) {
         popped += checkpoint.remaining
         const [offset] = positions.length < SIZE_SAMPLES ? checkpoint.remainingOffsets() : []
-        const position = offset === undefined ? null : await placeOf(store, checkpoint, offset)
+        const position = offset === undefined ? null : await positionOf(store, checkpoint, offset)
         if (position !== null) positions.push(position)
       }
       return popped * (await meanSize(store, positions))
@@ -35,7 +35,7 @@ async function* copiesBefore(
     .filter(({ oldestPosition }) => oldestPosition >= from && oldestPosition < before)
     .flatMap(checkpoint => checkpoint.remainingOffsets().map(offset => ({ checkpoint, offset })))
   for (const { checkpoint, offset } of inTheWay) {
-    const position = await placeOf(store, checkpoint, offset)
+    const position = await positionOf(store, checkpoint, offset)
     const stored = position === null ? null : await store.lookups.messageAt(position)
     if (stored !== null) yield relocatedCopy(stored, checkpoint, storeHost)
     else if (position === null && store.tables.compacted.has(checkpoint.topic)) {

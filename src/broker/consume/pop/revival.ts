@@ -13,7 +13,7 @@ import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { deadMessage, revivedMessage } from '../delivery/retryMessage.ts'
-import { type InFlight, placeOf } from './inFlight.ts'
+import { type InFlight, positionOf } from './inFlight.ts'
 
 type Needs = Pick<
   ConsumeContext,
@@ -188,15 +188,15 @@ export class Revival {
     const { group, topic, queueId } = checkpoint
     const settings = groups.find(group)
     if (settings === undefined || topics.find(topic) === undefined) return null
-    const place = await placeOf(store, checkpoint, offset)
+    const position = await positionOf(store, checkpoint, offset)
     // Compaction has replaced it with a newer message of its key, which the group receives instead.
-    if (place === null && store.tables.compacted.has(topic)) return null
-    const stored = place === null ? null : await store.lookups.messageAt(place, wait)
+    if (position === null && store.tables.compacted.has(topic)) return null
+    const stored = position === null ? null : await store.lookups.messageAt(position, wait)
     if (stored === null) {
       // The message is damaged, or was just relocated.
-      const isThere = place !== null && !store.lookups.isGone(place)
-      if (isThere || place !== (await placeOf(store, checkpoint, offset)))
-        throw new Error(`no message can be read at ${place}`)
+      const isThere = position !== null && !store.lookups.isGone(position)
+      if (isThere || position !== (await positionOf(store, checkpoint, offset)))
+        throw new Error(`no message can be read at ${position}`)
       logger.warn('LMQ3047: In-flight message dropped: it was deleted from the log', {
         group,
         topic,

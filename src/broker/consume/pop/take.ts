@@ -136,7 +136,7 @@ export class Taker {
     if (!pop.order) this.#pullRetries.check(pop.group)
     const taken = new Taken(store.dates.wallMs(), reviveQueueId)
     if (pop.fromMax && pop.queueId < 0 && !pop.order && topicTypeOf(topic) === 'PRIORITY')
-      await this.#place(pop, taken, topic)
+      await this.#initOffsets(pop, taken, topic)
     const { isRetryFirst, firstQueue, isReversed, isOldRetry } = this.#choose(pop, topic)
     const [newer, older = newer] = retryTopicsOfPop(pop.topic, pop.group, this.#broker)
     const retryName = isOldRetry ? older : newer
@@ -172,7 +172,7 @@ export class Taker {
    * Sets the initial offsets of a new group at all priorities. A low priority may not be read for a
    * long time, and starting at its end then would skip the messages sent meanwhile.
    */
-  async #place(pop: PopRequest, taken: Taken, topic: TopicSettings): Promise<void> {
+  async #initOffsets(pop: PopRequest, taken: Taken, topic: TopicSettings): Promise<void> {
     for (let queueId = 0; queueId < topic.readQueueNums; queueId++) {
       const queue = { group: pop.group, topic: topic.topicName, queueId }
       if (this.#positions.next(queue) >= 0) continue

@@ -32,7 +32,7 @@ import { awaitsDeletion, deletedTopicOf } from '../../core/deletedTopics.ts'
 import type { Handler } from '../../core/handler.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
-import { ILLEGAL, IN_BATCH, IN_PLACE, type Intake } from '../../produce/intake/index.ts'
+import { ILLEGAL, IN_BATCH, IN_CHOSEN_QUEUE, type Intake } from '../../produce/intake/index.ts'
 import { messageRefusal } from '../../security/auth/index.ts'
 import type { ConsumeContext } from '../context.ts'
 
@@ -175,7 +175,7 @@ async function putBack(
   // The properties already include those that the broker adds.
   const isWhole = intake.properties.scan(properties, 0, properties.length, true)
   const refusal = isWhole
-    ? intake.check(target, queueId, false, dead ? IN_BATCH : IN_PLACE)
+    ? intake.check(target, queueId, false, dead ? IN_BATCH : IN_CHOSEN_QUEUE)
     : ILLEGAL
   if (refusal === ILLEGAL) return response(ResponseCode.SYSTEM_ERROR, 'PROPERTIES_SIZE_EXCEEDED')
   if (refusal !== null) return response(refusal.code, refusal.remark)

@@ -10,7 +10,7 @@ import {
   type OrderOperator,
   type TextOperator
 } from './syntax.ts'
-import { escaped, imageOf, Kind, Lexer, placeOf, type Token, TokenError } from './tokens.ts'
+import { escaped, imageOf, Kind, Lexer, locationOf, type Token, TokenError } from './tokens.ts'
 import { compareValues, FAILED, type Value } from './values.ts'
 
 /** Maximum expression length in characters: an expression is kept as long as its group. */
@@ -154,7 +154,7 @@ class Parser {
     const encountered = kind === Kind.end ? imageOf(kind) : ` ${imageOf(kind)} "${escaped(text)} "`
     const wanted = [...this.#expected].sort((one, other) => one - other)
     return parseError(
-      `Encountered "${encountered}" at ${placeOf(this.#text, at)}.\n` +
+      `Encountered "${encountered}" at ${locationOf(this.#text, at)}.\n` +
         `Was expecting${wanted.length === 1 ? '' : ' one of'}:\n    ` +
         wanted.map(one => `${imageOf(one)} ...\n    `).join('')
     )

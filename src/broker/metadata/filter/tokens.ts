@@ -186,14 +186,14 @@ export class Lexer {
     const ended = at >= text.length
     const wrong = ended ? '<EOF> ' : `"${escaped(text[at]!)}" (${text.charCodeAt(at)}), `
     // The end counts as a character; a single character is not shown.
-    const place = placeOf(ended ? `${text} ` : text, at)
+    const location = locationOf(ended ? `${text} ` : text, at)
     const after = ended && at - from <= 1 ? '' : escaped(text.slice(from, at))
-    return new TokenError(`Lexical error at ${place}.  Encountered: ${wrong}after : "${after}"`)
+    return new TokenError(`Lexical error at ${location}.  Encountered: ${wrong}after : "${after}"`)
   }
 }
 
 /** Returns `line 1, column 4`; a tab moves to the next column that is a multiple of 8. */
-export function placeOf(text: string, at: number): string {
+export function locationOf(text: string, at: number): string {
   if (text === '') return 'line 0, column 0'
   let line = 1
   let column = 0

@@ -30,7 +30,7 @@ export class GroupService {
   #clearAgainMs = 0
   readonly #making = new Map<string, Promise<GroupSettings>>()
   /** Number of groups that are being added to the table. */
-  #placed = 0
+  #reserved = 0
   /** Defaults of groups that are not in the log yet, so that pulls do not wait for it. */
   readonly #defaults = new BoundedMap<string, GroupSettings>(1)
   /** Reset when a group can be created again. */
@@ -116,8 +116,8 @@ export class GroupService {
    * Runs `put`, which adds a group to the table, once there is capacity; evicts unused groups first
    * if necessary. Rejects with LimitReachedError if all are in use, otherwise like `put`.
    */
-  async place<T>(group: string, put: () => Promise<T>): Promise<T> {
-    while (this.#store.tables.groups.size + this.#placed >= this.#config.values.maxGroups) {
+  async withCapacity<T>(group: string, put: () => Promise<T>): Promise<T> {
+    while (this.#store.tables.groups.size + this.#reserved >= this.#config.values.maxGroups) {
       // The few built-in groups are exempt from the limit.
       if (BUILT_IN_GROUPS.includes(group)) break
       if (this.#clearing === null && this.#clock.monotonicMs() < this.#clearAgainMs)
@@ -127,11 +127,11 @@ export class GroupService {
       this.#clearing ??= this.#clear()
       await this.#clearing
     }
-    this.#placed += 1
+    this.#reserved += 1
     try {
       return await put()
     } finally {
-      this.#placed -= 1
+      this.#reserved -= 1
     }
   }
 
@@ -167,7 +167,9 @@ export class GroupService {
   async #make(name: string): Promise<GroupSettings> {
     try {
       const group = newGroup(name)
-      await this.place(name, () => this.#store.execute({ type: 'putGroup', group, ifAbsent: true }))
+      await this.withCapacity(name, () =>
+        this.#store.execute({ type: 'putGroup', group, ifAbsent: true })
+      )
       this.#limitReached.reset()
       this.#logger.info('Subscription group created', { group: name })
       return this.find(name) ?? newGroup(name)

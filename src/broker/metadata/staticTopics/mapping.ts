@@ -1,7 +1,7 @@
 import {
   type ExtFields,
   isLogicalBrokerName,
-  isPlaced,
+  hasLogicalOffset,
   type MessageQueue,
   type QueueMapping,
   type Segment,
@@ -151,7 +151,9 @@ export function mergedMapping(
   for (const [id, segments] of hostedQueues) {
     const known = queues[id] ?? []
     queues[id] = segments.map(segment =>
-      isPlaced(segment) ? segment : (known.find(old => isSameQueue(old, segment)) ?? segment)
+      hasLogicalOffset(segment)
+        ? segment
+        : (known.find(old => isSameQueue(old, segment)) ?? segment)
     )
   }
   return { scope, epoch, totalQueues, queues }
@@ -192,11 +194,11 @@ function segmentsProblem(segments: readonly Segment[]): string | null {
     const { gen, queueId, startOffset, logicOffset } = segment
     if (gen < 0 || queueId < 0 || startOffset < 0) return 'a segment has a negative number'
     const before = segments[at - 1]
-    if (!isPlaced(before ?? segment))
+    if (!hasLogicalOffset(before ?? segment))
       return 'only its last segment may lack an offset, not its first'
     if (before === undefined) continue
     if (gen <= before.gen) return 'the generations of its segments do not increase'
-    if (isPlaced(segment) && logicOffset <= before.logicOffset)
+    if (hasLogicalOffset(segment) && logicOffset <= before.logicOffset)
       return 'the offsets of its segments do not increase'
   }
   return null
@@ -218,7 +220,7 @@ function changeProblem(
     const isKept =
       isSameQueue(old, same) &&
       same.startOffset === old.startOffset &&
-      (!isPlaced(old) || !isPlaced(same) || same.logicOffset === old.logicOffset)
+      (!hasLogicalOffset(old) || !hasLogicalOffset(same) || same.logicOffset === old.logicOffset)
     if (!isKept) return `its generation ${old.gen} would change`
   }
   const last = before.at(-1)

@@ -1,5 +1,5 @@
 import {
-  isPlaced,
+  hasLogicalOffset,
   logicalOffset,
   optionalLong,
   optionalText,
@@ -112,7 +112,7 @@ function offsetResponse(offset: number): RemotingCommand {
 
 /** While the queue moves, its end is that of the previous segment. */
 const maxOffset: LogicalHandler = async ({ segments, ask }) => {
-  const last = segments.findLast(isPlaced)!
+  const last = segments.findLast(hasLogicalOffset)!
   return atOffset(await ask(last), last)
 }
 
@@ -134,13 +134,13 @@ const earliestStoreTime: LogicalHandler = async ({ segments, ask }) => {
 const searchOffset: LogicalHandler = async ({ request, broker, topic, segments, ask }) => {
   const upper = optionalText(request.extFields, 'boundaryType')?.toLowerCase() === 'upper'
   const timestamp = requiredLong(request.extFields, 'timestamp') + (upper ? 1 : 0)
-  const placed = segments.filter(isPlaced)
-  for (const segment of placed) {
+  const positioned = segments.filter(hasLogicalOffset)
+  for (const segment of positioned) {
     const response = await ask(segment, { timestamp, boundaryType: 'lower' })
     const offset = optionalLong(response?.extFields ?? null, 'offset')
     if (response?.code !== ResponseCode.SUCCESS || offset === null) return response
     const isPast =
-      segment !== placed.at(-1) && offset >= (await endOf(segment, topic.topicName, broker))
+      segment !== positioned.at(-1) && offset >= (await endOf(segment, topic.topicName, broker))
     if (!isPast)
       return offsetResponse(Math.max(0, logicalOffset(segment, offset) - (upper ? 1 : 0)))
   }
@@ -160,19 +160,19 @@ function setBackTo({ gen }: Segment): number {
  * 5.0 find them there.
  */
 const queryConsumerOffset: LogicalHandler = async ({ request, broker, topic, segments, ask }) => {
-  const placed = segments.filter(isPlaced)
+  const positioned = segments.filter(hasLogicalOffset)
   if (segments.length > 1) {
     const group = requiredText(request.extFields, 'consumerGroup')
     const { queueId } = segments.at(-1)!
     const known = await broker.offsets.query(group, topic.topicName, queueId)
-    const named = placed.find(segment => setBackTo(segment) === known)
+    const named = positioned.find(segment => setBackTo(segment) === known)
     if (named !== undefined) return atOffset(await ask(named, { setZeroIfNotFound: false }), named)
   }
-  for (const segment of placed.slice(1).reverse()) {
+  for (const segment of positioned.slice(1).reverse()) {
     const response = await ask(segment, { setZeroIfNotFound: false })
     if (response?.code !== ResponseCode.QUERY_NOT_FOUND) return atOffset(response, segment)
   }
-  const first = placed[0]!
+  const first = positioned[0]!
   return atOffset(await ask(first), first)
 }
 
@@ -188,8 +188,8 @@ const updateConsumerOffset: LogicalHandler = async ({
   const segment = segmentAt(segments, offset)!
   const last = segments.at(-1)!
   const group = requiredText(request.extFields, 'consumerGroup')
-  const place = { group, topic: topic.topicName, queueId: last.queueId }
-  const known = broker.offsets.known(group, place.topic, place.queueId)
+  const queue = { group, topic: topic.topicName, queueId: last.queueId }
+  const known = broker.offsets.known(group, queue.topic, queue.queueId)
   if (segment === last) {
     // With its first offset here, the group has left the earlier segments, so it must have no lag
     // in them.
@@ -199,10 +199,10 @@ const updateConsumerOffset: LogicalHandler = async ({
           .then(commitOffset => ask(before, { commitOffset }))
           .catch(() => null)
   } else if (known !== -1 && known !== setBackTo(segment)) {
-    const key = `${place.topic}@${group}@${place.queueId}`
+    const key = `${queue.topic}@${group}@${queue.queueId}`
     if (!broker.offsets.order.isSure(caller, key))
       return response(ResponseCode.SERVICE_NOT_AVAILABLE, 'the group has a larger offset')
-    const mark = { ...place, offset: setBackTo(segment) }
+    const mark = { ...queue, offset: setBackTo(segment) }
     await broker.store.execute({ type: 'setOffsets', offsets: [mark] })
   }
   return await ask(segment, { commitOffset: segmentOffset(segment, offset) })

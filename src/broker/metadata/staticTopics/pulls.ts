@@ -1,5 +1,5 @@
 import {
-  isPlaced,
+  hasLogicalOffset,
   logicalOffset,
   optionalLong,
   type PullHeader,
@@ -84,8 +84,8 @@ export class StaticPulls {
     return {
       segment,
       isFirst: segment === segments[0],
-      nextOffset: next !== undefined && isPlaced(next) ? next.logicOffset : null,
-      endOffset: isPlaced(last) ? logicalOffset(last, end) : 0,
+      nextOffset: next !== undefined && hasLogicalOffset(next) ? next.logicOffset : null,
+      endOffset: hasLogicalOffset(last) ? logicalOffset(last, end) : 0,
       mapping: topic.mapping
     }
   }

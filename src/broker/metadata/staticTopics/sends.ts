@@ -1,5 +1,5 @@
 import {
-  isPlaced,
+  hasLogicalOffset,
   logicalOffset,
   type RemotingCommand,
   RequestCode,
@@ -19,7 +19,7 @@ export interface SentTo {
  * The target of a message in this group. `logical` is null if the producer knows the physical
  * queue.
  */
-export interface SendPlace {
+export interface StaticTarget {
   readonly queueId: number
   readonly logical: SentTo | null
 }
@@ -38,19 +38,19 @@ export function logicalQueueOf(
 
 /** Returns the offset for a producer; -1 while its queue moves, as in RocketMQ. */
 export function offsetSentTo({ segment }: SentTo, queueOffset: number): number {
-  return isPlaced(segment) ? logicalOffset(segment, queueOffset) : -1
+  return hasLogicalOffset(segment) ? logicalOffset(segment, queueOffset) : -1
 }
 
 /**
  * Returns where a message for a static topic is stored, or the response if another group leads its
  * queue. `queueId` is below 0 if the broker chooses.
  */
-export function placeOfSend(
+export function targetOfSend(
   topic: StaticTopic,
   queueId: number,
   request: RemotingCommand,
   broker: Pick<MetadataContext, 'platform' | 'config' | 'otherGroups'>
-): SendPlace | Promise<RemotingCommand | null> | RemotingCommand {
+): StaticTarget | Promise<RemotingCommand | null> | RemotingCommand {
   const { brokerName } = broker.config.settings
   const named = isLogical(topic, request)
   const id = named ? queueId : logicalId(topic, queueId, brokerName)

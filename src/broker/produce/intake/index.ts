@@ -1,5 +1,13 @@
 export { compactedBytesMax, compactedBytesSpare } from './compaction.ts'
-export { AT_ONCE, IN_BATCH, IN_PLACE, Intake, type NewTopic, noTopic, SENT } from './intake.ts'
+export {
+  AT_ONCE,
+  IN_BATCH,
+  IN_CHOSEN_QUEUE,
+  Intake,
+  type NewTopic,
+  noTopic,
+  SENT
+} from './intake.ts'
 export { LIGHT_OFF, LightNames } from './lightQueues.ts'
 export { encodePair, PropertyScan } from './propertyScan.ts'
 export { BUSY, forbidden, ILLEGAL, type SendRefusal } from './refusal.ts'

@@ -60,7 +60,7 @@ export const IN_BATCH: Rules = { delays: false, priority: 'kept' }
 /**
  * Stays in the queue that the broker chose, such as a retry. In JMS, every message has a priority.
  */
-export const IN_PLACE: Rules = { delays: true, priority: 'kept' }
+export const IN_CHOSEN_QUEUE: Rules = { delays: true, priority: 'kept' }
 
 /** Header of a message to store. */
 export interface MessageHead {
@@ -86,7 +86,7 @@ export class Intake {
   /** Length of the scanned message's body. */
   bodyBytes = 0
   /** Result of `check`, valid until the next one. */
-  readonly place: {
+  readonly target: {
     /**
      * Topic and queue in which it is stored: an internal topic's if it is delayed or transactional.
      */
@@ -255,7 +255,7 @@ export class Intake {
     isHalf: boolean,
     rules: Rules
   ): SendRefusal | null {
-    const { properties, place } = this
+    const { properties, target } = this
     const { delays } = rules
     if (delays) {
       if (Number.isNaN(properties.delayLevel)) return this.#badDelay()
@@ -275,10 +275,10 @@ export class Intake {
       properties.priority < 0 || rules.priority === 'kept'
         ? this.queueOf(topic, wantedQueue)
         : this.#queueByPriority(topic, wantedQueue, delays)
-    place.topic = topic.topicName
-    place.queueId = place.storedQueueId = queueId
-    place.transactionId = null
-    place.recallHandle = null
+    target.topic = topic.topicName
+    target.queueId = target.storedQueueId = queueId
+    target.transactionId = null
+    target.recallHandle = null
     if (isHalf) return this.#half()
     if (!delays) return null
     if (properties.delayLevel > 0) return this.#delay(properties.delayLevel)
@@ -321,8 +321,8 @@ export class Intake {
     body: Buffer,
     lightAt: number
   ): MessageInput {
-    message.topic = this.place.topic
-    message.queueId = this.place.storedQueueId
+    message.topic = this.target.topic
+    message.queueId = this.target.storedQueueId
     message.flag = head.flag
     message.sysFlag = this.#sysFlagOf(head.sysFlag, topic, bornHost)
     message.bornTimestamp = head.bornTimestamp
@@ -373,36 +373,42 @@ export class Intake {
 
   /** Turns it into a half message, whatever its delay. */
   #half(): SendRefusal | null {
-    const { place, properties } = this
-    place.transactionId = appendHalfPairs(properties, realPlace(place.topic, place.queueId))
-    place.topic = SystemTopic.TRANS_HALF
-    place.storedQueueId = 0
-    return place.transactionId === null ? ILLEGAL : null
+    const { target, properties } = this
+    target.transactionId = appendHalfPairs(
+      properties,
+      realTargetPairs(target.topic, target.queueId)
+    )
+    target.topic = SystemTopic.TRANS_HALF
+    target.storedQueueId = 0
+    return target.transactionId === null ? ILLEGAL : null
   }
 
   /** Turns it into a delayed message. */
   #delay(wanted: number): SendRefusal | null {
-    const { place, properties } = this
+    const { target, properties } = this
     const levels = this.#broker.config.settings.delayLevelsMs.length
     if (levels === 0) return null
-    const isWritten = properties.append(realPlace(place.topic, place.queueId))
-    place.topic = SystemTopic.SCHEDULE
-    place.storedQueueId = Math.min(wanted, levels) - 1
+    const isWritten = properties.append(realTargetPairs(target.topic, target.queueId))
+    target.topic = SystemTopic.SCHEDULE
+    target.storedQueueId = Math.min(wanted, levels) - 1
     return isWritten ? null : ILLEGAL
   }
 
   /** Turns it into a timer message, unless its delivery time has passed. */
   #time(): SendRefusal | null {
-    const { place, properties } = this
+    const { target: destination, properties } = this
     const { config, store } = this.#broker
-    const target = { topic: place.topic, realPlace: realPlace(place.topic, place.queueId) }
+    const target = {
+      topic: destination.topic,
+      realPlace: realTargetPairs(destination.topic, destination.queueId)
+    }
     const timing = timeMessage(properties, target, config, store.dates.wallMs())
     if (timing.kind === 'tooLong') return ILLEGAL
     if (timing.kind === 'refused') return timing
     if (timing.kind === 'now') return null
-    place.topic = SystemTopic.TIMER
-    place.storedQueueId = 0
-    place.recallHandle = timing.handle
+    destination.topic = SystemTopic.TIMER
+    destination.storedQueueId = 0
+    destination.recallHandle = timing.handle
     return null
   }
 
@@ -458,7 +464,7 @@ function brokerPairs(broker: Pick<ProduceContext, 'config'>): Buffer {
 }
 
 /** Returns the properties that name the destination of a delayed message. */
-function realPlace(topic: string, queueId: number): Buffer {
+function realTargetPairs(topic: string, queueId: number): Buffer {
   return Buffer.concat([
     encodePair(MessageProperty.REAL_TOPIC, topic),
     encodePair(MessageProperty.REAL_QID, String(queueId))

@@ -56,7 +56,7 @@ export function slotTime(dueMs: number, precisionMs: number): number {
  */
 export function timeMessage(
   scan: PropertyScan,
-  place: { topic: string; realPlace: Buffer },
+  target: { topic: string; realTargetPairs: Buffer },
   config: LiveConfig,
   nowMs: number
 ): Timing {
@@ -88,10 +88,10 @@ export function timeMessage(
   const pairs = Buffer.concat([
     encodePair(MessageProperty.TIMER_DELIVER_MS, String(dueMs)),
     encodePair(MessageProperty.TIMER_OUT_MS, outText),
-    place.realPlace
+    target.realTargetPairs
   ])
   if (!scan.append(pairs)) return { kind: 'tooLong' }
-  const { topic } = place
+  const { topic } = target
   if (key === null || topic.startsWith(RETRY_PREFIX)) return { kind: 'later', handle: null }
   const handle = recallHandle({ topic, brokerName: settings.brokerName, dueMs, uniqueKey: key })
   return { kind: 'later', handle }

@@ -208,10 +208,10 @@ export class OpenSends {
     const [first] = found
     first!.senders?.push(connection)
     const { topic, queueId } = first!.messages[0]!
-    const place = { topic, queueId, storedQueueId: queueId }
+    const target = { topic, queueId, storedQueueId: queueId }
     const waiter = header.batch
-      ? new BatchSendWaiter(this.#outcomeOf, connection, header, place, 0)
-      : new SendWaiter(this.#outcomeOf, connection, header, place, 0)
+      ? new BatchSendWaiter(this.#outcomeOf, connection, header, target, 0)
+      : new SendWaiter(this.#outcomeOf, connection, header, target, 0)
     if (found.every(open => open.isStored)) {
       this.#respond(found, waiter)
       return true

@@ -16,7 +16,7 @@ import {
   isStatic,
   LateArrivals,
   lateArrivalOf,
-  placeOfSend,
+  targetOfSend,
   type SentTo,
   type StaticTopic
 } from '../../metadata/staticTopics/index.ts'
@@ -154,26 +154,26 @@ class GeneralSend {
   #put(topic: TopicSettings): HandlerResult {
     if (!isStatic(topic)) return this.#putHere(topic)
     const arrival = lateArrivalOf(this.#header)
-    if (arrival === null) return this.#putPlaced(topic)
+    if (arrival === null) return this.#putStatic(topic)
     return this.#arrivals.once(arrival, this.#broker, () => {
       // Its queues may have moved while the log was searched.
       const present = this.#broker.topics.find(topic.topicName)
       if (present === undefined) return this.#refused(noTopic(topic.topicName))
-      return isStatic(present) ? this.#putPlaced(present) : this.#putHere(present)
+      return isStatic(present) ? this.#putStatic(present) : this.#putHere(present)
     })
   }
 
   /** Puts the message where its logical queue is. */
-  #putPlaced(topic: StaticTopic): HandlerResult {
+  #putStatic(topic: StaticTopic): HandlerResult {
     const header = this.#header
     const { connection } = this.#caller
     const body = this.#request.body ?? EMPTY
     // Its first attempt may have been stored here before the queue moved.
     if (this.#path.open.size > 0 && this.#path.open.take(header, body, connection)) return null
-    const place = placeOfSend(topic, header.queueId, this.#request, this.#broker)
-    if (!('logical' in place)) return place
-    header.queueId = place.queueId
-    this.#logical = place.logical
+    const sendTarget = targetOfSend(topic, header.queueId, this.#request, this.#broker)
+    if (!('logical' in sendTarget)) return sendTarget
+    header.queueId = sendTarget.queueId
+    this.#logical = sendTarget.logical
     return this.#putHere(topic)
   }
 

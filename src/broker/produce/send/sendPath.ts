@@ -105,7 +105,7 @@ export class SendPath implements BatchSender {
       return false
     const target: SendTarget = {
       user: signed?.accessKey ?? '',
-      place: connection,
+      origin: connection,
       code: header.code,
       connection,
       bornHost: connection.remoteHostBytes,
@@ -136,7 +136,7 @@ export class SendPath implements BatchSender {
   put(header: SendHeader, body: Buffer, target: SendTarget): RemotingCommand | NotPut | null {
     const { topic, bornHost } = target
     const { intake } = this
-    const { properties, place } = intake
+    const { properties, target: destination } = intake
     if (this.open.take(header, body, target.connection)) return null
     const { propertiesSource: source, propertiesAt: at, propertiesBytes: bytes } = header
     const deletes = body.length === 0 && isCompacted(topic.attributes)
@@ -151,9 +151,15 @@ export class SendPath implements BatchSender {
     if (lightAt === LIGHT_OFF) return 'lightOff'
     if (typeof lightAt !== 'number') return this.responses.refusal(lightAt, header.version)
     const message = intake.input(topic, header, bornHost, body, lightAt)
-    const waiter = new SendWaiter(this, target.connection, header, place, storedBytes(message))
-    waiter.transactionId = place.transactionId
-    if (header.version >= Version.V5_0_0) waiter.recallHandle = place.recallHandle
+    const waiter = new SendWaiter(
+      this,
+      target.connection,
+      header,
+      destination,
+      storedBytes(message)
+    )
+    waiter.transactionId = destination.transactionId
+    if (header.version >= Version.V5_0_0) waiter.recallHandle = destination.recallHandle
     waiter.waits = properties.waits
     waiter.logical = target.logical
     this.arrived(waiter)

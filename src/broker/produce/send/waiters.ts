@@ -54,7 +54,7 @@ export class SendWaiter implements AppendWaiter, SendResponse, RequestHead {
     outcome: SendOutcome,
     connection: Connection,
     header: SendHeader,
-    place: { topic: string; queueId: number; storedQueueId: number },
+    target: { topic: string; queueId: number; storedQueueId: number },
     bytes: number
   ) {
     this.#outcome = outcome
@@ -63,9 +63,9 @@ export class SendWaiter implements AppendWaiter, SendResponse, RequestHead {
     this.flag = header.commandFlag
     this.serializeType = header.serializeType
     this.version = header.version
-    this.topic = place.topic
-    this.queueId = place.queueId
-    this.storedQueueId = place.storedQueueId
+    this.topic = target.topic
+    this.queueId = target.queueId
+    this.storedQueueId = target.storedQueueId
     this.bytes = bytes
   }
 

@@ -57,7 +57,7 @@ export class CheckProducers {
       .members(group)
       .filter(
         ({ user = '', connection: place }) =>
-          !place.closed && gate.allows({ user, place, code }, need)
+          !place.closed && gate.allows({ user, origin: place, code }, need)
       )
   }
 }

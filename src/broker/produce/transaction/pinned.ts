@@ -6,7 +6,7 @@ import { meanSize, type PinnedMessages, SIZE_SAMPLES } from '../../core/pinned.t
 export function pinnedHalves({ store, storeHost }: CoreContext): PinnedMessages {
   async function* copiesBefore(before: number): AsyncGenerator<MessageInput> {
     const inTheWay = [...store.tables.transactions.values()].filter(
-      ({ physicalOffset, place = physicalOffset }) => place < before
+      ({ physicalOffset, copyPosition = physicalOffset }) => copyPosition < before
     )
     for (const { physicalOffset } of inTheWay) {
       const stored = await store.lookups.messageAt(physicalOffset)

@@ -226,8 +226,8 @@ export class TransactionChecks {
    */
   async #unreadable(physicalOffset: number, signal: AbortSignal): Promise<void> {
     const { store, logger } = this.#broker
-    const place = store.tables.transactions.get(physicalOffset)?.place ?? physicalOffset
-    if (place >= store.runtime().logStartPosition) {
+    const position = store.tables.transactions.get(physicalOffset)?.copyPosition ?? physicalOffset
+    if (position >= store.runtime().logStartPosition) {
       logger.warn('LMQ3069: A half message cannot be read; retrying later', { physicalOffset })
       this.#due.add(this.#broker.store.raft.timeMs() + SLEEP_MS_MAX, physicalOffset)
       return

@@ -40,12 +40,12 @@ export class PostponedDelays {
   }
 
   /** Resolves when the log records that the message is postponed. Rejects like `Store.execute`. */
-  async add(place: { physicalOffset: number; level: number; offset: number }): Promise<void> {
+  async add(location: { physicalOffset: number; level: number; offset: number }): Promise<void> {
     const { store, logger } = this.#broker
-    const { physicalOffset, level, offset } = place
+    const { physicalOffset, level, offset } = location
     logger.warn(
       'LMQ3075: Delayed message cannot be read; it is delivered once it is repaired',
-      place
+      location
     )
     await store.execute(POSTPONED.put(String(physicalOffset), [level, offset]))
     this.#work.wakeAt(store.raft.timeMs() + POLL_INTERVAL_MS)

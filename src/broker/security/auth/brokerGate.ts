@@ -42,8 +42,8 @@ export function brokerGate(broker: {
     logger,
     unsigned: isOf4 ? new Set() : unsigned,
     unruled: isOf4 ? new Set() : unruled,
-    used: (place, decision) => used.add(place, decision),
-    trusted: (place, user) => used.addTrusted(place, user),
+    used: (origin, decision) => used.add(origin, decision),
+    trusted: (origin, user) => used.addTrusted(origin, user),
     ownerOfGroup: name => ownerOfGroupName(name, broker.store)
   })
 }

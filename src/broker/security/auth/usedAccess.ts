@@ -1,4 +1,4 @@
-import type { Accounts, Decision, Place } from '../../../access/index.ts'
+import type { Accounts, Decision, Origin } from '../../../access/index.ts'
 import type { Clock, Logger, Timer } from '../../../platform/index.ts'
 import type { Connection, RemotingServer } from '../../../remoting/index.ts'
 
@@ -39,18 +39,18 @@ export class UsedAccess {
    * Records a permission. Origins without a connection are clients of proxies, which query on their
    * behalf.
    */
-  add(place: Place, decision: Decision): void {
-    const used = this.#used.get(place as Connection)
+  add(origin: Origin, decision: Decision): void {
+    const used = this.#used.get(origin as Connection)
     if (used !== undefined) {
       if (used.size <= USED_MAX) used.add(decision)
-    } else if (isOpen(place)) this.#used.set(place, new Set([decision]))
+    } else if (isOpen(origin)) this.#used.set(origin, new Set([decision]))
   }
 
   /** Records that a whitelist admitted a request. */
-  addTrusted(place: Place, user: string | null): void {
-    const users = this.#trusted.get(place as Connection)
+  addTrusted(origin: Origin, user: string | null): void {
+    const users = this.#trusted.get(origin as Connection)
     if (users !== undefined) users.add(user)
-    else if (isOpen(place)) this.#trusted.set(place, new Set([user]))
+    else if (isOpen(origin)) this.#trusted.set(origin, new Set([user]))
   }
 
   /** The delay lets the response to the change be written first. */
@@ -104,6 +104,6 @@ export class UsedAccess {
   }
 }
 
-function isOpen(place: Place): place is Connection {
-  return (place as Partial<Connection>).closed === false
+function isOpen(origin: Origin): origin is Connection {
+  return (origin as Partial<Connection>).closed === false
 }
