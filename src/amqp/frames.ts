@@ -1,5 +1,5 @@
 import { EventEmitter } from 'node:events'
-import type { Clock, Reception, Socket } from '../platform/index.ts'
+import type { Clock, ReceiveBuffer, Socket } from '../platform/index.ts'
 
 const ROOM_BYTES = 64 * 1024
 /** Largest frame that clients may send, as announced in `open`. */
@@ -35,7 +35,7 @@ const room = Buffer.allocUnsafeSlow(ROOM_BYTES)
  * once per event loop tick. It emits `foreign` with the name of the protocol if a client starts
  * with another one.
  */
-export class FrameSocket extends EventEmitter implements Reception {
+export class FrameSocket extends EventEmitter implements ReceiveBuffer {
   readonly socket: Socket
   readonly #clock: Clock
   /** Beginning of a frame. */

@@ -2,7 +2,7 @@ import type { Packet } from 'mqtt-packet'
 import {
   type Clock,
   type Logger,
-  type Reception,
+  type ReceiveBuffer,
   reasonOf,
   type Socket
 } from '../platform/index.ts'
@@ -60,7 +60,7 @@ export class Outputs {
 const room = Buffer.allocUnsafeSlow(ROOM_BYTES)
 
 /** A client's connection: packets in both directions, in their order. */
-export class MqttConnection implements PacketReceiver, Reception {
+export class MqttConnection implements PacketReceiver, ReceiveBuffer {
   version: Version | null = null
   partial: PacketParser | null = null
   readonly socket: Socket

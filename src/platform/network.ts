@@ -1,4 +1,4 @@
-import type { Reception } from './reception.ts'
+import type { ReceiveBuffer } from './reception.ts'
 import type { TlsSettings } from './tls.ts'
 
 /** A TCP connection. All callbacks are set once, right after the socket was received. */
@@ -11,7 +11,7 @@ export interface Socket {
   /** Bytes passed to `write` that the operating system has not accepted yet. */
   readonly bufferedBytes: number
   onConnect(callback: () => void): void
-  onData(reception: Reception): void
+  onData(receiveBuffer: ReceiveBuffer): void
   /** Called when the operating system has taken everything, after a `write` that returned false. */
   onDrain(callback: () => void): void
   /** Called exactly once, as the last callback; `error` is null after an orderly end. */

@@ -1,5 +1,5 @@
 import type { ConnectOptions, Network, Socket } from './network.ts'
-import { fill, type Reception } from './reception.ts'
+import { fill, type ReceiveBuffer } from './reception.ts'
 
 const LOCALHOST = 'localhost'
 /** Buffered bytes at which a writer must pause. */
@@ -76,7 +76,7 @@ class MemorySocket implements Socket {
   readonly #end: End
   isClosed = false
   #peer!: MemorySocket
-  #reception: Reception | null = null
+  #receiveBuffer: ReceiveBuffer | null = null
   #onConnect = nothing
   #onDrain = nothing
   #onClose: (error: Error | null) => void = nothing
@@ -125,8 +125,8 @@ class MemorySocket implements Socket {
     this.#onConnect = callback
   }
 
-  onData(reception: Reception): void {
-    this.#reception = reception
+  onData(receiveBuffer: ReceiveBuffer): void {
+    this.#receiveBuffer = receiveBuffer
     this.#deliverSoon()
   }
 
@@ -178,12 +178,12 @@ class MemorySocket implements Socket {
 
   #deliver(): void {
     this.#isDelivering = false
-    const reception = this.#reception
-    if (reception === null) return
+    const receiveBuffer = this.#receiveBuffer
+    if (receiveBuffer === null) return
     while (!this.#isPaused && !this.isClosed) {
       const buffer = this.#waiting.shift()
       if (buffer === undefined) break
-      fill(reception, buffer)
+      fill(receiveBuffer, buffer)
       this.#waitingBytes -= buffer.length
     }
     if (this.isClosed || this.#waiting.length > 0) return

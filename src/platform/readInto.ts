@@ -1,5 +1,5 @@
 import type net from 'node:net'
-import { fill, type Reception } from './reception.ts'
+import { fill, type ReceiveBuffer } from './reception.ts'
 
 /** Fields in which a Node.js socket keeps its `onread` option. */
 interface Slots {
@@ -8,11 +8,11 @@ interface Slots {
   readonly nextBuffer: symbol
 }
 
-const RECEPTION = Symbol('reception')
+const RECEIVE_BUFFER = Symbol('reception')
 
 interface Internals {
   _handle?: { useUserBuffer?: (buffer: Uint8Array) => void } | null
-  [RECEPTION]?: Reception
+  [RECEIVE_BUFFER]?: ReceiveBuffer
   [slot: symbol]: unknown
 }
 
@@ -30,12 +30,12 @@ function slotsOf(socket: net.Socket): Slots | null {
  * The receive buffer of the last read. Node.js requests its next space before any other socket
  * reads.
  */
-let last: Reception
+let last: ReceiveBuffer
 
 // Shared by all sockets: closures for each would take memory with every idle connection.
 function received(this: Internals, bytes: number): void {
-  this[RECEPTION]!.received(bytes)
-  last = this[RECEPTION]!
+  this[RECEIVE_BUFFER]!.received(bytes)
+  last = this[RECEIVE_BUFFER]!
 }
 
 function nextBuffer(): Buffer {
@@ -48,15 +48,15 @@ function nextBuffer(): Buffer {
  * Node.js supports this (`onread`) only for outgoing connections, although accepted sockets can do
  * it too. If a version of Node.js keeps the option elsewhere, chunks are copied.
  */
-export function readInto(socket: net.Socket, reception: Reception): void {
+export function readInto(socket: net.Socket, receiveBuffer: ReceiveBuffer): void {
   const internals = socket as unknown as Internals
   const slots = slotsOf(socket)
   if (slots === null || typeof internals._handle?.useUserBuffer !== 'function') {
-    socket.on('data', chunk => fill(reception, chunk))
+    socket.on('data', chunk => fill(receiveBuffer, chunk))
     return
   }
-  const room = reception.room()
-  internals[RECEPTION] = reception
+  const room = receiveBuffer.room()
+  internals[RECEIVE_BUFFER] = receiveBuffer
   internals[slots.buffer] = room
   internals[slots.callback] = received
   internals[slots.nextBuffer] = nextBuffer
@@ -67,7 +67,7 @@ export function readInto(socket: net.Socket, reception: Reception): void {
  * Replaces a receive buffer from within its `received`. The old one must still forward data, in
  * case a version of Node.js does not allow this.
  */
-export function replaceReception(socket: net.Socket, reception: Reception): void {
+export function replaceReceiveBuffer(socket: net.Socket, receiveBuffer: ReceiveBuffer): void {
   const internals = socket as unknown as Internals
-  if (internals[RECEPTION] !== undefined) internals[RECEPTION] = reception
+  if (internals[RECEIVE_BUFFER] !== undefined) internals[RECEIVE_BUFFER] = receiveBuffer
 }

@@ -1,8 +1,8 @@
 import type net from 'node:net'
 import type { Encryption } from './encryption.ts'
 import { numeric, type Socket } from './network.ts'
-import { readInto, replaceReception } from './readInto.ts'
-import { fill, type Reception } from './reception.ts'
+import { readInto, replaceReceiveBuffer } from './readInto.ts'
+import { fill, type ReceiveBuffer } from './reception.ts'
 
 /**
  * First byte of a TLS connection. No RocketMQ frame begins with it, because it would have 352 MB.
@@ -30,7 +30,7 @@ export class RealSocket implements Socket {
   readonly #received: Buffer
   readonly #waitsForTls: boolean
   #error: Error | null = null
-  #reception: Reception | null = null
+  #receiveBuffer: ReceiveBuffer | null = null
   #onConnect = nothing
   #onDrain = nothing
   #onClose: (error: Error | null) => void = nothing
@@ -74,12 +74,12 @@ export class RealSocket implements Socket {
     this.#onConnect = callback
   }
 
-  onData(reception: Reception): void {
-    this.#reception = reception
+  onData(receiveBuffer: ReceiveBuffer): void {
+    this.#receiveBuffer = receiveBuffer
     // Deno would pass the handshake bytes to a listener of the plain socket.
     if (this.#waitsForTls) return
     const offered = this.#offered
-    const opening = offered === null ? reception : this.#opening(reception, offered)
+    const opening = offered === null ? receiveBuffer : this.#opening(receiveBuffer, offered)
     readInto(this.#socket, opening)
     // Before more arrives, and after the receiver is complete.
     if (this.#received.length > 0) process.nextTick(fill, opening, this.#received)
@@ -147,20 +147,20 @@ export class RealSocket implements Socket {
     encryption.connect(this.#socket).then(
       secure => {
         secure.once('secureConnect', () => this.connected())
-        if (this.#use(secure)) secure.on('data', chunk => fill(this.#reception!, chunk))
+        if (this.#use(secure)) secure.on('data', chunk => fill(this.#receiveBuffer!, chunk))
       },
       error => this.destroy(error as Error)
     )
   }
 
   /** Checks the first byte before it passes data on to `receiveBuffer`. */
-  #opening(reception: Reception, offered: Encryption): Reception {
+  #opening(receiveBuffer: ReceiveBuffer, offered: Encryption): ReceiveBuffer {
     let room: Buffer
     let begun: 'plain' | 'tls' | null = null
     const handshake: Buffer[] = []
     return {
       room: () => {
-        room = reception.room()
+        room = receiveBuffer.room()
         return room
       },
       received: bytes => {
@@ -172,8 +172,8 @@ export class RealSocket implements Socket {
         }
         if (begun === 'tls') handshake.push(Buffer.from(room.subarray(0, bytes)))
         else if (!this.#socket.destroyed) {
-          replaceReception(this.#socket, reception)
-          reception.received(bytes)
+          replaceReceiveBuffer(this.#socket, receiveBuffer)
+          receiveBuffer.received(bytes)
         }
       }
     }
@@ -191,8 +191,8 @@ export class RealSocket implements Socket {
           // Data can come with the end of the handshake.
           const early = secure.read() as Buffer | null
           secure.resume()
-          if (early !== null) fill(this.#reception!, early)
-          readInto(secure, this.#reception!)
+          if (early !== null) fill(this.#receiveBuffer!, early)
+          readInto(secure, this.#receiveBuffer!)
           // Only a pause from now on stops the reads.
           if (secure.isPaused()) secure.pause()
         },

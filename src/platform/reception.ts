@@ -1,5 +1,5 @@
 /** Memory into which a connection receives data, provided by the receiver. */
-export interface Reception {
+export interface ReceiveBuffer {
   /** Returns space for the next data, not empty. Called again after each `received`. */
   room(): Buffer
   /** Reports that `bytes` were written to the beginning of the last `nextSpace`. */
@@ -7,12 +7,12 @@ export interface Reception {
 }
 
 /** Copies `chunk` into a receive buffer, in several parts if its space is smaller. */
-export function fill(reception: Reception, chunk: Uint8Array): void {
+export function fill(receiveBuffer: ReceiveBuffer, chunk: Uint8Array): void {
   for (let at = 0; at < chunk.length; ) {
-    const room = reception.room()
+    const room = receiveBuffer.room()
     const bytes = Math.min(room.length, chunk.length - at)
     room.set(chunk.subarray(at, at + bytes))
     at += bytes
-    reception.received(bytes)
+    receiveBuffer.received(bytes)
   }
 }

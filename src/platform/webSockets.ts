@@ -2,7 +2,7 @@ import http from 'node:http'
 import type net from 'node:net'
 import type { WebSocket } from 'ws'
 import type { Listener, Socket } from './network.ts'
-import { fill, type Reception } from './reception.ts'
+import { fill, type ReceiveBuffer } from './reception.ts'
 import { listenForStreams, type StreamListenOptions } from './streams.ts'
 
 /** Waiting output above which `write` returns false, as for other connections. */
@@ -81,9 +81,9 @@ class WebSocketConnection implements Socket {
   /** Never called: it is connected. */
   onConnect(): void {}
 
-  onData(reception: Reception): void {
+  onData(receiveBuffer: ReceiveBuffer): void {
     this.#socket.on('message', (data, isBinary) => {
-      if (isBinary) fill(reception, data as Buffer)
+      if (isBinary) fill(receiveBuffer, data as Buffer)
       else this.#socket.close(UNSUPPORTED_DATA)
     })
   }

@@ -239,12 +239,12 @@ function testPlatform(onReceived: () => void): Platform & { clock: MovedClock } 
 
 function observe(socket: Socket, onReceived: () => void): void {
   const onData = socket.onData.bind(socket)
-  socket.onData = reception =>
+  socket.onData = receiver =>
     onData({
-      room: () => reception.room(),
+      room: () => receiver.room(),
       received: bytes => {
         onReceived()
-        reception.received(bytes)
+        receiver.received(bytes)
       }
     })
 }

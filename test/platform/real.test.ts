@@ -8,7 +8,7 @@ import {
   createRealPlatform,
   type Network,
   OwnPorts,
-  type Reception,
+  type ReceiveBuffer,
   type Socket
 } from '../../src/platform/index.ts'
 import { spaceOf } from '../../src/platform/realDisk.ts'
@@ -18,7 +18,7 @@ import { diskSuite } from '../helpers/diskSuite.ts'
 const platform = createRealPlatform()
 
 /** One small buffer for all incoming data. */
-function chunks(take: (chunk: Buffer) => void): Reception {
+function chunks(take: (chunk: Buffer) => void): ReceiveBuffer {
   const room = Buffer.alloc(1000)
   return { room: () => room, received: bytes => take(room.subarray(0, bytes)) }
 }

@@ -10,7 +10,7 @@ import {
   createRealPlatform,
   type Logger,
   type Network,
-  type Reception,
+  type ReceiveBuffer,
   type Socket,
   TLS_DEFAULTS,
   type TlsFiles,
@@ -26,7 +26,7 @@ function networkOf(settings: Partial<TlsSettings> = {}, logger?: Logger): Networ
 }
 
 /** Receives into a new buffer of this size each time, as group members do. */
-function into(received: (bytes: Buffer) => void, roomBytes = 1000): Reception {
+function into(received: (bytes: Buffer) => void, roomBytes = 1000): ReceiveBuffer {
   let room = Buffer.alloc(roomBytes)
   return {
     room: () => room,

@@ -4,7 +4,7 @@ import {
   type Listener,
   type ListenOptions,
   type Network,
-  type Reception,
+  type ReceiveBuffer,
   type Socket
 } from '../../src/platform/index.ts'
 import type { Dice } from './dice.ts'
@@ -250,7 +250,7 @@ export class SimSocket implements Socket {
   #out: Pipe | null = null
   #in: Pipe | null = null
   #onConnect: () => void = () => {}
-  #reception: Reception | null = null
+  #reception: ReceiveBuffer | null = null
   #onDrain: () => void = () => {}
   #onClose: (error: Error | null) => void = () => {}
   #early: Buffer[] = []
@@ -280,7 +280,7 @@ export class SimSocket implements Socket {
   onConnect(callback: () => void): void {
     this.#onConnect = callback
   }
-  onData(reception: Reception): void {
+  onData(reception: ReceiveBuffer): void {
     this.#reception = reception
   }
   onDrain(callback: () => void): void {

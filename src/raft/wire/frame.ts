@@ -8,7 +8,7 @@
  *    8       header, then payload: raw entries, never inside a protobuf object
  */
 
-import type { Blocks, Reception } from '../../platform/index.ts'
+import type { Blocks, ReceiveBuffer } from '../../platform/index.ts'
 
 export const FRAME_PREFIX_BYTES = 8
 /** Large enough for one entry of the maximum size and its header. */
@@ -55,7 +55,7 @@ const UNKNOWN = -1
  *
  * The next block begins with a copy of the current frame; the reader then no longer uses this one.
  */
-export class PeerFrameReader implements Reception {
+export class PeerFrameReader implements ReceiveBuffer {
   #frameBytesMax: number
   readonly #blocks: Blocks
   #block: Buffer = EMPTY
