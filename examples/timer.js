@@ -1,5 +1,5 @@
 // A message for in an hour, which is taken back before its time.
-import { isRefusal, Producer } from 'ledgermq'
+import { isRejection, Producer } from 'ledgermq'
 
 /** Response code of a broker without recallMessageEnable=true. */
 const NO_PERMISSION = 16
@@ -13,7 +13,7 @@ try {
   if (recallHandle !== null) await producer.recall(hour.topic, recallHandle)
   console.log('taken back')
 } catch (error) {
-  if (!isRefusal(error, NO_PERMISSION)) throw error
+  if (!isRejection(error, NO_PERMISSION)) throw error
   console.log('these brokers do not allow to take messages back')
 } finally {
   await producer.close()

@@ -228,7 +228,7 @@ class Connection {
     } else {
       const why = `${response.code} ${frame.header.toString('latin1').slice(0, 300)}`
       if (messagesMax > 0) fail(why)
-      window.refuse(why)
+      window.reject(why)
     }
   }
 

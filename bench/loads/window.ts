@@ -36,8 +36,8 @@ const STALL_SECONDS_MAX = 30
 export class Window {
   #open = false
   #acknowledged = 0
-  #refused = 0
-  #lastRefusal = ''
+  #rejected = 0
+  #lastRejection = ''
   #lastUs = 0
   #longestPauseUs = 0
   readonly #latencyUs = hdr.build({
@@ -59,9 +59,9 @@ export class Window {
   }
 
   /** Records an error response. */
-  refuse(why: string): void {
-    this.#refused += 1
-    this.#lastRefusal = why
+  reject(why: string): void {
+    this.#rejected += 1
+    this.#lastRejection = why
   }
 
   /** Waits for the warm-up and the window. `batch` is the number of messages per request. */
@@ -80,7 +80,7 @@ export class Window {
     // A disk stall spoils one round; it must not end the whole run.
     for (
       let more = 0;
-      this.#acknowledged === 0 && this.#refused === 0 && more < STALL_SECONDS_MAX;
+      this.#acknowledged === 0 && this.#rejected === 0 && more < STALL_SECONDS_MAX;
       more++
     )
       await pause(1)
@@ -90,7 +90,9 @@ export class Window {
     const elapsed = (endedUs - beganUs) / 1_000_000
     const messages = this.#acknowledged * batch
     if (messages === 0) {
-      throw new Error(`nothing was acknowledged in ${Math.round(elapsed)} s. ${this.#lastRefusal}`)
+      throw new Error(
+        `nothing was acknowledged in ${Math.round(elapsed)} s. ${this.#lastRejection}`
+      )
     }
     const ms = (percentile: number): number =>
       this.#latencyUs.getValueAtPercentile(percentile) / 1000
@@ -101,8 +103,8 @@ export class Window {
       p999Ms: ms(99.9),
       maxMs: this.#latencyUs.maxValue / 1000,
       longestPauseMs: this.#longestPauseUs / 1000,
-      refused: this.#refused,
-      ...(this.#refused > 0 ? { lastRefusal: this.#lastRefusal } : {}),
+      refused: this.#rejected,
+      ...(this.#rejected > 0 ? { lastRefusal: this.#lastRejection } : {}),
       ...costs(watched, before, messages)
     }
   }

@@ -132,8 +132,8 @@ async function run(forMs: number): Promise<number> {
     for (let round = 0; round < 50; round++) {
       const before = performance.now()
       for (const message of messages) {
-        const refusal = store.append(message, new Waiter())
-        if (refusal !== null) throw new Error(refusal)
+        const rejection = store.append(message, new Waiter())
+        if (rejection !== null) throw new Error(rejection)
       }
       encodeMs += performance.now() - before
       sent += messages.length

@@ -70,9 +70,9 @@ export interface ProducerLine {
 export function producerLines(output: string): ProducerLine[] {
   const line =
     /^Current Time: .*Send TPS: (\d+) Max RT\(ms\): .*Send Failed: (\d+) Response Failed: (\d+)$/gm
-  return [...output.matchAll(line)].map(([, sends, failed, refused]) => ({
+  return [...output.matchAll(line)].map(([, sends, failed, rejected]) => ({
     sendsPerSecond: Number(sends),
-    refused: Number(failed) + Number(refused)
+    refused: Number(failed) + Number(rejected)
   }))
 }
 
@@ -120,12 +120,12 @@ export async function measureProducer(
       first.length
     )
     const rate = counted.reduce((sum, line) => sum + line.sendsPerSecond, 0) / counted.length
-    const refused = counted.at(-1)!.refused - first.at(-1)!.refused
+    const rejected = counted.at(-1)!.refused - first.at(-1)!.refused
     return {
       messagesPerSecond: Math.round(rate),
-      refused,
+      refused: rejected,
       warmUp,
-      ...(refused > 0 ? { lastRefusal: 'the producer does not say why' } : {}),
+      ...(rejected > 0 ? { lastRefusal: 'the producer does not say why' } : {}),
       ...costs(watched, before, rate * counted.length * SECONDS_PER_LINE)
     }
   } finally {

@@ -93,13 +93,13 @@ class Kafka {
     const watched = watchedProcesses(this.#pids, this.#client.pid)
     const before = cpuOf(watched)
     const numbers = (await this.#client.read()).split(' ').map(Number)
-    const [acknowledged = 0, refused = 0, p50 = 0, p99 = 0, p999 = 0] = numbers
+    const [acknowledged = 0, rejected = 0, p50 = 0, p99 = 0, p999 = 0] = numbers
     return {
       messagesPerSecond: Math.round(acknowledged / timing.seconds),
       p50Ms: p50 / 1000,
       p99Ms: p99 / 1000,
       p999Ms: p999 / 1000,
-      refused,
+      refused: rejected,
       ...costs(watched, before, acknowledged)
     }
   }

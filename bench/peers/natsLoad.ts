@@ -50,7 +50,7 @@ async function load(number: number): Promise<() => void> {
       const now = nowUs()
       const startedUs = slots.release(Number(response.subject.slice(inbox.length + 1)))
       if (isStored(response)) window.acknowledge(startedUs, now)
-      else window.refuse(`${response.headers?.code ?? ''} ${response.string()}`)
+      else window.reject(`${response.headers?.code ?? ''} ${response.string()}`)
       publish(now)
     }
   })

@@ -58,15 +58,15 @@ export function doubt({ row, system, name, reports }: Case): string | null {
     ({ targetPerSecond, messagesPerSecond }) =>
       targetPerSecond !== undefined && messagesPerSecond < KEPT_UP * targetPerSecond
   )
-  const refused = reports.reduce((sum, report) => sum + (report.refused ?? 0), 0)
+  const rejected = reports.reduce((sum, report) => sum + (report.refused ?? 0), 0)
   const doubts = [
     ...(late.length > 0 ? [`did not keep up in ${late.length} of ${reports.length} rounds`] : []),
-    ...(refused > 0 ? [`${refused} rejected, the last: ${lastRefusal(reports)}`] : [])
+    ...(rejected > 0 ? [`${rejected} rejected, the last: ${lastRejection(reports)}`] : [])
   ]
   return doubts.length === 0 ? null : `${system}, ${row}, ${name}: ${doubts.join('; ')}`
 }
 
 /** Returns the rejection of the last report that has one. */
-export function lastRefusal(reports: readonly Report[]): string | undefined {
+export function lastRejection(reports: readonly Report[]): string | undefined {
   return reports.findLast(report => report.lastRefusal !== undefined)?.lastRefusal
 }

@@ -12,7 +12,7 @@ import { measureProducer, resolveProducer } from '../peers/javaProducer.ts'
 import { kafkaSystems } from '../peers/kafka.ts'
 import { Nats } from '../peers/nats.ts'
 import { RocketMq } from '../peers/rocketmq.ts'
-import { CASES_HEAD, type Case, caseLine, doubt, lastRefusal } from '../report/cases.ts'
+import { CASES_HEAD, type Case, caseLine, doubt, lastRejection } from '../report/cases.ts'
 import {
   known,
   medianOf,
@@ -290,10 +290,10 @@ function printWarmUps({ rows, warmUps }: Result): void {
 function printDoubts({ rows, cases }: Result): void {
   for (const { load, series } of rows) {
     for (const { system, reports } of series) {
-      const refused = reports.reduce((sum, report) => sum + (report.refused ?? 0), 0)
-      const why = lastRefusal(reports)
-      if (refused > 0)
-        console.log(`\n${system}, ${load.name}: ${refused} rejected, the last: ${why}`)
+      const rejected = reports.reduce((sum, report) => sum + (report.refused ?? 0), 0)
+      const why = lastRejection(reports)
+      if (rejected > 0)
+        console.log(`\n${system}, ${load.name}: ${rejected} rejected, the last: ${why}`)
     }
   }
   for (const each of cases) {

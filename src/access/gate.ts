@@ -130,7 +130,7 @@ export class AccessGate {
    * Returns the response for a rejected request, or null if it is allowed. Requests are checked on
    * the server to which the client is connected. By default `proof` verifies the signature.
    */
-  refusal(
+  rejection(
     request: RemotingCommand,
     origin: Origin,
     proof: Proof = isSignedWith,
@@ -146,7 +146,7 @@ export class AccessGate {
     try {
       const isStranger = mustSign || unsigned?.has(code) === false
       const reason = isStranger ? this.#stranger(request, origin, proof) : null
-      if (reason !== null) return this.#refused(request, origin, reason)
+      if (reason !== null) return this.#rejected(request, origin, reason)
       const account = accounts.find(nameIn(request))
       if (account?.isTrustedFrom(origin.remoteHostBytes) === true) {
         this.#o.trusted?.(origin, account.name)
@@ -161,7 +161,7 @@ export class AccessGate {
       return null
     } catch (error) {
       // An unreadable body may name topics that cannot be checked.
-      return this.#refused(request, origin, reasonOf(error))
+      return this.#rejected(request, origin, reasonOf(error))
     }
   }
 
@@ -228,16 +228,16 @@ export class AccessGate {
     const { user, origin, code } = sender
     const account = this.#accountOf(sender)
     if (account === null) return null
-    if (account === undefined) return this.#refused(sender, origin, words.unknownSubject(user))
-    if (!account.enabled) return this.#refused(sender, origin, words.disabled(user))
+    if (account === undefined) return this.#rejected(sender, origin, words.unknownSubject(user))
+    if (!account.enabled) return this.#rejected(sender, origin, words.disabled(user))
     for (const { resource, actions } of needs) {
       const decision = this.#decide(account, resource.type, resource.name, actions, origin)
       if (this.#use(origin, decision)) continue
       const reason = words.lack(decision, origin.remoteHost, code)
-      if (!isSecret) return this.#refused(sender, origin, reason)
+      if (!isSecret) return this.#rejected(sender, origin, reason)
       const need = { resource: { type: resource.type, name: SECRET_NAME }, actions }
       const told = words.lack({ ...decision, need }, origin.remoteHost, code)
-      return this.#refused(sender, origin, reason, told)
+      return this.#rejected(sender, origin, reason, told)
     }
     return null
   }
@@ -260,8 +260,8 @@ export class AccessGate {
   }
 
   /** Returns the response that rejects a sender for this reason, in this server's wording. */
-  refuse(sender: Sender, reason: string): RemotingCommand {
-    return this.#refused(sender, sender.origin, reason)
+  reject(sender: Sender, reason: string): RemotingCommand {
+    return this.#rejected(sender, sender.origin, reason)
   }
 
   /** Returns null if the sender needs no permissions, undefined if its account does not exist. */
@@ -288,7 +288,7 @@ export class AccessGate {
     return isKnown ? null : words.badSignature(name)
   }
 
-  #refused(
+  #rejected(
     { code }: { code: number },
     origin: Origin,
     reason: string,

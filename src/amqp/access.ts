@@ -38,7 +38,7 @@ export class Access {
     const claimant = { accessKey: user, signature, signedText: SIGNED_TEXT, address: this.#address }
     const pass = new AccessPass(this.#check, claimant, this.#lost)
     try {
-      const isKnown = (await pass.refusal({ kind: protocolRules.amqp.open })) === null
+      const isKnown = (await pass.rejection({ kind: protocolRules.amqp.open })) === null
       // The response to an earlier login attempt may arrive last.
       if (isKnown && !this.#isClosed) this.#pass ??= pass
       return isKnown
@@ -53,7 +53,7 @@ export class Access {
     const reason =
       this.#pass === null
         ? 'the client is not authenticated'
-        : await this.#pass.refusal({ kind: protocolRules.amqp[action], topic })
+        : await this.#pass.rejection({ kind: protocolRules.amqp[action], topic })
     if (reason !== null) throw new LinkError(reason, { condition: UNAUTHORIZED })
   }
 

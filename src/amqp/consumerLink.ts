@@ -132,12 +132,12 @@ export class ConsumerLink implements Consumer {
     this.#isTransacted ||= state instanceof OtherOutcome
     if (state instanceof OtherOutcome) transactions.acknowledge(state, item, feed)
     else {
-      const { undeliverable_here: isRefused, delivery_failed: hasFailed } = (state ?? {}) as {
+      const { undeliverable_here: isRejected, delivery_failed: hasFailed } = (state ?? {}) as {
         undeliverable_here?: boolean
         delivery_failed?: boolean
       }
       const kind = state?.constructor.composite_type
-      if (kind === 'rejected' || isRefused === true) feed.dead(item)
+      if (kind === 'rejected' || isRejected === true) feed.dead(item)
       else if (kind === 'released' || kind === 'modified') feed.returned([item], hasFailed === true)
       else feed.accepted(item)
     }

@@ -382,7 +382,7 @@ export class AmqpGateway {
         throw new Error(`the client accepts frames of only ${frameBytes} bytes`)
       const { container_id: id } = connection
       const isSole = isJms(connection)
-      if (isSole && this.#clients.has(id)) refuseTwin(connection)
+      if (isSole && this.#clients.has(id)) rejectDuplicateId(connection)
       else {
         if (isSole) {
           clientId = id
@@ -416,7 +416,7 @@ export class AmqpGateway {
 }
 
 /** Rejects a second connection with the same client id, in the way that Qpid JMS understands. */
-function refuseTwin(connection: AmqpConnection): void {
+function rejectDuplicateId(connection: AmqpConnection): void {
   connection.local.open.properties = { 'amqp:connection-establishment-failed': true }
   const error = types.wrap_error({
     condition: 'amqp:invalid-field',

@@ -1,4 +1,4 @@
-import type { StoreRefusal, StoreWaiter } from '../gateway/index.ts'
+import type { StoreRejection, StoreWaiter } from '../gateway/index.ts'
 import { reasonOf } from '../platform/index.ts'
 import { type Address, addressOf } from './addresses.ts'
 import type { GatewayContext } from './context.ts'
@@ -59,10 +59,10 @@ export class ProducerLink {
     const { messageBytesMax } = context.settings
     if (transaction === undefined) {
       const reason = 'this transaction is not open'
-      this.#refuse(delivery, null, 'amqp:transaction:unknown-id', reason)
+      this.#reject(delivery, null, 'amqp:transaction:unknown-id', reason)
     } else if (bytes.length > messageBytesMax) {
       const reason = `messages may have at most ${messageBytesMax} bytes`
-      this.#refuse(delivery, transaction, 'amqp:link:message-size-exceeded', reason)
+      this.#reject(delivery, transaction, 'amqp:link:message-size-exceeded', reason)
     } else
       try {
         const nowMs = Math.round(context.clock.wallMs())
@@ -129,16 +129,16 @@ export class ProducerLink {
     this.#countResponse()
   }
 
-  refused(delivery: Delivery, { reason }: StoreRefusal): void {
-    this.#refuse(delivery, null, 'amqp:precondition-failed', reason)
+  rejected(delivery: Delivery, { reason }: StoreRejection): void {
+    this.#reject(delivery, null, 'amqp:precondition-failed', reason)
   }
 
   #failed(delivery: Delivery, transaction: Transaction | null, error: unknown): void {
     const condition = error instanceof LinkError ? error.condition : 'amqp:decode-error'
-    this.#refuse(delivery, transaction, condition, reasonOf(error))
+    this.#reject(delivery, transaction, condition, reasonOf(error))
   }
 
-  #refuse(
+  #reject(
     delivery: Delivery,
     transaction: Transaction | null,
     condition: string,
@@ -165,7 +165,7 @@ class SendWaiter implements StoreWaiter {
     this.#producer.stored(this.#delivery)
   }
 
-  refused(refusal: StoreRefusal): void {
-    this.#producer.refused(this.#delivery, refusal)
+  rejected(rejection: StoreRejection): void {
+    this.#producer.rejected(this.#delivery, rejection)
   }
 }

@@ -86,7 +86,11 @@ export class ClientError extends Error {
 }
 
 /** Creates the error for a response with an unexpected code. */
-export function refused(address: string, responseCode: number, remark: string | null): ClientError {
+export function rejectionError(
+  address: string,
+  responseCode: number,
+  remark: string | null
+): ClientError {
   const text = remark === null || remark === '' ? `code ${responseCode} without a remark` : remark
   return new ClientError('REFUSED', text, { responseCode, address })
 }
@@ -125,6 +129,6 @@ export function withCallSite(error: ClientError, callSite: Error): ClientError {
 }
 
 /** Whether the error is a rejection with this response code. */
-export function isRefusal(error: unknown, responseCode: number): error is ClientError {
+export function isRejection(error: unknown, responseCode: number): error is ClientError {
   return error instanceof ClientError && error.responseCode === responseCode
 }

@@ -55,7 +55,7 @@ export {
   ClientError,
   type ClientErrorCode,
   type ClientErrorDetails,
-  isRefusal
+  isRejection
 } from './errors.ts'
 export type { ClientEvents, EventListener } from './events.ts'
 export type { Compression } from './message/compression.ts'

@@ -98,7 +98,7 @@ export function appOf(options: AppOptions): Hono<Env> {
     })
     return context.html(page, status)
   }
-  const refuse = (
+  const reject = (
     context: Context<Env>,
     status: ContentfulStatusCode,
     reason: string
@@ -222,7 +222,7 @@ export function appOf(options: AppOptions): Hono<Env> {
     const role = route === undefined ? ofUnknown : roleFor(route.path.slice(basePath.length) || '/')
     if (role === 'reader' || context.get('viewer').role === 'admin') return next()
     if (context.req.path.endsWith('.do')) return context.json(NO_PERMISSION)
-    return refuse(context, 403, viewOf(context, noQuestion).say('Only administrators may do this'))
+    return reject(context, 403, viewOf(context, noQuestion).say('Only administrators may do this'))
   })
   serveReads(app, logger)
   serveChanges(app, runner, logger)
@@ -247,7 +247,7 @@ export function appOf(options: AppOptions): Hono<Env> {
     const { place = '', passwords = '' } = context.req.query()
     const view = viewOf(context, questionOf(context))
     if (passwords !== '' && !view.mayChange)
-      return refuse(context, 403, view.say('Only administrators may do this'))
+      return reject(context, 403, view.say('Only administrators may do this'))
     const file = fileOf(await contentOf(context.get('source'), place), passwords !== '')
     return context.body(file, 200, {
       'content-type': 'application/json',
@@ -289,15 +289,15 @@ export function appOf(options: AppOptions): Hono<Env> {
   }
 
   app.notFound(context =>
-    refuse(context, 404, speaker(context.get('language') ?? 'en')('Page not found'))
+    reject(context, 404, speaker(context.get('language') ?? 'en')('Page not found'))
   )
   app.onError(async (error, context) => {
     if (error instanceof HTTPException)
-      return refuse(context, error.status, await error.getResponse().text())
+      return reject(context, error.status, await error.getResponse().text())
     if (error instanceof TextError) {
       const reason = speaker(context.get('language') ?? 'en')(error.text, ...error.values)
-      if (error instanceof BusyError) return refuse(context, 429, reason)
-      return refuse(context, error instanceof NotFoundError ? 404 : 409, reason)
+      if (error instanceof BusyError) return reject(context, 429, reason)
+      return reject(context, error instanceof NotFoundError ? 404 : 409, reason)
     }
     // RocketMQ's remarks end with a link to its FAQ.
     const reason = reasonOf(error).split('\n')[0]!

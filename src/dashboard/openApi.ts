@@ -85,13 +85,13 @@ function changeOf({ name, title, fields }: Action): Json {
   }
 }
 
-function responsesOf(response: z.ZodType, refusals: Readonly<Record<string, string>>): Json {
+function responsesOf(response: z.ZodType, rejections: Readonly<Record<string, string>>): Json {
   const error = z.object({ error: z.string() })
   const json = (schema: z.ZodType): Json => ({
     'application/json': { schema: schemaOf(schema, 'output') }
   })
   const all = {
-    ...refusals,
+    ...rejections,
     502: 'A broker or name server rejected the request or did not respond'
   }
   return {

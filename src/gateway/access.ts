@@ -75,16 +75,19 @@ export class AccessCheck {
    * Resolves to the reason for a rejection, or null if the operation is allowed. Rejects with a
    * ClientError if no broker responds.
    */
-  refusal(claimant: Claimant, { kind, topic, group }: RequiredPermission): Promise<string | null> {
+  rejection(
+    claimant: Claimant,
+    { kind, topic, group }: RequiredPermission
+  ): Promise<string | null> {
     const fields = {
       ...(topic === undefined ? {} : { topic }),
       ...(group === undefined ? {} : { consumerGroup: group })
     }
-    return this.refusalOfRequest(claimant, protocolPermissions[kind].code, fields)
+    return this.rejectionOfRequest(claimant, protocolPermissions[kind].code, fields)
   }
 
   /** Like `rejection`, for a request code that brokers have an access rule for. */
-  refusalOfRequest(
+  rejectionOfRequest(
     claimant: Claimant,
     code: number,
     requestFields: Readonly<Record<string, string>>
@@ -125,14 +128,14 @@ export class AccessCheck {
 
   async #decide(question: string): Promise<string | null> {
     if (!this.#isClosed) this.#pollTimer ??= this.#clock.every(POLL_MS, () => this.#onPollTimer())
-    let refusal = await this.#ask(Buffer.from(question))
+    let rejection = await this.#ask(Buffer.from(question))
     if (this.#known === null && Object.keys(this.#demands).length > 0)
-      refusal ??= 'the brokers cannot check clients for this proxy: upgrade them'
+      rejection ??= 'the brokers cannot check clients for this proxy: upgrade them'
     // Brokers of 0.1.0 cannot authorize a client without a signature.
-    if (this.#known === null && AccessQuestion.decode(question).isProven === true) refusal = null
+    if (this.#known === null && AccessQuestion.decode(question).isProven === true) rejection = null
     // Do not cache rejections, because brokers report no changes for a user that did not exist.
-    if (refusal !== null) this.#responses.evict(question)
-    return refusal
+    if (rejection !== null) this.#responses.evict(question)
+    return rejection
   }
 
   /** Sends an optional query, and applies the updates that come with each response. */
@@ -207,8 +210,8 @@ export class AccessPass implements AccessWatcher {
   }
 
   /** Like `AccessCheck.rejection`, but also records a granted permission. */
-  async refusal(permission: RequiredPermission): Promise<string | null> {
-    const reason = await this.#check.refusal(this.#claimant, permission)
+  async rejection(permission: RequiredPermission): Promise<string | null> {
+    const reason = await this.#check.rejection(this.#claimant, permission)
     if (reason === null && this.#held.size <= HELD_MAX)
       this.#held.set(`${permission.kind} ${permission.topic} ${permission.group}`, permission)
     return reason
@@ -216,12 +219,12 @@ export class AccessPass implements AccessWatcher {
 
   async review(): Promise<void> {
     // Wait, so that a decision that arrived together with the update is recorded first.
-    await this.#check.refusal(this.#claimant, { kind: 'know' })
+    await this.#check.rejection(this.#claimant, { kind: 'know' })
     const reasons =
       this.#held.size > HELD_MAX
         ? ['the user has changed']
         : await Promise.all(
-            Array.from(this.#held.values(), each => this.#check.refusal(this.#claimant, each))
+            Array.from(this.#held.values(), each => this.#check.rejection(this.#claimant, each))
           )
     const reason = reasons.find(each => each !== null)
     if (reason === undefined || this.#isClosed) return

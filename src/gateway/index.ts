@@ -34,7 +34,7 @@ export {
   GatewayStorage,
   type Identity,
   type StoredTogether,
-  type StoreRefusal,
+  type StoreRejection,
   type StoreWaiter
 } from './storage.ts'
 export { GatewayStorages } from './storages.ts'

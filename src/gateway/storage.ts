@@ -35,17 +35,17 @@ const RETRY_MS = 50
 const LOG_INTERVAL_MS = 10_000
 
 /** Reason why brokers rejected a message. */
-export interface StoreRefusal {
+export interface StoreRejection {
   readonly code: number
   readonly reason: string
 }
 
-const TOO_LARGE: StoreRefusal = {
+const TOO_LARGE: StoreRejection = {
   code: ResponseCode.MESSAGE_ILLEGAL,
   reason: 'the message is too large'
 }
 
-const FOREIGN: StoreRefusal = {
+const FOREIGN: StoreRejection = {
   code: ResponseCode.REQUEST_CODE_NOT_SUPPORTED,
   reason: "the brokers are RocketMQ's own, which store nothing for gateways"
 }
@@ -56,7 +56,7 @@ const FOREIGN: StoreRefusal = {
 export interface StoreWaiter {
   /** The message is committed. */
   stored(): void
-  refused(refusal: StoreRefusal): void
+  rejected(rejection: StoreRejection): void
 }
 
 /**
@@ -186,7 +186,7 @@ export class GatewayStorage {
   /** Resolves when everything that was sent before is stored. */
   flushed(): Promise<void> {
     return new Promise(resolve =>
-      this.send(null, [], { stored: () => resolve(), refused: () => resolve() })
+      this.send(null, [], { stored: () => resolve(), rejected: () => resolve() })
     )
   }
 
@@ -329,14 +329,14 @@ export class GatewayStorage {
         ? { refused: messages.map((_, at) => ({ at, ...TOO_LARGE })) }
         : await this.#store(isLate => (isLate ? encode(true) : body), messages.length)
     if (refused.length > 0) this.#sayRefusal(messages[refused[0]!.at]!.topic, refused[0]!.reason)
-    const refusals = new Map(refused.map(refusal => [messages[refusal.at], refusal]))
+    const rejections = new Map(refused.map(rejection => [messages[rejection.at], rejection]))
     for (const sending of part) {
       this.#pendingBytes -= sizeOf(sending)
       const { message, waiter } = sending
-      const refusal = message === null ? undefined : refusals.get(message)
+      const rejection = message === null ? undefined : rejections.get(message)
       try {
-        if (refusal === undefined) waiter?.stored()
-        else waiter?.refused(refusal)
+        if (rejection === undefined) waiter?.stored()
+        else waiter?.rejected(rejection)
       } catch (error) {
         // One waiter must not block the messages of all others.
         const { logger } = this.#backend

@@ -1,7 +1,7 @@
 import {
   ClientError,
   compareText,
-  isRefusal,
+  isRejection,
   NameServerAdmin,
   TopicAdmin,
   type TopicRoute
@@ -215,7 +215,7 @@ async function makeTopic(
     return null
   } catch (error) {
     // Retrying is pointless, because only an operator can give the gateway an account.
-    const isOver = isRefusal(error, ResponseCode.NO_PERMISSION)
+    const isOver = isRejection(error, ResponseCode.NO_PERMISSION)
     if (isOver || !(error instanceof ClientError && error.retryable)) throw error
     return error.message
   }

@@ -11,7 +11,7 @@ import {
   value
 } from '../admin/index.ts'
 import type { LiveConfig, Settings } from '../broker/index.ts'
-import { Admin, isRefusal } from '../client/index.ts'
+import { Admin, isRejection } from '../client/index.ts'
 import { keepingOwner, reasonOf } from '../platform/index.ts'
 import { hostText, ResponseCode } from '../protocol/index.ts'
 import type { BackupOptions, BackupPlan, BackupSource, BackupTarget } from '../store/index.ts'
@@ -146,7 +146,7 @@ async function backUp(
     )
   await brokers.backupDone(broker, madeMs).catch((error: unknown) => {
     // 0.1.0 brokers do not monitor backups.
-    if (isRefusal(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)) return
+    if (isRejection(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)) return
     context.warn(
       `${group}: the backup is complete, but the group was not notified: ${reasonOf(error)}`
     )
@@ -301,7 +301,7 @@ async function mustNotRun(
     if (leader === own && addresses!.size === 1) throw new Error('it is the broker to be replaced')
     // A dead machine stays listed for two minutes. A rejection also proves that it is alive.
     await admin.brokers.raftStatus(leader).catch((error: unknown) => {
-      if (!isRefusal(error, ResponseCode.NO_PERMISSION)) throw error
+      if (!isRejection(error, ResponseCode.NO_PERMISSION)) throw error
     })
     return leader
   }

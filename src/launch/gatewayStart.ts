@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { Command } from 'commander'
-import { isRefusal } from '../client/index.ts'
+import { isRejection } from '../client/index.ts'
 import {
   allowGarbage,
   disableParallelScavenge,
@@ -83,7 +83,7 @@ export async function runGateway<Settings extends { namesrvAddr?: string | undef
     await serve({ clock, logging, logger, failureStatus: START_FAILED }, async () => {
       const gateway = await program.create({ nameServers, settings, platform, logger })
       await gateway.start().catch((error: unknown) => {
-        if (!isRefusal(error, ResponseCode.NO_PERMISSION)) throw error
+        if (!isRejection(error, ResponseCode.NO_PERMISSION)) throw error
         throw new Error(
           `The brokers reject this gateway: ${reasonOf(error)} Set accessKey and secretKey in ${file ?? usual}.`,
           { cause: error }

@@ -100,7 +100,7 @@ await main(async () => {
     server.handle(
       RequestCode.ADD_BROKER,
       (request, connection) =>
-        gate.refusal(request, connection) ??
+        gate.rejection(request, connection) ??
         respondWith(
           async () => void (await container.add(requiredText(request.extFields, 'configPath')))
         )
@@ -108,7 +108,7 @@ await main(async () => {
     server.handle(
       RequestCode.REMOVE_BROKER,
       (request, connection) =>
-        gate.refusal(request, connection) ??
+        gate.rejection(request, connection) ??
         respondWith(async () => {
           const names = ['brokerClusterName', 'brokerName', 'brokerId']
           const identity = names.map(name => requiredText(request.extFields, name)).join(':')

@@ -45,10 +45,10 @@ export function shutdown(argv: readonly string[], host: Host): number {
   }
   const list = pids.join(' ')
   host.stdout(`The ${program}(${list}) is running...`)
-  const refused = pids.filter(pid => !asked(pid, host))
-  if (refused.length > 0) host.stderr(`No permission to stop process ${refused.join(', ')}.`)
+  const rejected = pids.filter(pid => !asked(pid, host))
+  if (rejected.length > 0) host.stderr(`No permission to stop process ${rejected.join(', ')}.`)
   // The others may be another user's.
-  if (refused.length === pids.length) return 1
+  if (rejected.length === pids.length) return 1
   host.stdout(`Send shutdown request to ${program}(${list}) OK`)
   return 0
 }

@@ -50,7 +50,7 @@ export class Access implements ReadAccess {
     const { changes } = this.#check
     for (const signature of signatures) {
       const claimant = { accessKey: username, signature, signedText: clientId, address }
-      if ((await this.#check.refusal(claimant, { kind: rules.connect })) === null)
+      if ((await this.#check.rejection(claimant, { kind: rules.connect })) === null)
         return new Account(username, claimant, changes)
     }
     return null
@@ -64,7 +64,7 @@ export class Access implements ReadAccess {
     // Sessions without a user predate access control.
     if (this.#check === null || claimant === null || user === '' || user === name) return true
     return (
-      (await this.#check.refusal(claimant, {
+      (await this.#check.rejection(claimant, {
         kind: rules["connect with another user's client id"]
       })) === null
     )
@@ -74,7 +74,7 @@ export class Access implements ReadAccess {
   async mayLast({ claimant }: Account): Promise<boolean> {
     if (this.#check === null || claimant === null) return true
     const kind = rules['connect with a session that lasts']
-    return (await this.#check.refusal(claimant, { kind })) === null
+    return (await this.#check.rejection(claimant, { kind })) === null
   }
 
   /** Resolves to whether the user who set the will may publish it now. */
@@ -83,21 +83,21 @@ export class Access implements ReadAccess {
     const claimant = { ...sender, isProven: true, signature: '', signedText: '' }
     const topic = rocketTopicOf(publication.topic)
     const permission = { kind: rules['connect with a will'], topic }
-    return (await this.#check.refusal(claimant, permission)) === null
+    return (await this.#check.rejection(claimant, permission)) === null
   }
 
   /**
    * Returns null if the client is known to be allowed to publish to the topic. Otherwise resolves
    * to the reason for a rejection, or null.
    */
-  publishRefusal(
+  publishRejection(
     { claimant, writable }: Account,
     rocketTopic: string
   ): Promise<string | null> | null {
     if (this.#check === null || claimant === null) return null
     if (writable.has(rocketTopic)) return null
     const permission = { kind: rules.publish, topic: rocketTopic }
-    return this.#check.refusal(claimant, permission).then(reason => {
+    return this.#check.rejection(claimant, permission).then(reason => {
       if (reason === null && writable.size < DECISIONS_MAX) writable.add(rocketTopic)
       return reason
     })
@@ -108,7 +108,7 @@ export class Access implements ReadAccess {
     if (this.#check === null || claimant === null) return true
     const known = readable.get(topic)
     if (known !== undefined) return known
-    const may = (await this.#check.refusal(claimant, { kind: rules.subscribe, topic })) === null
+    const may = (await this.#check.rejection(claimant, { kind: rules.subscribe, topic })) === null
     if (readable.size >= DECISIONS_MAX)
       for (const [name, isAllowed] of readable) if (!isAllowed) readable.delete(name)
     readable.set(topic, may)
@@ -144,7 +144,7 @@ export class Access implements ReadAccess {
     const watcher: AccessWatcher = {
       review: async () => {
         const { will } = session
-        const isKnown = (await check.refusal(claimant, { kind: rules.connect })) === null
+        const isKnown = (await check.rejection(claimant, { kind: rules.connect })) === null
         writable.clear()
         const keepsWill = will === null || (isKnown && (await this.mayLeave(will)))
         if (!keepsWill && session.will === will) {
@@ -154,7 +154,7 @@ export class Access implements ReadAccess {
         for (const [topic, isAllowed] of readable) if (!isAllowed) readable.delete(topic)
         const reasons = await Promise.all(
           Array.from(readable.keys(), topic =>
-            check.refusal(claimant, { kind: rules.subscribe, topic })
+            check.rejection(claimant, { kind: rules.subscribe, topic })
           )
         )
         if (!isKnown || reasons.some(reason => reason !== null)) lost()

@@ -38,7 +38,7 @@ export async function connect(
   const clientId = isAssigned
     ? `mqtt-${platform.random.bytes(12).toString('hex')}`
     : packet.clientId
-  const refuse = (reason: Reason): null => {
+  const reject = (reason: Reason): null => {
     gateway.logger.info('A client was rejected', {
       clientId,
       address,
@@ -48,27 +48,27 @@ export async function connect(
     connection.close(null)
     return null
   }
-  if (properties.authenticationMethod !== undefined) return refuse(Reason.BAD_AUTHENTICATION_METHOD)
+  if (properties.authenticationMethod !== undefined) return reject(Reason.BAD_AUTHENTICATION_METHOD)
   const isNameless = isAssigned && packet.protocolVersion !== 5 && packet.clean === false
   const isName = isStorable(clientId) && !clientId.includes(NOT_UTF8)
   if (isNameless || !isName || Buffer.byteLength(clientId) > CLIENT_ID_BYTES_MAX)
-    return refuse(Reason.CLIENT_ID_INVALID)
+    return reject(Reason.CLIENT_ID_INVALID)
   if (properties.receiveMaximum === 0 || properties.maximumPacketSize === 0)
-    return refuse(Reason.PROTOCOL_ERROR)
+    return reject(Reason.PROTOCOL_ERROR)
   const account = await access.login(clientId, packet as User, address)
-  if (account === null) return refuse(Reason.BAD_USER)
+  if (account === null) return reject(Reason.BAD_USER)
   const will = willOf(packet, account.claimant)
   if (will !== null) {
     const { topic, properties } = will.publication
-    if (!isTopicName(topic) || !isSupported(topic)) return refuse(Reason.TOPIC_INVALID)
-    if (!areStorable(properties)) return refuse(Reason.MALFORMED)
-    if (!(await access.mayLeave(will))) return refuse(Reason.NOT_AUTHORIZED)
+    if (!isTopicName(topic) || !isSupported(topic)) return reject(Reason.TOPIC_INVALID)
+    if (!areStorable(properties)) return reject(Reason.MALFORMED)
+    if (!(await access.mayLeave(will))) return reject(Reason.NOT_AUTHORIZED)
   }
   const keepAlive = keepAliveOf(packet, settings.keepAliveMaxSeconds)
   const wanted = Math.min(expiryOf(packet), settings.sessionExpiryMaxSeconds)
   const expirySeconds = wanted > 0 && (await access.mayLast(account)) ? wanted : 0
   const wish = { clientId, account, address, clean: packet.clean !== false, expirySeconds, will }
-  if (!(await sessions.hasRoomFor(wish))) return refuse(Reason.QUOTA_EXCEEDED)
+  if (!(await sessions.hasRoomFor(wish))) return reject(Reason.QUOTA_EXCEEDED)
   const limits = {
     receiveMaximum: properties.receiveMaximum ?? RECEIVE_MAXIMUM_DEFAULT,
     packetBytesMax: properties.maximumPacketSize ?? Number.POSITIVE_INFINITY,
@@ -92,7 +92,7 @@ export async function connect(
     connected = { session, client, account, isBridge: 'bridgeMode' in packet }
     return client
   })
-  if (!isOpen) return refuse(Reason.CLIENT_ID_INVALID)
+  if (!isOpen) return reject(Reason.CLIENT_ID_INVALID)
   connection.silenceMs = keepAlive === 0 ? Number.POSITIVE_INFINITY : keepAlive * 1_500
   return connected
 }

@@ -3,7 +3,7 @@ import type { ClientInstance } from '../client/parts.ts'
 import type {
   GatewayStorage,
   GatewayStorages,
-  StoreRefusal,
+  StoreRejection,
   StoreWaiter
 } from '../gateway/index.ts'
 import { BoundedMap } from '../platform/index.ts'
@@ -135,7 +135,7 @@ class FirstWaiter implements StoreWaiter {
     this.#waiter?.stored()
   }
 
-  refused(refusal: StoreRefusal): void {
-    this.#waiter?.refused(refusal)
+  rejected(rejection: StoreRejection): void {
+    this.#waiter?.rejected(rejection)
   }
 }

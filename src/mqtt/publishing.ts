@@ -1,5 +1,5 @@
 import type { IPublishPacket, QoS } from 'mqtt-packet'
-import type { GatewayStorage, StoreRefusal, StoreWaiter } from '../gateway/index.ts'
+import type { GatewayStorage, StoreRejection, StoreWaiter } from '../gateway/index.ts'
 import { LogOnce } from '../platform/index.ts'
 import type { GatewayChange } from '../protocol/index.ts'
 import type { Connected } from './connecting.ts'
@@ -10,7 +10,7 @@ import { areStorable } from './message.ts'
 import { isTopicName, LOGGED_LENGTH, whyUnsupported } from './names.ts'
 import { idsText } from './packetIds.ts'
 import { type Destination, destinationOf, type Origin, RECEIVED_SPACE } from './publisher.ts'
-import { Reason, reasonOfRefusal } from './reasons.ts'
+import { Reason, reasonOfRejection } from './reasons.ts'
 import type { MqttSession } from './session.ts'
 
 /** Stores what one client publishes. A PUBACK or PUBREC follows the commit. */
@@ -50,18 +50,18 @@ export class Publishing {
       this.#say(Reason.TOPIC_INVALID, packet.topic, unsupported)
       // QoS 0 has no acknowledgement that could contain the reason.
       if (packet.qos === 0) this.#connection.close(Reason.TOPIC_INVALID)
-      else this.#refuse(packet.messageId ?? 0, packet.qos, Reason.TOPIC_INVALID)
+      else this.#reject(packet.messageId ?? 0, packet.qos, Reason.TOPIC_INVALID)
       return undefined
     }
     const to = destinationOf(packet.topic)
-    const refusal = this.#gateway.access.publishRefusal(this.#connected.account, to.rocketTopic)
+    const rejection = this.#gateway.access.publishRejection(this.#connected.account, to.rocketTopic)
     const ready = this.#gateway.publisher.prepare(to)
-    if (refusal === null && ready === null) return this.#store(packet, to)
-    return Promise.all([refusal, ready]).then(([reason]) => {
+    if (rejection === null && ready === null) return this.#store(packet, to)
+    return Promise.all([rejection, ready]).then(([reason]) => {
       if (reason === null) this.#store(packet, to)
       else {
         this.#say(Reason.NOT_AUTHORIZED, packet.topic, reason)
-        this.#refuse(packet.messageId ?? 0, packet.qos, Reason.NOT_AUTHORIZED)
+        this.#reject(packet.messageId ?? 0, packet.qos, Reason.NOT_AUTHORIZED)
       }
     })
   }
@@ -144,12 +144,12 @@ export class Publishing {
     session.link?.confirm(id, qos)
   }
 
-  refused(id: number, qos: QoS, reason: Reason): void {
+  rejected(id: number, qos: QoS, reason: Reason): void {
     if (qos === 1) this.#responded()
-    this.#refuse(id, qos, reason)
+    this.#reject(id, qos, reason)
   }
 
-  #refuse(id: number, qos: QoS, reason: Reason): void {
+  #reject(id: number, qos: QoS, reason: Reason): void {
     this.#connected.session.received.delete(id)
     // MQTT 3.1.1 has no negative acknowledgement (3.3.5).
     if (this.#connection.version !== 5) this.#connection.close(null)
@@ -187,7 +187,7 @@ export class Publishing {
       return
     }
     const { storage } = received
-    storage.send(null, [markOf(session, storage)], { stored: done, refused: done })
+    storage.send(null, [markOf(session, storage)], { stored: done, rejected: done })
   }
 }
 
@@ -216,7 +216,7 @@ class Confirmation implements StoreWaiter {
     this.#publishing.stored(this.#id, this.#qos)
   }
 
-  refused(refusal: StoreRefusal): void {
-    this.#publishing.refused(this.#id, this.#qos, reasonOfRefusal(refusal))
+  rejected(rejection: StoreRejection): void {
+    this.#publishing.rejected(this.#id, this.#qos, reasonOfRejection(rejection))
   }
 }

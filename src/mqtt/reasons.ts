@@ -1,4 +1,4 @@
-import type { StoreRefusal } from '../gateway/index.ts'
+import type { StoreRejection } from '../gateway/index.ts'
 import { ResponseCode } from '../protocol/index.ts'
 
 /** Reason codes of MQTT 5 (2.4). */
@@ -38,7 +38,7 @@ export function returnCode(reason: Reason): number {
 }
 
 /** Returns the reason for a message that brokers rejected, one of those that PUBACK may have. */
-export function reasonOfRefusal({ code }: StoreRefusal): Reason {
+export function reasonOfRejection({ code }: StoreRejection): Reason {
   if (code === ResponseCode.NO_PERMISSION) return Reason.NOT_AUTHORIZED
   if (code === ResponseCode.SYSTEM_BUSY) return Reason.QUOTA_EXCEEDED
   if (code === ResponseCode.MESSAGE_ILLEGAL) return Reason.IMPLEMENTATION_SPECIFIC

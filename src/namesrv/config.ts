@@ -159,7 +159,7 @@ export class NamesrvConfig {
   }
 
   /** Returns the first key that may not be changed over the network; null if all may. */
-  refusedKey(entries: ReadonlyMap<string, string>): string | null {
+  forbiddenKey(entries: ReadonlyMap<string, string>): string | null {
     const listed = this.values.configBlackList.split(';')
     for (const key of entries.keys()) {
       if (FIXED_KEYS.includes(key) || listed.includes(key)) return key

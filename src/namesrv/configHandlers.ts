@@ -18,9 +18,9 @@ export function configHandlers(context: NameServerContext): [number, RequestHand
   const update: RequestHandler = async request => {
     if (request.body === null) return response(ResponseCode.SUCCESS)
     const { entries } = parsePropertiesFile(request.body.toString())
-    const refused = config.refusedKey(entries)
-    if (refused !== null) {
-      log.warn('LMQ7019: Configuration change rejected', { key: refused })
+    const rejected = config.forbiddenKey(entries)
+    if (rejected !== null) {
+      log.warn('LMQ7019: Configuration change rejected', { key: rejected })
       return response(ResponseCode.NO_PERMISSION, 'Can not update config in black list.')
     }
     let left: string[]

@@ -18,13 +18,13 @@ export class NameHolders {
   conflict(
     { brokerName, brokerAddr, logId, empty }: Registration,
     leader: Member | undefined
-  ): { address: string; isRefused: boolean } | null {
+  ): { address: string; isRejected: boolean } | null {
     const holder = this.#holders.get(brokerName)
     if (holder === undefined || empty === undefined || holder.logId === logId) return null
     const isAlive = leader !== undefined && leader.connection !== null
     // At the same address it is the holder itself with a new disk.
-    const isRefused = holder.address !== brokerAddr && (isAlive || empty === 'replica')
-    return { address: holder.address, isRefused }
+    const isRejected = holder.address !== brokerAddr && (isAlive || empty === 'replica')
+    return { address: holder.address, isRejected }
   }
 
   /** Records an accepted registration. */

@@ -75,7 +75,7 @@ export class NameServer {
     for (const [code, handler] of handlers.flatMap(make => make(context)))
       server.handle(
         code,
-        (request, connection) => gate.refusal(request, connection) ?? handler(request, connection)
+        (request, connection) => gate.rejection(request, connection) ?? handler(request, connection)
       )
     server.onClose((connection, reason) => {
       context.claims.connectionLost(connection)

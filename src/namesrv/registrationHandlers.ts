@@ -31,7 +31,7 @@ const FILTER_SERVERS_MAX = 64
 export function registrationHandlers(context: NameServerContext): [number, RequestHandler][] {
   const { table, claims, config, log } = context
   /** A rejection repeats with every registration, so each is logged once until another one occurs. */
-  const rejections = new LogOnce(REFUSALS_MAX)
+  const rejections = new LogOnce(REJECTIONS_MAX)
   const lastTables = new LastTables()
   const holders = new NameHolders()
 
@@ -57,7 +57,7 @@ export function registrationHandlers(context: NameServerContext): [number, Reque
     const { brokerName, brokerAddr, brokerId, clusterName, version } = registration
     const leader = table.groups.get(brokerName)?.members.get(LEADER_ID)
     const conflict = holders.conflict(registration, leader)
-    if (conflict?.isRefused === true) {
+    if (conflict?.isRejected === true) {
       const reason = `it is empty, and the name belongs to ${conflict.address}`
       lastTables.remove(brokerAddr)
       if (rejections.hasChanged(reason, brokerAddr))
@@ -135,7 +135,7 @@ export function registrationHandlers(context: NameServerContext): [number, Reque
   ]
 }
 
-const REFUSALS_MAX = 1_000
+const REJECTIONS_MAX = 1_000
 
 /**
  * Checks the CRC of the body as sent; 0 or a missing one matches. Ignores the top bit, because the

@@ -58,13 +58,13 @@ export class RouteTable {
     connection: Connection | null,
     nowMs: number
   ): RegistrationResult {
-    const refusal = this.#refuses(registration)
+    const rejection = this.#rejects(registration)
     const known = this.groups.get(registration.brokerName)
-    if (refusal !== null) {
+    if (rejection !== null) {
       // It may have registered as a follower before it became leader, and clients would read
       // another log there.
       this.unregister(registration.brokerName, registration.brokerAddr)
-      return { outcome: 'refused', note: refusal, withoutRoom: 0, ...leaderOf(known) }
+      return { outcome: 'refused', note: rejection, withoutRoom: 0, ...leaderOf(known) }
     }
     const group = known ?? this.#addGroup(registration)
     if (registration.zoneName !== null) group.zoneName = registration.zoneName
@@ -193,7 +193,7 @@ export class RouteTable {
     return this.topics.size < (this.#options.topicsMax ?? TOPICS_MAX) || this.topics.has(topic)
   }
 
-  #refuses(registration: Registration): string | null {
+  #rejects(registration: Registration): string | null {
     const { brokerName, brokerAddr, brokerId, version } = registration
     const group = this.groups.get(brokerName)
     if (group === undefined) {

@@ -20,7 +20,7 @@ const HEADER_BYTES_MAX = 64 * 1024
 const STREAM_BYTES = 2 * 1024
 /** Maximum of those bytes per connection; further streams are rejected. */
 const CONNECTION_STREAM_BYTES_MAX = 64 * 1024 * 1024
-const REFUSED_STREAM = 0x7
+const REJECTED_STREAM = 0x7
 
 /** Limits of one connection that Node.js and nghttp2 enforce. */
 const SESSION_LIMITS = {
@@ -132,7 +132,7 @@ export async function listenForHttp2(
     const bytes = STREAM_BYTES + headerBytes
     if (!connections.reserve(connection, bytes)) {
       stream.on('error', () => {})
-      stream.close(REFUSED_STREAM)
+      stream.close(REJECTED_STREAM)
       return
     }
     connection.received(headerBytes)

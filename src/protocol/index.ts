@@ -217,7 +217,7 @@ export { type Gap, gapsOf, NO_GAPS, QueueGaps } from './queueGaps.ts'
 export {
   isSlave,
   isSlaveId,
-  PASSING_REFUSALS,
+  TRANSIENT_REJECTIONS,
   RaftRequestCode,
   SLAVE_PRIORITY
 } from './raftCodes.ts'

@@ -61,7 +61,7 @@ export function isSlaveId(id: string): boolean {
 }
 
 /** Transient rejections of membership changes, which the caller should retry. */
-export const PASSING_REFUSALS: readonly string[] = [
+export const TRANSIENT_REJECTIONS: readonly string[] = [
   'notLeader',
   'notReady',
   'transferring',

@@ -5,7 +5,7 @@ import { parseHostText } from '../protocol/index.ts'
 import type { Call } from './call.ts'
 import type { ClientProfile } from './clients/clientProfile.ts'
 import { dateProblem } from './signedDate.ts'
-import { CallRefusal } from './status.ts'
+import { CallRejection } from './status.ts'
 import { Code, type Resource } from './wire/index.ts'
 
 /** Fields in which requests name their resources. */
@@ -47,10 +47,10 @@ export class ProxyAccess {
       topic: (topic ?? messageQueue?.topic ?? messages?.[0]?.topic)?.name,
       group: group?.name
     }
-    refuse(await (pass?.refusal(permission) ?? brokers.refusal(claimantOf(call), permission)))
+    rejectIf(await (pass?.rejection(permission) ?? brokers.rejection(claimantOf(call), permission)))
     // Unsigned calls pass if brokers trust the address or have no access control.
     if (call.authorization !== '')
-      refuse(dateProblem(call.dateTime, isUtcOnly ? '' : call.language, clock.wallMs()))
+      rejectIf(dateProblem(call.dateTime, isUtcOnly ? '' : call.language, clock.wallMs()))
     this.checkOwner(call)
   }
 
@@ -58,13 +58,13 @@ export class ProxyAccess {
   checkOwner(call: Call): void {
     const owner = this.#o.ownerOf(call.clientId)
     if (owner !== null && owner !== userOf(call))
-      refuse(`the client id ${call.clientId} is in use by another user`)
+      rejectIf(`the client id ${call.clientId} is in use by another user`)
   }
 
   /** Returns a pass for a long-lived call. `lost` ends the call. */
-  pass(call: Call, lost: (refusal: CallRefusal) => void): AccessPass {
+  pass(call: Call, lost: (rejection: CallRejection) => void): AccessPass {
     return new AccessPass(this.#o.brokers, claimantOf(call), reason =>
-      lost(new CallRefusal(Code.UNAUTHORIZED, reason))
+      lost(new CallRejection(Code.UNAUTHORIZED, reason))
     )
   }
 }
@@ -86,12 +86,12 @@ export async function checkProfile(
             group
           }))
         ]
-  for (const reason of await Promise.all(permissions.map(each => pass.refusal(each))))
-    refuse(reason)
+  for (const reason of await Promise.all(permissions.map(each => pass.rejection(each))))
+    rejectIf(reason)
 }
 
-function refuse(reason: string | null): void {
-  if (reason !== null) throw new CallRefusal(Code.UNAUTHORIZED, reason)
+function rejectIf(reason: string | null): void {
+  if (reason !== null) throw new CallRejection(Code.UNAUTHORIZED, reason)
 }
 
 const CREDENTIAL = /(?:^|[\s,])Credential=([^,\s/]*)/

@@ -2,7 +2,7 @@ import { LEADER_WITHIN_MS } from '../client/parts.ts'
 import type { Clock } from '../platform/index.ts'
 import { hostText, type TopicType } from '../protocol/index.ts'
 import type { GrpcCall } from './grpc/grpcCall.ts'
-import { CallRefusal } from './status.ts'
+import { CallRejection } from './status.ts'
 import { Code } from './wire/index.ts'
 
 /** The caller of a request, and its deadline. */
@@ -88,9 +88,9 @@ class GrpcCaller implements Call {
 export function callOf(grpc: GrpcCall): Call {
   const clientId = grpc.header('x-mq-client-id')
   if (clientId.trim() === '')
-    throw new CallRefusal(Code.CLIENT_ID_REQUIRED, 'client id cannot be empty')
+    throw new CallRejection(Code.CLIENT_ID_REQUIRED, 'client id cannot be empty')
   if (clientId.length > ID_CHARACTERS_MAX)
-    throw new CallRefusal(Code.BAD_REQUEST, `the client id is longer than ${ID_CHARACTERS_MAX}`)
+    throw new CallRejection(Code.BAD_REQUEST, `the client id is longer than ${ID_CHARACTERS_MAX}`)
   return new GrpcCaller(clientId, grpc)
 }
 

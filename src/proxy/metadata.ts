@@ -16,7 +16,7 @@ import {
   type TopicType,
   TYPE_ATTRIBUTE
 } from '../protocol/index.ts'
-import { CallRefusal } from './status.ts'
+import { CallRejection } from './status.ts'
 import { Code } from './wire/index.ts'
 
 /** How long broker responses are cached, ms. */
@@ -62,7 +62,7 @@ export class Metadata {
     const { routes, caller } = this.#backend
     const broker = (await routes.get(topic))?.brokers[0]
     if (broker === undefined)
-      throw new CallRefusal(Code.TOPIC_NOT_FOUND, `no name server knows the topic ${topic}`)
+      throw new CallRejection(Code.TOPIC_NOT_FOUND, `no name server knows the topic ${topic}`)
     const address = await this.#backend.replica(topic, broker.brokerName)
     const response = await caller.ask(address, RequestCode.GET_TOPIC_CONFIG, { topic })
     const { attributes } = readBody(TopicConfigAndQueueMapping, response.body, address)

@@ -4,7 +4,7 @@ import {
   isSystemTopic,
   topicProblem
 } from '../protocol/index.ts'
-import { CallRefusal } from './status.ts'
+import { CallRejection } from './status.ts'
 import { Code, type Resource } from './wire/index.ts'
 
 const SYSTEM_GROUP_PREFIX = 'CID_RMQ_SYS_'
@@ -14,8 +14,8 @@ export function topicOf(resource: Resource | undefined): string {
   const name = resource?.name ?? ''
   const problem = topicProblem(name)
   if (problem !== null)
-    throw new CallRefusal(Code.ILLEGAL_TOPIC, `illegal topic name "${name}": ${problem}`)
-  if (isSystemTopic(name)) throw new CallRefusal(Code.ILLEGAL_TOPIC, 'cannot access system topic')
+    throw new CallRejection(Code.ILLEGAL_TOPIC, `illegal topic name "${name}": ${problem}`)
+  if (isSystemTopic(name)) throw new CallRejection(Code.ILLEGAL_TOPIC, 'cannot access system topic')
   return name
 }
 
@@ -23,11 +23,11 @@ export function topicOf(resource: Resource | undefined): string {
 export function groupOf(resource: Resource | undefined): string {
   const name = resource?.name ?? ''
   if (groupProblem(name) !== null)
-    throw new CallRefusal(
+    throw new CallRejection(
       Code.ILLEGAL_CONSUMER_GROUP,
       `illegal group name "${name}": use 1 to ${GROUP_CHARACTERS_MAX} characters of [%|a-zA-Z0-9_-]`
     )
   if (name.startsWith(SYSTEM_GROUP_PREFIX))
-    throw new CallRefusal(Code.ILLEGAL_CONSUMER_GROUP, 'cannot use system consumer group')
+    throw new CallRejection(Code.ILLEGAL_CONSUMER_GROUP, 'cannot use system consumer group')
   return name
 }

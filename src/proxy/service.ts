@@ -41,7 +41,7 @@ export function implementation(
     request: wire.Read<typeof wire.ReceiveMessageRequest>,
     grpc: GrpcCall
   ): Promise<ReceiveResponse> => {
-    const refused = (error: unknown): ReceiveResponse => ({
+    const rejected = (error: unknown): ReceiveResponse => ({
       parts: [{ status: failure('ReceiveMessage', error) }],
       lost() {}
     })
@@ -49,13 +49,13 @@ export function implementation(
     try {
       const call = callOf(grpc)
       // The later response finds the call over, and releases its messages.
-      pass = access?.pass(call, refusal =>
-        grpc.respond(refused(refusal).parts.map(wire.ReceiveMessageResponse.encode))
+      pass = access?.pass(call, rejection =>
+        grpc.respond(rejected(rejection).parts.map(wire.ReceiveMessageResponse.encode))
       )
       await access?.check('ReceiveMessage', request, call, pass)
       return await handlers.ReceiveMessage(request, call)
     } catch (error) {
-      return refused(error)
+      return rejected(error)
     } finally {
       pass?.close()
     }

@@ -4,7 +4,7 @@ import { ResponseCode } from '../protocol/index.ts'
 import { Code, codeName, type Draft, type Status } from './wire/index.ts'
 
 /** An error that becomes the status of a response. */
-export class CallRefusal extends Error {
+export class CallRejection extends Error {
   override readonly name = 'CallRefusal'
   readonly code: Code
 
@@ -15,8 +15,8 @@ export class CallRefusal extends Error {
 }
 
 /** Converts another module's error and keeps its text. */
-export function refusalOf(code: Code, cause: unknown): CallRefusal {
-  return new CallRefusal(code, reasonOf(cause), { cause })
+export function rejectionOf(code: Code, cause: unknown): CallRejection {
+  return new CallRejection(code, reasonOf(cause), { cause })
 }
 
 export type StatusDraft = Draft<typeof Status>
@@ -54,7 +54,7 @@ const BY_RESPONSE = new Map<number, Code>([
 
 /** Converts a backend failure to a status (`ResponseBuilder`). */
 export function failureStatus(error: unknown): StatusDraft {
-  if (error instanceof CallRefusal) return { code: error.code, message: error.message }
+  if (error instanceof CallRejection) return { code: error.code, message: error.message }
   const message = reasonOf(error)
   return {
     code: error instanceof ClientError ? codeOf(error) : Code.INTERNAL_SERVER_ERROR,

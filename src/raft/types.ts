@@ -155,7 +155,7 @@ export interface RaftOptions {
    * Returns the disk usage ratio above which only commands are accepted. Called at every check.
    * Default 0.9.
    */
-  diskRefuseRatio?: () => number
+  diskRejectRatio?: () => number
   timings?: Partial<RaftTimings>
   /**
    * Total rate at which this node sends snapshots; a quarter of it while commits are slow. Default

@@ -157,9 +157,9 @@ export class SocketConnection implements OwnedConnection {
   }
 
   call(command: RemotingCommand, timeoutMs: number, receiver: ResponseReceiver): void {
-    const refusal = this.#refuses()
-    if (refusal !== null) {
-      receiver.failed(refusal)
+    const rejection = this.#rejects()
+    if (rejection !== null) {
+      receiver.failed(rejection)
       return
     }
     let opaque = this.#endpoint.nextOpaque()
@@ -250,7 +250,7 @@ export class SocketConnection implements OwnedConnection {
     if (msOf(this.activeTick) >= limits.idleMs) this.close(`idle for ${limits.idleMs} ms`)
   }
 
-  #refuses(): RemotingError | null {
+  #rejects(): RemotingError | null {
     const { limits } = this.#endpoint
     if (this.closed) {
       return new RemotingError(

@@ -6,7 +6,7 @@ export class StoreCounters {
   putMessages = 0
   putBytes = 0
   putFailed = 0
-  putRefused = 0
+  putRejected = 0
   /** Highest latency, ms. */
   putLatencyMaxMs = 0
   putLatencySumMs = 0

@@ -2,7 +2,7 @@ export type { Fault, LogInspection, SegmentReport } from '../raft/index.ts'
 export {
   APPEND_TIMEOUT_MS,
   type AppendFailure,
-  type AppendRefusal,
+  type AppendRejection,
   type AppendWaiter,
   type BatchAppendWaiter,
   type MessageInput,

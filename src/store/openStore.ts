@@ -275,7 +275,7 @@ async function openOn(
   })
   const raftOptions: RaftOptions = {
     // Use one threshold for this node's own rejections and for what it reports to the leader.
-    diskRefuseRatio: () => lasting.retention.diskFullPercent / 100,
+    diskRejectRatio: () => lasting.retention.diskFullPercent / 100,
     ...options.raft,
     platform,
     logger,

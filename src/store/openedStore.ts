@@ -1,6 +1,6 @@
 /** The parts of the store, wired together. They live from one opening to the next. */
 import type { RaftNode, RaftStatus, SavedState, StateMachine, StopOptions } from '../raft/index.ts'
-import type { AppendRefusal } from './append/append.ts'
+import type { AppendRejection } from './append/append.ts'
 import { Appender } from './append/appender.ts'
 import { OffsetCommits } from './append/offsetCommits.ts'
 import { Checkpoints } from './checkpoint/checkpoint.ts'
@@ -109,7 +109,7 @@ export class OpenedStore implements StateMachine {
         wake: enough => this.node.wake(enough),
         leaderId,
         gate: parts.gate,
-        intakeRefusal: makesRoom => this.#intakeRefusal(makesRoom)
+        intakeRejection: makesRoom => this.#intakeRejection(makesRoom)
       },
       parts.entryBytesMax
     )
@@ -379,7 +379,7 @@ export class OpenedStore implements StateMachine {
     const retentionStopped = this.retention.stop()
     const tieredStopped = this.#tiered?.stop()
     if (this.appender.ready) this.offsets.flush()
-    this.appender.refuseAll()
+    this.appender.rejectAll()
     const grace = new Promise<void>(resolve => {
       const timer = clock.after(options.graceMs ?? STOP_GRACE_MS, resolve)
       void this.appender.whenIdle().then(() => {
@@ -413,7 +413,7 @@ export class OpenedStore implements StateMachine {
     await this.#parts.lock?.release()
   }
 
-  #intakeRefusal(makesRoom: boolean): AppendRefusal | null {
+  #intakeRejection(makesRoom: boolean): AppendRejection | null {
     if (!makesRoom && (this.retention.diskUsage.isFull || !this.node.diskRoom)) return 'diskFull'
     const { tables, index } = this.#parts
     if (this.#checkpoints.isBehind || index?.isBehind || tables.timers.isBehind) return 'busy'

@@ -6,7 +6,7 @@
 import { Mutex } from '../platform/index.ts'
 import type { GroupAffairs, RaftNode, RaftStatus, StopOptions } from '../raft/index.ts'
 import type {
-  AppendRefusal,
+  AppendRejection,
   AppendWaiter,
   BatchAppendWaiter,
   Copies,
@@ -133,14 +133,17 @@ export class Store {
    * committed and applied, or has failed. After a rejection, nothing is stored and the waiter is
    * not notified.
    */
-  append(message: MessageInput, waiter: AppendWaiter): AppendRefusal | null {
+  append(message: MessageInput, waiter: AppendWaiter): AppendRejection | null {
     return this.#current.appender.append(message, waiter)
   }
 
   /**
    * Appends messages of one topic and queue as one entry: all or nothing, with consecutive offsets.
    */
-  appendBatch(messages: readonly MessageInput[], waiter: BatchAppendWaiter): AppendRefusal | null {
+  appendBatch(
+    messages: readonly MessageInput[],
+    waiter: BatchAppendWaiter
+  ): AppendRejection | null {
     return this.#current.appender.appendBatch(messages, waiter)
   }
 
@@ -154,7 +157,7 @@ export class Store {
     commands: readonly Command[],
     waiter: BatchAppendWaiter,
     makesRoom?: boolean
-  ): AppendRefusal | null {
+  ): AppendRejection | null {
     return this.#current.appender.appendAtomic(messages, commands, waiter, makesRoom)
   }
 
@@ -162,7 +165,7 @@ export class Store {
    * Appends messages of another log with their queue offsets and store times, and a command, as one
    * entry. The offsets must continue the queues.
    */
-  appendCopies(copies: Copies, command: Command, waiter: AppendWaiter): AppendRefusal | null {
+  appendCopies(copies: Copies, command: Command, waiter: AppendWaiter): AppendRejection | null {
     return this.#current.appender.appendCopies(copies, command, waiter)
   }
 

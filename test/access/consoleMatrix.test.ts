@@ -49,11 +49,11 @@ t.test(
         // The API rejects empty fields; a form might not.
         if (user === 'admin' && method !== 'GET' && !path.startsWith('/api/')) continue
         const response = await console.fetch(path.replaceAll(/:\w+/g, 'x'), { method, headers })
-        const isRefused =
+        const isRejected =
           (await response.text()).includes('"errMsg":"no permission"') ||
           [401, 403].includes(response.status) ||
           response.headers.get('location')?.startsWith('/mq/login') === true
-        if (isRefused !== (user === '' || (user === 'reader' && changes.has(path))))
+        if (isRejected !== (user === '' || (user === 'reader' && changes.has(path))))
           wrong.push(`${user} ${method} ${path}: ${response.status}`)
       }
     t.strictSame(wrong, [])

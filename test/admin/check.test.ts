@@ -30,9 +30,9 @@ t.test('a check reports why brokers reject it', async t => {
   })
   t.equal(await check(), '2 CRITICAL: RaftNode00 (RocketMQ) has no master\n')
 
-  const refusal = response(16, 'check signature failed.')
-  server.on(RaftRequestCode.RAFT_STATUS, () => refusal)
-  server.on(RequestCode.GET_BROKER_RUNTIME_INFO, () => refusal)
+  const rejection = response(16, 'check signature failed.')
+  server.on(RaftRequestCode.RAFT_STATUS, () => rejection)
+  server.on(RequestCode.GET_BROKER_RUNTIME_INFO, () => rejection)
   t.equal(await check(), '3 UNKNOWN: RaftNode00 rejects this account: check signature failed.\n')
 
   const busy = response(2, 'too many requests')

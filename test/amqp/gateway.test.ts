@@ -483,7 +483,7 @@ t.test('a subscription stays as it is while it has consumers', async t => {
     await next(receiver, 'receiver_open')
     return receiver
   }
-  const refused = async (receiver: rhea.Receiver): Promise<void> => {
+  const rejected = async (receiver: rhea.Receiver): Promise<void> => {
     await next(receiver, 'receiver_close')
     t.match(receiver.error, { condition: 'amqp:resource-locked' })
   }
@@ -491,7 +491,7 @@ t.test('a subscription stays as it is while it has consumers', async t => {
   for (const durable of [0, 2]) {
     const source = { durable, capabilities: ['topic', 'shared', 'global'] }
     const first = await open(`${durable}|1`, source)
-    await refused(attach(`${durable}|2`, { ...source, filter: selector('a = 1') }))
+    await rejected(attach(`${durable}|2`, { ...source, filter: selector('a = 1') }))
     const got = next(first, 'message')
     await send(connection.open_sender('Kept'), { body: 'x' })
     t.equal((await got).message?.body, 'x')
@@ -500,7 +500,7 @@ t.test('a subscription stays as it is while it has consumers', async t => {
   // As some clients ask, who name no topic.
   const copies = { durable: 2, distribution_mode: 'copy' }
   const before = await open('copies', copies)
-  await refused(openUnsubscribing(await connect(t, port, own), 'copies'))
+  await rejected(openUnsubscribing(await connect(t, port, own), 'copies'))
   before.detach()
   await next(before, 'receiver_close')
   await send(connection.open_sender('Kept'), { body: 'for all' })
@@ -665,8 +665,8 @@ t.test('clients may what their users may', async t => {
   t.equal(await send(connection.open_sender('Open'), { body: 'mine' }), 'accepted')
   t.equal(await send(connection.open_sender('com.open'), { body: 'mine' }), 'accepted')
   for (const name of ['Closed', 'com.closed']) {
-    const refused = [connection.open_sender(name), connection.open_receiver(name)]
-    await Promise.all([next(refused[0]!, 'sender_error'), next(refused[1]!, 'receiver_error')])
-    for (const link of refused) t.match(link.error, { condition: 'amqp:unauthorized-access' })
+    const rejected = [connection.open_sender(name), connection.open_receiver(name)]
+    await Promise.all([next(rejected[0]!, 'sender_error'), next(rejected[1]!, 'receiver_error')])
+    for (const link of rejected) t.match(link.error, { condition: 'amqp:unauthorized-access' })
   }
 })

@@ -47,8 +47,8 @@ t.test('a case is compared with its base round by round', async t => {
 t.test('an open loop that misses its rate, and rejections, are reported', async t => {
   t.equal(doubt(caseOf([report(99, { targetPerSecond: 100 })])), null)
   t.match(doubt(caseOf([report(90, { targetPerSecond: 100 })])), /keep up in 1 of 1 rounds/)
-  const refused = report(9, { refused: 3, lastRefusal: 'code 1' })
-  t.match(doubt(caseOf([refused, report(9)])), /ours, half, a case: 3 rejected, the last: code 1/)
+  const rejected = report(9, { refused: 3, lastRefusal: 'code 1' })
+  t.match(doubt(caseOf([rejected, report(9)])), /ours, half, a case: 3 rejected, the last: code 1/)
 })
 
 t.test('a start shows the median, the extremes, and the largest broker', async t => {

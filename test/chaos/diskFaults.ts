@@ -61,13 +61,13 @@ const full: Fault[] = [
       await fill(scene, 'fill', BROKERS)
       let code: number | null = null
       await scene.until('a rejected send', async () => {
-        code = await scene.refusal()
+        code = await scene.rejection()
         return code !== null
       })
       if (code !== ResponseCode.SERVICE_NOT_AVAILABLE)
         throw new Error(`a full cluster rejects sends with ${code}`)
       await hold(scene)
-      const again = await scene.refusal()
+      const again = await scene.rejection()
       if (again !== ResponseCode.SERVICE_NOT_AVAILABLE)
         throw new Error(`a cluster that is still full answers a send with ${again}`)
       await fill(scene, 'free', BROKERS)

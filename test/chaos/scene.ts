@@ -173,7 +173,7 @@ export class Scene {
   }
 
   /** Resolves to the code with which a send is rejected now; to null when it is taken. */
-  async refusal(): Promise<number | null> {
+  async rejection(): Promise<number | null> {
     const producer = new Producer({
       nameServers: this.#nameServers,
       ...asApplication,

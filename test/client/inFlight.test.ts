@@ -5,10 +5,10 @@ const LIMITS = { inFlightMax: 2, inFlightBytesMax: 100, waitsForRoom: true }
 
 t.test('a send that throws synchronously releases its permit', async t => {
   const inFlight = new SendsInFlight(LIMITS)
-  const refused = inFlight.run(1, 1, undefined, () => {
+  const rejected = inFlight.run(1, 1, undefined, () => {
     throw new Error('no such queue')
   })
-  await t.rejects(refused, /no such queue/)
+  await t.rejects(rejected, /no such queue/)
   t.equal(inFlight.count, 0)
 })
 

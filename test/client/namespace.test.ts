@@ -10,15 +10,15 @@ t.test('with one broker', async t => {
     for (const topic of ['One%Shared', 'Two%Shared']) await cluster.topic(topic, 2)
     const delivered: Record<string, Collector<ReceivedMessage>> = {}
     for (const namespace of ['One', 'Two']) {
-      let refused = false
+      let rejected = false
       const { consumer, got } = await consume(t, cluster, 'Shared', {
         namespace,
         listener: ([message], context) => {
           got.add(message!)
           t.equal(context.queue.topic === 'Shared' || message!.reconsumeTimes > 0, true)
           context.delayLevel = 1
-          if (!refused) {
-            refused = true
+          if (!rejected) {
+            rejected = true
             return 'later'
           }
           return 'done'

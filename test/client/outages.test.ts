@@ -1,6 +1,6 @@
 import t from 'tap'
 import { Outages } from '../../src/client/cluster/outages.ts'
-import { ClientError, refused } from '../../src/client/errors.ts'
+import { ClientError, rejectionError } from '../../src/client/errors.ts'
 import { connect } from '../../src/client/index.ts'
 import { ResponseCode } from '../../src/protocol/index.ts'
 import { platform } from '../broker/helpers.ts'
@@ -43,7 +43,7 @@ t.test(
     const { outages, warnings } = watched()
     outages.failed('pull', 'lost', LOST)
     for (const text of ['forbidden', 'forbidden again'])
-      outages.failed('pull', text, refused('b:1', ResponseCode.NO_PERMISSION, 'no'))
+      outages.failed('pull', text, rejectionError('b:1', ResponseCode.NO_PERMISSION, 'no'))
     t.strictSame(warnings(), ['forbidden'])
   }
 )

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { refused } from '../../src/client/errors.ts'
+import { rejectionError } from '../../src/client/errors.ts'
 import { ClientError } from '../../src/client/index.ts'
 import { type Lease, type PopDelivery, PopLeases } from '../../src/client/parts.ts'
 import type { PopLeasesOptions } from '../../src/client/pop/popLeases.ts'
@@ -67,7 +67,8 @@ t.test('a gateway renews an expired lease until the broker rejects that', async 
   broker.respond = () => {}
   await broker.pass(5_000)
   t.equal(lease.untilMs, 95_000)
-  broker.respond = () => Promise.reject(refused('b', ResponseCode.NO_MESSAGE, 'not in flight'))
+  broker.respond = () =>
+    Promise.reject(rejectionError('b', ResponseCode.NO_MESSAGE, 'not in flight'))
   await broker.pass(20_000)
   t.strictSame(lost, [lease])
 })

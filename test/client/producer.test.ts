@@ -11,7 +11,7 @@ import {
 } from '../../src/protocol/index.ts'
 import { TIMEOUT_MS, platform, until } from '../broker/helpers.ts'
 import {
-  refuse,
+  reject,
   type ScriptedBroker,
   type ScriptedNameServer,
   scripted,
@@ -194,7 +194,7 @@ t.test('a broker that is not ready is asked again until it is, under the same ke
   const { nameServer, brokers } = await scripted(t, 1)
   const producer = await start(t, nameServer)
   const broker = brokers[0]!
-  broker.answer = request => (broker.sends.length < 6 ? refuse(14)(request) : stored(request))
+  broker.answer = request => (broker.sends.length < 6 ? reject(14)(request) : stored(request))
   const result = await producer.send({ topic: 'T', body: 'x' })
   t.equal(result.status, 'SEND_OK')
   t.equal(broker.sends.length, 6)
@@ -211,7 +211,7 @@ t.test('permanent errors are not retried; transient ones are, a few times', asyn
   const clock = { ...platform.clock, monotonicMs }
   const producer = await start(t, nameServer, { retries: 2, platform: { ...platform, clock } })
   const broker = brokers[0]!
-  broker.answer = refuse(13, 'the message is illegal')
+  broker.answer = reject(13, 'the message is illegal')
   await t.rejects(producer.send({ topic: 'T', body: 'x' }), {
     code: 'REFUSED',
     responseCode: 13,
@@ -220,7 +220,7 @@ t.test('permanent errors are not retried; transient ones are, a few times', asyn
     address: broker.address
   })
   t.equal(broker.sends.length, 1)
-  broker.answer = refuse(1, 'who knows')
+  broker.answer = reject(1, 'who knows')
   await t.rejects(producer.send({ topic: 'T', body: 'x' }), {
     code: 'REFUSED',
     responseCode: 1,
@@ -229,7 +229,7 @@ t.test('permanent errors are not retried; transient ones are, a few times', asyn
   t.equal(broker.sends.length, 4)
   broker.answer = request => {
     if (broker.sends.length === 9) asked = nameServer.asked
-    return refuse(14)(request)
+    return reject(14)(request)
   }
   await t.rejects(producer.send({ topic: 'T', body: 'x' }), { code: 'REFUSED', responseCode: 14 })
   t.equal(broker.sends.length, 9, 'a broker that is not ready is asked until the time is over')
@@ -247,7 +247,7 @@ t.test('no attempt is made after the timeout', async t => {
   let late = 0
   brokers[0]!.answer = request => {
     if (isOver()) late += 1
-    return refuse(14)(request)
+    return reject(14)(request)
   }
   asked = nameServer.asked
   await t.rejects(producer.send({ topic: 'T', body: 'y' }), { code: 'REFUSED', responseCode: 14 })

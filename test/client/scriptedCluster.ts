@@ -65,7 +65,7 @@ function batchCount(body: Buffer): number {
 }
 
 /** Rejects with a code and a remark. */
-export function refuse(code: number, remark = 'scripted'): Response {
+export function reject(code: number, remark = 'scripted'): Response {
   return () => response(code, remark)
 }
 

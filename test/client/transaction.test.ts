@@ -8,7 +8,7 @@ import {
 } from '../../src/client/index.ts'
 import { RequestCode } from '../../src/protocol/index.ts'
 import { Collector, startCluster, until } from './cluster.ts'
-import { refuse, scripted } from './scriptedCluster.ts'
+import { reject, scripted } from './scriptedCluster.ts'
 
 const patient = {
   transactionTimeOut: '3600000',
@@ -120,9 +120,9 @@ t.test('a failed store starts no transaction; an unsafe one is rolled back', asy
   await producer.start()
   const ends = () => broker!.requests.filter(one => one.code === RequestCode.END_TRANSACTION)
   const { answer } = broker!
-  broker!.answer = refuse(13)
-  const refused = await producer.sendInTransaction({ topic: 'T', body: 'x' }).catch(error => error)
-  t.match(refused, { code: 'REFUSED', responseCode: 13 })
+  broker!.answer = reject(13)
+  const rejected = await producer.sendInTransaction({ topic: 'T', body: 'x' }).catch(error => error)
+  t.match(rejected, { code: 'REFUSED', responseCode: 13 })
   t.equal(calls, 0)
   broker!.answer = request => ({ ...answer(request)!, code: 12 })
   const unsafe = await producer.sendInTransaction({ topic: 'T', body: 'x' })

@@ -69,13 +69,13 @@ t.test('accounts and changes', async t => {
     const guess = (address: string): Promise<unknown> => accounts.login('admin', 'guess', address)
     const guessed = Array.from({ length: 17 }, () => guess('203.0.113.9'))
     for (let host = 0; host < 17; host++) guessed.push(guess(`2001:db8::1:${host}:0:0`))
-    const refused: number[] = []
-    for (const [i, each] of guessed.entries()) each.catch(() => refused.push(i))
+    const rejected: number[] = []
+    for (const [i, each] of guessed.entries()) each.catch(() => rejected.push(i))
     t.match(await accounts.login('admin', 'secret', '203.0.113.10'), { role: 'admin' })
     guess('::ffff:203.0.113.11').catch(() => {})
     t.match(await accounts.login('admin', 'secret', '::ffff:203.0.113.12'), { role: 'admin' })
     t.match(await accounts.login('admin', 'secret', '2001:db8:0:1::1'), { role: 'admin' })
-    t.strictSame(refused, [16, 33], 'the others wait')
+    t.strictSame(rejected, [16, 33], 'the others wait')
   })
 
   t.test('a proxy names the address of a viewer', async t => {

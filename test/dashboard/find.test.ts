@@ -124,8 +124,8 @@ t.test("a group's pages count what its lag leaves out, and escape it", async t =
   t.equal((await console.post('skipMessage', { id, group: 'payment' }, as('boss:b'))).status, 200)
   t.match(await json('/groups/payment'), { retries: 2 })
   const tooLarge = { id: nextRetries[0]!.id, group: 'payment', body: 'x'.repeat(4_200_000) }
-  const refused = await console.post('correctMessage', tooLarge, as('boss:b'))
-  t.match(await refused.text(), 'its retry is dropped')
+  const rejected = await console.post('correctMessage', tooLarge, as('boss:b'))
+  t.match(await rejected.text(), 'its retry is dropped')
 
   // Gateways pop, and register no members.
   const { msgId } = (await raw.send('Orders', '1', { props: { UNIQ_KEY: 'A' } })).extFields!

@@ -23,7 +23,7 @@ async function scene(updates: AccessUpdates | null, demands = {}) {
   }
   const check = new AccessCheck({ ask } as unknown as AnyBroker, clock, demands)
   const lost: string[] = []
-  const first = await new AccessPass(check, claimant, reason => lost.push(reason)).refusal(SEND)
+  const first = await new AccessPass(check, claimant, reason => lost.push(reason)).rejection(SEND)
   const pass = async (ms: number): Promise<void> => {
     for (let at = 0; at < ms; at += 250) {
       await new Promise(setImmediate)

@@ -56,9 +56,9 @@ t.test(
     const keys = [...Array(18).keys()]
     const value = `1 ${'x'.repeat(1_000_000)}`
     // For a frame, and for an entry of this broker's log.
-    const refused = [16, 9].map(size => t.rejects(put('large', value.repeat(size)), RangeError))
+    const rejected = [16, 9].map(size => t.rejects(put('large', value.repeat(size)), RangeError))
     t.strictSame(new Set(await Promise.all(keys.map(key => put(key, value)))), new Set([null]))
-    await Promise.all(refused)
+    await Promise.all(rejected)
     const conflicts = await Promise.all(keys.map(key => put(key, '1 other')))
     t.ok(conflicts.every(conflict => conflict?.value === value))
   }

@@ -99,12 +99,12 @@ export class BucketRelay {
   constructor(storePort: number) {
     this.#server = createServer(async (incoming, response) => {
       const { method, url: path, headers } = incoming
-      const refuse = (status: number, code: string): void => {
+      const reject = (status: number, code: string): void => {
         incoming.resume()
         response.writeHead(status).end(`<Error><Code>${code}</Code></Error>`)
       }
-      if (this.misbehaviour === '503') return refuse(503, 'SlowDown')
-      if (this.misbehaviour === 'full' && method === 'PUT') return refuse(507, 'QuotaExceeded')
+      if (this.misbehaviour === '503') return reject(503, 'SlowDown')
+      if (this.misbehaviour === 'full' && method === 'PUT') return reject(507, 'QuotaExceeded')
       if (this.misbehaviour === 'slow') await pause(SLOW_MS)
       const passed = request(
         { host: '127.0.0.1', port: storePort, method, path, headers },

@@ -34,8 +34,9 @@ t.test(
       historyKmsKeyId: 'alias/mq'
     })
     const bucket = new S3Bucket(bucketOptions(config, platform.clock))
-    const refusal = (): Promise<string> => bucket.write('a', Buffer.from('b')).then(String, String)
-    t.match(await refusal(), /history\/mq\/a was rejected: 403 InvalidAccessKeyId$/)
+    const rejection = (): Promise<string> =>
+      bucket.write('a', Buffer.from('b')).then(String, String)
+    t.match(await rejection(), /history\/mq\/a was rejected: 403 InvalidAccessKeyId$/)
     t.match(seen[0], {
       authorization: KEYS.accessKeyId,
       'content-md5': createHash('md5').update('b').digest('base64'),
@@ -44,7 +45,7 @@ t.test(
     })
     t.notMatch(config.lines(), 'c0ffee')
     config.update([['historyAccessKey', 'next-id']])
-    await refusal()
+    await rejection()
     t.match(seen[1]?.authorization, 'Credential=next-id/')
     bucket.close()
   }

@@ -68,9 +68,9 @@ async function fill(t: Test, broker: Broker, waves: number): Promise<void> {
         if (response.code !== ResponseCode.SERVICE_NOT_AVAILABLE && !isLate) return response
       }
     })
-    const refused = (await Promise.all(sends)).filter(({ code }) => code !== 0)
+    const rejected = (await Promise.all(sends)).filter(({ code }) => code !== 0)
     t.strictSame(
-      refused.map(({ code, remark }) => `${code} ${remark}`),
+      rejected.map(({ code, remark }) => `${code} ${remark}`),
       []
     )
   }

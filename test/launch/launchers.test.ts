@@ -142,7 +142,7 @@ t.test('mqshutdown', async t => {
   /** Returns the output, and the processes that were asked to end. */
   const call = (
     argv: string[],
-    refuse: Record<number, string> = {}
+    reject: Record<number, string> = {}
   ): { status: number; lines: string[]; errors: string[]; asked: number[] } => {
     const lines: string[] = []
     const errors: string[] = []
@@ -151,7 +151,7 @@ t.test('mqshutdown', async t => {
       processes: () => processes,
       terminate: pid => {
         asked.push(pid)
-        const code = refuse[pid]
+        const code = reject[pid]
         if (code !== undefined) throw Object.assign(new Error(code), { code })
       },
       stdout: line => lines.push(line),

@@ -72,8 +72,8 @@ t.test('a server that cannot go on ends, though a disk hangs', async t => {
 })
 
 t.test('the log states why a process exited: a failed start, or a bug', async t => {
-  const refused = server(t, `throw new Error('unknown setting')`)
-  t.match(await refused.ended, { status: 253, stderr: 'unknown setting\n' })
+  const rejected = server(t, `throw new Error('unknown setting')`)
+  t.match(await rejected.ended, { status: 253, stderr: 'unknown setting\n' })
   t.match(logOf(t), /ERROR server - LMQ7008: Start failed reason="unknown setting"/)
   const faulty = server(
     t,

@@ -34,7 +34,7 @@ const send = {
   flag: '0'
 }
 
-async function isRefused(port: number): Promise<boolean> {
+async function isRejected(port: number): Promise<boolean> {
   return new Promise(resolve => {
     const socket = net.connect(port, '127.0.0.1')
     socket.once('connect', () => {
@@ -71,7 +71,7 @@ t.test('a single broker', async t => {
     const broker = brokerOf(supervisor)!
     process.kill(broker, 'SIGKILL')
     await program.says(/Restarted after a crash lastEnd="by SIGKILL"[\s\S]* boot success/)
-    t.equal(await isRefused(port), false)
+    t.equal(await isRejected(port), false)
     t.match(await ask(), { code: 0 })
     t.match(program.stderr, /^The broker ended by SIGKILL\. Restarting it in 0 ms\.$/m)
     t.not(brokerOf(supervisor), broker)
@@ -85,7 +85,7 @@ t.test('a single broker', async t => {
     const broker = brokerOf(next.child.pid!)!
     process.kill(broker, 'SIGTERM')
     t.match(await next.ended, { status: 0, signal: null }, 'told to end itself, it stays down')
-    t.equal(await isRefused(port), true)
+    t.equal(await isRejected(port), true)
   })
 })
 

@@ -130,8 +130,8 @@ t.test('all members must be known and run', async t => {
   const whole = await copyOfGroup(t, group)
   await caughtUp(whole)
   await group.members[2]!.broker.stop()
-  const refused = await mqadmin('raftPromote', '-b', whole.address)
-  t.match(refused, /all members of the DLedger group must be running/)
+  const rejected = await mqadmin('raftPromote', '-b', whole.address)
+  t.match(rejected, /all members of the DLedger group must be running/)
   t.equal(group.leader.settings.get('brokerRole'), 'SYNC_MASTER')
 })
 

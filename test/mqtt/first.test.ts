@@ -47,10 +47,10 @@ t.test('a shared subscription ends with its consumer group', async t => {
 
 t.test('a gateway waits for a name server that is not there yet', async t => {
   const real = createRealPlatform()
-  let refusals = 2
+  let rejections = 2
   const network: Network = Object.create(real.network)
-  network.connect = to => real.network.connect(refusals-- > 0 ? { ...to, port: 1 } : to)
+  network.connect = to => real.network.connect(rejections-- > 0 ? { ...to, port: 1 } : to)
   const gateway = await startGateway(t, cluster.nameServer, {}, { ...real, network })
-  t.ok(refusals < 0)
+  t.ok(rejections < 0)
   t.ok(gateway.port > 0)
 })

@@ -322,8 +322,8 @@ t.test('a client that violates the protocol gets the reason', async t => {
   t.match(await typist.next('disconnect'), { reasonCode: 0x81 })
   const { client: sharer } = await device({ clientId: 'sharer' })
   const userProperties = { a: 'x'.repeat(40_000) }
-  const refused = await sharer.publish('Rules/a', 'x', { properties: { userProperties } })
-  t.match(refused, { cmd: 'puback', reasonCode: 0x83 }, 'more properties than RocketMQ stores')
+  const rejected = await sharer.publish('Rules/a', 'x', { properties: { userProperties } })
+  t.match(rejected, { cmd: 'puback', reasonCode: 0x83 }, 'more properties than RocketMQ stores')
   sharer.send({ cmd: 'pubrec', messageId: 77 })
   t.match(await sharer.next('pubrel'), { messageId: 77, reasonCode: 0x92 })
   const own = { topic: '$share/crew/Rules/#', qos: 1, nl: true, rap: false, rh: 0 } as const

@@ -257,9 +257,9 @@ t.test('a deposed leader that wakes up does not take id 0 back, nor change topic
   await register(a, claim(0, 'a:1', 5))
   await register(b, claim(0, 'b:1', 6))
   for (let n = 0; n < 3; n++) {
-    const refused = await register(a, claim(0, 'a:1', 5, 16))
-    t.equal(refused.code, ResponseCode.SUCCESS)
-    t.same(refused.extFields, { masterAddr: 'b:1', haServerAddr: 'b:10' })
+    const rejected = await register(a, claim(0, 'a:1', 5, 16))
+    t.equal(rejected.code, ResponseCode.SUCCESS)
+    t.same(rejected.extFields, { masterAddr: 'b:1', haServerAddr: 'b:10' })
   }
   t.equal(await seen(client, 'T'), '0=b:1 / perm 6 queues 4')
   t.equal(logger.messages('warn').length, 1, 'said once, not at each registration')
@@ -348,8 +348,8 @@ t.test(
     const peer = await connect()
     const { fields, body } = registration({ id: 0, addr: 'a:1', topics: { T: {}, U: {} } })
     const wrong = { ...fields, bodyCrc32: '12345' }
-    const refused = await ask(peer, RequestCode.REGISTER_BROKER, wrong, body)
-    t.same([refused.code, refused.remark], [1, 'crc32 not match'])
+    const rejected = await ask(peer, RequestCode.REGISTER_BROKER, wrong, body)
+    t.same([rejected.code, rejected.remark], [1, 'crc32 not match'])
     const packed = encodePackedRegisterBrokerBody(RegisterBrokerBody.decode(body), 409)
     const sum = String(crc32(packed) & 0x7fff_ffff)
     for (const [addr, compressed] of [

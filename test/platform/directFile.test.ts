@@ -133,11 +133,11 @@ t.test('memory that suits the disk is searched for', async t => {
   }
   const disk = new Direct()
   disk.allows = () => false
-  const refused = await disk
+  const rejected = await disk
     .file()
     .append([Buffer.alloc(10)], 0)
     .catch(error => error)
-  t.ok(refused instanceof NoDirectWrites)
+  t.ok(rejected instanceof NoDirectWrites)
 })
 
 t.test('many writes at once leave what the same writes leave one after the other', async t => {
@@ -177,28 +177,28 @@ t.test('many writes at once leave what the same writes leave one after the other
 t.test('where direct writes are rejected the page cache takes the appends', async t => {
   const file = await realDisk.open(join(t.testdir(), 'file'), { create: true })
   const real = fs.write
-  let refused = 0
-  const refusing = (descriptor: number, ...rest: unknown[]): void => {
+  let rejected = 0
+  const rejecting = (descriptor: number, ...rest: unknown[]): void => {
     const info = fs.readFileSync(`/proc/self/fdinfo/${descriptor}`, 'latin1')
     const flags = Number.parseInt(/^flags:\s*(\d+)/m.exec(info)?.[1] ?? '0', 8)
     if ((flags & fs.constants.O_DIRECT) === 0) {
       ;(real as unknown as (...all: unknown[]) => void)(descriptor, ...rest)
       return
     }
-    refused += 1
+    rejected += 1
     const done = rest.at(-1) as (error: Error, written: number) => void
     setImmediate(() => done(Object.assign(new Error('refused'), { code: 'EINVAL' }), 0))
   }
-  Object.assign(fs, { write: refusing })
+  Object.assign(fs, { write: rejecting })
   t.teardown(() => Object.assign(fs, { write: real }))
   await Promise.all([
     file.appendDurably([Buffer.from('first')], 0),
     file.appendDurably([Buffer.from('second')], 5)
   ])
-  const tried = refused
+  const tried = rejected
   await file.appendDurably([Buffer.from('third')], 11)
   if (process.platform === 'linux') t.ok(tried > 0)
-  t.equal(refused, tried, 'tried no more')
+  t.equal(rejected, tried, 'tried no more')
   t.equal(await file.size(), 16)
   t.equal((await realDisk.readFile(file.path)).toString(), 'firstsecondthird')
   await file.close()

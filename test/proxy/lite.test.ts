@@ -107,12 +107,12 @@ t.test('lite topics through the proxy', async t => {
 
   t.test('need a group that goes with the consumer', async t => {
     await group('L')
-    const refusal = (settings: Draft<typeof Settings>) => client('x').settle(settings)
-    await t.rejects(refusal(settingsOf('L', ClientType.SIMPLE_CONSUMER)), /must use LITE mode: L/)
+    const rejection = (settings: Draft<typeof Settings>) => client('x').settle(settings)
+    await t.rejects(rejection(settingsOf('L', ClientType.SIMPLE_CONSUMER)), /must use LITE mode: L/)
     const plain = settingsOf('Plain', ClientType.LITE_PUSH_CONSUMER)
-    await t.rejects(refusal(plain), /regular group cannot use LITE mode: Plain/)
+    await t.rejects(rejection(plain), /regular group cannot use LITE mode: Plain/)
     const other = settingsOf('L', ClientType.LITE_PUSH_CONSUMER, 'Other')
-    await t.rejects(refusal(other), /expected to bind topic P, but actual is Other/)
+    await t.rejects(rejection(other), /expected to bind topic P, but actual is Other/)
   })
 
   t.test('notify a client that another one took over', async t => {

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { ClientError, refused } from '../../src/client/errors.ts'
+import { ClientError, rejectionError } from '../../src/client/errors.ts'
 import { PopLeases } from '../../src/client/parts.ts'
 import { ResponseCode } from '../../src/protocol/index.ts'
 import type { Owner } from '../../src/proxy/receive/deliveries.ts'
@@ -31,7 +31,7 @@ function start(isAlive: boolean | null = true) {
     if (broker.isDown) throw new ClientError('CONNECTION', 'no leader')
     changes.push({ handle, invisibleMs, atMs: clock.monotonicMs() })
     await broker.answers
-    if (broker.isGone) throw refused('b', ResponseCode.NO_MESSAGE, 'not in flight')
+    if (broker.isGone) throw rejectionError('b', ResponseCode.NO_MESSAGE, 'not in flight')
   }
   backend.respond = ({ fields }) => change(fields['extraInfo'], Number(fields['invisibleTime']))
   const renewals = new Renewals({

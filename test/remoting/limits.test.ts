@@ -45,8 +45,8 @@ t.test('a connection more than the process can afford is rejected, the others st
     const socket = net.connect(server.port, '127.0.0.1')
     sockets.push(socket)
     // One that is rejected may be reset before it knows that it stood.
-    const refused = new Promise(resolve => socket.on('error', () => {}).on('close', resolve))
-    await (i < 20 ? once(socket, 'connect') : refused)
+    const rejected = new Promise(resolve => socket.on('error', () => {}).on('close', resolve))
+    await (i < 20 ? once(socket, 'connect') : rejected)
   }
   t.equal(server.connections.size, 20)
   t.notOk(sockets.slice(0, 20).some(socket => socket.destroyed))

@@ -161,7 +161,7 @@ t.test('sends that cannot be stored get a code and a remark', async t => {
   await client.send('T', 'x')
   const illegal =
     'the message is illegal, maybe msg body or properties length not matched. msg body length limit 100000B, msg properties length limit 32KB.'
-  const refusedWith = async (
+  const rejectedWith = async (
     what: string,
     response: Promise<RemotingCommand>,
     code: number,
@@ -178,33 +178,33 @@ t.test('sends that cannot be stored get a code and a remark', async t => {
     const bad = version === NEW ? ResponseCode.INVALID_PARAMETER : ResponseCode.SYSTEM_ERROR
     const { MESSAGE_ILLEGAL, NO_PERMISSION } = ResponseCode
     const body = Buffer.alloc(100_001)
-    await refusedWith('body over the limit', client.send('T', body), MESSAGE_ILLEGAL, illegal)
-    await refusedWith('no body', client.send('T', ''), MESSAGE_ILLEGAL, illegal)
+    await rejectedWith('body over the limit', client.send('T', body), MESSAGE_ILLEGAL, illegal)
+    await rejectedWith('no body', client.send('T', ''), MESSAGE_ILLEGAL, illegal)
     const long = 'p'.repeat(32_768)
-    await refusedWith(
+    await rejectedWith(
       'properties over 32 767 bytes',
       client.send('T', 'x', { properties: long }),
       MESSAGE_ILLEGAL,
       illegal
     )
     for (const queueId of [4, 65_536, 2_147_483_647])
-      await refusedWith(
+      await rejectedWith(
         `queue ${queueId}`,
         client.send('T', 'x', { queueId }),
         bad,
         /^request queueId\[\d+\] is illegal, TopicConfig \[topicName=T, .*\] Producer: 127\.0\.0\.1:\d+$/
       )
-    await refusedWith('blank topic', client.send('', 'x'), bad, 'The specified topic is blank.')
-    await refusedWith('topic of a path', client.send('../../x', 'x'), bad, /illegal characters/)
-    await refusedWith('topic with a NUL', client.send('a\u0000b', 'x'), bad, /illegal characters/)
-    await refusedWith('topic too long', client.send('t'.repeat(128), 'x'), bad, /longer than/)
-    await refusedWith(
+    await rejectedWith('blank topic', client.send('', 'x'), bad, 'The specified topic is blank.')
+    await rejectedWith('topic of a path', client.send('../../x', 'x'), bad, /illegal characters/)
+    await rejectedWith('topic with a NUL', client.send('a\u0000b', 'x'), bad, /illegal characters/)
+    await rejectedWith('topic too long', client.send('t'.repeat(128), 'x'), bad, /longer than/)
+    await rejectedWith(
       'topic of the system',
       client.send('SCHEDULE_TOPIC_XXXX', 'x'),
       NO_PERMISSION,
       'Sending message to topic[SCHEDULE_TOPIC_XXXX] is forbidden.'
     )
-    await refusedWith(
+    await rejectedWith(
       'topic without a template',
       client.send('Unknown', 'x', { defaultTopic: 'NoTemplate' }),
       ResponseCode.TOPIC_NOT_EXIST,

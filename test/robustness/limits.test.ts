@@ -193,12 +193,12 @@ t.test('sending to a thousand new topics makes as many as one client may have', 
   const responses = await Promise.all(
     Array.from({ length: 1_000 }, (_, n) => client.send(`Topic-${n}`, 'x'))
   )
-  const refused = responses.filter(response => response.code !== 0)
+  const rejected = responses.filter(response => response.code !== 0)
   const { size } = broker.store.tables.topics
   t.ok(size > 100 && size < 110, `${size}: half of what the broker's own leave`)
-  t.ok(refused.length > 900 && refused.length < 1_000)
-  t.ok(refused.every(({ code }) => code === ResponseCode.SYSTEM_ERROR))
-  t.ok(refused.every(({ remark }) => remark?.includes('was not created: maxTopics is 200')))
+  t.ok(rejected.length > 900 && rejected.length < 1_000)
+  t.ok(rejected.every(({ code }) => code === ResponseCode.SYSTEM_ERROR))
+  t.ok(rejected.every(({ remark }) => remark?.includes('was not created: maxTopics is 200')))
   t.equal((await client.send('Topic-0', 'x')).code, 0)
 })
 
@@ -216,7 +216,7 @@ t.test('a name server stores nothing that is too long, and no more than its capa
   }
   const register = (given: Record<string, string>, body: string | Buffer | null) =>
     ask(peer, RequestCode.REGISTER_BROKER, { ...fields, ...given }, body)
-  const refusals: [string, Promise<RemotingCommand>, RegExp][] = [
+  const rejections: [string, Promise<RemotingCommand>, RegExp][] = [
     ['id', register({ brokerId: '-1' }, null), /brokerId is -1/],
     ['name', register({ brokerName: 'n'.repeat(256) }, null), /brokerName has 256 characters/],
     ['no name', register({ clusterName: '' }, null), /clusterName has 0 characters/],
@@ -238,7 +238,7 @@ t.test('a name server stores nothing that is too long, and no more than its capa
       /more than 64 filter servers/
     ]
   ]
-  for (const [what, response, remark] of refusals) {
+  for (const [what, response, remark] of rejections) {
     const { code, remark: said } = await response
     t.equal(code, ResponseCode.SYSTEM_ERROR, what)
     t.match(said, remark, what)
@@ -310,9 +310,9 @@ t.test(
       [RequestCode.GET_CONSUME_STATS, { consumerGroup: 'G' }],
       [RequestCode.GET_BROKER_CONSUME_STATS, { isOrder: 'false' }]
     ] as const) {
-      const refused = await curious.ask(code, fields)
-      t.equal(refused.code, ResponseCode.SYSTEM_ERROR)
-      t.match(refused.remark, /^85536 queues do not fit into a response, the limit is 80000$/)
+      const rejected = await curious.ask(code, fields)
+      t.equal(rejected.code, ResponseCode.SYSTEM_ERROR)
+      t.match(rejected.remark, /^85536 queues do not fit into a response, the limit is 80000$/)
     }
   }
 )

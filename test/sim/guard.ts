@@ -6,7 +6,7 @@ import { realClock } from '../../src/platform/realClock.ts'
  */
 export function guardGlobals(reached: (what: string) => void): () => void {
   const undo: (() => void)[] = []
-  const refuse = (target: object, name: string, what: string): void => {
+  const reject = (target: object, name: string, what: string): void => {
     const before = Object.getOwnPropertyDescriptor(target, name)
     if (before === undefined) return
     Object.defineProperty(target, name, {
@@ -21,14 +21,14 @@ export function guardGlobals(reached: (what: string) => void): () => void {
     })
     undo.push(() => Object.defineProperty(target, name, before))
   }
-  for (const name of ['setTimeout', 'setInterval', 'setImmediate']) refuse(globalThis, name, name)
+  for (const name of ['setTimeout', 'setInterval', 'setImmediate']) reject(globalThis, name, name)
   // It keeps the functions that it found at load.
-  for (const name of Object.keys(realClock)) refuse(realClock, name, `realClock.${name}`)
-  refuse(Date, 'now', 'Date.now')
-  refuse(Math, 'random', 'Math.random')
-  refuse(performance, 'now', 'performance.now')
-  refuse(globalThis.crypto, 'getRandomValues', 'crypto.getRandomValues')
-  refuse(globalThis.crypto, 'randomUUID', 'crypto.randomUUID')
+  for (const name of Object.keys(realClock)) reject(realClock, name, `realClock.${name}`)
+  reject(Date, 'now', 'Date.now')
+  reject(Math, 'random', 'Math.random')
+  reject(performance, 'now', 'performance.now')
+  reject(globalThis.crypto, 'getRandomValues', 'crypto.getRandomValues')
+  reject(globalThis.crypto, 'randomUUID', 'crypto.randomUUID')
   const RealDate = Date
   globalThis.Date = new Proxy(RealDate, {
     construct(target, values, newTarget) {

@@ -21,7 +21,7 @@ export function targetOf(
   bucket: Pick<SimBucket, 'names' | 'objects'>,
   folder: string
 ): BackupTarget {
-  const refuse = (): Promise<void> => Promise.reject(new Error('a restore changes nothing'))
+  const reject = (): Promise<void> => Promise.reject(new Error('a restore changes nothing'))
   const read = async (name: string): Promise<Buffer> => {
     const object = bucket.objects.get(`${folder}/${name}`)
     if (object === undefined) throw new BucketError(`there is no ${name}`, 404)
@@ -31,8 +31,8 @@ export function targetOf(
     list: async name => bucket.names(`${folder}/${name}`),
     read,
     readInto: async (name, at, buffers) => scatter((await read(name)).subarray(at), buffers),
-    write: refuse,
-    remove: refuse
+    write: reject,
+    remove: reject
   }
 }
 

@@ -192,7 +192,7 @@ export class SimNetwork {
       const listener = this.#ports.get(`${host}:${port}`)
       this.scheduler.after(this.packetMs(back), null, 'net', () => {
         if (client.isOver) return
-        if (listener === undefined) client.refused()
+        if (listener === undefined) client.rejected()
         else this.#establish(client, listener, host, port)
       })
     })
@@ -200,7 +200,7 @@ export class SimNetwork {
 
   #establish(client: SimSocket, listener: Port, host: string, port: number): void {
     if (this.#ports.get(`${host}:${port}`) !== listener) {
-      client.refused()
+      client.rejected()
       return
     }
     const server = new SimSocket(this, listener.process, host, port)
@@ -369,7 +369,7 @@ export class SimSocket implements Socket {
     this.#in!.deliverLater()
   }
 
-  refused(): void {
+  rejected(): void {
     if (this.connecting !== null) this.connecting.run = null
     this.#fail('ECONNREFUSED')
   }

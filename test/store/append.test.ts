@@ -144,7 +144,7 @@ t.test('a message that cannot be stored is rejected, and leaves no trace', async
   const waiter = new Waiter()
   t.equal(store.append(message('T', 0, 'x'), waiter), 'notLeader', 'before it leads')
   node.lead()
-  const refusals: [string, Parameters<typeof store.append>[0]][] = [
+  const rejections: [string, Parameters<typeof store.append>[0]][] = [
     ['illegal', message('', 0, 'x')],
     ['illegal', message('../../etc', 0, 'x')],
     ['illegal', message('..', 0, 'x')],
@@ -155,12 +155,12 @@ t.test('a message that cannot be stored is rejected, and leaves no trace', async
     ['tooLarge', { ...message('T', 0, 'x'), properties: Buffer.alloc(32_768, 0x61) }],
     ['tooLarge', { ...message('T', 0, ''), body: Buffer.alloc(12 * 1024 * 1024) }]
   ]
-  for (const [refusal, input] of refusals) t.equal(store.append(input, waiter), refusal)
+  for (const [rejection, input] of rejections) t.equal(store.append(input, waiter), rejection)
   t.equal(store.appendBatch([], waiter), 'illegal')
   t.equal(store.appendBatch([message('T', 0, 'ok'), message('T', -1, 'x')], waiter), 'illegal')
   t.equal(node.propose(), 0)
   t.equal(waiter.result, null)
-  t.equal(store.counters.putRefused, refusals.length + 3)
+  t.equal(store.counters.putRejected, rejections.length + 3)
   await store.stop()
   t.equal(store.append(message('T', 0, 'x'), waiter), 'stopped')
 })
@@ -372,7 +372,7 @@ t.test('messages and marks of one entry are applied together, or not at all', as
   node.lead()
   const waiter = new Waiter()
   const inputs = [message('A', 0, 'one'), message('B', 1, 'two')]
-  const refusal = store.appendAtomic(
+  const rejection = store.appendAtomic(
     inputs,
     [
       { type: 'delayProgress', level: 3, offset: 42 },
@@ -380,7 +380,7 @@ t.test('messages and marks of one entry are applied together, or not at all', as
     ],
     waiter
   )
-  t.equal(refusal, null)
+  t.equal(rejection, null)
   // Joins the same entry: the trailer follows all messages.
   store.append(message('A', 0, 'three'), new Waiter())
   node.propose()
@@ -509,7 +509,7 @@ t.test('a full disk rejects sends and takes commands', async t => {
   const command = store.execute({ type: 'putValue', room: 'r', key: 'k', value: 'v' })
   node.commit()
   t.match(await command, { changed: true })
-  for (const [free, refused] of [
+  for (const [free, rejected] of [
     [12, 'diskFull'],
     [20, null]
   ] as const) {
@@ -519,7 +519,7 @@ t.test('a full disk rejects sends and takes commands', async t => {
       clock.advance(1_000)
       await new Promise(resolve => setImmediate(resolve))
     }
-    t.equal(store.append(message('T', 0, 'x'), new Waiter()), refused, `${free} % free`)
+    t.equal(store.append(message('T', 0, 'x'), new Waiter()), rejected, `${free} % free`)
   }
   node.commit()
   node.diskRoom = false

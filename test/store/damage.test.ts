@@ -102,9 +102,12 @@ async function pullAgain(
   offset: number
 ): Promise<{ texts: string[]; refused: number }> {
   const end = Date.now() + DEADLINE_MS
-  for (let refused = 0; ; refused++) {
+  for (let rejected = 0; ; rejected++) {
     try {
-      return { texts: bodies(await pull(opened.store, { offset, maxMessages: 4 })), refused }
+      return {
+        texts: bodies(await pull(opened.store, { offset, maxMessages: 4 })),
+        refused: rejected
+      }
     } catch (error) {
       if (Date.now() > end) throw error
       await new Promise(resolve => setTimeout(resolve, 5))

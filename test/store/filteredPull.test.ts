@@ -27,8 +27,8 @@ const even = (body: string): boolean => Number(body.slice(1)) % 2 === 0
 async function fill(store: Store, count: number, from = 0): Promise<Waiter[]> {
   const waiters = Array.from({ length: count }, () => new Waiter())
   for (const [i, waiter] of waiters.entries()) {
-    const refusal = store.append(message('T', 0, `m${from + i}`), waiter)
-    if (refusal !== null) throw new Error(refusal)
+    const rejection = store.append(message('T', 0, `m${from + i}`), waiter)
+    if (rejection !== null) throw new Error(rejection)
   }
   await Promise.all(waiters.map(waiter => waiter.ended))
   return waiters

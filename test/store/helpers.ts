@@ -174,8 +174,8 @@ export class Waiter implements BatchAppendWaiter {
 /** Appends and waits; throws when rejected or failed. */
 export async function send(store: Store, input: MessageInput): Promise<Waiter> {
   const waiter = new Waiter()
-  const refusal = store.append(input, waiter)
-  if (refusal !== null) throw new Error(`refused: ${refusal}`)
+  const rejection = store.append(input, waiter)
+  if (rejection !== null) throw new Error(`refused: ${rejection}`)
   const result = await waiter.ended
   if (result !== 'stored') throw new Error(`failed: ${result}`)
   return waiter

@@ -35,8 +35,8 @@ async function fill(store: Store, count: number): Promise<void> {
   const waiters = Array.from({ length: count }, () => new Waiter())
   for (const [i, waiter] of waiters.entries()) {
     const input = message('T', i % 3, `m${i}`, { TAGS: `t${i % 2}`, UNIQ_KEY: `u${i}` })
-    const refusal = store.append(input, waiter)
-    if (refusal !== null) throw new Error(refusal)
+    const rejection = store.append(input, waiter)
+    if (rejection !== null) throw new Error(rejection)
   }
   for (const waiter of waiters) {
     const result = await waiter.ended

@@ -7,8 +7,8 @@ import { bodies, message, messagesOf, openFake, openLeader, pull, send, Waiter }
 async function fill(store: Store, count: number, queueId = 0, tag = (i: number) => `t${i % 3}`) {
   const waiters = Array.from({ length: count }, () => new Waiter())
   for (const [i, waiter] of waiters.entries()) {
-    const refusal = store.append(message('T', queueId, `m${i}`, { TAGS: tag(i) }), waiter)
-    if (refusal !== null) throw new Error(refusal)
+    const rejection = store.append(message('T', queueId, `m${i}`, { TAGS: tag(i) }), waiter)
+    if (rejection !== null) throw new Error(rejection)
   }
   await Promise.all(waiters.map(waiter => waiter.ended))
   return waiters

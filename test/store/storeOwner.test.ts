@@ -27,7 +27,7 @@ function contents(directory: string): Record<string, string> {
   return found
 }
 
-async function refused(t: Test, directory: string, reason: RegExp): Promise<void> {
+async function rejected(t: Test, directory: string, reason: RegExp): Promise<void> {
   const before = contents(directory)
   await t.rejects(start(directory), { message: reason })
   await t.rejects(mustBeNew(platform.disk, directory), { message: reason })
@@ -38,22 +38,22 @@ t.test('the store of a RocketMQ broker is rejected, with the way to take it over
   const directory = join(t.testdir(), 'store')
   unpack('test/vectors/store/master-4.9.7.tgz', t.testdirName)
   writeFileSync(join(directory, 'lock'), '')
-  await refused(t, directory, /store of a RocketMQ broker.*storePathRootDir.*mqadmin importStore/)
+  await rejected(t, directory, /store of a RocketMQ broker.*storePathRootDir.*mqadmin importStore/)
 })
 
 t.test('that of a DLedger node, and one whose log lies elsewhere, likewise', async t => {
   const dledger = t.testdir({ 'dledger-n0': { data: { '00000000000000000000': 'x' } } })
-  await refused(t, dledger, /store of a RocketMQ broker/)
+  await rejected(t, dledger, /store of a RocketMQ broker/)
   const elsewhere = t.testdir({ config: { 'topics.json': '{}' }, consumequeue: {} })
-  await refused(t, elsewhere, /store of a RocketMQ broker/)
+  await rejected(t, elsewhere, /store of a RocketMQ broker/)
 })
 
 t.test('files of another program with the names of ours are rejected', async t => {
   const directory = t.testdir({ raft: { 'raft.db': 'x' } })
-  await refused(t, directory, /raft was not written by LedgerMQ.*another storePathRootDir/)
+  await rejected(t, directory, /raft was not written by LedgerMQ.*another storePathRootDir/)
   const check = checkStore({ platform, directory })
   await t.rejects(check, { message: /not written by LedgerMQ/ })
-  await refused(t, t.testdir({ index: { 'index.html': '' } }), /index was not written by LedgerMQ/)
+  await rejected(t, t.testdir({ index: { 'index.html': '' } }), /index was not written by LedgerMQ/)
 })
 
 t.test('empty directories that a guide has made beforehand, and other files, are fine', async t => {

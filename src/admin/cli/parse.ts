@@ -19,7 +19,7 @@ export function parseArguments(command: Command, words: readonly string[]): Argu
   }
   if (command.argument !== undefined) parser.argument(`[${command.argument}]`)
   const named = withLongNames(words, parser.options)
-  refuseMissingValues(named, parser.options)
+  rejectMissingValues(named, parser.options)
   try {
     parser.parse(named, { from: 'user' })
   } catch (error) {
@@ -51,7 +51,7 @@ export function parseArguments(command: Command, words: readonly string[]): Argu
  * Rejects an option used as the value of the previous one, as `commons-cli` does: `-t $EMPTY -n
  * a:1`.
  */
-function refuseMissingValues(words: readonly string[], options: Parser['options']): void {
+function rejectMissingValues(words: readonly string[], options: Parser['options']): void {
   for (let at = 0; at < words.length; at++) {
     const option = options.find(({ long }) => long === words[at])
     if (option?.required !== true) continue

@@ -1,4 +1,4 @@
-import { type BrokerData, ClientError, isRefusal, type RaftStatus } from '../../client/index.ts'
+import { type BrokerData, ClientError, isRejection, type RaftStatus } from '../../client/index.ts'
 import { pause, reasonOf } from '../../platform/index.ts'
 import { ResponseCode } from '../../protocol/index.ts'
 import { type Command, type CommandContext, value } from '../cli/command.ts'
@@ -160,12 +160,12 @@ function evaluateWithoutStatus(
   findings: readonly Finding[]
 ): Finding[] {
   const reasons = [...failures.values()]
-  if (reasons.every(reason => isRefusal(reason, ResponseCode.NO_PERMISSION))) {
+  if (reasons.every(reason => isRejection(reason, ResponseCode.NO_PERMISSION))) {
     const text = `${brokerName} rejects this account: ${reasonOf(reasons[0])}`
     return [{ level: UNKNOWN, text }]
   }
   const isRocketmq = (reason: unknown): boolean =>
-    isRefusal(reason, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
+    isRejection(reason, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
   if (!reasons.some(isRocketmq)) return [{ level: 2, text: message }]
   if (!isRocketmq(failures.get(addresses.get(0) ?? '')))
     return [...findings, { level: 2, text: `${brokerName} (RocketMQ) has no master` }]

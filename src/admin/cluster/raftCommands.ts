@@ -6,7 +6,7 @@ import {
   type RaftStatus
 } from '../../client/index.ts'
 import { LogOnce, pause, reasonOf } from '../../platform/index.ts'
-import { isSlave, PASSING_REFUSALS } from '../../protocol/index.ts'
+import { isSlave, TRANSIENT_REJECTIONS } from '../../protocol/index.ts'
 import {
   BROKER_OR_CLUSTER,
   type Command,
@@ -221,7 +221,7 @@ async function groupNode(context: CommandContext): Promise<string> {
 async function insist(
   context: CommandContext,
   ask: (node: string) => Promise<RaftResponse>,
-  doneRefusal = ''
+  alreadyDone = ''
 ): Promise<RaftResponse> {
   const { clock } = context.platform
   const deadlineMs = clock.monotonicMs() + PASSING_SECONDS * 1000
@@ -231,14 +231,14 @@ async function insist(
     const response = await groupNode(context).then(ask).catch(leaderLostResponse)
     const { refusal, text } = response
     if (refusal === '') return response
-    if (wasLost && refusal === doneRefusal)
+    if (wasLost && refusal === alreadyDone)
       return {
         ...response,
         refusal: '',
         text: `${text}: the change was made before the connection to the leader was lost`
       }
     wasLost ||= refusal === 'lost'
-    if (!PASSING_REFUSALS.includes(refusal) || clock.monotonicMs() > deadlineMs)
+    if (!TRANSIENT_REJECTIONS.includes(refusal) || clock.monotonicMs() > deadlineMs)
       throw new CommandError(text)
     if (progress.hasChanged(text)) context.print('%s%n', `Waiting: ${text}`)
     await pause(clock, 1_000)

@@ -2,12 +2,12 @@
  * Commands for failover and failback of broker groups between sites
  * (docs/operating/second-site.md).
  */
-import { type BrokerData, isRefusal, type RaftStatus } from '../../client/index.ts'
+import { type BrokerData, isRejection, type RaftStatus } from '../../client/index.ts'
 import { pause, reasonOf } from '../../platform/index.ts'
 import {
   isSlave,
   isSlaveId,
-  PASSING_REFUSALS,
+  TRANSIENT_REJECTIONS,
   RaftResponseBody,
   RaftRequestCode,
   ResponseCode,
@@ -123,7 +123,7 @@ async function patiently<T>(context: CommandContext, ask: () => Promise<T>): Pro
     try {
       return await ask()
     } catch (error) {
-      if (isRefusal(error, ResponseCode.NO_PERMISSION)) throw error
+      if (isRejection(error, ResponseCode.NO_PERMISSION)) throw error
       if (platform.clock.monotonicMs() > endMs) throw error
       if (isFirst) context.warn(`Waiting for up to a minute: ${reasonOf(error)}`)
     }
@@ -225,12 +225,13 @@ async function moveTo(context: CommandContext, target: Target): Promise<void> {
           op: 'update',
           ...step.change
         })
-        if (response.refusal !== '' && !PASSING_REFUSALS.includes(response.refusal))
+        if (response.refusal !== '' && !TRANSIENT_REJECTIONS.includes(response.refusal))
           throw new CommandError(response.text)
         hasMoved = true
       }
     } catch (error) {
-      if (error instanceof CommandError || isRefusal(error, ResponseCode.NO_PERMISSION)) throw error
+      if (error instanceof CommandError || isRejection(error, ResponseCode.NO_PERMISSION))
+        throw error
       step = { state: reasonOf(error) }
     }
     if (step.copied !== undefined) context.progress(step.state, ...step.copied)

@@ -2,7 +2,7 @@ import {
   anyAddress,
   type ConsumerConnection,
   compareQueues,
-  isRefusal,
+  isRejection,
   type KeyProgress,
   type MessageQueue
 } from '../../client/index.ts'
@@ -427,7 +427,7 @@ async function connectionOrNull(
   try {
     return await connectionOf(context, group, null)
   } catch (error) {
-    if (isRefusal(error, ResponseCode.CONSUMER_NOT_ONLINE)) return null
+    if (isRejection(error, ResponseCode.CONSUMER_NOT_ONLINE)) return null
     throw error
   }
 }

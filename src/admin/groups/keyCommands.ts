@@ -1,7 +1,7 @@
 /** Keys of topics that are ordered by key (docs/guides/order-by-key.md). */
 import {
   type Admin,
-  isRefusal,
+  isRejection,
   type KeyInfo,
   type KeyProgress,
   leaderAddress
@@ -37,7 +37,7 @@ export async function keysOf(
   if (isGroupTopic(topic)) return null
   const asked = { group, topic, limit: KEYS_LISTED, ...(key === null ? {} : { key }) }
   const unless = <T>(error: unknown, instead: T): T => {
-    if (WITHOUT_KEYS.some(code => isRefusal(error, code))) return instead
+    if (WITHOUT_KEYS.some(code => isRejection(error, code))) return instead
     throw error
   }
   const route = await admin.route(topic).catch(error => unless(error, null))

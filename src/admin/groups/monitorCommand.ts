@@ -1,4 +1,4 @@
-import { describeQueue, isRefusal, queueKey, subscribeQueues } from '../../client/index.ts'
+import { describeQueue, isRejection, queueKey, subscribeQueues } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import {
   type ConsumerRunningInfo,
@@ -57,8 +57,8 @@ async function attempt(
     await check()
   } catch (error) {
     // No member is connected, or the group was deleted after the list was fetched.
-    if (isRefusal(error, ResponseCode.CONSUMER_NOT_ONLINE)) return
-    if (isRefusal(error, ResponseCode.TOPIC_NOT_EXIST)) return
+    if (isRejection(error, ResponseCode.CONSUMER_NOT_ONLINE)) return
+    if (isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) return
     context.warn(`${what}: ${reasonOf(error)}`)
   }
 }

@@ -1,4 +1,4 @@
-import { anyAddress, isRefusal, type MessageQueue, queueKey } from '../../client/index.ts'
+import { anyAddress, isRejection, type MessageQueue, queueKey } from '../../client/index.ts'
 import { type OffsetWrapper, type QueueTable, ResponseCode } from '../../protocol/index.ts'
 import {
   type Command,
@@ -142,7 +142,7 @@ async function resetOffsets(
       table.push(...(await admin.offsets.reset(address, reset)))
     }
   } catch (error) {
-    if (!isRefusal(error, ResponseCode.CONSUMER_NOT_ONLINE)) throw error
+    if (!isRejection(error, ResponseCode.CONSUMER_NOT_ONLINE)) throw error
     headline('consumerGroup')
     await resetOffline(context, reset, brokers)
     return

@@ -2,7 +2,7 @@ import {
   anyAddress,
   ClientError,
   type ConsumerConnection,
-  isRefusal,
+  isRejection,
   type ReceivedMessage,
   type TopicRoute
 } from '../../client/index.ts'
@@ -41,7 +41,7 @@ export async function messageTracks(
       const trackType = await trackOf(context, route, message, consumerGroup)
       tracks.push({ consumerGroup, trackType, exceptionDesc: null })
     } catch (error) {
-      const trackType = isRefusal(error, ResponseCode.CONSUMER_NOT_ONLINE)
+      const trackType = isRejection(error, ResponseCode.CONSUMER_NOT_ONLINE)
         ? 'NOT_ONLINE'
         : 'UNKNOWN'
       tracks.push({ consumerGroup, trackType, exceptionDesc: trackReason(error) })

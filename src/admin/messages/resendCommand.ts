@@ -1,4 +1,4 @@
-import { type Admin, isRefusal } from '../../client/index.ts'
+import { type Admin, isRejection } from '../../client/index.ts'
 import { ResponseCode, retryTopic } from '../../protocol/index.ts'
 import { type Command, CommandError, required, value } from '../cli/command.ts'
 
@@ -64,7 +64,7 @@ export async function resentMsOf(
     )
     return resent?.storeTimestamp ?? 0
   } catch (error) {
-    if (isRefusal(error, ResponseCode.TOPIC_NOT_EXIST)) return 0
+    if (isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) return 0
     throw error
   }
 }

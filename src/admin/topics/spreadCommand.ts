@@ -1,4 +1,4 @@
-import { isRefusal } from '../../client/index.ts'
+import { isRejection } from '../../client/index.ts'
 import {
   ConsumerOffsetSerializeWrapper,
   isCompacted,
@@ -108,7 +108,7 @@ async function startAtZero(
     )
   } catch (error) {
     // A deleted group may have left its offsets behind.
-    if (!isRefusal(error, ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST)) throw error
+    if (!isRejection(error, ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST)) throw error
   }
 }
 

@@ -1,4 +1,4 @@
-import { type BrokerData, isRefusal } from '../../client/index.ts'
+import { type BrokerData, isRejection } from '../../client/index.ts'
 import {
   hasLogicalOffset,
   logicalOffset,
@@ -168,7 +168,7 @@ export async function configsOf(
       try {
         return await context.admin.topics.config(address, topic)
       } catch (error) {
-        if (isRefusal(error, ResponseCode.TOPIC_NOT_EXIST)) return null
+        if (isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) return null
         throw error
       }
     })

@@ -1,4 +1,4 @@
-import { isRefusal, leaderAddress } from '../../client/index.ts'
+import { isRejection, leaderAddress } from '../../client/index.ts'
 import { ResponseCode, TopicConfig, TopicSysFlag } from '../../protocol/index.ts'
 import {
   BROKER_OR_CLUSTER,
@@ -127,7 +127,7 @@ export async function hasTopic(
       await admin.topics.stats(address, name)
       return true
     } catch (error) {
-      if (!isRefusal(error, ResponseCode.TOPIC_NOT_EXIST)) throw error
+      if (!isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) throw error
     }
   }
   const route = await routeOrNull(context, name)

@@ -2,7 +2,7 @@ import {
   anyAddress,
   averageAllocation,
   compareQueues,
-  isRefusal,
+  isRejection,
   type MessageQueue,
   subscribeQueues,
   type TopicRoute
@@ -160,7 +160,7 @@ export async function routeOrNull(context: WithAdmin, name: string): Promise<Top
   try {
     return await context.admin.route(name)
   } catch (error) {
-    if (isRefusal(error, ResponseCode.TOPIC_NOT_EXIST)) return null
+    if (isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) return null
     throw error
   }
 }

@@ -54,7 +54,7 @@ export async function handleProbe(
 function ready(broker: Probed | null): TextResponse {
   if (broker === null) return failed('starting')
   const { leaderId, leaderless, behind } = broker.store.raft.status()
-  if (broker.member.refusalReason !== null) return failed(broker.member.refusalReason)
+  if (broker.member.rejectionReason !== null) return failed(broker.member.rejectionReason)
   if (leaderId !== null && (!broker.member.hasState() || behind > BEHIND_MAX))
     return failed('copying the log of its group')
   return leaderId === null ? failed(leaderless ?? 'no leader is known') : passed('serving')

@@ -12,7 +12,7 @@ import { Dispatcher } from './dispatch/index.ts'
 import { Forwarder } from './forward/index.ts'
 import { Handover, type HandoverOutcome } from './handover.ts'
 import { isCopying, type Migration, type OpenMigration } from './migration.ts'
-import { refusalReasonOf } from './refusalReason.ts'
+import { rejectionReasonOf } from './refusalReason.ts'
 import type { Sites } from './sites/index.ts'
 import { type KeptOffsets, MasterLink } from './slaves/index.ts'
 
@@ -142,8 +142,8 @@ export class Member {
   }
 
   /** Why this node serves no new clients, or null if it does. */
-  get refusalReason(): string | null {
-    return this.isStopping ? 'this broker is stopping' : this.#dispatcher.refusalReason
+  get rejectionReason(): string | null {
+    return this.isStopping ? 'this broker is stopping' : this.#dispatcher.rejectionReason
   }
 
   get #isSlave(): boolean {
@@ -173,9 +173,9 @@ export class Member {
   /** Lets sends and pulls bypass the dispatcher, unless it rejects or forwards all requests. */
   #routeFrames(): void {
     const { server, gate } = this.#broker
-    const { refusalReason, forwardToMaster } = this.#dispatcher
+    const { rejectionReason, forwardToMaster } = this.#dispatcher
     // Only the dispatcher reads the fields with which a proxy requests access checks.
-    const isFast = refusalReason === null && forwardToMaster === null && !gate.hasDemands
+    const isFast = rejectionReason === null && forwardToMaster === null && !gate.hasDemands
     const { send, pull } = isFast ? this.#fastPaths : NO_FAST_PATHS
     server.handleFrame(RequestCode.SEND_MESSAGE, send)
     server.handleFrame(RequestCode.SEND_MESSAGE_V2, send)
@@ -242,9 +242,9 @@ export class Member {
     const forwards = this.#isCopying && migration !== null
     dispatcher.forwardToMaster = forwards ? migration.take.bind(migration) : null
     const copies = this.#isCopying && !forwards
-    const reason = refusalReasonOf(status, { isSlave: this.#isSlave, copies })
-    const isNewReason = reason !== dispatcher.refusalReason
-    dispatcher.refusalReason = reason
+    const reason = rejectionReasonOf(status, { isSlave: this.#isSlave, copies })
+    const isNewReason = reason !== dispatcher.rejectionReason
+    dispatcher.rejectionReason = reason
     if (isNewReason || forwards !== forwarded) this.#routeFrames()
     if (!isNewReason && status.membership === this.#membership) return
     this.#membership = status.membership

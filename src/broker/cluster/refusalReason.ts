@@ -4,7 +4,7 @@ import type { RaftStatus } from '../../raft/index.ts'
  * Returns why a node serves no clients, or null if it does. `copies` means that its group copies a
  * RocketMQ master and this node does not forward clients' requests to that master.
  */
-export function refusalReasonOf(
+export function rejectionReasonOf(
   { membership, lacksState }: RaftStatus,
   { isSlave, copies }: { isSlave: boolean; copies: boolean }
 ): string | null {

@@ -49,9 +49,9 @@ export class LargeResponses {
     const yielder = new Yielder(this.#clock)
     if (queues <= QUEUES_AT_ONCE) return make(yielder)
     if (queues > QUEUES_MAX)
-      return refuse(`${queues} queues do not fit into a response, the limit is ${QUEUES_MAX}`)
+      return reject(`${queues} queues do not fit into a response, the limit is ${QUEUES_MAX}`)
     if (this.#mutex.pending >= WAITING_MAX)
-      return refuse(
+      return reject(
         `${WAITING_MAX} requests with large responses are already waiting, try again later`
       )
     return this.#mutex.run(async () => (connection.closed ? null : make(yielder)))
@@ -76,6 +76,6 @@ export class Yielder {
   }
 }
 
-function refuse(remark: string): Promise<RemotingCommand> {
+function reject(remark: string): Promise<RemotingCommand> {
   return Promise.resolve(response(ResponseCode.SYSTEM_ERROR, remark))
 }

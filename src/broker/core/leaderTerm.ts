@@ -2,7 +2,7 @@ import { type Clock, PeriodicTask, type PeriodicWork, type Timer } from '../../p
 import { NotLeaderError } from '../../raft/index.ts'
 import type {
   AppendFailure,
-  AppendRefusal,
+  AppendRejection,
   Applied,
   BatchAppendWaiter,
   Command,
@@ -151,7 +151,7 @@ export class LeaderTerm {
   tryAppend(
     messages: readonly MessageInput[],
     { commands, makesRoom }: AppendOptions = {}
-  ): AppendRefusal | Promise<AppendResult> {
+  ): AppendRejection | Promise<AppendResult> {
     if (!this.isActive) return 'notLeader'
     const waiter = new PromiseWaiter()
     // Unlike an atomic append, a batch is rejected if the deletion of its topic is pending.
@@ -169,7 +169,7 @@ export class LeaderTerm {
   async append(
     messages: readonly MessageInput[],
     options?: AppendOptions
-  ): Promise<AppendResult<AppendFailure | AppendRefusal>> {
+  ): Promise<AppendResult<AppendFailure | AppendRejection>> {
     const result = this.tryAppend(messages, options)
     if (result === 'notLeader') throw this.notLeader()
     return typeof result === 'string' ? { stored: false, reason: result } : await result

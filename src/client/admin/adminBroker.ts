@@ -16,7 +16,7 @@ import {
 } from '../../protocol/index.ts'
 import { readBody } from '../cluster/bodies.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
-import { isRefusal } from '../errors.ts'
+import { isRejection } from '../errors.ts'
 import type * as Responses from './adminAnswers.ts'
 
 /** Options for slow requests, such as starting a broker, which replays its log. */
@@ -92,7 +92,7 @@ export class BrokerAdmin {
       })
       return readBody(BrokerStatsData, response.body, broker)
     } catch (error) {
-      if (isRefusal(error, ResponseCode.SYSTEM_ERROR)) return null
+      if (isRejection(error, ResponseCode.SYSTEM_ERROR)) return null
       throw error
     }
   }

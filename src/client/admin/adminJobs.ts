@@ -13,7 +13,7 @@ import type { Fields } from '../cluster/caller.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import { LEADER_WITHIN_MS, patiently } from '../cluster/patiently.ts'
 import { anyAddress, type BrokerData, withoutReplaced } from '../cluster/route.ts'
-import { badArgument, ClientError, isRefusal } from '../errors.ts'
+import { badArgument, ClientError, isRejection } from '../errors.ts'
 import { checkTopic } from '../options.ts'
 import { NameServerAdmin } from './adminNameServer.ts'
 
@@ -261,7 +261,7 @@ function fieldsOf(selector: MessageSelector): Fields {
 
 /** Rethrows the error, adding advice if the broker does not support the request. */
 export function explainUnsupported(error: unknown): never {
-  if (!isRefusal(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)) throw error
+  if (!isRejection(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)) throw error
   throw new ClientError(
     'REFUSED',
     `${error.address} does not support recurring jobs, deduplication, priorities or cancellation: they need LedgerMQ newer than 0.1.0`,

@@ -268,14 +268,14 @@ export class MessageAdmin {
         { timeoutMs: QUERY_TIMEOUT_MS }
       )
       if (response.code === ResponseCode.QUERY_NOT_FOUND) return []
-      const refusal = (reason: string, responseCode: number): ClientError =>
+      const rejection = (reason: string, responseCode: number): ClientError =>
         new ClientError('REFUSED', reason, { responseCode, address })
       if (response.code !== ResponseCode.SUCCESS)
-        throw refusal(response.remark ?? `code ${response.code}`, response.code)
+        throw rejection(response.remark ?? `code ${response.code}`, response.code)
       // Only an incomplete result has a remark.
       if (response.remark) {
         if (query.onIncomplete === undefined)
-          throw refusal(response.remark, ResponseCode.SYSTEM_ERROR)
+          throw rejection(response.remark, ResponseCode.SYSTEM_ERROR)
         query.onIncomplete(response.remark)
       }
       return readMessages(response.body, broker.brokerName)

@@ -16,7 +16,7 @@ export class AlikeCheck {
   readonly #instance: ClientInstance
   readonly #group: string
   readonly #mismatches = new LogOnce()
-  #refused: boolean = false
+  #rejected: boolean = false
 
   constructor(instance: ClientInstance, group: string) {
     this.#instance = instance
@@ -25,7 +25,7 @@ export class AlikeCheck {
 
   /** Compares this client's topics with those that the broker knows. Never rejects. */
   async run({ address, clientIds }: Members, topics: () => readonly string[]): Promise<void> {
-    if (this.#refused || clientIds.length < 2 || clientIds.length > MEMBERS_MAX) return
+    if (this.#rejected || clientIds.length < 2 || clientIds.length > MEMBERS_MAX) return
     try {
       // GET_CONSUMER_CONNECTION_LIST: brokers keep the subscriptions of the last heartbeat.
       const response = await this.#instance.caller.ask(
@@ -40,7 +40,7 @@ export class AlikeCheck {
       }
     } catch (error) {
       // Access control may deny this request to consumers.
-      this.#refused = error instanceof ClientError && error.code === 'REFUSED' && !error.retryable
+      this.#rejected = error instanceof ClientError && error.code === 'REFUSED' && !error.retryable
       this.#instance.logger.debug('The subscriptions of the group are unknown', {
         group: this.#group,
         error: asError(error).message

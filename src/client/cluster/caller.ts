@@ -12,7 +12,7 @@ import {
   type RemotingErrorCode,
   type ResponseReceiver
 } from '../../remoting/index.ts'
-import { asError, ClientError, type ClientErrorCode, refused } from '../errors.ts'
+import { asError, ClientError, type ClientErrorCode, rejectionError } from '../errors.ts'
 import type { ResolvedOptions } from '../options.ts'
 
 /** Largest request code that a binary header can hold. Those of POP are larger. */
@@ -75,7 +75,7 @@ export class Caller {
   ): Promise<RemotingCommand> {
     const response = await this.call(address, code, fields, options)
     if (response.code !== ResponseCode.SUCCESS)
-      throw refused(address, response.code, response.remark)
+      throw rejectionError(address, response.code, response.remark)
     return response
   }
 

@@ -39,7 +39,7 @@ export class PullLoop {
   readonly #sleeper: Sleeper
   #failures = 0
   /** Number of times that `mayPull` returned false. */
-  #refusals = 0
+  #rejections = 0
   #interrupt: (() => void) | null = null
   #ended: boolean = false
 
@@ -104,7 +104,7 @@ export class PullLoop {
     const queue = this.#queue
     if (this.#hooks.paused()) return PAUSED_PAUSE_MS
     if (!(await this.#hooks.mayPull(queue))) {
-      return FAILURE_PAUSES_MS[Math.min(this.#refusals++, FAILURE_PAUSES_MS.length - 1)]!
+      return FAILURE_PAUSES_MS[Math.min(this.#rejections++, FAILURE_PAUSES_MS.length - 1)]!
     }
     if (this.#ended) return 0
     queue.nextPullOffset ??= await this.#startOffset()

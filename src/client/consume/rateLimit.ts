@@ -12,7 +12,7 @@ import {
 import type { Fields } from '../cluster/caller.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import { leaderAddress, withoutReplaced } from '../cluster/route.ts'
-import { ClientError, isRefusal } from '../errors.ts'
+import { ClientError, isRejection } from '../errors.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 import { pause } from '../sleeper.ts'
 import type { ResolvedConsumerOptions } from './consumerOptions.ts'
@@ -30,7 +30,7 @@ const ROUTE_MS = 2_000
 const ELECTION_MS = 10_000
 /** Backoff after a transient failure, and after any other failure, ms. */
 const PAUSE_MS = 200
-const REFUSED_PAUSE_MS = 1_000
+const REJECTED_PAUSE_MS = 1_000
 const ASK_TIMEOUT_MS = 5_000
 /** Request fields that only probe whether a leader tracks the limit. */
 const NO_PERMITS = { rate: 1, count: 0 }
@@ -151,7 +151,7 @@ export class RateLimit {
       const reason = isUnknown(error) ? unsupported(error) : error
       outages.failed(this, text, reason, { group: this.#options.group })
       this.#routeMs = Number.NEGATIVE_INFINITY
-      await pause(platform.clock, isPassing ? PAUSE_MS : REFUSED_PAUSE_MS)
+      await pause(platform.clock, isPassing ? PAUSE_MS : REJECTED_PAUSE_MS)
       return null
     }
   }
@@ -173,7 +173,8 @@ export class RateLimit {
     } catch (error) {
       // Routes list proxies and acting masters as leaders. A timeout does not count, because other
       // members may still reach that leader.
-      const isLeaderless = address === null || isRefusal(error, ResponseCode.SERVICE_NOT_AVAILABLE)
+      const isLeaderless =
+        address === null || isRejection(error, ResponseCode.SERVICE_NOT_AVAILABLE)
       if (isLeaderless && !this.#leaderless.has(name)) this.#leaderless.set(name, this.#nowMs())
       throw error
     }
@@ -210,7 +211,7 @@ export class RateLimit {
 }
 
 function isUnknown(error: unknown): error is ClientError {
-  return isRefusal(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
+  return isRejection(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
 }
 
 function unsupported(cause: ClientError): ClientError {

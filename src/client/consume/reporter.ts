@@ -8,7 +8,7 @@ import {
 } from '../../protocol/index.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import { isCuredByLeader } from '../cluster/patiently.ts'
-import { asError, badArgument, isRefusal } from '../errors.ts'
+import { asError, badArgument, isRejection } from '../errors.ts'
 import { encodeJson } from '../message/json.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 import { putReports } from '../read/reports.ts'
@@ -159,7 +159,7 @@ export class Reporter {
   #failed(topic: string, entries: readonly [string, Unsent][], error: unknown): void {
     const { logger, routes } = this.#instance
     logger.debug('Progress could not be reported', { topic, error: asError(error).message })
-    this.#isUnknown ||= isRefusal(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
+    this.#isUnknown ||= isRejection(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
     if (!isCuredByLeader(error)) return
     routes.refresh(topic).catch(() => {})
     for (const [name, unsent] of entries)

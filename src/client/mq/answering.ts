@@ -49,7 +49,7 @@ export function replyingListener<T extends AnyTopic, Reply>(
     } catch (error) {
       if (error instanceof RetryLater || !isRequest(message!)) throw error
       // If the requester is gone or cannot be notified, fall back to redelivery.
-      const isTold = await producer.refuse(message!, asError(error).message).catch(() => false)
+      const isTold = await producer.reject(message!, asError(error).message).catch(() => false)
       throw isTold ? new SettledFailure(error) : error
     }
   }

@@ -33,11 +33,11 @@ const ISSUES_SHOWN_MAX = 5
 export function checkedBy<Output>(
   schema: StandardSchema<unknown, Output>,
   value: unknown,
-  refusal: (problems: string) => Error
+  rejection: (problems: string) => Error
 ): Output | Promise<Output> {
   const take = (result: SchemaResult<Output>): Output => {
     if (result.issues === undefined) return result.value
-    throw refusal(problemsText(result.issues))
+    throw rejection(problemsText(result.issues))
   }
   const result = schema['~standard'].validate(value)
   return result instanceof Promise ? result.then(take) : take(result)

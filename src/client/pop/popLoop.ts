@@ -16,7 +16,7 @@ const MESSAGES_MAX = 32
 const WAIT_MS = 1_000
 /** Backoff after a transient failure, and after any other failure, ms. */
 const PAUSE_MS = 200
-const REFUSED_PAUSE_MS = 3_000
+const REJECTED_PAUSE_MS = 3_000
 
 /** Pops messages from one broker group, for as many keys as the consumer has capacity for. */
 export class PopLoop {
@@ -130,7 +130,7 @@ export class PopLoop {
     const isPassing = error instanceof ClientError && error.retryable
     const fields = { group: options.group, ...this.#target }
     instance.outages.failed(this, 'LMQ5024: Messages cannot be received, retrying', error, fields)
-    await this.#sleeper.sleep(isPassing ? PAUSE_MS : REFUSED_PAUSE_MS)
+    await this.#sleeper.sleep(isPassing ? PAUSE_MS : REJECTED_PAUSE_MS)
     if (!this.#isEnded) await instance.routes.refresh(this.#target.topic).catch(() => null)
   }
 }

@@ -12,7 +12,7 @@ import { type Fields, numberField } from '../cluster/caller.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import { patiently } from '../cluster/patiently.ts'
 import { type MessageQueue, queueKey } from '../cluster/queue.ts'
-import { asError, badArgument, refused } from '../errors.ts'
+import { asError, badArgument, rejectionError } from '../errors.ts'
 
 /** Time limit of offset requests, which take longer than small calls, ms. */
 const OFFSET_CALL_TIMEOUT_MS = 5_000
@@ -263,7 +263,8 @@ async function askProgress(
     { timeoutMs: OFFSET_CALL_TIMEOUT_MS }
   )
   if (response.code === ResponseCode.QUERY_NOT_FOUND) return null
-  if (response.code !== ResponseCode.SUCCESS) throw refused(address, response.code, response.remark)
+  if (response.code !== ResponseCode.SUCCESS)
+    throw rejectionError(address, response.code, response.remark)
   const offset = numberField(address, response, 'offset')
   // Older brokers respond without a body.
   const inFlight =

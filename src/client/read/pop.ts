@@ -18,7 +18,7 @@ import {
 } from '../../protocol/index.ts'
 import { field, numberField } from '../cluster/caller.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
-import { malformedResponse, refused } from '../errors.ts'
+import { malformedResponse, rejectionError } from '../errors.ts'
 import { type ReceivedMessage, readMessages } from '../message/received.ts'
 import type { Subscription } from './subscription.ts'
 
@@ -113,7 +113,8 @@ export async function pop(
     response.code === ResponseCode.PULL_NOT_FOUND
   )
     return []
-  if (response.code !== ResponseCode.SUCCESS) throw refused(address, response.code, response.remark)
+  if (response.code !== ResponseCode.SUCCESS)
+    throw rejectionError(address, response.code, response.remark)
   try {
     return readPopped(address, response, target.brokerName)
   } catch (error) {
@@ -151,7 +152,8 @@ export async function popLite(
     { timeoutMs: call.waitMs + RESPONSE_MARGIN_MS }
   )
   if (response.code === ResponseCode.POLLING_TIMEOUT) return []
-  if (response.code !== ResponseCode.SUCCESS) throw refused(address, response.code, response.remark)
+  if (response.code !== ResponseCode.SUCCESS)
+    throw rejectionError(address, response.code, response.remark)
   try {
     const popTime = numberField(address, response, 'popTime')
     const invisibleMs = numberField(address, response, 'invisibleTime')

@@ -8,7 +8,7 @@ import { numberField } from '../cluster/caller.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import { anyAddress, LEADER_ID } from '../cluster/route.ts'
-import { ClientError, refused } from '../errors.ts'
+import { ClientError, rejectionError } from '../errors.ts'
 import { type ReceivedMessage, readMessages } from '../message/received.ts'
 import { traceReceive } from '../trace/telemetry.ts'
 import { queueFields } from './offsets.ts'
@@ -129,7 +129,7 @@ function readPullResponse<Message>(
   read: PulledReader<Message>
 ): PullResult<Message> {
   const status = STATUS.get(response.code)
-  if (status === undefined) throw refused(address, response.code, response.remark)
+  if (status === undefined) throw rejectionError(address, response.code, response.remark)
   const { body, extFields } = response
   const delta = Number(extFields?.['offsetDelta'] ?? Number.NaN)
   const offsetDelta = Number.isNaN(delta) ? null : delta

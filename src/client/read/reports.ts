@@ -12,7 +12,7 @@ import { readBody } from '../cluster/bodies.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import { isCuredByLeader } from '../cluster/patiently.ts'
 import { leaderAddress, withoutReplaced } from '../cluster/route.ts'
-import { ClientError, isRefusal } from '../errors.ts'
+import { ClientError, isRejection } from '../errors.ts'
 import { Sleeper } from '../sleeper.ts'
 
 /** Interval at which a requester polls the progress of its request, ms. */
@@ -57,7 +57,7 @@ export async function putReports(
       await instance.caller.ask(address, PUT_REPORTS, fields, { body })
       return
     } catch (error) {
-      if (i === leaders.length - 1 || !isRefusal(error, ResponseCode.SERVICE_NOT_AVAILABLE))
+      if (i === leaders.length - 1 || !isRejection(error, ResponseCode.SERVICE_NOT_AVAILABLE))
         throw error
     }
   }
@@ -81,7 +81,7 @@ export async function getReports(
   const [first] = responses
   if (first?.status === 'rejected' && responses.every(({ status }) => status === 'rejected')) {
     const responseCode = ResponseCode.REQUEST_CODE_NOT_SUPPORTED
-    if (!isRefusal(first.reason, responseCode)) throw first.reason
+    if (!isRejection(first.reason, responseCode)) throw first.reason
     const text = 'the brokers do not store progress: it needs LedgerMQ brokers newer than 0.1.0'
     throw new ClientError('REFUSED', text, { responseCode, cause: first.reason })
   }

@@ -1,6 +1,6 @@
 import { QueryAssignmentRequestBody, RequestCode, ResponseCode } from '../../protocol/index.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
-import { refused } from '../errors.ts'
+import { rejectionError } from '../errors.ts'
 import type { PopTarget } from './pop.ts'
 
 const PASSING: readonly number[] = [ResponseCode.SYSTEM_BUSY, ResponseCode.SERVICE_NOT_AVAILABLE]
@@ -22,7 +22,7 @@ export async function topicOrder(
   const address = await instance.replica(topic, brokerName)
   const fields = { orderOnly: true }
   const response = await caller.call(address, RequestCode.QUERY_ASSIGNMENT, fields, { body })
-  if (PASSING.includes(response.code)) throw refused(address, response.code, response.remark)
+  if (PASSING.includes(response.code)) throw rejectionError(address, response.code, response.remark)
   if (response.code !== ResponseCode.SUCCESS) return response.code
   if (response.extFields?.['orderBy'] === 'KEY') return 'KEY'
   return response.extFields?.['priorities'] === 'true' ? 'PRIORITY' : 'QUEUE'

@@ -300,7 +300,7 @@ export class Producer {
    *
    * @throws {@link ClientError} as for `reply`.
    */
-  async refuse(request: ReceivedMessage, reason: string): Promise<boolean> {
+  async reject(request: ReceivedMessage, reason: string): Promise<boolean> {
     const failed = failedReply(request, reason)
     if (failed !== null) await this.#reply(request, failed.body, failed.properties)
     return failed !== null

@@ -7,7 +7,7 @@ import {
 } from '../../protocol/index.ts'
 import { numberField } from '../cluster/caller.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
-import { refused } from '../errors.ts'
+import { rejectionError } from '../errors.ts'
 import type { OwnRequest, PreparedMessage } from '../message/outgoing.ts'
 
 /** RocketMQ's status of a stored message. */
@@ -125,7 +125,7 @@ export function readSendResponse(
   queue: MessageQueue
 ): SendResult {
   const status = STATUS.get(response.code)
-  if (status === undefined) throw refused(address, response.code, response.remark)
+  if (status === undefined) throw rejectionError(address, response.code, response.remark)
   const result = {
     status,
     messageId: parts.uniqueKeys,

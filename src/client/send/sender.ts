@@ -87,7 +87,7 @@ export class Sender {
     const { routes, platform } = this.#instance
     const { clock } = platform
     const deadlineMs = clock.monotonicMs() + (withinMs ?? this.#options.retryWithinMs)
-    let refusals = 0
+    let rejections = 0
     let avoidBroker: string | null = null
     for (let attempt = 0; ; attempt++) {
       const leftMs = deadlineMs - clock.monotonicMs()
@@ -114,7 +114,7 @@ export class Sender {
         if (this.#instance.closed) throw closedError(thrown)
         if (signal?.aborted === true) throw thrown
         if (!(thrown instanceof ClientError) || !thrown.retryable) throw thrown
-        if (!isLeaderTrouble(thrown) && ++refusals > this.#options.retries) throw thrown
+        if (!isLeaderTrouble(thrown) && ++rejections > this.#options.retries) throw thrown
         const pauseMs =
           thrown.code === 'MOVED' ? 0 : PAUSES_MS[Math.min(attempt, PAUSES_MS.length - 1)]!
         if (clock.monotonicMs() + pauseMs >= deadlineMs) throw thrown

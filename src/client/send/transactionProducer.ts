@@ -10,7 +10,7 @@ import type { Connection } from '../../remoting/index.ts'
 import { MessageAdmin } from '../admin/adminMessages.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import type { Promised } from '../consume/listener.ts'
-import { asError, badArgument, ClientError, refused } from '../errors.ts'
+import { asError, badArgument, ClientError, rejectionError } from '../errors.ts'
 import { checkMessage, isDelayed, type Message } from '../message/outgoing.ts'
 import { type ReceivedMessage, readMessages } from '../message/received.ts'
 import { pause } from '../sleeper.ts'
@@ -327,7 +327,7 @@ export class TransactionProducer extends Producer {
       })
     if (response === null || response.code === ResponseCode.SUCCESS) return false
     if (!NOT_FOUND.test(response.remark ?? ''))
-      throw refused(address, response.code, response.remark)
+      throw rejectionError(address, response.code, response.remark)
     if (verdict === 'rollback') return false
     // A check, or an attempt whose response was lost, may have committed it.
     const delivered = new MessageAdmin(this.instance).byUniqueKey(end.topic, end.messageId)

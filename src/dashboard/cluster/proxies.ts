@@ -22,8 +22,8 @@ async function askProxy({ admin, clock }: ClusterSource, address: string): Promi
     await admin.ask(address, RequestCode.GET_BROKER_CLUSTER_INFO)
   } catch (error) {
     // RocketMQ proxies reject this request, which still shows that they are up.
-    const isRefusal = error instanceof ClientError && error.code === 'REFUSED'
-    if (!isRefusal) return { address, answerMs: null, problem: reasonOf(error) }
+    const isRejection = error instanceof ClientError && error.code === 'REFUSED'
+    if (!isRejection) return { address, answerMs: null, problem: reasonOf(error) }
   }
   return { address, answerMs: clock.monotonicMs() - startMs, problem: '' }
 }

@@ -4,7 +4,7 @@ import {
   type ConsumeStats,
   compareQueues,
   compareText,
-  isRefusal,
+  isRejection,
   type SubscriptionGroupConfig
 } from '../../client/index.ts'
 import {
@@ -150,7 +150,7 @@ export async function connections(
 ): Promise<ConsumerConnection[]> {
   const requests = brokers.map(address =>
     source.admin.topics.consumerConnection(address, group).catch((error: unknown) => {
-      if (isRefusal(error, ResponseCode.CONSUMER_NOT_ONLINE)) return null
+      if (isRejection(error, ResponseCode.CONSUMER_NOT_ONLINE)) return null
       throw error
     })
   )

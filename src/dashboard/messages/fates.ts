@@ -13,7 +13,7 @@ import {
   ClientError,
   compareText,
   type HandlerReport,
-  isRefusal,
+  isRejection,
   leaderAddress,
   type ReceivedMessage
 } from '../../client/index.ts'
@@ -283,7 +283,7 @@ async function byOffsets(
       : await admin.topics.consumerGroups(address, queue.topic)
     return { ...none, groups: await Promise.all(names.map(groupStateOf)) }
   } catch (error) {
-    if (isRefusal(error, ResponseCode.NO_PERMISSION)) return none
+    if (isRejection(error, ResponseCode.NO_PERMISSION)) return none
     throw error
   }
 }

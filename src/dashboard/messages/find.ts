@@ -1,7 +1,7 @@
 /** Finds messages by a key or id in all topics. */
 import { html } from 'hono/html'
 import { z } from 'zod'
-import { anyAddress, isRefusal, type ReceivedMessage } from '../../client/index.ts'
+import { anyAddress, isRejection, type ReceivedMessage } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import { type FoundMessage, ResponseCode } from '../../protocol/index.ts'
 import { NotFoundError } from '../errors.ts'
@@ -86,11 +86,11 @@ async function search(
         failures.push({ broker: data.brokerName, reason: response.problem, isPartial: true })
       return [response]
     } catch (error) {
-      const reason = isRefusal(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
+      const reason = isRejection(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
         ? 'RocketMQ and LedgerMQ 0.1.0 search one topic at a time: use the page "Messages"'
         : reasonOf(error).split('\n')[0]!
       // The account may not be allowed to read any topic of this broker group.
-      if (!isRefusal(error, ResponseCode.NO_PERMISSION) || brokers.size === 1)
+      if (!isRejection(error, ResponseCode.NO_PERMISSION) || brokers.size === 1)
         failures.push({ broker: data.brokerName, reason, isPartial: false })
       return []
     }

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { isRefusal, type ReceivedMessage } from '../../client/index.ts'
+import { isRejection, type ReceivedMessage } from '../../client/index.ts'
 import { ResponseCode } from '../../protocol/index.ts'
 import { NotFoundError } from '../errors.ts'
 import type { Question } from '../page.ts'
@@ -88,7 +88,7 @@ async function keyed(
       found.set(message.offsetMessageId, message)
     return [...found.values()].sort((a, b) => b.storeTimestamp - a.storeTimestamp)
   } catch (error) {
-    if (isRefusal(error, ResponseCode.TOPIC_NOT_EXIST)) return null
+    if (isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) return null
     throw error
   }
 }

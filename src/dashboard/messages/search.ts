@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import {
   compareText,
-  isRefusal,
+  isRejection,
   type MessageQueue,
   type ReceivedMessage,
   subscribeQueues
@@ -215,7 +215,7 @@ export async function queuesOf(
   try {
     return subscribeQueues(await admin.route(topic))
   } catch (error) {
-    if (isRefusal(error, ResponseCode.TOPIC_NOT_EXIST)) return null
+    if (isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) return null
     throw error
   }
 }

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { compareText, isRefusal, type TopicConfig, type TopicRoute } from '../../client/index.ts'
+import { compareText, isRejection, type TopicConfig, type TopicRoute } from '../../client/index.ts'
 import { DLQ_PREFIX, ResponseCode } from '../../protocol/index.ts'
 import { NotFoundError } from '../errors.ts'
 import { isFound, type Part, partOf, type Question } from '../page.ts'
@@ -124,7 +124,7 @@ export function topicPath({ topic }: { readonly topic: string }): string {
 /** Rejects with NotFoundError if no name server knows the topic. */
 export async function routeOf({ admin }: ClusterSource, topic: string): Promise<TopicRoute> {
   const route = await admin.route(topic).catch((error: unknown) => {
-    if (isRefusal(error, ResponseCode.TOPIC_NOT_EXIST)) return null
+    if (isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) return null
     throw error
   })
   if (route === null) throw new NotFoundError('No topic {0}', [topic])

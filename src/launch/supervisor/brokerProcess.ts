@@ -24,7 +24,7 @@ const LAST_WORDS_MS = 10
  * Number of consecutive restarts that may fail with a reason (status 253) before the supervisor
  * exits.
  */
-const REFUSALS_MAX = 6
+const FAILED_STARTS_MAX = 6
 
 /** Exit statuses of a deliberate exit: stopped, start rejected, fatal error. */
 const STOPPED = 0
@@ -55,7 +55,7 @@ export class BrokerProcess {
   readonly #signals = new Map<NodeJS.Signals, number>()
   /** Consecutive crashes. */
   #deaths = 0
-  #refusals = 0
+  #rejections = 0
 
   constructor(command: string, args: readonly string[]) {
     this.#command = command
@@ -98,7 +98,7 @@ export class BrokerProcess {
     else this.#ports.onMessage(message)
     if (message.type === 'ready') {
       this.#hasServed = true
-      this.#refusals = 0
+      this.#rejections = 0
       releaseProgramLater()
     }
   }
@@ -140,8 +140,8 @@ export class BrokerProcess {
     if (this.#isEnding || status === STOPPED || status === CANNOT_GO_ON) return true
     // A broker that was killed may have been serving and died before reporting it.
     if (!this.#hasServed && signal === null) return true
-    if (status === START_FAILED) this.#refusals += 1
-    return this.#refusals >= REFUSALS_MAX || SIGNALS.some(name => name === signal)
+    if (status === START_FAILED) this.#rejections += 1
+    return this.#rejections >= FAILED_STARTS_MAX || SIGNALS.some(name => name === signal)
   }
 }
 

@@ -405,13 +405,13 @@ export class MasterLogCopy {
   async #append(copies: Copies, command: Command): Promise<void> {
     for (;;) {
       this.#mustLead()
-      const refusal = this.#offer(copies, command)
-      if (refusal === null) return
-      if (refusal !== 'busy') {
+      const rejection = this.#offer(copies, command)
+      if (rejection === null) return
+      if (rejection !== 'busy') {
         this.#isBroken = true
-        throw refusal === 'diskFull'
+        throw rejection === 'diskFull'
           ? new Error('the disk is full')
-          : failureOf(refusal, this.#store.raft.leaderId)
+          : failureOf(rejection, this.#store.raft.leaderId)
       }
       await this.#settle()
       await pause(this.#clock, BUSY_MS)
@@ -419,7 +419,7 @@ export class MasterLogCopy {
   }
 
   #offer(copies: Copies, command: Command): ReturnType<Store['appendCopies']> {
-    let refusal: ReturnType<Store['appendCopies']> = null
+    let rejection: ReturnType<Store['appendCopies']> = null
     const written = new Promise<void>((resolve, reject) => {
       const failed = (reason: string): void => reject(failureOf(reason, this.#store.raft.leaderId))
       const waiter = {
@@ -429,10 +429,10 @@ export class MasterLogCopy {
         stored: resolve,
         failed
       }
-      refusal = this.#store.appendCopies(copies, command, waiter)
+      rejection = this.#store.appendCopies(copies, command, waiter)
     })
-    if (refusal === null) this.#write(written)
-    return refusal
+    if (rejection === null) this.#write(written)
+    return rejection
   }
 
   /** Proposes a command. Await `settle` before messages that depend on it. */

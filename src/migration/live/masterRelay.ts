@@ -186,10 +186,10 @@ export class MasterRelay {
     return {
       responded: response => {
         done()
-        const isRefused = response.code === ResponseCode.SERVICE_NOT_AVAILABLE
+        const isRejected = response.code === ResponseCode.SERVICE_NOT_AVAILABLE
         // The leader knows whether the master has just been replaced.
         const isHeld = this.#state !== 'passing' || !this.#broker.store.ready
-        if (isRefused && isHeld) this.#submit(handler, request, caller)
+        if (isRejected && isHeld) this.#submit(handler, request, caller)
         else connection.respond(request, response)
       },
       failed: ({ message }) => {

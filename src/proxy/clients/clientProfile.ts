@@ -1,6 +1,6 @@
 import { type Subscription, sqlSubscription, tagSubscription } from '../../client/parts.ts'
 import { groupOf, topicOf } from '../names.ts'
-import { CallRefusal, refusalOf } from '../status.ts'
+import { CallRejection, rejectionOf } from '../status.ts'
 import { msOf } from '../times.ts'
 import {
   ClientType,
@@ -49,16 +49,16 @@ export function profileOf(
 ): ClientProfile {
   const count = publishing?.topics.length ?? subscription?.subscriptions.length ?? 0
   if (count > TOPICS_MAX)
-    throw new CallRefusal(Code.BAD_REQUEST, `${count} topics, limit ${TOPICS_MAX}`)
+    throw new CallRejection(Code.BAD_REQUEST, `${count} topics, limit ${TOPICS_MAX}`)
   if (publishing !== undefined) return { group: null, topics: publishing.topics.map(topicOf) }
   if (subscription === undefined)
-    throw new CallRefusal(
+    throw new CallRejection(
       Code.BAD_REQUEST,
       'the settings describe neither a producer nor a consumer'
     )
   const kind = CONSUMERS.get(clientType ?? 0)
   if (kind === undefined)
-    throw new CallRefusal(
+    throw new CallRejection(
       Code.UNRECOGNIZED_CLIENT_TYPE,
       `consumer type ${clientType} is not supported`
     )
@@ -86,6 +86,6 @@ export function subscriptionOf(
       ? sqlSubscription(topic, expression, nowMs)
       : tagSubscription(topic, expression, nowMs)
   } catch (error) {
-    throw refusalOf(Code.ILLEGAL_FILTER_EXPRESSION, error)
+    throw rejectionOf(Code.ILLEGAL_FILTER_EXPRESSION, error)
   }
 }

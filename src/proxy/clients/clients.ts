@@ -7,7 +7,7 @@ import type { TelemetryStream } from '../handlers.ts'
 import { checkLiteMode } from '../lite/liteGroups.ts'
 import type { Metadata } from '../metadata.ts'
 import type { ProxySettings } from '../settings.ts'
-import { CallRefusal, OK } from '../status.ts'
+import { CallRejection, OK } from '../status.ts'
 import { Code, type Read, type Settings, type TelemetryCommand } from '../wire/index.ts'
 import { ProxyClient } from './client.ts'
 import { type ClientProfile, profileOf } from './clientProfile.ts'
@@ -95,9 +95,9 @@ export class Clients {
       const client = this.#clients.get(call.clientId)
       return client?.talksOn(stream) === true ? client : undefined
     }
-    const pass = this.#access?.pass(call, refusal => {
+    const pass = this.#access?.pass(call, rejection => {
       const client = own()
-      stream.fail(refusal)
+      stream.fail(rejection)
       if (client !== undefined) void this.remove(client.id)
     })
     const admitted = Promise.resolve(this.#access?.check('Telemetry', {}, call, pass))
@@ -123,7 +123,7 @@ export class Clients {
   alive(call: Call): void {
     const client = this.#clients.get(call.clientId)
     if (client === undefined)
-      throw new CallRefusal(
+      throw new CallRejection(
         Code.UNRECOGNIZED_CLIENT_TYPE,
         'cannot find client settings for this client'
       )
@@ -156,7 +156,7 @@ export class Clients {
     const group = profile.group === null ? null : await this.#metadata.group(profile.group)
     if (profile.group !== null) checkLiteMode(profile, group!)
     // The stream may have ended, and another user may have connected, meanwhile.
-    if (stream.isOver) throw new CallRefusal(Code.BAD_REQUEST, 'the stream has ended')
+    if (stream.isOver) throw new CallRejection(Code.BAD_REQUEST, 'the stream has ended')
     this.#access?.checkOwner(call)
     const client = this.#clientFor(call.clientId, pass?.user ?? '', profile)
     client.seenMs = this.#nowMs()
@@ -190,7 +190,7 @@ export class Clients {
     if (own < free) return
     const limit = `the limit of ${this.#clientsMax} clients`
     const reason = own === 0 ? `${limit} is reached` : `${user} has used up its quota of ${limit}`
-    throw new CallRefusal(Code.TOO_MANY_REQUESTS, reason)
+    throw new CallRejection(Code.TOO_MANY_REQUESTS, reason)
   }
 
   #evictIdle(): void {

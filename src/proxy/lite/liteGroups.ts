@@ -1,6 +1,6 @@
 import type { SubscriptionGroupConfig } from '../../protocol/index.ts'
 import type { ConsumerProfile } from '../clients/clientProfile.ts'
-import { CallRefusal } from '../status.ts'
+import { CallRejection } from '../status.ts'
 import { Code } from '../wire/index.ts'
 
 /** Longest name of a lite topic, bytes (maxLiteTopicSize). */
@@ -28,7 +28,7 @@ export function checkLiteTopic(name: string): void {
         : LITE_TOPIC.test(name)
           ? null
           : 'can only contain alphanumeric characters, hyphens(-), and underscores(_)'
-  if (problem !== null) throw new CallRefusal(Code.ILLEGAL_LITE_TOPIC, `lite topic ${problem}`)
+  if (problem !== null) throw new CallRejection(Code.ILLEGAL_LITE_TOPIC, `lite topic ${problem}`)
 }
 
 /**
@@ -41,7 +41,7 @@ export function checkLiteMode(
 ): void {
   const parent = liteParentOf(settings)
   if (isLite !== (parent !== null))
-    throw new CallRefusal(
+    throw new CallRejection(
       Code.ILLEGAL_CONSUMER_GROUP,
       isLite
         ? `regular group cannot use LITE mode: ${group}`
@@ -52,7 +52,7 @@ export function checkLiteMode(
 
 export function checkParent(group: string, parent: string | null, topic: string): void {
   if (topic === parent) return
-  throw new CallRefusal(
+  throw new CallRejection(
     Code.ILLEGAL_TOPIC,
     `lite group ${group} is expected to bind topic ${parent}, but actual is ${topic}`
   )

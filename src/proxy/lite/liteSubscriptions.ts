@@ -10,7 +10,7 @@ import type { ProxyClient } from '../clients/client.ts'
 import type { ProxyContext } from '../context.ts'
 import type { UnaryCalls, UnaryHandler } from '../handlers.ts'
 import { groupOf, topicOf } from '../names.ts'
-import { CallRefusal, OK } from '../status.ts'
+import { CallRejection, OK } from '../status.ts'
 import { Code, type Read } from '../wire/index.ts'
 import { checkLiteTopic, checkParent, liteParentOf, liteQuotaOf } from './liteGroups.ts'
 
@@ -35,13 +35,13 @@ export class LiteSubscriptions {
     const { liteTopicSet } = request
     const action = ACTIONS[request.action]
     if (action === undefined)
-      throw new CallRefusal(Code.BAD_REQUEST, `unknown LiteSubscriptionAction: ${request.action}`)
+      throw new CallRejection(Code.BAD_REQUEST, `unknown LiteSubscriptionAction: ${request.action}`)
     if (action === 'PARTIAL_ADD') for (const name of liteTopicSet) checkLiteTopic(name)
     const settings = await this.#context.metadata.group(group)
     checkParent(group, liteParentOf(settings), topic)
     const quota = liteQuotaOf(settings)
     if (quota >= 0 && liteTopicSet.length > quota + QUOTA_GRACE)
-      throw new CallRefusal(
+      throw new CallRejection(
         Code.LITE_SUBSCRIPTION_QUOTA_EXCEEDED,
         `lite subscription quota exceeded ${quota}`
       )
@@ -98,7 +98,7 @@ async function tellBrokers(
   change: LiteSubscription
 ): Promise<void> {
   if (!(await changeLiteSubscription(instance, change, withinMs)))
-    throw new CallRefusal(Code.TOPIC_NOT_FOUND, `no name server knows the topic ${topic}`)
+    throw new CallRejection(Code.TOPIC_NOT_FOUND, `no name server knows the topic ${topic}`)
 }
 
 function optionOf({ offsetOption }: Request): LiteSubscription['offsetOption'] {

@@ -7,7 +7,7 @@ import {
 } from '../../client/parts.ts'
 import { decodeStoredMessage, popRetryTopics, RequestCode } from '../../protocol/index.ts'
 import type { Call } from '../call.ts'
-import { CallRefusal, refusalOf } from '../status.ts'
+import { CallRejection, rejectionOf } from '../status.ts'
 import { Code } from '../wire/index.ts'
 import { type Receipt, receiptText } from './receipts.ts'
 
@@ -110,7 +110,7 @@ export class Deliveries {
     })
     const found = body === null ? '' : decodeStoredMessage(body).topic
     if (found !== topic && !popRetryTopics(topic, group).includes(found))
-      throw new CallRefusal(
+      throw new CallRejection(
         Code.INVALID_RECEIPT_HANDLE,
         `the receipt handle is not one of ${topic}`
       )
@@ -124,7 +124,7 @@ export class Deliveries {
     const { group, topic } = owner
     const { brokerName, commitLogOffset } = receipt
     if (commitLogOffset === null)
-      throw new CallRefusal(Code.INVALID_RECEIPT_HANDLE, 'commit log offset is empty')
+      throw new CallRejection(Code.INVALID_RECEIPT_HANDLE, 'commit log offset is empty')
     // Not retried: a copy whose response was lost would be stored twice.
     await this.#ask(topic, brokerName, 0, async () => {
       const address = await this.#backend.leader(topic, brokerName)
@@ -152,7 +152,7 @@ export class Deliveries {
     const { routes } = this.#backend
     if (routes.broker(brokerName) === undefined) await routes.refresh(topic)
     if (routes.broker(brokerName) === undefined)
-      throw new CallRefusal(
+      throw new CallRejection(
         Code.INVALID_RECEIPT_HANDLE,
         `the receipt handle names an unknown broker: ${brokerName}`
       )
@@ -160,7 +160,7 @@ export class Deliveries {
       return await patiently(this.#backend, topic, withinMs, run)
     } catch (error) {
       // Clients stop retrying only for this code.
-      if (isNotInFlight(error)) throw refusalOf(Code.INVALID_RECEIPT_HANDLE, error)
+      if (isNotInFlight(error)) throw rejectionOf(Code.INVALID_RECEIPT_HANDLE, error)
       throw error
     }
   }

@@ -1,6 +1,6 @@
 import type { Call } from '../call.ts'
 import type { ReceiveRequest } from '../handlers.ts'
-import { CallRefusal } from '../status.ts'
+import { CallRejection } from '../status.ts'
 import { msOf } from '../times.ts'
 import { Code } from '../wire/index.ts'
 
@@ -34,7 +34,7 @@ export function pollingMs(
   const wantedMs = Math.min(POLLING_MAX_MS, Math.max(POLLING_MIN_MS, askedMs))
   if (wantedMs <= remainingMs - RESPONSE_MARGIN_MS) return wantedMs
   if (remainingMs >= POLLING_MIN_MS) return remainingMs - RESPONSE_MARGIN_MS
-  throw new CallRefusal(
+  throw new CallRejection(
     call.version < KNOWS_POLLING_TIME ? Code.BAD_REQUEST : Code.ILLEGAL_POLLING_TIME,
     'The deadline time remaining is not enough for polling, please check network condition'
   )
@@ -52,12 +52,12 @@ export function invisibleMsOf({ autoRenew, invisibleDuration }: ReceiveRequest):
  */
 export function checkInvisible(ms: number, leastMs: number): number {
   if (ms < leastMs)
-    throw new CallRefusal(
+    throw new CallRejection(
       Code.ILLEGAL_INVISIBLE_TIME,
       `the invisibleTime is too small. min is ${leastMs}`
     )
   if (ms > INVISIBLE_MAX_MS)
-    throw new CallRefusal(
+    throw new CallRejection(
       Code.ILLEGAL_INVISIBLE_TIME,
       `the invisibleTime is too large. max is ${INVISIBLE_MAX_MS}`
     )

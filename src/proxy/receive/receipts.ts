@@ -1,5 +1,5 @@
 import { decodePopHandle, ProtocolError, RetryMark } from '../../protocol/index.ts'
-import { CallRefusal, refusalOf } from '../status.ts'
+import { CallRejection, rejectionOf } from '../status.ts'
 import { Code } from '../wire/index.ts'
 
 /**
@@ -54,13 +54,13 @@ export function readReceipt(text: string, nowMs: number): Receipt {
   const { popTime, invisibleMs, mark, brokerName, startOffset, offset } = decoded(text)
   const spread = (offset ?? Number.NaN) - startOffset
   if (!(spread >= 0 && spread <= SPREAD_MAX) || !MARKS.includes(mark))
-    throw new CallRefusal(Code.INVALID_RECEIPT_HANDLE, 'receipt handle is malformed')
+    throw new CallRejection(Code.INVALID_RECEIPT_HANDLE, 'receipt handle is malformed')
   const isOver = popTime + invisibleMs <= nowMs
   const [, renewed = '', liteTopic = null] =
     MARKS_OF_RECEIPT.exec(fields[HANDLE_FIELDS + 1] ?? '') ?? []
   const isRenewed = renewed !== ''
   if (isOver && !isRenewed)
-    throw new CallRefusal(Code.INVALID_RECEIPT_HANDLE, 'receipt handle is expired')
+    throw new CallRejection(Code.INVALID_RECEIPT_HANDLE, 'receipt handle is expired')
   const position = Number(fields[HANDLE_FIELDS] ?? -1)
   return {
     handle: fields.slice(0, HANDLE_FIELDS).join(' '),
@@ -75,7 +75,7 @@ function decoded(text: string) {
   try {
     return decodePopHandle(text)
   } catch (error) {
-    if (error instanceof ProtocolError) throw refusalOf(Code.INVALID_RECEIPT_HANDLE, error)
+    if (error instanceof ProtocolError) throw rejectionOf(Code.INVALID_RECEIPT_HANDLE, error)
     throw error
   }
 }

@@ -22,7 +22,7 @@ import { attemptsOf, RECEIVE_BATCH } from '../clients/settings.ts'
 import type { ProxyContext } from '../context.ts'
 import type { ReceiveResponse, ReceivePart, ReceiveRequest } from '../handlers.ts'
 import { groupOf, topicOf } from '../names.ts'
-import { CallRefusal, OK } from '../status.ts'
+import { CallRejection, OK } from '../status.ts'
 import { timeOf } from '../times.ts'
 import { Code } from '../wire/index.ts'
 import type { Deliveries, Owner } from './deliveries.ts'
@@ -89,7 +89,7 @@ export class Receiver {
     const group = groupOf(request.group)
     const settings = await this.#context.metadata.group(group)
     if (request.autoRenew && this.#renewals.isFull(call.clientId))
-      throw new CallRefusal(Code.TOO_MANY_REQUESTS, 'too many unacknowledged messages')
+      throw new CallRejection(Code.TOO_MANY_REQUESTS, 'too many unacknowledged messages')
     const asked = {
       owner: { group, topic },
       invisibleMs: invisibleMsOf(request),
@@ -177,7 +177,7 @@ export class Receiver {
         failingSinceMs ??= startMs
         const isOver = clock.monotonicMs() + PAUSE_MS >= endMs
         const isOutage = clock.monotonicMs() - failingSinceMs >= OUTAGE_MS
-        if (!isCuredByLeader(error) || (isOver && isOutage)) throw refusalOfPop(error)
+        if (!isCuredByLeader(error) || (isOver && isOutage)) throw rejectionOfPop(error)
       }
       if (call.gone.aborted || clock.monotonicMs() + PAUSE_MS >= endMs) return []
       await pause(clock, PAUSE_MS)
@@ -278,22 +278,22 @@ async function readableBrokers(
 ): Promise<readonly string[]> {
   let names = readable(await routes.get(topic), topic)
   if (!names.includes(asked)) names = readable(await routes.refresh(topic), topic)
-  if (names.length === 0) throw new CallRefusal(Code.FORBIDDEN, 'no readable queue')
+  if (names.length === 0) throw new CallRejection(Code.FORBIDDEN, 'no readable queue')
   if (wantsAll) return [...new Set(names)]
   return [names.includes(asked) ? asked : names[platform.random.below(names.length)]!]
 }
 
 function readable(route: TopicRoute | null, topic: string): string[] {
   if (route === null)
-    throw new CallRefusal(Code.TOPIC_NOT_FOUND, `no name server knows the topic ${topic}`)
+    throw new CallRejection(Code.TOPIC_NOT_FOUND, `no name server knows the topic ${topic}`)
   return subscribeGroups(route)
 }
 
-function refusalOfPop(error: unknown): unknown {
+function rejectionOfPop(error: unknown): unknown {
   if (!(error instanceof ClientError)) return error
   if (error.responseCode === ResponseCode.POLLING_FULL)
-    return new CallRefusal(Code.TOO_MANY_REQUESTS, 'polling full', { cause: error })
+    return new CallRejection(Code.TOO_MANY_REQUESTS, 'polling full', { cause: error })
   if (error.responseCode === ResponseCode.SUBSCRIPTION_PARSE_FAILED)
-    return new CallRefusal(Code.ILLEGAL_FILTER_EXPRESSION, error.message, { cause: error })
+    return new CallRejection(Code.ILLEGAL_FILTER_EXPRESSION, error.message, { cause: error })
   return error
 }

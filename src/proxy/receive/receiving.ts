@@ -4,7 +4,7 @@ import type { ProxyClient } from '../clients/client.ts'
 import type { ProxyContext } from '../context.ts'
 import type { ReceiveResponse, ReceiveRequest, UnaryHandler } from '../handlers.ts'
 import { groupOf, topicOf } from '../names.ts'
-import { CallRefusal, commonStatus, failureStatus, OK } from '../status.ts'
+import { CallRejection, commonStatus, failureStatus, OK } from '../status.ts'
 import { msOf } from '../times.ts'
 import { Code } from '../wire/index.ts'
 import { Deliveries, type Owner } from './deliveries.ts'
@@ -57,9 +57,9 @@ export class Receiving {
   readonly AckMessage: UnaryHandler<'AckMessage'> = async (request, call) => {
     const owner = { group: groupOf(request.group), topic: topicOf(request.topic) }
     if (request.entries.length === 0)
-      throw new CallRefusal(Code.INTERNAL_SERVER_ERROR, 'ack message result is empty')
+      throw new CallRejection(Code.INTERNAL_SERVER_ERROR, 'ack message result is empty')
     if (request.entries.length > ENTRIES_MAX)
-      throw new CallRefusal(
+      throw new CallRejection(
         Code.BAD_REQUEST,
         `too many entries: acknowledge at most ${ENTRIES_MAX} messages at once`
       )

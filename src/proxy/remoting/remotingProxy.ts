@@ -99,8 +99,8 @@ export class RemotingProxy {
   }
 
   async #askNameServer(request: RemotingCommand, connection: Connection): Promise<RemotingCommand> {
-    const refusal = await this.#refusal(request, connection)
-    if (refusal !== null) return response(ResponseCode.NO_PERMISSION, refusal)
+    const rejection = await this.#rejection(request, connection)
+    if (rejection !== null) return response(ResponseCode.NO_PERMISSION, rejection)
     const { nameServers } = this.#backend
     const { command } = await nameServers.forward(request, NAME_SERVER_TIMEOUT_MS)
     return { ...command, body: this.#leadingHere(command.body, connection) }
@@ -110,7 +110,7 @@ export class RemotingProxy {
    * Resolves to the reason why the client may not send this request to the name servers, or null if
    * it may.
    */
-  async #refusal(request: RemotingCommand, connection: Connection): Promise<string | null> {
+  async #rejection(request: RemotingCommand, connection: Connection): Promise<string | null> {
     const { code, extFields: fields } = request
     // Without an account the proxy cannot check any client, and the brokers check all other
     // requests.
@@ -124,8 +124,8 @@ export class RemotingProxy {
     const topic = fields?.['topic'] ?? ''
     const isCommon = code === RequestCode.GET_ROUTEINFO_BY_TOPIC && COMMON_TOPIC.test(topic)
     try {
-      if (isCommon) return await this.#check.refusal(claimant, { kind: 'use' })
-      return await this.#check.refusalOfRequest(claimant, code, { topic })
+      if (isCommon) return await this.#check.rejection(claimant, { kind: 'use' })
+      return await this.#check.rejectionOfRequest(claimant, code, { topic })
     } catch (error) {
       if (!(error instanceof ClientError && error.code === 'REFUSED')) throw error
       // RocketMQ's brokers do not support the query.

@@ -6,7 +6,7 @@ import type { ProxyContext } from '../context.ts'
 import type { UnaryHandler } from '../handlers.ts'
 import { liteParentOf } from '../lite/liteGroups.ts'
 import { groupOf, topicOf } from '../names.ts'
-import { CallRefusal, OK } from '../status.ts'
+import { CallRejection, OK } from '../status.ts'
 import { Code, type Endpoints, Permission, type Resource } from '../wire/index.ts'
 import { type EndpointsOf, endpointsAt, queuesOf } from './queues.ts'
 
@@ -37,7 +37,7 @@ export class Routes {
     const queues = (await this.#queues(request.topic, request.endpoints, call)).filter(
       ({ permission }) => permission === Permission.READ || permission === Permission.READ_WRITE
     )
-    if (queues.length === 0) throw new CallRefusal(Code.FORBIDDEN, 'no readable queue')
+    if (queues.length === 0) throw new CallRejection(Code.FORBIDDEN, 'no readable queue')
     const isLite = liteParentOf(settings) !== null
     const assigned =
       settings.consumeMessageOrderly && !isLite
@@ -75,9 +75,9 @@ export class Routes {
       route = await routes.refresh(topic)
     }
     if (route === null)
-      throw new CallRefusal(Code.TOPIC_NOT_FOUND, `no name server knows the topic ${topic}`)
+      throw new CallRejection(Code.TOPIC_NOT_FOUND, `no name server knows the topic ${topic}`)
     if (!isLed(route))
-      throw new CallRefusal(
+      throw new CallRejection(
         Code.HA_NOT_AVAILABLE,
         `no broker group of ${topic} has a leader: try again`
       )
@@ -94,7 +94,7 @@ export class Routes {
     if (proxyMode === 'LOCAL')
       return leader => endpointsAt(parseHostText(leader)?.address ?? '', grpcServerPort)
     if (asked === undefined || asked.addresses.length === 0)
-      throw new CallRefusal(Code.BAD_REQUEST, 'the request has no endpoints')
+      throw new CallRejection(Code.BAD_REQUEST, 'the request has no endpoints')
     return () => asked
   }
 }

@@ -9,7 +9,7 @@ import {
 import { RESERVED_PROPERTIES } from '../clientMessage.ts'
 import { checkLiteTopic } from '../lite/liteGroups.ts'
 import type { ProxySettings } from '../settings.ts'
-import { CallRefusal } from '../status.ts'
+import { CallRejection } from '../status.ts'
 import { msOf } from '../times.ts'
 import { Code, DigestType, type Message } from '../wire/index.ts'
 
@@ -38,7 +38,7 @@ export function checkMessage(message: Message, nowMs: number, limits: MessageLim
   // With a key it may delete a value, which depends on its topic.
   if ((system?.keys.length ?? 0) === 0) checkHasBody(message)
   if (isAbove(body.length, limits.maxMessageSize))
-    throw new CallRefusal(
+    throw new CallRejection(
       Code.MESSAGE_BODY_TOO_LARGE,
       `the body has ${body.length} bytes, limit ${limits.maxMessageSize}`
     )
@@ -46,41 +46,41 @@ export function checkMessage(message: Message, nowMs: number, limits: MessageLim
   const keys = system?.keys ?? []
   const names = Object.entries(userProperties)
   if (isAbove(names.length, limits.userPropertyMaxNum))
-    throw new CallRefusal(
+    throw new CallRejection(
       Code.MESSAGE_PROPERTIES_TOO_LARGE,
       `${names.length} properties, limit ${limits.userPropertyMaxNum}`
     )
   for (const [name, value] of names) checkProperty(name, value)
   if (tag !== '') checkText(tag, 'tag', Code.ILLEGAL_MESSAGE_TAG)
-  if (tag.includes('|')) throw new CallRefusal(Code.ILLEGAL_MESSAGE_TAG, 'a tag cannot contain |')
+  if (tag.includes('|')) throw new CallRejection(Code.ILLEGAL_MESSAGE_TAG, 'a tag cannot contain |')
   for (const key of keys) if (key !== '') checkText(key, 'key', Code.ILLEGAL_MESSAGE_KEY)
   const bytes = [...names.flat(), tag, ...keys].reduce(
     (sum, text) => sum + Buffer.byteLength(text),
     0
   )
   if (isAbove(bytes, limits.maxUserPropertySize))
-    throw new CallRefusal(
+    throw new CallRejection(
       Code.MESSAGE_PROPERTIES_TOO_LARGE,
       `properties, tag and keys have ${bytes} bytes, limit ${limits.maxUserPropertySize}`
     )
   if ((system?.messageId ?? '').trim() === '')
-    throw new CallRefusal(Code.ILLEGAL_MESSAGE_ID, 'message id cannot be empty')
+    throw new CallRejection(Code.ILLEGAL_MESSAGE_ID, 'message id cannot be empty')
   // Their separators would begin other properties.
   if (CONTROL_CHARACTER.test(system?.messageId ?? ''))
-    throw new CallRefusal(Code.ILLEGAL_MESSAGE_ID, 'the message id contains a control character')
+    throw new CallRejection(Code.ILLEGAL_MESSAGE_ID, 'the message id contains a control character')
   if (CONTROL_CHARACTER.test(`${system?.bornHost ?? ''}${system?.traceContext ?? ''}`))
-    throw new CallRefusal(
+    throw new CallRejection(
       Code.BAD_REQUEST,
       'born host or trace context contains a control character'
     )
   if (msOf(system?.orphanedTransactionRecoveryDuration, 0) > RECOVERY_MS_MAX)
-    throw new CallRefusal(
+    throw new CallRejection(
       Code.BAD_REQUEST,
       'the first check of a transaction must come within an hour'
     )
   if (isAbove(msOf(system?.deliveryTimestamp, 0) - nowMs, limits.maxDelayTimeMills)) {
     const hours = limits.maxDelayTimeMills / 3_600_000
-    throw new CallRefusal(
+    throw new CallRejection(
       Code.ILLEGAL_DELIVERY_TIME,
       `the delivery time must be within ${hours} hours`
     )
@@ -88,7 +88,7 @@ export function checkMessage(message: Message, nowMs: number, limits: MessageLim
   const group = system?.messageGroup ?? ''
   if (group !== '') checkText(group, 'message group', Code.ILLEGAL_MESSAGE_GROUP)
   if (Buffer.byteLength(group) > GROUP_BYTES_MAX)
-    throw new CallRefusal(
+    throw new CallRejection(
       Code.ILLEGAL_MESSAGE_GROUP,
       `a message group has at most ${GROUP_BYTES_MAX} bytes`
     )
@@ -99,17 +99,17 @@ export function checkMessage(message: Message, nowMs: number, limits: MessageLim
 /** Throws a CallRejection if the body is empty. */
 export function checkHasBody({ body }: Message): void {
   if (body.length === 0)
-    throw new CallRefusal(Code.MESSAGE_BODY_EMPTY, 'message body cannot be empty')
+    throw new CallRejection(Code.MESSAGE_BODY_EMPTY, 'message body cannot be empty')
 }
 
 function checkProperty(name: string, value: string): void {
   if (RESERVED_PROPERTIES.has(name))
-    throw new CallRefusal(
+    throw new CallRejection(
       Code.ILLEGAL_MESSAGE_PROPERTY_KEY,
       `the property name ${name} is reserved`
     )
   if (name === '' || CONTROL_CHARACTER.test(name) || CONTROL_CHARACTER.test(value))
-    throw new CallRefusal(
+    throw new CallRejection(
       Code.ILLEGAL_MESSAGE_PROPERTY_KEY,
       'property names must not be empty, and neither names nor values may contain control characters'
     )
@@ -117,7 +117,7 @@ function checkProperty(name: string, value: string): void {
 
 function checkText(text: string, what: string, code: Code): void {
   if (text.trim() === '' || CONTROL_CHARACTER.test(text))
-    throw new CallRefusal(code, `the ${what} is blank or contains a control character`)
+    throw new CallRejection(code, `the ${what} is blank or contains a control character`)
 }
 
 /**
@@ -133,7 +133,7 @@ function checkDigest({ body, systemProperties }: Message): void {
   if (hash !== null)
     isRight = createHash(hash).update(body).digest('hex') === checksum.toLowerCase()
   if (!isRight)
-    throw new CallRefusal(Code.MESSAGE_CORRUPTED, 'the body does not match its checksum')
+    throw new CallRejection(Code.MESSAGE_CORRUPTED, 'the body does not match its checksum')
 }
 
 /** Returns the message's type by its fields, whatever type it declares. */
@@ -150,7 +150,7 @@ export function typeOfSent({ systemProperties: system }: Message): MessageType {
 /** Throws a CallRejection if the topic does not accept this type. */
 export function checkType(topic: string, takes: TopicType, type: TopicType): void {
   if (takes === 'MIXED' || takes === type || topic.startsWith('%')) return
-  throw new CallRefusal(
+  throw new CallRejection(
     Code.MESSAGE_PROPERTY_CONFLICT_WITH_TYPE,
     `current message type not match with topic accept message types, topicMessageType=${takes}, messageType=${type}`
   )

@@ -11,7 +11,7 @@ import { type Call, leaderTimeoutMs, typeFor } from '../call.ts'
 import type { ProxyContext } from '../context.ts'
 import type { UnaryHandler } from '../handlers.ts'
 import { topicOf } from '../names.ts'
-import { CallRefusal, commonStatus, failureStatus, OK, statusOf } from '../status.ts'
+import { CallRejection, commonStatus, failureStatus, OK, statusOf } from '../status.ts'
 import { Code, type Draft, type Message, type SendMessageResponse } from '../wire/index.ts'
 import { checkHasBody, checkMessage, checkType, typeOfSent } from './checks.ts'
 import { storedParts } from './stored.ts'
@@ -60,15 +60,15 @@ export class Sending {
   /** One invalid message rejects the whole call. */
   readonly SendMessage: UnaryHandler<'SendMessage'> = async ({ messages }, call) => {
     const [first] = messages
-    if (first === undefined) throw new CallRefusal(Code.MESSAGE_CORRUPTED, 'no message to send')
+    if (first === undefined) throw new CallRejection(Code.MESSAGE_CORRUPTED, 'no message to send')
     const topic = topicOf(first.topic)
     if (messages.length > MESSAGES_MAX)
-      throw new CallRefusal(
+      throw new CallRejection(
         Code.BAD_REQUEST,
         `too many messages: send at most ${MESSAGES_MAX} at once`
       )
     if (messages.some(message => message.topic?.name !== topic))
-      throw new CallRefusal(Code.MESSAGE_CORRUPTED, 'topic in message is not same')
+      throw new CallRejection(Code.MESSAGE_CORRUPTED, 'topic in message is not same')
     const nowMs = Math.round(this.#context.backend.platform.clock.wallMs())
     const { backend, settings, metadata } = this.#context
     for (const message of messages) checkMessage(message, nowMs, settings)
@@ -77,7 +77,7 @@ export class Sending {
     const takes = typeFor(call, type)
     const route = await backend.routes.get(topic)
     if (route === null || this.#sender.queuesOf(route, true).length === 0)
-      throw new CallRefusal(Code.FORBIDDEN, 'no writable queue')
+      throw new CallRejection(Code.FORBIDDEN, 'no writable queue')
     if (settings.enableTopicMessageTypeCheck)
       for (const message of messages) checkType(topic, takes, typeOfSent(message))
     const entries: Entry[] = []

@@ -8,7 +8,7 @@ import {
   MessageSysFlag,
   propertiesText
 } from '../../protocol/index.ts'
-import { refusalOf } from '../status.ts'
+import { rejectionOf } from '../status.ts'
 import { msOf } from '../times.ts'
 import { Code, Encoding, type Message, MessageType } from '../wire/index.ts'
 
@@ -85,6 +85,6 @@ async function repacked(body: Uint8Array): Promise<Buffer> {
   try {
     return compressBody(await unpack(body, { maxOutputLength: UNPACKED_BYTES_MAX }))
   } catch (error) {
-    throw refusalOf(Code.MESSAGE_CORRUPTED, error)
+    throw rejectionOf(Code.MESSAGE_CORRUPTED, error)
   }
 }

@@ -1,6 +1,6 @@
 import type { SendResult } from '../../client/index.ts'
 import { parseOffsetMessageId } from '../../protocol/index.ts'
-import { CallRefusal } from '../status.ts'
+import { CallRejection } from '../status.ts'
 import { Code } from '../wire/index.ts'
 
 /** Position of a transaction's half message. */
@@ -40,6 +40,6 @@ export function decodeTransactionId(id: string): HalfPosition {
   const text = Buffer.from(id, 'base64url').toString()
   const [, halfQueueOffset, commitLogOffset, brokerName] = /^v1 (\d+) (\d+) (.+)$/.exec(text) ?? []
   if (halfQueueOffset === undefined || commitLogOffset === undefined || brokerName === undefined)
-    throw new CallRefusal(Code.INVALID_TRANSACTION_ID, 'invalid transaction id')
+    throw new CallRejection(Code.INVALID_TRANSACTION_ID, 'invalid transaction id')
   return { brokerName, halfQueueOffset, commitLogOffset }
 }

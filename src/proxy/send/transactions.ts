@@ -53,10 +53,10 @@ export class ProxyTransactions {
           bname: brokerName
         })
       } catch (error) {
-        const isRefused = error instanceof ClientError && error.code === 'REFUSED'
+        const isRejected = error instanceof ClientError && error.code === 'REFUSED'
         // A transaction ends once. If a response was lost, the retry finds nothing to end.
-        if (!(isRefused && mayBeDone)) {
-          mayBeDone ||= !isRefused
+        if (!(isRejected && mayBeDone)) {
+          mayBeDone ||= !isRejected
           throw error
         }
       }

@@ -1,7 +1,7 @@
 import { recordJoinRequest } from './members.ts'
 import { becomeFollower } from './roles.ts'
 import { type PeerLink, type RaftState, REMOVED_ADVICE } from './state.ts'
-import { type HelloFacts, type Member, type NodeId, RefuseCode } from './types.ts'
+import { type HelloFacts, type Member, type NodeId, RejectCode } from './types.ts'
 
 /**
  * Membership checks in the handshake: bootstrapping a group, and which Hello is rejected (R-D7,
@@ -13,7 +13,7 @@ import { type HelloFacts, type Member, type NodeId, RefuseCode } from './types.t
  */
 export function helloSeen(s: RaftState, peer: NodeId, hello: HelloFacts): boolean {
   const code = checkHello(s, peer, hello)
-  if (code !== RefuseCode.none) {
+  if (code !== RejectCode.none) {
     const remark = remarkFor(s, code, hello)
     s.emit({ kind: 'refuseHello', peer, code, remark })
     return false
@@ -45,23 +45,23 @@ export function linkOf(s: RaftState, peer: NodeId): PeerLink {
   return link
 }
 
-function checkHello(s: RaftState, peer: NodeId, hello: HelloFacts): RefuseCode {
-  if (peer !== hello.nodeId || peer === s.selfId) return RefuseCode.self
+function checkHello(s: RaftState, peer: NodeId, hello: HelloFacts): RejectCode {
+  if (peer !== hello.nodeId || peer === s.selfId) return RejectCode.self
   if (s.clusterId !== '' && hello.clusterId !== '' && hello.clusterId !== s.clusterId)
-    return RefuseCode.clusterId
+    return RejectCode.clusterId
   const { configuration } = s
   if (configuration === null) {
     // A node that waits to be added learns the other members from the leader.
     const known = s.options.peers.some(other => other.id === peer) || hello.clusterId !== ''
-    return known ? RefuseCode.none : RefuseCode.unknownMember
+    return known ? RejectCode.none : RejectCode.unknownMember
   }
   const link = s.links.get(peer)
-  if (link?.linked === true && link.uid !== hello.nodeUid) return RefuseCode.otherUid
-  if (s.beganOtherwise(hello.clusterId)) return RefuseCode.none
+  if (link?.linked === true && link.uid !== hello.nodeUid) return RejectCode.otherUid
+  if (s.beganOtherwise(hello.clusterId)) return RejectCode.none
   const { members, version } = configuration
-  if (s.mayBeMember(peer, hello.nodeUid)) return RefuseCode.none
+  if (s.mayBeMember(peer, hello.nodeUid)) return RejectCode.none
   // The sender knows a later configuration, so this node may be behind. A leader never is.
-  if (hello.configurationVersion > version && s.role.kind !== 'leader') return RefuseCode.none
+  if (hello.configurationVersion > version && s.role.kind !== 'leader') return RejectCode.none
   const { nodeUid: uid, memberRole, raftAddress, brokerAddress } = hello
   // Until its first configuration is committed, a node may believe that it bootstrapped a group
   // that never formed.
@@ -76,17 +76,17 @@ function checkHello(s: RaftState, peer: NodeId, hello: HelloFacts): RefuseCode {
     committed.version >= hello.configurationVersion &&
     !committed.members.some(known => known.id === peer && known.uid === uid)
   )
-    return RefuseCode.removed
-  return idIsTaken ? RefuseCode.otherUid : RefuseCode.unknownMember
+    return RejectCode.removed
+  return idIsTaken ? RejectCode.otherUid : RejectCode.unknownMember
 }
 
-function remarkFor(s: RaftState, code: RefuseCode, hello: HelloFacts): string {
+function remarkFor(s: RaftState, code: RejectCode, hello: HelloFacts): string {
   const { nodeId, clusterId } = hello
-  if (code === RefuseCode.clusterId)
+  if (code === RejectCode.clusterId)
     return `${nodeId} belongs to group ${clusterId}, ${s.selfId} to group ${s.clusterId}`
-  if (code === RefuseCode.unknownMember) return `${nodeId} is not a member of the group`
-  if (code === RefuseCode.self) return `${nodeId} is not the node that was expected here`
-  if (code === RefuseCode.removed)
+  if (code === RejectCode.unknownMember) return `${nodeId} is not a member of the group`
+  if (code === RejectCode.self) return `${nodeId} is not the node that was expected here`
+  if (code === RejectCode.removed)
     return `${nodeId} was removed from the group, by configuration ${s.committedConfiguration?.configuration.version}`
   if (s.isLinked(nodeId)) return `another node runs as ${nodeId} and is connected: stop one of them`
   return hello.empty
@@ -95,12 +95,12 @@ function remarkFor(s: RaftState, code: RefuseCode, hello: HelloFacts): string {
 }
 
 /** Handles a peer's rejection of this node, which must wait to be added or was removed. */
-export function helloRefused(s: RaftState, peer: NodeId, code: number, remark: string): void {
-  if (code === RefuseCode.removed) {
+export function helloRejected(s: RaftState, peer: NodeId, code: number, remark: string): void {
+  if (code === RejectCode.removed) {
     putOut(s, peer, remark)
     return
   }
-  const unknown = code === RefuseCode.unknownMember || code === RefuseCode.otherUid
+  const unknown = code === RejectCode.unknownMember || code === RejectCode.otherUid
   if (!unknown || s.isVoter) {
     const sentence = `LMQ1004: ${peer} rejects this node: ${remark}`
     // It recurs with each connection attempt, twice a second.
@@ -112,7 +112,7 @@ export function helloRefused(s: RaftState, peer: NodeId, code: number, remark: s
   if (s.saidWaiting || s.options.joinsOnly === true) return
   s.saidWaiting = true
   const advice =
-    code === RefuseCode.otherUid
+    code === RejectCode.otherUid
       ? 'the leader adds it again automatically as soon as its previous disk has been inactive for a moment'
       : `it waits until it is added: mqadmin raftAddMember -c <clusterName> -i ${s.selfId}`
   s.report(

@@ -1,7 +1,7 @@
 import { appendConfiguration } from './proposals.ts'
 import type { Applicant, LeaderRole, RaftState } from './state.ts'
 import { isCaughtUp, isFit, startTransfer } from './transfer.ts'
-import type { Member, MembershipChange, MembershipRefusal, NodeId } from './types.ts'
+import type { Member, MembershipChange, MembershipRejection, NodeId } from './types.ts'
 
 /**
  * Membership changes: one voter at a time (R-M1), by a leader that has committed an entry in its
@@ -14,8 +14,8 @@ const MEMBERS_MAX = 16
 /** R-M4: consecutive heartbeats for which a learner must be caught up. */
 const CAUGHT_UP_BEATS = 10
 
-interface Refused {
-  readonly refusal: MembershipRefusal
+interface Rejected {
+  readonly refusal: MembershipRejection
   readonly text: string
 }
 
@@ -32,10 +32,10 @@ export function changeMembership(s: RaftState, requestId: number, change: Member
       ? (notNow(s, role) ?? evaluate(s, role, change))
       : { refusal: 'notLeader' as const, text: 'this node is not the leader' }
   if (role.kind !== 'leader' || 'refusal' in verdict || verdict.members === null) {
-    const refusal = 'refusal' in verdict ? verdict.refusal : null
+    const rejection = 'refusal' in verdict ? verdict.refusal : null
     const { leaderId } = s
-    s.emit({ kind: 'membershipEnded', requestId, refusal, text: verdict.text, leaderId })
-    if (refusal === 'isLeader') startTransfer(s, null)
+    s.emit({ kind: 'membershipEnded', requestId, refusal: rejection, text: verdict.text, leaderId })
+    if (rejection === 'isLeader') startTransfer(s, null)
     return
   }
   appendConfiguration(s, role, verdict.members)
@@ -43,7 +43,7 @@ export function changeMembership(s: RaftState, requestId: number, change: Member
 }
 
 /** Returns why no change is possible now; null if one is. */
-function notNow(s: RaftState, role: LeaderRole): Refused | null {
+function notNow(s: RaftState, role: LeaderRole): Rejected | null {
   if (s.commitIndex < role.ownFirstIndex)
     return {
       refusal: 'notReady',
@@ -64,7 +64,7 @@ function notNow(s: RaftState, role: LeaderRole): Refused | null {
   return null
 }
 
-function evaluate(s: RaftState, role: LeaderRole, change: MembershipChange): Refused | Accepted {
+function evaluate(s: RaftState, role: LeaderRole, change: MembershipChange): Rejected | Accepted {
   switch (change.op) {
     case 'add':
       return evaluateAdd(s, role, change)
@@ -89,7 +89,7 @@ function evaluateAdd(
   s: RaftState,
   role: LeaderRole,
   change: Extract<MembershipChange, { op: 'add' }>
-): Refused | Accepted {
+): Rejected | Accepted {
   const { id } = change
   const applicant = s.applicants.get(id)
   const known = membersOf(s, id)
@@ -147,7 +147,7 @@ function withLearner(
   return [...others, learner]
 }
 
-function evaluateRemove(s: RaftState, role: LeaderRole, id: NodeId): Refused | Accepted {
+function evaluateRemove(s: RaftState, role: LeaderRole, id: NodeId): Rejected | Accepted {
   const known = membersOf(s, id)
   if (known.length === 0)
     return {
@@ -186,7 +186,7 @@ function evaluateUpdate(
   s: RaftState,
   role: LeaderRole,
   change: Extract<MembershipChange, { op: 'update' }>
-): Refused | Accepted {
+): Rejected | Accepted {
   const { id } = change
   if (membersOf(s, id).length === 0)
     return { refusal: 'unknownMember', text: `${id} is not a member of the group` }

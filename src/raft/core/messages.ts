@@ -301,7 +301,7 @@ export interface HelloFacts {
 }
 
 /** `refuse_code` of a HelloReply. */
-export const RefuseCode = {
+export const RejectCode = {
   none: 0,
   clusterId: 1,
   unknownMember: 2,
@@ -311,4 +311,4 @@ export const RefuseCode = {
   /** A committed configuration at least as new as the sender's own no longer lists it. */
   removed: 5
 } as const
-export type RefuseCode = (typeof RefuseCode)[keyof typeof RefuseCode]
+export type RejectCode = (typeof RejectCode)[keyof typeof RejectCode]

@@ -10,7 +10,7 @@ import {
   ENTRY_HEADER_BYTES,
   EntryKind,
   type Member,
-  type ProposalRefusal
+  type ProposalRejection
 } from './types.ts'
 
 /** Free disk space, in permille, below which a node accepts only commands (over 90 % used). */
@@ -18,7 +18,8 @@ export const ROOM_PERMILLE = 100
 
 export function propose(s: RaftState, entryKind: 1 | 2, sizeBytes: number, token: number): void {
   const role = s.role
-  const reason = role.kind === 'leader' ? refusal(s, role, entryKind, sizeBytes) : 'notLeader'
+  const reason =
+    role.kind === 'leader' ? rejectionReason(s, role, entryKind, sizeBytes) : 'notLeader'
   if (reason !== null || role.kind !== 'leader') {
     s.emit({ kind: 'proposalRefused', token, reason: reason ?? 'notLeader', leaderId: s.leaderId })
     return
@@ -26,12 +27,12 @@ export function propose(s: RaftState, entryKind: 1 | 2, sizeBytes: number, token
   appendOwn(s, role, entryKind, sizeBytes, token, null)
 }
 
-function refusal(
+function rejectionReason(
   s: RaftState,
   role: LeaderRole,
   entryKind: 1 | 2,
   sizeBytes: number
-): ProposalRefusal | null {
+): ProposalRejection | null {
   if (sizeBytes < ENTRY_HEADER_BYTES) panic(`an entry of ${sizeBytes} bytes has no header`)
   if (!role.ready) return 'notReady'
   if (role.transfer !== null) return 'transferring'

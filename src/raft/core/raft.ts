@@ -1,6 +1,6 @@
 import { advanceLeaderCommit, becomeReadyWhenApplied, checkRecovered } from './commit.ts'
 import { followerStorageDone, receiveAppend } from './follower.ts'
-import { helloRefused, helloSeen, leaderIsGone, linkOf, tryFound } from './founding.ts'
+import { helloRejected, helloSeen, leaderIsGone, linkOf, tryFound } from './founding.ts'
 import { entriesRead, heartbeats, pump } from './leaderSend.ts'
 import { ageApplicants, keepsConnection } from './members.ts'
 import { changeMembership, membershipTick } from './membership.ts'
@@ -76,7 +76,7 @@ export class Raft implements RaftCore {
     const s = this.#s
     s.beginStep()
     if (s.role.kind === 'stopped') {
-      this.#refuse(event)
+      this.#reject(event)
       return s.effects
     }
     if (s.started === (event.kind === 'start')) panic(`${event.kind} before or after the start`)
@@ -142,7 +142,7 @@ export class Raft implements RaftCore {
         this.#campaignAtOnce()
         return
       case 'helloRefused':
-        helloRefused(s, event.peer, event.code, event.remark)
+        helloRejected(s, event.peer, event.code, event.remark)
         return
       case 'peerGone':
         leaderIsGone(s, event.peer)
@@ -199,7 +199,7 @@ export class Raft implements RaftCore {
   }
 
   /** Rejects requests to a stopped node. */
-  #refuse(event: Event): void {
+  #reject(event: Event): void {
     const s = this.#s
     if (event.kind === 'propose') propose(s, event.entryKind, event.sizeBytes, event.token)
     else if (event.kind === 'readIndex') readIndex(s, event.id)

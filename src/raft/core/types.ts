@@ -16,7 +16,7 @@ import type {
   Member,
   Message,
   NodeId,
-  RefuseCode,
+  RejectCode,
   SnapshotFacts,
   Uid
 } from './messages.ts'
@@ -194,7 +194,7 @@ export type MembershipChange =
  * - majorityLost: the voters that respond would not be a majority of the remaining ones.
  * - lost: leadership ended before the change was committed; it may still be.
  */
-export type MembershipRefusal =
+export type MembershipRejection =
   | 'notLeader'
   | 'notReady'
   | 'transferring'
@@ -217,7 +217,7 @@ export type Membership = 'voter' | 'learner' | 'waiting' | 'removed'
 
 export type RoleName = 'follower' | 'preCandidate' | 'candidate' | 'leader' | 'stopped'
 
-export type ProposalRefusal =
+export type ProposalRejection =
   | 'notLeader'
   | 'notReady'
   | 'transferring'
@@ -316,7 +316,7 @@ export type Effect =
   | {
       readonly kind: 'proposalRefused'
       readonly token: number
-      readonly reason: ProposalRefusal
+      readonly reason: ProposalRejection
       readonly leaderId: NodeId | null
     }
   /** The read may be served once `index` is applied. */
@@ -337,7 +337,7 @@ export type Effect =
   | {
       readonly kind: 'membershipEnded'
       readonly requestId: number
-      readonly refusal: MembershipRefusal | null
+      readonly refusal: MembershipRejection | null
       readonly text: string
       readonly leaderId: NodeId | null
     }
@@ -347,7 +347,7 @@ export type Effect =
   | {
       readonly kind: 'refuseHello'
       readonly peer: NodeId
-      readonly code: RefuseCode
+      readonly code: RejectCode
       readonly remark: string
     }
   /**

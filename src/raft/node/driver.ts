@@ -5,10 +5,10 @@ import type { RaftOptions } from '../types.ts'
 import {
   decodeMessage,
   type Frame,
-  type HandshakeRefusal,
+  type HandshakeRejection,
   type Hello,
   type HelloReply,
-  WireRefuseCode
+  WireRejectCode
 } from '../wire/index.ts'
 import { Applier } from './applier.ts'
 import { CatchUp } from './catchUp.ts'
@@ -28,7 +28,7 @@ import { Ticker } from './ticker.ts'
 import { Transport } from './transport.ts'
 import { DiskWatch } from './watch.ts'
 
-const DISK_REFUSE_RATIO = 0.9
+const DISK_REJECT_RATIO = 0.9
 const NO_ENTRIES: readonly Entry[] = []
 
 /**
@@ -143,7 +143,7 @@ export class Driver {
       platform,
       log,
       options.directory,
-      options.diskRefuseRatio ?? (() => DISK_REFUSE_RATIO),
+      options.diskRejectRatio ?? (() => DISK_REJECT_RATIO),
       {
         storageSlow: slow => {
           if (slow) this.flushProposals()
@@ -294,18 +294,18 @@ export class Driver {
     return this.handshakes.hello()
   }
 
-  checkHello(hello: Hello): HandshakeRefusal | null {
-    const refusal = this.#checkOrigin(hello) ?? this.handshakes.checkHello(hello)
-    if (refusal === null) this.transport.reconnectNow(hello.nodeId)
-    return refusal
+  checkHello(hello: Hello): HandshakeRejection | null {
+    const rejection = this.#checkOrigin(hello) ?? this.handshakes.checkHello(hello)
+    if (rejection === null) this.transport.reconnectNow(hello.nodeId)
+    return rejection
   }
 
-  streamUp(peerId: string, reply: HelloReply): HandshakeRefusal | null {
+  streamUp(peerId: string, reply: HelloReply): HandshakeRejection | null {
     return this.#checkOrigin(reply) ?? this.handshakes.checkReply(peerId, reply)
   }
 
   /** Another group may have a member with the same id, which is not a copy of this group's. */
-  #checkOrigin(hello: Hello): HandshakeRefusal | null {
+  #checkOrigin(hello: Hello): HandshakeRejection | null {
     return this.handshakes.checkGroup(hello) ?? this.transport.checkProcess(hello)
   }
 
@@ -322,8 +322,8 @@ export class Driver {
     this.transport.reconnectNow(peer)
   }
 
-  refusedBy(peer: string, { code, remark }: HandshakeRefusal): void {
-    if (code < WireRefuseCode.group) this.deliver({ kind: 'helloRefused', peer, code, remark })
+  rejectedBy(peer: string, { code, remark }: HandshakeRejection): void {
+    if (code < WireRejectCode.group) this.deliver({ kind: 'helloRefused', peer, code, remark })
   }
 
   frame(from: string, frame: Frame): void {
@@ -347,10 +347,10 @@ export class Driver {
   }
 
   /** Passes a Hello to the core and returns its rejection; null if it is accepted. */
-  #ask(event: Event): HandshakeRefusal | null {
-    if (this.#ended) return { code: WireRefuseCode.protocol, remark: 'the node is stopping' }
-    this.#effects.refusal = null
+  #ask(event: Event): HandshakeRejection | null {
+    if (this.#ended) return { code: WireRejectCode.protocol, remark: 'the node is stopping' }
+    this.#effects.rejection = null
     this.deliver(event)
-    return this.#effects.refusal
+    return this.#effects.rejection
   }
 }

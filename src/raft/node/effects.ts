@@ -2,7 +2,7 @@ import type { Logger } from '../../platform/index.ts'
 import type { Effect, Event, RaftCore } from '../core/index.ts'
 import type { Entry, RaftLog } from '../log/index.ts'
 import type { RaftOptions } from '../types.ts'
-import type { HandshakeRefusal } from '../wire/index.ts'
+import type { HandshakeRejection } from '../wire/index.ts'
 import type { Applier } from './applier.ts'
 import type { CatchUp } from './catchUp.ts'
 import type { CommitWatch } from './commitWatch.ts'
@@ -51,7 +51,7 @@ export class Effects {
   /** Log lines since the term changed or a leader was known. */
   readonly #told = new Set<string>()
   /** The core's rejection of the Hello that it is checking, if any. */
-  refusal: HandshakeRefusal | null = null
+  rejection: HandshakeRejection | null = null
   readonly #parts: EffectParts
   readonly #logger: Logger
   /** Sequence numbers of the appends and truncations in flight to the disk, ascending. */
@@ -105,7 +105,7 @@ export class Effects {
         this.#roleChanged(effect)
         return
       case 'proposalRefused':
-        this.#parts.proposer.refused(effect.token, effect.reason)
+        this.#parts.proposer.rejected(effect.token, effect.reason)
         return
       case 'readReady':
         this.#parts.reads.confirmed(effect.id, effect.index, this.#parts.applier.appliedIndex)
@@ -129,7 +129,7 @@ export class Effects {
         this.#parts.host.configurationChanged()
         return
       case 'refuseHello':
-        this.refusal = { code: effect.code, remark: effect.remark }
+        this.rejection = { code: effect.code, remark: effect.remark }
         return
       case 'answerRepair':
         void serveRepair(

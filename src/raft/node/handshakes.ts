@@ -1,13 +1,13 @@
-import { type Event, type HelloFacts, type RaftCore, RefuseCode } from '../core/index.ts'
+import { type Event, type HelloFacts, type RaftCore, RejectCode } from '../core/index.ts'
 import type { RaftOptions } from '../types.ts'
 import {
-  type HandshakeRefusal,
+  type HandshakeRejection,
   type Hello,
   type HelloReply,
   OWN_CAPABILITIES,
   STRING_CHARS_MAX,
   WIRE_PROTOCOL,
-  WireRefuseCode
+  WireRejectCode
 } from '../wire/index.ts'
 
 const PROCESS_ID_BYTES = 8
@@ -21,7 +21,7 @@ export class Handshakes {
   diskBytes = 0
   readonly #options: RaftOptions
   readonly #core: RaftCore
-  readonly #ask: (event: Event) => HandshakeRefusal | null
+  readonly #ask: (event: Event) => HandshakeRejection | null
   readonly #addressChanged: (peerId: string) => void
   readonly #brokerAddresses = new Map<string, string>()
   readonly #capabilities = new Map<string, number>()
@@ -38,7 +38,7 @@ export class Handshakes {
   constructor(
     options: RaftOptions,
     core: RaftCore,
-    ask: (event: Event) => HandshakeRefusal | null,
+    ask: (event: Event) => HandshakeRejection | null,
     addressChanged: (peerId: string) => void
   ) {
     this.#options = options
@@ -97,45 +97,45 @@ export class Handshakes {
     }
   }
 
-  checkHello(hello: Hello): HandshakeRefusal | null {
-    const refusal =
+  checkHello(hello: Hello): HandshakeRejection | null {
+    const rejection =
       this.#ask({ kind: 'hello', peer: hello.nodeId, hello: factsOf(hello) }) ??
       // Checked after the core, which counts it among the bootstrap members, so that the others can
       // bootstrap the group without it.
       this.#checkSegments(hello)
-    if (refusal === null) this.#remember(hello)
-    else if (refusal.code === RefuseCode.clusterId && this.strangers.length < STRANGERS_MAX)
+    if (rejection === null) this.#remember(hello)
+    else if (rejection.code === RejectCode.clusterId && this.strangers.length < STRANGERS_MAX)
       this.#strangers.set(hello.brokerAddress, this.#options.platform.clock.monotonicMs())
-    return refusal
+    return rejection
   }
 
-  checkReply(peer: string, reply: HelloReply): HandshakeRefusal | null {
-    const refusal =
+  checkReply(peer: string, reply: HelloReply): HandshakeRejection | null {
+    const rejection =
       this.#checkSegments(reply) ?? this.#ask({ kind: 'linkUp', peer, hello: factsOf(reply) })
-    if (refusal === null) this.#remember(reply)
-    return refusal
+    if (rejection === null) this.#remember(reply)
+    return rejection
   }
 
   /** Rejects members of other groups and other protocols. Comes before all other checks. */
-  checkGroup(hello: Hello): HandshakeRefusal | null {
+  checkGroup(hello: Hello): HandshakeRejection | null {
     if (hello.protocol !== WIRE_PROTOCOL) {
       const remark = `${hello.nodeId} speaks protocol ${hello.protocol}, expected ${WIRE_PROTOCOL}`
-      return { code: WireRefuseCode.protocol, remark }
+      return { code: WireRejectCode.protocol, remark }
     }
     if (hello.group === this.#options.group) return null
     const remark = `${hello.nodeId} belongs to group ${hello.group}, not to ${this.#options.group}`
-    return { code: WireRefuseCode.group, remark }
+    return { code: WireRejectCode.group, remark }
   }
 
   /**
    * Rejects other segment sizes. Entries never straddle two segments, so the logs would diverge at
    * the end of the first one.
    */
-  #checkSegments({ nodeId, segmentBytes }: Hello): HandshakeRefusal | null {
+  #checkSegments({ nodeId, segmentBytes }: Hello): HandshakeRejection | null {
     const own = this.#options.segmentBytes
     if (segmentBytes === 0 || segmentBytes === own) return null
     const remark = `mappedFileSizeCommitLog is ${segmentBytes} at ${nodeId} and ${own} at ${this.#options.selfId}, and must be the same at all members: start the one that differs with the others' value and an empty store`
-    return { code: WireRefuseCode.setting, remark }
+    return { code: WireRejectCode.setting, remark }
   }
 
   /** Logs settings that differ. A difference is harmless until the leader changes. */

@@ -5,7 +5,7 @@ import {
   type Frame,
   FrameType,
   HANDSHAKE_FRAME_BYTES_MAX,
-  type HandshakeRefusal,
+  type HandshakeRejection,
   type Hello,
   type HelloReply,
   helloCodec,
@@ -13,7 +13,7 @@ import {
   PeerFrameReader,
   pongCodec,
   WireError,
-  WireRefuseCode
+  WireRejectCode
 } from '../wire/index.ts'
 import type { Bytes } from './peerStream.ts'
 import { type RemoteProcess, remoteProcessOf } from './remoteProcess.ts'
@@ -33,14 +33,14 @@ const SILENCE_MS = 6000
 const UNGREETED_MAX = 64
 /** Replies that the socket has not sent yet: a few repaired entries of the largest size. */
 const BUFFERED_BYTES_MAX = 64 * 1024 * 1024
-const REFUSAL_LOG_PERIOD_MS = 30_000
+const REJECTION_LOG_PERIOD_MS = 30_000
 /** Unknown peers can provoke any number of different messages. */
-const REFUSALS_KEPT_MAX = 64
+const REJECTIONS_KEPT_MAX = 64
 
 export interface InboundEvents {
   hello(): Hello
   /** Returns null if the peer is accepted; its messages follow. */
-  checkHello(hello: Hello): HandshakeRefusal | null
+  checkHello(hello: Hello): HandshakeRejection | null
   /** The peer's connection was lost. */
   inboundDown(peerId: string): void
   /** Throws WireError if the frame cannot be decoded. */
@@ -60,7 +60,7 @@ export class Inbound {
   readonly #ungreeted = new Set<Socket>()
   #listener: Listener | null = null
   /** When each rejection was last logged; several nodes may be rejected alternately. */
-  readonly #refusalsMs = new Map<string, number>()
+  readonly #rejectionsMs = new Map<string, number>()
   receivedBytes = 0
   sentBytes = 0
 
@@ -208,7 +208,7 @@ export class Inbound {
       watch.cancel()
       // TLS failed, or nothing was received.
       if (traffic.receivedBytes === 0 && error !== null)
-        this.#logRefusal(`LMQ1044: Rejected a connection: ${error.message}`, address)
+        this.#logRejection(`LMQ1044: Rejected a connection: ${error.message}`, address)
       this.#sockets.delete(socket)
       this.#ungreeted.delete(socket)
       if (session === null || this.#sessions.get(session.peerId) !== session) return
@@ -227,7 +227,7 @@ export class Inbound {
     const nonces = { opener: hello.nonce, acceptor: secret.nonce() }
     const reply = helloReplyCodec.encode({
       ...EMPTY_REPLY,
-      refuseCode: WireRefuseCode.secret,
+      refuseCode: WireRejectCode.secret,
       remark: 'prove that you know raftSecret',
       nonce: nonces.acceptor,
       proof: secret.proofOfAcceptor(nonces)
@@ -237,7 +237,7 @@ export class Inbound {
   }
 
   /** Returns why the peer's proof does not suffice; null if it does or none is needed. */
-  #checkProof(hello: Hello, nonces: Nonces | null): HandshakeRefusal | null {
+  #checkProof(hello: Hello, nonces: Nonces | null): HandshakeRejection | null {
     const secret = this.#secret
     if (secret === null) return null
     if (nonces !== null ? secret.isOpener(hello, nonces) : !secret.isRequired) return null
@@ -245,7 +245,7 @@ export class Inbound {
       nonces === null
         ? 'it has no raftSecret, which this group requires'
         : 'its raftSecret is not that of this group'
-    return { code: WireRefuseCode.secret, remark }
+    return { code: WireRejectCode.secret, remark }
   }
 
   #completeHandshake(
@@ -254,18 +254,18 @@ export class Inbound {
     nonces: Nonces | null,
     traffic: Traffic
   ): PeerSession | null {
-    const proofRefusal = this.#checkProof(hello, nonces)
-    const refusal = proofRefusal ?? this.#events.checkHello(hello)
+    const proofRejection = this.#checkProof(hello, nonces)
+    const rejection = proofRejection ?? this.#events.checkHello(hello)
     const reply = helloReplyCodec.encode({
-      ...(proofRefusal === null ? this.#events.hello() : EMPTY_REPLY),
-      refuseCode: refusal?.code ?? 0,
-      remark: refusal?.remark ?? '',
+      ...(proofRejection === null ? this.#events.hello() : EMPTY_REPLY),
+      refuseCode: rejection?.code ?? 0,
+      remark: rejection?.remark ?? '',
       proof: nonces === null ? '' : this.#secret!.proofOfAcceptor(nonces)
     })
     socket.write([encodeFrameHead(FrameType.helloReply, reply, 0)])
-    if (refusal !== null) {
-      this.#logRefusal(
-        `LMQ1045: Rejected ${hello.nodeId.slice(0, 64)}: ${refusal.remark}`,
+    if (rejection !== null) {
+      this.#logRejection(
+        `LMQ1045: Rejected ${hello.nodeId.slice(0, 64)}: ${rejection.remark}`,
         socket.remoteAddress
       )
       socket.end()
@@ -288,12 +288,12 @@ export class Inbound {
   }
 
   /** Logs each message at most twice a minute, because a rejected node retries twice a second. */
-  #logRefusal(sentence: string, address: string): void {
+  #logRejection(sentence: string, address: string): void {
     const nowMs = this.#platform.clock.monotonicMs()
-    const loggedMs = this.#refusalsMs.get(sentence)
-    if (loggedMs !== undefined && nowMs - loggedMs < REFUSAL_LOG_PERIOD_MS) return
-    if (this.#refusalsMs.size >= REFUSALS_KEPT_MAX) this.#refusalsMs.clear()
-    this.#refusalsMs.set(sentence, nowMs)
+    const loggedMs = this.#rejectionsMs.get(sentence)
+    if (loggedMs !== undefined && nowMs - loggedMs < REJECTION_LOG_PERIOD_MS) return
+    if (this.#rejectionsMs.size >= REJECTIONS_KEPT_MAX) this.#rejectionsMs.clear()
+    this.#rejectionsMs.set(sentence, nowMs)
     this.#logger.warn(sentence, { address })
   }
 }

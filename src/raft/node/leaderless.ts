@@ -18,8 +18,8 @@ export function whyLeaderless(members: readonly MemberStatus[]): string | null {
 
 /** Returns the rejections that prevent a group from bootstrapping, or null if there are none. */
 export function whyNotBegun(peers: readonly PeerStatus[]): string | null {
-  const refused = peers.filter(({ problem }) => problem !== null)
-  return refused.map(({ id, problem }) => `${id} is not connected (${problem})`).join('; ') || null
+  const rejected = peers.filter(({ problem }) => problem !== null)
+  return rejected.map(({ id, problem }) => `${id} is not connected (${problem})`).join('; ') || null
 }
 
 /** Returns what prevents a node from participating fully in the group, or null if nothing does. */

@@ -12,7 +12,7 @@ import {
   type Frame,
   FrameType,
   HANDSHAKE_FRAME_BYTES_MAX,
-  type HandshakeRefusal,
+  type HandshakeRejection,
   type Hello,
   type HelloReply,
   helloCodec,
@@ -20,7 +20,7 @@ import {
   PeerFrameReader,
   pongCodec,
   WireError,
-  WireRefuseCode
+  WireRejectCode
 } from '../wire/index.ts'
 import type { ClockReading } from './groupClock.ts'
 import { type RemoteProcess, remoteProcessOf } from './remoteProcess.ts'
@@ -43,7 +43,7 @@ const PINGS_MISSED_MAX = 3
 /** A peer that stops closes one or two connections without a reason. */
 const CUTS_MIN = 4
 /** Minimum time before the same rejection is logged again. */
-const REFUSAL_LOG_PERIOD_MS = 30_000
+const REJECTION_LOG_PERIOD_MS = 30_000
 
 /** Payload after a header: entries, or chunks of a snapshot. */
 export interface Bytes {
@@ -68,7 +68,7 @@ export interface PeerStreamEvents {
    * The connection is established and messages may be sent. A returned rejection closes it, if this
    * is not the expected peer.
    */
-  streamUp(peerId: string, reply: HelloReply): HandshakeRefusal | null
+  streamUp(peerId: string, reply: HelloReply): HandshakeRejection | null
   /** An established connection was lost. */
   streamDown(peerId: string): void
   /**
@@ -81,7 +81,7 @@ export interface PeerStreamEvents {
   /** All complete frames of one read were delivered. */
   chunkDone(): void
   /** The peer rejected this node. */
-  refusedBy(peerId: string, refusal: HandshakeRefusal): void
+  rejectedBy(peerId: string, rejection: HandshakeRejection): void
 }
 
 interface Opening {
@@ -124,8 +124,8 @@ export class PeerStream {
   /** The node that responded is not the expected member; it is retried like an unreachable one. */
   #isStranger = false
   /** Whether one side has rejected this connection with a reason. */
-  #isRefused = false
-  #refusedInARow = 0
+  #isRejected = false
+  #rejectedInARow = 0
   /** Consecutive connections that the peer closed without replying to the Hello. */
   #cutInARow = 0
   #reportedGone = false
@@ -136,8 +136,8 @@ export class PeerStream {
   #pending: Buffer[] = []
   /** Holds the memory of what the socket may still have to send. */
   readonly #sent: SentBytes
-  #lastRefusal = ''
-  #lastRefusalMs = 0
+  #lastRejection = ''
+  #lastRejectionMs = 0
   #lastError = ''
   /** Why one side rejects this connection; null if neither does, or the peer is unreachable. */
   #problem: string | null = null
@@ -206,7 +206,7 @@ export class PeerStream {
     this.#addresses = addresses
     this.#at = 0
     this.#stoodAt = null
-    this.#refusedInARow = 0
+    this.#rejectedInARow = 0
     this.#logger.info(`Address of ${this.#id} changed`, {
       addresses: addresses.map(({ host, port }) => `${host}:${port}`).join(' ')
     })
@@ -282,7 +282,7 @@ export class PeerStream {
     let broken = false
     socket.onConnect(() => {
       if (this.#state !== opening) return
-      this.#refusedInARow = 0
+      this.#rejectedInARow = 0
       opening.deadline = this.#platform.clock.after(this.#timings.connectTimeoutMs, () =>
         socket.destroy(new Error('no reply to the Hello'))
       )
@@ -328,13 +328,13 @@ export class PeerStream {
    * challenge.
    */
   #isChallenge(opening: Opening, reply: HelloReply): boolean {
-    const isOne = reply.refuseCode === WireRefuseCode.secret && reply.nonce !== ''
+    const isOne = reply.refuseCode === WireRejectCode.secret && reply.nonce !== ''
     if (!isOne || this.#secret === null || opening.challenge !== '') return false
     if (this.#secret.isAcceptor(reply, { opener: opening.nonce, acceptor: reply.nonce })) {
       opening.challenge = reply.nonce
       this.#sayHello(opening)
     } else {
-      this.#logRefusal(`${this.#id} has a different raftSecret than this node`)
+      this.#logRejection(`${this.#id} has a different raftSecret than this node`)
       opening.socket.destroy()
     }
     return true
@@ -343,15 +343,15 @@ export class PeerStream {
   #greeted(socket: Socket, opening: Opening, reply: HelloReply): void {
     opening.deadline?.cancel()
     if (this.#secret?.isRequired === true && opening.challenge === '' && reply.refuseCode === 0) {
-      this.#logRefusal(`${this.#id} has no raftSecret, which this node requires`)
+      this.#logRejection(`${this.#id} has no raftSecret, which this node requires`)
       socket.destroy()
       return
     }
     if (reply.refuseCode !== 0) {
-      const refusal = { code: reply.refuseCode, remark: reply.remark }
-      this.#logRefusal(`${this.#id} rejected this node: ${reply.remark}`)
+      const rejection = { code: reply.refuseCode, remark: reply.remark }
+      this.#logRejection(`${this.#id} rejected this node: ${reply.remark}`)
       socket.destroy()
-      this.#events.refusedBy(this.#id, refusal)
+      this.#events.rejectedBy(this.#id, rejection)
       return
     }
     this.#reportedGone = false
@@ -364,16 +364,18 @@ export class PeerStream {
     this.#process = remoteProcessOf(reply, socket, this.#platform.clock.monotonicMs())
     // Ping before any vote is requested: a leader must know the time.
     this.#ping(socket)
-    const refusal = this.#events.streamUp(this.#id, reply)
-    this.#isStranger = refusal !== null
-    if (refusal !== null) {
-      this.#logRefusal(`A node other than ${this.#id} responded at its address: ${refusal.remark}`)
+    const rejection = this.#events.streamUp(this.#id, reply)
+    this.#isStranger = rejection !== null
+    if (rejection !== null) {
+      this.#logRejection(
+        `A node other than ${this.#id} responded at its address: ${rejection.remark}`
+      )
       socket.destroy()
       return
     }
     this.#backoffMs = 0
     this.#lastError = ''
-    this.#lastRefusal = ''
+    this.#lastRejection = ''
     this.#logger.info(`Connected to ${this.#id}`, {
       host: this.#address.host,
       port: this.#address.port
@@ -412,16 +414,16 @@ export class PeerStream {
     else state.deadline?.cancel()
     this.#pending = []
     this.#sent.abandon()
-    if (!this.#isStranger && !this.#isRefused) this.#logBreak(state, error)
-    this.#isRefused = false
-    const refused = (error as NodeJS.ErrnoException | null)?.code === 'ECONNREFUSED'
-    this.#refusedInARow = refused ? this.#refusedInARow + 1 : 0
+    if (!this.#isStranger && !this.#isRejected) this.#logBreak(state, error)
+    this.#isRejected = false
+    const isPortClosed = (error as NodeJS.ErrnoException | null)?.code === 'ECONNREFUSED'
+    this.#rejectedInARow = isPortClosed ? this.#rejectedInARow + 1 : 0
     // Reconnect immediately after a loss, and again soon after the first refused connection: two
     // are the proof.
     let delayMs = 0
     // A refused connection proves nothing at an address that never accepted one.
     const mayProve = this.#addresses.length === 1 || this.#stoodAt === this.#address
-    if (refused && mayProve && this.#refusedInARow === 1 && !this.#reportedGone)
+    if (isPortClosed && mayProve && this.#rejectedInARow === 1 && !this.#reportedGone)
       delayMs = PROOF_RETRY_MS
     else if (!wasUp || this.#isStranger) {
       delayMs = this.#nextBackoff()
@@ -431,7 +433,7 @@ export class PeerStream {
     const timer = this.#platform.clock.after(delayMs, () => this.#connect())
     this.#state = { kind: 'waiting', timer }
     if (wasUp) this.#events.streamDown(this.#id)
-    if (mayProve && this.#refusedInARow >= 2 && !this.#reportedGone) {
+    if (mayProve && this.#rejectedInARow >= 2 && !this.#reportedGone) {
       this.#reportedGone = true
       this.#events.peerGone(this.#id)
     }
@@ -464,8 +466,8 @@ export class PeerStream {
     this.#lastError = cause
   }
 
-  #logRefusal(sentence: string): void {
-    this.#isRefused = true
+  #logRejection(sentence: string): void {
+    this.#isRejected = true
     this.#warn(sentence)
   }
 
@@ -474,10 +476,10 @@ export class PeerStream {
     const nowMs = this.#platform.clock.monotonicMs()
     this.#problem = sentence
     this.#backoffMs = this.#timings.reconnectMaxMs
-    if (sentence === this.#lastRefusal && nowMs - this.#lastRefusalMs < REFUSAL_LOG_PERIOD_MS)
+    if (sentence === this.#lastRejection && nowMs - this.#lastRejectionMs < REJECTION_LOG_PERIOD_MS)
       return
-    this.#lastRefusal = sentence
-    this.#lastRefusalMs = nowMs
+    this.#lastRejection = sentence
+    this.#lastRejectionMs = nowMs
     this.#logger.warn(`LMQ1048: ${sentence}`)
   }
 }

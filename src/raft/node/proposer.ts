@@ -1,5 +1,5 @@
 import type { Clock } from '../../platform/index.ts'
-import type { Configuration, ProposalRefusal } from '../core/index.ts'
+import type { Configuration, ProposalRejection } from '../core/index.ts'
 import {
   ENTRY_HEADER_BYTES,
   type Entry,
@@ -142,7 +142,7 @@ export class Proposer {
   }
 
   /** Keeps the proposal that the core rejected, to offer it again. */
-  refused(token: number, reason: ProposalRefusal): void {
+  rejected(token: number, reason: ProposalRejection): void {
     const proposal = this.#held
     if (proposal === null || token !== this.#tokenOffered) return
     // The store rejects new messages as soon as `hasDiskSpace` turns false. Those accepted earlier

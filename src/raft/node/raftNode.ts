@@ -282,25 +282,29 @@ export class Node implements RaftNode {
     // A recovering node also waits for the voters of older and lost configurations (R-D6w).
     const ids = [...new Set(core.possibleMembers.flatMap(m => (m.role === 'voter' ? [m.id] : [])))]
     const unknown = withoutIds.find(id => !ids.includes(id))
-    const refused = (refusal: string, text: string): ChangeResult => ({ refusal, text, leaderId })
+    const rejected = (rejection: string, text: string): ChangeResult => ({
+      refusal: rejection,
+      text,
+      leaderId
+    })
     if (this.#phase !== 'running') return STOPPING
     if (unknown !== undefined)
-      return refused('unknownMember', `${unknown} is not a voter; voters are ${ids.join(', ')}`)
+      return rejected('unknownMember', `${unknown} is not a voter; voters are ${ids.join(', ')}`)
     if (withoutIds.length === 0 || withoutIds.includes(this.#options.selfId))
-      return refused(
+      return rejected(
         'unknownMember',
         'specify the voters that are permanently lost, not including this node'
       )
     if (leaderId !== null)
-      return refused('notNeeded', `${leaderId} leads the group: there is nothing to force`)
+      return rejected('notNeeded', `${leaderId} leads the group: there is nothing to force`)
     if (!core.recovering && !core.damaged)
-      return refused(
+      return rejected(
         'notNeeded',
         'this node is intact and votes anyway: send it to those that mqadmin raftStatus shows as recovering or damaged'
       )
     const left = voters.filter(({ id }) => !withoutIds.includes(id)).length
     if (left < (voters.length >> 1) + 1)
-      return refused(
+      return rejected(
         'majorityLost',
         `${left} of ${voters.length} voters are left, which is not a majority: that cannot be forced, see "Disaster" in docs/operating/raft.md`
       )

@@ -1,5 +1,5 @@
 import type { Socket } from '../../platform/index.ts'
-import { type HandshakeRefusal, type Hello, WireRefuseCode } from '../wire/index.ts'
+import { type HandshakeRejection, type Hello, WireRejectCode } from '../wire/index.ts'
 
 /**
  * Pings are sent every second. A process that missed two may be dead, and the new one may be its
@@ -43,7 +43,7 @@ export function isOlder(a: RemoteProcess, b: RemoteProcess): boolean {
   return Math.abs(byMs) < SAME_AGE_MS ? a.processId < b.processId : byMs > 0
 }
 
-export function refusalOfCopy(id: string, { socket }: RemoteProcess): HandshakeRefusal {
+export function rejectionOfCopy(id: string, { socket }: RemoteProcess): HandshakeRejection {
   const remark = `an older process runs as ${id} already, at ${socket?.remoteAddress}: two machines have one dLegerSelfId and its data, as after a copy. Stop this one, and start it with an id and an empty store of its own`
-  return { code: WireRefuseCode.copy, remark }
+  return { code: WireRejectCode.copy, remark }
 }

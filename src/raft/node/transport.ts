@@ -1,11 +1,16 @@
 import type { Logger, Platform } from '../../platform/index.ts'
 import type { Message } from '../core/index.ts'
 import type { RaftTimings } from '../types.ts'
-import { encodeFrameHead, encodeMessage, type HandshakeRefusal, type Hello } from '../wire/index.ts'
+import {
+  encodeFrameHead,
+  encodeMessage,
+  type HandshakeRejection,
+  type Hello
+} from '../wire/index.ts'
 import type { ClockReading } from './groupClock.ts'
 import { Inbound, type InboundEvents } from './inbound.ts'
 import { type Bytes, type PeerAddresses, PeerStream, type PeerStreamEvents } from './peerStream.ts'
-import { areTwo, isOlder, refusalOfCopy, remoteProcessOf } from './remoteProcess.ts'
+import { areTwo, isOlder, rejectionOfCopy, remoteProcessOf } from './remoteProcess.ts'
 import type { SharedSecret } from './sharedSecret.ts'
 
 export type TransportEvents = InboundEvents & PeerStreamEvents
@@ -96,14 +101,14 @@ export class Transport {
    * one is the older, closes the other's connections. Returns null if there is no other running
    * process.
    */
-  checkProcess(hello: Hello): HandshakeRefusal | null {
+  checkProcess(hello: Hello): HandshakeRejection | null {
     const { clock } = this.#options.platform
     const nowMs = clock.monotonicMs()
     const newcomer = remoteProcessOf(hello, null, nowMs)
     const id = hello.nodeId
     for (const other of [this.#inbound.connectionOf(id)?.process, this.#streams.get(id)?.process]) {
       if (other == null || !areTwo(other, newcomer, nowMs)) continue
-      if (isOlder(other, newcomer)) return refusalOfCopy(id, other)
+      if (isOlder(other, newcomer)) return rejectionOfCopy(id, other)
       other.socket?.destroy(new Error(`an older process runs as ${id}`))
     }
     return null

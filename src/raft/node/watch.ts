@@ -16,7 +16,7 @@ export class DiskWatch {
   readonly #platform: Platform
   readonly #log: RaftLog
   readonly #directory: string
-  readonly #refuseRatio: () => number
+  readonly #rejectRatio: () => number
   readonly #host: WatchHost
   #slow = false
   #full = false
@@ -30,13 +30,13 @@ export class DiskWatch {
     platform: Platform,
     log: RaftLog,
     directory: string,
-    refuseRatio: () => number,
+    rejectRatio: () => number,
     host: WatchHost
   ) {
     this.#platform = platform
     this.#log = log
     this.#directory = directory
-    this.#refuseRatio = refuseRatio
+    this.#rejectRatio = rejectRatio
     this.#host = host
   }
 
@@ -94,7 +94,7 @@ export class DiskWatch {
 
   #evaluate(mustTell = false): void {
     const used = 1 - this.#freePermille / 1000
-    const level = this.#full ? 'full' : used > this.#refuseRatio() ? 'refuse' : 'room'
+    const level = this.#full ? 'full' : used > this.#rejectRatio() ? 'refuse' : 'room'
     if (level === this.#level && level === 'room' && !mustTell) return
     this.#level = level
     // Peers compare with a fixed threshold and this node with its configured one, so the reported

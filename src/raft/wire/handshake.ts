@@ -14,7 +14,7 @@ export const Capability = {
 export const OWN_CAPABILITIES: number = Object.values(Capability).reduce((all, bit) => all | bit, 0)
 
 /** Rejections by the wire protocol itself. Lower codes are the core's (`RejectCode`). */
-export const WireRefuseCode = {
+export const WireRejectCode = {
   /** The node belongs to another group (`dLegerGroup`). */
   group: 64,
   /** It speaks another version of the wire protocol. */
@@ -31,7 +31,7 @@ export const WireRefuseCode = {
  * Reason to reject a Hello: a code of the core or of `WireRejectCode`, and a text for the other
  * side's log.
  */
-export interface HandshakeRefusal {
+export interface HandshakeRejection {
   readonly code: number
   readonly remark: string
 }

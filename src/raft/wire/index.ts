@@ -18,7 +18,7 @@ export {
 export { FrameType } from './frameType.ts'
 export {
   Capability,
-  type HandshakeRefusal,
+  type HandshakeRejection,
   type Hello,
   type HelloReply,
   helloCodec,
@@ -26,6 +26,6 @@ export {
   OWN_CAPABILITIES,
   pongCodec,
   WIRE_PROTOCOL,
-  WireRefuseCode
+  WireRejectCode
 } from './handshake.ts'
 export { decodeMessage, encodeMessage } from './messages.ts'

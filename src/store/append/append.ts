@@ -90,7 +90,7 @@ export type AppendFailure = 'timeout' | 'notLeader' | 'notStarted'
  * a deletion of the topic is pending, and it has not been recreated. `stopped`: the store is
  * shutting down.
  */
-export type AppendRefusal =
+export type AppendRejection =
   | 'notLeader'
   | 'busy'
   | 'diskFull'

@@ -22,7 +22,7 @@ import {
   APPEND_BYTES_MAX,
   APPEND_TIMEOUT_MS,
   type AppendFailure,
-  type AppendRefusal,
+  type AppendRejection,
   type AppendWaiter,
   type BatchAppendWaiter,
   type Copies,
@@ -41,7 +41,7 @@ import {
 import { failureOf } from './failures.ts'
 import { Gathering } from './gathering.ts'
 import { LightOffsets } from './lightOffsets.ts'
-import { messageRefusal, topicRefusal } from './messageChecks.ts'
+import { messageRejection, topicRejection } from './messageChecks.ts'
 import { MessageWriter } from './messageWriter.ts'
 import { PendingBatches } from './pendingBatches.ts'
 import { proposeTopicChange, type TopicChangesHost } from './topicChanges.ts'
@@ -81,7 +81,7 @@ export interface AppenderHost {
    * Returns the reason to reject writes other than leadership and limits, or null. For
    * `freesSpace`, see `Store.appendAtomic`.
    */
-  intakeRefusal(makesRoom: boolean): AppendRefusal | null
+  intakeRejection(makesRoom: boolean): AppendRejection | null
 }
 
 export class Appender implements ProposalSource {
@@ -160,18 +160,18 @@ export class Appender implements ProposalSource {
     return this.#pendingBytes
   }
 
-  append(message: MessageInput, waiter: AppendWaiter): AppendRefusal | null {
-    let cursor: TopicCursor | AppendRefusal | undefined = this.#cursors.get(message.topic)
+  append(message: MessageInput, waiter: AppendWaiter): AppendRejection | null {
+    let cursor: TopicCursor | AppendRejection | undefined = this.#cursors.get(message.topic)
     if (cursor === undefined) {
       this.#evictCursors()
       cursor = this.#newCursor(message.topic)
     }
-    if (typeof cursor === 'string') return this.#refused(cursor)
-    if (cursor.deleted) return this.#refused('topicDeleted')
+    if (typeof cursor === 'string') return this.#rejected(cursor)
+    if (cursor.deleted) return this.#rejected('topicDeleted')
     const offsets = this.#light.assign(message)
     const size = this.#writer.prepare(message, cursor.topicBytes, offsets)
-    const refusal = this.#intakeRefusal(size) ?? messageRefusal(message, offsets.length)
-    if (refusal !== null) return this.#refused(refusal)
+    const rejection = this.#intakeRejection(size) ?? messageRejection(message, offsets.length)
+    if (rejection !== null) return this.#rejected(rejection)
     const batch = this.#batchFor(size)
     waiter.queueOffset = this.#write(batch, cursor, message, size)
     waiter.physicalOffset = this.#lastBodyOffset
@@ -181,9 +181,12 @@ export class Appender implements ProposalSource {
   }
 
   /** Appends messages that a producer sent as a batch. */
-  appendBatch(messages: readonly MessageInput[], waiter: BatchAppendWaiter): AppendRefusal | null {
+  appendBatch(
+    messages: readonly MessageInput[],
+    waiter: BatchAppendWaiter
+  ): AppendRejection | null {
     for (const { topic } of messages)
-      if (this.#cursors.get(topic)?.deleted === true) return this.#refused('topicDeleted')
+      if (this.#cursors.get(topic)?.deleted === true) return this.#rejected('topicDeleted')
     return this.appendAtomic(messages, NO_COMMANDS, waiter)
   }
 
@@ -193,7 +196,7 @@ export class Appender implements ProposalSource {
     commands: readonly Command[],
     waiter: BatchAppendWaiter,
     makesRoom = false
-  ): AppendRefusal | null {
+  ): AppendRejection | null {
     // The topic's queues restart after its deletion, so the deletion must be the end of its entry.
     if (commands.some(command => command.type === 'deleteTopic')) return 'illegal'
     const encoded = commands.map(encodeCommand)
@@ -202,17 +205,17 @@ export class Appender implements ProposalSource {
     const offsets = this.#light.assignAll(messages)
     for (const [i, message] of messages.entries()) {
       const cursor = this.#cursors.get(message.topic) ?? this.#newCursor(message.topic)
-      const refusal =
-        typeof cursor === 'string' ? cursor : messageRefusal(message, offsets[i]!.length)
-      if (refusal !== null) return this.#refused(refusal)
-      if (this.isBeingDeleted(message.topic)) return this.#refused('topicDeleted')
+      const rejection =
+        typeof cursor === 'string' ? cursor : messageRejection(message, offsets[i]!.length)
+      if (rejection !== null) return this.#rejected(rejection)
+      if (this.isBeingDeleted(message.topic)) return this.#rejected('topicDeleted')
       size += this.#writer.prepare(message, (cursor as TopicCursor).topicBytes, offsets[i]!)
     }
-    if (messages.length === 0) return this.#refused('illegal')
+    if (messages.length === 0) return this.#rejected('illegal')
     let commandBytes = 0
     for (const command of encoded) commandBytes += command.length
-    const refusal = this.#intakeRefusal(size + commandBytes, makesRoom)
-    if (refusal !== null) return this.#refused(refusal)
+    const rejection = this.#intakeRejection(size + commandBytes, makesRoom)
+    if (rejection !== null) return this.#rejected(rejection)
     const batch = this.#batchFor(size + commandBytes + TRAILER_LENGTH_BYTES)
     waiter.physicalOffsets.length = 0
     waiter.queueOffsets.length = 0
@@ -232,12 +235,12 @@ export class Appender implements ProposalSource {
   }
 
   /** See `Store.appendCopies`. */
-  appendCopies(copies: Copies, command: Command, waiter: AppendWaiter): AppendRefusal | null {
+  appendCopies(copies: Copies, command: Command, waiter: AppendWaiter): AppendRejection | null {
     const encoded = encodeCommand(command)
     const messages = copies.bytes.subarray(ENTRY_HEADER_BYTES)
     const size = messages.length + encoded.length
-    const refusal = this.#intakeRefusal(size)
-    if (refusal !== null) return this.#refused(refusal)
+    const rejection = this.#intakeRejection(size)
+    if (rejection !== null) return this.#rejected(rejection)
     this.#closeOpen()
     // Cached offsets would be too low now.
     this.#cursors.clear()
@@ -256,16 +259,16 @@ export class Appender implements ProposalSource {
     return new Promise((resolve, reject) => {
       const failed = (reason: string): void => reject(failureOf(reason, this.#host.leaderId()))
       const waiter = { applied: resolve, failed }
-      const refusal =
+      const rejection =
         command.type === 'putTopic' || command.type === 'deleteTopic'
           ? proposeTopicChange(this.#topicChanges, command, waiter)
           : this.addCommand(encodeCommand(command), waiter)
-      if (refusal !== null) failed(refusal)
+      if (rejection !== null) failed(rejection)
     })
   }
 
   /** Not for commands that create or delete a topic: use `execute`. */
-  addCommand(command: Buffer, waiter: CommandWaiter | null): AppendRefusal | null {
+  addCommand(command: Buffer, waiter: CommandWaiter | null): AppendRejection | null {
     if (this.#stopped) return 'stopped'
     if (!this.#ready) return 'notLeader'
     if (command.length > this.#appendBytesMax) return 'tooLarge'
@@ -355,7 +358,7 @@ export class Appender implements ProposalSource {
   }
 
   /** Rejects new writes. Accepted ones continue. */
-  refuseAll(): void {
+  rejectAll(): void {
     this.#stopped = true
     this.#gathering.end()
   }
@@ -417,10 +420,10 @@ export class Appender implements ProposalSource {
     )
   }
 
-  #newCursor(topic: string): TopicCursor | AppendRefusal {
+  #newCursor(topic: string): TopicCursor | AppendRejection {
     const topicBytes = Buffer.from(topic)
-    const refusal = topicRefusal(topic, topicBytes.length)
-    if (refusal !== null) return refusal
+    const rejection = topicRejection(topic, topicBytes.length)
+    if (rejection !== null) return rejection
     const cursor = new TopicCursor(topic, topicBytes)
     this.#cursors.set(topic, cursor)
     return cursor
@@ -435,19 +438,19 @@ export class Appender implements ProposalSource {
     if (this.#pending.isEmpty && this.#open === null) this.#cursors.clear()
   }
 
-  #intakeRefusal(bytes: number, makesRoom = false): AppendRefusal | null {
+  #intakeRejection(bytes: number, makesRoom = false): AppendRejection | null {
     if (this.#stopped) return 'stopped'
     if (!this.#ready) return 'notLeader'
     if (bytes > this.#appendBytesMax) return 'tooLarge'
     if (this.#pendingSends >= PENDING_SENDS_MAX || this.#host.gate.rejects) return 'busy'
     if (this.#pendingBytes + bytes > PENDING_BYTES_MAX) return 'busy'
-    return this.#host.intakeRefusal(makesRoom)
+    return this.#host.intakeRejection(makesRoom)
   }
 
-  #refused(refusal: AppendRefusal): AppendRefusal {
-    this.#light.refused()
-    this.#host.counters.putRefused += 1
-    return refusal
+  #rejected(rejection: AppendRejection): AppendRejection {
+    this.#light.rejected()
+    this.#host.counters.putRejected += 1
+    return rejection
   }
 
   #batchFor(bytes: number): MessageBatch {

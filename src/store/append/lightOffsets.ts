@@ -101,7 +101,7 @@ export class LightOffsets {
   }
 
   /** Releases the offsets, because nothing was appended. */
-  refused(): void {
+  rejected(): void {
     for (const queue of this.#assigned) {
       queue.nextOffset -= 1
       // Nothing is pending, so an empty queue can be evicted.

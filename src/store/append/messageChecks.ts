@@ -2,7 +2,7 @@
  * Checks whether a message can be stored at all. The broker chooses codes and remarks for clients.
  */
 import { IPV4_HOST_BYTES, IPV6_HOST_BYTES, PROPERTIES_BYTES_MAX } from '../../protocol/index.ts'
-import { type AppendRefusal, type MessageInput, QUEUE_ID_MAX } from './append.ts'
+import { type AppendRejection, type MessageInput, QUEUE_ID_MAX } from './append.ts'
 
 /**
  * Limit of a directory name. Clients' topics are shorter, but POP's retry topics combine a group
@@ -14,10 +14,10 @@ export const TOPIC_NAME_BYTES_MAX = 255
  * Returns the reason to reject a message, or null. `topicRejection` checks its topic, once per
  * topic.
  */
-export function messageRefusal(
+export function messageRejection(
   message: MessageInput,
   lightOffsetsBytes: number
-): AppendRefusal | null {
+): AppendRejection | null {
   if (message.properties.length + lightOffsetsBytes > PROPERTIES_BYTES_MAX) return 'tooLarge'
   const queueId = message.queueId
   if (!(queueId >= 0 && queueId <= QUEUE_ID_MAX)) return 'illegal'
@@ -25,7 +25,7 @@ export function messageRefusal(
 }
 
 /** Returns the reason to reject a topic name, which must be valid as a directory name, or null. */
-export function topicRefusal(topic: string, topicBytes: number): AppendRefusal | null {
+export function topicRejection(topic: string, topicBytes: number): AppendRejection | null {
   if (topicBytes > TOPIC_NAME_BYTES_MAX) return 'tooLarge'
   if (topic === '' || topic === '.' || topic === '..') return 'illegal'
   return /[/\\\0]/.test(topic) ? 'illegal' : null

@@ -8,7 +8,7 @@ import type { Clock, Timer } from '../../platform/index.ts'
 import type { Command } from '../state/commands.ts'
 import type { StoreTables } from '../state/tables.ts'
 import type { CommandResult, ConsumerOffset } from '../state/types.ts'
-import type { AppendRefusal } from './append.ts'
+import type { AppendRejection } from './append.ts'
 import type { CommandWaiter } from './batch.ts'
 import { failureOf } from './failures.ts'
 
@@ -41,7 +41,7 @@ export interface OffsetCommitsHost {
   /** Whether this node is the leader and accepts writes. */
   isReady(): boolean
   leaderId(): string | null
-  propose(command: Command, waiter: CommandWaiter): AppendRefusal | null
+  propose(command: Command, waiter: CommandWaiter): AppendRejection | null
 }
 
 export interface OffsetCommitOptions {
@@ -158,8 +158,8 @@ export class OffsetCommits {
     this.#inFlight.push(sent)
     const flight = new Flight(commands.length, failure => this.#completed(sent, waiters, failure))
     for (const command of commands) {
-      const refusal = this.#host.propose(command, flight)
-      if (refusal !== null) flight.failed(refusal)
+      const rejection = this.#host.propose(command, flight)
+      if (rejection !== null) flight.failed(rejection)
     }
   }
 

@@ -6,7 +6,7 @@
 import { encodeCommand } from '../state/commandCodec.ts'
 import type { Command } from '../state/commands.ts'
 import type { StoreTables } from '../state/tables.ts'
-import type { AppendRefusal } from './append.ts'
+import type { AppendRejection } from './append.ts'
 import type { CommandWaiter } from './batch.ts'
 import type { QueueEnds, TopicCursor } from './topicCursor.ts'
 
@@ -20,7 +20,7 @@ export interface TopicChangesHost {
   readonly tables: StoreTables
   /** Returns the topic's cursor, created if missing; null if no message can have that name. */
   cursorOf(topic: string): TopicCursor | null
-  addCommand(command: Buffer, waiter: CommandWaiter | null): AppendRefusal | null
+  addCommand(command: Buffer, waiter: CommandWaiter | null): AppendRejection | null
   /** Ends the entry. Its messages are applied before its commands, so later ones must not join. */
   closeEntry(): void
 }
@@ -29,22 +29,22 @@ export function proposeTopicChange(
   host: TopicChangesHost,
   command: TopicCommand,
   waiter: CommandWaiter
-): AppendRefusal | null {
+): AppendRejection | null {
   const cursor = host.cursorOf(
     command.type === 'putTopic' ? command.topic.topicName : command.topic
   )
   if (cursor === null) return host.addCommand(encodeCommand(command), waiter)
   if (command.type === 'putTopic') {
     const { readQueueNums, writeQueueNums } = command.topic
-    const refusal =
+    const rejection =
       beginQueues(host, cursor, Math.max(readQueueNums, writeQueueNums)) ??
       host.addCommand(encodeCommand(command), waiter)
-    if (refusal === null) cursor.deleted = false
-    return refusal
+    if (rejection === null) cursor.deleted = false
+    return rejection
   }
   const { endOffset = cursor.endOffset(host.queues) } = command
-  const refusal = host.addCommand(encodeCommand({ ...command, endOffset }), waiter)
-  if (refusal !== null) return refusal
+  const rejection = host.addCommand(encodeCommand({ ...command, endOffset }), waiter)
+  if (rejection !== null) return rejection
   host.closeEntry()
   cursor.delete(endOffset ?? 0)
   return null
@@ -55,7 +55,7 @@ function beginQueues(
   host: TopicChangesHost,
   cursor: TopicCursor,
   count: number
-): AppendRefusal | null {
+): AppendRejection | null {
   const { topic } = cursor
   const offset = Math.max(cursor.firstOffset, host.tables.topicEpochs.firstOffset(topic))
   if (offset === 0) return null
@@ -64,8 +64,8 @@ function beginQueues(
   for (let at = 0; at < missing.length; at += QUEUES_PER_COMMAND) {
     const queueIds = missing.slice(at, at + QUEUES_PER_COMMAND)
     const queues = queueIds.map(queueId => ({ topic, queueId, offset }))
-    const refusal = host.addCommand(encodeCommand({ type: 'beginQueues', queues }), null)
-    if (refusal !== null) return refusal
+    const rejection = host.addCommand(encodeCommand({ type: 'beginQueues', queues }), null)
+    if (rejection !== null) return rejection
     host.closeEntry()
     for (const queueId of queueIds) cursor.next.set(queueId, offset)
   }

@@ -92,7 +92,7 @@ t.test('topics', async t => {
   })
 
   t.test('invalid requests are rejected with the code for the client’s version', async t => {
-    const refusals: [
+    const rejections: [
       topic: string,
       given: Record<string, string | number | boolean>,
       remark: RegExp
@@ -108,7 +108,7 @@ t.test('topics', async t => {
       ['Q', { perm: 8 }, /cannot have perm 8: use 0 to 7, the sum of 4 \(read\)/],
       ['Q', { topicSysFlag: -1 }, /cannot have topicSysFlag -1: use 0 to 3/]
     ]
-    for (const [topic, given, remark] of refusals) {
+    for (const [topic, given, remark] of rejections) {
       client.version = 409
       const old = await make(topic, given)
       t.equal(old.code, ResponseCode.SYSTEM_ERROR, `${topic} ${JSON.stringify(given)}`)
@@ -131,7 +131,7 @@ t.test('topics', async t => {
     })
     await make('A', { attributes: '-reserve.time' })
     t.strictSame(broker.topics.find('A')?.attributes, { 'message.type': 'FIFO' })
-    const refusals: [topic: string, attributes: string, remark: string][] = [
+    const rejections: [topic: string, attributes: string, remark: string][] = [
       ['Q', '+colour=red', 'unsupported key: colour'],
       [
         'Q',
@@ -152,7 +152,7 @@ t.test('topics', async t => {
     ]
     for (const version of [409, 479]) {
       client.version = version
-      for (const [topic, attributes, remark] of refusals)
+      for (const [topic, attributes, remark] of rejections)
         t.match(await make(topic, { attributes }), { code: ResponseCode.SYSTEM_ERROR, remark })
     }
     client.version = 409
@@ -309,9 +309,9 @@ t.test('topics', async t => {
   t.test('maxTopics holds for administered topics too', async t => {
     for (let i = 0; i < 16; i++) await make(`Filler${i}`)
     broker.config.update([['maxTopics', '16']])
-    const refused = await make('TooMany')
-    t.equal(refused.code, ResponseCode.SYSTEM_ERROR)
-    t.match(refused.remark, /maxTopics/)
+    const rejected = await make('TooMany')
+    t.equal(rejected.code, ResponseCode.SYSTEM_ERROR)
+    t.match(rejected.remark, /maxTopics/)
     t.equal((await make('T', { perm: 6 })).code, 0, 'what is there can be changed')
     broker.config.update([['maxTopics', '1000']])
   })

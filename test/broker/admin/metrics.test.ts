@@ -183,11 +183,11 @@ t.test('rejected sends count, for the alert about them', async t => {
   const client = new TestClient(t, broker.address)
   await client.send('T', 'makes the topic, so that the next one takes the hot path')
   await client.send('T', Buffer.alloc(70_000))
-  const refused = valuesOf(await broker.metrics(), 'rocketmq_rpc_latency_milliseconds').find(
+  const rejected = valuesOf(await broker.metrics(), 'rocketmq_rpc_latency_milliseconds').find(
     ({ metricName, labels }) =>
       metricName?.endsWith('_count') && labels['response_code'] !== 'success'
   )
-  t.match(refused, { value: 1, labels: { request_code: 'send_message_v2' } })
+  t.match(rejected, { value: 1, labels: { request_code: 'send_message_v2' } })
 })
 
 t.test('transactions count as in doubt, committed or rolled back', async t => {

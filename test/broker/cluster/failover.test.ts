@@ -285,8 +285,8 @@ t.test('a commit from before the failover that arrives after it lowers no offset
   const leader = await next(start)
   const stored = (): number => leader.store.tables.consumerOffset('G', 'T', 0)
   const old = olds.find(({ broker }) => broker === leader)!.client
-  const refused = await old.ask(code, { ...update, commitOffset: 28 })
-  t.equal(refused.code, ResponseCode.SERVICE_NOT_AVAILABLE)
+  const rejected = await old.ask(code, { ...update, commitOffset: 28 })
+  t.equal(rejected.code, ResponseCode.SERVICE_NOT_AVAILABLE)
   await old.oneway(code, { ...update, commitOffset: 28 })
   t.equal((await old.ask(code, { ...update, commitOffset: 36 })).code, ResponseCode.SUCCESS)
   t.equal(stored(), 36)

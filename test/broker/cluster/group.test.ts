@@ -70,9 +70,9 @@ t.test('a follower does what it may and forwards what only the leader may do', a
     const early = new TestClient(t, leader.address)
     await early.ask(code, { ...update, queueId: 1, commitOffset: 1 })
     await client.oneway(code, { ...update, commitOffset: 1 })
-    const refused = await client.ask(code, { ...update, commitOffset: 1 })
-    t.equal(refused.code, ResponseCode.SERVICE_NOT_AVAILABLE)
-    t.match(refused.remark, /over a new connection to the leader/)
+    const rejected = await client.ask(code, { ...update, commitOffset: 1 })
+    t.equal(rejected.code, ResponseCode.SERVICE_NOT_AVAILABLE)
+    t.match(rejected.remark, /over a new connection to the leader/)
     t.equal(stored(), 2)
     t.equal(
       (await early.ask(code, { ...update, commitOffset: 1 })).code,

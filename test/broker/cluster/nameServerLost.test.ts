@@ -23,8 +23,8 @@ t.test('a leader that no name server lists hands over to a member that one lists
   await until(() =>
     leader.store.raft.status().members.some(({ id, unlisted }) => id === selfId && unlisted)
   )
-  const refused = await leader.store.raft.handOver(selfId)
-  t.match(refused, { ok: false, reason: /see its namesrvAddr/ })
+  const rejected = await leader.store.raft.handOver(selfId)
+  t.match(rejected, { ok: false, reason: /see its namesrvAddr/ })
   leader.config.update([['namesrvAddr', NOWHERE]])
   await until(() => next.isLeader())
 })

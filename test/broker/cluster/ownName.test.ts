@@ -34,9 +34,11 @@ t.test('the second broker is rejected, with lines that make both one group', asy
   const own = { storePathRootDir: newDirectory(), listenPort: String(port) }
   const other = { storePathRootDir: newDirectory(), haListenPort: String(otherPort) }
   const { settings, first } = await withFirst(t, own)
-  const refusal = await startBroker(t, { ...settings, ...other }).then(String, String)
-  t.match(refusal, `${first.address} has the same brokerName`)
-  const lines = Object.fromEntries([...refusal.matchAll(/^ {2}(\w+)=(.*)$/gm)].map(m => m.slice(1)))
+  const rejection = await startBroker(t, { ...settings, ...other }).then(String, String)
+  t.match(rejection, `${first.address} has the same brokerName`)
+  const lines = Object.fromEntries(
+    [...rejection.matchAll(/^ {2}(\w+)=(.*)$/gm)].map(m => m.slice(1))
+  )
   await halt(first)
   await serving(await startBroker(t, { ...settings, ...own, ...lines, dLegerSelfId: 'n0' }))
   const second = await startBroker(t, { ...settings, ...other, ...lines, dLegerSelfId: 'n1' })

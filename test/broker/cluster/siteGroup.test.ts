@@ -64,7 +64,7 @@ t.test('three members and a slave in another site', async t => {
       const old = await Promise.all(FIRST.map(id => sites.open(id)))
       await until(() => {
         if (leader() !== '') throw new Error(`${leader()} takes writes`)
-        return old.every(broker => broker.member.refusalReason === 'this broker is stopping')
+        return old.every(broker => broker.member.rejectionReason === 'this broker is stopping')
       })
       t.match(await leadBack(), { status: 0, text: /n\d has quarantined 1 messages \(T 1\)/ })
       await copied()

@@ -37,7 +37,7 @@ t.test('a site that is cut off stops before the other one writes, and leads agai
   const before = sites.of(SLAVE)
   await until(() => sites.warnings.includes('LMQ3024: Taking over from the other site'))
   await until(() => {
-    if (before.member.refusalReason === null) sites.moved.advance(100)
+    if (before.member.rejectionReason === null) sites.moved.advance(100)
     const writes = sites.of(SLAVE).member.acceptsWrites()
     wroteBoth ||= writes && sites.of('n0').member.acceptsWrites()
     return writes

@@ -171,12 +171,12 @@ t.test('UPDATE_BROKER_CONFIG', async t => {
     )
     t.equal(response.code, ResponseCode.SUCCESS)
     t.equal((await platform.disk.readFile(path)).toString(), '# mine\ndefaultQueryMaxNum=33\n')
-    const refused = await client.ask(
+    const rejected = await client.ask(
       RequestCode.UPDATE_BROKER_CONFIG,
       null,
       Buffer.from('defaultQueryMaxNum=34\nmaxMessageSize=much\n')
     )
-    t.equal(refused.code, ResponseCode.SYSTEM_ERROR)
+    t.equal(rejected.code, ResponseCode.SYSTEM_ERROR)
     t.equal((await platform.disk.readFile(path)).toString(), '# mine\ndefaultQueryMaxNum=33\n')
   })
 

@@ -120,10 +120,10 @@ t.test('expressions in pulls and of groups', async t => {
   t.test('a consumer learns at startup whether its expression compiles', async t => {
     t.equal((await check(client, 'a > 1')).code, ResponseCode.SUCCESS)
     t.equal((await check(client, 'x', 'TAG')).code, ResponseCode.SUCCESS)
-    const refused = await check(client, 'a BETWEEN 8 AND 5')
-    t.equal(refused.code, ResponseCode.SUBSCRIPTION_PARSE_FAILED)
+    const rejected = await check(client, 'a BETWEEN 8 AND 5')
+    t.equal(rejected.code, ResponseCode.SUBSCRIPTION_PARSE_FAILED)
     t.equal(
-      refused.remark,
+      rejected.remark,
       'java.lang.RuntimeException: Illegal values of between, left value(8) must less than or equal to right value(5)'
     )
     const unknown = await check(client, 'a > 1', 'XPATH')
@@ -158,12 +158,12 @@ t.test('expressions in pulls and of groups', async t => {
     const member = new TestClient(t, broker.address, 'off')
     await member.heartbeat('GO', { F: { expression: 'n < 2', type: SQL92 } })
     broker.config.update([['enablePropertyFilter', 'false']])
-    const refusals = [
+    const rejections = [
       await member.pull('F', 0, 0, { group: 'GO', subscription: null }),
       await member.pull('F', 0, 0, { subscription: 'n < 2', expressionType: SQL92 }),
       await check(member, 'n < 2')
     ]
-    for (const { code, remark } of refusals) {
+    for (const { code, remark } of rejections) {
       t.equal(code, ResponseCode.SYSTEM_ERROR)
       t.equal(remark, 'The broker does not support consumer to filter message by SQL92')
     }

@@ -13,7 +13,7 @@ import {
 } from '../../../src/protocol/index.ts'
 import type { Connection } from '../../../src/remoting/index.ts'
 import type {
-  AppendRefusal,
+  AppendRejection,
   BatchAppendWaiter,
   Command,
   CommandResult,
@@ -64,7 +64,7 @@ class Stage {
   readonly appends: Append[] = []
   /** Proposed and not applied. */
   readonly commands: { command: Command; resolve: (result: CommandResult) => void }[] = []
-  refusal: AppendRefusal | null = null
+  refusal: AppendRejection | null = null
   unreadable: number | null = null
   gone: number | null = null
   deliveries = 0

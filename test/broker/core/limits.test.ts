@@ -117,7 +117,7 @@ t.test('unused groups are evicted for new ones', async t => {
   t.equal(broker.store.tables.consumerOffset('Former', 'T', 0), 1, 'offsets stay in any case')
 
   t.test('and are rejected when all are in use', async t => {
-    const refused = await Promise.all(
+    const rejected = await Promise.all(
       Array.from({ length: 16 }, async (_, n) => {
         const group = `Pop-${n}`
         return await client.popped('T', { group }).then(
@@ -126,9 +126,9 @@ t.test('unused groups are evicted for new ones', async t => {
         )
       })
     )
-    t.ok(refused.some(message => message === null))
+    t.ok(rejected.some(message => message === null))
     t.match(
-      refused.find(message => message !== null),
+      rejected.find(message => message !== null),
       /maxGroups is 16, and all groups are in use/
     )
   })

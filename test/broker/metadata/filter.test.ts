@@ -47,7 +47,7 @@ function outcomeOf(expression: string, properties: Properties): string {
   return outcomeNames[test(scan)]
 }
 
-function refusal(expression: string): string {
+function rejection(expression: string): string {
   try {
     new SqlFilter(expression)
   } catch (error) {
@@ -319,7 +319,7 @@ t.test('expressions that do not compile are rejected with the words of the origi
     ]
   ]
   for (const [expression, wanted] of rows) {
-    const text = refusal(expression)
+    const text = rejection(expression)
     t.equal(text.slice(0, wanted.length), wanted, expression)
   }
 })
@@ -328,13 +328,13 @@ t.test('the recorded rejection is reproduced byte for byte', async t => {
   const recorded = JSON.parse(
     readFileSync('test/vectors/remoting/0046-CHECK_CLIENT_CONFIG.json', 'utf8')
   ) as { request: { bodyText: string }; response: { header: { code: number; remark?: string } } }[]
-  let refused = 0
+  let rejected = 0
   for (const { request, response } of recorded) {
     const { subscriptionData } = JSON.parse(request.bodyText)
-    t.equal(refusal(subscriptionData.subString), response.header.remark ?? 'compiles')
-    if (response.header.code === 23) refused += 1
+    t.equal(rejection(subscriptionData.subString), response.header.remark ?? 'compiles')
+    if (response.header.code === 23) rejected += 1
   }
-  t.equal(refused, 2)
+  t.equal(rejected, 2)
 })
 
 t.test('2000 random expressions evaluate as in rocketmq-filter 5.3.3', async t => {
@@ -343,38 +343,38 @@ t.test('2000 random expressions evaluate as in rocketmq-filter 5.3.3', async t =
     readFileSync('test/vectors/filter/evaluations.json', 'utf8')
   ) as Recorded[]
   let matched = 0
-  let refused = 0
+  let rejected = 0
   for (const [expression, properties, wanted] of rows) {
     if (typeof wanted === 'object') {
-      refused += 1
-      if (refusal(expression) !== wanted.error)
-        t.equal(refusal(expression), wanted.error, expression)
+      rejected += 1
+      if (rejection(expression) !== wanted.error)
+        t.equal(rejection(expression), wanted.error, expression)
       continue
     }
     if (wanted === 'true') matched += 1
     const got = outcomeOf(expression, properties)
     if (got !== wanted) t.equal(got, wanted, `${expression} with ${JSON.stringify(properties)}`)
   }
-  t.strictSame([rows.length, matched, refused], [2_000, 600, 300])
+  t.strictSame([rows.length, matched, rejected], [2_000, 600, 300])
 })
 
 t.test('limits of one expression', async t => {
   const terms = (count: number) => Array.from({ length: count }, (_, i) => `a=${i}`).join(' OR ')
-  t.equal(refusal(terms(TERMS_MAX)), 'compiles')
-  t.match(refusal(terms(TERMS_MAX + 1)), /more than 2048 comparisons/)
+  t.equal(rejection(terms(TERMS_MAX)), 'compiles')
+  t.match(rejection(terms(TERMS_MAX + 1)), /more than 2048 comparisons/)
   t.equal(matches(terms(TERMS_MAX), { a: String(TERMS_MAX - 1) }), true)
   const nested = (count: number) => `${'('.repeat(count)}a = 1${')'.repeat(count)}`
-  t.equal(refusal(nested(DEPTH_MAX - 1)), 'compiles')
-  t.match(refusal(nested(DEPTH_MAX)), /^java.lang.StackOverflowError/)
-  t.match(refusal('('.repeat(60_000)), /^java.lang.StackOverflowError/)
-  t.match(refusal(`a${' IS NULL'.repeat(DEPTH_MAX)}`), /^java.lang.StackOverflowError/)
-  t.match(refusal(`a = ${'-+'.repeat(20_000)}1`), /^java.lang.StackOverflowError/)
-  t.match(refusal(`${'NOT '.repeat(5_000)}a`), /^java.lang.StackOverflowError/)
-  t.match(refusal(`a = '${'x'.repeat(EXPRESSION_CHARACTERS_MAX)}'`), /the limit is 65535/)
+  t.equal(rejection(nested(DEPTH_MAX - 1)), 'compiles')
+  t.match(rejection(nested(DEPTH_MAX)), /^java.lang.StackOverflowError/)
+  t.match(rejection('('.repeat(60_000)), /^java.lang.StackOverflowError/)
+  t.match(rejection(`a${' IS NULL'.repeat(DEPTH_MAX)}`), /^java.lang.StackOverflowError/)
+  t.match(rejection(`a = ${'-+'.repeat(20_000)}1`), /^java.lang.StackOverflowError/)
+  t.match(rejection(`${'NOT '.repeat(5_000)}a`), /^java.lang.StackOverflowError/)
+  t.match(rejection(`a = '${'x'.repeat(EXPRESSION_CHARACTERS_MAX)}'`), /the limit is 65535/)
   const list = Array.from({ length: 8_000 }, (_, i) => `'${i}'`).join(',')
   t.equal(matches(`a IN (${list})`, { a: '7999' }), true)
-  t.ok(refusal(`${'x'.repeat(60_000)} (`.repeat(1)).length <= 1_000)
-  t.ok(refusal(`a > '${'y'.repeat(60_000)}'`).length <= 1_000, 'a rejection is short')
+  t.ok(rejection(`${'x'.repeat(60_000)} (`.repeat(1)).length <= 1_000)
+  t.ok(rejection(`a > '${'y'.repeat(60_000)}'`).length <= 1_000, 'a rejection is short')
 })
 
 t.test('properties are found as they lie in the store', async t => {
@@ -642,7 +642,7 @@ t.test('NOT of a condition never matches together with it', async t => {
   for (let i = 0; i < 5_000; i++) {
     const expression = randomExpression(dice, 3)
     // Text after a complete expression is ignored, and would be invalid within parentheses.
-    if (refusal(`(${expression})`) !== 'compiles') continue
+    if (rejection(`(${expression})`) !== 'compiles') continue
     compared += 1
     const properties = { a: dice.pick(['5', 'x', '1.5']), b: dice.pick(['5', '-3', 'true']) }
     if (matches(`(${expression})`, properties) && matches(`NOT (${expression})`, properties))

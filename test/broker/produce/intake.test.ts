@@ -38,11 +38,11 @@ async function inAllWays(
     null,
     encodeGatewayStore({ ...head, gateway: topic, sequence: 1 }, [message])
   )
-  const [refused] = GatewayStored.decode(stored.body).refused
+  const [rejected] = GatewayStored.decode(stored.body).refused
   return {
     send: { code: sent.code, text: sent.remark ?? '' },
     reply: { code: reply.code, text: reply.remark ?? '' },
-    gateway: { code: refused?.code ?? stored.code, text: refused?.reason ?? '' }
+    gateway: { code: rejected?.code ?? stored.code, text: rejected?.reason ?? '' }
   }
 }
 

@@ -154,9 +154,9 @@ t.test('a reply is pushed to the client that asked', async t => {
     const grumpy = new TestClient(t, broker.address, 'grumpy@1')
     pushes(grumpy, 1)
     await registered(grumpy)
-    const refused = await reply(replier, grumpy.id)
-    t.equal(refused.code, ResponseCode.SYSTEM_ERROR)
-    t.equal(refused.remark, 'push reply message to grumpy@1fail.')
+    const rejected = await reply(replier, grumpy.id)
+    t.equal(rejected.code, ResponseCode.SYSTEM_ERROR)
+    t.equal(rejected.remark, 'push reply message to grumpy@1fail.')
 
     const forbidden = await replier.ask(
       RequestCode.SEND_REPLY_MESSAGE_V2,
@@ -202,9 +202,9 @@ t.test('a reply is pushed to the client that asked', async t => {
       first.push(reply(replier, hanging.id, body))
       await until(() => asked === i)
     }
-    const refused = await reply(replier, asker.id, 'one more')
-    t.equal(refused.code, ResponseCode.SYSTEM_ERROR)
-    t.match(refused.remark, /broker busy/)
+    const rejected = await reply(replier, asker.id, 'one more')
+    t.equal(rejected.code, ResponseCode.SYSTEM_ERROR)
+    t.match(rejected.remark, /broker busy/)
     t.equal(received.length, 0)
     for (const reply of waiting) reply(response(0))
     t.ok((await Promise.all(first)).every(response => response.code === 0))

@@ -57,9 +57,9 @@ t.test('delays and retries', async t => {
   t.test('a non-numeric level is rejected, not delivered immediately', async t => {
     const before = broker.store.queues.maxOffset('D', 3)
     for (const DELAY of ['5s', '1.5', '2147483648']) {
-      const refused = await client.send('D', 'x', { queueId: 3, props: { DELAY } })
-      t.equal(refused.code, ResponseCode.MESSAGE_ILLEGAL, DELAY)
-      t.match(refused.remark, /DELAY is not an integer: use a level from 1 to 4, or 0/)
+      const rejected = await client.send('D', 'x', { queueId: 3, props: { DELAY } })
+      t.equal(rejected.code, ResponseCode.MESSAGE_ILLEGAL, DELAY)
+      t.match(rejected.remark, /DELAY is not an integer: use a level from 1 to 4, or 0/)
     }
     t.equal(broker.store.queues.maxOffset('D', 3), before)
     t.equal((await client.send('D', 'x', { queueId: 3, props: { DELAY: '0' } })).code, 0)

@@ -191,7 +191,7 @@ t.test('a message is delivered at its specified time', async t => {
   )
 
   t.test('refusals', async t => {
-    const refused = async (
+    const rejected = async (
       props: Record<string, string>,
       topic = 'T'
     ): Promise<[number, string | null]> => {
@@ -201,14 +201,14 @@ t.test('a message is delivered at its specified time', async t => {
     const waiting = broker.store.queues.maxOffset(timerTopic, 0)
     const illegal =
       'timer message illegal, the delay time should not be bigger than the max delay 259200000ms; or if set del msg, the delay time should be bigger than the current time'
-    t.strictSame(await refused({ TIMER_DELAY_SEC: '259201' }), [13, illegal])
-    t.strictSame(await refused({ TIMER_DELAY_MS: 'soon' }), [13, illegal])
-    t.strictSame(await refused({ TIMER_DELAY_MS: '9', TIMER_DEL_UNIQKEY: 'T+k' }), [13, illegal])
-    t.match(await refused({}, timerTopic), [
+    t.strictSame(await rejected({ TIMER_DELAY_SEC: '259201' }), [13, illegal])
+    t.strictSame(await rejected({ TIMER_DELAY_MS: 'soon' }), [13, illegal])
+    t.strictSame(await rejected({ TIMER_DELAY_MS: '9', TIMER_DEL_UNIQKEY: 'T+k' }), [13, illegal])
+    t.match(await rejected({}, timerTopic), [
       ResponseCode.NO_PERMISSION,
       /^Sending message to topic\[rmq_sys_wheel_timer\] is forbidden/
     ])
-    const tooLong = await refused({ TIMER_DELAY_MS: '50000', K: 'v'.repeat(32_640) })
+    const tooLong = await rejected({ TIMER_DELAY_MS: '50000', K: 'v'.repeat(32_640) })
     t.equal(tooLong[0], ResponseCode.MESSAGE_ILLEGAL)
     const properties = encodeProperties([['TIMER_DELAY_MS', '9']])
     const batch = await client.ask(
@@ -218,7 +218,7 @@ t.test('a message is delivered at its specified time', async t => {
     )
     t.equal(batch.code, ResponseCode.MESSAGE_ILLEGAL)
     broker.config.update([['timerWheelEnable', 'false']])
-    t.strictSame(await refused({ TIMER_DELAY_MS: '9' }), [
+    t.strictSame(await rejected({ TIMER_DELAY_MS: '9' }), [
       1,
       'accurate timer message is not enabled, timerWheelEnable is false'
     ])
@@ -226,8 +226,8 @@ t.test('a message is delivered at its specified time', async t => {
       ['timerWheelEnable', 'true'],
       ['timerMaxDelaySec', '10']
     ])
-    t.match(await refused({ TIMER_DELAY_SEC: '11' }), [13, /max delay 10000ms/])
-    t.equal((await refused({ TIMER_DELAY_SEC: '10' }))[0], 0)
+    t.match(await rejected({ TIMER_DELAY_SEC: '11' }), [13, /max delay 10000ms/])
+    t.equal((await rejected({ TIMER_DELAY_SEC: '10' }))[0], 0)
     t.equal(broker.store.queues.maxOffset(timerTopic, 0), waiting + 1)
     t.equal(broker.topics.find(timerTopic), undefined)
   })

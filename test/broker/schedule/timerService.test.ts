@@ -11,7 +11,7 @@ import {
   request
 } from '../../../src/protocol/index.ts'
 import type {
-  AppendRefusal,
+  AppendRejection,
   BatchAppendWaiter,
   Command,
   MessageInput,
@@ -33,7 +33,7 @@ class Stage {
   waiting: TimerRef[] = []
   readonly appends: Append[] = []
   readonly marked: TimerRef[] = []
-  refusal: AppendRefusal | null = null
+  refusal: AppendRejection | null = null
   unreadable = false
   readonly damaged = new Set<number>()
   logStartPosition = 0

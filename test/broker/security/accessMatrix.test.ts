@@ -179,11 +179,11 @@ t.test('a broker decides each request for each user and each kind of name', asyn
         if (level === 'operator' && isOwnId && kind === 'no names') continue
         logger.lines.length = 0
         const response = await client.ask(code, fields.get(kind)!, bodyOf(code, named))
-        const isRefused =
+        const isRejected =
           response.code === ResponseCode.NO_PERMISSION &&
           logger.lines.some(({ message }) => message === 'LMQ7001: Access denied')
         cells += 1
-        if (isRefused !== (!reaches(level, least) || isForeign))
+        if (isRejected !== (!reaches(level, least) || isForeign))
           wrong.push(`${name}, ${level}, ${kind}: ${response.code} ${response.remark}`)
       }
   }
@@ -245,9 +245,9 @@ t.test(
           {},
           { topic: 'Payments', brokerName: 'b', namespace: 'n', key: 'k' }
         ]) {
-          const isRefused = (await client.ask(code, fields)).code === ResponseCode.NO_PERMISSION
+          const isRejected = (await client.ask(code, fields)).code === ResponseCode.NO_PERMISSION
           const isKnown = user === 'operator' || user === 'brokers'
-          if (isRefused !== (level === 'operator' && !isKnown)) wrong.push(`${name}, ${user}`)
+          if (isRejected !== (level === 'operator' && !isKnown)) wrong.push(`${name}, ${user}`)
         }
     }
     t.strictSame(wrong, [])

@@ -118,10 +118,10 @@ t.test("one team's pending replies leave capacity for another team", async t => 
     return from.ask(RequestCode.SEND_REPLY_MESSAGE_V2, fields, body)
   }
   const replies: Promise<unknown>[] = []
-  let isRefused = false
-  while (!isRefused) {
-    replies.push(reply(shop).then(() => (isRefused = true)))
-    await until(() => isRefused || seen === replies.length)
+  let isRejected = false
+  while (!isRejected) {
+    replies.push(reply(shop).then(() => (isRejected = true)))
+    await until(() => isRejected || seen === replies.length)
   }
   t.equal(await codeOf(reply(bank)), SUCCESS)
   release()

@@ -97,8 +97,8 @@ t.test('requests are rejected in the original’s order and words', async t => {
     trusts: from => file.whiteAddresses.some(rule => isListed(from, rule)),
     onChange: () => {}
   })
-  const refusal = (command: RemotingCommand, from: string): string | null => {
-    const response = gate.refusal(command, positionOf(from))
+  const rejection = (command: RemotingCommand, from: string): string | null => {
+    const response = gate.rejection(command, positionOf(from))
     if (response === null) return null
     t.equal(response.code, 1)
     return response.remark!.replace('org.apache.rocketmq.acl.common.AclException: ', '')
@@ -112,16 +112,16 @@ t.test('requests are rejected in the original’s order and words', async t => {
   ): string | null => {
     const command = request(code, fields, body)
     signRequest(command, { accessKey, secretKey: secrets[accessKey] })
-    return refusal(command, from)
+    return rejection(command, from)
   }
   const open = request(RequestCode.GET_MAX_OFFSET, null, null)
-  t.equal(refusal(open, '10.10.103.9'), null)
-  t.equal(refusal(open, '10.0.0.1'), 'No accessKey is configured')
+  t.equal(rejection(open, '10.10.103.9'), null)
+  t.equal(rejection(open, '10.0.0.1'), 'No accessKey is configured')
   const stranger = request(RequestCode.GET_MAX_OFFSET, { AccessKey: 'unknown' }, null)
-  t.equal(refusal(stranger, '10.0.0.1'), 'No acl config for unknown')
+  t.equal(rejection(stranger, '10.0.0.1'), 'No acl config for unknown')
   const unsigned = request(RequestCode.UPDATE_AND_CREATE_TOPIC, { AccessKey: 'manager' }, null)
-  t.equal(refusal(unsigned, '192.168.1.7'), null)
-  t.equal(refusal(unsigned, '10.0.0.1'), 'Check signature failed for accessKey=manager')
+  t.equal(rejection(unsigned, '192.168.1.7'), null)
+  t.equal(rejection(unsigned, '10.0.0.1'), 'Check signature failed for accessKey=manager')
 
   const { SEND_MESSAGE, SEND_MESSAGE_V2, SEND_BATCH_MESSAGE, PULL_MESSAGE, HEART_BEAT } =
     RequestCode
@@ -204,7 +204,7 @@ t.test('requests are rejected in the original’s order and words', async t => {
     const code = RequestCode.UPDATE_AND_CREATE_ACL_CONFIG
     const command = request(code, { accessKey, secretKey }, null)
     signRequest(command, { accessKey: 'manager', secretKey: 'the old one' })
-    return refusal(command, '10.0.0.1')
+    return rejection(command, '10.0.0.1')
   }
   t.equal(change('manager', secrets.manager), null, 'the second member is told of its new key')
   t.match(change('manager', 'another'), /Check signature failed/)
@@ -279,7 +279,7 @@ class Member {
   asks(accessKey: string, secretKey = accessKey): string | null {
     const command = request(RequestCode.CHECK_CLIENT_CONFIG, {}, null)
     signRequest(command, { accessKey, secretKey })
-    return gateOf(this.control).refusal(command, positionOf('10.0.0.1'))?.remark ?? null
+    return gateOf(this.control).rejection(command, positionOf('10.0.0.1'))?.remark ?? null
   }
 
   /** Reloads the files until the condition is true. */

@@ -161,27 +161,27 @@ t.test('users and policies of a broker', async t => {
   const first = as('first', 'secret')
   // A connection for each request: the broker closes one whose user has lost a permission.
   const worker = (): Admin => as('worker', 'w')
-  const refused = (text: string) => ({ responseCode: 16, message: text })
+  const rejected = (text: string) => ({ responseCode: 16, message: text })
   const topic = { topicName: 'orders', readQueueNums: 1, writeQueueNums: 1, perm: 6 }
 
   const nobody = new Admin({ nameServers: '127.0.0.1:1' })
   t.teardown(() => nobody.close())
   t.ok(await nobody.brokers.runtimeInfo(address), 'its code is in the white lists')
-  await t.rejects(nobody.brokers.config(address), refused('username cannot be null.'))
-  await t.rejects(worker().brokers.config(address), refused('User:worker is not found.'))
-  await t.rejects(as('first', 'wrong').brokers.config(address), refused('check signature failed.'))
+  await t.rejects(nobody.brokers.config(address), rejected('username cannot be null.'))
+  await t.rejects(worker().brokers.config(address), rejected('User:worker is not found.'))
+  await t.rejects(as('first', 'wrong').brokers.config(address), rejected('check signature failed.'))
 
   await first.auth.createUser(address, { username: 'worker', password: 'w' })
   await first.auth.createUser(address, { username: 'worker', password: 'w' })
   for (const other of [{ password: 'other' }, { password: 'w', userType: 'Super' }])
     await t.rejects(
       first.auth.createUser(address, { username: 'worker', ...other }),
-      refused('The user is existed')
+      rejected('The user is existed')
     )
   await t.rejects(worker().brokers.config(address), /no permission to access Cluster:C/)
   await t.rejects(
     worker().topics.put(address, topic),
-    refused(
+    rejected(
       'User:worker has no permission to access Topic:orders from 127.0.0.1, no matched policies.'
     )
   )
@@ -221,7 +221,7 @@ t.test('users and policies of a broker', async t => {
   const more = { username: 'more', password: 'm', userType: 'Super' }
   await t.rejects(
     worker().auth.createUser(address, more),
-    refused('The super user can only be create by super user')
+    rejected('The super user can only be create by super user')
   )
   const old = { username: 'first', password: 'mine' }
   await t.rejects(worker().auth.updateUser(address, old), /only be update by super user/)
@@ -234,7 +234,7 @@ t.test('users and policies of a broker', async t => {
     [{ policies: [] }, 'The policies is empty.']
   ]
   for (const [acl, reason] of impossible)
-    await t.rejects(first.auth.updateAcl(address, 'User:worker', acl), refused(reason))
+    await t.rejects(first.auth.updateAcl(address, 'User:worker', acl), rejected(reason))
   await t.rejects(
     first.auth.createAcl(address, 'User:nobody', operator),
     /User:nobody is not exist/
@@ -244,9 +244,9 @@ t.test('users and policies of a broker', async t => {
   const renewed = { username: 'worker', password: 'w2' }
   await worker().auth.updateUser(address, renewed)
   await worker().auth.updateUser(address, renewed)
-  await t.rejects(worker().brokers.config(address), refused('check signature failed.'))
+  await t.rejects(worker().brokers.config(address), rejected('check signature failed.'))
   await first.auth.updateUser(address, { username: 'worker', userStatus: 'disable' })
-  await t.rejects(worker().brokers.config(address), refused('User:worker is disabled.'))
+  await t.rejects(worker().brokers.config(address), rejected('User:worker is disabled.'))
   t.strictSame(await first.auth.users(address, 'er'), [
     { username: 'inner', password: 'inner', userType: 'Super', userStatus: 'enable' },
     { username: 'worker', password: 'w2', userType: 'Normal', userStatus: 'disable' }

@@ -24,7 +24,7 @@ t.test('signed sends and pulls are decided without decoding them', async t => {
   }))
   await admin.auth.createAcl(address, 'User:app', { policies: [{ entries }] })
 
-  const decoded = t.capture(gate, 'refusal', gate.refusal)
+  const decoded = t.capture(gate, 'refusal', gate.rejection)
   /** Returns the response code, and whether the general path was taken. */
   const ask = async (
     code: number,
@@ -44,21 +44,21 @@ t.test('signed sends and pulls are decided without decoding them', async t => {
     return [response.code, decoded().length > 0]
   }
   const { SEND_MESSAGE_V2: SEND, PULL_MESSAGE: PULL } = RequestCode
-  const refused = [16, true]
+  const rejected = [16, true]
   t.strictSame(await ask(SEND, {}), [0, false])
   t.strictSame(await ask(PULL, {}), [0, false])
-  t.strictSame(await ask(SEND, {}, 'guessed'), refused)
-  t.strictSame(await ask(PULL, {}, 'guessed'), refused)
-  t.strictSame(await ask(SEND, { b: 'theirs' }), refused)
-  t.strictSame(await ask(PULL, { topic: 'theirs' }), refused)
-  t.strictSame(await ask(PULL, { topic: '%RETRY%theirs' }), refused)
-  t.strictSame(await ask(PULL, { consumerGroup: 'theirs' }), refused)
+  t.strictSame(await ask(SEND, {}, 'guessed'), rejected)
+  t.strictSame(await ask(PULL, {}, 'guessed'), rejected)
+  t.strictSame(await ask(SEND, { b: 'theirs' }), rejected)
+  t.strictSame(await ask(PULL, { topic: 'theirs' }), rejected)
+  t.strictSame(await ask(PULL, { topic: '%RETRY%theirs' }), rejected)
+  t.strictSame(await ask(PULL, { consumerGroup: 'theirs' }), rejected)
 
   await admin.auth.deleteAcl(address, 'User:app', 'Group:mine')
-  t.strictSame(await ask(PULL, {}), refused, 'a changed policy counts for the next request')
+  t.strictSame(await ask(PULL, {}), rejected, 'a changed policy counts for the next request')
   await admin.auth.updateUser(address, { username: 'app', password: 'new' })
-  t.strictSame(await ask(SEND, {}), refused)
+  t.strictSame(await ask(SEND, {}), rejected)
   t.strictSame(await ask(SEND, {}, 'new'), [0, false])
   await admin.auth.updateUser(address, { username: 'app', userStatus: 'disable' })
-  t.strictSame(await ask(SEND, {}, 'new'), refused)
+  t.strictSame(await ask(SEND, {}, 'new'), rejected)
 })

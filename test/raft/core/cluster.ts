@@ -36,7 +36,7 @@ export interface Connection {
   replies: Packet[]
 }
 
-type RefuseHello = Extract<Effect, { kind: 'refuseHello' }>
+type RejectHello = Extract<Effect, { kind: 'refuseHello' }>
 
 const replyTypes = new Set(['appendReply', 'voteReply', 'repairReply', 'snapshotDone'])
 
@@ -152,22 +152,22 @@ export class Cluster implements World {
     const { core } = dialer
     c.dialerHello = core.hello()
     c.acceptorHello = acceptor.core.hello()
-    const refusal = this.#stepUnlessRefused(acceptor, () =>
+    const rejection = this.#stepUnlessRejected(acceptor, () =>
       acceptor.step({ kind: 'hello', peer: c.dialer, hello: core.hello() })
     )
-    if (refusal !== null) {
-      const { code, remark } = refusal
+    if (rejection !== null) {
+      const { code, remark } = rejection
       dialer.step({ kind: 'helloRefused', peer: c.acceptor, code, remark })
       c.attemptsToSkip = this.skipWhenRefused
       return false
     }
     c.up = true
     const { core: accepting } = acceptor
-    const refused = this.#stepUnlessRefused(dialer, () =>
+    const rejected = this.#stepUnlessRejected(dialer, () =>
       dialer.step({ kind: 'linkUp', peer: c.acceptor, hello: accepting.hello() })
     )
-    if (refused !== null) this.disconnect(c)
-    return refused === null
+    if (rejected !== null) this.disconnect(c)
+    return rejected === null
   }
 
   /** As the driver does it when configurations change. */
@@ -180,16 +180,16 @@ export class Cluster implements World {
     )
   }
 
-  #stepUnlessRefused(node: TestNode, run: () => void): RefuseHello | null {
-    let refusal: RefuseHello | null = null
+  #stepUnlessRejected(node: TestNode, run: () => void): RejectHello | null {
+    let rejection: RejectHello | null = null
     const watch = this.onEffect
     this.onEffect = (who, effect) => {
-      if (who === node && effect.kind === 'refuseHello') refusal = effect
+      if (who === node && effect.kind === 'refuseHello') rejection = effect
       watch(who, effect)
     }
     run()
     this.onEffect = watch
-    return refusal
+    return rejection
   }
 
   disconnect(c: Connection): void {

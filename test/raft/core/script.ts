@@ -24,7 +24,7 @@ export class Script {
   readonly #silentLinks = new Set<string>()
   #token = 0
   #requestId = 0
-  readonly #refusals = new Set<string>()
+  readonly #rejections = new Set<string>()
 
   run(text: string): string {
     this.#lines.length = 0
@@ -170,8 +170,8 @@ export class Script {
       const text = this.#verbose || isKeyEffect(effect) ? showEffect(effect) : null
       if (text === null) return
       // A rejected node asks again and again.
-      if (effect.kind === 'refuseHello' && this.#refusals.has(`${node.id} ${text}`)) return
-      if (effect.kind === 'refuseHello') this.#refusals.add(`${node.id} ${text}`)
+      if (effect.kind === 'refuseHello' && this.#rejections.has(`${node.id} ${text}`)) return
+      if (effect.kind === 'refuseHello') this.#rejections.add(`${node.id} ${text}`)
       this.#lines.push(`${node.id} ${text}`)
     }
     const limits: Partial<Limits> = {

@@ -309,7 +309,7 @@ function makeNode(
     appliedIndex: 0,
     tailCacheBytes: 8 * 1024 * 1024,
     timings: TIMINGS,
-    diskRefuseRatio: () => 1,
+    diskRejectRatio: () => 1,
     ...options
   }))
 }

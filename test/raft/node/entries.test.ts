@@ -20,7 +20,7 @@ t.test('entries of a frame', async t => {
   })
 
   t.test('are rejected when a bit is wrong anywhere', async t => {
-    let refused = 0
+    let rejected = 0
     for (let at = 0; at < payload.length; at += 1) {
       const bad = Buffer.from(payload)
       bad[at] = bad[at]! ^ 0x10
@@ -28,10 +28,10 @@ t.test('entries of a frame', async t => {
         receiveEntries(bad, 5, 4)
       } catch (error) {
         if (!(error instanceof WireError)) throw error
-        refused += 1
+        rejected += 1
       }
     }
-    t.equal(refused, payload.length)
+    t.equal(rejected, payload.length)
   })
 
   t.test('are rejected when cut anywhere, of another index, count or chain', async t => {

@@ -2,7 +2,7 @@ import t from 'tap'
 import { Cluster, type TestNode, until } from './cluster.ts'
 
 const MIB = 1024 * 1024
-const REFUSAL_LOG_PERIOD_MS = 30_000
+const REJECTION_LOG_PERIOD_MS = 30_000
 
 function linesOf(node: TestNode, pattern: RegExp): number {
   return node.lines.filter(({ message }) => pattern.test(message)).length
@@ -25,7 +25,7 @@ t.test('a member with segments of another size is rejected, the others go on', a
   for (const node of others) await until(() => linesOf(node, sentence) > 0, `${node.id} to say so`)
   const own = /mappedFileSizeCommitLog is \d+ at n\d and \d+ at n\d/
   await until(() => linesOf(odd, own) > 0, 'n0 to say so')
-  const periods = Math.ceil((clock.monotonicMs() - beganMs) / REFUSAL_LOG_PERIOD_MS)
+  const periods = Math.ceil((clock.monotonicMs() - beganMs) / REJECTION_LOG_PERIOD_MS)
   t.ok(linesOf(odd, /refuse/i) < 12 * periods, 'but not at each attempt')
 })
 

@@ -19,7 +19,7 @@ import {
   helloCodec,
   helloReplyCodec,
   PeerFrameReader,
-  WireRefuseCode
+  WireRejectCode
 } from '../../../src/raft/wire/index.ts'
 import { freePort } from '../../helpers/freePorts.ts'
 import { Cluster, type TestNode, until } from './cluster.ts'
@@ -126,8 +126,8 @@ t.test('peers that may connect to a node', async t => {
 
   t.test('not one of another group, version, cluster or unknown name', async t => {
     const cases: [Partial<Hello>, number | null, RegExp][] = [
-      [{ group: 'Other' }, WireRefuseCode.group, /group Other/],
-      [{ protocol: 9 }, WireRefuseCode.protocol, /protocol 9/],
+      [{ group: 'Other' }, WireRejectCode.group, /group Other/],
+      [{ protocol: 9 }, WireRejectCode.protocol, /protocol 9/],
       [{ nodeId: other, clusterId: 'beef' }, null, /group beef/],
       [{ nodeId: 'n9' }, null, /n9 is not a member/],
       [{ nodeId: node.id }, null, /not the node that was expected/],
@@ -278,13 +278,13 @@ t.test("an impostor at a member's address is retried like an unreachable member"
       hello: () => HELLO,
       streamUp: () => {
         evaluated += 1
-        return { code: WireRefuseCode.group, remark: 'another uid' }
+        return { code: WireRejectCode.group, remark: 'another uid' }
       },
       streamDown: () => {},
       peerGone: () => {},
       frame: () => {},
       chunkDone: () => {},
-      refusedBy: () => {}
+      rejectedBy: () => {}
     },
     null
   )

@@ -147,20 +147,20 @@ t.test('fields of a later version are passed over', async t => {
 })
 
 t.test('an invalid append header is rejected', async t => {
-  const refused = (hex: string, why: RegExp): void => {
+  const rejected = (hex: string, why: RegExp): void => {
     for (const type of [FrameType.append, FrameType.appendReply])
       t.throws(() => decodeMessage(frameOf(type, Buffer.from(hex, 'hex'))), { message: why })
   }
-  refused('08', /ends in a number/)
-  refused('0880', /ends in a number/)
-  refused('08ffffffffffffffffff01', /beyond 2\^53/)
-  refused('08ffffffffffffffffffff01', /no end/)
-  refused('1205616263', /ends in a field/)
-  refused('0a0161', /type 2, not 0/)
-  refused('1001', /type 0, not 2/)
-  refused('0001', /number 0/)
-  refused('a301', /type 3/)
-  refused(`128827${'61'.repeat(5000)}`, /too long/)
+  rejected('08', /ends in a number/)
+  rejected('0880', /ends in a number/)
+  rejected('08ffffffffffffffffff01', /beyond 2\^53/)
+  rejected('08ffffffffffffffffffff01', /no end/)
+  rejected('1205616263', /ends in a field/)
+  rejected('0a0161', /type 2, not 0/)
+  rejected('1001', /type 0, not 2/)
+  rejected('0001', /number 0/)
+  rejected('a301', /type 3/)
+  rejected(`128827${'61'.repeat(5000)}`, /too long/)
 })
 
 t.test('corrupted append headers yield a message or a WireError, nothing else', async t => {

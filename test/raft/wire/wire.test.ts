@@ -275,11 +275,11 @@ t.test(
     t.throws(() => drain(new PeerFrameReader(1000, collectedBlocks), large), {
       message: /1001 bytes, limit 1000/
     })
-    const refused = new PeerFrameReader(1000, collectedBlocks)
+    const rejected = new PeerFrameReader(1000, collectedBlocks)
     const endless = Buffer.from('ffffffff00000300', 'hex')
-    t.throws(() => drain(refused, endless), { message: /4294967295 bytes, limit 1000/ })
-    const { buffer } = refused.room()
-    t.equal(refused.room().buffer, buffer, 'what comes behind it takes no new memory each time')
+    t.throws(() => drain(rejected, endless), { message: /4294967295 bytes, limit 1000/ })
+    const { buffer } = rejected.room()
+    t.equal(rejected.room().buffer, buffer, 'what comes behind it takes no new memory each time')
     const short = Buffer.from('0000001000090300', 'hex')
     t.throws(() => drain(new PeerFrameReader(1000, collectedBlocks), short), {
       message: /shorter than its header/

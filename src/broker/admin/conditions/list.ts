@@ -270,8 +270,8 @@ export const conditions: readonly Condition[] = [
     severity: 'warning',
     says: 'Another member rejects the connection, or is rejected',
     find({ store }) {
-      const refused = store.raft.status().peers.filter(({ problem }) => problem !== null)
-      return refused.map(({ id, problem }) => `${id}: ${problem}`).join('; ') || null
+      const rejected = store.raft.status().peers.filter(({ problem }) => problem !== null)
+      return rejected.map(({ id, problem }) => `${id}: ${problem}`).join('; ') || null
     }
   },
   {

@@ -20,7 +20,7 @@ export function limitMetrics({ limits }: CoreContext, families: Families): void 
   families.counter(
     'ledgermq_limit_refusals_total',
     'Requests rejected by a limit',
-    each(limit => limit.refusals)
+    each(limit => limit.rejections)
   )
 }
 

@@ -151,14 +151,14 @@ export const checkAccess: Handler<SecurityContext> = {
     }
     if (extFields?.['demands'] !== undefined) broker.gate.expectDemands()
     const hasQuestion = body !== null && body.length > 0
-    const refusal = hasQuestion ? refusalOf(AccessQuestion.decode(body), broker) : null
+    const rejection = hasQuestion ? rejectionOf(AccessQuestion.decode(body), broker) : null
     const updates = broker.accountChanges.changesSince(optionalInt(extFields, 'since') ?? 0)
-    const fields = refusal === null ? null : { refusal: refusal.remark ?? 'permission denied' }
+    const fields = rejection === null ? null : { refusal: rejection.remark ?? 'permission denied' }
     return response(ResponseCode.SUCCESS, null, fields, AccessUpdates.encode(updates))
   }
 }
 
-function refusalOf(
+function rejectionOf(
   { accessKey, address, code, fields, isProven, signature, signedText }: AccessQuestion,
   { gate, accountChanges }: SecurityContext
 ): RemotingCommand | null {
@@ -174,9 +174,9 @@ function refusalOf(
   const proof: Proof = secretKey =>
     isProven === true || isTextSignedWith(secretKey, signedText, signature)
   accountChanges.asked(accessKey, origin.remoteHostBytes)
-  const refusal = gate.refusal(asked, origin, proof, questionRules)
+  const rejection = gate.rejection(asked, origin, proof, questionRules)
   const sender = senderOf(asked, origin)
-  if (refusal !== null || code !== protocolPermissions.use.code || gate.isClient(sender))
-    return refusal
-  return gate.refuse(sender, `User:${accessKey} has no permission for any topic.`)
+  if (rejection !== null || code !== protocolPermissions.use.code || gate.isClient(sender))
+    return rejection
+  return gate.reject(sender, `User:${accessKey} has no permission for any topic.`)
 }

@@ -26,7 +26,7 @@ import { clientOf } from '../../core/caller.ts'
 import type { Handler } from '../../core/handler.ts'
 import type { ClientInfo, Subscription } from '../../metadata/clients/index.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
-import { messageRefusal } from '../../security/auth/index.ts'
+import { messageRejection } from '../../security/auth/index.ts'
 import { success, systemError } from './refusals.ts'
 
 /**
@@ -136,10 +136,10 @@ const consumeDirectly: Handler<MetadataContext> = {
       parsed === null ? null : await broker.store.lookups.namedMessage(parsed.physicalOffset)
     if (body === null) return systemError(`can not find message by the id, ${messageId}`)
     const sender = clientOf(request, caller)
-    const refusal = await messageRefusal(body, sender, broker, topic =>
+    const rejection = await messageRejection(body, sender, broker, topic =>
       redeliveryNeeds(group, topic)
     )
-    if (refusal !== null) return refusal
+    if (rejection !== null) return rejection
     return await relayToConsumer(
       { group, clientId },
       {

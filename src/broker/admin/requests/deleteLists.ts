@@ -9,7 +9,7 @@ import type { Handler } from '../../core/handler.ts'
 import type { AdminContext } from '../context.ts'
 import { removeGroup } from './groups.ts'
 import { groupProblemText, invalidParameter, success } from './refusals.ts'
-import { deletionRefusal, removeTopic } from './topics.ts'
+import { deletionRejection, removeTopic } from './topics.ts'
 
 /** Maximum number of names in one request. */
 const NAMES_MAX = 1_000
@@ -28,10 +28,10 @@ const deleteTopicList: Handler<AdminContext> = {
   heldMs: () => HELD_MS,
   async handle(request, caller, broker) {
     const topics = request.body === null ? [] : TopicList.decode(request.body).topicList
-    const refusal = listRefusal(request, topics, 'topic', topic =>
-      deletionRefusal(request, topic, broker)
+    const rejection = listRejection(request, topics, 'topic', topic =>
+      deletionRejection(request, topic, broker)
     )
-    if (refusal !== null) return refusal
+    if (rejection !== null) return rejection
     const rate = broker.config.values.batchDeleteTopicMaxRate
     await removeThrottled(topics, rate, broker, topic => removeTopic(topic, caller, broker))
     return success()
@@ -47,10 +47,10 @@ const deleteGroupList: Handler<AdminContext> = {
     const form = DeleteSubscriptionGroupListRequestBody
     const { groupNameList: groups, cleanOffset } =
       request.body === null ? form.of({}) : form.decode(request.body)
-    const refusal = listRefusal(request, groups, 'group name', group =>
+    const rejection = listRejection(request, groups, 'group name', group =>
       group.trim() === '' ? invalidParameter(request, groupProblemText('blank')) : null
     )
-    if (refusal !== null) return refusal
+    if (rejection !== null) return rejection
     const rate = broker.config.values.batchDeleteSubscriptionGroupMaxRate
     await removeThrottled(groups, rate, broker, group =>
       removeGroup(group, cleanOffset, caller, broker)
@@ -59,11 +59,11 @@ const deleteGroupList: Handler<AdminContext> = {
   }
 }
 
-function listRefusal(
+function listRejection(
   request: RemotingCommand,
   names: readonly string[],
   kind: string,
-  refusalOf: (name: string) => RemotingCommand | null
+  rejectionOf: (name: string) => RemotingCommand | null
 ): RemotingCommand | null {
   if (names.length === 0) return invalidParameter(request, `The specified ${kind} list is blank.`)
   if (names.length > NAMES_MAX)
@@ -71,7 +71,7 @@ function listRefusal(
       request,
       `${names.length} ${kind}s in one request, at most ${NAMES_MAX}`
     )
-  return names.map(refusalOf).find(refusal => refusal !== null) ?? null
+  return names.map(rejectionOf).find(rejection => rejection !== null) ?? null
 }
 
 /**

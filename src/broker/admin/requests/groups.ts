@@ -46,8 +46,8 @@ const updateGroup: Handler<AdminContext> = {
   needsLeader: true,
   async handle(request, caller, broker) {
     const wanted = SubscriptionGroupConfig.decode(request.body)
-    const refusal = groupRefusal(request, wanted)
-    if (refusal !== null) return refusal
+    const rejection = groupRejection(request, wanted)
+    if (rejection !== null) return rejection
     try {
       const settings = groupSettingsOf(wanted, broker.groups.find(wanted.groupName))
       await putGroup(settings, caller, broker)
@@ -78,8 +78,8 @@ const updateGroupList: Handler<AdminContext> = {
     try {
       const groups: GroupSettings[] = []
       for (const wanted of list) {
-        const refusal = groupRefusal(request, wanted)
-        if (refusal !== null) return refusal
+        const rejection = groupRejection(request, wanted)
+        if (rejection !== null) return rejection
         groups.push(groupSettingsOf(wanted, broker.groups.find(wanted.groupName)))
       }
       await Promise.all(groups.map(group => putGroup(group, caller, broker)))
@@ -245,7 +245,7 @@ function groupConfigOf(settings: GroupSettings): SubscriptionGroupConfig {
 }
 
 /** Returns why the group cannot be created or changed like this; null if it can. */
-function groupRefusal(
+function groupRejection(
   request: RemotingCommand,
   wanted: SubscriptionGroupConfig
 ): RemotingCommand | null {

@@ -15,7 +15,7 @@ import { clientOf } from '../../core/caller.ts'
 import type { Handler } from '../../core/handler.ts'
 import { isTagType, type Subscription } from '../../metadata/clients/index.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
-import { messageRefusal } from '../../security/auth/index.ts'
+import { messageRejection } from '../../security/auth/index.ts'
 import { subscriptionDataOf } from './clients.ts'
 import { success, systemError } from './refusals.ts'
 
@@ -31,8 +31,10 @@ const viewMessage: Handler<MetadataContext> = {
     const message = await broker.store.lookups.namedMessage(offset)
     if (message === null) return systemError(`can not find message by the offset, ${offset}`)
     const sender = clientOf(request, caller)
-    const refusal = await messageRefusal(message, sender, broker, topic => [topicNeed(topic, READ)])
-    return refusal ?? success(message)
+    const rejection = await messageRejection(message, sender, broker, topic => [
+      topicNeed(topic, READ)
+    ])
+    return rejection ?? success(message)
   }
 }
 

@@ -198,8 +198,8 @@ const cloneOffset: Handler<AdminContext> = {
       store.tables.topicsOf(from).filter(name => name !== retryTopic(from))
     const names = topic === '' ? all() : [topic]
     const needs = names.map(name => topicNeed(name, UPDATE))
-    const refusal = topic === '' ? broker.gate.lack(clientOf(request, caller), needs) : null
-    if (refusal !== null) return refusal
+    const rejection = topic === '' ? broker.gate.lack(clientOf(request, caller), needs) : null
+    if (rejection !== null) return rejection
     for (const name of names) {
       if (broker.topics.find(name) === undefined) continue
       if (live !== undefined && live.size > 0 && !live.has(name)) continue

@@ -10,7 +10,7 @@ import type { Handler } from '../../core/handler.ts'
 import { mappingProblem, mergedMapping } from '../../metadata/staticTopics/index.ts'
 import type { AdminContext } from '../context.ts'
 import { changeFailed, invalidParameter } from './refusals.ts'
-import { putTopic, topicRefusal, topicSettingsOf, wantedTopic } from './topicSettings.ts'
+import { putTopic, topicRejection, topicSettingsOf, wantedTopic } from './topicSettings.ts'
 
 /**
  * UPDATE_AND_CREATE_STATIC_TOPIC (513, 5.0): creates a topic with logical queues, or moves them.
@@ -37,8 +37,8 @@ export const updateStaticTopic: Handler<AdminContext> = {
       if (problem !== null)
         return invalidParameter(request, `the mapping of ${topicName} is invalid: ${problem}`)
       const mapping = mergedMapping(detail, present?.mapping)
-      const refusal = topicRefusal(request, wanted, broker, mapping)
-      if (refusal !== null) return refusal
+      const rejection = topicRejection(request, wanted, broker, mapping)
+      if (rejection !== null) return rejection
       const settings = { ...topicSettingsOf(wanted, present), mapping }
       await putTopic(settings, caller, broker)
       // Sends that were accepted under the old mapping precede this command in the log.

@@ -81,7 +81,7 @@ function puts({ store, stats }: AdminContext): Part {
   return {
     putMessageEntireTimeMax: Math.round(longestMs),
     putMessageTimesTotal: times,
-    putMessageFailedTimes: counters.putFailed + counters.putRefused,
+    putMessageFailedTimes: counters.putFailed + counters.putRejected,
     putMessageSizeTotal: counters.putBytes,
     putMessageAverageSize: javaDouble(counters.putBytes / times),
     putMessageDistributeTime: distributionText(buckets),

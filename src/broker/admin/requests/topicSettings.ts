@@ -79,7 +79,7 @@ export function wantedTopic(fields: ExtFields): TopicConfig {
  * Returns the rejection if the topic cannot be created or changed as requested, or null. `mapping`
  * contains the logical queues of a static topic.
  */
-export function topicRefusal(
+export function topicRejection(
   request: RemotingCommand,
   wanted: TopicConfig,
   broker: ConsumeContext,

@@ -40,7 +40,7 @@ import {
   noSuchTopic,
   putTopic,
   topicConfigOf,
-  topicRefusal,
+  topicRejection,
   topicSettingsOf,
   wantedTopic
 } from './topicSettings.ts'
@@ -52,8 +52,8 @@ const updateTopic: Handler<AdminContext> = {
   async handle(request, caller, broker) {
     try {
       const wanted = wantedTopic(request.extFields)
-      const refusal = topicRefusal(request, wanted, broker)
-      if (refusal !== null) return refusal
+      const rejection = topicRejection(request, wanted, broker)
+      if (rejection !== null) return rejection
       await putTopic(topicSettingsOf(wanted, broker.topics.find(wanted.topicName)), caller, broker)
       await broker.registration.topicsChanged([wanted.topicName])
       return success()
@@ -85,8 +85,8 @@ const updateTopicList: Handler<AdminContext> = {
     try {
       const topics = []
       for (const wanted of list) {
-        const refusal = topicRefusal(request, wanted, broker)
-        if (refusal !== null) return refusal
+        const rejection = topicRejection(request, wanted, broker)
+        if (rejection !== null) return rejection
         topics.push(topicSettingsOf(wanted, broker.topics.find(wanted.topicName)))
       }
       await Promise.all(topics.map(topic => putTopic(topic, caller, broker)))
@@ -107,15 +107,15 @@ const deleteTopic: Handler<AdminContext> = {
   needsLeader: true,
   async handle(request, caller, broker) {
     const topic = requiredText(request.extFields, 'topic')
-    const refusal = deletionRefusal(request, topic, broker)
-    if (refusal !== null) return refusal
+    const rejection = deletionRejection(request, topic, broker)
+    if (rejection !== null) return rejection
     await removeTopic(topic, caller, broker)
     return success()
   }
 }
 
 /** Returns the rejection if the topic may not be deleted, or null. */
-export function deletionRefusal(
+export function deletionRejection(
   request: RemotingCommand,
   topic: string,
   broker: AdminContext

@@ -39,8 +39,8 @@ export const findMessages: Handler<ConsumeContext> = {
     const all = [...store.tables.topics.keys()].filter(topic => !isSystemTopic(topic))
     const readable = all.filter(topic => gate.allows(sender, topicNeed(topic, READ)))
     if (readable.length === 0) {
-      const refusal = gate.lack(sender, [topicNeed(all[0] ?? '', READ)], true)
-      if (refusal !== null) return refusal
+      const rejection = gate.lack(sender, [topicNeed(all[0] ?? '', READ)], true)
+      if (rejection !== null) return rejection
     }
     const key = requiredText(request.extFields, 'key')
     const after = optionalText(request.extFields, 'after') ?? ''

@@ -24,7 +24,7 @@ import type { ConsumeContext } from '../../consume/context.ts'
 import type { PopService } from '../../consume/delivery/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Handler } from '../../core/handler.ts'
-import { messageRefusal } from '../../security/auth/index.ts'
+import { messageRejection } from '../../security/auth/index.ts'
 import { type Copy, CopyReader, WAITING_TOPICS } from './copies.ts'
 import { stateOf } from './states.ts'
 
@@ -113,11 +113,11 @@ async function wantedOf(
   if (bytes === null || named === null)
     return response(ResponseCode.SYSTEM_ERROR, `can not find message by the offset, ${offset}`)
   // A group's consumers can write any origin into their retries.
-  const refusal = await messageRefusal(bytes, sender, broker, topic => [
+  const rejection = await messageRejection(bytes, sender, broker, topic => [
     ...needsOf(topic),
     ...needsOf(named.origin)
   ])
-  return refusal ?? { topic: named.origin, uniqueKey: named.uniqueKey, named }
+  return rejection ?? { topic: named.origin, uniqueKey: named.uniqueKey, named }
 }
 
 function groupsOf(topic: string, { consumers, store, modes }: ConsumeContext): string[] {

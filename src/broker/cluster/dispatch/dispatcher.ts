@@ -46,7 +46,7 @@ export class Dispatcher {
   #forwarder: Forwarder | null = null
   readonly #introductions: Introductions
   /** Why this node serves no clients, or null if it does. */
-  refusalReason: string | null = null
+  rejectionReason: string | null = null
   /** Forwards requests to the RocketMQ master while this group copies it; else null. */
   forwardToMaster: ((handler: Handler, request: RemotingCommand, caller: Caller) => null) | null =
     null
@@ -88,8 +88,8 @@ export class Dispatcher {
     if (client === null)
       return response(ResponseCode.NO_PERMISSION, 'this is for members of the group only')
     if (client === 'member') return response(ResponseCode.SUCCESS)
-    if (this.refusalReason !== null)
-      return response(ResponseCode.SERVICE_NOT_AVAILABLE, this.refusalReason)
+    if (this.rejectionReason !== null)
+      return response(ResponseCode.SERVICE_NOT_AVAILABLE, this.rejectionReason)
     connection.actFor(client.host, client.port)
     return response(ResponseCode.SUCCESS)
   }
@@ -114,17 +114,18 @@ export class Dispatcher {
   /** Checks permissions. A proxy may require the check even if access control is off. */
   #checked(handle: RequestHandler): RequestHandler {
     const { gate } = this.#broker
-    return (request, connection) => gate.refusal(request, connection) ?? handle(request, connection)
+    return (request, connection) =>
+      gate.rejection(request, connection) ?? handle(request, connection)
   }
 
   /**
    * Verifies the client's own signature again: proof of membership does not grant a member its
    * clients' permissions.
    */
-  #refusalOfForwarded(request: RemotingCommand, caller: Caller): RemotingCommand | null {
+  #rejectionOfForwarded(request: RemotingCommand, caller: Caller): RemotingCommand | null {
     const isSigned = request.extFields?.[AccessField.ACCESS_KEY] !== undefined
     if (!isSigned && OWN_CODES.has(request.code)) return null
-    return this.#broker.gate.refusal(request, originOf(caller))
+    return this.#broker.gate.rejection(request, originOf(caller))
   }
 
   #unwrap(
@@ -140,8 +141,8 @@ export class Dispatcher {
         'only members of this group may forward requests to it'
       )
     const { request, caller } = opened
-    const refusal = this.#refusalOfForwarded(request, caller)
-    if (refusal !== null) return refusal
+    const rejection = this.#rejectionOfForwarded(request, caller)
+    if (rejection !== null) return rejection
     this.#broker.store.raft.followersAreAsked()
     const handler = this.#handlers.get(request.code)
     if (handler === undefined)
@@ -159,8 +160,8 @@ export class Dispatcher {
   ): RemotingCommand | null | Promise<RemotingCommand | null> {
     if (this.forwardToMaster !== null && handler.aboutThisMember !== true)
       return this.forwardToMaster(handler, request, caller)
-    if (this.refusalReason !== null && handler.servedAfterRemoval !== true)
-      return response(ResponseCode.SERVICE_NOT_AVAILABLE, this.refusalReason)
+    if (this.rejectionReason !== null && handler.servedAfterRemoval !== true)
+      return response(ResponseCode.SERVICE_NOT_AVAILABLE, this.rejectionReason)
     if (handler.aboutThisMember === true && caller.connection.isRelayed)
       return response(ResponseCode.SERVICE_NOT_AVAILABLE, 'this broker is restarting')
     const needsLeader =

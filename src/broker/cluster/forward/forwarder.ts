@@ -169,7 +169,7 @@ export class Forwarder {
     this.#stopped = true
     this.#timer?.cancel()
     this.#timer = null
-    for (const item of this.#takeHeld()) this.#refuse(item)
+    for (const item of this.#takeHeld()) this.#reject(item)
   }
 
   #send(item: Forwarded): boolean {
@@ -213,7 +213,7 @@ export class Forwarder {
       !this.#requestLimit.admits(item.host) ||
       !this.#byteLimit.admits(item.host, item.bytes)
     ) {
-      this.#refuse(item)
+      this.#reject(item)
       return
     }
     this.#keep(item)
@@ -246,7 +246,7 @@ export class Forwarder {
       // last offsets.
       if (item.caller.connection.closed && !isOneway(item.request)) continue
       if (this.#held.length === 0 && this.#send(item)) continue
-      if (nowMs - item.arrivedMs >= holdMs) this.#refuse(item)
+      if (nowMs - item.arrivedMs >= holdMs) this.#reject(item)
       else this.#keep(item)
     }
     if (this.#held.length > 0 || this.#timer === null) return
@@ -273,10 +273,10 @@ export class Forwarder {
       code: item.request.code,
       reason: error.message
     })
-    this.#refuse(item)
+    this.#reject(item)
   }
 
-  #refuse(item: Forwarded): void {
+  #reject(item: Forwarded): void {
     if (item.handler.withoutLeader === 'silence') return
     const reply = response(ResponseCode.SERVICE_NOT_AVAILABLE, UNAVAILABLE_REMARK)
     item.caller.connection.respond(item.request, reply)

@@ -31,7 +31,7 @@ export interface NameServerHost {
   /** Called with the response body of a full registration. */
   onResponse(body: Buffer): void
   /** Called if this broker is empty, and the one at `address` has or had its name. */
-  nameConflict(address: string, isRefused: boolean): void
+  nameConflict(address: string, isRejected: boolean): void
 }
 
 /**

@@ -46,13 +46,13 @@ export async function listedLeaders(
 
 /** Returns why this broker is rejected, and the settings that fix it. */
 export function nameIsHeld({ brokerName, peers, part }: Settings, holder: string): string {
-  const refusal = `${holder} has the same brokerName, ${brokerName}. This broker is empty and would hide its messages.`
+  const rejection = `${holder} has the same brokerName, ${brokerName}. This broker is empty and would hide its messages.`
   const otherwise = `For a broker of its own, set another brokerName. To replace ${holder} without its messages, stop it, remove enableControllerMode, and start this one when the name servers have dropped it (two minutes at most).`
   const first = parseHostText(holder)
-  if (part !== 'master' || first === null) return `${refusal} ${otherwise}`
+  if (part !== 'master' || first === null) return `${rejection} ${otherwise}`
   const { host, port } = peers[0]!
   return [
-    `${refusal} No controller is needed to make them one group. Add to both files, and restart ${holder} first:`,
+    `${rejection} No controller is needed to make them one group. Add to both files, and restart ${holder} first:`,
     '  enableDLegerCommitLog=true',
     `  dLegerGroup=${brokerName}`,
     `  dLegerPeers=n0-${first.address}:${first.port + 1};n1-${host}:${port}`,

@@ -49,7 +49,7 @@ export class Registration {
    * The broker in whose favor a name server rejected this empty one. This one stays unlisted until
    * it restarts.
    */
-  #refusedFor: string | null = null
+  #rejectedFor: string | null = null
   /** Broker whose name this one took while it was empty, and the monotonic time, ms. */
   replaced: { readonly address: string; readonly atMs: number } | null = null
 
@@ -71,7 +71,7 @@ export class Registration {
     this.#logger = o.logger
     this.#config = o.config
     this.#store = o.store
-    this.#isMember = () => this.#refusedFor === null && o.isMember()
+    this.#isMember = () => this.#rejectedFor === null && o.isMember()
     this.#requests = new RegistrationRequests(o)
     this.#host = {
       clock: o.clock,
@@ -80,7 +80,7 @@ export class Registration {
       requests: this.#requests,
       timeoutMs: () => o.config.settings.registerTimeoutMs,
       isMember: this.#isMember,
-      nameConflict: (address, isRefused) => this.#nameConflict(address, isRefused),
+      nameConflict: (address, isRejected) => this.#nameConflict(address, isRejected),
       onResponse: body => this.#orderTopics(body)
     }
     this.#nameServers = o.config.settings.nameServers.map(
@@ -117,7 +117,7 @@ export class Registration {
     const { members } = this.#store.raft.status()
     const isStranger = (address: string | null): boolean =>
       address !== null && members.every(({ brokerAddress }) => brokerAddress !== address)
-    return this.#refusedFor ?? this.#nameServers.map(({ rival }) => rival).find(isStranger) ?? null
+    return this.#rejectedFor ?? this.#nameServers.map(({ rival }) => rival).find(isStranger) ?? null
   }
 
   /** Addresses of brokers that have this broker's name or group, but another log. */
@@ -126,10 +126,10 @@ export class Registration {
     return [...new Set([...this.#store.raft.status().strangers, ...listed])]
   }
 
-  #nameConflict(address: string, isRefused: boolean): void {
-    if (!isRefused) this.replaced = { address, atMs: this.#clock.monotonicMs() }
-    if (!isRefused || this.#refusedFor !== null) return
-    this.#refusedFor = address
+  #nameConflict(address: string, isRejected: boolean): void {
+    if (!isRejected) this.replaced = { address, atMs: this.#clock.monotonicMs() }
+    if (!isRejected || this.#rejectedFor !== null) return
+    this.#rejectedFor = address
     this.#logger.error(
       `LMQ3014: Name servers reject this broker: ${nameIsHeld(this.#config.settings, address)}`
     )

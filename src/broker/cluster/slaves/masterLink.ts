@@ -2,7 +2,7 @@ import { LogOnce, PeriodicTask, pause, reasonOf } from '../../../platform/index.
 import {
   ClusterInfo,
   hostText,
-  PASSING_REFUSALS,
+  TRANSIENT_REJECTIONS,
   parseHostText,
   RaftResponseBody,
   RaftRequestCode,
@@ -189,7 +189,7 @@ export class MasterLink {
           ? { refusal: 'lost', text: 'the group has no leader' }
           : await this.#change(leaderBrokerAddress, { op: 'remove', id: selfId })
       if (refusal === '' || refusal === 'unknownMember') return
-      if (!PASSING_REFUSALS.includes(refusal) || clock.monotonicMs() > untilMs)
+      if (!TRANSIENT_REJECTIONS.includes(refusal) || clock.monotonicMs() > untilMs)
         throw new Error(text)
       await pause(clock, RETRY_INTERVAL_MS)
     }
@@ -230,7 +230,7 @@ export class MasterLink {
         priority: String(staysLearner ? SLAVE_PRIORITY : 0)
       })
       if (refusal === '' || refusal === 'isMember') return
-      if (!PASSING_REFUSALS.includes(refusal)) throw new Error(text)
+      if (!TRANSIENT_REJECTIONS.includes(refusal)) throw new Error(text)
       if (clock.monotonicMs() > untilMs && refusal !== 'notAsked') throw new Error(text)
       if (clock.monotonicMs() > untilMs)
         throw new Error(`the master cannot be reached at ${hostText(endpoint)}`)

@@ -47,11 +47,11 @@ export const changeInvisibleTime: Handler<ConsumeContext> = {
         `failures is ${failures}, allowed are 0 to ${FAILURES_MAX}`
       )
     const maxOffset = broker.store.queues.maxOffset(queue.topic, queue.queueId)
-    const refused =
+    const rejected =
       checkQueue(queue, broker, caller.connection.remoteAddress) ??
       checkOffset(queue, offset, extraInfo, maxOffset, broker) ??
       checkInvisible(invisibleMs, broker)
-    if (refused !== null) return refused
+    if (rejected !== null) return rejected
     const handle = decodePopHandle(extraInfo)
     return await broker.modes.forHandle(queue, handle).extend({
       queue,

@@ -38,7 +38,7 @@ import {
   ILLEGAL,
   IN_CHOSEN_QUEUE,
   type NewTopic,
-  type SendRefusal
+  type SendRejection
 } from '../../produce/intake/index.ts'
 import type { SendPath } from '../../produce/send/index.ts'
 import type { ConsumeContext } from '../context.ts'
@@ -54,7 +54,7 @@ type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'term' | 'logger' | 'to
  */
 const SEQUENCES = new ValueMap(
   `${GATEWAY_SPACE}sequences`,
-  numberLists<[sequence: number, ...refused: number[]]>()
+  numberLists<[sequence: number, ...rejected: number[]]>()
 )
 /**
  * Maximum characters of conflicting values in one response; further changes are left unprocessed.
@@ -67,12 +67,12 @@ const TWINS_MAX = 16
 /** Settings of topics that a gateway's message auto-creates. */
 const NEW_TOPIC: NewTopic = { template: SystemTopic.AUTO_CREATE, queues: 4, sysFlag: 0 }
 
-const FULL: SendRefusal = {
+const FULL: SendRejection = {
   code: ResponseCode.SYSTEM_BUSY,
   remark: 'the topic has exhausted its quota for retained messages: remove some'
 }
 
-const TOO_LARGE: SendRefusal = {
+const TOO_LARGE: SendRejection = {
   code: ResponseCode.MESSAGE_ILLEGAL,
   remark: 'the value is larger than an entry of the log'
 }
@@ -81,12 +81,12 @@ const KEYS = Buffer.from(MessageProperty.KEYS)
 
 const REDELIVERED = 'a message that the transaction acknowledges was redelivered'
 
-const MOVED: SendRefusal = {
+const MOVED: SendRejection = {
   code: ResponseCode.NOT_LEADER_FOR_QUEUE,
   remark: 'the queues of the topic have moved to other broker groups'
 }
 
-const REFUSED_BEFORE: SendRefusal = {
+const REJECTED_BEFORE: SendRejection = {
   code: ResponseCode.SYSTEM_ERROR,
   remark: 'the message was rejected'
 }
@@ -94,7 +94,7 @@ const REFUSED_BEFORE: SendRefusal = {
 /** Returns the rejection of one message in the form that gateways receive. */
 function told(
   at: number,
-  { code, remark, setting }: SendRefusal
+  { code, remark, setting }: SendRejection
 ): GatewayStored['refused'][number] {
   const hint = setting === undefined ? '' : `. The brokers' ${setting} sets the limit`
   return { at, code, reason: `${remark}${hint}` }
@@ -193,8 +193,8 @@ function storedRequest(
   tables: StoreTables,
   gateway: string
 ): { sequence: number; refused: readonly number[] } {
-  const [sequence, ...refused] = SEQUENCES.get(tables, gateway) ?? [0]
-  return { sequence, refused }
+  const [sequence, ...rejected] = SEQUENCES.get(tables, gateway) ?? [0]
+  return { sequence, refused: rejected }
 }
 
 function versionOf(value: string | undefined): string {
@@ -235,7 +235,7 @@ class GatewayRequest {
     const ids = new Set<string>()
     const result = GatewayStored.of()
     const inputs: MessageInput[] = []
-    const refused = new Set<number | undefined>()
+    const rejected = new Set<number | undefined>()
     Object.assign(result, roomForSessions(broker.store.tables))
     const unfit = new Set(
       changes.filter(each => !this.#rooms.admits(each)).map(each => each.message)
@@ -245,7 +245,7 @@ class GatewayRequest {
       const input = unfit.has(at) ? FULL : this.#inputOf(message, topics.get(message.topic)!)
       if ('remark' in input) {
         result.refused.push(told(at, input))
-        refused.add(at)
+        rejected.add(at)
         continue
       }
       const key = again.size === 0 ? null : keyOf(message)
@@ -265,8 +265,8 @@ class GatewayRequest {
         GatewayStored.encode({ ...result, rolledBack: reason })
       )
     if (!isStored()) {
-      if (isTransaction && refused.size > 0) return rolledBack(result.refused[0]!.reason)
-      const commands = changes.filter(({ message }) => !refused.has(message ?? -1)).map(commandOf)
+      if (isTransaction && rejected.size > 0) return rolledBack(result.refused[0]!.reason)
+      const commands = changes.filter(({ message }) => !rejected.has(message ?? -1)).map(commandOf)
       if (acks.length > 0) {
         const located = this.#pops.acknowledgements(acks)
         // Without messages, the acknowledgements may be those of the first attempt.
@@ -281,14 +281,14 @@ class GatewayRequest {
         result.refused = messages.map((_, at) => told(at, ILLEGAL))
         return response(ResponseCode.SUCCESS, null, null, GatewayStored.encode(result))
       }
-      if (typeof outcome === 'string') return this.#path.responses.refused(outcome, Version.V5_0_0)
-      if (!(await outcome)) return this.#path.responses.refused('busy', Version.V5_0_0)
+      if (typeof outcome === 'string') return this.#path.responses.rejected(outcome, Version.V5_0_0)
+      if (!(await outcome)) return this.#path.responses.rejected('busy', Version.V5_0_0)
     } else {
       // The same message might be judged differently now, so the first attempt's result is
       // returned.
       const { refused } = storedRequest(broker.store.tables, gateway)
-      const reasons = new Map(result.refused.map(refusal => [refusal.at, refusal]))
-      result.refused = refused.map(at => reasons.get(at) ?? told(at, REFUSED_BEFORE))
+      const reasons = new Map(result.refused.map(rejection => [rejection.at, rejection]))
+      result.refused = refused.map(at => reasons.get(at) ?? told(at, REJECTED_BEFORE))
     }
     return response(ResponseCode.SUCCESS, null, null, GatewayStored.encode(result))
   }
@@ -327,8 +327,8 @@ class GatewayRequest {
   /** Returns each topic by name, auto-created if necessary and allowed, or its rejection. */
   async #topics(
     messages: readonly GatewayMessage[]
-  ): Promise<ReadonlyMap<string, TopicSettings | SendRefusal>> {
-    const found = new Map<string, TopicSettings | SendRefusal>()
+  ): Promise<ReadonlyMap<string, TopicSettings | SendRejection>> {
+    const found = new Map<string, TopicSettings | SendRejection>()
     const { intake } = this.#path
     for (const { topic } of messages)
       if (!found.has(topic))
@@ -338,8 +338,8 @@ class GatewayRequest {
 
   #inputOf(
     message: GatewayMessage,
-    topic: TopicSettings | SendRefusal
-  ): MessageInput | SendRefusal {
+    topic: TopicSettings | SendRejection
+  ): MessageInput | SendRejection {
     if ('remark' in topic) return topic
     const { intake } = this.#path
     const { properties, bornHost, body } = message
@@ -357,7 +357,7 @@ class GatewayRequest {
     // Using spread syntax here would cost a tenth of the leader's work for the message.
     const head = { flag: 0, sysFlag: 0, bornTimestamp: message.bornTimestamp, reconsumeTimes: 0 }
     return (
-      intake.refusal(topic, queueId, this.#address) ??
+      intake.rejection(topic, queueId, this.#address) ??
       intake.check(topic, queueId, false, IN_CHOSEN_QUEUE) ??
       intake.keptInput(topic, head, bornHost, body)
     )

@@ -35,8 +35,8 @@ export const keyHandlers: readonly Handler<ConsumeContext>[] = [
       const limit = optionalInt(fields, 'limit') ?? LIST_DEFAULT
       if (limit < 0 || limit > LIST_MAX)
         return invalid(`limit is ${limit}, allowed are 0 to ${LIST_MAX}`)
-      const refused = refusal(store, topic, group)
-      if (refused !== null) return refused
+      const rejected = checkKeyedGroup(store, topic, group)
+      if (rejected !== null) return rejected
       const progress = await keyProgress(store, topic, group, limit, key ? shortName(key) : null)
       return response(ResponseCode.SUCCESS, null, null, KeyProgress.encode(progress))
     }
@@ -49,8 +49,8 @@ export const keyHandlers: readonly Handler<ConsumeContext>[] = [
       const group = requiredText(fields, 'consumerGroup')
       const key = shortName(requiredText(fields, 'key'))
       const action = requiredText(fields, 'action')
-      const refused = refusal(store, topic, group)
-      if (refused !== null) return refused
+      const rejected = checkKeyedGroup(store, topic, group)
+      if (rejected !== null) return rejected
       let operation: Operation
       if (action === 'SKIP') operation = skip(key)
       else if (action === 'RETRY') operation = retry(key)
@@ -70,7 +70,7 @@ function invalid(remark: string): RemotingCommand {
   return response(ResponseCode.INVALID_PARAMETER, remark)
 }
 
-function refusal({ tables }: Store, topic: string, group: string): RemotingCommand | null {
+function checkKeyedGroup({ tables }: Store, topic: string, group: string): RemotingCommand | null {
   const settings = tables.topics.get(topic)
   if (settings === undefined)
     return response(ResponseCode.TOPIC_NOT_EXIST, `Topic ${topic} does not exist`)

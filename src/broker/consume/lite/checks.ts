@@ -1,7 +1,7 @@
 import type { Sender } from '../../../access/index.ts'
 import { type RemotingCommand, ResponseCode, response, TopicPerm } from '../../../protocol/index.ts'
 import { POP_MESSAGES_MAX } from '../../../store/index.ts'
-import { idRefusal } from '../../metadata/clients/index.ts'
+import { idRejection } from '../../metadata/clients/index.ts'
 import { isLiteParent } from '../../metadata/topics/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { checkInvisible } from '../delivery/checks.ts'
@@ -56,12 +56,12 @@ export function checkLitePop(
 }
 
 /** Like `idRejection`, but also for a client that subscribes and pops without a heartbeat. */
-export function liteIdRefusal(
+export function liteIdRejection(
   clientId: string,
   subscriber: Subscriber | undefined,
   sender: Sender,
   broker: Pick<ConsumeContext, 'platform' | 'producers' | 'consumers' | 'gate'>
 ): RemotingCommand | null {
   const owner = subscriber?.ownerOf(clientId, broker.platform.clock.monotonicMs())
-  return idRefusal(clientId, sender, broker, owner)
+  return idRejection(clientId, sender, broker, owner)
 }

@@ -226,8 +226,8 @@ async function groupInfo(
   const lite = liteGroup(group, broker)
   if ('code' in lite) return lite
   // A group's creator can bind it to any topic, so the permission for that topic is checked.
-  const refusal = broker.gate.lack(clientOf(request, caller), [topicNeed(lite.parent, GET)])
-  if (refusal !== null) return refusal
+  const rejection = broker.gate.lack(clientOf(request, caller), [topicNeed(lite.parent, GET)])
+  if (rejection !== null) return rejection
   const liteTopic = optionalText(extFields, 'liteTopic') ?? ''
   const body = LiteGroupInfo.of({ group, parentTopic: lite.parent })
   if (liteTopic !== '') return await topicLag(body, liteTopic, broker)

@@ -32,7 +32,7 @@ import {
 import { OrderedMode, type Suspension } from '../pop/orderedMode.ts'
 import { type TakenQueue, Taker } from '../pop/take.ts'
 import { type Subscriber, type Subscribers, hasMore } from './audiences.ts'
-import { checkLitePop, liteIdRefusal } from './checks.ts'
+import { checkLitePop, liteIdRejection } from './checks.ts'
 import { liteGroupOf } from './liteGroup.ts'
 import { LitePopRequest } from './litePopRequest.ts'
 import { liteLag, resetLite } from './progress.ts'
@@ -108,7 +108,8 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     const { group, clientId, origin } = pop
     const known = this.#subscribers().find(group, clientId)
     const rejection =
-      (origin && liteIdRefusal(clientId, known, origin.sender, broker)) ?? checkLitePop(pop, broker)
+      (origin && liteIdRejection(clientId, known, origin.sender, broker)) ??
+      checkLitePop(pop, broker)
     if (rejection !== null) return rejection
     const subscriber = this.#subscribers().of(group, clientId)
     subscriber.seenMs = broker.platform.clock.monotonicMs()

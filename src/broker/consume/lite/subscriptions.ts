@@ -16,7 +16,7 @@ import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { Subscribers } from './audiences.ts'
-import { liteIdRefusal } from './checks.ts'
+import { liteIdRejection } from './checks.ts'
 import { type LiteGroup, liteGroupOf } from './liteGroup.ts'
 
 type Needs = Pick<
@@ -63,8 +63,8 @@ export class LiteSubscriptions {
     if (subscriptionSet.length > CHANGES_MAX)
       return response(ResponseCode.INVALID_PARAMETER, `more than ${CHANGES_MAX} subscriptions`)
     for (const change of subscriptionSet) {
-      const refused = await this.#apply(change, caller, clientOf(request, caller))
-      if (refused !== null) return refused
+      const rejected = await this.#apply(change, caller, clientOf(request, caller))
+      if (rejected !== null) return rejected
     }
     return response(ResponseCode.SUCCESS)
   }
@@ -78,8 +78,8 @@ export class LiteSubscriptions {
     const { clientId, group, topic, action } = change
     if (clientId === '' || group === '' || topic === '') return null
     const known = this.#subscribers().find(group, clientId)
-    const refusal = liteIdRefusal(clientId, known, sender, this.#broker)
-    if (refusal !== null) return refusal
+    const rejection = liteIdRejection(clientId, known, sender, this.#broker)
+    if (rejection !== null) return rejection
     if (action === 'COMPLETE_REMOVE') {
       await this.remove(group, clientId)
       return null

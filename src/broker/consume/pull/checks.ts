@@ -103,8 +103,8 @@ export class PullChecks {
     pull.tagHashes = null
     pull.filter = null
     if ((pull.sysFlag & PullSysFlag.classFilter) !== 0) return notSupported(CLASS_FILTER)
-    const refused = this.#decide(pull, group) ?? this.#rejected(pull)
-    if (refused === null && this.#broker.config.values.filterSupportRetry)
+    const rejected = this.#decide(pull, group) ?? this.#rejected(pull)
+    if (rejected === null && this.#broker.config.values.filterSupportRetry)
       pull.filter = this.#retryFilter(pull) ?? pull.filter
     const { tables } = this.#broker.store
     if (
@@ -113,7 +113,7 @@ export class PullChecks {
       !isSystemGroup(pull.group)
     )
       pull.filter = new DeletedRetriesFilter(tables, pull.filter)
-    return refused
+    return rejected
   }
 
   /** Rejects pull consumers if `rejectPullConsumerEnable` is set, as RocketMQ 5.3 does. */

@@ -194,10 +194,10 @@ export class PullPath {
       this.#sendBack(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, 'QUEUE_MOVED', pull.offset)
       return
     }
-    const refused = this.#checks.check(pull)
-    if (refused !== null) {
+    const rejected = this.#checks.check(pull)
+    if (rejected !== null) {
       if (pull.unheard && this.#asked.ask(pull, () => this.#turns.take(pull, first))) return
-      pull.connection.respond(pull, refused)
+      pull.connection.respond(pull, rejected)
       return
     }
     const reset = this.#broker.resets.find(pull.group, pull.topic, pull.queueId)

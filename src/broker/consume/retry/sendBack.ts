@@ -33,7 +33,7 @@ import type { Handler } from '../../core/handler.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import { ILLEGAL, IN_BATCH, IN_CHOSEN_QUEUE, type Intake } from '../../produce/intake/index.ts'
-import { messageRefusal } from '../../security/auth/index.ts'
+import { messageRejection } from '../../security/auth/index.ts'
 import type { ConsumeContext } from '../context.ts'
 
 /** The delay level of the first retry, 10 s (RocketMQ's `AbstractSendMessageProcessor`). */
@@ -87,8 +87,8 @@ export function consumerSendBack(intake: Intake): Handler<ConsumeContext> {
         return response(ResponseCode.SYSTEM_ERROR, `look message by offset failed, ${offset}`)
       const sender = clientOf(request, caller)
       const needsOf = (topic: string) => redeliveryNeeds(groupName, topic)
-      const refusal = await messageRefusal(bytes, sender, broker, needsOf)
-      if (refusal !== null) return refusal
+      const rejection = await messageRejection(bytes, sender, broker, needsOf)
+      if (rejection !== null) return rejection
       const failure = failureIn(fields)
       if (!keepsOrigin(message, sender, broker))
         message.properties.delete(MessageProperty.RETRY_TOPIC)
@@ -174,11 +174,11 @@ async function putBack(
   )
   // The properties already include those that the broker adds.
   const isWhole = intake.properties.scan(properties, 0, properties.length, true)
-  const refusal = isWhole
+  const rejection = isWhole
     ? intake.check(target, queueId, false, dead ? IN_BATCH : IN_CHOSEN_QUEUE)
     : ILLEGAL
-  if (refusal === ILLEGAL) return response(ResponseCode.SYSTEM_ERROR, 'PROPERTIES_SIZE_EXCEEDED')
-  if (refusal !== null) return response(refusal.code, refusal.remark)
+  if (rejection === ILLEGAL) return response(ResponseCode.SYSTEM_ERROR, 'PROPERTIES_SIZE_EXCEEDED')
+  if (rejection !== null) return response(rejection.code, rejection.remark)
   const { address, port } = message.bornHost
   const head = { ...message, reconsumeTimes: message.reconsumeTimes + 1 }
   const input = intake.keptInput(target, head, encodeHost(address, port), message.body)

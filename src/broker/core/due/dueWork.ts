@@ -1,5 +1,5 @@
 import { reasonOf } from '../../../platform/index.ts'
-import type { AppendRefusal, MessageInput } from '../../../store/index.ts'
+import type { AppendRejection, MessageInput } from '../../../store/index.ts'
 import type { LeaderTerm } from '../leaderTerm.ts'
 import { DueAlarm } from './alarm.ts'
 import { type DueContext, type Mark, storeOnce } from './storeOnce.ts'
@@ -133,7 +133,7 @@ export class DueWork<T> {
    * the commit. Resolves to their number, or to why the log rejects them. A message that the log
    * can never accept is dropped, because it would block the others.
    */
-  async deliver(job: DueJob<T>, items: readonly T[]): Promise<number | AppendRefusal> {
+  async deliver(job: DueJob<T>, items: readonly T[]): Promise<number | AppendRejection> {
     const { taken, done, messages } = await this.#pack(job, items)
     this.signal.throwIfAborted()
     // An earlier entry has failed or become uncertain since this round began: nothing may overtake
@@ -142,17 +142,17 @@ export class DueWork<T> {
     if (done.length === 0) return taken
     const mark = job.markOf(done, messages)
     const present = messages.filter(message => message !== null)
-    const refused = this.#send(job, present, mark, done)
-    if (refused !== 'tooLarge' && refused !== 'illegal') return refused ?? taken
+    const rejected = this.#send(job, present, mark, done)
+    if (rejected !== 'tooLarge' && rejected !== 'illegal') return rejected ?? taken
     if (taken > 1) return await this.deliver(job, items.slice(0, 1))
-    if (job.moves === true) return refused
+    if (job.moves === true) return rejected
     const { topic, queueId, bornTimestamp } = present[0]!
     this.#broker.logger.error('LMQ3049: Message dropped: the log rejects its redelivery', {
       work: this.#options.name,
       topic,
       queueId,
       bornTimestamp,
-      refused
+      refused: rejected
     })
     this.#broker.store.losses.report({ cause: 'dropped', topic, groups: [], messages: 1 })
     return this.#send(job, [], job.markOf(done, [null]), done) ?? taken
@@ -216,7 +216,7 @@ export class DueWork<T> {
     messages: readonly MessageInput[],
     mark: Mark,
     items: readonly T[]
-  ): AppendRefusal | null {
+  ): AppendRejection | null {
     const stored = storeOnce(this.#broker, this.#term, messages, mark, {
       moves: job.moves,
       onUncertain: () => {

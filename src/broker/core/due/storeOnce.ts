@@ -1,7 +1,7 @@
 import { pause } from '../../../platform/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
 import {
-  type AppendRefusal,
+  type AppendRejection,
   type Command,
   type MessageInput,
   StoreError
@@ -52,7 +52,7 @@ export function storeOnce(
   messages: readonly MessageInput[],
   mark: Mark,
   options: StoreOnceOptions = {}
-): AppendRefusal | Promise<boolean> {
+): AppendRejection | Promise<boolean> {
   const { store } = broker
   const kept: MessageInput[] = []
   const deleted: string[] = []
@@ -79,7 +79,7 @@ function append(
   messages: readonly MessageInput[],
   mark: Mark,
   options: StoreOnceOptions
-): AppendRefusal | Promise<boolean> {
+): AppendRejection | Promise<boolean> {
   if (messages.length === 0)
     return settled(broker, term, messages, mark, options, execute(term, mark))
   // The logical queue has moved since the message was built. A later attempt sends it there.

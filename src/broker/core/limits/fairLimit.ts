@@ -24,7 +24,7 @@ export class FairLimit {
   readonly #throttle: LogThrottle
   readonly #logger: Logger
   /** Rejections since the start. */
-  refusals = 0
+  rejections = 0
 
   constructor(options: FairLimitOptions, clock: Clock, logger: Logger) {
     this.#options = options
@@ -52,12 +52,12 @@ export class FairLimit {
   admits(owner: string, count = 1, times = 1): boolean {
     const { shares } = this
     if (shares.of(owner) + shares.total + count <= times * this.max) return true
-    this.refusals += 1
+    this.rejections += 1
     this.#say(owner)
     return false
   }
 
-  #say(refused: string): void {
+  #say(rejected: string): void {
     if (!this.#throttle.isDue()) return
     const { name, max, shares, ownedBy } = this
     const largest = shares.largest()
@@ -70,7 +70,7 @@ export class FairLimit {
         ownedBy,
         largestOwner: largest?.owner ?? '',
         largestShare: largest?.count ?? 0,
-        refused
+        refused: rejected
       }
     )
   }

@@ -23,7 +23,7 @@ function ownerOf(
  * Returns the rejection for a sender that uses another user's client id; null if the id is its own
  * or free. An id belongs to the user that sent a heartbeat with it, while that client is connected.
  */
-export function idRefusal(
+export function idRejection(
   clientId: string,
   sender: Sender,
   broker: Pick<MetadataContext, 'producers' | 'consumers' | 'gate'>,
@@ -31,7 +31,7 @@ export function idRefusal(
 ): RemotingCommand | null {
   const knowsUser = broker.gate.knowsUsers || sender.isDemanded === true
   if (!knowsUser || owner === undefined || owner === sender.user) return null
-  return broker.gate.refuse(sender, `the client id ${clientId} belongs to another user`)
+  return broker.gate.reject(sender, `the client id ${clientId} belongs to another user`)
 }
 
 /**

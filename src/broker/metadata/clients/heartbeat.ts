@@ -13,7 +13,7 @@ import type { MetadataContext } from '../context.ts'
 import { type FilterCache, SQL92, SqlFilter } from '../filter/index.ts'
 import { awaitTopics } from '../groups/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
-import { idRefusal, ownerElsewhere } from './clientIds.ts'
+import { idRejection, ownerElsewhere } from './clientIds.ts'
 import { nameCharactersMax, type Registrant } from './clientInfo.ts'
 import {
   isTagType,
@@ -52,16 +52,16 @@ export const heartbeat: Handler<MetadataContext> = {
     const sender = clientOf(request, caller)
     const asking = ownerElsewhere(clientId, broker)
     const owner = asking === null ? undefined : await asking
-    const refusal =
-      idRefusal(clientId, sender, broker) ?? idRefusal(clientId, sender, broker, owner)
-    if (refusal !== null) return refusal
+    const rejection =
+      idRejection(clientId, sender, broker) ?? idRejection(clientId, sender, broker, owner)
+    if (rejection !== null) return rejection
     // A user without any topic has no use for a registration, but could occupy ids and quota with
     // it.
     const isIdle = data.consumerDataSet.length === 0 && !broker.gate.isClient(sender)
     if (isIdle || caller.connection.closed) return response(ResponseCode.SUCCESS)
     const { language, version } = request
     const client = { clientId, user: broker.gate.isOn ? sender.user : '', language, version }
-    let refused = 0
+    let rejected = 0
     let reason = ''
     /** Returns false if a limit forbids what `register` does. */
     const isTaken = (register: () => void): boolean => {
@@ -70,7 +70,7 @@ export const heartbeat: Handler<MetadataContext> = {
         return true
       } catch (error) {
         if (!(error instanceof LimitReachedError)) throw error
-        refused += 1
+        rejected += 1
         reason ||= error.message
         return false
       }
@@ -84,16 +84,16 @@ export const heartbeat: Handler<MetadataContext> = {
       else if (isTaken(() => takeConsumer(consumer, data.withoutSub, client, caller, broker)))
         taken.push(consumer)
     await Promise.all(taken.map(consumer => makeGroup(consumer, broker)))
-    if (refused > 0) {
+    if (rejected > 0) {
       broker.logger.warn('LMQ3052: Heartbeat rejected: a limit is reached', {
         clientId,
         address: caller.address,
-        groups: refused,
+        groups: rejected,
         reason
       })
       return response(
         ResponseCode.SYSTEM_ERROR,
-        `${refused} groups of this heartbeat were rejected: ${reason}`
+        `${rejected} groups of this heartbeat were rejected: ${reason}`
       )
     }
     return response(ResponseCode.SUCCESS)

@@ -6,7 +6,7 @@ import { consumerList } from './consumerList.ts'
 import { heartbeat } from './heartbeat.ts'
 import { unregisterClient } from './unregisterClient.ts'
 
-export { idRefusal } from './clientIds.ts'
+export { idRejection } from './clientIds.ts'
 export type { ClientInfo } from './clientInfo.ts'
 export { type ConsumerGroup, ConsumerTable } from './consumers.ts'
 export { ClientHousekeeping } from './housekeeping.ts'

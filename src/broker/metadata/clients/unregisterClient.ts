@@ -2,7 +2,7 @@ import { optionalText, RequestCode, ResponseCode, response } from '../../../prot
 import { clientOf } from '../../core/caller.ts'
 import type { Handler } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
-import { idRefusal } from './clientIds.ts'
+import { idRejection } from './clientIds.ts'
 
 /** UNREGISTER_CLIENT (35): responds after the client's offsets are committed (R-A2). */
 export const unregisterClient: Handler<MetadataContext> = {
@@ -10,8 +10,8 @@ export const unregisterClient: Handler<MetadataContext> = {
   needsLeader: false,
   async handle(request, caller, broker) {
     const clientId = optionalText(request.extFields, 'clientID') ?? ''
-    const refusal = idRefusal(clientId, clientOf(request, caller), broker)
-    if (refusal !== null) return refusal
+    const rejection = idRejection(clientId, clientOf(request, caller), broker)
+    if (rejection !== null) return rejection
     const producerGroup = optionalText(request.extFields, 'producerGroup')
     const consumerGroup = optionalText(request.extFields, 'consumerGroup')
     if (producerGroup !== null) broker.producers.unregister(producerGroup, caller.connection)

@@ -10,7 +10,7 @@ import {
 import type { QueueRef } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Handler } from '../../core/handler.ts'
-import { idRefusal } from '../clients/index.ts'
+import { idRejection } from '../clients/index.ts'
 import type { MetadataContext } from '../context.ts'
 import { leaderOfNamed } from '../staticTopics/index.ts'
 import { queueCount } from '../topics/index.ts'
@@ -62,8 +62,8 @@ export const lockQueues: Handler<MetadataContext> = {
   servedWithoutMaster: true,
   async handle(request, caller, broker) {
     const body = LockBatchRequestBody.decode(request.body)
-    const refusal = idRefusal(body.clientId, clientOf(request, caller), broker)
-    if (refusal !== null) return refusal
+    const rejection = idRejection(body.clientId, clientOf(request, caller), broker)
+    if (rejection !== null) return rejection
     const { group, isHandover } = groupOfLock(body.consumerGroup)
     // Locks stay in the table until their group's next request, so only known groups may hold any.
     if (broker.actingLocks === null && broker.groups.find(group) === undefined) {
@@ -128,8 +128,8 @@ export const unlockQueues: Handler<MetadataContext> = {
   servedWithoutMaster: true,
   async handle(request, caller, broker) {
     const body = LockBatchRequestBody.decode(request.body)
-    const refusal = idRefusal(body.clientId, clientOf(request, caller), broker)
-    if (refusal !== null) return refusal
+    const rejection = idRejection(body.clientId, clientOf(request, caller), broker)
+    if (rejection !== null) return rejection
     const { consumerGroup: group, clientId } = body
     const queues = queuesOf(body, broker)
     if (broker.actingLocks !== null) broker.actingLocks.unlock(group, clientId, queues)

@@ -10,7 +10,7 @@ import { hasTombstoneMark } from '../../../store/index.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import type { ProduceContext } from '../context.ts'
 import { encodePair, type PropertyScan } from './propertyScan.ts'
-import { BUSY, ILLEGAL, type SendRefusal } from './refusal.ts'
+import { BUSY, ILLEGAL, type SendRejection } from './refusal.ts'
 
 type Needs = Pick<ProduceContext, 'config' | 'store'>
 
@@ -36,7 +36,7 @@ const SPACE = 0x20
 const KEYS_NAME = Buffer.from(MessageProperty.KEYS)
 const TOMBSTONE_PAIR = encodePair(TOMBSTONE, 'true')
 /** As RocketMQ's `SendMessageProcessor`. */
-const NO_KEY: SendRefusal = {
+const NO_KEY: SendRejection = {
   code: ResponseCode.MESSAGE_ILLEGAL,
   remark: 'Required message key is missing'
 }
@@ -80,12 +80,12 @@ export class CompactedIntake {
    * Returns why the scanned message is rejected, or null. Marks a message without a body as a
    * tombstone. `waits` is whether it is delayed, timed or transactional.
    */
-  refusal(
+  rejection(
     topic: string,
     properties: PropertyScan,
     bodyBytes: number,
     waits: boolean
-  ): SendRefusal | null {
+  ): SendRejection | null {
     const { store } = this.#broker
     const { bytes, length } = properties
     const key = this.#key

@@ -20,8 +20,8 @@ import { appendHalfPairs, groupOfHalf } from '../transaction/half.ts'
 import { CompactedIntake } from './compaction.ts'
 import { typeOf, typeProblem } from './messageType.ts'
 import { encodePair, PropertyScan } from './propertyScan.ts'
-import { BUSY, forbidden, ILLEGAL, type SendRefusal } from './refusal.ts'
-import { steeringRefusal } from './steering.ts'
+import { BUSY, forbidden, ILLEGAL, type SendRejection } from './refusal.ts'
+import { steeringRejection } from './steering.ts'
 import { timeMessage } from './timedSend.ts'
 
 type Needs = Pick<
@@ -135,7 +135,7 @@ export class Intake {
    * Returns the topic, or why it accepts no sends. Returns null if it is missing; call `create`
    * then.
    */
-  find(name: string): TopicSettings | SendRefusal | null {
+  find(name: string): TopicSettings | SendRejection | null {
     const problem = topicProblem(name)
     if (problem !== null)
       return { code: ResponseCode.INVALID_PARAMETER, remark: topicProblemText(problem) }
@@ -154,7 +154,7 @@ export class Intake {
    * Creates the topic of a first message, or returns why not. `client` is the sender's address,
    * ip:port. Rejects as `TopicService.ensure`, but not if a limit is reached.
    */
-  async make(name: string, wish: NewTopic, client: string): Promise<TopicSettings | SendRefusal> {
+  async make(name: string, wish: NewTopic, client: string): Promise<TopicSettings | SendRejection> {
     const { template, queues, sysFlag } = wish
     const { gate, config } = this.#broker
     // RocketMQ applies the setting to TBW102 only, but the cluster's topic is a template too.
@@ -172,7 +172,7 @@ export class Intake {
    * Returns why the broker currently rejects messages for this queue of a known topic, or null. A
    * queue below 0 means any. Checks in the order of RocketMQ's `SendMessageProcessor`.
    */
-  refusal(topic: TopicSettings, queueId: number, client: string): SendRefusal | null {
+  rejection(topic: TopicSettings, queueId: number, client: string): SendRejection | null {
     const { values, settings } = this.#broker.config
     const fromMs = values.startAcceptSendRequestTimeStamp
     if (fromMs > 0 && this.#broker.platform.clock.wallMs() < fromMs)
@@ -229,7 +229,7 @@ export class Intake {
   }
 
   /** Returns why the topic's type forbids the scanned message; null if it does not. */
-  typeRefusal(topic: TopicSettings, { priority }: Rules = SENT): SendRefusal | null {
+  typeRejection(topic: TopicSettings, { priority }: Rules = SENT): SendRejection | null {
     if (!this.#broker.config.values.enableTopicMessageTypeCheck) return null
     const remark = typeProblem(this.properties, topic, priority === 'chooses')
     return remark === null ? null : { code: ResponseCode.MESSAGE_ILLEGAL, remark }
@@ -239,10 +239,10 @@ export class Intake {
    * Returns why the sender, who may publish to the topic, may not send the scanned message; null if
    * it may. Costs two comparisons for a message that stays in an ordinary topic.
    */
-  senderRefusal({ topicName }: TopicSettings, sender: Sender): SendRefusal | null {
+  senderRejection({ topicName }: TopicSettings, sender: Sender): SendRejection | null {
     const { properties } = this
     if (properties.dispatch === '' && topicName.charCodeAt(0) !== PERCENT) return null
-    return steeringRefusal(properties, topicName, sender, this.#broker.gate)
+    return steeringRejection(properties, topicName, sender, this.#broker.gate)
   }
 
   /**
@@ -254,22 +254,27 @@ export class Intake {
     wantedQueue: number,
     isHalf: boolean,
     rules: Rules
-  ): SendRefusal | null {
+  ): SendRejection | null {
     const { properties, target } = this
     const { delays } = rules
     if (delays) {
       if (Number.isNaN(properties.delayLevel)) return this.#badDelay()
-      const refusal = this.typeRefusal(topic, rules)
-      if (refusal !== null) return refusal
+      const rejection = this.typeRejection(topic, rules)
+      if (rejection !== null) return rejection
     }
     if (isCompacted(topic.attributes)) {
       const waits = isHalf || (delays && (properties.delayLevel > 0 || properties.isTimer))
-      const refusal = this.#compacted.refusal(topic.topicName, properties, this.bodyBytes, waits)
-      if (refusal !== null) return refusal
+      const rejection = this.#compacted.rejection(
+        topic.topicName,
+        properties,
+        this.bodyBytes,
+        waits
+      )
+      if (rejection !== null) return rejection
     }
     if (isHalf) {
-      const refusal = this.#halfRefusal(topic)
-      if (refusal !== null) return refusal
+      const rejection = this.#halfRejection(topic)
+      if (rejection !== null) return rejection
     }
     const queueId =
       properties.priority < 0 || rules.priority === 'kept'
@@ -346,7 +351,7 @@ export class Intake {
   }
 
   /** Rejects an invalid delay. RocketMQ does so with the exception's message. */
-  #badDelay(): SendRefusal {
+  #badDelay(): SendRejection {
     const levels = this.#broker.config.settings.delayLevelsMs.length
     return {
       code: ResponseCode.MESSAGE_ILLEGAL,
@@ -354,7 +359,7 @@ export class Intake {
     }
   }
 
-  #halfRefusal({ topicName }: TopicSettings): SendRefusal | null {
+  #halfRejection({ topicName }: TopicSettings): SendRejection | null {
     const { values, settings } = this.#broker.config
     if (values.rejectTransactionMessage)
       return {
@@ -372,7 +377,7 @@ export class Intake {
   }
 
   /** Turns it into a half message, whatever its delay. */
-  #half(): SendRefusal | null {
+  #half(): SendRejection | null {
     const { target, properties } = this
     target.transactionId = appendHalfPairs(
       properties,
@@ -384,7 +389,7 @@ export class Intake {
   }
 
   /** Turns it into a delayed message. */
-  #delay(wanted: number): SendRefusal | null {
+  #delay(wanted: number): SendRejection | null {
     const { target, properties } = this
     const levels = this.#broker.config.settings.delayLevelsMs.length
     if (levels === 0) return null
@@ -395,7 +400,7 @@ export class Intake {
   }
 
   /** Turns it into a timer message, unless its delivery time has passed. */
-  #time(): SendRefusal | null {
+  #time(): SendRejection | null {
     const { target: destination, properties } = this
     const { config, store } = this.#broker
     const target = {
@@ -443,7 +448,7 @@ function blank(storeHost: Buffer): MessageInput {
   }
 }
 
-export function noTopic(name: string): SendRefusal {
+export function noTopic(name: string): SendRejection {
   return {
     code: ResponseCode.TOPIC_NOT_EXIST,
     remark: `topic[${name}] not exist, apply first please!`

@@ -10,7 +10,7 @@ import type { Store, TopicSettings } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 import { isLiteParent } from '../../metadata/topics/index.ts'
 import type { PropertyScan } from './propertyScan.ts'
-import type { SendRefusal } from './refusal.ts'
+import type { SendRejection } from './refusal.ts'
 
 const DISPATCH_NAME = Buffer.from(`${MessageProperty.INNER_MULTI_DISPATCH}\u0001`)
 /**
@@ -30,7 +30,7 @@ const OFFSET_BYTES = 16
  * The group does not use light message queues yet: require their feature level, then retry the
  * message.
  */
-export const LIGHT_OFF: SendRefusal = {
+export const LIGHT_OFF: SendRejection = {
   code: ResponseCode.SYSTEM_ERROR,
   remark: 'light queues are not in use yet, try again'
 }
@@ -53,14 +53,14 @@ export class LightNames {
    * `SendMessageProcessor`), or the names from the client. Returns the position of the value if it
    * contains light message queues, -1 if not, or the rejection.
    */
-  name(scan: PropertyScan, topic: TopicSettings): number | SendRefusal {
+  name(scan: PropertyScan, topic: TopicSettings): number | SendRejection {
     if (scan.isLite && isLiteParent(topic)) return this.#nameLite(scan, topic.topicName)
     if (scan.dispatch === '') return -1
     const names = scan.dispatch.split(',')
     // A failed message names the queues from which it came.
     const light = isGroupTopic(topic.topicName) ? [] : names.filter(isLightQueue)
-    const refusal = light.length === 0 ? null : this.#refusal(light)
-    if (refusal !== null) return refusal
+    const rejection = light.length === 0 ? null : this.#rejection(light)
+    if (rejection !== null) return rejection
     const at = scan.length + DISPATCH_NAME.length
     const isWritten = scan.appendText(DISPATCH_NAME, scan.dispatch)
     if (!isWritten || scan.room < OFFSETS_BYTES + OFFSET_BYTES * names.length) return TOO_LONG
@@ -68,7 +68,7 @@ export class LightNames {
   }
 
   /** Copies bytes only: creating a string for each message costs as much as all the rest. */
-  #nameLite(scan: PropertyScan, parent: string): number | SendRefusal {
+  #nameLite(scan: PropertyScan, parent: string): number | SendRejection {
     const { bytes, lite } = scan
     if (!isLiteTopicNameAt(bytes, lite.start, lite.end))
       return illegal(
@@ -84,7 +84,7 @@ export class LightNames {
     const isWritten = scan.append(this.#parentPair) && scan.appendAgain(lite)
     if (!isWritten || scan.room < OFFSETS_BYTES + OFFSET_BYTES) return TOO_LONG
     if (scan.length - 1 - at > NAME_BYTES_MAX || light.count >= this.#countMax)
-      return this.#refusal([bytes.toString('utf8', at, scan.length - 1)]) ?? at
+      return this.#rejection([bytes.toString('utf8', at, scan.length - 1)]) ?? at
     return at
   }
 
@@ -93,7 +93,7 @@ export class LightNames {
     return enableLmqQuota ? maxLmqConsumeQueueNum : LIGHT_QUEUES_MAX
   }
 
-  #refusal(names: readonly string[]): SendRefusal | null {
+  #rejection(names: readonly string[]): SendRejection | null {
     const { light } = this.#store.tables
     if (!light.isOn) return LIGHT_OFF
     if (names.length > QUEUES_OF_MESSAGE_MAX)
@@ -114,6 +114,6 @@ export class LightNames {
 
 const TOO_LONG = illegal('the properties are too long')
 
-function illegal(remark: string): SendRefusal {
+function illegal(remark: string): SendRejection {
   return { code: ResponseCode.MESSAGE_ILLEGAL, remark }
 }

@@ -1,7 +1,7 @@
 import { ResponseCode } from '../../../protocol/index.ts'
 
 /** Why a message is not stored. */
-export interface SendRefusal {
+export interface SendRejection {
   /**
    * A ResponseCode. Clients below 5.0 get SYSTEM_ERROR instead of INVALID_PARAMETER and
    * SYSTEM_BUSY.
@@ -14,17 +14,17 @@ export interface SendRefusal {
 }
 
 /** The body is empty or too long, or the properties are too long. */
-export const ILLEGAL: SendRefusal = {
+export const ILLEGAL: SendRejection = {
   code: ResponseCode.MESSAGE_ILLEGAL,
   remark: 'the message is too large'
 }
 
-export const BUSY: SendRefusal = {
+export const BUSY: SendRejection = {
   code: ResponseCode.SYSTEM_BUSY,
   remark: '[PC_SYNCHRONIZED]broker busy, start flow control for a while'
 }
 
-export function forbidden(topic: string): SendRefusal {
+export function forbidden(topic: string): SendRejection {
   return {
     code: ResponseCode.NO_PERMISSION,
     remark: `Sending message to topic[${topic}] is forbidden.`

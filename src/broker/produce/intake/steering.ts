@@ -13,7 +13,7 @@ import {
   MessageProperty
 } from '../../../protocol/index.ts'
 import type { PropertyScan } from './propertyScan.ts'
-import type { SendRefusal } from './refusal.ts'
+import type { SendRejection } from './refusal.ts'
 
 /**
  * Returns why the sender may not use the destinations in the scanned properties, or null if it may.
@@ -24,12 +24,12 @@ import type { SendRefusal } from './refusal.ts'
  *
  * REAL_TOPIC and REAL_QID need no check: the broker appends its own, and the last ones count.
  */
-export function steeringRefusal(
+export function steeringRejection(
   scan: PropertyScan,
   topic: string,
   sender: Sender,
   gate: AccessGate
-): SendRefusal | null {
+): SendRejection | null {
   const lack = gate.isOn ? gate.lack(sender, needsOf(scan, topic)) : null
   return lack === null ? null : { code: lack.code, remark: lack.remark ?? '' }
 }

@@ -1,16 +1,16 @@
 import { isGroupTopic, ResponseCode, topicTypeOf } from '../../../protocol/index.ts'
 import type { TopicSettings } from '../../../store/index.ts'
-import type { SendRefusal } from '../intake/index.ts'
+import type { SendRejection } from '../intake/index.ts'
 
 /** Maximum length of a recurring job's key or a deduplication key, in characters. */
 const KEY_LENGTH_MAX = 512
 
 /** Returns a rejection that clients do not retry. */
-export function illegal(remark: string): SendRefusal {
+export function illegal(remark: string): SendRejection {
   return { code: ResponseCode.MESSAGE_ILLEGAL, remark }
 }
 
-export function keyRefusal(option: string, key: string): SendRefusal | null {
+export function keyRejection(option: string, key: string): SendRejection | null {
   if (key.length > 0 && key.length <= KEY_LENGTH_MAX && !/\p{Cc}/u.test(key)) return null
   return illegal(`${option} must have 1 to ${KEY_LENGTH_MAX} characters, and no control character`)
 }
@@ -19,11 +19,11 @@ export function keyRefusal(option: string, key: string): SendRefusal | null {
  * Returns why a topic accepts no jobs with this priority, or null. `topic` is undefined if it does
  * not exist yet; `priority` is null for none.
  */
-export function topicRefusal(
+export function topicRejection(
   name: string,
   topic: TopicSettings | undefined,
   priority: number | null
-): SendRefusal | null {
+): SendRejection | null {
   if (isGroupTopic(name) || topic?.mapping !== undefined)
     return illegal(
       `${name} is a static, retry or dead-letter topic: these have no priorities, deduplication or recurring jobs`

@@ -18,7 +18,7 @@ import type { AppendResult } from '../../core/leaderTerm.ts'
 import type { ProduceContext } from '../context.ts'
 import { recallHandle } from '../intake/recallHandle.ts'
 import { type Append, type SendPath, type StoredSend, sendWith, storedSend } from '../send/index.ts'
-import { illegal, keyRefusal, topicRefusal } from './checks.ts'
+import { illegal, keyRejection, topicRejection } from './checks.ts'
 import { holdLog } from './holdLog.ts'
 import { findMarker, markerRecord, markerName, unreadableError, wasCancelled } from './notes.ts'
 
@@ -41,10 +41,10 @@ export function sendJob(path: SendPath): Handler<ProduceContext> {
       const priority = optionalInt(fields, 'priority')
       const key = optionalText(fields, 'deduplicationKey')
       const withinMs = key === null ? 0 : requiredLong(fields, 'withinMs')
-      const refusal =
-        topicRefusal(topic, broker.topics.find(topic), priority) ??
-        (key === null ? null : (keyRefusal('deduplicationKey', key) ?? tooLong(withinMs, broker)))
-      if (refusal !== null) return path.responses.refusal(refusal, original.version)
+      const rejection =
+        topicRejection(topic, broker.topics.find(topic), priority) ??
+        (key === null ? null : (keyRejection('deduplicationKey', key) ?? tooLong(withinMs, broker)))
+      if (rejection !== null) return path.responses.rejection(rejection, original.version)
       // A delayed message loses its priority, but keeps the queue.
       const queue = priority === null ? {} : { e: String(priority) }
       const request = { ...original, extFields: { ...fields, ...queue, m: 'false' } }
@@ -55,7 +55,7 @@ export function sendJob(path: SendPath): Handler<ProduceContext> {
   }
 }
 
-function tooLong(withinMs: number, { config }: ProduceContext): ReturnType<typeof keyRefusal> {
+function tooLong(withinMs: number, { config }: ProduceContext): ReturnType<typeof keyRejection> {
   const { deduplicationReservedTime, fileReservedTime } = config.values
   const maxMs = Math.max(deduplicationReservedTime, fileReservedTime) * MS_PER_HOUR
   if (withinMs >= 1 && withinMs <= maxMs) return null
@@ -87,7 +87,7 @@ async function sendOnce(
   const properties = decodeProperties(Buffer.from(optionalText(request.extFields, 'i') ?? ''))
   const ownId = properties.get(MessageProperty.UNIQ_KEY)
   if (ownId === undefined)
-    return path.responses.refusal(illegal('the message has no UNIQ_KEY'), request.version)
+    return path.responses.rejection(illegal('the message has no UNIQ_KEY'), request.version)
   const nowMs = store.dates.storeMs()
   const sinceMs = Math.max(0, nowMs - Math.max(withinMs, REPEATED_WITHIN_MS))
   const first = await firstOf(store, name, sinceMs)

@@ -58,7 +58,7 @@ export function replyHandlers(path: SendPath): Handler<ProduceContext>[] {
       const used = (shares: Shares): number =>
         shares.total + (broker.gate.isOn ? shares.of(user) : 0)
       if (used(load.replies) >= waitingMax || used(load.bytes) + bytes > waitingBytesMax)
-        return path.responses.refused('busy', request.version)
+        return path.responses.rejected('busy', request.version)
       load.replies.add(user)
       if (bytes > 0) load.bytes.add(user, bytes)
       try {
@@ -102,8 +102,8 @@ class Reply {
       sysFlag: header.unitMode ? TopicSysFlag.unit : 0
     }
     const topic = intake.find(header.topic) ?? (await intake.make(header.topic, wish, address))
-    const refusal = 'remark' in topic ? topic : intake.refusal(topic, header.queueId, address)
-    if (refusal !== null) return responses.refusal(refusal, header.version)
+    const rejection = 'remark' in topic ? topic : intake.rejection(topic, header.queueId, address)
+    if (rejection !== null) return responses.rejection(rejection, header.version)
     if (header.batch || this.#body.length > this.#broker.config.values.maxMessageSize)
       return responses.illegal()
     const queueId = intake.queueOf(topic as TopicSettings, header.queueId)
@@ -171,18 +171,18 @@ class Reply {
     const header = this.#header
     const { propertiesSource: source, propertiesAt: at, propertiesBytes } = header
     const settings = topics.find(header.topic)
-    const refusal =
+    const rejection =
       settings === undefined
         ? noTopic(header.topic)
         : intake.scan(source, at, propertiesBytes, this.#body.length)
-          ? (intake.senderRefusal(settings, this.#sender) ??
+          ? (intake.senderRejection(settings, this.#sender) ??
             intake.check(settings, queueId, false, AT_ONCE))
           : ILLEGAL
-    if (refusal !== null) {
+    if (rejection !== null) {
       const { topic } = header
       logger.warn('LMQ3065: Reply not stored', {
         topic,
-        reason: refusal.remark,
+        reason: rejection.remark,
         bytes: this.#body.length
       })
       return

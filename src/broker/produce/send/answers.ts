@@ -7,9 +7,9 @@ import {
   SendResponseWriter,
   Version
 } from '../../../protocol/index.ts'
-import type { AppendFailure, AppendRefusal, Store } from '../../../store/index.ts'
+import type { AppendFailure, AppendRejection, Store } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
-import { BUSY, ILLEGAL, type SendRefusal } from '../intake/index.ts'
+import { BUSY, ILLEGAL, type SendRejection } from '../intake/index.ts'
 
 const ILLEGAL_REMARK =
   'the message is illegal, maybe msg body or properties length not matched. msg body length limit %dB, msg properties length limit 32KB.'
@@ -80,9 +80,9 @@ export class SendResponses {
   }
 
   /** Returns the response to a rejected message. `version` is the client's. */
-  refusal(refusal: SendRefusal, version: number): RemotingCommand {
-    if (refusal === ILLEGAL) return this.illegal()
-    const { code, remark } = refusal
+  rejection(rejection: SendRejection, version: number): RemotingCommand {
+    if (rejection === ILLEGAL) return this.illegal()
+    const { code, remark } = rejection
     if (code === ResponseCode.INVALID_PARAMETER)
       return this.error(badParameterCode(version), remark)
     // Clients below 5.0 do not retry after code 2, although being busy is transient.
@@ -94,10 +94,10 @@ export class SendResponses {
    * Returns the response to a rejected append. A request that gets `notLeader` is forwarded
    * instead.
    */
-  refused(reason: AppendRefusal, version: number): RemotingCommand {
+  rejected(reason: AppendRejection, version: number): RemotingCommand {
     switch (reason) {
       case 'busy':
-        return this.refusal(BUSY, version)
+        return this.rejection(BUSY, version)
       case 'tooLarge':
       case 'illegal':
         return this.illegal()

@@ -12,7 +12,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import type {
-  AppendRefusal,
+  AppendRejection,
   AppendWaiter,
   MessageInput,
   TopicSettings
@@ -25,7 +25,7 @@ import {
   type Intake,
   LIGHT_OFF,
   type LightNames,
-  type SendRefusal
+  type SendRejection
 } from '../intake/index.ts'
 import type { SendResponses } from './answers.ts'
 import { hasLowestPriority } from './lowestPriority.ts'
@@ -44,7 +44,7 @@ const BATCH_MESSAGES_MAX = 32_768
 const BATCH_BYTES_MAX = 12 * 1_048_576
 
 /** Stores a single message instead of `Store.append`. */
-export type Append = (message: MessageInput, waiter: AppendWaiter) => AppendRefusal | null
+export type Append = (message: MessageInput, waiter: AppendWaiter) => AppendRejection | null
 
 /** Sender and destination of a message that was checked. */
 export interface SendTarget extends Sender {
@@ -94,7 +94,7 @@ export function putBatch(
     return path.responses.illegal()
   const { topic } = target
   const wanted = path.intake.queueOf(topic, target.queueId)
-  let messages: MessageInput[] | SendRefusal
+  let messages: MessageInput[] | SendRejection
   try {
     messages = readBatch(path, header, body, { ...target, queueId: wanted })
   } catch (error) {
@@ -102,7 +102,7 @@ export function putBatch(
     return path.responses.error(ResponseCode.MESSAGE_ILLEGAL, error.message)
   }
   if (messages === LIGHT_OFF) return 'lightOff'
-  if ('remark' in messages) return path.responses.refusal(messages, header.version)
+  if ('remark' in messages) return path.responses.rejection(messages, header.version)
   const { queueId } = messages[0]!
   const waiter = new BatchSendWaiter(
     path,
@@ -114,12 +114,12 @@ export function putBatch(
   waiter.waits = path.intake.properties.waits
   waiter.logical = target.logical
   path.arrived(waiter)
-  const refused = broker.store.appendBatch(messages, waiter)
-  if (refused === null) {
+  const rejected = broker.store.appendBatch(messages, waiter)
+  if (rejected === null) {
     path.open.appended(header, body, waiter)
     return null
   }
-  return refused === 'notLeader' ? refused : path.responses.refused(refused, header.version)
+  return rejected === 'notLeader' ? rejected : path.responses.rejected(rejected, header.version)
 }
 
 function readBatch(
@@ -127,7 +127,7 @@ function readBatch(
   header: SendHeader,
   body: Buffer,
   target: SendTarget
-): MessageInput[] | SendRefusal {
+): MessageInput[] | SendRejection {
   const { topic, bornHost } = target
   let { queueId } = target
   const { properties } = intake
@@ -152,11 +152,11 @@ function readBatch(
       )
     intake.bodyBytes = reader.bodyEnd - reader.bodyStart
     if (messages.length === 0 && hasLowestPriority(header, topic, properties)) queueId = 0
-    const refusal =
-      intake.senderRefusal(topic, target) ??
-      intake.typeRefusal(topic) ??
+    const rejection =
+      intake.senderRejection(topic, target) ??
+      intake.typeRejection(topic) ??
       intake.check(topic, queueId, false, IN_BATCH)
-    if (refusal !== null) return refusal
+    if (rejection !== null) return rejection
     const lightAt = light.name(properties, topic)
     if (typeof lightAt !== 'number') return lightAt
     bytes += properties.length + reader.bodyEnd - reader.bodyStart
@@ -170,7 +170,7 @@ function readBatch(
   return messages.length > 0 ? messages : illegal('the batch is empty')
 }
 
-function illegal(remark: string): SendRefusal {
+function illegal(remark: string): SendRejection {
   return { code: ResponseCode.MESSAGE_ILLEGAL, remark }
 }
 

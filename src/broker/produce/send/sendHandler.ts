@@ -21,7 +21,7 @@ import {
   type StaticTopic
 } from '../../metadata/staticTopics/index.ts'
 import type { ProduceContext } from '../context.ts'
-import { noTopic, type SendRefusal } from '../intake/index.ts'
+import { noTopic, type SendRejection } from '../intake/index.ts'
 import type { Append, SendTarget } from './batch.ts'
 import { putBatch } from './batch.ts'
 import type { SendPath } from './sendPath.ts'
@@ -95,7 +95,7 @@ class GeneralSend {
   run(): HandlerResult {
     const { topic } = this.#header
     const found = this.#path.intake.find(topic)
-    if (found !== null && 'remark' in found) return this.#refused(found)
+    if (found !== null && 'remark' in found) return this.#rejected(found)
     if (topic.startsWith(RETRY_PREFIX)) return this.#retry()
     return found === null ? this.#putFirst() : this.#put(found)
   }
@@ -109,11 +109,11 @@ class GeneralSend {
       sysFlag: header.unitMode ? TopicSysFlag.unit : 0
     }
     const made = await this.#path.intake.make(header.topic, wish, this.#caller.address)
-    return 'remark' in made ? this.#refused(made) : await this.#put(made)
+    return 'remark' in made ? this.#rejected(made) : await this.#put(made)
   }
 
-  #refused(refusal: SendRefusal): RemotingCommand {
-    return this.#path.responses.refusal(refusal, this.#header.version)
+  #rejected(rejection: SendRejection): RemotingCommand {
+    return this.#path.responses.rejection(rejection, this.#header.version)
   }
 
   /** Handles a failed message that a consumer sends back itself. */
@@ -145,8 +145,8 @@ class GeneralSend {
       tables.hasLocks(groupName, this.#broker.store.raft.timeMs())
     const dead = atMax ? header.reconsumeTimes >= max : header.reconsumeTimes > max
     if (!dead) return await this.#put(topic)
-    const refusal = this.#path.intake.refusal(topic, header.queueId, this.#caller.address)
-    if (refusal !== null) return this.#refused(refusal)
+    const rejection = this.#path.intake.rejection(topic, header.queueId, this.#caller.address)
+    if (rejection !== null) return this.#rejected(rejection)
     const deadLetters = await topics.ensureDeadLetter(groupName)
     return this.#finish(deadLetters, 0, true)
   }
@@ -158,7 +158,7 @@ class GeneralSend {
     return this.#arrivals.once(arrival, this.#broker, () => {
       // Its queues may have moved while the log was searched.
       const present = this.#broker.topics.find(topic.topicName)
-      if (present === undefined) return this.#refused(noTopic(topic.topicName))
+      if (present === undefined) return this.#rejected(noTopic(topic.topicName))
       return isStatic(present) ? this.#putStatic(present) : this.#putHere(present)
     })
   }
@@ -179,8 +179,8 @@ class GeneralSend {
 
   #putHere(topic: TopicSettings): HandlerResult {
     const { queueId } = this.#header
-    const refusal = this.#path.intake.refusal(topic, queueId, this.#caller.address)
-    return refusal === null ? this.#finish(topic, queueId, false) : this.#refused(refusal)
+    const rejection = this.#path.intake.rejection(topic, queueId, this.#caller.address)
+    return rejection === null ? this.#finish(topic, queueId, false) : this.#rejected(rejection)
   }
 
   #finish(topic: TopicSettings, queueId: number, atOnce: boolean): HandlerResult {
@@ -197,11 +197,11 @@ class GeneralSend {
       logical: this.#logical,
       append: this.#append
     }
-    const refused = header.batch
+    const rejected = header.batch
       ? putBatch(this.#path, this.#broker, header, body, target)
       : this.#path.put(header, body, target)
-    if (refused === 'notLeader') throw this.#broker.term.notLeader()
-    if (refused !== 'lightOff') return refused
+    if (rejected === 'notLeader') throw this.#broker.term.notLeader()
+    if (rejected !== 'lightOff') return rejected
     return this.#broker.store.featureLevel
       .require('lightQueues')
       .then(() => this.#finish(topic, queueId, atOnce))

@@ -99,7 +99,8 @@ export class SendPath implements BatchSender {
     if (topic === undefined || topics.isBeingMade(header.topic)) return false
     // Another group may lead the queue, and gets the whole request.
     if (topic.mapping !== undefined) return false
-    if (this.intake.refusal(topic, header.queueId, connection.remoteAddress) !== null) return false
+    if (this.intake.rejection(topic, header.queueId, connection.remoteAddress) !== null)
+      return false
     const { body } = frame
     if (signed !== null && !gate.admits(signed, header.code, body, connection, header.topic, null))
       return false
@@ -115,15 +116,15 @@ export class SendPath implements BatchSender {
       logical: null,
       append: null
     }
-    const refused = header.batch
+    const rejected = header.batch
       ? putBatch(this, this.#broker, header, body, target)
       : this.put(header, body, target)
-    if (refused === 'notLeader' || refused === 'lightOff') return false
-    if (refused === null) return true
-    this.#broker.stats.latencies?.add(header.code, refused.code, 0)
+    if (rejected === 'notLeader' || rejected === 'lightOff') return false
+    if (rejected === null) return true
+    this.#broker.stats.latencies?.add(header.code, rejected.code, 0)
     connection.respond(
       { opaque: header.opaque, flag: header.commandFlag, serializeType: header.serializeType },
-      refused
+      rejected
     )
     return true
   }
@@ -143,13 +144,13 @@ export class SendPath implements BatchSender {
     if (!intake.scan(source, at, bytes, body.length, deletes)) return this.responses.illegal()
     const rules = target.atOnce ? AT_ONCE : SENT
     const queueId = hasLowestPriority(header, topic, properties) ? 0 : target.queueId
-    const refusal =
-      intake.senderRefusal(topic, target) ??
+    const rejection =
+      intake.senderRejection(topic, target) ??
       intake.check(topic, queueId, isHalf(header, properties), rules)
-    if (refusal !== null) return this.responses.refusal(refusal, header.version)
+    if (rejection !== null) return this.responses.rejection(rejection, header.version)
     const lightAt = this.light.name(properties, topic)
     if (lightAt === LIGHT_OFF) return 'lightOff'
-    if (typeof lightAt !== 'number') return this.responses.refusal(lightAt, header.version)
+    if (typeof lightAt !== 'number') return this.responses.rejection(lightAt, header.version)
     const message = intake.input(topic, header, bornHost, body, lightAt)
     const waiter = new SendWaiter(
       this,
@@ -164,14 +165,14 @@ export class SendPath implements BatchSender {
     waiter.logical = target.logical
     this.arrived(waiter)
     const { append } = target
-    const refused =
+    const rejected =
       append === null ? this.#broker.store.append(message, waiter) : append(message, waiter)
-    if (refused === null) {
+    if (rejected === null) {
       // Sends with their own `append` deduplicate their retries themselves.
       if (append === null) this.open.appended(header, body, waiter)
       return null
     }
-    return refused === 'notLeader' ? refused : this.responses.refused(refused, header.version)
+    return rejected === 'notLeader' ? rejected : this.responses.rejected(rejected, header.version)
   }
 
   /** Starts to measure the response time if metrics are on. */

@@ -11,7 +11,7 @@ import {
   requiredText,
   response
 } from '../../../protocol/index.ts'
-import type { AppendRefusal } from '../../../store/index.ts'
+import type { AppendRejection } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
 import type { Handler } from '../../core/handler.ts'
@@ -76,10 +76,10 @@ async function applyDecision(
   const half = bytes === null ? null : readHalf(bytes)
   if (half === null || half.realTopic !== (end.onlyOfTopic ?? half.realTopic))
     return response(ResponseCode.SYSTEM_ERROR, NOT_FOUND)
-  const refusal =
+  const rejection =
     broker.gate.lack(end.sender, [topicNeed(half.realTopic, PUB)], true) ??
-    refusalOf(end, half, broker)
-  if (refusal !== null) return refusal
+    rejectionOf(end, half, broker)
+  if (rejection !== null) return rejection
   // A closed transaction does not send its message again.
   const isOpen = broker.store.tables.transactions.has(end.physicalOffset)
   const { physicalOffset } = end
@@ -98,10 +98,10 @@ async function applyDecision(
     return response(ResponseCode.SUCCESS)
   }
   if (ending === 'notInDoubt') return response(ResponseCode.SYSTEM_ERROR, NOT_FOUND)
-  return refused(ending.open)
+  return rejected(ending.open)
 }
 
-function refusalOf(end: End, half: HalfMessage, broker: ProduceContext): RemotingCommand | null {
+function rejectionOf(end: End, half: HalfMessage, broker: ProduceContext): RemotingCommand | null {
   const { stored } = half
   const immunityMs = immunityOf(half, broker.config.values.transactionTimeOut)
   const nowMs = broker.store.raft.timeMs()
@@ -130,7 +130,7 @@ function immunityOf({ stored }: HalfMessage, timeOutMs: number): number | null {
 }
 
 /** Maps the rejections of the store as RocketMQ's `EndTransactionProcessor` does. */
-function refused(reason: AppendRefusal): RemotingCommand {
+function rejected(reason: AppendRejection): RemotingCommand {
   switch (reason) {
     case 'busy':
       return response(ResponseCode.SYSTEM_ERROR, 'OS page cache busy, please try another machine')

@@ -1,5 +1,5 @@
 import { KeyedMutex, pause } from '../../../platform/index.ts'
-import type { AppendRefusal, MessageInput } from '../../../store/index.ts'
+import type { AppendRejection, MessageInput } from '../../../store/index.ts'
 import { storeOnce } from '../../core/due/index.ts'
 import type { ProduceContext } from '../context.ts'
 
@@ -12,7 +12,7 @@ type Needs = Pick<
 const BUSY_PAUSE_MS = 20
 
 /** `open`: the transaction did not end, for this reason. */
-export type Ending = 'ended' | 'notInDoubt' | { open: AppendRefusal }
+export type Ending = 'ended' | 'notInDoubt' | { open: AppendRejection }
 
 /**
  * Ends transactions, with one attempt at a time for each. A second attempt finds the transaction

@@ -9,7 +9,7 @@ import {
 import { clientOf } from '../../core/caller.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
 import type { Handler } from '../../core/handler.ts'
-import { messageRefusal } from '../../security/auth/index.ts'
+import { messageRejection } from '../../security/auth/index.ts'
 import type { ProduceContext } from '../context.ts'
 import { resumedMessage } from './halfMessage.ts'
 
@@ -27,11 +27,11 @@ export const resumeCheck: Handler<ProduceContext> = {
     const id = parseOffsetMessageId(requiredText(request.extFields, 'msgId'))
     const bytes = id === null ? null : await store.lookups.messageAt(id.physicalOffset)
     if (bytes === null) return response(ResponseCode.SYSTEM_ERROR, IMPOSSIBLE)
-    const refusal = await messageRefusal(bytes, clientOf(request, caller), broker, topic => [
+    const rejection = await messageRejection(bytes, clientOf(request, caller), broker, topic => [
       topicNeed(topic, UPDATE),
       topicNeed(topic, PUB)
     ])
-    if (refusal !== null) return refusal
+    if (rejection !== null) return rejection
     const deleted = deletedTopicOf(store.tables, bytes)
     if (deleted !== null)
       return response(ResponseCode.TOPIC_NOT_EXIST, `topic[${deleted}] of this message was deleted`)

@@ -31,9 +31,9 @@ import {
   type Intake,
   noTopic,
   SENT,
-  type SendRefusal
+  type SendRejection
 } from '../../produce/intake/index.ts'
-import { illegal, keyRefusal, topicRefusal } from '../../produce/jobs/checks.ts'
+import { illegal, keyRejection, topicRejection } from '../../produce/jobs/checks.ts'
 import type { ScheduleContext } from '../context.ts'
 import { definitionOf, type JobDefinition, jobName, jobNames, tickMsOf } from './jobTable.ts'
 import { ScheduleError, scheduleOf } from './schedule.ts'
@@ -130,7 +130,7 @@ export class RepeatingJobs implements Feature<ScheduleContext> {
   }
 
   /** Resolves to the time of the next tick. Rejects as `Ticker.put`. */
-  async #put(request: RemotingCommand, caller: Caller): Promise<number | SendRefusal> {
+  async #put(request: RemotingCommand, caller: Caller): Promise<number | SendRejection> {
     const { topics, store, gate } = this.#broker
     const fields = request.extFields
     const topic = requiredText(fields, 'topic')
@@ -144,10 +144,10 @@ export class RepeatingJobs implements Feature<ScheduleContext> {
     requestedProperties.delete(MessageProperty.UNIQ_KEY)
     const properties = propertiesText(requestedProperties)
     const priority = requestedProperties.get(MessageProperty.PRIORITY)
-    const refusal =
-      keyRefusal('key', key) ??
-      topicRefusal(topic, topics.find(topic), priority === undefined ? null : Number(priority))
-    if (refusal !== null) return refusal
+    const rejection =
+      keyRejection('key', key) ??
+      topicRejection(topic, topics.find(topic), priority === undefined ? null : Number(priority))
+    if (rejection !== null) return rejection
     if (body.length > BODY_BYTES_MAX)
       return illegal(
         `the value has ${body.length} bytes, the limit for a recurring job is ${BODY_BYTES_MAX}`
@@ -207,7 +207,7 @@ export class RepeatingJobs implements Feature<ScheduleContext> {
   }
 
   /** Returns the message of a tick, or why its topic rejects it now. */
-  #tickOf(job: JobDefinition, atMs: number): MessageInput | SendRefusal {
+  #tickOf(job: JobDefinition, atMs: number): MessageInput | SendRejection {
     const { topics, platform, storeHost, address } = this.#broker
     const intake = this.#intake
     const topic = topics.find(job.topic)
@@ -230,7 +230,7 @@ export class RepeatingJobs implements Feature<ScheduleContext> {
     if (queueId === null || (topic.perm & TopicPerm.write) === 0) return forbidden(job.topic)
     const head = { flag: 0, sysFlag: 0, bornTimestamp: atMs, reconsumeTimes: 0 }
     return (
-      intake.refusal(topic, queueId, address) ??
+      intake.rejection(topic, queueId, address) ??
       intake.check(topic, queueId, false, SENT) ??
       intake.keptInput(topic, head, storeHost, body)
     )

@@ -2,7 +2,7 @@ import { reasonOf } from '../../../platform/index.ts'
 import { type MessageInput, Shares } from '../../../store/index.ts'
 import { AT_ONCE, type DueJob, DueQueue, DueWork, RETRY_MS } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import type { SendRefusal } from '../../produce/intake/index.ts'
+import type { SendRejection } from '../../produce/intake/index.ts'
 import { markerRecord, markerName } from '../../produce/jobs/notes.ts'
 import type { ScheduleContext } from '../context.ts'
 import {
@@ -56,13 +56,13 @@ export class Ticker {
   /** Weights of the jobs by owner. */
   readonly shares = new Shares()
   readonly #broker: Needs
-  readonly #tickOf: (job: JobDefinition, atMs: number) => MessageInput | SendRefusal
+  readonly #tickOf: (job: JobDefinition, atMs: number) => MessageInput | SendRejection
   readonly #work: DueWork<Change>
   readonly #due = new DueQueue<string>()
   /** Ticks in a row after which the next one was due already, by job. */
   readonly #missed = new Map<string, number>()
   /** Jobs whose last tick was rejected. */
-  readonly #refused = new Set<string>()
+  readonly #rejected = new Set<string>()
   /** Latest wall clock time since the schedules were last reviewed, in ms. */
   #latestMs: number
   /** Jobs that may have been scheduled by a clock that was ahead. */
@@ -71,7 +71,7 @@ export class Ticker {
   constructor(
     broker: Needs,
     term: LeaderTerm,
-    tickOf: (job: JobDefinition, atMs: number) => MessageInput | SendRefusal
+    tickOf: (job: JobDefinition, atMs: number) => MessageInput | SendRejection
   ) {
     const { store } = broker
     this.#broker = broker
@@ -152,7 +152,7 @@ export class Ticker {
     if (before !== null) this.shares.remove(before.owner, before.weight)
     if (job !== null) this.shares.add(job.owner, job.weight)
     this.#missed.delete(name)
-    this.#refused.delete(name)
+    this.#rejected.delete(name)
     if (nextMs !== null) this.#due.add(nextMs, name)
     if (this.#due.size > jobCount(store.tables) + STALE_MAX) this.#fill()
     return true
@@ -191,7 +191,7 @@ export class Ticker {
         const nextMs = tickMsOf(tables, name)
         if (nextMs > nowMs) this.#missed.delete(name)
         else if (nextMs > atMs) this.#missed.set(name, (this.#missed.get(name) ?? 0) + 1)
-        this.#due.add(this.#refused.has(name) ? nowMs + AGAIN_MS : nextMs, name)
+        this.#due.add(this.#rejected.has(name) ? nowMs + AGAIN_MS : nextMs, name)
       }
     }
   }
@@ -257,13 +257,13 @@ export class Ticker {
       const { name } = change
       try {
         const message = this.#tick(change)
-        this.#refused.delete(name)
+        this.#rejected.delete(name)
         return message
       } catch (error) {
         const fields = { job: name, reason: reasonOf(error) }
-        if (!this.#refused.has(name))
+        if (!this.#rejected.has(name))
           this.#broker.logger.warn('LMQ3074: Recurring job paused: its tick is rejected', fields)
-        this.#refused.add(name)
+        this.#rejected.add(name)
         return 'skip'
       }
     }

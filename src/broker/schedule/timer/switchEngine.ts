@@ -13,11 +13,11 @@ export const switchTimerEngine: Handler<ScheduleContext> = {
   code: RequestCode.SWITCH_TIMER_ENGINE,
   needsLeader: false,
   handle(request, _caller, { config }) {
-    const refused = (remark: string) => response(ResponseCode.INVALID_PARAMETER, remark)
-    if (!config.values.timerWheelEnable) return refused('broker timerWheelEnable is false')
+    const rejected = (remark: string) => response(ResponseCode.INVALID_PARAMETER, remark)
+    if (!config.values.timerWheelEnable) return rejected('broker timerWheelEnable is false')
     const type = optionalText(request.extFields, 'E_T')
     if (type === FILE_TIME_WHEEL) return response(ResponseCode.SUCCESS)
-    if (type !== ROCKSDB_TIMELINE) return refused('param error')
-    return refused('timerRocksDBEnable must be configured true when broker start')
+    if (type !== ROCKSDB_TIMELINE) return rejected('param error')
+    return rejected('timerRocksDBEnable must be configured true when broker start')
   }
 }

@@ -1,4 +1,4 @@
 export { AccountChanges } from './accountChanges.ts'
 export { AuthService } from './authService.ts'
 export { brokerGate } from './brokerGate.ts'
-export { messageRefusal } from './messageAccess.ts'
+export { messageRejection } from './messageAccess.ts'

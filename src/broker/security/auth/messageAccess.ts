@@ -12,7 +12,7 @@ import type { Store } from '../../../store/index.ts'
  * Resolves to the rejection if the sender may not access a message that it identified by position,
  * or to null. `needsOf` receives the topic to which the message was sent.
  */
-export async function messageRefusal(
+export async function messageRejection(
   bytes: Buffer,
   sender: Sender,
   { gate, store }: { readonly gate: AccessGate; readonly store: Store },
