@@ -122,13 +122,13 @@ export class Exchange {
   #respond(group: string): void {
     const feed = this.#host.feedOf(group)
     if (feed === undefined || feed.consumers.size === 0) return
-    const room = Math.min(feed.room, PASSED_MAX)
-    if (room === 0) {
+    const capacity = Math.min(feed.capacity, PASSED_MAX)
+    if (capacity === 0) {
       this.#owed.add(group)
       return
     }
     const selectors = [...new Set([...feed.consumers].map(({ selector }) => selector))]
-    this.#host.notices.tell({ kind: 'tell', group, selectors, room })
+    this.#host.notices.tell({ kind: 'tell', group, selectors, room: capacity })
   }
 
   /** Handles a notice of any gateway. */
@@ -154,13 +154,16 @@ export class Exchange {
   }
 
   /** Hands messages over to another gateway whose consumers select them. */
-  #pass(to: string, { group, selectors: texts, room }: Extract<Notice, { kind: 'tell' }>): void {
+  #pass(
+    to: string,
+    { group, selectors: texts, room: capacity }: Extract<Notice, { kind: 'tell' }>
+  ): void {
     const selectors = texts.map(text => (text === '' ? () => true : parseSelector(text)))
     const isWanted = (message: ReceivedMessage): boolean => {
       const lookup = lookupOf(message)
       return selectors.some(selector => selector(lookup))
     }
-    const countMax = Math.min(room, PASSED_MAX)
+    const countMax = Math.min(capacity, PASSED_MAX)
     const items = this.#host.feedOf(group)?.passOn(isWanted, countMax) ?? []
     if (items.length === 0) return
     this.#host.notices.tell({ kind: 'pass', to, group, messages: items.map(passedOf) })

@@ -1,7 +1,7 @@
 import { EventEmitter } from 'node:events'
 import type { Clock, ReceiveBuffer, Socket } from '../platform/index.ts'
 
-const ROOM_BYTES = 64 * 1024
+const RECEIVE_BUFFER_BYTES = 64 * 1024
 /** Largest frame that clients may send, as announced in `open`. */
 export const FRAME_BYTES_MAX = 1024 * 1024
 const FRAME_BYTES_MIN = 8
@@ -28,7 +28,7 @@ const OUTPUT_BYTES_MAX = 64 * 1024 * 1024
 const DISMISS_MS = 250
 
 /** The receive buffer that all connections share. */
-const room = Buffer.allocUnsafeSlow(ROOM_BYTES)
+const sharedBuffer = Buffer.allocUnsafeSlow(RECEIVE_BUFFER_BYTES)
 
 /**
  * The socket as `rhea` expects it. It emits only complete frames within the size limit, and writes
@@ -67,13 +67,13 @@ export class FrameSocket extends EventEmitter implements ReceiveBuffer {
     return this.socket.bufferedBytes > BACKPRESSURE_BYTES
   }
 
-  room(): Buffer {
-    return room
+  nextSpace(): Buffer {
+    return sharedBuffer
   }
 
   received(bytes: number): void {
     if (this.#isClosed || this.#isDeaf || this.#protocol === 'foreign') return
-    this.#parts.push(Buffer.from(room.subarray(0, bytes)))
+    this.#parts.push(Buffer.from(sharedBuffer.subarray(0, bytes)))
     this.#partBytes += bytes
     if (this.#protocol === 'unknown' && !this.#hasHeader()) return
     const first = this.#parts[0]!

@@ -18,7 +18,7 @@ const GROUP_AT = 10
 const PRIORITY_DEFAULT = 4
 const PRIORITY_MAX = 9
 /** Size limit of a message's properties, leaving space for those that brokers add. */
-const ROOM_BYTES = PROPERTIES_BYTES_MAX - 2_048
+const PROPERTIES_BUDGET_BYTES = PROPERTIES_BYTES_MAX - 2_048
 
 /** Names of a message's properties in RocketMQ. */
 const Name = {
@@ -128,14 +128,14 @@ export function readSent(bytes: Buffer, nowMs: number): SentMessage {
   if (!isDurable) properties.push([Name.durable, 'false'])
   properties.push([MessageProperty.PRIORITY, String(priority)])
   if (keys.length > 0) properties.push([MessageProperty.KEYS, keys.join(' ')])
-  let room = ROOM_BYTES - sizeOf([MessageProperty.TAGS, subject ?? ''])
-  for (const property of properties) room -= sizeOf(property)
+  let freeBytes = PROPERTIES_BUDGET_BYTES - sizeOf([MessageProperty.TAGS, subject ?? ''])
+  for (const property of properties) freeBytes -= sizeOf(property)
   const sections = Buffer.concat(kept)
   const encoded = sections.toString('base64')
   let { kind, body } = bodyOf(bytes, bodies)
-  if (encoded.length <= room) {
+  if (encoded.length <= freeBytes) {
     properties.push([Name.sections, encoded])
-    room -= encoded.length
+    freeBytes -= encoded.length
   } else {
     kind = 'whole'
     const encodedBody = bytes.subarray(bodies[0]?.start ?? bytes.length, bodies.at(-1)?.end)
@@ -144,9 +144,9 @@ export function readSent(bytes: Buffer, nowMs: number): SentMessage {
   properties.push([Name.body, kind])
   for (const copy of copies) {
     const size = sizeOf(copy)
-    if (size > room) continue
+    if (size > freeBytes) continue
     properties.push(copy)
-    room -= size
+    freeBytes -= size
   }
   return { to, subject, body, properties, hasId }
 }

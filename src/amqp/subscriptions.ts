@@ -153,7 +153,7 @@ export class Subscriptions {
         return this.#host.group(group, topic, before.sinceMs ?? 'now', null)
       }
     }
-    await this.#checkRoom(user)
+    await this.#checkQuota(user)
     if (before !== null) await this.#host.deleteGroup(groupOf(key, before), before.topic)
     const sinceMs = this.#host.clock.wallMs()
     await this.#store(key, { topic, selector, sinceMs, user, group: durableGroup })
@@ -161,7 +161,7 @@ export class Subscriptions {
   }
 
   /** Rejects with a LinkError if the user's subscriptions take as much space as is still free. */
-  async #checkRoom(user: string): Promise<void> {
+  async #checkQuota(user: string): Promise<void> {
     const { home } = this.#host
     let length = 0
     await home.readAll(SPACE, (key, value) => {

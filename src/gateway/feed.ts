@@ -56,7 +56,7 @@ export interface FeedOptions {
    * Returns how many messages the consumers can accept now. If set, the feed does not prefetch,
    * which leaves further messages to other gateways.
    */
-  readonly roomOfConsumers?: () => number
+  readonly consumerCapacity?: () => number
   /** Returns whether the gateway has memory for more messages that match no selector. */
   readonly maySearch?: () => boolean
   /** Called when new messages are buffered that none of the consumers selects. */
@@ -102,14 +102,14 @@ export class Feed {
   constructor(origin: Origin, options: FeedOptions) {
     this.#origin = origin
     this.#options = options
-    const { clock, logger, roomOfConsumers } = options
+    const { clock, logger, consumerCapacity } = options
     this.#reads = new PartReads({
       clock,
       logger,
       isClosed: () => this.#isClosed,
       isFull: () => this.consumers.size === 0 || this.#isFull,
       isSearching: () => this.#isSearching,
-      room: () => roomOfConsumers && roomOfConsumers() - this.#ready.length,
+      capacity: () => consumerCapacity && consumerCapacity() - this.#ready.length,
       arrived: messages => this.#arrived(messages),
       offer: () => this.offer()
     })
@@ -295,7 +295,7 @@ export class Feed {
       if (this.#ready.slice(from).some(item => item.stamp > before && this.#isUnwanted(item)))
         unwanted()
     }
-    if (roomy !== undefined && this.room > 0) roomy()
+    if (roomy !== undefined && this.capacity > 0) roomy()
   }
 
   get #wanting(): readonly Consumer[] {
@@ -308,7 +308,7 @@ export class Feed {
   }
 
   /** Number of messages that other gateways may forward to this feed. */
-  get room(): number {
+  get capacity(): number {
     if (this.#wanting.length === 0 || this.#readyBytes >= READY_BYTES_MAX) return 0
     return Math.max(0, READY_MAX - this.#ready.length)
   }

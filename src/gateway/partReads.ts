@@ -37,7 +37,7 @@ export interface PartReadsHost {
   /**
    * Returns how many more messages the consumers can accept, or undefined if the feed prefetches.
    */
-  room(): number | undefined
+  capacity(): number | undefined
   arrived(messages: readonly ReceivedMessage[]): void
   /** See `Feed.offer`. */
   offer(): void
@@ -92,12 +92,12 @@ export class PartReads {
     /** Deadline for waiting on failing reads; null if the last one succeeded. */
     let deadlineMs: number | null = null
     while (!host.isClosed()) {
-      const room = host.room()
-      const countMax = room === undefined ? undefined : room - this.#reserved
+      const capacity = host.capacity()
+      const countMax = capacity === undefined ? undefined : capacity - this.#reserved
       if (host.isFull() || (countMax ?? 1) <= 0) {
         // Poll, because clients also gain capacity when messages of other feeds are settled, and
         // this feed is not notified.
-        const timer = room === undefined ? null : clock.after(RETRY_MS, () => host.offer())
+        const timer = capacity === undefined ? null : clock.after(RETRY_MS, () => host.offer())
         await new Promise<void>(resolve => this.#waiting.push(resolve))
         timer?.cancel()
         continue
@@ -114,7 +114,7 @@ export class PartReads {
         release(read.begunMs + NOTHING_MS)
         host.arrived(messages)
         // Parts that were waiting for capacity go first.
-        if (room !== undefined) await Promise.resolve()
+        if (capacity !== undefined) await Promise.resolve()
       } catch (error) {
         if (host.isClosed()) break
         deadlineMs ??= clock.monotonicMs() + LEADER_WITHIN_MS

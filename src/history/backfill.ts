@@ -81,7 +81,8 @@ export class Backfill {
     const range = sliceAt(stored, Math.min(before, stored.end) - 1, STEP_BYTES)
     const found = new Map<ConsumeQueue, Units>()
     if (index === null) await this.#scan(range, found, NO_KEYS, async () => {})
-    else await index.addOlder((sink, room) => this.#scan(range, found, sink, room))
+    else
+      await index.addOlder((sink, awaitCapacity) => this.#scan(range, found, sink, awaitCapacity))
     await checkpoints.amend(async changes => {
       for (const [queue, units] of found) {
         this.#mustGoOn()
@@ -99,7 +100,7 @@ export class Backfill {
     { first, end }: Range,
     found: Map<ConsumeQueue, Units>,
     keys: KeySink,
-    room: () => Promise<void>
+    awaitCapacity: () => Promise<void>
   ): Promise<void> {
     const { queues, tables, delayLevelsMs, log, whole } = this.#host
     const message = (view: StoredMessageView, entryIndex: number): void => {
@@ -123,7 +124,7 @@ export class Backfill {
     }
     const pieceDone = async (): Promise<boolean> => {
       this.#mustGoOn()
-      await room()
+      await awaitCapacity()
       return true
     }
     const visitor = { message, pieceDone, readFailed: (error: unknown) => Promise.reject(error) }

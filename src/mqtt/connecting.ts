@@ -68,7 +68,7 @@ export async function connect(
   const wanted = Math.min(expiryOf(packet), settings.sessionExpiryMaxSeconds)
   const expirySeconds = wanted > 0 && (await access.mayLast(account)) ? wanted : 0
   const wish = { clientId, account, address, clean: packet.clean !== false, expirySeconds, will }
-  if (!(await sessions.hasRoomFor(wish))) return reject(Reason.QUOTA_EXCEEDED)
+  if (!(await sessions.hasCapacityFor(wish))) return reject(Reason.QUOTA_EXCEEDED)
   const limits = {
     receiveMaximum: properties.receiveMaximum ?? RECEIVE_MAXIMUM_DEFAULT,
     packetBytesMax: properties.maximumPacketSize ?? Number.POSITIVE_INFINITY,

@@ -10,7 +10,7 @@ import type { PacketReader, PacketReceiver, Version } from './codec.ts'
 import { encodePacket, type PacketParser, PacketTooLargeError } from './codec.ts'
 import { Reason } from './reasons.ts'
 
-const ROOM_BYTES = 64 * 1024
+const RECEIVE_BUFFER_BYTES = 64 * 1024
 /** Number of packets waiting for an earlier one, above which the connection is paused. */
 const WAITING_MAX = 64
 const WAITING_BYTES_MAX = 1024 * 1024
@@ -57,7 +57,7 @@ export class Outputs {
 }
 
 /** The receive buffer that all connections share. */
-const room = Buffer.allocUnsafeSlow(ROOM_BYTES)
+const sharedBuffer = Buffer.allocUnsafeSlow(RECEIVE_BUFFER_BYTES)
 
 /** A client's connection: packets in both directions, in their order. */
 export class MqttConnection implements PacketReceiver, ReceiveBuffer {
@@ -115,14 +115,14 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
     return this.socket.bufferedBytes > BACKPRESSURE_BYTES || this.#outputBytes > TURN_BYTES
   }
 
-  room(): Buffer {
-    return room
+  nextSpace(): Buffer {
+    return sharedBuffer
   }
 
   received(bytes: number): void {
     if (this.#isClosed) return
     // Copy the bytes, because payloads are views of them.
-    this.#reader.read(Buffer.from(room.subarray(0, bytes)), this)
+    this.#reader.read(Buffer.from(sharedBuffer.subarray(0, bytes)), this)
   }
 
   packet(packet: Packet): void {

@@ -154,7 +154,7 @@ export class Outbox<Reader> {
   }
 
   /** Number of messages that could be sent immediately. */
-  get room(): number {
+  get capacity(): number {
     if (this.backlog.length > 0 || this.#isPumping) return 0
     return Math.max(0, this.#window)
   }
@@ -169,7 +169,7 @@ export class Outbox<Reader> {
     settled: (isAcknowledged: boolean) => void
   ): boolean {
     const link = this.#link
-    if (link === null || this.room === 0) return false
+    if (link === null || this.capacity === 0) return false
     const qos = message.qos === 0 || grant.qos === 0 ? 0 : 1
     const id = qos === 0 ? 0 : this.#newId()
     const retain = grant.retainAsPublished && message.retain
@@ -245,14 +245,14 @@ export class Outbox<Reader> {
 
   /** Sends as much as the client can receive. */
   pump(): void {
-    if (!this.#isPumping && this.#hasRoom && this.backlog.length > 0) {
+    if (!this.#isPumping && this.#hasCapacity && this.backlog.length > 0) {
       this.#isPumping = true
       this.#pump()
     }
   }
 
   /** Whether the client can receive the next message. QoS 0 needs no acknowledgement. */
-  get #hasRoom(): boolean {
+  get #hasCapacity(): boolean {
     return this.#window > 0 || (this.backlog[0]?.qos === 0 && this.#link?.isBackpressured === false)
   }
 
@@ -265,7 +265,7 @@ export class Outbox<Reader> {
 
   #pump(): void {
     const link = this.#link
-    while (this.#hasRoom) {
+    while (this.#hasCapacity) {
       const next = this.backlog[0]
       if (next === undefined) break
       if (next.message === null || next.isAllowed !== true) {

@@ -6,7 +6,7 @@ import type { MqttSession } from './session.ts'
  * still free. An owner is a user, or an address if there is no access control. Lengths are in
  * characters.
  */
-export class Room {
+export class SessionQuota {
   readonly #home: Pick<GatewayStorage, 'freeLength'>
   readonly #sessions = new Map<MqttSession, { readonly owner: string; readonly length: number }>()
   readonly #byOwner = new Map<string, number>()

@@ -4,7 +4,7 @@ import { RECEIVED_SPACE } from './publisher.ts'
 import type { ReadTopics } from './readTopics.ts'
 import { recordOf } from './recordOf.ts'
 import { sourcesOf } from './restore.ts'
-import { Room } from './room.ts'
+import { SessionQuota } from './room.ts'
 import type { MqttSession } from './session.ts'
 import type { SessionRecord } from './sessionRecord.ts'
 
@@ -27,7 +27,7 @@ export interface StoredSession {
 
 /** Stores sessions in the log. Every change increments a session's version. */
 export class SessionLog {
-  readonly room: Room
+  readonly quota: SessionQuota
   readonly #host: SessionLogHost
   readonly #saving = new Map<MqttSession, { running: Promise<void>; next: Promise<void> | null }>()
   /** Sessions that were released to another gateway. */
@@ -35,7 +35,7 @@ export class SessionLog {
 
   constructor(host: SessionLogHost) {
     this.#host = host
-    this.room = new Room(host.storages.home)
+    this.quota = new SessionQuota(host.storages.home)
   }
 
   /** Resolves to null if the client has no session. */
@@ -106,12 +106,12 @@ export class SessionLog {
     const value = `${session.version} ${JSON.stringify(record)}`
     try {
       const storing = storages.home.change({ space: SESSIONS_SPACE, key, version, value })
-      const conflict = await this.room.count(session, key.length + value.length, storing)
+      const conflict = await this.quota.count(session, key.length + value.length, storing)
       if (conflict === null) return null
-      this.room.remove(session)
+      this.quota.remove(session)
       return { present: parse(conflict.value) }
     } catch (error) {
-      this.room.remove(session)
+      this.quota.remove(session)
       if (!(error instanceof RangeError)) throw error
       // An older state would skip messages. With no stored state, the client learns that its
       // session starts over.

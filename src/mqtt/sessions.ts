@@ -148,14 +148,14 @@ export class Sessions implements SessionHost {
    * Resolves to whether there is capacity for the requested session. A stored session can always be
    * resumed.
    */
-  async hasRoomFor({
+  async hasCapacityFor({
     clientId,
     account,
     address,
     expirySeconds,
     will
   }: SessionWish): Promise<boolean> {
-    if (this.#log.room.admits(account.name || address)) return true
+    if (this.#log.quota.admits(account.name || address)) return true
     if (will !== null) return false
     if (expirySeconds === 0 || this.#sessions.get(clientId)?.isDurable === true) return true
     return ((await this.#log.read(clientId))?.record.expirySeconds ?? 0) > 0
@@ -163,7 +163,7 @@ export class Sessions implements SessionHost {
 
   /** Returns whether there is capacity for another subscription of the session. */
   mayGrow({ user, address }: MqttSession): boolean {
-    return this.#log.room.admits(user || address)
+    return this.#log.quota.admits(user || address)
   }
 
   /**
@@ -395,7 +395,7 @@ export class Sessions implements SessionHost {
       await restore(this.#host, session, record, record.sinceMs ?? this.#nowMs(), this.#parked)
     } catch (error) {
       if (this.#sessions.get(session.clientId) === session) this.#sessions.delete(session.clientId)
-      this.#log.room.remove(session)
+      this.#log.quota.remove(session)
       throw error
     }
   }
@@ -419,7 +419,7 @@ export class Sessions implements SessionHost {
     const { readTopics, router } = this.#host
     session.isOver = true
     this.#parked.delete(session)
-    this.#log.room.remove(session)
+    this.#log.quota.remove(session)
     if (this.#sessions.get(session.clientId) === session) this.#sessions.delete(session.clientId)
     for (const source of sourcesOf(this.#host.readTopics, session)) source.removeReader(session)
     for (const { filter, share } of session.subscriptions.values()) {

@@ -89,13 +89,13 @@ export class Shares {
       .then(stored => (stored === undefined ? ('now' as const) : Number.parseInt(stored, 10)))
     const origin = new GroupOrigin(this.#engine, { group, topic, subscribed })
     const members = new Map<MqttSession, Consumer>()
-    const roomOfConsumers = (): number => {
-      let room = 0
-      for (const { outbox } of members.keys()) room += outbox.room
-      return Math.min(room, OPEN_MAX - origin.size)
+    const consumerCapacity = (): number => {
+      let capacity = 0
+      for (const { outbox } of members.keys()) capacity += outbox.capacity
+      return Math.min(capacity, OPEN_MAX - origin.size)
     }
     const options = { clock, logger, skipsUnwanted: true, deliveriesMax: Number.POSITIVE_INFINITY }
-    const feed = new Feed(origin, { ...options, roomOfConsumers })
+    const feed = new Feed(origin, { ...options, consumerCapacity })
     const begun = Promise.all([subscribed, origin.ready()]).then(async ([since]) => {
       // Store the time only now, or another gateway would position the group by it, which is less
       // exact.
@@ -111,7 +111,7 @@ function consumerOf({ outbox }: MqttSession, subscription: Subscription, feed: F
   const topic = rocketTopicOf(filter)
   return {
     get wants() {
-      return outbox.room > 0
+      return outbox.capacity > 0
     },
     selector: '',
     seen: 0,

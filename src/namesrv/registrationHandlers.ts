@@ -36,18 +36,18 @@ export function registrationHandlers(context: NameServerContext): [number, Reque
   const holders = new NameHolders()
 
   /** Logs topics that were skipped. The rest of the registration is accepted. */
-  const reportLeftOut = (registration: Registration, withoutRoom: number): void => {
+  const reportLeftOut = (registration: Registration, overLimit: number): void => {
     const { brokerName, brokerAddr, badTopics } = registration
-    if (badTopics.length === 0 && withoutRoom === 0) rejections.reset(brokerAddr)
+    if (badTopics.length === 0 && overLimit === 0) rejections.reset(brokerAddr)
     else if (
-      rejections.hasChanged(`${badTopics.length} bad, ${withoutRoom} over the limits`, brokerAddr)
+      rejections.hasChanged(`${badTopics.length} bad, ${overLimit} over the limits`, brokerAddr)
     )
       log.warn('LMQ7024: Topics of a registration ignored', {
         brokerName,
         brokerAddr,
         nameTooLong: badTopics.length,
         firstTooLong: badTopics[0]?.slice(0, NAME_CHARACTERS_MAX) ?? null,
-        beyondLimits: withoutRoom
+        beyondLimits: overLimit
       })
   }
 
@@ -82,7 +82,7 @@ export function registrationHandlers(context: NameServerContext): [number, Reque
     } else {
       if (result.outcome === 'new') log.info('Broker registered', fields)
       if (result.outcome === 'changed') log.info('Broker registration changed', fields)
-      reportLeftOut(registration, result.withoutRoom)
+      reportLeftOut(registration, result.overLimit)
       holders.accepted(registration)
       if (conflict !== null && brokerId === LEADER_ID) {
         const before = conflict.address

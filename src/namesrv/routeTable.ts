@@ -64,7 +64,7 @@ export class RouteTable {
       // It may have registered as a follower before it became leader, and clients would read
       // another log there.
       this.unregister(registration.brokerName, registration.brokerAddr)
-      return { outcome: 'refused', note: rejection, withoutRoom: 0, ...leaderOf(known) }
+      return { outcome: 'refused', note: rejection, overLimit: 0, ...leaderOf(known) }
     }
     const group = known ?? this.#addGroup(registration)
     if (registration.zoneName !== null) group.zoneName = registration.zoneName
@@ -72,7 +72,7 @@ export class RouteTable {
       group.enableActingMaster = registration.enableActingMaster
     }
     const changes: string[] = []
-    let withoutRoom = 0
+    let overLimit = 0
     const { previous, member } = this.#putMember(group, registration, nowMs, changes)
     attach(member, connection)
     const leads = registration.brokerId === LEADER_ID
@@ -89,13 +89,13 @@ export class RouteTable {
     if (registration.topics !== null && (leads || this.#isPrimeSlave(group, registration))) {
       const applied = this.#applyTopics(group, registration, registration.topics)
       if (applied.changed > 0) changes.push(`${applied.changed} topics`)
-      withoutRoom = applied.withoutRoom
+      overLimit = applied.withoutRoom
     }
     const outcome = previous === null ? 'new' : changes.length === 0 ? 'same' : 'changed'
     return {
       outcome,
       note: changes.join(', '),
-      withoutRoom,
+      overLimit,
       ...(leads ? NO_LEADER : leaderOf(group))
     }
   }
@@ -180,7 +180,7 @@ export class RouteTable {
 
   /** REGISTER_TOPIC_IN_NAMESRV. Returns false if a broker is unknown or the table is full. */
   addTopic(topic: string, offers: readonly TopicQueues[]): boolean {
-    if (!this.#hasRoom(topic, offers.length)) return false
+    if (!this.#hasCapacity(topic, offers.length)) return false
     for (const { brokerName } of offers) if (!this.groups.has(brokerName)) return false
     // The request contains no mapping, so a static topic keeps its own.
     for (const queues of offers)
@@ -188,7 +188,7 @@ export class RouteTable {
     return true
   }
 
-  #hasRoom(topic: string, offers: number): boolean {
+  #hasCapacity(topic: string, offers: number): boolean {
     if (this.#offers + offers > OFFERS_MAX) return false
     return this.topics.size < (this.#options.topicsMax ?? TOPICS_MAX) || this.topics.has(topic)
   }
@@ -320,12 +320,12 @@ export class RouteTable {
       !sameDataVersion(group.appliedVersion, registration.version)
     const readOnly = registration.brokerId !== LEADER_ID && registration.enableActingMaster === true
     let changed = 0
-    let withoutRoom = 0
+    let overLimit = 0
     for (const [topic, offered] of table) {
       const isKnown = group.topics.has(topic)
       if (!differs && isKnown) continue
-      if (!isKnown && !this.#hasRoom(topic, 1)) {
-        withoutRoom += 1
+      if (!isKnown && !this.#hasCapacity(topic, 1)) {
+        overLimit += 1
         continue
       }
       const queues = readOnly ? { ...offered, perm: offered.perm & ~TopicPerm.write } : offered
@@ -341,7 +341,7 @@ export class RouteTable {
     }
     group.appliedFrom = registration.brokerAddr
     group.appliedVersion = registration.version
-    return { changed, withoutRoom }
+    return { changed, withoutRoom: overLimit }
   }
 
   /** Returns false if nothing changed. */

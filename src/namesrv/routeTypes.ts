@@ -82,7 +82,7 @@ export interface RegistrationResult {
   /** Reason of a rejection, or the changes. */
   readonly note: string
   /** Number of new topics that were skipped because the tables are full. */
-  readonly withoutRoom: number
+  readonly overLimit: number
   /** Address of the leader, for other members; null if there is none. */
   readonly masterAddr: string | null
   readonly haServerAddr: string | null

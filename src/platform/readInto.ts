@@ -39,7 +39,7 @@ function received(this: Internals, bytes: number): void {
 }
 
 function nextBuffer(): Buffer {
-  return last.room()
+  return last.nextSpace()
 }
 
 /**
@@ -55,12 +55,12 @@ export function readInto(socket: net.Socket, receiveBuffer: ReceiveBuffer): void
     socket.on('data', chunk => fill(receiveBuffer, chunk))
     return
   }
-  const room = receiveBuffer.room()
+  const space = receiveBuffer.nextSpace()
   internals[RECEIVE_BUFFER] = receiveBuffer
-  internals[slots.buffer] = room
+  internals[slots.buffer] = space
   internals[slots.callback] = received
   internals[slots.nextBuffer] = nextBuffer
-  internals._handle.useUserBuffer(room)
+  internals._handle.useUserBuffer(space)
 }
 
 /**

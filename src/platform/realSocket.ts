@@ -102,10 +102,10 @@ export class RealSocket implements Socket {
     if (bytes <= JOINED_BYTES_MAX * buffers.length)
       return socket.write(Buffer.concat(buffers as Buffer[], bytes))
     socket.cork()
-    let room = true
-    for (const buffer of buffers) room = socket.write(buffer)
+    let space = true
+    for (const buffer of buffers) space = socket.write(buffer)
     socket.uncork()
-    return room
+    return space
   }
 
   pause(): void {
@@ -155,22 +155,22 @@ export class RealSocket implements Socket {
 
   /** Checks the first byte before it passes data on to `receiveBuffer`. */
   #opening(receiveBuffer: ReceiveBuffer, offered: Encryption): ReceiveBuffer {
-    let room: Buffer
+    let space: Buffer
     let begun: 'plain' | 'tls' | null = null
     const handshake: Buffer[] = []
     return {
-      room: () => {
-        room = receiveBuffer.room()
-        return room
+      nextSpace: () => {
+        space = receiveBuffer.nextSpace()
+        return space
       },
       received: bytes => {
         if (begun === null) {
-          begun = room[0] === HANDSHAKE ? 'tls' : 'plain'
+          begun = space[0] === HANDSHAKE ? 'tls' : 'plain'
           if (begun === 'tls') this.#accept(offered, handshake)
           else if (offered.settings.mode === 'enforcing')
             this.destroy(new Error('not encrypted, and this port requires TLS'))
         }
-        if (begun === 'tls') handshake.push(Buffer.from(room.subarray(0, bytes)))
+        if (begun === 'tls') handshake.push(Buffer.from(space.subarray(0, bytes)))
         else if (!this.#socket.destroyed) {
           replaceReceiveBuffer(this.#socket, receiveBuffer)
           receiveBuffer.received(bytes)

@@ -48,13 +48,14 @@ export function setFailure(
 ): void {
   for (const name of FAILURE_PROPERTIES) properties.delete(name)
   if (failure === null) return
-  let room = PROPERTIES_BYTES_MAX - RESERVE_BYTES - Buffer.byteLength(propertiesText(properties))
+  let freeBytes =
+    PROPERTIES_BYTES_MAX - RESERVE_BYTES - Buffer.byteLength(propertiesText(properties))
   for (const [name, text] of [
     [isDead ? DEAD_LETTER_REASON : RETRY_REASON, failure.reason],
     [FAILURE_STACK, failure.stack]
   ] as const) {
-    room -= Buffer.byteLength(text)
-    if (text !== '' && room >= 0) properties.set(name, text)
+    freeBytes -= Buffer.byteLength(text)
+    if (text !== '' && freeBytes >= 0) properties.set(name, text)
   }
 }
 

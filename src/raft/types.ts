@@ -279,7 +279,7 @@ export interface RaftNode extends GroupAffairs {
    * False if the disk of this node or those of most others have no space for messages. Sends must
    * then be rejected; commands continue.
    */
-  readonly diskRoom: boolean
+  readonly hasDiskSpace: boolean
   /**
    * Reports the free space, for callers that check it more often than the node does. `trimTo` is
    * the position to which the log would have to be trimmed to free enough space, or 0 if there is

@@ -149,7 +149,7 @@ export class RemotingClient {
   #link(address: string): SocketConnection | RemotingError {
     const existing = this.#links.get(address)
     if (existing !== undefined && !existing.closed) return existing
-    if (this.#links.size >= this.#endpoint.limits.connectionsMax && !this.#makeRoom()) {
+    if (this.#links.size >= this.#endpoint.limits.connectionsMax && !this.#evictIdle()) {
       return new RemotingError(
         'LMQ_TOO_MANY_REQUESTS',
         `${this.#links.size} connections are open, all with pending requests: try again later`
@@ -180,7 +180,7 @@ export class RemotingClient {
    * Closes the connection that was idle longest and has no pending requests. Returns false if there
    * is none.
    */
-  #makeRoom(): boolean {
+  #evictIdle(): boolean {
     let idlest: SocketConnection | null = null
     for (const link of this.#links.values()) {
       if (link.closed || link.invocations.size > 0 || link.bufferedBytes > 0) continue

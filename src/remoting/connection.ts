@@ -86,7 +86,7 @@ export class SocketConnection implements OwnedConnection {
       if (connectedTo !== null) this.#closeIfSilent(sinceTick, ms)
     })
     endpoint.connections.add(this)
-    socket.onData({ room: () => endpoint.received, received: bytes => this.#received(bytes) })
+    socket.onData({ nextSpace: () => endpoint.received, received: bytes => this.#received(bytes) })
     socket.onDrain(() => this.#drained())
     socket.onClose(error => this.#ended(error))
     if (connectedTo !== null) socket.onConnect(() => this.#established())

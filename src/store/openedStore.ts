@@ -109,7 +109,7 @@ export class OpenedStore implements StateMachine {
         wake: enough => this.node.wake(enough),
         leaderId,
         gate: parts.gate,
-        intakeRejection: makesRoom => this.#intakeRejection(makesRoom)
+        intakeRejection: freesSpace => this.#intakeRejection(freesSpace)
       },
       parts.entryBytesMax
     )
@@ -338,7 +338,7 @@ export class OpenedStore implements StateMachine {
     const { queues, index } = this.#parts
     return {
       diskRatio: this.retention.diskUsage.usedPercent / 100,
-      diskFull: this.retention.diskUsage.isFull || !this.node.diskRoom,
+      diskFull: this.retention.diskUsage.isFull || !this.node.hasDiskSpace,
       logStartPosition: this.node.log.startPosition,
       logEndPosition: this.node.log.committedPosition,
       appliedIndex: this.#machine.appliedIndex,
@@ -413,8 +413,9 @@ export class OpenedStore implements StateMachine {
     await this.#parts.lock?.release()
   }
 
-  #intakeRejection(makesRoom: boolean): AppendRejection | null {
-    if (!makesRoom && (this.retention.diskUsage.isFull || !this.node.diskRoom)) return 'diskFull'
+  #intakeRejection(freesSpace: boolean): AppendRejection | null {
+    if (!freesSpace && (this.retention.diskUsage.isFull || !this.node.hasDiskSpace))
+      return 'diskFull'
     const { tables, index } = this.#parts
     if (this.#checkpoints.isBehind || index?.isBehind || tables.timers.isBehind) return 'busy'
     return null

@@ -156,9 +156,9 @@ export class Store {
     messages: readonly MessageInput[],
     commands: readonly Command[],
     waiter: BatchAppendWaiter,
-    makesRoom?: boolean
+    freesSpace?: boolean
   ): AppendRejection | null {
-    return this.#current.appender.appendAtomic(messages, commands, waiter, makesRoom)
+    return this.#current.appender.appendAtomic(messages, commands, waiter, freesSpace)
   }
 
   /**

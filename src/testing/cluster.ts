@@ -241,7 +241,7 @@ function observe(socket: Socket, onReceived: () => void): void {
   const onData = socket.onData.bind(socket)
   socket.onData = receiver =>
     onData({
-      room: () => receiver.room(),
+      nextSpace: () => receiver.nextSpace(),
       received: bytes => {
         onReceived()
         receiver.received(bytes)

@@ -99,7 +99,8 @@ function importsOf(file: SourceFile): string[] {
 
 t.test('every folder of src is a listed module', async t => {
   t.ok(sources.length > 0, 'there is something to look at')
-  for (const room of new Set(sources.map(file => file.room))) t.ok(room in MAY_IMPORT, room)
+  for (const capacity of new Set(sources.map(file => file.room)))
+    t.ok(capacity in MAY_IMPORT, capacity)
 })
 
 t.test('imports between modules point downwards and use the entry point', async t => {
@@ -107,11 +108,15 @@ t.test('imports between modules point downwards and use the entry point', async 
     for (const name of importsOf(file)) {
       if (!name.startsWith('.')) continue
       const target = normalize(join(dirname(file.path), name))
-      const room = relative('src', target).split(sep)[0]!
-      if (room === file.room) continue
-      t.ok(MAY_IMPORT[file.room]?.includes(room), `${file.path} may not import ${room}`)
+      const capacity = relative('src', target).split(sep)[0]!
+      if (capacity === file.room) continue
+      t.ok(MAY_IMPORT[file.room]?.includes(capacity), `${file.path} may not import ${capacity}`)
       if (target === SECOND_ENDPOINTS[file.room] || file.path.startsWith(SUPERVISOR)) continue
-      t.equal(target, join('src', room, 'index.ts'), `${file.path} goes past the door of ${room}`)
+      t.equal(
+        target,
+        join('src', capacity, 'index.ts'),
+        `${file.path} goes past the door of ${capacity}`
+      )
     }
   }
 })

@@ -42,7 +42,7 @@ interface Allocation {
   readonly given: readonly string[]
 }
 
-const rooms = {
+const capacities = {
   ofQueue: ({ brokerName }: MessageQueue) => brokerName.split('@')[0]!,
   ofClient: (client: string) => client.split('-')[0]!
 }
@@ -52,8 +52,8 @@ const STRATEGIES: Readonly<Record<string, AllocationStrategy>> = {
   CONSISTENT_HASH: consistentHashAllocation(),
   'CONSISTENT_HASH-3': consistentHashAllocation(3),
   MACHINE_ROOM: machineRoomAllocation(['roomA', 'roomC']),
-  'MACHINE_ROOM_NEARBY-AVG': nearbyAllocation(rooms),
-  'MACHINE_ROOM_NEARBY-AVG_BY_CIRCLE': nearbyAllocation(rooms, circleAllocation)
+  'MACHINE_ROOM_NEARBY-AVG': nearbyAllocation(capacities),
+  'MACHINE_ROOM_NEARBY-AVG_BY_CIRCLE': nearbyAllocation(capacities, circleAllocation)
 }
 
 t.test('each strategy assigns the same queues to each member as RocketMQ does', async t => {
@@ -70,9 +70,9 @@ t.test('each strategy assigns the same queues to each member as RocketMQ does', 
     )
     t.strictSame(ours, given, `${strategy} ${brokers.join()} × ${queues}, ${clients.length}`)
   }
-  t.equal(nearbyAllocation(rooms).name, 'MACHINE_ROOM_NEARBY-AVG')
+  t.equal(nearbyAllocation(capacities).name, 'MACHINE_ROOM_NEARBY-AVG')
   t.throws(() => consistentHashAllocation(0), { code: 'BAD_ARGUMENT' })
-  const nowhere = nearbyAllocation({ ...rooms, ofClient: () => '' })
+  const nowhere = nearbyAllocation({ ...capacities, ofClient: () => '' })
   t.throws(() => allocateQueues(nowhere, 'c', [{ topic: 'T', brokerName: 'b', queueId: 0 }], ['c']))
 })
 

@@ -169,7 +169,7 @@ async function shared(brokerNames: string[]) {
       client.wants = false
     }
   }
-  const feed = new Feed(origin, { ...options, roomOfConsumers: () => Number(client.wants) })
+  const feed = new Feed(origin, { ...options, consumerCapacity: () => Number(client.wants) })
   feed.join(client)
   await turn()
   const acknowledge = (): Promise<void> => {

@@ -157,7 +157,7 @@ export class FakeNode implements RaftNode {
   isHandingOver = false
   leading = false
   stopped = false
-  diskRoom = true
+  hasDiskSpace = true
   isFreeing = false
   /** Commits and applies proposals at the end of the event loop tick. */
   automatic = false

@@ -270,16 +270,16 @@ export class RocketMqMaster {
   }
 
   #serveSlave(socket: Socket): void {
-    const room = Buffer.alloc(8)
+    const capacity = Buffer.alloc(8)
     let filled = 0
     socket.onData({
-      room: () => room.subarray(filled),
+      nextSpace: () => capacity.subarray(filled),
       received: bytes => {
         filled += bytes
         if (filled < 8) return
         filled = 0
         if (this.#slaves.has(socket)) return
-        const from = getInt64(room, 0)
+        const from = getInt64(capacity, 0)
         const { end } = this.#log
         const lastSegment = end - (end % SEGMENT_BYTES)
         this.#slaves.set(socket, from === 0 ? lastSegment : from)

@@ -22,7 +22,10 @@ const SERVERS: Record<string, () => Promise<Listener>> = {
   TCP: () =>
     createRealPlatform().network.listen(position, socket => {
       socket.onClose(() => {})
-      socket.onData({ room: () => Buffer.alloc(64), received: () => socket.write([Buffer.of(1)]) })
+      socket.onData({
+        nextSpace: () => Buffer.alloc(64),
+        received: () => socket.write([Buffer.of(1)])
+      })
     }),
   WebSockets: () =>
     listenForWebSockets(

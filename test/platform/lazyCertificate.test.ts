@@ -21,8 +21,8 @@ t.test('the certificate and its library wait for the first TLS handshake', async
   const timers = [mock.method(globalThis, 'setTimeout'), mock.method(globalThis, 'setInterval')]
   const { network } = createRealPlatform(TLS_DEFAULTS)
   const listener = await network.listen({ host: '127.0.0.1', port: 0, tls: true }, socket => {
-    const room = Buffer.alloc(100)
-    socket.onData({ room: () => room, received: () => socket.destroy() })
+    const capacity = Buffer.alloc(100)
+    socket.onData({ nextSpace: () => capacity, received: () => socket.destroy() })
   })
   t.after(() => listener.close())
   // Runs the port's timers now.

@@ -19,8 +19,8 @@ const platform = createRealPlatform()
 
 /** One small buffer for all incoming data. */
 function chunks(take: (chunk: Buffer) => void): ReceiveBuffer {
-  const room = Buffer.alloc(1000)
-  return { room: () => room, received: bytes => take(room.subarray(0, bytes)) }
+  const capacity = Buffer.alloc(1000)
+  return { nextSpace: () => capacity, received: bytes => take(capacity.subarray(0, bytes)) }
 }
 
 t.test('real disk', async t => {
@@ -106,7 +106,7 @@ function socketSuite(t: Test, network: Network): void {
     })
     const socket = await pair(t, server => {
       server.onData({
-        room: () => received.subarray(end, end + 100_000),
+        nextSpace: () => received.subarray(end, end + 100_000),
         received: bytes => {
           end += bytes
           largest = Math.max(largest, bytes)

@@ -26,13 +26,13 @@ function networkOf(settings: Partial<TlsSettings> = {}, logger?: Logger): Networ
 }
 
 /** Receives into a new buffer of this size each time, as group members do. */
-function into(received: (bytes: Buffer) => void, roomBytes = 1000): ReceiveBuffer {
-  let room = Buffer.alloc(roomBytes)
+function into(received: (bytes: Buffer) => void, capacityBytes = 1000): ReceiveBuffer {
+  let capacity = Buffer.alloc(capacityBytes)
   return {
-    room: () => room,
+    nextSpace: () => capacity,
     received(bytes) {
-      const filled = room.subarray(0, bytes)
-      room = Buffer.alloc(roomBytes)
+      const filled = capacity.subarray(0, bytes)
+      capacity = Buffer.alloc(capacityBytes)
       received(filled)
     }
   }

@@ -217,8 +217,8 @@ t.test(
         ...response(0, null, { way: 'hot' }),
         opaque: decodeCommand(frame).opaque
       })
-      const room = connection.reserve(reply.length + 10)
-      reply.copy(room.buffer, room.offset)
+      const capacity = connection.reserve(reply.length + 10)
+      reply.copy(capacity.buffer, capacity.offset)
       connection.commit(reply.length)
       return true
     })
@@ -264,8 +264,8 @@ t.test(
       if (command.opaque % 3 === 0)
         connection.writeChunks([reply.subarray(0, 100), reply.subarray(100)])
       else if (command.opaque % 3 === 1) {
-        const room = connection.reserve(6_000)
-        reply.copy(room.buffer, room.offset)
+        const capacity = connection.reserve(6_000)
+        reply.copy(capacity.buffer, capacity.offset)
         connection.commit(reply.length)
       } else connection.respond(command, response(0, null, null, big))
       return null
@@ -293,8 +293,8 @@ t.test(
       connection.reserve(100)
       connection.reserve(300_000)
       const reply = bytesOf({ ...response(0, null, null, body), opaque: command.opaque })
-      const room = connection.reserve(300_000)
-      reply.copy(room.buffer, room.offset)
+      const capacity = connection.reserve(300_000)
+      reply.copy(capacity.buffer, capacity.offset)
       connection.commit(reply.length)
       t.throws(() => connection.commit(1), /1 bytes committed of 0 reserved/)
       return null

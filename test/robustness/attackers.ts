@@ -63,8 +63,8 @@ export class RequestAttacker {
         })
       }
       this.#findings.requests += 1
-      const roomLeft = socket.write(bytes)
-      if (!roomLeft || this.#waiting.size >= WAITING_MAX) await this.#progress()
+      const capacityLeft = socket.write(bytes)
+      if (!capacityLeft || this.#waiting.size >= WAITING_MAX) await this.#progress()
       this.#checkForLate()
       if (performance.now() - this.#connectedMs > CONNECTION_MS_MAX) await this.#renew()
     }

@@ -340,17 +340,17 @@ t.test(
 
 t.test('a full name server accepts a new broker without the topics that exceed its capacity', t => {
   const table = new RouteTable({ deleteMissingTopics: () => false, topicsMax: 3 })
-  t.equal(table.register(registrationOf('wide', ['topic-1', 'topic-2']), null, 0).withoutRoom, 0)
-  const { outcome, withoutRoom } = table.register(
+  t.equal(table.register(registrationOf('wide', ['topic-1', 'topic-2']), null, 0).overLimit, 0)
+  const { outcome, overLimit } = table.register(
     registrationOf('next', ['new-1', 'topic-1', 'new-2']),
     null,
     0
   )
-  t.strictSame([outcome, withoutRoom], ['new', 1])
+  t.strictSame([outcome, overLimit], ['new', 1])
   t.strictSame([...table.topics.get('topic-1')!.keys()], ['wide', 'next'])
   t.ok(table.topics.has('new-1'))
   table.deleteTopic('topic-2', null)
-  t.equal(table.register(registrationOf('next', ['new-1', 'new-2']), null, 0).withoutRoom, 0)
+  t.equal(table.register(registrationOf('next', ['new-1', 'new-2']), null, 0).overLimit, 0)
   t.ok(table.topics.has('new-2'), 'with the next registration, there is room')
   t.end()
 })

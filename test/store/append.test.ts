@@ -522,7 +522,7 @@ t.test('a full disk rejects sends and takes commands', async t => {
     t.equal(store.append(message('T', 0, 'x'), new Waiter()), rejected, `${free} % free`)
   }
   node.commit()
-  node.diskRoom = false
+  node.hasDiskSpace = false
   t.equal(store.append(message('T', 0, 'x'), new Waiter()), 'diskFull', 'as the log says it')
   t.equal(store.runtime().diskFull, true)
   await store.stop()

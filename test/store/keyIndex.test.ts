@@ -183,10 +183,10 @@ t.test(
       await t.rejects(again.search(0, 0, 1e9, 9, 1e9), /rebuilt/, kind)
       t.ok(damaged.includes(1), kind)
       const run = again.runs.find(found => found.sequence === 1)!
-      await again.replace(run, async (sink, room) => {
+      await again.replace(run, async (sink, capacity) => {
         for (let i = run.firstPosition; i <= run.lastPosition; i++) {
           sink.add(i, i, i, i + 1)
-          await room()
+          await capacity()
         }
       })
       for (const i of [0, 1, CHUNK * 4 - 1, CHUNK * 4, CHUNK * 4 + 1]) {

@@ -102,9 +102,9 @@ t.test('old segments go through the log, and a restart keeps the new beginning',
 t.test('a message that fills a small segment is accepted, a larger one is rejected', async t => {
   const store = await open(t.testdir(), { raft: { ...raftOptions(0), segmentBytes: 64 * 1024 } })
   const fixed = message('T', 0, '').body.length + 91 + 1
-  const room = 64 * 1024 - 8 - 64 - 4 - fixed
-  t.equal(store.append(message('T', 0, 'x'.repeat(room + 1)), new Waiter()), 'tooLarge')
-  for (let i = 0; i < 3; i++) await send(store, message('T', 0, 'x'.repeat(room)))
+  const capacity = 64 * 1024 - 8 - 64 - 4 - fixed
+  t.equal(store.append(message('T', 0, 'x'.repeat(capacity + 1)), new Waiter()), 'tooLarge')
+  for (let i = 0; i < 3; i++) await send(store, message('T', 0, 'x'.repeat(capacity)))
   await fill(store, 3_000)
   const batch = Array.from({ length: 3 }, () => message('T', 0, 'y'.repeat(20_000)))
   const waiter = new Waiter()

@@ -142,8 +142,8 @@ async function measure(
   }
   const meanMs = totalMs / Math.max(amount - 1, 1)
   if (asLog) {
-    const room = args.get('m') ?? 'noname'
-    const line = [timeText(clock.wallMs()), room, cluster, brokerName, Math.round(meanMs)]
+    const machineRoom = args.get('m') ?? 'noname'
+    const line = [timeText(clock.wallMs()), machineRoom, cluster, brokerName, Math.round(meanMs)]
     context.write(`${line.join('|')}\n`)
     return
   }

@@ -26,7 +26,7 @@ export interface AppendOptions {
    * Whether the append allows old segments to be deleted, so that it is accepted while the disk is
    * full.
    */
-  readonly makesRoom?: boolean | undefined
+  readonly freesSpace?: boolean | undefined
 }
 
 type ClassOf<T> = abstract new (...parameters: never) => T
@@ -150,15 +150,15 @@ export class LeaderTerm {
    */
   tryAppend(
     messages: readonly MessageInput[],
-    { commands, makesRoom }: AppendOptions = {}
+    { commands, freesSpace }: AppendOptions = {}
   ): AppendRejection | Promise<AppendResult> {
     if (!this.isActive) return 'notLeader'
     const waiter = new PromiseWaiter()
     // Unlike an atomic append, a batch is rejected if the deletion of its topic is pending.
     const rejection =
-      commands === undefined && makesRoom !== true
+      commands === undefined && freesSpace !== true
         ? this.#store.appendBatch(messages, waiter)
-        : this.#store.appendAtomic(messages, commands ?? [], waiter, makesRoom)
+        : this.#store.appendAtomic(messages, commands ?? [], waiter, freesSpace)
     return rejection ?? waiter.result
   }
 

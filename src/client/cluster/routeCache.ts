@@ -169,7 +169,7 @@ export class RouteCache {
       })
     }
     const route = readTopicRoute(topic, command.body, address)
-    if (known !== undefined || this.#hasRoom()) {
+    if (known !== undefined || this.#ensureCapacity()) {
       const isUsed = known?.isUsed ?? false
       this.#known.set(topic, { route, askedMs: this.#clock.monotonicMs(), isUsed })
     }
@@ -181,7 +181,7 @@ export class RouteCache {
   }
 
   /** Evicts a route that was not used recently (CLOCK algorithm) if the cache is full. */
-  #hasRoom(): boolean {
+  #ensureCapacity(): boolean {
     if (this.#known.size < TOPICS_MAX) return true
     if (this.#watched.size >= TOPICS_MAX) return false
     // On the second pass, all routes count as unused.

@@ -80,7 +80,7 @@ export class ConcurrentService implements ConsumeService {
       if (!this.#isAdmitting) void this.#admit(rateLimit)
       return
     }
-    while (this.#room > 0) {
+    while (this.#freeSlots > 0) {
       const queue = this.#ready.shift()
       if (queue === undefined) return
       const batch = this.#takeTurn(queue)
@@ -89,7 +89,7 @@ export class ConcurrentService implements ConsumeService {
   }
 
   /** Number of additional calls that may start. */
-  get #room(): number {
+  get #freeSlots(): number {
     return this.#stopped || this.#paused ? 0 : this.#group.options.concurrency - this.#running
   }
 
@@ -105,19 +105,20 @@ export class ConcurrentService implements ConsumeService {
   /** Begins calls as the limits allow. A message stays in its queue until it has a permit. */
   async #admit(limit: RateLimit): Promise<void> {
     this.#isAdmitting = true
-    while (this.#room > 0 && this.#deferring < WORKER_BATCH_MAX) {
+    while (this.#freeSlots > 0 && this.#deferring < WORKER_BATCH_MAX) {
       const waiting = this.#ready.reduce((sum, queue) => sum + queue.waiting, 0)
       if (waiting === 0) break
-      let permits = await limit.permits(Math.min(this.#room, waiting), true)
+      let permits = await limit.permits(Math.min(this.#freeSlots, waiting), true)
       const taken: { queue: ProcessQueue; message: ReceivedMessage }[] = []
-      while (taken.length < Math.min(permits, this.#room) && this.#ready.length > 0) {
+      while (taken.length < Math.min(permits, this.#freeSlots) && this.#ready.length > 0) {
         const queue = this.#ready.shift()!
         for (const message of this.#takeTurn(queue)) taken.push({ queue, message })
       }
       const messages = taken.map(({ message }) => message)
       const waits = await limit.keyWaits(messages, true)
       for (const [i, { queue, message }] of taken.entries()) {
-        if (waits === null || queue.leaving || this.#room === 0) this.#putBack(queue, [message])
+        if (waits === null || queue.leaving || this.#freeSlots === 0)
+          this.#putBack(queue, [message])
         else if (waits[i]! > 0) this.#postpone(queue, message, waits[i]!)
         else {
           permits--

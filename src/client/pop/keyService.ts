@@ -48,7 +48,7 @@ export class KeyService {
    * first.
    */
   readonly throttled = new Set<string>()
-  #onRoom: (() => void)[] = []
+  #onCapacity: (() => void)[] = []
   #isPaused: boolean = false
   #isStopped: boolean = false
 
@@ -65,11 +65,11 @@ export class KeyService {
   }
 
   /** Resolves to the number of further keys that can be handled now; 0 after `close`. */
-  async room(): Promise<number> {
+  async capacity(): Promise<number> {
     while (!this.#isStopped) {
-      const room = this.#group.options.concurrency - this.#keyBatches.size
-      if (room > 0 && !this.#isPaused) return room
-      await new Promise<void>(resolve => this.#onRoom.push(resolve))
+      const capacity = this.#group.options.concurrency - this.#keyBatches.size
+      if (capacity > 0 && !this.#isPaused) return capacity
+      await new Promise<void>(resolve => this.#onCapacity.push(resolve))
     }
     return 0
   }
@@ -243,8 +243,8 @@ export class KeyService {
   }
 
   #wake(): void {
-    const waiting = this.#onRoom
-    this.#onRoom = []
+    const waiting = this.#onCapacity
+    this.#onCapacity = []
     for (const wake of waiting) wake()
   }
 }

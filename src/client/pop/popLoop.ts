@@ -59,9 +59,9 @@ export class PopLoop {
     let size = 0
     let isBusy = false
     for (;;) {
-      const room = await this.#service.room()
-      if (this.#isEnded || room === 0) return
-      const wanted = Math.min(room, MESSAGES_MAX)
+      const capacity = await this.#service.capacity()
+      if (this.#isEnded || capacity === 0) return
+      const wanted = Math.min(capacity, MESSAGES_MAX)
       const isThrottled = throttled.has(brokerName)
       const asks = isThrottled || (hasRate && isBusy)
       const permits: number = asks ? await rateLimit!.permits(wanted, isThrottled) : 0

@@ -5,7 +5,7 @@ export interface InFlightLimits {
   readonly inFlightMax: number
   readonly inFlightBytesMax: number
   /** Whether sends above the limits wait for capacity instead of being rejected. */
-  readonly waitsForRoom: boolean
+  readonly waitsWhenFull: boolean
 }
 
 /** Number of entries that are trimmed from the list of waiting sends at once. */
@@ -46,7 +46,7 @@ export class SendsInFlight {
   ): Promise<T> {
     if (this.#waiting.length === 0 && this.#fits(count, bytes))
       return this.#start(count, bytes, send)
-    if (this.#limits.waitsForRoom) {
+    if (this.#limits.waitsWhenFull) {
       const sent = new Promise<T>(resolve => {
         // Start synchronously once admitted, or a new send could overtake this one.
         const enter = (): void => {
@@ -85,8 +85,8 @@ export class SendsInFlight {
    * flight.
    */
   #fits(count: number, bytes: number): boolean {
-    const { inFlightMax, inFlightBytesMax, waitsForRoom } = this.#limits
-    if (waitsForRoom && this.#count === 0) return true
+    const { inFlightMax, inFlightBytesMax, waitsWhenFull } = this.#limits
+    if (waitsWhenFull && this.#count === 0) return true
     return this.#count + count <= inFlightMax && this.#bytes + bytes <= inFlightBytesMax
   }
 

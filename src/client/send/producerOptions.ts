@@ -84,7 +84,7 @@ export interface ResolvedProducerOptions {
   readonly messageBytesMax: number
   readonly inFlightMax: number
   readonly inFlightBytesMax: number
-  readonly waitsForRoom: boolean
+  readonly waitsWhenFull: boolean
   readonly batching: { messagesMax: number; bytesMax: number; lingerMs: number } | null
   readonly newTopicQueues: number
 }
@@ -104,7 +104,7 @@ export function resolveProducerOptions(options: ProducerOptions): ResolvedProduc
     messageBytesMax,
     inFlightMax: whole('inFlightMax', options.inFlightMax, 10_000, 1),
     inFlightBytesMax: whole('inFlightBytesMax', options.inFlightBytesMax, 256 * MIB, 1),
-    waitsForRoom: options.whenFull === 'wait',
+    waitsWhenFull: options.whenFull === 'wait',
     newTopicQueues: whole('newTopicQueues', options.newTopicQueues, 4, 1),
     batching:
       batching === undefined || batching === false

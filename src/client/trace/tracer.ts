@@ -186,7 +186,7 @@ export class Tracer implements SendWatcher {
       this.#dropped++
       return
     }
-    const pending = this.#room(message, record)
+    const pending = this.#pendingFor(message, record)
     pending.records.push(record)
     pending.bytes += Buffer.byteLength(record)
     for (const key of keysOf(message)) {
@@ -199,7 +199,7 @@ export class Tracer implements SendWatcher {
   }
 
   /** Returns the pending trace message of a topic, or a new one if the record does not fit. */
-  #room(message: TracedMessage, record: string): Pending {
+  #pendingFor(message: TracedMessage, record: string): Pending {
     const found = this.#pending.get(message.topic)
     const keyCharacters = keysOf(message).reduce((sum, key) => sum + key.length + 1, 0)
     if (

@@ -28,15 +28,15 @@ export class ImportedMessages implements DatedProposal {
   #end = ENTRY_HEADER_BYTES
 
   /** `capacity` is the size limit of the messages, in bytes. */
-  constructor(room: number) {
-    this.#bytes = Buffer.allocUnsafeSlow(ENTRY_HEADER_BYTES + room)
+  constructor(capacity: number) {
+    this.#bytes = Buffer.allocUnsafeSlow(ENTRY_HEADER_BYTES + capacity)
   }
 
   get bytes(): Buffer {
     return this.#bytes.subarray(0, this.#end)
   }
 
-  hasRoom(bytes: number): boolean {
+  hasCapacity(bytes: number): boolean {
     return this.#end + bytes <= this.#bytes.length
   }
 
@@ -75,23 +75,23 @@ export class ImportedMessages implements DatedProposal {
 /** Packs consecutive messages into entries. */
 export class EntryBuilder {
   readonly #bytesMax: number
-  readonly #roomMax: number
+  readonly #capacityMax: number
   #entry: ImportedMessages | null = null
 
   /** `bytesMax`: size to which entries grow; `entryBytesMax`: limit for a single message. */
   constructor(bytesMax: number, entryBytesMax: number) {
     this.#bytesMax = bytesMax - ENTRY_HEADER_BYTES
-    this.#roomMax = entryBytesMax - ENTRY_HEADER_BYTES
+    this.#capacityMax = entryBytesMax - ENTRY_HEADER_BYTES
   }
 
   /** Adds a message. Returns the previous entry if that is full, otherwise null. */
   add(message: StoredMessageView, queueOffset: number, pair: Buffer): ImportedMessages | null {
     const needed = message.size + pair.length + 1
-    if (needed > this.#roomMax)
+    if (needed > this.#capacityMax)
       throw new SourceError(
         `a message has ${message.size} bytes, more than a segment of the log holds: increase mappedFileSizeCommitLog`
       )
-    const full = this.#entry?.hasRoom(needed) === true ? null : this.take()
+    const full = this.#entry?.hasCapacity(needed) === true ? null : this.take()
     this.#entry ??= new ImportedMessages(Math.max(this.#bytesMax, needed))
     this.#entry.add(message, queueOffset, pair)
     return full
@@ -118,7 +118,7 @@ export function* commandEntries(
   let batch = new CommandBatch()
   for (const command of commands) {
     const bytes = encodeCommand(command)
-    if (batch.count > 0 && !batch.hasRoom(bytes.length, bytesMax)) {
+    if (batch.count > 0 && !batch.hasCapacity(bytes.length, bytesMax)) {
       yield dated(batch, timeMs)
       batch = new CommandBatch()
     }

@@ -23,7 +23,7 @@ import { isOwnTopic, type Survey, surveyLog } from './survey.ts'
 
 const QUEUES_A_COMMAND = 5_000
 /** Allows for the queues, the key index and the log's own headers, which need less than this. */
-const ROOM_FACTOR = 1.3
+const SPACE_FACTOR = 1.3
 const MIB = 1024 * 1024
 
 export type ImportPart = 'reading' | 'writing' | 'queues'
@@ -89,7 +89,7 @@ export async function importStore(options: ImportOptions): Promise<void> {
   await mustBeNew(disk, directory)
   await disk.makeDirectory(directory)
   const { freeBytes } = await disk.space(directory)
-  const neededBytes = options.plan.survey.bytes * ROOM_FACTOR
+  const neededBytes = options.plan.survey.bytes * SPACE_FACTOR
   if (freeBytes < neededBytes)
     throw new SourceError(
       `${directory} needs ${Math.ceil(neededBytes / MIB)} MiB, but only ${Math.floor(freeBytes / MIB)} MiB are free`

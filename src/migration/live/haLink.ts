@@ -4,7 +4,7 @@ import { Arrivals } from './arrivals.ts'
 import type { LogLink } from './logLink.ts'
 
 const CONNECT_TIMEOUT_MS = 3_000
-const ROOM_BYTES = 256 * 1024
+const BUFFER_BYTES = 256 * 1024
 /** Frame header: i64 offset · i32 size. */
 const HEAD_BYTES = 12
 /** Receive buffer of RocketMQ's slaves, which no frame exceeds. */
@@ -29,7 +29,7 @@ export class HaLink implements LogLink {
   readonly #socket: Socket
   readonly #clock: Clock
   readonly #timer: Timer
-  readonly #room = Buffer.allocUnsafeSlow(ROOM_BYTES)
+  readonly #buffer = Buffer.allocUnsafeSlow(BUFFER_BYTES)
   readonly #head = Buffer.alloc(HEAD_BYTES)
   #headBytes = 0
   /** Bytes of the current frame that are still to come. */
@@ -57,8 +57,8 @@ export class HaLink implements LogLink {
     this.#socket = o.network.connect({ host, port, timeoutMs: CONNECT_TIMEOUT_MS })
     this.#socket.onConnect(() => this.report(this.#reported))
     this.#socket.onData({
-      room: () => this.#room,
-      received: bytes => this.#received(Buffer.from(this.#room.subarray(0, bytes)))
+      nextSpace: () => this.#buffer,
+      received: bytes => this.#received(Buffer.from(this.#buffer.subarray(0, bytes)))
     })
     this.#socket.onClose(error =>
       this.#fail(error ?? new Error('the master closed the connection'))

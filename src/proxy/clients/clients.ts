@@ -172,7 +172,7 @@ export class Clients {
       known.change(profile)
       return known
     }
-    if (known?.user !== user) this.#checkRoom(user)
+    if (known?.user !== user) this.#checkCapacity(user)
     if (known !== undefined) void this.remove(id)
     const client = new ProxyClient(this.#options, this.#backend, id, user, profile)
     this.#clients.set(id, client)
@@ -181,7 +181,7 @@ export class Clients {
   }
 
   /** Throws a CallRejection if the user already has as many clients as there are free slots. */
-  #checkRoom(user: string): void {
+  #checkCapacity(user: string): void {
     const free = this.#clientsMax - this.#clients.size
     let own = 0
     // Without access control all clients have the same user.

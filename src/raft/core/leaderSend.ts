@@ -71,7 +71,7 @@ export function pump(s: RaftState, role: LeaderRole, p: Progress): void {
     return
   }
   if (p.state !== 'replicate' || p.readRequestId !== 0) return
-  while (p.nextIndex <= s.log.lastIndex && hasRoom(s, p)) {
+  while (p.nextIndex <= s.log.lastIndex && hasWindow(s, p)) {
     if (!s.log.locations.isRecent(p.nextIndex)) {
       requestRead(s, p)
       return
@@ -105,7 +105,7 @@ function probe(s: RaftState, role: LeaderRole, p: Progress): void {
   sendAppend(s, role, p, p.nextIndex - 1, last - p.nextIndex + 1, bytes)
 }
 
-function hasRoom(s: RaftState, p: Progress): boolean {
+function hasWindow(s: RaftState, p: Progress): boolean {
   return p.inFlightBytes < s.limits.windowBytes && p.framesInFlight < s.limits.windowFrames
 }
 

@@ -11,6 +11,8 @@ export function entryPosition(
   sizeBytes: number,
   segmentBytes: number
 ): number {
-  const roomBytes = segmentBytes - (previousEndBytes % segmentBytes)
-  return roomBytes - sizeBytes >= BLANK_BYTES ? previousEndBytes : previousEndBytes + roomBytes
+  const remainingBytes = segmentBytes - (previousEndBytes % segmentBytes)
+  return remainingBytes - sizeBytes >= BLANK_BYTES
+    ? previousEndBytes
+    : previousEndBytes + remainingBytes
 }

@@ -14,7 +14,7 @@ import {
 } from './types.ts'
 
 /** Free disk space, in permille, below which a node accepts only commands (over 90 % used). */
-export const ROOM_PERMILLE = 100
+export const FREE_PERMILLE_MIN = 100
 
 export function propose(s: RaftState, entryKind: 1 | 2, sizeBytes: number, token: number): void {
   const role = s.role
@@ -39,7 +39,7 @@ function rejectionReason(
   if (sizeBytes > Math.min(s.limits.entryBytes, s.options.segmentBytes - BLANK_BYTES))
     return 'tooLarge'
   if (s.diskLevel === 'full') return 'diskFull'
-  if (entryKind === EntryKind.messages && !majorityHasRoom(s, role)) return 'diskFull'
+  if (entryKind === EntryKind.messages && !majorityHasSpace(s, role)) return 'diskFull'
   if (s.log.lastIndex - s.commitIndex >= s.limits.uncommittedEntries) return 'busy'
   const uncommittedBytes = s.log.index.endPosition - role.committedEndBytes
   if (uncommittedBytes > 0 && uncommittedBytes + sizeBytes > s.limits.uncommittedBytes)
@@ -48,9 +48,9 @@ function rejectionReason(
 }
 
 /** Whether a majority has disk space for messages. Otherwise they would only time out. */
-function majorityHasRoom(s: RaftState, role: LeaderRole): boolean {
+function majorityHasSpace(s: RaftState, role: LeaderRole): boolean {
   if (s.diskLevel !== 'room') return false
-  return countVoters(role, p => p.freePermille >= ROOM_PERMILLE) >= s.majority
+  return countVoters(role, p => p.freePermille >= FREE_PERMILLE_MIN) >= s.majority
 }
 
 /** Sends the entry to the disk and the followers in parallel. */

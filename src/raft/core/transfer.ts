@@ -1,5 +1,5 @@
 import type { Progress } from './progress.ts'
-import { ROOM_PERMILLE } from './proposals.ts'
+import { FREE_PERMILLE_MIN } from './proposals.ts'
 import { voterOf } from './quorum.ts'
 import { becomeFollower } from './roles.ts'
 import type { LeaderRole, RaftState } from './state.ts'
@@ -161,7 +161,7 @@ export function isCaughtUp(s: RaftState, p: Progress): boolean {
 /** Returns the voters that could lead at once. */
 function ableFollowers(s: RaftState, role: LeaderRole): Progress[] {
   return [...role.progress.values()].filter(
-    p => p.voter && isFit(s, p) && isCaughtUp(s, p) && p.freePermille >= ROOM_PERMILLE
+    p => p.voter && isFit(s, p) && isCaughtUp(s, p) && p.freePermille >= FREE_PERMILLE_MIN
   )
 }
 

@@ -24,8 +24,8 @@ export class LogBytes {
   async view(position: number, length: number): Promise<Buffer> {
     const segment = this.#segments.at(position)
     if (segment === null) return this.#window.subarray(0, 0)
-    const room = segment.firstPosition + this.#segments.segmentBytes - position
-    const wanted = Math.min(length, room)
+    const remaining = segment.firstPosition + this.#segments.segmentBytes - position
+    const wanted = Math.min(length, remaining)
     if (position < this.#from || position + wanted > this.#from + this.#length) {
       if (wanted > WINDOW_BYTES) {
         const large = Buffer.allocUnsafe(wanted)
@@ -33,7 +33,12 @@ export class LogBytes {
         return large.subarray(0, got)
       }
       this.#from = position
-      this.#length = await this.#read(segment, this.#window, Math.min(WINDOW_BYTES, room), position)
+      this.#length = await this.#read(
+        segment,
+        this.#window,
+        Math.min(WINDOW_BYTES, remaining),
+        position
+      )
     }
     const at = position - this.#from
     return this.#window.subarray(at, Math.min(at + wanted, this.#length))

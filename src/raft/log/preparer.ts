@@ -185,12 +185,17 @@ export class Preparer {
    * Returns, for the last segment, the end of the log, the end of the preallocated zeros, and the
    * distance between them.
    */
-  #ahead(): { last: ReturnType<Segments['last']>; end: number; from: number; room: number } {
+  #ahead(): {
+    last: ReturnType<Segments['last']>
+    end: number
+    from: number
+    preallocated: number
+  } {
     const last = this.#segments.last()
     const end = Math.min(this.#endPosition() - last.firstPosition, this.#segments.segmentBytes)
     // Whole blocks, because an append may write zeros to the end of its block meanwhile.
     const from = appendBlockEnd(Math.max(last.preparedBytes, end))
-    return { last, end, from, room: from - end }
+    return { last, end, from, preallocated: from - end }
   }
 
   async #run(): Promise<void> {
@@ -243,9 +248,9 @@ export class Preparer {
   }
 
   #wantsZeros(): boolean {
-    const { last, room } = this.#ahead()
+    const { last, preallocated } = this.#ahead()
     const isPrepared = last.preparedBytes >= this.#segments.segmentBytes
-    return room * 2 < Math.min(this.#aheadBytes, this.#bytesMax) && !isPrepared
+    return preallocated * 2 < Math.min(this.#aheadBytes, this.#bytesMax) && !isPrepared
   }
 
   /**
@@ -253,9 +258,12 @@ export class Preparer {
    * enough.
    */
   async #zeroAhead(): Promise<number> {
-    const { last, from, room } = this.#ahead()
+    const { last, from, preallocated } = this.#ahead()
     const { segmentBytes } = this.#segments
-    const wanted = Math.min(Math.min(this.#aheadBytes, this.#bytesMax) - room, segmentBytes - from)
+    const wanted = Math.min(
+      Math.min(this.#aheadBytes, this.#bytesMax) - preallocated,
+      segmentBytes - from
+    )
     const length = Math.min(wanted, this.#zeros.length)
     if (length <= 0) return 0
     last.zeroingFrom = from

@@ -202,18 +202,18 @@ export class Scanner {
 
   async #record(): Promise<Record> {
     const { segmentBytes } = this.#o.segments
-    const room = segmentBytes - (this.end % segmentBytes)
-    if (room < ENTRY_HEADER_BYTES + BLANK_HEADER_BYTES) return this.#recordAt(this.end + room)
+    const span = segmentBytes - (this.end % segmentBytes)
+    if (span < ENTRY_HEADER_BYTES + BLANK_HEADER_BYTES) return this.#recordAt(this.end + span)
     const here = await this.bytes.view(this.end, ENTRY_HEADER_BYTES)
     const isBlank =
       here.length >= BLANK_HEADER_BYTES &&
       here.readUInt32BE(0) === BLANK_MAGIC &&
-      here.readUInt32BE(4) === room
-    if (isBlank) return this.#recordAt(this.end + room)
+      here.readUInt32BE(4) === span
+    if (isBlank) return this.#recordAt(this.end + span)
     const record = await this.#recordAt(this.end)
     if (record.kind !== 'bad') return record
     // The damage may be in the blank record itself.
-    const over = await this.#recordAt(this.end + room)
+    const over = await this.#recordAt(this.end + span)
     return over.kind === 'good' ? over : record
   }
 
@@ -279,13 +279,13 @@ export class Scanner {
         headerCrc: isLast ? prevCrc : null
       })
       // The first one is assigned the whole gap, so that positions stay in order.
-      const room = first ? next.position - position : 0
+      const span = first ? next.position - position : 0
       first = false
       this.#accept({
         index,
         term: this.#prevTerm,
-        position: room > 0 ? position : next.position,
-        sizeBytes: room,
+        position: span > 0 ? position : next.position,
+        sizeBytes: span,
         headerCrc: isLast ? (prevCrc ?? 0) : 0,
         timeMs: 0
       })

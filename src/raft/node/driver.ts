@@ -197,8 +197,8 @@ export class Driver {
   }
 
   /** Whether a majority of the disks has space for messages, as of the last tick. */
-  get diskRoom(): boolean {
-    return this.watch.room
+  get hasDiskSpace(): boolean {
+    return this.watch.hasSpace
   }
 
   deliver(event: Event): void {

@@ -203,7 +203,7 @@ export class Inbound {
       }
       if (session !== null) this.#events.chunkDone()
     }
-    socket.onData({ room: () => reader.room(), received })
+    socket.onData({ nextSpace: () => reader.nextSpace(), received })
     socket.onClose(error => {
       watch.cancel()
       // TLS failed, or nothing was received.

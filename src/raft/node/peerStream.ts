@@ -312,7 +312,7 @@ export class PeerStream {
       }
       this.#events.chunkDone()
     }
-    socket.onData({ room: () => reader.room(), received })
+    socket.onData({ nextSpace: () => reader.nextSpace(), received })
     socket.onClose(error => this.#closed(socket, error))
   }
 

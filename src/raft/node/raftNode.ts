@@ -159,8 +159,8 @@ export class Node implements RaftNode {
     return this.#phase === 'stopped' ? null : this.#driver.core.leaderId
   }
 
-  get diskRoom(): boolean {
-    return this.#driver.diskRoom
+  get hasDiskSpace(): boolean {
+    return this.#driver.hasDiskSpace
   }
 
   spaceSeen(space: DiskSpace, trimTo: number): void {

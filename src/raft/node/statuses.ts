@@ -1,4 +1,4 @@
-import { AppendResult, Listing, ROOM_PERMILLE } from '../core/index.ts'
+import { AppendResult, Listing, FREE_PERMILLE_MIN } from '../core/index.ts'
 import type { MemberStatus, PeerStatus, RaftOptions } from '../types.ts'
 import type { Driver } from './driver.ts'
 
@@ -55,7 +55,7 @@ export function memberStatuses(driver: Driver, options: RaftOptions): MemberStat
       active: isLeader && (isSelf || peer?.active === true),
       diskFull: isSelf
         ? watch.level !== 'room'
-        : peer !== undefined && peer.freePermille < ROOM_PERMILLE,
+        : peer !== undefined && peer.freePermille < FREE_PERMILLE_MIN,
       paused: peer?.result === AppendResult.diskFull,
       unlisted: (isSelf ? core.listing : peer?.listing) === Listing.unlisted,
       clockAheadMs: reading === null ? null : entryClock.aheadMs(reading),

@@ -1,5 +1,5 @@
 import type { DiskSpace, Platform } from '../../platform/index.ts'
-import { type PeerStatus, ROOM_PERMILLE } from '../core/index.ts'
+import { type PeerStatus, FREE_PERMILLE_MIN } from '../core/index.ts'
 import type { RaftLog } from '../log/index.ts'
 
 /** A write or fsync that takes this long makes the disk slow (R-D9). */
@@ -21,7 +21,7 @@ export class DiskWatch {
   #slow = false
   #full = false
   #level: 'room' | 'refuse' | 'full' = 'room'
-  #room = true
+  #hasSpace = true
   #freePermille = 1000
   #trimTo = 0
   #nextSpaceMs = 0
@@ -45,20 +45,20 @@ export class DiskWatch {
   }
 
   /** Whether this disk and those of a majority had space for messages at the last tick. */
-  get room(): boolean {
-    return this.#room
+  get hasSpace(): boolean {
+    return this.#hasSpace
   }
 
   /** `others` is what the leader knows of its peers' disks; empty if not leading. */
   tick(others: readonly PeerStatus[]): void {
-    let withRoom = 1
+    let withSpace = 1
     let voters = 1
     for (const peer of others) {
       if (!peer.voter) continue
       voters += 1
-      if (peer.freePermille >= ROOM_PERMILLE) withRoom += 1
+      if (peer.freePermille >= FREE_PERMILLE_MIN) withSpace += 1
     }
-    this.#room = this.#level === 'room' && withRoom * 2 > voters
+    this.#hasSpace = this.#level === 'room' && withSpace * 2 > voters
     const slow = this.#log.oldestOperationMs() >= SLOW_MS
     if (slow !== this.#slow) {
       this.#slow = slow
@@ -101,8 +101,8 @@ export class DiskWatch {
     // value is clamped to reflect this node's level.
     const told =
       level === 'room'
-        ? Math.max(this.#freePermille, ROOM_PERMILLE)
-        : Math.min(this.#freePermille, ROOM_PERMILLE - 1)
+        ? Math.max(this.#freePermille, FREE_PERMILLE_MIN)
+        : Math.min(this.#freePermille, FREE_PERMILLE_MIN - 1)
     this.#host.diskPressure(level, told, this.#trimTo)
   }
 }

@@ -44,7 +44,7 @@ export function encodeFrameHead(type: number, header: Uint8Array, payloadBytes: 
 }
 
 /** A new block is started if less space than this is left to read into. */
-const ROOM_BYTES_MIN = 16 * 1024
+const SPACE_BYTES_MIN = 16 * 1024
 const UNKNOWN = -1
 
 /**
@@ -71,11 +71,11 @@ export class PeerFrameReader implements ReceiveBuffer {
     this.#frameBytesMax = bytes
   }
 
-  room(): Buffer {
+  nextSpace(): Buffer {
     // `next` rejects a length above the limit; do not allocate for it.
     const frameBytes = Math.min(this.#frameBytes(), this.#frameBytesMax)
     if (
-      this.#block.length - this.#end < ROOM_BYTES_MIN ||
+      this.#block.length - this.#end < SPACE_BYTES_MIN ||
       this.#start + frameBytes > this.#block.length
     )
       this.#nextBlock(frameBytes)
@@ -116,7 +116,7 @@ export class PeerFrameReader implements ReceiveBuffer {
     const wanted = Math.max(rest.length, frameBytes)
     const { blockBytes } = this.#blocks
     const usual = Math.min(blockBytes, this.#frameBytesMax)
-    const bytes = Math.max(usual, wanted + ROOM_BYTES_MIN)
+    const bytes = Math.max(usual, wanted + SPACE_BYTES_MIN)
     const before = this.#block
     this.#block = bytes === blockBytes ? this.#blocks.take(bytes) : Buffer.allocUnsafeSlow(bytes)
     this.#end = rest.copy(this.#block)

@@ -81,7 +81,7 @@ export interface AppenderHost {
    * Returns the reason to reject writes other than leadership and limits, or null. For
    * `freesSpace`, see `Store.appendAtomic`.
    */
-  intakeRejection(makesRoom: boolean): AppendRejection | null
+  intakeRejection(freesSpace: boolean): AppendRejection | null
 }
 
 export class Appender implements ProposalSource {
@@ -123,8 +123,8 @@ export class Appender implements ProposalSource {
       closeEntry: () => this.#closeOpen()
     }
     this.#slab = new Slab(Math.min(BATCH_BYTES_TARGET, entryBytesMax), host.blocks)
-    const roomBytes = entryBytesMax - ENTRY_HEADER_BYTES - TRAILER_LENGTH_BYTES
-    this.#appendBytesMax = Math.min(APPEND_BYTES_MAX, roomBytes)
+    const capacityBytes = entryBytesMax - ENTRY_HEADER_BYTES - TRAILER_LENGTH_BYTES
+    this.#appendBytesMax = Math.min(APPEND_BYTES_MAX, capacityBytes)
     this.#gathering = new Gathering(host.clock, () => host.wake(false))
     this.#timer = host.clock.every(TIMEOUT_CHECK_MS, () => this.#checkTimeouts())
   }
@@ -195,7 +195,7 @@ export class Appender implements ProposalSource {
     messages: readonly MessageInput[],
     commands: readonly Command[],
     waiter: BatchAppendWaiter,
-    makesRoom = false
+    freesSpace = false
   ): AppendRejection | null {
     // The topic's queues restart after its deletion, so the deletion must be the end of its entry.
     if (commands.some(command => command.type === 'deleteTopic')) return 'illegal'
@@ -214,7 +214,7 @@ export class Appender implements ProposalSource {
     if (messages.length === 0) return this.#rejected('illegal')
     let commandBytes = 0
     for (const command of encoded) commandBytes += command.length
-    const rejection = this.#intakeRejection(size + commandBytes, makesRoom)
+    const rejection = this.#intakeRejection(size + commandBytes, freesSpace)
     if (rejection !== null) return this.#rejected(rejection)
     const batch = this.#batchFor(size + commandBytes + TRAILER_LENGTH_BYTES)
     waiter.physicalOffsets.length = 0
@@ -276,8 +276,8 @@ export class Appender implements ProposalSource {
     let batch = this.#open
     const fits =
       batch instanceof MessageBatch
-        ? batch.hasRoom(this.#slab, command.length + TRAILER_LENGTH_BYTES)
-        : batch?.hasRoom(command.length, this.#slab.batchBytesMax)
+        ? batch.hasCapacity(this.#slab, command.length + TRAILER_LENGTH_BYTES)
+        : batch?.hasCapacity(command.length, this.#slab.batchBytesMax)
     if (batch === null || fits !== true) {
       this.#closeOpen()
       batch = new CommandBatch()
@@ -438,13 +438,13 @@ export class Appender implements ProposalSource {
     if (this.#pending.isEmpty && this.#open === null) this.#cursors.clear()
   }
 
-  #intakeRejection(bytes: number, makesRoom = false): AppendRejection | null {
+  #intakeRejection(bytes: number, freesSpace = false): AppendRejection | null {
     if (this.#stopped) return 'stopped'
     if (!this.#ready) return 'notLeader'
     if (bytes > this.#appendBytesMax) return 'tooLarge'
     if (this.#pendingSends >= PENDING_SENDS_MAX || this.#host.gate.rejects) return 'busy'
     if (this.#pendingBytes + bytes > PENDING_BYTES_MAX) return 'busy'
-    return this.#host.intakeRejection(makesRoom)
+    return this.#host.intakeRejection(freesSpace)
   }
 
   #rejected(rejection: AppendRejection): AppendRejection {
@@ -455,7 +455,7 @@ export class Appender implements ProposalSource {
 
   #batchFor(bytes: number): MessageBatch {
     const open = this.#open
-    if (open instanceof MessageBatch && open.hasRoom(this.#slab, bytes)) return open
+    if (open instanceof MessageBatch && open.hasCapacity(this.#slab, bytes)) return open
     this.#closeOpen()
     const batch = new MessageBatch(this.#slab, bytes, this.#host.dates)
     this.#opened(batch)

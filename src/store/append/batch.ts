@@ -135,7 +135,7 @@ export class MessageBatch extends PendingEntry implements Proposal {
   }
 
   /** Whether `bytes` more fit. If not, close this batch and open another. */
-  hasRoom(slab: Slab, bytes: number): boolean {
+  hasCapacity(slab: Slab, bytes: number): boolean {
     if (slab.bytes !== this.#slab) return false
     const trailer = this.#trailerBytes === 0 ? 0 : this.#trailerBytes + TRAILER_LENGTH_BYTES
     const size = this.#end - this.#start + trailer + bytes
@@ -323,7 +323,7 @@ export class CommandBatch extends PendingEntry implements Proposal {
   #bodyBytes = 0
   #closed: Buffer | null = null
 
-  hasRoom(bytes: number, batchBytesMax: number): boolean {
+  hasCapacity(bytes: number, batchBytesMax: number): boolean {
     return ENTRY_HEADER_BYTES + this.#bodyBytes + bytes <= batchBytesMax
   }
 

@@ -31,7 +31,7 @@ import type { BackupTarget } from './backupTarget.ts'
 import { StoredBytes } from './storedBytes.ts'
 
 /** Allows for the queues and the key index, which need less than this. */
-const ROOM_FACTOR = 1.3
+const SPACE_FACTOR = 1.3
 const MIB = 1024 * 1024
 
 export interface BackupPlan {
@@ -225,7 +225,7 @@ export async function restoreBackup(options: RestoreBackupOptions): Promise<NewG
   await mustBeNew(disk, directory)
   await disk.makeDirectory(directory)
   const { freeBytes } = await disk.space(directory)
-  const neededBytes = manifestBytes(manifest) * ROOM_FACTOR
+  const neededBytes = manifestBytes(manifest) * SPACE_FACTOR
   if (freeBytes < neededBytes)
     throw new Error(
       `${directory} needs ${Math.ceil(neededBytes / MIB)} MiB, but only ${Math.floor(freeBytes / MIB)} MiB are free`

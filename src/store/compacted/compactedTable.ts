@@ -227,7 +227,7 @@ export class CompactedTable implements CompactedView {
       size,
       tags: tagsHash(message),
       isCopy: kind === 'copy',
-      takesRoom: kind !== 'tombstone'
+      usesQuota: kind !== 'tombstone'
     })
     recent.count += 1
     recent.firstPosition = Math.min(recent.firstPosition, position)

@@ -127,7 +127,7 @@ function next(last: LastMessage | null, change: Buffer): LastMessage | null {
   }
 }
 
-function count(totals: Totals, { size, isCopy, takesRoom }: LastMessage, by: 1 | -1): void {
+function count(totals: Totals, { size, isCopy, usesQuota }: LastMessage, by: 1 | -1): void {
   totals.keys += by
-  if (takesRoom) totals.bytes += by * (isCopy ? size : size + COPY_BYTES)
+  if (usesQuota) totals.bytes += by * (isCopy ? size : size + COPY_BYTES)
 }

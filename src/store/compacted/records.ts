@@ -31,7 +31,7 @@ export interface LastMessage {
   readonly tags: number
   readonly isCopy: boolean
   /** False for a tombstone that is not a copy: like any message that expires, it uses no quota. */
-  readonly takesRoom: boolean
+  readonly usesQuota: boolean
 }
 
 /** Returns the name of a key in its queue. The key is in `bytes`. */
@@ -88,12 +88,12 @@ export function offsetKey(id: number, queueId: number, offset: number): Buffer {
 
 /** Encodes `last` at the start of `value`, and returns `value`. */
 export function encodeLast(last: LastMessage, value: Buffer): Buffer {
-  const { offset, position, size, tags, isCopy, takesRoom } = last
+  const { offset, position, size, tags, isCopy, usesQuota } = last
   putInt64(value, 0, offset)
   putInt64(value, 8, position)
   putInt32(value, 16, size)
   putInt32(value, 20, tags)
-  value[24] = isCopy ? 1 : takesRoom ? 0 : 2
+  value[24] = isCopy ? 1 : usesQuota ? 0 : 2
   return value
 }
 
@@ -104,7 +104,7 @@ export function decodeLast(value: Buffer): LastMessage {
     size: getInt32(value, 16),
     tags: getInt32(value, 20),
     isCopy: value[24] === 1,
-    takesRoom: value[24] !== 2
+    usesQuota: value[24] !== 2
   }
 }
 

@@ -79,14 +79,14 @@ async function openLevel(
     throw new StateOpenError(
       cause?.code === 'LEVEL_LOCKED'
         ? `the state database ${directory} is held by another process: check whether this broker is already running`
-        : `the state database ${directory} cannot be opened: ${cause?.message ?? String(error)}${roomAdvice(cause?.message)}`,
+        : `the state database ${directory} cannot be opened: ${cause?.message ?? String(error)}${spaceAdvice(cause?.message)}`,
       { cause: error }
     )
   }
   return level
 }
 
-function roomAdvice(cause = ''): string {
+function spaceAdvice(cause = ''): string {
   return cause.includes('No space left on device') ? ': free up disk space, then start again' : ''
 }
 

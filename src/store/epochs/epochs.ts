@@ -5,7 +5,7 @@
  */
 import { SystemTopic } from '../../protocol/index.ts'
 
-export const EPOCHS_ROOM = 'epochs'
+export const EPOCHS_NAMESPACE = 'epochs'
 const DUE_KEY = 'due'
 const LIST_KEY = 'list'
 const EPOCHS_KEPT = 64

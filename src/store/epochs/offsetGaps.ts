@@ -4,7 +4,7 @@
  */
 import { type Gap, NO_GAPS, QueueGaps } from '../../protocol/index.ts'
 
-export const GAPS_ROOM = 'offsetGaps'
+export const GAPS_NAMESPACE = 'offsetGaps'
 
 /** Read-only view of `GapTable`. */
 export interface GapsView {

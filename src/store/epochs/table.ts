@@ -3,8 +3,8 @@ import type { OffsetsView } from '../metadata/offsets.ts'
 import type { TopicsView } from '../metadata/topics.ts'
 import { command, type Table } from '../state/table.ts'
 import type { ValueTables } from '../values/table.ts'
-import { EPOCHS_ROOM, type Epoch, type EpochsView, EpochTable } from './epochs.ts'
-import { GAPS_ROOM, type GapsView, GapTable } from './offsetGaps.ts'
+import { EPOCHS_NAMESPACE, type Epoch, type EpochsView, EpochTable } from './epochs.ts'
+import { GAPS_NAMESPACE, type GapsView, GapTable } from './offsetGaps.ts'
 import { TopicEpochs, type TopicEpochsView, topicRecordsOf } from './topicEpochs.ts'
 
 export interface Own {
@@ -20,10 +20,10 @@ export interface ForksView {
 
 export const epochTable = {
   create({ valueTable }): Own {
-    const epochs = new EpochTable((key, value) => valueTable.put(EPOCHS_ROOM, key, value))
-    const gaps = new GapTable((key, value) => valueTable.put(GAPS_ROOM, key, value))
-    valueTable.watch(EPOCHS_ROOM, (key, value) => epochs.load(key, value))
-    valueTable.watch(GAPS_ROOM, (key, value) => gaps.load(key, value))
+    const epochs = new EpochTable((key, value) => valueTable.put(EPOCHS_NAMESPACE, key, value))
+    const gaps = new GapTable((key, value) => valueTable.put(GAPS_NAMESPACE, key, value))
+    valueTable.watch(EPOCHS_NAMESPACE, (key, value) => epochs.load(key, value))
+    valueTable.watch(GAPS_NAMESPACE, (key, value) => gaps.load(key, value))
     return { epochs, gaps }
   },
   view: ({ epochs, gaps }): ForksView => ({ epochs, gaps }),

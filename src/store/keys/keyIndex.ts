@@ -43,7 +43,7 @@ const RUN_LOG_BYTES = 256 * 1024 * 1024
 const SORTED_CHUNKS_MAX = 64
 const OPEN_RUNS_MAX = 32
 
-type FillKeys = (sink: KeySink, room: () => Promise<void>) => Promise<void>
+type FillKeys = (sink: KeySink, awaitCapacity: () => Promise<void>) => Promise<void>
 
 export class KeyIndex implements KeySink {
   /** Called for each damaged run that a read finds. */

@@ -58,7 +58,7 @@ export class LightEncoder {
   /** Encodes a queue whose units before `from` are in blocks. */
   queue(queue: LightQueue, from: number, units: UnitPool): Buffer {
     this.#at = 0
-    this.#room(HEAD_BYTES)
+    this.#reserve(HEAD_BYTES)
     putInt64(this.#bytes, 0, queue.minOffset)
     putInt64(this.#bytes, 8, queue.maxOffset)
     putInt64(this.#bytes, 16, from)
@@ -76,7 +76,7 @@ export class LightEncoder {
   /** Encodes `count` units from `unit` on, which is at `offset` in its queue. */
   block(offset: number, unit: number, count: number, units: UnitPool): Buffer {
     this.#at = 0
-    this.#room(BLOCK_HEAD_BYTES)
+    this.#reserve(BLOCK_HEAD_BYTES)
     putInt64(this.#bytes, 0, offset)
     this.#at = BLOCK_HEAD_BYTES
     this.#units(unit, count, units)
@@ -90,7 +90,7 @@ export class LightEncoder {
   }
 
   #units(first: number, count: number, units: UnitPool): void {
-    this.#room(count * LIGHT_UNIT_BYTES)
+    this.#reserve(count * LIGHT_UNIT_BYTES)
     let unit = first
     for (let i = 0; i < count; i++) {
       putUint48(this.#bytes, this.#at, units.position(unit))
@@ -103,7 +103,7 @@ export class LightEncoder {
 
   #reader({ group, offset, clients }: LightReader): void {
     this.#text(group)
-    this.#room(12)
+    this.#reserve(12)
     putInt64(this.#bytes, this.#at, offset)
     putInt32(this.#bytes, this.#at + 8, clients.length)
     this.#at += 12
@@ -118,12 +118,12 @@ export class LightEncoder {
       bytes.writeUInt16BE(bytes.length - 2)
       this.#texts.set(text, bytes)
     }
-    this.#room(bytes.length)
+    this.#reserve(bytes.length)
     this.#bytes.set(bytes, this.#at)
     this.#at += bytes.length
   }
 
-  #room(bytes: number): void {
+  #reserve(bytes: number): void {
     if (this.#at + bytes <= this.#bytes.length) return
     const larger = Buffer.allocUnsafe(2 * (this.#at + bytes))
     this.#bytes.copy(larger, 0, 0, this.#at)

@@ -35,25 +35,25 @@ class PopWriter {
 
   text(text: string): void {
     const length = Buffer.byteLength(text)
-    this.#room(2 + length)
+    this.#reserve(2 + length)
     this.bytes.writeUInt16BE(length, this.at)
     this.bytes.write(text, this.at + 2)
     this.at += 2 + length
   }
 
   u8(value: number): void {
-    this.#room(1)
+    this.#reserve(1)
     this.bytes[this.at++] = value
   }
 
   u32(value: number): void {
-    this.#room(4)
+    this.#reserve(4)
     putInt32(this.bytes, this.at, value)
     this.at += 4
   }
 
   i64(value: number): void {
-    this.#room(8)
+    this.#reserve(8)
     putInt64(this.bytes, this.at, value)
     this.at += 8
   }
@@ -78,7 +78,7 @@ class PopWriter {
     return this.bytes.subarray(0, this.at)
   }
 
-  #room(more: number): void {
+  #reserve(more: number): void {
     if (this.at + more <= this.bytes.length) return
     const grown = Buffer.allocUnsafe(Math.max(this.bytes.length * 2, this.at + more))
     this.bytes.copy(grown, 0, 0, this.at)

@@ -176,10 +176,10 @@ export class ConsumeQueue implements Arrival {
       Math.min(this.flushedOffset, Math.max(this.maxOffset - hotUnits, 0))
     )
     const units = this.maxOffset - first
-    const roomUnits = this.#tail.length / UNIT_BYTES
-    if (first === this.#tailFirst && roomUnits <= units * 2 + TAIL_UNITS_START) return
+    const capacityUnits = this.#tail.length / UNIT_BYTES
+    if (first === this.#tailFirst && capacityUnits <= units * 2 + TAIL_UNITS_START) return
     // Only if it saves enough: otherwise an active queue would be copied at each checkpoint.
-    if (this.#tailUnits < hotUnits * 2 && roomUnits <= units * 4 + TAIL_UNITS_START) return
+    if (this.#tailUnits < hotUnits * 2 && capacityUnits <= units * 4 + TAIL_UNITS_START) return
     const tail = new Uint8Array((units + TAIL_UNITS_START) * UNIT_BYTES)
     tail.set(
       this.#tail.subarray(

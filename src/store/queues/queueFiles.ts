@@ -73,8 +73,8 @@ export class QueueFiles {
     let at = 0
     while (at < bytes.length) {
       const fileFirst = this.#geometry.fileFirst(unit)
-      const roomBytes = (fileFirst + this.#fileUnits - unit) * UNIT_BYTES
-      const part = bytes.subarray(at, Math.min(bytes.length, at + roomBytes))
+      const freeBytes = (fileFirst + this.#fileUnits - unit) * UNIT_BYTES
+      const part = bytes.subarray(at, Math.min(bytes.length, at + freeBytes))
       const path = await this.#pathForWrite(queue, fileFirst)
       const position = (unit - fileFirst) * UNIT_BYTES
       await this.#files.use(path, true, file => file.write([asBuffer(part)], position))

@@ -253,7 +253,7 @@ export class DerivedRepair {
 
   async #rebuildRun(run: RunRecord): Promise<void> {
     const { index, log, whole, logger } = this.#host
-    await index?.replace(run, async (sink, room) => {
+    await index?.replace(run, async (sink, awaitCapacity) => {
       const range = {
         fromPosition: Math.max(run.firstPosition, whole.indexedPosition),
         endPosition: run.lastPosition + 1
@@ -264,14 +264,14 @@ export class DerivedRepair {
         const topic = view.bytes.subarray(view.topicStart, view.topicEnd)
         addKeys(sink, view, topicSeed(topic), entryIndex)
       }
-      await scanMessages(log(), whole, range, this.#visitor(message, room))
+      await scanMessages(log(), whole, range, this.#visitor(message, awaitCapacity))
     })
     this.#runs.delete(run)
     this.#rebuiltRuns += 1
     logger.info('Key index rebuilt', { run: run.sequence })
   }
 
-  #visitor(message: ScanVisitor['message'], room?: () => Promise<void>): ScanVisitor {
+  #visitor(message: ScanVisitor['message'], awaitCapacity?: () => Promise<void>): ScanVisitor {
     this.#mustGoOn()
     let failures = 0
     return {
@@ -279,7 +279,7 @@ export class DerivedRepair {
       pieceDone: async () => {
         failures = 0
         this.#mustGoOn()
-        await room?.()
+        await awaitCapacity?.()
         return true
       },
       readFailed: async error => {

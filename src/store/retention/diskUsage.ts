@@ -41,7 +41,7 @@ export interface DiskUsageHost {
 /** State of this member's disk, at most a few seconds old. */
 export interface DiskUsageView {
   /** Bytes that the store may use before sends are rejected; infinite if that is unknown. */
-  readonly roomBytes: number
+  readonly capacityBytes: number
   /** Disk usage in percent, rounded up as in RocketMQ. */
   readonly usedPercent: number
   /** Whether this node rejects sends. */
@@ -77,7 +77,7 @@ export class DiskUsage implements DiskUsageView {
     this.#settings = settings
   }
 
-  get roomBytes(): number {
+  get capacityBytes(): number {
     if (this.#totalBytes === 0) return Number.POSITIVE_INFINITY
     return Math.max(0, (this.#totalBytes * this.#settings.diskFullPercent) / 100 - this.#lasting)
   }
@@ -164,8 +164,8 @@ export class DiskUsage implements DiskUsageView {
     // The disk would be too full even without the log.
     const isHopeless = missingBytes > node().log.committedPosition - startPosition
     this.foreignBytes = isHopeless ? otherBytes : newBytes > noiseBytes ? newBytes : 0
-    const needsRoom = this.mustTrim && missingBytes > 0 && !isHopeless
-    this.trimTo = needsRoom ? startPosition + missingBytes : 0
+    const needsSpace = this.mustTrim && missingBytes > 0 && !isHopeless
+    this.trimTo = needsSpace ? startPosition + missingBytes : 0
   }
 
   /** Whether no trim is in progress. While its segments occupy space, its effect is unknown. */

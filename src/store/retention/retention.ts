@@ -154,7 +154,7 @@ export class Retention {
     this.#checking = this.diskUsage.check(true)
     await this.#checking
     const nowMs = this.#host.clock.monotonicMs()
-    const isAsked = this.#roomFrom() > this.#host.node().log.startPosition
+    const isAsked = this.#requiredStart() > this.#host.node().log.startPosition
     const urgent = isAsked || this.diskUsage.usedPercent > this.#settings.diskForcePercent
     if (nowMs < this.#cleanDueMs && !urgent) return
     this.#cleanDueMs = nowMs + this.#settings.cleanIntervalMs
@@ -166,7 +166,7 @@ export class Retention {
    * Returns the position at which the log must start to fit on a majority of the voters; 0 if it
    * fits. The others, and slaves, are paused when they are full.
    */
-  #roomFrom(): number {
+  #requiredStart(): number {
     const node = this.#host.node()
     // While trimmed segments still occupy space, it is unknown whether more must be deleted.
     const own = node.isFreeing ? 0 : this.diskUsage.trimTo
@@ -196,10 +196,10 @@ export class Retention {
     const segments = node()
       .segments()
       .filter(({ firstPosition }) => firstPosition >= from)
-    const roomFrom = this.#roomFrom()
-    const { count, expired } = await this.#countToDrop(segments, manual, roomFrom)
+    const requiredStart = this.#requiredStart()
+    const { count, expired } = await this.#countToDrop(segments, manual, requiredStart)
     if (tables.tiered.isOn)
-      return await this.tiered.trim(segments.slice(1, count + 1), roomFrom > from)
+      return await this.tiered.trim(segments.slice(1, count + 1), requiredStart > from)
     const first = segments[count]
     if (count === 0 || first === undefined) return false
     const { firstIndex: index, firstPosition: position } = first
@@ -219,7 +219,7 @@ export class Retention {
   async #countToDrop(
     segments: readonly SegmentInfo[],
     manual: boolean,
-    roomFrom: number
+    requiredStart: number
   ): Promise<{ count: number; expired: number }> {
     const { node, tables, hasBucket } = this.#host
     const settings = this.#settings
@@ -229,9 +229,9 @@ export class Retention {
       manual ||
       tables.tiered.isOn ||
       this.diskUsage.usedPercent > settings.diskMaxUsedPercent ||
-      node().status().peers.some(isShortOfRoom) ||
+      node().status().peers.some(isLowOnSpace) ||
       settings.deleteWhenHours.includes(new Date(this.#host.node().wallMs()).getHours())
-    const isUrgent = roomFrom > (segments[0]?.firstPosition ?? 0)
+    const isUrgent = requiredStart > (segments[0]?.firstPosition ?? 0)
     if (!byTime && !isUrgent) return { count: 0, expired: 0 }
     const needed = isUrgent ? Number.POSITIVE_INFINITY : this.#firstNeeded()
     const pinned = await this.#firstPinned(segments)
@@ -248,9 +248,9 @@ export class Retention {
       // Keep what a lagging member still needs, to save it a copy of the whole log.
       if (next.firstIndex > needed || (!isUrgent && next.firstPosition > node().snapshotFloor))
         break
-      if (next.firstPosition > stored && segment.firstPosition >= roomFrom) break
+      if (next.firstPosition > stored && segment.firstPosition >= requiredStart) break
       if (await this.#isExpired(segment, next, manual)) expired = count + 1
-      else if (segment.firstPosition >= roomFrom) break
+      else if (segment.firstPosition >= requiredStart) break
       count += 1
       if (next.firstPosition <= pinned) free = count
     }
@@ -307,6 +307,6 @@ export class Retention {
 }
 
 /** Any member may trigger the deletion of expired segments outside the hours of `deleteWhen`. */
-function isShortOfRoom({ active, trimTo }: RaftStatus['peers'][number]): boolean {
+function isLowOnSpace({ active, trimTo }: RaftStatus['peers'][number]): boolean {
   return active && trimTo > 0
 }

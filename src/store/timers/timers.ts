@@ -42,7 +42,7 @@ const UNWRITTEN_MAX = 500_000
  */
 const TOMBSTONES_MAX = 50_000
 /** Timers collected beyond `max` before they are sorted and truncated. */
-const MERGE_ROOM = 256
+const MERGE_SLACK = 256
 /** Timers read at once by a full scan. */
 const SCAN_TIMERS = 4_096
 const dueName = Buffer.from(MessageProperty.TIMER_DELIVER_MS)
@@ -158,7 +158,7 @@ export class TimerTable {
         if (dueMs === from.dueMs && position < from.position) continue
         if (changes !== this.#recent && this.#recent.removed.has(position)) continue
         timers.push({ dueMs, position })
-        if (timers.length < 2 * max + MERGE_ROOM) continue
+        if (timers.length < 2 * max + MERGE_SLACK) continue
         timers.sort(compareTimers)
         timers.length = max
         lastMs = timers[max - 1]!.dueMs

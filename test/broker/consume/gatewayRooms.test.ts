@@ -2,7 +2,7 @@ import t from 'tap'
 import type { AdminContext } from '../../../src/broker/admin/context.ts'
 import {
   isFullOfSessions,
-  Rooms,
+  GatewayQuotas,
   topRetainedUsage,
   topSessionUsage
 } from '../../../src/broker/consume/gateways/rooms.ts'
@@ -20,18 +20,21 @@ t.test(
     const { tables } = (await startBroker(t, {})).store
     const set = setValue.bind(null, tables)
     const limits = new FairLimits(platform.clock, silentLogger)
-    const rooms = new Rooms({ limits, store: { tables } } as unknown as AdminContext)
+    const capacities = new GatewayQuotas({ limits, store: { tables } } as unknown as AdminContext)
     const space = retainedSpace('cameras')
     let count = 0
-    while (rooms.admits({ space, key: `cameras/${count}`, value: picture }))
+    while (capacities.admits({ space, key: `cameras/${count}`, value: picture }))
       set(space, `cameras/${count++}`, picture)
     t.equal(count, 64)
     t.equal(
       topRetainedUsage(tables),
       'topic cameras: 64 take 256 MB, the largest is cameras/0 with 4096 KB'
     )
-    t.equal(rooms.admits({ space, key: 'cameras/0', value: picture }), true, 'a newer picture')
-    t.equal(rooms.admits({ space: retainedSpace('boiler'), key: 'boiler', value: picture }), true)
+    t.equal(capacities.admits({ space, key: 'cameras/0', value: picture }), true, 'a newer picture')
+    t.equal(
+      capacities.admits({ space: retainedSpace('boiler'), key: 'boiler', value: picture }),
+      true
+    )
     t.equal(isFullOfSessions(tables), false)
 
     for (let i = 0; i < count; i++) {
@@ -40,6 +43,6 @@ t.test(
     }
     t.equal(topRetainedUsage(tables), null)
     t.match(topSessionUsage(tables), /^sessions: 64 take 256 MB, the largest is panel-0 /)
-    t.equal(rooms.admits({ space, key: 'cameras/0', value: picture }), true)
+    t.equal(capacities.admits({ space, key: 'cameras/0', value: picture }), true)
   }
 )

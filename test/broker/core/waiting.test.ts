@@ -1,11 +1,11 @@
 import t from 'tap'
 import { FairLimits } from '../../../src/broker/core/limits/index.ts'
-import { PollRoom } from '../../../src/broker/core/waiting/index.ts'
+import { PollQuota } from '../../../src/broker/core/waiting/index.ts'
 import { silentLogger } from '../../../src/platform/index.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
 
 t.test("one client's pending requests leave capacity for other clients", async t => {
-  const room = new PollRoom(new FairLimits(new FakeClock(), silentLogger), 'waiting', () => 10)
+  const capacity = new PollQuota(new FairLimits(new FakeClock(), silentLogger), 'waiting', () => 10)
   const poll = (host: string, id: number) =>
     ({
       connection: { id, remoteAddress: `${host}:${id}` },
@@ -13,11 +13,11 @@ t.test("one client's pending requests leave capacity for other clients", async t
       filter: null
     }) as never
   let entered = 0
-  while (room.enter(poll('10.0.0.1', entered))) entered++
+  while (capacity.enter(poll('10.0.0.1', entered))) entered++
   t.equal(entered, 5, 'half of the limit, over any number of connections')
-  t.equal(room.enter(poll('10.0.0.2', 100)), true)
-  room.leave(poll('10.0.0.2', 100))
-  t.equal(room.enter(poll('10.0.0.1', 50)), false)
-  room.leave(poll('10.0.0.1', 0))
-  t.equal(room.enter(poll('10.0.0.1', 50)), true, 'what ends makes room')
+  t.equal(capacity.enter(poll('10.0.0.2', 100)), true)
+  capacity.leave(poll('10.0.0.2', 100))
+  t.equal(capacity.enter(poll('10.0.0.1', 50)), false)
+  capacity.leave(poll('10.0.0.1', 0))
+  t.equal(capacity.enter(poll('10.0.0.1', 50)), true, 'what ends makes room')
 })

@@ -29,7 +29,7 @@ class Stage {
       tables: {
         topicEpochs: { isUsed: false },
         delayProgress: () => this.progress,
-        values: (room: string) => (room === 'postponedDelays' ? this.postponed : new Map())
+        values: (capacity: string) => (capacity === 'postponedDelays' ? this.postponed : new Map())
       },
       lookups: {
         units: async (_topic: string, _queueId: number, offset: number) =>
@@ -49,9 +49,9 @@ class Stage {
         messages: readonly MessageInput[],
         commands: readonly Command[],
         waiter: BatchAppendWaiter,
-        makesRoom?: boolean
+        makesCapacity?: boolean
       ) => {
-        if (this.diskFull && makesRoom !== true) return 'diskFull'
+        if (this.diskFull && makesCapacity !== true) return 'diskFull'
         if (this.failing) waiter.failed('notStarted')
         else {
           this.topics.push(...messages.map(({ topic }) => topic))

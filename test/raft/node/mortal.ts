@@ -209,7 +209,7 @@ export class Mortal implements Platform {
         return socket.bufferedBytes
       },
       onConnect: callback => socket.onConnect(alive(callback)),
-      onData: ({ room, received }) => socket.onData({ room, received: alive(received) }),
+      onData: ({ nextSpace, received }) => socket.onData({ nextSpace, received: alive(received) }),
       onDrain: callback => socket.onDrain(alive(callback)),
       onClose: callback =>
         socket.onClose(error => {

@@ -28,14 +28,14 @@ t.test(
     leader.platform.trouble = async (operation, path) =>
       full && operation === 'write' && path.includes('/data/') ? systemError('ENOSPC') : null
     leader.propose('b')
-    await until(() => !leader.raft.diskRoom, 'the leader to notice')
+    await until(() => !leader.raft.hasDiskSpace, 'the leader to notice')
     const next = await cluster.leader(leader.id)
     t.strictSame(leader.fatals, [], 'a full disk is no broken one')
     next.propose('c')
     await cluster.agreeOn(['a', 'b', 'c'], cluster.followersOf(leader))
     full = false
     await cluster.agreeOn(['a', 'b', 'c'])
-    await until(() => leader.raft.diskRoom, 'the room to be noticed')
+    await until(() => leader.raft.hasDiskSpace, 'the room to be noticed')
   }
 )
 

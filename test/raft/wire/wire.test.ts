@@ -225,7 +225,7 @@ for (const size of [1, 2, 3, 7, 8, 9, 1024, 65_536, stream.length]) {
 
 t.test('a frame is a view of the read buffer, also when it arrived in chunks', async t => {
   const reader = new PeerFrameReader(100_000, collectedBlocks)
-  const { buffer } = reader.room()
+  const { buffer } = reader.nextSpace()
   const frames: Frame[] = []
   for (let at = 0; at < 2000; at += 100)
     frames.push(...drain(reader, stream.subarray(at, at + 100)))
@@ -278,8 +278,12 @@ t.test(
     const rejected = new PeerFrameReader(1000, collectedBlocks)
     const endless = Buffer.from('ffffffff00000300', 'hex')
     t.throws(() => drain(rejected, endless), { message: /4294967295 bytes, limit 1000/ })
-    const { buffer } = rejected.room()
-    t.equal(rejected.room().buffer, buffer, 'what comes behind it takes no new memory each time')
+    const { buffer } = rejected.nextSpace()
+    t.equal(
+      rejected.nextSpace().buffer,
+      buffer,
+      'what comes behind it takes no new memory each time'
+    )
     const short = Buffer.from('0000001000090300', 'hex')
     t.throws(() => drain(new PeerFrameReader(1000, collectedBlocks), short), {
       message: /shorter than its header/

@@ -104,7 +104,7 @@ export class RelocationService {
 
   /** Appends copies. Duplicates are harmless, so an unknown outcome needs no special handling. */
   async #append(messages: readonly MessageInput[]): Promise<void> {
-    const outcome = await this.#broker.term.append(messages, { makesRoom: true })
+    const outcome = await this.#broker.term.append(messages, { freesSpace: true })
     if (!outcome.stored) throw new Error(`the log rejected the copies: ${outcome.reason}`)
     await pause(this.#broker.platform.clock, RELOCATION_PAUSE_MS)
   }

@@ -39,7 +39,7 @@ const viewMessage: Handler<MetadataContext> = {
 }
 
 /** Bytes of a frame reserved for the response header. */
-const HEADER_ROOM_BYTES = 65_536
+const HEADER_RESERVE_BYTES = 65_536
 
 /** QUERY_MESSAGE (12): by key, or by unique key with `_UNIQUE_KEY_QUERY`. */
 const queryMessage: Handler<MetadataContext> = {
@@ -84,7 +84,7 @@ function newestThatFit(messages: readonly Buffer[]): readonly Buffer[] {
   let first = messages.length
   while (first > 0) {
     bytes += messages[first - 1]!.length
-    if (bytes > FRAME_BYTES_MAX - HEADER_ROOM_BYTES && first < messages.length) break
+    if (bytes > FRAME_BYTES_MAX - HEADER_RESERVE_BYTES && first < messages.length) break
     first--
   }
   return messages.slice(first)

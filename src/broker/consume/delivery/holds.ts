@@ -1,7 +1,7 @@
 import { popRetryTopics } from '../../../protocol/index.ts'
 import type { Arrival } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { LongPolls, type PollRoom } from '../../core/waiting/index.ts'
+import { LongPolls, type PollQuota } from '../../core/waiting/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { POLL_CHECK_MS, type PopRequest } from './popRequest.ts'
 
@@ -30,10 +30,10 @@ export class PopHolds {
   readonly #scanning = new Map<PopRequest, boolean>()
 
   /** `again` runs a pop that was woken. */
-  constructor(broker: Needs, room: PollRoom, again: (pop: PopRequest) => void) {
+  constructor(broker: Needs, quota: PollQuota, again: (pop: PopRequest) => void) {
     const { platform, store } = broker
     this.#broker = broker
-    this.#polls = new LongPolls(platform.clock, store, room, {
+    this.#polls = new LongPolls(platform.clock, store, quota, {
       checkIntervalMs: POLL_CHECK_MS,
       isOver: (pop, nowMs) =>
         pop.isOver(nowMs) ||

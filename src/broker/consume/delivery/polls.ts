@@ -1,7 +1,7 @@
 import type { RemotingCommand } from '../../../protocol/index.ts'
 import type { TopicSettings } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { PollRoom } from '../../core/waiting/index.ts'
+import { PollQuota } from '../../core/waiting/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { checkRead } from './checks.ts'
 import { PopCommits } from './commits.ts'
@@ -18,7 +18,7 @@ export class PopPolls {
    */
   readonly #polledUntil = new WeakMap<object, number>()
   /** Limits the held requests, including those that a mode holds itself. */
-  readonly room: PollRoom
+  readonly quota: PollQuota
   readonly pops: PopHolds
   readonly notifications: PopHolds
   readonly commits = new PopCommits()
@@ -29,9 +29,9 @@ export class PopPolls {
     const { limits, config, store } = broker
     this.#broker = broker
     this.resume = resume
-    this.room = new PollRoom(limits, 'maxPopPollingSize', () => config.values.maxPopPollingSize)
-    this.pops = new PopHolds(broker, this.room, resume)
-    this.notifications = new PopHolds(broker, this.room, resume)
+    this.quota = new PollQuota(limits, 'maxPopPollingSize', () => config.values.maxPopPollingSize)
+    this.pops = new PopHolds(broker, this.quota, resume)
+    this.notifications = new PopHolds(broker, this.quota, resume)
     store.onApplied(({ offsetsBack }) => {
       for (const { topic, group, queueId } of offsetsBack) {
         this.pops.offsetSet(topic, group, queueId)

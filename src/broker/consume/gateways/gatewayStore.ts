@@ -43,7 +43,7 @@ import {
 import type { SendPath } from '../../produce/send/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { GatewayPops } from './pops.ts'
-import { gatewayValues, type Rooms, roomForSessions } from './rooms.ts'
+import { gatewayValues, type GatewayQuotas, sessionCapacity } from './rooms.ts'
 import { untilLogApplied } from './untilLogApplied.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'term' | 'logger' | 'topics' | 'stats'>
@@ -107,7 +107,7 @@ function told(
 export function gatewayStore(
   path: SendPath,
   pops: GatewayPops,
-  rooms: Rooms
+  quotas: GatewayQuotas
 ): Handler<ConsumeContext> {
   /** Serializes each gateway's requests with messages: a retry waits for the first attempt. */
   const sending = new KeyedMutex()
@@ -130,7 +130,7 @@ export function gatewayStore(
         return result
       }
       const run = async (): Promise<void> => {
-        result = await new GatewayRequest(path, pops, rooms, broker, address).run(head, messages)
+        result = await new GatewayRequest(path, pops, quotas, broker, address).run(head, messages)
       }
       await sending.run(head.gateway, () =>
         head.repeated.length === 0 ? run() : mutex.run('repetitions', run)
@@ -184,7 +184,7 @@ async function change(
     }
   }
   await Promise.all(executing)
-  Object.assign(result, roomForSessions(store.tables))
+  Object.assign(result, sessionCapacity(store.tables))
   return response(ResponseCode.SUCCESS, null, null, GatewayStored.encode(result))
 }
 
@@ -209,12 +209,18 @@ function commandOf({ space, key, value }: GatewayChange): Command {
 class GatewayRequest {
   readonly #path: SendPath
   readonly #pops: GatewayPops
-  readonly #rooms: Rooms
+  readonly #quotas: GatewayQuotas
   readonly #broker: Needs
   readonly #address: string
 
-  constructor(path: SendPath, pops: GatewayPops, rooms: Rooms, broker: Needs, address: string) {
-    this.#rooms = rooms
+  constructor(
+    path: SendPath,
+    pops: GatewayPops,
+    quotas: GatewayQuotas,
+    broker: Needs,
+    address: string
+  ) {
+    this.#quotas = quotas
     this.#path = path
     this.#pops = pops
     this.#broker = broker
@@ -236,9 +242,9 @@ class GatewayRequest {
     const result = GatewayStored.of()
     const inputs: MessageInput[] = []
     const rejected = new Set<number | undefined>()
-    Object.assign(result, roomForSessions(broker.store.tables))
+    Object.assign(result, sessionCapacity(broker.store.tables))
     const unfit = new Set(
-      changes.filter(each => !this.#rooms.admits(each)).map(each => each.message)
+      changes.filter(each => !this.#quotas.admits(each)).map(each => each.message)
     )
     for (const [at, message] of messages.entries()) {
       if (stored.has(at)) continue

@@ -4,7 +4,7 @@ import type { ConsumeContext } from '../context.ts'
 import { gatewayRead } from './gatewayRead.ts'
 import { gatewayStore } from './gatewayStore.ts'
 import type { GatewayPops } from './pops.ts'
-import { Rooms } from './rooms.ts'
+import { GatewayQuotas } from './rooms.ts'
 
 export { topRetainedUsage, topSessionUsage } from './rooms.ts'
 
@@ -14,5 +14,5 @@ export function gatewayHandlers(
   path: SendPath,
   pops: GatewayPops
 ): readonly Handler<ConsumeContext>[] {
-  return [gatewayStore(path, pops, new Rooms(broker)), gatewayRead(pops)]
+  return [gatewayStore(path, pops, new GatewayQuotas(broker)), gatewayRead(pops)]
 }

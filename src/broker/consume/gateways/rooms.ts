@@ -24,7 +24,7 @@ export function gatewayValues(space: string): ValueMap<string> {
 }
 
 /** Limits what gateways store, and exports the usage as metrics. */
-export class Rooms {
+export class GatewayQuotas {
   readonly #broker: Needs
   readonly #retained: FairLimit
 
@@ -59,7 +59,7 @@ export function isFullOfSessions(tables: StoreTables): boolean {
 }
 
 /** Returns the fields of `GatewayStored` that gateways use to divide the session quota. */
-export function roomForSessions(tables: StoreTables): { full: boolean; free: number } {
+export function sessionCapacity(tables: StoreTables): { full: boolean; free: number } {
   const free = Math.max(0, SESSIONS_LENGTH_MAX - tables.valueShares(GATEWAY_SPACE).total)
   return { full: isFullOfSessions(tables), free }
 }

@@ -91,7 +91,7 @@ export class Dispatchers {
   constructor(
     broker: Needs,
     term: LeaderTerm,
-    { room, notifications }: PopPolls,
+    { quota, notifications }: PopPolls,
     limit: FairLimit
   ) {
     const { store, platform } = broker
@@ -99,7 +99,7 @@ export class Dispatchers {
     this.#term = term
     this.#limit = limit
     this.#notifications = notifications
-    this.#polls = new LongPolls(platform.clock, store, room, {
+    this.#polls = new LongPolls(platform.clock, store, quota, {
       checkIntervalMs: POLL_CHECK_MS,
       isOver: (pop, nowMs) => pop.isOver(nowMs),
       left: pop => this.#cancels.get(pop)?.(),

@@ -22,7 +22,7 @@ export interface RegistryLimits {
 }
 
 /** Number of stale entries that the due queue may contain. */
-const STALE_ROOM = 1_000
+const STALE_ENTRIES_MAX = 1_000
 
 /** A delivered message, as identified by its receipt handle. */
 export interface Delivered {
@@ -319,7 +319,7 @@ export class KeyRegistry {
         this.#keys.delete(key.name)
         key.dueMs = Number.POSITIVE_INFINITY
       }
-    if (this.#due.size <= 2 * this.#keys.size + STALE_ROOM) return
+    if (this.#due.size <= 2 * this.#keys.size + STALE_ENTRIES_MAX) return
     this.#due.clear()
     for (const key of this.#keys.values())
       if (key.dueMs !== Number.POSITIVE_INFINITY) this.#due.add(key.dueMs, key)

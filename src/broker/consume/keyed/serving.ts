@@ -82,13 +82,13 @@ export class Serving {
   ): Promise<KeyedDelivery | null> {
     const picks: Picked[] = []
     const bytesMax = this.#bytes + RESPONSE_BYTES
-    let room = want.maxMessages
-    while (room > 0 && picks.length < keysMax && this.#bytes < bytesMax && !this.isFull) {
+    let capacity = want.maxMessages
+    while (capacity > 0 && picks.length < keysMax && this.#bytes < bytesMax && !this.isFull) {
       const key = this.#registry.takeReady(worker, picks.length === 0, beforeMs)
       if (key === null) break
-      const stored = await this.#next(key, want, room, bytesMax)
+      const stored = await this.#next(key, want, capacity, bytesMax)
       if (stored.length > 0) picks.push({ key, stored })
-      room -= stored.length
+      capacity -= stored.length
     }
     for (const { key, stored } of picks)
       key.notBeforeMs = this.#registry.nowMs + stored.length * this.#policy.restMs
@@ -100,10 +100,10 @@ export class Serving {
    */
   async repeat(want: Want, worker: Worker): Promise<KeyedDelivery | null> {
     const picks: Picked[] = []
-    let room = want.maxMessages
+    let capacity = want.maxMessages
     for (const key of want.attempt === undefined ? [] : this.#registry.ofAttempt(want.attempt)) {
       const { messages, given } = key.out!
-      if (given > room || picks.length >= want.maxKeys) break
+      if (given > capacity || picks.length >= want.maxKeys) break
       const stored: Buffer[] = []
       for (const { position } of messages.slice(0, given)) {
         const message = await this.#host.log.message(position).catch(() => null)
@@ -111,7 +111,7 @@ export class Serving {
       }
       if (stored.length < given) continue
       picks.push({ key, stored })
-      room -= given
+      capacity -= given
     }
     return this.#deliver(picks, want, worker, false)
   }
@@ -134,11 +134,11 @@ export class Serving {
   /**
    * Returns a key's next messages and makes them outstanding. A key without any is reclassified.
    */
-  async #next(key: Key, want: Want, room: number, bytesMax: number): Promise<Buffer[]> {
+  async #next(key: Key, want: Want, capacity: number, bytesMax: number): Promise<Buffer[]> {
     const registry = this.#registry
     const stored: Buffer[] = []
     // A gateway divides a response among its clients.
-    const most = want.gateway === undefined ? Math.min(room, this.#policy.inFlight) : 1
+    const most = want.gateway === undefined ? Math.min(capacity, this.#policy.inFlight) : 1
     while (stored.length < most && this.#bytes < bytesMax && !this.isFull) {
       const i = stored.length
       const position = registry.positionOf(key, i)

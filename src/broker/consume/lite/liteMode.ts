@@ -49,7 +49,7 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
   constructor(broker: ConsumeContext, polls: PopPolls, subscribers: () => Subscribers) {
     super(broker, polls)
     this.#subscribers = subscribers
-    this.#held = new LongPolls<LitePopRequest>(broker.platform.clock, broker.store, polls.room, {
+    this.#held = new LongPolls<LitePopRequest>(broker.platform.clock, broker.store, polls.quota, {
       checkIntervalMs: POLL_CHECK_MS,
       isOver: (pop, nowMs) => pop.isOver(nowMs),
       left: pop => subscribers().find(pop.group, pop.clientId)?.waiting.delete(pop),

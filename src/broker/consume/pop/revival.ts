@@ -30,7 +30,7 @@ const SLEEP_MS_MAX = 5_000
  * slack.
  */
 const STALE_FACTOR = 2
-const STALE_ROOM = 10_000
+const STALE_SLACK = 10_000
 
 /** A message in flight. */
 interface Popped {
@@ -92,7 +92,7 @@ export class Revival {
   #added(added: readonly PopCheckpoint[]): void {
     for (const checkpoint of added) this.#due.add(checkpoint.dueMs, checkpoint)
     const { count } = this.#broker.store.tables.pops
-    if (this.#due.size > STALE_FACTOR * count + STALE_ROOM) this.#fill()
+    if (this.#due.size > STALE_FACTOR * count + STALE_SLACK) this.#fill()
     this.#work.wakeAt(this.#due.nextDueMs)
   }
 

@@ -3,7 +3,7 @@ import { isLightQueue } from '../../../protocol/index.ts'
 import type { Arrival, Store } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 import type { FairLimits } from '../../core/limits/index.ts'
-import { LongPolls, PollRoom } from '../../core/waiting/index.ts'
+import { LongPolls, PollQuota } from '../../core/waiting/index.ts'
 import type { Pull } from './pull.ts'
 
 /** Number of pulls that may be held regardless of the settings. One takes about 0.5 KB. */
@@ -34,14 +34,14 @@ export class PullHolds {
   constructor({ clock }: Platform, config: LiveConfig, store: Store, limits: FairLimits) {
     this.#config = config
     this.#store = store
-    const room = new PollRoom(
+    const quota = new PollQuota(
       limits,
       'pullThreadPoolQueueCapacity',
       // In RocketMQ this key has nothing to do with held pulls: files that lower it must not limit
       // them.
       () => Math.max(HOLDS, config.values.pullThreadPoolQueueCapacity)
     )
-    this.#polls = new LongPolls(clock, store, room, {
+    this.#polls = new LongPolls(clock, store, quota, {
       checkIntervalMs: CHECK_INTERVAL_MS,
       isOver: (pull, nowMs) => pull.deadlineMs <= nowMs || pull.unchecked,
       left: pull => this.#remove(pull),

@@ -281,8 +281,8 @@ export class PullPath {
       const tookMs = platform.clock.monotonicMs() - pull.arrivedMs
       stats.latencies.add(pull.code, this.#head.code, tookMs, pull.deadlineMs > 0)
     }
-    const room = connection.reserve(PULL_RESPONSE_HEAD_BYTES_MAX)
-    connection.commit(this.#writer.write(room.buffer, room.offset, this.#head, bodyBytes))
+    const reserved = connection.reserve(PULL_RESPONSE_HEAD_BYTES_MAX)
+    connection.commit(this.#writer.write(reserved.buffer, reserved.offset, this.#head, bodyBytes))
   }
 
   #failed(pull: Pull, error: unknown): void {

@@ -46,7 +46,7 @@ export class PullTurns {
 
   take(pull: Pull, first: boolean): void {
     this.#askTurnEnd()
-    if (this.#mustWait(pull) && this.#hasRoom()) {
+    if (this.#mustWait(pull) && this.#hasCapacity()) {
       this.#waiting.push({ pull, first })
       this.#waitingCharacters += charactersOf(pull)
     } else this.#runNow(pull, first)
@@ -62,7 +62,7 @@ export class PullTurns {
     return !this.#ended && (this.#waiting.length > 0 || this.#usedMs >= shareOf(pull))
   }
 
-  #hasRoom(): boolean {
+  #hasCapacity(): boolean {
     return this.#waiting.length < WAITING_MAX && this.#waitingCharacters < WAITING_CHARACTERS_MAX
   }
 

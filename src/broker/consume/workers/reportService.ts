@@ -143,14 +143,14 @@ export class ReportService {
     reports.set(name, { report, characters, untilMs: platform.clock.monotonicMs() + lifeMs })
     this.#shares.add(group, characters)
     this.#groups.set(group, ofGroup)
-    if (this.#shares.total > this.#charactersMax) this.#makeRoom()
+    if (this.#shares.total > this.#charactersMax) this.#evict()
   }
 
   /**
    * Evicts up to a tenth from each group that exceeds its fair share. Teams have equal shares,
    * which their groups divide equally.
    */
-  #makeRoom(): void {
+  #evict(): void {
     const shares = this.#shares
     const groupsByTeam = new Shares()
     for (const { team } of this.#groups.values()) groupsByTeam.add(team)

@@ -85,7 +85,7 @@ function append(
   // The logical queue has moved since the message was built. A later attempt sends it there.
   if (messages.some(({ topic, queueId }) => broker.topics.isQueueOver(topic, queueId)))
     return 'busy'
-  const result = term.tryAppend(messages, { commands: mark.commands, makesRoom: options.moves })
+  const result = term.tryAppend(messages, { commands: mark.commands, freesSpace: options.moves })
   return typeof result === 'string'
     ? result
     : settled(broker, term, messages, mark, options, result)

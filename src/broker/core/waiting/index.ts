@@ -1,2 +1,2 @@
 export { LongPolls } from './longPolls.ts'
-export { PollRoom } from './pollRoom.ts'
+export { PollQuota } from './pollRoom.ts'

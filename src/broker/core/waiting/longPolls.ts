@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../../../platform/index.ts'
 import type { Arrival, MessageFilter, Store } from '../../../store/index.ts'
-import type { PollCost, PollRoom } from './pollRoom.ts'
+import type { PollCost, PollQuota } from './pollRoom.ts'
 
 /**
  * Filter work budget for the arrivals of one entry, in units of `MessageFilter.work`; about 20 ms.
@@ -33,7 +33,7 @@ export interface LongPollsOptions<T> {
 export class LongPolls<T extends LongPoll> {
   readonly #clock: Clock
   readonly #store: Store
-  readonly #room: PollRoom
+  readonly #quota: PollQuota
   readonly #options: LongPollsOptions<T>
   readonly #waiting = new Set<T>()
   #woken: T[] = []
@@ -42,10 +42,10 @@ export class LongPolls<T extends LongPoll> {
   /** Polls with the same filter share its result for an arrival. */
   readonly #responses = new Map<MessageFilter, boolean>()
 
-  constructor(clock: Clock, store: Store, room: PollRoom, options: LongPollsOptions<T>) {
+  constructor(clock: Clock, store: Store, quota: PollQuota, options: LongPollsOptions<T>) {
     this.#clock = clock
     this.#store = store
-    this.#room = room
+    this.#quota = quota
     this.#options = options
   }
 
@@ -55,7 +55,7 @@ export class LongPolls<T extends LongPoll> {
 
   /** Returns false if a limit is reached. */
   add(poll: T): boolean {
-    if (!this.#room.enter(poll)) return false
+    if (!this.#quota.enter(poll)) return false
     this.#waiting.add(poll)
     this.#timer ??= this.#clock.every(this.#options.checkIntervalMs, () => this.#checkTimeouts())
     return true
@@ -116,7 +116,7 @@ export class LongPolls<T extends LongPoll> {
 
   #remove(poll: T): boolean {
     if (!this.#waiting.delete(poll)) return false
-    this.#room.leave(poll)
+    this.#quota.leave(poll)
     this.#options.left(poll)
     return true
   }

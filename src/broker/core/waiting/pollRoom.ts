@@ -22,7 +22,7 @@ interface Client {
 }
 
 /** The quota for long polls. Client hosts get fair shares. */
-export class PollRoom {
+export class PollQuota {
   readonly #hosts = new Shares()
   readonly #clients = new Map<number, Client>()
   readonly #limit: FairLimit

@@ -37,7 +37,7 @@ export function clientsOf(connection: Connection): ConnectionClients {
 }
 
 /** Throws LimitReachedError if a limit keeps the client of this connection out of the group. */
-export function checkRoom(
+export function checkCapacity(
   group: string,
   groups: ReadonlySet<string>,
   members: ReadonlyMap<number, ClientInfo> | undefined,

@@ -6,7 +6,7 @@ import { LimitReachedError } from '../topics/index.ts'
 import {
   ClientIndex,
   type ClientInfo,
-  checkRoom,
+  checkCapacity,
   clientsOf,
   type Registrant
 } from './clientInfo.ts'
@@ -129,7 +129,7 @@ export class ConsumerTable {
    */
   register(registration: ConsumerRegistration, client: Registrant, connection: Connection): void {
     let group = this.#groups.get(registration.group)
-    this.#checkRoom(registration, group, connection)
+    this.#checkCapacity(registration, group, connection)
     if (group === undefined) {
       const host = hostOf(connection.remoteAddress)
       if (!this.#groupLimit.admits(host))
@@ -157,13 +157,13 @@ export class ConsumerTable {
     if (isNew || resubscribed) this.#listener(group, 'register')
   }
 
-  #checkRoom(
+  #checkCapacity(
     { group: name, subscriptions }: ConsumerRegistration,
     group: ConsumerGroup | undefined,
     connection: Connection
   ): void {
     const membersMax = this.#limits.membersMax()
-    checkRoom(name, clientsOf(connection).consumerGroups, group?.members, {
+    checkCapacity(name, clientsOf(connection).consumerGroups, group?.members, {
       connection,
       membersMax
     })

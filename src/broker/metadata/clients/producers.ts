@@ -6,7 +6,7 @@ import { LimitReachedError } from '../topics/index.ts'
 import {
   ClientIndex,
   type ClientInfo,
-  checkRoom,
+  checkCapacity,
   clientsOf,
   type Registrant
 } from './clientInfo.ts'
@@ -49,7 +49,7 @@ export class ProducerTable {
       members === undefined || members.size < membersMax || members.has(connection.id)
         ? undefined
         : new Map([...members].filter(([, { user }]) => user === client.user))
-    checkRoom(group, producerGroups, counted, { connection, membersMax })
+    checkCapacity(group, producerGroups, counted, { connection, membersMax })
     if (members === undefined) {
       const host = hostOf(connection.remoteAddress)
       if (!this.#groupLimit.admits(host))

@@ -43,7 +43,7 @@ const NO_KEY: SendRejection = {
 
 /** Returns the quota for the latest values of all compacted topics, in bytes. */
 export function compactedBytesMax({ config, store }: Needs): number {
-  const ofDisk = Math.floor(store.diskUsage.roomBytes * DISK_SHARE)
+  const ofDisk = Math.floor(store.diskUsage.capacityBytes * DISK_SHARE)
   return config.values.maxCompactedBytes || Math.min(ofDisk, Number.MAX_SAFE_INTEGER)
 }
 

@@ -63,7 +63,7 @@ export class LightNames {
     if (rejection !== null) return rejection
     const at = scan.length + DISPATCH_NAME.length
     const isWritten = scan.appendText(DISPATCH_NAME, scan.dispatch)
-    if (!isWritten || scan.room < OFFSETS_BYTES + OFFSET_BYTES * names.length) return TOO_LONG
+    if (!isWritten || scan.freeBytes < OFFSETS_BYTES + OFFSET_BYTES * names.length) return TOO_LONG
     return light.length === 0 ? -1 : at
   }
 
@@ -82,7 +82,7 @@ export class LightNames {
     if (!light.isOn) return LIGHT_OFF
     const at = scan.length + DISPATCH_NAME.length
     const isWritten = scan.append(this.#parentPair) && scan.appendAgain(lite)
-    if (!isWritten || scan.room < OFFSETS_BYTES + OFFSET_BYTES) return TOO_LONG
+    if (!isWritten || scan.freeBytes < OFFSETS_BYTES + OFFSET_BYTES) return TOO_LONG
     if (scan.length - 1 - at > NAME_BYTES_MAX || light.count >= this.#countMax)
       return this.#rejection([bytes.toString('utf8', at, scan.length - 1)]) ?? at
     return at

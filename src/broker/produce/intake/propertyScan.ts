@@ -198,7 +198,7 @@ export class PropertyScan {
    * fit.
    */
   append(pairs: Uint8Array): boolean {
-    if (pairs.length > this.room) return false
+    if (pairs.length > this.freeBytes) return false
     this.bytes.set(pairs, this.length)
     this.length += pairs.length
     return true
@@ -206,7 +206,7 @@ export class PropertyScan {
 
   /** Like `append`, for one pair. `name` ends with its separator. */
   appendText(name: Uint8Array, value: string): boolean {
-    if (name.length + Buffer.byteLength(value) + 1 > this.room) return false
+    if (name.length + Buffer.byteLength(value) + 1 > this.freeBytes) return false
     this.bytes.set(name, this.length)
     this.length += name.length
     this.length += this.bytes.write(value, this.length)
@@ -216,7 +216,7 @@ export class PropertyScan {
 
   /** Appends a copy of stored bytes as the end of a pair. Returns false if they do not fit. */
   appendAgain({ start, end }: ByteRange): boolean {
-    if (end - start + 1 > this.room) return false
+    if (end - start + 1 > this.freeBytes) return false
     const { bytes } = this
     let to = this.length
     for (let at = start; at < end; at++) bytes[to++] = bytes[at]!
@@ -226,7 +226,7 @@ export class PropertyScan {
   }
 
   /** Bytes that can still be added. */
-  get room(): number {
+  get freeBytes(): number {
     return PROPERTIES_BYTES_MAX - this.length
   }
 

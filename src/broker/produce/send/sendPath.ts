@@ -226,8 +226,8 @@ export class SendPath implements BatchSender {
       return
     }
     const { writer } = this.responses
-    const room = connection.reserve(writer.bytesMax(send.messages))
-    connection.commit(writer.write(room.buffer, room.offset, send))
+    const reserved = connection.reserve(writer.bytesMax(send.messages))
+    connection.commit(writer.write(reserved.buffer, reserved.offset, send))
   }
 
   #recallable(send: SendWaiter, recallHandle: string): RemotingCommand {
