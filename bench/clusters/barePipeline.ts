@@ -249,8 +249,8 @@ function responses(frames: number): Buffer {
 const [role, space, path = ''] = process.argv.slice(2)
 process.once('disconnect', () => process.exit(0))
 if (role === 'leader') {
-  process.once('message', (told: { followers: number[] }) => {
-    new Leader(path, space === 'warm', told.followers)
+  process.once('message', (reported: { followers: number[] }) => {
+    new Leader(path, space === 'warm', reported.followers)
   })
 } else {
   follower(path, space === 'warm')

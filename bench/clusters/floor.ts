@@ -75,6 +75,6 @@ async function portOf(child: ChildProcess): Promise<number> {
   const ended = once(child, 'exit').then(() => {
     throw new Error('a process of the floor ended at its start')
   })
-  const [told] = (await Promise.race([once(child, 'message'), ended])) as [{ port: number }]
-  return told.port
+  const [reported] = (await Promise.race([once(child, 'message'), ended])) as [{ port: number }]
+  return reported.port
 }

@@ -25,14 +25,14 @@ class Waiter implements AppendWaiter {
   physicalOffset = 0
   storeTimestamp = 0
   stored(): void {
-    told += 1
+    reported += 1
   }
   failed(reason: string): void {
     throw new Error(reason)
   }
 }
 
-let told = 0
+let reported = 0
 let source!: ProposalSource
 let machine!: StateMachine
 let index = 0
@@ -145,13 +145,13 @@ async function run(forMs: number): Promise<number> {
 }
 
 await run(500)
-told = encodeMs = applyMs = 0
+reported = encodeMs = applyMs = 0
 const cpu = process.cpuUsage()
 const started = performance.now()
 const sent = await run(seconds * 1000)
 const wallMs = performance.now() - started
 const used = process.cpuUsage(cpu)
-if (told !== sent) throw new Error(`${sent} sent, ${told} told`)
+if (reported !== sent) throw new Error(`${sent} sent, ${reported} told`)
 const micro = (ms: number): string => ((ms * 1000) / sent).toFixed(2)
 console.log(
   `${sent} messages of ${bodyBytes} B: ${micro(wallMs)} µs a message (append ${micro(encodeMs)}, apply and answer ${micro(applyMs)}), ` +

@@ -99,10 +99,10 @@ export async function measureProducer(
       const deadlineMs = performance.now() + LINE_TIMEOUT_MS + count * SECONDS_PER_LINE * 1000
       for (;;) {
         const output = await readFile(file, 'utf8')
-        const said = producerLines(output)
-        if (said.length >= count) return said
+        const logged = producerLines(output)
+        if (logged.length >= count) return logged
         if (child.exitCode !== null || performance.now() > deadlineMs) {
-          throw new Error(`the Java producer gave ${said.length} of ${count} lines:\n${output}`)
+          throw new Error(`the Java producer gave ${logged.length} of ${count} lines:\n${output}`)
         }
         await new Promise(resolve => setTimeout(resolve, CHECK_MS))
       }

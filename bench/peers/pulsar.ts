@@ -55,7 +55,7 @@ export async function startPulsar(
     client.once('exit', () => reject(new Error("Pulsar's client has ended")))
   )
   ended.catch(() => {})
-  const tell = (line: string): Promise<void> => {
+  const report = (line: string): Promise<void> => {
     client.stdin.write(`${line}\n`)
     return Promise.race([ended, new Promise<void>(resolve => (responded = resolve))])
   }
@@ -69,10 +69,10 @@ export async function startPulsar(
         body: String(load.queues)
       })
       if (!made.ok) throw new Error(`Pulsar rejects the topic: ${await made.text()}`)
-      await tell(`fill ${topic} ${load.keys} ${rounds} ${stuckKeys}`)
+      await report(`fill ${topic} ${load.keys} ${rounds} ${stuckKeys}`)
       check = given
     },
-    resize: consumers => tell(`consumers ${consumers}`),
+    resize: consumers => report(`consumers ${consumers}`),
     stop: () => children.stop()
   }
 }

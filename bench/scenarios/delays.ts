@@ -78,7 +78,7 @@ function wholeNumber(name: 'messages' | 'spread' | 'rate' | 'fill' | 'size'): nu
   return value
 }
 
-function say(name: string, figure: string | number): void {
+function print(name: string, figure: string | number): void {
   process.stdout.write(`${name.padEnd(66)} ${figure}\n`)
 }
 
@@ -238,8 +238,8 @@ async function killInTheMiddle(brokers: Brokers, leader: Leader, load: PlainLoad
   await Promise.race([responded, load.running])
   fault.servingMs = await responded
   load.onAnswer = () => {}
-  say('kill -9 until a send is answered again, ms', fault.servingMs - fault.killedMs)
-  say('memory of who leads then, MiB', residentMb(leader.pid))
+  print('kill -9 until a send is answered again, ms', fault.servingMs - fault.killedMs)
+  print('memory of who leads then, MiB', residentMb(leader.pid))
   if (options.group) brokers.startMember(member)
   return fault
 }
@@ -297,18 +297,18 @@ async function main(brokers: Brokers): Promise<boolean> {
   const warming = new PacedSends(fillRate, OPEN_MAX, i => leader.send(PLAIN, i % QUEUES, body, []))
   await warming.run(WARM_MESSAGES)
   await pause(REST_MS)
-  say('memory of the leader before, MiB', residentMb(leader.pid))
+  print('memory of the leader before, MiB', residentMb(leader.pid))
 
   const beganMs = Date.now()
   const firstDueMs = beganMs + aheadSeconds * 1_000
   const filling = new PacedSends(fillRate, OPEN_MAX, i => sendOne(leader, firstDueMs, i))
   await filling.run(2 * messages)
   const fillMs = Date.now() - beganMs
-  say(`${messages} messages of ${levels} levels and ${messages} timers sent, ms`, fillMs)
-  say('memory of the leader then, MiB', residentMb(leader.pid))
+  print(`${messages} messages of ${levels} levels and ${messages} timers sent, ms`, fillMs)
+  print('memory of the leader then, MiB', residentMb(leader.pid))
   await learnTimes(leader)
   await pause(REST_MS)
-  say('memory of the leader while they wait, MiB', residentMb(leader.pid))
+  print('memory of the leader while they wait, MiB', residentMb(leader.pid))
   if (Date.now() > firstDueMs)
     throw new Error('the first were due before all was ready: a smaller --fill gives it more time')
 
@@ -326,23 +326,23 @@ async function main(brokers: Brokers): Promise<boolean> {
   const lastDueMs = Math.max(delayed.dueMs.reduce(most), timed.dueMs.reduce(most))
   await pause((spreadSeconds * 1_000) / 2)
   const share = ((cpuSeconds(leader.pid) - cpu) * 1e5) / (Date.now() - cpuMs)
-  say('CPU of the leader while they come, %', share.toFixed(0))
+  print('CPU of the leader while they come, %', share.toFixed(0))
   const fault = options.restart ? await killInTheMiddle(brokers, leader, load) : null
   await untilAllCame(lastDueMs)
   ownDelay.disable()
   await pause(AFTERWARDS_MS)
   await load.stop()
   consumer.end()
-  say('memory of the leader afterwards, MiB', residentMb(leader.pid))
-  say('the most that it had, MiB', peakMb(leader.pid))
+  print('memory of the leader afterwards, MiB', residentMb(leader.pid))
+  print('the most that it had, MiB', peakMb(leader.pid))
   const took = Float64Array.from(load.tookMs).sort()
   const at = (part: number): string => took[Math.floor(took.length * part)]!.toFixed(1)
-  say(
+  print(
     `ordinary sends meanwhile (${took.length}), p50 / p99 / p99.9 ms`,
     `${at(0.5)} / ${at(0.99)} / ${at(0.999)}`
   )
-  if (fault !== null) say('of them sent again', load.again)
-  say('event loop of this program itself late by at most, ms', (ownDelay.max / 1e6).toFixed(0))
+  if (fault !== null) print('of them sent again', load.again)
+  print('event loop of this program itself late by at most, ms', (ownDelay.max / 1e6).toFixed(0))
   report(fault)
   const early = [delayed, timed].reduce(
     (sum, { dueMs, arrivedMs }) =>
@@ -351,7 +351,7 @@ async function main(brokers: Brokers): Promise<boolean> {
   )
   const missing = delayed.missing + timed.missing
   const doubled = delayed.doubled + timed.doubled
-  say('missing, doubled, early', `${missing}, ${doubled}, ${early}`)
+  print('missing, doubled, early', `${missing}, ${doubled}, ${early}`)
   // Before the brokers go, so that none of them is taken for a failure.
   await consuming.close()
   await Promise.all(reading)

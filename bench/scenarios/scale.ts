@@ -180,7 +180,7 @@ async function fill(): Promise<void> {
   await Promise.all(Array.from({ length: 16 }, sender))
 }
 
-function say(name: string, figure: string | number): void {
+function print(name: string, figure: string | number): void {
   process.stdout.write(`${name.padEnd(58)} ${figure}\n`)
 }
 
@@ -210,7 +210,7 @@ async function compare(emptyPid: string, fullPid: string): Promise<void> {
     const empty = median(rounds.map(round => round.empty[key])).toFixed(0)
     const full = median(rounds.map(round => round.full[key])).toFixed(0)
     const ratio = median(rounds.map(round => round.full[key] / round.empty[key])).toFixed(2)
-    say(`${name}: empty, full, ratio`, `${empty}, ${full}, ${ratio}`)
+    print(`${name}: empty, full, ratio`, `${empty}, ${full}, ${ratio}`)
   }
 }
 
@@ -224,19 +224,19 @@ async function main(): Promise<void> {
     [emptyPid, emptyAddress]
   ] as const)
     await sends(of, to, seconds)
-  say('memory of the broker, nothing in it, MiB', residentMb(pid))
+  print('memory of the broker, nothing in it, MiB', residentMb(pid))
 
-  say(`make ${topics} topics × ${QUEUES} queues, ms`, await timed(makeTopics))
-  say(`make ${groups} groups, ms`, await timed(makeGroups))
+  print(`make ${topics} topics × ${QUEUES} queues, ms`, await timed(makeTopics))
+  print(`make ${groups} groups, ms`, await timed(makeGroups))
   const table = await ask(RequestCode.GET_ALL_TOPIC_CONFIG, null)
-  say('table of topics, as registered, KiB', Math.round((table.body?.length ?? 0) / 1_024))
-  say('memory of the broker, MiB', residentMb(pid))
-  say('memory of the name server, MiB', residentMb(full.namesrvPid))
+  print('table of topics, as registered, KiB', Math.round((table.body?.length ?? 0) / 1_024))
+  print('memory of the broker, MiB', residentMb(pid))
+  print('memory of the name server, MiB', residentMb(full.namesrvPid))
   const fillMs = await timed(fill)
-  say(`backlog of ${backlog} messages, ms`, fillMs)
-  say('memory of the broker, MiB', residentMb(pid))
-  say('open files of the broker', await files(pid))
-  say('until its queues are on the disk and it rests, ms', await timed(() => rested(pid)))
+  print(`backlog of ${backlog} messages, ms`, fillMs)
+  print('memory of the broker, MiB', residentMb(pid))
+  print('open files of the broker', await files(pid))
+  print('until its queues are on the disk and it rests, ms', await timed(() => rested(pid)))
   const crowd = new Crowd(platform, {
     address,
     clients,
@@ -250,26 +250,26 @@ async function main(): Promise<void> {
   crowds.push(crowd)
   const beats = await crowd.connect()
   if (beats.length > 0)
-    say('heartbeat of a new client, p50 / p99 ms', `${at(beats, 0.5)} / ${at(beats, 0.99)}`)
-  say('memory of the broker, all connected, MiB', residentMb(pid))
+    print('heartbeat of a new client, p50 / p99 ms', `${at(beats, 0.5)} / ${at(beats, 0.99)}`)
+  print('memory of the broker, all connected, MiB', residentMb(pid))
   const idle = cpuSeconds(pid)
   await new Promise(resolve => setTimeout(resolve, IDLE_SECONDS * 1_000))
-  say('CPU while only heartbeats and waiting pulls come, %', share(cpuSeconds(pid) - idle))
+  print('CPU while only heartbeats and waiting pulls come, %', share(cpuSeconds(pid) - idle))
   await compare(emptyPid, pid)
   await empty.end()
   await crowd.close()
-  say('stop, ms', await timed(() => full.endMember(0, 'SIGTERM')))
+  print('stop, ms', await timed(() => full.endMember(0, 'SIGTERM')))
   const again = performance.now()
   full.startMember(0)
   pid = full.pid(0)
   await serving()
-  say('start until a send is answered, ms', Math.round(performance.now() - again))
-  say('memory of the broker after the start, MiB', residentMb(pid))
+  print('start until a send is answered, ms', Math.round(performance.now() - again))
+  print('memory of the broker after the start, MiB', residentMb(pid))
   await full.endMember(0, 'SIGKILL')
   const killed = performance.now()
   full.startMember(0)
   await serving()
-  say('start after a kill, ms', Math.round(performance.now() - killed))
+  print('start after a kill, ms', Math.round(performance.now() - killed))
 }
 
 const at = (sorted: readonly number[], share: number): string =>

@@ -236,8 +236,8 @@ export class AccessGate {
       const reason = words.lack(decision, origin.remoteHost, code)
       if (!isSecret) return this.#rejected(sender, origin, reason)
       const need = { resource: { type: resource.type, name: SECRET_NAME }, actions }
-      const told = words.lack({ ...decision, need }, origin.remoteHost, code)
-      return this.#rejected(sender, origin, reason, told)
+      const remark = words.lack({ ...decision, need }, origin.remoteHost, code)
+      return this.#rejected(sender, origin, reason, remark)
     }
     return null
   }
@@ -292,11 +292,11 @@ export class AccessGate {
     { code }: { code: number },
     origin: Origin,
     reason: string,
-    told: string = reason
+    remark: string = reason
   ): RemotingCommand {
     const { logger, words } = this.#o
     logger.warn('LMQ7001: Access denied', { reason, code, address: origin.remoteAddress })
-    return response(words.code, words.prefix + told)
+    return response(words.code, words.prefix + remark)
   }
 }
 

@@ -38,7 +38,7 @@ export class BrowsingOrigin implements Origin {
     // The client must not see what it has already acknowledged, which `rhea` reports at the end of
     // the event loop tick.
     await endOfTurn(this.#pops.clock)
-    await this.#pops.told()
+    await this.#pops.flushed()
     const route = await this.#backend.routes.refresh(topic)
     if (route === null) return
     const groups = [...new Set(route.queues.map(({ brokerName }) => brokerName))]

@@ -100,7 +100,7 @@ export class Exchange {
       this.#asking.delete(group)
       this.#gathering.delete(group)
       if (feedOf(group)?.hasUnwanted !== true) return
-      this.#host.notices.tell({ kind: 'ask', group })
+      this.#host.notices.send({ kind: 'ask', group })
       this.#askAfter(ASK_MS, group)
     }
     this.#asking.set(group, clock.after(delayMs, ask))
@@ -128,7 +128,7 @@ export class Exchange {
       return
     }
     const selectors = [...new Set([...feed.consumers].map(({ selector }) => selector))]
-    this.#host.notices.tell({ kind: 'tell', group, selectors, room: capacity })
+    this.#host.notices.send({ kind: 'tell', group, selectors, room: capacity })
   }
 
   /** Handles a notice of any gateway. */
@@ -166,7 +166,7 @@ export class Exchange {
     const countMax = Math.min(capacity, PASSED_MAX)
     const items = this.#host.feedOf(group)?.passOn(isWanted, countMax) ?? []
     if (items.length === 0) return
-    this.#host.notices.tell({ kind: 'pass', to, group, messages: items.map(passedOf) })
+    this.#host.notices.send({ kind: 'pass', to, group, messages: items.map(passedOf) })
     // More may be waiting than the receiver had capacity for.
     if (items.length === countMax) this.unwanted(group)
   }

@@ -298,7 +298,7 @@ export class AmqpGateway {
       closing?.cancel()
       feed.close(true)
     }
-    await this.#engine.pops.told()
+    await this.#engine.pops.flushed()
     const admin = new TopicAdmin(this.#engine.backend)
     const { brokers } = await new NameServerAdmin(this.#engine.backend).clusters()
     const leaders = [...brokers.values()].flatMap(({ addresses }) => addresses.get(0) ?? [])

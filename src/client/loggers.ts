@@ -20,7 +20,7 @@ export function tellingLogger(
   logger: Logger,
   onError: (error: Error, fields: LogFields) => void
 ): Logger {
-  const tell = (message: string, fields: LogFields = {}): void => {
+  const notify = (message: string, fields: LogFields = {}): void => {
     const cause = fields['error'] === undefined ? '' : `: ${fields['error']}`
     onError(new Error(message + cause), { problem: message, ...fields })
   }
@@ -29,11 +29,11 @@ export function tellingLogger(
     info: (message, fields) => logger.info(message, fields),
     warn(message, fields) {
       logger.warn(message, fields)
-      tell(message, fields)
+      notify(message, fields)
     },
     error(message, fields) {
       logger.error(message, fields)
-      tell(message, fields)
+      notify(message, fields)
     }
   }
 }

@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import type { Question } from './page.ts'
 import type { ClusterSource } from './source.ts'
-import type { Say, Text } from './texts/texts.ts'
+import type { Translate, Text } from './texts/texts.ts'
 
 /** A command line argument that is neither shown nor written to the audit log. */
 export class Secret {
@@ -32,7 +32,7 @@ export type CommandWords = readonly (string | Secret | FileWord)[]
 /** The cluster that an action changes, and the language in which it describes itself. */
 export interface Scope {
   readonly source: ClusterSource
-  readonly say: Say
+  readonly translate: Translate
 }
 
 /** Settings before a change; undefined if the form has no such value. */

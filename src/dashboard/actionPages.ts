@@ -44,7 +44,7 @@ export class ActionPages {
       const error = parsed.error.issues.map(issue => `${issue.path.join('.')}: ${issue.message}`)
       return { status: 400, body: { error: input === null ? 'Send JSON' : error.join('; ') } }
     }
-    const scope = { source: this.#source, say: view.say }
+    const scope = { source: this.#source, say: view.translate }
     if (view.question.of('preview') !== '')
       return { status: 200, body: await this.#runner.preview(this.#action, parsed.data, scope) }
     return {
@@ -66,21 +66,21 @@ export class ActionPages {
   /** Handles a submitted form: requests confirmation, or runs the action once it is confirmed. */
   async take(view: View, sent: Sent, viewer: Viewer | null): Promise<Shown> {
     const action = this.#action
-    const { say } = view
+    const { translate } = view
     const values = valuesOf(action, sent)
     const parsed = action.fields.safeParse(values, errorsIn(view))
     if (!parsed.success) {
       const problems = parsed.error.issues.map(
-        ({ path, message }) => `${labelOf(action, say, String(path[0]))}: ${message}`
+        ({ path, message }) => `${labelOf(action, translate, String(path[0]))}: ${message}`
       )
       return this.#form(view, values, problems)
     }
-    const scope = { source: this.#source, say }
+    const scope = { source: this.#source, say: translate }
     const question: Question = { of: name => sent.get(name) ?? view.question.of(name) }
     let before = await this.#before(question)
     const hasChanged = sent.has(BEFORE) && sent.get(BEFORE) !== before
     let notice = hasChanged
-      ? say('Someone else has changed it in the meantime. Review the effect again.')
+      ? translate('Someone else has changed it in the meantime. Review the effect again.')
       : ''
     if (viewer !== null && sent.has(CONFIRMED) && !hasChanged)
       try {
@@ -95,7 +95,7 @@ export class ActionPages {
     const fields = [...sent].filter(([name]) => name !== CONFIRMED && name !== BEFORE)
     const hidden = new Map([...fields, [BEFORE, before]])
     return {
-      title: say(action.title),
+      title: translate(action.title),
       body: html`${notice === '' ? '' : html`<p class="bad" role="alert">${notice}</p>`}${confirmation(action, view, preview, hidden)}`
     }
   }
@@ -108,14 +108,14 @@ export class ActionPages {
   }
 
   async #run(view: View, input: z.output<Action['fields']>, viewer: Viewer): Promise<Shown> {
-    const { say, to } = view
-    const scope = { source: this.#source, say }
+    const { translate, to } = view
+    const scope = { source: this.#source, say: translate }
     const { commands, output } = await this.#runner.run(this.#action, input, scope, viewer.name)
     const problem = this.#action.problem?.(output) ?? null
     return {
-      title: say(this.#action.title),
-      body: html`<p class="${problem === null ? 'good' : 'bad'}" role="status">${say(problem ?? 'Done.')} <a href="${to(this.#action.next(input))}">${say('Continue')}</a></p>
-${output === '' ? '' : html`<pre>${output}</pre>`}${commandLines(say, commands)}`
+      title: translate(this.#action.title),
+      body: html`<p class="${problem === null ? 'good' : 'bad'}" role="status">${translate(problem ?? 'Done.')} <a href="${to(this.#action.next(input))}">${translate('Continue')}</a></p>
+${output === '' ? '' : html`<pre>${output}</pre>`}${commandLines(translate, commands)}`
     }
   }
 
@@ -126,13 +126,13 @@ ${output === '' ? '' : html`<pre>${output}</pre>`}${commandLines(say, commands)}
   ): Promise<Shown> {
     const choices = (await this.#action.choices?.(this.#source)) ?? {}
     return {
-      title: view.say(this.#action.title),
+      title: view.translate(this.#action.title),
       body: actionForm(this.#action, view, { values, choices, problems })
     }
   }
 }
 
 /** Makes validation errors use the viewer's language. */
-function errorsIn({ say }: View): { error?: z.core.$ZodErrorMap } {
-  return say('yes') === 'yes' ? {} : { error: z.locales.zhCN().localeError }
+function errorsIn({ translate }: View): { error?: z.core.$ZodErrorMap } {
+  return translate('yes') === 'yes' ? {} : { error: z.locales.zhCN().localeError }
 }

@@ -67,7 +67,7 @@ export function appOf(options: AppOptions): Hono<Env> {
   const isApi = ({ req }: Context): boolean => req.path.startsWith(`${basePath}/api/`)
 
   const viewOf = (context: Context<Env>, question: Question): View => ({
-    say: speaker(context.get('language')),
+    translate: speaker(context.get('language')),
     question,
     mayChange: context.get('viewer')?.role === 'admin',
     to: (path, fields = {}) => {
@@ -222,7 +222,11 @@ export function appOf(options: AppOptions): Hono<Env> {
     const role = route === undefined ? ofUnknown : roleFor(route.path.slice(basePath.length) || '/')
     if (role === 'reader' || context.get('viewer').role === 'admin') return next()
     if (context.req.path.endsWith('.do')) return context.json(NO_PERMISSION)
-    return reject(context, 403, viewOf(context, noQuestion).say('Only administrators may do this'))
+    return reject(
+      context,
+      403,
+      viewOf(context, noQuestion).translate('Only administrators may do this')
+    )
   })
   serveReads(app, logger)
   serveChanges(app, runner, logger)
@@ -247,7 +251,7 @@ export function appOf(options: AppOptions): Hono<Env> {
     const { place = '', passwords = '' } = context.req.query()
     const view = viewOf(context, questionOf(context))
     if (passwords !== '' && !view.mayChange)
-      return reject(context, 403, view.say('Only administrators may do this'))
+      return reject(context, 403, view.translate('Only administrators may do this'))
     const file = fileOf(await contentOf(context.get('source'), place), passwords !== '')
     return context.body(file, 200, {
       'content-type': 'application/json',
@@ -333,17 +337,19 @@ function loaded(
 }
 
 /** Returns the warnings shown on every page: missing data and unavailable broker groups. */
-async function noticesOf(source: ClusterSource, { say }: View): Promise<string[]> {
+async function noticesOf(source: ClusterSource, { translate }: View): Promise<string[]> {
   try {
     const { silent, leaderless } = await source.ailing()
     const { brokers } = await source.clusters()
-    if (brokers.size === 0) return [say('No broker is registered with the name servers.')]
+    if (brokers.size === 0) return [translate('No broker is registered with the name servers.')]
     return [
-      ...silent.map(name => say('{0} does not respond, so its data is missing here.', name)),
-      ...leaderless.map(name => say('{0} has no leader: it accepts no messages or changes.', name))
+      ...silent.map(name => translate('{0} does not respond, so its data is missing here.', name)),
+      ...leaderless.map(name =>
+        translate('{0} has no leader: it accepts no messages or changes.', name)
+      )
     ]
   } catch (error) {
-    return [say('The name servers do not respond: {0}', reasonOf(error))]
+    return [translate('The name servers do not respond: {0}', reasonOf(error))]
   }
 }
 

@@ -16,7 +16,7 @@ export const AUDIT_PAGES = [
       return Promise.resolve(partOf(found, question))
     },
     show: (part, view) => ({
-      title: view.say('Audit log'),
+      title: view.translate('Audit log'),
       body: html`${search(view, 'Search by user or command')}
 ${table(
   view,

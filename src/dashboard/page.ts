@@ -1,7 +1,7 @@
 import type { HtmlEscapedString } from 'hono/utils/html'
 import { z } from 'zod'
 import type { ClusterSource } from './source.ts'
-import type { Say } from './texts/texts.ts'
+import type { Translate } from './texts/texts.ts'
 
 export type Html = HtmlEscapedString | Promise<HtmlEscapedString>
 
@@ -15,7 +15,7 @@ export interface Question {
 
 /** The viewer of a page. */
 export interface View {
-  readonly say: Say
+  readonly translate: Translate
   readonly question: Question
   /** Whether the viewer is an administrator. */
   readonly mayChange: boolean

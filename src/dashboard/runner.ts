@@ -56,7 +56,7 @@ export class Runner {
     scope: Scope,
     user: string
   ): Promise<Outcome> {
-    const effect = [...(await action.effect(input, { ...scope, say: speaker('en') }))]
+    const effect = [...(await action.effect(input, { ...scope, translate: speaker('en') }))]
     const lines = (await action.commands?.(input, scope.source)) ?? []
     const commands = lines.map(words => this.#line(scope, words))
     const record = (outcome: string): Promise<void> =>

@@ -10,7 +10,7 @@ import {
 import { NotFoundError, TextError } from './errors.ts'
 import type { Question } from './page.ts'
 import type { ClusterSource } from './source.ts'
-import type { Say, Text } from './texts/texts.ts'
+import type { Translate, Text } from './texts/texts.ts'
 
 /**
  * Describes objects that have settings on each broker group: topics or consumer groups. `S` is the
@@ -29,9 +29,9 @@ export interface Kind<S extends object, P extends { cluster: string; broker: str
   readonly find: (source: ClusterSource, name: string) => Promise<readonly P[]>
   readonly settingsOf: (located: P) => S
   /** Returns a sentence with the effect of a creation. */
-  readonly created: (name: string, place: string, settings: S, say: Say) => string
+  readonly created: (name: string, place: string, settings: S, translate: Translate) => string
   /** Returns the side effects of a change. */
-  readonly warnings?: (before: S, after: S, say: Say) => readonly string[]
+  readonly warnings?: (before: S, after: S, translate: Translate) => readonly string[]
   /** `mqadmin` command that creates or changes. */
   readonly command: string
   /** Returns the command's arguments after the location and name. */
@@ -64,11 +64,11 @@ export function settingsActions<S extends object, P extends { cluster: string; b
   const create = {
     ...shared,
     ...kind.create,
-    effect: async (input: Input, { source, say }: Scope) => {
+    effect: async (input: Input, { source, translate }: Scope) => {
       const name = nameIn(input)
       if ((await located(source, name, input.place)).length > 0)
         throw new TextError(texts.known, [name])
-      return [kind.created(name, input.place, input, say)]
+      return [kind.created(name, input.place, input, translate)]
     }
   }
   const change = {
@@ -80,21 +80,24 @@ export function settingsActions<S extends object, P extends { cluster: string; b
       if (first === undefined) throw new NotFoundError(texts.unknown, [name])
       return { [field]: name, ...kind.settingsOf(first) }
     },
-    effect: async (input: Input, { source, say }: Scope) => {
+    effect: async (input: Input, { source, translate }: Scope) => {
       const present = await located(source, nameIn(input), input.place)
       if (present.length === 0) throw new NotFoundError(texts.unknown, [nameIn(input)])
-      const changes = present.flatMap(each => differences(each, input, say))
-      return changes.length === 0 ? [say('Changes nothing.')] : changes
+      const changes = present.flatMap(each => differences(each, input, translate))
+      return changes.length === 0 ? [translate('Changes nothing.')] : changes
     }
   }
   // The fields are parsed before any function is called.
   return [create as unknown as Action, change as unknown as Action]
 
-  function differences(located: P, after: S, say: Say): string[] {
+  function differences(located: P, after: S, translate: Translate): string[] {
     const before = kind.settingsOf(located)
     const changed = (Object.keys(kind.labels) as (keyof S)[])
       .filter(name => before[name] !== after[name])
-      .map(name => `${located.broker}: ${say(kind.labels[name])} ${before[name]} → ${after[name]}`)
-    return [...changed, ...(kind.warnings?.(before, after, say) ?? [])]
+      .map(
+        name =>
+          `${located.broker}: ${translate(kind.labels[name])} ${before[name]} → ${after[name]}`
+      )
+    return [...changed, ...(kind.warnings?.(before, after, translate) ?? [])]
   }
 }

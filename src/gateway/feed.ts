@@ -82,7 +82,7 @@ export class Feed {
   #readyBytes = 0
   #stamp = 0
   /** Stamp up to which `onUnmatched` has been notified. */
-  #told = 0
+  #notified = 0
   #isClosed: boolean = false
   #isOver: boolean = false
   readonly #reads: PartReads
@@ -160,7 +160,7 @@ export class Feed {
   leave(consumer: Consumer): void {
     this.consumers.delete(consumer)
     // Perhaps no other consumer selects the same messages.
-    this.#told = 0
+    this.#notified = 0
     this.#checked.count = 0
     const groups = [...this.#owners].filter(([, owner]) => owner === consumer)
     for (const [group] of groups) this.#owners.delete(group)
@@ -270,7 +270,7 @@ export class Feed {
     else this.#checked.count = from
     for (const consumer of wanting) consumer.seen = this.#stamp
     this.#isOffering = false
-    this.#tell(this.#told >= stamp ? from : 0)
+    this.#notify(this.#notified >= stamp ? from : 0)
     this.#reads.wake()
   }
 
@@ -287,11 +287,11 @@ export class Feed {
   }
 
   /** `from` is the position of the first message that may be new. */
-  #tell(from: number): void {
+  #notify(from: number): void {
     const { unwanted, roomy } = this.#options
     if (unwanted !== undefined && this.consumers.size > 0) {
-      const before = this.#told
-      this.#told = this.#stamp
+      const before = this.#notified
+      this.#notified = this.#stamp
       if (this.#ready.slice(from).some(item => item.stamp > before && this.#isUnwanted(item)))
         unwanted()
     }

@@ -42,7 +42,7 @@ export class GatewayNotices<Notice extends object> {
   }
 
   /** Sends a notice to all gateways that read the topic. */
-  tell(notice: Notice): void {
+  send(notice: Notice): void {
     this.#options.store(this.sign(notice))
   }
 

@@ -202,12 +202,15 @@ export class Peers {
     const before = this.#others
     const nowMs = backend.platform.clock.monotonicMs()
     this.#others = new Map(
-      [...present].map(([gateway, said], at) => {
+      [...present].map(([gateway, reported], at) => {
         const known = before.get(gateway)
-        const isSilent = known?.version === said.version && known.isSilent
+        const isSilent = known?.version === reported.version && known.isSilent
         const successorMs =
-          known !== undefined && known.heir === said.heir ? known.successorMs : nowMs
-        return [gateway, { ...said, isSilent, successorMs, isDead: dead.includes(keepers[at]!) }]
+          known !== undefined && known.heir === reported.heir ? known.successorMs : nowMs
+        return [
+          gateway,
+          { ...reported, isSilent, successorMs, isDead: dead.includes(keepers[at]!) }
+        ]
       })
     )
   }
@@ -218,8 +221,8 @@ export class Peers {
     // The first gateway to change the version wins. This also fences the old one if it is still
     // alive.
     const next = `${version}+`
-    const said: Round = { round, atMs, positions, heir: backend.clientId }
-    const value = `${next} ${JSON.stringify(said)}`
+    const reported: Round = { round, atMs, positions, heir: backend.clientId }
+    const value = `${next} ${JSON.stringify(reported)}`
     const location = { space, key: gateway }
     if ((await home.change({ ...location, value, version })) !== null) return
     backend.logger.warn('LMQ6104: A gateway is dead, taking over its sessions', { gateway })

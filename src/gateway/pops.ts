@@ -238,7 +238,7 @@ export class GatewayPops {
   }
 
   /** Resolves when the brokers have received all outcomes so far. */
-  async told(): Promise<void> {
+  async flushed(): Promise<void> {
     await Promise.all([this.leases.flush(), ...this.#underWay])
   }
 
@@ -249,7 +249,7 @@ export class GatewayPops {
   async settled(): Promise<void> {
     const { clock } = this.#backend.platform
     do {
-      await this.told()
+      await this.flushed()
       // Let readers release messages that have just arrived.
       await endOfTurn(clock)
     } while (this.#underWay.size > 0 || !this.leases.isFlushed)

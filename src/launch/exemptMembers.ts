@@ -34,7 +34,7 @@ export function exemptMembers(
     }
     const exempt = [...unlimitedAddresses, ...found.values()]
     limitConnectionsByAddress(max, logger, exempt)
-    supervisor?.tell({ type: 'addressLimit', max, exempt })
+    supervisor?.send({ type: 'addressLimit', max, exempt })
     clock.after(REFRESH_MS, () => void refresh(found))
   }
   void refresh(new Map())

@@ -90,7 +90,7 @@ export async function runGateway<Settings extends { namesrvAddr?: string | undef
         )
       })
       return {
-        says: `The ${program.protocol} gateway is up on port ${gateway.port}`,
+        startupLine: `The ${program.protocol} gateway is up on port ${gateway.port}`,
         stop: () => gateway.stop()
       }
     })

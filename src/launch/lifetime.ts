@@ -59,7 +59,7 @@ function endWithoutReader(error: NodeJS.ErrnoException): void {
 /** A running server. */
 export interface Service {
   /** Startup line for the console and the logs, which RocketMQ's users and scripts wait for. */
-  readonly says: string
+  readonly startupLine: string
   /** Default: the program's log. */
   readonly logs?: readonly Logger[]
   /** Closes everything. Called again for a second signal, which shortens a graceful stop. */
@@ -102,7 +102,7 @@ export async function serve(
   }
   const stop = (signal: string): void => {
     signals += 1
-    supervisor?.tell({ type: 'ending' })
+    supervisor?.send({ type: 'ending' })
     logger.info('Signal received, stopping', { signal })
     if (service === null) {
       endLogged(0)
@@ -140,8 +140,9 @@ export async function serve(
   await start(fail).then(
     started => {
       service = started
-      console.log(started.says)
-      for (const log of started.logs ?? [logger]) log.info(started.says, { pid: process.pid })
+      console.log(started.startupLine)
+      for (const log of started.logs ?? [logger])
+        log.info(started.startupLine, { pid: process.pid })
     },
     failed('LMQ7008: Start failed', failureStatus)
   )

@@ -141,7 +141,7 @@ await main(async () => {
     const { brokerName, shutdownGraceMs } = settings
     const tail = namesrvAddr === '' ? '' : ` and name server is ${namesrvAddr}`
     return {
-      says: `The broker[${brokerName}, ${broker.address}] boot success. serializeType=JSON${tail}`,
+      startupLine: `The broker[${brokerName}, ${broker.address}] boot success. serializeType=JSON${tail}`,
       logs,
       stopLimitMs: shutdownGraceMs + STOP_LIMIT_MS,
       stop: async () => {

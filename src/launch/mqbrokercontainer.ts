@@ -131,7 +131,7 @@ await main(async () => {
       throw error
     }
     return {
-      says: 'The broker container boot success. serializeType=JSON',
+      startupLine: 'The broker container boot success. serializeType=JSON',
       stopLimitMs: STOP_LIMIT_MS,
       stop: async () => {
         await container.stop()

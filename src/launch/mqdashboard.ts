@@ -105,7 +105,7 @@ await main(async () => {
       basePath: options.basePath ?? entries.get('server.servlet.context-path')
     })
     return {
-      says: `The dashboard is at http://${host}:${dashboard.port}`,
+      startupLine: `The dashboard is at http://${host}:${dashboard.port}`,
       stop: () => dashboard.close()
     }
   })

@@ -48,7 +48,7 @@ await main(async () => {
     chosenBy('listenPort', config.values.listenPort)
     await server.start()
     return {
-      says: 'The Name Server boot success. serializeType=JSON',
+      startupLine: 'The Name Server boot success. serializeType=JSON',
       stop: async () => {
         await server.stop()
         logger.info('name server stopped')

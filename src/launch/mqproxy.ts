@@ -58,7 +58,7 @@ await main(async () => {
     const proxy = await openProxy(start, platform, logger)
     await proxy.start()
     return {
-      says: `rocketmq-proxy startup successfully on port ${proxy.port}`,
+      startupLine: `rocketmq-proxy startup successfully on port ${proxy.port}`,
       stop: () => proxy.stop()
     }
   })

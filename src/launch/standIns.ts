@@ -18,18 +18,18 @@ const READY_TIMEOUT_MS = 30_000
 export function reportStandIns(broker: Broker, clock: Clock, supervisor: Supervisor): void {
   const tls = tlsOfEnvironment()
   const startedMs = clock.monotonicMs()
-  let told = ''
+  let reported = ''
   const poll = (): void => {
     const standIns = standInsOf(broker, tls)
     const text = JSON.stringify(standIns)
-    if (text !== told) supervisor.tell({ type: 'standIns', standIns })
-    told = text
+    if (text !== reported) supervisor.send({ type: 'standIns', standIns })
+    reported = text
   }
   const starting: Timer = clock.every(STARTING_POLL_MS, () => {
     if (!isFit(broker) && clock.monotonicMs() - startedMs < READY_TIMEOUT_MS) return
     starting.cancel()
     poll()
-    supervisor.tell({ type: 'ready' })
+    supervisor.send({ type: 'ready' })
     clock.every(POLL_MS, poll)
   })
 }

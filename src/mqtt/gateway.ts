@@ -192,7 +192,7 @@ export class MqttGateway {
       storages,
       made: topic => {
         made(topic)
-        notices.tell({ made: topic })
+        notices.send({ made: topic })
       }
     })
     const sessions = new Sessions({
@@ -204,7 +204,7 @@ export class MqttGateway {
       access,
       shares,
       expiryMaxSeconds: settings.sessionExpiryMaxSeconds,
-      askFor: (clientId, owner) => notices.tell({ release: clientId, owner })
+      askFor: (clientId, owner) => notices.send({ release: clientId, owner })
     })
     const parts = { access, readTopics, router, publisher, sessions, shares, storages }
     return { settings, platform, logger, ...parts }

@@ -41,13 +41,13 @@ export class Publishing {
   publish(packet: IPublishPacket): void | Promise<void> {
     const problem = this.#problemOf(packet)
     if (problem !== null) {
-      this.#say(problem, packet.topic, 'the packet violates MQTT')
+      this.#logRejection(problem, packet.topic, 'the packet violates MQTT')
       this.#connection.close(problem)
       return undefined
     }
     const unsupported = whyUnsupported(packet.topic)
     if (unsupported !== null) {
-      this.#say(Reason.TOPIC_INVALID, packet.topic, unsupported)
+      this.#logRejection(Reason.TOPIC_INVALID, packet.topic, unsupported)
       // QoS 0 has no acknowledgement that could contain the reason.
       if (packet.qos === 0) this.#connection.close(Reason.TOPIC_INVALID)
       else this.#reject(packet.messageId ?? 0, packet.qos, Reason.TOPIC_INVALID)
@@ -60,7 +60,7 @@ export class Publishing {
     return Promise.all([rejection, ready]).then(([reason]) => {
       if (reason === null) this.#store(packet, to)
       else {
-        this.#say(Reason.NOT_AUTHORIZED, packet.topic, reason)
+        this.#logRejection(Reason.NOT_AUTHORIZED, packet.topic, reason)
         this.#reject(packet.messageId ?? 0, packet.qos, Reason.NOT_AUTHORIZED)
       }
     })
@@ -157,7 +157,7 @@ export class Publishing {
   }
 
   /** Logs a rejection: MQTT 3.1.1 cannot tell the client why its connection ends. */
-  #say(reason: Reason, topic: string, why: string): void {
+  #logRejection(reason: Reason, topic: string, why: string): void {
     this.#rejections ??= new LogOnce()
     if (!this.#rejections.isFirst(String(reason))) return
     this.#gateway.logger.warn('LMQ6203: A message was rejected', {

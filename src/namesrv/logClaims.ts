@@ -19,7 +19,7 @@ interface Claim {
   last: number
   seenMs: number
   /** The conflicting address last reported to the broker. */
-  told: string | null
+  reportedRival: string | null
 }
 
 /**
@@ -58,14 +58,17 @@ export class LogClaims {
     )
     const rivals = others.filter(other => other.last > claim.first)
     const rival = rivals[0]?.address ?? null
-    if (rival !== null && claim.told === null)
+    if (rival !== null && claim.reportedRival === null)
       this.#log.error('LMQ7021: Two logs have the same broker name', {
         brokerName,
         brokerAddr,
         rival
       })
-    claim.told = rival
-    for (const other of isKnown ? rivals.filter(({ told }) => told === null) : others) ask(other)
+    claim.reportedRival = rival
+    for (const other of isKnown
+      ? rivals.filter(({ reportedRival }) => reportedRival === null)
+      : others)
+      ask(other)
     return rival
   }
 
@@ -76,7 +79,7 @@ export class LogClaims {
     claims.delete(brokerAddr)
     if (claims.size === 0) this.#byName.delete(brokerName)
     this.#byConnection.get(claim.connection)?.delete(claim)
-    for (const other of claims.values()) if (other.told === brokerAddr) ask(other)
+    for (const other of claims.values()) if (other.reportedRival === brokerAddr) ask(other)
   }
 
   connectionLost(connection: Connection): void {
@@ -94,7 +97,16 @@ export class LogClaims {
       claims.size === 0 ? this.#byName.size >= NAMES_MAX : claims.size >= CLAIMS_OF_NAME_MAX
     if (logId === undefined || isFull) return null
     const first = this.#registrations + 1
-    const claim = { brokerName, address, logId, connection, first, last: 0, seenMs: 0, told: null }
+    const claim = {
+      brokerName,
+      address,
+      logId,
+      connection,
+      first,
+      last: 0,
+      seenMs: 0,
+      reportedRival: null
+    }
     this.#byName.set(brokerName, claims.set(address, claim))
     this.#byConnection.set(
       connection,

@@ -88,9 +88,9 @@ export class Supervisor {
     this.#listeners.set(id, take)
     return new Promise<number>((resolve, reject) => {
       this.#pending.set(id, { resolve, reject })
-      this.tell({ type: 'listen', id, port, host })
+      this.send({ type: 'listen', id, port, host })
     }).then(
-      open => ({ port: open, close: () => this.tell({ type: 'close', id }) }),
+      open => ({ port: open, close: () => this.send({ type: 'close', id }) }),
       error => {
         this.#listeners.delete(id)
         throw error
@@ -98,14 +98,14 @@ export class Supervisor {
     )
   }
 
-  tell(message: FromBroker): void {
+  send(message: FromBroker): void {
     if (process.connected) process.send?.(message)
   }
 
   /** Calls back with each signal that the supervisor receives, and its count so far. */
   onSignal(callback: (signal: NodeJS.Signals, count: number) => void): void {
     this.#onSignal = callback
-    this.tell({ type: 'obedient' })
+    this.send({ type: 'obedient' })
   }
 
   #onMessage(message: FromSupervisor, socket: net.Socket | undefined): void {
@@ -114,7 +114,7 @@ export class Supervisor {
         this.#onSignal(message.signal, message.count)
         break
       case 'connection':
-        this.tell({ type: 'taken', connection: message.connection })
+        this.send({ type: 'taken', connection: message.connection })
         // Undefined if its client has reset it meanwhile.
         if (socket !== undefined)
           this.#listeners.get(message.listener)?.(socket, Buffer.from(message.received, 'base64'))

@@ -56,9 +56,9 @@ export class FileIdentity implements TlsIdentity {
       const read = await this.#read()
       await this.#check(read)
       if (this.#good === null || nowMs >= this.#knownMs) this.#good = read
-      this.#told('', nowMs)
+      this.#report('', nowMs)
     } catch (error) {
-      this.#told(reasonOf(error), nowMs)
+      this.#report(reasonOf(error), nowMs)
       // Files are replaced one after another. Until they match, the previous ones stay in use.
       if (this.#good === null) throw error
     }
@@ -66,7 +66,7 @@ export class FileIdentity implements TlsIdentity {
   }
 
   /** Logs a problem once, and again when it is resolved. */
-  #told(problem: string, checkedMs: number): void {
+  #report(problem: string, checkedMs: number): void {
     if (checkedMs < this.#knownMs) return
     this.#knownMs = checkedMs
     if (problem === this.#problem) return

@@ -23,7 +23,7 @@ export class Listeners<T> {
     }
   }
 
-  readonly tell = (value: T): void => {
+  readonly emit = (value: T): void => {
     for (const listener of this.#all) {
       try {
         listener(value)

@@ -150,8 +150,8 @@ export class Machine {
   apply(entries: readonly Entry[]): void {
     for (let i = 0; i < entries.length; i++) this.#applyEntry(entries[i]!)
     // Acknowledge sends before waking consumers that wait.
-    this.#tellOwn()
-    this.#tellChanges()
+    this.#notifyOwn()
+    this.#notifyChanges()
   }
 
   #applyEntry(entry: Entry): void {
@@ -391,16 +391,16 @@ export class Machine {
     return results
   }
 
-  #tellOwn(): void {
+  #notifyOwn(): void {
     if (this.#own.length === 0) return
     const own = this.#own
     const results = this.#ownResults
     this.#own = []
     this.#ownResults = []
-    for (let i = 0; i < own.length; i++) this.#host.appender.tell(own[i]!, results[i]!)
+    for (let i = 0; i < own.length; i++) this.#host.appender.notify(own[i]!, results[i]!)
   }
 
-  #tellChanges(): void {
+  #notifyChanges(): void {
     const arrivals = this.#arrivals
     this.#changes.arrivals = arrivals
     const changes = this.#changes.complete(this.#host.tables)

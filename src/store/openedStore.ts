@@ -121,7 +121,7 @@ export class OpenedStore implements StateMachine {
         counters,
         appender: this.appender,
         delayLevelsMs: parts.delayLevelsMs,
-        applied: events.applied.tell,
+        applied: events.applied.emit,
         queuesRemoved: removed => this.#checkpoints.queuesRemoved(removed),
         trimDecided: () => clock.turnEnd(() => this.#trimmer.check())
       },
@@ -210,7 +210,7 @@ export class OpenedStore implements StateMachine {
         hasBucket,
         verifier: this.#tiered?.verifier ?? null,
         trimmer: this.#trimmer,
-        pinned: events.pinned.tell
+        pinned: events.pinned.emit
       },
       parts.retention
     )
@@ -259,7 +259,7 @@ export class OpenedStore implements StateMachine {
     if (status.ready && this.#needsEpoch()) this.#beginEpoch(status.term)
     if (wasReady && !status.ready) this.offsets.clear('notLeader')
     if (status.ready) this.#trimmer.check()
-    this.#parts.events.roles.tell(status)
+    this.#parts.events.roles.emit(status)
   }
 
   /** Returns whether the log has forked (R-F2), or is new and must not begin at offset 0 (R-F6). */
@@ -307,7 +307,7 @@ export class OpenedStore implements StateMachine {
   }
 
   repliesHandled(): void {
-    this.#parts.events.replies.tell()
+    this.#parts.events.replies.emit()
   }
 
   /** See `Store.checkpoint`. */

@@ -90,18 +90,18 @@ async function startGroups(
     line: string,
     given: Platform = platform
   ): Promise<{ status: number; out: string; err: string }> => {
-    const said = { out: '', err: '' }
+    const output = { out: '', err: '' }
     const status = await runMqadmin(line.split(' '), {
       stdout: text => {
-        said.out += text
+        output.out += text
       },
       stderr: text => {
-        said.err += text
+        output.err += text
       },
       env: { NAMESRV_ADDR: `${HOST}:${nameServer.port}` },
       platform: given
     })
-    return { status, ...said }
+    return { status, ...output }
   }
   return { group: (name: string) => started.get(name)!, run, platform }
 }

@@ -136,10 +136,10 @@ t.test('mqadmin for every day (1 broker)', async t => {
     // It ends with its process only.
     const process = new Mortal(platform, 'boot')
     t.teardown(() => process.kill())
-    const told = (out: string): void => {
+    const reported = (out: string): void => {
       seen = out
     }
-    void run(argv, { platform: process, told })
+    void run(argv, { platform: process, told: reported })
     await output('sendMessage', '-t', 'Followed', '-p', 'hello', '-c', 'tagA', '-k', 'key1')
     await until(() => seen.includes('\n'))
     t.match(seen, /^[-\d]+ [\d:,]+ Followed b\/\d@0 \[tagA\] \[key1\] hello\n$/)

@@ -13,18 +13,18 @@ interface Run {
 }
 
 async function run(line: string, platform: Platform): Promise<Run> {
-  const said = { out: '', err: '' }
+  const output = { out: '', err: '' }
   const status = await runMqadmin(line.split(' '), {
     stdout: text => {
-      said.out += text
+      output.out += text
     },
     stderr: text => {
-      said.err += text
+      output.err += text
     },
     env: { NAMESRV_ADDR: '127.0.0.1:9876' },
     platform
   })
-  return { status, ...said }
+  return { status, ...output }
 }
 
 /** Plays the recorded cluster, whose brokers are of 4.9 and know nothing of these requests. */

@@ -26,7 +26,7 @@ function quiet(alert: Alert): Promise<boolean> {
 }
 
 /** Waits until the log and `mqadmin check` report the same condition as the alert. */
-async function told(alert: Alert): Promise<void> {
+async function reported(alert: Alert): Promise<void> {
   const ids = tellers.get(alert)
   if (ids === undefined) return
   const { code, says } = conditions.find(({ name }) => name === alert[1]!['condition'])!
@@ -61,7 +61,7 @@ async function play(scene: (stage: Stage) => Promise<void>): Promise<void> {
           return summaryOf(alert)
         })
         console.log(`  fired: ${titleOf(alert)}: ${summary}`)
-        await told(alert)
+        await reported(alert)
         fired.push(alert)
       }
     }

@@ -280,8 +280,8 @@ export const scenes: Record<string, (stage: Stage) => Promise<void>> = {
 
   async 'backups stop'({ cluster, fire, condition }) {
     const backUp = async (): Promise<void> => {
-      const said = await cluster.mqadmin('backup', '-c', 'C', '-d', cluster.path('backups'))
-      assert.match(said, /^b: everything up to/)
+      const output = await cluster.mqadmin('backup', '-c', 'C', '-d', cluster.path('backups'))
+      assert.match(output, /^b: everything up to/)
     }
     await backUp()
     const nextDay = () => cluster.inject(IDS, { clockOffsetMs: 28 * HOUR_MS })

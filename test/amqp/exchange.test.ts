@@ -20,7 +20,7 @@ const you = noticesOf('you')
 
 /** An exchange whose feed has ten messages that nobody here selects. */
 function start(t: Pick<Test, 'teardown'>) {
-  const told: Record<string, unknown>[] = []
+  const reported: Record<string, unknown>[] = []
   const taken: unknown[] = []
   const waiting = Array.from({ length: 10 }, (_, i) => ({
     message: { offsetMessageId: `${i}`, queue: { brokerName: 'b' }, handle: `h${i}` },
@@ -38,7 +38,7 @@ function start(t: Pick<Test, 'teardown'>) {
   const exchange = new Exchange({
     id: 'me',
     notices: noticesOf('me', undefined, notice =>
-      told.push(JSON.parse(notice.slice(notice.indexOf(' '))))
+      reported.push(JSON.parse(notice.slice(notice.indexOf(' '))))
     ),
     clock,
     logger: silentLogger,
@@ -49,7 +49,7 @@ function start(t: Pick<Test, 'teardown'>) {
     }
   })
   t.teardown(() => exchange.close())
-  return { exchange, feed, told, taken }
+  return { exchange, feed, told: reported, taken }
 }
 
 t.test('only gateways can pass messages on', async t => {

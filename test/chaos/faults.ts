@@ -32,7 +32,7 @@ async function cutOff(scene: Scene, ways: [string, string][]): Promise<void> {
 /** Cuts ways between the leader and the other brokers. */
 function leaderCut(
   name: string,
-  said: string,
+  output: string,
   ways: (leader: readonly string[], peers: readonly string[]) => [string, string][]
 ): Fault {
   return {
@@ -42,7 +42,7 @@ function leaderCut(
       began(leader)
       const peers = BROKERS.filter(other => other !== leader)
       await cutOff(scene, ways([leader], peers))
-      return said
+      return output
     }
   }
 }

@@ -66,6 +66,6 @@ async function fullLoad(address: string, seconds: number): Promise<BenchReport> 
   const child = spawn(process.execPath, [program, ...args, '--seconds', String(seconds)], {
     stdio: ['ignore', 'pipe', 'inherit']
   })
-  const said = await text(child.stdout)
-  return JSON.parse(said.trim().split('\n').at(-1) ?? '') as BenchReport
+  const output = await text(child.stdout)
+  return JSON.parse(output.trim().split('\n').at(-1) ?? '') as BenchReport
 }

@@ -16,7 +16,7 @@ export class JavaClients {
   private constructor(
     args: readonly string[],
     recorder: Recorder,
-    tell: (event: HistoryEvent) => void
+    report: (event: HistoryEvent) => void
   ) {
     this.#child = spawn('java', args, { stdio: ['pipe', 'pipe', 'inherit'] })
     this.#child.once('exit', code => {
@@ -31,7 +31,7 @@ export class JavaClients {
       if (event.op === 'send' && event.kind === 'ok') this.acknowledged += 1
       if (event.op === 'send' && event.kind === 'unknown') this.failed += 1
       recorder.add(event)
-      tell(event)
+      report(event)
     })
   }
 
@@ -41,7 +41,7 @@ export class JavaClients {
     nameServers: string,
     senderMs: number,
     recorder: Recorder,
-    tell: (event: HistoryEvent) => void
+    report: (event: HistoryEvent) => void
   ): Promise<JavaClients> {
     const args = [
       ...defaultClientArgs(version, 'Chaos'),
@@ -50,7 +50,7 @@ export class JavaClients {
       group,
       String(senderMs)
     ]
-    const clients = new JavaClients(args, recorder, tell)
+    const clients = new JavaClients(args, recorder, report)
     await new Promise<void>(resolve => {
       clients.#started = resolve
     })

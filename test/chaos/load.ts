@@ -87,10 +87,10 @@ async function open(request: Extract<LoadRequest, { op: 'open' }>): Promise<null
   const java: JavaClients[] = []
   for (const client of withJava === 'java' ? JAVA_CLIENTS : []) {
     const pauseMs = laneMs * JAVA_PAUSES
-    const tell = (event: HistoryEvent): void => {
+    const report = (event: HistoryEvent): void => {
       if (event.op === 'deliver') consumers.saw(event)
     }
-    java.push(await JavaClients.start(client, nameServers, pauseMs, recorder, tell))
+    java.push(await JavaClients.start(client, nameServers, pauseMs, recorder, report))
   }
   running = { recorder, producers, consumers, register, java }
   return null

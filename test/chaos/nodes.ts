@@ -61,7 +61,7 @@ export class Nodes {
   readonly #nodes = new Map<string, Node>()
   #positions = new Map<string, Position>()
   #mounted: string[] = []
-  #tellLeader: (node: string, term: number) => void = () => {}
+  #reportLeader: (node: string, term: number) => void = () => {}
 
   constructor(system: System, root: string) {
     this.#system = system
@@ -72,8 +72,8 @@ export class Nodes {
     return sharedNowMs()
   }
 
-  onLeader(tell: (node: string, term: number) => void): void {
-    this.#tellLeader = tell
+  onLeader(report: (node: string, term: number) => void): void {
+    this.#reportLeader = report
   }
 
   /**
@@ -296,7 +296,7 @@ export class Nodes {
     node.lastLines = [...node.lastLines, ...lines].slice(-LAST_WORDS_LINES)
     for (const line of lines) {
       const term = LEADS.exec(line)?.[1]
-      if (term !== undefined) this.#tellLeader(node.name, Number(term))
+      if (term !== undefined) this.#reportLeader(node.name, Number(term))
     }
   }
 

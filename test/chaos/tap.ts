@@ -10,7 +10,7 @@ export async function writeTap(
   ended: string | null
 ): Promise<void> {
   const lines: string[] = []
-  const say = (good: boolean, what: string): void => {
+  const print = (good: boolean, what: string): void => {
     lines.push(
       `${good ? 'ok' : 'not ok'} ${lines.length + 1} - chaos seed ${seed}: ${what.replaceAll('#', '')}`
     )
@@ -19,20 +19,20 @@ export async function writeTap(
     const { findings, outages } = judgement
     for (const { fault, nodes, gapMs } of outages) {
       const bad = complaints.some(text => text.startsWith(fault))
-      say(
+      print(
         !bad,
         `${fault} of ${nodes.join(', ')}, ${Math.round(gapMs)} ms without an acknowledgement`
       )
     }
-    for (const text of complaints) say(false, text)
+    for (const text of complaints) print(false, text)
     const { acknowledged, delivered, violations } = findings
-    say(acknowledged > 0, `${acknowledged} sends of cluster ${number} are acknowledged`)
-    say(
+    print(acknowledged > 0, `${acknowledged} sends of cluster ${number} are acknowledged`)
+    print(
       violations.length === 0,
       `all of them are kept, in order, and delivered (${delivered} deliveries)`
     )
-    for (const text of violations) say(false, text)
+    for (const text of violations) print(false, text)
   }
-  if (ended !== null) say(false, ended)
+  if (ended !== null) print(false, ended)
   await writeFile(file, `TAP version 14\n${lines.join('\n')}\n1..${lines.length}\n`)
 }

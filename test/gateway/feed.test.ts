@@ -121,10 +121,10 @@ t.test(
   async t => {
     const isLast = (position: number): boolean => position === 30_000
     t.equal((await fed(30_001, { maySearch: () => true }, isLast)).taken.length, 1)
-    const said: string[] = []
-    const logger = { ...silentLogger, warn: (line: string) => void said.push(line) }
+    const output: string[] = []
+    const logger = { ...silentLogger, warn: (line: string) => void output.push(line) }
     t.equal((await fed(30_001, { maySearch: () => false, logger }, isLast)).taken.length, 0)
-    t.match(said, [/^LMQ6101: A selector is stalled/])
+    t.match(output, [/^LMQ6101: A selector is stalled/])
   }
 )
 

@@ -35,15 +35,15 @@ process.exitCode = failed === 0 && passed > 0 ? 0 : 1
  */
 function details(report: string): string[] {
   const lines = report.split('\n')
-  const told: string[] = []
+  const reported: string[] = []
   for (let i = 0; i < lines.length; i++) {
     if (!/^ *not ok\b/.test(lines[i] ?? '')) continue
-    told.push(lines[i] ?? '')
+    reported.push(lines[i] ?? '')
     const end = lines.findIndex((line, at) => at > i && /^ *\.\.\. *$/.test(line))
     if (lines[i + 1]?.trim() === '---' && end > 0)
-      told.push(...lines.slice(i + 1, Math.min(end + 1, i + 41)))
+      reported.push(...lines.slice(i + 1, Math.min(end + 1, i + 41)))
   }
-  return told
+  return reported
 }
 
 function countReport(report: string): { passed: number; failed: number } {

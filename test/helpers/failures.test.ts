@@ -41,14 +41,18 @@ t.test('the last lines show which test failed, why, and how to rerun only it', a
 })
 
 t.test('failures outside of tests are reported too', async t => {
-  const told = (name: string, report: string): string[] =>
+  const reported = (name: string, report: string): string[] =>
     failuresOf(`/reports/${name}.tap`, report).flatMap(linesOf)
-  t.strictSame(told('processes', 'not ok - shared-0-1 ended with helpers/failures.test.js\n'), [
+  t.strictSame(reported('processes', 'not ok - shared-0-1 ended with helpers/failures.test.js\n'), [
     `FAILED ${THIS}`,
     '  why:   shared-0-1 ended with helpers/failures.test.js',
     `  alone: scripts/test-one.sh ${THIS}`
   ])
-  t.match(told('helpers-failures', 'not ok 1 - timeout!\n'), [`FAILED ${THIS}`, 'timeout!', THIS])
-  t.match(told('lint', 'not ok 1 - format and lint\n'), ['lint', 'format', 'npm run check'])
-  t.strictSame(told('lint', 'ok 1 - format and lint\nnot ok 2 - later # TODO\n'), [])
+  t.match(reported('helpers-failures', 'not ok 1 - timeout!\n'), [
+    `FAILED ${THIS}`,
+    'timeout!',
+    THIS
+  ])
+  t.match(reported('lint', 'not ok 1 - format and lint\n'), ['lint', 'format', 'npm run check'])
+  t.strictSame(reported('lint', 'ok 1 - format and lint\nnot ok 2 - later # TODO\n'), [])
 })

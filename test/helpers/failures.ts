@@ -25,7 +25,7 @@ export function failuresOf(path: string, report: string): Failure[] {
   const failures: Failure[] = []
   let file = fileNamed(name)
   let titles: string[] = []
-  let isTold = false
+  let isReported = false
   for (let at = 0; at < lines.length; at++) {
     const [, indent = '', text = ''] = /^( *)(.*)/.exec(lines[at]!) ?? []
     const depth = Math.floor(indent.length / INDENT)
@@ -34,13 +34,13 @@ export function failuresOf(path: string, report: string): Failure[] {
     const [, not, title = ''] = /^(not )?ok\b *\d* *(?:- )?(.*)/.exec(text) ?? []
     if (!/^(not )?ok\b/.test(text)) continue
     const end = lines[at + 1]?.trim() === '---' ? lines.indexOf(`${indent}  ...`, at) : -1
-    if (not !== undefined && !isTold && !/# (SKIP|TODO)\b/i.test(title)) {
+    if (not !== undefined && !isReported && !/# (SKIP|TODO)\b/i.test(title)) {
       const details = end < 0 ? [] : lines.slice(at + 2, end)
       const around = titles.slice(0, depth)
       failures.push(failureOf(name, file, around, plain(title), detailsOf(details)))
-      isTold = true
+      isReported = true
     }
-    if (depth === 0) isTold = false
+    if (depth === 0) isReported = false
     at = Math.max(at, end)
   }
   return failures

@@ -154,7 +154,7 @@ async function runInTurn(index: number): Promise<void> {
   for (let file = alone.shift(); file !== undefined; file = alone.shift()) {
     const startedMs = performance.now()
     await start(file, file.replace('.test.js', '').replaceAll('/', '-')).ended
-    tellTime(file, startedMs)
+    reportTime(file, startedMs)
   }
   for (let round = 1; shared.length > 0; round += 1) await runShared(index, round)
 }
@@ -176,7 +176,7 @@ async function runShared(index: number, round: number): Promise<void> {
   child.on('message', message => {
     // tap sends messages too.
     if ((message as { done?: string }).done === undefined) return
-    tellTime(file ?? '', startedMs)
+    reportTime(file ?? '', startedMs)
     removeFixtures(`helpers/severalFiles.js-${name}`)
     next()
   })
@@ -231,7 +231,7 @@ function removeFixtures(program: string): void {
     }
 }
 
-function tellTime(file: string, startedMs: number): void {
+function reportTime(file: string, startedMs: number): void {
   const ms = performance.now() - startedMs
   if (ms > NAMED_MS) console.error(`${(ms / 1000).toFixed(0)} s: ${file.replace('.test.js', '')}`)
 }

@@ -10,7 +10,7 @@ const SEND_PAUSE_MS = 50
 /** Name of the scene that is being played. Scenes run side by side. */
 export const scene = new AsyncLocalStorage<string>()
 
-export function say(...what: unknown[]): void {
+export function print(...what: unknown[]): void {
   console.log(`${scene.getStore()}:`, ...what)
 }
 
@@ -60,7 +60,7 @@ export class Load {
         this.acknowledged.push(body)
       } catch (error) {
         this.failed += 1
-        say(`${new Date().toISOString()} ${body}: ${(error as Error).message}`)
+        print(`${new Date().toISOString()} ${body}: ${(error as Error).message}`)
       }
       this.#longestMs = Math.max(this.#longestMs, performance.now() - beganMs)
       await pause(SEND_PAUSE_MS)

@@ -19,7 +19,7 @@ import { ownVersion } from '../../src/platform/index.ts'
 import { isInside, runInside } from '../chaos/isolation.ts'
 import { findProgram } from '../helpers/needs.ts'
 import { exec } from './controlPlane.ts'
-import { say, scene } from './load.ts'
+import { print, scene } from './load.ts'
 import { SCENES } from './scenes.ts'
 import { Stage } from './stage.ts'
 
@@ -66,7 +66,7 @@ async function run(definitions: string[]): Promise<void> {
       await SCENES[name as keyof typeof SCENES](stage, values.earlier ?? '')
       return true
     } catch (error) {
-      say(error)
+      print(error)
       return false
     }
   }

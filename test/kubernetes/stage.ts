@@ -7,7 +7,7 @@ import { HARNESS_ADDRESS, Links } from '../chaos/links.ts'
 import { makeImage } from './containers.ts'
 import { ControlPlane, exec, keyOf, type Manifest, pathOf, pause, until } from './controlPlane.ts'
 import { decoded, Kubelets } from './kubelet.ts'
-import { type Load, say } from './load.ts'
+import { type Load, print } from './load.ts'
 import { Services } from './services.ts'
 import { Volumes } from './volumes.ts'
 
@@ -196,14 +196,14 @@ export class Stage {
     await run()
     const seconds = Math.round((performance.now() - beganMs) / 1000)
     if (load !== null) await pause(SETTLE_MS)
-    say(`${what}: ${seconds} s${load === null ? '' : `, ${load.take()}`}`)
+    print(`${what}: ${seconds} s${load === null ? '' : `, ${load.take()}`}`)
   }
 
   /** Ends a load. Rejects if a send has failed or a message is missing. */
   async judge(load: Load): Promise<void> {
     const lost = await load.end()
     const { acknowledged, failed } = load
-    say(`${acknowledged.length} acknowledged, ${lost} lost, ${failed} sends failed`)
+    print(`${acknowledged.length} acknowledged, ${lost} lost, ${failed} sends failed`)
     assert.equal(lost + failed, 0)
   }
 }

@@ -266,12 +266,12 @@ t.test('groups get their users and topics, and a new one its share', async t => 
     ])
     return new Map((await Promise.all(all)) as [string, never][]) as Configs
   }
-  for (const [told, targets, again] of [
+  for (const [reported, targets, again] of [
     [[b], ['a', 'b'], () => step('spreadTopics -b b')],
     [[a, b], ['a'], () => step('finish', { groups, topics: [half] })]
   ] as const) {
     const move = planMoves('Half', await configsOf('Half'), { targets: new Set(targets), nowMs: 0 })
-    for (const { name, address } of told)
+    for (const { name, address } of reported)
       await admin.topics.putStatic(address, move.configs.get(name)!, false)
     t.notOk(isConsistent(await configsOf('Half')))
     t.match(await again(), /queue 1 moves from/)

@@ -199,9 +199,9 @@ t.test('disks that lost something', async t => {
       rmSync(join(group.store(lost), 'state'), { recursive: true })
       await group.run(lost, env).says(/boot success/)
       await group.whole()
-      const said = readFileSync(join(group.store(lost), '..', 'logs', 'broker.log'), 'utf8')
-      t.match(said, /It serves no clients until it has received a snapshot from a leader/)
-      t.match(said, /is installed/)
+      const output = readFileSync(join(group.store(lost), '..', 'logs', 'broker.log'), 'utf8')
+      t.match(output, /It serves no clients until it has received a snapshot from a leader/)
+      t.match(output, /is installed/)
       // It was sent before there was a leader, so it may have been repeated.
       t.same([...new Set(await group.bodies(kept))], ['two hours later'])
     }

@@ -45,7 +45,7 @@ t.test(
   "the commands of RocketMQ's guides: through sh, and class names after Java options",
   thorough,
   async t => {
-    const commands: [argv: string[], says: RegExp][] = [
+    const commands: [argv: string[], expectedText: RegExp][] = [
       [['bin/mqbroker', '-m'], /^listenPort=10911$/m],
       [['bin/mqbroker', '--version'], /^LedgerMQ \d+\.\d+\.\d+\S*\n$/],
       [['bin/mqadmin', 'help', 'clusterList'], /usage: mqadmin clusterList/],
@@ -63,10 +63,10 @@ t.test(
         /^ {3}clusterList /m
       ]
     ]
-    for (const [argv, says] of commands) {
+    for (const [argv, expectedText] of commands) {
       const { status, stdout, stderr } = await runProgram(t, 'sh', argv)
       t.equal(status, 0, argv.join(' '))
-      t.match(stdout, says)
+      t.match(stdout, expectedText)
       t.equal(stderr, '')
     }
     const { status, stderr } = await runProgram(t, 'sh', ['bin/runserver.sh', 'mqcontroller'])

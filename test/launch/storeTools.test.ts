@@ -171,10 +171,10 @@ const RESTORE = ['-i', 'n0', '-a', '127.0.0.1:1'] as const
 t.test('a new group is created from one store, after a report of what may be missing', async t => {
   const directory = await stopped(t, root, 'restored')
   const before = (await mqadmin('checkStore', '-p', directory)).out
-  const said = await mqadmin('raftRestore', '-p', directory, ...RESTORE)
-  t.match(said, { status: 1, err: /nothing was changed: add -y/ })
-  t.match(said.out, /this log has entries 1 to \d+, last term 1; those up to \d+ are known/)
-  t.match(said.out, /MISSING/)
+  const output = await mqadmin('raftRestore', '-p', directory, ...RESTORE)
+  t.match(output, { status: 1, err: /nothing was changed: add -y/ })
+  t.match(output.out, /this log has entries 1 to \d+, last term 1; those up to \d+ are known/)
+  t.match(output.out, /MISSING/)
   const again = (await mqadmin('checkStore', '-p', directory)).out
   const ofLog = (text: string): string => text.slice(0, text.indexOf('state:'))
   t.equal(ofLog(again), ofLog(before), 'nothing was changed')
@@ -230,10 +230,10 @@ t.test('a RocketMQ store is imported, after a report of its contents', async t =
   const lines = Object.entries(settings).map(([key, value]) => `${key}=${value}\n`)
   await disk.writeFileAtomic(file, Buffer.from(lines.join('')))
   const argv = ['importStore', '-s', join(directory, 'store'), '-c', file]
-  const said = await mqadmin(...argv)
-  t.match(said, { status: 1, err: /nothing was changed: add -y/ })
-  t.match(said.out, /open transactions, to be checked with their producers: 1\n/)
-  t.match(said.out, /MUST NOT RUN/)
+  const output = await mqadmin(...argv)
+  t.match(output, { status: 1, err: /nothing was changed: add -y/ })
+  t.match(output.out, /open transactions, to be checked with their producers: 1\n/)
+  t.match(output.out, /MUST NOT RUN/)
   t.equal(await disk.exists(settings.storePathRootDir), false)
   const done = await mqadmin(...argv, '-y')
   t.equal(done.status, 0, done.err)

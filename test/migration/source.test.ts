@@ -230,11 +230,11 @@ t.test('a master that is killed while clients move is not replaced', async t => 
   const promoted = mqadmin('raftPromote', '-b', broker.address)
   await until(() => master.settings.get('listenPort') === broker.address.split(':')[1])
   await master.stop()
-  const told = /remains the master: .+ before you start it: (printf .+ >> broker.conf)/.exec(
+  const reported = /remains the master: .+ before you start it: (printf .+ >> broker.conf)/.exec(
     await promoted
   )
   const cwd = t.testdir()
-  execFileSync('sh', ['-c', told![1]!], { cwd })
+  execFileSync('sh', ['-c', reported![1]!], { cwd })
   const restarted = await master.again(t, readFileSync(join(cwd, 'broker.conf'), 'utf8'))
   // Its slaves' port is another one in this test.
   own.set('haListenPort', restarted.settings.get('haListenPort')!)

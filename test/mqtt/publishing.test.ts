@@ -14,8 +14,8 @@ t.test('rejected topics do not let a client send more than it may', async t => {
     publish: (...args: unknown[]) => waiting.push(args.at(-1) as StoreWaiter)
   }
   const settings = { receiveMaximum: 2, topicAliasMaximum: 0 }
-  const said: unknown[] = []
-  const logger = { warn: (_: string, fields: object) => said.push(fields) }
+  const output: unknown[] = []
+  const logger = { warn: (_: string, fields: object) => output.push(fields) }
   const gateway = { publisher, settings, logger, access: { publishRefusal: () => null } }
   const calls: string[] = []
   const connection = {
@@ -39,6 +39,6 @@ t.test('rejected topics do not let a client send more than it may', async t => {
   t.strictSame(calls, ['pause'])
   publish('/'.repeat(128), 0)
   t.strictSame(calls, ['pause', 'close 90'], 'QoS 0 has no other way to a reason code')
-  t.equal(said.length, 1)
-  t.match(said, [{ reason: '0x90', why: /more than 128 levels/ }])
+  t.equal(output.length, 1)
+  t.match(output, [{ reason: '0x90', why: /more than 128 levels/ }])
 })

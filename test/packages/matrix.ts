@@ -71,7 +71,7 @@ async function checkCompilers(): Promise<void> {
           ? { ...resolution, ignoreDeprecations: '6.0' }
           : resolution
       const problems = compile(project, join(compiler, 'bin/tsc'), name, given)
-      tell(`${compiler.split('/').at(-1)}, ${name}`, problems)
+      report(`${compiler.split('/').at(-1)}, ${name}`, problems)
     }
   }
 }
@@ -87,11 +87,11 @@ async function checkRuntimes(): Promise<void> {
   for (const [runtime, ...given] of runtimes) {
     for (const program of ['program.mjs', 'program.cjs']) {
       const problems = await run(runtime, [...given, program], GREETING)
-      tell(`${runtime.slice(modules.length + 1)}, ${program}`, problems)
+      report(`${runtime.slice(modules.length + 1)}, ${program}`, problems)
     }
   }
   const alone = ['run', '--allow-net', 'service.mjs', cluster.address]
-  tell('Deno, service.mjs', await run(deno, alone, GREETING))
+  report('Deno, service.mjs', await run(deno, alone, GREETING))
 }
 
 /** Starts each bundle in a folder from which the packages cannot be found. */
@@ -105,7 +105,7 @@ async function checkBundlers(): Promise<void> {
   ] as const) {
     const options = ['--bundle', '--minify', '--platform=node', `--format=${format}`]
     const problems = await run(esbuild, ['service.mjs', ...options, `--outfile=${tools}/${file}`])
-    tell(`esbuild, ${format}`, problems || (await start(file)))
+    report(`esbuild, ${format}`, problems || (await start(file)))
   }
   const config = {
     mode: 'production',
@@ -116,9 +116,9 @@ async function checkBundlers(): Promise<void> {
   const program = `require(process.argv[1])(${JSON.stringify(config)}, (error, stats) =>
     process.stdout.write(error || stats.hasErrors() || stats.hasWarnings() ? String(error ?? stats) : ''))`
   const problems = await run(process.execPath, ['--eval', program, join(modules, 'webpack')], '')
-  tell('webpack, minified', problems || (await start('webpack.cjs')))
+  report('webpack, minified', problems || (await start('webpack.cjs')))
   const inverted = INVERTED.exec(readFileSync(join(tools, 'webpack.cjs'), 'utf8'))
-  tell('webpack inverts no check, also where the program does not go', inverted?.[0] ?? '')
+  report('webpack inverts no check, also where the program does not go', inverted?.[0] ?? '')
 }
 
 async function checkRunners(): Promise<void> {
@@ -133,7 +133,7 @@ async function checkRunners(): Promise<void> {
     Jest: [...jest, config({})],
     'Jest, from the start': [...jest, config({ fakeTimers: { enableGlobally: true } })]
   }))
-    tell(`fake timers of ${what}`, await run(process.execPath, args))
+    report(`fake timers of ${what}`, await run(process.execPath, args))
 }
 
 /** Resolves to what went wrong; empty if the program succeeded, and printed what is `expected`. */
@@ -146,7 +146,7 @@ async function run(program: string, args: readonly string[], expected?: string):
   }
 }
 
-function tell(what: string, problems: string): void {
+function report(what: string, problems: string): void {
   console.log(`${problems === '' ? 'ok' : 'not ok'} - ${what}`)
   if (problems === '') return
   console.log(problems)

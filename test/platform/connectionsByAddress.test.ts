@@ -106,26 +106,26 @@ t.test('a member is served although clients on its host have filled the limit', 
     store: { raft: { status: () => ({ selfId: 'n0', members }) } },
     platform: { clock, network: { addressOf: (host: string) => addressOf(host) } }
   } as unknown as Broker
-  let tell = (_: FromBroker): void => {}
+  let report = (_: FromBroker): void => {}
   const check = (): Promise<FromBroker> =>
     new Promise(resolve => {
-      tell = resolve
+      report = resolve
       clock.advance(2_000)
     })
   const first = check()
   const environment = { connectionsPerAddress: 1, unlimitedAddresses: ['10.0.0.0/8'] }
-  exemptMembers(broker, environment, silentLogger, { tell: message => tell(message) })
+  exemptMembers(broker, environment, silentLogger, { send: message => report(message) })
   await first
   const listener = await SERVERS['TCP']!()
   t.teardown(() => listener.close())
   t.ok(await isServed(await connectTo(t, listener.port)))
   t.notOk(await isServed(await connectTo(t, listener.port)))
   members.push({ id: 'n1', raftAddress: 'n1.example:1', brokerAddress: '' })
-  const told = { type: 'addressLimit', max: 1, exempt: ['10.0.0.0/8', '127.0.0.1'] }
-  t.strictSame(await check(), told)
+  const reported = { type: 'addressLimit', max: 1, exempt: ['10.0.0.0/8', '127.0.0.1'] }
+  t.strictSame(await check(), reported)
   t.ok(await isServed(await connectTo(t, listener.port)))
   addressOf = () => Promise.reject(new Error('EAI_AGAIN'))
-  t.strictSame(await check(), told, 'also while its name does not resolve')
+  t.strictSame(await check(), reported, 'also while its name does not resolve')
 })
 
 t.test('the limit holds at the supervisor while the broker is gone', async t => {

@@ -24,15 +24,15 @@ t.test(
       const child = spawn(process.execPath, [program, path], {
         stdio: ['ignore', 'pipe', 'inherit']
       })
-      let said = ''
+      let output = ''
       child.stdout.on('data', data => {
-        said += data
+        output += data
       })
-      while (!said.includes('done')) await sleep(5)
+      while (!output.includes('done')) await sleep(5)
       await sleep(random() * KILL_WITHIN_MS)
       child.kill('SIGKILL')
       await once(child, 'close')
-      const lines = said.trim().split('\n')
+      const lines = output.trim().split('\n')
       const ends = lines.filter(line => line !== 'done').map(Number)
       const acknowledged = lines.at(-1) === 'done' ? ends.at(-1)! : ends.at(-2)!
       const end = ends.at(-1)!

@@ -98,21 +98,21 @@ t.test('the log goes on in a new file when somebody else took the old one away',
   const logging = new Logging({ directory, level: 'info', console: false })
   const logger = logging.logger('broker')
   const path = join(directory, 'broker.log')
-  const says = async (text: string, file = path): Promise<void> => {
+  const expectedText = async (text: string, file = path): Promise<void> => {
     logger.info(text)
     await until(() => textOf(file).includes(text))
   }
-  await says('before')
+  await expectedText('before')
   renameSync(path, join(directory, 'broker.log-20261222'))
-  await says('renamed')
+  await expectedText('renamed')
   t.notMatch(textOf(path), 'before')
   rmSync(path)
-  await says('removed')
+  await expectedText('removed')
   truncateSync(path)
-  await says('emptied')
+  await expectedText('emptied')
   t.notMatch(textOf(path), /\0|removed/, 'as logrotate does with copytruncate')
   rmSync(directory, { recursive: true })
-  await says('without its directory')
+  await expectedText('without its directory')
   await logging.close()
 })
 

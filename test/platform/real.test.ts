@@ -47,11 +47,11 @@ t.test('real disk', async t => {
 })
 
 t.test("the open file limit matches the shell's", t => {
-  const told = spawnSync('sh', ['-c', 'ulimit -n'], { encoding: 'utf8' }).stdout.trim()
+  const reported = spawnSync('sh', ['-c', 'ulimit -n'], { encoding: 'utf8' }).stdout.trim()
   const { openFilesMax } = platform.host
   if (process.platform !== 'linux') t.equal(openFilesMax(), 2_048, 'where it is not known')
-  else if (told === 'unlimited') t.ok(openFilesMax() > 1e9)
-  else t.equal(openFilesMax(), Number(told))
+  else if (reported === 'unlimited') t.ok(openFilesMax() > 1e9)
+  else t.equal(openFilesMax(), Number(reported))
   t.end()
 })
 

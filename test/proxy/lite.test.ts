@@ -120,14 +120,14 @@ t.test('lite topics through the proxy', async t => {
     const [one, two] = [client('e1'), client('e2')]
     const { stream } = await one.settle(settingsOf('E', ClientType.LITE_PUSH_CONSUMER))
     await two.settle(settingsOf('E', ClientType.LITE_PUSH_CONSUMER))
-    const told = new Promise<string>(resolve => {
+    const reported = new Promise<string>(resolve => {
       stream.on('data', ({ notifyUnsubscribeLiteCommand: command }) => {
         if (command !== undefined) resolve(command.liteTopic)
       })
     })
     await sync(one, 'E', 0, 'x')
     await sync(two, 'E', 0, 'x')
-    t.equal(await told, 'x')
+    t.equal(await reported, 'x')
   })
 
   t.test('wait for a leader, as sends do', async t => {

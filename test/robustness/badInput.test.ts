@@ -167,10 +167,10 @@ t.test('sends that cannot be stored get a code and a remark', async t => {
     code: number,
     remark: string | RegExp
   ): Promise<void> => {
-    const { code: got, remark: said, extFields } = await response
+    const { code: got, remark: output, extFields } = await response
     t.equal(got, code, what)
-    if (typeof remark === 'string') t.equal(said, remark, what)
-    else t.match(said, remark, what)
+    if (typeof remark === 'string') t.equal(output, remark, what)
+    else t.match(output, remark, what)
     t.equal(extFields?.['MSG_REGION'], 'DefaultRegion', `${what}: the region`)
   }
   for (const version of [OLD, NEW]) {

@@ -32,7 +32,7 @@ const victim = await VictimProcess.start({ directory, raftPorts: await freePorts
 const nameServer = `127.0.0.1:${victim.nameServerPort}`
 const people = fork(new URL('./people.js', import.meta.url), { stdio: 'inherit' })
 
-async function tell(order: Order | 'leave'): Promise<string> {
+async function report(order: Order | 'leave'): Promise<string> {
   const responded = once(people, 'message')
   people.send(order)
   return String((await responded)[0])
@@ -64,11 +64,11 @@ try {
     console.log(name)
     const before = await victim.report()
     show('before', before, healthy)
-    const said = await tell({ role, port: victim.brokerPorts[0]!, count, topic: 'Fat' })
-    if (said !== `${count} stand`) complaints.push(`${name}: ${said}`)
+    const output = await report({ role, port: victim.brokerPorts[0]!, count, topic: 'Fat' })
+    if (output !== `${count} stand`) complaints.push(`${name}: ${output}`)
     await pause(PHASE_MS)
     show('with it', await victim.report(), healthy)
-    await tell('leave')
+    await report('leave')
     const endMs = performance.now() + 20_000
     while ((await victim.report()).connections > before.connections && performance.now() < endMs)
       await pause(100)

@@ -239,9 +239,9 @@ t.test('a name server stores nothing that is too long, and no more than its capa
     ]
   ]
   for (const [what, response, remark] of rejections) {
-    const { code, remark: said } = await response
+    const { code, remark: output } = await response
     t.equal(code, ResponseCode.SYSTEM_ERROR, what)
-    t.match(said, remark, what)
+    t.match(output, remark, what)
   }
   const kv = await ask(peer, RequestCode.PUT_KV_CONFIG, { namespace: 'n' })
   t.equal(kv.remark, 'namespace or key is null')
@@ -330,11 +330,11 @@ t.test(
     t.equal(await seen(peer, 'Before'), '0=a:1 / perm 6 queues 4')
     t.equal(await seen(peer, 'After'), '0=a:1 / perm 6 queues 4')
     t.equal(await seen(peer, tooLong), 'code 17')
-    const said = log.lines.filter(
+    const output = log.lines.filter(
       ({ message }) => message === 'LMQ7024: Topics of a registration ignored'
     )
-    t.equal(said.length, 1)
-    t.match(said[0]!.fields, { brokerName: 'b', nameTooLong: 1 })
+    t.equal(output.length, 1)
+    t.match(output[0]!.fields, { brokerName: 'b', nameTooLong: 1 })
   }
 )
 

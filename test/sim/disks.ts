@@ -69,15 +69,15 @@ export class Disks {
         `messages were deleted early, and ${this.#small.length} disks are too small`
       )
     const names = (await findings(broker)).map(({ condition }) => condition.name)
-    const told = (cause: 'disk' | 'expired' | 'noGroup'): number =>
+    const reported = (cause: 'disk' | 'expired' | 'noGroup'): number =>
       losses.of(cause)?.topics.find(({ topic }) => topic === TOPIC)?.messages ?? 0
-    const toldOf =
-      told('noGroup') +
-      (names.includes('deletedUnconsumed') ? told('disk') : 0) +
-      (names.includes('expiredUnconsumed') ? told('expired') : 0)
-    if (gone > toldOf)
+    const reportedOf =
+      reported('noGroup') +
+      (names.includes('deletedUnconsumed') ? reported('disk') : 0) +
+      (names.includes('expiredUnconsumed') ? reported('expired') : 0)
+    if (gone > reportedOf)
       cluster.violation(
-        `${gone} messages are acknowledged, not consumed and gone; the operator knows of ${toldOf}`
+        `${gone} messages are acknowledged, not consumed and gone; the operator knows of ${reportedOf}`
       )
   }
 }

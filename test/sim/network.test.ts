@@ -20,10 +20,10 @@ t.test('a connection that is reset before its server accepts it is reported as c
   }
   const server = process('server', '10.0.0.1')
   const client = process('client', '10.0.0.2')
-  const told: string[] = []
+  const reported: string[] = []
   const listening = server.platform.network.listen({ port: 80 }, socket => {
-    told.push('taken')
-    socket.onClose(error => told.push((error as NodeJS.ErrnoException).code ?? ''))
+    reported.push('taken')
+    socket.onClose(error => reported.push((error as NodeJS.ErrnoException).code ?? ''))
   })
   await scheduler.run(10)
   await listening
@@ -35,5 +35,5 @@ t.test('a connection that is reset before its server accepts it is reported as c
   }
   cutWhenThere()
   await scheduler.run(300)
-  t.strictSame(told, ['taken', 'ECONNRESET'])
+  t.strictSame(reported, ['taken', 'ECONNRESET'])
 })

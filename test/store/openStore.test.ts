@@ -137,8 +137,8 @@ t.test('a state directory that another process holds is named in the error', asy
 t.test('a state database whose write failed is opened anew by the next one that can', async t => {
   const directory = join(t.testdir(), 'state')
   const aside = `${directory}.aside`
-  const told: string[] = []
-  const logger = { ...silentLogger, info: (text: string): void => void told.push(text) }
+  const reported: string[] = []
+  const logger = { ...silentLogger, info: (text: string): void => void reported.push(text) }
   const platform = createRealPlatform()
   const state = await openLevelStore(directory, platform, logger)
   const value = Buffer.alloc(1024 * 1024, 1)
@@ -155,11 +155,11 @@ t.test('a state database whose write failed is opened anew by the next one that 
     })
   }
   t.ok(failed > 0, `${failed} writes failed`)
-  t.same(told, [], 'it is not opened as long as that would fail too')
+  t.same(reported, [], 'it is not opened as long as that would fail too')
   rmSync(directory)
   renameSync(aside, directory)
   for (let number = 0; number < 16; number += 1) await write(number)
-  t.match(told, [/reopened/])
+  t.match(reported, [/reopened/])
   const keys: number[] = []
   const read = async (from: typeof state): Promise<void> => {
     keys.length = 0

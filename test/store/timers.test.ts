@@ -25,10 +25,10 @@ function turn(): Promise<void> {
 
 t.test('messages of the timer topic wait, in the order of their times', async t => {
   const { store } = await openLeader(t.testdir())
-  const told: number[] = []
-  store.onApplied(({ earliestTimerMs }) => told.push(earliestTimerMs))
+  const reported: number[] = []
+  store.onApplied(({ earliestTimerMs }) => reported.push(earliestTimerMs))
   for (const due of [5_000, 1_000, 9_000, 1_000]) await waits(store, due)
-  t.strictSame(told, [5_000, 1_000, 9_000, 1_000])
+  t.strictSame(reported, [5_000, 1_000, 9_000, 1_000])
   t.strictSame(await times(store), [1_000, 1_000, 5_000, 9_000])
   t.equal(store.tables.timers.count, 4)
   t.strictSame(await times(store, start, 5_000), [1_000, 1_000, 5_000], 'until, inclusive')

@@ -39,7 +39,7 @@ interface Target {
   readonly site: SiteStatusBody
   /** Returns the ids of the site's members, given those of the group. */
   ids(members: readonly Member[]): string[]
-  say(text: string): void
+  report(text: string): void
 }
 
 const WHERE = [
@@ -94,8 +94,8 @@ async function inEachGroup(
       const mates = members.map(({ id }) => id).filter(id => !isSlaveId(id) && !isSlaveId(selfId))
       return [...new Set([...site.ids, ...mates])]
     }
-    const say = (text: string): void => context.print('%s%n', `${group}: ${text}`)
-    await run({ address, site, ids, say })
+    const report = (text: string): void => context.print('%s%n', `${group}: ${text}`)
+    await run({ address, site, ids, report })
   }
   if (args.has('b')) return await runAt(async () => args.need('b'))
   if (!args.has('i')) throw new UsageError('-c needs -i: specify both')
@@ -152,15 +152,15 @@ async function siteStatus({ admin }: CommandContext, address: string): Promise<S
 /** Forces a slave that has no leader to form its own group. */
 async function force(context: CommandContext, target: Target, status: RaftStatus): Promise<void> {
   const { admin, args, platform } = context
-  const { address, site, say } = target
+  const { address, site, report } = target
   const { selfId } = status
   await mustBeLost(context, status)
   const newest =
     site.newestMs === 0 ? '' : ` Its newest message is from ${timeText(site.newestMs)}.`
-  say(
+  report(
     `${selfId} has no leader.${newest} Later ones will be missing, until the other site recovers and quarantines them.`
   )
-  say(
+  report(
     site.witness === ''
       ? 'There is no siteWitness: make sure that the other site is down. If it is only partitioned, it accepts writes until it reaches this one.'
       : `The witness ${site.witness} fences the other site if that is only partitioned. This takes 13 s.`
@@ -175,7 +175,7 @@ async function force(context: CommandContext, target: Target, status: RaftStatus
       throw new CommandError(`${selfId} does not lead yet: see its log`)
     await pause(platform.clock, POLL_MS)
   }
-  say(`${selfId} leads, alone. When the other site is back: mqadmin siteLeadBack`)
+  report(`${selfId} leads, alone. When the other site is back: mqadmin siteLeadBack`)
 }
 
 /** Rejects if the voters are evidently still working without the slave. */
@@ -200,7 +200,7 @@ async function mustBeLost({ admin }: CommandContext, status: RaftStatus): Promis
 async function moveTo(context: CommandContext, target: Target): Promise<void> {
   const { brokers } = context.admin
   const { clock } = context.platform
-  const { address, say } = target
+  const { address, report } = target
   let hasMoved = false
   let endMs = clock.monotonicMs() + TIMEOUT_MS
   let lastState = ''
@@ -215,7 +215,7 @@ async function moveTo(context: CommandContext, target: Target): Promise<void> {
       const next = nextStep(status, target.ids(status.members), goalIndex ?? status.commitIndex)
       if (next === null) {
         if (!hasMoved) await mustNotBeTakenOver(context, status)
-        say(`${status.leaderId} leads${hasMoved ? '. The move has lost nothing' : ' already'}.`)
+        report(`${status.leaderId} leads${hasMoved ? '. The move has lost nothing' : ' already'}.`)
         return await reportQuarantined(context, target, status)
       }
       step = next
@@ -237,7 +237,7 @@ async function moveTo(context: CommandContext, target: Target): Promise<void> {
     if (step.copied !== undefined) context.progress(step.state, ...step.copied)
     if (step.state !== lastState || step.copied !== undefined)
       endMs = clock.monotonicMs() + TIMEOUT_MS
-    if (step.state !== lastState) say(step.state)
+    if (step.state !== lastState) report(step.state)
     lastState = step.state
     if (clock.monotonicMs() > endMs)
       throw new CommandError(`${step.state}: see raftStatus, then repeat this command`)
@@ -298,7 +298,7 @@ function isThere({ role, active, paused }: Member): boolean {
 
 async function reportQuarantined(
   context: CommandContext,
-  { say }: Target,
+  { report }: Target,
   { members }: RaftStatus
 ): Promise<void> {
   for (const { id, brokerAddr } of members.filter(({ role }) => role === 'voter')) {
@@ -312,7 +312,7 @@ async function reportQuarantined(
         firstMs === 0
           ? ''
           : `, stored from ${timeText(firstMs)} (${firstMs}) to ${timeText(lastMs)}`
-      say(
+      report(
         `${id} has quarantined ${quarantinedText(quarantined)} that the group lacks${when}: ${directory}`
       )
     }

@@ -30,20 +30,20 @@ export const startMonitoring: Command = {
     const movesRead = new Map<string, number>()
     await inRounds(context, ROUND_SECONDS, async () => {
       const topics = await context.admin.nameServers.topics()
-      tell(context, `${RULE}beginRound`)
+      report(context, `${RULE}beginRound`)
       const moved = SystemTopic.OFFSET_MOVED
-      await attempt(context, moved, () => tellMovedOffsets(context, moved, movesRead))
+      await attempt(context, moved, () => reportMovedOffsets(context, moved, movesRead))
       for (const topic of topics) {
         if (!topic.startsWith(RETRY_PREFIX)) continue
         const group = topic.slice(RETRY_PREFIX.length)
-        await attempt(context, group, () => tellGroup(context, group))
+        await attempt(context, group, () => reportGroup(context, group))
       }
-      tell(context, `${RULE}endRound`)
+      report(context, `${RULE}endRound`)
     })
   }
 }
 
-function tell(context: CommandContext, text: string): void {
+function report(context: CommandContext, text: string): void {
   context.write(`${timeWithMillis(context.platform.clock.wallMs())} [MONITOR] ${text}\n`)
 }
 
@@ -63,17 +63,17 @@ async function attempt(
   }
 }
 
-async function tellGroup(context: CommandContext, group: string): Promise<void> {
+async function reportGroup(context: CommandContext, group: string): Promise<void> {
   const { connectionSet } = await connectionOf(context, group, null)
-  await tellUndone(context, group)
-  await tellMembers(
+  await reportUndone(context, group)
+  await reportMembers(
     context,
     group,
     connectionSet.map(({ clientId }) => clientId)
   )
 }
 
-async function tellUndone(context: CommandContext, group: string): Promise<void> {
+async function reportUndone(context: CommandContext, group: string): Promise<void> {
   const byTopic = new Map<string, QueueTable<OffsetWrapper>>()
   for (const row of (await progressOf(context, group, null)).table) {
     const rows = byTopic.get(row[0].topic)
@@ -83,7 +83,7 @@ async function tellUndone(context: CommandContext, group: string): Promise<void>
   for (const [topic, table] of byTopic) {
     const undone = table.map(([, offset]) => Math.max(0, diffOf(offset)))
     const delaysMs = await Promise.all(table.map(row => delayMsOf(context, row)))
-    tell(
+    report(
       context,
       `reportUndoneMsgs: UndoneMsgs [consumerGroup=${group}, topic=${topic}, ` +
         `undoneMsgsTotal=${undone.reduce((sum, count) => sum + count, 0)}, ` +
@@ -108,7 +108,7 @@ async function delayMsOf(
   return newest === undefined ? 0 : Math.max(0, newest.storeTimestamp - offset.lastTimestamp)
 }
 
-async function tellMembers(
+async function reportMembers(
   context: CommandContext,
   group: string,
   clientIds: readonly string[]
@@ -123,10 +123,10 @@ async function tellMembers(
   if (found.size === 0) return
   const nowMs = context.platform.clock.wallMs()
   const notice = ` [NOTIFY] reportConsumerRunningInfo: ConsumerGroup: ${group}, `
-  if (!haveSameSubscriptions(found, nowMs)) tell(context, `${notice}Subscription different`)
+  if (!haveSameSubscriptions(found, nowMs)) report(context, `${notice}Subscription different`)
   for (const [clientId, info] of found) {
     const problems = processQueueProblems(clientId, info, nowMs).trimEnd()
-    if (problems !== '') tell(context, `${notice}ClientId: ${clientId}, ${problems}`)
+    if (problems !== '') report(context, `${notice}ClientId: ${clientId}, ${problems}`)
   }
 }
 
@@ -134,7 +134,7 @@ async function tellMembers(
  * Reports consumers that requested deleted messages, which 4.9 brokers record. `read` contains the
  * next offset of each queue.
  */
-async function tellMovedOffsets(
+async function reportMovedOffsets(
   context: CommandContext,
   topic: string,
   read: Map<string, number>
@@ -145,7 +145,7 @@ async function tellMovedOffsets(
     await readQueue(context, queue, { from, to }, ({ messages }) => {
       for (const { body, storeTimestamp } of messages) {
         const { consumerGroup, messageQueue, ...offsets } = OffsetMovedEvent.decode(body)
-        tell(
+        report(
           context,
           `reportDeleteMsgsEvent: DeleteMsgsEvent [offsetMovedEvent=OffsetMovedEvent [consumerGroup=${consumerGroup}, ` +
             `messageQueue=${describeQueue(messageQueue)}, offsetRequest=${offsets.offsetRequest}, ` +

@@ -22,7 +22,7 @@ export class AuthAdmin {
    */
   createUser(broker: string, user: Responses.AuthUser): Promise<void> {
     const { username } = user
-    return this.#tell(broker, RequestCode.AUTH_CREATE_USER, { username }, UserInfo.encode(user))
+    return this.#change(broker, RequestCode.AUTH_CREATE_USER, { username }, UserInfo.encode(user))
   }
 
   /**
@@ -32,7 +32,7 @@ export class AuthAdmin {
    */
   updateUser(broker: string, user: Responses.AuthUser): Promise<void> {
     const { username } = user
-    return this.#tell(broker, RequestCode.AUTH_UPDATE_USER, { username }, UserInfo.encode(user))
+    return this.#change(broker, RequestCode.AUTH_UPDATE_USER, { username }, UserInfo.encode(user))
   }
 
   /**
@@ -41,7 +41,7 @@ export class AuthAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   deleteUser(broker: string, username: string): Promise<void> {
-    return this.#tell(broker, RequestCode.AUTH_DELETE_USER, { username })
+    return this.#change(broker, RequestCode.AUTH_DELETE_USER, { username })
   }
 
   /**
@@ -68,7 +68,7 @@ export class AuthAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   createAcl(broker: string, subject: string, acl: Responses.AuthAcl): Promise<void> {
-    return this.#tell(broker, RequestCode.AUTH_CREATE_ACL, { subject }, AclInfo.encode(acl))
+    return this.#change(broker, RequestCode.AUTH_CREATE_ACL, { subject }, AclInfo.encode(acl))
   }
 
   /**
@@ -77,7 +77,7 @@ export class AuthAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   updateAcl(broker: string, subject: string, acl: Responses.AuthAcl): Promise<void> {
-    return this.#tell(broker, RequestCode.AUTH_UPDATE_ACL, { subject }, AclInfo.encode(acl))
+    return this.#change(broker, RequestCode.AUTH_UPDATE_ACL, { subject }, AclInfo.encode(acl))
   }
 
   /**
@@ -87,7 +87,7 @@ export class AuthAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   deleteAcl(broker: string, subject: string, resource?: string): Promise<void> {
-    return this.#tell(broker, RequestCode.AUTH_DELETE_ACL, { subject, resource })
+    return this.#change(broker, RequestCode.AUTH_DELETE_ACL, { subject, resource })
   }
 
   /**
@@ -115,7 +115,7 @@ export class AuthAdmin {
     return (await this.#ask(broker, RequestCode.AUTH_LIST_ACL, fields, AclInfos)) ?? []
   }
 
-  async #tell(broker: string, code: number, fields: Fields, body?: Buffer): Promise<void> {
+  async #change(broker: string, code: number, fields: Fields, body?: Buffer): Promise<void> {
     await this.#instance.caller.ask(broker, code, fields, { body: body ?? null })
   }
 

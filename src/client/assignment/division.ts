@@ -114,7 +114,7 @@ export type AssignmentListener = (
 ) => void
 
 /** Calls the user's listeners with names that have no namespace. Logs their exceptions. */
-export function tellAssignment(
+export function notifyAssignment(
   { instance, options }: Pick<DividedGroup, 'instance'> & { options: { group: string } },
   listeners: readonly AssignmentListener[],
   added: readonly MessageQueue[],

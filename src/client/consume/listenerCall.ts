@@ -111,8 +111,8 @@ export async function callListener(
       topic: plain[0]!.topic,
       messages: plain
     }
-    const said = await traceHandle(trace, () => group.listener.call(plain, call))
-    call.verdict = verdictOf(said, group.options.orderly)
+    const returned = await traceHandle(trace, () => group.listener.call(plain, call))
+    call.verdict = verdictOf(returned, group.options.orderly)
   } catch (error) {
     call.failed(error)
     const cause = reasonOf(error)
@@ -155,10 +155,11 @@ function reasonOf(error: unknown): unknown {
 /**
  * Throws for a string that is not a verdict, because treating it as `done` might lose a message.
  */
-function verdictOf(said: unknown, orderly: boolean): Verdict {
-  if (said === 'later' || said === 'hold' || said === 'rollback') return orderly ? said : 'later'
-  if (typeof said !== 'string' || said === 'done') return 'done'
+function verdictOf(returned: unknown, orderly: boolean): Verdict {
+  if (returned === 'later' || returned === 'hold' || returned === 'rollback')
+    return orderly ? returned : 'later'
+  if (typeof returned !== 'string' || returned === 'done') return 'done'
   throw new TypeError(
-    `the listener returned "${said}": return nothing, or 'done', 'later', 'hold' or 'rollback'`
+    `the listener returned "${returned}": return nothing, or 'done', 'later', 'hold' or 'rollback'`
   )
 }

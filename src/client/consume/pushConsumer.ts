@@ -4,7 +4,7 @@ import {
   type AssignmentListener,
   Rebalancer,
   difference,
-  tellAssignment
+  notifyAssignment
 } from '../assignment/division.ts'
 import { HANDOVER_WITHIN_MS, LOCK_RENEWAL_MS, QueueLocks } from '../assignment/queueLocks.ts'
 import { ClientInstance } from '../cluster/instance.ts'
@@ -467,7 +467,7 @@ export class PushConsumer {
     const taken = added.filter(queue => !this.#releasing.has(queueKey(queue)))
     for (const queue of taken) this.#take(queue, null)
     if (taken.length > 0 || removed.length > 0) {
-      tellAssignment(this.#group, this.#assignmentListeners, taken, removed)
+      notifyAssignment(this.#group, this.#assignmentListeners, taken, removed)
     }
   }
 

@@ -80,7 +80,7 @@ export async function sendBack(
         messageId: message.messageId
       }
     )
-  } else if (dead) tellDeadLetter(group, message, retry.failure)
+  } else if (dead) reportDeadLetter(group, message, retry.failure)
   return sent
 }
 
@@ -94,7 +94,7 @@ export async function deadLetter(
   failure: Failure | null
 ): Promise<boolean> {
   const outcome = await askBroker(group, message, { delayLevel: -1, retryAfterMs: null, failure })
-  if (outcome === 'stored') tellDeadLetter(group, message, failure)
+  if (outcome === 'stored') reportDeadLetter(group, message, failure)
   return outcome !== null
 }
 
@@ -250,7 +250,7 @@ function levelOf(delayMs: number): number {
   return (found === -1 ? LEVELS_S.length : found) + 1
 }
 
-function tellDeadLetter(
+function reportDeadLetter(
   { instance, options }: ConsumerGroup,
   message: ReceivedMessage,
   failure: Failure | null

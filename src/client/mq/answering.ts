@@ -49,8 +49,8 @@ export function replyingListener<T extends AnyTopic, Reply>(
     } catch (error) {
       if (error instanceof RetryLater || !isRequest(message!)) throw error
       // If the requester is gone or cannot be notified, fall back to redelivery.
-      const isTold = await producer.reject(message!, asError(error).message).catch(() => false)
-      throw isTold ? new SettledFailure(error) : error
+      const isNotified = await producer.reject(message!, asError(error).message).catch(() => false)
+      throw isNotified ? new SettledFailure(error) : error
     }
   }
 }

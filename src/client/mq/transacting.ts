@@ -178,10 +178,10 @@ export class TransactionalSender<T extends AnyTopic> {
   }
 }
 
-function verdictOf(said: unknown): TransactionVerdict {
-  if (said === undefined) return 'unknown'
-  if (typeof said === 'boolean') return said ? 'commit' : 'rollback'
-  throw badArgument(`the check of a transaction returned ${said}, not true, false or undefined`)
+function verdictOf(returned: unknown): TransactionVerdict {
+  if (returned === undefined) return 'unknown'
+  if (typeof returned === 'boolean') return returned ? 'commit' : 'rollback'
+  throw badArgument(`the check of a transaction returned ${returned}, not true, false or undefined`)
 }
 
 function resultOf<Result>(

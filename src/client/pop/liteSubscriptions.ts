@@ -49,7 +49,7 @@ export class LiteSubscriptions {
   async start(names: readonly string[]): Promise<void> {
     // A wildcard group rejects any addition, even an empty one.
     if (names.length > 0) await this.add(names)
-    else await this.#inTurn(() => this.#tell('COMPLETE_ADD', []))
+    else await this.#inTurn(() => this.#send('COMPLETE_ADD', []))
     if (this.#isClosed) return
     this.#timer ??= this.#group.instance.platform.clock.every(REPEAT_MS, () => this.repeat())
   }
@@ -58,7 +58,7 @@ export class LiteSubscriptions {
     for (const name of names) checkLiteTopic(name)
     const offsetOption = from === undefined ? undefined : optionOf(from)
     return this.#inTurn(async () => {
-      await this.#tell('PARTIAL_ADD', names, offsetOption)
+      await this.#send('PARTIAL_ADD', names, offsetOption)
       for (const name of names) this.names.add(name)
     })
   }
@@ -67,7 +67,7 @@ export class LiteSubscriptions {
     checkLiteTopic(name)
     return this.#inTurn(async () => {
       this.names.delete(name)
-      await this.#tell('PARTIAL_REMOVE', [name]).finally(() => this.#service.leave(name))
+      await this.#send('PARTIAL_REMOVE', [name]).finally(() => this.#service.leave(name))
     })
   }
 
@@ -75,7 +75,7 @@ export class LiteSubscriptions {
   repeat(): void {
     if (this.#mutex.pending > 1) return
     const { instance, options } = this.#group
-    this.#inTurn(() => this.#tell('COMPLETE_ADD', [...this.names])).then(
+    this.#inTurn(() => this.#send('COMPLETE_ADD', [...this.names])).then(
       () => instance.outages.ended(this),
       (error: unknown) => {
         if (this.#isClosed) return
@@ -89,7 +89,7 @@ export class LiteSubscriptions {
   async close(): Promise<void> {
     this.#isClosed = true
     this.#timer?.cancel()
-    await this.#tell('COMPLETE_REMOVE', [], undefined, CLOSE_WITHIN_MS).catch(() => {})
+    await this.#send('COMPLETE_REMOVE', [], undefined, CLOSE_WITHIN_MS).catch(() => {})
   }
 
   #inTurn(change: () => Promise<void>): Promise<void> {
@@ -99,7 +99,7 @@ export class LiteSubscriptions {
     })
   }
 
-  async #tell(
+  async #send(
     action: LiteSubscription['action'],
     names: readonly string[],
     offsetOption?: LiteSubscription['offsetOption'],

@@ -104,7 +104,7 @@ export function watchProgress(
   const sleeper = new Sleeper(instance.platform.clock)
   let isOver: boolean = false
   const watch = async (): Promise<void> => {
-    const told = new Map<string, string>()
+    const reported = new Map<string, string>()
     for (await sleeper.sleep(WATCH_MS); !isOver; await sleeper.sleep(WATCH_MS)) {
       const reports = await getReports(instance, topic, messageId).catch((error: unknown) => {
         if (!isOver && !isCuredByLeader(error)) throw error
@@ -112,8 +112,9 @@ export function watchProgress(
         return []
       })
       for (const report of reports) {
-        if (isOver || report.progress === '' || told.get(report.group) === report.progress) continue
-        told.set(report.group, report.progress)
+        if (isOver || report.progress === '' || reported.get(report.group) === report.progress)
+          continue
+        reported.set(report.group, report.progress)
         const progress = progressOf(instance, report)
         await listener(progress.value, progress)
       }

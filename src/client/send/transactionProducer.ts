@@ -352,9 +352,9 @@ export class TransactionProducer extends Producer {
   }
 }
 
-function verdictOf(said: string): TransactionVerdict {
-  if (said === 'commit' || said === 'rollback' || said === 'unknown') return said
-  throw new TypeError(`the listener returned "${said}", not 'commit', 'rollback' or 'unknown'`)
+function verdictOf(returned: string): TransactionVerdict {
+  if (returned === 'commit' || returned === 'rollback' || returned === 'unknown') return returned
+  throw new TypeError(`the listener returned "${returned}", not 'commit', 'rollback' or 'unknown'`)
 }
 
 /** Formats keys as in the property. */

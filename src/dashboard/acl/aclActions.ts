@@ -38,14 +38,14 @@ export const createUser = action({
     type
   }),
   choices,
-  effect: async ({ user, place, type }, { source, say }) => {
+  effect: async ({ user, place, type }, { source, translate }) => {
     if ((await usersIn(source, place, user)).length > 0)
       throw new TextError('The user {0} exists already', [user])
     return [
-      say('Creates the user {0} on each broker of {1}.', user, place),
+      translate('Creates the user {0} on each broker of {1}.', user, place),
       type === 'Super'
-        ? say('Super users may do everything')
-        : say('The user has no permissions until it has a policy.')
+        ? translate('Super users may do everything')
+        : translate('The user has no permissions until it has a policy.')
     ]
   },
   commands: async ({ user, place, password, type }, source) => [
@@ -78,18 +78,20 @@ export const changeUser = action({
       status: USER_STATES.find(each => each === status)
     }
   },
-  effect: async ({ user, place, password, type, status }, { source, say }) => {
+  effect: async ({ user, place, password, type, status }, { source, translate }) => {
     const found = await knownUser(source, place, user)
     const changes = [
-      ...(password === undefined ? [] : [say('Clients that use the old password are rejected.')]),
+      ...(password === undefined
+        ? []
+        : [translate('Clients that use the old password are rejected.')]),
       ...found
         .filter(before => before.type !== type)
-        .map(before => `${user}: ${say('Type')} ${before.type} → ${type}`),
+        .map(before => `${user}: ${translate('Type')} ${before.type} → ${type}`),
       ...found
         .filter(before => before.status !== status)
-        .map(before => `${user}: ${say('State')} ${before.status} → ${status}`)
+        .map(before => `${user}: ${translate('State')} ${before.status} → ${status}`)
     ]
-    return changes.length === 0 ? [say('Changes nothing.')] : changes
+    return changes.length === 0 ? [translate('Changes nothing.')] : changes
   },
   commands: async ({ user, place, password, type, status }, source) => [
     [
@@ -108,10 +110,10 @@ export const deleteUser = action({
   fields: z.object({ user, place: locationField }),
   isComplete: true,
   isDangerous: true,
-  effect: async ({ user, place }, { source, say }) => {
+  effect: async ({ user, place }, { source, translate }) => {
     await knownUser(source, place, user)
     const policies = (await aclOf(source)).policies.filter(isOf(place, user))
-    return [say('Deletes the user {0} with {1} policies.', user, policies.length)]
+    return [translate('Deletes the user {0} with {1} policies.', user, policies.length)]
   },
   commands: async ({ user, place }, source) => [
     ['deleteUser', ...(await locationWords(source, place)), '-u', user]
@@ -151,13 +153,15 @@ export const createPolicy = action({
   title: 'Create policy',
   fields: policyFields,
   choices,
-  effect: async (input, { source, say }) => {
+  effect: async (input, { source, translate }) => {
     const { user, place, resource, permissions, decision } = input
     await knownUser(source, place, user)
     const { policies } = await aclOf(source)
     if (policies.filter(isOf(place, user)).some(policy => policy.resource === resource))
       throw new TextError('{0} has a policy for {1} already', [user, resource])
-    return [say('{0}: {1} {2} on {3}.', user, say(decision), permissions.join(', '), resource)]
+    return [
+      translate('{0}: {1} {2} on {3}.', user, translate(decision), permissions.join(', '), resource)
+    ]
   },
   commands: (input, source) => policyWords('createAcl', input, source),
   next
@@ -177,11 +181,11 @@ export const changePolicy = action({
       from: sourceIps.join(',')
     }
   },
-  effect: async ({ user, place, resource, permissions, decision }, { source, say }) => {
+  effect: async ({ user, place, resource, permissions, decision }, { source, translate }) => {
     const before = await knownPolicy(source, place, user, resource)
     return [
-      say('Before: {0} {1} on {2}.', before.decision, before.actions.join(', '), resource),
-      say('{0}: {1} {2} on {3}.', user, say(decision), permissions.join(', '), resource)
+      translate('Before: {0} {1} on {2}.', before.decision, before.actions.join(', '), resource),
+      translate('{0}: {1} {2} on {3}.', user, translate(decision), permissions.join(', '), resource)
     ]
   },
   commands: (input, source) => policyWords('updateAcl', input, source),
@@ -194,9 +198,9 @@ export const deletePolicy = action({
   fields: z.object({ user, place: locationField, resource }),
   isComplete: true,
   isDangerous: true,
-  effect: async ({ user, place, resource }, { source, say }) => {
+  effect: async ({ user, place, resource }, { source, translate }) => {
     const { decision, actions } = await knownPolicy(source, place, user, resource)
-    return [say('Before: {0} {1} on {2}.', decision, actions.join(', '), resource)]
+    return [translate('Before: {0} {1} on {2}.', decision, actions.join(', '), resource)]
   },
   commands: async ({ user, place, resource }, source) => [
     ['deleteAcl', ...(await locationWords(source, place)), '-s', `User:${user}`, '-r', resource]

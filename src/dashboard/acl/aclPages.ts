@@ -12,7 +12,7 @@ export const ACL_PAGES = [
     response: aclResponse,
     load: loadAcl,
     show: (acl, view) => ({
-      title: view.say('Access control'),
+      title: view.translate('Access control'),
       links: html`${actionLink(view, 'createUser', 'Create user')}${actionLink(view, 'createPolicy', 'Create policy')}`,
       body: aclBody(acl, view)
     })
@@ -20,10 +20,10 @@ export const ACL_PAGES = [
 ]
 
 function aclBody({ isOn, users, policies }: Acl, view: View): Html {
-  const { say } = view
-  return html`${isOn ? '' : html`<p class="notice">${say('No broker checks users yet: see authenticationEnabled.')}</p>`}
+  const { translate } = view
+  return html`${isOn ? '' : html`<p class="notice">${translate('No broker checks users yet: see authenticationEnabled.')}</p>`}
 ${search(view, 'Search by user or resource')}
-<h2>${say('Users')}</h2>
+<h2>${translate('Users')}</h2>
 ${table<User>(
   view,
   [
@@ -36,7 +36,7 @@ ${table<User>(
   users,
   'No users.'
 )}
-<h2>${say('Policies')}</h2>
+<h2>${translate('Policies')}</h2>
 ${table<Policy>(
   view,
   [
@@ -44,7 +44,7 @@ ${table<Policy>(
     { title: 'Resource', of: ({ resource }) => resource },
     { title: 'Permissions', of: ({ actions }) => actions.join(', ') },
     { title: 'Decision', of: ({ decision }) => word(decision, view) },
-    { title: 'From', of: ({ sourceIps }) => sourceIps.join(', ') || say('everywhere') },
+    { title: 'From', of: ({ sourceIps }) => sourceIps.join(', ') || translate('everywhere') },
     { title: 'Brokers', of: locationText },
     { title: 'Actions', of: policy => policyLinks(policy, view) }
   ],
@@ -53,8 +53,8 @@ ${table<Policy>(
 )}`
 }
 
-function word(text: string, { say }: View): string {
-  return isText(text) ? say(text) : text
+function word(text: string, { translate }: View): string {
+  return isText(text) ? translate(text) : text
 }
 
 function locationText({

@@ -11,7 +11,7 @@ export const PRODUCER_PAGES = [
     response: producersResponse,
     load: loadProducers,
     show: (part, view) => ({
-      title: view.say('Producers'),
+      title: view.translate('Producers'),
       body: html`${search(view, 'Search by group, id or address')}
 ${table(
   view,

@@ -20,7 +20,7 @@ function brokerBody(
   { address, cluster, broker, settings, figures }: BrokerDetails,
   view: View
 ): Html {
-  const { say } = view
+  const { translate } = view
   const name = { title: 'Item', of: ([name]: Pair): string => name } as const
   const value = { title: 'Value', of: ([, value]: Pair): string => value } as const
   const change = {
@@ -28,12 +28,12 @@ function brokerBody(
     of: ([name]: Pair) => actionLink(view, 'changeSetting', 'Change', { address, setting: name })
   } as const
   return html`${facts([
-    [say('Cluster'), cluster],
-    [say('Broker'), broker]
+    [translate('Cluster'), cluster],
+    [translate('Broker'), broker]
   ])}
 ${search(view, 'Search by name')}
-<h2>${say('Runtime statistics')}</h2>
+<h2>${translate('Runtime statistics')}</h2>
 ${table(view, [name, value], figures, 'Nothing matches.')}
-<h2>${say('Settings')}</h2>
+<h2>${translate('Settings')}</h2>
 ${table(view, view.mayChange ? [name, value, change] : [name, value], settings, 'Nothing matches.')}`
 }

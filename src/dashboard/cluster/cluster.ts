@@ -71,8 +71,12 @@ async function groupOf(source: ClusterSource, broker: BrokerData): Promise<Broke
   const known = statuses.find(({ role }) => role === 'leader') ?? statuses[0] ?? null
   const members = [
     ...queried.map(({ raft, ...member }) => {
-      const told = known?.members.find(({ brokerAddr }) => brokerAddr === member.address)
-      return { ...member, nodeId: member.nodeId ?? told?.id ?? null, behind: behind(member, known) }
+      const reported = known?.members.find(({ brokerAddr }) => brokerAddr === member.address)
+      return {
+        ...member,
+        nodeId: member.nodeId ?? reported?.id ?? null,
+        behind: behind(member, known)
+      }
     }),
     ...missing(queried, known)
   ]

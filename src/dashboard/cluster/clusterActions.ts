@@ -52,12 +52,12 @@ export const transferLeadership = action({
   title: 'Transfer leadership',
   fields: z.object({ broker, node }),
   isComplete: true,
-  effect: async ({ broker, node }, { source, say }) => {
+  effect: async ({ broker, node }, { source, translate }) => {
     const status = await raftOf(source, broker)
     memberOf(status, node)
     if (status.leaderId === node) throw new TextError('{0} is already the leader', [node])
     return [
-      say(
+      translate(
         '{0} replaces {2} as the leader of {1}. Clients are not affected.',
         node,
         broker,
@@ -86,15 +86,15 @@ export const addMember = action({
       'The member with the highest priority above 0 is the preferred leader'
     ).default(0)
   }),
-  effect: async ({ broker, node }, { source, say }) => {
+  effect: async ({ broker, node }, { source, translate }) => {
     const status = await raftOf(source, broker)
     if (status.members.some(({ id, role }) => id === node && role === 'voter'))
       throw new TextError('{0} is a member already', [node])
     const voters = status.members.filter(({ role }) => role === 'voter').length + 1
-    return [say('{0} replicates the log, then becomes a voter.', node), majorityText(voters)]
+    return [translate('{0} replicates the log, then becomes a voter.', node), majorityText(voters)]
 
     function majorityText(count: number): string {
-      return say(
+      return translate(
         'The group then has {0} voters and tolerates the loss of {1}.',
         count,
         (count - 1) >> 1
@@ -118,14 +118,18 @@ export const removeMember = action({
   fields: z.object({ broker, node }),
   isComplete: true,
   isDangerous: true,
-  effect: async ({ broker, node }, { source, say }) => {
+  effect: async ({ broker, node }, { source, translate }) => {
     const status = await raftOf(source, broker)
     const { role } = memberOf(status, node)
     const voters = status.members.filter(member => member.role === 'voter').length
     const left = role === 'voter' ? voters - 1 : voters
     return [
-      say('Removes {0} from {1}. Its disk is kept.', node, broker),
-      say('The group then has {0} voters and tolerates the loss of {1}.', left, (left - 1) >> 1)
+      translate('Removes {0} from {1}. Its disk is kept.', node, broker),
+      translate(
+        'The group then has {0} voters and tolerates the loss of {1}.',
+        left,
+        (left - 1) >> 1
+      )
     ]
   },
   commands: async ({ broker, node }, source) => [

@@ -12,7 +12,7 @@ export const CLUSTER_PAGES = [
     response: clusterResponse,
     load: loadCluster,
     show: ({ groups, proxies }, view) => ({
-      title: view.say('Cluster'),
+      title: view.translate('Cluster'),
       body: html`${groups.map(group => brokerGroup(group, view))}
 ${proxies.length === 0 ? '' : proxyTable(proxies, view)}`
     })
@@ -21,12 +21,12 @@ ${proxies.length === 0 ? '' : proxyTable(proxies, view)}`
 
 function brokerGroup(group: BrokerGroup, view: View): Html {
   const { cluster, name, term, leader, leaderless, members } = group
-  const { say } = view
+  const { translate } = view
   // Without a leader, a group cannot change its members.
   const mayChange = view.mayChange && term !== null && leader !== null
   return html`<section><div class="title"><h2>${cluster} / ${name}</h2>
 <div class="links">${mayChange ? actionLink(view, 'addMember', 'Add member', { broker: name }) : ''}</div></div>
-<p>${leader === null ? html`<strong class="bad">${say('No leader')}</strong>` : say('Led by {0}', leader)}${term === null ? '' : html`, ${say('term {0}', term)}`}${leaderless === '' ? '' : `: ${leaderless}`}</p>
+<p>${leader === null ? html`<strong class="bad">${translate('No leader')}</strong>` : translate('Led by {0}', leader)}${term === null ? '' : html`, ${translate('term {0}', term)}`}${leaderless === '' ? '' : `: ${leaderless}`}</p>
 ${table<Member>(
   view,
   [
@@ -57,8 +57,8 @@ ${table<Member>(
 }
 
 function proxyTable(proxies: readonly ProxyRow[], view: View): Html {
-  const { say } = view
-  return html`<h2>${say('Proxies')}</h2>
+  const { translate } = view
+  return html`<h2>${translate('Proxies')}</h2>
 ${table(
   view,
   [
@@ -67,8 +67,8 @@ ${table(
       title: 'State',
       of: ({ problem }) =>
         problem === ''
-          ? html`<strong class="good">${say('up')}</strong>`
-          : html`<strong class="bad">${say('unreachable')}</strong><small>${problem}</small>`
+          ? html`<strong class="good">${translate('up')}</strong>`
+          : html`<strong class="bad">${translate('unreachable')}</strong><small>${problem}</small>`
     },
     { title: 'Response time, ms', of: ({ answerMs }) => number(answerMs), isNumber: true }
   ],
@@ -87,9 +87,9 @@ ${figures === null ? '' : html`<small>${figures.version}, ${time(figures.started
 function days(
   today: number | null | undefined,
   before: number | null | undefined,
-  { say }: View
+  { translate }: View
 ): Html {
-  return html`${number(today)}<small>${say('yesterday {0}', number(before))}</small>`
+  return html`${number(today)}<small>${translate('yesterday {0}', number(before))}</small>`
 }
 
 function memberLinks({ nodeId, role, state }: Member, { name }: BrokerGroup, view: View): Html {
@@ -99,7 +99,7 @@ function memberLinks({ nodeId, role, state }: Member, { name }: BrokerGroup, vie
   return html`${mayLead ? actionLink(view, 'transferLeadership', 'Make leader', member) : ''}${actionLink(view, 'removeMember', 'Remove', member)}`
 }
 
-function state({ state, role, problem }: Member, { say }: View): Html {
+function state({ state, role, problem }: Member, { translate }: View): Html {
   const kind = state === 'up' ? 'good' : 'bad'
-  return html`<span class="whole"><strong class="${kind}">${say(state)}</strong>${role === null ? '' : html`, ${isText(role) ? say(role) : role}`}</span>${problem === '' ? '' : html`<small>${problem}</small>`}`
+  return html`<span class="whole"><strong class="${kind}">${translate(state)}</strong>${role === null ? '' : html`, ${isText(role) ? translate(role) : role}`}</span>${problem === '' ? '' : html`<small>${problem}</small>`}`
 }

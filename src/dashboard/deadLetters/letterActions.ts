@@ -21,17 +21,17 @@ export const resendLetters = action({
     ).optional()
   }),
   isComplete: true,
-  effect: async ({ group, ids }, { source, say }) => {
+  effect: async ({ group, ids }, { source, translate }) => {
     const count = ids?.length ?? (await countLetters(source, group)).waiting
     if (count === 0) throw new NotFoundError('{0} has no dead letters to resend', [group])
     return [
-      say(
+      translate(
         '{0} receives {1} dead letters again, with a fresh retry count. Other groups do not.',
         group,
         count ?? UNKNOWN
       ),
-      await membersText(source, group, say),
-      ...(ids === undefined ? [say('Those that were already resent are skipped.')] : [])
+      await membersText(source, group, translate),
+      ...(ids === undefined ? [translate('Those that were already resent are skipped.')] : [])
     ]
   },
   commands: ({ group, ids }) =>

@@ -24,7 +24,7 @@ export const LETTER_PAGES = [
     response: groupsResponse,
     load: loadGroups,
     show: (part, view) => ({
-      title: view.say('Dead letters'),
+      title: view.translate('Dead letters'),
       body: html`${search(view, 'Search by name')}
 ${table(
   view,
@@ -50,7 +50,7 @@ ${table(
     show: (letters, view) => {
       const group = view.question.of('group')
       return {
-        title: view.say('Dead letters of {0}', group),
+        title: view.translate('Dead letters of {0}', group),
         links:
           letters.waiting === 0 || letters.waiting === null
             ? html``
@@ -72,19 +72,19 @@ function pathOf({ to }: View, group: string): string {
 }
 
 function lettersBody(group: string, { rows, olderMs, ...counts }: Letters, view: View): Html {
-  const { say, to, question, mayChange } = view
+  const { translate, to, question, mayChange } = view
   const names = Object.keys(FIELDS)
   const selected = names.filter(name => question.of(name) !== '')
   const exported = to(`/api/dead-letters/${encodeURIComponent(group)}/export`)
-  const key = say('Key or message id')
+  const key = translate('Key or message id')
   const isUpperLimit = counts.waiting !== 0 && rows.some(({ resentMs }) => resentMs > 0)
   const mayResend = mayChange && counts.waiting !== null
   return html`<form class="search many" role="search">
 <input name="key" value="${question.of('key')}" placeholder="${key}" aria-label="${key}">
-<button>${say('Search')}</button>
+<button>${translate('Search')}</button>
 ${moreFilters(view)}
 </form>
-<p class="pager">${say(isUpperLimit ? '{0} in all, at most {1} not resent' : '{0} in all, {1} not resent', counts.letters, counts.waiting ?? UNKNOWN)}</p>
+<p class="pager">${translate(isUpperLimit ? '{0} in all, at most {1} not resent' : '{0} in all, {1} not resent', counts.letters, counts.waiting ?? UNKNOWN)}</p>
 <form method="post" action="${to('/actions/resendDeadLetters')}">
 <input type="hidden" name="group" value="${group}">
 ${selected.map(name => html`<input type="hidden" name="${name}" value="${question.of(name)}">`)}
@@ -103,7 +103,7 @@ ${table(
       of: ({ resentMs }) =>
         resentMs === 0
           ? ''
-          : html`<span class="good">${say('Resent')}</span><small>${time(resentMs)}</small>`
+          : html`<span class="good">${translate('Resent')}</span><small>${time(resentMs)}</small>`
     }
   ],
   rows,
@@ -112,8 +112,8 @@ ${table(
 ${
   rows.length === 0
     ? ''
-    : html`<p>${mayResend ? html`<button>${say('Resend')}</button> ` : ''}<button formmethod="get" formaction="${exported}">${say('Export')}</button>
-<small>${mayResend ? say('Without a selection, all that were not resent are resent, and all that were found are exported.') : say('Without a selection, all that were found are exported.')}</small></p>`
+    : html`<p>${mayResend ? html`<button>${translate('Resend')}</button> ` : ''}<button formmethod="get" formaction="${exported}">${translate('Export')}</button>
+<small>${mayResend ? translate('Without a selection, all that were not resent are resent, and all that were found are exported.') : translate('Without a selection, all that were found are exported.')}</small></p>`
 }</form>
 ${olderLink(view, olderMs, names)}`
 }

@@ -14,7 +14,7 @@ import { NotFoundError } from '../errors.ts'
 import { timeOf } from '../page.ts'
 import { settingsActions } from '../settings.ts'
 import type { ClusterSource } from '../source.ts'
-import type { Say } from '../texts/texts.ts'
+import type { Translate } from '../texts/texts.ts'
 import { routeOf } from '../topics/topics.ts'
 import { connections, groupConfigs, type LocatedGroup } from './groups.ts'
 
@@ -62,8 +62,8 @@ export const [createGroup, changeGroup] = settingsActions<Settings, LocatedGroup
     retries: config.retryMaxTimes,
     retryQueues: config.retryQueueNums
   }),
-  created: (group, place, _, say) =>
-    say('Creates the consumer group {0} on each broker of {1}.', group, place),
+  created: (group, place, _, translate) =>
+    translate('Creates the consumer group {0} on each broker of {1}.', group, place),
   command: 'updateSubGroup',
   words: ({ mayConsume, mayBroadcast, inOrder, retries, retryQueues }, before) => [
     ...['-s', String(mayConsume), '-d', String(mayBroadcast)],
@@ -88,12 +88,15 @@ export const deleteGroup = action({
   fields: z.object({ group }),
   isComplete: true,
   isDangerous: true,
-  effect: async ({ group }, { source, say }) => {
+  effect: async ({ group }, { source, translate }) => {
     if ((await groupConfigs(source, group)).length === 0)
       throw new NotFoundError('No consumer group {0}', [group])
     return [
-      say('Deletes the consumer group {0} with its offsets, retries and dead letters.', group),
-      await membersText(source, group, say)
+      translate(
+        'Deletes the consumer group {0} with its offsets, retries and dead letters.',
+        group
+      ),
+      await membersText(source, group, translate)
     ]
   },
   commands: async ({ group }, source) => {
@@ -153,7 +156,7 @@ export const GROUP_ACTIONS: readonly Action[] = [
  * Describes how many messages are redelivered or skipped. A null time means the end of the queues.
  */
 async function movement(
-  { source, say }: Scope,
+  { source, translate }: Scope,
   group: string,
   topic: string,
   timeMs: number | null
@@ -177,14 +180,24 @@ async function movement(
     if (move < 0) again -= move
     else skipped += move
   return [
-    say('{0} receives {1} messages of {2} again, and skips {3}.', group, again, topic, skipped),
-    await membersText(source, group, say)
+    translate(
+      '{0} receives {1} messages of {2} again, and skips {3}.',
+      group,
+      again,
+      topic,
+      skipped
+    ),
+    await membersText(source, group, translate)
   ]
 }
 
-export async function membersText(source: ClusterSource, group: string, say: Say): Promise<string> {
+export async function membersText(
+  source: ClusterSource,
+  group: string,
+  translate: Translate
+): Promise<string> {
   const [connection] = await connections(source, await source.brokers(), group)
-  return say('Connected members: {0}.', connection?.connectionSet.length ?? 0)
+  return translate('Connected members: {0}.', connection?.connectionSet.length ?? 0)
 }
 
 function groupPath({ group }: { group: string }): string {

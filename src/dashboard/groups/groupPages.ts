@@ -72,7 +72,7 @@ export const GROUP_PAGES = [
       links:
         group.kind === 'system'
           ? html``
-          : html`<a class="button" href="${view.to(`/dead-letters/${encodeURIComponent(group.name)}`)}">${view.say('Dead letters')}</a>
+          : html`<a class="button" href="${view.to(`/dead-letters/${encodeURIComponent(group.name)}`)}">${view.translate('Dead letters')}</a>
 ${actionLink(view, 'changeGroup', 'Change', { group: group.name })}
 ${actionLink(view, 'deleteGroup', 'Delete', { group: group.name })}`,
       body: groupBody(group, view)
@@ -94,27 +94,28 @@ const TOPICS_SHOWN = 3
 function firstTopics({ name, topics }: GroupRow, view: View): Html {
   const more = topics.length - TOPICS_SHOWN
   return html`${topics.slice(0, TOPICS_SHOWN).map(topic => html`${topicLink(view, topic)} `)}
-${more > 0 ? html`<a href="${view.to(`/groups/${encodeURIComponent(name)}`)}">${view.say('and {0} more', more)}</a>` : ''}`
+${more > 0 ? html`<a href="${view.to(`/groups/${encodeURIComponent(name)}`)}">${view.translate('and {0} more', more)}</a>` : ''}`
 }
 
-function lagText({ lag, caughtUpInMs }: Group, { say }: View): string {
+function lagText({ lag, caughtUpInMs }: Group, { translate }: View): string {
   if (caughtUpInMs === null || lag === 0) return number(lag)
   const minutes = Math.max(1, Math.round(caughtUpInMs / 60_000))
-  const left = minutes < 120 ? say('{0} min', minutes) : say('{0} hours', Math.round(minutes / 60))
-  return say('{0}, caught up in about {1}', lag, left)
+  const left =
+    minutes < 120 ? translate('{0} min', minutes) : translate('{0} hours', Math.round(minutes / 60))
+  return translate('{0}, caught up in about {1}', lag, left)
 }
 
 /** A popped message that failed stays in flight until its retry. */
-function retriesText({ retries, mayHaveMore, popped }: Open, { say }: View): Html {
+function retriesText({ retries, mayHaveMore, popped }: Open, { translate }: View): Html {
   const known = mayHaveMore ? `≥ ${number(retries)}` : number(retries)
   const count =
     retries > 0 ? html`<strong class="warn">${known}</strong>` : mayHaveMore ? UNKNOWN : known
-  return html`${count}${popped > 0 ? html` <small>${say('and {0} not acknowledged', popped)}</small>` : ''}`
+  return html`${count}${popped > 0 ? html` <small>${translate('and {0} not acknowledged', popped)}</small>` : ''}`
 }
 
 function nextRetries({ nextRetries: rows }: Group, view: View): Html | string {
   if (rows.length === 0) return ''
-  return html`<h2>${view.say('Next retries')}</h2>
+  return html`<h2>${view.translate('Next retries')}</h2>
 ${table(
   view,
   [
@@ -131,15 +132,19 @@ ${table(
 
 function consumption(
   { type, model, isPopping }: Pick<Group, 'type' | 'model' | 'isPopping'>,
-  { say }: View
+  { translate }: View
 ): string {
-  if (type === null) return isPopping ? say('pop') : UNKNOWN
-  const how = type === 'CONSUME_PASSIVELY' ? say('push') : say('pull')
-  return say('{0}, {1}', how, model === 'BROADCASTING' ? say('broadcasting') : say('clustering'))
+  if (type === null) return isPopping ? translate('pop') : UNKNOWN
+  const how = type === 'CONSUME_PASSIVELY' ? translate('push') : translate('pull')
+  return translate(
+    '{0}, {1}',
+    how,
+    model === 'BROADCASTING' ? translate('broadcasting') : translate('clustering')
+  )
 }
 
 function groupBody(group: Group, view: View): Html {
-  const { say, to } = view
+  const { translate, to } = view
   // The group's own retry topics come last: `%` would sort them first.
   const lags = lagsOf(group)
   const topics = [...lags.keys()].sort(
@@ -152,19 +157,19 @@ function groupBody(group: Group, view: View): Html {
   const client = (id: string): Html =>
     html`<a href="${to(`/groups/${encodeURIComponent(group.name)}/clients/${encodeURIComponent(id)}`)}">${id}</a>`
   return html`${facts([
-    [say('Lag'), lagText(group, view)],
-    [say('Waiting retries'), retriesText(group, view)],
+    [translate('Lag'), lagText(group, view)],
+    [translate('Waiting retries'), retriesText(group, view)],
     [
-      say('Consumption'),
+      translate('Consumption'),
       group.type === null && !group.isPopping
-        ? say('no members connected')
+        ? translate('no members connected')
         : consumption(group, view)
     ]
   ])}
 ${chart(view, 'Lag, messages', [[group.name, seriesOf.groupLag(group.name)]])}
 ${nextRetries(group, view)}
 ${group.keyed.map(keys => stuckKeys(keys, view))}
-<h2>${say('Topics')}</h2>
+<h2>${translate('Topics')}</h2>
 ${table(
   view,
   [
@@ -175,7 +180,7 @@ ${table(
   part.rows.filter(topic => lags.has(topic)),
   'Nothing consumed yet.'
 )}${part.pages > 1 ? pager(view, part) : ''}
-<h2>${say('Connected members')}</h2>
+<h2>${translate('Connected members')}</h2>
 ${table(
   view,
   [
@@ -190,7 +195,7 @@ ${table(
     ? 'The group pops without registered members, as through the JMS or MQTT gateway.'
     : 'No members connected.'
 )}
-<h2>${say('Queues')}</h2>
+<h2>${translate('Queues')}</h2>
 ${table(
   view,
   [
@@ -210,7 +215,7 @@ ${table(
   group.queues.filter(isShown),
   'Nothing consumed yet.'
 )}
-<h2>${say('Subscriptions')}</h2>
+<h2>${translate('Subscriptions')}</h2>
 ${table(
   view,
   [
@@ -221,7 +226,7 @@ ${table(
   group.subscriptions.filter(isShown),
   'Known only while a member is connected.'
 )}
-<h2>${say('Settings')}</h2>
+<h2>${translate('Settings')}</h2>
 ${table(
   view,
   [
@@ -241,10 +246,10 @@ ${table(
 const STUCK_SHOWN = 10
 
 function stuckKeys(keys: Keys, view: View): Html {
-  const { say, to } = view
+  const { translate, to } = view
   const stuck = keys.list.filter(({ isStuck }) => isStuck).slice(0, STUCK_SHOWN)
-  return html`<h2>${say('Keys in {0}', keys.topic)}</h2>
-<p><a href="${to(keysPath(keys))}">${say('{0} pending, {1} stuck', keys.keys, keys.stuckKeys)}</a>. ${say('Oldest message')}: ${time(keys.oldestTimestamp)}</p>
+  return html`<h2>${translate('Keys in {0}', keys.topic)}</h2>
+<p><a href="${to(keysPath(keys))}">${translate('{0} pending, {1} stuck', keys.keys, keys.stuckKeys)}</a>. ${translate('Oldest message')}: ${time(keys.oldestTimestamp)}</p>
 ${stuck.length === 0 ? '' : keyTable(view, keys, stuck)}`
 }
 
@@ -256,14 +261,14 @@ function lagsOf({ queues, keyed }: Group): Map<string, number> {
   return lags
 }
 
-function yesOrNo(isSo: boolean, { say }: View): string {
-  return isSo ? say('yes') : say('no')
+function yesOrNo(isSo: boolean, { translate }: View): string {
+  return isSo ? translate('yes') : translate('no')
 }
 
 function clientBody({ group, queues, rates, properties, threads }: Client, view: View): Html {
-  const { say } = view
-  return html`<p>${say('Group')}: ${groupLink(view, group)}</p>
-<h2>${say('Queues')}</h2>
+  const { translate } = view
+  return html`<p>${translate('Group')}: ${groupLink(view, group)}</p>
+<h2>${translate('Queues')}</h2>
 ${table(
   view,
   [
@@ -278,7 +283,7 @@ ${table(
   queues,
   'The client has no queue.'
 )}
-<h2>${say('Rates')}</h2>
+<h2>${translate('Rates')}</h2>
 ${table(
   view,
   [
@@ -292,8 +297,8 @@ ${table(
   rates,
   'Nothing consumed yet.'
 )}
-<h2>${say('Threads')}</h2>
-${threads === '' ? html`<p><a href="?threads=1">${say('Show the threads')}</a></p>` : html`<pre>${threads}</pre>`}
-<h2>${say('Settings')}</h2>
+<h2>${translate('Threads')}</h2>
+${threads === '' ? html`<p><a href="?threads=1">${translate('Show the threads')}</a></p>` : html`<pre>${threads}</pre>`}
+<h2>${translate('Settings')}</h2>
 ${facts(properties)}`
 }

@@ -81,16 +81,16 @@ export const KEY_PAGES = [
     load: (source: ClusterSource, question: Question) =>
       needKeys(source, question.of('group'), question.of('topic'), question.of('q') || null),
     show: ({ group, topic, ...keys }, view) => ({
-      title: view.say('Keys of {0} in {1}', group, topic),
+      title: view.translate('Keys of {0} in {1}', group, topic),
       links: html`${actionLink(view, 'rewindKey', 'Rewind a key', { group, topic, key: view.question.of('q') })}`,
       body: html`${facts([
-        [view.say('Group'), groupLink(view, group)],
-        [view.say('Topic'), topicLink(view, topic)],
-        [view.say('Lag'), number(keys.lag)],
-        [view.say('In flight'), number(keys.inFlight)],
-        [view.say('Pending keys'), number(keys.keys)],
-        [view.say('Stuck keys'), number(keys.stuckKeys)],
-        [view.say('Oldest message'), time(keys.oldestTimestamp)]
+        [view.translate('Group'), groupLink(view, group)],
+        [view.translate('Topic'), topicLink(view, topic)],
+        [view.translate('Lag'), number(keys.lag)],
+        [view.translate('In flight'), number(keys.inFlight)],
+        [view.translate('Pending keys'), number(keys.keys)],
+        [view.translate('Stuck keys'), number(keys.stuckKeys)],
+        [view.translate('Oldest message'), time(keys.oldestTimestamp)]
       ])}
 ${search(view, 'Complete key')}
 ${keyTable(view, { group, topic }, keys.list)}`
@@ -132,7 +132,7 @@ export function keyTable(
   )
 }
 
-function stateText({ state, deliveries }: KeyRow, { say }: View): string {
+function stateText({ state, deliveries }: KeyRow, { translate }: View): string {
   const texts = {
     HELD: 'Retries exhausted after delivery {0}: retry or skip it',
     RETRYING: 'Not acknowledged in delivery {0}',
@@ -140,7 +140,7 @@ function stateText({ state, deliveries }: KeyRow, { say }: View): string {
     IN_FLIGHT: 'Being processed',
     WAITING: 'Waiting for a consumer'
   } as const
-  return say(texts[state], deliveries)
+  return translate(texts[state], deliveries)
 }
 
 const keyFields = z.object({
@@ -155,11 +155,11 @@ function words({ group, topic, key }: Named): string[] {
 }
 
 /** Describes how many messages wait after the key's first one. Rejects if it has none. */
-async function behind({ group, topic, key }: Named, { source, say }: Scope): Promise<string> {
+async function behind({ group, topic, key }: Named, { source, translate }: Scope): Promise<string> {
   const { list } = await needKeys(source, group, topic, key)
   if (list.length === 0) throw new NotFoundError('The key {0} has no pending messages', [key])
   const messages = list.reduce((sum, row) => sum + row.messages, 0)
-  return say('Further pending messages of the key: {0}.', messages - 1)
+  return translate('Further pending messages of the key: {0}.', messages - 1)
 }
 
 export const KEY_ACTIONS: readonly Action[] = [
@@ -169,7 +169,7 @@ export const KEY_ACTIONS: readonly Action[] = [
     fields: keyFields,
     isComplete: true,
     effect: async (named, scope) => [
-      scope.say(
+      scope.translate(
         '{0} receives the first pending message of {1} now, with a fresh retry count.',
         named.group,
         named.key
@@ -186,7 +186,7 @@ export const KEY_ACTIONS: readonly Action[] = [
     isComplete: true,
     isDangerous: true,
     effect: async (named, scope) => [
-      scope.say(
+      scope.translate(
         'The first pending message of {0} becomes a dead letter of {1}.',
         named.key,
         named.group
@@ -206,9 +206,11 @@ export const KEY_ACTIONS: readonly Action[] = [
         'The key continues with its first message stored at this time or later'
       ).meta({ input: 'datetime-local' })
     }),
-    effect: async ({ group, topic, key }, { source, say }) => {
+    effect: async ({ group, topic, key }, { source, translate }) => {
       await needKeys(source, group, topic, key)
-      return [say('{0} receives the messages of {1} again from that time, in order.', group, key)]
+      return [
+        translate('{0} receives the messages of {1} again from that time, in order.', group, key)
+      ]
     },
     commands: ({ time, ...named }) =>
       Promise.resolve([['rewindKey', ...words(named), '-s', String(timeOf(time))]]),

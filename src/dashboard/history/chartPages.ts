@@ -22,7 +22,7 @@ export const CHART_PAGES = [
     fields: TIME_FIELDS,
     response: chartsResponse,
     load: loadCharts,
-    show: (charts, view) => ({ title: view.say('Charts'), body: chartsBody(charts, view) })
+    show: (charts, view) => ({ title: view.translate('Charts'), body: chartsBody(charts, view) })
   })
 ]
 
@@ -40,12 +40,12 @@ export const HISTORY = {
 }
 
 function chartsBody({ brokers, topics, groups, lags }: Charts, view: View): Html {
-  const { say, question } = view
+  const { translate, question } = view
   const titled = (names: readonly string[], series: (name: string) => string): [string, string][] =>
     names.map(name => [name, series(name)])
   const behind = [...(question.of('day') === '' ? lags : []), ...groups].map(({ name }) => name)
-  return html`<form class="search"><span class="choices">${(Object.keys(SPANS) as SpanName[]).map(span => html`<a href="?${new URLSearchParams({ span }).toString()}"${isChosen(span, view) ? html` aria-current="true"` : ''}>${say(span)}</a>`)}</span>
-<label>${say('Day')} <input type="date" name="day" value="${question.of('day')}"></label> <button>${say('Show')}</button></form>
+  return html`<form class="search"><span class="choices">${(Object.keys(SPANS) as SpanName[]).map(span => html`<a href="?${new URLSearchParams({ span }).toString()}"${isChosen(span, view) ? html` aria-current="true"` : ''}>${translate(span)}</a>`)}</span>
+<label>${translate('Day')} <input type="date" name="day" value="${question.of('day')}"></label> <button>${translate('Show')}</button></form>
 <div class="charts">
 ${chart(view, 'Messages in per second', titled(brokers, seriesOf.brokerIn))}
 ${chart(view, 'Messages out per second', titled(brokers, seriesOf.brokerOut))}
@@ -59,7 +59,7 @@ ${chart(
 )}
 ${chart(view, 'Largest lags, messages', titled([...new Set(behind)].slice(0, TOP), seriesOf.groupLag))}
 </div>
-<div class="charts"><div><h2>${say('Largest topics')}</h2>
+<div class="charts"><div><h2>${translate('Largest topics')}</h2>
 ${table(
   view,
   [
@@ -68,7 +68,7 @@ ${table(
   ],
   topics,
   'Nothing was measured yet.'
-)}</div><div><h2>${say('Largest lags now')}</h2>
+)}</div><div><h2>${translate('Largest lags now')}</h2>
 ${table(
   view,
   [

@@ -33,7 +33,7 @@ export const JOB_PAGES = [
       return { ...part, rows }
     },
     show: (part, view) => ({
-      title: view.say('Recurring jobs'),
+      title: view.translate('Recurring jobs'),
       body: html`${search(view, 'Search by name')}
 ${table(
   view,
@@ -69,18 +69,18 @@ export const JOB_ACTIONS: readonly Action[] = [
     fields: z.object({ topic: nameField('Topic'), key: labelled(z.string().min(1), 'Key') }),
     isComplete: true,
     isDangerous: true,
-    effect: async ({ topic, key }, { source, say }) => {
+    effect: async ({ topic, key }, { source, translate }) => {
       const job = (await source.admin.jobs.repeating(topic)).find(each => each.key === key)
       if (job === undefined) throw new NotFoundError('{0} has no recurring job {1}', [topic, key])
       return [
-        say(
+        translate(
           '{0} receives no further messages of {1} ({2}, {3}).',
           topic,
           key,
           job.cron,
           job.timeZone
         ),
-        say('An application that defines the job at startup will recreate it.')
+        translate('An application that defines the job at startup will recreate it.')
       ]
     },
     commands: ({ topic, key }) => Promise.resolve([['removeRepeatingJob', '-t', topic, '-k', key]]),

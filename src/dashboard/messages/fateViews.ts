@@ -2,7 +2,7 @@
 import { html } from 'hono/html'
 import { timeText } from '../../admin/index.ts'
 import type { Html, View } from '../page.ts'
-import type { Say, Text } from '../texts/texts.ts'
+import type { Translate, Text } from '../texts/texts.ts'
 import type { TraceRow } from '../traces/traces.ts'
 import { actionLink, groupLink, messagePath, time } from '../views/html.ts'
 import type { Event, GroupState, State } from './fates.ts'
@@ -38,16 +38,16 @@ const WORDS: Readonly<Record<State, readonly [tone: string, first: Text, retried
 const NEEDS_MEMBER: readonly State[] = ['waiting', 'behind', 'retry']
 
 /** Returns a state as a sentence, with the reason and the handler's progress. */
-export function groupStateText(groupState: GroupState, nowMs: number, { say }: View): Html {
+export function groupStateText(groupState: GroupState, nowMs: number, { translate }: View): Html {
   const [tone, first, retried = first] = WORDS[groupState.state]
   const at = shortTime(groupState.atMs, nowMs)
-  const text = say(
+  const text = translate(
     groupState.retry > 0 ? retried : first,
     groupState.retry,
     at,
     groupState.filter ?? ''
   )
-  return html`<strong class="${tone}">${text}</strong>${groupState.reason === '' ? '' : html`: <span class="reason">${groupState.reason}</span>`}${progressOf(groupState.progress, say)}`
+  return html`<strong class="${tone}">${text}</strong>${groupState.reason === '' ? '' : html`: <span class="reason">${groupState.reason}</span>`}${progressOf(groupState.progress, translate)}`
 }
 
 /** Omits the date if it is today. */
@@ -57,14 +57,14 @@ function shortTime(wallMs: number, nowMs: number): string {
 }
 
 /** Shows a number as a percentage, a text as it is, and anything else as JSON. */
-function progressOf(json: string, say: Say): Html | string {
+function progressOf(json: string, translate: Translate): Html | string {
   if (json === '') return ''
   const percent = Number(json)
   const shown =
     percent >= 0 && percent <= 100
-      ? html`<progress max="100" value="${percent}"></progress> ${say('{0} %', percent)}`
+      ? html`<progress max="100" value="${percent}"></progress> ${translate('{0} %', percent)}`
       : json.replace(/^"([^\\]*)"$/, '$1')
-  return html`<span class="progress">${say('Progress')}: ${shown}</span>`
+  return html`<span class="progress">${translate('Progress')}: ${shown}</span>`
 }
 
 /** Creates the card of one group: its state, an explanation, and the available actions. */
@@ -73,7 +73,7 @@ export function groupStateCard(
   page: { id: string; nowMs: number },
   view: View
 ): Html {
-  const { say } = view
+  const { translate } = view
   const { name, state, stack } = groupState
   const link = (action: string, text: Text): Html | string =>
     actionLink(view, action, text, { id: page.id, group: name })
@@ -90,29 +90,29 @@ export function groupStateCard(
   return html`<li class="${WORDS[state][0]}"><div class="group">${name === '' ? '' : groupLink(view, name)}</div>
 <div class="state"><p>${groupStateText(groupState, page.nowMs, view)}</p>
 ${notesOf(groupState, page.nowMs, view).map(note => html`<small>${note}</small>`)}
-${stack === '' ? '' : html`<details><summary>${say('Stack')}</summary><code class="stack">${stack}</code></details>`}
+${stack === '' ? '' : html`<details><summary>${translate('Stack')}</summary><code class="stack">${stack}</code></details>`}
 </div><div class="links">${actions}</div></li>`
 }
 
 function notesOf(groupState: GroupState, nowMs: number, view: View): (Html | string)[] {
-  const { say } = view
+  const { translate } = view
   const { state, filter, blockerId, resentMs, client } = groupState
   const notes = [
     blockerId !== '' &&
-      html`<a href="${view.to(messagePath(blockerId))}">${say('Show the message that blocks it')}</a>`,
-    groupState.isBlocking && say('Later messages of its queue or key wait for it.'),
-    resentMs > 0 && say('Resent at {0}.', shortTime(resentMs, nowMs)),
-    client !== '' && `${say('Client')}: ${client}`,
-    !groupState.mayConsume && say('The settings of the group forbid it to consume.'),
+      html`<a href="${view.to(messagePath(blockerId))}">${translate('Show the message that blocks it')}</a>`,
+    groupState.isBlocking && translate('Later messages of its queue or key wait for it.'),
+    resentMs > 0 && translate('Resent at {0}.', shortTime(resentMs, nowMs)),
+    client !== '' && `${translate('Client')}: ${client}`,
+    !groupState.mayConsume && translate('The settings of the group forbid it to consume.'),
     filter === '' &&
       !groupState.isPopping &&
       NEEDS_MEMBER.includes(state) &&
-      say('No members connected.'),
+      translate('No members connected.'),
     filter === '' &&
       state === 'consumed' &&
       groupState.retry === 0 &&
       resentMs === 0 &&
-      say('Or excluded by a filter: no registered member reports one.')
+      translate('Or excluded by a filter: no registered member reports one.')
   ]
   return notes.filter(note => note !== false)
 }
@@ -128,7 +128,7 @@ const EVENT_WORDS: Readonly<Record<Event['kind'], readonly [tone: string, text: 
 
 /** Creates a timeline of what brokers have stored and clients have traced, oldest first. */
 export function traceLine(events: readonly Event[], traces: readonly TraceRow[], view: View): Html {
-  const { say, to } = view
+  const { translate, to } = view
   const left = new Set(traces)
   const stored = events.map(({ kind, atMs, group, retry, reason, id }) => {
     // The client's trace of a failure that the broker has stored goes into the same line.
@@ -138,17 +138,17 @@ export function traceLine(events: readonly Event[], traces: readonly TraceRow[],
     const isSame = failure !== undefined && (kind === 'failed' || kind === 'dead')
     const client = isSame && left.delete(failure) ? ` (${failure.clientAddress})` : ''
     const [tone, text] = EVENT_WORDS[kind]
-    const link = html`<a href="${to(messagePath(id))}">${say(text, retry)}</a>`
+    const link = html`<a href="${to(messagePath(id))}">${translate(text, retry)}</a>`
     return { atMs, tone, group, words: html`${link}${reason === '' ? '' : `: ${reason}`}${client}` }
   })
   const traced = [...left].map(({ kind, success, startMs, costMs, group, clientAddress }) => {
     const consumed = success ? 'Handled by {0} in {1} ms' : 'Failed at {0} after {1} ms'
     const text = kind === 'sent' && success ? 'Sent by {0} in {1} ms' : consumed
-    const words = say(text, clientAddress, costMs)
+    const words = translate(text, clientAddress, costMs)
     const tone = !success ? 'warn' : kind === 'consumed' ? 'good' : ''
     return { atMs: startMs, tone, group, words }
   })
   const all = [...traced, ...stored].sort((a, b) => a.atMs - b.atMs)
-  if (all.length === 0) return html`<p class="empty">${say('No trace found.')}</p>`
+  if (all.length === 0) return html`<p class="empty">${translate('No trace found.')}</p>`
   return html`<ol class="trace">${all.map(({ atMs, tone, group, words }) => html`<li class="${tone}">${time(atMs)} <span>${group === '' ? '' : html`<b>${group}</b> `}${words}</span></li>`)}</ol>`
 }

@@ -44,7 +44,10 @@ export const FIND_PAGES = [
       const { rows, hasMore, next, failures } = found
       const isSingle = rows.length === 1 && !hasMore && next === '' && failures.length === 0
       return {
-        title: key === '' ? view.say('Find by key or id') : view.say('Messages with {0}', key),
+        title:
+          key === ''
+            ? view.translate('Find by key or id')
+            : view.translate('Messages with {0}', key),
         body: foundBody(key, found, view),
         ...(isSingle ? { redirect: view.to(messagePath(rows[0]!.id)) } : {})
       }
@@ -121,22 +124,22 @@ async function messageOrNull(source: ClusterSource, id: string): Promise<Receive
 }
 
 function foundBody(key: string, found: Found, view: View): Html {
-  const { say, to } = view
+  const { translate, to } = view
   const { rows, hasMore, next, failures, nowMs } = found
   const cards = rows.map(({ id, topic, text, storeMs, groups }) => {
     const more = groups.length - GROUPS_SHOWN
     return html`<li><div class="group">${topicLink(view, topic)}<small>${time(storeMs)}</small></div>
-<div class="state"><a class="preview" href="${to(messagePath(id))}">${text.trim() || say('(empty)')}</a>
+<div class="state"><a class="preview" href="${to(messagePath(id))}">${text.trim() || translate('(empty)')}</a>
 ${groups.slice(0, GROUPS_SHOWN).map(groupState => html`<p>${groupState.name === '' ? '' : html`<span class="name">${groupState.name}</span> `}${groupStateText(groupState, nowMs, view)}</p>`)}
-${more > 0 ? html`<small>${say('and {0} more', more)}</small>` : ''}
-</div><div class="links"><a class="button" href="${to(messagePath(id))}">${say('Open')}</a></div></li>`
+${more > 0 ? html`<small>${translate('and {0} more', more)}</small>` : ''}
+</div><div class="links"><a class="button" href="${to(messagePath(id))}">${translate('Open')}</a></div></li>`
   })
-  return html`${failures.map(({ broker, reason, isPartial }) => html`<p class="notice" role="alert">${isPartial ? say('{0} was searched only in part: {1}', broker, reason) : say('{0} was not searched: {1}', broker, reason)}</p>`)}
+  return html`${failures.map(({ broker, reason, isPartial }) => html`<p class="notice" role="alert">${isPartial ? translate('{0} was searched only in part: {1}', broker, reason) : translate('{0} was not searched: {1}', broker, reason)}</p>`)}
 ${
   rows.length > 0
     ? html`<ul class="fates">${cards}</ul>`
-    : html`<p class="empty">${key === '' ? '' : say('No messages found.')} ${say('Enter a complete key that the producer set on the message, or its id.')} <a href="${to('/messages')}">${say('Search the bodies of a topic')}</a></p>`
+    : html`<p class="empty">${key === '' ? '' : translate('No messages found.')} ${translate('Enter a complete key that the producer set on the message, or its id.')} <a href="${to('/messages')}">${translate('Search the bodies of a topic')}</a></p>`
 }
-${hasMore ? html`<p class="pager">${say('There may be older ones.')}</p>` : ''}
-${next === '' ? '' : html`<p class="pager"><a href="${to('/find', { q: key, after: next })}">${say('Search the remaining topics')}</a></p>`}`
+${hasMore ? html`<p class="pager">${translate('There may be older ones.')}</p>` : ''}
+${next === '' ? '' : html`<p class="pager"><a href="${to('/find', { q: key, after: next })}">${translate('Search the remaining topics')}</a></p>`}`
 }

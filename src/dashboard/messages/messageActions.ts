@@ -16,17 +16,17 @@ export const consumeMessage = action({
     client: nameField('Client').optional()
   }),
   isComplete: true,
-  effect: async ({ id, group, client }, { source, say }) => {
+  effect: async ({ id, group, client }, { source, translate }) => {
     const { topic } = await messageById(source, id)
     const member = await memberOf(source, group, client)
     return [
-      say(
+      translate(
         '{0} of {1} consumes a message of {2} now, even if it has done so before.',
         member,
         group,
         topic
       ),
-      say('The offsets of the group stay as they are.')
+      translate('The offsets of the group stay as they are.')
     ]
   },
   commands: async ({ id, group, client }, source) => [

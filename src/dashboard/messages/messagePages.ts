@@ -17,7 +17,7 @@ export const MESSAGE_PAGES = [
     show: (messages, view) => {
       const [topic, q] = [view.question.of('topic').trim(), view.question.of('key').trim()]
       return {
-        title: view.say('Messages'),
+        title: view.translate('Messages'),
         links: tailLink(messages, view),
         body: messagesBody(messages, view),
         ...(topic === '' && q !== '' ? { redirect: view.to('/find', { q }) } : {})
@@ -35,24 +35,24 @@ export const MESSAGE_PAGES = [
   })
 ]
 
-function tailLink({ isTopicKnown }: Messages, { say, question, to }: View): Html {
+function tailLink({ isTopicKnown }: Messages, { translate, question, to }: View): Html {
   const topic = question.of('topic').trim()
   return isTopicKnown && topic !== ''
-    ? html`<a class="button" href="${to('/messages/tail', { topic })}">${say('Follow')}</a>`
+    ? html`<a class="button" href="${to('/messages/tail', { topic })}">${translate('Follow')}</a>`
     : html``
 }
 
 function messagesBody({ isTopicKnown, rows, olderMs, topics }: Messages, view: View): Html {
-  const { say, question } = view
+  const { translate, question } = view
   const topic = question.of('topic')
   const isAsked = topic.trim() !== '' || question.of('key').trim() !== ''
   return html`<form class="search many" role="search">
-<input name="topic" list="topics" value="${topic}" placeholder="${say('Topic')}" aria-label="${say('Topic')}">
+<input name="topic" list="topics" value="${topic}" placeholder="${translate('Topic')}" aria-label="${translate('Topic')}">
 <datalist id="topics">${topics.map(name => html`<option value="${name}"></option>`)}</datalist>
-<input name="key" value="${question.of('key')}" placeholder="${say('Key or message id')}" aria-label="${say('Key or message id')}">
-<button>${say('Search')}</button>
+<input name="key" value="${question.of('key')}" placeholder="${translate('Key or message id')}" aria-label="${translate('Key or message id')}">
+<button>${translate('Search')}</button>
 ${moreFilters(view)}
 </form>
-${!isAsked ? '' : isTopicKnown ? table(view, messageColumns(view), rows, 'No messages found.') : html`<p class="empty">${say('No topic {0}', topic)}</p>`}
+${!isAsked ? '' : isTopicKnown ? table(view, messageColumns(view), rows, 'No messages found.') : html`<p class="empty">${translate('No topic {0}', topic)}</p>`}
 ${olderLink(view, olderMs, Object.keys(MESSAGES_FIELDS))}`
 }

@@ -4,12 +4,12 @@ import { type Column, number, time, whole } from '../views/html.ts'
 import { FILTER_FIELDS, type MessageRow } from './search.ts'
 
 /** Columns of lists of messages. The text is a link to the message. */
-export function messageColumns({ to, say }: View): Column<MessageRow>[] {
+export function messageColumns({ to, translate }: View): Column<MessageRow>[] {
   return [
     {
       title: 'Message',
       of: ({ id, text }) =>
-        html`<a class="preview" href="${to(`/messages/${id}`)}">${text.trim() || say('(empty)')}</a>`
+        html`<a class="preview" href="${to(`/messages/${id}`)}">${text.trim() || translate('(empty)')}</a>`
     },
     { title: 'Stored', of: ({ storeMs }) => time(storeMs) },
     { title: 'Queue', of: ({ broker, queueId }) => whole(`${broker} ${queueId}`) },
@@ -21,12 +21,12 @@ export function messageColumns({ to, say }: View): Column<MessageRow>[] {
 }
 
 /** Creates inputs for the fields that select messages by content. */
-export function filterInputs({ say, question }: View): Html {
+export function filterInputs({ translate, question }: View): Html {
   const inputs = [
-    ['tag', say('Tag')],
-    ['property', say('Property, or name=value')],
-    ['text', say('Text in the body')],
-    ['json', say('JSON path=value')]
+    ['tag', translate('Tag')],
+    ['property', translate('Property, or name=value')],
+    ['text', translate('Text in the body')],
+    ['json', translate('JSON path=value')]
   ] as const
   return html`${inputs.map(([name, label]) => html`<input name="${name}" value="${question.of(name)}" placeholder="${label}" aria-label="${label}"> `)}`
 }
@@ -35,21 +35,21 @@ export function filterInputs({ say, question }: View): Html {
 export function moreFilters(view: View): Html {
   const names = ['since', 'until', ...Object.keys(FILTER_FIELDS)]
   const isUsed = names.some(name => view.question.of(name) !== '')
-  return html`<details${isUsed ? html` open` : ''}><summary>${view.say('More filters')}</summary>
+  return html`<details${isUsed ? html` open` : ''}><summary>${view.translate('More filters')}</summary>
 <div class="search many">${timeInputs(view)}${filterInputs(view)}</div></details>`
 }
 
-function timeInputs({ say, question }: View): Html {
+function timeInputs({ translate, question }: View): Html {
   const inputs = [
-    ['since', say('Stored since')],
-    ['until', say('until')]
+    ['since', translate('Stored since')],
+    ['until', translate('until')]
   ] as const
   return html`${inputs.map(([name, label]) => html`<label>${label} <input type="datetime-local" name="${name}" value="${question.of(name)}"></label> `)}`
 }
 
 /** Creates a link to messages that are older than those of this page; empty if there are none. */
 export function olderLink(
-  { say, question }: View,
+  { translate, question }: View,
   olderMs: number | null,
   names: readonly string[]
 ): Html | string {
@@ -57,5 +57,5 @@ export function olderLink(
   const fields = new URLSearchParams()
   for (const name of names) if (question.of(name) !== '') fields.set(name, question.of(name))
   fields.set('before', String(olderMs))
-  return html`<p class="pager">${say('Searched back to')} ${time(olderMs)} <a href="?${String(fields)}">${say('Older')}</a></p>`
+  return html`<p class="pager">${translate('Searched back to')} ${time(olderMs)} <a href="?${String(fields)}">${translate('Older')}</a></p>`
 }

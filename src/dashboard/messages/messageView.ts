@@ -26,70 +26,73 @@ const OF_BROKERS: ReadonlySet<string> = new Set(
 )
 
 export function showMessage(message: Message, view: View): Shown {
-  const { say, to } = view
+  const { translate, to } = view
   const { id, uniqueId, events, traces, untraced } = message
   const keys = new Map(message.properties).get(MessageProperty.KEYS)
   const isDelayed = message.groups.some(({ state }) => state === 'delayed')
   return {
-    title: say('Message {0}', keys ?? uniqueId),
+    title: translate('Message {0}', keys ?? uniqueId),
     links: html`${isDelayed ? actionLink(view, 'cancelMessage', 'Cancel message', { id }) : ''}`,
     body: html`${origin(message, view)}
 ${states(message, view)}
 ${body(message, view)}
-<h2>${say('Trace')}</h2>
+<h2>${translate('Trace')}</h2>
 ${traceLine(events, traces, view)}
-<p><a href="${to('/traces', { id: uniqueId })}">${say('Search another trace topic')}</a>
-${untraced === '' ? '' : html`<small>${say("Clients' traces are missing: {0}", untraced)}</small>`}</p>
+<p><a href="${to('/traces', { id: uniqueId })}">${translate('Search another trace topic')}</a>
+${untraced === '' ? '' : html`<small>${translate("Clients' traces are missing: {0}", untraced)}</small>`}</p>
 ${properties(message, view)}`
   }
 }
 
 function origin(message: Message, view: View): Html {
-  const { say, to } = view
+  const { translate, to } = view
   const named = new Map(message.properties)
   const [tag, job] = [named.get(MessageProperty.TAGS), named.get(REPEATING_JOB)]
   const original = message.events.find(({ kind }) => kind === 'stored')
   const isCopy = original !== undefined && original.id !== message.id
-  return html`<p class="origin">${topicLink(view, message.topic)}${tag === undefined ? '' : html` <span>${say('Tag')}: ${tag}</span>`}
-<span>${say('Sent')}: ${time(message.bornMs)}, ${message.bornHost}</span>
-${job === undefined ? '' : html`<span>${say('Recurring job')}: <a href="${to('/jobs', { q: job })}">${job}</a></span>`}
-${isCopy ? html`<span>${say('This is its copy in {0}.', message.queue.topic)} <a href="${to(messagePath(original.id))}">${say('Show the original')}</a></span>` : ''}</p>`
+  return html`<p class="origin">${topicLink(view, message.topic)}${tag === undefined ? '' : html` <span>${translate('Tag')}: ${tag}</span>`}
+<span>${translate('Sent')}: ${time(message.bornMs)}, ${message.bornHost}</span>
+${job === undefined ? '' : html`<span>${translate('Recurring job')}: <a href="${to('/jobs', { q: job })}">${job}</a></span>`}
+${isCopy ? html`<span>${translate('This is its copy in {0}.', message.queue.topic)} <a href="${to(messagePath(original.id))}">${translate('Show the original')}</a></span>` : ''}</p>`
 }
 
 function states(message: Message, view: View): Html {
-  const { say } = view
+  const { translate } = view
   const { groups, moreGroups, isComplete } = message
   const notes = [
-    !isComplete && say('Retries and dead letters could not all be searched.'),
-    moreGroups > 0 && say('{0} further groups are not shown.', moreGroups),
+    !isComplete && translate('Retries and dead letters could not all be searched.'),
+    moreGroups > 0 && translate('{0} further groups are not shown.', moreGroups),
     groups.some(({ consumed }) => consumed) &&
-      say('A group that began later, or skipped its backlog, counts as having consumed it.')
+      translate('A group that began later, or skipped its backlog, counts as having consumed it.')
   ]
-  return html`<h2>${say('Consumer groups')}</h2>
-${groups.length === 0 ? html`<p class="empty">${say(isComplete ? 'No consumer groups.' : 'Unknown')}</p>` : html`<ul class="fates">${groups.map(groupState => groupStateCard(groupState, message, view))}</ul>`}
+  return html`<h2>${translate('Consumer groups')}</h2>
+${groups.length === 0 ? html`<p class="empty">${translate(isComplete ? 'No consumer groups.' : 'Unknown')}</p>` : html`<ul class="fates">${groups.map(groupState => groupStateCard(groupState, message, view))}</ul>`}
 ${notes.map(note => (note === false ? '' : html`<small>${note}</small>`))}`
 }
 
-function body({ form: shown, bytes, undecoded, text }: Message, { say }: View): Html {
+function body({ form: shown, bytes, undecoded, text }: Message, { translate }: View): Html {
   const forms = BODY_FORMS.map(
     form =>
-      html`<a href="?as=${form}"${form === shown ? html` aria-current="true"` : ''}>${say(form)}</a>`
+      html`<a href="?as=${form}"${form === shown ? html` aria-current="true"` : ''}>${translate(form)}</a>`
   )
-  return html`<section><div class="title"><h2>${say('Body, {0} bytes', bytes)}</h2><span class="choices">${forms}</span></div>
-${undecoded === '' ? '' : html`<p class="warn">${say('The body does not match the schema of the topic: {0}', undecoded)}</p>`}
+  return html`<section><div class="title"><h2>${translate('Body, {0} bytes', bytes)}</h2><span class="choices">${forms}</span></div>
+${undecoded === '' ? '' : html`<p class="warn">${translate('The body does not match the schema of the topic: {0}', undecoded)}</p>`}
 <pre>${text}</pre></section>`
 }
 
-function properties(message: Message, { say }: View): Html {
+function properties(message: Message, { translate }: View): Html {
   const { queue, offset, properties: all } = message
-  return html`<h2>${say('Properties')}</h2>
-${facts([[say('Message id'), message.uniqueId], ...all.filter(([name]) => !OF_BROKERS.has(name))])}
-<details><summary>${say('For brokers')}</summary>
+  return html`<h2>${translate('Properties')}</h2>
+${facts([[translate('Message id'), message.uniqueId], ...all.filter(([name]) => !OF_BROKERS.has(name))])}
+<details><summary>${translate('For brokers')}</summary>
 ${facts([
-  [say("Broker's id"), message.id],
-  [say('Queue'), `${queue.topic} ${queue.brokerName} ${queue.queueId}, ${say('Offset')} ${offset}`],
-  [say('Stored'), html`${time(message.storeMs)}, ${message.storeHost}`],
-  [say('Retried'), number(message.retries)],
+  [translate("Broker's id"), message.id],
+  [
+    translate('Queue'),
+    `${queue.topic} ${queue.brokerName} ${queue.queueId}, ${translate('Offset')} ${offset}`
+  ],
+  [translate('Stored'), html`${time(message.storeMs)}, ${message.storeHost}`],
+  [translate('Retried'), number(message.retries)],
   ...all.filter(([name]) => OF_BROKERS.has(name))
 ])}</details>`
 }

@@ -50,11 +50,11 @@ const retryMessage = action({
   title: 'Retry now',
   fields,
   isComplete: true,
-  effect: async (named, { source, say }) => {
+  effect: async (named, { source, translate }) => {
     const { groupState, topic, uniqueId } = await curable(source, named, 'retry')
     return [
-      say('{0} receives the message {1} of {2} now.', named.group, uniqueId, topic),
-      ...atConsumer(groupState, say)
+      translate('{0} receives the message {1} of {2} now.', named.group, uniqueId, topic),
+      ...atConsumer(groupState, translate)
     ]
   },
   commands: async (named, source) => [['retryMessage', ...(await words(source, named))]],
@@ -67,34 +67,34 @@ const skipMessage = action({
   fields,
   isComplete: true,
   isDangerous: true,
-  effect: async (named, { source, say }) => {
+  effect: async (named, { source, translate }) => {
     const { groupState, topic, uniqueId } = await curable(source, named, 'skip')
     // Only a waiting retry can be resent as it is.
     const text = groupState.remedies.includes('resend')
       ? '{0} does not retry the message {1} of {2}. Its page can resend it until it expires.'
       : 'The message {1} of {2} becomes a dead letter of {0}, which continues without it.'
-    return [say(text, named.group, uniqueId, topic), ...atConsumer(groupState, say)]
+    return [translate(text, named.group, uniqueId, topic), ...atConsumer(groupState, translate)]
   },
   commands: async (named, source) => [['skipMessage', ...(await words(source, named))]],
   next
 })
 
-function atConsumer({ state }: GroupState, say: Scope['say']): string[] {
+function atConsumer({ state }: GroupState, translate: Scope['translate']): string[] {
   return state === 'running' || state === 'inFlight'
-    ? [say('A consumer may still be working on it.')]
+    ? [translate('A consumer may still be working on it.')]
     : []
 }
 
-async function resendEffect(named: Named, { source, say }: Scope): Promise<string[]> {
+async function resendEffect(named: Named, { source, translate }: Scope): Promise<string[]> {
   const { groupState, topic, uniqueId } = await curable(source, named, 'resend')
   return [
-    say(
+    translate(
       '{0} receives the message {1} of {2} again, with a fresh retry count, outside the order of its queue or key. Other groups do not.',
       named.group,
       uniqueId,
       topic
     ),
-    ...(groupState.remedies.includes('retry') ? [say('The pending retry is dropped.')] : [])
+    ...(groupState.remedies.includes('retry') ? [translate('The pending retry is dropped.')] : [])
   ]
 }
 
@@ -137,9 +137,11 @@ const correctMessage = action({
   effect: async ({ body, ...named }, scope) => {
     const isBroken = isJson(await bodyOf(scope.source, named)) && !isJson(body)
     return [
-      ...(isBroken ? [scope.say('Careful: the old body is JSON, and the new one is not.')] : []),
+      ...(isBroken
+        ? [scope.translate('Careful: the old body is JSON, and the new one is not.')]
+        : []),
       ...(await resendEffect(named, scope)),
-      scope.say('It keeps its id, keys and properties, and gets the new body.')
+      scope.translate('It keeps its id, keys and properties, and gets the new body.')
     ]
   },
   commands: async ({ body, ...named }, source) => {
@@ -166,11 +168,11 @@ const cancelMessage = action({
   fields: fields.pick({ id: true }),
   isComplete: true,
   isDangerous: true,
-  effect: async ({ id }, { source, say }) => {
+  effect: async ({ id }, { source, translate }) => {
     const { groups, topic, uniqueId } = await found(source, id)
     if (!groups.some(({ state }) => state === 'delayed'))
       throw new TextError('The message is no longer delayed.')
-    return [say('No group receives the message {0} of {1}.', uniqueId, topic)]
+    return [translate('No group receives the message {0} of {1}.', uniqueId, topic)]
   },
   commands: async ({ id }, source) => {
     const { topic, uniqueId } = await found(source, id)

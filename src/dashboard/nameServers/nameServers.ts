@@ -31,7 +31,7 @@ export const NAME_SERVER_PAGES = [
       usesTls: source.sources.usesTls
     }),
     show: ({ rows, usesTls }, view) => ({
-      title: view.say('Name servers'),
+      title: view.translate('Name servers'),
       links: html`${actionLink(view, 'addNameServers', 'Add name servers')}`,
       body: html`${table(
         view,
@@ -49,12 +49,18 @@ export const NAME_SERVER_PAGES = [
 ]
 
 function connections(usesTls: boolean, view: View): ReturnType<typeof html> {
-  const { say } = view
+  const { translate } = view
   const [text, on] = usesTls ? (['Turn off', 'false'] as const) : (['Turn on', 'true'] as const)
-  return html`<h2>${say('Connections')}</h2>
+  return html`<h2>${translate('Connections')}</h2>
 ${facts([
-  ['TLS', html`${say(usesTls ? 'on' : 'off')} ${actionLink(view, 'switchTls', text, { on })}`],
-  [say('VIP channel'), say('not needed: the console uses the same ports as other clients')]
+  [
+    'TLS',
+    html`${translate(usesTls ? 'on' : 'off')} ${actionLink(view, 'switchTls', text, { on })}`
+  ],
+  [
+    translate('VIP channel'),
+    translate('not needed: the console uses the same ports as other clients')
+  ]
 ])}`
 }
 
@@ -74,18 +80,21 @@ async function rowOf(source: ClusterSource, nameServers: string): Promise<Row> {
   }
 }
 
-function state({ problem, isShown, isDefault }: Row, { say }: View): ReturnType<typeof html> {
-  const marks = [isShown ? say('shown now') : '', isDefault ? say('default') : ''].filter(Boolean)
-  return html`${problem === '' ? html`<strong class="good">${say('up')}</strong>` : html`<strong class="bad">${say('unreachable')}</strong><small>${problem}</small>`} ${marks.join(', ')}`
+function state({ problem, isShown, isDefault }: Row, { translate }: View): ReturnType<typeof html> {
+  const marks = [
+    isShown ? translate('shown now') : '',
+    isDefault ? translate('default') : ''
+  ].filter(Boolean)
+  return html`${problem === '' ? html`<strong class="good">${translate('up')}</strong>` : html`<strong class="bad">${translate('unreachable')}</strong><small>${problem}</small>`} ${marks.join(', ')}`
 }
 
 function links(
   { nameServers, isShown, isDefault, isAdded }: Row,
   view: View
 ): ReturnType<typeof html> {
-  const { say, to } = view
+  const { translate, to } = view
   const field = { nameServers }
-  return html`${isShown ? '' : html`<a class="button" href="${to('/', field)}">${say('Show')}</a> `}${isDefault ? '' : actionLink(view, 'preferNameServers', 'Make default', { servers: nameServers })}${isAdded ? actionLink(view, 'removeNameServers', 'Remove', { servers: nameServers }) : ''}`
+  return html`${isShown ? '' : html`<a class="button" href="${to('/', field)}">${translate('Show')}</a> `}${isDefault ? '' : actionLink(view, 'preferNameServers', 'Make default', { servers: nameServers })}${isAdded ? actionLink(view, 'removeNameServers', 'Remove', { servers: nameServers }) : ''}`
 }
 
 const servers = nameField('Name servers', 'host:port, separated by semicolons').refine(
@@ -105,8 +114,10 @@ export const addNameServers = action({
   name: 'addNameServers',
   title: 'Add name servers',
   fields: z.object({ servers }),
-  effect: ({ servers }, { say }) =>
-    Promise.resolve([say('The console can then show the clusters of {0} too.', nameOf(servers))]),
+  effect: ({ servers }, { translate }) =>
+    Promise.resolve([
+      translate('The console can then show the clusters of {0} too.', nameOf(servers))
+    ]),
   change: ({ servers }, { sources }) => sources.add(servers),
   next: () => '/name-servers'
 })
@@ -116,9 +127,9 @@ export const removeNameServers = action({
   title: 'Remove name servers',
   fields: z.object({ servers }),
   isComplete: true,
-  effect: ({ servers }, { say }) =>
+  effect: ({ servers }, { translate }) =>
     Promise.resolve([
-      say('The console removes {0} and its charts. Their clusters are not affected.', servers)
+      translate('The console removes {0} and its charts. Their clusters are not affected.', servers)
     ]),
   change: ({ servers }, { sources }) => sources.remove(nameOf(servers)),
   next: () => '/name-servers'
@@ -129,8 +140,10 @@ export const preferNameServers = action({
   title: 'Change the default',
   fields: z.object({ servers }),
   isComplete: true,
-  effect: ({ servers }, { say }) =>
-    Promise.resolve([say('Viewers see {0} by default, until the console restarts.', servers)]),
+  effect: ({ servers }, { translate }) =>
+    Promise.resolve([
+      translate('Viewers see {0} by default, until the console restarts.', servers)
+    ]),
   change: ({ servers }, { sources }) => Promise.resolve(sources.prefer(nameOf(servers))),
   next: () => '/name-servers'
 })
@@ -140,12 +153,14 @@ export const switchTls = action({
   title: 'Switch TLS',
   fields: z.object({ on: labelled(z.boolean(), 'TLS') }),
   isComplete: true,
-  effect: ({ on }, { source, say }) => {
-    if (on === source.sources.usesTls) return Promise.resolve([say('Changes nothing.')])
+  effect: ({ on }, { source, translate }) => {
+    if (on === source.sources.usesTls) return Promise.resolve([translate('Changes nothing.')])
     return Promise.resolve([
       on
-        ? say('The console connects to name servers and brokers with TLS, until it restarts.')
-        : say('The console connects to name servers and brokers without TLS, until it restarts.')
+        ? translate('The console connects to name servers and brokers with TLS, until it restarts.')
+        : translate(
+            'The console connects to name servers and brokers without TLS, until it restarts.'
+          )
     ])
   },
   change: ({ on }, { sources }) => sources.useTls(on),

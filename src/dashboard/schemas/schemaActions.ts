@@ -37,10 +37,10 @@ export const setSchema = action({
   name: 'setSchema',
   title: 'Set schema',
   fields: schemaFields,
-  effect: async (input, { source, say }) => {
+  effect: async (input, { source, translate }) => {
     await routeOf(source, input.topic)
     await source.schemas.check(schemaOf(input))
-    return [say('The console decodes the messages of {0} with this schema.', input.topic)]
+    return [translate('The console decodes the messages of {0} with this schema.', input.topic)]
   },
   change: (input, { schemas }) => schemas.set(input.topic, schemaOf(input)),
   next: topicPath
@@ -51,10 +51,10 @@ export const deleteSchema = action({
   title: 'Delete schema',
   fields: z.object({ topic }),
   isComplete: true,
-  effect: ({ topic }, { source, say }) => {
+  effect: ({ topic }, { source, translate }) => {
     if (source.schemas.of(topic) === null)
       return Promise.reject(new NotFoundError('{0} has no schema', [topic]))
-    return Promise.resolve([say('The console shows the messages of {0} as they are.', topic)])
+    return Promise.resolve([translate('The console shows the messages of {0} as they are.', topic)])
   },
   change: ({ topic }, { schemas }) => schemas.set(topic, null),
   next: topicPath

@@ -12,7 +12,7 @@ export const TAIL_PAGES = [
     fields: TAIL_FIELDS,
     response: tailResponse,
     load: loadTail,
-    show: (tail, view) => ({ title: view.say('Live messages'), body: tailBody(tail, view) })
+    show: (tail, view) => ({ title: view.translate('Live messages'), body: tailBody(tail, view) })
   })
 ]
 
@@ -21,22 +21,22 @@ export const TAIL_PAGES = [
  * scripts, the page shows the latest messages.
  */
 function tailBody({ rows, skipped, next }: Tail, view: View): Html {
-  const { say, to, question } = view
+  const { translate, to, question } = view
   const topic = question.of('topic')
   const fields: Record<string, string> = { topic, after: next }
   for (const name of Object.keys(FILTER_FIELDS))
     if (question.of(name) !== '') fields[name] = question.of(name)
   return html`<form class="search many" role="search">
-<input name="topic" value="${topic}" placeholder="${say('Topic')}" aria-label="${say('Topic')}" required>
+<input name="topic" value="${topic}" placeholder="${translate('Topic')}" aria-label="${translate('Topic')}" required>
 ${filterInputs(view)}
-<button>${say('Follow')}</button>
-<label><input type="checkbox" id="pause"> ${say('Pause')}</label>
+<button>${translate('Follow')}</button>
+<label><input type="checkbox" id="pause"> ${translate('Pause')}</label>
 </form>
 ${
   topic === ''
     ? ''
     : html`<div id="tail" role="log" data-next="${to('/messages/tail', fields)}">
-${skipped === 0 ? '' : html`<p class="warn">${say('{0} messages were skipped, because too many arrived.', skipped)}</p>`}
+${skipped === 0 ? '' : html`<p class="warn">${translate('{0} messages were skipped, because too many arrived.', skipped)}</p>`}
 ${table(view, messageColumns(view), rows, 'No new messages yet.')}</div>
 <script type="module" src="${to('/tail.js')}"></script>`
 }`

@@ -7,11 +7,11 @@ export const LANGUAGES = ['en', 'zh'] as const
 export type Language = (typeof LANGUAGES)[number]
 
 /** Returns a text in the viewer's language. Numbers are grouped by thousands. */
-export type Say = (text: Text, ...values: readonly (string | number)[]) => string
+export type Translate = (text: Text, ...values: readonly (string | number)[]) => string
 
 const numbers = new Intl.NumberFormat('en-US', { maximumFractionDigits: 1 })
 
-export function speaker(language: Language): Say {
+export function speaker(language: Language): Translate {
   return (text, ...values) =>
     (language === 'zh' ? CHINESE[text] : text).replace(/\{(\d)\}/g, (_, index: string) => {
       const value = values[Number(index)] ?? ''

@@ -9,7 +9,7 @@ import {
 } from '../../protocol/index.ts'
 import { type Action, action, countField, labelled, nameField, locationField } from '../action.ts'
 import { settingsActions } from '../settings.ts'
-import type { Say } from '../texts/texts.ts'
+import type { Translate } from '../texts/texts.ts'
 import { type LocatedTopic, routeOf, topicConfigs, topicPath } from './topics.ts'
 
 const QUEUES_MAX = 4_096
@@ -64,11 +64,16 @@ export const [createTopic, changeTopic] = settingsActions<Settings, LocatedTopic
     type: TYPES.find(type => type === config.attributes.get(TYPE_ATTRIBUTE)) ?? 'NORMAL',
     ordered: config.order
   }),
-  created: (topic, place, { writeQueues }, say) =>
-    say('Creates the topic {0} with {1} queues on each broker of {2}.', topic, writeQueues, place),
-  warnings: (before, { readQueues }, say) =>
+  created: (topic, place, { writeQueues }, translate) =>
+    translate(
+      'Creates the topic {0} with {1} queues on each broker of {2}.',
+      topic,
+      writeQueues,
+      place
+    ),
+  warnings: (before, { readQueues }, translate) =>
     readQueues < before.readQueues
-      ? [say('Messages in the queues from {0} on can no longer be read.', readQueues)]
+      ? [translate('Messages in the queues from {0} on can no longer be read.', readQueues)]
       : [],
   command: 'updateTopic',
   words: ({ readQueues, writeQueues, access, type, ordered }, before) => {
@@ -91,7 +96,7 @@ export const deleteTopic = action({
   fields: z.object({ topic }),
   isComplete: true,
   isDangerous: true,
-  effect: async ({ topic }, { source, say }) => {
+  effect: async ({ topic }, { source, translate }) => {
     await routeOf(source, topic)
     let messages = 0
     const groups = new Set<string>()
@@ -104,8 +109,8 @@ export const deleteTopic = action({
         groups.add(group)
     }
     return [
-      say('Deletes the topic {0} with {1} messages. This cannot be undone.', topic, messages),
-      ...readers(say, groups)
+      translate('Deletes the topic {0} with {1} messages. This cannot be undone.', topic, messages),
+      ...readers(translate, groups)
     ]
   },
   commands: async ({ topic }, source) => {
@@ -128,15 +133,15 @@ export const sendMessage = action({
     body: labelled(z.string().trim().min(1).max(BODY_MAX), 'Body').meta({ input: 'textarea' }),
     trace: labelled(z.boolean(), 'Trace the message').default(false)
   }),
-  effect: async ({ topic, body }, { source, say }) => {
+  effect: async ({ topic, body }, { source, translate }) => {
     await routeOf(source, topic)
     const groups = new Set<string>()
     for (const { address } of await topicConfigs(source, topic))
       for (const group of await source.admin.topics.consumerGroups(address, topic))
         groups.add(group)
     return [
-      say('Sends a message of {0} bytes to the topic {1}.', Buffer.byteLength(body), topic),
-      ...readers(say, groups)
+      translate('Sends a message of {0} bytes to the topic {1}.', Buffer.byteLength(body), topic),
+      ...readers(translate, groups)
     ]
   },
   commands: async ({ topic, tag, key, body, trace }) => [
@@ -157,8 +162,8 @@ export const sendMessage = action({
 export const TOPIC_ACTIONS: readonly Action[] = [createTopic, changeTopic, deleteTopic, sendMessage]
 
 /** Names the groups that read a topic. */
-function readers(say: Say, groups: ReadonlySet<string>): string[] {
-  if (groups.size === 0) return [say('No consumer group reads it.')]
+function readers(translate: Translate, groups: ReadonlySet<string>): string[] {
+  if (groups.size === 0) return [translate('No consumer group reads it.')]
   const names = [...groups].sort(compareText).slice(0, 10).join(', ')
-  return [say('Consumer groups that read it: {0} ({1}).', groups.size, names)]
+  return [translate('Consumer groups that read it: {0} ({1}).', groups.size, names)]
 }

@@ -25,7 +25,7 @@ export const TOPIC_PAGES = [
     load: loadTopics,
     columns: view => [
       { title: 'Topic', of: ({ name }) => topicLink(view, name) },
-      { title: 'Kind', of: ({ kind }) => view.say(kind) },
+      { title: 'Kind', of: ({ kind }) => view.translate(kind) },
       { title: 'Queues', of: ({ queues }) => number(queues), isNumber: true },
       { title: 'Access', of: ({ perm }) => permText(perm) },
       { title: 'In/s', of: ({ putTps }) => number(putTps), isNumber: true }
@@ -47,7 +47,7 @@ export const TOPIC_PAGES = [
 function topicLinks({ name, kind }: Topic, view: View): Html {
   const topic = { topic: name }
   const isSystem = kind === 'system'
-  return html`<a class="button" href="${view.to('/messages', topic)}">${view.say('Messages')}</a>
+  return html`<a class="button" href="${view.to('/messages', topic)}">${view.translate('Messages')}</a>
 ${
   isSystem
     ? ''
@@ -58,12 +58,12 @@ ${actionLink(view, 'deleteTopic', 'Delete', topic)}`
 }
 
 function topicBody({ name, places, queues, groups, schema }: Topic, view: View): Html {
-  const { say } = view
+  const { translate } = view
   return html`${chart(view, 'Messages per second', [
-    [say('In'), seriesOf.topicIn(name)],
-    [say('Out'), seriesOf.topicOut(name)]
+    [translate('In'), seriesOf.topicIn(name)],
+    [translate('Out'), seriesOf.topicOut(name)]
   ])}
-<h2>${say('Consumer groups')}</h2>
+<h2>${translate('Consumer groups')}</h2>
 ${table(
   view,
   [
@@ -74,7 +74,7 @@ ${table(
   groups,
   'No consumer groups.'
 )}
-<h2>${say('Queues')}</h2>
+<h2>${translate('Queues')}</h2>
 ${table(
   view,
   [
@@ -87,7 +87,7 @@ ${table(
   queues,
   'No queues.'
 )}
-<h2>${say('Route')}</h2>
+<h2>${translate('Route')}</h2>
 ${table(
   view,
   [
@@ -104,11 +104,11 @@ ${schemaSection(name, schema, view)}`
 }
 
 function schemaSection(topic: string, schema: Topic['schema'], view: View): Html {
-  const { say, mayChange } = view
+  const { translate, mayChange } = view
   if (schema === null && !mayChange) return html``
-  return html`<section><div class="title"><h2>${say('Schema')}</h2><div class="links">
+  return html`<section><div class="title"><h2>${translate('Schema')}</h2><div class="links">
 ${actionLink(view, 'setSchema', 'Set schema', { topic })}${schema === null ? '' : actionLink(view, 'deleteSchema', 'Delete schema', { topic })}</div></div>
-${schema === null ? html`<p class="empty">${say('Without a schema, bodies are shown as they are.')}</p>` : html`<p>${schema.format} ${schema.type}</p><pre>${schema.text}</pre>`}</section>`
+${schema === null ? html`<p class="empty">${translate('Without a schema, bodies are shown as they are.')}</p>` : html`<p>${schema.format} ${schema.type}</p><pre>${schema.text}</pre>`}</section>`
 }
 
 /** Creates links that move a group's offsets in a topic. */

@@ -19,14 +19,14 @@ export const TRACE_PAGES = [
     response: tracesResponse,
     load: loadTraces,
     show: ({ traces }, view) => {
-      const { say, question } = view
+      const { translate, question } = view
       const [id, topic] = [question.of('id'), question.of('topic')]
       return {
-        title: say('Trace'),
+        title: translate('Trace'),
         body: html`<form class="search" role="search">
-<input name="id" value="${id}" placeholder="${say('Message id')}" aria-label="${say('Message id')}" required>
-<input name="topic" value="${topic}" placeholder="${SystemTopic.TRACE}" aria-label="${say('Trace topic')}">
-<button>${say('Search')}</button>
+<input name="id" value="${id}" placeholder="${translate('Message id')}" aria-label="${translate('Message id')}" required>
+<input name="topic" value="${topic}" placeholder="${SystemTopic.TRACE}" aria-label="${translate('Trace topic')}">
+<button>${translate('Search')}</button>
 </form>${id.trim() === '' ? '' : timeLine(traces, view)}`
       }
     }
@@ -35,7 +35,7 @@ export const TRACE_PAGES = [
 
 /** Creates a table of events with a bar for each on a common time line. */
 export function timeLine(traces: readonly TraceRow[], view: View): Html {
-  const { say } = view
+  const { translate } = view
   const known = traces.filter(({ startMs }) => startMs > 0)
   const firstMs = Math.min(...known.map(({ startMs }) => startMs))
   const lastMs = Math.max(...known.map(({ startMs, costMs }) => startMs + costMs))
@@ -49,7 +49,8 @@ export function timeLine(traces: readonly TraceRow[], view: View): Html {
     [
       {
         title: 'Event',
-        of: ({ kind, success }) => (success ? say(kind) : `${say(kind)}, ${say('failed')}`)
+        of: ({ kind, success }) =>
+          success ? translate(kind) : `${translate(kind)}, ${translate('failed')}`
       },
       { title: 'Group name', of: ({ group }) => group },
       { title: 'Client', of: ({ clientAddress }) => clientAddress },

@@ -11,7 +11,7 @@ import {
   locationWords,
   Secret
 } from '../action.ts'
-import type { Say, Text } from '../texts/texts.ts'
+import type { Translate, Text } from '../texts/texts.ts'
 import { type Content, contentOf, readFile } from './transfer.ts'
 
 const FILE_MAX = 16 * 1024 * 1024
@@ -44,7 +44,7 @@ export const importFile = action({
     ).meta({ input: 'file' })
   }),
   choices: async source => ({ place: await locations(source) }),
-  effect: async ({ place, file }, { source, say }) => {
+  effect: async ({ place, file }, { source, translate }) => {
     const [input, present] = [contentIn(file) ?? NOTHING, await contentOf(source, place)]
     const { topics, groups, users, acls } = input
     const names = (content: Content): [string[], string[], string[]] => [
@@ -55,13 +55,13 @@ export const importFile = action({
     const [knownTopics, knownGroups, knownUsers] = names(present)
     const without = users.filter(user => !user.password && !knownUsers.includes(user.username))
     return [
-      ...counted(say, 'Topics', names({ ...NOTHING, topics })[0], knownTopics),
-      ...counted(say, 'Consumer groups', names({ ...NOTHING, groups })[1], knownGroups),
-      ...counted(say, 'Users', names({ ...NOTHING, users })[2], knownUsers),
-      ...(acls.length === 0 ? [] : [say('Policies of {0} users are added.', acls.length)]),
+      ...counted(translate, 'Topics', names({ ...NOTHING, topics })[0], knownTopics),
+      ...counted(translate, 'Consumer groups', names({ ...NOTHING, groups })[1], knownGroups),
+      ...counted(translate, 'Users', names({ ...NOTHING, users })[2], knownUsers),
+      ...(acls.length === 0 ? [] : [translate('Policies of {0} users are added.', acls.length)]),
       ...(without.length === 0
         ? []
-        : [say('{0} users have no password in the file and are left out.', without.length)])
+        : [translate('{0} users have no password in the file and are left out.', without.length)])
     ]
   },
   commands: async ({ place, file }, source) => {
@@ -129,7 +129,7 @@ function topicList(topics: readonly TopicConfig[]): string {
 
 /** Describes how many objects are created and how many are changed, listing some names. */
 function counted(
-  say: Say,
+  translate: Translate,
   kind: Text,
   names: readonly string[],
   present: readonly string[]
@@ -139,7 +139,11 @@ function counted(
   const fresh = names.filter(name => !known.has(name))
   const list = fresh.length === 0 ? '' : `: ${fresh.slice(0, NAMED_MAX).join(', ')}`
   return [
-    say('{0}: creates {1}, overwrites {2}', say(kind), fresh.length, names.length - fresh.length) +
-      list
+    translate(
+      '{0}: creates {1}, overwrites {2}',
+      translate(kind),
+      fresh.length,
+      names.length - fresh.length
+    ) + list
   ]
 }

@@ -11,15 +11,15 @@ export const TRANSFER_PAGES = [
     response: z.object({ places: z.array(z.string()).readonly() }),
     load: async source => ({ places: await locations(source) }),
     show: ({ places }, view) => {
-      const { say, to, mayChange } = view
+      const { translate, to, mayChange } = view
       return {
-        title: say('Export and import'),
+        title: translate('Export and import'),
         links: html`${actionLink(view, 'importFile', 'Import')}`,
-        body: html`<p>${say('One file with topics, consumer groups, users and policies, to set up another cluster.')}</p>
+        body: html`<p>${translate('One file with topics, consumer groups, users and policies, to set up another cluster.')}</p>
 <form class="fields" action="${to('/api/export')}">
-<p><label for="place">${say('Cluster or broker')}</label><select id="place" name="place">${places.map(place => html`<option>${place}</option>`)}</select></p>
-${mayChange ? html`<p><label><input type="checkbox" name="passwords" value="1"> ${say('With the passwords of users')}</label></p>` : ''}
-<p><button>${say('Export')}</button></p></form>`
+<p><label for="place">${translate('Cluster or broker')}</label><select id="place" name="place">${places.map(place => html`<option>${place}</option>`)}</select></p>
+${mayChange ? html`<p><label><input type="checkbox" name="passwords" value="1"> ${translate('With the passwords of users')}</label></p>` : ''}
+<p><button>${translate('Export')}</button></p></form>`
       }
     }
   })

@@ -8,7 +8,7 @@ import type { Text } from '../texts/texts.ts'
  * script once, however many charts name it.
  */
 export function chart(
-  { say, question, to }: View,
+  { translate, question, to }: View,
   title: Text,
   series: readonly (readonly [title: string, name: string])[]
 ): Html {
@@ -18,7 +18,7 @@ export function chart(
     day: question.of('day')
   }
   const titles = JSON.stringify(series.map(([title]) => title))
-  return html`<figure class="card"><figcaption>${say(title)}</figcaption>
-<div class="chart" data-from="${to('/api/history', fields)}" data-titles="${titles}" data-time="${say('Time')}" data-empty="${say('Nothing was measured yet.')}"></div>
+  return html`<figure class="card"><figcaption>${translate(title)}</figcaption>
+<div class="chart" data-from="${to('/api/history', fields)}" data-titles="${titles}" data-time="${translate('Time')}" data-empty="${translate('Nothing was measured yet.')}"></div>
 <script type="module" src="${to('/charts.js')}"></script></figure>`
 }

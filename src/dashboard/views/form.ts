@@ -3,7 +3,7 @@ import { z } from 'zod'
 import type { Action } from '../action.ts'
 import type { Html, View } from '../page.ts'
 import type { Preview } from '../runner.ts'
-import { isText, type Say } from '../texts/texts.ts'
+import { isText, type Translate } from '../texts/texts.ts'
 
 /** Values of a form as the browser sends them. */
 export type Sent = ReadonlyMap<string, string>
@@ -61,50 +61,50 @@ export function actionForm(
   view: View,
   { values, choices, problems }: FormContent
 ): Html {
-  const { say, question } = view
+  const { translate, question } = view
   const hasFile = propertiesOf(action).some(([, { input }]) => input === 'file')
   const fields = propertiesOf(action).map(([name, property, isRequired]) => {
     const value = values[name] ?? property.default ?? ''
     if (question.of(name) !== '' && question.of(name) === String(value))
-      return html`<p><label>${label(say, name, property)}</label><output>${String(value)}</output><input type="hidden" name="${name}" value="${String(value)}"></p>`
+      return html`<p><label>${label(translate, name, property)}</label><output>${String(value)}</output><input type="hidden" name="${name}" value="${String(value)}"></p>`
     const id = `field-${name}`
     const hint = property.description ?? ''
-    return html`<p><label for="${id}">${label(say, name, property)}</label>
-${input(name, property, { value, options: property.enum ?? choices[name], isRequired }, say)}
-${isText(hint) ? html`<small>${say(hint)}</small>` : ''}</p>`
+    return html`<p><label for="${id}">${label(translate, name, property)}</label>
+${input(name, property, { value, options: property.enum ?? choices[name], isRequired }, translate)}
+${isText(hint) ? html`<small>${translate(hint)}</small>` : ''}</p>`
   })
   return html`${problems.map(problem => html`<p class="bad" role="alert">${problem}</p>`)}
 <form method="post" class="fields"${hasFile ? html` enctype="multipart/form-data"` : ''}>${fields}
-<p><button>${say('Continue')}</button></p></form>`
+<p><button>${translate('Continue')}</button></p></form>`
 }
 
-function label(say: Say, name: string, { title = name }: Property): string {
-  return isText(title) ? say(title) : title
+function label(translate: Translate, name: string, { title = name }: Property): string {
+  return isText(title) ? translate(title) : title
 }
 
 /** Returns the label of an action's field. */
-export function labelOf(action: Action, say: Say, name: string): string {
+export function labelOf(action: Action, translate: Translate, name: string): string {
   const found = propertiesOf(action).find(([each]) => each === name)
-  return label(say, name, found?.[1] ?? {})
+  return label(translate, name, found?.[1] ?? {})
 }
 
 function input(
   name: string,
   { type, items, minimum, maximum, input: kind }: Property,
   field: { value: unknown; options: readonly string[] | undefined; isRequired: boolean },
-  say: Say
+  translate: Translate
 ): Html {
   const value = String(field.value)
   const id = `field-${name}`
   const required = field.isRequired ? html` required` : ''
   if (items?.enum !== undefined) {
     const chosen = value.split(',')
-    return html`<span class="boxes">${items.enum.map(option => html`<label><input type="checkbox" name="${name}" value="${option}"${chosen.includes(option) ? html` checked` : ''}> ${isText(option) ? say(option) : option}</label>`)}</span>`
+    return html`<span class="boxes">${items.enum.map(option => html`<label><input type="checkbox" name="${name}" value="${option}"${chosen.includes(option) ? html` checked` : ''}> ${isText(option) ? translate(option) : option}</label>`)}</span>`
   }
   if (type === 'boolean')
     return html`<input type="checkbox" id="${id}" name="${name}" value="true"${value === 'true' ? html` checked` : ''}>`
   if (field.options !== undefined)
-    return html`<select id="${id}" name="${name}"${required}>${field.options.map(option => html`<option value="${option}"${option === value ? html` selected` : ''}>${isText(option) ? say(option) : option}</option>`)}</select>`
+    return html`<select id="${id}" name="${name}"${required}>${field.options.map(option => html`<option value="${option}"${option === value ? html` selected` : ''}>${isText(option) ? translate(option) : option}</option>`)}</select>`
   if (kind === 'textarea')
     return html`<textarea id="${id}" name="${name}" rows="8"${required}>${value}</textarea>`
   if (type === 'integer')
@@ -119,17 +119,17 @@ function input(
  */
 export function confirmation(
   action: Action,
-  { say }: View,
+  { translate }: View,
   { effect, commands }: Preview,
   hidden: Sent
 ): Html {
   return html`<div class="card">${effect.map(sentence => html`<p>${sentence}</p>`)}
 <form method="post">${[...hidden].map(([name, value]) => html`<input type="hidden" name="${name}" value="${value}">`)}
-<p><button name="confirmed" value="yes" class="${action.isDangerous ? 'danger' : 'main'}">${say(action.title)}</button></p></form></div>
-${commandLines(say, commands)}`
+<p><button name="confirmed" value="yes" class="${action.isDangerous ? 'danger' : 'main'}">${translate(action.title)}</button></p></form></div>
+${commandLines(translate, commands)}`
 }
 
-export function commandLines(say: Say, commands: readonly string[]): Html {
+export function commandLines(translate: Translate, commands: readonly string[]): Html {
   if (commands.length === 0) return html``
-  return html`<h2>${say('As a command')}</h2><pre>${commands.join('\n')}</pre>`
+  return html`<h2>${translate('As a command')}</h2><pre>${commands.join('\n')}</pre>`
 }

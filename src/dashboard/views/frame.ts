@@ -34,7 +34,7 @@ export interface Frame {
 /** Creates the document around a page. */
 export function document({ title, body, links }: Shown, frame: Frame): Shown['body'] {
   const { view, language, viewer, path, url } = frame
-  const { say, to } = view
+  const { translate, to } = view
   const live = toggled(url, 'live', '1')
   const isReloading = frame.isLive && new URL(url).searchParams.has('live')
   const other = language === 'en' ? 'zh' : 'en'
@@ -43,22 +43,22 @@ export function document({ title, body, links }: Shown, frame: Frame): Shown['bo
 <meta name="viewport" content="width=device-width, initial-scale=1">
 ${isReloading ? html`<meta http-equiv="refresh" content="${REFRESH_SECONDS}">` : ''}
 <link rel="stylesheet" href="${to('/style.css')}"><script type="module" src="${to('/find.js')}"></script></head>
-<body><a class="skip" href="#main">${say('Skip to the content')}</a>
+<body><a class="skip" href="#main">${translate('Skip to the content')}</a>
 <header><a class="brand" href="${to('/')}">LedgerMQ</a>
 ${viewer === null ? '' : findField(frame)}
-${viewer === null ? '' : html`<nav aria-label="${say('Pages')}">${frame.menu.map(({ path: at, text }) => html`<a href="${to(at)}"${isAt(path, at) ? html` aria-current="page"` : ''}>${say(text)}</a>`)}</nav>`}
+${viewer === null ? '' : html`<nav aria-label="${translate('Pages')}">${frame.menu.map(({ path: at, text }) => html`<a href="${to(at)}"${isAt(path, at) ? html` aria-current="page"` : ''}>${translate(text)}</a>`)}</nav>`}
 <div class="tools"><a href="${withField(url, 'lang', other)}" lang="${other === 'zh' ? 'zh-CN' : 'en'}" hreflang="${other}">${other === 'zh' ? '简体中文' : 'English'}</a>
-${viewer !== null && frame.hasSession ? html`<form method="post" action="${to('/logout')}"><span>${viewer.name}</span> <button class="link">${say('Log out')}</button></form>` : ''}</div></header>
+${viewer !== null && frame.hasSession ? html`<form method="post" action="${to('/logout')}"><span>${viewer.name}</span> <button class="link">${translate('Log out')}</button></form>` : ''}</div></header>
 <main id="main">${frame.notices.map(notice => html`<p class="notice" role="alert">${notice}</p>`)}<div class="title"><h1>${title}</h1><div class="links">${links ?? ''}</div></div>
 ${body}
 </main>
 <footer>${viewer === null ? '' : html`<span>${frame.nameServers.join(', ')}</span> <span>${timeText(frame.nowMs)}</span>`}
-${frame.isLive ? html`<a href="${live}">${isReloading ? say('Stop updating') : say('Update every {0} s', REFRESH_SECONDS)}</a>` : ''}</footer></body></html>`
+${frame.isLive ? html`<a href="${live}">${isReloading ? translate('Stop updating') : translate('Update every {0} s', REFRESH_SECONDS)}</a>` : ''}</footer></body></html>`
 }
 
 /** Creates the field that searches all topics. The `/` key focuses it. */
-function findField({ view: { say, to, question }, path }: Frame): Shown['body'] {
-  const label = say('Find by key or id')
+function findField({ view: { translate, to, question }, path }: Frame): Shown['body'] {
+  const label = translate('Find by key or id')
   return html`<form class="find" action="${to('/find')}"><input id="find" name="q" value="${path === '/find' ? question.of('q') : ''}" placeholder="${label}" aria-label="${label}" aria-keyshortcuts="/" enterkeyhint="search" autocapitalize="off" spellcheck="false" required><kbd aria-hidden="true">/</kbd></form>`
 }
 

@@ -29,13 +29,13 @@ export interface Column<T> {
 
 /** Creates a table. On a phone, each row becomes a card with the titles beside the values. */
 export function table<T>(
-  { say }: View,
+  { translate }: View,
   columns: readonly Column<T>[],
   rows: readonly T[],
   empty: Text
 ): Html {
-  if (rows.length === 0) return html`<p class="empty">${say(empty)}</p>`
-  const titles = columns.map(({ title }) => say(title))
+  if (rows.length === 0) return html`<p class="empty">${translate(empty)}</p>`
+  const titles = columns.map(({ title }) => translate(title))
   return html`<div class="scroll"><table>
 <thead><tr>${columns.map(({ isNumber }, i) => html`<th${kind(isNumber)}>${titles[i]}</th>`)}</tr></thead>
 <tbody>${rows.map(row => html`<tr>${columns.map((column, i) => html`<td${kind(column.isNumber)} data-title="${titles[i]}"><div>${column.of(row)}</div></td>`)}</tr>`)}</tbody>
@@ -59,36 +59,36 @@ export interface Choice {
 }
 
 /** Creates a search form for the same page. */
-export function search({ say, question }: View, label: Text, choice?: Choice): Html {
+export function search({ translate, question }: View, label: Text, choice?: Choice): Html {
   return html`<form class="search" role="search">
-<input type="search" name="q" value="${question.of('q')}" placeholder="${say(label)}" aria-label="${say(label)}">
-${choice === undefined ? '' : html`<select name="${choice.name}" aria-label="${say(choice.label)}">${choice.options.map(([value, text]) => html`<option value="${value}"${value === question.of(choice.name) ? html` selected` : ''}>${say(text)}</option>`)}</select>`}
-<button>${say('Search')}</button>
+<input type="search" name="q" value="${question.of('q')}" placeholder="${translate(label)}" aria-label="${translate(label)}">
+${choice === undefined ? '' : html`<select name="${choice.name}" aria-label="${translate(choice.label)}">${choice.options.map(([value, text]) => html`<option value="${value}"${value === question.of(choice.name) ? html` selected` : ''}>${translate(text)}</option>`)}</select>`}
+<button>${translate('Search')}</button>
 </form>`
 }
 
 /** Shows which part of a table this is, with links to the neighbouring parts. */
-export function pager({ say, question }: View, part: Part<unknown>, ...more: string[]): Html {
+export function pager({ translate, question }: View, part: Part<unknown>, ...more: string[]): Html {
   const link = (page: number, text: Text): Html => {
     const fields = new URLSearchParams({ page: String(page) })
     for (const name of ['q', ...more])
       if (question.of(name) !== '') fields.set(name, question.of(name))
-    return html`<a href="?${String(fields)}">${say(text)}</a>`
+    return html`<a href="?${String(fields)}">${translate(text)}</a>`
   }
   const { page, pages, total } = part
-  return html`<p class="pager">${pages === 1 ? say('{0} in all', total) : say('{0} in all, page {1} of {2}', total, page, pages)}
+  return html`<p class="pager">${pages === 1 ? translate('{0} in all', total) : translate('{0} in all, page {1} of {2}', total, page, pages)}
 ${page > 1 ? link(page - 1, 'Previous') : ''} ${page < pages ? link(page + 1, 'Next') : ''}</p>`
 }
 
 /** Creates a link to an action, which only administrators see. */
 export function actionLink(
-  { say, to, mayChange }: View,
+  { translate, to, mayChange }: View,
   name: string,
   text: Text,
   fields: Readonly<Record<string, string>> = {}
 ): Html | string {
   return mayChange
-    ? html`<a class="button" href="${to(`/actions/${name}`, fields)}">${say(text)}</a> `
+    ? html`<a class="button" href="${to(`/actions/${name}`, fields)}">${translate(text)}</a> `
     : ''
 }
 

@@ -53,7 +53,7 @@ export function listPage<R>(list: List<R>): Page {
     show: (part, view) => {
       const nothing = view.question.of('q').trim() === '' ? texts.none : texts.unmatched
       return {
-        title: view.say(title),
+        title: view.translate(title),
         links: html`${actionLink(view, create.name, create.title)}`,
         body: html`${search(view, 'Search by name', kind)}
 ${table(view, columns(view), part.rows, nothing)}${pager(view, part, 'kind')}`

@@ -107,10 +107,10 @@ function identityOf({ settings, values }: LiveConfig): string {
 
 function untilServing(child: ChildProcess): Promise<void> {
   return new Promise((resolve, reject) => {
-    let said = ''
+    let output = ''
     const onData = (text: Buffer): void => {
-      said = (said + text.toString()).slice(-1_000)
-      if (!SERVES.test(said)) return
+      output = (output + text.toString()).slice(-1_000)
+      if (!SERVES.test(output)) return
       child.stdout!.off('data', onData)
       resolve()
     }

@@ -41,7 +41,7 @@ const SIGNALS = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const
 export class BrokerProcess {
   readonly #command: string
   readonly #args: readonly string[]
-  readonly #ports = new Ports((message, socket) => this.#tell(message, socket))
+  readonly #ports = new Ports((message, socket) => this.#send(message, socket))
   #child: ChildProcess | null = null
   #startedMs = 0
   /** Whether it has served clients before. */
@@ -87,7 +87,7 @@ export class BrokerProcess {
     })
   }
 
-  #tell(message: FromSupervisor, socket?: ChildSocket): void {
+  #send(message: FromSupervisor, socket?: ChildSocket): void {
     // A dead broker loses the message; `#ended` cleans up.
     this.#child?.send(message, socket, { keepOpen: true }, () => {})
   }
@@ -108,7 +108,7 @@ export class BrokerProcess {
     this.#signals.set(signal, count)
     const child = this.#child
     if (child === null) process.exit(0) // The broker is between restarts.
-    if (this.#isObedient) this.#tell({ type: 'signal', signal, count })
+    if (this.#isObedient) this.#send({ type: 'signal', signal, count })
     else child.kill(signal)
   }
 

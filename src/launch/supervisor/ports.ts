@@ -13,7 +13,7 @@ const BACKLOG = 4096
 const NOTHING = Buffer.alloc(0)
 
 /** Sends a message to the broker, with a socket that stays open here. */
-export type Tell = (message: FromSupervisor, socket?: net.Socket) => void
+export type Send = (message: FromSupervisor, socket?: net.Socket) => void
 
 interface HeldPort {
   readonly server: net.Server
@@ -40,7 +40,7 @@ export class Ports {
   readonly #relays = new Map<SupervisorRelay, HeldPort>()
   /** Connections that the broker has not accepted yet, by id. */
   readonly #handOffs = new Map<number, HandOff>()
-  readonly #tell: Tell
+  readonly #send: Send
   #standIns: StandIns = { members: [], key: '', tls: null }
   /**
    * Whether new connections go to the broker: from its first start, and again once it is ready
@@ -59,8 +59,8 @@ export class Ports {
     }
   }
 
-  constructor(tell: Tell) {
-    this.#tell = tell
+  constructor(send: Send) {
+    this.#send = send
   }
 
   /** Numbers of the open ports. */
@@ -116,20 +116,20 @@ export class Ports {
     const known = port === 0 ? undefined : this.#ports.get(name)
     if (known !== undefined) {
       known.listener = id
-      this.#tell({ type: 'listening', id, port })
+      this.#send({ type: 'listening', id, port })
       return
     }
     const server = net.createServer({ noDelay: true, pauseOnConnect: true })
     const held: HeldPort = { server, relayed: new ConnectionsByAddress(), listener: id }
     server.on('connection', socket => this.#accepted(held, socket))
     server.once('error', ({ message, code }: NodeJS.ErrnoException) =>
-      this.#tell({ type: 'refused', id, message, code, port })
+      this.#send({ type: 'refused', id, message, code, port })
     )
     server.listen({ port, host, backlog: BACKLOG }, () => {
       server.removeAllListeners('error').on('error', () => {}) // a failed accept (EMFILE)
       const number = portOf(server) ?? port
       this.#ports.set(`${host ?? ''}:${number}`, held)
-      this.#tell({ type: 'listening', id, port: number })
+      this.#send({ type: 'listening', id, port: number })
     })
   }
 
@@ -167,7 +167,7 @@ export class Ports {
     const connection = ++this.#lastConnection
     this.#handOffs.set(connection, { client, port, isUnread: received.length === 0 })
     const text = received.toString('base64')
-    this.#tell({ type: 'connection', connection, listener, received: text }, client)
+    this.#send({ type: 'connection', connection, listener, received: text }, client)
   }
 }
 

@@ -49,7 +49,7 @@ export class LiteSubscriptions {
     const offsetOption = action === 'PARTIAL_ADD' ? optionOf(request) : undefined
     const clientId = call.clientId
     const instance = client?.instance ?? this.#context.backend
-    await tellBrokers(instance, topic, leaderTimeoutMs(call, instance.platform.clock), {
+    await notifyBrokers(instance, topic, leaderTimeoutMs(call, instance.platform.clock), {
       ...LiteSubscription.of({ action, clientId, group, topic, version: request.version ?? 0 }),
       liteTopicSet: [...liteTopicSet],
       offsetOption
@@ -79,7 +79,7 @@ export class LiteSubscriptions {
       group: consumer.group,
       topic
     })
-    await tellBrokers(backend, topic, LEADER_WITHIN_MS, change).catch(error =>
+    await notifyBrokers(backend, topic, LEADER_WITHIN_MS, change).catch(error =>
       backend.logger.warn(
         'LMQ6002: Ending lite subscriptions failed, they expire after three minutes',
         {
@@ -91,7 +91,7 @@ export class LiteSubscriptions {
   }
 }
 
-async function tellBrokers(
+async function notifyBrokers(
   instance: ClientInstance,
   topic: string,
   withinMs: number,

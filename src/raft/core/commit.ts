@@ -1,4 +1,4 @@
-import { tellCommit } from './leaderSend.ts'
+import { broadcastCommit } from './leaderSend.ts'
 import { changeCommitted } from './members.ts'
 import { panic } from './panic.ts'
 import { quorumValue } from './quorum.ts'
@@ -19,8 +19,8 @@ function commitTo(s: RaftState, index: number): void {
 
 function configurationCommitted(s: RaftState): void {
   const committed = s.committedConfiguration
-  if (committed === null || committed.index <= s.toldConfigurationIndex) return
-  s.toldConfigurationIndex = committed.index
+  if (committed === null || committed.index <= s.notifiedConfigurationIndex) return
+  s.notifiedConfigurationIndex = committed.index
   const before = s.log.configurations[0]
   s.log.dropConfigurationsBefore(committed.index)
   detectRemoval(s, before?.configuration ?? null, committed.configuration)
@@ -76,7 +76,7 @@ export function advanceLeaderCommit(s: RaftState, role: LeaderRole): void {
   checkRecovered(s)
   becomeReadyWhenApplied(s, role)
   releaseWaitingReads(s, role)
-  tellCommit(s, role)
+  broadcastCommit(s, role)
 }
 
 /**

@@ -104,13 +104,13 @@ export function helloRejected(s: RaftState, peer: NodeId, code: number, remark: 
   if (!unknown || s.isVoter) {
     const sentence = `LMQ1004: ${peer} rejects this node: ${remark}`
     // It recurs with each connection attempt, twice a second.
-    if (sentence !== s.saidRefusal) s.report('error', sentence)
-    s.saidRefusal = sentence
+    if (sentence !== s.loggedRejection) s.report('error', sentence)
+    s.loggedRejection = sentence
     return
   }
   // A join-only node has already requested to be added.
-  if (s.saidWaiting || s.options.joinsOnly === true) return
-  s.saidWaiting = true
+  if (s.loggedWaiting || s.options.joinsOnly === true) return
+  s.loggedWaiting = true
   const advice =
     code === RejectCode.otherUid
       ? 'the leader adds it again automatically as soon as its previous disk has been inactive for a moment'

@@ -169,11 +169,11 @@ export function pumpAll(s: RaftState, role: LeaderRole): void {
  * Notifies followers of a new commit index: idle ones immediately, busy ones with their next
  * append.
  */
-export function tellCommit(s: RaftState, role: LeaderRole): void {
-  for (const p of role.progress.values()) tellCommitTo(s, role, p)
+export function broadcastCommit(s: RaftState, role: LeaderRole): void {
+  for (const p of role.progress.values()) sendCommitTo(s, role, p)
 }
 
-export function tellCommitTo(s: RaftState, role: LeaderRole, p: Progress): void {
+export function sendCommitTo(s: RaftState, role: LeaderRole, p: Progress): void {
   if (p.state !== 'replicate' || p.framesInFlight > 0 || p.sentCommit >= s.commitIndex) return
   sendEmpty(s, role, p, true)
 }

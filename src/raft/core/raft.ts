@@ -81,7 +81,7 @@ export class Raft implements RaftCore {
     }
     if (s.started === (event.kind === 'start')) panic(`${event.kind} before or after the start`)
     this.#handle(event)
-    this.#tellWhole()
+    this.#notifyIntact()
     return s.effects
   }
 
@@ -191,7 +191,7 @@ export class Raft implements RaftCore {
   }
 
   /** Notifies the driver once nothing is left to repair and the node is not recovering (R-D6). */
-  #tellWhole(): void {
+  #notifyIntact(): void {
     const s = this.#s
     if (s.whole === s.knownWhole) return
     s.knownWhole = s.whole

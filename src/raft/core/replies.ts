@@ -1,5 +1,5 @@
 import { advanceLeaderCommit } from './commit.ts'
-import { pump, tellCommitTo } from './leaderSend.ts'
+import { pump, sendCommitTo } from './leaderSend.ts'
 import { becomeSnapshot, updateLacksState } from './offers.ts'
 import type { Progress } from './progress.ts'
 import { confirmReads } from './reads.ts'
@@ -69,7 +69,7 @@ function accepted(s: RaftState, role: LeaderRole, p: Progress, m: AppendReplyMes
     p.becomeReplicate(Math.max(p.matchIndex, Math.min(m.received, s.log.lastIndex)) + 1)
   if (moved) advanceLeaderCommit(s, role)
   pump(s, role, p)
-  tellCommitTo(s, role, p)
+  sendCommitTo(s, role, p)
   tryTimeoutNow(s, role)
 }
 

@@ -32,7 +32,7 @@ export function receiveSnapshotOffer(s: RaftState, from: NodeId, m: SnapshotOffe
   const { snapshotId, index, indexTerm, headerCrc } = m
   const snapshot: SnapshotFacts = { snapshotId, index, indexTerm, headerCrc }
   if (isNeeded(s, snapshot)) s.emit({ kind: 'installSnapshot', from, snapshot })
-  else tellDone(s, from, snapshotId, true, '')
+  else sendDone(s, from, snapshotId, true, '')
 }
 
 /**
@@ -52,7 +52,7 @@ export function snapshotCopied(s: RaftState, snapshot: SnapshotFacts): void {
     s.report('info', `snapshot ${snapshot.snapshotId} is not needed any more`)
     s.emit({ kind: 'dropSnapshot', snapshotId: snapshot.snapshotId })
     if (s.role.kind === 'follower' && s.role.leaderId !== null)
-      tellDone(s, s.role.leaderId, snapshot.snapshotId, true, '')
+      sendDone(s, s.role.leaderId, snapshot.snapshotId, true, '')
     return
   }
   becomeStopped(s)
@@ -61,9 +61,9 @@ export function snapshotCopied(s: RaftState, snapshot: SnapshotFacts): void {
 
 export function snapshotAbandoned(s: RaftState, snapshotId: string, reason: string): void {
   if (s.role.kind === 'follower' && s.role.leaderId !== null)
-    tellDone(s, s.role.leaderId, snapshotId, false, reason)
+    sendDone(s, s.role.leaderId, snapshotId, false, reason)
 }
 
-function tellDone(s: RaftState, to: NodeId, snapshotId: string, ok: boolean, remark: string): void {
+function sendDone(s: RaftState, to: NodeId, snapshotId: string, ok: boolean, remark: string): void {
   s.send(to, { type: 'snapshotDone', snapshotId, ok, remark })
 }

@@ -216,7 +216,7 @@ export class RaftState {
   /** Index of the current configuration; 0 for the bootstrap members, which have no entry. */
   configurationIndex = 0
   /** Index of the newest committed configuration that the driver knows of. */
-  toldConfigurationIndex = 0
+  notifiedConfigurationIndex = 0
   voters: readonly Member[] = []
   /**
    * Determined by the members' priorities or, without any, by this node's configuration file. null
@@ -226,9 +226,9 @@ export class RaftState {
   /** Whether a peer or a committed configuration has shown that this node is no longer a member. */
   removed: boolean = false
   /** Whether it was logged that this node waits to be added. */
-  saidWaiting: boolean = false
+  loggedWaiting: boolean = false
   /** Last rejection by a peer that was logged. */
-  saidRefusal: string = ''
+  loggedRejection: string = ''
   readonly applicants = new Map<NodeId, Applicant>()
   /**
    * While recovering: configurations under which lost entries may have been acknowledged (R-D6).
@@ -309,8 +309,8 @@ export class RaftState {
     this.clusterId = this.ownClusterId ?? this.clusterId
     this.configurationChanged()
     this.effects.length = 0
-    this.toldConfigurationIndex = this.committedConfiguration?.index ?? 0
-    this.log.dropConfigurationsBefore(this.toldConfigurationIndex)
+    this.notifiedConfigurationIndex = this.committedConfiguration?.index ?? 0
+    this.log.dropConfigurationsBefore(this.notifiedConfigurationIndex)
   }
 
   emit(effect: Effect): void {

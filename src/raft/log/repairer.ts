@@ -64,7 +64,7 @@ export class Repairer {
     } catch (error) {
       if (!this.#isGone(fault)) throw error
     }
-    let isTold = false
+    let isLogged = false
     while (!this.#isGone(fault)) {
       this.#host.mustWork()
       try {
@@ -73,11 +73,11 @@ export class Repairer {
       } catch (error) {
         if (!isShortage(error)) throw error
       }
-      if (!isTold)
+      if (!isLogged)
         this.#logger.error('LMQ1035: A repair is waiting for disk space or a file descriptor', {
           index
         })
-      isTold = true
+      isLogged = true
       await new Promise<void>(resolve => this.#clock.after(RETRY_SHORTAGE_MS, resolve))
     }
   }

@@ -124,7 +124,7 @@ export class StorageQueue {
     if (this.#state !== 'idle') return
     const head = this.#queue[0]
     if (head === undefined) {
-      if (this.#syncing === null) this.#tellDrained()
+      if (this.#syncing === null) this.#notifyDrained()
       return
     }
     this.#state = head.kind === 'cut' ? 'cutting' : 'writing'
@@ -303,10 +303,10 @@ export class StorageQueue {
     this.#syncTimer?.cancel()
     this.#syncTimer = null
     this.#retry?.wake()
-    this.#tellDrained()
+    this.#notifyDrained()
   }
 
-  #tellDrained(): void {
+  #notifyDrained(): void {
     const drained = this.#drained
     this.#drained = []
     for (const resolve of drained) resolve()

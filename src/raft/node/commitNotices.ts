@@ -43,7 +43,7 @@ export class CommitNotices {
   }
 
   /** Drops the notice, because an append has superseded it. */
-  told(to: string): void {
+  supersede(to: string): void {
     this.#waiting.delete(to)
   }
 

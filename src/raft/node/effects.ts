@@ -49,7 +49,7 @@ export class Effects {
   #role: Role['role'] = 'follower'
   #term = 0
   /** Log lines since the term changed or a leader was known. */
-  readonly #told = new Set<string>()
+  readonly #logged = new Set<string>()
   /** The core's rejection of the Hello that it is checking, if any. */
   rejection: HandshakeRejection | null = null
   readonly #parts: EffectParts
@@ -218,11 +218,11 @@ export class Effects {
     const hasLost = this.#role === 'leader' && name === 'follower'
     this.#role = name
     const line = ready ? 'Leader is ready' : hasLost ? 'Lost leadership' : ROLE_LINES[name]
-    if (term !== this.#term || leaderId !== null) this.#told.clear()
+    if (term !== this.#term || leaderId !== null) this.#logged.clear()
     this.#term = term
     // A partitioned member starts two pre-votes a second.
-    const level = this.#told.has(line) ? 'debug' : 'info'
-    this.#told.add(line)
+    const level = this.#logged.has(line) ? 'debug' : 'info'
+    this.#logged.add(line)
     this.#logger[level](`${line}, term ${term}`, { leaderId, group: this.#parts.options.group })
     if (name === 'candidate') this.elections += 1
     if (name !== 'leader') {

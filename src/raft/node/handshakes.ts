@@ -32,7 +32,7 @@ export class Handshakes {
   readonly #startedMs: number
   readonly #settings: string
   /** Latest logged difference in each peer's settings. */
-  readonly #saidOf = new Map<string, string>()
+  readonly #loggedSettings = new Map<string, string>()
 
   /** `submitHello` passes a Hello to the core and returns its rejection; null if it is accepted. */
   constructor(
@@ -140,8 +140,8 @@ export class Handshakes {
 
   /** Logs settings that differ. A difference is harmless until the leader changes. */
   #compareSettings({ nodeId, settings }: Hello): void {
-    if (settings === '' || this.#saidOf.get(nodeId) === settings) return
-    this.#saidOf.set(nodeId, settings)
+    if (settings === '' || this.#loggedSettings.get(nodeId) === settings) return
+    this.#loggedSettings.set(nodeId, settings)
     const { selfId, logger } = this.#options
     const own = this.#options.settings ?? {}
     for (const line of settings.split('\n')) {

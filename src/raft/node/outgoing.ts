@@ -45,7 +45,7 @@ export class Outgoing {
       if (manifest !== null) this.#transport.send(to, message, [{ bytes: manifest }])
       return
     }
-    if (message.type === 'append') this.#notices.told(to)
+    if (message.type === 'append') this.#notices.supersede(to)
     if (message.type !== 'append' || message.count === 0) {
       this.#transport.send(to, message, NO_ENTRIES)
       return

@@ -286,7 +286,7 @@ export class PeerStream {
       opening.deadline = this.#platform.clock.after(this.#timings.connectTimeoutMs, () =>
         socket.destroy(new Error('no reply to the Hello'))
       )
-      this.#sayHello(opening)
+      this.#sendHello(opening)
     })
     const received = (bytes: number): void => {
       if (this.#state.kind === 'stopped' || broken) return
@@ -316,7 +316,7 @@ export class PeerStream {
     socket.onClose(error => this.#closed(socket, error))
   }
 
-  #sayHello({ socket, nonce, challenge }: Opening): void {
+  #sendHello({ socket, nonce, challenge }: Opening): void {
     const hello = { ...this.#events.hello(), nonce }
     const nonces = { opener: nonce, acceptor: challenge }
     if (challenge !== '') hello.proof = this.#secret!.proofOfOpener(hello, nonces)
@@ -332,7 +332,7 @@ export class PeerStream {
     if (!isOne || this.#secret === null || opening.challenge !== '') return false
     if (this.#secret.isAcceptor(reply, { opener: opening.nonce, acceptor: reply.nonce })) {
       opening.challenge = reply.nonce
-      this.#sayHello(opening)
+      this.#sendHello(opening)
     } else {
       this.#logRejection(`${this.#id} has a different raftSecret than this node`)
       opening.socket.destroy()
@@ -449,8 +449,8 @@ export class PeerStream {
   #logBreak(state: State, error: Error | null): void {
     const cause = error === null ? 'closed by the peer' : error.message
     const isCut = error === null || (error as NodeJS.ErrnoException).code === 'ECONNRESET'
-    const saidHello = state.kind === 'opening' && state.deadline !== null
-    this.#cutInARow = isCut && saidHello ? this.#cutInARow + 1 : 0
+    const sentHello = state.kind === 'opening' && state.deadline !== null
+    this.#cutInARow = isCut && sentHello ? this.#cutInARow + 1 : 0
     if (isTlsError(error)) this.#warn(`No TLS connection to ${this.#id}: ${cause}`)
     else if (this.#cutInARow >= CUTS_MIN)
       this.#warn(

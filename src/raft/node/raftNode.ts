@@ -440,7 +440,7 @@ export class Node implements RaftNode {
     this.#stopReason = reason
     this.#transferEnded({ kind: 'transferEnded', target: null, ok: false, reason })
     const closed = this.#close(reason, false).catch(() => {})
-    const late = new Promise<void>(told => void this.#clock.after(FATAL_CLOSE_MS, told))
+    const late = new Promise<void>(resolve => void this.#clock.after(FATAL_CLOSE_MS, resolve))
     void Promise.race([closed, late]).then(() => this.#options.onFatal?.(reason))
   }
 

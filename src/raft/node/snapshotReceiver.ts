@@ -167,8 +167,8 @@ export class SnapshotReceiver {
       { firstIndex: start.index + 1, index, bytes: copy.totalBytes, haveBytes: copy.doneBytes }
     )
     const beganMs = this.#clock.monotonicMs()
-    let toldMs = beganMs
-    let toldBytes = copy.doneBytes
+    let loggedMs = beganMs
+    let loggedBytes = copy.doneBytes
     let damages = 0
     while (this.#current === current && !this.#stopped) {
       let part: MissingPart | null
@@ -194,17 +194,17 @@ export class SnapshotReceiver {
       if (bytes === ABANDONED) return `${current.source} no longer keeps it`
       await copy.write(part, bytes)
       const nowMs = this.#clock.monotonicMs()
-      if (nowMs - toldMs < PROGRESS_MS) continue
+      if (nowMs - loggedMs < PROGRESS_MS) continue
       const { doneBytes } = copy
-      const bytesPerSecond = Math.round(((doneBytes - toldBytes) * 1000) / (nowMs - toldMs))
+      const bytesPerSecond = Math.round(((doneBytes - loggedBytes) * 1000) / (nowMs - loggedMs))
       const percent = Math.floor((doneBytes * 100) / copy.totalBytes)
       this.#logger.info(`Copying snapshot ${snapshotId}: ${percent} %`, {
         doneBytes,
         bytes: copy.totalBytes,
         bytesPerSecond
       })
-      toldMs = nowMs
-      toldBytes = doneBytes
+      loggedMs = nowMs
+      loggedBytes = doneBytes
     }
     return 'another one is copied instead'
   }

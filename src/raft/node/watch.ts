@@ -92,17 +92,17 @@ export class DiskWatch {
     this.#evaluate()
   }
 
-  #evaluate(mustTell = false): void {
+  #evaluate(mustNotify = false): void {
     const used = 1 - this.#freePermille / 1000
     const level = this.#full ? 'full' : used > this.#rejectRatio() ? 'refuse' : 'room'
-    if (level === this.#level && level === 'room' && !mustTell) return
+    if (level === this.#level && level === 'room' && !mustNotify) return
     this.#level = level
     // Peers compare with a fixed threshold and this node with its configured one, so the reported
     // value is clamped to reflect this node's level.
-    const told =
+    const reported =
       level === 'room'
         ? Math.max(this.#freePermille, FREE_PERMILLE_MIN)
         : Math.min(this.#freePermille, FREE_PERMILLE_MIN - 1)
-    this.#host.diskPressure(level, told, this.#trimTo)
+    this.#host.diskPressure(level, reported, this.#trimTo)
   }
 }

@@ -311,7 +311,7 @@ export class Appender implements ProposalSource {
   }
 
   /** Notifies the waiters of an applied batch. `results`: those of the commands in the entry. */
-  tell(batch: MessageBatch | CommandBatch, results: readonly CommandResult[]): void {
+  notify(batch: MessageBatch | CommandBatch, results: readonly CommandResult[]): void {
     if (batch.waiting > 0) {
       const latencyMs = this.#host.clock.monotonicMs() - batch.openedMs
       this.#host.counters.latency(latencyMs, batch.waiting)
@@ -321,7 +321,7 @@ export class Appender implements ProposalSource {
     this.#releaseBytes(batch)
     this.#telling(() => batch.stored())
     this.#telling(() => batch.commandsApplied(results))
-    this.#tellIdle()
+    this.#notifyIdle()
   }
 
   /**
@@ -370,7 +370,7 @@ export class Appender implements ProposalSource {
     for (const batch of taken) this.#fail(batch, reason)
     for (const batch of closed) this.#fail(batch, 'notStarted')
     for (const batch of [...taken, ...closed]) this.#releaseBytes(batch)
-    this.#tellIdle()
+    this.#notifyIdle()
   }
 
   /** Resolves when nothing is pending any more. */
@@ -499,7 +499,7 @@ export class Appender implements ProposalSource {
     batch.bytesHeld = 0
   }
 
-  #tellIdle(): void {
+  #notifyIdle(): void {
     if (this.#idleListeners.length === 0 || !this.#isIdle()) return
     const listeners = this.#idleListeners
     this.#idleListeners = []
@@ -513,10 +513,10 @@ export class Appender implements ProposalSource {
   }
 
   /** Waiters are caller code. If one throws, log the error and keep notifying the rest. */
-  #telling(tell: () => void): void {
+  #telling(notify: () => void): void {
     for (;;) {
       try {
-        tell()
+        notify()
         return
       } catch (error) {
         this.#host.waiterFailed(error)
@@ -547,7 +547,7 @@ export class Appender implements ProposalSource {
       this.#closeOpen()
       this.#fail(open, 'timeout')
     }
-    this.#tellIdle()
+    this.#notifyIdle()
   }
 }
 

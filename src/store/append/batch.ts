@@ -113,8 +113,8 @@ export class MessageBatch extends PendingEntry implements Proposal {
   /** Position of the entry's body in the log; 0 until it is known. */
   #bodyPosition = 0
   /** Waiters notified so far, to continue after one that throws. */
-  #told = 0
-  #batchesTold = 0
+  #notified = 0
+  #batchesNotified = 0
   #trailer: Buffer[] = []
   #trailerBytes = 0
   #closed: Buffer | null = null
@@ -244,20 +244,20 @@ export class MessageBatch extends PendingEntry implements Proposal {
   override stored(): void {
     const late = this.#late
     const waiters = this.#waiters
-    while (this.#told < waiters.length) tellStored(waiters[this.#told++]!, late)
+    while (this.#notified < waiters.length) notifyStored(waiters[this.#notified++]!, late)
     const batchWaiters = this.#batchWaiters
-    while (this.#batchesTold < batchWaiters.length)
-      tellStored(batchWaiters[this.#batchesTold++]!, late)
+    while (this.#batchesNotified < batchWaiters.length)
+      notifyStored(batchWaiters[this.#batchesNotified++]!, late)
     this.#clearWaiters()
   }
 
   override failed(reason: AppendFailure): void {
     if (!this.#late) {
       const waiters = this.#waiters
-      while (this.#told < waiters.length) waiters[this.#told++]!.failed(reason)
+      while (this.#notified < waiters.length) waiters[this.#notified++]!.failed(reason)
       const batchWaiters = this.#batchWaiters
-      while (this.#batchesTold < batchWaiters.length)
-        batchWaiters[this.#batchesTold++]!.failed(reason)
+      while (this.#batchesNotified < batchWaiters.length)
+        batchWaiters[this.#batchesNotified++]!.failed(reason)
     }
     if (reason === 'timeout') this.#keepLate()
     else this.#clearWaiters()
@@ -283,8 +283,8 @@ export class MessageBatch extends PendingEntry implements Proposal {
 
   #keepLate(): void {
     this.#late = true
-    this.#told = 0
-    this.#batchesTold = 0
+    this.#notified = 0
+    this.#batchesNotified = 0
     this.waiting = 0
   }
 
@@ -304,13 +304,13 @@ export class MessageBatch extends PendingEntry implements Proposal {
   #clearWaiters(): void {
     this.#waiters.length = 0
     this.#batchWaiters.length = 0
-    this.#told = 0
-    this.#batchesTold = 0
+    this.#notified = 0
+    this.#batchesNotified = 0
     this.waiting = 0
   }
 }
 
-function tellStored(waiter: AppendWaiter, late: boolean): void {
+function notifyStored(waiter: AppendWaiter, late: boolean): void {
   if (late) waiter.storedLate?.()
   else waiter.stored()
 }

@@ -109,12 +109,12 @@ export class Reader {
     offset: number
   ): PullResult | Promise<PullResult> {
     const isBeyond = request.offset > offset
-    const mustBeTold = request.maxSpan !== undefined
+    const mustReport = request.maxSpan !== undefined
     // Clients take up to 20 s to act on PULL_OFFSET_MOVED, so return the messages immediately.
-    if (!isBeyond && !mustBeTold) return this.#pull({ ...request, offset })
+    if (!isBeyond && !mustReport) return this.#pull({ ...request, offset })
     this.#host.counters.getMissed += 1
     if (!isBeyond) return emptyResult(PullStatus.OFFSET_TOO_SMALL, queue, offset)
-    if (mustBeTold || request.offset > this.#floorOf(request))
+    if (mustReport || request.offset > this.#floorOf(request))
       return emptyResult(PullStatus.OFFSET_OVERFLOW_BADLY, queue, offset)
     return this.#atEnd(request, queue)
   }

@@ -20,7 +20,7 @@ const WAITING_MAX = 10_000
 /** Losses that are further apart than this are not added up in `recent`, ms. */
 const APART_MS = 86_400_000
 
-const SAYS = {
+const LOG_MESSAGES = {
   /** Counts all messages, consumed or not. */
   early: 'LMQ2040: Deleted messages before fileReservedTime to free disk space',
   /** The same for a group with tiered storage. */
@@ -34,8 +34,8 @@ const SAYS = {
   transaction: 'LMQ2047: A transaction was discarded: no commit or rollback'
 } as const
 
-export type LossCause = keyof typeof SAYS
-export const LOSS_CAUSES = Object.keys(SAYS) as readonly LossCause[]
+export type LossCause = keyof typeof LOG_MESSAGES
+export const LOSS_CAUSES = Object.keys(LOG_MESSAGES) as readonly LossCause[]
 
 /** Lost messages of one topic. */
 export interface Loss {
@@ -137,11 +137,11 @@ export class Losses {
       for (const { topic, groups, messages } of topics.slice(0, TOPICS_MAX)) {
         const named =
           cause === 'early' || cause === 'gap' ? {} : { groups: groups.join(',') || 'none' }
-        logger.warn(SAYS[cause], { topic, ...named, messages })
+        logger.warn(LOG_MESSAGES[cause], { topic, ...named, messages })
       }
       const rest = topics.slice(TOPICS_MAX)
       if (rest.length > 0)
-        logger.warn(SAYS[cause], { otherTopics: rest.length, messages: messagesOf(rest) })
+        logger.warn(LOG_MESSAGES[cause], { otherTopics: rest.length, messages: messagesOf(rest) })
     }
   }
 }

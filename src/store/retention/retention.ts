@@ -254,12 +254,12 @@ export class Retention {
       count += 1
       if (next.firstPosition <= pinned) free = count
     }
-    if (free < count) this.#tellPinned(segments.slice(free, count + 1))
+    if (free < count) this.#reportPinned(segments.slice(free, count + 1))
     return { count: free, expired: Math.min(expired, free) }
   }
 
   /** `segments`: those that would be deleted, and the one after them. */
-  #tellPinned(segments: readonly SegmentInfo[]): void {
+  #reportPinned(segments: readonly SegmentInfo[]): void {
     const [first] = segments
     let last = 1
     while (last + 1 < segments.length) {

@@ -362,11 +362,11 @@ t.test('offsets are reset', async t => {
   })
 
   t.test('members are notified, each in the format of its language', async t => {
-    const told = new Map<string, Buffer>()
+    const reported = new Map<string, Buffer>()
     const join = async (id: string): Promise<TestClient> => {
       const member = new TestClient(t, broker.address, id)
       member.remoting.onRequest(RequestCode.RESET_CONSUMER_CLIENT_OFFSET, request => {
-        told.set(id, Buffer.from(request.body!))
+        reported.set(id, Buffer.from(request.body!))
         return null
       })
       await member.heartbeat('G', { T: {} })
@@ -377,11 +377,11 @@ t.test('offsets are reset', async t => {
     const cpp = broker.consumers.findMember('G', 'cpp')
     cpp!.language = LanguageCode.CPP
     t.strictSame(offsets(await reset({})), [0, 0])
-    await until(() => told.size === 2)
+    await until(() => reported.size === 2)
     const mq = '{"brokerName":"b","queueId":0,"topic":"T"}'
-    t.match(told.get('java')?.toString(), `{"offsetTable":{${mq}:0,`)
+    t.match(reported.get('java')?.toString(), `{"offsetTable":{${mq}:0,`)
     t.strictSame(
-      ResetOffsetBodyForC.decode(told.get('cpp')!).offsetTable.map(entry => entry.offset),
+      ResetOffsetBodyForC.decode(reported.get('cpp')!).offsetTable.map(entry => entry.offset),
       [0, 0]
     )
     t.strictSame(offsets(await reset({ timestamp: -1 })), [3, 3], 'to the end')

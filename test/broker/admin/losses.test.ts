@@ -54,13 +54,13 @@ t.test('messages that expire unconsumed are reported, also after a restart', asy
   await commit(broker, 'Done', { billing: 5 })
   await expire(client, broker)
   t.match(logger.messages('warn').join(), 'Deleted unconsumed messages after fileReservedTime')
-  const told = ['expiredUnconsumed: 3 messages, such as 3 of Orders (billing, mail)']
-  t.strictSame(await lossFindings(broker), told)
+  const reported = ['expiredUnconsumed: 3 messages, such as 3 of Orders (billing, mail)']
+  t.strictSame(await lossFindings(broker), reported)
   t.ok(broker.store.losses.of('noGroup')?.topics.some(({ topic }) => topic === 'Broadcast'))
   await halt(broker)
   const again = await startBroker(t, settings)
   await serving(again)
-  t.strictSame(await lossFindings(again), told)
+  t.strictSame(await lossFindings(again), reported)
   again.config.update([['lossWarningHours', '0']])
   t.strictSame(await lossFindings(again), [])
   t.equal(await unconsumed(again, 'expired'), 3)
@@ -76,12 +76,12 @@ t.test('the next leader knows what the last one deleted', async t => {
   await group.kill(leader)
   const { leader: next, followers } = await group.settled()
   t.match(await lossFindings(next), ['expiredUnconsumed: 4 messages'])
-  const told: boolean[] = []
+  const reported: boolean[] = []
   for (const { address } of [next, ...followers]) {
     const { body } = await new TestClient(t, address).ask(RequestCode.GET_BROKER_RUNTIME_INFO)
-    told.push(String(body).includes('warning.expiredUnconsumed'))
+    reported.push(String(body).includes('warning.expiredUnconsumed'))
   }
-  t.strictSame(told, [true, false], 'mqadmin check hears it once')
+  t.strictSame(reported, [true, false], 'mqadmin check hears it once')
 })
 
 t.test('lite topics count by their own offsets, under the name of their parent', async t => {

@@ -80,7 +80,10 @@ t.test('clients get leaderAddress for the leader, tools get the members', async 
   const leaderAddress = '127.0.0.1:9'
   const group = await Group.start(t, { leaderAddress, namesrvAddr: `127.0.0.1:${server.port}` })
   const client = new TestClient(t, `127.0.0.1:${server.port}`)
-  const told = async (): Promise<{ clients: string | undefined; tools: string | undefined }> => {
+  const reported = async (): Promise<{
+    clients: string | undefined
+    tools: string | undefined
+  }> => {
     const route = await client.ask(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'TBW102' })
     const cluster = await client.ask(RequestCode.GET_BROKER_CLUSTER_INFO)
     const [data] = route.body === null ? [] : TopicRouteData.decode(route.body).brokerDatas
@@ -88,13 +91,13 @@ t.test('clients get leaderAddress for the leader, tools get the members', async 
     return { clients: data?.brokerAddrs.get(0), tools }
   }
   const { leader } = await group.settled()
-  let now = await told()
-  while (now.tools !== leader.address) now = await told()
+  let now = await reported()
+  while (now.tools !== leader.address) now = await reported()
   t.equal(now.clients, leaderAddress)
   await group.kill(leader)
   const seen = new Set<string | undefined>()
   while (now.tools === leader.address || now.tools === undefined) {
-    now = await told()
+    now = await reported()
     seen.add(now.clients)
   }
   t.strictSame([...seen], [leaderAddress], 'whoever leads, and if nobody does')

@@ -166,7 +166,7 @@ t.test('a new topic is registered without the others', async t => {
    * Returns the registrations that a name server of this version receives for two new topics, and
    * periodically afterwards.
    */
-  const told = async (version: number): Promise<RemotingCommand[]> => {
+  const reported = async (version: number): Promise<RemotingCommand[]> => {
     const commands: RemotingCommand[] = []
     const invoke = async (_: string, command: RemotingCommand): Promise<RemotingCommand> => {
       commands.push(command)
@@ -191,7 +191,7 @@ t.test('a new topic is registered without the others', async t => {
   }
 
   t.test('at a name server of 5.x, which may delete topics that a table lacks', async t => {
-    const commands = await told(Version.V5_0_0)
+    const commands = await reported(Version.V5_0_0)
     t.strictSame(
       commands.map(({ code, extFields }) => [code, extFields?.['topic']]),
       [
@@ -206,7 +206,7 @@ t.test('a new topic is registered without the others', async t => {
   })
 
   t.test('at one of 4.9, which ignores a table whose version it has seen', async t => {
-    const tables = (await told(Version.V4_9_7)).map(tableOf)
+    const tables = (await reported(Version.V4_9_7)).map(tableOf)
     t.strictSame([...tables[0]!.topicConfigTable.keys()], ['New'])
     t.strictSame([...tables[1]!.topicConfigTable.keys()], ['Newer'])
     t.ok(tables[2]!.topicConfigTable.size > 2)

@@ -17,7 +17,11 @@ t.test('only a slave of the group, with a store, makes a member step down', asyn
   await sites.stop(SLAVE)
   const { logId } = master.store.raft.status()
   const { listenPort = '' } = sites.settings.get(SLAVE)!
-  const claim = async (key: string, more: Record<string, string>, told: RegExp): Promise<void> => {
+  const claim = async (
+    key: string,
+    more: Record<string, string>,
+    reported: RegExp
+  ): Promise<void> => {
     const storePathRootDir = newDirectory()
     const settings = { ...more, listenPort, storePathRootDir }
     await halt(await startBroker(t, settings))
@@ -25,7 +29,7 @@ t.test('only a slave of the group, with a store, makes a member step down', asyn
     writeFileSync(`${storePathRootDir}/sites.json`, JSON.stringify({ forks }))
     const other = await startBroker(t, settings)
     await until(() =>
-      sites.warnings.some(text => told.test(text) || /Quarantining this store/.test(text))
+      sites.warnings.some(text => reported.test(text) || /Quarantining this store/.test(text))
     )
     await halt(other)
     t.notMatch(sites.warnings.join(), /Quarantining this store/)

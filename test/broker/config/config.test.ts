@@ -329,8 +329,8 @@ t.test('every key of the original is known', async t => {
 
 t.test('values change at run time, those of the start only wait for it', async t => {
   const config = load([])
-  const told: string[][] = []
-  config.onChange(changed => told.push([...changed]))
+  const reported: string[][] = []
+  config.onChange(changed => reported.push([...changed]))
   const result = config.update([
     ['maxMessageSize', '1024'],
     ['brokerPermission', '4'],
@@ -349,7 +349,7 @@ t.test('values change at run time, those of the start only wait for it', async t
       ['listenPort', '12000']
     ])
   })
-  t.strictSame(told, [['maxMessageSize', 'brokerPermission']])
+  t.strictSame(reported, [['maxMessageSize', 'brokerPermission']])
   t.equal(config.values.maxMessageSize, 1_024)
   t.equal(config.settings.permission, 4)
   t.equal(config.settings.listenPort, 10_911, 'the open port stays')

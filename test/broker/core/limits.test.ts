@@ -17,9 +17,9 @@ t.test("a group that acknowledges nothing leaves capacity for other groups' pops
   t.equal((await client.popped('T', { ...one, group: 'Other' })).length, 1)
 
   t.test('the log and the metrics name the top user of a limit', async t => {
-    const said = logger.lines.filter(({ message }) => message.startsWith('LMQ3051'))
-    t.equal(said.length, 1, 'once a minute')
-    t.match(said[0]?.fields, {
+    const output = logger.lines.filter(({ message }) => message.startsWith('LMQ3051'))
+    t.equal(output.length, 1, 'once a minute')
+    t.match(output[0]?.fields, {
       limit: 'popCkMaxBufferSize',
       max: 20,
       largestOwner: 'Greedy',

@@ -91,8 +91,8 @@ t.test('groups of clients', async t => {
     for (let n = 0; n < 8; n++) await client.heartbeat(`Living${n}`, { T: {} })
     for (let n = 0; n < 40; n++) await client.pull('T', 0, 0, { group: `G${n}` })
     t.equal(full.store.tables.groups.size, 16)
-    const said = logger.messages('warn').filter(text => text.startsWith('LMQ3055'))
-    t.equal(said.length, 1)
+    const output = logger.messages('warn').filter(text => text.startsWith('LMQ3055'))
+    t.equal(output.length, 1)
   })
 
   t.test('a filter that is not served stops the consumer at its start', async t => {

@@ -309,8 +309,8 @@ t.test('files are followed, and one that breaks holds as it was', async t => {
 
   writeFileSync(main, 'accounts: [{accessKey: worker7, secretKey: ')
   await member.until(() => errors() === 1)
-  const told = member.logger.lines.find(({ level }) => level === 'error')
-  t.match(told?.fields, { reason: /plain_acl.yml: .* line 1/ })
+  const reported = member.logger.lines.find(({ level }) => level === 'error')
+  t.match(reported?.fields, { reason: /plain_acl.yml: .* line 1/ })
   t.equal(member.asks('worker7', secrets.worker7), null)
   writeFileSync(main, '')
   await member.until(() => errors() === 2)

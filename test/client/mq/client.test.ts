@@ -295,12 +295,12 @@ t.test('with one broker', async t => {
     'a check by another process can wait; if it rolls back, the sender is notified',
     async t => {
       const got = new Collector<unknown>()
-      const said = new Map<unknown, boolean | undefined>([['refused', false]])
+      const output = new Map<unknown, boolean | undefined>([['refused', false]])
       const asked = new Collector<unknown>()
       const other = await connect(cluster.nameServer)
       const check = (value: unknown): boolean | undefined => {
         asked.add(value)
-        return said.get(value)
+        return output.get(value)
       }
       const sendSlowly = other.transactional('Shared', check, { group: 'sharing' })
       await using _ = await mq.consume('Shared', { group: 'shared' }, value => got.add(value))
@@ -502,8 +502,10 @@ t.test('with one broker', async t => {
   t.test(
     'close reports how many messages will be redelivered because their handlers did not finish',
     async t => {
-      const said = new Collector<LogFields>()
-      const other = await connect(cluster.nameServer, { onError: (_, fields) => said.add(fields) })
+      const output = new Collector<LogFields>()
+      const other = await connect(cluster.nameServer, {
+        onError: (_, fields) => output.add(fields)
+      })
       const begun = new Collector<unknown>()
       await other.consume('Endless', { group: 'endless', closeTimeoutMs: 10 }, value => {
         begun.add(value)
@@ -512,7 +514,7 @@ t.test('with one broker', async t => {
       await Promise.all([mq.send('Endless', 1), mq.send('Endless', 2)])
       await begun.reach(2)
       await other.close()
-      t.match(await said.reach(1), [
+      t.match(await output.reach(1), [
         {
           problem: /did not finish within closeTimeoutMs/,
           group: 'endless',

@@ -9,7 +9,7 @@ async function bind(cluster: Cluster, groupName: string, more: [string, string][
   await cluster.admin.topics.putGroup(cluster.leader().address, { groupName, attributes })
 }
 
-async function say(mq: Client, liteTopic: string, ...lines: string[]): Promise<void> {
+async function print(mq: Client, liteTopic: string, ...lines: string[]): Promise<void> {
   for (const line of lines) await mq.send('Chats', line, { liteTopic })
 }
 
@@ -30,12 +30,12 @@ t.test('lite topics', async t => {
 
   t.test('are delivered in order to subscribers, from the requested position', async t => {
     await bind(cluster, 'readers')
-    await say(mq, 'a', '1', '2')
-    await say(mq, 'b', '1', '2', '3')
+    await print(mq, 'a', '1', '2')
+    await print(mq, 'b', '1', '2', '3')
     const { got, consumer } = await listen('readers', ['a'])
     await got.reach(2)
     await consumer.unsubscribeLite('a')
-    await say(mq, 'a', '3')
+    await print(mq, 'a', '3')
     await consumer.subscribeLite('b', { from: { lastMessages: 1 } })
     await got.reach(3)
     t.strictSame(consumer.liteTopics, ['b'])
@@ -45,7 +45,7 @@ t.test('lite topics', async t => {
 
   t.test('wait alone for a failing message, whose count is its own', async t => {
     await bind(cluster, 'failing')
-    await say(mq, 'bad', 'poison', 'flaky', 'last')
+    await print(mq, 'bad', 'poison', 'flaky', 'last')
     const got = new Collector<string>()
     const options = { group: 'failing', liteTopics: ['bad'], retries: 2, concurrency: 1 }
     await mq.consume('Chats', options, (line, { attempt }) => {
@@ -67,7 +67,7 @@ t.test('lite topics', async t => {
     const first = await listen('screens', ['moving'])
     const second = await listen('screens', ['moving'])
     t.strictSame(await lost.reach(1), [{ group: 'screens', liteTopic: 'moving' }])
-    await say(mq, 'moving', '1')
+    await print(mq, 'moving', '1')
     t.strictSame(await second.got.reach(1), ['moving:1'])
     t.strictSame([first.got.items, first.consumer.liteTopics], [[], []])
   })
@@ -76,17 +76,17 @@ t.test('lite topics', async t => {
     await t.rejects(listen('unbound', []), { code: 'REFUSED', message: /\+lite.bind.topic=Chats/ })
     const nowhere = mq.consume('Nowhere', { group: 'lost', liteTopics: [] }, () => {})
     await t.rejects(nowhere, { code: 'NO_ROUTE', message: /message.type=LITE/ })
-    await t.rejects(say(mq, 'a.b', '1'), { code: 'BAD_ARGUMENT' })
+    await t.rejects(print(mq, 'a.b', '1'), { code: 'BAD_ARGUMENT' })
   })
 
   t.test('continue on the next leader, and are unsubscribed by close', async t => {
     await bind(cluster, 'steady')
     const { got, consumer } = await listen('steady', ['long'])
-    await say(mq, 'long', '1')
+    await print(mq, 'long', '1')
     await got.reach(1)
     await cluster.kill(cluster.leader())
     const { light } = (await cluster.settled()).store.tables
-    await say(mq, 'long', '2')
+    await print(mq, 'long', '2')
     await until(() => got.items.includes('long:2'))
     t.strictSame(got.items, ['long:1', 'long:2'])
     await consumer.close()

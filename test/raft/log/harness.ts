@@ -59,7 +59,7 @@ export function logOptions(disk: Disk, clock: FakeClock): LogOptions {
 }
 
 /** Calls that the log's listener received. */
-export class Told {
+export class Reported {
   written: WriteDone = { writeSeq: 0, term: 0, lastIndex: 0 }
   readonly writes: WriteDone[] = []
   synced = 0
@@ -71,7 +71,7 @@ export class Told {
 /** One process with its log; time moves while something is waited for. */
 export class Process {
   readonly log: RaftLog
-  readonly told = new Told()
+  readonly told = new Reported()
   readonly clock: FakeClock
   readonly #segmentBytes: number
   #writeSeq = 0
@@ -226,7 +226,7 @@ export function isClearBehind(
 }
 
 /** As if the process had been killed before any entry after `index` was acknowledged. */
-export async function notTold(disk: MemoryDisk, index: number): Promise<void> {
+export async function notReported(disk: MemoryDisk, index: number): Promise<void> {
   const mark = await AcknowledgedMark.open(disk.mount(), DIRECTORY, false)
   await mark.set(index)
   await mark.close()

@@ -502,11 +502,11 @@ t.test('a cut while writes wait: their completions never claim what was cut', as
   for (let i = 0; i < 10; i++) a.append(400)
   a.cut(5)
   for (let i = 0; i < 3; i++) a.append(400, { term: 2 })
-  const told = a.told.writes
+  const reported = a.told.writes
   await a.written()
   t.equal(a.log.lastIndex, 7)
-  t.same(told.at(-1), { writeSeq: 14, term: 2, lastIndex: 7 })
-  for (const { writeSeq, term, lastIndex } of told) {
+  t.same(reported.at(-1), { writeSeq: 14, term: 2, lastIndex: 7 })
+  for (const { writeSeq, term, lastIndex } of reported) {
     t.ok(lastIndex <= 4 || (term === 2 && writeSeq > 11), `${writeSeq} claims ${lastIndex}`)
   }
   disk.kill()

@@ -54,22 +54,22 @@ for (const mode of ['sync', 'async'] as const) {
     const log = await openLog(options(directory, mode))
     let seq = 0
     let wake: () => void = () => {}
-    const told = { failed: '', synced: 0 }
+    const reported = { failed: '', synced: 0 }
     log.listen({
       written: () => wake(),
       synced: index => {
-        told.synced = index
+        reported.synced = index
         wake()
       },
       failed: operation => {
-        told.failed = operation
+        reported.failed = operation
         wake()
       },
       diskFull: () => {},
       damaged: () => {}
     })
     const until = async (condition: () => boolean): Promise<void> => {
-      while (!condition() && told.failed === '') {
+      while (!condition() && reported.failed === '') {
         await new Promise<void>(resolve => {
           wake = resolve
         })
@@ -91,8 +91,8 @@ for (const mode of ['sync', 'async'] as const) {
     const third = log.segments()[2]!
     await log.trimPrefix(third.firstIndex, third.firstPosition)
     await log.saveHardState({ term: 9, vote: 'n1' })
-    await until(() => told.synced === 280)
-    t.equal(told.failed, '')
+    await until(() => reported.synced === 280)
+    t.equal(reported.failed, '')
     await log.close({ orderly: true })
 
     const again = await openLog(options(directory, mode))

@@ -20,7 +20,7 @@ import {
   INDEX,
   isClearBehind,
   logOptions,
-  notTold,
+  notReported,
   Process,
   location,
   readAll,
@@ -78,7 +78,7 @@ for (const bootId of ['boot-1', 'boot-2']) {
       for (let isOpen = false; !isOpen; failsAt += failsAt < 12 ? 1 : sized(5, 1)) {
         const { disk, made } = await dead(NO_WITNESS)
         // After a power loss the mark may be an older one.
-        if (bootId === 'boot-2') await notTold(disk, ENTRIES - 1)
+        if (bootId === 'boot-2') await notReported(disk, ENTRIES - 1)
         flip(disk, made[ENTRIES - 1]!, 12)
         let operations = 0
         disk.hook = ({ kind }) =>
@@ -153,7 +153,7 @@ for (const [part, byte] of [
     `a bad ${part} after a power loss without a unit is cut, and the node is recovering until it is told`,
     async t => {
       const { disk, made } = await dead(NO_WITNESS)
-      await notTold(disk, 30)
+      await notReported(disk, 30)
       flip(disk, made[30]!, byte)
       const b = await Process.start(disk, { bootId: 'boot-2' })
       t.equal(b.log.lastIndex, 30)
@@ -180,7 +180,7 @@ for (const [part, byte] of [
     async t => {
       for (const flushMode of ['sync', 'async'] as const) {
         const { disk, made } = await dead({ ...NO_WATERMARK, flushMode })
-        await notTold(disk, 0)
+        await notReported(disk, 0)
         flip(disk, made[30]!, byte)
         const b = await Process.start(disk, { bootId: 'boot-2', flushMode })
         if (flushMode === 'sync') {
@@ -301,7 +301,7 @@ for (const [part, ofPage] of [
   t.test(`a last ${part} that stops at a page, and nobody was told: a kill stopped it`, async t => {
     const { disk, made, file, at } = await deadAcrossPages(ofPage)
     t.equal(at, PAGE_BYTES - ofPage)
-    await notTold(disk, 2)
+    await notReported(disk, 2)
     disk.overwrite(file, PAGE_BYTES, Buffer.alloc(PAGE_BYTES))
     const b = await Process.start(disk)
     t.match(b.log.recovery, { powerLoss: false, recovering: null, faults: [], cutFrom: 3 })
@@ -395,7 +395,7 @@ t.test(
   'a truncation interrupted by a kill leaves zeroed headers followed by bodies: no damage',
   async t => {
     const { disk, made } = await dead(NO_WITNESS)
-    await notTold(disk, ENTRIES - 2)
+    await notReported(disk, ENTRIES - 2)
     for (const { position } of made.slice(-2)) {
       const { path, at } = location(position)
       disk.overwrite(path, at, Buffer.alloc(ENTRY_HEADER_BYTES))

@@ -1,7 +1,7 @@
 import t from 'tap'
 import type { Entry } from '../../../src/raft/log/index.ts'
 import { MemoryDisk } from '../../helpers/memoryDisk.ts'
-import { DATA, isClearBehind, notTold, Process, location } from './harness.ts'
+import { DATA, isClearBehind, notReported, Process, location } from './harness.ts'
 
 /** Space for many old entries after the new ones. */
 const ROUND_BYTES = 65_536
@@ -62,7 +62,7 @@ t.test('a last entry that is lost is missed in a segment with old entries too', 
     if (harm === 'block') disk.overwrite(path, at, Buffer.alloc(80))
     else disk.corrupt(path, at + (harm === 'header' ? 12 : 300))
     // After a power loss the mark may be an older one.
-    await notTold(disk, made.length - 1)
+    await notReported(disk, made.length - 1)
     disk.powerLoss('keep')
     const b = await Process.start(disk, { segmentBytes: ROUND_BYTES, bootId: 'boot-2' })
     t.equal(b.log.lastIndex, made.length - 1)

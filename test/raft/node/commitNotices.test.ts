@@ -29,7 +29,7 @@ t.test('a commit notice waits to piggyback on an append', async t => {
 
   waiting.keeps('n1', updates(7))
   waiting.keeps('n2', updates(7))
-  waiting.told('n1')
+  waiting.supersede('n1')
   t.same(sent, [], 'not at once')
   clock.advance(10)
   t.same(sent, ['n2 7'], 'and goes alone when none comes')
@@ -37,7 +37,7 @@ t.test('a commit notice waits to piggyback on an append', async t => {
   for (let commit = 8; commit < 20; commit += 1) {
     waiting.keeps('n1', updates(commit))
     clock.advance(1)
-    waiting.told('n1')
+    waiting.supersede('n1')
   }
   t.same(sent, ['n2 7'], 'nothing is sent while appends follow each other')
 

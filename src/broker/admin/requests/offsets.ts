@@ -20,7 +20,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { ConsumerOffset } from '../../../store/index.ts'
 import type { Reset } from '../../consume/delivery/index.ts'
-import { tellMembers } from '../../consume/pull/index.ts'
+import { notifyMembers } from '../../consume/pull/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import { isStatic, type StaticTopic } from '../../metadata/staticTopics/index.ts'
@@ -98,7 +98,7 @@ async function resetStatic(
     return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} does not exist`)
   const table = await logicalOffsetsByTime(topic, timestamp, caller, broker)
   const members = [...(broker.consumers.find(group)?.members.values() ?? [])]
-  if (members.length > 0) tellMembers({ ...reset, offsets: table }, members, broker)
+  if (members.length > 0) notifyMembers({ ...reset, offsets: table }, members, broker)
   else await storeLogicalOffsets(group, table, caller, broker)
   return success(ResetOffsetBody.encode({ offsetTable: table }))
 }

@@ -159,7 +159,7 @@ export class NameServerLink {
   #clearPending(): void {
     this.#isTableDue = false
     this.#topics.clear()
-    for (const tell of this.#waiting.splice(0)) tell()
+    for (const notify of this.#waiting.splice(0)) notify()
   }
 
   #nextResponse(): Promise<void> {
@@ -187,7 +187,7 @@ export class NameServerLink {
       } catch (error) {
         this.#failed(reasonOf(error))
       }
-      for (const tell of waiting) tell()
+      for (const notify of waiting) notify()
     }
     this.#isBusy = false
   }

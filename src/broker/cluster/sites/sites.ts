@@ -56,7 +56,7 @@ export class Sites {
   /** Monotonic time, ms; null without a witness. */
   #leaseEndMs: number | null = null
   /** Null until the first query has finished. */
-  #witnessSays: string | null = null
+  #witnessStatus: string | null = null
   #isTakingOver: boolean = false
   #isSuperseded: boolean = false
   readonly #ignoredTakeover = new LogOnce()
@@ -97,8 +97,8 @@ export class Sites {
 
   /** Why the lease has expired, or null if it has not. */
   get leaseProblem(): string | null {
-    if (!this.#hasPolled || this.#witnessSays === null || !this.#isLeaseOver) return null
-    return `the witness ${this.#witness} ${this.#witnessSays}`
+    if (!this.#hasPolled || this.#witnessStatus === null || !this.#isLeaseOver) return null
+    return `the witness ${this.#witness} ${this.#witnessStatus}`
   }
 
   /** Whether this broker is empty, and has to join the other site as a slave. */
@@ -167,11 +167,11 @@ export class Sites {
   async #askWitness(logId: string): Promise<boolean> {
     try {
       const newPrimary = await this.#recordedPrimary(logId)
-      this.#witnessSays =
+      this.#witnessStatus =
         newPrimary === null ? 'responds late' : `reports that ${newPrimary} has taken over ${logId}`
       return newPrimary === null
     } catch (error) {
-      this.#witnessSays = `does not respond (${reasonOf(error)})`
+      this.#witnessStatus = `does not respond (${reasonOf(error)})`
       return false
     }
   }

@@ -134,7 +134,7 @@ export class MasterLink {
     this.#hasBelonged = true
     this.#missedSinceMs = null
     this.#connected()
-    if (this.#hasMoved(status)) await this.#tellAddress(status)
+    if (this.#hasMoved(status)) await this.#reportAddress(status)
   }
 
   #hasMoved({ members, selfId }: RaftStatus): boolean {
@@ -153,7 +153,7 @@ export class MasterLink {
     return `${host}:${port}`
   }
 
-  async #tellAddress({ selfId, leaderId, leaderBrokerAddress }: RaftStatus): Promise<void> {
+  async #reportAddress({ selfId, leaderId, leaderBrokerAddress }: RaftStatus): Promise<void> {
     const { raft } = this.#broker.store
     const raftAddress = this.#raftAddress
     if (leaderId === selfId) {

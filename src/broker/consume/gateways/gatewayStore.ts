@@ -92,7 +92,7 @@ const REJECTED_BEFORE: SendRejection = {
 }
 
 /** Returns the rejection of one message in the form that gateways receive. */
-function told(
+function rejectionEntry(
   at: number,
   { code, remark, setting }: SendRejection
 ): GatewayStored['refused'][number] {
@@ -174,7 +174,7 @@ async function change(
       const failed = (error: unknown): void => {
         // Retrying the request would not help, and would block all later changes.
         if (!(error instanceof StoreError && error.reason === 'tooLarge')) throw error
-        result.refused.push(told(at, TOO_LARGE))
+        result.refused.push(rejectionEntry(at, TOO_LARGE))
       }
       executing.push(store.execute(commandOf(wanted)).catch(failed))
       changed.set(changeKey, wanted.value)
@@ -250,7 +250,7 @@ class GatewayRequest {
       if (stored.has(at)) continue
       const input = unfit.has(at) ? FULL : this.#inputOf(message, topics.get(message.topic)!)
       if ('remark' in input) {
-        result.refused.push(told(at, input))
+        result.refused.push(rejectionEntry(at, input))
         rejected.add(at)
         continue
       }
@@ -284,7 +284,7 @@ class GatewayRequest {
       if (outcome === 'tooLarge' || outcome === 'illegal') {
         if (isTransaction) return rolledBack('the transaction is too large')
         // Retrying the request would not help, and would block all later messages.
-        result.refused = messages.map((_, at) => told(at, ILLEGAL))
+        result.refused = messages.map((_, at) => rejectionEntry(at, ILLEGAL))
         return response(ResponseCode.SUCCESS, null, null, GatewayStored.encode(result))
       }
       if (typeof outcome === 'string') return this.#path.responses.rejected(outcome, Version.V5_0_0)
@@ -294,7 +294,7 @@ class GatewayRequest {
       // returned.
       const { refused } = storedRequest(broker.store.tables, gateway)
       const reasons = new Map(result.refused.map(rejection => [rejection.at, rejection]))
-      result.refused = refused.map(at => reasons.get(at) ?? told(at, REJECTED_BEFORE))
+      result.refused = refused.map(at => reasons.get(at) ?? rejectionEntry(at, REJECTED_BEFORE))
     }
     return response(ResponseCode.SUCCESS, null, null, GatewayStored.encode(result))
   }

@@ -221,11 +221,11 @@ export class Subscribers {
       for (let reader = queue.readers; reader !== null; reader = reader.next) {
         const clients = this.#byClient.get(reader.group)
         if (clients !== undefined)
-          for (const { id } of reader.clients) this.#tell(clients.get(id), queue)
+          for (const { id } of reader.clients) this.#notify(clients.get(id), queue)
       }
     for (const subscriber of this.#wildcards.values())
       if (queue.name.startsWith(lightQueueOf(this.#parentOfWildcard(subscriber.group) ?? '', '')))
-        this.#tell(subscriber, queue)
+        this.#notify(subscriber, queue)
   }
 
   /** Notifies a group that a lite topic is unblocked. */
@@ -233,9 +233,9 @@ export class Subscribers {
     this.#blocked.delete(keyOf(group, queue.name))
     if (!hasMore(this.#store, queue, group)) return
     const wildcard = this.#wildcards.get(group)
-    if (wildcard !== undefined) this.#tell(wildcard, queue)
+    if (wildcard !== undefined) this.#notify(wildcard, queue)
     for (const { id } of queue.readerOf(group)?.clients ?? [])
-      this.#tell(this.#byClient.get(group)?.get(id), queue)
+      this.#notify(this.#byClient.get(group)?.get(id), queue)
   }
 
   /** Checks a lite topic again when its in-flight messages are acknowledged or become visible. */
@@ -252,7 +252,7 @@ export class Subscribers {
     return orderFreeMs(this.#store.tables.popOrder({ group, topic: name, queueId: 0 }))
   }
 
-  #tell(subscriber: Subscriber | undefined, queue: LightQueue): void {
+  #notify(subscriber: Subscriber | undefined, queue: LightQueue): void {
     if (subscriber === undefined) return
     subscriber.add(queue)
     this.#wakeOne(subscriber)

@@ -38,7 +38,7 @@ export class PullMode extends QueueProgress {
         ResponseCode.SYSTEM_ERROR,
         `the client does not support this feature. version=${versionName(old.version)}`
       )
-    tellMembers(reset, members, this.broker)
+    notifyMembers(reset, members, this.broker)
     return null
   }
 
@@ -48,14 +48,14 @@ export class PullMode extends QueueProgress {
 }
 
 /** RESET_CONSUMER_CLIENT_OFFSET (220): instructs members to stop, and to commit the new offsets. */
-export function tellMembers(
+export function notifyMembers(
   reset: Pick<Reset, 'topic' | 'group' | 'timestamp' | 'force' | 'offsets'>,
   members: readonly ClientInfo[],
   broker: Pick<ConsumeContext, 'offsets'>
 ): void {
   const table = reset.offsets
   for (const [{ topic, queueId }, offset] of table)
-    broker.offsets.order.told(`${topic}@${reset.group}@${queueId}`, offset)
+    broker.offsets.order.expectReset(`${topic}@${reset.group}@${queueId}`, offset)
   const fields = {
     topic: reset.topic.topicName,
     group: reset.group,

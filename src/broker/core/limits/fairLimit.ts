@@ -53,11 +53,11 @@ export class FairLimit {
     const { shares } = this
     if (shares.of(owner) + shares.total + count <= times * this.max) return true
     this.rejections += 1
-    this.#say(owner)
+    this.#logRejection(owner)
     return false
   }
 
-  #say(rejected: string): void {
+  #logRejection(rejected: string): void {
     if (!this.#throttle.isDue()) return
     const { name, max, shares, ownedBy } = this
     const largest = shares.largest()

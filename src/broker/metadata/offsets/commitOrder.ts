@@ -68,12 +68,12 @@ export class CommitOrder {
   }
 
   /** Records that consumers were instructed to reset the group's queue `key` to `offset`. */
-  told(key: string, offset: number): void {
+  expectReset(key: string, offset: number): void {
     const nowMs = this.#clock.monotonicMs()
-    for (const [told, { untilMs }] of this.#resets) {
+    for (const [resetKey, { untilMs }] of this.#resets) {
       // The oldest come first.
       if (untilMs > nowMs) break
-      this.#resets.delete(told)
+      this.#resets.delete(resetKey)
     }
     this.#resets.delete(key)
     this.#resets.set(key, { offset, untilMs: nowMs + RESET_MS })

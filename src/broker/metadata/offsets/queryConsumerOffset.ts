@@ -29,15 +29,16 @@ export const queryConsumerOffset: Handler<MetadataContext> = {
     const group = requiredText(request.extFields, 'consumerGroup')
     const topic = requiredText(request.extFields, 'topic')
     const queueId = requiredInt(request.extFields, 'queueId')
-    const tellsNone = optionalBoolean(request.extFields, 'setZeroIfNotFound') === false
+    const reportsNotFound = optionalBoolean(request.extFields, 'setZeroIfNotFound') === false
     let offset: number
     let isYoung: boolean
     let afterFork: number | null = null
     try {
       offset = await broker.offsets.query(group, topic, queueId)
-      isYoung = offset < 0 && !tellsNone && (await isYoungQueue(broker.store, { topic, queueId }))
+      isYoung =
+        offset < 0 && !reportsNotFound && (await isYoungQueue(broker.store, { topic, queueId }))
       const from = broker.consumers.find(group)?.consumeFromWhere
-      if (offset < 0 && !tellsNone && from === 'CONSUME_FROM_LAST_OFFSET')
+      if (offset < 0 && !reportsNotFound && from === 'CONSUME_FROM_LAST_OFFSET')
         afterFork = await recentForkOffset(broker.store, { topic, queueId })
     } catch (error) {
       if (error instanceof NotLeaderError) throw error
@@ -61,7 +62,7 @@ export const queryConsumerOffset: Handler<MetadataContext> = {
           : null
       return response(ResponseCode.SUCCESS, null, { offset: String(offset) }, body)
     }
-    if (tellsNone)
+    if (reportsNotFound)
       return response(
         ResponseCode.QUERY_NOT_FOUND,
         'Not found, do not set to zero, maybe this group boot first'

@@ -131,7 +131,7 @@ export class OpenSends {
   #openPending(hasStalled: boolean): void {
     this.#store.visitPending((waiter, bytes, at, late) => {
       if (!(waiter instanceof SendWaiter)) return false
-      if (late) waiter.open?.toldError(waiter)
+      if (late) waiter.open?.receivedError(waiter)
       const isCertain = late || waiter.connection.closed
       if (waiter.open === null && (isCertain || hasStalled))
         this.#opened(waiter, bytes, at, isCertain)
@@ -353,7 +353,7 @@ export class OpenSends {
     for (const open of this.#inOrder) {
       if (open.waitsUntilMs <= nowMs)
         for (const send of open.waiting.splice(0)) {
-          open.toldError(send)
+          open.receivedError(send)
           this.#outcome.fail(send, 'timeout')
         }
       if (open.senders !== null && open.isStored && isBacklogRead) {

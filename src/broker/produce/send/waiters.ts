@@ -139,7 +139,7 @@ export class OpenSend {
   }
 
   /** Records that a sender received an error, so that it may retry the send. */
-  toldError({ connection }: SendWaiter): void {
+  receivedError({ connection }: SendWaiter): void {
     this.senders &&= this.senders.filter(sender => sender !== connection)
   }
 }

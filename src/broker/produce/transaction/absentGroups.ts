@@ -21,7 +21,7 @@ export class AbsentGroups {
 
   constructor(
     clock: Pick<Clock, 'every'>,
-    told: {
+    callbacks: {
       /** Returns the log's time, ms. */
       timeMs: () => number
       isThere: (asked: Asked) => boolean
@@ -32,10 +32,10 @@ export class AbsentGroups {
     }
   ) {
     this.#clock = clock
-    this.#timeMs = told.timeMs
-    this.#isThere = told.isThere
-    this.#release = told.release
-    this.#released = told.released
+    this.#timeMs = callbacks.timeMs
+    this.#isThere = callbacks.isThere
+    this.#release = callbacks.release
+    this.#released = callbacks.released
   }
 
   has(asked: Asked): boolean {

@@ -47,7 +47,7 @@ export class AccessControl implements Accounts {
     this.#mainFile = mainFile
     this.#files = files
     this.#rules = files.rules()
-    this.#tell()
+    this.#logRules()
   }
 
   /** Rejects with AclError if a file below `home` is invalid. */
@@ -186,11 +186,11 @@ export class AccessControl implements Accounts {
 
   #renew(): void {
     this.#rules = this.#files.rules()
-    this.#tell()
+    this.#logRules()
     for (const listener of this.#listeners) listener()
   }
 
-  #tell(): void {
+  #logRules(): void {
     const { accounts, whiteAddresses } = this.#rules
     const figures = { accounts: accounts.size, whiteAddresses: whiteAddresses.length }
     if (accounts.size + whiteAddresses.length > 0)
