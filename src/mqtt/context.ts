@@ -7,7 +7,7 @@ import type { Router } from './router.ts'
 import type { MqttSession } from './session.ts'
 import type { Sessions } from './sessions.ts'
 import type { MqttSettings } from './settings.ts'
-import type { Shares } from './shares.ts'
+import type { SharedSubscriptions } from './shares.ts'
 
 /** Parts of a gateway, as the handlers of packets see them. */
 export interface GatewayContext {
@@ -19,6 +19,6 @@ export interface GatewayContext {
   readonly router: Router
   readonly publisher: Publisher
   readonly sessions: Sessions
-  readonly shares: Shares
+  readonly shares: SharedSubscriptions
   readonly storages: GatewayStorages
 }

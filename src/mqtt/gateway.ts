@@ -27,7 +27,7 @@ import { Router } from './router.ts'
 import type { MqttSession } from './session.ts'
 import { Sessions } from './sessions.ts'
 import type { MqttSettings } from './settings.ts'
-import { Shares } from './shares.ts'
+import { SharedSubscriptions } from './shares.ts'
 
 /** Interval at which keep alive timeouts are checked, ms. */
 const CHECK_MS = 1_000
@@ -152,7 +152,7 @@ export class MqttGateway {
     const { settings, platform, logger } = this.#options
     const access = new Access(check, platform.clock)
     const router = new Router(access)
-    const shares = new Shares(this.#engine, storages.home)
+    const shares = new SharedSubscriptions(this.#engine, storages.home)
     const made = (topic: string): void => {
       readTopics.made(topic)
       routes.made(topic)

@@ -13,7 +13,7 @@ import type { Router } from './router.ts'
 import { MqttSession, NEVER_SECONDS, type SessionHost, type SessionLink } from './session.ts'
 import { SessionLog, type StoredSession } from './sessionLog.ts'
 import { type SessionRecord, willOfRecord } from './sessionRecord.ts'
-import type { Shares } from './shares.ts'
+import type { SharedSubscriptions } from './shares.ts'
 import type { Source } from './source.ts'
 import type { Subscription } from './subscription.ts'
 import type { Will } from './will.ts'
@@ -52,7 +52,7 @@ export interface SessionsHost {
   readonly router: Router
   readonly publisher: Publisher
   readonly access: Access
-  readonly shares: Shares
+  readonly shares: SharedSubscriptions
   /** Time after which any session ends without a connection. */
   readonly expiryMaxSeconds: number
   /** Requests that the gateway that owns a session release it. */

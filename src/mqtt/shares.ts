@@ -7,7 +7,7 @@ import {
   type GatewayStorage,
   GroupOrigin
 } from '../gateway/index.ts'
-import { groupProblem, SHARES_SPACE } from '../protocol/index.ts'
+import { groupProblem, SHARED_SUBSCRIPTIONS_SPACE } from '../protocol/index.ts'
 import { matches } from './levelTree.ts'
 import { readMessage } from './message.ts'
 import { mqttTopicOf, rocketTopicOf } from './names.ts'
@@ -17,7 +17,7 @@ import type { Subscription } from './subscription.ts'
 /** Maximum number of unacknowledged messages per shared subscription on this gateway. */
 const OPEN_MAX = 1_024
 
-type SharesEngine = Pick<Engine, 'backend' | 'pops' | 'routes'>
+type SharedEngine = Pick<Engine, 'backend' | 'pops' | 'routes'>
 
 /** The clients of this gateway that share a subscription. */
 interface Share {
@@ -37,12 +37,12 @@ export function groupOfShare(share: string, filter: string): string {
  * Shared subscriptions are consumer groups whose messages the gateways distribute among their
  * clients.
  */
-export class Shares {
-  readonly #engine: SharesEngine
+export class SharedSubscriptions {
+  readonly #engine: SharedEngine
   readonly #home: GatewayStorage
   readonly #shares = new Map<string, Share>()
 
-  constructor(engine: SharesEngine, home: GatewayStorage) {
+  constructor(engine: SharedEngine, home: GatewayStorage) {
     this.#engine = engine
     this.#home = home
   }
@@ -85,7 +85,7 @@ export class Shares {
     // The log stores the time of the first subscription, because queues may appear while no client
     // is connected.
     const subscribed = this.#home
-      .read(SHARES_SPACE, group)
+      .read(SHARED_SUBSCRIPTIONS_SPACE, group)
       .then(stored => (stored === undefined ? ('now' as const) : Number.parseInt(stored, 10)))
     const origin = new GroupOrigin(this.#engine, { group, topic, subscribed })
     const members = new Map<MqttSession, Consumer>()
@@ -100,7 +100,12 @@ export class Shares {
       // Store the time only now, or another gateway would position the group by it, which is less
       // exact.
       if (since === 'now' && members.size > 0)
-        await this.#home.change({ space: SHARES_SPACE, key: group, value, version: '' })
+        await this.#home.change({
+          space: SHARED_SUBSCRIPTIONS_SPACE,
+          key: group,
+          value,
+          version: ''
+        })
     })
     return { feed, members, begun }
   }

@@ -77,7 +77,7 @@ export { holdCommand, holdsOf, type LogHold } from './retention/holds.ts'
 export { LOSS_CAUSES, type Loss, type LossCause } from './retention/losses.ts'
 export { COPY_BYTES, relocatedCopy, lastCopy } from './state/carried.ts'
 export type { Command } from './state/commands.ts'
-export { Shares, type SharesView } from './state/shares.ts'
+export { QuotaUsage, type QuotaUsageView } from './state/shares.ts'
 export type { StoreTables } from './state/tables.ts'
 export type {
   CommandResult,

@@ -2,7 +2,7 @@ import t from 'tap'
 import { GatewayPops, GatewayStorages, Routes } from '../../src/gateway/index.ts'
 import { ReadTopics } from '../../src/mqtt/readTopics.ts'
 import { MqttSession } from '../../src/mqtt/session.ts'
-import { groupOfShare, Shares } from '../../src/mqtt/shares.ts'
+import { groupOfShare, SharedSubscriptions } from '../../src/mqtt/shares.ts'
 import { RequestCode } from '../../src/protocol/index.ts'
 import { backendOf, producerOf, startCluster, until } from '../client/cluster.ts'
 import { RawPeer } from '../helpers/rawPeer.ts'
@@ -34,7 +34,10 @@ t.test('a broker group that is added later is read too, without its old messages
   })
   t.equal(await readTopics.add('Plant/#'), true)
 
-  const shares = new Shares({ backend, routes, pops: new GatewayPops(backend) }, storages.home)
+  const shares = new SharedSubscriptions(
+    { backend, routes, pops: new GatewayPops(backend) },
+    storages.home
+  )
   const taken: string[] = []
   const session = new MqttSession('worker', {
     save: async () => {},

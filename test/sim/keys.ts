@@ -90,7 +90,7 @@ export class KeyClients {
       const lost = gone()
       if ([...this.#sent].some(body => !this.#delivered.has(body) && !lost.has(body))) continue
       const store = this.#cluster.running.get(this.#cluster.leader()!)?.store
-      if (store?.tables.keyed.shares.total !== 0) continue
+      if (store?.tables.keyed.usage.total !== 0) continue
       this.#cluster.log.add('KEYS', this.#process.name, `${this.#delivered.size} messages in order`)
       return
     }

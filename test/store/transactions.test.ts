@@ -94,7 +94,7 @@ t.test('every replica and every start has the same transactions in doubt', async
   const restarted = await openLeader(join(directory, 'leader'), { log, state })
   t.equal(restarted.store.counters.appliedEntries, 1, 'from the checkpoint, but for the new no-op')
   t.strictSame(tableOf(restarted.store), table, 'the oldest first')
-  t.equal(restarted.store.tables.transactionShares.of('PG-1'), 2, 'by group')
+  t.equal(restarted.store.tables.transactionUsage.of('PG-1'), 2, 'by group')
   t.equal(restarted.store.tables.transactionsOfTopics.of('T'), 17, 'by topic')
   await restarted.store.execute({
     type: 'closeTransaction',

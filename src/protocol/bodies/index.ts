@@ -87,7 +87,7 @@ export {
   GatewayValues,
   RETAINED_SPACES,
   retainedSpace,
-  SHARES_SPACE
+  SHARED_SUBSCRIPTIONS_SPACE
 } from './gateway.ts'
 export {
   DeleteSubscriptionGroupListRequestBody,

@@ -6,7 +6,7 @@
 import { ByteRange, findProperty, getBodyRange, TOMBSTONE } from '../../protocol/index.ts'
 import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
 import { PackedChanges } from '../database/packedChanges.ts'
-import { Shares, type SharesView } from '../state/shares.ts'
+import { QuotaUsage, type QuotaUsageView } from '../state/shares.ts'
 import { StoredMessageView } from '../storedMessageView.ts'
 import { tagsHash } from '../tagsCode.ts'
 import { type KeyChange, KeyChanges, type Totals } from './merge.ts'
@@ -42,7 +42,7 @@ export interface LastRef {
 /** Read-only view of `CompactedTable`. Totals are those of the last checkpoint. */
 export interface CompactedView {
   /** Bytes that last messages occupy in the log, by topic. Includes values awaiting delivery. */
-  readonly shares: SharesView
+  readonly usage: QuotaUsageView
   /** Bytes of values that `usage` does not count yet. */
   readonly unwrittenBytes: number
   /** Whether sends to compacted topics must wait for a checkpoint. */
@@ -88,7 +88,7 @@ export interface CompactedCapture {
 }
 
 export class CompactedTable implements CompactedView {
-  readonly shares = new Shares()
+  readonly usage = new QuotaUsage()
   readonly #topics = new Map<string, Topic>()
   /** Deleted topics that still have records. */
   readonly #deleted = new Set<Topic>()
@@ -158,7 +158,7 @@ export class CompactedTable implements CompactedView {
     const topic = this.#topics.get(name)
     if (topic === undefined) return
     this.#topics.delete(name)
-    this.shares.remove(name, topic.bytes)
+    this.usage.remove(name, topic.bytes)
     topic.name = null
     this.#deleted.add(topic)
     this.#recent.byTopic.set(topic, new KeyChanges(topic.id))
@@ -173,7 +173,7 @@ export class CompactedTable implements CompactedView {
     if (name === null) this.#deleted.add(topic)
     else {
       this.#topics.set(name, topic)
-      this.shares.add(name, bytes)
+      this.usage.add(name, bytes)
     }
   }
 
@@ -271,8 +271,8 @@ export class CompactedTable implements CompactedView {
 
   #count(topic: Topic, { keys, bytes }: Totals): void {
     if (topic.name === null) return
-    this.shares.remove(topic.name, topic.bytes)
-    this.shares.add(topic.name, bytes)
+    this.usage.remove(topic.name, topic.bytes)
+    this.usage.add(topic.name, bytes)
     Object.assign(topic, { keys, bytes })
   }
 }

@@ -1,7 +1,7 @@
 import { isCompacted } from '../../protocol/index.ts'
 import type { TopicsView } from '../metadata/topics.ts'
 import { isLastCopy } from '../state/carried.ts'
-import type { SharesView } from '../state/shares.ts'
+import type { QuotaUsageView } from '../state/shares.ts'
 import { command, type Table } from '../state/table.ts'
 import type { ValueTables } from '../values/table.ts'
 import { CompactedTable, type CompactedView, type LastRef } from './compactedTable.ts'
@@ -16,7 +16,7 @@ export interface Own {
 export interface View {
   readonly compacted: CompactedView
   /** Delayed, timer and transactional values of compacted topics. */
-  readonly waitingValues: { readonly counts: SharesView; readonly bytes: number }
+  readonly waitingValues: { readonly counts: QuotaUsageView; readonly bytes: number }
 }
 
 export interface Log {

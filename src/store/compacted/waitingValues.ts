@@ -9,7 +9,7 @@
 
 import { MessageProperty } from '../../protocol/index.ts'
 import { COPY_BYTES } from '../state/carried.ts'
-import { Shares } from '../state/shares.ts'
+import { QuotaUsage } from '../state/shares.ts'
 import { propertyOf, type StoredMessageView } from '../storedMessageView.ts'
 import type { ValueTable } from '../values/values.ts'
 import { type CompactedTable, isTombstone } from './compactedTable.ts'
@@ -19,7 +19,7 @@ const topicName = Buffer.from(MessageProperty.REAL_TOPIC)
 
 export class WaitingValues {
   /** Number of values awaiting delivery, by topic. */
-  readonly counts = new Shares()
+  readonly counts = new QuotaUsage()
   /** Their portion of the compacted topics' `usage`. */
   bytes = 0
   readonly #compacted: CompactedTable
@@ -75,7 +75,7 @@ export class WaitingValues {
     const topic = value.slice(value.indexOf(' ') + 1)
     const change = by > 0 ? 'add' : 'remove'
     this.counts[change](topic)
-    this.#compacted.shares[change](topic, bytes)
+    this.#compacted.usage[change](topic, bytes)
     this.bytes += by * bytes
   }
 }

@@ -14,7 +14,7 @@
  */
 import type { Failure } from '../../protocol/index.ts'
 import type { KeyValueChange } from '../database/keyValueStore.ts'
-import { Shares, type SharesView } from '../state/shares.ts'
+import { QuotaUsage, type QuotaUsageView } from '../state/shares.ts'
 
 export const KEYED_RECORD = 'K'
 
@@ -99,9 +99,9 @@ export interface KeyedProgress {
 /** Read-only view of `KeyedTable`. */
 export interface KeyedView {
   /** Records of keys by group. */
-  readonly shares: SharesView
+  readonly usage: QuotaUsageView
   /** `failureBytes` of those records, by group. */
-  readonly failureShares: SharesView
+  readonly failureUsage: QuotaUsageView
   find(topic: string, group: string): KeyedProgress | undefined
   all(): Iterable<KeyedProgress>
 }
@@ -117,8 +117,8 @@ export class KeyedTable implements KeyedView {
   readonly #all = new Map<string, Progress>()
   /** Changed records, and whether the state database has them. */
   #dirty = new Map<string, { value: object | null; isStored: boolean }>()
-  readonly shares = new Shares()
-  readonly failureShares = new Shares()
+  readonly usage = new QuotaUsage()
+  readonly failureUsage = new QuotaUsage()
 
   find(topic: string, group: string): KeyedProgress | undefined {
     return this.#all.size === 0 ? undefined : this.#all.get(`${topic}@${group}`)
@@ -176,7 +176,7 @@ export class KeyedTable implements KeyedView {
     if (rest.length === 0) Object.assign(progress, record)
     else {
       progress.keys.set(rest.join('@'), record as KeyState)
-      this.shares.add(group)
+      this.usage.add(group)
       this.#countFailures(group, record as KeyState, 1)
     }
   }
@@ -201,16 +201,16 @@ export class KeyedTable implements KeyedView {
     this.#countFailures(group, state, 1)
     if (state === null) keys.delete(key)
     else keys.set(key, state)
-    if (existed && state === null) this.shares.remove(group)
-    else if (!existed && state !== null) this.shares.add(group)
+    if (existed && state === null) this.usage.remove(group)
+    else if (!existed && state !== null) this.usage.add(group)
     this.#markDirty(`${topic}@${group}@${key}`, existed, state)
   }
 
   #countFailures(group: string, state: KeyState | null | undefined, sign: 1 | -1): void {
     for (const { failure } of state?.out?.messages ?? []) {
       if (failure === undefined) continue
-      if (sign > 0) this.failureShares.add(group, failureBytes(failure))
-      else this.failureShares.remove(group, failureBytes(failure))
+      if (sign > 0) this.failureUsage.add(group, failureBytes(failure))
+      else this.failureUsage.remove(group, failureBytes(failure))
     }
   }
 

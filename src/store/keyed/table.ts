@@ -100,6 +100,6 @@ export const keyedTable = {
   backlogsIn: ({ keyed }, from, to) => Array.from(keyed.all(), each => backlogOf(each, from, to)),
   invariants: {
     'only keys have failures': ({ keyed }) =>
-      keyed.shares.total > 0 || keyed.failureShares.total === 0
+      keyed.usage.total > 0 || keyed.failureUsage.total === 0
   }
 } satisfies Table<Needs>

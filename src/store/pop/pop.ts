@@ -10,7 +10,7 @@
  */
 
 import type { KeyValueChange } from '../database/keyValueStore.ts'
-import { Shares, type SharesView } from '../state/shares.ts'
+import { QuotaUsage, type QuotaUsageView } from '../state/shares.ts'
 import { decodeCheckpointRecord, encodeCheckpointRecord } from './popCodec.ts'
 import type {
   PopAck,
@@ -201,7 +201,7 @@ export interface PopView {
   /** Number of checkpoints. */
   readonly count: number
   /** Checkpoints by group. */
-  readonly shares: SharesView
+  readonly usage: QuotaUsageView
   find(ref: PopCheckpointRef): PopCheckpoint | undefined
   /**
    * Returns the checkpoint in which this receipt handle's message is in flight: the one that the
@@ -224,10 +224,10 @@ export class PopTable implements PopView {
   /** Checkpoints whose records must be written or removed. */
   #dirty = new Set<PopCheckpoint>()
   #added: PopCheckpoint[] = []
-  readonly shares = new Shares()
+  readonly usage = new QuotaUsage()
 
   get count(): number {
-    return this.shares.total
+    return this.usage.total
   }
 
   /** Number of pairs of queue and group that have messages in flight. */
@@ -380,7 +380,7 @@ export class PopTable implements PopView {
     this.#queues.set(name, queue)
     queue.checkpoints.set(checkpointName(checkpoint), checkpoint)
     queue.inFlight += checkpoint.remaining
-    this.shares.add(queue.group)
+    this.usage.add(queue.group)
     this.#dirty.add(checkpoint)
     return checkpoint
   }
@@ -420,7 +420,7 @@ export class PopTable implements PopView {
   }
 
   #gone(checkpoint: PopCheckpoint): void {
-    this.shares.remove(checkpoint.group)
+    this.usage.remove(checkpoint.group)
     // A checkpoint that was created and completed between two writes of the state is never written.
     if (checkpoint.written) this.#dirty.add(checkpoint)
     else this.#dirty.delete(checkpoint)

@@ -1,5 +1,5 @@
 /** Read-only view of `QuotaUsage`. */
-export interface SharesView {
+export interface QuotaUsageView {
   /** Sum over all owners. */
   readonly total: number
   /** Returns 0 for an unknown owner. */
@@ -14,7 +14,7 @@ interface Share {
 }
 
 /** Counts items by owner, to enforce quotas. */
-export class Shares implements SharesView {
+export class QuotaUsage implements QuotaUsageView {
   readonly #byOwner = new Map<string, Share>()
   total = 0
 

@@ -2,7 +2,7 @@
 import { getInt64, putInt64, SystemTopic } from '../../protocol/index.ts'
 import type { WaitingValues } from '../compacted/waitingValues.ts'
 import { isLastCopy, readRelocated } from '../state/carried.ts'
-import type { SharesView } from '../state/shares.ts'
+import type { QuotaUsageView } from '../state/shares.ts'
 import { command, type EntryInfo, type Table } from '../state/table.ts'
 import {
   decodeChecks,
@@ -20,9 +20,9 @@ export interface TransactionsView {
   /** Half messages neither committed nor rolled back, by log position, oldest first. */
   readonly transactions: ReadonlyMap<number, UnresolvedTransaction>
   /** Their count by producer group. */
-  readonly transactionShares: SharesView
+  readonly transactionUsage: QuotaUsageView
   /** Their count by the topic to which they were sent. */
-  readonly transactionsOfTopics: SharesView
+  readonly transactionsOfTopics: QuotaUsageView
 }
 
 export interface Own {
@@ -64,8 +64,8 @@ export const transactionTable = {
   create: (): Own => ({ unresolved: new TransactionTable() }),
   view: ({ unresolved }): TransactionsView => ({
     transactions: unresolved.byOffset,
-    transactionShares: unresolved.shares,
-    transactionsOfTopics: unresolved.topicShares
+    transactionUsage: unresolved.usage,
+    transactionsOfTopics: unresolved.topicUsage
   }),
   messages: {
     [SystemTopic.TRANS_HALF]({ unresolved, waitingValues }, message, timeMs) {
@@ -121,7 +121,7 @@ export const transactionTable = {
   pinned: ({ unresolved }) => unresolved.oldestPosition,
   invariants: {
     'each transaction counts for one group and one topic': ({ unresolved }) =>
-      unresolved.shares.total === unresolved.byOffset.size &&
-      unresolved.topicShares.total === unresolved.byOffset.size
+      unresolved.usage.total === unresolved.byOffset.size &&
+      unresolved.topicUsage.total === unresolved.byOffset.size
   }
 } satisfies Table<Needs>

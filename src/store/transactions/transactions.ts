@@ -5,7 +5,7 @@
  * unless the leader has relocated them (relocated.ts).
  */
 import { getInt64, getUint32, MessageProperty, putInt32, putInt64 } from '../../protocol/index.ts'
-import { Shares } from '../state/shares.ts'
+import { QuotaUsage } from '../state/shares.ts'
 import { propertyOf, type StoredMessageView } from '../storedMessageView.ts'
 
 const RECORD_BYTES = 28
@@ -58,8 +58,8 @@ export class TransactionTable {
    */
   readonly #byOffset = new Map<number, Mutable>()
   /** Transactions by producer group. */
-  readonly shares = new Shares()
-  readonly topicShares = new Shares()
+  readonly usage = new QuotaUsage()
+  readonly topicUsage = new QuotaUsage()
   /** Physical offsets of the records that the next checkpoint writes. */
   #dirty = new Set<number>()
   #opened: UnresolvedTransaction[] = []
@@ -102,8 +102,8 @@ export class TransactionTable {
     this.close(physicalOffset)
     const kept = {
       ...transaction,
-      group: this.shares.add(transaction.group),
-      topic: this.topicShares.add(transaction.topic)
+      group: this.usage.add(transaction.group),
+      topic: this.topicUsage.add(transaction.topic)
     }
     this.#byOffset.set(physicalOffset, kept)
     return kept
@@ -113,8 +113,8 @@ export class TransactionTable {
   close(physicalOffset: number): boolean {
     const transaction = this.#byOffset.get(physicalOffset)
     if (transaction === undefined) return false
-    this.shares.remove(transaction.group)
-    this.topicShares.remove(transaction.topic)
+    this.usage.remove(transaction.group)
+    this.topicUsage.remove(transaction.topic)
     this.#dirty.add(physicalOffset)
     return this.#byOffset.delete(physicalOffset)
   }

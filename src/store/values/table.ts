@@ -1,5 +1,5 @@
 /** The key-value space for state that needs no commands of its own. Use it through `ValueMap`. */
-import type { Shares, SharesView } from '../state/shares.ts'
+import type { QuotaUsage, QuotaUsageView } from '../state/shares.ts'
 import { command, type Table } from '../state/table.ts'
 import { VALUE_RECORD, ValueTable } from './values.ts'
 
@@ -10,7 +10,7 @@ export interface ValuesView {
    * Returns the size in characters of the keys and values in each namespace whose name is `family`
    * up to its last colon, keyed by the rest of the name.
    */
-  valueShares(family: string): SharesView & Pick<Shares, 'owners'>
+  valueUsage(family: string): QuotaUsageView & Pick<QuotaUsage, 'owners'>
 }
 
 export interface ValueTables {
@@ -29,7 +29,7 @@ export const valueTable = {
   create: (): ValueTables => ({ valueTable: new ValueTable() }),
   view: ({ valueTable }): ValuesView => ({
     values: namespace => valueTable.of(namespace),
-    valueShares: family => valueTable.shares(family)
+    valueUsage: family => valueTable.usage(family)
   }),
   commands: {
     putValue: command({

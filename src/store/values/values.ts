@@ -1,5 +1,5 @@
 import type { KeyValueChange } from '../database/keyValueStore.ts'
-import { Shares } from '../state/shares.ts'
+import { QuotaUsage } from '../state/shares.ts'
 
 /** Record: V namespace 00 key → text. */
 export const VALUE_RECORD = 'V'
@@ -11,7 +11,7 @@ type Watcher = (key: string, value: string | null, before: string | undefined) =
 /** Strings by namespace and key. `ValueMap` provides typed access to a namespace. */
 export class ValueTable {
   readonly #namespaces = new Map<string, Map<string, string>>()
-  readonly #families = new Map<string, Shares>()
+  readonly #families = new Map<string, QuotaUsage>()
   readonly #watchers = new Map<string, Watcher>()
   /** `namespace\0key` */
   readonly #dirty = new Set<string>()
@@ -21,8 +21,8 @@ export class ValueTable {
   }
 
   /** See `StoreTables.valueUsage`. */
-  shares(family: string): Shares {
-    return this.#families.get(family) ?? new Shares()
+  usage(family: string): QuotaUsage {
+    return this.#families.get(family) ?? new QuotaUsage()
   }
 
   /** Lets one table keep an index of a namespace. */
@@ -62,17 +62,17 @@ export class ValueTable {
     this.#watchers.get(namespace)?.(key, value, before)
     const end = namespace.lastIndexOf(':') + 1
     const [family, owner] = [namespace.slice(0, end), namespace.slice(end)]
-    const shares = this.shares(family)
-    if (before !== undefined) shares.remove(owner, key.length + before.length)
+    const usage = this.usage(family)
+    if (before !== undefined) usage.remove(owner, key.length + before.length)
     if (value === null) values.delete(key)
     else {
       values.set(key, value)
-      shares.add(owner, key.length + value.length)
+      usage.add(owner, key.length + value.length)
     }
     if (values.size === 0) this.#namespaces.delete(namespace)
     else this.#namespaces.set(namespace, values)
-    if (shares.total === 0) this.#families.delete(family)
-    else this.#families.set(family, shares)
+    if (usage.total === 0) this.#families.delete(family)
+    else this.#families.set(family, usage)
     return true
   }
 }

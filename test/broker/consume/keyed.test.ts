@@ -12,7 +12,7 @@ import {
   ResponseCode,
   SubscriptionGroupConfig
 } from '../../../src/protocol/index.ts'
-import type { Shares } from '../../../src/store/index.ts'
+import type { QuotaUsage } from '../../../src/store/index.ts'
 import { halt, movedPlatform, newDirectory, serving, startBroker, until } from '../helpers.ts'
 import { PopClient, type PopGiven, type Popped } from '../popClient.ts'
 import { Group } from '../threeMembers.ts'
@@ -168,7 +168,7 @@ t.test('order by key at one broker', async t => {
     t.strictSame(await client.all(), ['a2', 'a3'])
     t.strictSame(await client.progress(), KeyProgress.of({}))
     const { tables } = broker.store
-    t.equal(tables.keyed.shares.total, 0, 'keys that are read leave nothing behind')
+    t.equal(tables.keyed.usage.total, 0, 'keys that are read leave nothing behind')
     t.strictSame([...tables.offsets.get('Plain@Plain')!.values()], [4, 3])
   })
 
@@ -380,7 +380,7 @@ t.test('order by key at one broker', async t => {
     t.strictSame(await client.all(), ['a2', 'b2'], 'one message stops the group only for a while')
     await client.giveBack(b1!, 1)
     platform.advance(1_000)
-    await until(() => broker.store.tables.pops.shares.of('Loose') === 0)
+    await until(() => broker.store.tables.pops.usage.of('Loose') === 0)
     t.strictSame(await client.all(), ['b1'])
   })
 
@@ -469,7 +469,7 @@ t.test('order by key at one broker', async t => {
   )
 
   await t.test('a group at the limit of keys stops no other, and is counted', async t => {
-    const shares = broker.store.tables.keyed.shares as Shares
+    const shares = broker.store.tables.keyed.usage as QuotaUsage
     shares.add('Greedy', 500_000)
     t.teardown(() => shares.remove('Greedy', 500_000))
     await client.use('Greedy')
@@ -530,7 +530,7 @@ t.test('order by key at one broker', async t => {
     await client.untilWaiting(1)
     await client.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Restart' })
     t.equal((await waiting).code, ResponseCode.POLLING_TIMEOUT)
-    t.equal(broker.store.tables.keyed.shares.of('Restart'), 0)
+    t.equal(broker.store.tables.keyed.usage.of('Restart'), 0)
   })
 })
 
@@ -577,7 +577,7 @@ t.test('the failures of many keys take no stacks from other groups', async t => 
   await serving(broker)
   const client = new KeyClient(t, broker.address)
   const { keyed } = broker.store.tables
-  const shares = keyed.failureShares as Shares
+  const shares = keyed.failureUsage as QuotaUsage
   /** Fails the only key of a new group. Returns the lengths of the reason and stack that it keeps. */
   const fail = async (name: string): Promise<number[]> => {
     await client.use(name)

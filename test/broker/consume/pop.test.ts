@@ -442,7 +442,7 @@ t.test('pop, acknowledgement and redelivery', async t => {
     set(broker, {
       enablePopMessageThreshold: 'false',
       // The group's share, and as much free.
-      popCkMaxBufferSize: String(pops.count + pops.shares.of('G'))
+      popCkMaxBufferSize: String(pops.count + pops.usage.of('G'))
     })
     t.strictSame(await client.popped('Limit', { max: 1 }), [])
     await client.ack(second!)

@@ -111,10 +111,10 @@ t.test('permits', async t => {
   pass(1_000)
   const { extFields } = await ask({ consumerGroup: 'g', rate: 1, inLine: 'true' }, [...'aaba'])
   t.strictSame(extFields, { waits: '0,1000,0,2000' })
-  const { shares } = limits.all[0]!
-  t.equal(shares.total, 2)
+  const { usage } = limits.all[0]!
+  t.equal(usage.total, 2)
   pass(5_000)
-  t.equal(shares.total, 0, 'keys are forgotten')
+  t.equal(usage.total, 0, 'keys are forgotten')
   for (const wrong of [{ rate: 0 }, { rate: 'fast' }, { count: 257 }])
     t.match(await ask({ consumerGroup: 'g', rate: 1, count: 1, ...wrong }), {
       code: ResponseCode.INVALID_PARAMETER
@@ -137,16 +137,16 @@ t.test('groups that fill the table of keys stop no other one', async t => {
     ).extFields?.['waits']
   service.lead(nextTerm(broker))
   pass(1_000)
-  const { shares } = limits.all[0]!
+  const { usage } = limits.all[0]!
   for (let i = 0; i < 20; i++) while (waitsOfNew(`big${i}`, 256)!.endsWith(',0'));
-  t.equal(shares.of('big0'), 10_000)
+  t.equal(usage.of('big0'), 10_000)
   t.equal(waitsOfNew('big0', 1), '1000000', 'a rejected message is not stored anew every second')
   t.equal(waitsOfNew('other', 3), '0,0,0')
 
   unstored.add('big0')
   t.equal(ask('big0', ['a']).code, ResponseCode.SYSTEM_BUSY, 'made-up names take no memory')
   pass(1_000)
-  t.strictSame([shares.of('big0'), shares.of('other')], [0, 3], 'a deleted group frees its keys')
+  t.strictSame([usage.of('big0'), usage.of('other')], [0, 3], 'a deleted group frees its keys')
 })
 
 t.test('a team with hundreds of groups leaves keys for the other teams', async t => {

@@ -48,7 +48,7 @@ t.test("a service that never decides leaves capacity for other services' transac
   while ((await half('Lost')) === 0) taken++
   t.equal(taken, 5)
   t.equal(await half('Good'), 0)
-  t.equal(broker.store.tables.transactionShares.of('Lost'), 5)
+  t.equal(broker.store.tables.transactionUsage.of('Lost'), 5)
 })
 
 t.test('a client that uses up its topics', async t => {

@@ -10,7 +10,7 @@ import {
   RequestCode,
   ResponseCode
 } from '../../../src/protocol/index.ts'
-import type { Shares } from '../../../src/store/index.ts'
+import type { QuotaUsage } from '../../../src/store/index.ts'
 import { expire, smallSegments, TableClient, textOf } from '../compacted.ts'
 import { movedPlatform, serving, startBroker, until } from '../helpers.ts'
 
@@ -188,7 +188,7 @@ t.test('compacted topics', async t => {
     await broker.store.checkpoint()
     await client.put('Greedy', `c=${big}`)
     await client.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Greedy' })
-    t.equal(broker.store.tables.compacted.shares.of('Greedy'), 0)
+    t.equal(broker.store.tables.compacted.usage.of('Greedy'), 0)
     broker.config.update([['maxCompactedBytes', '0']])
   })
 
@@ -221,7 +221,7 @@ t.test('compacted topics', async t => {
     await until(() => waitingValues.counts.total === 0)
     await broker.store.checkpoint()
     t.strictSame(
-      [compacted.keysOf('Later'), Math.floor(compacted.shares.of('Later') / 9_000)],
+      [compacted.keysOf('Later'), Math.floor(compacted.usage.of('Later') / 9_000)],
       [2, 2]
     )
     await client.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Later' })
@@ -229,7 +229,7 @@ t.test('compacted topics', async t => {
   })
 
   await t.test('reject a value that would wait beside too many of its topic', async t => {
-    const counts = broker.store.tables.waitingValues.counts as Shares
+    const counts = broker.store.tables.waitingValues.counts as QuotaUsage
     const later = { DELAY: '17' }
     for (const topic of ['Crowded', 'Calm']) await client.create(topic)
     counts.add('Crowded', 100_000)
@@ -250,8 +250,8 @@ t.test('compacted topics', async t => {
   })
 
   await t.test('keep tombstones only within their quota, and report it', async t => {
-    const { shares } = broker.store.tables.compacted
-    const max = shares.total + 20_000
+    const { usage } = broker.store.tables.compacted
+    const max = usage.total + 20_000
     broker.config.update([['maxCompactedBytes', String(max)]])
     await client.create('Gone')
     const keys = Array.from({ length: 20 }, (_, i) => `k${i}`)
@@ -260,9 +260,9 @@ t.test('compacted topics', async t => {
     for (const key of keys)
       await client.put('Gone', `${key}=${'x'.repeat(900)}`, { TOMBSTONE: 'true' })
     await broker.store.checkpoint()
-    t.equal(shares.of('Gone'), 0, 'they make room at once')
+    t.equal(usage.of('Gone'), 0, 'they make room at once')
     await client.turnOver(broker)
-    t.ok(shares.of('Gone') > 0 && shares.of('Gone') + shares.total <= 0.8 * max)
+    t.ok(usage.of('Gone') > 0 && usage.of('Gone') + usage.total <= 0.8 * max)
     const kept = (await client.table('Gone')).split(' ').length
     const lost = broker.store.losses.of('expired')?.topics.find(({ topic }) => topic === 'Gone')
     t.match(lost, { groups: ['Slow'], messages: 20 - kept })

@@ -114,7 +114,7 @@ class Run {
     this.#isStuck = false
     const isClean = (): boolean =>
       left() === undefined &&
-      world.tables.keyed.shares.total === 0 &&
+      world.tables.keyed.usage.total === 0 &&
       model.messages.every(
         ({ position, queueId, offset }) =>
           position < model.trimmed || offset < world.tables.consumerOffset(GROUP, TOPIC, queueId)

@@ -269,5 +269,5 @@ function textOf(tables: Tables): string {
   const { serial, cursor, keys = [] } = tables.keyed.find(TOPIC, GROUP) ?? {}
   const offsets = [...(tables.offsets.get(`${TOPIC}@${GROUP}`) ?? [])]
   const records = [...keys, ...offsets].map(record => JSON.stringify(record))
-  return `${serial} ${cursor} ${tables.keyed.shares.total} ${records.sort(compareText)}`
+  return `${serial} ${cursor} ${tables.keyed.usage.total} ${records.sort(compareText)}`
 }

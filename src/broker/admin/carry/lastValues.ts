@@ -31,7 +31,7 @@ export function pinnedLastValues(broker: CoreContext): PinnedMessages {
       // Only a checkpoint changes the table of keys.
       if (store.tables.compacted.topics().length > 0) await store.checkpoint()
     },
-    bytes: async () => store.tables.compacted.shares.total - store.tables.waitingValues.bytes,
+    bytes: async () => store.tables.compacted.usage.total - store.tables.waitingValues.bytes,
     async relocate(before, append) {
       let copies = 0
       for (const topic of store.tables.compacted.topics())

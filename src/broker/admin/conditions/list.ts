@@ -196,11 +196,11 @@ export const conditions: readonly Condition[] = [
     says: 'A compacted topic has nearly exhausted its quota',
     ofGroup: true,
     find(broker) {
-      const { shares } = broker.store.tables.compacted
-      const { owner, count } = shares.largest() ?? { owner: '', count: 0 }
+      const { usage } = broker.store.tables.compacted
+      const { owner, count } = usage.largest() ?? { owner: '', count: 0 }
       if (compactedBytesSpare(broker, owner) >= 0) return null
       const max = compactedBytesMax(broker)
-      return `${owner} keeps ${count} bytes, all together ${shares.total}, maxCompactedBytes is ${max}`
+      return `${owner} keeps ${count} bytes, all together ${usage.total}, maxCompactedBytes is ${max}`
     }
   },
   {

@@ -9,7 +9,7 @@ export function limitMetrics({ limits }: CoreContext, families: Families): void 
   families.gauge(
     'ledgermq_limit_used',
     'Total usage of a limit by all owners',
-    each(limit => limit.shares.total)
+    each(limit => limit.usage.total)
   )
   families.gauge(
     'ledgermq_limit_max',
@@ -26,8 +26,8 @@ export function limitMetrics({ limits }: CoreContext, families: Families): void 
 
 function largest(limits: readonly FairLimit[]): Values {
   const values: [Labels, number][] = []
-  for (const { name, ownedBy, shares } of limits) {
-    const share = shares.largest()
+  for (const { name, ownedBy, usage } of limits) {
+    const share = usage.largest()
     if (share !== null) values.push([{ limit: name, [ownedBy]: share.owner }, share.count])
   }
   return values

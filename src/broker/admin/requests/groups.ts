@@ -8,7 +8,7 @@ import {
   ResponseCode,
   requiredText,
   response,
-  SHARES_SPACE,
+  SHARED_SUBSCRIPTIONS_SPACE,
   SubscriptionGroupConfig,
   SubscriptionGroupList,
   SubscriptionGroupWrapper
@@ -126,8 +126,9 @@ export async function removeGroup(
   const { changed } = await store.losses.execute(command, lost)
   if (cleanOffsets) broker.resets.remove({ group })
   // Otherwise the next member of a shared subscription would get all messages since its start.
-  const shares = gatewayValues(SHARES_SPACE)
-  if (shares.has(broker.store.tables, group)) await broker.store.execute(shares.put(group, null))
+  const sharedSubscriptions = gatewayValues(SHARED_SUBSCRIPTIONS_SPACE)
+  if (sharedSubscriptions.has(broker.store.tables, group))
+    await broker.store.execute(sharedSubscriptions.put(group, null))
   await broker.forbidden.remove({ group })
   await removeAwaited(broker.store, (_, waiting) => waiting === group)
   if (broker.config.values.autoDeleteUnusedStats) broker.stats.removeGroup(group)

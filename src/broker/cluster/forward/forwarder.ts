@@ -1,7 +1,7 @@
 import type { Logger, Platform, Stalls, Timer } from '../../../platform/index.ts'
 import { isOneway, type RemotingCommand, ResponseCode, response } from '../../../protocol/index.ts'
 import { RemotingError, type ResponseReceiver } from '../../../remoting/index.ts'
-import { Shares, type Store } from '../../../store/index.ts'
+import { QuotaUsage, type Store } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import { type FairLimit, type FairLimits, hostOf } from '../../core/limits/index.ts'
@@ -85,8 +85,8 @@ export class Forwarder {
   readonly #runHere: RunHere
   #held: Forwarded[] = []
   /** Number of each client host's requests in `#held`. */
-  readonly #requests = new Shares()
-  readonly #bytes = new Shares()
+  readonly #requests = new QuotaUsage()
+  readonly #bytes = new QuotaUsage()
   readonly #requestLimit: FairLimit
   readonly #byteLimit: FairLimit
   #inFlight = 0
@@ -118,13 +118,13 @@ export class Forwarder {
     this.#requestLimit = o.limits.add({
       name: 'forwardHoldMaxRequests',
       ownedBy: 'client',
-      shares: () => this.#requests,
+      usage: () => this.#requests,
       max: () => o.config.values.forwardHoldMaxRequests
     })
     this.#byteLimit = o.limits.add({
       name: 'forwardHoldMaxBytes',
       ownedBy: 'client',
-      shares: () => this.#bytes,
+      usage: () => this.#bytes,
       max: () => o.config.values.forwardHoldMaxBytes
     })
   }

@@ -6,7 +6,7 @@ import {
   response
 } from '../../../protocol/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
-import { Shares } from '../../../store/index.ts'
+import { QuotaUsage } from '../../../store/index.ts'
 import { type Caller, clientOf } from '../../core/caller.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { Handler } from '../../core/handler.ts'
@@ -31,7 +31,7 @@ const POPPING_MS = 10_000
 export class PopService implements Feature<ConsumeContext> {
   readonly #broker: ConsumeContext
   /** Running pops by group. */
-  readonly #running = new Shares()
+  readonly #running = new QuotaUsage()
   readonly polls: PopPolls
   /** Gateways that have messages in flight. */
   readonly gateways: Gateways
@@ -78,7 +78,7 @@ export class PopService implements Feature<ConsumeContext> {
     const { store, platform } = this.#broker
     const untilMs = this.polls.polledUntil(group)
     if (untilMs !== undefined && platform.clock.monotonicMs() < untilMs + POPPING_MS) return true
-    return store.tables.pops.shares.of(group) > 0
+    return store.tables.pops.usage.of(group) > 0
   }
 
   /** Returns whether a pop of the group is running: it may be taking messages. */

@@ -33,13 +33,13 @@ export class GatewayQuotas {
     this.#retained = broker.limits.add({
       name: 'retainedMessages',
       ownedBy: 'topic',
-      shares: () => broker.store.tables.valueShares(RETAINED_SPACES),
+      usage: () => broker.store.tables.valueUsage(RETAINED_SPACES),
       max: () => RETAINED_LENGTH_MAX
     })
     broker.limits.add({
       name: 'gatewaySessions',
       ownedBy: 'kind',
-      shares: () => broker.store.tables.valueShares(GATEWAY_SPACE),
+      usage: () => broker.store.tables.valueUsage(GATEWAY_SPACE),
       max: () => SESSIONS_LENGTH_MAX
     })
   }
@@ -55,19 +55,19 @@ export class GatewayQuotas {
 
 /** Returns whether gateways must reject new persistent sessions and subscriptions. */
 export function isFullOfSessions(tables: StoreTables): boolean {
-  return tables.valueShares(GATEWAY_SPACE).total > SESSIONS_LENGTH_MAX
+  return tables.valueUsage(GATEWAY_SPACE).total > SESSIONS_LENGTH_MAX
 }
 
 /** Returns the fields of `GatewayStored` that gateways use to divide the session quota. */
 export function sessionCapacity(tables: StoreTables): { full: boolean; free: number } {
-  const free = Math.max(0, SESSIONS_LENGTH_MAX - tables.valueShares(GATEWAY_SPACE).total)
+  const free = Math.max(0, SESSIONS_LENGTH_MAX - tables.valueUsage(GATEWAY_SPACE).total)
   return { full: isFullOfSessions(tables), free }
 }
 
 /** Describes the top user of the session quota; returns null if it is not exhausted. */
 export function topSessionUsage(tables: StoreTables): string | null {
   if (!isFullOfSessions(tables)) return null
-  const { owner, count } = tables.valueShares(GATEWAY_SPACE).largest()!
+  const { owner, count } = tables.valueUsage(GATEWAY_SPACE).largest()!
   return `${owner}: ${useOf(tables, `${GATEWAY_SPACE}${owner}`, count)}`
 }
 
@@ -75,9 +75,9 @@ export function topSessionUsage(tables: StoreTables): string | null {
  * Describes the topic that has exhausted its quota for retained messages; returns null if none has.
  */
 export function topRetainedUsage(tables: StoreTables): string | null {
-  const shares = tables.valueShares(RETAINED_SPACES)
-  const { owner = '', count = 0 } = shares.largest() ?? {}
-  if (count + shares.total + RETAINED_MESSAGE_LENGTH <= RETAINED_LENGTH_MAX) return null
+  const usage = tables.valueUsage(RETAINED_SPACES)
+  const { owner = '', count = 0 } = usage.largest() ?? {}
+  if (count + usage.total + RETAINED_MESSAGE_LENGTH <= RETAINED_LENGTH_MAX) return null
   return `topic ${owner}: ${useOf(tables, `${RETAINED_SPACES}${owner}`, count)}`
 }
 

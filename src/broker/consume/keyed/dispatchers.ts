@@ -13,7 +13,7 @@ import {
   failureBytes,
   passesFilter,
   SHORT_REASON,
-  Shares,
+  QuotaUsage,
   StoreError
 } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
@@ -85,7 +85,7 @@ export class Dispatchers {
   /** By topic, then by group. */
   readonly #topics = new Map<string, Map<string, Entry>>()
   /** Bytes of failure details that are not committed yet, by group. */
-  readonly #coming = new Shares()
+  readonly #coming = new QuotaUsage()
 
   /** `limit` bounds the keys with open messages. */
   constructor(
@@ -152,11 +152,11 @@ export class Dispatchers {
     operationOf: (kept: Failure | undefined) => Operation
   ): Promise<boolean> {
     if (failure === null) return await this.run(topic, group, operationOf(undefined))
-    const shares = this.#broker.store.tables.keyed.failureShares
+    const usage = this.#broker.store.tables.keyed.failureUsage
     const coming = this.#coming
     const bytes = failureBytes(failure)
-    const own = shares.of(group) + coming.of(group) + bytes
-    const total = shares.total + coming.total + bytes
+    const own = usage.of(group) + coming.of(group) + bytes
+    const total = usage.total + coming.total + bytes
     if (own + total > (own <= FEW_FAILURE_BYTES ? 4 : 1) * FAILURE_BYTES_MAX) {
       const short = boundedFailure(failure.reason.slice(0, SHORT_REASON))
       return await this.run(topic, group, operationOf(short))
@@ -339,7 +339,7 @@ export class Dispatchers {
       // Without a guaranteed minimum, a dozen groups that each use half of the free quota would
       // leave nothing.
       admitsKeys: () =>
-        store.tables.keyed.shares.of(group) < KEYED_LIMITS.slice || this.#limit.admits(group),
+        store.tables.keyed.usage.of(group) < KEYED_LIMITS.slice || this.#limit.admits(group),
       commit: async change => (await store.execute({ type: 'keyedChange', change })).changed,
       deadLetter: (stored, failures, failure) =>
         this.#deadLetter(stored, { group, topic, failures }, failure),

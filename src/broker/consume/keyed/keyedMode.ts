@@ -65,7 +65,7 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
     this.#limit = broker.limits.add({
       name: 'keys with open messages',
       ownedBy: 'group',
-      shares: () => this.#table.shares,
+      usage: () => this.#table.usage,
       max: () => KEYS_MAX
     })
   }

@@ -44,7 +44,7 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
     this.#limit = broker.limits.add({
       name: 'popCkMaxBufferSize',
       ownedBy: 'group',
-      shares: () => broker.store.tables.pops.shares,
+      usage: () => broker.store.tables.pops.usage,
       max: () => broker.config.values.popCkMaxBufferSize
     })
   }
@@ -69,7 +69,7 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
     const { broker } = this
     return (
       this.polls.polledUntil(group) !== undefined ||
-      broker.store.tables.pops.shares.of(group) > 0 ||
+      broker.store.tables.pops.usage.of(group) > 0 ||
       topicTypeOf(broker.topics.find(topic)) === 'PRIORITY' ||
       readsByPop(broker, topic, group)
     )

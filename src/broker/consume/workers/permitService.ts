@@ -12,7 +12,7 @@ import {
   TAKE_PERMITS,
   WORKER_BATCH_MAX
 } from '../../../protocol/index.ts'
-import { Shares } from '../../../store/index.ts'
+import { QuotaUsage } from '../../../store/index.ts'
 import type { HandlerResult, Caller, Handler } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
@@ -69,7 +69,7 @@ export class PermitService {
   readonly #broker: Needs
   readonly #groups = new Map<string, Limited>()
   /** Entries by team. */
-  readonly #shares = new Shares()
+  readonly #usage = new QuotaUsage()
   readonly #limit: FairLimit
   /** Log time at which this node began to lead, ms. */
   #ledMs = 0
@@ -79,7 +79,7 @@ export class PermitService {
     this.#limit = broker.limits.add({
       name: 'keys under rate limits',
       ownedBy: broker.gate.isOn ? 'account' : 'namespace or group',
-      shares: () => this.#shares,
+      usage: () => this.#usage,
       max: () => entriesMax
     })
   }
@@ -145,11 +145,11 @@ export class PermitService {
     if (permits > 0 || waitedMs === null) return granted(permits)
     if (waiters.length >= WAITERS_MAX || !this.#admits(limited))
       return response(ResponseCode.SYSTEM_BUSY, 'too many consumers wait for permits, try again')
-    this.#shares.add(team)
+    this.#usage.add(team)
     return new Promise(resolve => {
       const sinceMs = platform.clock.monotonicMs() - waitedMs
       const respond = (grantedPermits: number): void => {
-        this.#shares.remove(team)
+        this.#usage.remove(team)
         resolve(granted(grantedPermits))
       }
       const at = waiters.findLastIndex(other => other.sinceMs <= sinceMs) + 1
@@ -194,7 +194,7 @@ export class PermitService {
       // Evicting another key instead would let that one exceed its rate. Each wait costs a write,
       // and capacity is freed only as intervals end.
       if (!this.#admits(limited)) return Math.max(SWEEP_MS, Math.ceil(intervalMs / 10))
-      this.#shares.add(team)
+      this.#usage.add(team)
       limiter = this.#newLimiter(intervalMs)
       keys.set(key, limiter)
     }
@@ -233,7 +233,7 @@ export class PermitService {
       limited.timer?.cancel()
       for (const waiter of waiters.splice(0)) waiter.respond(0)
       for (const [key, { expiresMs }] of keys)
-        if (expiresMs <= nowMs && keys.delete(key)) this.#shares.remove(team)
+        if (expiresMs <= nowMs && keys.delete(key)) this.#usage.remove(team)
       if (keys.size === 0 && (limiter?.expiresMs ?? 0) <= nowMs) this.#groups.delete(group)
     }
   }

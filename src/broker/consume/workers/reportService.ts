@@ -14,7 +14,7 @@ import {
   response,
   WORKER_BATCH_MAX
 } from '../../../protocol/index.ts'
-import { Shares } from '../../../store/index.ts'
+import { QuotaUsage } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
@@ -59,7 +59,7 @@ export class ReportService {
   readonly #broker: Needs
   readonly #groups = new Map<string, OfGroup>()
   /** Characters by group. */
-  readonly #shares = new Shares()
+  readonly #usage = new QuotaUsage()
   readonly #charactersMax: number
 
   constructor(broker: Needs, charactersMax = CHARACTERS_MAX) {
@@ -141,9 +141,9 @@ export class ReportService {
     this.#remove(group, reports, name)
     const lifeMs = isRunning ? RUNNING_KEPT_MS : KEPT_MS + Math.max(0, pauseMs)
     reports.set(name, { report, characters, untilMs: platform.clock.monotonicMs() + lifeMs })
-    this.#shares.add(group, characters)
+    this.#usage.add(group, characters)
     this.#groups.set(group, ofGroup)
-    if (this.#shares.total > this.#charactersMax) this.#evict()
+    if (this.#usage.total > this.#charactersMax) this.#evict()
   }
 
   /**
@@ -151,14 +151,14 @@ export class ReportService {
    * which their groups divide equally.
    */
   #evict(): void {
-    const shares = this.#shares
-    const groupsByTeam = new Shares()
+    const usage = this.#usage
+    const groupsByTeam = new QuotaUsage()
     for (const { team } of this.#groups.values()) groupsByTeam.add(team)
     const ofTeam = (0.9 * this.#charactersMax) / [...groupsByTeam.owners()].length
     for (const [group, { team, reports }] of this.#groups) {
-      const keep = Math.max(ofTeam / groupsByTeam.of(team), 0.9 * shares.of(group))
+      const keep = Math.max(ofTeam / groupsByTeam.of(team), 0.9 * usage.of(group))
       for (const oldest of reports.keys()) {
-        if (shares.of(group) <= keep) break
+        if (usage.of(group) <= keep) break
         this.#remove(group, reports, oldest)
       }
       if (reports.size === 0) this.#groups.delete(group)
@@ -182,7 +182,7 @@ export class ReportService {
   }
 
   #remove(group: string, reports: Map<string, Kept>, name: string): void {
-    this.#shares.remove(group, reports.get(name)?.characters ?? 0)
+    this.#usage.remove(group, reports.get(name)?.characters ?? 0)
     reports.delete(name)
   }
 

@@ -1,5 +1,5 @@
 import { type Clock, type Logger, LogThrottle } from '../../../platform/index.ts'
-import type { SharesView } from '../../../store/index.ts'
+import type { QuotaUsageView } from '../../../store/index.ts'
 
 /** Minimum interval between two log lines about one limit, in ms. */
 const LOG_INTERVAL_MS = 60_000
@@ -11,7 +11,7 @@ export interface FairLimitOptions {
   /** Kind of the owners: `group`, `client`. */
   readonly ownedBy: string
   /** Returns the usage by owner. Called each time, like `max`, since both can change. */
-  readonly shares: () => SharesView
+  readonly usage: () => QuotaUsageView
   readonly max: () => number
 }
 
@@ -40,8 +40,8 @@ export class FairLimit {
     return this.#options.ownedBy
   }
 
-  get shares(): SharesView {
-    return this.#options.shares()
+  get usage(): QuotaUsageView {
+    return this.#options.usage()
   }
 
   get max(): number {
@@ -50,8 +50,8 @@ export class FairLimit {
 
   /** Returns whether the owner may use `count` more. `times` multiplies the limit. */
   admits(owner: string, count = 1, times = 1): boolean {
-    const { shares } = this
-    if (shares.of(owner) + shares.total + count <= times * this.max) return true
+    const { usage } = this
+    if (usage.of(owner) + usage.total + count <= times * this.max) return true
     this.rejections += 1
     this.#logRejection(owner)
     return false
@@ -59,14 +59,14 @@ export class FairLimit {
 
   #logRejection(rejected: string): void {
     if (!this.#throttle.isDue()) return
-    const { name, max, shares, ownedBy } = this
-    const largest = shares.largest()
+    const { name, max, usage, ownedBy } = this
+    const largest = usage.largest()
     this.#logger.warn(
       'LMQ3051: Limit reached: reduce the usage of its largest owner, or raise the limit',
       {
         limit: name,
         max,
-        used: shares.total,
+        used: usage.total,
         ownedBy,
         largestOwner: largest?.owner ?? '',
         largestShare: largest?.count ?? 0,

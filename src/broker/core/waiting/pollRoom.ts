@@ -1,5 +1,5 @@
 import type { Connection } from '../../../remoting/index.ts'
-import { type MessageFilter, Shares } from '../../../store/index.ts'
+import { type MessageFilter, QuotaUsage } from '../../../store/index.ts'
 import { type FairLimit, type FairLimits, hostOf } from '../limits/index.ts'
 
 /** Maximum number of waiting polls per connection. */
@@ -23,14 +23,14 @@ interface Client {
 
 /** The quota for long polls. Client hosts get fair shares. */
 export class PollQuota {
-  readonly #hosts = new Shares()
+  readonly #hosts = new QuotaUsage()
   readonly #clients = new Map<number, Client>()
   readonly #limit: FairLimit
   #characters = 0
 
   /** `name` is the configuration key of the limit. */
   constructor(limits: FairLimits, name: string, max: () => number) {
-    this.#limit = limits.add({ name, ownedBy: 'client', shares: () => this.#hosts, max })
+    this.#limit = limits.add({ name, ownedBy: 'client', usage: () => this.#hosts, max })
   }
 
   /** Acquires a slot; returns false if a limit is reached. */

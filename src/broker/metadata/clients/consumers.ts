@@ -1,6 +1,6 @@
 import type { Clock } from '../../../platform/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
-import { Shares } from '../../../store/index.ts'
+import { QuotaUsage } from '../../../store/index.ts'
 import { type FairLimit, type FairLimits, hostOf } from '../../core/limits/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
 import {
@@ -65,7 +65,7 @@ export class ConsumerTable {
   readonly #groups = new Map<string, ConsumerGroup>()
   readonly #clients = new ClientIndex()
   /** Groups by the host of their first member. */
-  readonly #shares = new Shares()
+  readonly #usage = new QuotaUsage()
   readonly #groupLimit: FairLimit
   readonly #clock: Clock
   readonly #limits: ConsumerLimits
@@ -79,7 +79,7 @@ export class ConsumerTable {
     this.#groupLimit = limits.fair.add({
       name: 'maxGroups (consumers)',
       ownedBy: 'client',
-      shares: () => this.#shares,
+      usage: () => this.#usage,
       max: limits.groupsMax
     })
   }
@@ -148,7 +148,7 @@ export class ConsumerTable {
     const isNew = this.#join(group, client, connection)
     if (!this.#groups.has(group.name)) {
       this.#groups.set(group.name, group)
-      this.#shares.add(group.host)
+      this.#usage.add(group.host)
     }
     group.consumeType = registration.consumeType
     group.messageModel = registration.messageModel
@@ -259,7 +259,7 @@ export class ConsumerTable {
     if (group.members.size > 0) this.#listener(group, reason)
     else {
       this.#groups.delete(groupName)
-      this.#shares.remove(group.host)
+      this.#usage.remove(group.host)
       this.#count(group, 0)
     }
   }

@@ -1,6 +1,6 @@
 import type { Clock } from '../../../platform/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
-import { Shares } from '../../../store/index.ts'
+import { QuotaUsage } from '../../../store/index.ts'
 import { type FairLimit, type FairLimits, hostOf } from '../../core/limits/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
 import {
@@ -20,7 +20,7 @@ export class ProducerTable {
   readonly #clock: Clock
   /** Hosts of the groups' first members, and how many groups each has. */
   readonly #hosts = new Map<string, string>()
-  readonly #shares = new Shares()
+  readonly #usage = new QuotaUsage()
   readonly #groupLimit: FairLimit
   readonly #membersMax: () => number
 
@@ -33,7 +33,7 @@ export class ProducerTable {
     this.#groupLimit = limits.fair.add({
       name: 'maxGroups (producers)',
       ownedBy: 'client',
-      shares: () => this.#shares,
+      usage: () => this.#usage,
       max: limits.groupsMax
     })
     this.#membersMax = limits.membersMax
@@ -56,7 +56,7 @@ export class ProducerTable {
         throw new LimitReachedError(`raise maxGroups (${this.#groupLimit.max}) for more groups`)
       members = new Map()
       this.#groups.set(group, members)
-      this.#hosts.set(group, this.#shares.add(host))
+      this.#hosts.set(group, this.#usage.add(host))
     }
     const known = members.get(connection.id)
     if (known !== undefined && known.clientId === client.clientId) {
@@ -87,7 +87,7 @@ export class ProducerTable {
     clientsOf(connection).producerGroups.delete(group)
     if (members.size > 0) return
     this.#groups.delete(group)
-    this.#shares.remove(this.#hosts.get(group)!)
+    this.#usage.remove(this.#hosts.get(group)!)
     this.#hosts.delete(group)
   }
 

@@ -97,7 +97,7 @@ export class UnusedGroups {
       settings !== undefined &&
       !isSystemGroup(group) &&
       !this.#hasClients(group) &&
-      tables.pops.shares.of(group) === 0 &&
+      tables.pops.usage.of(group) === 0 &&
       !tables.hasLocks(group, this.#store.raft.timeMs()) &&
       JSON.stringify(settings) === JSON.stringify(newGroup(group))
     )

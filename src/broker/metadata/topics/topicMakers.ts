@@ -1,13 +1,13 @@
-import { Shares, type SharesView, type Store } from '../../../store/index.ts'
+import { QuotaUsage, type QuotaUsageView, type Store } from '../../../store/index.ts'
 import { hostOf } from '../../core/limits/index.ts'
 
 /**
  * Tracks clients' usage of `maxTopics`: the host that auto-created each topic. It is known for
  * topics created at this node since its start; older ones count, but have no owner.
  */
-export class TopicMakers implements SharesView {
+export class TopicMakers implements QuotaUsageView {
   readonly #store: Store
-  readonly #shares = new Shares()
+  readonly #usage = new QuotaUsage()
   readonly #hosts = new Map<string, string>()
   /** Topics that are being created. */
   readonly #pending = new Set<string>()
@@ -29,17 +29,17 @@ export class TopicMakers implements SharesView {
   }
 
   of(host: string): number {
-    return this.#shares.of(host)
+    return this.#usage.of(host)
   }
 
-  largest(): ReturnType<SharesView['largest']> {
-    return this.#shares.largest()
+  largest(): ReturnType<QuotaUsageView['largest']> {
+    return this.#usage.largest()
   }
 
   /** Adds a topic that a client is creating. `client` is ip:port. */
   add(topic: string, client: string): void {
     this.#pending.add(topic)
-    this.#hosts.set(topic, this.#shares.add(hostOf(client)))
+    this.#hosts.set(topic, this.#usage.add(hostOf(client)))
   }
 
   /** Ends a creation, successful or not. */
@@ -53,6 +53,6 @@ export class TopicMakers implements SharesView {
     if (host === undefined || this.#pending.has(topic) || this.#store.tables.topics.has(topic))
       return
     this.#hosts.delete(topic)
-    this.#shares.remove(host)
+    this.#usage.remove(host)
   }
 }

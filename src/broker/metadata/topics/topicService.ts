@@ -98,7 +98,7 @@ export class TopicService {
     this.#limit = o.limits.add({
       name: 'maxTopics',
       ownedBy: 'client',
-      shares: () => this.#makers,
+      usage: () => this.#makers,
       max: () => o.config.values.maxTopics
     })
   }

@@ -49,8 +49,8 @@ export function compactedBytesMax({ config, store }: Needs): number {
 
 /** Returns the bytes by which a topic can grow before it is reported; negative once it is. */
 export function compactedBytesSpare(broker: Needs, topic: string): number {
-  const { shares } = broker.store.tables.compacted
-  return (COMPACTED_WARNING_SHARE * compactedBytesMax(broker) - shares.of(topic) - shares.total) / 2
+  const { usage } = broker.store.tables.compacted
+  return (COMPACTED_WARNING_SHARE * compactedBytesMax(broker) - usage.of(topic) - usage.total) / 2
 }
 
 /** Checks messages for compacted topics. */
@@ -65,13 +65,13 @@ export class CompactedIntake {
     this.#limit = broker.limits.add({
       name: 'maxCompactedBytes',
       ownedBy: 'topic',
-      shares: () => broker.store.tables.compacted.shares,
+      usage: () => broker.store.tables.compacted.usage,
       max: () => compactedBytesMax(broker)
     })
     this.#waiting = broker.limits.add({
       name: 'waitingValues',
       ownedBy: 'topic',
-      shares: () => broker.store.tables.waitingValues.counts,
+      usage: () => broker.store.tables.waitingValues.counts,
       max: () => WAITING_VALUES_MAX
     })
   }
@@ -99,19 +99,19 @@ export class CompactedIntake {
     // of light message queues are added later.
     const sizeMax = properties.dispatch === '' ? size : bodyBytes + PROPERTIES_BYTES_MAX
     if (sizeMax + HEADERS_BYTES > store.appendBytesMax) return ILLEGAL
-    const { isBehind, unwrittenBytes, shares } = store.tables.compacted
+    const { isBehind, unwrittenBytes, usage } = store.tables.compacted
     const limit = this.#limit
     if (isBehind) return BUSY
     if (isMarked || bodyBytes === 0) return null
     if (waits && !this.#waiting.admits(topic))
       return {
         code: ResponseCode.SERVICE_NOT_AVAILABLE,
-        remark: `topic[${topic}] has too many delayed or transactional values: ${this.#waiting.shares.of(topic)}. Send this one when others were delivered`
+        remark: `topic[${topic}] has too many delayed or transactional values: ${this.#waiting.usage.of(topic)}. Send this one when others were delivered`
       }
     if (!limit.admits(topic, size))
       return {
         code: ResponseCode.SERVICE_NOT_AVAILABLE,
-        remark: `topic[${topic}] has exhausted its quota: it keeps ${shares.of(topic)} bytes, all compacted topics ${shares.total}, and a topic may keep no more than is left of maxCompactedBytes=${limit.max}. Delete keys, or raise the limit`
+        remark: `topic[${topic}] has exhausted its quota: it keeps ${usage.of(topic)} bytes, all compacted topics ${usage.total}, and a topic may keep no more than is left of maxCompactedBytes=${limit.max}. Delete keys, or raise the limit`
       }
     return unwrittenBytes > Math.max(UNCOUNTED_BYTES_MIN, limit.max * UNCOUNTED_SHARE) ? BUSY : null
   }

@@ -105,7 +105,7 @@ export class Intake {
   /**
    * True with access control: topics have owners, but any client can use any producer group name.
    */
-  readonly #sharesByTopic: boolean
+  readonly #isQuotaByTopic: boolean
   readonly #storeHostBit: number
   readonly #message: MessageInput
   /** Properties that the broker appends to every message. */
@@ -113,12 +113,12 @@ export class Intake {
 
   constructor(broker: Needs) {
     this.#broker = broker
-    this.#sharesByTopic = broker.gate.isOn
+    this.#isQuotaByTopic = broker.gate.isOn
     this.#openTransactions = broker.limits.add({
       name: 'maxTransactionsInDoubt',
-      ownedBy: this.#sharesByTopic ? 'topic' : 'group',
-      shares: () =>
-        broker.store.tables[this.#sharesByTopic ? 'transactionsOfTopics' : 'transactionShares'],
+      ownedBy: this.#isQuotaByTopic ? 'topic' : 'group',
+      usage: () =>
+        broker.store.tables[this.#isQuotaByTopic ? 'transactionsOfTopics' : 'transactionShares'],
       max: () => broker.config.values.maxTransactionsInDoubt
     })
     this.#compacted = new CompactedIntake(broker)
@@ -372,7 +372,7 @@ export class Intake {
         code: ResponseCode.MESSAGE_ILLEGAL,
         remark: 'timer message illegal: a transactional message can not have a delivery time'
       }
-    const owner = this.#sharesByTopic ? topicName : groupOfHalf(this.properties)
+    const owner = this.#isQuotaByTopic ? topicName : groupOfHalf(this.properties)
     return this.#openTransactions.admits(owner) ? null : BUSY
   }
 

@@ -12,7 +12,7 @@ import {
   sendHeaderFromCommand,
   TopicSysFlag
 } from '../../../protocol/index.ts'
-import { Shares, type TopicSettings } from '../../../store/index.ts'
+import { QuotaUsage, type TopicSettings } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import { storedBytes } from '../../core/stats/index.ts'
@@ -46,7 +46,7 @@ const waitingBytesMax = 64 * 1_048_576
 
 /** SEND_REPLY_MESSAGE (324) and its short form (325), as RocketMQ's `ReplyMessageProcessor`. */
 export function replyHandlers(path: SendPath): Handler<ProduceContext>[] {
-  const load = { replies: new Shares(), bytes: new Shares() }
+  const load = { replies: new QuotaUsage(), bytes: new QuotaUsage() }
   const codes = [RequestCode.SEND_REPLY_MESSAGE, RequestCode.SEND_REPLY_MESSAGE_V2]
   return codes.map(code => ({
     code,
@@ -55,8 +55,8 @@ export function replyHandlers(path: SendPath): Handler<ProduceContext>[] {
       const bytes = request.body?.length ?? 0
       const { user } = clientOf(request, caller)
       // As in `FairLimit`, no user may use more than remains free.
-      const used = (shares: Shares): number =>
-        shares.total + (broker.gate.isOn ? shares.of(user) : 0)
+      const used = (usage: QuotaUsage): number =>
+        usage.total + (broker.gate.isOn ? usage.of(user) : 0)
       if (used(load.replies) >= waitingMax || used(load.bytes) + bytes > waitingBytesMax)
         return path.responses.rejected('busy', request.version)
       load.replies.add(user)

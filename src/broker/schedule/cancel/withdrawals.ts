@@ -68,7 +68,7 @@ export class Withdrawals {
     this.#limit = broker.limits.add({
       name: 'withdrawnMessages',
       ownedBy: 'topic',
-      shares: () => broker.store.tables.valueShares(WITHDRAWN),
+      usage: () => broker.store.tables.valueUsage(WITHDRAWN),
       max: () => MARKS_LENGTH_MAX
     })
   }
@@ -85,7 +85,7 @@ export class Withdrawals {
     await this.#sweep()
     const length = copies.length * String(this.#broker.store.lookups.endPosition).length
     for (const topic of new Set(copies.map(copy => copy.topic))) {
-      const isFew = this.#limit.shares.of(topic) + length <= FEW_LENGTH
+      const isFew = this.#limit.usage.of(topic) + length <= FEW_LENGTH
       if (!this.#limit.admits(topic, length, isFew ? FEW_FACTOR : 1))
         throw new TooManyMarksError(
           `too many messages of ${topic} were cancelled in their queues: wait until retention has removed some`
@@ -192,7 +192,7 @@ export class Withdrawals {
     if (nowMs < this.#sweepMs) return
     this.#sweepMs = nowMs + SWEEP_PAUSE_MS
     const removed: Promise<unknown>[] = []
-    for (const topic of tables.valueShares(WITHDRAWN).owners())
+    for (const topic of tables.valueUsage(WITHDRAWN).owners())
       for (const [key, [level, offset]] of withdrawnOf(topic).entries(tables)) {
         const hasLeft = level !== undefined && tables.delayProgress(level) > offset!
         const isGone = Number(key) < Math.max(tables.keptFrom(0), tables.topicEpochs.startOf(topic))

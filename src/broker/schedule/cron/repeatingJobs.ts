@@ -19,7 +19,7 @@ import {
   topicTypeOf,
   UniqueKeyGenerator
 } from '../../../protocol/index.ts'
-import { type MessageInput, Shares } from '../../../store/index.ts'
+import { type MessageInput, QuotaUsage } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
@@ -61,7 +61,7 @@ const WEIGHT_BYTES = 4_096
 /** Size of a list above which the rest is left for the next page, characters. */
 const PAGE_LENGTH = 1_048_576
 const ANY_USE = [...PUB, ...SUB, ...GET]
-const NO_SHARES = new Shares()
+const NO_USAGE = new QuotaUsage()
 
 /** Recurring (cron) jobs: clients define them, and the leader sends their ticks. */
 export class RepeatingJobs implements Feature<ScheduleContext> {
@@ -77,7 +77,7 @@ export class RepeatingJobs implements Feature<ScheduleContext> {
     this.#limit = broker.limits.add({
       name: 'maxRepeatingJobs',
       ownedBy: broker.gate.isOn ? 'account' : 'topic',
-      shares: () => broker.term.find(Ticker)?.shares ?? NO_SHARES,
+      usage: () => broker.term.find(Ticker)?.usage ?? NO_USAGE,
       max: () => broker.config.values.maxRepeatingJobs
     })
     const seed = { processId: random.below(0x10000), random: random.bytes(4) }

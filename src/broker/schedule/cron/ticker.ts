@@ -1,5 +1,5 @@
 import { reasonOf } from '../../../platform/index.ts'
-import { type MessageInput, Shares } from '../../../store/index.ts'
+import { type MessageInput, QuotaUsage } from '../../../store/index.ts'
 import { AT_ONCE, type DueJob, DueQueue, DueWork, RETRY_MS } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { SendRejection } from '../../produce/intake/index.ts'
@@ -54,7 +54,7 @@ interface Change {
  */
 export class Ticker {
   /** Weights of the jobs by owner. */
-  readonly shares = new Shares()
+  readonly usage = new QuotaUsage()
   readonly #broker: Needs
   readonly #tickOf: (job: JobDefinition, atMs: number) => MessageInput | SendRejection
   readonly #work: DueWork<Change>
@@ -88,7 +88,7 @@ export class Ticker {
     const orphans = new Map<string, string[]>()
     for (const name of jobNames(store.tables)) {
       const job = definitionOf(store.tables, name)!
-      this.shares.add(job.owner, job.weight)
+      this.usage.add(job.owner, job.weight)
       if (isOrphan(store.tables, job))
         orphans.set(job.topic, [...(orphans.get(job.topic) ?? []), name])
     }
@@ -149,8 +149,8 @@ export class Ticker {
     if (areSet(store.tables, commands)) return false
     const before = definitionOf(store.tables, name)
     await this.#work.deliverAll(this.#changing, [{ name, commands }])
-    if (before !== null) this.shares.remove(before.owner, before.weight)
-    if (job !== null) this.shares.add(job.owner, job.weight)
+    if (before !== null) this.usage.remove(before.owner, before.weight)
+    if (job !== null) this.usage.add(job.owner, job.weight)
     this.#missed.delete(name)
     this.#rejected.delete(name)
     if (nextMs !== null) this.#due.add(nextMs, name)
