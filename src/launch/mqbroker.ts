@@ -18,7 +18,7 @@ import { startMetrics } from './metricsStart.ts'
 import { chosenBy, tryPorts } from './places.ts'
 import { startProbes } from './probeStart.ts'
 import { programOptions } from './programOptions.ts'
-import { reportStandIns } from './standIns.ts'
+import { reportFallbackBrokers } from './standIns.ts'
 
 /** RocketMQ's exit statuses: -3 for a rejected start, -1 for a later failure. */
 const START_FAILED = 253
@@ -137,7 +137,7 @@ await main(async () => {
       : null
     kubernetes?.start()
     await proxy?.start()
-    if (supervisor !== null) reportStandIns(broker, platform.clock, supervisor)
+    if (supervisor !== null) reportFallbackBrokers(broker, platform.clock, supervisor)
     const { brokerName, shutdownGraceMs } = settings
     const tail = namesrvAddr === '' ? '' : ` and name server is ${namesrvAddr}`
     return {

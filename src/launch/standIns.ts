@@ -1,5 +1,5 @@
 import { type Broker, memberKeyOf } from '../broker/index.ts'
-import type { Clock, StandIns, Supervisor, Timer, TlsSettings } from '../platform/index.ts'
+import type { Clock, FallbackBrokers, Supervisor, Timer, TlsSettings } from '../platform/index.ts'
 import { tlsOfEnvironment } from './environment.ts'
 
 /** Intervals for polling the group, ms: before the broker is ready for clients, and afterwards. */
@@ -15,14 +15,14 @@ const READY_TIMEOUT_MS = 30_000
  * Reports the fallback brokers to the supervisor, and reports once when this broker can serve
  * clients as well as they can.
  */
-export function reportStandIns(broker: Broker, clock: Clock, supervisor: Supervisor): void {
+export function reportFallbackBrokers(broker: Broker, clock: Clock, supervisor: Supervisor): void {
   const tls = tlsOfEnvironment()
   const startedMs = clock.monotonicMs()
   let reported = ''
   const poll = (): void => {
-    const standIns = standInsOf(broker, tls)
-    const text = JSON.stringify(standIns)
-    if (text !== reported) supervisor.send({ type: 'standIns', standIns })
+    const fallbacks = fallbackBrokersOf(broker, tls)
+    const text = JSON.stringify(fallbacks)
+    if (text !== reported) supervisor.send({ type: 'standIns', standIns: fallbacks })
     reported = text
   }
   const starting: Timer = clock.every(STARTING_POLL_MS, () => {
@@ -38,7 +38,7 @@ export function reportStandIns(broker: Broker, clock: Clock, supervisor: Supervi
  * Returns the leader first, then the other voters to which this member is connected; none if
  * clients use TLS, because only this broker can continue their handshakes.
  */
-function standInsOf({ store }: Broker, tls: TlsSettings): StandIns {
+function fallbackBrokersOf({ store }: Broker, tls: TlsSettings): FallbackBrokers {
   if (tls.mode === 'enforcing') return { members: [], key: '', tls: null }
   const { selfId, leaderId, members } = store.raft.status()
   const others = members

@@ -58,7 +58,12 @@ export { releaseProgramLater } from './releaseProgram.ts'
 export { replaceFile } from './replaceFile.ts'
 export { mapStackTraces } from './sourcePlaces.ts'
 export { Stalls } from './stalls.ts'
-export { findSupervisor, RESTART_STATUS, type StandIns, type Supervisor } from './supervision.ts'
+export {
+  findSupervisor,
+  RESTART_STATUS,
+  type FallbackBrokers,
+  type Supervisor
+} from './supervision.ts'
 export { serveText, type TextResponse } from './textServer.ts'
 export {
   type MemberTls,

@@ -22,7 +22,7 @@ export interface Situation {
 }
 
 /** Members that take a broker's connections while it is down. */
-export interface StandIns {
+export interface FallbackBrokers {
   /** Addresses for clients, `host:port`; empty if clients have to wait for the broker. */
   readonly members: readonly string[]
   /** The group's key, with which the supervisor introduces a client to them. */
@@ -42,7 +42,7 @@ export type FromBroker =
   | { type: 'ending' }
   /** The broker serves clients as well as any other member. */
   | { type: 'ready' }
-  | { type: 'standIns'; standIns: StandIns }
+  | { type: 'standIns'; standIns: FallbackBrokers }
   /** The per-address connection limit, which also applies while the broker is down. */
   | { type: 'addressLimit'; max: number; exempt: readonly string[] }
 

@@ -128,7 +128,7 @@ export class BrokerProcess {
     if (performance.now() - this.#startedMs > STEADY_MS) this.#deaths = 0
     const pauseMs = Math.max(
       PAUSES_MS[Math.min(this.#deaths, PAUSES_MS.length - 1)]!,
-      this.#ports.hasStandIns ? ELECTION_MS : 0
+      this.#ports.hasFallbackBrokers ? ELECTION_MS : 0
     )
     this.#deaths += 1
     process.stderr.write(`The broker ended ${end}. Restarting it in ${pauseMs} ms.\n`)

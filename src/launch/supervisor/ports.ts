@@ -6,7 +6,7 @@ import {
 } from '../../platform/connectionsByAddress.ts'
 import { type Logger, silentLogger } from '../../platform/logger.ts'
 import { LogOnce } from '../../platform/logOnce.ts'
-import type { FromBroker, FromSupervisor, StandIns } from '../../platform/supervision.ts'
+import type { FromBroker, FromSupervisor, FallbackBrokers } from '../../platform/supervision.ts'
 import { SupervisorRelay } from './relay.ts'
 
 const BACKLOG = 4096
@@ -41,7 +41,7 @@ export class Ports {
   /** Connections that the broker has not accepted yet, by id. */
   readonly #handOffs = new Map<number, HandOff>()
   readonly #send: Send
-  #standIns: StandIns = { members: [], key: '', tls: null }
+  #fallbacks: FallbackBrokers = { members: [], key: '', tls: null }
   /**
    * Whether new connections go to the broker: from its first start, and again once it is ready
    * after a restart.
@@ -68,8 +68,8 @@ export class Ports {
     return [...this.#ports.values()].flatMap(({ server }) => portOf(server) ?? [])
   }
 
-  get hasStandIns(): boolean {
-    return this.#standIns.members.length > 0
+  get hasFallbackBrokers(): boolean {
+    return this.#fallbacks.members.length > 0
   }
 
   onMessage(message: FromBroker): void {
@@ -85,7 +85,7 @@ export class Ports {
         this.#handOffs.delete(message.connection)
         break
       case 'standIns':
-        this.#standIns = message.standIns
+        this.#fallbacks = message.standIns
         break
       case 'addressLimit':
         limitConnectionsByAddress(message.max, this.#logger, message.exempt)
@@ -152,7 +152,7 @@ export class Ports {
     if (client.destroyed) return
     const relay = new SupervisorRelay(
       client,
-      () => this.#standIns,
+      () => this.#fallbacks,
       () => this.#relays.delete(relay)
     )
     this.#relays.set(relay, port)

@@ -1,5 +1,5 @@
 import net from 'node:net'
-import type { StandIns } from '../../platform/supervision.ts'
+import type { FallbackBrokers } from '../../platform/supervision.ts'
 import type { TlsSettings } from '../../platform/tls.ts'
 import { CommandFlag, type RemotingCommand, request, response } from '../../protocol/command.ts'
 import { decodeCommand, encodeCommand } from '../../protocol/commandCodec.ts'
@@ -47,7 +47,7 @@ export type HandOff = (client: net.Socket, received: Buffer) => void
  */
 export class SupervisorRelay {
   readonly #client: net.Socket
-  readonly #standIns: () => StandIns
+  readonly #fallbacks: () => FallbackBrokers
   readonly #ended: () => void
   readonly #requests = new FrameReader()
   readonly #responses = new FrameReader()
@@ -61,9 +61,9 @@ export class SupervisorRelay {
   #handOff: HandOff | null = null
 
   /** `client` is paused. `ended` is called once, when the relay is finished. */
-  constructor(client: net.Socket, standIns: () => StandIns, ended: () => void) {
+  constructor(client: net.Socket, fallbacks: () => FallbackBrokers, ended: () => void) {
     this.#client = client
-    this.#standIns = standIns
+    this.#fallbacks = fallbacks
     this.#ended = ended
     client.once('close', this.#closed)
     client.once('data', this.#guarded(this.#begun))
@@ -88,8 +88,8 @@ export class SupervisorRelay {
   }
 
   #seek(attempt: number): void {
-    const standIns = this.#standIns()
-    const address = standIns.members[attempt]
+    const fallbacks = this.#fallbacks()
+    const address = fallbacks.members[attempt]
     if (address === undefined) {
       if (performance.now() > this.#untilMs) this.#client.resetAndDestroy()
       else this.#timer = setTimeout(() => this.#seek(0), SEEK_PAUSE_MS)
@@ -109,7 +109,7 @@ export class SupervisorRelay {
       next()
     }, this.#seekMs)
     member.once('close', next)
-    this.#introduce(member, address, standIns).then(accepted => {
+    this.#introduce(member, address, fallbacks).then(accepted => {
       if (this.#member !== member) return
       clearTimeout(this.#timer)
       member.off('close', next)
@@ -121,7 +121,7 @@ export class SupervisorRelay {
   async #introduce(
     plain: net.Socket,
     address: string,
-    { key, tls }: StandIns
+    { key, tls }: FallbackBrokers
   ): Promise<net.Socket> {
     // Loaded when a broker has died, to keep this process small.
     const { membershipProof } = await import('../../protocol/membershipProof.ts')
