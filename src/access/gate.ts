@@ -144,8 +144,8 @@ export class AccessGate {
     if (!this.isOn || rules.get(code)?.open === true) return null
     if (this.#trusts(origin)) return null
     try {
-      const isStranger = mustSign || unsigned?.has(code) === false
-      const reason = isStranger ? this.#stranger(request, origin, proof) : null
+      const mustAuthenticate = mustSign || unsigned?.has(code) === false
+      const reason = mustAuthenticate ? this.#authenticationFailure(request, origin, proof) : null
       if (reason !== null) return this.#rejected(request, origin, reason)
       const account = accounts.find(nameIn(request))
       if (account?.isTrustedFrom(origin.remoteHostBytes) === true) {
@@ -276,7 +276,7 @@ export class AccessGate {
     return this.#o.unruled?.has(code) === false
   }
 
-  #stranger(request: RemotingCommand, origin: Origin, proof: Proof): string | null {
+  #authenticationFailure(request: RemotingCommand, origin: Origin, proof: Proof): string | null {
     const { accounts, words } = this.#o
     const name = nameIn(request)
     if (name === '') return words.nameless

@@ -93,7 +93,7 @@ export function isMessageAt(bytes: Uint8Array, at: number, physicalOffset: numbe
  * Returns the queue offset of the first message in the chunk that does not belong to the queue at
  * that offset; -1 if all do.
  */
-export function firstStranger(
+export function firstMismatch(
   chunk: Uint8Array,
   queue: { readonly topic: string; readonly queueId: number },
   firstOffset: number

@@ -618,11 +618,11 @@ t.test('bad input costs no more than its connection', async t => {
   const sender = connection.open_sender('Calm')
   t.equal(await send(sender, { body: 'x'.repeat(150_000) }), 'amqp:link:message-size-exceeded')
   for (const bytes of ['GET / HTTP/1.1\r\n\r\n', 'AMQP\x00\x01\x00\x00\x7f\xff\xff\xff']) {
-    const stranger = connectTcp(port, '127.0.0.1')
-    stranger.on('error', () => {})
-    stranger.write(Buffer.from(bytes, 'latin1'))
-    stranger.resume()
-    await new Promise(resolve => stranger.on('close', resolve))
+    const outsider = connectTcp(port, '127.0.0.1')
+    outsider.on('error', () => {})
+    outsider.write(Buffer.from(bytes, 'latin1'))
+    outsider.resume()
+    await new Promise(resolve => outsider.on('close', resolve))
   }
   const wrong = connection.open_receiver({
     source: {

@@ -39,7 +39,7 @@ const SMALL_DISK = '256m'
 const FILLER = 'filler'
 const LAST_WORDS_LINES = 6
 const BACKUP = 'backup'
-const STRANGERS = 4
+const OUTSIDERS = 4
 const LEADS = /Leader is ready, term (\d+)/
 
 interface Node {
@@ -214,7 +214,7 @@ export class Nodes {
       noises: 0,
       complaints: []
     }
-    const attackers = Array.from({ length: STRANGERS }, (_, n) => {
+    const attackers = Array.from({ length: OUTSIDERS }, (_, n) => {
       const dice = new Dice(seed + n)
       const maker = new FrameMaker(dice, [GROUP])
       return new NoiseAttacker([RAFT_PORT], dice, maker, findings, this.#position(name).address)

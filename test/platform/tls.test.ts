@@ -210,7 +210,7 @@ t.test('a handshake that is none, or ends early, costs its connection only', asy
 t.test('certificates count where they are verified', async t => {
   useQuickKeys(t)
   t.testdir()
-  const [server, friend, stranger] = await Promise.all([
+  const [server, friend, outsider] = await Promise.all([
     identity(t, 'server'),
     identity(t, 'friend'),
     identity(t, 'stranger')
@@ -225,14 +225,14 @@ t.test('certificates count where they are verified', async t => {
   const files = { testMode: false, server: verifying(server, friend) }
   const required = await echo(t, networkOf({ ...files, clientCertificate: 'require' }))
   t.same(await ask(client(verifying(friend, server)), required.port, hello), hello)
-  t.type(await ask(client(stranger), required.port, hello), 'string', 'not trusted')
+  t.type(await ask(client(outsider), required.port, hello), 'string', 'not trusted')
   t.type(await ask(client(NO_FILES), required.port, hello), 'string', 'none')
   t.match(required.closed, [undefined, /not trusted/, /missing/])
   const optional = await echo(t, networkOf({ ...files, clientCertificate: 'optional' }))
   t.same(await ask(client(NO_FILES), optional.port, hello), hello)
-  t.type(await ask(client(stranger), optional.port, hello), 'string')
+  t.type(await ask(client(outsider), optional.port, hello), 'string')
   t.match(
-    await ask(client(verifying(friend, stranger)), optional.port, hello),
+    await ask(client(verifying(friend, outsider)), optional.port, hello),
     /self.signed|unable to verify/i,
     'the server is not who the client trusts'
   )

@@ -119,7 +119,7 @@ async function checkGroup(
     if (state !== 'up') findings.push({ level: 1, text: `${brokerName}: ${member.id} is ${state}` })
   }
   findings.push(...(await findLeader(context, status, brokerName, listings)))
-  findings.push(...strangers(group, status))
+  findings.push(...findNonMembers(group, status))
   if (findings.length > 0) return findings
   const text = `${brokerName} is led by ${leaderId}, ${members.length} of ${members.length} members are up`
   return [{ level: 0, text }]
@@ -145,7 +145,7 @@ async function findLeader(
 }
 
 /** Finds brokers that register under the group's name without being members. */
-function strangers({ brokerName, addresses }: BrokerData, status: RaftStatus): Finding[] {
+function findNonMembers({ brokerName, addresses }: BrokerData, status: RaftStatus): Finding[] {
   if (status.copiedMaster !== undefined) return []
   const own = new Set(status.members.map(({ brokerAddr }) => brokerAddr))
   const others = [...new Set(addresses.values())].filter(address => !own.has(address))

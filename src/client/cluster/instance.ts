@@ -185,8 +185,8 @@ export class ClientInstance {
    * responded or failed.
    */
   async introduce(): Promise<void> {
-    const strangers = this.#addresses().filter(address => !this.#greeted.has(address))
-    await Promise.all(strangers.map(address => this.#register(address)))
+    const unregistered = this.#addresses().filter(address => !this.#greeted.has(address))
+    await Promise.all(unregistered.map(address => this.#register(address)))
   }
 
   /** Unregisters from all brokers, then closes all connections. Idempotent. */

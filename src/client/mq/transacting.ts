@@ -106,11 +106,12 @@ export class TransactionalSender<T extends AnyTopic> {
         executeLocal: (message, stored) => this.#works.get(message)!(stored),
         checkLocal: async message => {
           if (this.#isOpen(message)) return 'unknown'
-          if (message.topic !== name) throw this.#stranger()
+          if (message.topic !== name) throw this.#foreignTransactionError()
           const value = (await decodeFrom(schema, message)) as OutputOf<T>
           const verdict = verdictOf(await check(value, message))
           const checkId = message.properties.get(CHECKED_BY) ?? this.#checkId
-          if (verdict === 'rollback' && checkId !== this.#checkId) throw this.#stranger()
+          if (verdict === 'rollback' && checkId !== this.#checkId)
+            throw this.#foreignTransactionError()
           return verdict
         }
       }
@@ -163,7 +164,7 @@ export class TransactionalSender<T extends AnyTopic> {
    * Creates the error that leaves a transaction to the application that began it, because this one
    * knows nothing about its work.
    */
-  #stranger(): Error {
+  #foreignTransactionError(): Error {
     return badArgument(
       `the message is not discarded: its sender has another check for the group ${this.#group}. Give each program a group of its own`
     )

@@ -12,8 +12,8 @@ import {
 
 const PROCESS_ID_BYTES = 8
 /** How long a node with another log is remembered, ms. It retries twice a second. */
-const STRANGER_MS = 5_000
-const STRANGERS_MAX = 16
+const FOREIGN_NODE_MS = 5_000
+const FOREIGN_NODES_MAX = 16
 
 /** Composes this node's Hello, and validates those of others. */
 export class Handshakes {
@@ -27,7 +27,7 @@ export class Handshakes {
   readonly #capabilities = new Map<string, number>()
   readonly #disks = new Map<string, number>()
   /** Monotonic time of the last Hello of nodes with another log, by their address for clients. */
-  readonly #strangers = new Map<string, number>()
+  readonly #foreignNodes = new Map<string, number>()
   readonly #processId: string
   readonly #startedMs: number
   readonly #settings: string
@@ -71,11 +71,11 @@ export class Handshakes {
   }
 
   /** See `RaftStatus.strangers`. */
-  get strangers(): string[] {
-    for (const [address, seenMs] of this.#strangers)
-      if (this.#options.platform.clock.monotonicMs() - seenMs > STRANGER_MS)
-        this.#strangers.delete(address)
-    return [...this.#strangers.keys()]
+  get foreignNodes(): string[] {
+    for (const [address, seenMs] of this.#foreignNodes)
+      if (this.#options.platform.clock.monotonicMs() - seenMs > FOREIGN_NODE_MS)
+        this.#foreignNodes.delete(address)
+    return [...this.#foreignNodes.keys()]
   }
 
   hello(): Hello {
@@ -104,8 +104,11 @@ export class Handshakes {
       // bootstrap the group without it.
       this.#checkSegments(hello)
     if (rejection === null) this.#remember(hello)
-    else if (rejection.code === RejectCode.clusterId && this.strangers.length < STRANGERS_MAX)
-      this.#strangers.set(hello.brokerAddress, this.#options.platform.clock.monotonicMs())
+    else if (
+      rejection.code === RejectCode.clusterId &&
+      this.foreignNodes.length < FOREIGN_NODES_MAX
+    )
+      this.#foreignNodes.set(hello.brokerAddress, this.#options.platform.clock.monotonicMs())
     return rejection
   }
 

@@ -122,7 +122,7 @@ export class PeerStream {
   #state: State = { kind: 'stopped' }
   #backoffMs = 0
   /** The node that responded is not the expected member; it is retried like an unreachable one. */
-  #isStranger = false
+  #isWrongPeer = false
   /** Whether one side has rejected this connection with a reason. */
   #isRejected = false
   #rejectedInARow = 0
@@ -365,7 +365,7 @@ export class PeerStream {
     // Ping before any vote is requested: a leader must know the time.
     this.#ping(socket)
     const rejection = this.#events.streamUp(this.#id, reply)
-    this.#isStranger = rejection !== null
+    this.#isWrongPeer = rejection !== null
     if (rejection !== null) {
       this.#logRejection(
         `A node other than ${this.#id} responded at its address: ${rejection.remark}`
@@ -414,7 +414,7 @@ export class PeerStream {
     else state.deadline?.cancel()
     this.#pending = []
     this.#sent.abandon()
-    if (!this.#isStranger && !this.#isRejected) this.#logBreak(state, error)
+    if (!this.#isWrongPeer && !this.#isRejected) this.#logBreak(state, error)
     this.#isRejected = false
     const isPortClosed = (error as NodeJS.ErrnoException | null)?.code === 'ECONNREFUSED'
     this.#rejectedInARow = isPortClosed ? this.#rejectedInARow + 1 : 0
@@ -425,11 +425,11 @@ export class PeerStream {
     const mayProve = this.#addresses.length === 1 || this.#stoodAt === this.#address
     if (isPortClosed && mayProve && this.#rejectedInARow === 1 && !this.#reportedGone)
       delayMs = PROOF_RETRY_MS
-    else if (!wasUp || this.#isStranger) {
+    else if (!wasUp || this.#isWrongPeer) {
       delayMs = this.#nextBackoff()
       this.#at = (this.#at + 1) % this.#addresses.length
     }
-    this.#isStranger = false
+    this.#isWrongPeer = false
     const timer = this.#platform.clock.after(delayMs, () => this.#connect())
     this.#state = { kind: 'waiting', timer }
     if (wasUp) this.#events.streamDown(this.#id)

@@ -222,7 +222,7 @@ export class Node implements RaftNode {
       durableIndex: log.syncedIndex,
       trouble: troubleOf(core),
       lacksState: core.lacksState,
-      strangers: handshakes.strangers,
+      strangers: handshakes.foreignNodes,
       stopReason: this.#stopReason,
       peers,
       membership: core.membership,

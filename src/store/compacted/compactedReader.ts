@@ -14,7 +14,7 @@ import type { ReadableQueue } from '../read/readableQueues.ts'
 import { BULK_BYTES_MAX, FILTER_WORK_MAX, Reader } from '../read/reader.ts'
 import type { StoreReaderHost } from '../read/readerHost.ts'
 import { originalOf } from '../state/carried.ts'
-import { firstStranger, readStoreTime } from '../storedMessageView.ts'
+import { firstMismatch, readStoreTime } from '../storedMessageView.ts'
 import type { CompactedView } from './compactedTable.ts'
 import type { LastMessages } from './lastMessages.ts'
 import type { LastMessage } from './records.ts'
@@ -141,7 +141,7 @@ export class CompactedReader extends Reader {
       const read = (): Promise<Buffer> => log.read(position, size)
       const timeoutMs = isFirst ? (request.repairTimeoutMs ?? 0) : 0
       const message = originalOf(log.peek(position, size) ?? (await log.patiently(read, timeoutMs)))
-      if (firstStranger(message, queue, offset) === -1) return message
+      if (firstMismatch(message, queue, offset) === -1) return message
       throw new Error(
         `${queue.topic}/${queue.queueId}: the copy of ${offset} is not at ${position}`
       )

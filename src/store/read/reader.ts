@@ -12,7 +12,7 @@ import {
   unitTagsLow
 } from '../queues/consumeQueue.ts'
 import { QueueDamagedError } from '../queues/queueFiles.ts'
-import { firstStranger, readStoreTime } from '../storedMessageView.ts'
+import { firstMismatch, readStoreTime } from '../storedMessageView.ts'
 import { withdrawnOf } from '../values/withdrawn.ts'
 import { limited } from './bucketWait.ts'
 import {
@@ -404,7 +404,7 @@ export class Reader {
   #mustBelong(queue: ReadableQueue, selection: Selection, chunks: readonly Buffer[]): void {
     for (let i = 0; i < chunks.length; i++) {
       const count = selection.counts[i]! - (i === 0 ? 0 : selection.counts[i - 1]!)
-      const wrong = firstStranger(chunks[i]!, queue, selection.nexts[i]! - count)
+      const wrong = firstMismatch(chunks[i]!, queue, selection.nexts[i]! - count)
       if (wrong !== -1) throw this.#host.queues.damaged(queue, wrong, 'point to the wrong messages')
     }
   }

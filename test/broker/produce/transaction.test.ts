@@ -394,8 +394,8 @@ t.test('questions about transactions in doubt', async t => {
     const broker = await startBroker(t, alone)
     await serving(broker)
     const producers = ['a', 'b', 'c'].map(id => new TransactionClient(t, broker.address, id))
-    const stranger = new TransactionClient(t, broker.address, 'stranger')
-    await stranger.heartbeat('G', {}, { producers: ['OtherPG'] })
+    const outsider = new TransactionClient(t, broker.address, 'stranger')
+    await outsider.heartbeat('G', {}, { producers: ['OtherPG'] })
     for (const producer of producers) await producer.produces()
     for (let i = 0; i < 6; i++) await producers[0]!.half('Tx', `U-${i}`)
     const [a, b, c] = producers
@@ -405,7 +405,7 @@ t.test('questions about transactions in doubt', async t => {
     await until(() => a!.questions.length + b!.questions.length === 6)
     t.equal(a!.questions.length, 3)
     t.equal(b!.questions.length, 3)
-    t.strictSame(stranger.questions, [])
+    t.strictSame(outsider.questions, [])
   })
 
   t.test('a group that is gone is asked when it is back, with the next number', async t => {

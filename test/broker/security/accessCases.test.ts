@@ -167,15 +167,15 @@ t.test('retries and dead letters belong to their group', async t => {
     await bank.heartbeat('bank', { [topic]: {} })
     const { offset } = await bank.put(topic, 'm')
     t.equal(await codeOf(bank.pull(topic, 0, 0, { group: 'bank' })), SUCCESS)
-    for (const stranger of topic === '%DLQ%bank' ? [shop] : [shop, as('topics')])
+    for (const outsider of topic === '%DLQ%bank' ? [shop] : [shop, as('topics')])
       for (const response of [
-        stranger.send(topic, 'm'),
-        stranger.pull(topic, 0, 0, { group: 'shop' }),
-        stranger.heartbeat('shop', { [topic]: {} }),
-        stranger.ask(VIEW_MESSAGE_BY_ID, { offset }),
-        stranger.ask(CONSUMER_SEND_MSG_BACK, { offset, group: 'shop', delayLevel: 0 })
+        outsider.send(topic, 'm'),
+        outsider.pull(topic, 0, 0, { group: 'shop' }),
+        outsider.heartbeat('shop', { [topic]: {} }),
+        outsider.ask(VIEW_MESSAGE_BY_ID, { offset }),
+        outsider.ask(CONSUMER_SEND_MSG_BACK, { offset, group: 'shop', delayLevel: 0 })
       ])
-        t.equal(await codeOf(response), NO_PERMISSION, `${stranger.user} ${topic}`)
+        t.equal(await codeOf(response), NO_PERMISSION, `${outsider.user} ${topic}`)
   }
 })
 

@@ -258,8 +258,8 @@ t.test(
 
     const operator = new UserClient(t, address, 'operator')
     const forged = { AccessKey: 'operator', Signature: 'AAAA', brokerName: 'b' }
-    const stranger = new UserClient(t, address, null)
-    t.match(await stranger.ask(RequestCode.WIPE_WRITE_PERM_OF_BROKER, forged), {
+    const outsider = new UserClient(t, address, null)
+    t.match(await outsider.ask(RequestCode.WIPE_WRITE_PERM_OF_BROKER, forged), {
       remark: /signature/
     })
     t.notMatch(String((await operator.ask(RequestCode.GET_NAMESRV_CONFIG)).body), /secret of/)
@@ -270,7 +270,7 @@ t.test(
     })
     await serving(broker)
     await new UserClient(t, broker.address, null).put('New', 'm')
-    const route = () => stranger.ask(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'New' })
+    const route = () => outsider.ask(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'New' })
     await broker.registration.topicsChanged(['New'])
     t.equal((await route()).code, ResponseCode.SUCCESS, 'a broker registers with the inner account')
   }

@@ -80,9 +80,9 @@ t.test('a member of another group with the same id harms no connection', async t
   const leader = await cluster.leader()
   const member = cluster.followersOf(leader)[0]!
   await member.kill()
-  const stranger = await cluster.copyOf(member)
-  t.teardown(() => stranger.raft?.stop({ transfer: false }))
-  await stranger.start({ group: 'other' })
+  const outsider = await cluster.copyOf(member)
+  t.teardown(() => outsider.raft?.stop({ transfer: false }))
+  await outsider.start({ group: 'other' })
   await until(() => leader.logged(`${member.id} belongs to group other`), 'the rejection')
   // The older one of two processes would be kept.
   await new Promise(resolve => setTimeout(resolve, 1_100))

@@ -52,7 +52,7 @@ const HELLO: Hello = {
 }
 
 /** A connection to a raft port, byte by byte. */
-class Stranger {
+class Outsider {
   readonly #socket: net.Socket
   readonly replies: HelloReply[] = []
   pongs = 0
@@ -103,10 +103,10 @@ function portOf(cluster: Cluster, node: TestNode): number {
   return cluster.peers.find(peer => peer.id === node.id)!.port
 }
 
-function knock(t: Test, cluster: Cluster, node: TestNode): Stranger {
-  const stranger = new Stranger(portOf(cluster, node))
-  t.teardown(() => stranger.destroy())
-  return stranger
+function knock(t: Test, cluster: Cluster, node: TestNode): Outsider {
+  const outsider = new Outsider(portOf(cluster, node))
+  t.teardown(() => outsider.destroy())
+  return outsider
 }
 
 async function send(node: TestNode, texts: readonly string[], padBytes = 0): Promise<void> {
@@ -134,22 +134,22 @@ t.test('peers that may connect to a node', async t => {
       [{ nodeId: other, nodeUid: 'beef' }, null, /another node runs as/]
     ]
     for (const [fields, code, remark] of cases) {
-      const stranger = knock(t, cluster, node)
-      stranger.hello(fields)
-      const reply = await stranger.reply()
+      const outsider = knock(t, cluster, node)
+      outsider.hello(fields)
+      const reply = await outsider.reply()
       t.not(reply.refuseCode, 0)
       if (code !== null) t.equal(reply.refuseCode, code)
       t.match(reply.remark, remark)
-      await stranger.end()
+      await outsider.end()
       await until(() => node.lines.some(line => remark.test(line.message)), `${remark} in the log`)
     }
   })
 
   t.test('two peers that are rejected alternately are logged once each', async t => {
     for (const group of ['One', 'Two', 'One', 'Two']) {
-      const stranger = knock(t, cluster, node)
-      stranger.hello({ group })
-      await stranger.end()
+      const outsider = knock(t, cluster, node)
+      outsider.hello({ group })
+      await outsider.end()
     }
     t.equal(node.lines.filter(line => /^Rejected .*group (One|Two)/.test(line.message)).length, 2)
   })
@@ -165,10 +165,10 @@ t.test('peers that may connect to a node', async t => {
       encodeFrameHead(FrameType.hello, Buffer.alloc(65_000), 16_000)
     ]
     for (const bytes of first) {
-      const stranger = knock(t, cluster, node)
-      stranger.write(bytes)
-      await stranger.end()
-      t.equal(stranger.replies.length, 0)
+      const outsider = knock(t, cluster, node)
+      outsider.write(bytes)
+      await outsider.end()
+      t.equal(outsider.replies.length, 0)
     }
     t.ok(node.lines.some(line => line.message.includes('Dropped a connection of an unknown peer')))
   })
@@ -238,14 +238,14 @@ t.test('a member that sends nonsense loses its connection and nothing else', asy
     ['an unknown result', [encodeFrameHead(FrameType.appendReply, Buffer.from('1863', 'hex'), 0)]]
   ]
   for (const [what, bytes] of bad) {
-    const stranger = knock(t, cluster, victim)
-    stranger.hello(known)
-    t.equal((await stranger.reply()).refuseCode, 0, `${what}: is let in first`)
-    stranger.write(encodeFrameHead(FrameType.ping, new Uint8Array(0), 0))
-    await until(() => stranger.pongs === 1, 'a pong')
-    stranger.write(encodeFrameHead(200, Buffer.from('00', 'hex'), 0))
-    stranger.write(...bytes)
-    await stranger.end()
+    const outsider = knock(t, cluster, victim)
+    outsider.hello(known)
+    t.equal((await outsider.reply()).refuseCode, 0, `${what}: is let in first`)
+    outsider.write(encodeFrameHead(FrameType.ping, new Uint8Array(0), 0))
+    await until(() => outsider.pongs === 1, 'a pong')
+    outsider.write(encodeFrameHead(200, Buffer.from('00', 'hex'), 0))
+    outsider.write(...bytes)
+    await outsider.end()
     t.pass(what)
   }
   t.strictSame(victim.fatals, [])

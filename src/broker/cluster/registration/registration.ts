@@ -115,9 +115,11 @@ export class Registration {
   /** Address of a broker outside this group that clients get for its name; null if none. */
   get rival(): string | null {
     const { members } = this.#store.raft.status()
-    const isStranger = (address: string | null): boolean =>
+    const isOutsideGroup = (address: string | null): boolean =>
       address !== null && members.every(({ brokerAddress }) => brokerAddress !== address)
-    return this.#rejectedFor ?? this.#nameServers.map(({ rival }) => rival).find(isStranger) ?? null
+    return (
+      this.#rejectedFor ?? this.#nameServers.map(({ rival }) => rival).find(isOutsideGroup) ?? null
+    )
   }
 
   /** Addresses of brokers that have this broker's name or group, but another log. */
