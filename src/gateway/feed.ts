@@ -250,18 +250,18 @@ export class Feed {
     let at = from
     for (; at < ready.length && wanting.length > 0; at++) {
       const item = ready[at]!
-      const taker = this.#takerOf(item, wanting)
-      if (taker === undefined && !(this.#options.skipsUnwanted && this.#isUnwanted(item))) {
+      const receiver = this.#receiverOf(item, wanting)
+      if (receiver === undefined && !(this.#options.skipsUnwanted && this.#isUnwanted(item))) {
         ready[kept++] = item
         continue
       }
       this.#readyBytes -= item.message.storeSizeBytes
-      if (taker === undefined) this.#origin.accepted?.(item)
+      if (receiver === undefined) this.#origin.accepted?.(item)
       else {
         // Move the consumer to the end, for round robin.
-        this.consumers.delete(taker)
-        this.consumers.add(taker)
-        taker.take(item)
+        this.consumers.delete(receiver)
+        this.consumers.add(receiver)
+        receiver.take(item)
         wanting = this.#wanting
       }
     }
@@ -274,16 +274,17 @@ export class Feed {
     this.#reads.wake()
   }
 
-  #takerOf(item: Item, wanting: readonly Consumer[]): Consumer | undefined {
+  #receiverOf(item: Item, wanting: readonly Consumer[]): Consumer | undefined {
     const { message, group, stamp } = item
     if (this.#paused.size > 0 && (this.#paused.has(item) || this.#pausedGroups.has(group)))
       return undefined
     const owner = group === null ? undefined : this.#owners.get(group)
     const others =
       owner?.matches(message) === true ? wanting.filter(each => each === owner) : wanting
-    const taker = others.find(each => stamp > each.seen && each.matches(message))
-    if (group !== null && owner === undefined && taker !== undefined) this.#owners.set(group, taker)
-    return taker
+    const receiver = others.find(each => stamp > each.seen && each.matches(message))
+    if (group !== null && owner === undefined && receiver !== undefined)
+      this.#owners.set(group, receiver)
+    return receiver
   }
 
   /** `from` is the position of the first message that may be new. */

@@ -30,7 +30,7 @@ import {
   orderedHead
 } from '../delivery/responses.ts'
 import { OrderedMode, type Suspension } from '../pop/orderedMode.ts'
-import { type TakenQueue, Taker } from '../pop/take.ts'
+import { type TakenQueue, PopReader } from '../pop/take.ts'
 import { type Subscriber, type Subscribers, hasMore } from './audiences.ts'
 import { checkLitePop, liteIdRejection } from './checks.ts'
 import { liteGroupOf } from './liteGroup.ts'
@@ -198,8 +198,8 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
 
   async #take(pop: LitePopRequest, subscriber: Subscriber, scanned: Map<string, LightQueue>) {
     try {
-      const taker = this.broker.term.get(Taker)
-      const taken = await taker.takeLight(pop, this.#names(pop, subscriber, scanned))
+      const reader = this.broker.term.get(PopReader)
+      const taken = await reader.takeLight(pop, this.#names(pop, subscriber, scanned))
       return { taken, delivered: await this.polls.commits.wait(taken) }
     } finally {
       // Also after an error: their commands may be in the log.

@@ -22,7 +22,7 @@ import { InFlight } from './inFlight.ts'
 import { PopMode } from './popMode.ts'
 import { PopPositions } from './positions.ts'
 import { Revival } from './revival.ts'
-import { Taker } from './take.ts'
+import { PopReader } from './take.ts'
 
 /**
  * A message whose invisible time changes becomes its own batch. Such changes may exceed the batch
@@ -54,7 +54,7 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
     const { broker } = this
     const positions = new PopPositions(broker.store, broker.platform.clock)
     term.onEnd(() => positions.end())
-    term.hold(new Taker(broker, positions, this.#limit))
+    term.hold(new PopReader(broker, positions, this.#limit))
     const inFlight = term.hold(new InFlight(broker))
     term.hold(new FormerPops(broker, inFlight))
     term.hold(new Revival(broker, term, inFlight))
@@ -91,8 +91,8 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
     pop: PopRequest,
     retry: TopicSettings
   ): Promise<RemotingCommand | null> => {
-    const taker = this.broker.term.get(Taker)
-    const taken = await taker.takeRetries(pop, retry, this.#nextReviveQueue())
+    const reader = this.broker.term.get(PopReader)
+    const taken = await reader.takeRetries(pop, retry, this.#nextReviveQueue())
     const delivered = await this.polls.commits.wait(taken)
     return delivered.length === 0 ? null : this.found(pop, taken, delivered)
   }

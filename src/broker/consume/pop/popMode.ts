@@ -18,7 +18,7 @@ import {
   logBusyResponse
 } from '../delivery/responses.ts'
 import { readyMs } from './readiness.ts'
-import { type Taken, type TakenQueue, Taker } from './take.ts'
+import { type Taken, type TakenQueue, PopReader } from './take.ts'
 
 /** Retry interval of a pop that a limit kept from reading queues, in ms. */
 const LIMITED_MS = 1_000
@@ -105,10 +105,10 @@ export abstract class PopMode extends QueueProgress {
   }
 
   async #read(pop: PopRequest, topic: TopicSettings, reviveQueueId: number): Promise<Taken> {
-    const taker = this.broker.term.get(Taker)
-    let taken = await taker.take(pop, topic, reviveQueueId)
+    const reader = this.broker.term.get(PopReader)
+    let taken = await reader.take(pop, topic, reviveQueueId)
     for (let i = 1; i < PASSES_MAX && isPassing(taken); i++)
-      taken = await taker.take(pop, topic, reviveQueueId)
+      taken = await reader.take(pop, topic, reviveQueueId)
     return taken
   }
 

@@ -114,7 +114,7 @@ const wrongOffset: readonly PullStatus[] = [
  * proposes the command that makes the messages invisible and advances the offset, so that no other
  * pop can interfere. Messages are delivered only when their command is applied.
  */
-export class Taker {
+export class PopReader {
   readonly #broker: Needs
   readonly #positions: PopPositions
   readonly #inFlight: FairLimit
