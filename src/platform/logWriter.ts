@@ -17,7 +17,7 @@ export interface LogWriterOptions {
   /** Returns the line that reports `count` dropped lines. */
   readonly leftOut: (count: number) => string
   /** Called when the target begins to fail, and with null when it works again. */
-  readonly onTrouble?: (error: NodeJS.ErrnoException | null) => void
+  readonly onError?: (error: NodeJS.ErrnoException | null) => void
 }
 
 /**
@@ -95,7 +95,7 @@ export class LogWriter {
         if (this.#rest.length === 0) return
         const bytes = await this.#target.append(this.#rest)
         this.#rest = this.#rest.subarray(bytes)
-        if (this.#hasFailed) this.#options.onTrouble?.(null)
+        if (this.#hasFailed) this.#options.onError?.(null)
         this.#hasFailed = false
       }
     } catch (error) {
@@ -124,6 +124,6 @@ export class LogWriter {
     this.#retry = setTimeout(() => this.#start(), isSlow ? SLOW_READER_MS : RETRY_MS).unref()
     if (isSlow || this.#hasFailed) return
     this.#hasFailed = true
-    this.#options.onTrouble?.(error)
+    this.#options.onError?.(error)
   }
 }

@@ -97,7 +97,7 @@ export class Logging {
     const limits = { bytesMax: fileBytesMax ?? FILE_BYTES_MAX, filesMax: filesMax ?? FILES_MAX }
     const options: LogWriterOptions = {
       ...this.#leftOutOf(name),
-      onTrouble: error =>
+      onError: error =>
         this.#console?.write(
           error === null
             ? this.#line(name, 'info', 'Log file writable again', { path })

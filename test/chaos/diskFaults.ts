@@ -1,6 +1,6 @@
 import { ResponseCode } from '../../src/protocol/index.ts'
 import { type Fault, hold, nodeOf, roles, SLEPT_SENDS } from './fault.ts'
-import type { DiskTrouble } from './inject.ts'
+import type { DiskFault } from './inject.ts'
 import type { Scene } from './scene.ts'
 import { BROKERS } from './systems.ts'
 import { pause } from './topics.ts'
@@ -14,7 +14,7 @@ const LOG = 'raft/data'
 const PARTS = [LOG, 'raft/index', 'raft/membership', 'consumequeue', '/store/index/'] as const
 const BROKEN = ['write', 'sync'] as const
 
-async function trouble(scene: Scene, node: string, disk: DiskTrouble | null): Promise<void> {
+async function fault(scene: Scene, node: string, disk: DiskFault | null): Promise<void> {
   await scene.agent({ op: 'inject', node, order: { disk } })
 }
 
@@ -96,9 +96,9 @@ const full: Fault[] = [
       const node = scene.random.pick(BROKERS)
       const path = scene.random.pick(PARTS)
       began(node)
-      await trouble(scene, node, { operations: ['write'], path, code: 'ENOSPC', delayMs: 0 })
+      await fault(scene, node, { operations: ['write'], path, code: 'ENOSPC', delayMs: 0 })
       await hold(scene)
-      await trouble(scene, node, null)
+      await fault(scene, node, null)
       return `ENOSPC of ${path}`
     }
   }
@@ -111,9 +111,9 @@ const broken: Fault[] = [
       const node = await nodeOf(scene, role)
       began(node)
       const disk = { operations: BROKEN, path: LOG, code: null, delayMs: SLOW_MS }
-      await trouble(scene, node, disk)
+      await fault(scene, node, disk)
       await hold(scene)
-      await trouble(scene, node, null)
+      await fault(scene, node, null)
       return `each write takes ${SLOW_MS} ms`
     },
     { ownOnly: true }
@@ -126,7 +126,7 @@ const broken: Fault[] = [
         const path = which === 'hardstate' ? 'raft/hardstate' : LOG
         const operations = which === 'write' ? (['write'] as const) : (['sync'] as const)
         began(node)
-        await trouble(scene, node, { operations, path, code: 'EIO', delayMs: 0 })
+        await fault(scene, node, { operations, path, code: 'EIO', delayMs: 0 })
         // R-D8: it does not go on with a file that failed.
         await scene.endsByItself(node)
         await scene.agent({ op: 'start', nodes: [node] })
@@ -141,7 +141,7 @@ const broken: Fault[] = [
     async run(scene, began) {
       const node = scene.random.pick(BROKERS)
       began(node)
-      await trouble(scene, node, { operations: ['read'], path: LOG, code: 'EIO', delayMs: 0 })
+      await fault(scene, node, { operations: ['read'], path: LOG, code: 'EIO', delayMs: 0 })
       // Somebody has to read it from the beginning.
       const other = BROKERS.find(id => id !== node)!
       await scene.agent({ op: 'kill', nodes: [other] })
@@ -151,7 +151,7 @@ const broken: Fault[] = [
       await hold(scene)
       const what = `EIO of reads, while ${other} comes back with an empty disk`
       try {
-        await trouble(scene, node, null)
+        await fault(scene, node, null)
         return what
       } catch {
         // A write that shares a block with older bytes reads them first, and its node ends.

@@ -12,7 +12,7 @@ import process from 'node:process'
  * Effect on operations on files whose path contains `path`. A write into a file with O_DSYNC is a
  * `write` and a `sync`.
  */
-export interface DiskTrouble {
+export interface DiskFault {
   readonly operations: readonly ('read' | 'write' | 'sync')[]
   readonly path: string
   /** EIO, ENOSPC, …; null: it only takes long. */
@@ -23,17 +23,17 @@ export interface DiskTrouble {
 export interface InjectOrder {
   readonly stallMs?: number
   readonly clockOffsetMs?: number
-  readonly disk?: DiskTrouble | null
+  readonly disk?: DiskFault | null
 }
 
 type Callback = (error: Error | null, ...results: unknown[]) => void
 type Operation = (descriptor: number, ...args: unknown[]) => void
 
 const path = process.env['LEDGERMQ_CHAOS_SOCKET']
-let disk: DiskTrouble | null = null
+let disk: DiskFault | null = null
 
 /** Returns the fault that applies to this operation on an open file. */
-function troubleOf(descriptor: number, operation: 'read' | 'write' | 'sync'): DiskTrouble | null {
+function faultOf(descriptor: number, operation: 'read' | 'write' | 'sync'): DiskFault | null {
   if (disk === null) return null
   const hits =
     disk.operations.includes(operation) ||
@@ -56,12 +56,12 @@ function patch(
 ): void {
   const real = fs[name] as unknown as Operation
   const patched: Operation = (descriptor, ...args) => {
-    const trouble = troubleOf(descriptor, operation)
-    if (trouble === null) {
+    const fault = faultOf(descriptor, operation)
+    if (fault === null) {
       real(descriptor, ...args)
       return
     }
-    const { code, delayMs } = trouble
+    const { code, delayMs } = fault
     setTimeout(() => {
       if (code === null) real(descriptor, ...args)
       else {

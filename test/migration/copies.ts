@@ -24,7 +24,7 @@ export async function caughtUp(broker: Broker): Promise<void> {
   await until(() => broker.migration?.isCopying === true && broker.isLeader())
   for (;;) {
     const status = await broker.migration!.status()
-    if (status !== null && broker.migration!.trouble === null && status.position >= status.end)
+    if (status !== null && broker.migration!.problem === null && status.position >= status.end)
       return
     await pause(platform.clock, 5)
   }

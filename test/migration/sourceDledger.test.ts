@@ -123,7 +123,7 @@ t.test('a DLedger group whose leader dies midway is not replaced', async t => {
 t.test('all members must be known and run', async t => {
   const group = await DLedgerGroup.start(t)
   const broker = await copyOf(t, group.leader.address, { brokerClusterName: 'RaftCluster' })
-  await until(() => /one of the 3 members/.test(broker.migration?.trouble ?? ''))
+  await until(() => /one of the 3 members/.test(broker.migration?.problem ?? ''))
   t.pass()
   await halt(broker)
 
@@ -154,6 +154,6 @@ t.test('a log that is deleted before it is copied', async t => {
   for (const body of ['missed', 'kept']) await client.send('CapTopic', body)
   group.trim(group.log.records.length - 1)
   const late = await copyOfGroup(t, group, settings)
-  await until(() => /has deleted its log/.test(late.migration?.trouble ?? ''))
+  await until(() => /has deleted its log/.test(late.migration?.problem ?? ''))
   t.pass('a gap is rejected')
 })

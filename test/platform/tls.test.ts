@@ -275,9 +275,9 @@ t.test('files that change are used by the next connection, once they fit togethe
   await checkUntilLines(1)
   t.same(await ask(trusts(old), port, hello), hello, 'its key is still the old one')
   const kept = 'LMQ7034: New TLS files invalid: the previous certificate stays in use'
-  const trouble = `the certificate ${server.certPath} does not match the key ${server.keyPath}`
+  const fault = `the certificate ${server.certPath} does not match the key ${server.keyPath}`
   t.match(logger.lines, [{ level: 'error', message: kept, fields: { side: 'server' } }])
-  t.ok(String(logger.lines[0]?.fields['trouble']).startsWith(trouble), 'which file, and why')
+  t.ok(String(logger.lines[0]?.fields['trouble']).startsWith(fault), 'which file, and why')
   await checkUntilLines(1)
   t.same(await ask(trusts(old), port, hello), hello)
   t.equal(logger.lines.length, 1, 'said once')

@@ -218,11 +218,11 @@ t.test("a log's disk contents are queried from the last process that had it", t 
 t.test('a member that recovered before the power went is not asked to recover still', t => {
   const { judge, machine, violations } = evaluateOfOne()
   const process = (starts: string | null, ends: string | null): void => {
-    let trouble = starts
+    let fault = starts
     const status = { lastIndex: 9, durableIndex: 9, stopReason: null, commitIndex: 0 }
-    const node = { term: 1, status: () => ({ ...status, trouble }) }
+    const node = { term: 1, status: () => ({ ...status, trouble: fault }) }
     judge.opened(machine, node as unknown as RaftNode)
-    trouble = ends
+    fault = ends
     judge.closing(machine, true)
     judge.closed(machine)
   }

@@ -68,7 +68,7 @@ async function followQueue(context: CommandContext, queue: MessageQueue): Promis
     : beginMs === null
       ? await admin.messages.maxOffset(queue)
       : await admin.messages.offsetByTime(queue, beginMs)
-  let trouble = ''
+  let lastError = ''
   for (;;) {
     try {
       const result = await admin.messages.pull(queue, offset, { waitMs: FOLLOW_WAIT_MS })
@@ -77,11 +77,11 @@ async function followQueue(context: CommandContext, queue: MessageQueue): Promis
         context.show(messageValue(message, body), () => followedText(message, body))
       }
       offset = result.nextOffset
-      trouble = ''
+      lastError = ''
     } catch (error) {
       const reason = reasonOf(error)
-      if (reason !== trouble) context.warn(`${describeQueue(queue)}: ${reason}; trying again`)
-      trouble = reason
+      if (reason !== lastError) context.warn(`${describeQueue(queue)}: ${reason}; trying again`)
+      lastError = reason
       await pause(platform.clock, FOLLOW_PAUSE_MS)
     }
   }

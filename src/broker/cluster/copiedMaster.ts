@@ -5,7 +5,7 @@ export interface CopiedMaster {
   /** Whether the master still serves the clients. */
   readonly isCopying: boolean
   /** Why this node is not copying; null if it is, or does not need to. */
-  readonly trouble: string | null
+  readonly problem: string | null
   /** Resolves to null unless this node copies. */
   status(): Promise<CopyStatus | null>
   /** Starts the cutover from the master, or reports its progress. */

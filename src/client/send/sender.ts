@@ -114,7 +114,7 @@ export class Sender {
         if (this.#instance.closed) throw closedError(thrown)
         if (signal?.aborted === true) throw thrown
         if (!(thrown instanceof ClientError) || !thrown.retryable) throw thrown
-        if (!isLeaderTrouble(thrown) && ++rejections > this.#options.retries) throw thrown
+        if (!isLeaderError(thrown) && ++rejections > this.#options.retries) throw thrown
         const pauseMs =
           thrown.code === 'MOVED' ? 0 : PAUSES_MS[Math.min(attempt, PAUSES_MS.length - 1)]!
         if (clock.monotonicMs() + pauseMs >= deadlineMs) throw thrown
@@ -320,7 +320,7 @@ export function selectedQueue(
  * Whether a new leader or connection may resolve the failure. All other failures concern the
  * message or the broker.
  */
-function isLeaderTrouble(error: ClientError): boolean {
+function isLeaderError(error: ClientError): boolean {
   if (error.code !== 'REFUSED')
     return error.code !== 'NO_ROUTE' && error.code !== 'TOO_MANY_IN_FLIGHT'
   return (

@@ -28,7 +28,7 @@ export class Follower {
   /** Time of the last data from the master, ms since 1970. */
   receivedMs = 0
   /** The reason why copying is interrupted; null while it works. */
-  trouble: string | null = NOT_CONNECTED
+  problem: string | null = NOT_CONNECTED
 
   constructor(broker: ClusterContext, masters: Masters) {
     this.#broker = broker
@@ -54,7 +54,7 @@ export class Follower {
     while (!(await this.#endsAt(position))) {
       if (clock.monotonicMs() > deadlineMs)
         throw new Error(
-          `the end of the master's log did not arrive: ${this.trouble ?? 'the master does not send it'}`
+          `the end of the master's log did not arrive: ${this.problem ?? 'the master does not send it'}`
         )
       await pause(clock, 5)
     }
@@ -76,13 +76,13 @@ export class Follower {
       try {
         await this.#session()
       } catch (error) {
-        const trouble = reasonOf(error)
-        if (!this.#isStopped && trouble !== this.trouble)
+        const problem = reasonOf(error)
+        if (!this.#isStopped && problem !== this.problem)
           logger.warn('LMQ8001: Could not replicate the RocketMQ master; retrying', {
             master: this.#masters.current.address,
-            reason: trouble
+            reason: problem
           })
-        this.trouble = trouble
+        this.problem = problem
       }
       this.#link?.close()
       if (!this.#isStopped) await pause(platform.clock, RETRY_MS)
@@ -112,7 +112,7 @@ export class Follower {
     })
     this.copy = copy
     logger.info('Copying a RocketMQ master', { master: broker.address, from: link.start })
-    this.trouble = null
+    this.problem = null
     let settingsMs = Number.NEGATIVE_INFINITY
     while (!this.#isStopped) {
       if (clock.monotonicMs() - settingsMs >= SETTINGS_MS) {

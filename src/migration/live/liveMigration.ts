@@ -101,8 +101,8 @@ class LiveMigration implements Migration {
     this.#relay?.closed(client)
   }
 
-  get trouble(): string | null {
-    const reason = this.#work?.follower.trouble ?? null
+  get problem(): string | null {
+    const reason = this.#work?.follower.problem ?? null
     if (reason === null) return null
     const restore = reason === NOT_CONNECTED ? '' : restoreText(this.#broker.store)
     return `${this.master} is not copied: ${reason}${restore}`
@@ -131,9 +131,9 @@ class LiveMigration implements Migration {
       this.#failure = null
       return { refusal: 'failed', text }
     }
-    if (this.trouble !== null) {
-      const isPassing = work.follower.trouble === NOT_CONNECTED
-      return { refusal: isPassing ? 'notReady' : 'failed', text: this.trouble }
+    if (this.problem !== null) {
+      const isPassing = work.follower.problem === NOT_CONNECTED
+      return { refusal: isPassing ? 'notReady' : 'failed', text: this.problem }
     }
     if (changedSettings(this.#broker.store) !== null)
       return { refusal: 'notReady', text: `the original settings of ${master} are being restored` }

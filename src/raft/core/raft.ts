@@ -29,7 +29,7 @@ import { type LeaderRole, RaftState } from './state.ts'
 import {
   isBetterDue,
   leaveStuckLog,
-  leaveTrouble,
+  transferIfDegraded,
   startTransfer,
   transferTick,
   tryTimeoutNow
@@ -117,13 +117,13 @@ export class Raft implements RaftCore {
         return
       case 'storageSlow':
         s.storageSlow = event.slow
-        this.#leaveTrouble()
+        this.#transferIfDegraded()
         return
       case 'diskPressure':
         s.diskLevel = event.level
         s.freePermille = event.freePermille
         s.trimTo = event.trimTo ?? 0
-        this.#leaveTrouble()
+        this.#transferIfDegraded()
         return
       case 'listing':
         s.listing = event.listing
@@ -167,7 +167,7 @@ export class Raft implements RaftCore {
         return
       case 'damaged':
         recordDamage(s, event.faults)
-        this.#leaveTrouble()
+        this.#transferIfDegraded()
         return
       case 'snapshotReady':
         snapshotReady(s, event.peer, event.snapshot)
@@ -340,9 +340,9 @@ export class Raft implements RaftCore {
     if (s.role.kind === 'leader') becomeReadyWhenApplied(s, s.role)
   }
 
-  #leaveTrouble(): void {
+  #transferIfDegraded(): void {
     const s = this.#s
-    if (s.role.kind === 'leader') leaveTrouble(s, s.role)
+    if (s.role.kind === 'leader') transferIfDegraded(s, s.role)
   }
 
   hello(): HelloFacts {

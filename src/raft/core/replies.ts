@@ -52,7 +52,7 @@ export function receiveAppendReply(s: RaftState, from: NodeId, m: AppendReplyMes
     case AppendResult.recovering:
     case AppendResult.corrupt:
     case AppendResult.busy:
-      trouble(s, role, p, m)
+      pauseFollower(s, role, p, m)
       return
   }
 }
@@ -90,7 +90,7 @@ function conflict(s: RaftState, role: LeaderRole, p: Progress, m: AppendReplyMes
   pump(s, role, p)
 }
 
-const TROUBLE_NAMES: Record<AppendResult, string> = {
+const RESULT_TEXTS: Record<AppendResult, string> = {
   [AppendResult.ok]: 'ok',
   [AppendResult.conflict]: 'conflict',
   [AppendResult.diskFull]: 'its disk is full',
@@ -103,9 +103,9 @@ const TROUBLE_NAMES: Record<AppendResult, string> = {
  * R-R2: pauses the follower and polls it with each heartbeat. Entries that it rejected are resent
  * later.
  */
-function trouble(s: RaftState, role: LeaderRole, p: Progress, m: AppendReplyMessage): void {
+function pauseFollower(s: RaftState, role: LeaderRole, p: Progress, m: AppendReplyMessage): void {
   if (p.result !== m.result)
-    s.report('warn', `LMQ1016: ${p.id} is not accepting entries: ${TROUBLE_NAMES[m.result]}`)
+    s.report('warn', `LMQ1016: ${p.id} is not accepting entries: ${RESULT_TEXTS[m.result]}`)
   const moved = p.acknowledged(m.match)
   // A corrupt entry does not move the stream back (R-L2). Otherwise start again from what is known
   // to match.

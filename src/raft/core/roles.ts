@@ -111,7 +111,7 @@ export function becomeLeader(s: RaftState): void {
     reads: [],
     waitingReads: [],
     transfer: null,
-    troubleTarget: null,
+    lastTransferTarget: null,
     stuckTicks: 0,
     preferredCheckTicks: 0,
     preferredFitTicks: 0,

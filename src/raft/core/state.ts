@@ -95,7 +95,7 @@ export interface LeaderRole {
   readonly waitingReads: number[]
   transfer: Transfer | null
   /** The last transfer target chosen because of this node's disk or indexes. */
-  troubleTarget: NodeId | null
+  lastTransferTarget: NodeId | null
   /** Ticks for which a damaged, uncommitted entry has blocked everything. */
   stuckTicks: number
   preferredCheckTicks: number

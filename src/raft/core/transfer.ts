@@ -112,18 +112,18 @@ export function transferTick(s: RaftState, role: LeaderRole, count: number): voi
   if (role.preferredCheckTicks < s.ticks.preferredCheck) return
   const elapsed = role.preferredCheckTicks
   role.preferredCheckTicks = 0
-  if (inTrouble(s)) leaveTrouble(s, role)
+  if (isDegraded(s)) transferIfDegraded(s, role)
   else checkBetter(s, role, elapsed)
 }
 
 /** Whether this many ticks may start a transfer to a better leader. */
 export function isBetterDue(s: RaftState, role: LeaderRole, count: number): boolean {
   const elapsed = role.preferredCheckTicks + count
-  if (role.transfer !== null || elapsed < s.ticks.preferredCheck || inTrouble(s)) return false
+  if (role.transfer !== null || elapsed < s.ticks.preferredCheck || isDegraded(s)) return false
   return role.preferredFitTicks + elapsed >= s.ticks.preferredFit && betterLeader(s, role) !== null
 }
 
-function inTrouble(s: RaftState): boolean {
+function isDegraded(s: RaftState): boolean {
   return s.storageSlow || s.damaged || s.diskLevel !== 'room'
 }
 
@@ -169,13 +169,13 @@ function ableFollowers(s: RaftState, role: LeaderRole): Progress[] {
  * Transfers leadership away from a node with a slow or full disk or a damaged log, to a healthy
  * follower that has caught up (R-D9).
  */
-export function leaveTrouble(s: RaftState, role: LeaderRole): void {
-  if (role.transfer !== null || !inTrouble(s)) return
+export function transferIfDegraded(s: RaftState, role: LeaderRole): void {
+  if (role.transfer !== null || !isDegraded(s)) return
   const able = ableFollowers(s, role)
   const found = able.filter(p => !isHarderToFind(s, p))
   const p = nextTarget(role, found.length > 0 ? found : able)
   if (p === undefined) return
-  role.troubleTarget = p.id
+  role.lastTransferTarget = p.id
   s.report('warn', `LMQ1020: this node's storage is degraded: transferring leadership to ${p.id}`)
   begin(s, role, p.id)
 }
@@ -185,7 +185,7 @@ export function leaveTrouble(s: RaftState, role: LeaderRole): void {
  * here.
  */
 function nextTarget(role: LeaderRole, fit: readonly Progress[]): Progress | undefined {
-  return fit[(fit.findIndex(({ id }) => id === role.troubleTarget) + 1) % fit.length]
+  return fit[(fit.findIndex(({ id }) => id === role.lastTransferTarget) + 1) % fit.length]
 }
 
 /**
@@ -207,7 +207,7 @@ function checkBetter(s: RaftState, role: LeaderRole, elapsedTicks: number): void
       `LMQ1021: no name server lists this node, so clients cannot find it: transferring leadership to ${better.id}`
     )
   else if (s.indexing && !better.indexing) {
-    role.troubleTarget = better.id
+    role.lastTransferTarget = better.id
     s.report(
       'info',
       `this node is still indexing tiered storage: transferring leadership to ${better.id}`

@@ -23,7 +23,7 @@ export function whyNotBegun(peers: readonly PeerStatus[]): string | null {
 }
 
 /** Returns what prevents a node from participating fully in the group, or null if nothing does. */
-export function troubleOf({ damaged, recovering, lacksState }: RaftCore): string | null {
+export function impairmentOf({ damaged, recovering, lacksState }: RaftCore): string | null {
   if (lacksState) return 'without its state, waits for a snapshot'
   if (damaged) return 'damaged'
   return recovering ? 'recovering' : null

@@ -28,7 +28,7 @@ import {
 import { encodeConfiguration, type FileRange } from '../wire/index.ts'
 import { Driver } from './driver.ts'
 import type { DriverHost, DriverParts, TransferEnd } from './driverHost.ts'
-import { troubleOf, whyLeaderless, whyNotBegun } from './leaderless.ts'
+import { impairmentOf, whyLeaderless, whyNotBegun } from './leaderless.ts'
 import { replicationOf, termPositionsOf } from './replication.ts'
 import { memberStatuses, peerStatuses } from './statuses.ts'
 
@@ -220,7 +220,7 @@ export class Node implements RaftNode {
       lastIndex: core.lastIndex,
       appliedIndex: this.appliedIndex,
       durableIndex: log.syncedIndex,
-      trouble: troubleOf(core),
+      trouble: impairmentOf(core),
       lacksState: core.lacksState,
       strangers: handshakes.foreignNodes,
       stopReason: this.#stopReason,

@@ -69,7 +69,7 @@ const raftStatus: Handler<ClusterContext> = {
         supportedFeatureLevel: broker.store.featureLevel.supported,
         trouble:
           status.trouble ??
-          broker.migration?.trouble ??
+          broker.migration?.problem ??
           (broker.lacksSlave() ? 'SYNC_MASTER without a slave' : ''),
         ...(broker.migration?.isCopying === true ? { copiedMaster: broker.migration.master } : {}),
         members
