@@ -10,7 +10,7 @@ import {
   subscribeQueues
 } from '../client/parts.ts'
 import type { Engine, GatewayPops, Origin, OriginPart } from '../gateway/index.ts'
-import { endOfTurn } from '../platform/index.ts'
+import { endOfTick } from '../platform/index.ts'
 import { GATEWAY_GROUP, popRetryTopics, RequestCode } from '../protocol/index.ts'
 
 const MESSAGES_PER_PULL = 32
@@ -37,7 +37,7 @@ export class BrowsingOrigin implements Origin {
     const { topic } = this.#subscription
     // The client must not see what it has already acknowledged, which `rhea` reports at the end of
     // the event loop tick.
-    await endOfTurn(this.#pops.clock)
+    await endOfTick(this.#pops.clock)
     await this.#pops.flushed()
     const route = await this.#backend.routes.refresh(topic)
     if (route === null) return

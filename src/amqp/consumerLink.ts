@@ -59,7 +59,7 @@ export class ConsumerLink implements Consumer {
   /** Call it when the link is open. */
   begin(): void {
     // The response to `attach` is sent in this tick, and must be first.
-    this.#parts.clock.turnEnd(() => {
+    this.#parts.clock.atTickEnd(() => {
       this.#isReady = true
       this.offer()
       // The library does not report what the client requested earlier.
@@ -86,7 +86,7 @@ export class ConsumerLink implements Consumer {
     const bytes = encodeMessage(item.message, destination, item.failures, nowMs)
     const delivery = this.#sender.send(bytes, this.#newTag(), 0)
     if (this.#unsent === 0)
-      clock.turnEnd(() => {
+      clock.atTickEnd(() => {
         this.#unsent = 0
       })
     this.#unsent += 1

@@ -112,7 +112,7 @@ export class Conversation {
   close(): void {
     this.#isClosed = true
     for (const link of [...this.#consumers.keys()]) this.#left(link)
-    this.#context.clock.turnEnd(() => this.#transactions.close())
+    this.#context.clock.atTickEnd(() => this.#transactions.close())
     for (const feed of this.#temporary.values()) feed.close()
     this.#temporary.clear()
   }
@@ -457,7 +457,7 @@ export class Conversation {
           (error: unknown) =>
             sender.close({ condition: 'amqp:internal-error', description: reasonOf(error) })
         )
-        .finally(() => this.#context.clock.turnEnd(() => sender.remove()))
+        .finally(() => this.#context.clock.atTickEnd(() => sender.remove()))
     })
   }
 
@@ -466,7 +466,7 @@ export class Conversation {
     if (link.remote.detach === undefined || link.remote.detach.closed === true) return
     link.state.mark = () => null
     link.detach()
-    this.#context.clock.turnEnd(() => link.remove())
+    this.#context.clock.atTickEnd(() => link.remove())
   }
 
   #left(link: Link): void {
@@ -476,7 +476,7 @@ export class Conversation {
     if (left === undefined) return
     this.#consumers.delete(link)
     // `rhea` reports what the client settled earlier at the end of this tick.
-    this.#context.clock.turnEnd(() => {
+    this.#context.clock.atTickEnd(() => {
       left.consumer.close()
       left.leave(link.is_closed())
     })

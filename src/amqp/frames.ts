@@ -124,7 +124,7 @@ export class FrameSocket extends EventEmitter implements ReceiveBuffer {
   plan(): void {
     if (this.#isDue) return
     this.#isDue = true
-    this.#clock.turnEnd(() => this.#flush())
+    this.#clock.atTickEnd(() => this.#flush())
   }
 
   #flush(): void {

@@ -11,7 +11,7 @@ import {
   ReadingOrigin,
   type Subscribed
 } from '../gateway/index.ts'
-import { endOfTurn, type Listener, reasonOf, type Socket, type Timer } from '../platform/index.ts'
+import { endOfTick, type Listener, reasonOf, type Socket, type Timer } from '../platform/index.ts'
 import { popRetryTopics } from '../protocol/index.ts'
 import { Access, UNAUTHORIZED } from './access.ts'
 import { queueGroup, TEMPORARY_TOPIC } from './addresses.ts'
@@ -116,14 +116,14 @@ export class AmqpGateway {
     for (const { feed } of this.#feeds.values()) feed.stop()
     for (const socket of this.#sockets) socket.destroy()
     await closed
-    while (this.#sockets.size > 0) await endOfTurn(clock)
+    while (this.#sockets.size > 0) await endOfTick(clock)
     this.#exchange?.close()
     this.#subscriptions?.close()
     this.#notices?.close()
     // Transactions and notices may have been in flight.
     await this.#engine.flushed()
     // Consumers release their messages at the end of an event loop tick.
-    await endOfTurn(clock)
+    await endOfTick(clock)
     for (const { feed, closing } of this.#feeds.values()) {
       closing?.cancel()
       feed.close()
@@ -406,7 +406,7 @@ export class AmqpGateway {
       this.#storages?.remove(socket)
       closed()
       // `rhea` restarts these timers if the connection ends while it is reading.
-      platform.clock.turnEnd(() => {
+      platform.clock.atTickEnd(() => {
         clearTimeout(connection.heartbeat_in)
         clearTimeout(connection.heartbeat_out)
       })

@@ -32,7 +32,7 @@ export class Settling {
 
   #begin(): void {
     this.#isDue = true
-    this.#clock.turnEnd(() => {
+    this.#clock.atTickEnd(() => {
       const { kind } = this.#waiting[0]!
       const other = this.#waiting.findIndex(each => each.kind !== kind)
       const part = this.#waiting.splice(0, other < 0 ? this.#waiting.length : other)

@@ -1,7 +1,7 @@
 import { batchAckBody } from '../client/parts.ts'
 import type { Feed, Item, StoredTogether } from '../gateway/index.ts'
 import { isPopped } from '../gateway/index.ts'
-import { type Clock, endOfTurn } from '../platform/index.ts'
+import { type Clock, endOfTick } from '../platform/index.ts'
 import { BatchAckMessageRequestBody, type GatewayMessage } from '../protocol/index.ts'
 import {
   type Delivery,
@@ -71,7 +71,7 @@ export class AmqpTransactions {
     else if (kind === Descriptor.discharge || kind === 'amqp:discharge:list') {
       const [id, fail] = (value as unknown[]).map(field => types.unwrap(field))
       // `rhea` reports what the client acknowledged earlier at the end of this tick.
-      await endOfTurn(this.#host.clock)
+      await endOfTick(this.#host.clock)
       await this.#discharge(delivery, String(id), fail === true)
     } else this.#reject(delivery, 'amqp:not-implemented', 'only declare and discharge are known')
   }

@@ -15,7 +15,7 @@ import {
   tagSubscription,
   topicOrder
 } from '../client/parts.ts'
-import { type Clock, endOfTurn, reasonOf, type Timer } from '../platform/index.ts'
+import { type Clock, endOfTick, reasonOf, type Timer } from '../platform/index.ts'
 import {
   encodeGatewayStore,
   GATEWAY_STORE,
@@ -251,7 +251,7 @@ export class GatewayPops {
     do {
       await this.flushed()
       // Let readers release messages that have just arrived.
-      await endOfTurn(clock)
+      await endOfTick(clock)
     } while (this.#underWay.size > 0 || !this.leases.isFlushed)
     this.leases.close()
     this.#endReports()

@@ -249,7 +249,7 @@ export class GatewayStorage {
   }
 
   #begin(run: () => Promise<void>): void {
-    this.#backend.platform.clock.turnEnd(() => {
+    this.#backend.platform.clock.atTickEnd(() => {
       run().catch((error: unknown) => {
         if (!this.#closed) this.#failed(error)
       })

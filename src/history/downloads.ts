@@ -1,6 +1,6 @@
 /** Downloads and verifies blocks of stored segments (R-H6), a limited number at a time. */
 import { crc32 } from 'node:zlib'
-import { BoundedMap, endOfTurn, type Platform, pause } from '../platform/index.ts'
+import { BoundedMap, endOfTick, type Platform, pause } from '../platform/index.ts'
 import type { BucketReader, StoredSegment } from '../store/parts.ts'
 import type { Bucket } from './bucket.ts'
 import {
@@ -34,7 +34,7 @@ export class Downloads {
   readonly #sums = new BoundedMap<string, Promise<Sums>>(SUMS_MAX)
   /** The two queues are served round robin, so a flood of lookups cannot starve consumers. */
   readonly #waiting: Record<Purpose, (() => void)[]> = { consume: [], lookUp: [] }
-  #turn: Purpose = 'consume'
+  #lastServed: Purpose = 'consume'
   #running = 0
   /** Downloads that have not joined `#waiting` yet, because of their delay. */
   readonly #delayed: Record<Purpose, number> = { consume: 0, lookUp: 0 }
@@ -68,9 +68,9 @@ export class Downloads {
     try {
       return await this.#verified(locations).catch(() => this.#verified(locations))
     } finally {
-      const last = this.#turn
-      this.#turn = last === 'consume' ? 'lookUp' : 'consume'
-      const next = this.#waiting[this.#turn].shift() ?? this.#waiting[last].shift()
+      const last = this.#lastServed
+      this.#lastServed = last === 'consume' ? 'lookUp' : 'consume'
+      const next = this.#waiting[this.#lastServed].shift() ?? this.#waiting[last].shift()
       if (next === undefined) this.#running -= 1
       else next()
     }
@@ -95,7 +95,7 @@ export class Downloads {
     if (bytes !== locations.at(-1)!.end - first)
       throw new Error(`${name} is damaged: it has another size`)
     for (const [i, location] of locations.entries()) {
-      if (i > 0) await endOfTurn(clock)
+      if (i > 0) await endOfTick(clock)
       const at = location.first - part.first
       if (crc32(buffers[i]!) !== crcs[at / BLOCK_BYTES])
         throw new Error(`${name} is damaged in the MiB from byte ${at} on`)

@@ -1,6 +1,6 @@
 /** Splits committed entries into parts. The log verifies each entry that it reads. */
 import { crc32 } from 'node:zlib'
-import { type Clock, endOfTurn } from '../platform/index.ts'
+import { type Clock, endOfTick } from '../platform/index.ts'
 import { type Entry, encodeBlank, type LogReader } from '../raft/index.ts'
 import { BLOCK_BYTES, PART_BYTES, type Range, type Sums, sliceAt } from './layout.ts'
 
@@ -56,7 +56,7 @@ export async function* partsOf(
       yield* add(entry.bytes, position)
       index += 1
     }
-    await endOfTurn(clock)
+    await endOfTick(clock)
   }
   if (position === range.end) return
   // On a disk anything may follow the blank record.

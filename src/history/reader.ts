@@ -2,7 +2,7 @@
  * Reads stored segments in verified blocks of 1 MiB (R-H6). It has its own cache, so readers of
  * tiered storage evict nothing from the log's cache. Sequential access triggers read-ahead.
  */
-import { type Blocks, type Clock, endOfTurn, type Platform, reasonOf } from '../platform/index.ts'
+import { type Blocks, type Clock, endOfTick, type Platform, reasonOf } from '../platform/index.ts'
 import {
   decodeEntry,
   ENTRY_HEADER_BYTES,
@@ -150,7 +150,7 @@ export class TieredReader implements BucketReader {
         if (takenBytes < BLOCK_BYTES / 4) continue
         // The caller inspects each message, and this member must keep serving clients.
         if (entries.length > 0) yield entries
-        await endOfTurn(this.#clock)
+        await endOfTick(this.#clock)
         entries = []
         takenBytes = 0
       }
@@ -265,7 +265,7 @@ export class TieredReader implements BucketReader {
       this.#bytes -= bytes.length
       if (isEarly && !wasUsed) this.#crampedMs = this.#clock.monotonicMs()
       // Waiting reads take their references first.
-      this.#clock.turnEnd(() => this.#blocks.release(bytes))
+      this.#clock.atTickEnd(() => this.#blocks.release(bytes))
     }
     return added.bytes
   }

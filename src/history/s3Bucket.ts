@@ -1,7 +1,7 @@
 /** A bucket in an S3-compatible object store. */
 import { createHash } from 'node:crypto'
 import type { S3Client, ServerSideEncryption } from '@aws-sdk/client-s3'
-import { endOfTurn, type HttpResponse, pause, reasonOf } from '../platform/index.ts'
+import { endOfTick, type HttpResponse, pause, reasonOf } from '../platform/index.ts'
 import { type Bucket, BucketError, NOT_ENCRYPTED, scatter } from './bucket.ts'
 import { type Exchange, loadS3Sdk, S3Connection, type S3Options, type S3Sdk } from './s3Client.ts'
 
@@ -98,7 +98,7 @@ export class S3Bucket implements Bucket {
     // The hash lets the store reject a body that was damaged in transit.
     const hash = createHash('md5')
     for (let at = 0; at < bytes.length; at += HASH_BYTES) {
-      if (at > 0) await endOfTurn(clock)
+      if (at > 0) await endOfTick(clock)
       hash.update(bytes.subarray(at, at + HASH_BYTES))
     }
     const input = {

@@ -1,4 +1,4 @@
-import { type Clock, endOfTurn, pause } from '../platform/index.ts'
+import { type Clock, endOfTick, pause } from '../platform/index.ts'
 import type { PulledMessage } from './pulled.ts'
 
 /**
@@ -229,7 +229,7 @@ export class CatchUp<Reader> {
     const readers = [...this.served]
     const size = Math.max(SHIFT_READERS_MIN, Math.ceil(readers.length / SHIFTS_MAX))
     for (let at = 0; at < readers.length; at += size) {
-      if (at > 0) await endOfTurn(this.#clock)
+      if (at > 0) await endOfTick(this.#clock)
       this.shift = new Set(readers.slice(at, at + size).filter(reader => this.served.has(reader)))
       this.#serveShift(parts, found)
       this.shift = this.served

@@ -17,7 +17,7 @@ const WAITING_BYTES_MAX = 1024 * 1024
 /** Unsent output above which a client receives no more messages (backpressure). */
 const BACKPRESSURE_BYTES = 128 * 1024
 /** Output within one event loop tick above which it also receives no more messages. */
-const TURN_BYTES = 4 * 1024 * 1024
+const TICK_BYTES = 4 * 1024 * 1024
 /** Output above which the connection is closed: acknowledgements pile up too. */
 const OUTPUT_BYTES_MAX = 16 * 1024 * 1024
 /** Time for a client to close its side, ms. */
@@ -48,7 +48,7 @@ export class Outputs {
 
   add(connection: MqttConnection): void {
     if (this.#connections.push(connection) > 1) return
-    this.#clock.turnEnd(() => {
+    this.#clock.atTickEnd(() => {
       const connections = this.#connections
       this.#connections = []
       for (const each of connections) each.flush()
@@ -112,7 +112,7 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
   }
 
   get isBackpressured(): boolean {
-    return this.socket.bufferedBytes > BACKPRESSURE_BYTES || this.#outputBytes > TURN_BYTES
+    return this.socket.bufferedBytes > BACKPRESSURE_BYTES || this.#outputBytes > TICK_BYTES
   }
 
   nextSpace(): Buffer {

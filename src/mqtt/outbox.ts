@@ -315,7 +315,7 @@ export class Outbox<Reader> {
     if (grant === null) return
     if (delivery.qos === 0) {
       const isRetained = delivery.source === null
-      this.#inTurn(null, () => {
+      this.#inOrder(null, () => {
         if (this.#link !== null) this.#publish(this.#link, message, grant, 0, false, isRetained)
       })
       return
@@ -334,11 +334,11 @@ export class Outbox<Reader> {
         this.pump()
       } else if (delivery.source !== null) delivery.message = null
     }
-    this.#inTurn(delivery.qos === 2 ? this.#host.save() : null, transmit)
+    this.#inOrder(delivery.qos === 2 ? this.#host.save() : null, transmit)
   }
 
   /** Calls `transmit` when `saved` has resolved, and after those of earlier messages. */
-  #inTurn(saved: Promise<void> | null, transmit: () => void): void {
+  #inOrder(saved: Promise<void> | null, transmit: () => void): void {
     if (saved === null && this.#deferred === null) {
       transmit()
       return

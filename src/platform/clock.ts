@@ -21,5 +21,5 @@ export interface Clock {
   /** Calls back every `periodMs` (>= 1) until cancelled. Missed calls are skipped. */
   every(periodMs: number, callback: () => void): Timer
   /** Calls back once at the end of this event loop tick, after all readable sockets were read. */
-  turnEnd(callback: () => void): void
+  atTickEnd(callback: () => void): void
 }

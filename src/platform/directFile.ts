@@ -46,7 +46,7 @@ export type WriteCall = (
   done: (error: NodeJS.ErrnoException | null, written: number) => void
 ) => void
 
-interface Turn {
+interface BlockLock {
   readonly from: number
   readonly to: number
   readonly done: Promise<void>
@@ -68,7 +68,7 @@ export class DirectFile {
   readonly #descriptor: number
   readonly #read: DiskFile['read']
   readonly #call: WriteCall
-  readonly #turns = new Set<Turn>()
+  readonly #locks = new Set<BlockLock>()
   /**
    * Copy of the last blocks of the latest append, from `#lastAt` on, where the next append begins.
    * -1: none.
@@ -89,12 +89,12 @@ export class DirectFile {
    * NoDirectWrites.
    */
   append(buffers: readonly Buffer[], position: number): Promise<void> {
-    return this.#inTurn(buffers, position, true)
+    return this.#writeLocked(buffers, position, true)
   }
 
   /** Writes anywhere in the file. Throws NoDirectWrites. */
   write(buffers: readonly Buffer[], position: number): Promise<void> {
-    return this.#inTurn(buffers, position, false)
+    return this.#writeLocked(buffers, position, false)
   }
 
   /** Clears the cached blocks. */
@@ -103,26 +103,26 @@ export class DirectFile {
     this.#lastEnd = -1
   }
 
-  async #inTurn(buffers: readonly Buffer[], position: number, append: boolean): Promise<void> {
+  async #writeLocked(buffers: readonly Buffer[], position: number, append: boolean): Promise<void> {
     let end = position
     for (const { length } of buffers) end += length
     if (end === position) return
     const from = blockOf(position)
     const to = appendBlockEnd(end)
-    for (let turn = this.#overlapping(from, to); turn !== null; turn = this.#overlapping(from, to))
-      await turn.done
+    for (let lock = this.#overlapping(from, to); lock !== null; lock = this.#overlapping(from, to))
+      await lock.done
     const written = this.#writeBlocks(buffers, position, end, append)
-    const turn: Turn = { from, to, done: written.catch(() => {}) }
-    this.#turns.add(turn)
+    const lock: BlockLock = { from, to, done: written.catch(() => {}) }
+    this.#locks.add(lock)
     try {
       await written
     } finally {
-      this.#turns.delete(turn)
+      this.#locks.delete(lock)
     }
   }
 
-  #overlapping(from: number, to: number): Turn | null {
-    for (const turn of this.#turns) if (turn.from < to && from < turn.to) return turn
+  #overlapping(from: number, to: number): BlockLock | null {
+    for (const lock of this.#locks) if (lock.from < to && from < lock.to) return lock
     return null
   }
 

@@ -41,7 +41,7 @@ export {
 } from './network.ts'
 export { OwnPorts } from './ownPorts.ts'
 export { ownVersion } from './ownVersion.ts'
-export { endOfTurn, pause } from './pause.ts'
+export { endOfTick, pause } from './pause.ts'
 export { PeriodicTask, type PeriodicWork } from './periodicTask.ts'
 export {
   createBackgroundPlatform,

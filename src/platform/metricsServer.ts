@@ -51,7 +51,7 @@ export async function serveMetrics(options: MetricsServerOptions): Promise<Liste
     return `${await own.metrics()}\n${await ofProcess.metrics()}`
   }
   const mutex = new Mutex()
-  const inTurn = (): Promise<string> => {
+  const collectExclusively = (): Promise<string> => {
     const made = mutex.run(text)
     made.catch((error: unknown) => {
       const reason = reasonOf(error)
@@ -64,7 +64,7 @@ export async function serveMetrics(options: MetricsServerOptions): Promise<Liste
     port: options.port,
     handle: async path =>
       path === '/metrics' || path === '/'
-        ? { status: 200, body: await inTurn(), type: TEXT_FORMAT }
+        ? { status: 200, body: await collectExclusively(), type: TEXT_FORMAT }
         : null
   })
 }

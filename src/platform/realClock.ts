@@ -62,7 +62,7 @@ function clockWith(started: (handle: NodeJS.Timeout) => NodeJS.Timeout): Clock {
       return { cancel: () => timer.cancel() }
     },
     // The check phase follows the poll phase, so all readable data has been read.
-    turnEnd(callback) {
+    atTickEnd(callback) {
       setImmediate(callback)
     }
   }

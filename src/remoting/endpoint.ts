@@ -103,7 +103,7 @@ export class Endpoint {
 
   /** Registers a connection with output, to be flushed at the end of this tick. */
   willFlush(connection: OwnedConnection): void {
-    if (this.#dirty.push(connection) === 1) this.clock.turnEnd(this.#flushAll)
+    if (this.#dirty.push(connection) === 1) this.clock.atTickEnd(this.#flushAll)
   }
 
   outputChanged(byBytes: number): void {

@@ -123,7 +123,7 @@ export class OpenedStore implements StateMachine {
         delayLevelsMs: parts.delayLevelsMs,
         applied: events.applied.emit,
         queuesRemoved: removed => this.#checkpoints.queuesRemoved(removed),
-        trimDecided: () => clock.turnEnd(() => this.#trimmer.check())
+        trimDecided: () => clock.atTickEnd(() => this.#trimmer.check())
       },
       restored.indexes,
       restored.appliedPosition

@@ -22,8 +22,8 @@ const HOST = '127.0.0.1'
  * `advanceUntil` takes a step, and the maximum number that it waits. A fixed time would be too
  * short on a busy machine.
  */
-const QUIET_TURNS = 20
-const TURNS_MAX = 200
+const QUIET_TICKS = 20
+const TICKS_MAX = 200
 /** Minimum jump, ms, so that messages that fall due close together share a step. */
 const JUMP_MS_MIN = 1_000
 const STEPS_MAX = 3_000
@@ -138,7 +138,7 @@ export class TestCluster {
     for (let step = 0; step < STEPS_MAX; step++) {
       // Let clients finish first: a failed delivery may fall due before anything else, and a jump
       // would end the invisible time of a message in flight.
-      for (let turn = 0, quiet = 0; quiet < QUIET_TURNS && turn < TURNS_MAX; turn++) {
+      for (let tick = 0, quiet = 0; quiet < QUIET_TICKS && tick < TICKS_MAX; tick++) {
         const activity = this.#activity()
         await pause(this.#clock, 1)
         if (isSettled) return event

@@ -4,7 +4,7 @@ import {
   type Disk,
   type DiskFile,
   type DiskSpace,
-  endOfTurn,
+  endOfTick,
   type FileInfo
 } from '../platform/index.ts'
 import { compareText } from '../protocol/index.ts'
@@ -31,14 +31,14 @@ export class MemoryDisk implements Disk {
   }
 
   async open(path: string, options?: { create?: boolean }): Promise<DiskFile> {
-    await this.#turn()
+    await this.#tick()
     const known = this.#files.get(path)
-    if (known !== undefined) return new MemoryFile(path, known, () => this.#turn())
+    if (known !== undefined) return new MemoryFile(path, known, () => this.#tick())
     const canCreate = options?.create === true && this.#directories.has(dirname(path))
     if (!canCreate) throw missing(path)
     const content = { id: ++this.#ids, bytes: Buffer.alloc(0), length: 0 }
     this.#files.set(path, content)
-    return new MemoryFile(path, content, () => this.#turn())
+    return new MemoryFile(path, content, () => this.#tick())
   }
 
   async makeDirectory(path: string): Promise<void> {
@@ -62,19 +62,19 @@ export class MemoryDisk implements Disk {
   }
 
   async readFile(path: string): Promise<Buffer> {
-    await this.#turn()
+    await this.#tick()
     const { bytes, length } = this.#must(path)
     return Buffer.from(bytes.subarray(0, length))
   }
 
   async writeFileAtomic(path: string, data: Buffer): Promise<void> {
-    await this.#turn()
+    await this.#tick()
     if (!this.#directories.has(dirname(path))) throw missing(path)
     this.#files.set(path, { id: ++this.#ids, bytes: Buffer.from(data), length: data.length })
   }
 
   async rename(from: string, to: string): Promise<void> {
-    await this.#turn()
+    await this.#tick()
     if (this.#directories.has(from)) {
       for (const name of this.#below(this.#directories, from)) {
         this.#directories.delete(name)
@@ -87,7 +87,7 @@ export class MemoryDisk implements Disk {
   }
 
   async remove(path: string): Promise<void> {
-    await this.#turn()
+    await this.#tick()
     for (const name of this.#below(this.#files.keys(), path)) this.#files.delete(name)
     for (const name of this.#below(this.#directories, path)) this.#directories.delete(name)
   }
@@ -125,30 +125,30 @@ export class MemoryDisk implements Disk {
    * As on a real disk, nothing completes in the same event loop tick, so loops over files let other
    * work run.
    */
-  #turn(): Promise<void> {
-    return endOfTurn(this.#clock)
+  #tick(): Promise<void> {
+    return endOfTick(this.#clock)
   }
 }
 
 class MemoryFile implements DiskFile {
   readonly path: string
   readonly #content: Content
-  readonly #turn: () => Promise<void>
+  readonly #tick: () => Promise<void>
 
-  constructor(path: string, content: Content, turn: () => Promise<void>) {
+  constructor(path: string, content: Content, tick: () => Promise<void>) {
     this.path = path
     this.#content = content
-    this.#turn = turn
+    this.#tick = tick
   }
 
   async read(target: Buffer, offset: number, length: number, position: number): Promise<number> {
-    await this.#turn()
+    await this.#tick()
     const end = Math.min(position + length, this.#content.length)
     return end <= position ? 0 : this.#content.bytes.copy(target, offset, position, end)
   }
 
   async write(buffers: readonly Buffer[], position: number): Promise<void> {
-    await this.#turn()
+    await this.#tick()
     let at = position
     for (const bytes of buffers) {
       this.writeNow(bytes, at)
@@ -173,11 +173,11 @@ class MemoryFile implements DiskFile {
   }
 
   datasync(): Promise<void> {
-    return this.#turn()
+    return this.#tick()
   }
 
   async truncate(length: number): Promise<void> {
-    await this.#turn()
+    await this.#tick()
     this.#reserve(length)
     this.#content.bytes.fill(0, length, this.#content.length)
     this.#content.length = length

@@ -77,8 +77,8 @@ export class MovedClock implements Clock {
     return this.#real.every(periodMs, callback)
   }
 
-  turnEnd(callback: () => void): void {
-    this.#real.turnEnd(callback)
+  atTickEnd(callback: () => void): void {
+    this.#real.atTickEnd(callback)
   }
 
   #ring(alarm: Alarm): void {
@@ -97,6 +97,6 @@ export function clockOfLog(clock: MovedClock): Clock {
     monotonicMs: () => clock.monotonicMs() + clock.aheadMs,
     after: (delayMs, callback) => clock.after(delayMs, callback),
     every: (periodMs, callback) => clock.every(periodMs, callback),
-    turnEnd: callback => clock.turnEnd(callback)
+    atTickEnd: callback => clock.atTickEnd(callback)
   }
 }

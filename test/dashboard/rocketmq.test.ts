@@ -1,5 +1,5 @@
 import t from 'tap'
-import { inTurns } from '../../src/dashboard/rocketmq/messageEndpoints.ts'
+import { roundRobinCounts } from '../../src/dashboard/rocketmq/messageEndpoints.ts'
 import { CHANGES, READS } from '../../src/dashboard/rocketmq/routes.ts'
 import { producerOf, startCluster } from '../client/cluster.ts'
 import { openConsole } from './console.ts'
@@ -11,12 +11,12 @@ interface Response {
 }
 
 t.test("a topic's message pages interleave its queues", async t => {
-  t.strictSame(inTurns([5, 1, 0, 3], 0), [0, 0, 0, 0])
-  t.strictSame(inTurns([5, 1, 0, 3], 1), [1, 0, 0, 0])
-  t.strictSame(inTurns([5, 1, 0, 3], 4), [2, 1, 0, 1])
-  t.strictSame(inTurns([5, 1, 0, 3], 8), [4, 1, 0, 3])
-  t.strictSame(inTurns([5, 1, 0, 3], 99), [5, 1, 0, 3])
-  t.strictSame(inTurns([], 2), [])
+  t.strictSame(roundRobinCounts([5, 1, 0, 3], 0), [0, 0, 0, 0])
+  t.strictSame(roundRobinCounts([5, 1, 0, 3], 1), [1, 0, 0, 0])
+  t.strictSame(roundRobinCounts([5, 1, 0, 3], 4), [2, 1, 0, 1])
+  t.strictSame(roundRobinCounts([5, 1, 0, 3], 8), [4, 1, 0, 3])
+  t.strictSame(roundRobinCounts([5, 1, 0, 3], 99), [5, 1, 0, 3])
+  t.strictSame(roundRobinCounts([], 2), [])
 })
 
 t.test("addresses of RocketMQ's dashboard", async t => {

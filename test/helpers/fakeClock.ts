@@ -37,7 +37,7 @@ export class FakeClock implements Clock {
     return this.#add(periodMs, periodMs, callback)
   }
 
-  turnEnd(callback: () => void): void {
+  atTickEnd(callback: () => void): void {
     setImmediate(callback)
   }
 

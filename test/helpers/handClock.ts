@@ -19,7 +19,7 @@ export class HandClock implements Clock {
     this.#every.push(callback)
     return { cancel: () => this.#every.splice(0) }
   }
-  turnEnd(callback: () => void): void {
+  atTickEnd(callback: () => void): void {
     this.#turnEnds.push(callback)
   }
   pass(ms: number): void {

@@ -158,7 +158,7 @@ t.test('a crowd is served in shifts, and misses nothing that arrives between two
   const got = Array.from({ length: 3_000 }, (): number[] => [])
   const sessions = got.map(own => subscribe(MESSAGE.topic, own))
   const shifts: (() => void)[] = []
-  clock.turnEnd = shift => void shifts.push(shift)
+  clock.atTickEnd = shift => void shifts.push(shift)
   while (shifts.length === 0) {
     await turn()
     clock.advance(50)

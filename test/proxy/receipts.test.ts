@@ -23,8 +23,8 @@ class ClockAhead implements Clock {
   every(periodMs: number, callback: () => void): Timer {
     return platform.clock.every(periodMs, callback)
   }
-  turnEnd(callback: () => void): void {
-    platform.clock.turnEnd(callback)
+  atTickEnd(callback: () => void): void {
+    platform.clock.atTickEnd(callback)
   }
 }
 

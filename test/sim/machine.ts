@@ -216,7 +216,7 @@ class SimClock implements Clock {
     }
   }
 
-  turnEnd(callback: () => void): void {
+  atTickEnd(callback: () => void): void {
     this.#scheduler.after(this.#machine.dice.between(0.01, 0.1), this.#process, 'turn', callback)
   }
 

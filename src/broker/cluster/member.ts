@@ -1,4 +1,4 @@
-import { endOfTurn, Stalls } from '../../platform/index.ts'
+import { endOfTick, Stalls } from '../../platform/index.ts'
 import { isSlave, RequestCode } from '../../protocol/index.ts'
 import type { Membership, RaftStatus } from '../../raft/index.ts'
 import type { FrameHandler } from '../../remoting/index.ts'
@@ -297,7 +297,7 @@ export class Member {
     this.#forwarder.stop()
     this.stalls.stop()
     // Lets the last responses be written.
-    await endOfTurn(platform.clock)
+    await endOfTick(platform.clock)
     await server.stop()
     this.migration?.close()
     await this.#keptOffsets?.write()

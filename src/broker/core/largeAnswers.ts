@@ -1,4 +1,4 @@
-import { type Clock, endOfTurn, Mutex } from '../../platform/index.ts'
+import { type Clock, endOfTick, Mutex } from '../../platform/index.ts'
 import { type RemotingCommand, ResponseCode, response } from '../../protocol/index.ts'
 import type { Connection } from '../../remoting/index.ts'
 
@@ -72,7 +72,7 @@ export class Yielder {
     this.#steps += queues
     if (this.#steps < QUEUES_AT_ONCE) return null
     this.#steps = 0
-    return endOfTurn(this.#clock)
+    return endOfTick(this.#clock)
   }
 }
 

@@ -1,4 +1,4 @@
-import { endOfTurn } from '../../platform/index.ts'
+import { endOfTick } from '../../platform/index.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import { type MessageQueue, queueKey } from '../cluster/queue.ts'
 import type { ConsumerGroup } from '../consume/group.ts'
@@ -61,7 +61,7 @@ export class QueueLocks {
       return open.locked
     }
     const queues = [queue]
-    const locked = endOfTurn(platform.clock).then(() => {
+    const locked = endOfTick(platform.clock).then(() => {
       this.#gathering.delete(brokerName)
       return lockQueues(this.#group, queues)
     })

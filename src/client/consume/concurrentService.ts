@@ -83,7 +83,7 @@ export class ConcurrentService implements ConsumeService {
     while (this.#freeSlots > 0) {
       const queue = this.#ready.shift()
       if (queue === undefined) return
-      const batch = this.#takeTurn(queue)
+      const batch = this.#takeBatch(queue)
       if (batch.length > 0) this.#begin(queue, batch)
     }
   }
@@ -94,7 +94,7 @@ export class ConcurrentService implements ConsumeService {
   }
 
   /** Takes the next messages of a queue that has just left `#ready`. */
-  #takeTurn(queue: ProcessQueue): ReceivedMessage[] {
+  #takeBatch(queue: ProcessQueue): ReceivedMessage[] {
     const { instance, options } = this.#group
     const batch = queue.take(options.messagesPerCall, instance.platform.clock.monotonicMs())
     if (queue.hasWaiting) this.#ready.push(queue)
@@ -112,7 +112,7 @@ export class ConcurrentService implements ConsumeService {
       const taken: { queue: ProcessQueue; message: ReceivedMessage }[] = []
       while (taken.length < Math.min(permits, this.#freeSlots) && this.#ready.length > 0) {
         const queue = this.#ready.shift()!
-        for (const message of this.#takeTurn(queue)) taken.push({ queue, message })
+        for (const message of this.#takeBatch(queue)) taken.push({ queue, message })
       }
       const messages = taken.map(({ message }) => message)
       const waits = await limit.keyWaits(messages, true)

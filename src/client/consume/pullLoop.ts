@@ -64,7 +64,7 @@ export class PullLoop {
     while (!this.#ended) {
       let pauseMs: number
       try {
-        pauseMs = await this.#turn()
+        pauseMs = await this.#step()
         this.#failures = 0
         this.#group.instance.outages.ended(this)
       } catch (error) {
@@ -100,7 +100,7 @@ export class PullLoop {
   }
 
   /** Runs one iteration. Returns the pause before the next. */
-  async #turn(): Promise<number> {
+  async #step(): Promise<number> {
     const queue = this.#queue
     if (this.#hooks.paused()) return PAUSED_PAUSE_MS
     if (!(await this.#hooks.mayPull(queue))) {

@@ -19,7 +19,7 @@ const DEDUPLICATION_MS = 3_600_000
 export class Jobs {
   readonly #parts: ProducerParts
   readonly #admin: JobAdmin
-  #turn = 0
+  #nextQueue = 0
 
   constructor(producer: Producer) {
     this.#parts = producer.parts
@@ -48,7 +48,7 @@ export class Jobs {
       const selectQueue = (queues: readonly MessageQueue[]): MessageQueue => {
         const brokerName = groupOfKey(queues, key)
         const near = queues.filter(queue => queue.brokerName === brokerName)
-        return near[this.#turn++ % near.length]!
+        return near[this.#nextQueue++ % near.length]!
       }
       sending = hasQueue ? others : { ...others, selectQueue }
     }

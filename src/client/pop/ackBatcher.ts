@@ -79,7 +79,7 @@ export class AckBatcher {
   #schedule(): void {
     const { clock } = this.#instance.platform
     const { ackDelayMs } = this.#options
-    if (ackDelayMs === 0) clock.turnEnd(() => this.flush())
+    if (ackDelayMs === 0) clock.atTickEnd(() => this.flush())
     else this.#timer = clock.after(ackDelayMs, () => this.flush())
   }
 

@@ -49,7 +49,7 @@ export class LiteSubscriptions {
   async start(names: readonly string[]): Promise<void> {
     // A wildcard group rejects any addition, even an empty one.
     if (names.length > 0) await this.add(names)
-    else await this.#inTurn(() => this.#send('COMPLETE_ADD', []))
+    else await this.#exclusively(() => this.#send('COMPLETE_ADD', []))
     if (this.#isClosed) return
     this.#timer ??= this.#group.instance.platform.clock.every(REPEAT_MS, () => this.repeat())
   }
@@ -57,7 +57,7 @@ export class LiteSubscriptions {
   add(names: readonly string[], from?: LiteFrom): Promise<void> {
     for (const name of names) checkLiteTopic(name)
     const offsetOption = from === undefined ? undefined : optionOf(from)
-    return this.#inTurn(async () => {
+    return this.#exclusively(async () => {
       await this.#send('PARTIAL_ADD', names, offsetOption)
       for (const name of names) this.names.add(name)
     })
@@ -65,7 +65,7 @@ export class LiteSubscriptions {
 
   remove(name: string): Promise<void> {
     checkLiteTopic(name)
-    return this.#inTurn(async () => {
+    return this.#exclusively(async () => {
       this.names.delete(name)
       await this.#send('PARTIAL_REMOVE', [name]).finally(() => this.#service.leave(name))
     })
@@ -75,7 +75,7 @@ export class LiteSubscriptions {
   repeat(): void {
     if (this.#mutex.pending > 1) return
     const { instance, options } = this.#group
-    this.#inTurn(() => this.#send('COMPLETE_ADD', [...this.names])).then(
+    this.#exclusively(() => this.#send('COMPLETE_ADD', [...this.names])).then(
       () => instance.outages.ended(this),
       (error: unknown) => {
         if (this.#isClosed) return
@@ -92,7 +92,7 @@ export class LiteSubscriptions {
     await this.#send('COMPLETE_REMOVE', [], undefined, CLOSE_WITHIN_MS).catch(() => {})
   }
 
-  #inTurn(change: () => Promise<void>): Promise<void> {
+  #exclusively(change: () => Promise<void>): Promise<void> {
     return this.#mutex.run(async () => {
       if (this.#isClosed) throw new ClientError('CLOSED', 'the consumer was closed')
       await change()

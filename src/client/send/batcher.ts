@@ -88,7 +88,7 @@ export class Batcher {
     const flush = (): void => {
       if (this.#scheduled) this.flush()
     }
-    if (this.#options.lingerMs === 0) this.#clock.turnEnd(flush)
+    if (this.#options.lingerMs === 0) this.#clock.atTickEnd(flush)
     else this.#timer = this.#clock.after(this.#options.lingerMs, flush)
   }
 }

@@ -108,7 +108,9 @@ async function pageOf(call: ReadCall): Promise<object> {
   const totalElements = sizes.reduce((sum, size) => sum + size, 0)
   const size = Math.max(1, Number(of('pageSize')) || PAGE_SIZE)
   const number = Math.max(0, (Number(of('pageNum')) || 1) - 1)
-  const [before, after] = [number * size, (number + 1) * size].map(count => inTurns(sizes, count))
+  const [before, after] = [number * size, (number + 1) * size].map(count =>
+    roundRobinCounts(sizes, count)
+  )
   async function* wanted(): AsyncGenerator<ReceivedMessage> {
     for (const [i, { queue, from, gaps }] of spans.entries())
       yield* messagesIn(
@@ -140,7 +142,7 @@ async function pageOf(call: ReadCall): Promise<object> {
  * Returns how many messages of each queue are among the first `count` if the queues are read round
  * robin.
  */
-export function inTurns(sizes: readonly number[], count: number): number[] {
+export function roundRobinCounts(sizes: readonly number[], count: number): number[] {
   const taken = (rounds: number): number =>
     sizes.reduce((sum, size) => sum + Math.min(size, rounds), 0)
   let [rounds, most] = [0, Math.max(0, ...sizes)]

@@ -1,5 +1,5 @@
 import type { ReceivedMessage } from '../../client/index.ts'
-import { type Clock, endOfTurn, reasonOf, TooMuchWorkError, within } from '../../platform/index.ts'
+import { type Clock, endOfTick, reasonOf, TooMuchWorkError, within } from '../../platform/index.ts'
 import { BYTES_PER_STEP, type Decode, Work } from './decode.ts'
 
 /** Larger bodies are not decoded, bytes. */
@@ -9,7 +9,7 @@ const BODY_STEPS = 500_000
 /** Limit for all bodies of a request unless it names one, steps. */
 export const REQUEST_STEPS = 3_000_000
 /** Maximum number of steps before yielding to the event loop. */
-const TURN_STEPS = 100_000
+const YIELD_STEPS = 100_000
 /** Steps for the fixed cost of a body. */
 const START_STEPS = 500
 /** CPU time limit for work inside the libraries that steps do not count, ms. */
@@ -32,7 +32,7 @@ export class BodyReader {
   readonly #clock: Clock
   #stepsLeft: number
   /** Steps since the last yield. */
-  #turnSteps = 0
+  #stepsSinceYield = 0
 
   constructor(clock: Clock, stepsMax: number, decoderOf: (topic: string) => Decode | null) {
     this.#clock = clock
@@ -47,9 +47,9 @@ export class BodyReader {
 
   /** Yields to the event loop if a lot was decoded since the last yield. */
   async rest(): Promise<void> {
-    if (this.#turnSteps < TURN_STEPS) return
-    this.#turnSteps = 0
-    await endOfTurn(this.#clock)
+    if (this.#stepsSinceYield < YIELD_STEPS) return
+    this.#stepsSinceYield = 0
+    await endOfTick(this.#clock)
   }
 
   read(message: ReceivedMessage): ReadableBody {
@@ -90,7 +90,7 @@ export class BodyReader {
     } finally {
       const steps = Math.min(work.steps, BODY_STEPS) + uncounted
       this.#stepsLeft -= steps
-      this.#turnSteps += steps
+      this.#stepsSinceYield += steps
     }
   }
 }

@@ -31,7 +31,7 @@ import { readReceipt, receiptText } from './receipts.ts'
 import { RELEASED_MS, type Renewals } from './renewals.ts'
 
 /** How long each of several broker groups is polled, ms. */
-const TURN_MS = 500
+const ROUND_MS = 500
 /** Delay before a broker group without a leader, or with a changing one, is polled again, ms. */
 const PAUSE_MS = 100
 /**
@@ -152,9 +152,9 @@ export class Receiver {
     const options = { group: owner.group, popFrom: 'last', orderly: isOrderly } as const
     const endMs = clock.monotonicMs() + waitMs
     let failingSinceMs: number | null = null
-    for (let turn = 0; ; turn++) {
-      const brokerName = brokerNames[turn % brokerNames.length]!
-      const turnMs = brokerNames.length === 1 ? waitMs : TURN_MS
+    for (let round = 0; ; round++) {
+      const brokerName = brokerNames[round % brokerNames.length]!
+      const roundMs = brokerNames.length === 1 ? waitMs : ROUND_MS
       const startMs = clock.monotonicMs()
       try {
         const target = { topic: owner.topic, brokerName }
@@ -162,7 +162,7 @@ export class Receiver {
           subscription,
           maxMessages: asked.messages,
           invisibleMs,
-          waitMs: Math.max(0, Math.round(Math.min(turnMs, endMs - startMs))),
+          waitMs: Math.max(0, Math.round(Math.min(roundMs, endMs - startMs))),
           attemptId,
           ...(isOrderly ? { clientId: call.clientId, maxKeys: asked.maxKeys } : {})
         }

@@ -4,7 +4,7 @@ import { DamagedEntryError, type Entry, isShortage, type RaftLog } from '../log/
 /** Bytes applied in one call, and read from disk in one read. */
 const BATCH_BYTES = 4 * 1024 * 1024
 /** Bytes applied before yielding to the event loop. */
-const TURN_BYTES = 32 * 1024 * 1024
+const TICK_BYTES = 32 * 1024 * 1024
 /** Delay before polling a busy state machine again. */
 const WAIT_MS = 20
 
@@ -64,13 +64,13 @@ export class Applier {
   /** Continues where it stopped. Also called when a damaged entry was repaired. */
   pump(): void {
     if (this.#busy || this.#stopped) return
-    let turnBytes = 0
+    let tickBytes = 0
     while (this.#appliedIndex < this.#targetIndex) {
       if (this.#host.mustWait()) {
         this.#wait()
         return
       }
-      if (turnBytes >= TURN_BYTES) {
+      if (tickBytes >= TICK_BYTES) {
         this.#pause()
         return
       }
@@ -79,14 +79,14 @@ export class Applier {
         this.#readOn()
         return
       }
-      turnBytes += this.#applyBatch(entries, this.#targetIndex)
+      tickBytes += this.#applyBatch(entries, this.#targetIndex)
       if (this.#stopped) return
     }
   }
 
   #pause(): void {
     this.#busy = true
-    this.#clock.turnEnd(() => {
+    this.#clock.atTickEnd(() => {
       this.#busy = false
       this.pump()
     })

@@ -49,7 +49,7 @@ export class Proposer {
   #woken = false
   /** Whether these are worth an entry of their own. */
   hasEnough = false
-  #turnEndAsked = false
+  #tickEndScheduled = false
   #due = false
   /** Whether the source must hold nothing back. */
   #atOnce = false
@@ -84,13 +84,13 @@ export class Proposer {
    */
   wake(idle: boolean): void {
     this.#woken = true
-    if (!idle || this.#turnEndAsked) return
-    this.#turnEndAsked = true
-    this.#clock.turnEnd(this.#turnEnded)
+    if (!idle || this.#tickEndScheduled) return
+    this.#tickEndScheduled = true
+    this.#clock.atTickEnd(this.#onTickEnd)
   }
 
-  readonly #turnEnded = (): void => {
-    this.#turnEndAsked = false
+  readonly #onTickEnd = (): void => {
+    this.#tickEndScheduled = false
     this.resume()
     this.#pullNow()
   }

@@ -39,11 +39,11 @@ export class Reads {
     }
     this.#waiting += 1
     return new Promise((resolve, reject) => {
-      if (this.#collecting.push({ resolve, reject }) === 1) this.#clock.turnEnd(this.#turnEnded)
+      if (this.#collecting.push({ resolve, reject }) === 1) this.#clock.atTickEnd(this.#onTickEnd)
     })
   }
 
-  readonly #turnEnded = (): void => {
+  readonly #onTickEnd = (): void => {
     const waiters = this.#collecting
     if (waiters.length === 0) return
     this.#collecting = []

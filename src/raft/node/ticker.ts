@@ -43,8 +43,8 @@ export class Ticker {
       return
     }
     // Runs at least one poll phase before the decision.
-    this.#clock.turnEnd(() =>
-      this.#clock.turnEnd(() => {
+    this.#clock.atTickEnd(() =>
+      this.#clock.atTickEnd(() => {
         if (this.#timer !== null) this.#tick(ticks)
       })
     )

@@ -12,7 +12,7 @@
  */
 import {
   type Clock,
-  endOfTurn,
+  endOfTick,
   type Logger,
   LogThrottle,
   Mutex,
@@ -325,8 +325,8 @@ export class Checkpoints {
     }
     // This must happen only once, before recreated queues with the same names have checksums.
     capture.removedChecks ??= await this.#checksOf(capture.removed)
-    const turn = (): Promise<void> => endOfTurn(clock)
-    capture.compactedRecords ??= (await capture.compacted?.records(state, turn)) ?? []
+    const yieldTick = (): Promise<void> => endOfTick(clock)
+    capture.compactedRecords ??= (await capture.compacted?.records(state, yieldTick)) ?? []
     for (let i = 0; i < capture.queues.length; i++) {
       const queue = capture.queues[i]!
       const end = capture.ends[i]!

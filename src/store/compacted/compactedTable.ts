@@ -82,7 +82,7 @@ class Changes {
 /** The part of a checkpoint that concerns compacted topics. */
 export interface CompactedCapture {
   /** Resolves to lists of records to write. Call it once: it reads what the write then changes. */
-  records(state: KeyValueStore, turn: () => Promise<void>): Promise<Iterable<KeyValueChange>[]>
+  records(state: KeyValueStore, yieldTick: () => Promise<void>): Promise<Iterable<KeyValueChange>[]>
   /** Called when they are in the state database. */
   flushed(): void
 }
@@ -248,12 +248,12 @@ export class CompactedTable implements CompactedView {
     const [deleted] = this.#deleted
     let clearedTo: Buffer | null = null
     return {
-      records: async (state, turn) => {
+      records: async (state, yieldTick) => {
         const ofKeys = new PackedChanges()
         const ofTopics: KeyValueChange[] = []
         for (const { topic, list, record } of parts) {
           Object.assign(record, { keys: topic.keys, bytes: topic.bytes })
-          await list.merge(state, turn, record, ofKeys)
+          await list.merge(state, yieldTick, record, ofKeys)
           ofTopics.push({ key: topicKey(topic.id), value: Buffer.from(JSON.stringify(record)) })
         }
         if (deleted !== undefined) clearedTo = await clearSome(state, deleted, ofKeys)

@@ -18,7 +18,7 @@ import {
 } from './records.ts'
 
 /** Changes that are merged per event loop tick, at a few microseconds each. */
-const CHANGES_A_TURN = 500
+const CHANGES_PER_TICK = 500
 const KINDS = ['value', 'tombstone', 'copy', 'forget'] as const
 const encodedLast = Buffer.alloc(LAST_BYTES)
 /** Last message · u8 kind · i64 from. */
@@ -57,12 +57,12 @@ export class KeyChanges {
   /** Adds the records for these changes to `into`, and their effect to `totals`. */
   async merge(
     state: KeyValueStore,
-    turn: () => Promise<void>,
+    yieldTick: () => Promise<void>,
     totals: Totals,
     into: PackedChanges
   ): Promise<void> {
     // Sorted, the reads open each table of the database once.
-    await this.#byName.sort(turn)
+    await this.#byName.sort(yieldTick)
     let open: { name: Buffer; old: LastMessage | null; last: LastMessage | null } | null = null
     for (const some of inParts(this.#byName)) {
       const values = await state.getMany(some.map(({ key }) => nameKey(this.#id, key)))
@@ -104,7 +104,7 @@ export class KeyChanges {
 function* inParts<T>(items: Iterable<T>): Generator<T[]> {
   let part: T[] = []
   for (const item of items) {
-    if (part.push(item) < CHANGES_A_TURN) continue
+    if (part.push(item) < CHANGES_PER_TICK) continue
     yield part
     part = []
   }

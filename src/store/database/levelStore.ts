@@ -2,7 +2,7 @@ import { dirname, join } from 'node:path'
 import { Level } from 'level'
 import {
   type Disk,
-  endOfTurn,
+  endOfTick,
   chownAdvice,
   type Logger,
   Mutex,
@@ -18,7 +18,7 @@ import { checkLevel, type LevelCut } from './levelCheck.ts'
 
 const BLOCK_PAIRS_MAX = 1000
 /** Changes added to a batch before yielding to the event loop. Each takes a few microseconds. */
-const CHANGES_A_TURN = 256
+const CHANGES_PER_TICK = 256
 /** A batch keeps the memory of its largest write, so a batch above this size is not reused. */
 const REUSED_BYTES_MAX = 16 * 1024 * 1024
 /**
@@ -193,7 +193,7 @@ class LevelStore implements KeyValueStore {
     let bytes = 0
     try {
       for (const { key, value } of changes) {
-        if (++count % CHANGES_A_TURN === 0) await endOfTurn(this.#platform.clock)
+        if (++count % CHANGES_PER_TICK === 0) await endOfTick(this.#platform.clock)
         if (value === null) batch._del(key)
         else batch._put(key, value)
         bytes += key.length + (value?.length ?? 0)

@@ -7,7 +7,7 @@ const FIRST_BLOCK_BITS = 9
 const HEADER_BYTES = 2
 const DELETED = 255
 /** Comparisons of a sort per event loop tick, about a millisecond. */
-const COMPARISONS_A_TURN = 16_384
+const COMPARISONS_PER_TICK = 16_384
 
 /**
  * A list of small changes, outside V8's heap. As objects they take ten times the memory, and stay
@@ -56,7 +56,7 @@ export class PackedChanges implements Iterable<KeyValueChange> {
   }
 
   /** Sorts by key, keeping the order of each key's changes. Awaits `yieldTick` periodically. */
-  async sort(turn: () => Promise<void>): Promise<void> {
+  async sort(yieldTick: () => Promise<void>): Promise<void> {
     let from = this.#starts
     let to = from.slice()
     let compared = 0
@@ -68,7 +68,7 @@ export class PackedChanges implements Iterable<KeyValueChange> {
           const isLeft =
             right === end || (left < middle && this.#compare(from[left]!, from[right]!) <= 0)
           to[at] = from[isLeft ? left++ : right++]!
-          if (++compared % COMPARISONS_A_TURN === 0) await turn()
+          if (++compared % COMPARISONS_PER_TICK === 0) await yieldTick()
         }
       }
       this.#starts = to

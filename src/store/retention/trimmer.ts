@@ -6,7 +6,7 @@
  *
  * With tiered storage, queues and key index follow its start instead of the local log's.
  */
-import { type Clock, endOfTurn, type Logger } from '../../platform/index.ts'
+import { type Clock, endOfTick, type Logger } from '../../platform/index.ts'
 import type { RaftNode } from '../../raft/index.ts'
 import type { Checkpoints } from '../checkpoint/checkpoint.ts'
 import type { KeyIndex } from '../keys/keyIndex.ts'
@@ -18,7 +18,7 @@ import type { Lookups } from '../read/lookups.ts'
 import type { Tables } from '../state/tables.ts'
 
 /** Light message queues that are checked per event loop tick, about a millisecond. */
-const LIGHT_A_TURN = 10_000
+const LIGHT_PER_TICK = 10_000
 
 export interface TrimmerHost {
   readonly clock: Clock
@@ -134,8 +134,8 @@ export class Trimmer {
     let checked = 0
     for (const queue of tables.light.all()) {
       tables.light.settle(queue)
-      if (++checked % LIGHT_A_TURN !== 0) continue
-      await endOfTurn(clock)
+      if (++checked % LIGHT_PER_TICK !== 0) continue
+      await endOfTick(clock)
       if (this.#stopped) return
     }
   }

@@ -1,5 +1,5 @@
 /** Counts the messages that a deletion removes, and those of them that groups have not consumed. */
-import { type Clock, endOfTurn } from '../../platform/index.ts'
+import { type Clock, endOfTick } from '../../platform/index.ts'
 import { isSystemTopic, liteTopicOf, RETRY_PREFIX, topicTypeOf } from '../../protocol/index.ts'
 import type { Lookups } from '../read/lookups.ts'
 import type { ReadableQueue, ReadableQueues } from '../read/readableQueues.ts'
@@ -7,7 +7,7 @@ import type { Tables } from '../state/tables.ts'
 import type { Loss } from './losses.ts'
 
 /** Queues that are checked per event loop tick. */
-const QUEUES_A_TURN = 2_000
+const QUEUES_PER_TICK = 2_000
 
 export interface CountingHost {
   readonly clock: Clock
@@ -39,7 +39,7 @@ export async function lossesOfTrim(host: CountingHost, range: TrimRange): Promis
   const isTiered = range.from < host.tables.trim.position
   let checked = 0
   for (const { topic, name, queueId, readers: all, isLight } of queuesOf(host, null)) {
-    if (++checked % QUEUES_A_TURN === 0) await endOfTurn(clock)
+    if (++checked % QUEUES_PER_TICK === 0) await endOfTick(clock)
     // A compacted topic loses only messages that newer ones have replaced.
     if (host.tables.compacted.has(topic)) continue
     const queue = readable.find(name, queueId)

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { Pull } from '../../../src/broker/consume/pull/pull.ts'
-import { PullTurns } from '../../../src/broker/consume/pull/turns.ts'
+import { PullScheduler } from '../../../src/broker/consume/pull/turns.ts'
 import { GATEWAY_GROUP, PullHeader } from '../../../src/protocol/index.ts'
 import type { Connection } from '../../../src/remoting/index.ts'
 import { HandClock } from '../../helpers/handClock.ts'
@@ -9,7 +9,7 @@ import { HandClock } from '../../helpers/handClock.ts'
 function turnsOf(tookMs: number) {
   const clock = new HandClock()
   const done: number[] = []
-  const turns = new PullTurns(clock, pull => {
+  const turns = new PullScheduler(clock, pull => {
     done.push(pull.offset)
     clock.pass(tookMs)
   })

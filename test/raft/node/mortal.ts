@@ -101,7 +101,7 @@ export class Mortal implements Platform {
         this.#timers.add(timer)
         return timer
       },
-      turnEnd: callback => real.turnEnd(this.#alive(callback))
+      atTickEnd: callback => real.atTickEnd(this.#alive(callback))
     }
   }
 

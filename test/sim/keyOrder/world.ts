@@ -185,7 +185,7 @@ export class World {
       group: GROUP,
       limits: this.#plan.limits,
       clock: {
-        turnEnd: callback => this.after(0, callback),
+        atTickEnd: callback => this.after(0, callback),
         after: (delayMs, callback) => {
           let isSet = true
           this.after(delayMs, () => isSet && callback())

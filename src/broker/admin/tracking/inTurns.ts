@@ -1,4 +1,4 @@
-import { endOfTurn, KeyedMutex } from '../../../platform/index.ts'
+import { endOfTick, KeyedMutex } from '../../../platform/index.ts'
 import { ResponseCode, response } from '../../../protocol/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { CoreContext } from '../../core/context.ts'
@@ -12,7 +12,9 @@ const OF_USER_MAX = 64
  * Serializes the requests of each user, or of each host without access control. A search may read
  * tens of megabytes, and a single shared queue would let one user starve the others.
  */
-export function inTurns<Context extends CoreContext>(handler: Handler<Context>): Handler<Context> {
+export function serialPerUser<Context extends CoreContext>(
+  handler: Handler<Context>
+): Handler<Context> {
   const mutex = new KeyedMutex()
   return {
     ...handler,
@@ -26,7 +28,7 @@ export function inTurns<Context extends CoreContext>(handler: Handler<Context>):
         )
       return mutex.run(line, async () => {
         // In-memory searches would otherwise run back to back without yielding to other requests.
-        await endOfTurn(broker.platform.clock)
+        await endOfTick(broker.platform.clock)
         return caller.connection.closed ? null : await handler.handle(request, caller, broker)
       })
     }

@@ -91,7 +91,7 @@ export class Forwarder {
   readonly #byteLimit: FairLimit
   #inFlight = 0
   #timer: Timer | null = null
-  #turnScheduled: boolean = false
+  #isPumpScheduled: boolean = false
   #stopped: boolean = false
 
   constructor(o: {
@@ -156,10 +156,10 @@ export class Forwarder {
 
   /** Sends held requests if a leader is known now. */
   roleChanged(): void {
-    if (this.#turnScheduled || this.#held.length === 0) return
-    this.#turnScheduled = true
-    this.#platform.clock.turnEnd(() => {
-      this.#turnScheduled = false
+    if (this.#isPumpScheduled || this.#held.length === 0) return
+    this.#isPumpScheduled = true
+    this.#platform.clock.atTickEnd(() => {
+      this.#isPumpScheduled = false
       this.#pump()
     })
   }

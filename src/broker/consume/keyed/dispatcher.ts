@@ -8,7 +8,7 @@
  * has changed in another way, the in-memory state is rebuilt from the log's records.
  */
 
-import { endOfTurn } from '../../../platform/index.ts'
+import { endOfTick } from '../../../platform/index.ts'
 import { DueAlarm } from '../../core/due/index.ts'
 import { CHANGEOVER_POLL_MS } from './changeover.ts'
 import { type KeyedHost, policyOf } from './host.ts'
@@ -114,7 +114,7 @@ export class Dispatcher {
 
   async #work(): Promise<void> {
     while (this.#isAsked && this.#stopped === null) {
-      await endOfTurn(this.#host.clock)
+      await endOfTick(this.#host.clock)
       if (this.#stopped !== null) break
       this.#isAsked = false
       const owed: Owed = { operations: [], pops: [] }

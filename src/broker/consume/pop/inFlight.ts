@@ -1,4 +1,4 @@
-import { endOfTurn } from '../../../platform/index.ts'
+import { endOfTick } from '../../../platform/index.ts'
 import type {
   PopAck,
   PopChange,
@@ -37,7 +37,7 @@ export class InFlight {
   async settle(): Promise<void> {
     if (this.#pending === 0) return
     const { store, platform } = this.#broker
-    await endOfTurn(platform.clock)
+    await endOfTick(platform.clock)
     // An empty command acts as a barrier: it is applied after all of them.
     await store.execute({ type: 'popAcks', acks: [] })
   }
@@ -144,7 +144,7 @@ export class InFlight {
     const { store, platform } = this.#broker
     this.#pending += 1
     try {
-      await endOfTurn(platform.clock)
+      await endOfTick(platform.clock)
       const acks = this.#acks
       this.#acks = []
       this.#leaving = null

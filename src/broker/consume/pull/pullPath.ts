@@ -31,7 +31,7 @@ import type { ConsumeContext } from '../context.ts'
 import { AskedSubscriptions } from './askedSubscriptions.ts'
 import { PullChecks } from './checks.ts'
 import { Pull } from './pull.ts'
-import { PullTurns } from './turns.ts'
+import { PullScheduler } from './turns.ts'
 
 type Needs = Pick<
   ConsumeContext,
@@ -105,7 +105,7 @@ export class PullPath {
   readonly #broker: Needs
   readonly #asked = new AskedSubscriptions()
   readonly #checks: PullChecks
-  readonly #turns: PullTurns
+  readonly #scheduler: PullScheduler
   readonly #header = new PullHeader()
   readonly #signed = new SignedValues()
   readonly #writer = new PullResponseWriter({ version: OWN_VERSION, language: OWN_LANGUAGE })
@@ -125,9 +125,9 @@ export class PullPath {
   constructor(broker: Needs) {
     this.#broker = broker
     this.#checks = new PullChecks(broker, this.#asked)
-    this.#turns = new PullTurns(broker.platform.clock, this.#evaluate)
+    this.#scheduler = new PullScheduler(broker.platform.clock, this.#evaluate)
     this.#static = new StaticPulls(broker, (header, connection, part) =>
-      this.#turns.take(this.#newPull(header, connection, part), true)
+      this.#scheduler.take(this.#newPull(header, connection, part), true)
     )
   }
 
@@ -142,7 +142,7 @@ export class PullPath {
     // Another group may have the messages, and gets the whole request.
     if (this.#broker.topics.find(header.topic)?.mapping !== undefined) return false
     if (this.#broker.gate.isOn && !this.#isAdmitted(frame, header, connection)) return false
-    this.#turns.take(this.#newPull(header, connection), true)
+    this.#scheduler.take(this.#newPull(header, connection), true)
     return true
   }
 
@@ -163,18 +163,18 @@ export class PullPath {
         const topic = this.#broker.topics.find(header.topic)
         if (isLogical(topic, request))
           return this.#static.take(topic, request, header, caller.connection)
-        this.#turns.take(this.#newPull(header, caller.connection), true)
+        this.#scheduler.take(this.#newPull(header, caller.connection), true)
         return null
       }
     }))
   }
 
   /** Re-evaluates a pull that was held. It always gets a response. */
-  readonly again = (pull: Pull): void => this.#turns.take(pull, false)
+  readonly again = (pull: Pull): void => this.#scheduler.take(pull, false)
 
   /** Responds to all waiting pulls, and to later ones immediately. */
   end(): void {
-    this.#turns.end()
+    this.#scheduler.end()
   }
 
   #newPull(header: PullHeader, connection: Connection, part: QueuePart | null = null): Pull {
@@ -196,7 +196,7 @@ export class PullPath {
     }
     const rejected = this.#checks.check(pull)
     if (rejected !== null) {
-      if (pull.unheard && this.#asked.ask(pull, () => this.#turns.take(pull, first))) return
+      if (pull.unheard && this.#asked.ask(pull, () => this.#scheduler.take(pull, first))) return
       pull.connection.respond(pull, rejected)
       return
     }

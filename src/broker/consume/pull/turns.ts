@@ -29,14 +29,14 @@ interface WaitingPull {
  * nowhere else to store its messages. Pulls get a time budget in each event loop tick, in order of
  * arrival; the rest wait for the next tick, which follows immediately if there is no other work.
  */
-export class PullTurns {
+export class PullScheduler {
   readonly #clock: Clock
   readonly #run: RunPull
   readonly #waiting: WaitingPull[] = []
   #waitingCharacters = 0
   /** Time used in this tick, in ms. */
   #usedMs = 0
-  #turnEndAsked = false
+  #isTickEndScheduled = false
   #ended = false
 
   constructor(clock: Clock, run: RunPull) {
@@ -45,7 +45,7 @@ export class PullTurns {
   }
 
   take(pull: Pull, first: boolean): void {
-    this.#askTurnEnd()
+    this.#scheduleTickEnd()
     if (this.#mustWait(pull) && this.#hasCapacity()) {
       this.#waiting.push({ pull, first })
       this.#waitingCharacters += charactersOf(pull)
@@ -66,18 +66,18 @@ export class PullTurns {
     return this.#waiting.length < WAITING_MAX && this.#waitingCharacters < WAITING_CHARACTERS_MAX
   }
 
-  #askTurnEnd(): void {
-    if (this.#turnEndAsked) return
-    this.#turnEndAsked = true
-    this.#clock.turnEnd(this.#turnEnded)
+  #scheduleTickEnd(): void {
+    if (this.#isTickEndScheduled) return
+    this.#isTickEndScheduled = true
+    this.#clock.atTickEnd(this.#tickEnded)
   }
 
-  readonly #turnEnded = (): void => {
-    this.#turnEndAsked = false
+  readonly #tickEnded = (): void => {
+    this.#isTickEndScheduled = false
     this.#usedMs = 0
     this.#runWaiting()
     // The time just used counts until the next tick has ended, even if no pull arrives.
-    if (this.#usedMs > 0 || this.#waiting.length > 0) this.#askTurnEnd()
+    if (this.#usedMs > 0 || this.#waiting.length > 0) this.#scheduleTickEnd()
   }
 
   #runWaiting(): void {

@@ -64,7 +64,7 @@ export class LongPolls<T extends LongPoll> {
   wake(poll: T): void {
     if (!this.#remove(poll)) return
     this.#woken.push(poll)
-    if (this.#woken.length === 1) this.#clock.turnEnd(this.#runWoken)
+    if (this.#woken.length === 1) this.#clock.atTickEnd(this.#runWoken)
   }
 
   wakeAll(): void {

@@ -93,7 +93,7 @@ export class CommitOrder {
 
   #markUncertain(key: string): void {
     this.#uncertainMs.set(key, Number.POSITIVE_INFINITY)
-    if (this.#young.size + this.#old.size === 0) this.#clock.turnEnd(() => this.#turned())
+    if (this.#young.size + this.#old.size === 0) this.#clock.atTickEnd(() => this.#turned())
     this.#young.add(key)
   }
 
@@ -103,7 +103,7 @@ export class CommitOrder {
     for (const key of this.#old) if (!this.#young.has(key)) this.#uncertainMs.set(key, nowMs)
     this.#old = this.#young
     this.#young = new Set()
-    if (this.#old.size > 0) this.#clock.turnEnd(() => this.#turned())
+    if (this.#old.size > 0) this.#clock.atTickEnd(() => this.#turned())
   }
 
   #prune(nowMs: number): void {

@@ -121,7 +121,7 @@ export class OpenSends {
   #scheduleScan(): void {
     if (this.#isScanScheduled || this.#windowMs() === 0) return
     this.#isScanScheduled = true
-    this.#clock.turnEnd(() => {
+    this.#clock.atTickEnd(() => {
       this.#isScanScheduled = false
       this.#openPending(false)
     })

@@ -28,7 +28,7 @@ export type Asked = Pick<HalfMessage, 'group' | 'realTopic'>
  */
 export class CheckProducers {
   readonly #broker: Needs
-  #turn = 0
+  #roundRobin = 0
 
   constructor(broker: Needs) {
     this.#broker = broker
@@ -43,7 +43,7 @@ export class CheckProducers {
   choose(asked: Asked): Connection | null {
     const living = this.#living(asked)
     for (let tried = 0; tried < living.length; tried++) {
-      const { connection } = living[this.#turn++ % living.length]!
+      const { connection } = living[this.#roundRobin++ % living.length]!
       if (connection.bufferedBytes < BUFFERED_BYTES_MAX) return connection
     }
     return null
