@@ -99,8 +99,8 @@ async function open(
 }
 
 function subscription(...filters: string[]): Buffer {
-  const wanted = filters.flatMap(filter => [text(filter), Buffer.from([1])])
-  return packet(0x82, Buffer.from([0, 1]), ...wanted)
+  const expected = filters.flatMap(filter => [text(filter), Buffer.from([1])])
+  return packet(0x82, Buffer.from([0, 1]), ...expected)
 }
 
 /** Returns a client's address. The system finds free ports slowly when half of 28 000 are taken. */

@@ -43,7 +43,7 @@ export async function startNatsTasks(directory: string): Promise<NatsTasks | nul
   await manager.streams.add({ name: STREAM, subjects: [STREAM], storage: StorageType.File })
   const stream = connection.jetstream()
   connection.subscribe('ask', {
-    callback: (_, question) => void question.respond(json.encode({ price: 5 }))
+    callback: (_, query) => void query.respond(json.encode({ price: 5 }))
   })
   return {
     send: value => stream.publish(STREAM, json.encode(value)),

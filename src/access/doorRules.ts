@@ -20,7 +20,7 @@ export const protocolPermissions = {
 export type ProtocolPermission = keyof typeof protocolPermissions
 
 /** Rules that brokers apply to the access queries of proxies and gateways. */
-export const questionRules: Rules = new Map<number, Rule>([
+export const accessQueryRules: Rules = new Map<number, Rule>([
   ...proxyRules,
   [protocolPermissions.know.code, anyAccount],
   // The handler also checks `AccessGate.isClient`.

@@ -5,7 +5,7 @@ export {
   protocolPermissions,
   protocolRuleOf,
   protocolRules,
-  questionRules
+  accessQueryRules
 } from './doorRules.ts'
 export { AuthError } from './error.ts'
 export {

@@ -89,8 +89,8 @@ export function forWaitingMessages({ custom, byDefault }: Policies): Policies {
   return { custom: custom.filter(counts), byDefault: byDefault.filter(counts) }
 }
 
-function isForTopics({ resource: { type }, actions }: Entry, wanted: readonly Action[]): boolean {
-  return (type ?? 'Topic') === 'Topic' && ['All', ...wanted].some(one => actions.includes(one))
+function isForTopics({ resource: { type }, actions }: Entry, required: readonly Action[]): boolean {
+  return (type ?? 'Topic') === 'Topic' && ['All', ...required].some(one => actions.includes(one))
 }
 
 function isAbout({ type, kind, name }: ResourcePattern, resource: Resource): boolean {

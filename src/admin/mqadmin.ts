@@ -233,9 +233,9 @@ function help(commands: readonly Command[], name: string | undefined, io: Comman
 
 /** Finds a command, ignoring case as RocketMQ does. */
 function find(commands: readonly Command[], name: string): Command | undefined {
-  const wanted = name.toLowerCase()
+  const lowerName = name.toLowerCase()
   return commands.find(command =>
-    [command.name, command.alias].some(known => known?.toLowerCase() === wanted)
+    [command.name, command.alias].some(known => known?.toLowerCase() === lowerName)
   )
 }
 

@@ -49,7 +49,7 @@ export class ConsumerLink implements Consumer {
     sender.on('settled', ({ delivery }: { delivery: Delivery }) => this.#settled(delivery))
   }
 
-  get wants(): boolean {
+  get isReady(): boolean {
     // Messages that are queued until the end of this tick have used no credit yet.
     const isOpen =
       this.#isReady && !this.#isClosed && this.#sender.is_open() && !this.#parts.isBackpressured()

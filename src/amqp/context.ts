@@ -26,7 +26,7 @@ export interface GatewayContext {
   queue(topic: string): Joined
   browsing(subscription: Subscription): Feed
   /** Returns a feed of all messages that are sent to a topic from now on. */
-  reading(subscription: Subscription, skipsUnwanted: boolean): Feed
+  reading(subscription: Subscription, skipsUnmatched: boolean): Feed
   /** Returns an id that is unique across gateways. */
   newId(): string
 }

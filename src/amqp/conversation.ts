@@ -264,7 +264,7 @@ export class Conversation {
       spread: javaHash(session ?? `${clientId} ${channel}`) & 0x7fff_ffff,
       host: this.#host,
       hasUniqueIds: isJms(this.#connection),
-      permit: wanted => this.#permitSending(wanted)
+      permit: destination => this.#permitSending(destination)
     })
     receiver.on('message', ({ delivery, message }: Context) => producer.receive(delivery, message))
   }

@@ -87,7 +87,7 @@ export class Exchange {
   }
 
   /** Called when the group's feed has new messages that none of its consumers selects. */
-  unwanted(group: string): void {
+  unmatched(group: string): void {
     if (this.#gathering.has(group)) return
     this.#gathering.add(group)
     this.#asking.get(group)?.cancel()
@@ -99,7 +99,7 @@ export class Exchange {
     const ask = (): void => {
       this.#asking.delete(group)
       this.#gathering.delete(group)
-      if (feedOf(group)?.hasUnwanted !== true) return
+      if (feedOf(group)?.hasUnmatched !== true) return
       this.#host.notices.send({ kind: 'ask', group })
       this.#askAfter(ASK_MS, group)
     }
@@ -159,16 +159,16 @@ export class Exchange {
     { group, selectors: texts, room: capacity }: Extract<Notice, { kind: 'tell' }>
   ): void {
     const selectors = texts.map(text => (text === '' ? () => true : parseSelector(text)))
-    const isWanted = (message: ReceivedMessage): boolean => {
+    const isSelected = (message: ReceivedMessage): boolean => {
       const lookup = lookupOf(message)
       return selectors.some(selector => selector(lookup))
     }
     const countMax = Math.min(capacity, PASSED_MAX)
-    const items = this.#host.feedOf(group)?.passOn(isWanted, countMax) ?? []
+    const items = this.#host.feedOf(group)?.passOn(isSelected, countMax) ?? []
     if (items.length === 0) return
     this.#host.notices.send({ kind: 'pass', to, group, messages: items.map(passedOf) })
     // More may be waiting than the receiver had capacity for.
-    if (items.length === countMax) this.unwanted(group)
+    if (items.length === countMax) this.unmatched(group)
   }
 
   /**

@@ -166,18 +166,18 @@ export class AmqpGateway {
         const browsed = { subscription, group: queueGroup(subscription.topic) }
         return this.#feed(new BrowsingOrigin(this.#engine, browsed), true)
       },
-      reading: (subscription, skipsUnwanted) =>
-        this.#feed(new ReadingOrigin(this.#engine, subscription), skipsUnwanted, {
+      reading: (subscription, skipsUnmatched) =>
+        this.#feed(new ReadingOrigin(this.#engine, subscription), skipsUnmatched, {
           pausesMs: this.#pausesOf(subscription.topic)
         }),
       newId: () => platform.random.bytes(16).toString('hex')
     }
   }
 
-  #feed(origin: Origin, skipsUnwanted: boolean, more: Partial<FeedOptions> = {}): Feed {
+  #feed(origin: Origin, skipsUnmatched: boolean, more: Partial<FeedOptions> = {}): Feed {
     const { platform, logger } = this.#options
     const { clock } = platform
-    const options = { clock, logger, skipsUnwanted, deliveriesMax: DELIVERIES_MAX }
+    const options = { clock, logger, skipsUnwanted: skipsUnmatched, deliveriesMax: DELIVERIES_MAX }
     return new Feed(origin, { ...options, groupOf, priorityOf, ...more })
   }
 
@@ -213,7 +213,7 @@ export class AmqpGateway {
     const subscription = tagSubscription(TEMPORARY_TOPIC, NOTICE_TAG, 0)
     this.#notices = this.#feed(new ReadingOrigin(this.#engine, subscription), true)
     this.#notices.join({
-      wants: true,
+      isReady: true,
       selector: '',
       seen: 0,
       matches: () => true,
@@ -247,7 +247,7 @@ export class AmqpGateway {
         ? {}
         : {
             maySearch: () => this.#maySearch(),
-            unwanted: () => this.#exchange?.unwanted(group),
+            unwanted: () => this.#exchange?.unmatched(group),
             joined: () => this.#exchange?.joined(group),
             roomy: () => this.#exchange?.roomy(group)
           }
@@ -280,9 +280,9 @@ export class AmqpGateway {
         const { clock } = this.#options.platform
         joined.closing = clock.after(LINGER_MS, () => {
           const idle = [...this.#feeds.values()].filter(({ users }) => users === 0)
-          if (isSubscription || !joined.feed.hasUnwanted || idle.length > KEPT_MAX) close(joined)
+          if (isSubscription || !joined.feed.hasUnmatched || idle.length > KEPT_MAX) close(joined)
           else {
-            this.#exchange?.unwanted(group)
+            this.#exchange?.unmatched(group)
             joined.closing = clock.after(KEEP_MS, () => close(joined))
           }
         })

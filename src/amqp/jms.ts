@@ -8,8 +8,8 @@ const SESSION = /^qpid-jms:sender:(.+?:\d+:\d+):\d+(?::|$)/
  * Returns whether a client's id and its message ids are unique, as JMS requires. The mapping of JMS
  * to AMQP 1.0 uses this capability for it.
  */
-export function isJms({ desired_capabilities: wishes }: AmqpConnection): boolean {
-  return capabilitiesOf(wishes ?? null).includes('sole-connection-for-container')
+export function isJms({ desired_capabilities: desired }: AmqpConnection): boolean {
+  return capabilitiesOf(desired ?? null).includes('sole-connection-for-container')
 }
 
 /**

@@ -343,8 +343,8 @@ function readLookup(message: ReceivedMessage): Lookup {
   const sections = sectionsOf(message)
   const bytes = sections ?? Buffer.alloc(0)
   const parts = partsOf(bytes)
-  const find = (wanted: Section): Typed | undefined => {
-    const part = parts.find(({ code }) => code === wanted)
+  const find = (section: Section): Typed | undefined => {
+    const part = parts.find(({ code }) => code === section)
     return part === undefined ? undefined : decode(bytes, part)
   }
   const own = find(Section.applicationProperties)

@@ -291,11 +291,11 @@ function isLike(text: string, parts: readonly (string | null)[]): boolean {
   let back = -1
   let next = 0
   while (at < characters.length) {
-    const wanted = parts[part]
-    if (wanted === null) {
+    const expected = parts[part]
+    if (expected === null) {
       back = part += 1
       next = at
-    } else if (wanted !== undefined && (wanted === '' || wanted === characters[at])) {
+    } else if (expected !== undefined && (expected === '' || expected === characters[at])) {
       part += 1
       at += 1
     } else if (back >= 0) {

@@ -22,14 +22,14 @@ const SHARED = '-shared'
 /** Values begin with their version. */
 const VERSION = '1'
 
-export interface Wanted {
+export interface Definition {
   readonly topic: string
   readonly selector: string
   /** The user who owns it; empty without access control. */
   readonly user: string
 }
 
-interface Stored extends Omit<Wanted, 'user'> {
+interface Stored extends Omit<Definition, 'user'> {
   /** A subscription without a user is claimed by the next user who subscribes to its topic. */
   readonly user?: string
   /** Consumer group, which stays when the subscription gets a user. */
@@ -75,7 +75,7 @@ export class Subscriptions {
   /** Such subscriptions that are ending. */
   readonly #ending = new Map<string, Promise<void>>()
   /** Subscriptions with consumers here: durable ones by key, others by key and user. */
-  readonly #used = new Map<string, { readonly wanted: Wanted; consumers: number }>()
+  readonly #used = new Map<string, { readonly definition: Definition; consumers: number }>()
   readonly #renewing: Timer
   #isClosed: boolean = false
 
@@ -103,14 +103,17 @@ export class Subscriptions {
    * with a LinkError if the old one has consumers, or belongs to another user. Users do not share
    * subscriptions that are not durable.
    */
-  async join(key: string, wanted: Wanted, isDurable: boolean): Promise<Joined> {
+  async join(key: string, definition: Definition, isDurable: boolean): Promise<Joined> {
     // Check this before the subscription counts as in use, which would lock its owner out.
-    const before = isDurable && wanted.user !== '' ? await this.find(key) : null
-    if (before !== null && !belongsTo(before, wanted.user)) throw foreign()
-    const usedKey = isDurable ? key : JSON.stringify([key, wanted.user])
-    const used = this.#used.get(usedKey) ?? { wanted, consumers: 0 }
-    if (used.wanted.user !== wanted.user) throw foreign()
-    if (used.wanted.topic !== wanted.topic || used.wanted.selector !== wanted.selector)
+    const before = isDurable && definition.user !== '' ? await this.find(key) : null
+    if (before !== null && !belongsTo(before, definition.user)) throw foreign()
+    const usedKey = isDurable ? key : JSON.stringify([key, definition.user])
+    const used = this.#used.get(usedKey) ?? { definition, consumers: 0 }
+    if (used.definition.user !== definition.user) throw foreign()
+    if (
+      used.definition.topic !== definition.topic ||
+      used.definition.selector !== definition.selector
+    )
       throw inUse('the subscription has consumers with another topic or selector')
     this.#used.set(usedKey, used)
     used.consumers += 1
@@ -119,7 +122,7 @@ export class Subscriptions {
       if (used.consumers === 0) this.#used.delete(usedKey)
     }
     try {
-      const { feed, leave } = await this.#join(key, wanted, isDurable)
+      const { feed, leave } = await this.#join(key, definition, isDurable)
       return {
         feed,
         leave: isClosed => {
@@ -133,9 +136,9 @@ export class Subscriptions {
     }
   }
 
-  async #join(key: string, wanted: Wanted, isDurable: boolean): Promise<Joined> {
-    const durableGroup = groupOf(key, wanted)
-    const { topic, selector, user } = wanted
+  async #join(key: string, definition: Definition, isDurable: boolean): Promise<Joined> {
+    const durableGroup = groupOf(key, definition)
+    const { topic, selector, user } = definition
     if (!isDurable) {
       const group = `${durableGroup}${SHARED}`
       const used = `${group} ${topic}`

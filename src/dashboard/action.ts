@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import type { Question } from './page.ts'
+import type { PageQuery } from './page.ts'
 import type { ClusterSource } from './source.ts'
 import type { Translate, Text } from './texts/texts.ts'
 
@@ -57,7 +57,7 @@ export interface Action<F extends z.ZodObject = z.ZodObject> {
    * Returns the current settings that prefill the form, or nothing for a new object. If they change
    * before the viewer confirms, the action is rejected.
    */
-  readonly present?: (source: ClusterSource, question: Question) => Promise<Present<z.output<F>>>
+  readonly present?: (source: ClusterSource, query: PageQuery) => Promise<Present<z.output<F>>>
   /**
    * Returns sentences that describe the effect: on which objects, and on how many messages, clients
    * or groups. Rejects, for example with NotFoundError, if the action does not apply.

@@ -3,7 +3,7 @@ import { html } from 'hono/html'
 import { z } from 'zod'
 import type { Viewer } from './access/viewers.ts'
 import type { Action } from './action.ts'
-import type { Question, Shown, View } from './page.ts'
+import type { PageQuery, Shown, View } from './page.ts'
 import { CommandFailedError, type Runner } from './runner.ts'
 import type { ClusterSource } from './source.ts'
 import {
@@ -45,7 +45,7 @@ export class ActionPages {
       return { status: 400, body: { error: input === null ? 'Send JSON' : error.join('; ') } }
     }
     const scope = { source: this.#source, say: view.translate }
-    if (view.question.of('preview') !== '')
+    if (view.query.of('preview') !== '')
       return { status: 200, body: await this.#runner.preview(this.#action, parsed.data, scope) }
     return {
       status: 200,
@@ -56,10 +56,10 @@ export class ActionPages {
   /** Shows the form, or the confirmation if the link had all fields. */
   async ask(view: View): Promise<Shown> {
     const fields = Object.keys(this.#action.fields.shape)
-    const input = fields.map(name => [name, view.question.of(name)] as const)
+    const input = fields.map(name => [name, view.query.of(name)] as const)
     const sent = new Map(input.filter(([, value]) => value !== ''))
     if (this.#action.isComplete) return this.take(view, sent, null)
-    const present = await this.#action.present?.(this.#source, view.question)
+    const present = await this.#action.present?.(this.#source, view.query)
     return this.#form(view, { ...Object.fromEntries(sent), ...present }, [])
   }
 
@@ -76,8 +76,8 @@ export class ActionPages {
       return this.#form(view, values, problems)
     }
     const scope = { source: this.#source, say: translate }
-    const question: Question = { of: name => sent.get(name) ?? view.question.of(name) }
-    let before = await this.#before(question)
+    const query: PageQuery = { of: name => sent.get(name) ?? view.query.of(name) }
+    let before = await this.#before(query)
     const hasChanged = sent.has(BEFORE) && sent.get(BEFORE) !== before
     let notice = hasChanged
       ? translate('Someone else has changed it in the meantime. Review the effect again.')
@@ -89,7 +89,7 @@ export class ActionPages {
         if (!(error instanceof CommandFailedError)) throw error
         // The viewer may try again, such as after the election of a leader.
         notice = error.message
-        before = await this.#before(question)
+        before = await this.#before(query)
       }
     const preview = await this.#runner.preview(action, parsed.data, scope)
     const fields = [...sent].filter(([name]) => name !== CONFIRMED && name !== BEFORE)
@@ -101,8 +101,8 @@ export class ActionPages {
   }
 
   /** Returns the settings before the change as text, with the name servers that they come from. */
-  async #before(question: Question): Promise<string> {
-    const present = (await this.#action.present?.(this.#source, question)) ?? null
+  async #before(query: PageQuery): Promise<string> {
+    const present = (await this.#action.present?.(this.#source, query)) ?? null
     // The viewer may have chosen another cluster in another window.
     return JSON.stringify([this.#source.admin.nameServers.addresses, present])
   }

@@ -13,7 +13,7 @@ import { ActionPages } from './actionPages.ts'
 import type { Assets } from './assets.ts'
 import { BusyError, NotFoundError, TextError } from './errors.ts'
 import { openApiOf } from './openApi.ts'
-import type { Data, Question, Shown, View } from './page.ts'
+import type { Data, PageQuery, Shown, View } from './page.ts'
 import { ACTIONS, DOWNLOADS, MENU, MORE_DATA, PAGES } from './pages.ts'
 import { failure, NO_PERMISSION, serveChanges, serveReads } from './rocketmq/routes.ts'
 import type { Runner } from './runner.ts'
@@ -66,9 +66,9 @@ export function appOf(options: AppOptions): Hono<Env> {
   const app = new Hono<Env>({ strict: false }).basePath(basePath)
   const isApi = ({ req }: Context): boolean => req.path.startsWith(`${basePath}/api/`)
 
-  const viewOf = (context: Context<Env>, question: Question): View => ({
+  const viewOf = (context: Context<Env>, query: PageQuery): View => ({
     translate: speaker(context.get('language')),
-    question,
+    query,
     mayChange: context.get('viewer')?.role === 'admin',
     to: (path, fields = {}) => {
       const query = new URLSearchParams(fields).toString()
@@ -82,7 +82,7 @@ export function appOf(options: AppOptions): Hono<Env> {
   ): Promise<Response> => {
     const viewer = context.get('viewer') ?? null
     const source = context.get('source')
-    const view = viewOf(context, questionOf(context))
+    const view = viewOf(context, queryOf(context))
     const page = document(shown, {
       view,
       notices: viewer !== null && (isLive || status >= 404) ? await noticesOf(source, view) : [],
@@ -167,7 +167,7 @@ export function appOf(options: AppOptions): Hono<Env> {
     context: Context<Env>,
     status: 200 | 401 = 200
   ): Response | Promise<Response> => {
-    const view = viewOf(context, questionOf(context))
+    const view = viewOf(context, queryOf(context))
     return send(context, loginForm(view, status === 401), { status })
   }
 
@@ -225,7 +225,7 @@ export function appOf(options: AppOptions): Hono<Env> {
     return reject(
       context,
       403,
-      viewOf(context, noQuestion).translate('Only administrators may do this')
+      viewOf(context, emptyQuery).translate('Only administrators may do this')
     )
   })
   serveReads(app, logger)
@@ -242,14 +242,14 @@ export function appOf(options: AppOptions): Hono<Env> {
     const { path, show } = page
     app.get(path, async context => {
       const model = await loaded(page, context, searches)
-      const shown = show(model, viewOf(context, questionOf(context)))
+      const shown = show(model, viewOf(context, queryOf(context)))
       if (shown.redirect !== undefined) return context.redirect(shown.redirect)
       return send(context, shown, { path, isLive: true })
     })
   }
   app.get('/api/export', async context => {
     const { place = '', passwords = '' } = context.req.query()
-    const view = viewOf(context, questionOf(context))
+    const view = viewOf(context, queryOf(context))
     if (passwords !== '' && !view.mayChange)
       return reject(context, 403, view.translate('Only administrators may do this'))
     const file = fileOf(await contentOf(context.get('source'), place), passwords !== '')
@@ -260,13 +260,13 @@ export function appOf(options: AppOptions): Hono<Env> {
   })
   for (const { path, load } of DOWNLOADS)
     app.get(`/api${path}`, async context =>
-      sendFile(context, await load(context.get('source'), questionOf(context)))
+      sendFile(context, await load(context.get('source'), queryOf(context)))
     )
   for (const action of ACTIONS) {
     const pagesFor = (context: Context<Env>): ActionPages =>
       new ActionPages(action, context.get('source'), runner)
     app.post(`/api/actions/${action.name}`, async context => {
-      const view = viewOf(context, questionOf(context))
+      const view = viewOf(context, queryOf(context))
       const { status, body } = await pagesFor(context).handleApi(
         context,
         view,
@@ -276,11 +276,11 @@ export function appOf(options: AppOptions): Hono<Env> {
     })
     const path = `/actions/${action.name}`
     app.get(path, async context => {
-      const view = viewOf(context, questionOf(context))
+      const view = viewOf(context, queryOf(context))
       return send(context, await pagesFor(context).ask(view))
     })
     app.post(path, async context => {
-      const view = viewOf(context, questionOf(context))
+      const view = viewOf(context, queryOf(context))
       const form = Object.entries(await context.req.parseBody({ all: true }))
       const sent = new Map<string, string>()
       for (const [name, value] of form) {
@@ -328,7 +328,7 @@ function loaded(
   context: Context<Env>,
   searches: KeyedMutex
 ): Promise<object> {
-  const run = (): Promise<object> => load(context.get('source'), questionOf(context))
+  const run = (): Promise<object> => load(context.get('source'), queryOf(context))
   if (isSearch !== true) return run()
   const { name } = context.get('viewer')
   if (searches.pending(name) >= SEARCHES_MAX)
@@ -353,7 +353,7 @@ async function noticesOf(source: ClusterSource, { translate }: View): Promise<st
   }
 }
 
-const noQuestion: Question = { of: () => '' }
+const emptyQuery: PageQuery = { of: () => '' }
 
 const checkOrigin = csrf({
   origin: (origin, { req }) => URL.canParse(origin) && new URL(origin).host === req.header('host')
@@ -381,7 +381,7 @@ function limited(bytesMax: number): MiddlewareHandler {
   }
 }
 
-function questionOf({ req }: Context): Question {
+function queryOf({ req }: Context): PageQuery {
   const input = Object.entries(req.queries()).map(([name, values]) => [name, values.join(',')])
   const fields: Record<string, string> = { ...Object.fromEntries(input), ...req.param() }
   return { of: name => (Object.hasOwn(fields, name) ? fields[name]! : '') }

@@ -9,11 +9,11 @@ export const AUDIT_PAGES = [
     summary: 'Changes made through the console, newest first',
     fields: PART_FIELDS,
     response: partSchema(auditEntry),
-    load: (source, question) => {
+    load: (source, query) => {
       const found = withOutcomes(source.audit.recent).filter(({ user, action, commands }) =>
-        isFound([user, action, ...commands].join('\n'), question)
+        isFound([user, action, ...commands].join('\n'), query)
       )
-      return Promise.resolve(partOf(found, question))
+      return Promise.resolve(partOf(found, query))
     },
     show: (part, view) => ({
       title: view.translate('Audit log'),

@@ -9,14 +9,14 @@ export type Html = HtmlEscapedString | Promise<HtmlEscapedString>
  * The parameters of a request. `of` returns a path parameter or form field, or '' if it is missing.
  * Multiple values are joined by commas.
  */
-export interface Question {
+export interface PageQuery {
   of(name: string): string
 }
 
 /** The viewer of a page. */
 export interface View {
   readonly translate: Translate
-  readonly question: Question
+  readonly query: PageQuery
   /** Whether the viewer is an administrator. */
   readonly mayChange: boolean
   /** Returns the address of a path of the console, which may lie below a base path. */
@@ -44,14 +44,14 @@ export interface Data {
   readonly response: z.ZodType
   /** Whether `load` uses one of the brokers' limited search slots. */
   readonly isSearch?: boolean
-  readonly load: (source: ClusterSource, question: Question) => Promise<object>
+  readonly load: (source: ClusterSource, query: PageQuery) => Promise<object>
 }
 
 /** A file that `/api` returns. */
 export interface Download {
   /** Path with parameters as `:name`. */
   readonly path: string
-  readonly load: (source: ClusterSource, question: Question) => FileContent
+  readonly load: (source: ClusterSource, query: PageQuery) => FileContent
 }
 
 export interface FileContent {
@@ -73,7 +73,7 @@ export function page<M extends object>(input: {
   fields?: Readonly<Record<string, string>>
   response: z.ZodType<M>
   isSearch?: boolean
-  load: (source: ClusterSource, question: Question) => Promise<M>
+  load: (source: ClusterSource, query: PageQuery) => Promise<M>
   show: (model: M, view: View) => Shown
 }): Page {
   // `show` receives the result of `load`.
@@ -81,8 +81,8 @@ export function page<M extends object>(input: {
 }
 
 /** Whether the text contains the field `q`, ignoring case. */
-export function isFound(text: string, question: Question): boolean {
-  return text.toLowerCase().includes(question.of('q').trim().toLowerCase())
+export function isFound(text: string, query: PageQuery): boolean {
+  return text.toLowerCase().includes(query.of('q').trim().toLowerCase())
 }
 
 /**
@@ -118,9 +118,9 @@ export function partSchema<T extends z.ZodType>(row: T): z.ZodType<Part<z.output
 }
 
 /** Returns the part of a table that the field `page` selects. */
-export function partOf<T>(rows: readonly T[], question: Question): Part<T> {
+export function partOf<T>(rows: readonly T[], query: PageQuery): Part<T> {
   const pages = Math.max(1, Math.ceil(rows.length / ROWS))
-  const wanted = Number(question.of('page')) || 1
-  const page = Math.min(Math.max(1, Math.floor(wanted)), pages)
+  const requested = Number(query.of('page')) || 1
+  const page = Math.min(Math.max(1, Math.floor(requested)), pages)
   return { rows: rows.slice((page - 1) * ROWS, page * ROWS), page, pages, total: rows.length }
 }

@@ -8,7 +8,7 @@ import {
   type Scope
 } from './action.ts'
 import { NotFoundError, TextError } from './errors.ts'
-import type { Question } from './page.ts'
+import type { PageQuery } from './page.ts'
 import type { ClusterSource } from './source.ts'
 import type { Translate, Text } from './texts/texts.ts'
 
@@ -74,9 +74,9 @@ export function settingsActions<S extends object, P extends { cluster: string; b
   const change = {
     ...shared,
     ...kind.change,
-    present: async (source: ClusterSource, question: Question) => {
-      const name = question.of(field)
-      const [first] = await located(source, name, question.of('place'))
+    present: async (source: ClusterSource, query: PageQuery) => {
+      const name = query.of(field)
+      const [first] = await located(source, name, query.of('place'))
       if (first === undefined) throw new NotFoundError(texts.unknown, [name])
       return { [field]: name, ...kind.settingsOf(first) }
     },

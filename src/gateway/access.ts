@@ -1,7 +1,7 @@
 import { type ProtocolPermission, protocolPermissions } from '../access/index.ts'
 import { type AnyBroker, Recent } from '../client/parts.ts'
 import { type Clock, PeriodicTask, type Timer } from '../platform/index.ts'
-import { AccessUpdates, AccessQuestion, CHECK_ACCESS } from '../protocol/index.ts'
+import { AccessUpdates, AccessQuery, CHECK_ACCESS } from '../protocol/index.ts'
 
 /**
  * Time for which a permission is cached, ms. Brokers of 0.1.0 report no changes, so it applies
@@ -13,7 +13,7 @@ const POLL_MS = 250
 /** Number of clients whose permissions are rechecked concurrently. */
 const REVIEWS_MAX = 500
 /** Maximum size of a query, bytes. Responses are cached by their query. */
-const QUESTION_BYTES_MAX = 8 * 1024
+const QUERY_BYTES_MAX = 8 * 1024
 /**
  * Maximum number of permissions recorded per client. A client that uses more is disconnected by any
  * change to its user.
@@ -28,7 +28,7 @@ export interface RequiredPermission {
 }
 
 /** A client of a proxy or gateway, with its proof that it knows the secret key. */
-export type Claimant = Omit<AccessQuestion, 'code' | 'fields'>
+export type Claimant = Omit<AccessQuery, 'code' | 'fields'>
 
 /** Caches access decisions about a user. */
 export interface AccessWatcher {
@@ -67,7 +67,7 @@ export class AccessCheck {
       await this.#ask(null).catch(() => null)
     })
     this.#reviews = new PeriodicTask(clock, () => this.#review())
-    this.#responses = new Recent(clock, LIFE_MS, question => this.#decide(question))
+    this.#responses = new Recent(clock, LIFE_MS, query => this.#decide(query))
     this.#invalidatedMs = clock.monotonicMs()
   }
 
@@ -93,10 +93,10 @@ export class AccessCheck {
     requestFields: Readonly<Record<string, string>>
   ): Promise<string | null> {
     const fields = new Map(Object.entries({ ...requestFields, ...this.#demands }))
-    const question = AccessQuestion.encode({ ...claimant, code, fields })
-    if (question.length > QUESTION_BYTES_MAX)
+    const query = AccessQuery.encode({ ...claimant, code, fields })
+    if (query.length > QUERY_BYTES_MAX)
       return Promise.resolve('the name of the account, topic or group is too long')
-    return this.#responses.get(String(question))
+    return this.#responses.get(String(query))
   }
 
   /** Counts how often decisions were invalidated. */
@@ -126,15 +126,15 @@ export class AccessCheck {
     this.#pollTimer?.cancel()
   }
 
-  async #decide(question: string): Promise<string | null> {
+  async #decide(query: string): Promise<string | null> {
     if (!this.#isClosed) this.#pollTimer ??= this.#clock.every(POLL_MS, () => this.#onPollTimer())
-    let rejection = await this.#ask(Buffer.from(question))
+    let rejection = await this.#ask(Buffer.from(query))
     if (this.#known === null && Object.keys(this.#demands).length > 0)
       rejection ??= 'the brokers cannot check clients for this proxy: upgrade them'
     // Brokers of 0.1.0 cannot authorize a client without a signature.
-    if (this.#known === null && AccessQuestion.decode(question).isProven === true) rejection = null
+    if (this.#known === null && AccessQuery.decode(query).isProven === true) rejection = null
     // Do not cache rejections, because brokers report no changes for a user that did not exist.
-    if (rejection !== null) this.#responses.evict(question)
+    if (rejection !== null) this.#responses.evict(query)
     return rejection
   }
 

@@ -11,8 +11,8 @@ const READY_BYTES_MAX = 16 * 1024 * 1024
  * Number of unmatched messages (which no consumer with capacity selects) above which a feed needs
  * `maySearch`.
  */
-const UNWANTED_MAX = 10_000
-const UNWANTED_BYTES_MAX = 64 * 1024 * 1024
+const UNMATCHED_MAX = 10_000
+const UNMATCHED_BYTES_MAX = 64 * 1024 * 1024
 /** Number of unmatched messages at which a feed starts reading faster for a selector. */
 const SEARCH_FROM = 256
 /** Memory that a waiting message takes besides its stored size, bytes. */
@@ -25,7 +25,7 @@ const GROUPS = 1_024
 
 /** A client that receives messages from a feed. */
 export interface Consumer {
-  readonly wants: boolean
+  readonly isReady: boolean
   /** The client's selector expression; empty for none. */
   readonly selector: string
   /** This consumer has rejected all waiting messages up to this stamp. The feed sets it. */
@@ -40,7 +40,7 @@ export interface FeedOptions {
   readonly clock: Clock
   readonly logger: Logger
   /** Whether messages that match no selector are acknowledged, as in an unshared subscription. */
-  readonly skipsUnwanted: boolean
+  readonly skipsUnmatched: boolean
   /** Number of deliveries after which a message is dead-lettered. */
   readonly deliveriesMax: number
   /**
@@ -60,7 +60,7 @@ export interface FeedOptions {
   /** Returns whether the gateway has memory for more messages that match no selector. */
   readonly maySearch?: () => boolean
   /** Called when new messages are buffered that none of the consumers selects. */
-  readonly unwanted?: () => void
+  readonly onUnmatched?: () => void
   /** Called when a consumer has joined. */
   readonly joined?: () => void
   /** Called, possibly repeatedly, while there is capacity for messages from other gateways. */
@@ -251,7 +251,7 @@ export class Feed {
     for (; at < ready.length && wanting.length > 0; at++) {
       const item = ready[at]!
       const receiver = this.#receiverOf(item, wanting)
-      if (receiver === undefined && !(this.#options.skipsUnwanted && this.#isUnwanted(item))) {
+      if (receiver === undefined && !(this.#options.skipsUnmatched && this.#isUnmatched(item))) {
         ready[kept++] = item
         continue
       }
@@ -289,23 +289,23 @@ export class Feed {
 
   /** `from` is the position of the first message that may be new. */
   #notify(from: number): void {
-    const { unwanted, roomy } = this.#options
-    if (unwanted !== undefined && this.consumers.size > 0) {
+    const { onUnmatched, roomy } = this.#options
+    if (onUnmatched !== undefined && this.consumers.size > 0) {
       const before = this.#notified
       this.#notified = this.#stamp
-      if (this.#ready.slice(from).some(item => item.stamp > before && this.#isUnwanted(item)))
-        unwanted()
+      if (this.#ready.slice(from).some(item => item.stamp > before && this.#isUnmatched(item)))
+        onUnmatched()
     }
     if (roomy !== undefined && this.capacity > 0) roomy()
   }
 
   get #wanting(): readonly Consumer[] {
-    return this.#isStopping ? [] : [...this.consumers].filter(({ wants }) => wants)
+    return this.#isStopping ? [] : [...this.consumers].filter(({ isReady }) => isReady)
   }
 
   /** Whether messages wait that none of the consumers selects. */
-  get hasUnwanted(): boolean {
-    return this.#ready.some(item => this.#isUnwanted(item))
+  get hasUnmatched(): boolean {
+    return this.#ready.some(item => this.#isUnmatched(item))
   }
 
   /** Number of messages that other gateways may forward to this feed. */
@@ -314,18 +314,18 @@ export class Feed {
     return Math.max(0, READY_MAX - this.#ready.length)
   }
 
-  #isUnwanted({ message }: Item): boolean {
+  #isUnmatched({ message }: Item): boolean {
     return ![...this.consumers].some(consumer => consumer.matches(message))
   }
 
   /**
    * Removes and returns messages for another gateway: those that match there, but no consumer here.
    */
-  passOn(isWanted: (message: ReceivedMessage) => boolean, countMax: number): readonly Item[] {
+  passOn(isMatch: (message: ReceivedMessage) => boolean, countMax: number): readonly Item[] {
     const passed = new Set<Item>()
     for (const item of this.#ready) {
       if (passed.size >= countMax) break
-      if (isWanted(item.message) && this.#isUnwanted(item)) passed.add(item)
+      if (isMatch(item.message) && this.#isUnmatched(item)) passed.add(item)
     }
     this.#ready = this.#ready.filter(item => !passed.has(item))
     this.#checked.count = 0
@@ -353,7 +353,7 @@ export class Feed {
     for (;;) {
       this.offer()
       const isRead = this.#origin.ends === true ? this.#reads.areOver : this.#reads.areRead(sinceMs)
-      if (!consumer.wants || isRead || this.#isClosed) break
+      if (!consumer.isReady || isRead || this.#isClosed) break
       await pause(clock, 10)
     }
     consumer.idle?.()
@@ -386,7 +386,7 @@ export class Feed {
       return this.byKey || length >= READY_MAX || this.#readyBytes >= READY_BYTES_MAX
     // Messages that stay buffered although a consumer has capacity match no selector, or have
     // failed.
-    if (length < UNWANTED_MAX && this.#readyBytes < UNWANTED_BYTES_MAX) {
+    if (length < UNMATCHED_MAX && this.#readyBytes < UNMATCHED_BYTES_MAX) {
       this.#fullWarning.reset()
       return false
     }
@@ -397,7 +397,7 @@ export class Feed {
         'LMQ6101: A selector is stalled: consume the messages that it does not match',
         {
           topic: this.#ready[0]?.message.topic,
-          unwanted: length
+          onUnmatched: length
         }
       )
     return true

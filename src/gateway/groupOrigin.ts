@@ -1,7 +1,7 @@
 import type { ReceivedMessage } from '../client/index.ts'
 import type { Lease, LeaseHolder, PoppedMessage } from '../client/parts.ts'
 import { decodePopHandle, RetryMark } from '../protocol/index.ts'
-import type { Item, Origin, OriginPart, Wish } from './origin.ts'
+import type { Item, Origin, OriginPart, Demand } from './origin.ts'
 import {
   deliveryOf,
   type GatewayPops,
@@ -98,7 +98,7 @@ export class GroupOrigin implements Origin, LeaseHolder {
         await Promise.all(queues.map(queue => this.#pops.setStartOffset(group, queue, beginMs)))
       for (const brokerName of brokerNames) {
         const popState = { targets: [{ topic, brokerName }], width: 1, checkMs: 0 }
-        add({ read: wish => this.#read(popState, wish) })
+        add({ read: demand => this.#read(popState, demand) })
       }
     })
     return this.#followed.opened
@@ -116,11 +116,11 @@ export class GroupOrigin implements Origin, LeaseHolder {
   }
 
   /** Redelivered messages are popped first and in any order, so they are returned together. */
-  async #read(popState: PopState, wish: Wish): Promise<readonly ReceivedMessage[]> {
+  async #read(popState: PopState, demand: Demand): Promise<readonly ReceivedMessage[]> {
     const { targets } = popState
     if (this.#pops.clock.monotonicMs() >= popState.checkMs) await this.#checkOrder(popState)
     if (this.#isClosed) return []
-    const { isSearching, countMax = RETURNED_MAX } = wish
+    const { isSearching, countMax = RETURNED_MAX } = demand
     const all: PoppedMessage[] = []
     const invisibleMs = isSearching ? SEARCHED_INVISIBLE_MS : INVISIBLE_MS
     let bytes = 0
@@ -163,7 +163,7 @@ export class GroupOrigin implements Origin, LeaseHolder {
       if (all.length === 0 && results[0]?.status === 'rejected') throw results[0].reason
     }
     if (all.length > 0) return all
-    wish.waits?.()
+    demand.waits?.()
     await this.#pops.notified(this.#group, targets[0]!)
     return all
   }

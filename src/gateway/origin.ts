@@ -35,7 +35,7 @@ export interface Origin {
   taken?(messages: readonly ReceivedMessage[]): void
 }
 
-export interface Wish {
+export interface Demand {
   /** Whether most of the messages will match no selector. */
   readonly isSearching: boolean
   /** Undefined if the feed prefetches. */
@@ -50,5 +50,5 @@ export interface OriginPart {
    * part. For other parts, fewer than `READ_FULL` (see `PartReads`) means that no more were
    * available. Rejects if the part cannot be read now.
    */
-  read(wish: Wish): Promise<readonly ReceivedMessage[] | null>
+  read(demand: Demand): Promise<readonly ReceivedMessage[] | null>
 }

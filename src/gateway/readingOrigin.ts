@@ -118,12 +118,12 @@ export class Tails {
       for (const readers of byTag.values())
         for (const reader of readers.keys()) reader.offset = next
     tail.position = next
-    const wanted = new Map<Reader, ReceivedMessage[]>()
+    const matching = new Map<Reader, ReceivedMessage[]>()
     const offer = (message: ReceivedMessage, tag: string): void => {
       for (const reader of byTag.get(tag)?.keys() ?? []) {
         if (message.queueOffset < reader.offset) continue
-        const others = wanted.get(reader)
-        if (others === undefined) wanted.set(reader, [message])
+        const others = matching.get(reader)
+        if (others === undefined) matching.set(reader, [message])
         else others.push(message)
       }
     }
@@ -131,7 +131,7 @@ export class Tails {
       offer(message, ALL)
       if (message.tag !== null && message.tag !== ALL) offer(message, message.tag)
     }
-    for (const [reader, found] of wanted) {
+    for (const [reader, found] of matching) {
       reader.offset = Math.max(reader.offset, next)
       this.leave(reader, found)
     }

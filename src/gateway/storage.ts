@@ -11,7 +11,7 @@ import {
   type GatewayChange,
   GatewayHead,
   type GatewayMessage,
-  GatewayQuestion,
+  GatewayQuery,
   GatewayStored,
   GatewayValues,
   ResponseCode,
@@ -271,8 +271,8 @@ export class GatewayStorage {
     this.#isReading = false
   }
 
-  async #readPart(question: Partial<GatewayQuestion>): Promise<GatewayValues> {
-    const body = GatewayQuestion.encode(GatewayQuestion.of(question))
+  async #readPart(query: Partial<GatewayQuery>): Promise<GatewayValues> {
+    const body = GatewayQuery.encode(GatewayQuery.of(query))
     const response = await this.#ask(GATEWAY_READ, () => body)
     if (this.isForeign) return GatewayValues.of()
     return readBody(GatewayValues, response, this.brokerName)

@@ -60,7 +60,7 @@ export class Tail<Message extends { readonly queueOffset: number }> {
   /** Monotonic time since which reads fail, ms; null if the last one succeeded. */
   #failingMs: number | null = null
   /** Callers of `messageAt` by offset, oldest first. */
-  readonly #wanted = new Map<number, ((message: Message | null) => void)[]>()
+  readonly #requested = new Map<number, ((message: Message | null) => void)[]>()
   /** The most recently requested offset. */
   #newest = 0
   /** Offsets that running pulls cover, `end` excluded. */
@@ -125,12 +125,12 @@ export class Tail<Message extends { readonly queueOffset: number }> {
     return (
       this.#page.get(offset) ??
       new Promise(resolve => {
-        const others = this.#wanted.get(offset)
+        const others = this.#requested.get(offset)
         if (others !== undefined) return void others.push(resolve)
-        this.#wanted.set(offset, [resolve])
+        this.#requested.set(offset, [resolve])
         this.#newest = offset
         // Callers of the same moment share pulls.
-        void Promise.resolve().then(() => this.#fetchWanted())
+        void Promise.resolve().then(() => this.#fetchRequested())
       })
     )
   }
@@ -145,7 +145,7 @@ export class Tail<Message extends { readonly queueOffset: number }> {
    * Starts pulls alternately for the oldest and the newest caller, so that none has to wait for all
    * others.
    */
-  #fetchWanted(): void {
+  #fetchRequested(): void {
     while (this.#fetching.size < FETCHES_MAX) {
       const offset =
         this.#isNewestNext && this.#isOpen(this.#newest) ? this.#newest : this.#oldest()
@@ -157,13 +157,13 @@ export class Tail<Message extends { readonly queueOffset: number }> {
 
   /** Whether the offset is requested and no running pull covers it. */
   #isOpen(offset: number): boolean {
-    if (!this.#wanted.has(offset)) return false
+    if (!this.#requested.has(offset)) return false
     for (const { first, end } of this.#fetching) if (first <= offset && offset < end) return false
     return true
   }
 
   #oldest(): number | null {
-    for (const offset of this.#wanted.keys()) if (this.#isOpen(offset)) return offset
+    for (const offset of this.#requested.keys()) if (this.#isOpen(offset)) return offset
     return null
   }
 
@@ -180,11 +180,11 @@ export class Tail<Message extends { readonly queueOffset: number }> {
     const result = await this.#insist(() => this.readOld(first, this.#all, end - first))
     this.#page = new Map(result?.messages.map(message => [message.queueOffset, message]))
     for (const at of [first, ...this.#page.keys()]) {
-      for (const resolve of this.#wanted.get(at) ?? []) resolve(this.#page.get(at) ?? null)
-      this.#wanted.delete(at)
+      for (const resolve of this.#requested.get(at) ?? []) resolve(this.#page.get(at) ?? null)
+      this.#requested.delete(at)
     }
     this.#fetching.delete(range)
-    this.#fetchWanted()
+    this.#fetchRequested()
   }
 
   #pull(

@@ -138,8 +138,8 @@ export class Backfill {
     changes: KeyValueChange[]
   ): Promise<void> {
     const { tables } = this.#host
-    const isWanted = (): boolean => !queue.removed && range.first >= tables.keptFrom(0)
-    while (isWanted() && units.end < queue.minOffset) {
+    const isNeeded = (): boolean => !queue.removed && range.first >= tables.keptFrom(0)
+    while (isNeeded() && units.end < queue.minOffset) {
       const position = tables.tiered.gapFrom(range.end)
       if (position < 0)
         throw new Error(
@@ -147,9 +147,9 @@ export class Backfill {
         )
       const lost = new Units(Math.max(units.end, queue.minOffset - GAP_UNITS_MAX))
       while (lost.end < queue.minOffset) lost.add(position, 0, 0)
-      await prependUnits(this.#host, queue, lost, changes, isWanted)
+      await prependUnits(this.#host, queue, lost, changes, isNeeded)
     }
-    await prependUnits(this.#host, queue, units, changes, isWanted)
+    await prependUnits(this.#host, queue, units, changes, isNeeded)
   }
 
   async #finish(): Promise<false> {

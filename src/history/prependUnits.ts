@@ -11,9 +11,9 @@ export async function prependUnits(
   queue: ConsumeQueue,
   { first, bytes }: { readonly first: number; readonly bytes: Buffer },
   changes: KeyValueChange[],
-  isWanted: () => boolean
+  isNeeded: () => boolean
 ): Promise<void> {
-  if (!isWanted()) return
+  if (!isNeeded()) return
   const { geometry } = files.checks
   const end = first + bytes.length / UNIT_BYTES
   // The new units share this block, and its checksum, with the queue's first ones.
@@ -22,7 +22,7 @@ export async function prependUnits(
   const block = sharedEnd > end ? await files.readBlock(queue, shared) : Buffer.alloc(0)
   if (block === null) throw files.damaged(queue, end, 'are damaged or missing')
   await files.write(queue, first, bytes)
-  if (!isWanted()) return
+  if (!isNeeded()) return
   const units = Buffer.concat([bytes, block.subarray((end - shared) * UNIT_BYTES)])
   const crcUpTo = (blockFirst: number, to: number): number =>
     crc32(units.subarray(Math.max(0, blockFirst - first) * UNIT_BYTES, (to - first) * UNIT_BYTES))

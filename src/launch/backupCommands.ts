@@ -219,14 +219,14 @@ const restore: Command = {
         `-d is not the historyBucket of ${configFile}: its endpoint and keys are not used`
       )
     const open = (folder: string) => openTarget(context, folder, config)
-    const wanted = await folderToRestore(args.get('g') ?? raftGroup, untilMs, open)
-    const target = await open(wanted)
+    const sourceFolder = await folderToRestore(args.get('g') ?? raftGroup, untilMs, open)
+    const target = await open(sourceFolder)
     const { mustBeNew, planBackupRestore, restoreBackup } = await loadStore()
     await mustBeNew(platform.disk, directory)
     const plan = await planBackupRestore(target, untilMs)
-    context.write(planText(plan, wanted, untilMs))
+    context.write(planText(plan, sourceFolder, untilMs))
     // Only a tiered storage folder contains a slash.
-    if (wanted.includes('/') && plan.manifest.start.index > 0)
+    if (sourceFolder.includes('/') && plan.manifest.start.index > 0)
       context.write(
         `Older messages stay in the bucket${isOwn ? '' : ': the broker needs it as its historyBucket'}.\n`
       )

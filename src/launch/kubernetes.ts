@@ -56,9 +56,9 @@ export class Kubernetes {
   /**
    * Returns whether the StatefulSet will restart this pod. Assumes so if the API does not respond.
    */
-  async isWanted(): Promise<boolean> {
+  async isDesired(): Promise<boolean> {
     try {
-      return isWanted(this.#pod.ordinal, await this.#replicas())
+      return isDesired(this.#pod.ordinal, await this.#replicas())
     } catch (error) {
       this.#logger.warn('LMQ7004: Cannot read the StatefulSet', { reason: reasonOf(error) })
       return true
@@ -116,7 +116,7 @@ export class Kubernetes {
     const { raft } = this.#broker.store
     const gone = raft.status().members.find(({ id, active }) => {
       const ordinal = /^n(\d+)$/.exec(id)?.[1]
-      return !active && ordinal !== undefined && !isWanted(Number(ordinal), replicas)
+      return !active && ordinal !== undefined && !isDesired(Number(ordinal), replicas)
     })
     if (gone === undefined) return
     const { refusal, text } = await raft.changeMembership({ op: 'remove', id: gone.id })
@@ -132,7 +132,7 @@ export class Kubernetes {
 }
 
 /** Returns whether the pod stays a member. A set scaled to zero is paused, and all members stay. */
-function isWanted(ordinal: number, replicas: number): boolean {
+function isDesired(ordinal: number, replicas: number): boolean {
   return replicas === 0 || ordinal < replicas
 }
 

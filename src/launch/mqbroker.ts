@@ -102,13 +102,13 @@ await main(async () => {
     const self = settings.peers.find(({ id }) => id === settings.selfId)
     const setting = settings.part === 'slave' ? 'haListenPort' : 'dLegerPeers'
     // A master starts without its replication port if that port is in use.
-    const wanted = [
+    const requiredPorts = [
       { setting: 'listenPort', port: settings.listenPort, host: settings.listenHost },
       ...(settings.part === 'master' ? [] : [{ setting, port: self?.port ?? 0 }])
     ]
     await tryPorts(
       platform.network,
-      wanted.filter(({ port }) => !heldPorts.includes(port))
+      requiredPorts.filter(({ port }) => !heldPorts.includes(port))
     )
     let started: Broker | null = null
     const probes = await startProbes(settings, logger, () => started)
@@ -146,7 +146,7 @@ await main(async () => {
       stopLimitMs: shutdownGraceMs + STOP_LIMIT_MS,
       stop: async () => {
         // Gives the proxy's clients the same time to move as all others.
-        await broker.stop(async () => (await kubernetes?.isWanted()) === false)
+        await broker.stop(async () => (await kubernetes?.isDesired()) === false)
         kubernetes?.stop()
         await proxy?.stop()
         await metrics?.close()

@@ -27,7 +27,7 @@ export function pathOf(setting: string): string | null {
   return null
 }
 
-export interface WantedPort {
+export interface RequiredPort {
   readonly setting: string
   /** Port; 0 for any free one. */
   readonly port: number
@@ -39,7 +39,7 @@ export interface WantedPort {
  * Opens and closes the ports to check that they are free. Rejects with the system error of a port
  * that is not.
  */
-export async function tryPorts(network: Network, ports: readonly WantedPort[]): Promise<void> {
+export async function tryPorts(network: Network, ports: readonly RequiredPort[]): Promise<void> {
   const tried = ports.map(async ({ setting, port, host }) => {
     if (port === 0) return
     chosenBy(setting, port)

@@ -65,17 +65,24 @@ export async function connect(
     if (!(await access.mayLeave(will))) return reject(Reason.NOT_AUTHORIZED)
   }
   const keepAlive = keepAliveOf(packet, settings.keepAliveMaxSeconds)
-  const wanted = Math.min(expiryOf(packet), settings.sessionExpiryMaxSeconds)
-  const expirySeconds = wanted > 0 && (await access.mayLast(account)) ? wanted : 0
-  const wish = { clientId, account, address, clean: packet.clean !== false, expirySeconds, will }
-  if (!(await sessions.hasCapacityFor(wish))) return reject(Reason.QUOTA_EXCEEDED)
+  const requested = Math.min(expiryOf(packet), settings.sessionExpiryMaxSeconds)
+  const expirySeconds = requested > 0 && (await access.mayLast(account)) ? requested : 0
+  const sessionRequest = {
+    clientId,
+    account,
+    address,
+    clean: packet.clean !== false,
+    expirySeconds,
+    will
+  }
+  if (!(await sessions.hasCapacityFor(sessionRequest))) return reject(Reason.QUOTA_EXCEEDED)
   const limits = {
     receiveMaximum: properties.receiveMaximum ?? RECEIVE_MAXIMUM_DEFAULT,
     packetBytesMax: properties.maximumPacketSize ?? Number.POSITIVE_INFINITY,
     aliasesMax: properties.topicAliasMaximum ?? 0
   }
   let connected: Connected | null = null
-  const isOpen = await sessions.open(wish, (session, isPresent) => {
+  const isOpen = await sessions.open(sessionRequest, (session, isPresent) => {
     const client = new Client(connection, limits, platform.clock)
     const response = connack(packet, Reason.SUCCESS, isPresent)
     if (packet.protocolVersion === 5)

@@ -96,9 +96,9 @@ export class Conversation implements PacketHandler {
 
   #disconnect(connected: Connected, { reasonCode = 0, properties }: IDisconnectPacket): void {
     const { session, client } = connected
-    const wanted = properties?.sessionExpiryInterval
+    const requested = properties?.sessionExpiryInterval
     const { sessionExpiryMaxSeconds } = this.#gateway.settings
-    const expirySeconds = wanted && Math.min(wanted, sessionExpiryMaxSeconds)
+    const expirySeconds = requested && Math.min(requested, sessionExpiryMaxSeconds)
     // A session that ends with its connection cannot be kept after all (MQTT 3.14.2.2.2).
     if (expirySeconds !== undefined && expirySeconds > 0 && !session.isDurable) {
       this.#connection.close(Reason.PROTOCOL_ERROR)

@@ -183,9 +183,9 @@ export class MqttGateway {
         if (message.retain) readTopics.keep(source.queue.topic, message)
         router.arrived(source, offset, message)
       },
-      isWanted: (source, message) => router.isWanted(source, message),
-      missed: (source, offset, message, wants, full) =>
-        router.missed(source, offset, message, wants, full)
+      hasSubscriber: (source, message) => router.hasSubscriber(source, message),
+      missed: (source, offset, message, shouldDeliver, full) =>
+        router.missed(source, offset, message, shouldDeliver, full)
     })
     const publisher = new Publisher({
       backend,

@@ -189,9 +189,9 @@ export class ReadTopics<Reader> {
         .brokers()
         .flatMap(({ brokerName, cluster }) => [brokerName, cluster, replyTopic(cluster)])
     )
-    const isWanted = (topic: string): boolean =>
+    const shouldRead = (topic: string): boolean =>
       !this.#byName.has(topic) && !ofSystem.has(topic) && rocketTopicOf(topic) === topic
-    for (const topic of topics) if (isWanted(topic)) this.#open(topic, madeMs)
+    for (const topic of topics) if (shouldRead(topic)) this.#open(topic, madeMs)
   }
 
   #topics(): Promise<readonly string[]> {

@@ -81,12 +81,12 @@ export class Router {
   }
 
   /** Whether a session that is catching up has a filter for the message. */
-  isWanted({ catchingUp }: Source<MqttSession>, { topic }: MqttMessage): boolean {
-    let isWanted = false
+  hasSubscriber({ catchingUp }: Source<MqttSession>, { topic }: MqttMessage): boolean {
+    let hasSubscriber = false
     this.#filters.matchTopic(topic, subscribers => {
-      isWanted ||= subscribers.hasAny(catchingUp)
+      hasSubscriber ||= subscribers.hasAny(catchingUp)
     })
-    return isWanted
+    return hasSubscriber
   }
 
   /** Offers a message to the lagging sessions that `shouldDeliver` selects. */
@@ -94,11 +94,12 @@ export class Router {
     source: Source<MqttSession>,
     offset: number,
     message: MqttMessage,
-    wants: (session: MqttSession) => boolean,
+    shouldDeliver: (session: MqttSession) => boolean,
     full: (session: MqttSession) => void
   ): void {
     for (const [session, grant] of this.#match(message, source, offset))
-      if (wants(session) && !this.#offer(session, source, offset, message, grant)) full(session)
+      if (shouldDeliver(session) && !this.#offer(session, source, offset, message, grant))
+        full(session)
   }
 
   /** Returns false if the session has to take the message later. */

@@ -60,7 +60,7 @@ export interface SessionsHost {
 }
 
 /** The session that a client requests in CONNECT. */
-export interface SessionWish {
+export interface SessionRequest {
   readonly clientId: string
   readonly account: Account
   readonly address: string
@@ -154,7 +154,7 @@ export class Sessions implements SessionHost {
     address,
     expirySeconds,
     will
-  }: SessionWish): Promise<boolean> {
+  }: SessionRequest): Promise<boolean> {
     if (this.#log.quota.admits(account.name || address)) return true
     if (will !== null) return false
     if (expirySeconds === 0 || this.#sessions.get(clientId)?.isDurable === true) return true
@@ -171,22 +171,22 @@ export class Sessions implements SessionHost {
    * if the client id belongs to another user. Rejects while the gateway stops.
    */
   open(
-    wish: SessionWish,
+    request: SessionRequest,
     connect: (session: MqttSession, isPresent: boolean) => SessionLink
   ): Promise<boolean> {
-    return this.#mutex.run(wish.clientId, async () => {
+    return this.#mutex.run(request.clientId, async () => {
       if (this.#isClosed) throw new Error('the gateway is stopping')
       const { access } = this.#host
-      const present = this.#sessions.get(wish.clientId)
-      if (present !== undefined && !(await access.mayReplace(wish.account, present.user)))
+      const present = this.#sessions.get(request.clientId)
+      if (present !== undefined && !(await access.mayReplace(request.account, present.user)))
         return false
-      let opened = present === undefined ? null : await this.#reopen(present, wish)
+      let opened = present === undefined ? null : await this.#reopen(present, request)
       // Another gateway may have taken the session over without this one having noticed.
-      if (opened === null || this.#sessions.get(wish.clientId) !== opened.session)
-        opened = await this.#claim(wish)
+      if (opened === null || this.#sessions.get(request.clientId) !== opened.session)
+        opened = await this.#claim(request)
       if (opened === null) return false
       const { session, isPresent } = opened
-      session.attach(connect(session, isPresent), wish.account)
+      session.attach(connect(session, isPresent), request.account)
       return true
     })
   }
@@ -194,21 +194,24 @@ export class Sessions implements SessionHost {
   /** Continues a session that this gateway has, or replaces it. */
   async #reopen(
     present: MqttSession,
-    wish: SessionWish
+    request: SessionRequest
   ): Promise<{ session: MqttSession; isPresent: boolean }> {
-    const opened = this.#renewed(present, wish)
+    const opened = this.#renewed(present, request)
     const { session } = opened
-    session.user = wish.account.name
-    session.address = wish.address
-    session.expirySeconds = wish.expirySeconds
-    session.will = wish.will
+    session.user = request.account.name
+    session.address = request.address
+    session.expirySeconds = request.expirySeconds
+    session.will = request.will
     session.leftMs = null
     await this.save(session)
     return opened
   }
 
-  #renewed(present: MqttSession, wish: SessionWish): { session: MqttSession; isPresent: boolean } {
-    const isPresent = !wish.clean && present.isDurable && present.user === wish.account.name
+  #renewed(
+    present: MqttSession,
+    request: SessionRequest
+  ): { session: MqttSession; isPresent: boolean } {
+    const isPresent = !request.clean && present.isDurable && present.user === request.account.name
     const { link } = present
     if (link !== null) {
       present.detach(this.#nowMs())
@@ -217,27 +220,31 @@ export class Sessions implements SessionHost {
     this.#wills.leave(present, !isPresent, link !== null)
     if (isPresent) return { session: present, isPresent }
     this.#remove(present)
-    if (present.received.size > 0) this.#log.clearReceived(wish.clientId)
-    const session = new MqttSession(wish.clientId, this)
+    if (present.received.size > 0) this.#log.clearReceived(request.clientId)
+    const session = new MqttSession(request.clientId, this)
     session.version = present.version
-    this.#sessions.set(wish.clientId, session)
+    this.#sessions.set(request.clientId, session)
     return { session, isPresent }
   }
 
   /**
    * Takes a session from the log or puts a new one there. Resolves to null if it is another user's.
    */
-  async #claim(wish: SessionWish): Promise<{ session: MqttSession; isPresent: boolean } | null> {
-    const { clientId } = wish
+  async #claim(
+    request: SessionRequest
+  ): Promise<{ session: MqttSession; isPresent: boolean } | null> {
+    const { clientId } = request
     let stored: StoredSession | null = null
     for (;;) {
       const session = new MqttSession(clientId, this)
-      session.user = wish.account.name
-      session.address = wish.address
-      session.expirySeconds = wish.expirySeconds
-      session.will = wish.will
+      session.user = request.account.name
+      session.address = request.address
+      session.expirySeconds = request.expirySeconds
+      session.will = request.will
       const continues =
-        !wish.clean && stored?.record.user === session.user && !isOver(stored.record, this.#nowMs())
+        !request.clean &&
+        stored?.record.user === session.user &&
+        !isOver(stored.record, this.#nowMs())
       const record = continues ? stored : null
       session.restored = record === null ? null : this.#settled(record.record)
       session.version = stored?.version ?? ''
@@ -254,7 +261,7 @@ export class Sessions implements SessionHost {
       if (
         present !== null &&
         this.#isInUse(present.record) &&
-        !(await this.#host.access.mayReplace(wish.account, present.record.user))
+        !(await this.#host.access.mayReplace(request.account, present.record.user))
       )
         return null
       stored = present === null ? null : await this.#free(clientId, present)

@@ -115,7 +115,7 @@ function consumerOf({ outbox }: MqttSession, subscription: Subscription, feed: F
   const { filter } = subscription
   const topic = rocketTopicOf(filter)
   return {
-    get wants() {
+    get isReady() {
       return outbox.capacity > 0
     },
     selector: '',

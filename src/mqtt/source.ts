@@ -33,7 +33,7 @@ export interface SourceHost<Reader> {
   /** Delivers a new message to all readers that are not lagging. */
   arrived(source: Source<Reader>, offset: number, message: MqttMessage): void
   /** Whether a reader of `catchingUp` subscribes to the message. Default: true. */
-  isWanted?(source: Source<Reader>, message: MqttMessage): boolean
+  hasSubscriber?(source: Source<Reader>, message: MqttMessage): boolean
   /**
    * Delivers a message to the readers that `shouldDeliver` selects. Calls `full` for each that had
    * no capacity for it.
@@ -42,7 +42,7 @@ export interface SourceHost<Reader> {
     source: Source<Reader>,
     offset: number,
     message: MqttMessage,
-    wants: (reader: Reader) => boolean,
+    shouldDeliver: (reader: Reader) => boolean,
     full: (reader: Reader) => void
   ): void
 }
@@ -250,7 +250,7 @@ export class Source<Reader> extends Tail<PulledMessage> {
   passMissed(stored: PulledMessage, isServed: (reader: Reader) => boolean): void {
     const at = stored.queueOffset
     const { catchUp } = this.#groupLog
-    const wants = (reader: Reader): boolean => {
+    const shouldDeliver = (reader: Reader): boolean => {
       const late = this.#late.get(reader)
       if (late === undefined || late.offset > at) return false
       if (!catchUp.served.has(reader) || !isServed(reader)) return false
@@ -264,7 +264,7 @@ export class Source<Reader> extends Tail<PulledMessage> {
       late.offset = at
       catchUp.pause(reader)
     }
-    this.#handle(() => this.#host.missed(this, at, stored, wants, full))
+    this.#handle(() => this.#host.missed(this, at, stored, shouldDeliver, full))
   }
 
   /** Reads messages that this source has passed. Resolves to null after a pause if that fails. */
@@ -275,18 +275,19 @@ export class Source<Reader> extends Tail<PulledMessage> {
     const last = result.messages.at(-1)
     // New messages may match subscriptions that are added before the part is served.
     const messages = result.messages.filter(
-      stored => stored === last || stored.queueOffset >= this.position || this.#isWanted(stored)
+      stored =>
+        stored === last || stored.queueOffset >= this.position || this.#hasSubscriber(stored)
     )
     const bytes = result.messages.reduce((sum, { storeSizeBytes }) => sum + storeSizeBytes, 0)
     // A recreated queue no longer has the missed messages.
     return { offset, messages, bytes, nextOffset: nextOffset > offset ? nextOffset : this.position }
   }
 
-  #isWanted(stored: PulledMessage): boolean {
-    let isWanted = true
+  #hasSubscriber(stored: PulledMessage): boolean {
+    let hasSubscriber = true
     this.#handle(() => {
-      isWanted = this.#host.isWanted?.(this, stored) ?? true
+      hasSubscriber = this.#host.hasSubscriber?.(this, stored) ?? true
     })
-    return isWanted
+    return hasSubscriber
   }
 }

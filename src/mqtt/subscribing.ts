@@ -45,21 +45,21 @@ export async function subscribe(
   const added: string[] = []
   const own: Subscription[] = []
   const retained: Subscription[] = []
-  for (const wanted of subscriptions) {
-    const subscription = await accept(gateway, connected, wanted, identifier)
+  for (const requested of subscriptions) {
+    const subscription = await accept(gateway, connected, requested, identifier)
     if (typeof subscription === 'number') {
       // One line for each packet: it may have thousands of filters.
       if (granted.every(code => code < Reason.UNSPECIFIED))
         gateway.logger.warn('LMQ6208: A subscription was rejected', {
           clientId: session.clientId,
-          filter: wanted.topic.slice(0, LOGGED_LENGTH),
+          filter: requested.topic.slice(0, LOGGED_LENGTH),
           reason: `0x${subscription.toString(16)}`,
-          why: whyUnsupported(wanted.topic) ?? undefined
+          why: whyUnsupported(requested.topic) ?? undefined
         })
       granted.push(connection.version === 5 ? subscription : Reason.UNSPECIFIED)
       continue
     }
-    const isNew = !session.subscriptions.has(wanted.topic)
+    const isNew = !session.subscriptions.has(requested.topic)
     if (subscription.share !== null) {
       await gateway.shares.join(session, subscription)
       // The next connection joins again.
@@ -72,12 +72,12 @@ export async function subscribe(
       if (subscription.share === null && isNew) gateway.readTopics.remove(subscription.filter)
       return
     }
-    session.subscriptions.set(wanted.topic, subscription)
+    session.subscriptions.set(requested.topic, subscription)
     granted.push(subscription.qos)
     if (subscription.share !== null) continue
     own.push(subscription)
     if (isNew) added.push(subscription.filter)
-    const { rh = 0 } = wanted
+    const { rh = 0 } = requested
     if (rh === 0 || (rh === 1 && isNew)) retained.push(subscription)
   }
   // New subscriptions get nothing that was published before, unless it is retained.
@@ -103,15 +103,18 @@ export async function subscribe(
 async function accept(
   { access, settings, sessions }: GatewayContext,
   { session, account, isBridge }: Connected,
-  wanted: ISubscription,
+  requested: ISubscription,
   identifier: number | undefined
 ): Promise<Subscription | Reason> {
-  const { share, filter } = splitShare(wanted.topic)!
+  const { share, filter } = splitShare(requested.topic)!
   if (!isSupported(filter)) return Reason.FILTER_INVALID
-  if (session.subscriptions.size >= SUBSCRIPTIONS_MAX && !session.subscriptions.has(wanted.topic))
+  if (
+    session.subscriptions.size >= SUBSCRIPTIONS_MAX &&
+    !session.subscriptions.has(requested.topic)
+  )
     return Reason.QUOTA_EXCEEDED
   const isStored = session.isDurable || share !== null
-  if (isStored && !session.subscriptions.has(wanted.topic) && !sessions.mayGrow(session))
+  if (isStored && !session.subscriptions.has(requested.topic) && !sessions.mayGrow(session))
     return Reason.QUOTA_EXCEEDED
   if (settings.forbiddenFilters.includes(filter)) return Reason.UNSPECIFIED
   // A consumer group belongs to one topic.
@@ -124,10 +127,10 @@ async function accept(
     filter,
     share,
     // After a lost connection another client gets the message, which QoS 2 forbids.
-    qos: share !== null && wanted.qos === 2 ? 1 : wanted.qos,
+    qos: share !== null && requested.qos === 2 ? 1 : requested.qos,
     // Without this, messages would loop forever between two bridged servers.
-    noLocal: wanted.nl === true || isBridge,
-    retainAsPublished: wanted.rap === true || isBridge,
+    noLocal: requested.nl === true || isBridge,
+    retainAsPublished: requested.rap === true || isBridge,
     identifiers: identifier === undefined ? [] : [identifier]
   }
 }

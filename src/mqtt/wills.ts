@@ -8,7 +8,7 @@ import { type SessionRecord, willOfRecord } from './sessionRecord.ts'
 import type { Will } from './will.ts'
 
 /** Number of attempts to authorize a will, one second apart. Without a response, it is dropped. */
-const QUESTIONS_MAX = 60
+const ATTEMPTS_MAX = 60
 
 /** Publishes the wills of disconnected clients. */
 export class Wills {
@@ -55,7 +55,7 @@ export class Wills {
   async #isAllowed(will: Will): Promise<boolean> {
     for (let asked = 1; ; asked++) {
       const isAllowed = await this.#access.mayLeave(will).catch(() => null)
-      if (isAllowed !== null || asked === QUESTIONS_MAX || this.#isStopping)
+      if (isAllowed !== null || asked === ATTEMPTS_MAX || this.#isStopping)
         return isAllowed === true
       await pause(this.#clock, 1_000)
     }

@@ -87,10 +87,10 @@ export function unitSubscribedNotUnitTopics(table: RouteTable): TopicList {
 
 function topicsWhere(
   table: RouteTable,
-  wanted: (byBroker: ReadonlyMap<string, TopicQueues>) => boolean
+  matches: (byBroker: ReadonlyMap<string, TopicQueues>) => boolean
 ): TopicList {
   const topicList: string[] = []
-  for (const [topic, byBroker] of table.topics) if (wanted(byBroker)) topicList.push(topic)
+  for (const [topic, byBroker] of table.topics) if (matches(byBroker)) topicList.push(topic)
   return { topicList }
 }
 

@@ -87,7 +87,7 @@ class MemorySocket implements Socket {
   #isDelivering = false
   /** Whether the peer has finished sending. */
   #isLast = false
-  #wantsDrain = false
+  #needsDrain = false
 
   constructor(end: End) {
     this.#end = end
@@ -146,8 +146,8 @@ class MemorySocket implements Socket {
       peer.#waitingBytes += buffer.length
     }
     peer.#deliverSoon()
-    this.#wantsDrain = peer.#waitingBytes >= PAUSE_BYTES
-    return !this.#wantsDrain
+    this.#needsDrain = peer.#waitingBytes >= PAUSE_BYTES
+    return !this.#needsDrain
   }
 
   pause(): void {
@@ -187,8 +187,8 @@ class MemorySocket implements Socket {
       this.#waitingBytes -= buffer.length
     }
     if (this.isClosed || this.#waiting.length > 0) return
-    if (this.#peer.#wantsDrain) {
-      this.#peer.#wantsDrain = false
+    if (this.#peer.#needsDrain) {
+      this.#peer.#needsDrain = false
       this.#peer.#onDrain()
     }
     if (this.#isLast) this.destroy()

@@ -19,7 +19,7 @@ import { TLS_DEFAULTS, type TlsSettings } from './tls.ts'
 const LISTEN_RETRY_MS = 100
 
 interface DenoPermissions {
-  readonly permissions: { querySync(wanted: object): { readonly state: string } }
+  readonly permissions: { querySync(requested: object): { readonly state: string } }
 }
 
 function connectTimeout({ host, port, timeoutMs }: ConnectOptions): NodeJS.ErrnoException {
@@ -88,10 +88,10 @@ export function createRealNetwork(
 ): Network {
   const ofClients = new Encryption(tls, [], logger)
   const others = new WeakMap<TlsSettings, Encryption>()
-  const encryptionOf = (wanted: boolean | TlsSettings | undefined): Encryption | null => {
-    if (typeof wanted !== 'object') return wanted === true ? ofClients : null
-    const known = others.get(wanted) ?? new Encryption(wanted, [], logger)
-    others.set(wanted, known)
+  const encryptionOf = (requested: boolean | TlsSettings | undefined): Encryption | null => {
+    if (typeof requested !== 'object') return requested === true ? ofClients : null
+    const known = others.get(requested) ?? new Encryption(requested, [], logger)
+    others.set(requested, known)
     return known
   }
   /** Servers that failed the last handshake: the next connection is without TLS. */

@@ -32,7 +32,7 @@ export async function listenForWebSockets(
     noServer: true,
     maxPayload: options.messageBytesMax,
     perMessageDeflate: false,
-    handleProtocols: wanted => options.subprotocols.find(name => wanted.has(name)) ?? false
+    handleProtocols: requested => options.subprotocols.find(name => requested.has(name)) ?? false
   })
   const server = http.createServer((_, response) => {
     response.writeHead(426, { connection: 'close' }).end('This port is for WebSockets.\n')

@@ -8,11 +8,11 @@ const LENGTH_MAX = 64
 /** Returns the name that was probably meant; null if none is similar. */
 export function nearestName(name: string, names: readonly string[]): string | null {
   if (name.length > LENGTH_MAX) return null
-  const wanted = name.toLowerCase()
+  const target = name.toLowerCase()
   let nearest: string | null = null
   let fewest = EDITS_MAX + 1
   for (const known of names) {
-    const edits = distance(wanted, known.toLowerCase(), fewest)
+    const edits = distance(target, known.toLowerCase(), fewest)
     if (edits < fewest && (edits === 0 || name.length >= LENGTH_MIN)) {
       nearest = known
       fewest = edits

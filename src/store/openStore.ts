@@ -124,17 +124,17 @@ async function openOnce(options: StoreOptions, lasting: Lasting): Promise<Opened
 }
 
 async function openLocked(
-  wanted: StoreOptions,
+  requested: StoreOptions,
   lasting: Lasting,
   lock: StoreLock | null
 ): Promise<OpenedStore> {
-  const { platform, logger, directory } = wanted
+  const { platform, logger, directory } = requested
   const { disk, clock } = platform
   // A newer version may use another format for its state as well. Reject it here, before that looks
   // like damage.
   const existing =
     lock === null ? null : await readHardState({ disk, clock, directory: join(directory, 'raft') })
-  const options = existing === null ? wanted : withSegmentsOf(existing.segmentBytes, wanted)
+  const options = existing === null ? requested : withSegmentsOf(existing.segmentBytes, requested)
   const bootId = await platform.host.bootId()
   const state = await openState(options)
   try {

@@ -7,7 +7,7 @@ import { conditions } from '../../src/broker/admin/conditions/index.ts'
 import { Cluster, IDS, until } from './cluster.ts'
 import { type Alert, type Stage, scenes } from './scenes.ts'
 
-const wanted = process.argv.slice(2)
+const expected = process.argv.slice(2)
 const cluster = new Cluster()
 /** Members whose log and check must report an alert's condition. */
 const tellers = new Map<Alert, readonly string[]>()
@@ -77,7 +77,7 @@ let isOk = false
 try {
   await cluster.start()
   for (const [title, scene] of Object.entries(scenes)) {
-    if (wanted.length > 0 && !wanted.some(part => title.includes(part))) continue
+    if (expected.length > 0 && !expected.some(part => title.includes(part))) continue
     console.log(title)
     await play(scene)
   }

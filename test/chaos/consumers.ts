@@ -74,19 +74,20 @@ export class Consumers {
 
   /** Reads all queues from their ends, and waits until the groups have got what lies there. */
   async finish(topics: readonly string[]): Promise<void> {
-    const wanted: string[] = []
+    const expected: string[] = []
     for (const topic of topics) {
       for (const queue of await this.#reader.queues(topic)) this.#read.set(queue, 0)
     }
     for (const queue of this.#read.keys()) {
       for (const position of await this.#readOn(queue)) {
         for (const [group, subscribed] of RULES.groups) {
-          if (subscribed.includes(queue.topic)) wanted.push(`${group} ${position}`)
+          if (subscribed.includes(queue.topic)) expected.push(`${group} ${position}`)
         }
       }
     }
     const deadlineMs = sharedNowMs() + DELIVERY_TIMEOUT_MS
-    while (wanted.some(name => !this.#got.has(name)) && sharedNowMs() < deadlineMs) await pause(50)
+    while (expected.some(name => !this.#got.has(name)) && sharedNowMs() < deadlineMs)
+      await pause(50)
     this.#working = false
     await this.#sampling
   }

@@ -148,9 +148,9 @@ t.test('the work for a body and for a request is counted', async t => {
   )
   t.strictSame(problems.slice(5), [tooMuch, 'the other bodies took too much work'])
   t.ok(reader.isExhausted)
-  const isWanted = filterOf({ of: name => (name === 'json' ? 'state=PAID' : '') }, reader)
+  const isExpected = filterOf({ of: name => (name === 'json' ? 'state=PAID' : '') }, reader)
   const message = { topic: 'Orders', body: Buffer.from('?'), properties: new Map() }
-  t.ok(isWanted?.(message as unknown as ReceivedMessage), 'no match is lost')
+  t.ok(isExpected?.(message as unknown as ReceivedMessage), 'no match is lost')
 })
 
 t.test(

@@ -36,7 +36,7 @@ t.test('a consumer that leaves does not make the others rescan all messages', as
   const feed = new Feed(origin as unknown as Origin, options)
   let checks = 0
   const consumer = (): Consumer => ({
-    wants: true,
+    isReady: true,
     selector: 'no',
     seen: 0,
     matches: () => {
@@ -75,7 +75,7 @@ async function fed(count: number, more: Partial<FeedOptions>, selects = (_: numb
   const feed = new Feed(origin as unknown as Origin, { ...options, groupOf, ...more })
   const taken: Item[] = []
   feed.join({
-    ...{ wants: true, selector: 'some', seen: 0, idle: () => {} },
+    ...{ isReady: true, selector: 'some', seen: 0, idle: () => {} },
     matches: ({ commitLogOffset }) => selects(commitLogOffset),
     take: item => taken.push(item)
   })

@@ -34,9 +34,9 @@ t.test('MQTT, JMS and gRPC clients get all new messages', async t => {
   }
   let online = await reconnect()
   await online.subscribe('T/#')
-  const wish = { clientId: 'away', clean: false }
+  const request = { clientId: 'away', clean: false }
   const away = new MqttClient(t, mqtt.port, 4)
-  await away.connect(wish)
+  await away.connect(request)
   await away.subscribe('T/#')
   away.send({ cmd: 'disconnect' })
   await away.ended()
@@ -91,7 +91,7 @@ t.test('MQTT, JMS and gRPC clients get all new messages', async t => {
   await allGet(named('new', 6))
 
   const back = new MqttClient(t, mqtt.port, 4)
-  await back.connect(wish)
+  await back.connect(request)
   const texts: string[] = []
   while (texts.at(-1) !== 'new5') texts.push((await back.message()).text)
   t.strictSame(

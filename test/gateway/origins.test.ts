@@ -18,7 +18,7 @@ import { platform } from '../broker/helpers.ts'
 import { backendOf, producerOf, startCluster, until } from '../client/cluster.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 
-const WISH = { isSearching: false }
+const REQUEST = { isSearching: false }
 
 function engineOf(backend: ClientInstance) {
   return {
@@ -65,7 +65,7 @@ t.test('subscriptions get no old messages from a broker group that is added late
   parts.push([])
   await later.open(part => parts.at(-1)!.push(part))
   for (const [i, [, part]] of parts.entries()) {
-    const messages = (await part!.read(WISH)) ?? []
+    const messages = (await part!.read(REQUEST)) ?? []
     t.strictSame(
       messages.map(({ body }) => String(body)),
       ['new']
@@ -180,11 +180,11 @@ t.test('readers of single old messages share their pulls', async t => {
     return call(address, code, ...rest)
   }
   const tail = new Tail(backend, queue, offsets.length, readReceived)
-  const wanted = [...offsets, ...offsets].reverse()
-  const found = await Promise.all(wanted.map(offset => tail.messageAt(offset)))
+  const expected = [...offsets, ...offsets].reverse()
+  const found = await Promise.all(expected.map(offset => tail.messageAt(offset)))
   t.strictSame(
     found.map(message => Number(message?.body)),
-    wanted
+    expected
   )
   t.equal(pulls, 1)
 })

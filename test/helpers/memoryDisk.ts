@@ -624,8 +624,8 @@ function loseSectors(inode: Inode, survives: () => boolean): void {
 /** Returns the same buffer or a larger copy: whole sectors, padded with zeros. */
 function grown(buffer: Buffer, length: number): Buffer {
   if (buffer.length >= length) return buffer
-  const wanted = Math.max(length, Math.min(buffer.length * 2, buffer.length + 4_194_304))
-  const larger = Buffer.alloc(Math.ceil(wanted / SECTOR_BYTES) * SECTOR_BYTES)
+  const expected = Math.max(length, Math.min(buffer.length * 2, buffer.length + 4_194_304))
+  const larger = Buffer.alloc(Math.ceil(expected / SECTOR_BYTES) * SECTOR_BYTES)
   buffer.copy(larger)
   return larger
 }

@@ -27,8 +27,8 @@ t.afterEach(() => {
 
 /** Resolves when so many more reads have failed. */
 function failed(count: number): Promise<void> {
-  const wanted = bucket.failedReads + count
-  return until(() => bucket.failedReads >= wanted)
+  const expected = bucket.failedReads + count
+  return until(() => bucket.failedReads >= expected)
 }
 
 t.test('an MQTT session waits for the bucket, and holds up no other', async t => {
@@ -51,9 +51,9 @@ t.test('an MQTT session waits for the bucket, and holds up no other', async t =>
     for (let at = 0; at < count; at += 100)
       await Promise.all(names(id, at, at + 100).map(text => sender.publish(`Plant/${id}`, text)))
   }
-  const texts = async (client: MqttClient, wanted: number): Promise<string[]> => {
+  const texts = async (client: MqttClient, expected: number): Promise<string[]> => {
     const found: string[] = []
-    while (found.length < wanted) found.push((await client.message()).text)
+    while (found.length < expected) found.push((await client.message()).text)
     return found
   }
   await sender.publish('Plant/state', 'on', { retain: true })

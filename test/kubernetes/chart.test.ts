@@ -79,9 +79,9 @@ t.test('each of these values has its effect, which is missing without it', HELM,
   const without = render(EVERY_PART)
   const all = render(effects.reduce<Manifest>((sum, [, [own]]) => merged(sum, own), EVERY_PART))
   t.equal(all.pods.length, 12)
-  for (const [name, [, check, wanted]] of effects) {
-    t.strictSame(check(all), wanted, name)
-    t.strictNotSame(await (async () => check(without))().catch(() => null), wanted, `no ${name}`)
+  for (const [name, [, check, expected]] of effects) {
+    t.strictSame(check(all), expected, name)
+    t.strictNotSame(await (async () => check(without))().catch(() => null), expected, `no ${name}`)
   }
 })
 

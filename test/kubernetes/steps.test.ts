@@ -9,7 +9,7 @@ import {
 } from '../../src/admin/topics/staticTopics.ts'
 import { Admin, Producer } from '../../src/client/index.ts'
 import type { KubernetesApi } from '../../src/launch/kubernetes/api.ts'
-import type { Plan, WantedSet } from '../../src/launch/kubernetes/hook.ts'
+import type { Plan, DesiredSet } from '../../src/launch/kubernetes/hook.ts'
 import { chartSteps } from '../../src/launch/kubernetes/steps.ts'
 import type { Platform } from '../../src/platform/index.ts'
 import { DEFAULT_PULL_LIMITS } from '../../src/store/read/reader.ts'
@@ -31,7 +31,7 @@ const claimOf = (storage: string) => ({
   metadata: { name: 'store' },
   spec: { resources: { requests: { storage } } }
 })
-const wanted = (storage: string, replicas = 3): WantedSet[] => [
+const expected = (storage: string, replicas = 3): DesiredSet[] => [
   { name: 'mq', replicas, claim: claimOf(storage) }
 ]
 const podOf = (isReady: boolean, volume = 'store', uid = 'old') => ({
@@ -109,7 +109,7 @@ async function run(line: string, api: Objects, given: Partial<Plan>, env = {}): 
 
 t.test('claims grow one after the other, then the set is replaced, and only once', async t => {
   const api = new Objects('512Gi')
-  await run('prepare', api, { sets: wanted('1.5Ti') })
+  await run('prepare', api, { sets: expected('1.5Ti') })
   t.strictSame(api.changes.splice(0), [
     ...[0, 1, 2].flatMap(n => [`patch persistentvolumeclaims/store-mq-${n}`, 'grown']),
     'remove statefulsets/mq',
@@ -119,22 +119,22 @@ t.test('claims grow one after the other, then the set is replaced, and only once
     metadata: { annotations: { release: 'mq' } },
     spec: { replicas: 3, volumeClaimTemplates: [claimOf('1.5Ti')] }
   })
-  await run('prepare', api, { sets: wanted('1536Gi') })
+  await run('prepare', api, { sets: expected('1536Gi') })
   t.strictSame(api.changes, [])
 })
 
 t.test('an upgrade rejects smaller volumes; a rollback leaves the claims as they are', async t => {
   const api = new Objects('1Gi')
-  await t.rejects(run('prepare', api, { sets: wanted('1G') }), /cannot shrink to 1G:/)
+  await t.rejects(run('prepare', api, { sets: expected('1G') }), /cannot shrink to 1G:/)
   t.strictSame(api.changes, [])
   api.all.set('pods/mq-0', podOf(false))
-  await run('revert', api, { sets: wanted('1G') })
+  await run('revert', api, { sets: expected('1G') })
   t.strictSame(api.changes, ['remove statefulsets/mq', 'apply statefulsets/mq as installer'])
 })
 
 t.test('pods without a volume are restarted, the lowest first', async t => {
   const api = new Objects(null)
-  await run('prepare', api, { sets: wanted('1Gi') })
+  await run('prepare', api, { sets: expected('1Gi') })
   t.strictSame(api.changes.slice(2), ['remove pods/mq-0', 'remove pods/mq-1', 'remove pods/mq-2'])
 })
 
@@ -143,13 +143,13 @@ t.test('a pod that is down stops an upgrade, unless that may repair it', async t
     const api = new Objects('1Gi')
     api.all.get('statefulsets/mq')!['status'].updateRevision = updateRevision
     for (const ordinal of down) api.all.set(`pods/mq-${ordinal}`, podOf(false))
-    return run('prepare', api, { sets: wanted('1Gi'), ...more })
+    return run('prepare', api, { sets: expected('1Gi'), ...more })
   }
   await t.rejects(prepare([2]), /not ready: mq-2\. Nothing was changed/)
   await t.rejects(prepare([1], {}, '2'), /not ready: mq-1/)
   await t.resolves(prepare([2], {}, '2'), 'the last update has stopped at this pod')
   await t.resolves(prepare([0, 1, 2]), 'no pod runs')
-  await t.resolves(prepare([2], { sets: wanted('1Gi', 2) }), 'the pod is to go')
+  await t.resolves(prepare([2], { sets: expected('1Gi', 2) }), 'the pod is to go')
   await t.resolves(prepare([2], { healthySeconds: 0 }))
 })
 

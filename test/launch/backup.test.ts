@@ -95,12 +95,12 @@ async function messages(store: Store): Promise<StoredMessage[]> {
 function sameMessages(
   t: Test,
   found: StoredMessage[],
-  wanted: StoredMessage[],
+  expected: StoredMessage[],
   text = 'the same messages'
 ): void {
-  t.equal(found.length, wanted.length, text)
-  const at = wanted.findIndex((message, i) => !isDeepStrictEqual(found[i], message))
-  if (at >= 0) t.strictSame(found[at], wanted[at], text)
+  t.equal(found.length, expected.length, text)
+  const at = expected.findIndex((message, i) => !isDeepStrictEqual(found[i], message))
+  if (at >= 0) t.strictSame(found[at], expected[at], text)
 }
 
 /** Opens a restored store as its broker does, and returns what is in it. */

@@ -40,9 +40,13 @@ t.test("a device's delivery guarantees survive its gateway and the broker", asyn
   }
   const [first, second] = await Promise.all([startGateway(), startGateway()])
 
-  const wish = { clientId: 'sleeper', properties: { sessionExpiryInterval: 1_000 }, clean: false }
+  const request = {
+    clientId: 'sleeper',
+    properties: { sessionExpiryInterval: 1_000 },
+    clean: false
+  }
   const before = new MqttClient(t, first.port)
-  await before.connect(wish)
+  await before.connect(request)
   t.strictSame(await before.subscribe({ topic: 'Line/#', qos: 2 }), [2])
   const sender = new MqttClient(t, first.port)
   await sender.connect({ clientId: 'sender' })
@@ -57,7 +61,7 @@ t.test("a device's delivery guarantees survive its gateway and the broker", asyn
   await startBroker()
 
   const after = new MqttClient(t, second.port)
-  const { sessionPresent } = await after.connect(wish)
+  const { sessionPresent } = await after.connect(request)
   t.equal(sessionPresent, true)
   const texts = new Set<string>()
   while (texts.size < 3) {

@@ -21,9 +21,9 @@ for (const [topic, filter, restarts] of [
 ] as const)
   t.test(`${filter} gets what was sent to a new topic while its client was away`, async t => {
     let gateway = await startGateway(t, cluster.nameServer)
-    const wish = { clientId: topic, clean: false }
+    const request = { clientId: topic, clean: false }
     const first = new MqttClient(t, gateway.port, 4)
-    await first.connect(wish)
+    await first.connect(request)
     await first.subscribe(filter)
     first.send({ cmd: 'disconnect' })
     await first.ended()
@@ -33,7 +33,7 @@ for (const [topic, filter, restarts] of [
     for (const body of ['a', 'b']) await producer.send({ topic, tag: 'new', body })
     if (restarts) gateway = await startGateway(t, cluster.nameServer)
     const again = new MqttClient(t, gateway.port, 4)
-    await again.connect(wish)
+    await again.connect(request)
     t.strictSame([(await again.message()).text, (await again.message()).text], ['a', 'b'])
   })
 

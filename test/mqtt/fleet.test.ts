@@ -19,7 +19,7 @@ function routedSource(position: number) {
   const host = {
     backend: { closed: false },
     arrived: router.arrived.bind(router),
-    isWanted: router.isWanted.bind(router),
+    hasSubscriber: router.hasSubscriber.bind(router),
     missed: router.missed.bind(router)
   } as SourceHost<MqttSession>
   const queue = { topic: 'Fleet', brokerName: 'b', queueId: 0 }
@@ -120,10 +120,10 @@ t.test('sessions that trickle in do not send the reading back, and miss nothing'
   const advances = t.capture(source, 'advance', source.advance)
   for (let n = 0; n < 10; n++) comeBack()
   while (source.returns < 15) await turn()
-  const wanted = (n: number): number[] => Array.from({ length: 12 }, (_, i) => i * 1_000 + n)
+  const expected = (n: number): number[] => Array.from({ length: 12 }, (_, i) => i * 1_000 + n)
   t.strictSame(
     got.map(String),
-    got.map((_, n) => String(wanted(n)))
+    got.map((_, n) => String(expected(n)))
   )
   t.equal(pulls, 3 + 12 + 12, 'the first round, and two passes')
   t.equal(advances().length, 1 + 15 * 4, 'a round has three pulls')

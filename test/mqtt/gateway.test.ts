@@ -67,9 +67,13 @@ t.test('a session waits for its device, with messages in order', async t => {
 })
 
 t.test('unacknowledged messages are redelivered with the same packet id', async t => {
-  const wish = { clientId: 'forgetful', clean: false, properties: { sessionExpiryInterval: 100 } }
+  const request = {
+    clientId: 'forgetful',
+    clean: false,
+    properties: { sessionExpiryInterval: 100 }
+  }
   const first = new MqttClient(t, port)
-  await first.connect(wish)
+  await first.connect(request)
   await first.subscribe({ topic: 'Again/#', qos: 2 })
   const other = new MqttClient(t, port)
   await other.connect({ clientId: 'other' })
@@ -81,7 +85,7 @@ t.test('unacknowledged messages are redelivered with the same packet id', async 
   await first.next('pubrel')
   first.drop()
   const second = new MqttClient(t, port)
-  t.equal((await second.connect(wish)).sessionPresent, true)
+  t.equal((await second.connect(request)).sessionPresent, true)
   t.match(await second.next('publish'), { messageId: one.messageId, dup: true, qos: 1 })
   t.match(await second.next('pubrel'), { messageId: two.messageId })
 })
@@ -185,16 +189,16 @@ t.test('a bridge gets no message that it brings, and retained ones as such', asy
 
 t.test('a device that switches to another gateway finds its session there', async t => {
   const { port: elsewhere } = await startGateway(t, cluster.nameServer)
-  const wish = { clientId: 'mover', clean: false, properties: { sessionExpiryInterval: 100 } }
+  const request = { clientId: 'mover', clean: false, properties: { sessionExpiryInterval: 100 } }
   const first = new MqttClient(t, port)
-  await first.connect(wish)
+  await first.connect(request)
   await first.subscribe('Move/#')
   const other = new MqttClient(t, elsewhere)
   await other.connect({ clientId: 'other' })
   await other.publish('Move/1', 'one')
   const pending = await first.next('publish')
   const second = new MqttClient(t, elsewhere)
-  t.equal((await second.connect(wish)).sessionPresent, true)
+  t.equal((await second.connect(request)).sessionPresent, true)
   t.match(await first.next('disconnect'), { reasonCode: 0x8e })
   t.match(await second.message(), { text: 'one', dup: true, messageId: pending.messageId })
   await other.publish('Move/2', 'two')
@@ -203,7 +207,7 @@ t.test('a device that switches to another gateway finds its session there', asyn
   // A new session knows nothing of a QoS 2 message that the old one left open.
   const open = async (at: number, clean: boolean): Promise<MqttClient> => {
     const client = new MqttClient(t, at)
-    await client.connect({ ...wish, clientId: 'anew', clean })
+    await client.connect({ ...request, clientId: 'anew', clean })
     return client
   }
   await (await open(port, false)).publish('Move/3', 'three', { qos: 2, messageId: 9 })

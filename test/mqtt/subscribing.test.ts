@@ -28,16 +28,16 @@ for (const qos of [0, 1, 2] as const)
       await other.connect({ clientId: `other${qos}-${i}` })
       // Some topics do not exist before, others are read for another subscriber all the time.
       const topic = i % 3 === 0 ? `Common/${qos}/${i}` : `Fresh${qos}-${i}/x`
-      const wish = { topic, qos }
-      if (i % 3 === 1) await other.subscribe(wish)
-      await device.subscribe(wish)
+      const request = { topic, qos }
+      if (i % 3 === 1) await other.subscribe(request)
+      await device.subscribe(request)
       await unsubscribe(device, topic)
       await other.publish(topic, 'between', { retain: true })
-      await device.subscribe(wish)
+      await device.subscribe(request)
       t.match(await device.message(), { text: 'between', retain: true }, `retained, ${topic}`)
       await unsubscribe(device, topic)
       await other.publish(topic, 'again')
-      await device.subscribe({ ...wish, rh: 2 })
+      await device.subscribe({ ...request, rh: 2 })
       await other.publish(topic, 'after', { qos: qos === 0 ? 1 : qos })
       t.match(await device.message(), { text: 'after', qos }, topic)
     })
@@ -68,9 +68,9 @@ t.test('a subscription that is made again loses nothing', async t => {
 
 t.test('a reconnecting device gets old messages for its old subscriptions only', async t => {
   await cluster.topic('Late', 1)
-  const wish = { clientId: 'late', clean: false, properties: { sessionExpiryInterval: 100 } }
+  const request = { clientId: 'late', clean: false, properties: { sessionExpiryInterval: 100 } }
   const first = new MqttClient(t, port)
-  await first.connect(wish)
+  await first.connect(request)
   await first.subscribe('Late/own/#')
   first.drop()
   const other = new MqttClient(t, port)
@@ -84,7 +84,7 @@ t.test('a reconnecting device gets old messages for its old subscriptions only',
     })
   )
   const second = new MqttClient(t, port)
-  await second.connect({ ...wish, properties: { ...wish.properties, receiveMaximum: 1 } })
+  await second.connect({ ...request, properties: { ...request.properties, receiveMaximum: 1 } })
   await second.subscribe('Late/common')
   await other.publish('Late/common', 'new')
   const texts: string[] = []

@@ -94,8 +94,8 @@ t.test('names of topics are sent once in both directions', async t => {
 })
 
 t.test('expired messages are skipped, others include their remaining lifetime', async t => {
-  const wish = { sessionExpiryInterval: 100 }
-  const first = await open(t, 'away', wish)
+  const request = { sessionExpiryInterval: 100 }
+  const first = await open(t, 'away', request)
   await first.subscribe({ topic: 'Expiry', qos: 1 })
   first.drop()
   const other = await open(t, 'other')
@@ -103,7 +103,7 @@ t.test('expired messages are skipped, others include their remaining lifetime', 
   await other.publish('Expiry', 'long', { properties: { messageExpiryInterval: 50 } })
   await new Promise(resolve => setTimeout(resolve, 1_100))
   const again = new MqttClient(t, gateway.port)
-  await again.connect({ clientId: 'away', clean: false, properties: wish })
+  await again.connect({ clientId: 'away', clean: false, properties: request })
   const { text, properties } = await again.message()
   t.equal(text, 'long')
   t.ok(Number(properties?.messageExpiryInterval) < 50)
@@ -116,7 +116,7 @@ t.test('a will waits for its delay, and a reconnect cancels it', async t => {
   const watcher = new MqttClient(t, port)
   await watcher.connect({ clientId: 'watcher' })
   await watcher.subscribe('Delayed/#')
-  const wish = (id: string) => ({
+  const request = (id: string) => ({
     clientId: id,
     clean: false,
     properties: { sessionExpiryInterval: 100 },
@@ -130,11 +130,11 @@ t.test('a will waits for its delay, and a reconnect cancels it', async t => {
   })
   for (const id of ['back', 'lost']) {
     const client = new MqttClient(t, port)
-    await client.connect(wish(id))
+    await client.connect(request(id))
     client.drop()
   }
   const back = new MqttClient(t, port)
-  await back.connect(wish('back'))
+  await back.connect(request('back'))
   aheadMs = 61_000
   const { topic, properties } = await watcher.message()
   t.equal(topic, 'Delayed/lost')

@@ -48,8 +48,8 @@ link(project, '@types/node')
 const cluster = await startCluster()
 try {
   const options = ['--prefix', tools, '--no-audit', '--no-fund', '--loglevel=error']
-  const wanted = parts.flatMap(part => part.tools)
-  execFileSync('npm', ['install', ...options, ...wanted], { stdio: 'inherit' })
+  const expected = parts.flatMap(part => part.tools)
+  execFileSync('npm', ['install', ...options, ...expected], { stdio: 'inherit' })
   for (const { check } of parts) await check()
 } finally {
   await cluster.close()

@@ -40,15 +40,15 @@ function fieldsOf(command: RemotingCommand): unknown {
 t.test('every recorded frame decodes to the header that was recorded', async t => {
   t.ok(recorded.length > 250, `${recorded.length} frames`)
   for (const { file, header, bytes } of recorded) {
-    const wanted = expected(header) as { extFields: Record<string, string> | null }
+    const requested = expected(header) as { extFields: Record<string, string> | null }
     const got = fieldsOf(decodeCommand(frameOf(bytes))) as {
       extFields: Record<string, string> | null
     }
     // A binary header without entries cannot distinguish "none" from "empty".
-    if (wanted.extFields !== null && Object.keys(wanted.extFields).length === 0)
-      wanted.extFields = got.extFields ?? {}
-    if (got.extFields === null && wanted.extFields !== null) got.extFields = {}
-    t.strictSame(got, wanted, file)
+    if (requested.extFields !== null && Object.keys(requested.extFields).length === 0)
+      requested.extFields = got.extFields ?? {}
+    if (got.extFields === null && requested.extFields !== null) got.extFields = {}
+    t.strictSame(got, requested, file)
   }
 })
 

@@ -143,18 +143,18 @@ t.test('the long names of code 10 are scanned, and not taken for those of 310', 
 t.test('the general path reports what the scanner does not accept', async t => {
   const header = new SendHeader()
   const valid = `{${Object.values(sendText).join(',')}}`
-  const cases: [what: string, text: string, wanted: RegExp][] = [
+  const cases: [what: string, text: string, expected: RegExp][] = [
     ['topic missing', valid.replace('"b":"T\\u0031",', ''), /field b is missing/],
     ['queue id not a number', valid.replace('"e":"-1"', '"e":"1x"'), /field e is '1x'/],
     ['queue id above 32 bits', valid.replace('"e":"-1"', '"e":"2147483648"'), /field e is/],
     ['time empty', valid.replace('"g":"1700000000000"', '"g":""'), /field g is/]
   ]
-  for (const [what, text, wanted] of cases) {
+  for (const [what, text, expected] of cases) {
     const frame = jsonFrame(text)
     t.notOk(scanSendHeader(frame, header), what)
     t.throws(
       () => sendHeaderFromCommand(decodeCommand(frame), header),
-      { code: 'LMQ_BAD_HEADER', message: wanted },
+      { code: 'LMQ_BAD_HEADER', message: expected },
       what
     )
   }
@@ -190,9 +190,9 @@ t.test('a mutated send never scans to something else than the general way reads'
       if (!scanSendHeader(mutated, scanned)) continue
       sendHeaderFromCommand(decodeCommand(mutated), general)
       const got = sendFields(scanned) as { properties: string }
-      const wanted = sendFields(general) as { properties: string }
+      const expected = sendFields(general) as { properties: string }
       // An assertion for each mutant would take seconds.
-      if (!isDeepStrictEqual(got, wanted)) t.strictSame(got, wanted, file)
+      if (!isDeepStrictEqual(got, expected)) t.strictSame(got, expected, file)
       both++
     }
   }

@@ -283,7 +283,7 @@ t.test('producers behind the proxy', async t => {
     const { address } = cluster.leader()
     const connections = () => cluster.admin.topics.producerConnections(address, 'Orphans')
     while ((await connections().catch(() => [])).length === 0);
-    const question = new Promise<unknown>(resolve => {
+    const query = new Promise<unknown>(resolve => {
       stream.on('data', ({ recoverOrphanedTransactionCommand: command }) => {
         if (command !== undefined) resolve(command)
       })
@@ -297,7 +297,7 @@ t.test('producers behind the proxy', async t => {
         }
       })
     )
-    t.match(await question, {
+    t.match(await query, {
       message: { topic: { name: 'Orphans' }, systemProperties: { messageId: 'ORPHAN' } },
       transactionId: response.entries[0]?.transactionId
     })

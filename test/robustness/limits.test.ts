@@ -285,7 +285,7 @@ t.test(
       if (remark !== null) t.match(changed.remark, remark)
     }
     let responded = 0
-    const questions = Array.from({ length: 6 }, async (_, n) => {
+    const queries = Array.from({ length: 6 }, async (_, n) => {
       const response =
         n % 2 === 0
           ? await curious.ask(RequestCode.GET_TOPIC_STATS_INFO, { topic: 'Wide' }, null, 60_000)
@@ -305,7 +305,7 @@ t.test(
       t.equal((await other.ask(RequestCode.GET_MAX_OFFSET, { topic: 'Wide', queueId: 0 })).code, 0)
     t.ok(responded < 3, `${responded} large answers before three small ones`)
     t.equal((await sent).code, 0)
-    await Promise.all(questions)
+    await Promise.all(queries)
     for (const [code, fields] of [
       [RequestCode.GET_CONSUME_STATS, { consumerGroup: 'G' }],
       [RequestCode.GET_BROKER_CONSUME_STATS, { isOrder: 'false' }]

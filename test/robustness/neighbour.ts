@@ -59,10 +59,10 @@ export class Neighbour {
   /** Returns what is not as it was, in words; empty when all is well. */
   async complaints(): Promise<string[]> {
     const complaints: string[] = []
-    const check = async (what: string, wanted: unknown, find: () => Promise<unknown>) => {
+    const check = async (what: string, expected: unknown, find: () => Promise<unknown>) => {
       const found = await find().catch((error: unknown) => String(error))
-      if (!isDeepStrictEqual(found, wanted))
-        complaints.push(`${what}: ${JSON.stringify(found)}, not ${JSON.stringify(wanted)}`)
+      if (!isDeepStrictEqual(found, expected))
+        complaints.push(`${what}: ${JSON.stringify(found)}, not ${JSON.stringify(expected)}`)
     }
     const { topics, offsets, brokers, messages, nameServers } = this.#admin
     const queue = this.#queue!

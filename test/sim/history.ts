@@ -114,8 +114,8 @@ export class HistoryEvaluate {
           return `${name} answers ${status} at ${offset}`
         for (const [i, message] of read.entries()) {
           const at = store.queues.advance(topic, queueId, offset, i)
-          const wanted = all.find(({ queueOffset }) => queueOffset === at)
-          if (wanted !== undefined && !wanted.body.equals(archived(message).body))
+          const expected = all.find(({ queueOffset }) => queueOffset === at)
+          if (expected !== undefined && !expected.body.equals(archived(message).body))
             return `${name} has another message at ${at}`
         }
         const wrong = pulls < SAMPLES && read.length > 0 ? await checkUp(store, read[0]!) : null

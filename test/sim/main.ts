@@ -16,7 +16,7 @@ import { Campaign, type Depth } from './campaign.ts'
 import { replayCore, usualCore } from './coreRun.ts'
 import { CLUSTER_EXPECTED, CORE_EXPECTED } from './expected.ts'
 import { replayCluster } from './minimize.ts'
-import { type FaultKind, isFaultKind, type Wanted } from './plan.ts'
+import { type FaultKind, isFaultKind, type Expected } from './plan.ts'
 import type { RunCut } from './run.ts'
 import { parseRanges } from './shrink.ts'
 
@@ -67,7 +67,7 @@ const values = new Command('sim')
   .parse()
   .opts<Options>()
 const { depth } = values
-const wanted: Wanted = { faults: values.with ?? [], flush: values.flush ?? null }
+const expected: Expected = { faults: values.with ?? [], flush: values.flush ?? null }
 const print = (text: string): void => console.log(text)
 
 function wholeNumber(text: string): number {
@@ -99,7 +99,7 @@ async function playOne(seed: number): Promise<boolean> {
     faults: values.onlyFaults ?? null,
     lanes: values.onlyLanes ?? null
   }
-  return replayCluster(seed, cut, wanted, minimize, values.lines, print)
+  return replayCluster(seed, cut, expected, minimize, values.lines, print)
 }
 
 async function playMany(range: string): Promise<boolean> {
@@ -112,7 +112,7 @@ async function playMany(range: string): Promise<boolean> {
     workers: Math.max(1, values.workers),
     timeMs: values.minutes === undefined ? null : values.minutes * 60_000,
     first: values.first === true,
-    wanted,
+    wanted: expected,
     print
   })
   return campaign.run()

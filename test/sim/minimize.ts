@@ -1,5 +1,5 @@
 import { kindOf } from './coreRun.ts'
-import type { Wanted } from './plan.ts'
+import type { Expected } from './plan.ts'
 import { type RunCut, type RunResult, runSeed, WHOLE_RUN } from './run.ts'
 import { shrinkCount, shrinkList } from './shrink.ts'
 
@@ -8,13 +8,13 @@ import { shrinkCount, shrinkList } from './shrink.ts'
 export function clusterCommand(
   seed: number,
   { untilMs, faults, lanes }: RunCut,
-  wanted: Wanted
+  expected: Expected
 ): string {
   const until = untilMs === null ? '' : ` --until ${untilMs}`
   const kept = faults === null ? '' : ` --only-faults '${[...faults].join()}'`
   const working = lanes === null ? '' : ` --only-lanes '${[...lanes].join()}'`
-  const asked = wanted.faults.length === 0 ? '' : ` --with ${wanted.faults.join()}`
-  const flush = wanted.flush === null ? '' : ` --flush ${wanted.flush}`
+  const asked = expected.faults.length === 0 ? '' : ` --with ${expected.faults.join()}`
+  const flush = expected.flush === null ? '' : ` --flush ${expected.flush}`
   return `npm run sim -- --seed ${seed}${asked}${flush}${until}${kept}${working}`
 }
 
@@ -25,21 +25,21 @@ export function clusterCommand(
 export async function minimizeCluster(
   seed: number,
   failed: RunResult,
-  wanted: Wanted,
+  expected: Expected,
   print: (text: string) => void
 ): Promise<RunCut> {
   const broken = kindOf(failed.violations[0]!)
   let plays = 0
   const fails = async (cut: RunCut): Promise<boolean> => {
     plays += 1
-    const { violations } = await runSeed(seed, undefined, cut, wanted)
+    const { violations } = await runSeed(seed, undefined, cut, expected)
     return violations[0] !== undefined && kindOf(violations[0]) === broken
   }
   const untilMs = await shrinkCount(Math.ceil(failed.faultyMs), ms =>
     fails({ ...WHOLE_RUN, untilMs: ms })
   )
   const short = { ...WHOLE_RUN, untilMs }
-  const { happened, lanes } = await runSeed(seed, undefined, short, wanted)
+  const { happened, lanes } = await runSeed(seed, undefined, short, expected)
   const keptFaults = await shrinkList([...new Set(happened)], kept =>
     fails({ ...short, faults: new Set(kept) })
   )
@@ -55,22 +55,22 @@ export async function minimizeCluster(
 export async function replayCluster(
   seed: number,
   cut: RunCut,
-  wanted: Wanted,
+  expected: Expected,
   minimize: boolean,
   lines: number,
   print: (text: string) => void
 ): Promise<boolean> {
   let chosen = cut
-  let result = await runSeed(seed, undefined, chosen, wanted)
+  let result = await runSeed(seed, undefined, chosen, expected)
   if (minimize && result.violations.length > 0) {
-    chosen = await minimizeCluster(seed, result, wanted, print)
-    result = await runSeed(seed, undefined, chosen, wanted)
+    chosen = await minimizeCluster(seed, result, expected, print)
+    result = await runSeed(seed, undefined, chosen, expected)
   }
   const { lines: log, violations, happened, ...rest } = result
   if (lines > 0) for (const line of log.slice(-lines)) print(line)
   console.log(rest)
   print(`faults in their order: ${happened.join(' ')}`)
   for (const violation of violations) print(`VIOLATION ${violation}`)
-  if (violations.length > 0) print(`again: ${clusterCommand(seed, chosen, wanted)}`)
+  if (violations.length > 0) print(`again: ${clusterCommand(seed, chosen, expected)}`)
   return violations.length === 0
 }

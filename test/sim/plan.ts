@@ -122,14 +122,14 @@ const STORM_TIMINGS = {
   voteRetryMaxMs: 100
 }
 
-export function drawPlan(seed: number, dice: Dice, wanted: Wanted = NOTHING_WANTED): Plan {
+export function drawPlan(seed: number, dice: Dice, expected: Expected = NOTHING_EXPECTED): Plan {
   const drawnSync = dice.chance(0.6)
-  const syncFlush = wanted.flush === null ? drawnSync : wanted.flush === 'sync'
+  const syncFlush = expected.flush === null ? drawnSync : expected.flush === 'sync'
   const storm = dice.chance(STORM_SHARE)
   const faults = new Map<FaultKind, number>()
   const draw = (kind: FaultKind, from: Dice): void => {
     const meanMs = storm ? from.skewed(300, 5_000) : from.skewed(1_500, 20_000)
-    if (from.chance(FAULT_SHARE) || wanted.faults.includes(kind)) faults.set(kind, meanMs)
+    if (from.chance(FAULT_SHARE) || expected.faults.includes(kind)) faults.set(kind, meanMs)
   }
   for (const kind of FAULTS) if (!LATER_FAULTS.includes(kind)) draw(kind, dice)
   // Chance of their own: the seeds of before them mean what they meant.
@@ -141,11 +141,11 @@ export function drawPlan(seed: number, dice: Dice, wanted: Wanted = NOTHING_WANT
   const disks = dice.fork('disks')
   const hasDisks = disks.chance(DISKS_SHARE)
   for (const kind of ['smallDisk', 'foreignFile'] as const)
-    if (hasDisks || wanted.faults.includes(kind)) draw(kind, disks)
+    if (hasDisks || expected.faults.includes(kind)) draw(kind, disks)
   // Faults at a start need starts, and a log that others do not have yet.
   const rot = dice.fork('rotAtStart')
   const mayRot = faults.has('killAll') && rot.chance(ROT_SHARE)
-  if (mayRot || wanted.faults.includes('rotAtStart')) faults.set('rotAtStart', 0)
+  if (mayRot || expected.faults.includes('rotAtStart')) faults.set('rotAtStart', 0)
   // While entries are lost on one disk, no other disk may lose any: damaged members would need its
   // vote (R-D6w).
   if (faults.has('wipe')) {
@@ -186,7 +186,7 @@ export function drawPlan(seed: number, dice: Dice, wanted: Wanted = NOTHING_WANT
     bodyBytesMax: Math.min(dice.pick(BODY_BYTES), segmentBytes / 16),
     orderly: dice.chance(0.3)
   }
-  if (wanted.faults.includes('bucket')) return withHistory(plan, faults, dice.fork('bucket'))
+  if (expected.faults.includes('bucket')) return withHistory(plan, faults, dice.fork('bucket'))
   if (faults.has('trim')) return { ...plan, ...trimmed(later) }
   return mayTrim(plan) ? { ...plan, ...trimmed(later), reservedMs: null } : plan
 }
@@ -222,12 +222,12 @@ function trimmed(dice: Dice): Partial<Plan> {
 }
 
 /** Faults and flush mode that a hunt needs in every run. */
-export interface Wanted {
+export interface Expected {
   readonly faults: readonly FaultKind[]
   readonly flush: 'sync' | 'async' | null
 }
 
-export const NOTHING_WANTED: Wanted = { faults: [], flush: null }
+export const NOTHING_EXPECTED: Expected = { faults: [], flush: null }
 
 export function isFaultKind(name: string): name is FaultKind {
   return (FAULTS as readonly string[]).includes(name)

@@ -4,7 +4,7 @@ import { Faults } from './faults.ts'
 import { guardGlobals } from './guard.ts'
 import { KeyClients } from './keys.ts'
 import { LightWork } from './lights.ts'
-import { describePlan, drawPlan, NOTHING_WANTED, type Plan, type Wanted } from './plan.ts'
+import { describePlan, drawPlan, NOTHING_EXPECTED, type Plan, type Expected } from './plan.ts'
 import { PopClients } from './pops.ts'
 import { Steps } from './steps.ts'
 import { Story } from './story.ts'
@@ -68,10 +68,10 @@ export async function runSeed(
   seed: number,
   change: (plan: Plan) => Plan = p => p,
   cut: RunCut = WHOLE_RUN,
-  wanted: Wanted = NOTHING_WANTED
+  expected: Expected = NOTHING_EXPECTED
 ): Promise<RunResult> {
   const dice = new Dice(seed)
-  const drawn = change(drawPlan(seed, dice.fork('plan'), wanted))
+  const drawn = change(drawPlan(seed, dice.fork('plan'), expected))
   const plan = { ...drawn, faultyMs: Math.min(drawn.faultyMs, cut.untilMs ?? drawn.faultyMs) }
   const cluster = new SimCluster(plan, dice.fork('cluster'))
   const faults = new Faults(cluster, dice.fork('faults'), cut.faults)

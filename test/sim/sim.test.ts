@@ -10,7 +10,7 @@ import { guardGlobals } from './guard.ts'
 import { Evaluate } from './judge.ts'
 import type { Machine } from './machine.ts'
 import { MUTANTS } from './mutantList.ts'
-import { NOTHING_WANTED, type Plan } from './plan.ts'
+import { NOTHING_EXPECTED, type Plan } from './plan.ts'
 import { nameOf, positionFault, RULES } from './rules.ts'
 import { runSeed } from './run.ts'
 
@@ -160,8 +160,8 @@ t.test('a group whose log is trimmed and whose members change is whole in the en
 t.test('the checkers of stored offsets hold when a power loss begins an epoch', async t => {
   const senders = new Set(['register0', 'register1', 'steps'])
   const cut = { untilMs: 10_000, faults: new Set(['powerLossAll:1']), lanes: senders }
-  const wanted = { faults: ['transfer'], flush: null } as const
-  const { violations, lines, registerReads } = await runSeed(EPOCH_SEED, undefined, cut, wanted)
+  const expected = { faults: ['transfer'], flush: null } as const
+  const { violations, lines, registerReads } = await runSeed(EPOCH_SEED, undefined, cut, expected)
   t.strictSame(violations, [])
   t.match(lines.join('\n'), /a new epoch begins/)
   t.ok(registerReads > 0)
@@ -284,7 +284,7 @@ t.test('nothing that was acknowledged is lost in a share of disturbed clusters',
   const campaign = new Campaign({
     depth: 'cluster',
     expected: [],
-    wanted: NOTHING_WANTED,
+    wanted: NOTHING_EXPECTED,
     ...SEEDS,
     workers: 1,
     timeMs: null,

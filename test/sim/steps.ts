@@ -124,8 +124,8 @@ export class Steps {
   async #read(): Promise<boolean> {
     const sure = this.#sure
     const address = this.#address()
-    const question = request(RequestCode.QUERY_CONSUMER_OFFSET, this.#fields())
-    const response = await this.#ask(address, question)
+    const query = request(RequestCode.QUERY_CONSUMER_OFFSET, this.#fields())
+    const response = await this.#ask(address, query)
     if (response?.code !== ResponseCode.SUCCESS) return sure === 0 && response !== null
     const offset = Number(response.extFields?.['offset'])
     this.#note(`read ${offset} at ${address}`)

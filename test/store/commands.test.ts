@@ -106,8 +106,8 @@ t.test('offsets are found by group and by topic, and deleted by either', async t
 t.test('locks are granted when free, own or expired by the time of the log', async t => {
   const { store, log } = await openLeader(t.testdir())
   const queues = [0, 1, 2].map(queueId => ({ topic: 'T', queueId }))
-  const lock = async (group: string, clientId: string, wanted: typeof queues) =>
-    (await store.execute({ type: 'lockQueues', group, clientId, queues: wanted })).granted
+  const lock = async (group: string, clientId: string, expected: typeof queues) =>
+    (await store.execute({ type: 'lockQueues', group, clientId, queues: expected })).granted
   t.strictSame(await lock('G', 'a', queues.slice(0, 2)), queues.slice(0, 2))
   t.strictSame(await lock('G', 'b', queues), queues.slice(2))
   t.strictSame(await lock('H', 'b', queues), queues, 'another group has its own')

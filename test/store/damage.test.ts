@@ -359,8 +359,8 @@ t.test('data that cannot be rebuilt does not block the rest', async t => {
   log.readEntries = async (from, bytes) =>
     (await readEntries(from, bytes)).filter(({ index }) => index !== lost.index)
   const again = await open({ ...first, directory })
-  const wanted = { offset: 100, patienceMs: 1 }
-  await t.rejects(pull(again.store, wanted), /rebuilt/)
+  const expected = { offset: 100, patienceMs: 1 }
+  await t.rejects(pull(again.store, expected), /rebuilt/)
   await t.rejects(pull(again.store, { topic: 'A' }), /rebuilt/)
   const query = { topic: 'T', key: 'key7', maxMessages: 5, beginTimestamp: 0, endTimestamp: 1e15 }
   await t.rejects(again.store.lookups.query(query), /rebuilt/)
@@ -370,7 +370,7 @@ t.test('data that cannot be rebuilt does not block the rest', async t => {
   }
   await until('the others are whole', others)
   t.equal(bodies(await pull(again.store, { topic: 'A' }))[0], 'alone 0')
-  await t.rejects(pull(again.store, wanted), /rebuilt/)
+  await t.rejects(pull(again.store, expected), /rebuilt/)
   log.readEntries = readEntries
   t.equal((await pullAgain(again, 100)).texts[0], 'body 100')
   await again.store.stop()

@@ -101,8 +101,8 @@ t.test('data that is not in memory is read from the files, with the same result'
     seen.push(...bodies(result))
     offset = result.nextBeginOffset
   }
-  const wanted = Array.from({ length: 143 }, (_, i) => `m${i * 7}`)
-  t.strictSame(seen, wanted)
+  const expected = Array.from({ length: 143 }, (_, i) => `m${i * 7}`)
+  t.strictSame(seen, expected)
   const checks = new BodyFilter(() => false)
   await pull(again.store, { filter: checks })
   t.equal(checks.looks, 8, 'so many reads from the disk for one pull')

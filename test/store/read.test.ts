@@ -173,8 +173,15 @@ t.test(
         state,
         consumeQueueFileBytes
       })
-      const wanted = { topic: 'T', queueId: 0, offset: 0, maxMessages: 32, tagHashes: null, filter }
-      const asked = store.reader.pull(wanted)
+      const expected = {
+        topic: 'T',
+        queueId: 0,
+        offset: 0,
+        maxMessages: 32,
+        tagHashes: null,
+        filter
+      }
+      const asked = store.reader.pull(expected)
       t.ok(asked instanceof Promise)
       const deleted = store.execute({ type: 'deleteTopic', topic: 'T' })
       const made = store.execute({ type: 'putTopic', topic: settings })

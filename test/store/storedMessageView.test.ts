@@ -49,14 +49,14 @@ t.test(
     ]
     const view = new StoredMessageView()
     for (let round = 0; round < 2_000; round++) {
-      const wanted = new Map<string, string>()
+      const expected = new Map<string, string>()
       let text = ''
       for (let pairs = below(6); pairs > 0; pairs--) {
         const name = names[below(names.length)]!
         const value = 'v'.repeat(below(4)) + String(round)
         const hasValue = below(8) > 0
         text += hasValue ? `${name}\u0001${value}` : name
-        if (hasValue) wanted.set(name, value)
+        if (hasValue) expected.set(name, value)
         // The last one may lack its end.
         if (pairs > 1 || below(2) === 0) text += '\u0002'
       }
@@ -78,7 +78,7 @@ t.test(
         'UNIQ_KEY',
         'INNER_MULTI_DISPATCH',
         'INNER_MULTI_QUEUE_OFFSET'
-      ].map(name => wanted.get(name))
+      ].map(name => expected.get(name))
       t.same(got, all, JSON.stringify(text))
     }
   }

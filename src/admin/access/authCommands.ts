@@ -147,10 +147,10 @@ export const copyUser: Command = {
   async run(context) {
     const { args, admin } = context
     const [from, to] = [args.need('f'), args.need('t')]
-    const wanted = list(context, 'u')
+    const requested = list(context, 'u')
     for (const user of await admin.auth.users(from)) {
       const { username } = user
-      if (wanted.length > 0 && !wanted.includes(username)) continue
+      if (requested.length > 0 && !requested.includes(username)) continue
       if ((await admin.auth.user(to, username)) === null) await admin.auth.createUser(to, user)
       else await admin.auth.updateUser(to, user)
       context.print('copy user of %s from %s to %s success.%n', username, from, to)
@@ -259,10 +259,10 @@ export const copyAcl: Command = {
   async run(context) {
     const { args, admin } = context
     const [from, to] = [args.need('f'), args.need('t')]
-    const wanted = list(context, 's')
+    const requested = list(context, 's')
     for (const acl of await admin.auth.acls(from)) {
       const { subject = '' } = acl
-      if (wanted.length > 0 && !wanted.includes(subject)) continue
+      if (requested.length > 0 && !requested.includes(subject)) continue
       await admin.auth.updateAcl(to, subject, acl)
       context.print('copy acl of %s from %s to %s success.%n', subject, from, to)
     }

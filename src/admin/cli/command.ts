@@ -136,9 +136,10 @@ export class CommandContext {
   constructor(args: Arguments, io: CommandIo, access: ToolAccess) {
     this.args = args
     this.io = io
-    const wanted = args.get('format')
-    if (wanted !== null && wanted !== 'json') throw new UsageError('--format can be json only')
-    this.#json = wanted === null ? null : new JsonOutput(io.stdout)
+    const requested = args.get('format')
+    if (requested !== null && requested !== 'json')
+      throw new UsageError('--format can be json only')
+    this.#json = requested === null ? null : new JsonOutput(io.stdout)
     this.#access = access
     this.#progressMs = io.platform.clock.monotonicMs()
   }

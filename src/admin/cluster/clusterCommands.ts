@@ -44,15 +44,15 @@ export const clusterList: Command = {
 async function printClusters(context: CommandContext): Promise<readonly string[]> {
   const { args, admin } = context
   const { clusters, brokers } = await admin.nameServers.clusters()
-  const wanted = args.get('c')
-  if (wanted !== null && !clusters.has(wanted))
+  const requested = args.get('c')
+  if (requested !== null && !clusters.has(requested))
     throw new CommandError(
-      `there is no cluster ${wanted} (known: ${[...clusters.keys()].join(', ')})`
+      `there is no cluster ${requested} (known: ${[...clusters.keys()].join(', ')})`
     )
   const failed: string[] = []
   const rows: Row[] = []
   for (const [cluster, names] of clusters) {
-    if (wanted !== null && cluster !== wanted) continue
+    if (requested !== null && cluster !== requested) continue
     for (const name of [...names].sort(compareText))
       for (const [id, address] of sortedAddresses(brokers.get(name))) {
         const info = await infoOrNull(context, address, failed)

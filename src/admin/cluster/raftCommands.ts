@@ -290,16 +290,16 @@ export const raftPromote: Command = {
   ],
   oneOf: ['b', 'c'],
   async run(context) {
-    const wanted = context.args.get('i')
+    const requestedId = context.args.get('i')
     const status = await context.admin.brokers.raftStatus(await groupNode(context))
     if (status.copiedMaster !== undefined) return takeOver(context)
     const { members } = status
     const slaves = members.filter(
-      member => roleOf(member) === 'slave' && (wanted ?? member.id) === member.id
+      member => roleOf(member) === 'slave' && (requestedId ?? member.id) === member.id
     )
     if (slaves.length === 0)
       throw new CommandError(
-        `${wanted === null ? 'the master has no slaves' : `${wanted} is not a slave`}: see raftStatus`
+        `${requestedId === null ? 'the master has no slaves' : `${requestedId} is not a slave`}: see raftStatus`
       )
     for (const { id } of slaves) {
       const change = { op: 'update' as const, id, priority: 0 }

@@ -80,11 +80,12 @@ function plain(key: string, value: unknown): unknown {
 async function addLogs(context: CommandContext, files: Map<string, Buffer>): Promise<void> {
   const { args, io, platform } = context
   const { disk } = platform
-  const wanted = args.get('l')
+  const requested = args.get('l')
   const directory =
-    wanted ?? io.env['LEDGERMQ_LOG_DIR'] ?? `${io.env['HOME'] ?? ''}/logs/rocketmqlogs`
+    requested ?? io.env['LEDGERMQ_LOG_DIR'] ?? `${io.env['HOME'] ?? ''}/logs/rocketmqlogs`
   const names = (await disk.list(directory)).filter(({ name }) => LOG_FILE.test(name))
-  if (names.length === 0 && wanted !== null) throw new CommandError(`${wanted} has no log files`)
+  if (names.length === 0 && requested !== null)
+    throw new CommandError(`${requested} has no log files`)
   for (const { name, bytes } of names) {
     const file = await disk.open(`${directory}/${name}`)
     const length = Math.min(bytes, LOG_BYTES_MAX)

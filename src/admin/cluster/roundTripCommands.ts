@@ -86,14 +86,14 @@ export const clusterRT: Command = {
   async run(context) {
     const { args, admin, platform } = context
     const asLog = args.truth('p', false)
-    const wanted = args.get('c')
+    const requested = args.get('c')
     const rounds = args.whole('r', Number.POSITIVE_INFINITY)
     if (!Number.isFinite(rounds)) context.isEndless()
     const producer = await context.producer('PID_CLUSTERRT')
     try {
       const { clusters } = await admin.nameServers.clusters()
-      if (wanted !== null && !clusters.has(wanted))
-        throw new CommandError(`cluster [${wanted}] not exist`)
+      if (requested !== null && !clusters.has(requested))
+        throw new CommandError(`cluster [${requested}] not exist`)
       if (!asLog)
         context.head(
           '%-24s  %-24s  %-4s  %-8s  %-8s%n',
@@ -105,7 +105,7 @@ export const clusterRT: Command = {
         )
       for (let round = 1; ; round++) {
         for (const [cluster, brokerNames] of clusters) {
-          if (wanted !== null && cluster !== wanted) continue
+          if (requested !== null && cluster !== requested) continue
           for (const name of brokerNames) await measure(context, producer, cluster, name, asLog)
         }
         if (round >= rounds) return

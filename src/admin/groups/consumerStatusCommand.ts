@@ -89,11 +89,11 @@ export function haveSameSubscriptions(
   const isPush = first.properties.get('PROP_CONSUME_TYPE') === 'CONSUME_PASSIVELY'
   const startedMs = Number(first.properties.get('PROP_CONSUMER_START_TIMESTAMP'))
   if (!isPush || nowMs - startedMs <= SETTLED_MS) return true
-  const [wanted = '', ...others] = members.map(([, { subscriptionSet }]) =>
+  const [expected = '', ...others] = members.map(([, { subscriptionSet }]) =>
     subscriptionSet
       .map(({ topic, subString }) => `${topic}@${subString}`)
       .sort(compareText)
       .join('\n')
   )
-  return wanted !== '' && others.every(each => each === wanted)
+  return expected !== '' && others.every(each => each === expected)
 }

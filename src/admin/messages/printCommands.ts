@@ -140,8 +140,8 @@ export async function readQueue(
       maxMessages: Math.min(PULL_MESSAGES, range.to - offset),
       expression: context.args.get('s') ?? '*'
     })
-    const wanted = result.messages.filter(message => message.queueOffset < range.to)
-    if (result.status === 'found') await take({ ...result, messages: wanted })
+    const inRange = result.messages.filter(message => message.queueOffset < range.to)
+    if (result.status === 'found') await take({ ...result, messages: inRange })
     else {
       const status = STATUS_NAME[result.status]
       const text = result.status === 'noMatchedMessage' ? 'no matched msg' : 'print msg finished'

@@ -14,14 +14,14 @@ export const resendDeadLetters: Command = {
     const group = args.need('g')
     const ids = args.get('i')
     const isSingle = ids !== null
-    const wanted = new Set(ids?.split(',').map(id => id.trim().toUpperCase()))
+    const requestedIds = new Set(ids?.split(',').map(id => id.trim().toUpperCase()))
     let resent = 0
     const client = await context.connect()
     try {
       for await (const { message, sendAgain, discard } of client.deadLetters(group, {
         all: isSingle
       })) {
-        if (isSingle && !wanted.delete(message.offsetMessageId)) continue
+        if (isSingle && !requestedIds.delete(message.offsetMessageId)) continue
         const { messageId: uniqueId, bornTimestamp: bornMs, storeTimestamp: storeMs } = message
         const letter = { uniqueId, bornMs, storeMs }
         // Brokers store a single offset, so resent dead letters that follow an unresolved one still
@@ -32,15 +32,15 @@ export const resendDeadLetters: Command = {
         }
         await sendAgain()
         resent += 1
-        if (isSingle && wanted.size === 0) break
+        if (isSingle && requestedIds.size === 0) break
       }
     } finally {
       await client.close()
     }
     context.print('Dead letters resent: %d%n', resent)
-    if (wanted.size > 0)
+    if (requestedIds.size > 0)
       throw new CommandError(
-        `${group} has no dead letters with these ids: ${[...wanted].join(', ')}`
+        `${group} has no dead letters with these ids: ${[...requestedIds].join(', ')}`
       )
   }
 }

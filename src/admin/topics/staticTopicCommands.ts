@@ -149,8 +149,8 @@ async function targetsOf({ args, admin }: CommandContext): Promise<ReadonlySet<s
     throw new CommandError(
       `no name server knows ${missing} (known: ${[...known].join(', ') || 'none'})`
     )
-  const wanted = groups.filter(group => named.includes(nameOf(group)))
-  return new Set(wanted.map(({ brokerName }) => brokerName))
+  const selected = groups.filter(group => named.includes(nameOf(group)))
+  return new Set(selected.map(({ brokerName }) => brokerName))
 }
 
 /**

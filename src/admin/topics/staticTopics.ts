@@ -135,7 +135,7 @@ export function planMoves(
   const load = loadOf([...targets], led)
   // If the queues do not divide evenly, the brokers that have the most keep the extra ones.
   const names = [...targets].sort((a, b) => load.get(b)! - load.get(a)! || compareText(a, b))
-  const wanted = new Map(
+  const desired = new Map(
     names.map((name, i) => [name, Math.floor((led.size + names.length - 1 - i) / names.length)])
   )
   const mapIn = new Set<string>()
@@ -143,13 +143,13 @@ export function planMoves(
   const moving: number[] = []
   for (const [queueId, segments] of [...led].sort(([a], [b]) => a - b)) {
     const leader = segments.at(-1)!.bname
-    const left = wanted.get(leader) ?? 0
-    if (left > 0) wanted.set(leader, left - 1)
+    const left = desired.get(leader) ?? 0
+    if (left > 0) desired.set(leader, left - 1)
     else moving.push(queueId)
   }
   for (const queueId of moving) {
-    const [brokerName, left] = [...wanted].find(([, count]) => count > 0)!
-    wanted.set(brokerName, left - 1)
+    const [brokerName, left] = [...desired].find(([, count]) => count > 0)!
+    desired.set(brokerName, left - 1)
     const segments = led.get(queueId)!
     const before = segments.at(-1)!.bname
     const moved = addSegment(configs, topic, brokerName, queueId, segments)

@@ -50,10 +50,10 @@ export const circleAllocation: AllocationStrategy = {
  * names.
  */
 export function fixedAllocation(fixed: readonly MessageQueue[]): AllocationStrategy {
-  const wanted = new Set(fixed.map(queueKey))
+  const allowed = new Set(fixed.map(queueKey))
   return {
     name: 'CONFIG',
-    allocate: (_self, queues) => queues.filter(q => wanted.has(queueKey(q)))
+    allocate: (_self, queues) => queues.filter(q => allowed.has(queueKey(q)))
   }
 }
 
@@ -62,14 +62,14 @@ export function fixedAllocation(fixed: readonly MessageQueue[]): AllocationStrat
  * machine rooms (data centers).
  */
 export function machineRoomAllocation(rooms: readonly string[]): AllocationStrategy {
-  const wanted = new Set(rooms)
+  const allowed = new Set(rooms)
   return {
     name: 'MACHINE_ROOM',
     allocate(self, queues, clients) {
       const position = clients.indexOf(self)
       const near = queues.filter(({ brokerName }) => {
         const parts = brokerName.split('@')
-        return parts.length === 2 && wanted.has(parts[0]!)
+        return parts.length === 2 && allowed.has(parts[0]!)
       })
       const size = Math.floor(near.length / clients.length)
       const own = near.slice(position * size, (position + 1) * size)

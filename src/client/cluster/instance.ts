@@ -305,9 +305,9 @@ export class ClientInstance {
     const leadersBefore = new Set(before?.brokers.map(leaderAddress) ?? [])
     for (const broker of route.brokers) {
       for (const [id, address] of broker.addresses) {
-        const wanted = id === LEADER_ID || this.#membership.consumer !== null
+        const needsHeartbeat = id === LEADER_ID || this.#membership.consumer !== null
         const isNew = !old.has(address) || (id === LEADER_ID && !leadersBefore.has(address))
-        if (!wanted || !isNew) continue
+        if (!needsHeartbeat || !isNew) continue
         this.outages.ended(address)
         void this.#register(address)
       }

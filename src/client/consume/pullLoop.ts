@@ -160,9 +160,9 @@ export class PullLoop {
       return
     }
     const subscription = this.#group.subscriptions.get(queue.queue.topic)
-    const wanted =
+    const matching =
       subscription === undefined ? [] : result.messages.filter(m => accepts(subscription, m.tag))
-    queue.put(wanted)
+    queue.put(matching)
     queue.nextPullOffset = result.nextOffset
     // With nothing in memory, everything up to here is finished, including messages that the tags
     // excluded.

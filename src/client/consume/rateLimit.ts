@@ -75,9 +75,9 @@ export class RateLimit {
    * Resolves to the number of calls, up to `desired`, that the group's limit allows now. With
    * `waits`, it waits a while for the first permit. Never rejects.
    */
-  async permits(wanted: number, waits: boolean): Promise<number> {
+  async permits(desired: number, waits: boolean): Promise<number> {
     const { ratePerSecond: rate } = this.#options
-    const count = Math.min(wanted, WORKER_BATCH_MAX)
+    const count = Math.min(desired, WORKER_BATCH_MAX)
     if (rate === null) return count
     const spare = this.#takeSpare(count)
     if (spare > 0) return spare
@@ -130,9 +130,9 @@ export class RateLimit {
     return orderKeyOf(name => properties.get(name))
   }
 
-  #takeSpare(wanted: number): number {
+  #takeSpare(desired: number): number {
     if (this.#nowMs() > this.#spareUntilMs) this.#spare = 0
-    const taken = Math.min(wanted, this.#spare)
+    const taken = Math.min(desired, this.#spare)
     this.#spare -= taken
     return taken
   }

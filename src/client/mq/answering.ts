@@ -14,9 +14,9 @@ export interface ResponseOptions<Reply = unknown> extends ConsumeOptions {
 }
 
 /** Handles a request and returns the reply. If it throws, the requester is notified. */
-export type Answerer<Question, Reply> = (
-  question: Question,
-  delivery: Delivery<Question>
+export type Answerer<Request, Reply> = (
+  request: Request,
+  delivery: Delivery<Request>
 ) => Reply | Promise<Reply>
 
 /**
@@ -33,10 +33,10 @@ export function replyingListener<T extends AnyTopic, Reply>(
 ): MessageListener {
   const replyTarget = { name: nameOf(topic), schema: schema ?? null }
   const handleRequest = async (
-    question: OutputOf<T>,
+    request: OutputOf<T>,
     delivery: Delivery<OutputOf<T>>
   ): Promise<void> => {
-    const reply = await handler(question, delivery)
+    const reply = await handler(request, delivery)
     const body = await encodeFor(replyTarget, reply ?? null, 'reply')
     if (isRequest(delivery.message)) await producer.reply(delivery.message, body)
   }

@@ -246,7 +246,7 @@ export class Client {
    */
   request<T extends AnyTopic, Reply = unknown>(
     topic: T,
-    question: InputOf<T>,
+    payload: InputOf<T>,
     schema?: StandardSchema<unknown, Reply> | null,
     options?: QuestionOptions
   ): Promise<Reply>
@@ -257,12 +257,12 @@ export class Client {
    */
   request<T extends AnyTopic>(
     topic: T,
-    question: InputOf<T>,
+    payload: InputOf<T>,
     options: QuestionOptions
   ): Promise<unknown>
   async request(
     topic: AnyTopic,
-    question: unknown,
+    payload: unknown,
     provided?: StandardSchema | QuestionOptions | null,
     last?: QuestionOptions
   ): Promise<unknown> {
@@ -273,7 +273,7 @@ export class Client {
     checkOptions(options)
     checkNames('request', options)
     // Avoid awaiting if possible, so that an error's stack starts at the caller.
-    const encoded = encodeFor(topic, question)
+    const encoded = encodeFor(topic, payload)
     const body = encoded instanceof Promise ? await encoded : encoded
     const message = { ...options, topic: nameOf(topic), body }
     return decodeReply(

@@ -44,7 +44,7 @@ const EVERY: Names<EveryOptions> = {
   shardingKey: true,
   priority: true
 }
-const QUESTION: Names<QuestionOptions> = { ...VALUE, timeoutMs: true, onProgress: true }
+const REQUEST: Names<QuestionOptions> = { ...VALUE, timeoutMs: true, onProgress: true }
 const CONSUME: Names<ConsumeOptions> = {
   group: true,
   retries: true,
@@ -113,7 +113,7 @@ const KNOWN = {
   every: EVERY,
   consume: CONSUME,
   answer: REPLY,
-  request: QUESTION,
+  request: REQUEST,
   transactional: TRANSACTIONAL,
   'a transaction': TRANSACTIONAL_VALUE,
   deadLetters: DEAD_LETTERS,

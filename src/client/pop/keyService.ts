@@ -142,16 +142,17 @@ export class KeyService {
       if (this.#isHalted(keyBatch) || subscription === undefined) return this.#release(keyBatch, 0)
       const batch = messages.slice(0, options.messagesPerCall)
       // Brokers compare only the hashes of tags, and none for lite topics.
-      const wanted = batch.filter(({ tag }) => accepts(subscription, tag))
-      if (rateLimit !== null && wanted.length > 0) {
-        const waitMs = await this.#waitOf(rateLimit, keyBatch, wanted)
+      const matching = batch.filter(({ tag }) => accepts(subscription, tag))
+      if (rateLimit !== null && matching.length > 0) {
+        const waitMs = await this.#waitOf(rateLimit, keyBatch, matching)
         if (keyBatch.isLost) return
         if (waitMs !== null || this.#isHalted(keyBatch)) return this.#release(keyBatch, waitMs ?? 0)
       }
-      const call = wanted.length === 0 ? null : await callListener(this.#group, keyBatch, wanted)
+      const call =
+        matching.length === 0 ? null : await callListener(this.#group, keyBatch, matching)
       if (keyBatch.isLost) return
       const isOver =
-        call === null || call.verdict === 'done' || (await this.#sendBack(wanted, call))
+        call === null || call.verdict === 'done' || (await this.#sendBack(matching, call))
       if (keyBatch.isLost) return
       if (!isOver) {
         const pauseMs = pauseOf(call, batch[0]!)

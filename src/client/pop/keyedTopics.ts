@@ -40,8 +40,8 @@ export class KeyedTopics {
     const asked = options.liteTopics !== null || this.#ask(topic, brokerNames)
     // If there is no order to preserve, the response can take effect at the next rebalance.
     const isKeyed = known ?? (await asked)
-    const isWanted = isKeyed === true && !this.#isEnded && subscriptions.has(topic)
-    this.#keep(topic, isWanted ? brokerNames : [])
+    const shouldPop = isKeyed === true && !this.#isEnded && subscriptions.has(topic)
+    this.#keep(topic, shouldPop ? brokerNames : [])
     return isKeyed
   }
 
@@ -88,8 +88,8 @@ export class KeyedTopics {
       if (order === null) continue
       if (order === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) this.#mayAsk = false
       if (typeof order === 'number') return this.#isKeyed.get(topic) ?? false
-      const wanted = options.orderly ? 'KEY' : 'PRIORITY'
-      const isPopped = options.clustering && order === wanted
+      const expected = options.orderly ? 'KEY' : 'PRIORITY'
+      const isPopped = options.clustering && order === expected
       if (order === 'PRIORITY' && !isPopped && !this.#isKeyed.has(topic))
         instance.report('LMQ5020: Priorities are ignored', IGNORED, { group: options.group, topic })
       this.#isKeyed.set(topic, isPopped)

@@ -61,14 +61,14 @@ export class PopLoop {
     for (;;) {
       const capacity = await this.#service.capacity()
       if (this.#isEnded || capacity === 0) return
-      const wanted = Math.min(capacity, MESSAGES_MAX)
+      const desired = Math.min(capacity, MESSAGES_MAX)
       const isThrottled = throttled.has(brokerName)
       const asks = isThrottled || (hasRate && isBusy)
-      const permits: number = asks ? await rateLimit!.permits(wanted, isThrottled) : 0
+      const permits: number = asks ? await rateLimit!.permits(desired, isThrottled) : 0
       if (isThrottled && permits === 0) continue
       // An idle member would waste permits. It polls for a single message instead, which it may
       // have to release.
-      const most = hasRate ? Math.max(1, permits) : wanted
+      const most = hasRate ? Math.max(1, permits) : desired
       // For the same attempt id, the broker resends a lost response, up to the requested size.
       size = attemptId === null ? most : Math.max(size, most)
       attemptId ??= random.bytes(12).toString('hex')

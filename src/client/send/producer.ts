@@ -316,10 +316,10 @@ export class Producer {
     const message = { topic, body, properties }
     const prepared = this.#prepare(message, false, marks)
     const parts = { ...this.#single(prepared), topic, reply: true }
-    const wanted = request.queue.brokerName
+    const preferred = request.queue.brokerName
     return this.#track(1, prepared.body.length, {}, () =>
       this.#sender.send(parts, (queues, avoidBroker) => {
-        const near = queues.filter(queue => queue.brokerName === wanted)
+        const near = queues.filter(queue => queue.brokerName === preferred)
         return this.#anyQueue(near.length > 0 ? near : queues, avoidBroker)
       })
     )

@@ -42,7 +42,7 @@ interface Waiting extends Asked {
  * Marks a request whose sender understands REPLY_ERROR. RocketMQ's clients do not, and would
  * mistake the reason for a reply.
  */
-const WANTS_ERRORS = 'REPLY_ERRORS_WANTED'
+const ACCEPTS_ERRORS = 'REPLY_ERRORS_WANTED'
 /** Marks an error reply. Its body is the reason. */
 const REPLY_ERROR = 'REPLY_ERROR'
 const REASON_CHARACTERS_MAX = 1_000
@@ -67,7 +67,7 @@ export class Requests {
         [MessageProperty.CORRELATION_ID]: correlationId,
         [MessageProperty.REPLY_TO_CLIENT]: this.#instance.clientId,
         [MessageProperty.TTL]: String(Math.round(timeoutMs)),
-        [WANTS_ERRORS]: 'true'
+        [ACCEPTS_ERRORS]: 'true'
       }
     }
   }
@@ -180,7 +180,7 @@ export function failedReply(
   reason: string
 ): { body: string; properties: Readonly<Record<string, string>> } | null {
   checkReceived(request)
-  if (!request.properties.has(WANTS_ERRORS)) return null
+  if (!request.properties.has(ACCEPTS_ERRORS)) return null
   const body = reason.slice(0, REASON_CHARACTERS_MAX) || 'without a reason'
   return { body, properties: { [REPLY_ERROR]: 'true' } }
 }

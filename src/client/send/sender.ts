@@ -282,19 +282,19 @@ export function roundRobin(start: number, faults: LatencyFaults | null = null): 
 }
 
 /** Always chooses this queue, wherever its leader is. Rejects while the topic has no such queue. */
-export function fixedQueue(wanted: MessageQueue): QueueChoice {
-  const key = queueKey(wanted)
+export function fixedQueue(target: MessageQueue): QueueChoice {
+  const key = queueKey(target)
   return queues => {
     const queue = queues.find(q => queueKey(q) === key)
-    if (queue === undefined && queues.some(q => q.brokerName === wanted.brokerName)) {
+    if (queue === undefined && queues.some(q => q.brokerName === target.brokerName)) {
       throw badArgument(
-        `${wanted.topic} has no queue ${wanted.queueId} at ${wanted.brokerName} that can be written to`
+        `${target.topic} has no queue ${target.queueId} at ${target.brokerName} that can be written to`
       )
     }
     if (queue === undefined) {
       throw new ClientError(
         'NO_LEADER',
-        `the queue ${wanted.queueId} of ${wanted.topic} at ${wanted.brokerName} cannot be written to at present`
+        `the queue ${target.queueId} of ${target.topic} at ${target.brokerName} cannot be written to at present`
       )
     }
     return queue

@@ -100,8 +100,10 @@ function networkOf(input: string): string {
 function isRight(password: string, secret: string): Promise<boolean> {
   if (IS_HASH.test(secret)) return compare(password, secret)
   if (secret === NO_PASSWORD) return Promise.resolve(false)
-  const [input, wanted] = [password, secret].map(text => createHash('sha256').update(text).digest())
-  return Promise.resolve(timingSafeEqual(input!, wanted!))
+  const [input, expected] = [password, secret].map(text =>
+    createHash('sha256').update(text).digest()
+  )
+  return Promise.resolve(timingSafeEqual(input!, expected!))
 }
 
 function readAccounts(text: string): ReadonlyMap<string, Account> {

@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { type AuthAcl, type AuthUser, compareText } from '../../client/index.ts'
-import { isFound, type Question } from '../page.ts'
+import { isFound, type PageQuery } from '../page.ts'
 import type { ClusterSource, BrokerLocation } from '../source.ts'
 
 export const USER_TYPES = ['Normal', 'Super'] as const
@@ -37,7 +37,7 @@ export const aclResponse = z.object({
 export type Acl = z.output<typeof aclResponse>
 
 /** Returns users and policies whose name, subject or resource contains the field `q`. */
-export async function loadAcl(source: ClusterSource, question: Question): Promise<Acl> {
+export async function loadAcl(source: ClusterSource, query: PageQuery): Promise<Acl> {
   const users = new Map<string, User>()
   const policies = new Map<string, Policy>()
   let isOn = false
@@ -56,10 +56,10 @@ export async function loadAcl(source: ClusterSource, question: Question): Promis
   return {
     isOn,
     users: [...users.values()]
-      .filter(({ name }) => isFound(name, question))
+      .filter(({ name }) => isFound(name, query))
       .sort((a, b) => compareText(a.name, b.name)),
     policies: [...policies.values()]
-      .filter(({ subject, resource }) => isFound(`${subject}\n${resource}`, question))
+      .filter(({ subject, resource }) => isFound(`${subject}\n${resource}`, query))
       .sort((a, b) => compareText(a.subject, b.subject) || compareText(a.resource, b.resource))
   }
 }

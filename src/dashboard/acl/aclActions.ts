@@ -71,8 +71,8 @@ export const changeUser = action({
     status: labelled(z.enum(USER_STATES), 'State').default('enable')
   }),
   choices,
-  present: async (source, question) => {
-    const [{ type, status }] = await knownUser(source, question.of('place'), question.of('user'))
+  present: async (source, query) => {
+    const [{ type, status }] = await knownUser(source, query.of('place'), query.of('user'))
     return {
       type: USER_TYPES.find(each => each === type),
       status: USER_STATES.find(each => each === status)
@@ -172,8 +172,8 @@ export const changePolicy = action({
   title: 'Change policy',
   fields: policyFields,
   choices,
-  present: async (source, question) => {
-    const [place, user, resource] = ['place', 'user', 'resource'].map(name => question.of(name))
+  present: async (source, query) => {
+    const [place, user, resource] = ['place', 'user', 'resource'].map(name => query.of(name))
     const { actions, decision, sourceIps } = await knownPolicy(source, place!, user!, resource!)
     return {
       permissions: PERMISSIONS.filter(name => actions.includes(name)),

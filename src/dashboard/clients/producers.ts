@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { compareText, type ProducerInfo } from '../../client/index.ts'
 import { languageName, versionName } from '../../protocol/index.ts'
-import { isFound, type Part, partOf, partSchema, type Question } from '../page.ts'
+import { isFound, type Part, partOf, partSchema, type PageQuery } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 
 const producerRow = z.object({
@@ -21,7 +21,7 @@ export const producersResponse = partSchema(producerRow)
  */
 export async function loadProducers(
   source: ClusterSource,
-  question: Question
+  query: PageQuery
 ): Promise<Part<ProducerRow>> {
   const { brokers } = await source.clusters()
   const addresses = [...brokers.values()].flatMap(broker => [...broker.addresses.values()])
@@ -40,9 +40,9 @@ export async function loadProducers(
         const version = versionName(producer.version)
         found.set(key, { group, clientId, address: remoteIP, language, version, lastMs })
       }
-  const wanted = [...found.values()].filter(({ group, clientId, address }) =>
-    isFound(`${group} ${clientId} ${address}`, question)
+  const matching = [...found.values()].filter(({ group, clientId, address }) =>
+    isFound(`${group} ${clientId} ${address}`, query)
   )
-  wanted.sort((a, b) => compareText(a.group, b.group) || compareText(a.clientId, b.clientId))
-  return partOf(wanted, question)
+  matching.sort((a, b) => compareText(a.group, b.group) || compareText(a.clientId, b.clientId))
+  return partOf(matching, query)
 }

@@ -24,7 +24,7 @@ ${table(
     { title: 'Last heartbeat', of: ({ lastMs }) => time(lastMs) }
   ],
   part.rows,
-  view.question.of('q').trim() === '' ? 'No producer is connected.' : 'No producer matches.'
+  view.query.of('q').trim() === '' ? 'No producer is connected.' : 'No producer matches.'
 )}${pager(view, part)}`
     })
   })

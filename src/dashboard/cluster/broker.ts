@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { compareText } from '../../client/index.ts'
 import { NotFoundError } from '../errors.ts'
-import { isFound, type Question } from '../page.ts'
+import { isFound, type PageQuery } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 
 const pairs = z.array(z.tuple([z.string(), z.string()]))
@@ -23,18 +23,15 @@ const IS_SECRET = /secret|password|credential|accessKey|AuthenticationUser/i
  * unless a name server knows the address, so that the console cannot be made to connect to other
  * servers (SSRF).
  */
-export async function loadBroker(
-  source: ClusterSource,
-  question: Question
-): Promise<BrokerDetails> {
-  const { address, cluster, broker } = await memberAt(source, question.of('address'))
+export async function loadBroker(source: ClusterSource, query: PageQuery): Promise<BrokerDetails> {
+  const { address, cluster, broker } = await memberAt(source, query.of('address'))
   const [config, figures] = await Promise.all([
     source.admin.brokers.config(address),
     source.figures(address)
   ])
   const sorted = (table: ReadonlyMap<string, string>): [string, string][] =>
     [...table]
-      .filter(([name]) => isFound(name, question))
+      .filter(([name]) => isFound(name, query))
       .map(([name, value]): [string, string] => [name, shownValue(name, value)])
       .sort(([a], [b]) => compareText(a, b))
   return { address, cluster, broker, settings: sorted(config), figures: sorted(figures) }

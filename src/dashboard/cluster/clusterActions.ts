@@ -23,8 +23,8 @@ export const changeSetting = action({
     setting: nameField('Setting'),
     value: labelled(z.string().trim().min(1).max(4_096), 'Value')
   }),
-  present: async (source, question) => ({
-    value: await settingOf(source, question.of('address'), question.of('setting'))
+  present: async (source, query) => ({
+    value: await settingOf(source, query.of('address'), query.of('setting'))
   }),
   effect: async ({ address, setting, value }, { source }) => {
     const before = await settingOf(source, address, setting)

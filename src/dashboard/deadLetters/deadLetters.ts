@@ -4,7 +4,7 @@ import { compareText } from '../../client/index.ts'
 import { DLQ_PREFIX, dlqTopic, gapsOf } from '../../protocol/index.ts'
 import { messagesOf } from '../messages/messages.ts'
 import { messageRow } from '../messages/search.ts'
-import { isFound, type Part, partOf, partSchema, type Question } from '../page.ts'
+import { isFound, type Part, partOf, partSchema, type PageQuery } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import { topicConfigs } from '../topics/topics.ts'
 
@@ -23,14 +23,14 @@ export type DeadLetterGroup = z.output<typeof groupRow>
 /** Returns the groups with dead letters whose names contain the field `q`. */
 export async function loadGroups(
   source: ClusterSource,
-  question: Question
+  query: PageQuery
 ): Promise<Part<DeadLetterGroup>> {
   const groups = new Set<string>()
   for (const address of await source.brokers())
     for (const name of (await source.topics(address)).keys())
       if (name.startsWith(DLQ_PREFIX)) groups.add(name.slice(DLQ_PREFIX.length))
-  const found = [...groups].filter(group => isFound(group, question)).sort(compareText)
-  const part = partOf(found, question)
+  const found = [...groups].filter(group => isFound(group, query)).sort(compareText)
+  const part = partOf(found, query)
   const rows = part.rows.map(async group => ({ group, ...(await countLetters(source, group)) }))
   return { ...part, rows: await Promise.all(rows) }
 }
@@ -77,9 +77,9 @@ export const lettersResponse = z.object({
 export type Letters = z.output<typeof lettersResponse>
 
 /** Returns dead letters of a group that the fields select; empty if the group has none. */
-export async function loadLetters(source: ClusterSource, question: Question): Promise<Letters> {
-  const group = question.of('group')
-  const found = await messagesOf(source, dlqTopic(group), question)
+export async function loadLetters(source: ClusterSource, query: PageQuery): Promise<Letters> {
+  const group = query.of('group')
+  const found = await messagesOf(source, dlqTopic(group), query)
   const rows: Letters['rows'] = []
   let hasMarks = true
   // Sequentially, because bodies may be large.

@@ -6,7 +6,7 @@ import { preview } from '../messages/bodies.ts'
 import { messageById } from '../messages/message.ts'
 import { withKey } from '../messages/messages.ts'
 import { partsBack } from '../messages/search.ts'
-import type { FileContent, Question } from '../page.ts'
+import type { FileContent, PageQuery } from '../page.ts'
 import type { BodyReader } from '../schemas/bodyReader.ts'
 import type { ClusterSource } from '../source.ts'
 import { CELL_MAX, SHEET_TYPE, sheetFile } from './sheet.ts'
@@ -31,10 +31,10 @@ const COLUMNS: Readonly<Record<string, Cell>> = {
  * Exports the dead letters with the field `ids` to an Excel file, by default all that the other
  * fields select, however long decoding takes.
  */
-export function exportLetters(source: ClusterSource, question: Question): FileContent {
-  const group = question.of('group')
-  const ids = question.of('ids')
-  const rows = ids === '' ? found(source, group, question) : named(source, group, ids.split(','))
+export function exportLetters(source: ClusterSource, query: PageQuery): FileContent {
+  const group = query.of('group')
+  const ids = query.of('ids')
+  const rows = ids === '' ? found(source, group, query) : named(source, group, ids.split(','))
   return fileOf(group, rows)
 }
 
@@ -60,15 +60,15 @@ export function missingRow(msgId: string, exception: string): string[] {
 async function* found(
   source: ClusterSource,
   group: string,
-  question: Question
+  query: PageQuery
 ): AsyncGenerator<readonly string[]> {
   const reader = source.schemas.reader(Number.POSITIVE_INFINITY)
   const topic = dlqTopic(group)
-  const key = question.of('key').trim()
+  const key = query.of('key').trim()
   if (key !== '')
     for (const letter of (await withKey(source, topic, key)) ?? []) yield rowOf(letter, reader)
   else
-    for await (const part of partsBack(source, topic, question, { take: rowOf, reader }))
+    for await (const part of partsBack(source, topic, query, { take: rowOf, reader }))
       yield* part?.values ?? []
 }
 

@@ -48,7 +48,7 @@ ${table(
     response: lettersResponse,
     load: loadLetters,
     show: (letters, view) => {
-      const group = view.question.of('group')
+      const group = view.query.of('group')
       return {
         title: view.translate('Dead letters of {0}', group),
         links:
@@ -72,22 +72,22 @@ function pathOf({ to }: View, group: string): string {
 }
 
 function lettersBody(group: string, { rows, olderMs, ...counts }: Letters, view: View): Html {
-  const { translate, to, question, mayChange } = view
+  const { translate, to, query, mayChange } = view
   const names = Object.keys(FIELDS)
-  const selected = names.filter(name => question.of(name) !== '')
+  const selected = names.filter(name => query.of(name) !== '')
   const exported = to(`/api/dead-letters/${encodeURIComponent(group)}/export`)
   const key = translate('Key or message id')
   const isUpperLimit = counts.waiting !== 0 && rows.some(({ resentMs }) => resentMs > 0)
   const mayResend = mayChange && counts.waiting !== null
   return html`<form class="search many" role="search">
-<input name="key" value="${question.of('key')}" placeholder="${key}" aria-label="${key}">
+<input name="key" value="${query.of('key')}" placeholder="${key}" aria-label="${key}">
 <button>${translate('Search')}</button>
 ${moreFilters(view)}
 </form>
 <p class="pager">${translate(isUpperLimit ? '{0} in all, at most {1} not resent' : '{0} in all, {1} not resent', counts.letters, counts.waiting ?? UNKNOWN)}</p>
 <form method="post" action="${to('/actions/resendDeadLetters')}">
 <input type="hidden" name="group" value="${group}">
-${selected.map(name => html`<input type="hidden" name="${name}" value="${question.of(name)}">`)}
+${selected.map(name => html`<input type="hidden" name="${name}" value="${query.of(name)}">`)}
 ${table(
   view,
   [

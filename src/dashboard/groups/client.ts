@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { compareQueues } from '../../client/index.ts'
 import { NotFoundError } from '../errors.ts'
-import type { Question } from '../page.ts'
+import type { PageQuery } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import { runningInfo } from './owners.ts'
 
@@ -36,9 +36,9 @@ export const clientResponse = z.object({
 export type Client = z.output<typeof clientResponse>
 
 /** Returns the running info of a group member. Rejects with NotFoundError if it reports none. */
-export async function loadClient(source: ClusterSource, question: Question): Promise<Client> {
-  const [group, clientId] = [question.of('group'), question.of('client')]
-  const hasThreads = question.of('threads') !== ''
+export async function loadClient(source: ClusterSource, query: PageQuery): Promise<Client> {
+  const [group, clientId] = [query.of('group'), query.of('client')]
+  const hasThreads = query.of('threads') !== ''
   const info = await runningInfo(source, await source.brokers(), { group, clientId, hasThreads })
   if (info === null) throw new NotFoundError('The client {0} reports no running info', [clientId])
   return {

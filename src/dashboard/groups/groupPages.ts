@@ -152,7 +152,7 @@ function groupBody(group: Group, view: View): Html {
   )
   // Queues and subscriptions are those of the topics on this page.
   const all = new Set([...topics, ...group.subscriptions.map(({ topic }) => topic)])
-  const part = partOf([...all], view.question)
+  const part = partOf([...all], view.query)
   const isShown = ({ topic }: { topic: string }): boolean => part.rows.includes(topic)
   const client = (id: string): Html =>
     html`<a href="${to(`/groups/${encodeURIComponent(group.name)}/clients/${encodeURIComponent(id)}`)}">${id}</a>`

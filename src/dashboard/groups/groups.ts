@@ -16,7 +16,7 @@ import {
 } from '../../protocol/index.ts'
 import { NotFoundError } from '../errors.ts'
 import { timeToCatchUp } from '../history/catchUp.ts'
-import { isFound, type Part, partOf, type Question } from '../page.ts'
+import { isFound, type Part, partOf, type PageQuery } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import { lagOf } from '../topics/topics.ts'
 import { findKeys, keysResponse } from './keys.ts'
@@ -53,17 +53,14 @@ export type Progress = Pick<GroupRow, 'name' | 'kind' | 'topics' | 'lag' | 'getT
  * Returns groups whose names contain the field `q`, those with the largest lag and most retries
  * first. The field `kind` selects one kind, or `all`.
  */
-export async function loadGroups(
-  source: ClusterSource,
-  question: Question
-): Promise<Part<GroupRow>> {
-  const [progress, open] = await Promise.all([progressOf(source, question), openOf(source)])
+export async function loadGroups(source: ClusterSource, query: PageQuery): Promise<Part<GroupRow>> {
+  const [progress, open] = await Promise.all([progressOf(source, query), openOf(source)])
   const all = progress.map(row => {
     const { nextIds: _, ...counts } = open(row.name)
     return { ...row, ...counts }
   })
   all.sort((a, b) => b.lag + b.retries - (a.lag + a.retries))
-  const part = partOf(all, question)
+  const part = partOf(all, query)
   const rows = part.rows.map(async row => {
     const [members, offsets] = await Promise.all([
       membersOf(source, row.name),
@@ -76,14 +73,14 @@ export async function loadGroups(
 }
 
 /** Returns all groups that `loadGroups` would return on its pages. */
-export async function progressOf(source: ClusterSource, question: Question): Promise<Progress[]> {
+export async function progressOf(source: ClusterSource, query: PageQuery): Promise<Progress[]> {
   const brokers = await source.brokers()
   const found = new Map<string, Progress>()
-  const chosen = question.of('kind')
+  const chosen = query.of('kind')
   const add = (name: string, config: SubscriptionGroupConfig | undefined): Progress | null => {
     const kind = kindOf(name, config)
     if (chosen === '' ? kind === 'system' : chosen !== 'all' && chosen !== kind) return null
-    if (!isFound(name, question)) return null
+    if (!isFound(name, query)) return null
     const known = found.get(name)
     if (known !== undefined) return known
     const row = { name, kind, topics: [], lag: 0, getTps: 0 }
@@ -214,8 +211,8 @@ export const groupResponse = z.object({
 export type Group = z.output<typeof groupResponse>
 
 /** Rejects with NotFoundError if no broker knows the group. */
-export async function loadGroup(source: ClusterSource, question: Question): Promise<Group> {
-  const name = question.of('group')
+export async function loadGroup(source: ClusterSource, query: PageQuery): Promise<Group> {
+  const name = query.of('group')
   const brokers = await source.brokers()
   const offsets = await offsetsOf(source, name)
   offsets.sort(([a], [b]) => compareQueues(a, b))

@@ -4,7 +4,7 @@ import { z } from 'zod'
 import { keysOf } from '../../admin/index.ts'
 import { type Action, action, labelled, nameField, type Scope } from '../action.ts'
 import { NotFoundError } from '../errors.ts'
-import { type Html, page, type Question, timeOf, type View } from '../page.ts'
+import { type Html, page, type PageQuery, timeOf, type View } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import type { Text } from '../texts/texts.ts'
 import {
@@ -78,11 +78,11 @@ export const KEY_PAGES = [
     summary: 'The pending keys of a consumer group in a topic that is ordered by key',
     fields: { q: 'only this key' },
     response: keysResponse,
-    load: (source: ClusterSource, question: Question) =>
-      needKeys(source, question.of('group'), question.of('topic'), question.of('q') || null),
+    load: (source: ClusterSource, query: PageQuery) =>
+      needKeys(source, query.of('group'), query.of('topic'), query.of('q') || null),
     show: ({ group, topic, ...keys }, view) => ({
       title: view.translate('Keys of {0} in {1}', group, topic),
-      links: html`${actionLink(view, 'rewindKey', 'Rewind a key', { group, topic, key: view.question.of('q') })}`,
+      links: html`${actionLink(view, 'rewindKey', 'Rewind a key', { group, topic, key: view.query.of('q') })}`,
       body: html`${facts([
         [view.translate('Group'), groupLink(view, group)],
         [view.translate('Topic'), topicLink(view, topic)],

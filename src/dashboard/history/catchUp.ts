@@ -16,9 +16,9 @@ export async function timeToCatchUp(
 ): Promise<number | null> {
   if (lag === 0) return 0
   const nowMs = clock.wallMs()
-  const wanted = [seriesOf.groupLag(group)]
+  const names = [seriesOf.groupLag(group)]
   // A failure here must not fail the whole page.
-  const found = await history.read(wanted, nowMs - WINDOW_MS, nowMs, nowMs).catch(() => null)
+  const found = await history.read(names, nowMs - WINDOW_MS, nowMs, nowMs).catch(() => null)
   return found === null ? null : timeAtRate(found.series[0]!, found.stepMs, lag)
 }
 

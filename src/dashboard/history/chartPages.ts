@@ -40,12 +40,12 @@ export const HISTORY = {
 }
 
 function chartsBody({ brokers, topics, groups, lags }: Charts, view: View): Html {
-  const { translate, question } = view
+  const { translate, query } = view
   const titled = (names: readonly string[], series: (name: string) => string): [string, string][] =>
     names.map(name => [name, series(name)])
-  const behind = [...(question.of('day') === '' ? lags : []), ...groups].map(({ name }) => name)
+  const behind = [...(query.of('day') === '' ? lags : []), ...groups].map(({ name }) => name)
   return html`<form class="search"><span class="choices">${(Object.keys(SPANS) as SpanName[]).map(span => html`<a href="?${new URLSearchParams({ span }).toString()}"${isChosen(span, view) ? html` aria-current="true"` : ''}>${translate(span)}</a>`)}</span>
-<label>${translate('Day')} <input type="date" name="day" value="${question.of('day')}"></label> <button>${translate('Show')}</button></form>
+<label>${translate('Day')} <input type="date" name="day" value="${query.of('day')}"></label> <button>${translate('Show')}</button></form>
 <div class="charts">
 ${chart(view, 'Messages in per second', titled(brokers, seriesOf.brokerIn))}
 ${chart(view, 'Messages out per second', titled(brokers, seriesOf.brokerOut))}
@@ -80,6 +80,6 @@ ${table(
 )}</div></div>`
 }
 
-function isChosen(span: SpanName, { question }: View): boolean {
-  return question.of('day') === '' && (question.of('span') || 'hour') === span
+function isChosen(span: SpanName, { query }: View): boolean {
+  return query.of('day') === '' && (query.of('span') || 'hour') === span
 }

@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { progressOf } from '../groups/groups.ts'
-import type { Question } from '../page.ts'
+import type { PageQuery } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 
 const HOUR_MS = 3_600_000
@@ -20,11 +20,11 @@ export const TIME_FIELDS = {
 }
 
 /** Returns the time that the fields `span` and `day` select, by default the last hour. */
-export function spanOf(question: Question, nowMs: number): { fromMs: number; toMs: number } {
+export function spanOf(query: PageQuery, nowMs: number): { fromMs: number; toMs: number } {
   // Without an offset, the time is local.
-  const dayMs = new Date(`${question.of('day')}T00:00`).getTime()
+  const dayMs = new Date(`${query.of('day')}T00:00`).getTime()
   if (!Number.isNaN(dayMs)) return { fromMs: dayMs, toMs: Math.min(nowMs, dayMs + DAY_MS) }
-  const span = SPAN_NAMES.find(name => name === question.of('span')) ?? 'hour'
+  const span = SPAN_NAMES.find(name => name === query.of('span')) ?? 'hour'
   return { fromMs: nowMs - SPANS[span], toMs: nowMs }
 }
 
@@ -43,11 +43,11 @@ export type HistoryResponse = z.output<typeof historyResponse>
 /** Returns the series listed in the field `series`, one per line. */
 export async function loadHistory(
   source: ClusterSource,
-  question: Question
+  query: PageQuery
 ): Promise<HistoryResponse> {
   const nowMs = source.clock.wallMs()
-  const { fromMs, toMs } = spanOf(question, nowMs)
-  const names = question.of('series').split('\n').filter(Boolean).slice(0, SERIES_MAX)
+  const { fromMs, toMs } = spanOf(query, nowMs)
+  const names = query.of('series').split('\n').filter(Boolean).slice(0, SERIES_MAX)
   const { series, ...place } = await source.history.read(names, fromMs, toMs, nowMs)
   return { ...place, series: series.map((values, i) => ({ name: names[i]!, values })) }
 }
@@ -69,8 +69,8 @@ export const chartsResponse = z.object({
 })
 export type Charts = z.output<typeof chartsResponse>
 
-export async function loadCharts(source: ClusterSource, question: Question): Promise<Charts> {
-  const { toMs } = spanOf(question, source.clock.wallMs())
+export async function loadCharts(source: ClusterSource, query: PageQuery): Promise<Charts> {
+  const { toMs } = spanOf(query, source.clock.wallMs())
   const { brokers } = await source.clusters()
   const behind = (await progressOf(source, { of: () => '' })).filter(({ lag }) => lag > 0)
   return {

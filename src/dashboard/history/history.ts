@@ -161,8 +161,8 @@ export class History implements Past {
       const start = Math.floor(dayMs / DAY_MS) * COARSE.length
       for (const [name, values] of await this.#all(prefix)) {
         const parts = partsOfSeries(name)
-        const isWanted = parts.subject === subject && parts.figure === figure && parts.object !== ''
-        if (!isWanted && name !== SAMPLED) continue
+        const isMatch = parts.subject === subject && parts.figure === figure && parts.object !== ''
+        if (!isMatch && name !== SAMPLED) continue
         const sum = values
           .subarray(Math.max(0, firstIndex - start), firstIndex + COARSE.length - start)
           .reduce((total, value) => total + (value || 0), 0)

@@ -23,10 +23,10 @@ export const JOB_PAGES = [
     summary: 'Recurring jobs, by topic and key',
     fields: PART_FIELDS,
     response: partSchema(jobRow),
-    load: async ({ admin }, question) => {
+    load: async ({ admin }, query) => {
       const all = await admin.jobs.repeating()
-      const found = all.filter(({ topic, key }) => isFound(`${topic} ${key}`, question))
-      const part = partOf(found, question)
+      const found = all.filter(({ topic, key }) => isFound(`${topic} ${key}`, query))
+      const part = partOf(found, query)
       const rows = part.rows.map(({ topic, key, cron, timeZone, nextAtMs, body }) => {
         return { topic, key, cron, timeZone, nextAtMs, text: preview(Buffer.from(body)) }
       })

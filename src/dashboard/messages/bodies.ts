@@ -12,12 +12,13 @@ export type BodyForm = (typeof BODY_FORMS)[number]
  * Formats the first 64 KiB of a body. If no form is requested, or the body does not have that form,
  * the first one that fits is used.
  */
-export function shownBody(body: Buffer, wanted = ''): { form: BodyForm; text: string } {
+export function shownBody(body: Buffer, requested = ''): { form: BodyForm; text: string } {
   const part = body.subarray(0, SHOWN_BYTES_MAX)
   const text = part.toString('utf8')
-  const json = wanted === '' || wanted === 'json' ? indented(text) : null
+  const json = requested === '' || requested === 'json' ? indented(text) : null
   if (json !== null) return { form: 'json', text: json }
-  if (wanted === 'text' || (wanted !== 'hex' && isReadable(text))) return { form: 'text', text }
+  if (requested === 'text' || (requested !== 'hex' && isReadable(text)))
+    return { form: 'text', text }
   return { form: 'hex', text: dumped(part) }
 }
 

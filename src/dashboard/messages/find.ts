@@ -5,7 +5,7 @@ import { anyAddress, isRejection, type ReceivedMessage } from '../../client/inde
 import { reasonOf } from '../../platform/index.ts'
 import { type FoundMessage, ResponseCode } from '../../protocol/index.ts'
 import { NotFoundError } from '../errors.ts'
-import { type Html, page, type Question, type View } from '../page.ts'
+import { type Html, page, type PageQuery, type View } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import { messagePath, time, topicLink } from '../views/html.ts'
 import { groupStateRow, groupStatesOf } from './fates.ts'
@@ -40,7 +40,7 @@ export const FIND_PAGES = [
     isSearch: true,
     load: loadFound,
     show: (found, view) => {
-      const key = view.question.of('q').trim()
+      const key = view.query.of('q').trim()
       const { rows, hasMore, next, failures } = found
       const isSingle = rows.length === 1 && !hasMore && next === '' && failures.length === 0
       return {
@@ -55,11 +55,11 @@ export const FIND_PAGES = [
   })
 ]
 
-async function loadFound(source: ClusterSource, question: Question): Promise<Found> {
-  const key = question.of('q').trim().slice(0, KEY_MAX)
+async function loadFound(source: ClusterSource, query: PageQuery): Promise<Found> {
+  const key = query.of('q').trim().slice(0, KEY_MAX)
   const nowMs = source.clock.wallMs()
   if (key === '') return { rows: [], hasMore: false, next: '', failures: [], nowMs }
-  const { messages, hasMore, next, failures } = await search(source, key, question.of('after'))
+  const { messages, hasMore, next, failures } = await search(source, key, query.of('after'))
   const ids = messages.length > 0 ? messages.slice(0, ROWS_MAX).map(({ id }) => id) : [key]
   const reader = source.schemas.reader()
   const rows: Found['rows'] = []

@@ -3,7 +3,7 @@ import { ClientError, type ReceivedMessage } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import { hostText, parseOffsetMessageId, ResponseCode, SystemTopic } from '../../protocol/index.ts'
 import { NotFoundError } from '../errors.ts'
-import type { Question } from '../page.ts'
+import type { PageQuery } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import { traceRow, tracesOf } from '../traces/traces.ts'
 import { BODY_FORMS, shownBody } from './bodies.ts'
@@ -38,14 +38,14 @@ export const messageResponse = z.object({
 export type Message = z.output<typeof messageResponse>
 
 /** Finds a message by the broker's id. Rejects with NotFoundError if there is none. */
-export async function loadMessage(source: ClusterSource, question: Question): Promise<Message> {
-  const message = await messageById(source, question.of('id'))
+export async function loadMessage(source: ClusterSource, query: PageQuery): Promise<Message> {
+  const message = await messageById(source, query.of('id'))
   const traced = await tracesOf(source, SystemTopic.TRACE, message.messageId).then(
     traces => ({ traces, untraced: '' }),
     (error: unknown) => ({ traces: [], untraced: reasonOf(error).split('\n')[0]! })
   )
   const { bytes, problem } = source.schemas.reader().read(message)
-  const form = question.of('as')
+  const form = query.of('as')
   const isRaw = form === 'text' || form === 'hex'
   const keeper = await source.admin.messages.keeper(message)
   return {

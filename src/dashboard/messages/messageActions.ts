@@ -39,12 +39,12 @@ export const consumeMessage = action({
 export const MESSAGE_ACTIONS: readonly Action[] = [consumeMessage]
 
 /** Returns the requested member of a group, else its first one. Rejects if it is not connected. */
-async function memberOf(source: ClusterSource, group: string, wanted?: string): Promise<string> {
+async function memberOf(source: ClusterSource, group: string, requested?: string): Promise<string> {
   const [connection] = await connections(source, await source.brokers(), group)
   const members = (connection?.connectionSet ?? [])
     .map(({ clientId }) => clientId)
     .sort(compareText)
-  const member = wanted === undefined ? members[0] : members.find(id => id === wanted)
+  const member = requested === undefined ? members[0] : members.find(id => id === requested)
   if (member === undefined) throw new TextError('{0} has no such member connected', [group])
   return member
 }

@@ -15,7 +15,7 @@ export const MESSAGE_PAGES = [
     response: messagesResponse,
     load: loadMessages,
     show: (messages, view) => {
-      const [topic, q] = [view.question.of('topic').trim(), view.question.of('key').trim()]
+      const [topic, q] = [view.query.of('topic').trim(), view.query.of('key').trim()]
       return {
         title: view.translate('Messages'),
         links: tailLink(messages, view),
@@ -35,21 +35,21 @@ export const MESSAGE_PAGES = [
   })
 ]
 
-function tailLink({ isTopicKnown }: Messages, { translate, question, to }: View): Html {
-  const topic = question.of('topic').trim()
+function tailLink({ isTopicKnown }: Messages, { translate, query, to }: View): Html {
+  const topic = query.of('topic').trim()
   return isTopicKnown && topic !== ''
     ? html`<a class="button" href="${to('/messages/tail', { topic })}">${translate('Follow')}</a>`
     : html``
 }
 
 function messagesBody({ isTopicKnown, rows, olderMs, topics }: Messages, view: View): Html {
-  const { translate, question } = view
-  const topic = question.of('topic')
-  const isAsked = topic.trim() !== '' || question.of('key').trim() !== ''
+  const { translate, query } = view
+  const topic = query.of('topic')
+  const isAsked = topic.trim() !== '' || query.of('key').trim() !== ''
   return html`<form class="search many" role="search">
 <input name="topic" list="topics" value="${topic}" placeholder="${translate('Topic')}" aria-label="${translate('Topic')}">
 <datalist id="topics">${topics.map(name => html`<option value="${name}"></option>`)}</datalist>
-<input name="key" value="${question.of('key')}" placeholder="${translate('Key or message id')}" aria-label="${translate('Key or message id')}">
+<input name="key" value="${query.of('key')}" placeholder="${translate('Key or message id')}" aria-label="${translate('Key or message id')}">
 <button>${translate('Search')}</button>
 ${moreFilters(view)}
 </form>

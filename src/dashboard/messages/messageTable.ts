@@ -21,41 +21,41 @@ export function messageColumns({ to, translate }: View): Column<MessageRow>[] {
 }
 
 /** Creates inputs for the fields that select messages by content. */
-export function filterInputs({ translate, question }: View): Html {
+export function filterInputs({ translate, query }: View): Html {
   const inputs = [
     ['tag', translate('Tag')],
     ['property', translate('Property, or name=value')],
     ['text', translate('Text in the body')],
     ['json', translate('JSON path=value')]
   ] as const
-  return html`${inputs.map(([name, label]) => html`<input name="${name}" value="${question.of(name)}" placeholder="${label}" aria-label="${label}"> `)}`
+  return html`${inputs.map(([name, label]) => html`<input name="${name}" value="${query.of(name)}" placeholder="${label}" aria-label="${label}"> `)}`
 }
 
 /** Creates the inputs for time and content, folded away unless one of them is in use. */
 export function moreFilters(view: View): Html {
   const names = ['since', 'until', ...Object.keys(FILTER_FIELDS)]
-  const isUsed = names.some(name => view.question.of(name) !== '')
+  const isUsed = names.some(name => view.query.of(name) !== '')
   return html`<details${isUsed ? html` open` : ''}><summary>${view.translate('More filters')}</summary>
 <div class="search many">${timeInputs(view)}${filterInputs(view)}</div></details>`
 }
 
-function timeInputs({ translate, question }: View): Html {
+function timeInputs({ translate, query }: View): Html {
   const inputs = [
     ['since', translate('Stored since')],
     ['until', translate('until')]
   ] as const
-  return html`${inputs.map(([name, label]) => html`<label>${label} <input type="datetime-local" name="${name}" value="${question.of(name)}"></label> `)}`
+  return html`${inputs.map(([name, label]) => html`<label>${label} <input type="datetime-local" name="${name}" value="${query.of(name)}"></label> `)}`
 }
 
 /** Creates a link to messages that are older than those of this page; empty if there are none. */
 export function olderLink(
-  { translate, question }: View,
+  { translate, query }: View,
   olderMs: number | null,
   names: readonly string[]
 ): Html | string {
   if (olderMs === null) return ''
   const fields = new URLSearchParams()
-  for (const name of names) if (question.of(name) !== '') fields.set(name, question.of(name))
+  for (const name of names) if (query.of(name) !== '') fields.set(name, query.of(name))
   fields.set('before', String(olderMs))
   return html`<p class="pager">${translate('Searched back to')} ${time(olderMs)} <a href="?${String(fields)}">${translate('Older')}</a></p>`
 }

@@ -2,7 +2,7 @@ import { z } from 'zod'
 import { isRejection, type ReceivedMessage } from '../../client/index.ts'
 import { ResponseCode } from '../../protocol/index.ts'
 import { NotFoundError } from '../errors.ts'
-import type { Question } from '../page.ts'
+import type { PageQuery } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import { userTopics } from '../topics/topics.ts'
 import { messageById } from './message.ts'
@@ -33,9 +33,9 @@ export type Messages = z.output<typeof messagesResponse>
  * Returns messages of a topic: those with the field `key`, else the newest ones that the other
  * fields select. A broker's id needs no topic.
  */
-export async function loadMessages(source: ClusterSource, question: Question): Promise<Messages> {
-  const topic = question.of('topic').trim()
-  const found = await messagesOf(source, topic, question)
+export async function loadMessages(source: ClusterSource, query: PageQuery): Promise<Messages> {
+  const topic = query.of('topic').trim()
+  const found = await messagesOf(source, topic, query)
   if (found !== null) return { isTopicKnown: true, ...found, topics: [] }
   const topics = (await userTopics(source)).slice(0, TOPICS_MAX)
   return { isTopicKnown: false, rows: [], olderMs: null, topics }
@@ -45,16 +45,16 @@ export async function loadMessages(source: ClusterSource, question: Question): P
 export async function messagesOf(
   source: ClusterSource,
   topic: string,
-  question: Question
+  query: PageQuery
 ): Promise<Pick<Messages, 'rows' | 'olderMs'> | null> {
-  const key = question.of('key').trim()
+  const key = query.of('key').trim()
   if (key !== '') {
     const found = await withKey(source, topic, key)
     const reader = source.schemas.reader()
     const rows = found?.map(message => rowOf(message, reader))
     return rows === undefined ? null : { rows, olderMs: null }
   }
-  const found = topic === '' ? null : await searchBack(source, topic, question, rowOf)
+  const found = topic === '' ? null : await searchBack(source, topic, query, rowOf)
   return found === null ? null : { rows: [...found.values], olderMs: found.olderMs }
 }
 

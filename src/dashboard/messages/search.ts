@@ -7,7 +7,7 @@ import {
   subscribeQueues
 } from '../../client/index.ts'
 import { DEAD_LETTER_REASON, ResponseCode } from '../../protocol/index.ts'
-import { type Question, timeOf } from '../page.ts'
+import { type PageQuery, timeOf } from '../page.ts'
 import type { BodyReader } from '../schemas/bodyReader.ts'
 import type { ClusterSource } from '../source.ts'
 import { preview } from './bodies.ts'
@@ -82,7 +82,7 @@ export const FILTER_FIELDS = {
  * request.
  */
 export function filterOf(
-  { of }: Question,
+  { of }: PageQuery,
   reader: BodyReader
 ): ((message: ReceivedMessage) => boolean) | null {
   const [tag, property, text] = [of('tag').trim(), of('property').trim(), of('text').toLowerCase()]
@@ -154,7 +154,7 @@ export interface Found<T> {
 export async function searchBack<T>(
   source: ClusterSource,
   topic: string,
-  question: Question,
+  query: PageQuery,
   take: TakeValue<T>,
   limits = PAGE
 ): Promise<Found<T> | null> {
@@ -162,7 +162,7 @@ export async function searchBack<T>(
   const untilMs = source.clock.monotonicMs() + limits.ms
   const values: T[] = []
   let olderMs: number | null = null
-  for await (const part of partsBack(source, topic, question, { take, reader })) {
+  for await (const part of partsBack(source, topic, query, { take, reader })) {
     if (part === null) return null
     values.push(...part.values)
     olderMs = part.olderMs
@@ -182,16 +182,16 @@ export type TakeValue<T> = (message: ReceivedMessage, reader: BodyReader) => T
 export async function* partsBack<T>(
   source: ClusterSource,
   topic: string,
-  question: Question,
+  query: PageQuery,
   { take, reader }: { readonly take: TakeValue<T>; readonly reader: BodyReader }
 ): AsyncGenerator<Found<T> | null> {
-  const isWanted = filterOf(question, reader)
+  const matches = filterOf(query, reader)
   const inspect: Take<T> = async message => {
     await reader.rest()
-    return isWanted === null || isWanted(message) ? { value: take(message, reader) } : null
+    return matches === null || matches(message) ? { value: take(message, reader) } : null
   }
-  const sinceMs = timeOf(question.of('since'))
-  let beforeMs = timeOf(question.of('before')) ?? timeOf(question.of('until'))
+  const sinceMs = timeOf(query.of('since'))
+  let beforeMs = timeOf(query.of('before')) ?? timeOf(query.of('until'))
   const queues = await queuesOf(source, topic)
   if (queues === null) yield null
   else

@@ -19,8 +19,8 @@ export const CHART_READS: Reads = {
     )
   },
   'dashboard/topic.query': async call => {
-    const wanted = call.of('topicName')
-    if (wanted !== '') return topicCurve(call, wanted)
+    const requested = call.of('topicName')
+    if (requested !== '') return topicCurve(call, requested)
     const curves: Record<string, string[]> = {}
     for (const name of await userTopics(call.source)) curves[name] = await topicCurve(call, name)
     return curves

@@ -76,8 +76,8 @@ function rowOf({ source }: ReadCall, row: Omit<GroupRow, 'lastMs' | keyof Open>)
 async function rowsOf(call: ReadCall): Promise<object[]> {
   const name = call.of('consumerGroup')
   const kind = call.of('skipSysGroup') === 'true' ? '' : 'all'
-  const question = { of: (field: string) => (field === 'kind' ? kind : field === 'q' ? name : '') }
-  const found = (await progressOf(call.source, question)).filter(
+  const query = { of: (field: string) => (field === 'kind' ? kind : field === 'q' ? name : '') }
+  const found = (await progressOf(call.source, query)).filter(
     row => name === '' || row.name === name
   )
   const rows: object[] = []

@@ -75,9 +75,9 @@ async function messageOf({ source, of }: ReadCall): Promise<ReceivedMessage> {
 async function listOf({ source, of }: ReadCall): Promise<readonly object[]> {
   const until = of('end') === '' ? '' : String(Number(of('end')) + 1)
   const fields: Readonly<Record<string, string>> = { since: of('begin'), until }
-  const question = { of: (name: string) => fields[name] ?? '' }
+  const query = { of: (name: string) => fields[name] ?? '' }
   const view = (message: ReceivedMessage): object => viewOf(message, null)
-  const found = await searchBack(source, of('topic'), question, view, LIST)
+  const found = await searchBack(source, of('topic'), query, view, LIST)
   return found?.values.slice(0, LIST.count) ?? []
 }
 
@@ -111,7 +111,7 @@ async function pageOf(call: ReadCall): Promise<object> {
   const [before, after] = [number * size, (number + 1) * size].map(count =>
     roundRobinCounts(sizes, count)
   )
-  async function* wanted(): AsyncGenerator<ReceivedMessage> {
+  async function* selected(): AsyncGenerator<ReceivedMessage> {
     for (const [i, { queue, from, gaps }] of spans.entries())
       yield* messagesIn(
         source,
@@ -120,7 +120,7 @@ async function pageOf(call: ReadCall): Promise<object> {
         gaps.advance(from, after![i]!)
       )
   }
-  const content = await fullViews(call, wanted())
+  const content = await fullViews(call, selected())
   const totalPages = Math.ceil(totalElements / size)
   return {
     page: {

@@ -3,7 +3,7 @@ import { type MessageQueue, type ReceivedMessage, subscribeQueues } from '../../
 import { type Edges, edgesOf } from '../messages/edges.ts'
 import { positionsOf, positionText } from '../messages/positions.ts'
 import { FILTER_FIELDS, filterOf, type MessageRow, messageRow, rowOf } from '../messages/search.ts'
-import type { Question } from '../page.ts'
+import type { PageQuery } from '../page.ts'
 import type { BodyReader } from '../schemas/bodyReader.ts'
 import type { ClusterSource } from '../source.ts'
 import { routeOf } from '../topics/topics.ts'
@@ -35,21 +35,21 @@ export type Tail = z.output<typeof tailResponse>
  * Returns the messages of a topic since the last response. The viewer keeps the position, so open
  * pages use no memory in the console. Rejects with NotFoundError if there is no such topic.
  */
-export async function loadTail(source: ClusterSource, question: Question): Promise<Tail> {
-  const topic = question.of('topic').trim()
+export async function loadTail(source: ClusterSource, query: PageQuery): Promise<Tail> {
+  const topic = query.of('topic').trim()
   if (topic === '') return { rows: [], skipped: 0, next: '' }
   const queues = subscribeQueues(await routeOf(source, topic))
-  const positions = positionsOf(question.of('after'))
+  const positions = positionsOf(query.of('after'))
   const edges = edgesOf(source, topic)
   const reader = source.schemas.reader()
-  const isWanted = filterOf(question, reader) ?? (() => true)
+  const matches = filterOf(query, reader) ?? (() => true)
   const untilMs = source.clock.monotonicMs() + READ_MS
   const parts = await Promise.all(
     queues.map(async queue => {
       const start =
         positions(queue) ??
         Math.max(0, (await edges.gaps(queue)).advance(await edges.max(queue), -RECENT))
-      return readOn(source, queue, start, { edges, reader, isWanted, untilMs })
+      return readOn(source, queue, start, { edges, reader, matches, untilMs })
     })
   )
   const rows = parts.flatMap(part => part.rows).sort((a, b) => b.storeMs - a.storeMs)
@@ -64,7 +64,7 @@ export async function loadTail(source: ClusterSource, question: Question): Promi
 interface Reading {
   readonly edges: Edges
   readonly reader: BodyReader
-  readonly isWanted: (message: ReceivedMessage) => boolean
+  readonly matches: (message: ReceivedMessage) => boolean
   readonly untilMs: number
 }
 
@@ -73,13 +73,13 @@ async function readOn(
   { admin, clock }: ClusterSource,
   queue: MessageQueue,
   start: number,
-  { edges, reader, isWanted, untilMs }: Reading
+  { edges, reader, matches, untilMs }: Reading
 ): Promise<{ rows: MessageRow[]; offset: number; skipped: number }> {
   const rows: MessageRow[] = []
   let offset = start
   for (;;) {
     const { messages, nextOffset, maxOffset } = await admin.messages.pull(queue, offset)
-    rows.push(...messages.filter(isWanted).map(message => rowOf(message, reader)))
+    rows.push(...messages.filter(matches).map(message => rowOf(message, reader)))
     offset = nextOffset
     if (messages.length === 0 || offset >= maxOffset) return { rows, offset, skipped: 0 }
     if (rows.length >= ROWS_MAX || clock.monotonicMs() >= untilMs) {

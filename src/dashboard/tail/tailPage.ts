@@ -21,11 +21,11 @@ export const TAIL_PAGES = [
  * scripts, the page shows the latest messages.
  */
 function tailBody({ rows, skipped, next }: Tail, view: View): Html {
-  const { translate, to, question } = view
-  const topic = question.of('topic')
+  const { translate, to, query } = view
+  const topic = query.of('topic')
   const fields: Record<string, string> = { topic, after: next }
   for (const name of Object.keys(FILTER_FIELDS))
-    if (question.of(name) !== '') fields[name] = question.of(name)
+    if (query.of(name) !== '') fields[name] = query.of(name)
   return html`<form class="search many" role="search">
 <input name="topic" value="${topic}" placeholder="${translate('Topic')}" aria-label="${translate('Topic')}" required>
 ${filterInputs(view)}

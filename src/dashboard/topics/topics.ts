@@ -2,7 +2,7 @@ import { z } from 'zod'
 import { compareText, isRejection, type TopicConfig, type TopicRoute } from '../../client/index.ts'
 import { DLQ_PREFIX, ResponseCode } from '../../protocol/index.ts'
 import { NotFoundError } from '../errors.ts'
-import { isFound, type Part, partOf, type Question } from '../page.ts'
+import { isFound, type Part, partOf, type PageQuery } from '../page.ts'
 import { schema } from '../schemas/schemas.ts'
 import type { ClusterSource } from '../source.ts'
 import { isChosen, isUserTopic, kindOf, ownTopics, TOPIC_KINDS } from './kinds.ts'
@@ -17,20 +17,17 @@ export const topicRow = z.object({
 export type TopicRow = z.output<typeof topicRow>
 
 /** Returns topics whose names contain the field `q`, of the field `kind`. */
-export async function loadTopics(
-  source: ClusterSource,
-  question: Question
-): Promise<Part<TopicRow>> {
+export async function loadTopics(source: ClusterSource, query: PageQuery): Promise<Part<TopicRow>> {
   const brokers = await source.brokers()
   const own = ownTopics(await source.clusters())
   const topics = new Map<string, TopicConfig[]>()
   for (const address of brokers)
     for (const [name, config] of await source.topics(address))
-      if (isFound(name, question) && isChosen(kindOf(config, own), question.of('kind')))
+      if (isFound(name, query) && isChosen(kindOf(config, own), query.of('kind')))
         topics.set(name, [...(topics.get(name) ?? []), config])
   const part = partOf(
     [...topics].sort(([a], [b]) => compareText(a, b)),
-    question
+    query
   )
   const rows = part.rows.map(async ([name, configs]) => ({
     name,
@@ -79,8 +76,8 @@ export const topicResponse = z.object({
 export type Topic = z.output<typeof topicResponse>
 
 /** Rejects with NotFoundError if no name server knows the topic. */
-export async function loadTopic(source: ClusterSource, question: Question): Promise<Topic> {
-  const name = question.of('topic')
+export async function loadTopic(source: ClusterSource, query: PageQuery): Promise<Topic> {
+  const name = query.of('topic')
   const { admin } = source
   const route = await routeOf(source, name)
   const queues: Topic['queues'] = []

@@ -19,8 +19,8 @@ export const TRACE_PAGES = [
     response: tracesResponse,
     load: loadTraces,
     show: ({ traces }, view) => {
-      const { translate, question } = view
-      const [id, topic] = [question.of('id'), question.of('topic')]
+      const { translate, query } = view
+      const [id, topic] = [query.of('id'), query.of('topic')]
       return {
         title: translate('Trace'),
         body: html`<form class="search" role="search">

@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { SystemTopic } from '../../protocol/index.ts'
-import type { Question } from '../page.ts'
+import type { PageQuery } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import { routeOf } from '../topics/topics.ts'
 
@@ -21,9 +21,9 @@ export type Traces = z.output<typeof tracesResponse>
  * Returns the trace of the message with the field `id`; empty without one. Rejects with
  * NotFoundError if there is no such trace topic.
  */
-export async function loadTraces(source: ClusterSource, question: Question): Promise<Traces> {
-  const id = question.of('id').trim()
-  const topic = question.of('topic').trim() || SystemTopic.TRACE
+export async function loadTraces(source: ClusterSource, query: PageQuery): Promise<Traces> {
+  const id = query.of('id').trim()
+  const topic = query.of('topic').trim() || SystemTopic.TRACE
   if (id === '') return { traces: [] }
   await routeOf(source, topic)
   return { traces: await tracesOf(source, topic, id) }

@@ -8,14 +8,14 @@ import type { Text } from '../texts/texts.ts'
  * script once, however many charts name it.
  */
 export function chart(
-  { translate, question, to }: View,
+  { translate, query, to }: View,
   title: Text,
   series: readonly (readonly [title: string, name: string])[]
 ): Html {
   const fields = {
     series: series.map(([, name]) => name).join('\n'),
-    span: question.of('span'),
-    day: question.of('day')
+    span: query.of('span'),
+    day: query.of('day')
   }
   const titles = JSON.stringify(series.map(([title]) => title))
   return html`<figure class="card"><figcaption>${translate(title)}</figcaption>

@@ -61,11 +61,11 @@ export function actionForm(
   view: View,
   { values, choices, problems }: FormContent
 ): Html {
-  const { translate, question } = view
+  const { translate, query } = view
   const hasFile = propertiesOf(action).some(([, { input }]) => input === 'file')
   const fields = propertiesOf(action).map(([name, property, isRequired]) => {
     const value = values[name] ?? property.default ?? ''
-    if (question.of(name) !== '' && question.of(name) === String(value))
+    if (query.of(name) !== '' && query.of(name) === String(value))
       return html`<p><label>${label(translate, name, property)}</label><output>${String(value)}</output><input type="hidden" name="${name}" value="${String(value)}"></p>`
     const id = `field-${name}`
     const hint = property.description ?? ''

@@ -57,9 +57,9 @@ ${frame.isLive ? html`<a href="${live}">${isReloading ? translate('Stop updating
 }
 
 /** Creates the field that searches all topics. The `/` key focuses it. */
-function findField({ view: { translate, to, question }, path }: Frame): Shown['body'] {
+function findField({ view: { translate, to, query }, path }: Frame): Shown['body'] {
   const label = translate('Find by key or id')
-  return html`<form class="find" action="${to('/find')}"><input id="find" name="q" value="${path === '/find' ? question.of('q') : ''}" placeholder="${label}" aria-label="${label}" aria-keyshortcuts="/" enterkeyhint="search" autocapitalize="off" spellcheck="false" required><kbd aria-hidden="true">/</kbd></form>`
+  return html`<form class="find" action="${to('/find')}"><input id="find" name="q" value="${path === '/find' ? query.of('q') : ''}" placeholder="${label}" aria-label="${label}" aria-keyshortcuts="/" enterkeyhint="search" autocapitalize="off" spellcheck="false" required><kbd aria-hidden="true">/</kbd></form>`
 }
 
 function isAt(path: string, at: string): boolean {

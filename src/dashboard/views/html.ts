@@ -59,20 +59,19 @@ export interface Choice {
 }
 
 /** Creates a search form for the same page. */
-export function search({ translate, question }: View, label: Text, choice?: Choice): Html {
+export function search({ translate, query }: View, label: Text, choice?: Choice): Html {
   return html`<form class="search" role="search">
-<input type="search" name="q" value="${question.of('q')}" placeholder="${translate(label)}" aria-label="${translate(label)}">
-${choice === undefined ? '' : html`<select name="${choice.name}" aria-label="${translate(choice.label)}">${choice.options.map(([value, text]) => html`<option value="${value}"${value === question.of(choice.name) ? html` selected` : ''}>${translate(text)}</option>`)}</select>`}
+<input type="search" name="q" value="${query.of('q')}" placeholder="${translate(label)}" aria-label="${translate(label)}">
+${choice === undefined ? '' : html`<select name="${choice.name}" aria-label="${translate(choice.label)}">${choice.options.map(([value, text]) => html`<option value="${value}"${value === query.of(choice.name) ? html` selected` : ''}>${translate(text)}</option>`)}</select>`}
 <button>${translate('Search')}</button>
 </form>`
 }
 
 /** Shows which part of a table this is, with links to the neighbouring parts. */
-export function pager({ translate, question }: View, part: Part<unknown>, ...more: string[]): Html {
+export function pager({ translate, query }: View, part: Part<unknown>, ...more: string[]): Html {
   const link = (page: number, text: Text): Html => {
     const fields = new URLSearchParams({ page: String(page) })
-    for (const name of ['q', ...more])
-      if (question.of(name) !== '') fields.set(name, question.of(name))
+    for (const name of ['q', ...more]) if (query.of(name) !== '') fields.set(name, query.of(name))
     return html`<a href="?${String(fields)}">${translate(text)}</a>`
   }
   const { page, pages, total } = part

@@ -6,7 +6,7 @@ import {
   type Part,
   page,
   partSchema,
-  type Question,
+  type PageQuery,
   type View
 } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
@@ -29,7 +29,7 @@ export interface List<R> {
   /** Action that creates an object. */
   readonly create: { readonly name: string; readonly title: Text }
   readonly row: z.ZodType<R>
-  readonly load: (source: ClusterSource, question: Question) => Promise<Part<R>>
+  readonly load: (source: ClusterSource, query: PageQuery) => Promise<Part<R>>
   readonly columns: (view: View) => readonly Column<R>[]
 }
 
@@ -51,7 +51,7 @@ export function listPage<R>(list: List<R>): Page {
     response: partSchema(list.row),
     load,
     show: (part, view) => {
-      const nothing = view.question.of('q').trim() === '' ? texts.none : texts.unmatched
+      const nothing = view.query.of('q').trim() === '' ? texts.none : texts.unmatched
       return {
         title: view.translate(title),
         links: html`${actionLink(view, create.name, create.title)}`,

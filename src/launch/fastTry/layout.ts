@@ -91,11 +91,11 @@ export async function readLayout(
   root: string,
   portOffset: number,
   disk: Disk,
-  wantedConf: string | null = null,
-  wantsHistory = false
+  requestedConf: string | null = null,
+  enablesTieredStorage = false
 ): Promise<Layout> {
   const stateDirectory = portOffset === 0 ? SAMPLE_ROOT : `${SAMPLE_ROOT}-${portOffset}`
-  const conf = await confOf(stateDirectory, disk, wantedConf)
+  const conf = await confOf(stateDirectory, disk, requestedConf)
   const namesrvPort = NAMESRV_PORT + portOffset
   const namesrvAddress = `127.0.0.1:${namesrvPort}`
   const member = (
@@ -106,7 +106,8 @@ export async function readLayout(
     pidFile: join(stateDirectory, 'run', `${name}.pid`)
   })
   const objectStoreMember = { ...objectStore(stateDirectory, portOffset), ...member('history') }
-  const hasTieredStorage = wantsHistory || (await disk.exists(objectStoreMember.config.file))
+  const hasTieredStorage =
+    enablesTieredStorage || (await disk.exists(objectStoreMember.config.file))
   const broker = async (id: string): Promise<Member> => {
     const sample = join(root, 'conf', conf, `broker-${id}.conf`)
     if (!(await disk.exists(sample))) {
@@ -275,14 +276,18 @@ historyPointMinutes=1
 }
 
 /** Returns the folder of `conf` that the cluster in this directory was created from. */
-async function confOf(stateDirectory: string, disk: Disk, wanted: string | null): Promise<string> {
+async function confOf(
+  stateDirectory: string,
+  disk: Disk,
+  requested: string | null
+): Promise<string> {
   const file = confFile(stateDirectory)
   const present = (await disk.exists(file)) ? (await disk.readFile(file)).toString().trim() : null
-  if (present !== null && wanted !== null && present !== wanted)
+  if (present !== null && requested !== null && present !== requested)
     throw new Error(
       `${stateDirectory} has a cluster of conf/${present}: remove it with "clean" first, or use another PORT_OFFSET.`
     )
-  return wanted ?? present ?? RAFT_CONF
+  return requested ?? present ?? RAFT_CONF
 }
 
 /** Returns the file that names the folder of `conf` of a started cluster. */

@@ -7,7 +7,13 @@ import {
   memberState,
   spreadTo
 } from '../../admin/index.ts'
-import { type Hook, type WantedGroup, type WantedTopic, type WantedUser, waitFor } from './hook.ts'
+import {
+  type Hook,
+  type DesiredGroup,
+  type DesiredTopic,
+  type DesiredUser,
+  waitFor
+} from './hook.ts'
 
 /**
  * KV namespace on the name servers that lists the groups to which topics and users were already
@@ -18,7 +24,7 @@ const QUEUES = 8
 const TEST_TOPIC = 'LEDGERMQ_TEST'
 
 /** A group that has a leader and is registered. */
-export interface RunningGroup extends WantedGroup {
+export interface RunningGroup extends DesiredGroup {
   readonly brokerName: string
   readonly cluster: string
 }
@@ -77,7 +83,7 @@ export async function spreadOnce({ context, api }: Hook, group: RunningGroup): P
 export async function ensureUser(
   { admin: { auth } }: CommandContext,
   at: string,
-  { name: username, super: isSuper = false, policies }: WantedUser,
+  { name: username, super: isSuper = false, policies }: DesiredUser,
   password: string
 ): Promise<void> {
   const user = { username, password, userType: isSuper ? 'Super' : 'Normal' }
@@ -107,7 +113,7 @@ export async function ensureUser(
 export async function ensureTopic(
   { context, plan }: Hook,
   brokerNames: readonly string[],
-  { name, queues, static: isStatic = false, attributes = {} }: WantedTopic
+  { name, queues, static: isStatic = false, attributes = {} }: DesiredTopic
 ): Promise<void> {
   const { topics } = context.admin
   const hosts: string[] = []

@@ -18,14 +18,14 @@ export interface ClaimTemplate {
 }
 
 /** The desired state of a StatefulSet. */
-export interface WantedSet {
+export interface DesiredSet {
   readonly name: string
   readonly replicas: number
   readonly claim: ClaimTemplate
 }
 
 /** A broker group. Its StatefulSet and its leader's Service have its `name`. */
-export interface WantedGroup {
+export interface DesiredGroup {
   readonly name: string
   readonly members: number
   /** `host:port` of the leader's Service. */
@@ -34,14 +34,14 @@ export interface WantedGroup {
   readonly spreads: boolean
 }
 
-export interface WantedTopic {
+export interface DesiredTopic {
   readonly name: string
   readonly queues?: number
   readonly static?: boolean
   readonly attributes?: Readonly<Record<string, string>>
 }
 
-export interface WantedUser {
+export interface DesiredUser {
   readonly name: string
   readonly super?: boolean
   readonly policies?: readonly {
@@ -60,11 +60,11 @@ export interface Plan {
   readonly healthySeconds: number
   /** Longest wait for any other step, s. */
   readonly timeoutSeconds: number
-  readonly sets: readonly WantedSet[]
-  readonly groups: readonly WantedGroup[]
-  readonly topics: readonly WantedTopic[]
+  readonly sets: readonly DesiredSet[]
+  readonly groups: readonly DesiredGroup[]
+  readonly topics: readonly DesiredTopic[]
   /** Their passwords are in the variables PASSWORD_0, PASSWORD_1 … */
-  readonly users: readonly WantedUser[]
+  readonly users: readonly DesiredUser[]
 }
 
 /** A running hook of the chart. */

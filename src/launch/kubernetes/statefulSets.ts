@@ -1,6 +1,6 @@
 /** Changes of StatefulSets that Kubernetes does not make by itself. */
 import { isDeepStrictEqual } from 'node:util'
-import { type ClaimTemplate, type Hook, type WantedSet, waitFor } from './hook.ts'
+import { type ClaimTemplate, type Hook, type DesiredSet, waitFor } from './hook.ts'
 
 /** A group has at most 16 members. Claims stay when their set shrinks. */
 const ORDINALS = 16
@@ -56,15 +56,15 @@ interface Claim extends ClaimTemplate {
  * Returns why a rolling update of the set is unsafe, or null if it is safe. Kubernetes would stop a
  * member while another one is down.
  */
-export async function updateBlocker({ api }: Hook, wanted: WantedSet): Promise<string | null> {
-  const set = await api.find<StatefulSet>(`statefulsets/${wanted.name}`)
+export async function updateBlocker({ api }: Hook, desired: DesiredSet): Promise<string | null> {
+  const set = await api.find<StatefulSet>(`statefulsets/${desired.name}`)
   if (set === null) return null
-  const count = Math.min(set.spec.replicas, wanted.replicas)
+  const count = Math.min(set.spec.replicas, desired.replicas)
   const { currentRevision, updateRevision } = set.status
   const down: string[] = []
   let ready = 0
   for (let ordinal = 0; ordinal < count; ordinal += 1) {
-    const name = `${wanted.name}-${ordinal}`
+    const name = `${desired.name}-${ordinal}`
     const pod = await api.find<Pod>(`pods/${name}`)
     // An update is stuck at its first pod. The next update may fix it, and also starts there.
     const isStuck = ordinal === set.spec.replicas - 1 && currentRevision !== updateRevision
@@ -89,7 +89,7 @@ export async function rolloutBlocker({ api }: Hook, name: string): Promise<strin
 }
 
 /** @throws Error if the desired volumes are smaller, because Kubernetes cannot shrink them. */
-export async function mustNotShrink({ api }: Hook, { name, claim }: WantedSet): Promise<void> {
+export async function mustNotShrink({ api }: Hook, { name, claim }: DesiredSet): Promise<void> {
   const set = await api.find<StatefulSet>(`statefulsets/${name}`)
   const present = set?.spec.volumeClaimTemplates?.[0]
   if (present !== undefined && bytesOf(sizeOf(claim)) < bytesOf(sizeOf(present)))
@@ -103,33 +103,33 @@ export async function mustNotShrink({ api }: Hook, { name, claim }: WantedSet): 
  * the claims one at a time, then replaces the set while its pods keep running. Safe to repeat after
  * an interruption.
  */
-export async function alignClaims(hook: Hook, wanted: WantedSet): Promise<void> {
-  const resource = `statefulsets/${wanted.name}`
+export async function alignClaims(hook: Hook, desired: DesiredSet): Promise<void> {
+  const resource = `statefulsets/${desired.name}`
   const before = await hook.api.find<StatefulSet>(resource)
   for (let ordinal = 0; ordinal < ORDINALS; ordinal += 1)
-    await growClaim(hook, wanted, ordinal, ordinal < (before?.spec.replicas ?? 0))
+    await growClaim(hook, desired, ordinal, ordinal < (before?.spec.replicas ?? 0))
   // Expansion takes minutes, during which the set may have changed.
   const set = await hook.api.find<StatefulSet>(resource)
   if (set === null) return
   const present = set.spec.volumeClaimTemplates?.[0]
-  if (present === undefined || !isDeepStrictEqual(essenceOf(present), essenceOf(wanted.claim)))
-    await replaceSet(hook, set, wanted.claim)
+  if (present === undefined || !isDeepStrictEqual(essenceOf(present), essenceOf(desired.claim)))
+    await replaceSet(hook, set, desired.claim)
   for (let ordinal = 0; ordinal < set.spec.replicas; ordinal += 1)
-    await attachClaim(hook, wanted, ordinal)
+    await attachClaim(hook, desired, ordinal)
 }
 
 async function growClaim(
   hook: Hook,
-  { name: set, claim: wanted }: WantedSet,
+  { name: set, claim: desired }: DesiredSet,
   ordinal: number,
   isInUse: boolean
 ): Promise<void> {
-  const name = `${wanted.metadata.name}-${set}-${ordinal}`
+  const name = `${desired.metadata.name}-${set}-${ordinal}`
   const resource = `persistentvolumeclaims/${name}`
   const claim = await hook.api.find<Claim>(resource)
   // The API resizes bound claims only.
   if (claim?.status?.capacity === undefined) return
-  const storage = sizeOf(wanted)
+  const storage = sizeOf(desired)
   if (bytesOf(claim.status.capacity.storage) >= bytesOf(storage)) return
   if (bytesOf(sizeOf(claim)) < bytesOf(storage)) {
     await hook.api.patch(resource, { spec: { resources: { requests: { storage } } } })
@@ -173,15 +173,15 @@ async function replaceSet(hook: Hook, set: StatefulSet, claim: ClaimTemplate): P
  * Restarts a pod that was created before its set had volumes. The set's controller tries to add the
  * volume to the running pod, is rejected, and then never proceeds to higher ordinals.
  */
-async function attachClaim(hook: Hook, wanted: WantedSet, ordinal: number): Promise<void> {
+async function attachClaim(hook: Hook, desired: DesiredSet, ordinal: number): Promise<void> {
   const { api, context, plan } = hook
-  const name = `${wanted.name}-${ordinal}`
+  const name = `${desired.name}-${ordinal}`
   const old = await api.find<Pod>(`pods/${name}`)
-  if (old === null || old.spec.volumes?.some(({ name }) => name === wanted.claim.metadata.name))
+  if (old === null || old.spec.volumes?.some(({ name }) => name === desired.claim.metadata.name))
     return
   await api.remove(`pods/${name}`)
   context.print('%s restarts with a volume%n', name)
-  const set = await api.find<StatefulSet>(`statefulsets/${wanted.name}`)
+  const set = await api.find<StatefulSet>(`statefulsets/${desired.name}`)
   const { clock } = context.platform
   let unreadyMs = clock.monotonicMs()
   await waitFor(hook, plan.timeoutSeconds, async () => {

@@ -85,11 +85,11 @@ function isJson(bytes: Buffer): boolean {
 /** Returns the file that the broker has written last: enableLmq may have been changed. */
 async function offsetsNameOf(disk: Disk, config: string): Promise<string> {
   const files = await disk.list(config)
-  const writtenMs = (wanted: string): number =>
+  const writtenMs = (prefix: string): number =>
     Math.max(
       0,
       ...files
-        .filter(({ name, bytes }) => name.startsWith(wanted) && bytes > 0)
+        .filter(({ name, bytes }) => name.startsWith(prefix) && bytes > 0)
         .map(({ modifiedMs }) => modifiedMs)
     )
   const lightMs = writtenMs(LIGHT_OFFSETS)

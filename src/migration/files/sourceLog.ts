@@ -181,10 +181,10 @@ class FileReader {
     let window = Buffer.allocUnsafeSlow(Math.min(WINDOW_BYTES, size))
     let start = 0
     while (start < size) {
-      const wanted = Math.min(window.length, size - start)
-      const got = await this.#file.read(window, 0, wanted, start)
+      const requested = Math.min(window.length, size - start)
+      const got = await this.#file.read(window, 0, requested, start)
       const bytes = window.subarray(0, got)
-      const isLast = start + got >= size || got < wanted
+      const isLast = start + got >= size || got < requested
       const starts: number[] = []
       let at = 0
       let step: RecordStep = null

@@ -40,13 +40,13 @@ export function readTimer(message: StoredMessageView): SourceTimer {
  * exact.
  */
 function dueTime(message: StoredMessageView, slotMs: number): number {
-  const wishesMs = [
+  const candidatesMs = [
     numberOf(message, deliverName),
     message.storeTimestamp + numberOf(message, delayName),
     message.storeTimestamp + numberOf(message, delaySecondsName) * 1000
   ]
-  const wish = wishesMs.find(ms => ms > slotMs && ms <= slotMs + SLOT_MS_MAX)
-  return wish ?? slotMs + SLOT_MS_MAX
+  const requestedMs = candidatesMs.find(ms => ms > slotMs && ms <= slotMs + SLOT_MS_MAX)
+  return requestedMs ?? slotMs + SLOT_MS_MAX
 }
 
 /** Returns the value of a property; 0 if it is missing. */

@@ -98,8 +98,8 @@ export class LedgerLink implements LogLink {
   /** Requests only entries that exist: for any other, the leader logs an error. */
   #ask(): void {
     const leftBytes = Math.min(this.#committed - this.#position, AHEAD_BYTES)
-    const wanted = Math.min(REQUESTS_MAX, Math.ceil(leftBytes / this.#entryBytes))
-    while (this.#asked.length < wanted) {
+    const desired = Math.min(REQUESTS_MAX, Math.ceil(leftBytes / this.#entryBytes))
+    while (this.#asked.length < desired) {
       const response = this.#member.entry(this.#index + this.#asked.length)
       // Reported by `#fetch`.
       response.catch(() => {})

@@ -259,11 +259,11 @@ export async function retire(broker: ClusterContext, masters: Masters): Promise<
 /** Changes settings only if they differ: RocketMQ rewrites its file and re-registers each time. */
 async function change(
   broker: RemoteBroker,
-  wanted: Readonly<Record<string, string>>
+  desired: Readonly<Record<string, string>>
 ): Promise<void> {
   const settings = await broker.settings()
-  if (Object.entries(wanted).some(([key, value]) => settings.get(key) !== value))
-    await broker.configure(wanted)
+  if (Object.entries(desired).some(([key, value]) => settings.get(key) !== value))
+    await broker.configure(desired)
 }
 
 /**

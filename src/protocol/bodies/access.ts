@@ -16,7 +16,7 @@ export const CHECK_ACCESS = 710_005
 export const CLIENT_OWNER = 710_030
 
 /** Body of CHECK_ACCESS. */
-export const AccessQuestion = bean('AccessQuestion', {
+export const AccessQuery = bean('AccessQuestion', {
   accessKey: text(),
   /** The client's IP address. */
   address: text(),
@@ -29,7 +29,7 @@ export const AccessQuestion = bean('AccessQuestion', {
   signature: text(),
   signedText: text()
 })
-export type AccessQuestion = Of<typeof AccessQuestion>
+export type AccessQuery = Of<typeof AccessQuery>
 
 /** Users that have changed since a broker was queried about them. Brokers of 0.1.0 send none. */
 export const AccessUpdates = bean('AccessNews', {

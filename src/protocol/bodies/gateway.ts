@@ -99,7 +99,7 @@ export const GatewayStored = bean('GatewayStored', {
 export type GatewayStored = Of<typeof GatewayStored>
 
 /** Body of GATEWAY_READ. */
-export const GatewayQuestion = bean('GatewayQuestion', {
+export const GatewayQuery = bean('GatewayQuestion', {
   space: text(),
   /** Keys to read. If there are none, all values are read, in pages. */
   keys: list(text()),
@@ -108,7 +108,7 @@ export const GatewayQuestion = bean('GatewayQuestion', {
   /** Names of gateways, as in `GatewayHead`. The response lists the dead ones among them. */
   gateways: list(text())
 })
-export type GatewayQuestion = Of<typeof GatewayQuestion>
+export type GatewayQuery = Of<typeof GatewayQuery>
 
 /**
  * Body of the response to GATEWAY_READ, in the order of the keys. Values that do not exist are

@@ -1,5 +1,5 @@
 /** All JSON bodies. Each name is both a type and a codec with `of`, `encode` and `decode`. */
-export { AccessUpdates, AccessQuestion, CHECK_ACCESS, CLIENT_OWNER, Demand } from './access.ts'
+export { AccessUpdates, AccessQuery, CHECK_ACCESS, CLIENT_OWNER, Demand } from './access.ts'
 export {
   AclInfo,
   AclInfos,
@@ -82,7 +82,7 @@ export {
   GatewayChange,
   GatewayHead,
   type GatewayMessage,
-  GatewayQuestion,
+  GatewayQuery,
   GatewayStored,
   GatewayValues,
   RETAINED_SPACES,

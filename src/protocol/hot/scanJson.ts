@@ -141,9 +141,9 @@ function fixedKey(bytes: Uint8Array, at: number, length: number): number {
     default:
       return KEY_OTHER
   }
-  const wanted = fixedKeys[key]!
-  if (wanted.length !== length) return KEY_OTHER
-  for (let i = 1; i < length; i++) if (bytes[at + i] !== wanted[i]) return KEY_OTHER
+  const expected = fixedKeys[key]!
+  if (expected.length !== length) return KEY_OTHER
+  for (let i = 1; i < length; i++) if (bytes[at + i] !== expected[i]) return KEY_OTHER
   return key
 }
 

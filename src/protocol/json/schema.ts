@@ -154,8 +154,8 @@ export function absent(value: JsonValue | undefined): value is null | undefined 
   return value === null || value === undefined
 }
 
-export function bad(path: string, wanted: string): ProtocolError {
-  return new ProtocolError('LMQ_BAD_BODY', `${path} is not ${wanted}`)
+export function bad(path: string, expected: string): ProtocolError {
+  return new ProtocolError('LMQ_BAD_BODY', `${path} is not ${expected}`)
 }
 
 function readText(value: JsonValue, path: string): string {

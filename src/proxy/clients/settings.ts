@@ -76,7 +76,7 @@ const DEFAULT_DELAYS_S = [
  */
 function backoffOf(
   { groupRetryPolicy }: SubscriptionGroupConfig,
-  wantsFormula: boolean
+  needsExponential: boolean
 ): PolicyDraft {
   const { type, exponentialRetryPolicy, customizedRetryPolicy } = groupRetryPolicy
   if (type === 'EXPONENTIAL') {
@@ -88,7 +88,7 @@ function backoffOf(
     return { exponentialBackoff: { initial: timeOf(initial), max: timeOf(max), multiplier } }
   }
   const next = retryDelaysMs(customizedRetryPolicy?.next).map(timeOf)
-  return wantsFormula
+  return needsExponential
     ? { exponentialBackoff: { initial: next[0], max: next.at(-1), multiplier: 2 } }
     : { customizedBackoff: { next } }
 }

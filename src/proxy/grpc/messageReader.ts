@@ -48,7 +48,7 @@ export class MessageReader {
   #chunks: Buffer[] = []
   #bytes = 0
   /** Length up to the end of the next message; that of its prefix while that is unknown. */
-  #wanted = PREFIX_BYTES
+  #neededBytes = PREFIX_BYTES
   #isUnpacking = false
   #packedBytes = 0
   #hasEnded = false
@@ -78,7 +78,7 @@ export class MessageReader {
   }
 
   #read(): void {
-    while (this.#bytes >= this.#wanted && !this.#isUnpacking) {
+    while (this.#bytes >= this.#neededBytes && !this.#isUnpacking) {
       const bytes = this.#chunks.length === 1 ? this.#chunks[0]! : Buffer.concat(this.#chunks)
       const end = PREFIX_BYTES + bytes.readUInt32BE(1)
       if (end > PREFIX_BYTES + this.#bytesMax) {
@@ -90,12 +90,12 @@ export class MessageReader {
       }
       if (bytes.length < end) {
         this.#chunks = [bytes]
-        this.#wanted = end
+        this.#neededBytes = end
         return
       }
       this.#chunks = bytes.length === end ? [] : [bytes.subarray(end)]
       this.#bytes -= end
-      this.#wanted = PREFIX_BYTES
+      this.#neededBytes = PREFIX_BYTES
       const message = bytes.subarray(PREFIX_BYTES, end)
       if (bytes[0] === 0) this.#listener.message(message)
       else this.#unpack(message)

@@ -31,8 +31,8 @@ export function pollingMs(
 ): number {
   const remainingMs = call.deadlineMs - nowMs
   const askedMs = msOf(request.longPollingTimeout, remainingMs - requestTimeoutMs / 2)
-  const wantedMs = Math.min(POLLING_MAX_MS, Math.max(POLLING_MIN_MS, askedMs))
-  if (wantedMs <= remainingMs - RESPONSE_MARGIN_MS) return wantedMs
+  const boundedMs = Math.min(POLLING_MAX_MS, Math.max(POLLING_MIN_MS, askedMs))
+  if (boundedMs <= remainingMs - RESPONSE_MARGIN_MS) return boundedMs
   if (remainingMs >= POLLING_MIN_MS) return remainingMs - RESPONSE_MARGIN_MS
   throw new CallRejection(
     call.version < KNOWS_POLLING_TIME ? Code.BAD_REQUEST : Code.ILLEGAL_POLLING_TIME,

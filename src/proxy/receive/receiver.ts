@@ -158,7 +158,7 @@ export class Receiver {
       const startMs = clock.monotonicMs()
       try {
         const target = { topic: owner.topic, brokerName }
-        const want = {
+        const popRequest = {
           subscription,
           maxMessages: asked.messages,
           invisibleMs,
@@ -167,8 +167,13 @@ export class Receiver {
           ...(isOrderly ? { clientId: call.clientId, maxKeys: asked.maxKeys } : {})
         }
         const messages = asked.isLite
-          ? await popLite(instance, { group: owner.group, clientId: call.clientId }, target, want)
-          : await pop(instance, options, target, want)
+          ? await popLite(
+              instance,
+              { group: owner.group, clientId: call.clientId },
+              target,
+              popRequest
+            )
+          : await pop(instance, options, target, popRequest)
         if (messages.length > 0) return messages
         failingSinceMs = null
       } catch (error) {
@@ -200,8 +205,8 @@ export class Receiver {
       const { handle, commitLogOffset } = message
       return { message, receipt: receiptText(handle, commitLogOffset, isRenewed, liteTopic) }
     })
-    const wanted = all.filter(({ message }) => accepts(subscription, message.tag))
-    const strange = all.filter(each => !wanted.includes(each))
+    const matching = all.filter(({ message }) => accepts(subscription, message.tag))
+    const strange = all.filter(each => !matching.includes(each))
     if (strange.length > 0) {
       Promise.all(
         strange.map(({ receipt }) => this.#deliveries.acknowledge(owner, readReceipt(receipt, 0)))
@@ -215,7 +220,7 @@ export class Receiver {
     }
     const attempts = attemptsOf(settings)
     const isAlive = await Promise.all(
-      wanted.map(async ({ message, receipt }) => {
+      matching.map(async ({ message, receipt }) => {
         if (message.deliveryAttempt <= attempts) return true
         try {
           await this.#deliveries.deadLetter(owner, readReceipt(receipt, 0), message.messageId)
@@ -230,7 +235,7 @@ export class Receiver {
         }
       })
     )
-    return wanted.filter((_, i) => isAlive[i])
+    return matching.filter((_, i) => isAlive[i])
   }
 
   #nothing(text: string): ReceiveResponse {
@@ -274,12 +279,12 @@ async function readableBrokers(
   { routes, platform }: ClientInstance,
   topic: string,
   asked: string,
-  wantsAll: boolean
+  needsAll: boolean
 ): Promise<readonly string[]> {
   let names = readable(await routes.get(topic), topic)
   if (!names.includes(asked)) names = readable(await routes.refresh(topic), topic)
   if (names.length === 0) throw new CallRejection(Code.FORBIDDEN, 'no readable queue')
-  if (wantsAll) return [...new Set(names)]
+  if (needsAll) return [...new Set(names)]
   return [names.includes(asked) ? asked : names[platform.random.below(names.length)]!]
 }
 

@@ -106,11 +106,11 @@ export class Relays {
   ): Promise<RemotingCommand> {
     const { group, isPush, subscriptions } = client.consumer!
     const { consumeMessageOrderly } = await this.#metadata.group(group)
-    const wantsThreads = command.extFields?.['jstackEnable'] === 'true'
-    const reply = wantsThreads
+    const includesThreads = command.extFields?.['jstackEnable'] === 'true'
+    const reply = includesThreads
       ? await this.#ask(client, nonce => ({ printThreadStackTraceCommand: { nonce } }))
       : null
-    if (wantsThreads && reply === null) return timedOut()
+    if (includesThreads && reply === null) return timedOut()
     const body = runningInfoBody({
       instance: client.instance,
       group,

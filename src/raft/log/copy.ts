@@ -120,9 +120,9 @@ export class LogCopy {
   async #takeStock(): Promise<void> {
     const { segments } = this.manifest
     const data = joinPath(this.directory, 'data')
-    const wanted = new Map(segments.map(segment => [fileName(segment.firstPosition), segment]))
+    const expected = new Map(segments.map(segment => [fileName(segment.firstPosition), segment]))
     for (const { name, bytes } of await this.#disk.list(data)) {
-      const segment = wanted.get(name)
+      const segment = expected.get(name)
       if (segment === undefined) await this.#disk.remove(joinPath(data, name))
       else this.#sizes.set(name, Math.min(bytes, segment.bytes))
       // Remains of a longer copy: after the end there must be zeros or nothing.
@@ -243,10 +243,10 @@ export class LogCopy {
     let unitsFirst = index
     const view = async (length: number): Promise<Buffer> => {
       if (at < windowAt || at + length > windowAt + window.length) {
-        const wanted = Math.max(length, Math.min(READ_BYTES, segment.bytes - at))
-        window = Buffer.allocUnsafe(wanted)
+        const expected = Math.max(length, Math.min(READ_BYTES, segment.bytes - at))
+        window = Buffer.allocUnsafe(expected)
         windowAt = at
-        const got = await file.read(window, 0, wanted, at)
+        const got = await file.read(window, 0, expected, at)
         window = window.subarray(0, got)
       }
       return window.subarray(at - windowAt, Math.min(at - windowAt + length, window.length))

@@ -25,11 +25,11 @@ export class LogBytes {
     const segment = this.#segments.at(position)
     if (segment === null) return this.#window.subarray(0, 0)
     const remaining = segment.firstPosition + this.#segments.segmentBytes - position
-    const wanted = Math.min(length, remaining)
-    if (position < this.#from || position + wanted > this.#from + this.#length) {
-      if (wanted > WINDOW_BYTES) {
-        const large = Buffer.allocUnsafe(wanted)
-        const got = await this.#read(segment, large, wanted, position)
+    const needed = Math.min(length, remaining)
+    if (position < this.#from || position + needed > this.#from + this.#length) {
+      if (needed > WINDOW_BYTES) {
+        const large = Buffer.allocUnsafe(needed)
+        const got = await this.#read(segment, large, needed, position)
         return large.subarray(0, got)
       }
       this.#from = position
@@ -41,7 +41,7 @@ export class LogBytes {
       )
     }
     const at = position - this.#from
-    return this.#window.subarray(at, Math.min(at + wanted, this.#length))
+    return this.#window.subarray(at, Math.min(at + needed, this.#length))
   }
 
   /** Returns the bytes if the window holds all of them, else null. */

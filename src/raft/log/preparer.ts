@@ -109,7 +109,7 @@ export class Preparer {
   poke(): void {
     if (this.#running !== null || this.#stopped || this.#options.aheadBytes <= 0) return
     if (this.#bytesMax === 0 && this.#clock.monotonicMs() < this.#spaceDueMs) return
-    if (!this.#wantsZeros() && (this.#spareReady || !this.#options.spare)) return
+    if (!this.#needsZeros() && (this.#spareReady || !this.#options.spare)) return
     this.#running = this.#run()
       .catch(error => this.#failed(error as Error))
       .finally(() => {
@@ -120,7 +120,7 @@ export class Preparer {
   /** Takes over the file of a trimmed segment: recycles it as the next spare, or deletes it. */
   async takeOver(path: string): Promise<void> {
     await this.#checkSpace()
-    if (this.#wantsTrimmed() && this.#segments.segmentBytes <= this.#bytesMax)
+    if (this.#shouldRecycle() && this.#segments.segmentBytes <= this.#bytesMax)
       await this.#keep(path)
     else this.#remover.remove(path)
   }
@@ -143,7 +143,7 @@ export class Preparer {
     this.#bytesMax = blocks * APPEND_BLOCK_BYTES
   }
 
-  #wantsTrimmed(): boolean {
+  #shouldRecycle(): boolean {
     const { spare, aheadBytes, warm } = this.#options
     if (!spare || aheadBytes <= 0 || this.#stopped || this.#kept !== null) return false
     return warm || !this.#spareIsTrimmed
@@ -207,7 +207,7 @@ export class Preparer {
     while (!this.#stopped) {
       const busy = this.#isBusy() && !this.#options.warm
       const written = (await this.#zeroSpare()) || (busy ? 0 : await this.#zeroAhead())
-      if (written === 0 && !(busy && this.#wantsZeros())) return
+      if (written === 0 && !(busy && this.#needsZeros())) return
       const delayMs = (written / this.#rate()) * 1000
       await this.#pause(busy ? Math.max(delayMs / BUSY_SHARE, BUSY_PAUSE_MS) : delayMs)
     }
@@ -247,7 +247,7 @@ export class Preparer {
     return grownBytes > this.#options.bytesPerSecond * BUSY_SHARE * seconds
   }
 
-  #wantsZeros(): boolean {
+  #needsZeros(): boolean {
     const { last, preallocated } = this.#ahead()
     const isPrepared = last.preparedBytes >= this.#segments.segmentBytes
     return preallocated * 2 < Math.min(this.#aheadBytes, this.#bytesMax) && !isPrepared
@@ -260,11 +260,11 @@ export class Preparer {
   async #zeroAhead(): Promise<number> {
     const { last, from, preallocated } = this.#ahead()
     const { segmentBytes } = this.#segments
-    const wanted = Math.min(
+    const needed = Math.min(
       Math.min(this.#aheadBytes, this.#bytesMax) - preallocated,
       segmentBytes - from
     )
-    const length = Math.min(wanted, this.#zeros.length)
+    const length = Math.min(needed, this.#zeros.length)
     if (length <= 0) return 0
     last.zeroingFrom = from
     last.zeroing = this.#zero(last, from, length)

@@ -337,12 +337,12 @@ export class EntryReader {
     const segment = segments.at(position)
     if (segment === null) return null
     const left = segment.firstPosition + segments.segmentBytes - position
-    const wanted = Math.max(sizeBytes, Math.min(bytesMax, left))
+    const needed = Math.max(sizeBytes, Math.min(bytesMax, left))
     // All of one size, so that they can be reused.
     const blockBytes = Math.min(READ_BYTES, segments.segmentBytes)
-    return reused && wanted <= blockBytes
-      ? tail.blocks.take(blockBytes).subarray(0, wanted)
-      : Buffer.allocUnsafeSlow(wanted)
+    return reused && needed <= blockBytes
+      ? tail.blocks.take(blockBytes).subarray(0, needed)
+      : Buffer.allocUnsafeSlow(needed)
   }
 
   /** Returns null if the first entry is damaged. Later ones are used up to the first that is. */

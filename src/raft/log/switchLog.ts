@@ -103,8 +103,8 @@ async function keepTail(options: SwitchOptions, manifest: Manifest, tail: OldTai
     const to = await disk.open(joinPath(copied, fileName(first)), { create: true })
     try {
       while (position < end) {
-        const wanted = Math.min(chunk.length, end - position)
-        const got = await from.read(chunk, 0, wanted, position - first)
+        const length = Math.min(chunk.length, end - position)
+        const got = await from.read(chunk, 0, length, position - first)
         if (got === 0) break
         await to.write([chunk.subarray(0, got)], position - first)
         position += got

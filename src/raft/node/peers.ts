@@ -17,20 +17,21 @@ function peersOf(
   { peers, selfId }: RaftOptions,
   giver: Member | null
 ): PeerAddresses[] {
-  const wanted = new Map<string, Address[]>()
+  const addressesById = new Map<string, Address[]>()
   const add = (id: string, address: Address | null): void => {
     if (id === selfId) return
-    const known = wanted.get(id) ?? []
-    wanted.set(id, known)
+    const known = addressesById.get(id) ?? []
+    addressesById.set(id, known)
     const same = known.some(at => at.host === address?.host && at.port === address.port)
     if (address !== null && !same) known.push(address)
   }
   for (const { id, raftAddress } of [...core.possibleMembers].reverse())
     add(id, parseAddress(raftAddress))
   const belongs = core.configuration !== null
-  for (const { id, host, port } of peers) if (!belongs || wanted.has(id)) add(id, { host, port })
+  for (const { id, host, port } of peers)
+    if (!belongs || addressesById.has(id)) add(id, { host, port })
   if (giver !== null) add(giver.id, parseAddress(giver.raftAddress))
-  return [...wanted]
+  return [...addressesById]
     .map(([id, addresses]) => ({ id, addresses }))
     .filter(({ addresses }) => addresses.length > 0)
 }

@@ -2,7 +2,7 @@ import type { RepairReplyMessage } from '../core/index.ts'
 import { RepairResult } from '../core/index.ts'
 import { type Entry, entryHeaderCrc, type RaftLog } from '../log/index.ts'
 
-export interface RepairQuestion {
+export interface RepairRequest {
   to: string
   index: number
   /** -1 if the requester does not know it. */
@@ -19,11 +19,11 @@ export interface RepairQuestion {
  */
 export async function serveRepair(
   log: Pick<RaftLog, 'readEntries'>,
-  question: RepairQuestion,
+  request: RepairRequest,
   leadsStill: () => boolean,
   send: (to: string, message: RepairReplyMessage, entries: readonly Entry[]) => void
 ): Promise<void> {
-  const { to, index, headerCrc, asLeader, term, prevTerm } = question
+  const { to, index, headerCrc, asLeader, term, prevTerm } = request
   // An unreadable entry counts as missing; the log itself reports the damage.
   const entries = await log.readEntries(index, 1).catch(() => [])
   const entry = entries[0]

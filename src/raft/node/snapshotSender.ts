@@ -335,11 +335,11 @@ export class SnapshotSender {
     const position = Number(range.name)
     const segment = manifest.segments.find(known => !isState && known.firstPosition === position)
     const fileBytes = isState ? manifest.stateBytes : (segment?.bytes ?? 0)
-    const wanted = Math.min(length, fileBytes - range.offset)
-    if (wanted <= 0) return null
+    const count = Math.min(length, fileBytes - range.offset)
+    if (count <= 0) return null
     const bytes = isState
-      ? await this.#readState(offer, range.offset, wanted)
-      : await this.#log.shipping.read(position + range.offset, wanted)
+      ? await this.#readState(offer, range.offset, count)
+      : await this.#log.shipping.read(position + range.offset, count)
     if (bytes === null || bytes.length === 0) return null
     offer.usedMs = this.#clock.monotonicMs()
     this.#lastWasIdle = false

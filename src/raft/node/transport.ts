@@ -68,9 +68,9 @@ export class Transport {
   connectTo(peers: readonly PeerAddresses[]): string[] {
     const { platform, logger, timings, events, secret } = this.#options
     const lost: string[] = []
-    const wanted = new Set(peers.map(peer => peer.id))
+    const desired = new Set(peers.map(peer => peer.id))
     for (const [id, stream] of this.#streams) {
-      if (wanted.has(id)) continue
+      if (desired.has(id)) continue
       if (stream.up) lost.push(id)
       stream.stop()
       this.#formerSentBytes += stream.traffic.sentBytes

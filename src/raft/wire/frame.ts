@@ -113,10 +113,10 @@ export class PeerFrameReader implements ReceiveBuffer {
 
   #nextBlock(frameBytes: number): void {
     const rest = this.#block.subarray(this.#start, this.#end)
-    const wanted = Math.max(rest.length, frameBytes)
+    const needed = Math.max(rest.length, frameBytes)
     const { blockBytes } = this.#blocks
     const usual = Math.min(blockBytes, this.#frameBytesMax)
-    const bytes = Math.max(usual, wanted + SPACE_BYTES_MIN)
+    const bytes = Math.max(usual, needed + SPACE_BYTES_MIN)
     const before = this.#block
     this.#block = bytes === blockBytes ? this.#blocks.take(bytes) : Buffer.allocUnsafeSlow(bytes)
     this.#end = rest.copy(this.#block)

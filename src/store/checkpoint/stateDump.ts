@@ -258,8 +258,8 @@ class Input {
       const rest = this.#window.subarray(this.#at)
       const window = Buffer.allocUnsafe(Math.max(length, BLOCK_BYTES))
       rest.copy(window)
-      const wanted = window.length - rest.length
-      const got = await this.#file.read(window, rest.length, wanted, this.#position)
+      const requested = window.length - rest.length
+      const got = await this.#file.read(window, rest.length, requested, this.#position)
       this.#position += got
       this.#window = window.subarray(0, rest.length + got)
       this.#at = 0

@@ -127,10 +127,10 @@ export async function searchRun(
   }
   // The hash's records end in the last page that starts at or below it, and may start several pages
   // earlier.
-  const wanted = into.length + max
-  for (let at = low - 1; at >= 0 && into.length < wanted; at--) {
+  const targetLength = into.length + max
+  for (let at = low - 1; at >= 0 && into.length < targetLength; at--) {
     const records = (await readPages(file, run, at, 1, page)) / RECORD_BYTES
-    searchSorted(page, records, hash, beginTime, endTime, wanted - into.length, into)
+    searchSorted(page, records, hash, beginTime, endTime, targetLength - into.length, into)
     if (recordHash(page, 0) !== hash) return
   }
 }

@@ -123,7 +123,7 @@ async function checkDerived({
       let blocks = 0
       let first = checks.geometry.blockFirst(queue.minOffset)
       for (; first < queue.flushedOffset; first = checks.geometry.blockEnd(first)) {
-        if (!checks.geometry.isWanted(queue, first)) continue
+        if (!checks.geometry.isNeeded(queue, first)) continue
         blocks += 1
         if ((await files.readBlock(queue, first)) === null) damagedBlocks.push(first)
       }

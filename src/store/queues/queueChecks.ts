@@ -48,7 +48,7 @@ export class BlockGeometry {
   /**
    * Whether the block contains units of messages that still exist. An empty queue may have no file.
    */
-  isWanted({ minOffset, flushedOffset }: ConsumeQueue, first: number): boolean {
+  isNeeded({ minOffset, flushedOffset }: ConsumeQueue, first: number): boolean {
     return Math.min(this.blockEnd(first), flushedOffset) > minOffset
   }
 }

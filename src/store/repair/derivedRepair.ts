@@ -64,7 +64,7 @@ export class DerivedRepair {
   #timer: Timer | null = null
   #retryMs = RETRY_MIN_MS
   /** Monotonic time from which a reader may trigger the next pass after a failure, ms. */
-  #wantedFromMs = 0
+  #expediteFromMs = 0
   #started = false
   #stopped = false
 
@@ -96,7 +96,7 @@ export class DerivedRepair {
 
   queueDamaged(queue: ConsumeQueue, first: number): void {
     if (this.#isDamaged(queue, first)) {
-      this.#wanted()
+      this.#expedite()
       return
     }
     const blocks = addTo(this.#blocks, queue, first)
@@ -116,7 +116,7 @@ export class DerivedRepair {
 
   runDamaged(run: RunRecord): void {
     if (this.#runs.has(run)) {
-      this.#wanted()
+      this.#expedite()
       return
     }
     this.#runs.add(run)
@@ -171,8 +171,8 @@ export class DerivedRepair {
    * Called when a reader needs a damaged block: shortens the pause after a failure, which can be a
    * minute.
    */
-  #wanted(): void {
-    if (this.#timer === null || this.#host.clock.monotonicMs() < this.#wantedFromMs) return
+  #expedite(): void {
+    if (this.#timer === null || this.#host.clock.monotonicMs() < this.#expediteFromMs) return
     this.#timer.cancel()
     this.#timer = null
     this.#wake()
@@ -205,7 +205,7 @@ export class DerivedRepair {
         }
         const nowMs = clock.monotonicMs()
         // Passes that fail late read much of the log: limit them to half of the time.
-        this.#wantedFromMs = nowMs + Math.max(RETRY_MIN_MS, nowMs - beganMs)
+        this.#expediteFromMs = nowMs + Math.max(RETRY_MIN_MS, nowMs - beganMs)
         this.#ended(this.#retryMs)
         this.#retryMs = Math.min(this.#retryMs * 2, RETRY_MAX_MS)
       }

@@ -199,7 +199,7 @@ export class Scrubber {
       while (!queue.removed && first < queue.flushedOffset) {
         const end = geometry.blockEnd(first)
         const block = await files.readBlock(queue, first)
-        if (block === null && !queue.removed && geometry.isWanted(queue, first)) {
+        if (block === null && !queue.removed && geometry.isNeeded(queue, first)) {
           this.#record.damaged += 1
           files.onDamage(queue, first)
         }

@@ -115,9 +115,9 @@ export class TieredRetention {
   async trim(starts: readonly SegmentInfo[], isUrgent: boolean): Promise<boolean> {
     const { tables, losses, logger } = this.#host
     const stored = tables.tiered.storedUntil
-    const wanted = starts.findLast(({ firstPosition }) => firstPosition <= stored)
-    if (wanted === undefined) return await this.#makeGap(starts, stored)
-    const safe = await this.#safeUntil(wanted.firstPosition, isUrgent)
+    const target = starts.findLast(({ firstPosition }) => firstPosition <= stored)
+    if (target === undefined) return await this.#makeGap(starts, stored)
+    const safe = await this.#safeUntil(target.firstPosition, isUrgent)
     const first = starts.findLast(({ firstPosition }) => firstPosition <= safe)
     if (first === undefined) return false
     const { firstIndex: index, firstPosition: position } = first
@@ -128,11 +128,11 @@ export class TieredRetention {
   }
 
   /** Returns the position up to which uploaded segments may be deleted locally now. */
-  async #safeUntil(wanted: number, isUrgent: boolean): Promise<number> {
+  async #safeUntil(target: number, isUrgent: boolean): Promise<number> {
     const { verifier, tables, logger } = this.#host
     const from = tables.trim.position
     // A member without a bucket cannot verify anything.
-    const { intactUntil, lostFrom, isStalled } = (await verifier?.verify(from, wanted)) ?? {
+    const { intactUntil, lostFrom, isStalled } = (await verifier?.verify(from, target)) ?? {
       intactUntil: from,
       lostFrom: Number.POSITIVE_INFINITY,
       isStalled: true
@@ -140,7 +140,7 @@ export class TieredRetention {
     this.blocker = null
     if (!isUrgent || intactUntil > from) return intactUntil
     // They were verified after their upload, and the alternative is to reject sends.
-    if (lostFrom > from) return isStalled ? Math.min(wanted, lostFrom) : from
+    if (lostFrom > from) return isStalled ? Math.min(target, lostFrom) : from
     const { cleanFileForcibly, historyWhenDiskFull } = this.#settings
     if (!isStalled || !cleanFileForcibly || historyWhenDiskFull !== 'DELETE_ANY') {
       this.blocker = `the bucket has lost objects of the segment at ${from}`

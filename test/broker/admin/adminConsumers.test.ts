@@ -198,11 +198,14 @@ t.test('clients that are connected', async t => {
     t.equal(producer?.clientId, 'member')
     const all = ProducerTableInfo.decode((await tool.ask(RequestCode.GET_ALL_PRODUCER_INFO)).body)
     t.equal(all.data.get('PG')?.[0]?.clientId, 'member')
-    const wanted = await tool.ask(RequestCode.QUERY_SUBSCRIPTION_BY_CONSUMER, {
+    const expected = await tool.ask(RequestCode.QUERY_SUBSCRIPTION_BY_CONSUMER, {
       group: 'CG',
       topic: 'T'
     })
-    t.equal(QuerySubscriptionResponseBody.decode(wanted.body).subscriptionData?.subString, 'a || b')
+    t.equal(
+      QuerySubscriptionResponseBody.decode(expected.body).subscriptionData?.subString,
+      'a || b'
+    )
   })
 
   t.test('running info and direct consumption are relayed as bytes', async t => {

@@ -57,13 +57,13 @@ t.test(
         { DELAY: '1' }
       ]
       await Promise.all(
-        props.map(async (wish, queueId) => {
+        props.map(async (request, queueId) => {
           const offset = broker.store.queues.maxOffset('T', queueId)
-          await client.send('T', 'later', { queueId, props: wish })
+          await client.send('T', 'later', { queueId, props: request })
           const held = await client.pull('T', queueId, offset, { sysFlag: 2, suspendMs: 20_000 })
           t.equal(held.code, 0)
           const tookMs = set.host.clock.wallMs() - beganMs
-          const wished = `${JSON.stringify(wish)} after a jump of ${jumpMs / HOUR_MS} h`
+          const wished = `${JSON.stringify(request)} after a jump of ${jumpMs / HOUR_MS} h`
           t.ok(tookMs >= 990, `${wished} took ${tookMs} ms`)
         })
       )

@@ -144,15 +144,15 @@ t.test('transactions in the middle of which the leader is killed', async t => {
 })
 
 t.test('a transaction that was asked about is not asked the same again', async t => {
-  const questions: string[] = []
+  const queries: string[] = []
   const a = await scene(t, {
     transactionTimeOut: '300',
     transactionCheckInterval: '3600000',
     transactionCheckMax: '3'
   })
   const producer = (client: TestClient): void =>
-    client.remoting.onRequest(RequestCode.CHECK_TRANSACTION_STATE, question => {
-      questions.push(question.extFields!['msgId']!)
+    client.remoting.onRequest(RequestCode.CHECK_TRANSACTION_STATE, query => {
+      queries.push(query.extFields!['msgId']!)
       return null
     })
   for (const client of [a.near, a.far]) {
@@ -161,7 +161,7 @@ t.test('a transaction that was asked about is not asked the same again', async t
   }
   const props = { TRAN_MSG: 'true', PGROUP: 'PG', UNIQ_KEY: 'U' }
   t.equal((await a.near.send('T', 'half', { props })).code, 0)
-  await until(() => questions.length === 1)
+  await until(() => queries.length === 1)
   await until(() =>
     a.group.brokers.every(({ store }) =>
       [...store.tables.transactions.values()].every(({ checks }) => checks === 1)
@@ -174,8 +174,8 @@ t.test('a transaction that was asked about is not asked the same again', async t
   producer(direct)
   await direct.heartbeat('CG', {}, { producers: ['PG'] })
   t.equal((await direct.send('T', 'half', { props: { ...props, UNIQ_KEY: 'V' } })).code, 0)
-  await until(() => questions.includes('V'))
-  t.strictSame(questions, ['U', 'V'])
+  await until(() => queries.includes('V'))
+  t.strictSame(queries, ['U', 'V'])
 })
 
 t.test('pending work when the leader is killed', async t => {

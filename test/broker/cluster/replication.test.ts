@@ -25,11 +25,14 @@ async function epochs(client: TestClient): Promise<EpochEntryCache> {
 }
 
 /** Polls until the response is as expected. */
-async function eventually<T>(ask: () => Promise<T>, wanted: (response: T) => boolean): Promise<T> {
+async function eventually<T>(
+  ask: () => Promise<T>,
+  expected: (response: T) => boolean
+): Promise<T> {
   const endMs = platform.clock.monotonicMs() + 30_000
   for (;;) {
     const response = await ask()
-    if (wanted(response) || platform.clock.monotonicMs() > endMs) return response
+    if (expected(response) || platform.clock.monotonicMs() > endMs) return response
   }
 }
 

@@ -62,10 +62,10 @@ type Row = readonly [expression: string, properties: Properties, matches: boolea
 
 function table(name: string, rows: readonly Row[]): void {
   t.test(name, async t => {
-    for (const [expression, properties, wanted] of rows)
+    for (const [expression, properties, expected] of rows)
       t.equal(
         matches(expression, properties),
-        wanted,
+        expected,
         `${expression} with ${JSON.stringify(properties)}`
       )
   })
@@ -318,9 +318,9 @@ t.test('expressions that do not compile are rejected with the words of the origi
       'java.lang.NumberFormatException: For input string: "9223372036854775808"'
     ]
   ]
-  for (const [expression, wanted] of rows) {
+  for (const [expression, expected] of rows) {
     const text = rejection(expression)
-    t.equal(text.slice(0, wanted.length), wanted, expression)
+    t.equal(text.slice(0, expected.length), expected, expression)
   }
 })
 
@@ -344,16 +344,16 @@ t.test('2000 random expressions evaluate as in rocketmq-filter 5.3.3', async t =
   ) as Recorded[]
   let matched = 0
   let rejected = 0
-  for (const [expression, properties, wanted] of rows) {
-    if (typeof wanted === 'object') {
+  for (const [expression, properties, expected] of rows) {
+    if (typeof expected === 'object') {
       rejected += 1
-      if (rejection(expression) !== wanted.error)
-        t.equal(rejection(expression), wanted.error, expression)
+      if (rejection(expression) !== expected.error)
+        t.equal(rejection(expression), expected.error, expression)
       continue
     }
-    if (wanted === 'true') matched += 1
+    if (expected === 'true') matched += 1
     const got = outcomeOf(expression, properties)
-    if (got !== wanted) t.equal(got, wanted, `${expression} with ${JSON.stringify(properties)}`)
+    if (got !== expected) t.equal(got, expected, `${expression} with ${JSON.stringify(properties)}`)
   }
   t.strictSame([rows.length, matched, rejected], [2_000, 600, 300])
 })
@@ -451,10 +451,10 @@ t.test('the search finds what Java finds, and takes linear time', async t => {
   const dice = new Dice(7)
   const word = (length: number) => Array.from({ length }, () => dice.pick(['a', 'b'])).join('')
   for (let i = 0; i < 2_000; i++) {
-    const wanted = word(1 + dice.below(5))
+    const expected = word(1 + dice.below(5))
     const text = word(dice.below(20))
-    const found = new Searcher(Buffer.from(wanted)).isIn(Buffer.from(text), 0, text.length)
-    if (found !== text.includes(wanted)) t.fail(`${wanted} in ${text}`)
+    const found = new Searcher(Buffer.from(expected)).isIn(Buffer.from(text), 0, text.length)
+    if (found !== text.includes(expected)) t.fail(`${expected} in ${text}`)
   }
   // Quadratic time would be many minutes, beyond the limit of this file.
   const text = Buffer.from('a'.repeat(400_000))

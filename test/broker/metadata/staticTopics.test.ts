@@ -199,7 +199,7 @@ t.test('brokers that share the queues expose the logical ones', async t => {
   await mqadmin(t, a, 'updateStaticTopic -b a,b -t Divided -qn 4')
   const client = newClient(t, a.leader())
   await client.heartbeat('G', { Divided: {} })
-  const question = QueryAssignmentRequestBody.encode(
+  const query = QueryAssignmentRequestBody.encode(
     QueryAssignmentRequestBody.of({
       clientId: client.id,
       consumerGroup: 'G',
@@ -208,7 +208,7 @@ t.test('brokers that share the queues expose the logical ones', async t => {
       topic: 'Divided'
     })
   )
-  const response = await client.ask(RequestCode.QUERY_ASSIGNMENT, null, question)
+  const response = await client.ask(RequestCode.QUERY_ASSIGNMENT, null, query)
   const { messageQueueAssignments = [] } = QueryAssignmentResponseBody.decode(response.body)
   t.strictSame(
     messageQueueAssignments!.map(({ messageQueue }) => messageQueue),

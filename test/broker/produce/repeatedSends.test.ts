@@ -116,8 +116,8 @@ t.test('a send whose connection closed before its response is retried', async t 
     t.equal((await different).extFields?.['queueOffset'], String(before + 1))
     t.equal(a.broker.store.queues.maxOffset('T', 2), 0)
     a.node.automatic = true
-    const wanted = await other.send('T', 'pending', keyed('K3'))
-    t.equal(wanted.extFields?.['queueOffset'], String(before + 2), 'answered: no repetition')
+    const expected = await other.send('T', 'pending', keyed('K3'))
+    t.equal(expected.extFields?.['queueOffset'], String(before + 2), 'answered: no repetition')
     a.node.automatic = false
   })
   t.test('or gets its outcome', async t => {
@@ -260,8 +260,8 @@ t.test('a new leader knows which sends its predecessor may not have acknowledged
   t.equal(repeatedBatch.extFields?.['queueOffset'], String(before + 1))
   t.equal(repeatedBatch.extFields?.['msgId']?.split(',').length, 2)
   t.equal(a.broker.store.queues.maxOffset('T', 0), before + 3)
-  const wanted = await client.send('T', 'answered', keyed('K0'))
-  t.notSame(position(wanted), position(responded), 'what was answered before is no repetition')
+  const expected = await client.send('T', 'answered', keyed('K0'))
+  t.notSame(position(expected), position(responded), 'what was answered before is no repetition')
   t.equal(a.broker.store.queues.maxOffset('T', 0), before + 4)
 })
 

@@ -15,9 +15,9 @@ t.test('sends', async t => {
   const client = new TestClient(t, broker.address)
 
   t.test('a first send that wants no queue leaves a topic that others can use', async t => {
-    for (const wanted of [0, -1]) {
-      const topic = `Wants${wanted}`
-      t.equal((await client.send(topic, 'x', { defaultTopicQueueNums: wanted })).code, 0)
+    for (const expected of [0, -1]) {
+      const topic = `Wants${expected}`
+      t.equal((await client.send(topic, 'x', { defaultTopicQueueNums: expected })).code, 0)
       t.equal((await client.send(topic, 'y')).code, 0)
       t.equal(broker.topics.find(topic)?.writeQueueNums, 1)
     }

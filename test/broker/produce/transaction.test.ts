@@ -39,7 +39,7 @@ interface Half {
 }
 
 /** A question of a broker, as a producer gets it. */
-interface Question {
+interface Query {
   fields: Record<string, string>
   message: StoredMessage
   body: Buffer
@@ -48,7 +48,7 @@ interface Question {
 
 /** A producer that sends halves and keeps what it is asked. */
 class TransactionClient extends TestClient {
-  readonly questions: Question[] = []
+  readonly questions: Query[] = []
 
   constructor(t: Test, address: string, id?: string) {
     super(t, address, id)
@@ -461,7 +461,7 @@ t.test('questions about transactions in doubt', async t => {
     ask(broker)
     await until(() => client.questions.length > 0)
     t.strictSame(
-      client.questions.map(question => question.fields['msgId']),
+      client.questions.map(query => query.fields['msgId']),
       ['U-0']
     )
   })
@@ -476,7 +476,7 @@ t.test('questions about transactions in doubt', async t => {
     )
     ask(broker)
     await until(() => client.questions.length >= 1_000)
-    t.equal(new Set(client.questions.map(question => question.fields['msgId'])).size, 1_000)
+    t.equal(new Set(client.questions.map(query => query.fields['msgId'])).size, 1_000)
     await Promise.all(halves.map(half => client.end(half, COMMIT)))
     t.equal((await client.bodies('Tx')).length, 1_000)
     t.equal(client.questions.length, 1_000)

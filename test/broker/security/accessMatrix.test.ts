@@ -122,9 +122,9 @@ function checkPage(
   ].join('\n')
   const marks = new RegExp(`(<!-- matrix of the ${server} -->\n)[^]*?(<!-- end of the matrix -->)`)
   const page = readFileSync(PAGE, 'utf8')
-  const wanted = page.replace(marks, (_, begin, end) => `${begin}${table}\n${end}`)
-  if (process.env['REWRITE'] === '1') writeFileSync(PAGE, wanted)
-  else t.ok(marks.test(page) && page === wanted, `${PAGE} has this table; REWRITE=1 writes it`)
+  const expected = page.replace(marks, (_, begin, end) => `${begin}${table}\n${end}`)
+  if (process.env['REWRITE'] === '1') writeFileSync(PAGE, expected)
+  else t.ok(marks.test(page) && page === expected, `${PAGE} has this table; REWRITE=1 writes it`)
 }
 
 t.test('a broker decides each request for each user and each kind of name', async t => {

@@ -227,8 +227,8 @@ t.test('with one broker', async t => {
     await new Promise(resolve => setTimeout(resolve, 1_200))
     const seen = new Collector<unknown>()
     const asked = { group: 'late', consumeFrom: 'first' } as const
-    await using __ = await mq.answer('Late', asked, question => {
-      seen.add(question)
+    await using __ = await mq.answer('Late', asked, query => {
+      seen.add(query)
       return 'yes'
     })
     t.equal(await mq.request('Late', 'in time', { timeoutMs: TIMEOUT_MS }), 'yes')

@@ -11,11 +11,11 @@ t.test('a leader supplies its entry for a damaged one only while it leads', asyn
     let leadsStill = true
     let read: (entries: Entry[]) => void = () => {}
     const log = { readEntries: () => new Promise<Entry[]>(resolve => (read = resolve)) }
-    const question = { to: 'n1', index: 5, headerCrc: crc, asLeader, term: 3, prevTerm: 2 }
+    const query = { to: 'n1', index: 5, headerCrc: crc, asLeader, term: 3, prevTerm: 2 }
     const sent: unknown[] = []
     const responded = serveRepair(
       log,
-      question,
+      query,
       () => leadsStill,
       (_to, { answer }, entries) => sent.push(answer, entries.length)
     )

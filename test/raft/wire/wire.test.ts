@@ -258,14 +258,14 @@ t.test('a block whose frames nobody holds is read into again; one that is held i
 t.test('a returned frame stays unchanged, however much data follows it', async t => {
   const reader = new PeerFrameReader(100_000, collectedBlocks)
   const frames: Frame[] = []
-  const wanted: Buffer[] = []
+  const expected: Buffer[] = []
   for (let i = 0; i < 300; i += 1) {
     const payload = Buffer.alloc((i * 7919) % 60_000, i)
-    wanted.push(payload)
+    expected.push(payload)
     frames.push(...drain(reader, frameBytes(3, Buffer.from([1, 2, 3]), payload)))
   }
   t.equal(frames.length, 300)
-  t.ok(frames.every(({ payload }, i) => payload.equals(wanted[i]!)))
+  t.ok(frames.every(({ payload }, i) => payload.equals(expected[i]!)))
 })
 
 t.test(

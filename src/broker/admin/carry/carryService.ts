@@ -25,7 +25,7 @@ export class RelocationService {
   readonly #broker: Needs
   readonly #kinds: () => readonly PinnedMessages[]
   /** Position up to which relocation was requested. Requests during a run are served next. */
-  #wanted = 0
+  #requestedPosition = 0
   #running: boolean = false
   /** Whether the warning about too many pinned messages was logged. */
   #isCrowded: boolean = false
@@ -37,7 +37,7 @@ export class RelocationService {
 
   start(): void {
     this.#broker.store.onPinned(position => {
-      this.#wanted = position
+      this.#requestedPosition = position
       if (!this.#running) void this.#run()
     })
   }
@@ -49,8 +49,8 @@ export class RelocationService {
     if (diskFull && pendingBytes > ENTRY_BYTES_MAX) return
     this.#running = true
     try {
-      for (let done = 0; this.#wanted > done && store.ready; ) {
-        done = this.#wanted
+      for (let done = 0; this.#requestedPosition > done && store.ready; ) {
+        done = this.#requestedPosition
         await this.#settle()
         if (!(await this.#isWorthwhile())) return
         await this.#relocate(done)

@@ -2,13 +2,13 @@ import {
   protocolPermissions,
   type Origin,
   type Proof,
-  questionRules,
+  accessQueryRules,
   senderOf
 } from '../../../access/index.ts'
 import {
   AccessField,
   AccessUpdates,
-  AccessQuestion,
+  AccessQuery,
   CHECK_ACCESS,
   DataVersion,
   encodeHost,
@@ -150,8 +150,8 @@ export const checkAccess: Handler<SecurityContext> = {
       connection.actFor(client.address, client.port, false)
     }
     if (extFields?.['demands'] !== undefined) broker.gate.expectDemands()
-    const hasQuestion = body !== null && body.length > 0
-    const rejection = hasQuestion ? rejectionOf(AccessQuestion.decode(body), broker) : null
+    const hasQuery = body !== null && body.length > 0
+    const rejection = hasQuery ? rejectionOf(AccessQuery.decode(body), broker) : null
     const updates = broker.accountChanges.changesSince(optionalInt(extFields, 'since') ?? 0)
     const fields = rejection === null ? null : { refusal: rejection.remark ?? 'permission denied' }
     return response(ResponseCode.SUCCESS, null, fields, AccessUpdates.encode(updates))
@@ -159,7 +159,7 @@ export const checkAccess: Handler<SecurityContext> = {
 }
 
 function rejectionOf(
-  { accessKey, address, code, fields, isProven, signature, signedText }: AccessQuestion,
+  { accessKey, address, code, fields, isProven, signature, signedText }: AccessQuery,
   { gate, accountChanges }: SecurityContext
 ): RemotingCommand | null {
   const origin: Origin = {
@@ -174,7 +174,7 @@ function rejectionOf(
   const proof: Proof = secretKey =>
     isProven === true || isTextSignedWith(secretKey, signedText, signature)
   accountChanges.asked(accessKey, origin.remoteHostBytes)
-  const rejection = gate.rejection(asked, origin, proof, questionRules)
+  const rejection = gate.rejection(asked, origin, proof, accessQueryRules)
   const sender = senderOf(asked, origin)
   if (rejection !== null || code !== protocolPermissions.use.code || gate.isClient(sender))
     return rejection

@@ -225,7 +225,7 @@ const RELAY_TIMEOUT_MS = 10_000
  */
 async function relayToConsumer(
   to: { group: string; clientId: string },
-  question: { code: number; fields: Record<string, string>; body: Buffer | null },
+  relayed: { code: number; fields: Record<string, string>; body: Buffer | null },
   broker: MetadataContext
 ): Promise<RemotingCommand> {
   const { group, clientId } = to
@@ -238,7 +238,7 @@ async function relayToConsumer(
   try {
     const reply = await client.connection.invoke(
       // With the tool's signature the client could sign as the tool.
-      request(question.code, withoutCredentials(question.fields), question.body),
+      request(relayed.code, withoutCredentials(relayed.fields), relayed.body),
       RELAY_TIMEOUT_MS
     )
     return response(reply.code, reply.remark, reply.extFields, reply.body)

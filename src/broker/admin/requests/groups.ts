@@ -45,11 +45,11 @@ const updateGroup: Handler<AdminContext> = {
   code: RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP,
   needsLeader: true,
   async handle(request, caller, broker) {
-    const wanted = SubscriptionGroupConfig.decode(request.body)
-    const rejection = groupRejection(request, wanted)
+    const requested = SubscriptionGroupConfig.decode(request.body)
+    const rejection = groupRejection(request, requested)
     if (rejection !== null) return rejection
     try {
-      const settings = groupSettingsOf(wanted, broker.groups.find(wanted.groupName))
+      const settings = groupSettingsOf(requested, broker.groups.find(requested.groupName))
       await putGroup(settings, caller, broker)
       return success()
     } catch (error) {
@@ -77,10 +77,10 @@ const updateGroupList: Handler<AdminContext> = {
       )
     try {
       const groups: GroupSettings[] = []
-      for (const wanted of list) {
-        const rejection = groupRejection(request, wanted)
+      for (const requested of list) {
+        const rejection = groupRejection(request, requested)
         if (rejection !== null) return rejection
-        groups.push(groupSettingsOf(wanted, broker.groups.find(wanted.groupName)))
+        groups.push(groupSettingsOf(requested, broker.groups.find(requested.groupName)))
       }
       await Promise.all(groups.map(group => putGroup(group, caller, broker)))
       return success()
@@ -109,13 +109,13 @@ const deleteGroup: Handler<AdminContext> = {
 
 export async function removeGroup(
   group: string,
-  wantsClean: boolean,
+  cleanRequested: boolean,
   caller: Caller,
   broker: AdminContext
 ): Promise<void> {
   const { store } = broker
   // As in RocketMQ 5.5. The offsets of a lite group would keep lite topics from expiring.
-  const cleanOffsets = wantsClean || liteGroupOf(broker.groups.find(group)) !== null
+  const cleanOffsets = cleanRequested || liteGroupOf(broker.groups.find(group)) !== null
   // The group's offsets are past its in-flight messages, so these are never redelivered.
   const lost = [...store.tables.pops.all()]
     .filter(pop => pop.group === group)
@@ -248,14 +248,15 @@ function groupConfigOf(settings: GroupSettings): SubscriptionGroupConfig {
 /** Returns why the group cannot be created or changed like this; null if it can. */
 function groupRejection(
   request: RemotingCommand,
-  wanted: SubscriptionGroupConfig
+  requested: SubscriptionGroupConfig
 ): RemotingCommand | null {
-  const problem = groupProblem(wanted.groupName)
+  const problem = groupProblem(requested.groupName)
   if (problem !== null) return invalidParameter(request, groupProblemText(problem))
-  const invalidSetting = rangeProblem(wanted, RANGES) ?? policyProblem(wanted.groupRetryPolicy)
+  const invalidSetting =
+    rangeProblem(requested, RANGES) ?? policyProblem(requested.groupRetryPolicy)
   return invalidSetting === null
     ? null
-    : invalidParameter(request, `group[${wanted.groupName}] ${invalidSetting}`)
+    : invalidParameter(request, `group[${requested.groupName}] ${invalidSetting}`)
 }
 
 /**
@@ -280,16 +281,16 @@ function isDelay(ms: number): boolean {
  * Returns the group's new settings. Missing fields get RocketMQ's defaults. Throws AttributeError.
  */
 function groupSettingsOf(
-  wanted: SubscriptionGroupConfig,
+  requested: SubscriptionGroupConfig,
   present: GroupSettings | undefined
 ): GroupSettings {
   const before = present?.['attributes'] as Record<string, string> | undefined
   const attributes = alterAttributes(
     present === undefined ? undefined : (before ?? {}),
-    wanted.attributes,
+    requested.attributes,
     attributeRules
   )
-  return { ...wanted, attributes }
+  return { ...requested, attributes }
 }
 
 /** Writes the group to the log. Rejects with LimitReachedError, NotLeaderError, StoreError. */

@@ -48,14 +48,14 @@ const queryMessage: Handler<MetadataContext> = {
   async handle(request, _caller, broker) {
     const fields = request.extFields
     const { defaultQueryMaxNum, maxMsgsNumBatch } = broker.config.values
-    const wanted =
+    const requested =
       optionalBoolean(fields, '_UNIQUE_KEY_QUERY') === true
         ? defaultQueryMaxNum
         : requiredInt(fields, 'maxNum')
     const found = await broker.store.lookups.query({
       topic: requiredText(fields, 'topic'),
       key: requiredText(fields, 'key'),
-      maxMessages: Math.max(1, Math.min(wanted, maxMsgsNumBatch)),
+      maxMessages: Math.max(1, Math.min(requested, maxMsgsNumBatch)),
       beginTimestamp: requiredLong(fields, 'beginTimestamp'),
       endTimestamp: requiredLong(fields, 'endTimestamp'),
       includeTiered: true

@@ -87,14 +87,18 @@ function parseChange(fields: Record<string, string>): MembershipChange | string 
   const port = Number(raftAddr.slice(raftAddr.lastIndexOf(':') + 1))
   if (raftAddr !== '' && (!ADDRESS.test(raftAddr) || port < 1 || port > 65_535))
     return `raftAddr = ${raftAddr}: use host:port of the group's own traffic, as in dLegerPeers`
-  const wanted = Number(priority)
-  if (!Number.isInteger(wanted) || wanted < SLAVE_PRIORITY || wanted > PRIORITY_MAX)
+  const requestedPriority = Number(priority)
+  if (
+    !Number.isInteger(requestedPriority) ||
+    requestedPriority < SLAVE_PRIORITY ||
+    requestedPriority > PRIORITY_MAX
+  )
     return `priority = ${priority}: use a whole number from ${SLAVE_PRIORITY} to ${PRIORITY_MAX}`
   return {
     op,
     id,
     raftAddress: raftAddr === '' ? null : raftAddr,
-    priority: priority === '' ? null : wanted
+    priority: priority === '' ? null : requestedPriority
   }
 }
 

@@ -10,7 +10,7 @@ import type { Handler } from '../../core/handler.ts'
 import { mappingProblem, mergedMapping } from '../../metadata/staticTopics/index.ts'
 import type { AdminContext } from '../context.ts'
 import { changeFailed, invalidParameter } from './refusals.ts'
-import { putTopic, topicRejection, topicSettingsOf, wantedTopic } from './topicSettings.ts'
+import { putTopic, topicRejection, topicSettingsOf, requestedTopic } from './topicSettings.ts'
 
 /**
  * UPDATE_AND_CREATE_STATIC_TOPIC (513, 5.0): creates a topic with logical queues, or moves them.
@@ -27,8 +27,8 @@ export const updateStaticTopic: Handler<AdminContext> = {
     const { brokerName } = broker.config.settings
     const detail = TopicQueueMappingDetail.decode(request.body)
     try {
-      const wanted = wantedTopic(request.extFields)
-      const { topicName } = wanted
+      const requested = requestedTopic(request.extFields)
+      const { topicName } = requested
       const present = broker.topics.find(topicName)
       const problem =
         detail.bname !== brokerName || detail.topic !== topicName
@@ -37,9 +37,9 @@ export const updateStaticTopic: Handler<AdminContext> = {
       if (problem !== null)
         return invalidParameter(request, `the mapping of ${topicName} is invalid: ${problem}`)
       const mapping = mergedMapping(detail, present?.mapping)
-      const rejection = topicRejection(request, wanted, broker, mapping)
+      const rejection = topicRejection(request, requested, broker, mapping)
       if (rejection !== null) return rejection
-      const settings = { ...topicSettingsOf(wanted, present), mapping }
+      const settings = { ...topicSettingsOf(requested, present), mapping }
       await putTopic(settings, caller, broker)
       // Sends that were accepted under the old mapping precede this command in the log.
       await broker.store.execute({ type: 'putTopic', topic: settings, ifAbsent: true })

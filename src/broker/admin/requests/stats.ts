@@ -247,13 +247,13 @@ export function latencyAt(share: number, buckets: Float64Array, longestMs: numbe
   let total = 0
   for (const count of buckets) total += count
   if (total === 0) return 0
-  const wanted = total * share
+  const rank = total * share
   let before = 0
   for (const [i, count] of buckets.entries()) {
-    if (count > 0 && before + count >= wanted) {
+    if (count > 0 && before + count >= rank) {
       const startMs = i === 0 ? 0 : BUCKET_ENDS_MS[i - 1]!
       const endMs = Math.max(startMs, Math.min(BUCKET_ENDS_MS[i] ?? longestMs, longestMs))
-      return startMs + ((endMs - startMs) * (wanted - before)) / count
+      return startMs + ((endMs - startMs) * (rank - before)) / count
     }
     before += count
   }

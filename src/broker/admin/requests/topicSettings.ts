@@ -61,7 +61,7 @@ const attributeRules: AttributeRules = {
 }
 
 /** Reads the header of a request that creates or changes a topic. Throws AttributeError. */
-export function wantedTopic(fields: ExtFields): TopicConfig {
+export function requestedTopic(fields: ExtFields): TopicConfig {
   return {
     topicName: requiredText(fields, 'topic'),
     readQueueNums: requiredInt(fields, 'readQueueNums'),
@@ -81,11 +81,11 @@ export function wantedTopic(fields: ExtFields): TopicConfig {
  */
 export function topicRejection(
   request: RemotingCommand,
-  wanted: TopicConfig,
+  requested: TopicConfig,
   broker: ConsumeContext,
-  mapping: QueueMapping | undefined = broker.topics.find(wanted.topicName)?.mapping
+  mapping: QueueMapping | undefined = broker.topics.find(requested.topicName)?.mapping
 ): RemotingCommand | null {
-  const name = wanted.topicName
+  const name = requested.topicName
   const problem = topicProblem(name)
   if (problem !== null) return invalidParameter(request, topicProblemText(problem))
   if (isLightQueue(name))
@@ -98,20 +98,20 @@ export function topicRejection(
   const present = broker.topics.find(name)
   // A topic that already has more queues, for example from a RocketMQ store, can still be changed.
   const queuesMax = Math.max(TOPIC_QUEUES_MAX, present === undefined ? 0 : queueCount(present))
-  const mismatch = rangeProblem(wanted, [
+  const mismatch = rangeProblem(requested, [
     ['readQueueNums', 0, queuesMax],
     ['writeQueueNums', 0, queuesMax],
     ...RANGES
   ])
   if (mismatch !== null) return invalidParameter(request, `topic[${name}] ${mismatch}`)
   const used = mapping === undefined ? 0 : queuesUsed(mapping, broker.config.settings.brokerName)
-  if (Math.min(wanted.readQueueNums, wanted.writeQueueNums) < used)
+  if (Math.min(requested.readQueueNums, requested.writeQueueNums) < used)
     return invalidParameter(
       request,
       `topic[${name}] is static and needs at least ${used} queues here to read and to write`
     )
   if (
-    wanted.attributes.get(`+${TYPE_ATTRIBUTE}`) === 'MIXED' &&
+    requested.attributes.get(`+${TYPE_ATTRIBUTE}`) === 'MIXED' &&
     !broker.config.values.enableMixedMessageType
   )
     return invalidParameter(request, 'MIXED message type is not supported.')
@@ -123,10 +123,10 @@ export function topicRejection(
  * `+message.type`. Throws AttributeError.
  */
 export function topicSettingsOf(
-  wanted: TopicConfig,
+  requested: TopicConfig,
   present: TopicSettings | undefined
 ): TopicSettings {
-  const { attributes: changes, ...settings } = wanted
+  const { attributes: changes, ...settings } = requested
   const before = present === undefined ? undefined : (present.attributes ?? {})
   const attributes = alterAttributes(before, changes, attributeRules)
   if (isOrderedByKey(attributes) && attributes[TYPE_ATTRIBUTE] === 'LITE')

@@ -42,7 +42,7 @@ import {
   topicConfigOf,
   topicRejection,
   topicSettingsOf,
-  wantedTopic
+  requestedTopic
 } from './topicSettings.ts'
 
 /** UPDATE_AND_CREATE_TOPIC (17). Name servers are notified before the response is sent. */
@@ -51,11 +51,15 @@ const updateTopic: Handler<AdminContext> = {
   needsLeader: true,
   async handle(request, caller, broker) {
     try {
-      const wanted = wantedTopic(request.extFields)
-      const rejection = topicRejection(request, wanted, broker)
+      const requested = requestedTopic(request.extFields)
+      const rejection = topicRejection(request, requested, broker)
       if (rejection !== null) return rejection
-      await putTopic(topicSettingsOf(wanted, broker.topics.find(wanted.topicName)), caller, broker)
-      await broker.registration.topicsChanged([wanted.topicName])
+      await putTopic(
+        topicSettingsOf(requested, broker.topics.find(requested.topicName)),
+        caller,
+        broker
+      )
+      await broker.registration.topicsChanged([requested.topicName])
       return success()
     } catch (error) {
       return changeFailed(error)
@@ -84,10 +88,10 @@ const updateTopicList: Handler<AdminContext> = {
       )
     try {
       const topics = []
-      for (const wanted of list) {
-        const rejection = topicRejection(request, wanted, broker)
+      for (const requested of list) {
+        const rejection = topicRejection(request, requested, broker)
         if (rejection !== null) return rejection
-        topics.push(topicSettingsOf(wanted, broker.topics.find(wanted.topicName)))
+        topics.push(topicSettingsOf(requested, broker.topics.find(requested.topicName)))
       }
       await Promise.all(topics.map(topic => putTopic(topic, caller, broker)))
       await broker.registration.topicsChanged(topics.map(topic => topic.topicName))

@@ -42,7 +42,7 @@ const ROUNDS_MAX = 4
 
 export type Pops = Pick<PopService, 'isPopping'>
 
-interface Wanted {
+interface TrackTarget {
   readonly topic: string
   readonly uniqueKey: string
   /** The copy that the request names; null if it names none. */
@@ -57,16 +57,16 @@ export const trackMessage = (pops: Pops): Handler<ConsumeContext> => ({
   async handle(request, caller, broker) {
     const sender = clientOf(request, caller)
     const reader = new CopyReader(broker)
-    const wanted = await wantedOf(request, sender, reader, broker)
-    if ('code' in wanted) return wanted
-    const { topic, uniqueKey, named } = wanted
+    const target = await targetOf(request, sender, reader, broker)
+    if ('code' in target) return target
+    const { topic, uniqueKey, named } = target
     const asked = optionalText(request.extFields, 'groups')?.split(',', GROUPS_MAX) ?? []
     const all = [...new Set([named?.group ?? '', ...asked, ...groupsOf(topic, broker)])].filter(
       group => group !== '' && broker.gate.allows(sender, groupNeed(group, READ))
     )
     const groups = all.slice(0, GROUPS_MAX)
     await broker.store.offsets.settle()
-    let copies = await copiesOf(wanted, groups, reader, broker)
+    let copies = await copiesOf(target, groups, reader, broker)
     let entries: MessageCopy[] = []
     // A copy's successor is stored before the copy counts as done. So the states are valid if no
     // new copy has appeared by the time all are known.
@@ -77,7 +77,7 @@ export const trackMessage = (pops: Pops): Handler<ConsumeContext> => ({
       }
       count = reader.count
       entries = await entriesOf(copies, groups, broker)
-      copies = await copiesOf(wanted, groups, reader, broker)
+      copies = await copiesOf(target, groups, reader, broker)
     }
     const body = TrackedMessage.encode({
       topic,
@@ -96,12 +96,12 @@ export const trackMessage = (pops: Pops): Handler<ConsumeContext> => ({
   }
 })
 
-async function wantedOf(
+async function targetOf(
   { extFields: fields }: RemotingCommand,
   sender: Sender,
   reader: CopyReader,
   broker: ConsumeContext
-): Promise<Wanted | RemotingCommand> {
+): Promise<TrackTarget | RemotingCommand> {
   const needsOf = (topic: string) => [topicNeed(topic, READ)]
   const offset = optionalLong(fields, 'offset')
   if (offset === null) {
@@ -132,7 +132,7 @@ function groupsOf(topic: string, { consumers, store, modes }: ConsumeContext): s
 
 /** Returns the copies in the order of the log. */
 async function copiesOf(
-  { topic, uniqueKey, named }: Wanted,
+  { topic, uniqueKey, named }: TrackTarget,
   groups: readonly string[],
   reader: CopyReader,
   { store }: ConsumeContext

@@ -167,7 +167,7 @@ export class PopHolds {
     let woken = 0
     for (const pop of waiting ?? []) {
       // A pop whose filter could not be evaluated in time is woken and evaluates it itself.
-      if (this.#polls.wants(pop, arrival) === false) continue
+      if (this.#polls.matches(pop, arrival) === false) continue
       this.#polls.wake(pop)
       woken += 1
       if (woken >= messages) break

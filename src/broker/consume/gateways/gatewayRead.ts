@@ -2,7 +2,7 @@ import { crc32 } from 'node:zlib'
 import {
   GATEWAY_READ,
   GATEWAY_SPACE,
-  GatewayQuestion,
+  GatewayQuery,
   GatewayValues,
   ResponseCode,
   response
@@ -22,7 +22,7 @@ export const gatewayRead = (pops: GatewayPops): Handler<ConsumeContext> => ({
   needsLeader: true,
   repeatable: true,
   async handle({ body }, _caller, broker) {
-    const { space, keys, after, gateways } = GatewayQuestion.decode(body)
+    const { space, keys, after, gateways } = GatewayQuery.decode(body)
     if (!space.startsWith(GATEWAY_SPACE))
       return response(ResponseCode.NO_PERMISSION, `gateways only read values in ${GATEWAY_SPACE}…`)
     await untilLogApplied(broker)

@@ -158,26 +158,26 @@ async function change(
   let conflictsLength = 0
   /** Values after the earlier changes of this request. */
   const changed = new Map<string, string | undefined>()
-  for (const [at, wanted] of changes.entries()) {
+  for (const [at, requested] of changes.entries()) {
     if (conflictsLength > CONFLICTS_LENGTH) {
       result.left = changes.length - at
       break
     }
-    const { space, key, version } = wanted
+    const { space, key, version } = requested
     const changeKey = `${space}\0${key}`
     const value = changed.has(changeKey)
       ? changed.get(changeKey)
       : gatewayValues(space).get(store.tables, key)
     // Already stored: the response to the first attempt was lost.
-    if (value === wanted.value) continue
+    if (value === requested.value) continue
     if (version === undefined || version === versionOf(value)) {
       const failed = (error: unknown): void => {
         // Retrying the request would not help, and would block all later changes.
         if (!(error instanceof StoreError && error.reason === 'tooLarge')) throw error
         result.refused.push(rejectionEntry(at, TOO_LARGE))
       }
-      executing.push(store.execute(commandOf(wanted)).catch(failed))
-      changed.set(changeKey, wanted.value)
+      executing.push(store.execute(commandOf(requested)).catch(failed))
+      changed.set(changeKey, requested.value)
     } else {
       result.conflicts.push({ at, value })
       conflictsLength += value?.length ?? 0

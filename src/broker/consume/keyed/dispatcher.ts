@@ -16,7 +16,7 @@ import type { Worker } from './key.ts'
 import type { Operation } from './operations.ts'
 import { Reading } from './reading.ts'
 import { GRACE_MS } from './readyKeys.ts'
-import { type KeyedDelivery, Serving, type Want } from './serving.ts'
+import { type KeyedDelivery, Serving, type KeyedPop } from './serving.ts'
 
 /** Maximum number of read rounds after which a pop that cannot wait gets an empty response. */
 const ROUNDS_MAX = 8
@@ -31,7 +31,7 @@ interface Pending {
 /** Responses that a round sends once its command is applied. */
 interface Owed {
   readonly operations: (Pending & { changed: boolean })[]
-  readonly pops: (readonly [Want, KeyedDelivery])[]
+  readonly pops: (readonly [KeyedPop, KeyedDelivery])[]
 }
 
 export class Dispatcher {
@@ -40,11 +40,11 @@ export class Dispatcher {
   #reading: Reading | null = null
   #operations: Pending[] = []
   /** Waiting pops by worker, oldest first. */
-  readonly #wants = new Map<string, { wants: Set<Want>; worker: Worker | null }>()
+  readonly #popsByWorker = new Map<string, { requests: Set<KeyedPop>; worker: Worker | null }>()
   /** Pops that are not held yet, with their rounds so far. */
-  readonly #fresh = new Map<Want, number>()
+  readonly #fresh = new Map<KeyedPop, number>()
   /** The pop that is being filled, and whether it was cancelled meanwhile. */
-  #filling: { want: Want; isCancelled: boolean } | null = null
+  #filling: { request: KeyedPop; isCancelled: boolean } | null = null
   #isRunning: boolean = false
   #isAsked: boolean = false
   /** The reason why it stopped. */
@@ -56,11 +56,11 @@ export class Dispatcher {
   }
 
   get isIdle(): boolean {
-    return !this.#isRunning && this.#wants.size === 0
+    return !this.#isRunning && this.#popsByWorker.size === 0
   }
 
   get hasPops(): boolean {
-    return this.#wants.size > 0
+    return this.#popsByWorker.size > 0
   }
 
   /** Returns the log time from which a pop may find something; infinite if none would. */
@@ -70,19 +70,19 @@ export class Dispatcher {
     return Math.min(reading.readMs, reading.registry.nextDueMs)
   }
 
-  pop(want: Want): void {
-    const waiting = this.#wants.get(want.worker) ?? { wants: new Set(), worker: null }
-    this.#wants.set(want.worker, waiting)
-    waiting.wants.add(want)
-    if (waiting.worker !== null) waiting.worker.pops = waiting.wants.size
-    this.#fresh.set(want, 0)
+  pop(request: KeyedPop): void {
+    const waiting = this.#popsByWorker.get(request.worker) ?? { requests: new Set(), worker: null }
+    this.#popsByWorker.set(request.worker, waiting)
+    waiting.requests.add(request)
+    if (waiting.worker !== null) waiting.worker.pops = waiting.requests.size
+    this.#fresh.set(request, 0)
     this.wake()
   }
 
   /** Sends an empty response to a waiting pop, unless it is already receiving messages. */
-  cancel(want: Want): void {
-    if (this.#filling?.want === want) this.#filling.isCancelled = true
-    else if (this.#remove(want)) want.respond(null)
+  cancel(request: KeyedPop): void {
+    if (this.#filling?.request === request) this.#filling.isCancelled = true
+    else if (this.#remove(request)) request.respond(null)
   }
 
   /**
@@ -108,7 +108,7 @@ export class Dispatcher {
   stop(error: unknown): void {
     this.#stopped = { error }
     this.#alarm.cancel()
-    for (const want of this.#allWants()) this.cancel(want)
+    for (const request of this.#allRequests()) this.cancel(request)
     for (const { reject } of this.#operations.splice(0)) reject(error)
   }
 
@@ -123,8 +123,8 @@ export class Dispatcher {
       } catch (error) {
         this.#reading = null
         for (const { reject } of [...owed.operations, ...this.#operations.splice(0)]) reject(error)
-        for (const [want] of owed.pops) want.fail(error)
-        for (const want of this.#allWants()) if (this.#remove(want)) want.fail(error)
+        for (const [request] of owed.pops) request.fail(error)
+        for (const request of this.#allRequests()) if (this.#remove(request)) request.fail(error)
       }
     }
     if (this.#stopped !== null) this.stop(this.#stopped.error)
@@ -143,20 +143,20 @@ export class Dispatcher {
     }
     reading.registry.advance(host.timeMs())
     await this.#operate(reading, owed)
-    const isWanted = this.hasPops
+    const isRequested = this.hasPops
     const fresh = [...this.#fresh.keys()]
-    const isFull = isWanted && (await this.#serve(reading, fresh, owed))
-    const change = await reading.takeChange(isWanted)
+    const isFull = isRequested && (await this.#serve(reading, fresh, owed))
+    const change = await reading.takeChange(isRequested)
     if (change !== null && this.#stopped !== null) throw this.#stopped.error
     if (change !== null && !(await host.commit(change))) {
       this.#reading = null
       this.#operations = [...owed.operations, ...this.#operations]
-      for (const [want] of owed.pops) want.respond(null)
+      for (const [request] of owed.pops) request.respond(null)
       this.#isAsked = true
       return
     }
     for (const { resolve, changed } of owed.operations) resolve(changed)
-    for (const [want, delivery] of owed.pops.splice(0)) want.respond(delivery)
+    for (const [request, delivery] of owed.pops.splice(0)) request.respond(delivery)
     if (reading.serial === 0) this.#reading = null
     const { registry } = reading
     const hasMore = isFull || reading.readMs <= registry.nowMs
@@ -171,8 +171,8 @@ export class Dispatcher {
   async #open(): Promise<Reading | null> {
     if (this.#reading !== null && !this.#isStale(this.#reading)) return this.#reading
     this.#reading = null
-    for (const waiting of this.#wants.values()) waiting.worker = null
-    this.#reading = await Reading.open(this.#host, this.#allWants()[0]?.fromMax ?? false)
+    for (const waiting of this.#popsByWorker.values()) waiting.worker = null
+    this.#reading = await Reading.open(this.#host, this.#allRequests()[0]?.fromMax ?? false)
     return this.#reading
   }
 
@@ -198,24 +198,31 @@ export class Dispatcher {
   }
 
   /** Serves the waiting pops. Resolves to whether the round ended before all were served. */
-  async #serve(reading: Reading, fresh: readonly Want[], owed: Owed): Promise<boolean> {
+  async #serve(reading: Reading, fresh: readonly KeyedPop[], owed: Owed): Promise<boolean> {
     const host = this.#host
     const { registry } = reading
     const group = host.tables().groups.get(host.group)
     if (group === undefined) return false
     const serving = new Serving(host, registry, policyOf(group))
-    for (const want of fresh)
-      if (this.#fresh.get(want) === 0)
-        await this.#fill(want, owed, () => serving.repeat(want, registry.ready.worker(want.worker)))
+    for (const request of fresh)
+      if (this.#fresh.get(request) === 0)
+        await this.#fill(request, owed, () =>
+          serving.repeat(request, registry.ready.worker(request.worker))
+        )
     await reading.read()
     const beforeMs = registry.nowMs - (fresh.every(({ mayWait }) => mayWait) ? GRACE_MS : 0)
     while (registry.ready.size > 0 && !serving.isFull) {
       const next = this.#neediest(reading)
       if (next === null) break
-      const { want, worker } = next
-      const share = Math.min(want.maxKeys, Math.ceil(registry.ready.size / this.#wants.size))
-      if (want.isGone()) this.cancel(want)
-      else if (!(await this.#fill(want, owed, () => serving.fill(want, worker, share, beforeMs))))
+      const { request, worker } = next
+      const share = Math.min(
+        request.maxKeys,
+        Math.ceil(registry.ready.size / this.#popsByWorker.size)
+      )
+      if (request.isGone()) this.cancel(request)
+      else if (
+        !(await this.#fill(request, owed, () => serving.fill(request, worker, share, beforeMs)))
+      )
         break
     }
     await serving.end()
@@ -223,19 +230,19 @@ export class Dispatcher {
   }
 
   /** Returns the oldest pop of the worker with the lowest rank. Ties are served round robin. */
-  #neediest({ registry }: Reading): { want: Want; worker: Worker } | null {
-    let best: { want: Want; worker: Worker } | null = null
-    for (const [id, waiting] of this.#wants) {
+  #neediest({ registry }: Reading): { request: KeyedPop; worker: Worker } | null {
+    let best: { request: KeyedPop; worker: Worker } | null = null
+    for (const [id, waiting] of this.#popsByWorker) {
       if (waiting.worker === null) {
         waiting.worker = registry.ready.worker(id)
-        waiting.worker.pops = waiting.wants.size
+        waiting.worker.pops = waiting.requests.size
       }
-      const { worker, wants } = waiting
+      const { worker, requests } = waiting
       if (best !== null && worker.rank >= best.worker.rank) continue
       // A retried pop must first receive the messages of its earlier attempt.
-      for (const want of wants)
-        if (this.#fresh.get(want) !== 0) {
-          best = { want, worker }
+      for (const request of requests)
+        if (this.#fresh.get(request) !== 0) {
+          best = { request, worker }
           break
         }
     }
@@ -244,20 +251,20 @@ export class Dispatcher {
 
   /** Resolves to false if the pop received nothing and still waits. */
   async #fill(
-    want: Want,
+    request: KeyedPop,
     owed: Owed,
     choose: () => Promise<KeyedDelivery | null>
   ): Promise<boolean> {
-    if (this.#fresh.get(want) === 0) this.#fresh.set(want, 1)
-    const filling = { want, isCancelled: false }
+    if (this.#fresh.get(request) === 0) this.#fresh.set(request, 1)
+    const filling = { request, isCancelled: false }
     this.#filling = filling
     const delivery = await choose().finally(() => {
       this.#filling = null
     })
     if (delivery === null && !filling.isCancelled) return false
-    this.#remove(want)
-    if (delivery === null) want.respond(null)
-    else owed.pops.push([want, delivery])
+    this.#remove(request)
+    if (delivery === null) request.respond(null)
+    else owed.pops.push([request, delivery])
     return true
   }
 
@@ -265,27 +272,27 @@ export class Dispatcher {
    * Holds or completes pops that received nothing. `hasMore` is whether the next round may find
    * messages.
    */
-  #holdFresh(hasMore: boolean, wants: readonly Want[] = [...this.#fresh.keys()]): void {
-    for (const want of wants) {
-      const rounds = this.#fresh.get(want)
+  #holdFresh(hasMore: boolean, requests: readonly KeyedPop[] = [...this.#fresh.keys()]): void {
+    for (const request of requests) {
+      const rounds = this.#fresh.get(request)
       if (rounds === undefined) continue
-      if (!want.mayWait && hasMore && rounds < ROUNDS_MAX) this.#fresh.set(want, rounds + 1)
-      else if (want.mayWait && want.hold()) this.#fresh.delete(want)
-      else this.cancel(want)
+      if (!request.mayWait && hasMore && rounds < ROUNDS_MAX) this.#fresh.set(request, rounds + 1)
+      else if (request.mayWait && request.hold()) this.#fresh.delete(request)
+      else this.cancel(request)
     }
   }
 
-  #allWants(): Want[] {
-    return [...this.#wants.values()].flatMap(({ wants }) => [...wants])
+  #allRequests(): KeyedPop[] {
+    return [...this.#popsByWorker.values()].flatMap(({ requests }) => [...requests])
   }
 
-  #remove(want: Want): boolean {
-    const waiting = this.#wants.get(want.worker)
-    if (waiting?.wants.delete(want) !== true) return false
-    this.#fresh.delete(want)
-    if (waiting.worker !== null) waiting.worker.pops = waiting.wants.size
-    this.#wants.delete(want.worker)
-    if (waiting.wants.size > 0) this.#wants.set(want.worker, waiting)
+  #remove(request: KeyedPop): boolean {
+    const waiting = this.#popsByWorker.get(request.worker)
+    if (waiting?.requests.delete(request) !== true) return false
+    this.#fresh.delete(request)
+    if (waiting.worker !== null) waiting.worker.pops = waiting.requests.size
+    this.#popsByWorker.delete(request.worker)
+    if (waiting.requests.size > 0) this.#popsByWorker.set(request.worker, waiting)
     return true
   }
 }

@@ -34,7 +34,7 @@ import { Dispatcher } from './dispatcher.ts'
 import { KEYED_LIMITS, type KeyedHost } from './host.ts'
 import { type Operation, release } from './operations.ts'
 import { responseOf } from './response.ts'
-import type { KeyedDelivery, Want } from './serving.ts'
+import type { KeyedDelivery, KeyedPop } from './serving.ts'
 import { topicLog } from './topicLog.ts'
 
 type Needs = Pick<
@@ -212,7 +212,7 @@ export class Dispatchers {
         this.#polls.wake(pop)
         if (!connection.closed) connection.respond(pop, response)
       }
-      const want: Want = {
+      const request: KeyedPop = {
         worker: shortName(pop.worker ?? connection.remoteAddress),
         maxMessages: pop.maxMessages,
         maxKeys: pop.maxKeys,
@@ -230,7 +230,7 @@ export class Dispatchers {
           isFull = !isHeld
           if (isFull) return false
           entry.held += 1
-          this.#cancels.set(pop, () => entry.dispatcher.cancel(want))
+          this.#cancels.set(pop, () => entry.dispatcher.cancel(request))
           resolve(null)
           return true
         },
@@ -245,11 +245,11 @@ export class Dispatchers {
             const isBusy = error instanceof StoreError && error.reason === 'busy'
             const code = isBusy ? ResponseCode.SYSTEM_BUSY : ResponseCode.SYSTEM_ERROR
             respond(response(code, `the pop failed, try again: ${reasonOf(error)}`))
-          } else if (isHeld) want.respond(null)
+          } else if (isHeld) request.respond(null)
           else reject(error)
         }
       }
-      entry.dispatcher.pop(want)
+      entry.dispatcher.pop(request)
     })
   }
 

@@ -144,11 +144,11 @@ export class Reading {
    * Returns the uncommitted changes, or null if there are none. An empty first change is only
    * created if `isRequested`.
    */
-  async takeChange(isWanted: boolean): Promise<KeyedChange | null> {
+  async takeChange(isRequested: boolean): Promise<KeyedChange | null> {
     const { registry } = this
     const { topic, group } = this.#host
     const keys = registry.takeChanges()
-    if (this.serial === 0 && !isWanted && keys.length === 0) return null
+    if (this.serial === 0 && !isRequested && keys.length === 0) return null
     await this.#moveOffsets(keys.length > 0)
     const offsets = [...this.#offsets].filter(([id, offset]) => this.#committed.get(id) !== offset)
     if (this.serial > 0 && keys.length === 0 && offsets.length === 0) return null

@@ -13,7 +13,7 @@ const RESPONSE_BYTES = 262_144
 const ROUND_BYTES = 8_388_608
 
 /** A pop, as the dispatcher sees it. */
-export interface Want {
+export interface KeyedPop {
   readonly worker: string
   readonly maxMessages: number
   readonly maxKeys: number
@@ -75,35 +75,37 @@ export class Serving {
    * `ReadyKeys.take`.
    */
   async fill(
-    want: Want,
+    request: KeyedPop,
     worker: Worker,
     keysMax: number,
     beforeMs: number
   ): Promise<KeyedDelivery | null> {
     const picks: Picked[] = []
     const bytesMax = this.#bytes + RESPONSE_BYTES
-    let capacity = want.maxMessages
+    let capacity = request.maxMessages
     while (capacity > 0 && picks.length < keysMax && this.#bytes < bytesMax && !this.isFull) {
       const key = this.#registry.takeReady(worker, picks.length === 0, beforeMs)
       if (key === null) break
-      const stored = await this.#next(key, want, capacity, bytesMax)
+      const stored = await this.#next(key, request, capacity, bytesMax)
       if (stored.length > 0) picks.push({ key, stored })
       capacity -= stored.length
     }
     for (const { key, stored } of picks)
       key.notBeforeMs = this.#registry.nowMs + stored.length * this.#policy.restMs
-    return this.#deliver(picks, want, worker, true)
+    return this.#deliver(picks, request, worker, true)
   }
 
   /**
    * Delivers the messages of a lost response to the retried pop; returns null if there were none.
    */
-  async repeat(want: Want, worker: Worker): Promise<KeyedDelivery | null> {
+  async repeat(request: KeyedPop, worker: Worker): Promise<KeyedDelivery | null> {
     const picks: Picked[] = []
-    let capacity = want.maxMessages
-    for (const key of want.attempt === undefined ? [] : this.#registry.ofAttempt(want.attempt)) {
+    let capacity = request.maxMessages
+    for (const key of request.attempt === undefined
+      ? []
+      : this.#registry.ofAttempt(request.attempt)) {
       const { messages, given } = key.out!
-      if (given > capacity || picks.length >= want.maxKeys) break
+      if (given > capacity || picks.length >= request.maxKeys) break
       const stored: Buffer[] = []
       for (const { position } of messages.slice(0, given)) {
         const message = await this.#host.log.message(position).catch(() => null)
@@ -113,7 +115,7 @@ export class Serving {
       picks.push({ key, stored })
       capacity -= given
     }
-    return this.#deliver(picks, want, worker, false)
+    return this.#deliver(picks, request, worker, false)
   }
 
   /** Holds the exhausted keys, or dead-letters their first messages. */
@@ -134,11 +136,11 @@ export class Serving {
   /**
    * Returns a key's next messages and makes them outstanding. A key without any is reclassified.
    */
-  async #next(key: Key, want: Want, capacity: number, bytesMax: number): Promise<Buffer[]> {
+  async #next(key: Key, request: KeyedPop, capacity: number, bytesMax: number): Promise<Buffer[]> {
     const registry = this.#registry
     const stored: Buffer[] = []
     // A gateway divides a response among its clients.
-    const most = want.gateway === undefined ? Math.min(capacity, this.#policy.inFlight) : 1
+    const most = request.gateway === undefined ? Math.min(capacity, this.#policy.inFlight) : 1
     while (stored.length < most && this.#bytes < bytesMax && !this.isFull) {
       const i = stored.length
       const position = registry.positionOf(key, i)
@@ -154,7 +156,7 @@ export class Serving {
       }
       try {
         const message = await this.#host.log.message(position)
-        if (message === null || !want.accepts(message)) registry.finish(key, i)
+        if (message === null || !request.accepts(message)) registry.finish(key, i)
         else {
           if (again === undefined)
             registry.draw(key, getQueueId(message, 0), getQueueOffset(message, 0))
@@ -171,15 +173,20 @@ export class Serving {
 
   #deliver(
     picks: readonly Picked[],
-    want: Want,
+    request: KeyedPop,
     worker: Worker,
     counts: boolean
   ): KeyedDelivery | null {
     if (picks.length === 0) return null
-    const { attempt, gateway } = want
+    const { attempt, gateway } = request
     // Handles of a key's earlier deliveries must differ, also within one millisecond.
     const popTime = Math.max(this.#host.wallMs(), ...picks.map(({ key }) => key.popTime + 1))
-    const lease = { popTime, visibleMs: this.#host.timeMs() + want.invisibleMs, attempt, gateway }
+    const lease = {
+      popTime,
+      visibleMs: this.#host.timeMs() + request.invisibleMs,
+      attempt,
+      gateway
+    }
     const messages = picks.flatMap(({ key, stored }) => {
       const out = key.out!
       // The supposedly lost response may have arrived, so a retry never shortens the invisible

@@ -107,10 +107,10 @@ export class PullHolds {
     const end = this.#store.tables.gaps.of(topic, queueId).offsetOf(arrival.maxOffset)
     for (const pull of waiting) {
       if (end <= pull.offset) continue
-      const wants = this.#polls.wants(pull, arrival)
-      if (wants === true) this.#polls.wake(pull)
+      const matches = this.#polls.matches(pull, arrival)
+      if (matches === true) this.#polls.wake(pull)
       // Its filter is evaluated with the pull at the next check.
-      else if (wants === null) pull.unchecked = true
+      else if (matches === null) pull.unchecked = true
     }
   }
 

@@ -32,11 +32,11 @@ export class RateLimiter {
   }
 
   /** Acquires up to `requested` permits for a caller that has waited since `sinceMs`. */
-  take(wanted: number, intervalMs: number, nowMs: number, sinceMs = nowMs): number {
+  take(requested: number, intervalMs: number, nowMs: number, sinceMs = nowMs): number {
     let nextMs = this.nextMs(intervalMs)
     if (nextMs < sinceMs - SLACK_MS)
       nextMs = sinceMs - Math.floor(SLACK_MS / intervalMs) * intervalMs
-    const count = Math.max(0, Math.min(wanted, Math.floor((nowMs - nextMs) / intervalMs) + 1))
+    const count = Math.max(0, Math.min(requested, Math.floor((nowMs - nextMs) / intervalMs) + 1))
     if (count > 0) this.#lastMs = nextMs + (count - 1) * intervalMs
     this.expiresMs = Math.max(this.nextMs(intervalMs) + SLACK_MS, this.#shortMs, this.#longMs)
     return count

@@ -140,8 +140,8 @@ export class PermitService {
     const { store, platform } = this.#broker
     const { waiters, team } = limited
     limited.limiter ??= this.#newLimiter(intervalMs)
-    const wanted = waiters.length === 0 ? count : 0
-    const permits = limited.limiter.take(wanted, intervalMs, store.raft.timeMs())
+    const requested = waiters.length === 0 ? count : 0
+    const permits = limited.limiter.take(requested, intervalMs, store.raft.timeMs())
     if (permits > 0 || waitedMs === null) return granted(permits)
     if (waiters.length >= WAITERS_MAX || !this.#admits(limited))
       return response(ResponseCode.SYSTEM_BUSY, 'too many consumers wait for permits, try again')

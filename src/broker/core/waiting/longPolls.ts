@@ -86,7 +86,7 @@ export class LongPolls<T extends LongPoll> {
    * Returns whether the messages of the current arrival match the poll's tags and filter; null if
    * the filter budget is exhausted.
    */
-  wants({ tagHashes, filter }: T, arrival: Arrival): boolean | null {
+  matches({ tagHashes, filter }: T, arrival: Arrival): boolean | null {
     if (tagHashes !== null && !arrival.arrivedMatches(tagHashes)) return false
     if (filter === null) return true
     const known = this.#responses.get(filter)

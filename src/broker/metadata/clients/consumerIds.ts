@@ -27,11 +27,11 @@ export function localConsumerIds(broker: MetadataContext, group: string): string
 export async function consumerIds(broker: MetadataContext, group: string): Promise<string[]> {
   const ids = localConsumerIds(broker, group)
   if (broker.knowsConsumers()) return ids
-  const question = request(RequestCode.GET_CONSUMER_LIST_BY_GROUP, {
+  const query = request(RequestCode.GET_CONSUMER_LIST_BY_GROUP, {
     consumerGroup: group,
     [OWN_CONSUMERS_ONLY]: 'true'
   })
-  const responses = await askOtherMembers(broker, question)
+  const responses = await askOtherMembers(broker, query)
   const more = responses.flatMap(
     ({ body }) => GetConsumerListByGroupResponseBody.decode(body).consumerIdList
   )
@@ -41,7 +41,7 @@ export async function consumerIds(broker: MetadataContext, group: string): Promi
 /** Resolves to the successful responses of the connected members. Late ones are omitted. */
 export async function askOtherMembers(
   broker: MetadataContext,
-  question: RemotingCommand
+  query: RemotingCommand
 ): Promise<RemotingCommand[]> {
   const { members, selfId } = broker.store.raft.status()
   const others = members.filter(
@@ -49,7 +49,7 @@ export async function askOtherMembers(
   )
   const responses = await Promise.all(
     others.map(({ brokerAddress }) =>
-      broker.members.invoke(brokerAddress, question, QUERY_TIMEOUT_MS).catch(() => null)
+      broker.members.invoke(brokerAddress, query, QUERY_TIMEOUT_MS).catch(() => null)
     )
   )
   return responses.filter(

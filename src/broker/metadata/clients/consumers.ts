@@ -205,9 +205,9 @@ export class ConsumerTable {
   #subscribe(group: ConsumerGroup, subscriptions: readonly Subscription[]): boolean {
     let changed = false
     let newer = false
-    const wanted = new Set<string>()
+    const requested = new Set<string>()
     for (const subscription of subscriptions) {
-      wanted.add(subscription.topic)
+      requested.add(subscription.topic)
       const present = group.subscriptions.get(subscription.topic)
       if (present === undefined) changed = true
       else if (subscription.version <= present.version) continue
@@ -215,7 +215,7 @@ export class ConsumerTable {
       newer = true
     }
     for (const topic of [...group.subscriptions.keys()]) {
-      if (wanted.has(topic)) continue
+      if (requested.has(topic)) continue
       group.subscriptions.delete(topic)
       changed = true
     }

@@ -152,11 +152,11 @@ class Parser {
   #unexpected(): FilterSyntaxError {
     const { kind, text, at } = this.#peek()
     const encountered = kind === Kind.end ? imageOf(kind) : ` ${imageOf(kind)} "${escaped(text)} "`
-    const wanted = [...this.#expected].sort((one, other) => one - other)
+    const expected = [...this.#expected].sort((one, other) => one - other)
     return parseError(
       `Encountered "${encountered}" at ${locationOf(this.#text, at)}.\n` +
-        `Was expecting${wanted.length === 1 ? '' : ' one of'}:\n    ` +
-        wanted.map(one => `${imageOf(one)} ...\n    `).join('')
+        `Was expecting${expected.length === 1 ? '' : ' one of'}:\n    ` +
+        expected.map(one => `${imageOf(one)} ...\n    `).join('')
     )
   }
 

@@ -24,7 +24,7 @@ const queuesMax = 65_536
 const nothing: LockBatchResponseBody = { lockOKMQSet: [] }
 
 /** A requested queue, as the client names it, with the queue that is locked. */
-interface Wanted {
+interface RequestedQueue {
   readonly named: MessageQueue
   readonly queue: QueueRef
 }
@@ -33,8 +33,11 @@ interface Wanted {
  * Returns the requested queues that this group leads. Consumers find the leader of a moved queue at
  * their next route refresh.
  */
-function wantedOf(body: Pick<LockBatchRequestBody, 'mqSet'>, broker: MetadataContext): Wanted[] {
-  const wanted: Wanted[] = []
+function requestedOf(
+  body: Pick<LockBatchRequestBody, 'mqSet'>,
+  broker: MetadataContext
+): RequestedQueue[] {
+  const requested: RequestedQueue[] = []
   for (const named of body.mqSet.slice(0, queuesMax)) {
     const { topic } = named
     const settings = broker.topics.find(topic)
@@ -43,13 +46,13 @@ function wantedOf(body: Pick<LockBatchRequestBody, 'mqSet'>, broker: MetadataCon
     if (segment !== null && segment?.bname !== broker.config.settings.brokerName) continue
     const queueId = segment === null ? named.queueId : segment.queueId
     if (!Number.isInteger(queueId) || queueId < 0) continue
-    if (queueId < queueCount(settings)) wanted.push({ named, queue: { topic, queueId } })
+    if (queueId < queueCount(settings)) requested.push({ named, queue: { topic, queueId } })
   }
-  return wanted
+  return requested
 }
 
 function queuesOf(body: Pick<LockBatchRequestBody, 'mqSet'>, broker: MetadataContext): QueueRef[] {
-  return wantedOf(body, broker).map(({ queue }) => queue)
+  return requestedOf(body, broker).map(({ queue }) => queue)
 }
 
 /**
@@ -73,12 +76,12 @@ export const lockQueues: Handler<MetadataContext> = {
     }
     const onlyFromMembers = isHandover && broker.actingLocks === null
     if (onlyFromMembers) await unlockGone(body, group, broker)
-    const wanted = wantedOf(body, broker)
+    const requested = requestedOf(body, broker)
     const granted = new Set((await lock(body, broker)).map(keyOf))
-    const lockOKMQSet = wanted
+    const lockOKMQSet = requested
       .filter(({ queue }) => granted.has(keyOf(queue)))
       .map(({ named }) => named)
-    const isHeld = lockOKMQSet.length < wanted.length
+    const isHeld = lockOKMQSet.length < requested.length
     const head = onlyFromMembers ? { heldByMember: String(isHeld) } : null
     return response(ResponseCode.SUCCESS, null, head, LockBatchResponseBody.encode({ lockOKMQSet }))
   }

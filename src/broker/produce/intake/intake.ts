@@ -154,8 +154,12 @@ export class Intake {
    * Creates the topic of a first message, or returns why not. `client` is the sender's address,
    * ip:port. Rejects as `TopicService.ensure`, but not if a limit is reached.
    */
-  async make(name: string, wish: NewTopic, client: string): Promise<TopicSettings | SendRejection> {
-    const { template, queues, sysFlag } = wish
+  async make(
+    name: string,
+    requested: NewTopic,
+    client: string
+  ): Promise<TopicSettings | SendRejection> {
+    const { template, queues, sysFlag } = requested
     const { gate, config } = this.#broker
     // RocketMQ applies the setting to TBW102 only, but the cluster's topic is a template too.
     if (gate.isOn && !config.values.autoCreateTopicEnable) return noTopic(name)
@@ -251,7 +255,7 @@ export class Intake {
    */
   check(
     topic: TopicSettings,
-    wantedQueue: number,
+    requestedQueue: number,
     isHalf: boolean,
     rules: Rules
   ): SendRejection | null {
@@ -278,8 +282,8 @@ export class Intake {
     }
     const queueId =
       properties.priority < 0 || rules.priority === 'kept'
-        ? this.queueOf(topic, wantedQueue)
-        : this.#queueByPriority(topic, wantedQueue, delays)
+        ? this.queueOf(topic, requestedQueue)
+        : this.#queueByPriority(topic, requestedQueue, delays)
     target.topic = topic.topicName
     target.queueId = target.storedQueueId = queueId
     target.transactionId = null
@@ -389,13 +393,13 @@ export class Intake {
   }
 
   /** Turns it into a delayed message. */
-  #delay(wanted: number): SendRejection | null {
+  #delay(level: number): SendRejection | null {
     const { target, properties } = this
     const levels = this.#broker.config.settings.delayLevelsMs.length
     if (levels === 0) return null
     const isWritten = properties.append(realTargetPairs(target.topic, target.queueId))
     target.topic = SystemTopic.SCHEDULE
-    target.storedQueueId = Math.min(wanted, levels) - 1
+    target.storedQueueId = Math.min(level, levels) - 1
     return isWritten ? null : ILLEGAL
   }
 
@@ -421,13 +425,13 @@ export class Intake {
    * Returns the queue of the message's priority, as in 5.5, whatever queue the client chose. A
    * message that is also delayed, ordered or transactional loses its priority.
    */
-  #queueByPriority(topic: TopicSettings, wantedQueue: number, delays: boolean): number {
+  #queueByPriority(topic: TopicSettings, requestedQueue: number, delays: boolean): number {
     const { properties } = this
     const isFree = delays && topic.mapping === undefined
     if (typeOf(properties) === 'PRIORITY' && isFree)
       return queueOfPriority(properties.priority, topic.writeQueueNums)
     properties.dropPriority()
-    return this.queueOf(topic, wantedQueue)
+    return this.queueOf(topic, requestedQueue)
   }
 }
 

@@ -30,12 +30,15 @@ export type Timing =
  * Returns the due time that the properties request, or null if it is not a number. The first of
  * TIMER_DELAY_SEC, TIMER_DELAY_MS and TIMER_DELIVER_MS counts, as in RocketMQ's `HookUtils`.
  */
-export function dueTime(wishes: ReadonlyMap<string, string>, nowMs: number): number | null {
-  const seconds = wishes.get(MessageProperty.TIMER_DELAY_SEC)
+export function dueTime(
+  timerProperties: ReadonlyMap<string, string>,
+  nowMs: number
+): number | null {
+  const seconds = timerProperties.get(MessageProperty.TIMER_DELAY_SEC)
   if (seconds !== undefined) return shifted(nowMs, seconds, MS_PER_SECOND)
-  const delay = wishes.get(MessageProperty.TIMER_DELAY_MS)
+  const delay = timerProperties.get(MessageProperty.TIMER_DELAY_MS)
   if (delay !== undefined) return shifted(nowMs, delay, 1)
-  return shifted(0, wishes.get(MessageProperty.TIMER_DELIVER_MS) ?? '', 1)
+  return shifted(0, timerProperties.get(MessageProperty.TIMER_DELIVER_MS) ?? '', 1)
 }
 
 function shifted(fromMs: number, text: string, unitMs: number): number | null {
@@ -67,11 +70,15 @@ export function timeMessage(
       code: ResponseCode.SYSTEM_ERROR,
       remark: 'accurate timer message is not enabled, timerWheelEnable is false'
     }
-  const wishes = scan.timers!
+  const timerProperties = scan.timers!
   const maxMs = values.timerMaxDelaySec * MS_PER_SECOND
-  const dueMs = dueTime(wishes, nowMs)
+  const dueMs = dueTime(timerProperties, nowMs)
   // RocketMQ's wheel supports tombstones; here RECALL_MESSAGE (370) cancels a message.
-  if (dueMs === null || dueMs - nowMs > maxMs || wishes.has(MessageProperty.TIMER_DEL_UNIQKEY))
+  if (
+    dueMs === null ||
+    dueMs - nowMs > maxMs ||
+    timerProperties.has(MessageProperty.TIMER_DEL_UNIQKEY)
+  )
     return {
       kind: 'refused',
       code: ResponseCode.MESSAGE_ILLEGAL,

@@ -96,12 +96,12 @@ class Reply {
     const { responses, intake } = this.#path
     const header = this.#header
     const { address } = this.#caller
-    const wish = {
+    const requested = {
       template: header.defaultTopic,
       queues: header.defaultTopicQueueNums,
       sysFlag: header.unitMode ? TopicSysFlag.unit : 0
     }
-    const topic = intake.find(header.topic) ?? (await intake.make(header.topic, wish, address))
+    const topic = intake.find(header.topic) ?? (await intake.make(header.topic, requested, address))
     const rejection = 'remark' in topic ? topic : intake.rejection(topic, header.queueId, address)
     if (rejection !== null) return responses.rejection(rejection, header.version)
     if (header.batch || this.#body.length > this.#broker.config.values.maxMessageSize)

@@ -93,10 +93,10 @@ export function putBatch(
   if (body.length === 0 || body.length > broker.config.values.maxMessageSize)
     return path.responses.illegal()
   const { topic } = target
-  const wanted = path.intake.queueOf(topic, target.queueId)
+  const chosenQueue = path.intake.queueOf(topic, target.queueId)
   let messages: MessageInput[] | SendRejection
   try {
-    messages = readBatch(path, header, body, { ...target, queueId: wanted })
+    messages = readBatch(path, header, body, { ...target, queueId: chosenQueue })
   } catch (error) {
     if (!(error instanceof ProtocolError)) throw error
     return path.responses.error(ResponseCode.MESSAGE_ILLEGAL, error.message)

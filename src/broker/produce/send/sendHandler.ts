@@ -103,12 +103,12 @@ class GeneralSend {
   /** Creates the topic for its first message. */
   async #putFirst(): Promise<RemotingCommand | null> {
     const header = this.#header
-    const wish = {
+    const requested = {
       template: header.defaultTopic,
       queues: header.defaultTopicQueueNums,
       sysFlag: header.unitMode ? TopicSysFlag.unit : 0
     }
-    const made = await this.#path.intake.make(header.topic, wish, this.#caller.address)
+    const made = await this.#path.intake.make(header.topic, requested, this.#caller.address)
     return 'remark' in made ? this.#rejected(made) : await this.#put(made)
   }
 

@@ -100,11 +100,11 @@ export class Cancelling implements Feature<ScheduleContext> {
   async #list(request: RemotingCommand, caller: Caller): Promise<RemotingCommand> {
     const { store, gate } = this.#broker
     const sender = clientOf(request, caller)
-    const wanted = await this.#selection(request)
+    const selection = await this.#selection(request)
     /** The last copy of each message and group. */
     const last = new Map<string, Copy>()
     for (const where of [SystemTopic.SCHEDULE, SystemTopic.TIMER])
-      for (const copy of wanted === null ? [] : await findCopies(store, where, wanted)) {
+      for (const copy of selection === null ? [] : await findCopies(store, where, selection)) {
         if (copy.group !== '' && !gate.allows(sender, groupNeed(copy.group, [...SUB, ...GET])))
           continue
         const name = nameOf(copy)
@@ -135,21 +135,21 @@ export class Cancelling implements Feature<ScheduleContext> {
     const sender = clientOf(request, caller)
     const mayEnd = ({ group }: Copy): boolean =>
       group === '' || gate.allows(sender, groupNeed(group, [...SUB, ...UPDATE]))
-    const wanted = await this.#selection(request)
-    const messages = wanted === null ? [] : await this.#cancelAll(wanted, mayEnd)
+    const selection = await this.#selection(request)
+    const messages = selection === null ? [] : await this.#cancelAll(selection, mayEnd)
     return response(ResponseCode.SUCCESS, null, null, CancelList.encode({ messages }))
   }
 
   /** Follows the path of a message: delay levels, timer messages, its queue. */
   async #cancelAll(
-    wanted: Selection,
+    selection: Selection,
     mayEnd: (copy: Copy) => boolean
   ): Promise<CancelList['messages']> {
     const { store } = this.#broker
-    const { copies } = await this.#end(wanted, mayEnd, 'cancel')
-    const queued = await findCopies(store, wanted.topic, wanted)
+    const { copies } = await this.#end(selection, mayEnd, 'cancel')
+    const queued = await findCopies(store, selection.topic, selection)
     await this.#keepRecords([...copies, ...queued])
-    const outcomes = await this.#withdrawals.withdraw(wanted.topic, queued)
+    const outcomes = await this.#withdrawals.withdraw(selection.topic, queued)
     const results = new Map<string, CancelList['messages'][number]>()
     const add = (copy: Copy, outcome: Outcome): void => {
       const { messageId, group } = copy
@@ -162,7 +162,7 @@ export class Cancelling implements Feature<ScheduleContext> {
       if (await wasCancelled(store, copy)) add(copy, 'cancelled')
       else if (copy.group === '' && !queued.some(({ messageId }) => messageId === copy.messageId))
         add(copy, 'tooLate')
-    const groups = store.tables.groupsOf(wanted.topic).filter(group => group !== TOOLS_GROUP)
+    const groups = store.tables.groupsOf(selection.topic).filter(group => group !== TOOLS_GROUP)
     for (const [at, copy] of queued.entries()) {
       const stopped = [...results.values()]
         .filter(({ messageId, group }) => messageId === copy.messageId && group !== '')
@@ -204,13 +204,13 @@ export class Cancelling implements Feature<ScheduleContext> {
 
   /** Ends the chosen copies that are pending. Resolves to all chosen ones, and how many ended. */
   async #end(
-    wanted: Selection,
+    selection: Selection,
     isChosen: (copy: Copy) => boolean,
     ending: Ending
   ): Promise<{ copies: Copy[]; ended: number }> {
     const { store } = this.#broker
     const find = async (where: string): Promise<Copy[]> =>
-      (await findCopies(store, where, wanted)).filter(isChosen)
+      (await findCopies(store, where, selection)).filter(isChosen)
     let ended = 0
     const jobOf = (markOf: DueJob<Copy>['markOf']): DueJob<Copy> => ({
       moves: ending === 'cancel',

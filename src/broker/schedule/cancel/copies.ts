@@ -45,7 +45,11 @@ export class TooManyCopiesError extends Error {
  * Finds the selected messages in the topic `where`, oldest first, whether or not they are still
  * pending. Rejects if it cannot find all.
  */
-export async function findCopies(store: Store, where: string, wanted: Selection): Promise<Copy[]> {
+export async function findCopies(
+  store: Store,
+  where: string,
+  selection: Selection
+): Promise<Copy[]> {
   const isWaiting = where === SystemTopic.SCHEDULE || where === SystemTopic.TIMER
   const copies: Copy[] = []
   const visit = (bytes: Buffer): void => {
@@ -57,12 +61,12 @@ export async function findCopies(store: Store, where: string, wanted: Selection)
       isWaiting && topic.startsWith(RETRY_PREFIX) ? topic.slice(RETRY_PREFIX.length) : ''
     const origin = group === '' ? topic : properties.get(MessageProperty.RETRY_TOPIC)
     const messageId = properties.get(MessageProperty.UNIQ_KEY) ?? offsetIdOf(stored)
-    if (origin === wanted.topic && (messageId === wanted.key) === wanted.isId)
+    if (origin === selection.topic && (messageId === selection.key) === selection.isId)
       copies.push({ messageId, topic, group, physicalOffset, storeTimestamp, stored })
   }
   const { unreadable, isCut } = await store.lookups.query({
     topic: where,
-    key: wanted.key,
+    key: selection.key,
     maxMessages: isWaiting ? WAITING_MAX : COPIES_MAX,
     beginTimestamp: 0,
     endTimestamp: Number.MAX_SAFE_INTEGER,
@@ -71,9 +75,9 @@ export async function findCopies(store: Store, where: string, wanted: Selection)
   if (unreadable > 0) throw unreadableError()
   if (isCut === true || copies.length > COPIES_MAX)
     throw new TooManyCopiesError(
-      wanted.isId
-        ? `the message ${wanted.key} has too many copies to inspect`
-        : `too many messages have the key ${wanted.key}: use their ids`
+      selection.isId
+        ? `the message ${selection.key} has too many copies to inspect`
+        : `too many messages have the key ${selection.key}: use their ids`
     )
   return copies.reverse()
 }

@@ -153,9 +153,9 @@ export class Withdrawals {
   async #unread(topic: string, copies: readonly Copy[], term: LeaderTerm): Promise<Copy[]> {
     const { store } = this.#broker
     const positions = copies.map(({ physicalOffset }) => physicalOffset).join(' ')
-    const question = request(JobRequestCode.GET_READ_OFFSETS, { topic, positions })
+    const query = request(JobRequestCode.GET_READ_OFFSETS, { topic, positions })
     const own = readOffsets(store, topic)
-    const responses = await askOtherMembers(this.#broker, question)
+    const responses = await askOtherMembers(this.#broker, query)
     const others = responses.map(({ body }) => ReadOffsets.decode(body))
     const { members, selfId } = store.raft.status()
     if (!term.isActive || others.length < members.filter(({ id }) => id !== selfId).length)

@@ -167,8 +167,9 @@ export class RepeatingJobs implements Feature<ScheduleContext> {
       weight: parts * schedule.ticksPerMinute
     }
     const queues = optionalInt(fields, 'newTopicQueues') ?? 4
-    const wish = { template: SystemTopic.AUTO_CREATE, queues, sysFlag: 0 }
-    const found = this.#intake.find(topic) ?? (await this.#intake.make(topic, wish, caller.address))
+    const requested = { template: SystemTopic.AUTO_CREATE, queues, sysFlag: 0 }
+    const found =
+      this.#intake.find(topic) ?? (await this.#intake.make(topic, requested, caller.address))
     const trial = 'remark' in found ? found : this.#tickOf(job, firstMs)
     if ('remark' in trial) return trial
     // Admitted as if its parts arrived one by one: the last one must fit alongside the others.
@@ -184,13 +185,13 @@ export class RepeatingJobs implements Feature<ScheduleContext> {
   #list(request: RemotingCommand, caller: Caller): RepeatingJobList {
     const { store, gate } = this.#broker
     const sender = clientOf(request, caller)
-    const wantedTopic = optionalText(request.extFields, 'topic') || null
-    const wantedKey = optionalText(request.extFields, 'key')
+    const requestedTopic = optionalText(request.extFields, 'topic') || null
+    const requestedKey = optionalText(request.extFields, 'key')
     const after = optionalText(request.extFields, 'after') ?? ''
     const names =
-      wantedTopic !== null && wantedKey !== null
-        ? [jobName(wantedTopic, wantedKey)]
-        : jobNames(store.tables, wantedTopic).sort(compareText)
+      requestedTopic !== null && requestedKey !== null
+        ? [jobName(requestedTopic, requestedKey)]
+        : jobNames(store.tables, requestedTopic).sort(compareText)
     const page = RepeatingJobList.of()
     let length = 0
     for (const name of names) {
