@@ -17,8 +17,8 @@ export {
   currentCopy,
   type LocatedCopy,
   remediesOf,
-  type Whereabouts,
-  whereaboutsOf
+  type ClusterTrack,
+  trackMessage
 } from './messages/whereabouts.ts'
 export { COMMANDS, runMqadmin } from './mqadmin.ts'
 export { runQuickstart } from './quickstart.ts'

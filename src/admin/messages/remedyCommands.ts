@@ -2,7 +2,7 @@
 import type { Admin } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import { type Command, type CommandContext, CommandError, required, value } from '../cli/command.ts'
-import { currentCopy, type LocatedCopy, remediesOf, whereaboutsOf } from './whereabouts.ts'
+import { currentCopy, type LocatedCopy, remediesOf, trackMessage } from './whereabouts.ts'
 
 const SKIP_REASON = 'skipped by an operator'
 
@@ -86,7 +86,7 @@ function namedIn({ args }: CommandContext): Named {
 /** Returns the group's current copy. Rejects if the action does not apply to its state. */
 async function curable(admin: Admin, named: Named, remedy: Remedy): Promise<LocatedCopy> {
   const { topic, group, uniqueKey } = named
-  const copy = currentCopy(await whereaboutsOf(admin, named), group)
+  const copy = currentCopy(await trackMessage(admin, named), group)
   if (copy !== undefined && remediesOf(copy).includes(remedy)) return copy
   const state = copy === undefined ? `not in ${topic}` : copy.state
   throw new CommandError(
@@ -118,7 +118,7 @@ async function deadLetterAndSkip(admin: Admin, copy: LocatedCopy, named: Named):
   const { address, group, topic, queueId, queueOffset } = copy
   if (copy.handle === '') mustBe(await isAtConsumer(admin, copy))
   await admin.tracking.deadLetter(address, copy, SKIP_REASON)
-  const { copies } = await whereaboutsOf(admin, named)
+  const { copies } = await trackMessage(admin, named)
   if (copies.findLast(each => each.group === group)?.state !== 'DEAD')
     throw new CommandError(`${group} keeps no dead letters: give it a retry queue`)
   if (copy.handle !== '') return await admin.tracking.acknowledge(address, copy)

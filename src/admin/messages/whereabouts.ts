@@ -10,7 +10,7 @@ export interface LocatedCopy extends MessageCopy {
   readonly address: string
 }
 
-export interface Whereabouts extends Omit<TrackedMessage, 'copies'> {
+export interface ClusterTrack extends Omit<TrackedMessage, 'copies'> {
   /** Oldest first. */
   readonly copies: LocatedCopy[]
 }
@@ -24,10 +24,10 @@ export type Sought =
  * Rejects if the broker group that stores the message does not respond or does not support the
  * request. Failures of other broker groups only make the result incomplete.
  */
-export async function whereaboutsOf(admin: Admin, sought: Sought): Promise<Whereabouts> {
+export async function trackMessage(admin: Admin, sought: Sought): Promise<ClusterTrack> {
   const { brokers } = await admin.nameServers.clusters()
   type Named = { offset: number } | { topic: string; uniqueKey: string }
-  const ask = async (brokerName: string, named: Named, groups: string[]): Promise<Whereabouts> => {
+  const ask = async (brokerName: string, named: Named, groups: string[]): Promise<ClusterTrack> => {
     const data = brokers.get(brokerName)
     const address = data === undefined ? null : leaderAddress(data)
     if (address === null) throw new ClientError('NO_LEADER', `${brokerName} has no leader`)
@@ -45,7 +45,7 @@ export async function whereaboutsOf(admin: Admin, sought: Sought): Promise<Where
     return { ...all, isComplete: all.isComplete && parts.length === asked.length }
   }
   const others = [...brokers.keys()].filter(name => name !== sought.brokerName)
-  const round = async (groups: string[]): Promise<{ all: Whereabouts; known: number }> => {
+  const round = async (groups: string[]): Promise<{ all: ClusterTrack; known: number }> => {
     const first = await ask(sought.brokerName, { offset: sought.offset }, groups)
     const { topic, uniqueKey } = first
     const names = first.groups.map(({ name }) => name)
@@ -60,7 +60,7 @@ export async function whereaboutsOf(admin: Admin, sought: Sought): Promise<Where
   return all.groups.length === known ? all : (await round(all.groups.map(({ name }) => name))).all
 }
 
-function merged(parts: readonly Whereabouts[]): Whereabouts {
+function merged(parts: readonly ClusterTrack[]): ClusterTrack {
   const { topic = '', uniqueKey = '' } = parts[0] ?? {}
   const groups = new Map<string, TrackedGroup>()
   for (const group of parts.flatMap(part => part.groups)) {
@@ -91,7 +91,7 @@ const OPEN: readonly MessageCopy['state'][] = ['IN_FLIGHT', 'PAUSED', 'HELD']
  * Returns the copy that determines a group's state, or undefined if the group has none. An empty
  * group name refers to the message itself.
  */
-export function currentCopy({ copies }: Whereabouts, group: string): LocatedCopy | undefined {
+export function currentCopy({ copies }: ClusterTrack, group: string): LocatedCopy | undefined {
   const own = copies.filter(copy => copy.group === group)
   const newest = own.at(-1)
   if (newest === undefined || !OVER.includes(newest.state)) return newest

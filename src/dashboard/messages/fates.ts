@@ -4,8 +4,8 @@ import {
   currentCopy,
   type LocatedCopy,
   remediesOf,
-  type Whereabouts,
-  whereaboutsOf
+  type ClusterTrack,
+  trackMessage
 } from '../../admin/index.ts'
 import {
   anyAddress,
@@ -124,10 +124,10 @@ export async function groupStatesOf(
   const { admin } = source
   if (keeper === undefined || leaderAddress(keeper) === null)
     return await byOffsets(source, message, keeper)
-  let found: Whereabouts
+  let found: ClusterTrack
   try {
     const { brokerName } = keeper
-    found = await whereaboutsOf(admin, { brokerName, offset: message.commitLogOffset })
+    found = await trackMessage(admin, { brokerName, offset: message.commitLogOffset })
   } catch (error) {
     // The broker does not support the request, or has just lost its leader.
     if (!(error instanceof ClientError)) throw error
@@ -149,7 +149,7 @@ export async function groupStatesOf(
 
 /** Returns null if the group never received the message, or its copies have expired. */
 function groupStateOf(
-  found: Whereabouts,
+  found: ClusterTrack,
   { name, expression, isPopping, mayConsume }: TrackedGroup,
   report: HandlerReport | undefined
 ): GroupState | null {
