@@ -102,4 +102,4 @@ export {
   TEXT_VALUES,
   ValueMap
 } from './values/valueMap.ts'
-export { isWithdrawn, WITHDRAWN, withdrawnOf } from './values/withdrawn.ts'
+export { isCancelled, CANCELLED, cancelledOf } from './values/withdrawn.ts'

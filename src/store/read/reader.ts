@@ -13,7 +13,7 @@ import {
 } from '../queues/consumeQueue.ts'
 import { QueueDamagedError } from '../queues/queueFiles.ts'
 import { firstMismatch, readStoreTime } from '../storedMessageView.ts'
-import { withdrawnOf } from '../values/withdrawn.ts'
+import { cancelledOf } from '../values/withdrawn.ts'
 import { limited } from './bucketWait.ts'
 import {
   type MessageFilter,
@@ -261,8 +261,8 @@ export class Reader {
   /** Selects units until the response is full, the span ends, or a message must be read. */
   #take(request: PullRequest, queue: ReadableQueue, span: UnitSpan, selection: Selection): void {
     const { tagHashes, filter = null, isPeek = false } = request
-    const withdrawn = withdrawnOf(queue.topic).encoded(this.#host.tables)
-    const hides = withdrawn.size > 0 && !isPeek
+    const cancelled = cancelledOf(queue.topic).encoded(this.#host.tables)
+    const hides = cancelled.size > 0 && !isPeek
     const limits = this.#limits
     const bytesMax = request.maxBytes ?? Number.MAX_SAFE_INTEGER
     const unitsMax = Math.max(limits.filterUnits, request.maxMessages)
@@ -276,7 +276,7 @@ export class Reader {
       const position = unitPosition(span.bytes, at)
       if (
         (tagHashes !== null && !tagHashes.has(unitTagsLow(span.bytes, at))) ||
-        (hides && withdrawn.has(String(position)))
+        (hides && cancelled.has(String(position)))
       ) {
         // The filter may have had it read before it was cancelled.
         selection.read = null

@@ -7,22 +7,22 @@ import type { ValuesView } from './table.ts'
 import { numberLists, ValueMap } from './valueMap.ts'
 
 /** Prefix of the names of these maps. */
-export const WITHDRAWN = 'withdrawn:'
+export const CANCELLED = 'withdrawn:'
 
 /** Empty unless the message is in a delay level. */
 type Mark = readonly [level: number, offset: number] | readonly []
 const codec = numberLists<Mark>()
 
-export function withdrawnOf(topic: string): ValueMap<Mark> {
-  return new ValueMap(WITHDRAWN + topic, codec)
+export function cancelledOf(topic: string): ValueMap<Mark> {
+  return new ValueMap(CANCELLED + topic, codec)
 }
 
 /** `position` is that of the message in the log. */
-export function isWithdrawn(
+export function isCancelled(
   tables: Pick<ValuesView, 'values'>,
   topic: string,
   position: number
 ): boolean {
-  const marks = withdrawnOf(topic).encoded(tables)
+  const marks = cancelledOf(topic).encoded(tables)
   return marks.size > 0 && marks.has(String(position))
 }

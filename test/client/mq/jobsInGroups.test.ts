@@ -2,7 +2,7 @@ import t from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'
 import { connect } from '../../../src/client/index.ts'
 import { decodeStoredMessage, RequestCode, SCHEDULED_AT_MS } from '../../../src/protocol/index.ts'
-import { WITHDRAWN } from '../../../src/store/index.ts'
+import { CANCELLED } from '../../../src/store/index.ts'
 import {
   halt,
   kill,
@@ -206,7 +206,7 @@ t.test('topics that exhaust the cancellation quota leave capacity for another to
   const { store } = await cluster.settled()
   const value = 'x'.repeat(500_000)
   for (let i = 0; i < 12; i++)
-    await store.execute({ type: 'putValue', room: `${WITHDRAWN}Big${i}`, key: '1', value })
+    await store.execute({ type: 'putValue', room: `${CANCELLED}Big${i}`, key: '1', value })
   const mq = await connect(cluster.nameServer)
   t.teardown(() => mq.close())
   const cancel = async (topic: string) =>

@@ -6,7 +6,7 @@ import {
   response,
   SystemTopic
 } from '../../../protocol/index.ts'
-import { isWithdrawn, type Store } from '../../../store/index.ts'
+import { isCancelled, type Store } from '../../../store/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import { Yielder } from '../../core/largeAnswers.ts'
 import { type Copy, CopyReader } from './copies.ts'
@@ -60,7 +60,7 @@ export function openMessages(pops: Pops): Handler {
           retry = group === '' ? null : { id, group, target }
         }
         still.set(position, retry)
-        if (retry === null || isWithdrawn(store.tables, retry.target, position)) continue
+        if (retry === null || isCancelled(store.tables, retry.target, position)) continue
         const open = of(retry.group)
         open.retries += 1
         if (open.nextIds.length < NAMED_MAX) open.nextIds.push(retry.id)

@@ -7,7 +7,7 @@ import {
   MessageProperty,
   SystemTopic
 } from '../../../protocol/index.ts'
-import { isWithdrawn } from '../../../store/index.ts'
+import { isCancelled } from '../../../store/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
 import { isPassed, type MessageState } from '../../consume/delivery/index.ts'
 import type { Copy } from './copies.ts'
@@ -35,7 +35,7 @@ export async function stateOf(copy: Copy, group: string, broker: Needs): Promise
   const unit = await broker.store.lookups.unit(copy.topic, copy.queueId, copy.queueOffset)
   // The index still contains the messages of a topic that was deleted and recreated.
   if (unit?.physicalOffset !== copy.physicalOffset) return { state: 'UNKNOWN' }
-  if (isWithdrawn(broker.store.tables, copy.topic, copy.physicalOffset))
+  if (isCancelled(broker.store.tables, copy.topic, copy.physicalOffset))
     return { state: 'WITHDRAWN' }
   return isFiltered(copy, group, broker) ? { state: 'FILTERED' } : found
 }
@@ -46,7 +46,7 @@ async function ofWaiting(copy: Copy, { store }: Needs): Promise<MessageState> {
     const unit = await store.lookups.unit(topic, queueId, queueOffset)
     const hasEnded =
       store.tables.delayProgress(queueId + 1) > queueOffset ||
-      isWithdrawn(store.tables, copy.target, position)
+      isCancelled(store.tables, copy.target, position)
     if (unit === null || hasEnded) return { state: 'ENDED' }
     // Delay levels use the store clock.
     const aheadMs = store.dates.storeMs() - store.dates.wallMs()

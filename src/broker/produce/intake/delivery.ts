@@ -17,7 +17,7 @@ import {
   PROPERTIES_BYTES_MAX,
   SystemTopic
 } from '../../../protocol/index.ts'
-import { isWithdrawn, type MessageInput } from '../../../store/index.ts'
+import { isCancelled, type MessageInput } from '../../../store/index.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
 import { storedElsewhere } from '../../metadata/staticTopics/lateMessages.ts'
 import type { ProduceContext } from '../context.ts'
@@ -81,7 +81,7 @@ export async function deliveryAt(
   const stored = await readWaiting(broker, physicalOffset)
   if (stored === null || stored === 'unreadable') return stored
   const message = deliveryOf(stored, broker)
-  if (message !== null && isWithdrawn(broker.store.tables, message.topic, physicalOffset))
+  if (message !== null && isCancelled(broker.store.tables, message.topic, physicalOffset))
     return null
   // `storeOnce` drops it. It must not reach another group's part of a static topic before that.
   if (message !== null && deletedTopicOf(broker.store.tables, stored) !== null) return message
@@ -95,7 +95,7 @@ export async function deliveryAt(
 /** Returns whether a message in a delay level was cancelled, or delivered early. */
 export function hasEndedEarly(stored: Buffer, physicalOffset: number, broker: Needs): boolean {
   const topic = deliveryOf(stored, broker)?.topic
-  return topic !== undefined && isWithdrawn(broker.store.tables, topic, physicalOffset)
+  return topic !== undefined && isCancelled(broker.store.tables, topic, physicalOffset)
 }
 
 /** Returns a copy of a timer message that stays pending at another log position. */

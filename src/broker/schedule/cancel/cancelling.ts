@@ -149,7 +149,7 @@ export class Cancelling implements Feature<ScheduleContext> {
     const { copies } = await this.#end(selection, mayEnd, 'cancel')
     const queued = await findCopies(store, selection.topic, selection)
     await this.#keepRecords([...copies, ...queued])
-    const outcomes = await this.#withdrawals.withdraw(selection.topic, queued)
+    const outcomes = await this.#withdrawals.cancel(selection.topic, queued)
     const results = new Map<string, CancelList['messages'][number]>()
     const add = (copy: Copy, outcome: Outcome): void => {
       const { messageId, group } = copy

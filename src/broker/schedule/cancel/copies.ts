@@ -6,7 +6,7 @@ import {
   type StoredMessage,
   SystemTopic
 } from '../../../protocol/index.ts'
-import { isWithdrawn, type Store, type TimerRef } from '../../../store/index.ts'
+import { isCancelled, type Store, type TimerRef } from '../../../store/index.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
 import { unreadableError } from '../../produce/jobs/notes.ts'
 
@@ -94,7 +94,7 @@ export async function waits({ tables, lookups }: Store, copy: Copy): Promise<boo
   if (topic === SystemTopic.SCHEDULE)
     return (
       queueOffset >= tables.delayProgress(queueId + 1) &&
-      !isWithdrawn(tables, copy.topic, copy.physicalOffset)
+      !isCancelled(tables, copy.topic, copy.physicalOffset)
     )
   const timer = timerOf(copy)
   const [found] = await lookups.timers(timer, timer.dueMs, 1)

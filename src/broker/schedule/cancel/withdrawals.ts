@@ -12,7 +12,7 @@ import {
   SystemTopic,
   TOOLS_GROUP
 } from '../../../protocol/index.ts'
-import { isWithdrawn, type Store, WITHDRAWN, withdrawnOf } from '../../../store/index.ts'
+import { isCancelled, type Store, CANCELLED, cancelledOf } from '../../../store/index.ts'
 import { type Mark, storeOnce } from '../../core/due/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
@@ -68,7 +68,7 @@ export class Withdrawals {
     this.#limit = broker.limits.add({
       name: 'withdrawnMessages',
       ownedBy: 'topic',
-      usage: () => broker.store.tables.valueUsage(WITHDRAWN),
+      usage: () => broker.store.tables.valueUsage(CANCELLED),
       max: () => MARKS_LENGTH_MAX
     })
   }
@@ -99,27 +99,27 @@ export class Withdrawals {
     return {
       commands: copies.map(({ topic, physicalOffset, stored }) =>
         // The mark can be removed when its delay level has passed this offset.
-        withdrawnOf(topic).put(
+        cancelledOf(topic).put(
           String(physicalOffset),
           stored.topic === SystemTopic.SCHEDULE ? [stored.queueId + 1, stored.queueOffset] : []
         )
       ),
-      isSet: () => isWithdrawn(store.tables, first!.topic, first!.physicalOffset)
+      isSet: () => isCancelled(store.tables, first!.topic, first!.physicalOffset)
     }
   }
 
   /** Cancels messages of one topic in their queues. Resolves to the outcome of each. */
-  async withdraw(topic: string, copies: readonly Copy[]): Promise<Outcome[]> {
+  async cancel(topic: string, copies: readonly Copy[]): Promise<Outcome[]> {
     const { store } = this.#broker
     const { term } = this.#broker
-    const isMarked = (copy: Copy): boolean => isWithdrawn(store.tables, topic, copy.physicalOffset)
+    const isMarked = (copy: Copy): boolean => isCancelled(store.tables, topic, copy.physicalOffset)
     const groups = store.tables.groupsOf(topic).filter(group => group !== TOOLS_GROUP)
     const cancelled = new Set<Copy>()
     for (const copy of copies.filter(isMarked))
       if (await wasCancelled(store, copy)) cancelled.add(copy)
     // In a compacted topic the message has already replaced the previous value.
     const possible = store.tables.compacted.has(topic) ? [] : copies
-    const fresh = possible.filter(copy => !isMarked(copy) && this.#mayWithdraw(copy, groups))
+    const fresh = possible.filter(copy => !isMarked(copy) && this.#mayCancel(copy, groups))
     if (fresh.length > 0) {
       await this.admit(fresh)
       await this.#store([markerName('change', topic, '')], this.markOf(fresh), term)
@@ -171,7 +171,7 @@ export class Withdrawals {
     })
   }
 
-  #mayWithdraw(copy: Copy, groups: readonly string[]): boolean {
+  #mayCancel(copy: Copy, groups: readonly string[]): boolean {
     const { store, topics } = this.#broker
     const { topic, queueId, queueOffset, properties } = copy.stored
     // Keyed, compacted and light message queues are read in other ways, which do not check marks.
@@ -192,12 +192,12 @@ export class Withdrawals {
     if (nowMs < this.#sweepMs) return
     this.#sweepMs = nowMs + SWEEP_PAUSE_MS
     const removed: Promise<unknown>[] = []
-    for (const topic of tables.valueUsage(WITHDRAWN).owners())
-      for (const [key, [level, offset]] of withdrawnOf(topic).entries(tables)) {
+    for (const topic of tables.valueUsage(CANCELLED).owners())
+      for (const [key, [level, offset]] of cancelledOf(topic).entries(tables)) {
         const hasLeft = level !== undefined && tables.delayProgress(level) > offset!
         const isGone = Number(key) < Math.max(tables.keptFrom(0), tables.topicEpochs.startOf(topic))
         if (removed.length < SWEEP_MAX && (hasLeft || isGone))
-          removed.push(store.execute(withdrawnOf(topic).put(key, null)))
+          removed.push(store.execute(cancelledOf(topic).put(key, null)))
       }
     await Promise.all(removed)
     if (removed.length === SWEEP_MAX) this.#sweepMs = 0
@@ -227,7 +227,7 @@ export const getReadOffsets: Handler<ScheduleContext> = {
   async handle({ extFields }, _caller, { store, platform }) {
     const topic = requiredText(extFields, 'topic')
     const positions = requiredText(extFields, 'positions').split(' ').map(Number)
-    for (let polls = 0; !positions.every(at => isWithdrawn(store.tables, topic, at)); polls++) {
+    for (let polls = 0; !positions.every(at => isCancelled(store.tables, topic, at)); polls++) {
       if (polls === POLLS_MAX) return response(ResponseCode.SYSTEM_BUSY, 'this member lags')
       await pause(platform.clock, POLL_INTERVAL_MS)
     }
