@@ -1,7 +1,7 @@
 import { BoundedMap } from '../platform/index.ts'
 import { holdsWaitingMessages, SigningKey } from '../protocol/index.ts'
 import type { Action, Need, ResourceType } from './model.ts'
-import { decide, forWaitingMessages, isForClients, type Policies } from './policies.ts'
+import { decide, forDelayedMessages, isForClients, type Policies } from './policies.ts'
 import { REPLY, SUB } from './rules.ts'
 import { groupOfDeadLetters } from './things.ts'
 
@@ -25,7 +25,7 @@ export interface Decision {
 }
 
 /** Cached decisions by actions and resource name. */
-type Kept = Readonly<Record<ResourceType, Map<readonly Action[], Map<string, Decision>>>>
+type DecisionCache = Readonly<Record<ResourceType, Map<readonly Action[], Map<string, Decision>>>>
 
 /** Address of a client. */
 export interface Host {
@@ -61,7 +61,7 @@ export class Account {
   readonly isTrustedFrom: (host: Buffer) => boolean
   readonly #policies: Policies | null
   readonly #dependsOnHost: boolean
-  readonly #kept = new BoundedMap<string, Kept>(HOSTS_MAX)
+  readonly #cache = new BoundedMap<string, DecisionCache>(HOSTS_MAX)
 
   constructor(o: AccountOptions) {
     this.name = o.name
@@ -77,7 +77,7 @@ export class Account {
   }
 
   /** Returns the permission that every account has. */
-  asSuch(host: Host): Decision {
+  baseline(host: Host): Decision {
     return this.decide('Namespace', '', NOTHING, host)
   }
 
@@ -103,25 +103,25 @@ export class Account {
   }
 
   #namesOf(type: ResourceType, actions: readonly Action[], host: string): Map<string, Decision> {
-    let kept = this.#kept.get(host)
-    if (kept === undefined) {
-      kept = { Cluster: new Map(), Namespace: new Map(), Topic: new Map(), Group: new Map() }
-      this.#kept.set(host, kept)
+    let cache = this.#cache.get(host)
+    if (cache === undefined) {
+      cache = { Cluster: new Map(), Namespace: new Map(), Topic: new Map(), Group: new Map() }
+      this.#cache.set(host, cache)
     }
-    let names = kept[type].get(actions)
+    let names = cache[type].get(actions)
     if (names === undefined) {
       names = new BoundedMap(DECISIONS_MAX)
-      kept[type].set(actions, names)
+      cache[type].set(actions, names)
     }
     return names
   }
 
   #decide({ resource, actions }: Need, host: Buffer): 'allow' | 'deny' | null {
     const policies = this.#policies ?? undefined
-    const readsWaiting =
+    const readsDelayed =
       resource.type === 'Topic' && holdsWaitingMessages(resource.name) && actions.includes('Sub')
-    if (readsWaiting && policies !== undefined)
-      return decide(forWaitingMessages(policies), resource, actions, host)
+    if (readsDelayed && policies !== undefined)
+      return decide(forDelayedMessages(policies), resource, actions, host)
     const outcome = decide(policies, resource, actions, host)
     if (outcome === null && actions === REPLY && this.isClient) return 'allow'
     const group = resource.type === 'Topic' ? groupOfDeadLetters(resource.name) : null

@@ -14,7 +14,7 @@ import type { Account, Decision, Host } from './account.ts'
 import type { Action, Need, ResourceType } from './model.ts'
 import { needsOf } from './needs.ts'
 import { type Rules, UPDATE } from './rules.ts'
-import type { Words } from './words.ts'
+import type { RejectionTexts } from './words.ts'
 
 /** The address of a client, as its connection reports it. */
 export interface Origin extends Host {
@@ -64,7 +64,7 @@ export interface GateOptions {
   readonly accounts: Accounts
   readonly rules: Rules
   readonly cluster: string
-  readonly words: Words
+  readonly words: RejectionTexts
   readonly logger: Logger
   /** Codes that need no signature; null if no request needs one. */
   readonly unsigned: ReadonlySet<number> | null
@@ -155,9 +155,9 @@ export class AccessGate {
       if (isDemanded || this.#isRuled(code)) {
         // Handlers give better error messages for missing fields.
         const needs = account?.isSuper === true ? this.operating : needsOf(request, rules, cluster)
-        if (needs.length > 0) return this.lack(senderOf(request, origin), needs)
+        if (needs.length > 0) return this.checkPermissions(senderOf(request, origin), needs)
       }
-      if (account !== undefined) this.#o.used?.(origin, account.asSuch(origin))
+      if (account !== undefined) this.#o.used?.(origin, account.baseline(origin))
       return null
     } catch (error) {
       // An unreadable body may name topics that cannot be checked.
@@ -185,7 +185,7 @@ export class AccessGate {
     if (rule === undefined || rule.more !== undefined || topic.startsWith('%')) return false
     const account = accounts.find(signed.accessKey)
     if (account?.enabled !== true || !signed.areSignedWith(account.signingKey, body)) return false
-    if (!this.#isRuled(code)) return this.#use(origin, account.asSuch(origin))
+    if (!this.#isRuled(code)) return this.#use(origin, account.baseline(origin))
     return (
       this.#use(origin, account.decide('Topic', topic, rule.actions, origin)) &&
       (group === null ||
@@ -223,7 +223,11 @@ export class AccessGate {
    * all. Handlers call it for resources that they look up; the sender was authenticated when its
    * request arrived. With `isSecret` the response does not name the resource.
    */
-  lack(sender: Sender, needs: readonly Need[], isSecret: boolean = false): RemotingCommand | null {
+  checkPermissions(
+    sender: Sender,
+    needs: readonly Need[],
+    isSecret: boolean = false
+  ): RemotingCommand | null {
     const { words } = this.#o
     const { user, origin, code } = sender
     const account = this.#accountOf(sender)
@@ -233,10 +237,10 @@ export class AccessGate {
     for (const { resource, actions } of needs) {
       const decision = this.#decide(account, resource.type, resource.name, actions, origin)
       if (this.#use(origin, decision)) continue
-      const reason = words.lack(decision, origin.remoteHost, code)
+      const reason = words.noPermission(decision, origin.remoteHost, code)
       if (!isSecret) return this.#rejected(sender, origin, reason)
       const need = { resource: { type: resource.type, name: SECRET_NAME }, actions }
-      const remark = words.lack({ ...decision, need }, origin.remoteHost, code)
+      const remark = words.noPermission({ ...decision, need }, origin.remoteHost, code)
       return this.#rejected(sender, origin, reason, remark)
     }
     return null

@@ -3,7 +3,7 @@ import { Account } from './account.ts'
 import { AccessGate } from './gate.ts'
 import type { InitialUser } from './initialUsers.ts'
 import type { Rules } from './rules.ts'
-import { words5 } from './words.ts'
+import { rejectionTexts5 } from './words.ts'
 
 /**
  * Creates the access control of a server that knows only the super users in its configuration, such
@@ -25,7 +25,7 @@ export function operatorsGate(
     accounts: { find: name => accounts.get(name), trusts: () => false, onChange: () => {} },
     rules,
     cluster: '',
-    words: words5,
+    words: rejectionTexts5,
     logger,
     unsigned: exempt,
     unruled: exempt

@@ -80,7 +80,7 @@ export function isForClients({ custom, byDefault }: Policies): boolean {
  * Returns the entries that apply to reading a topic that stores the delayed messages of all topics:
  * those that name it, and those for all topics unless some topic is denied.
  */
-export function forWaitingMessages({ custom, byDefault }: Policies): Policies {
+export function forDelayedMessages({ custom, byDefault }: Policies): Policies {
   const hasDenial = [...custom, ...byDefault].some(
     entry => !entry.allows && isForTopics(entry, ['Sub', 'Get'])
   )

@@ -2,7 +2,7 @@ import { ResponseCode } from '../protocol/index.ts'
 import type { Decision } from './account.ts'
 
 /** The rejection texts of a RocketMQ version, which clients and tools recognize. */
-export interface Words {
+export interface RejectionTexts {
   /** The response code and the prefix of its remark. */
   readonly code: number
   readonly prefix: string
@@ -13,11 +13,11 @@ export interface Words {
   /** Rejects a request for a permission of an account that does not exist. */
   unknownSubject(name: string): string
   /** `host` is the address from which the request came. */
-  lack(decision: Decision, host: string, code: number): string
+  noPermission(decision: Decision, host: string, code: number): string
 }
 
 /** Rejections of RocketMQ 5.3. */
-export const words5: Words = {
+export const rejectionTexts5: RejectionTexts = {
   code: ResponseCode.NO_PERMISSION,
   prefix: '',
   nameless: 'username cannot be null.',
@@ -25,7 +25,7 @@ export const words5: Words = {
   disabled: name => `User:${name} is disabled.`,
   badSignature: () => 'check signature failed.',
   unknownSubject: name => `User:${name} not found.`,
-  lack({ account, need, outcome }, host) {
+  noPermission({ account, need, outcome }, host) {
     const { type, name } = need.resource
     const detail = outcome === null ? 'no matched policies.' : 'the decision is deny.'
     return `User:${account.name} has no permission to access ${type}:${name} from ${host}, ${detail}`
@@ -33,7 +33,7 @@ export const words5: Words = {
 }
 
 /** Rejections of RocketMQ 4.9.8, which also adds its source location to the prefix. */
-export const words4: Words = {
+export const rejectionTexts4: RejectionTexts = {
   code: ResponseCode.SYSTEM_ERROR,
   prefix: 'org.apache.rocketmq.acl.common.AclException: ',
   nameless: 'No accessKey is configured',
@@ -41,7 +41,7 @@ export const words4: Words = {
   disabled: name => `No acl config for ${name}`,
   badSignature: name => `Check signature failed for accessKey=${name}`,
   unknownSubject: name => `No acl config for ${name}`,
-  lack({ account, need: { resource, actions } }, _host, code) {
+  noPermission({ account, need: { resource, actions } }, _host, code) {
     const isForAdmins =
       resource.type === 'Cluster' || actions.includes('Create') || actions.includes('Delete')
     return isForAdmins

@@ -2,7 +2,7 @@ import type { MessageQueue, ReceivedMessage } from '../client/index.ts'
 import {
   type ClientInstance,
   LEADER_WITHIN_MS,
-  patiently,
+  withFailoverRetries,
   pull,
   queryProgress,
   queueEdge,
@@ -56,7 +56,7 @@ export class BrowsingOrigin implements Origin {
 
   /** Resolves to null if the group has no offset in the queue, unless `beginsAnyway` is set. */
   async #part(queue: MessageQueue, beginsAnyway: boolean): Promise<OriginPart | null> {
-    const progress = await this.#patiently(() => queryProgress(this.#backend, this.#group, queue))
+    const progress = await this.#withRetries(() => queryProgress(this.#backend, this.#group, queue))
     if (progress === null && !beginsAnyway) return null
     const offset = progress?.offset ?? (await this.#edge(queue, RequestCode.GET_MIN_OFFSET))
     const ranges = (progress?.inFlight ?? [])
@@ -88,10 +88,10 @@ export class BrowsingOrigin implements Origin {
   }
 
   #edge(queue: MessageQueue, code: Parameters<typeof queueEdge>[1]): Promise<number> {
-    return this.#patiently(() => queueEdge(this.#backend, code, queue))
+    return this.#withRetries(() => queueEdge(this.#backend, code, queue))
   }
 
-  #patiently<T>(call: () => Promise<T>): Promise<T> {
-    return patiently(this.#backend, this.#subscription.topic, LEADER_WITHIN_MS, call)
+  #withRetries<T>(call: () => Promise<T>): Promise<T> {
+    return withFailoverRetries(this.#backend, this.#subscription.topic, LEADER_WITHIN_MS, call)
   }
 }

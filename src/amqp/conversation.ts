@@ -51,7 +51,7 @@ const RECEIVER = '<'
 const PARTIAL_BYTES_MAX = 64 * 1024 * 1024
 
 /** One client's connection: its sessions, producers, consumers and transactions. */
-export class Conversation {
+export class ClientConnection {
   readonly #context: GatewayContext
   readonly #socket: FrameSocket
   readonly #connection: AmqpConnection
@@ -247,7 +247,7 @@ export class Conversation {
       return
     }
     if (target.dynamic === true)
-      receiver.set_target(await this.#makeTemporary(receiver, 'receiver_close', target))
+      receiver.set_target(await this.#createTemporary(receiver, 'receiver_close', target))
     else receiver.local.attach.target = target.encoded
     const hasAddress = (target.address ?? null) !== null
     const address = hasAddress ? this.#addressOf(target, target.capabilities) : null
@@ -273,7 +273,7 @@ export class Conversation {
    * Creates a temporary destination, which lasts until its link emits `ending`. Resolves to its
    * fields.
    */
-  async #makeTemporary(
+  async #createTemporary(
     link: Link,
     ending: 'receiver_close' | 'sender_close',
     { capabilities: offered, durable }: Terminus
@@ -335,9 +335,9 @@ export class Conversation {
     let address: Address
     if (source.dynamic === true) {
       // Non-JMS clients request a queue and its consumer in one step.
-      const made = await this.#makeTemporary(sender, 'sender_close', source)
-      sender.set_source(made)
-      address = addressOf(made.address, null) as Address
+      const created = await this.#createTemporary(sender, 'sender_close', source)
+      sender.set_source(created)
+      address = addressOf(created.address, null) as Address
     } else {
       sender.local.attach.source = source.encoded
       // Non-JMS clients subscribe by requesting a durable copy of the messages.

@@ -67,12 +67,12 @@ export interface ExchangeHost {
 export class Exchange {
   readonly #host: ExchangeHost
   /** Monotonic time of another gateway's last query, by group, ms. */
-  readonly #asked = new Map<string, number>()
+  readonly #queriedMs = new Map<string, number>()
   /**
    * Groups whose queries still need a response, because there was no capacity or another consumer
    * has joined.
    */
-  readonly #owed = new Set<string>()
+  readonly #pendingResponses = new Set<string>()
   readonly #asking = new Map<string, Timer>()
   /** Groups whose next query is due immediately. */
   readonly #gathering = new Set<string>()
@@ -108,15 +108,16 @@ export class Exchange {
 
   /** Called when a consumer of the group has joined. */
   joined(group: string): void {
-    const askedMs = this.#asked.get(group)
+    const askedMs = this.#queriedMs.get(group)
     if (askedMs === undefined) return
-    if (this.#host.clock.monotonicMs() - askedMs < ASKED_WITHIN_MS) this.#owed.add(group)
-    else this.#asked.delete(group)
+    if (this.#host.clock.monotonicMs() - askedMs < ASKED_WITHIN_MS)
+      this.#pendingResponses.add(group)
+    else this.#queriedMs.delete(group)
   }
 
   /** Called when the group's feed has capacity for messages of other gateways. */
-  roomy(group: string): void {
-    if (this.#owed.delete(group)) this.#respond(group)
+  capacityFreed(group: string): void {
+    if (this.#pendingResponses.delete(group)) this.#respond(group)
   }
 
   #respond(group: string): void {
@@ -124,7 +125,7 @@ export class Exchange {
     if (feed === undefined || feed.consumers.size === 0) return
     const capacity = Math.min(feed.capacity, PASSED_MAX)
     if (capacity === 0) {
-      this.#owed.add(group)
+      this.#pendingResponses.add(group)
       return
     }
     const selectors = [...new Set([...feed.consumers].map(({ selector }) => selector))]
@@ -141,11 +142,11 @@ export class Exchange {
         if (notice.to === id) await this.#take(notice.group, notice.messages)
       } else if (notice.kind === 'tell') this.#pass(notice.from, notice)
       else {
-        if (this.#asked.size >= ASKED_MAX) {
-          this.#asked.clear()
-          this.#owed.clear()
+        if (this.#queriedMs.size >= ASKED_MAX) {
+          this.#queriedMs.clear()
+          this.#pendingResponses.clear()
         }
-        this.#asked.set(notice.group, clock.monotonicMs())
+        this.#queriedMs.set(notice.group, clock.monotonicMs())
         this.#respond(notice.group)
       }
     } catch (error) {
@@ -164,7 +165,7 @@ export class Exchange {
       return selectors.some(selector => selector(lookup))
     }
     const countMax = Math.min(capacity, PASSED_MAX)
-    const items = this.#host.feedOf(group)?.passOn(isSelected, countMax) ?? []
+    const items = this.#host.feedOf(group)?.forward(isSelected, countMax) ?? []
     if (items.length === 0) return
     this.#host.notices.send({ kind: 'pass', to, group, messages: items.map(passedOf) })
     // More may be waiting than the receiver had capacity for.

@@ -47,7 +47,7 @@ export class FrameSocket extends EventEmitter implements ReceiveBuffer {
   #isDue: boolean = false
   #isClosed: boolean = false
   #protocol: 'unknown' | 'amqp' | 'foreign' = 'unknown'
-  #isDeaf: boolean = false
+  #ignoresInput: boolean = false
 
   constructor(socket: Socket, clock: Clock) {
     super()
@@ -72,7 +72,7 @@ export class FrameSocket extends EventEmitter implements ReceiveBuffer {
   }
 
   received(bytes: number): void {
-    if (this.#isClosed || this.#isDeaf || this.#protocol === 'foreign') return
+    if (this.#isClosed || this.#ignoresInput || this.#protocol === 'foreign') return
     this.#parts.push(Buffer.from(sharedBuffer.subarray(0, bytes)))
     this.#partBytes += bytes
     if (this.#protocol === 'unknown' && !this.#hasHeader()) return
@@ -110,18 +110,18 @@ export class FrameSocket extends EventEmitter implements ReceiveBuffer {
   write(bytes: Buffer): boolean {
     if (this.#isClosed) return true
     this.#output.push(bytes)
-    this.plan()
+    this.scheduleFlush()
     return true
   }
 
   /** Calls `produce`, which writes, once at the end of this tick. */
   writeLater(produce: () => void): void {
     this.#produce = produce
-    this.plan()
+    this.scheduleFlush()
   }
 
   /** Schedules a flush for the end of this tick, after the work that is already scheduled. */
-  plan(): void {
+  scheduleFlush(): void {
     if (this.#isDue) return
     this.#isDue = true
     this.#clock.atTickEnd(() => this.#flush())
@@ -149,7 +149,7 @@ export class FrameSocket extends EventEmitter implements ReceiveBuffer {
    * Stops reading frames, and closes the connection once the last output has had time to be sent.
    */
   dismiss(): void {
-    this.#isDeaf = true
+    this.#ignoresInput = true
     const timer = this.#clock.after(DISMISS_MS, () => this.destroy())
     this.once('gone', () => timer.cancel())
   }

@@ -17,7 +17,7 @@ import { Access, UNAUTHORIZED } from './access.ts'
 import { queueGroup, TEMPORARY_TOPIC } from './addresses.ts'
 import { BrowsingOrigin } from './browsing.ts'
 import type { GatewayContext } from './context.ts'
-import { Conversation } from './conversation.ts'
+import { ClientConnection } from './conversation.ts'
 import { Exchange, NOTICE_TAG } from './exchange.ts'
 import { FRAME_BYTES_MAX, FrameSocket, protocolHeader } from './frames.ts'
 import { isJms } from './jms.ts'
@@ -249,7 +249,7 @@ export class AmqpGateway {
             maySearch: () => this.#maySearch(),
             unwanted: () => this.#exchange?.unmatched(group),
             joined: () => this.#exchange?.joined(group),
-            roomy: () => this.#exchange?.roomy(group)
+            roomy: () => this.#exchange?.capacityFreed(group)
           }
       const options = { group, topic, subscribed }
       const origin = new GroupOrigin(this.#engine, options)
@@ -371,7 +371,7 @@ export class AmqpGateway {
     connection.on('protocol_error', failed)
     connection.on('connection_error', () => {})
     connection.on('disconnected', () => {})
-    const conversation = new Conversation(context, connection, frames, access)
+    const conversation = new ClientConnection(context, connection, frames, access)
     const opening = platform.clock.after(OPEN_WITHIN_MS, () => frames.destroy())
     let clientId: string | null = null
     connection.on('connection_open', () => {

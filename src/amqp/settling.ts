@@ -41,6 +41,6 @@ export class Settling {
       if (this.#waiting.length > 0) this.#begin()
     })
     // Without this, the responses would be sent at the end of the next tick.
-    this.#socket.plan()
+    this.#socket.scheduleFlush()
   }
 }

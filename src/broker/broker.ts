@@ -8,7 +8,7 @@ import { Member } from './cluster/member.ts'
 import type { Migration } from './cluster/migration.ts'
 import { Registration } from './cluster/registration/index.ts'
 import { Sites } from './cluster/sites/index.ts'
-import { KeptOffsets } from './cluster/slaves/index.ts'
+import { BufferedOffsets } from './cluster/slaves/index.ts'
 import type { LiveConfig } from './config/index.ts'
 import { PullHolds } from './consume/pull/index.ts'
 import { Families } from './core/families.ts'
@@ -73,7 +73,7 @@ export class Broker implements AdminContext {
   readonly startedMs: number
   readonly member: Member
   readonly #beganMs: number
-  readonly #keptOffsets: KeptOffsets | null
+  readonly #keptOffsets: BufferedOffsets | null
   readonly #features: Features
   #stopping: Promise<void> | null = null
 
@@ -108,7 +108,7 @@ export class Broker implements AdminContext {
         this.consumers.find(group) !== undefined || this.#features.isPopping(group)
     })
     this.forbidden = new ForbiddenReads(store)
-    this.#keptOffsets = KeptOffsets.of({ ...parts, members: this.members })
+    this.#keptOffsets = BufferedOffsets.of({ ...parts, members: this.members })
     this.offsets = new OffsetService(
       parts,
       new CommitOrder(platform.clock, () => config.settings.idleMs),

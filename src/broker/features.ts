@@ -4,7 +4,7 @@ import type { AdminContext } from './admin/context.ts'
 import { brokerMetrics } from './admin/metrics/index.ts'
 import { adminHandlers } from './admin/requests/index.ts'
 import { trackingHandlers } from './admin/tracking/index.ts'
-import { firstState } from './cluster/firstState.ts'
+import { initialState } from './cluster/firstState.ts'
 import type { FastPaths, Member } from './cluster/member.ts'
 import { routeUpdates } from './cluster/registration/routeUpdates.ts'
 import type { Sites } from './cluster/sites/index.ts'
@@ -28,8 +28,8 @@ import { sendJob } from './produce/jobs/sendJob.ts'
 import { requestReplyHandlers } from './produce/reply/index.ts'
 import { SendPath, sending } from './produce/send/index.ts'
 import { transactions } from './produce/transaction/index.ts'
-import { Cancelling } from './schedule/cancel/index.ts'
-import { RepeatingJobs } from './schedule/cron/index.ts'
+import { CancelService } from './schedule/cancel/index.ts'
+import { RecurringJobs } from './schedule/cron/index.ts'
 import { delayedMessages } from './schedule/delay/index.ts'
 import { TimerService, timedMessages } from './schedule/timer/index.ts'
 
@@ -93,8 +93,8 @@ export function createFeatures(
     // schedule
     delayedMessages(broker),
     timedMessages(broker, timers),
-    new RepeatingJobs(broker, sends.intake),
-    new Cancelling(broker, timers),
+    new RecurringJobs(broker, sends.intake),
+    new CancelService(broker, timers),
     // consume
     pulling(broker, pulls),
     pops,
@@ -116,7 +116,7 @@ export function createFeatures(
     new ConditionLog(broker),
     brokerMetrics(broker),
     // Must be last: it registers this broker as leader, after which clients connect.
-    firstState(broker, member)
+    initialState(broker, member)
   ]
   return {
     all,

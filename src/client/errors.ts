@@ -104,7 +104,7 @@ export function closedError(cause?: unknown): ClientError {
 }
 
 /** Wraps a thrown value in an error, appending its message to `message`. */
-export function because(code: ClientErrorCode, message: string, cause: unknown): ClientError {
+export function wrapError(code: ClientErrorCode, message: string, cause: unknown): ClientError {
   return new ClientError(code, `${message}: ${asError(cause).message}`, { cause })
 }
 

@@ -16,7 +16,7 @@ function line(message: string, { error, ...others }: LogFields = {}): string {
 }
 
 /** Returns a logger that also passes each warning and error to `onError`. */
-export function tellingLogger(
+export function notifyingLogger(
   logger: Logger,
   onError: (error: Error, fields: LogFields) => void
 ): Logger {

@@ -13,7 +13,7 @@ import {
 import type { Credentials } from '../protocol/index.ts'
 import { isLiteTopicName } from '../protocol/index.ts'
 import { badArgument } from './errors.ts'
-import { consoleLogger, tellingLogger } from './loggers.ts'
+import { consoleLogger, notifyingLogger } from './loggers.ts'
 import { Namespace } from './namespace.ts'
 
 const NAME_SERVER_PORT = 9876
@@ -108,7 +108,7 @@ export function resolveOptions(options: ClientOptions): ResolvedOptions {
     ),
     platform,
     credentials: resolveCredentials(options),
-    logger: onError === undefined ? logger : tellingLogger(logger, onError),
+    logger: onError === undefined ? logger : notifyingLogger(logger, onError),
     quietLogger: logger,
     onError: onError ?? null,
     instanceName: options.instanceName ?? null,
@@ -200,7 +200,7 @@ export function positive(name: string, value: number | undefined, fallback: numb
 }
 
 /** Checks a setting that must be an integer of at least `least`. */
-export function whole(
+export function integer(
   name: string,
   value: number | undefined,
   fallback: number,

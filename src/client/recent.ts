@@ -7,7 +7,7 @@ const ENTRIES_MAX = 10_000
  * Caches results for `lifeMs`, which may depend on the time that the request took. Concurrent
  * callers share one request. Failures are not cached.
  */
-export class Recent<T> {
+export class TtlCache<T> {
   readonly #clock: Clock
   readonly #lifeMs: (tookMs: number) => number
   readonly #find: (key: string) => Promise<T>

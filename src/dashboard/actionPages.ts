@@ -54,17 +54,17 @@ export class ActionPages {
   }
 
   /** Shows the form, or the confirmation if the link had all fields. */
-  async ask(view: View): Promise<Shown> {
+  async show(view: View): Promise<Shown> {
     const fields = Object.keys(this.#action.fields.shape)
     const input = fields.map(name => [name, view.query.of(name)] as const)
     const sent = new Map(input.filter(([, value]) => value !== ''))
-    if (this.#action.isComplete) return this.take(view, sent, null)
+    if (this.#action.isComplete) return this.submit(view, sent, null)
     const present = await this.#action.present?.(this.#source, view.query)
     return this.#form(view, { ...Object.fromEntries(sent), ...present }, [])
   }
 
   /** Handles a submitted form: requests confirmation, or runs the action once it is confirmed. */
-  async take(view: View, sent: Sent, viewer: Viewer | null): Promise<Shown> {
+  async submit(view: View, sent: Sent, viewer: Viewer | null): Promise<Shown> {
     const action = this.#action
     const { translate } = view
     const values = valuesOf(action, sent)

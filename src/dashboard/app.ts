@@ -19,7 +19,7 @@ import { failure, NO_PERMISSION, serveChanges, serveReads } from './rocketmq/rou
 import type { Runner } from './runner.ts'
 import { sendFile } from './sendFile.ts'
 import type { ClusterSource, Sources } from './source.ts'
-import { LANGUAGES, speaker } from './texts/texts.ts'
+import { LANGUAGES, translator } from './texts/texts.ts'
 import { contentOf, fileOf } from './transfer/transfer.ts'
 import { document } from './views/frame.ts'
 import { loginForm } from './views/login.ts'
@@ -67,7 +67,7 @@ export function appOf(options: AppOptions): Hono<Env> {
   const isApi = ({ req }: Context): boolean => req.path.startsWith(`${basePath}/api/`)
 
   const viewOf = (context: Context<Env>, query: PageQuery): View => ({
-    translate: speaker(context.get('language')),
+    translate: translator(context.get('language')),
     query,
     mayChange: context.get('viewer')?.role === 'admin',
     to: (path, fields = {}) => {
@@ -277,7 +277,7 @@ export function appOf(options: AppOptions): Hono<Env> {
     const path = `/actions/${action.name}`
     app.get(path, async context => {
       const view = viewOf(context, queryOf(context))
-      return send(context, await pagesFor(context).ask(view))
+      return send(context, await pagesFor(context).show(view))
     })
     app.post(path, async context => {
       const view = viewOf(context, queryOf(context))
@@ -288,18 +288,18 @@ export function appOf(options: AppOptions): Hono<Env> {
         const texts = parts.map(part => (part instanceof File ? part.text() : String(part)))
         sent.set(name, (await Promise.all(texts)).join(parts[0] instanceof File ? '\n' : ','))
       }
-      return send(context, await pagesFor(context).take(view, sent, context.get('viewer')))
+      return send(context, await pagesFor(context).submit(view, sent, context.get('viewer')))
     })
   }
 
   app.notFound(context =>
-    reject(context, 404, speaker(context.get('language') ?? 'en')('Page not found'))
+    reject(context, 404, translator(context.get('language') ?? 'en')('Page not found'))
   )
   app.onError(async (error, context) => {
     if (error instanceof HTTPException)
       return reject(context, error.status, await error.getResponse().text())
     if (error instanceof TextError) {
-      const reason = speaker(context.get('language') ?? 'en')(error.text, ...error.values)
+      const reason = translator(context.get('language') ?? 'en')(error.text, ...error.values)
       if (error instanceof BusyError) return reject(context, 429, reason)
       return reject(context, error instanceof NotFoundError ? 404 : 409, reason)
     }
@@ -307,7 +307,7 @@ export function appOf(options: AppOptions): Hono<Env> {
     const reason = reasonOf(error).split('\n')[0]!
     logger.warn('LMQ8102: Page failed', { path: context.req.path, reason })
     if (isApi(context)) return context.json({ error: reason }, 502)
-    const title = speaker(context.get('language') ?? 'en')('Page unavailable')
+    const title = translator(context.get('language') ?? 'en')('Page unavailable')
     return send(context, { title, body: html`<p class="bad">${reason}</p>` }, { status: 502 })
   })
   return app
@@ -339,7 +339,7 @@ function loaded(
 /** Returns the warnings shown on every page: missing data and unavailable broker groups. */
 async function noticesOf(source: ClusterSource, { translate }: View): Promise<string[]> {
   try {
-    const { silent, leaderless } = await source.ailing()
+    const { silent, leaderless } = await source.unhealthy()
     const { brokers } = await source.clusters()
     if (brokers.size === 0) return [translate('No broker is registered with the name servers.')]
     return [

@@ -1,4 +1,4 @@
-import { speaker, type Text } from './texts/texts.ts'
+import { translator, type Text } from './texts/texts.ts'
 
 /** A rejection that is shown in the viewer's language. The message is English. */
 export class TextError extends Error {
@@ -7,7 +7,7 @@ export class TextError extends Error {
   readonly values: readonly (string | number)[]
 
   constructor(text: Text, values: readonly (string | number)[] = []) {
-    super(speaker('en')(text, ...values))
+    super(translator('en')(text, ...values))
     this.text = text
     this.values = values
   }

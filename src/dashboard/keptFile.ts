@@ -2,7 +2,7 @@ import type { z } from 'zod'
 import type { Disk } from '../platform/index.ts'
 
 /** A JSON file of the console, which is written as a whole. */
-export class KeptFile<T> {
+export class JsonFile<T> {
   readonly #disk: Disk
   readonly #path: string
   readonly #shape: z.ZodType<T>

@@ -6,8 +6,8 @@ import { PRODUCER_PAGES } from './clients/producersPage.ts'
 import { BROKER_PAGES } from './cluster/brokerPage.ts'
 import { CLUSTER_ACTIONS } from './cluster/clusterActions.ts'
 import { CLUSTER_PAGES } from './cluster/clusterPage.ts'
-import { LETTER_ACTIONS } from './deadLetters/letterActions.ts'
-import { LETTER_FILE, LETTER_PAGES } from './deadLetters/letterPages.ts'
+import { DEAD_LETTER_ACTIONS } from './deadLetters/letterActions.ts'
+import { DEAD_LETTER_FILE, DEAD_LETTER_PAGES } from './deadLetters/letterPages.ts'
 import { GROUP_ACTIONS } from './groups/groupActions.ts'
 import { GROUP_PAGES } from './groups/groupPages.ts'
 import { KEY_ACTIONS, KEY_PAGES } from './groups/keys.ts'
@@ -39,7 +39,7 @@ export const PAGES: readonly Page[] = [
   ...TAIL_PAGES,
   ...MESSAGE_PAGES,
   ...FIND_PAGES,
-  ...LETTER_PAGES,
+  ...DEAD_LETTER_PAGES,
   ...JOB_PAGES,
   ...TRACE_PAGES,
   ...PRODUCER_PAGES,
@@ -52,7 +52,7 @@ export const PAGES: readonly Page[] = [
 /** Data without a page. */
 export const MORE_DATA: readonly Data[] = [HISTORY]
 
-export const DOWNLOADS: readonly Download[] = [LETTER_FILE]
+export const DOWNLOADS: readonly Download[] = [DEAD_LETTER_FILE]
 
 export const ACTIONS: readonly Action[] = [
   ...TOPIC_ACTIONS,
@@ -61,7 +61,7 @@ export const ACTIONS: readonly Action[] = [
   ...KEY_ACTIONS,
   ...MESSAGE_ACTIONS,
   ...REMEDY_ACTIONS,
-  ...LETTER_ACTIONS,
+  ...DEAD_LETTER_ACTIONS,
   ...JOB_ACTIONS,
   ...CLUSTER_ACTIONS,
   ...NAME_SERVER_ACTIONS,

@@ -3,7 +3,7 @@ import { runMqadmin, type ToolCredentials } from '../admin/index.ts'
 import { type Platform, reasonOf } from '../platform/index.ts'
 import { type Action, type CommandWords, FileWord, type Scope, Secret } from './action.ts'
 import type { Audit } from './audit.ts'
-import { speaker } from './texts/texts.ts'
+import { translator } from './texts/texts.ts'
 
 /** Length at which arguments, such as message bodies, are truncated for display, characters. */
 const WORD_MAX = 1_000
@@ -56,7 +56,7 @@ export class Runner {
     scope: Scope,
     user: string
   ): Promise<Outcome> {
-    const effect = [...(await action.effect(input, { ...scope, translate: speaker('en') }))]
+    const effect = [...(await action.effect(input, { ...scope, translate: translator('en') }))]
     const lines = (await action.commands?.(input, scope.source)) ?? []
     const commands = lines.map(words => this.#line(scope, words))
     const record = (outcome: string): Promise<void> =>

@@ -9,12 +9,12 @@ import {
   type SubscriptionGroupConfig,
   type TopicConfig
 } from '../client/index.ts'
-import { Recent } from '../client/parts.ts'
+import { TtlCache } from '../client/parts.ts'
 import { atMostAwake, type Clock } from '../platform/index.ts'
 import type { OpenMessages } from '../protocol/index.ts'
 import type { Audit } from './audit.ts'
 import { TextError } from './errors.ts'
-import type { Past } from './history/history.ts'
+import type { TimeSeriesSource } from './history/history.ts'
 import type { Schemas } from './schemas/schemas.ts'
 
 /**
@@ -24,7 +24,7 @@ const LIFE_MS = 2_000
 /** The same for whole tables, which are cached longer if they take long. */
 const LIFE_MS_MAX = 10_000
 /** Fraction of the time that an open page may spend waiting for a table. */
-const SHARE = 0.01
+const DUTY_CYCLE = 0.01
 /** Time after which a member that does not respond is skipped, ms. */
 const SILENT_MS = 1_500
 /** Timeout of requests about all groups, ms. */
@@ -65,7 +65,7 @@ export interface Sources {
 export class ClusterSource {
   readonly clock: Clock
   readonly audit: Audit
-  readonly history: Past
+  readonly history: TimeSeriesSource
   readonly schemas: Schemas
   /** This one and its siblings. */
   readonly sources: Sources
@@ -153,7 +153,7 @@ export class ClusterSource {
    * own rows from the pages.
    */
   async locations(): Promise<BrokerLocation[]> {
-    return (await this.#asked()).flatMap(({ data, address }) =>
+    return (await this.#probe()).flatMap(({ data, address }) =>
       address === null ? [] : [{ cluster: data.cluster, broker: data.brokerName, address }]
     )
   }
@@ -167,10 +167,10 @@ export class ClusterSource {
    * Returns the names of the broker groups that are missing from `locations`, and of those without
    * a leader.
    */
-  async ailing(): Promise<{ silent: string[]; leaderless: string[] }> {
-    const asked = await this.#asked()
-    const names = (isSo: (asked: Asked) => boolean): string[] =>
-      asked.filter(isSo).map(({ data }) => data.brokerName)
+  async unhealthy(): Promise<{ silent: string[]; leaderless: string[] }> {
+    const probed = await this.#probe()
+    const names = (isSo: (probed: ProbedGroup) => boolean): string[] =>
+      probed.filter(isSo).map(({ data }) => data.brokerName)
     return {
       silent: names(({ address }) => address === null),
       leaderless: names(({ data, address }) => address !== null && leaderAddress(data) === null)
@@ -185,7 +185,7 @@ export class ClusterSource {
     return address
   }
 
-  async #asked(): Promise<Asked[]> {
+  async #probe(): Promise<ProbedGroup[]> {
     const { brokers } = await this.clusters()
     return Promise.all(
       [...brokers.values()].map(async data => ({ data, address: await this.#responding(data) }))
@@ -205,26 +205,27 @@ export class ClusterSource {
   }
 }
 
-interface Asked {
+interface ProbedGroup {
   readonly data: BrokerData
   readonly address: string | null
 }
 
 interface Cached {
-  readonly clusters: Recent<Clusters>
-  readonly figures: Recent<ReadonlyMap<string, string>>
-  readonly topics: Recent<ReadonlyMap<string, TopicConfig>>
-  readonly groups: Recent<ReadonlyMap<string, SubscriptionGroupConfig>>
-  readonly progress: Recent<ConsumeStatsList>
-  readonly open: Recent<OpenMessages | null>
+  readonly clusters: TtlCache<Clusters>
+  readonly figures: TtlCache<ReadonlyMap<string, string>>
+  readonly topics: TtlCache<ReadonlyMap<string, TopicConfig>>
+  readonly groups: TtlCache<ReadonlyMap<string, SubscriptionGroupConfig>>
+  readonly progress: TtlCache<ConsumeStatsList>
+  readonly open: TtlCache<OpenMessages | null>
 }
 
 function cachedOf(admin: Admin, clock: Clock): Cached {
   const lifeOf = (tookMs: number): number =>
-    Math.min(LIFE_MS_MAX, Math.max(LIFE_MS, tookMs / SHARE))
-  const cached = <T>(find: (key: string) => Promise<T>): Recent<T> =>
-    new Recent(clock, LIFE_MS, find)
-  const table = <T>(find: (key: string) => Promise<T>): Recent<T> => new Recent(clock, lifeOf, find)
+    Math.min(LIFE_MS_MAX, Math.max(LIFE_MS, tookMs / DUTY_CYCLE))
+  const cached = <T>(find: (key: string) => Promise<T>): TtlCache<T> =>
+    new TtlCache(clock, LIFE_MS, find)
+  const table = <T>(find: (key: string) => Promise<T>): TtlCache<T> =>
+    new TtlCache(clock, lifeOf, find)
   return {
     clusters: cached(() => admin.nameServers.clusters()),
     figures: cached(address => admin.brokers.runtimeInfo(address)),

@@ -1,5 +1,5 @@
 import { type ProtocolPermission, protocolPermissions } from '../access/index.ts'
-import { type AnyBroker, Recent } from '../client/parts.ts'
+import { type AnyBroker, TtlCache } from '../client/parts.ts'
 import { type Clock, PeriodicTask, type Timer } from '../platform/index.ts'
 import { AccessUpdates, AccessQuery, CHECK_ACCESS } from '../protocol/index.ts'
 
@@ -45,7 +45,7 @@ export class AccessCheck {
   readonly #brokers: AnyBroker
   readonly #clock: Clock
   readonly #demands: Readonly<Record<string, string>>
-  readonly #responses: Recent<string | null>
+  readonly #responses: TtlCache<string | null>
   readonly #watchers = new Map<string, Set<AccessWatcher>>()
   readonly #due = new Set<AccessWatcher>()
   /** The last known change. Null before the first response, and for a broker of 0.1.0. */
@@ -64,10 +64,10 @@ export class AccessCheck {
     this.#clock = clock
     this.#demands = demands
     this.#poll = new PeriodicTask(clock, async () => {
-      await this.#ask(null).catch(() => null)
+      await this.#request(null).catch(() => null)
     })
     this.#reviews = new PeriodicTask(clock, () => this.#review())
-    this.#responses = new Recent(clock, LIFE_MS, query => this.#decide(query))
+    this.#responses = new TtlCache(clock, LIFE_MS, query => this.#decide(query))
     this.#invalidatedMs = clock.monotonicMs()
   }
 
@@ -128,7 +128,7 @@ export class AccessCheck {
 
   async #decide(query: string): Promise<string | null> {
     if (!this.#isClosed) this.#pollTimer ??= this.#clock.every(POLL_MS, () => this.#onPollTimer())
-    let rejection = await this.#ask(Buffer.from(query))
+    let rejection = await this.#request(Buffer.from(query))
     if (this.#known === null && Object.keys(this.#demands).length > 0)
       rejection ??= 'the brokers cannot check clients for this proxy: upgrade them'
     // Brokers of 0.1.0 cannot authorize a client without a signature.
@@ -139,9 +139,13 @@ export class AccessCheck {
   }
 
   /** Sends an optional query, and applies the updates that come with each response. */
-  async #ask(body: Buffer | null): Promise<string | null> {
+  async #request(body: Buffer | null): Promise<string | null> {
     const since = this.#known?.count ?? 0
-    const response = await this.#brokers.ask(CHECK_ACCESS, { since }, body === null ? {} : { body })
+    const response = await this.#brokers.request(
+      CHECK_ACCESS,
+      { since },
+      body === null ? {} : { body }
+    )
     if (response.body === null || response.body.length === 0) this.#known = null
     else this.#take(AccessUpdates.decode(response.body))
     return response.extFields?.['refusal'] ?? null

@@ -64,7 +64,7 @@ export interface FeedOptions {
   /** Called when a consumer has joined. */
   readonly joined?: () => void
   /** Called, possibly repeatedly, while there is capacity for messages from other gateways. */
-  readonly roomy?: () => void
+  readonly onCapacity?: () => void
 }
 
 /**
@@ -242,15 +242,15 @@ export class Feed {
     // A consumer may settle synchronously, which reenters this method.
     if (this.#isOffering) return
     this.#isOffering = true
-    let wanting = this.#wanting
+    let readyConsumers = this.#readyConsumers
     const ready = this.#ready
     const { count, stamp } = this.#checked
-    const from = wanting.every(({ seen }) => seen >= stamp) ? count : 0
+    const from = readyConsumers.every(({ seen }) => seen >= stamp) ? count : 0
     let kept = from
     let at = from
-    for (; at < ready.length && wanting.length > 0; at++) {
+    for (; at < ready.length && readyConsumers.length > 0; at++) {
       const item = ready[at]!
-      const receiver = this.#receiverOf(item, wanting)
+      const receiver = this.#receiverOf(item, readyConsumers)
       if (receiver === undefined && !(this.#options.skipsUnmatched && this.#isUnmatched(item))) {
         ready[kept++] = item
         continue
@@ -262,25 +262,27 @@ export class Feed {
         this.consumers.delete(receiver)
         this.consumers.add(receiver)
         receiver.take(item)
-        wanting = this.#wanting
+        readyConsumers = this.#readyConsumers
       }
     }
     ready.splice(kept, at - kept)
-    if (wanting.length > 0) this.#checked = { count: ready.length, stamp: this.#stamp }
+    if (readyConsumers.length > 0) this.#checked = { count: ready.length, stamp: this.#stamp }
     else this.#checked.count = from
-    for (const consumer of wanting) consumer.seen = this.#stamp
+    for (const consumer of readyConsumers) consumer.seen = this.#stamp
     this.#isOffering = false
     this.#notify(this.#notified >= stamp ? from : 0)
     this.#reads.wake()
   }
 
-  #receiverOf(item: Item, wanting: readonly Consumer[]): Consumer | undefined {
+  #receiverOf(item: Item, readyConsumers: readonly Consumer[]): Consumer | undefined {
     const { message, group, stamp } = item
     if (this.#paused.size > 0 && (this.#paused.has(item) || this.#pausedGroups.has(group)))
       return undefined
     const owner = group === null ? undefined : this.#owners.get(group)
     const others =
-      owner?.matches(message) === true ? wanting.filter(each => each === owner) : wanting
+      owner?.matches(message) === true
+        ? readyConsumers.filter(each => each === owner)
+        : readyConsumers
     const receiver = others.find(each => stamp > each.seen && each.matches(message))
     if (group !== null && owner === undefined && receiver !== undefined)
       this.#owners.set(group, receiver)
@@ -289,17 +291,17 @@ export class Feed {
 
   /** `from` is the position of the first message that may be new. */
   #notify(from: number): void {
-    const { onUnmatched, roomy } = this.#options
+    const { onUnmatched, onCapacity } = this.#options
     if (onUnmatched !== undefined && this.consumers.size > 0) {
       const before = this.#notified
       this.#notified = this.#stamp
       if (this.#ready.slice(from).some(item => item.stamp > before && this.#isUnmatched(item)))
         onUnmatched()
     }
-    if (roomy !== undefined && this.capacity > 0) roomy()
+    if (onCapacity !== undefined && this.capacity > 0) onCapacity()
   }
 
-  get #wanting(): readonly Consumer[] {
+  get #readyConsumers(): readonly Consumer[] {
     return this.#isStopping ? [] : [...this.consumers].filter(({ isReady }) => isReady)
   }
 
@@ -310,7 +312,7 @@ export class Feed {
 
   /** Number of messages that other gateways may forward to this feed. */
   get capacity(): number {
-    if (this.#wanting.length === 0 || this.#readyBytes >= READY_BYTES_MAX) return 0
+    if (this.#readyConsumers.length === 0 || this.#readyBytes >= READY_BYTES_MAX) return 0
     return Math.max(0, READY_MAX - this.#ready.length)
   }
 
@@ -321,7 +323,7 @@ export class Feed {
   /**
    * Removes and returns messages for another gateway: those that match there, but no consumer here.
    */
-  passOn(isMatch: (message: ReceivedMessage) => boolean, countMax: number): readonly Item[] {
+  forward(isMatch: (message: ReceivedMessage) => boolean, countMax: number): readonly Item[] {
     const passed = new Set<Item>()
     for (const item of this.#ready) {
       if (passed.size >= countMax) break
@@ -331,7 +333,7 @@ export class Feed {
     this.#checked.count = 0
     for (const item of passed) {
       this.#readyBytes -= item.message.storeSizeBytes
-      this.#origin.passedOn?.(item)
+      this.#origin.forwarded?.(item)
     }
     this.#reads.wake()
     return [...passed]
@@ -376,13 +378,13 @@ export class Feed {
   /** Whether many buffered messages do not match a consumer's selector. */
   get #isSearching(): boolean {
     const isMany = this.#ready.length >= SEARCH_FROM || this.#readyBytes >= READY_BYTES_MAX
-    return isMany && this.#wanting.some(({ selector }) => selector !== '')
+    return isMany && this.#readyConsumers.some(({ selector }) => selector !== '')
   }
 
   get #isFull(): boolean {
     const { length } = this.#ready
     // A key buffered here is unavailable to idle consumers of other gateways.
-    if (this.#wanting.length === 0)
+    if (this.#readyConsumers.length === 0)
       return this.byKey || length >= READY_MAX || this.#readyBytes >= READY_BYTES_MAX
     // Messages that stay buffered although a consumer has capacity match no selector, or have
     // failed.

@@ -175,20 +175,20 @@ export class GroupOrigin implements Origin, LeaseHolder {
   }
 
   accepted(item: Item): void {
-    this.#pops.acknowledge(this.#group, this.passedOn(item))
+    this.#pops.acknowledge(this.#group, this.forwarded(item))
   }
 
   released(item: Item): void {
     const failures = item.failures - item.message.reconsumeTimes
-    this.#pops.release(this.#group, this.passedOn(item), AGAIN_MS, failures)
+    this.#pops.release(this.#group, this.forwarded(item), AGAIN_MS, failures)
   }
 
   dead(item: Item): void {
-    this.#pops.deadLetter(this.#group, this.passedOn(item))
+    this.#pops.deadLetter(this.#group, this.forwarded(item))
   }
 
   /** Stops renewing the message, and returns it. */
-  passedOn(item: Item): PoppedMessage {
+  forwarded(item: Item): PoppedMessage {
     const message = item.message as PoppedMessage
     const lease = this.#held.get(message.handle)
     if (lease !== undefined) this.#pops.leases.end(lease)

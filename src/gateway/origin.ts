@@ -30,7 +30,7 @@ export interface Origin {
   /** Dead-letters a message that failed too often, or that its consumer rejected. */
   dead?(item: Item): void
   /** Hands a message over to another gateway. */
-  passedOn?(item: Item): void
+  forwarded?(item: Item): void
   /** Takes over messages that another gateway has forwarded. */
   taken?(messages: readonly ReceivedMessage[]): void
 }

@@ -77,7 +77,7 @@ export class Peers {
     this.#host = host
     this.id = this.#newId()
     const { clock } = host.backend.platform
-    this.#takeover = new PeriodicTask(clock, () => this.#succeed())
+    this.#takeover = new PeriodicTask(clock, () => this.#takeOverDead())
     this.#heartbeat = new PeriodicTask(clock, async () => {
       await this.#warned(() => this.#beat())
       void this.#takeover.run()
@@ -132,7 +132,7 @@ export class Peers {
   }
 
   /** Finds dead gateways, and takes over their sessions. */
-  async #succeed(): Promise<void> {
+  async #takeOverDead(): Promise<void> {
     await this.#warned(async () => {
       await this.#readPeers()
       for (const [gateway, beat] of this.#others) {

@@ -3,12 +3,12 @@ import {
   atMost,
   type ClientInstance,
   commitOffset,
-  isCuredByLeader,
+  isFailoverError,
   type PopDelivery,
   PopLeases,
   type PoppedMessage,
   type PopTarget,
-  patiently,
+  withFailoverRetries,
   pop,
   popNotification,
   queryOffset,
@@ -39,7 +39,7 @@ const WAIT_MS = 2_000
  * Time for which acknowledgements are batched, ms. Each request is a log entry, which costs the
  * brokers as much as dozens of messages.
  */
-const GATHER_MS = 10
+const ACK_BATCH_MS = 10
 /** Interval at which messages are renewed, ms. */
 export const RENEW_MS = 20_000
 const RETRY_WITHIN_MS = 10_000
@@ -65,13 +65,13 @@ export class GatewayPops {
   readonly leases: PopLeases
   readonly #backend: ClientInstance
   /** Pop and dead-letter requests in flight. */
-  readonly #underWay = new Set<Promise<void>>()
+  readonly #inFlight = new Set<Promise<void>>()
   /**
    * Ids of attempts that got no response. The next leader responds to them with the same messages.
    */
   readonly #attempts = new WeakMap<PopTarget, string>()
   /** Broker groups that were popped from. */
-  readonly #asked = new Set<string>()
+  readonly #poppedGroups = new Set<string>()
   /** Readers with unacknowledged messages. */
   readonly #holders = new Set<object>()
   #reporting: Timer | null = null
@@ -83,7 +83,7 @@ export class GatewayPops {
       checkMs: RENEW_MS,
       // Clients keep their messages during an outage of the brokers.
       renewsExpired: true,
-      ackDelayMs: GATHER_MS,
+      ackDelayMs: ACK_BATCH_MS,
       ackRetryMs: RETRY_WITHIN_MS,
       routeTopic: ROUTE_TOPIC,
       gateway: backend.clientId
@@ -99,7 +99,7 @@ export class GatewayPops {
    * start of a young queue. Rejects with a ClientError if there is no leader for ten seconds.
    */
   setStartOffset(group: string, queue: MessageQueue, sinceMs: number | null): Promise<void> {
-    return patiently(this.#backend, queue.topic, RETRY_WITHIN_MS, async () => {
+    return withFailoverRetries(this.#backend, queue.topic, RETRY_WITHIN_MS, async () => {
       if ((await queryOffset(this.#backend, group, queue, false)) !== null) return
       const offset = await beginOf(this.#backend, queue, sinceMs, 0)
       await commitOffset(this.#backend, group, queue, offset)
@@ -120,7 +120,7 @@ export class GatewayPops {
     const { clientId, platform } = this.#backend
     const attemptId = this.#attempts.get(target) ?? platform.random.bytes(12).toString('hex')
     this.#attempts.set(target, attemptId)
-    this.#asked.add(target.brokerName)
+    this.#poppedGroups.add(target.brokerName)
     const popping = pop(this.#backend, optionsOf(group, target), target, {
       subscription: tagSubscription(target.topic, '*', 0),
       maxMessages: Math.min(maxMessages, MESSAGES_PER_POP),
@@ -182,13 +182,13 @@ export class GatewayPops {
     const { clientId: gateway, caller, routes } = this.#backend
     const body = encodeGatewayStore(GatewayHead.of({ gateway, isStopping: this.#isStopping }), [])
     return Promise.all(
-      [...this.#asked].map(brokerName =>
+      [...this.#poppedGroups].map(brokerName =>
         this.#backend
           .leader(ROUTE_TOPIC, brokerName)
-          .then(address => caller.ask(address, GATEWAY_STORE, {}, { body }))
+          .then(address => caller.request(address, GATEWAY_STORE, {}, { body }))
           // The next heartbeat may reach another leader. RocketMQ brokers do not support the
           // request.
-          .catch((error: unknown) => (isCuredByLeader(error) ? routes.refresh(ROUTE_TOPIC) : null))
+          .catch((error: unknown) => (isFailoverError(error) ? routes.refresh(ROUTE_TOPIC) : null))
           .catch(() => {})
       )
     )
@@ -214,22 +214,27 @@ export class GatewayPops {
   /** Dead-letters the message. */
   deadLetter(group: string, message: PoppedMessage): void {
     const { topic, queue, commitLogOffset, messageId } = message
-    const deadLettering = patiently(this.#backend, ROUTE_TOPIC, RETRY_WITHIN_MS, async () => {
-      const address = await this.#backend.leader(ROUTE_TOPIC, queue.brokerName)
-      await this.#backend.caller.ask(address, RequestCode.CONSUMER_SEND_MSG_BACK, {
-        offset: commitLogOffset,
-        group,
-        // This level makes the broker dead-letter it.
-        delayLevel: -1,
-        originMsgId: messageId,
-        originTopic: topic,
-        unitMode: false,
-        maxReconsumeTimes: 0,
-        extraInfo: message.handle
-      })
-      this.#backend.logger.warn('LMQ6105: A message was dead-lettered', { group, messageId })
-      this.acknowledge(group, message)
-    })
+    const deadLettering = withFailoverRetries(
+      this.#backend,
+      ROUTE_TOPIC,
+      RETRY_WITHIN_MS,
+      async () => {
+        const address = await this.#backend.leader(ROUTE_TOPIC, queue.brokerName)
+        await this.#backend.caller.request(address, RequestCode.CONSUMER_SEND_MSG_BACK, {
+          offset: commitLogOffset,
+          group,
+          // This level makes the broker dead-letter it.
+          delayLevel: -1,
+          originMsgId: messageId,
+          originTopic: topic,
+          unitMode: false,
+          maxReconsumeTimes: 0,
+          extraInfo: message.handle
+        })
+        this.#backend.logger.warn('LMQ6105: A message was dead-lettered', { group, messageId })
+        this.acknowledge(group, message)
+      }
+    )
     this.#await(
       deadLettering.catch((error: unknown) =>
         this.#backend.logger.info('Messages may be redelivered', { group, reason: reasonOf(error) })
@@ -239,7 +244,7 @@ export class GatewayPops {
 
   /** Resolves when the brokers have received all outcomes so far. */
   async flushed(): Promise<void> {
-    await Promise.all([this.leases.flush(), ...this.#underWay])
+    await Promise.all([this.leases.flush(), ...this.#inFlight])
   }
 
   /**
@@ -252,15 +257,15 @@ export class GatewayPops {
       await this.flushed()
       // Let readers release messages that have just arrived.
       await endOfTick(clock)
-    } while (this.#underWay.size > 0 || !this.leases.isFlushed)
+    } while (this.#inFlight.size > 0 || !this.leases.isFlushed)
     this.leases.close()
     this.#endReports()
   }
 
   /** `request` must not reject. */
   #await(request: Promise<unknown>): void {
-    const ended = request.then(() => void this.#underWay.delete(ended))
-    this.#underWay.add(ended)
+    const ended = request.then(() => void this.#inFlight.delete(ended))
+    this.#inFlight.add(ended)
   }
 }
 

@@ -15,7 +15,7 @@ const POLL_MS = 500
  * Maximum number of missing topics that are queried individually. For more, listing all topics is
  * cheaper.
  */
-const ASKED_MAX = 16
+const QUERIED_MAX = 16
 const RETRY_MS = 1_000
 
 /** Readable parts of a topic that are new to its follower. */
@@ -63,7 +63,7 @@ export class Routes {
   }
 
   /** Looks a topic up immediately, because a message may have created it. */
-  made(topic: string): void {
+  created(topic: string): void {
     for (const each of this.#followed.get(topic) ?? []) void each.lookUp()
   }
 
@@ -73,7 +73,7 @@ export class Routes {
     // The lookup also keeps a known route in the cache, which updates it.
     let missing = [...this.#followed.keys()].filter(topic => routes.known(topic) === null)
     try {
-      if (missing.length > ASKED_MAX) {
+      if (missing.length > QUERIED_MAX) {
         const present = new Set(await new NameServerAdmin(this.#backend).topics())
         missing = missing.filter(topic => present.has(topic))
       }
@@ -185,11 +185,11 @@ export class FollowedTopic {
     for (const name of brokerNames) this.brokerNames.add(name)
     const added = { queues, brokerNames, sinceMs }
     const attempt = this.#found(added)
-    this.#taken = Promise.all([this.#taken, this.#insist(attempt, added)])
+    this.#taken = Promise.all([this.#taken, this.#retry(attempt, added)])
     return attempt
   }
 
-  async #insist(first: Promise<void>, added: Added): Promise<void> {
+  async #retry(first: Promise<void>, added: Added): Promise<void> {
     const { logger, platform } = this.#backend
     const isOver = (): boolean => this.#state === 'closed' || this.#backend.closed
     for (let attempt = first; ; attempt = this.#found(added))

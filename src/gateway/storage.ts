@@ -273,7 +273,7 @@ export class GatewayStorage {
 
   async #readPart(query: Partial<GatewayQuery>): Promise<GatewayValues> {
     const body = GatewayQuery.encode(GatewayQuery.of(query))
-    const response = await this.#ask(GATEWAY_READ, () => body)
+    const response = await this.#request(GATEWAY_READ, () => body)
     if (this.isForeign) return GatewayValues.of()
     return readBody(GatewayValues, response, this.brokerName)
   }
@@ -394,7 +394,7 @@ export class GatewayStorage {
   }
 
   async #store(bodyOf: (isLate: boolean) => Buffer, messages: number): Promise<GatewayStored> {
-    const response = await this.#ask(GATEWAY_STORE, bodyOf)
+    const response = await this.#request(GATEWAY_STORE, bodyOf)
     if (this.isForeign)
       return GatewayStored.of({
         refused: Array.from({ length: messages }, (_, at) => ({ at, ...FOREIGN })),
@@ -409,13 +409,13 @@ export class GatewayStorage {
    * Retries a request until the group's leader has executed it, or does not support it. `bodyOf`
    * returns the body for the first attempt or a later one.
    */
-  async #ask(code: number, bodyOf: (isLate: boolean) => Buffer): Promise<Buffer | null> {
+  async #request(code: number, bodyOf: (isLate: boolean) => Buffer): Promise<Buffer | null> {
     const { caller, routes, platform } = this.#backend
     for (let isLate = false; ; isLate = true) {
       try {
         const address = await this.#backend.leader(ROUTE_TOPIC, this.brokerName)
         const call = { body: bodyOf(isLate), timeoutMs: CALL_TIMEOUT_MS }
-        const response = await caller.ask(address, code, {}, call)
+        const response = await caller.request(address, code, {}, call)
         this.#isForeign = false
         if (isLate) this.#late = this.#sending.length
         return response.body

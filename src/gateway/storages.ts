@@ -188,7 +188,7 @@ async function homeOf(backend: ClientInstance, topicName: string): Promise<strin
     const { brokers } = await nameServers.clusters()
     const leader = home === null ? undefined : brokers.get(home)?.addresses.get(0)
     const problem =
-      leader === undefined ? 'it has no leader' : await makeTopic(backend, leader, topicName)
+      leader === undefined ? 'it has no leader' : await createTopic(backend, leader, topicName)
     if (problem !== null) {
       if (polls % POLLS_PER_WARNING === 0)
         logger.warn(
@@ -204,7 +204,7 @@ async function homeOf(backend: ClientInstance, topicName: string): Promise<strin
 }
 
 /** Creates the gateways' topic. Returns null, or the reason why it must be retried. */
-async function makeTopic(
+async function createTopic(
   backend: ClientInstance,
   leader: string,
   topicName: string

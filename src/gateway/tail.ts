@@ -5,7 +5,7 @@ import {
   offsetByTime,
   type PulledReader,
   type PullResult,
-  patiently,
+  withFailoverRetries,
   pullAs,
   queueEdge,
   type Subscription,
@@ -38,7 +38,7 @@ export function beginOf(
   sinceMs: number | null,
   withinMs = LEADER_WITHIN_MS
 ): Promise<number> {
-  return patiently(backend, queue.topic, withinMs, () =>
+  return withFailoverRetries(backend, queue.topic, withinMs, () =>
     sinceMs === null
       ? queueEdge(backend, RequestCode.GET_MAX_OFFSET, queue)
       : offsetByTime(backend, queue, sinceMs - CLOCK_SLACK_MS)
@@ -137,8 +137,8 @@ export class Tail<Message extends { readonly queueOffset: number }> {
 
   /** Resolves to the offset of the first message stored since that wall-clock time, ms. */
   async offsetAt(timeMs: number): Promise<number> {
-    const ask = (): Promise<number> => beginOf(this.#backend, this.queue, timeMs, 0)
-    return (await this.#insist(() => this.#once(ask))) ?? 0
+    const query = (): Promise<number> => beginOf(this.#backend, this.queue, timeMs, 0)
+    return (await this.#retry(() => this.#once(query))) ?? 0
   }
 
   /**
@@ -177,7 +177,7 @@ export class Tail<Message extends { readonly queueOffset: number }> {
       if (this.#isOpen(at)) end = Math.min(at + READ_AHEAD, first + MESSAGES_PER_PULL)
     const range = { first, end }
     this.#fetching.add(range)
-    const result = await this.#insist(() => this.readOld(first, this.#all, end - first))
+    const result = await this.#retry(() => this.readOld(first, this.#all, end - first))
     this.#page = new Map(result?.messages.map(message => [message.queueOffset, message]))
     for (const at of [first, ...this.#page.keys()]) {
       for (const resolve of this.#requested.get(at) ?? []) resolve(this.#page.get(at) ?? null)
@@ -199,7 +199,7 @@ export class Tail<Message extends { readonly queueOffset: number }> {
   }
 
   /** Retries a call until it has a result. Resolves to null if the tail is closed first. */
-  async #insist<T>(call: () => Promise<T | null>): Promise<T | null> {
+  async #retry<T>(call: () => Promise<T | null>): Promise<T | null> {
     for (;;) {
       const result = await call()
       if (result !== null || this.isClosed) return result

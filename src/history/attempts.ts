@@ -7,7 +7,7 @@ import type { TieredHost, StoredSegment } from '../store/parts.ts'
 import { PART_BYTES, type Range } from './layout.ts'
 
 /** At one attempt every 15 s, these last for eight years. */
-const ATTEMPTS_A_TERM = 2 ** 24
+const ATTEMPTS_PER_TERM = 2 ** 24
 
 /** The attempts for the parts of one segment. */
 export class SegmentAttempts {
@@ -79,7 +79,7 @@ export class Attempts {
   leadIn(term: number): void {
     if (term === this.#term) return
     this.#term = term
-    this.highest = Math.max(this.highest, term * ATTEMPTS_A_TERM)
+    this.highest = Math.max(this.highest, term * ATTEMPTS_PER_TERM)
     this.#current = null
     this.#untouched = null
   }

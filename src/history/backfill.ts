@@ -85,7 +85,7 @@ export class Backfill {
       await index.addOlder((sink, awaitCapacity) => this.#scan(range, found, sink, awaitCapacity))
     await checkpoints.amend(async changes => {
       for (const [queue, units] of found) {
-        this.#mustGoOn()
+        this.#throwIfStopped()
         await this.#prepend(queue, units, range, changes)
       }
       // 0 would mean that indexing is complete. No message starts at position 0.
@@ -123,7 +123,7 @@ export class Backfill {
       units.add(physicalOffset, view.size, tagsCodeOf(view, queue, delayLevelsMs))
     }
     const pieceDone = async (): Promise<boolean> => {
-      this.#mustGoOn()
+      this.#throwIfStopped()
       await awaitCapacity()
       return true
     }
@@ -166,7 +166,7 @@ export class Backfill {
     return false
   }
 
-  #mustGoOn(): void {
+  #throwIfStopped(): void {
     if (this.#isStopped) throw new Error('the store is shutting down')
   }
 }

@@ -45,7 +45,7 @@ export class Downloads {
   }
 
   /** Whether too many downloads are queued to accept another. */
-  isCrowded(purpose: Purpose): boolean {
+  isQueueFull(purpose: Purpose): boolean {
     return this.#waiting[purpose].length + this.#delayed[purpose] >= WAITING_MAX
   }
 

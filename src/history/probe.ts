@@ -16,7 +16,7 @@ export interface ProbeFinding {
   readonly details: string
 }
 
-interface Trial {
+interface ProbeContext {
   readonly bucket: Bucket
   readonly folder: string
   /** Two objects in `folder`; the second has the higher name. */
@@ -27,9 +27,9 @@ interface Trial {
 interface Check {
   readonly title: string
   /** The consequence of a failure. If absent, a failure makes the store unsuitable. */
-  readonly harm?: string
+  readonly consequence?: string
   /** Rejects with a readable reason. */
-  run(trial: Trial): Promise<void>
+  run(trial: ProbeContext): Promise<void>
 }
 
 const CHECKS: readonly Check[] = [
@@ -57,12 +57,12 @@ const CHECKS: readonly Check[] = [
   },
   {
     title: 'An object is replaced',
-    harm: 'points and backups fail',
+    consequence: 'points and backups fail',
     run: ({ bucket, names, bytes }) => writeVerified(bucket, names[1], bytes.subarray(1))
   },
   {
     title: 'Listings are complete and in order',
-    harm: 'expired objects may stay in the bucket',
+    consequence: 'expired objects may stay in the bucket',
     async run({ bucket, folder, names, bytes }) {
       await bucket.write(names[0], bytes)
       const [first] = await bucket.list(folder, { max: 1 })
@@ -74,7 +74,7 @@ const CHECKS: readonly Check[] = [
   },
   {
     title: 'An object is deleted',
-    harm: 'expired objects stay in the bucket',
+    consequence: 'expired objects stay in the bucket',
     async run({ bucket, names }) {
       await bucket.remove(names[1])
       if ((await readIfThere(bucket, names[1])) !== null) throw new Error('it can still be read')
@@ -93,11 +93,11 @@ export async function* probeBucket(
   const trial = { bucket, folder, names, bytes: random.bytes(OBJECT_BYTES) }
   let hasWritten = false
   try {
-    for (const { title, harm, run } of CHECKS) {
+    for (const { title, consequence, run } of CHECKS) {
       const reason = await run(trial).then(() => null, reasonOf)
       if (reason === null) yield { title, result: 'OK', details: '' }
-      else if (harm !== undefined)
-        yield { title, result: 'WARNING', details: `${reason}, so ${harm}` }
+      else if (consequence !== undefined)
+        yield { title, result: 'WARNING', details: `${reason}, so ${consequence}` }
       else return yield { title, result: 'FAILED', details: reason }
       hasWritten = true
     }

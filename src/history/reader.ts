@@ -7,9 +7,9 @@ import {
   decodeEntry,
   ENTRY_HEADER_BYTES,
   type Entry,
-  entryIsSound,
+  isEntryValid,
   entrySize,
-  headerIsSound
+  isHeaderValid
 } from '../raft/index.ts'
 import type { BucketReader, TieredView, StoredSegment } from '../store/parts.ts'
 import type { Bucket } from './bucket.ts'
@@ -24,7 +24,7 @@ const RUN_BYTES = 4 * BLOCK_BYTES
 /** Number of read-ahead requests per consumer. */
 const AHEAD_RUNS = 2
 /** How long requests stay small after the cache evicted unused read-ahead blocks, ms. */
-const CRAMPED_MS = 10_000
+const THRASHING_MS = 10_000
 /** No entry, and so no message, is larger. */
 const READ_BYTES_MAX = 16 * 1024 * 1024
 const FAILING_MS = 10_000
@@ -33,7 +33,7 @@ const PROBLEM_MS = 60_000
 interface Block {
   readonly bytes: Buffer
   /** Whether the block was prefetched. */
-  readonly isEarly: boolean
+  readonly isPrefetched: boolean
   wasUsed: boolean
 }
 
@@ -52,7 +52,7 @@ export class TieredReader implements BucketReader {
   #bytes = 0
   readonly #loading = new Map<number, Promise<Buffer>>()
   #requests = 0
-  #crampedMs = Number.NEGATIVE_INFINITY
+  #thrashedMs = Number.NEGATIVE_INFINITY
   #failure = { reason: '', atMs: Number.NEGATIVE_INFINITY }
 
   constructor(
@@ -105,7 +105,7 @@ export class TieredReader implements BucketReader {
 
   expect(positions: readonly number[], purpose: Purpose): void {
     for (const position of positions.slice(0, DOWNLOADS_MAX / 2))
-      this.#fetchEarly(position, 1, purpose)
+      this.#prefetch(position, 1, purpose)
   }
 
   async *entries(from: number, until: number): AsyncGenerator<readonly Entry[]> {
@@ -139,9 +139,9 @@ export class TieredReader implements BucketReader {
       let entries: Entry[] = []
       let takenBytes = 0
       while (position < end && rest.length >= ENTRY_HEADER_BYTES) {
-        if (headerIsSound(rest) && entrySize(rest) > rest.length) break
+        if (isHeaderValid(rest) && entrySize(rest) > rest.length) break
         const entry = rest.subarray(0, entrySize(rest))
-        if (!entryIsSound(entry) || decodeEntry(entry).position !== position)
+        if (!isEntryValid(entry) || decodeEntry(entry).position !== position)
           throw new Error(`tiered storage has no entry at ${position}`)
         rest = rest.subarray(entry.length)
         position += entry.length
@@ -202,21 +202,21 @@ export class TieredReader implements BucketReader {
   #readAhead({ first, end }: BlockLocation): void {
     const before = this.#locationAt(first - 1)
     if (before === undefined || this.#cache.get(before.first)?.wasUsed !== true) return
-    const isCramped = this.#clock.monotonicMs() - this.#crampedMs < CRAMPED_MS
+    const isThrashing = this.#clock.monotonicMs() - this.#thrashedMs < THRASHING_MS
     // While producers are active, a large download and the pulls that it unblocks would be one long
     // burst.
-    const runBytes = isCramped || this.#limiter.isSlow ? BLOCK_BYTES : RUN_BYTES
+    const runBytes = isThrashing || this.#limiter.isSlow ? BLOCK_BYTES : RUN_BYTES
     for (let position = end; position < end + AHEAD_RUNS * runBytes; ) {
       const location = this.#locationAt(position)
       if (location === undefined) return
       const run = sliceAt(location.part, position, runBytes)
-      this.#fetchEarly(position, run.end - position, 'consume')
+      this.#prefetch(position, run.end - position, 'consume')
       position = run.end
     }
   }
 
   /** Starts one request for the missing part of this range, if there is download capacity. */
-  #fetchEarly(position: number, length: number, purpose: Purpose): void {
+  #prefetch(position: number, length: number, purpose: Purpose): void {
     if (this.#requests >= DOWNLOADS_MAX / 2 || this.isFailing) return
     const locations = this.#locationsOf(position, length)
     const isMissing = ({ first }: BlockLocation): boolean =>
@@ -232,14 +232,15 @@ export class TieredReader implements BucketReader {
    */
   #block(location: BlockLocation, purpose: Purpose): Promise<Buffer> {
     if (!this.#loading.has(location.first)) {
-      if (this.#downloads.isCrowded(purpose)) throw new Error('too many reads wait for the bucket')
+      if (this.#downloads.isQueueFull(purpose))
+        throw new Error('too many reads wait for the bucket')
       this.#load([location], purpose, false)
     }
     return this.#loading.get(location.first)!
   }
 
   /** Starts to download consecutive blocks of a part into the cache. */
-  #load(locations: readonly BlockLocation[], purpose: Purpose, isEarly: boolean): void {
+  #load(locations: readonly BlockLocation[], purpose: Purpose, isPrefetched: boolean): void {
     const bytes = locations.at(-1)!.end - locations[0]!.first
     const delayMs = purpose === 'consume' ? this.#limiter.delayMs(bytes, AHEAD_RUNS) : 0
     this.#requests += 1
@@ -248,7 +249,7 @@ export class TieredReader implements BucketReader {
     })
     for (const [i, { first }] of locations.entries()) {
       const loading = blocks
-        .then(all => this.#keep(first, { bytes: all[i]!, isEarly, wasUsed: false }))
+        .then(all => this.#keep(first, { bytes: all[i]!, isPrefetched, wasUsed: false }))
         .finally(() => this.#loading.delete(first))
       // There may be no waiter.
       loading.catch(() => {})
@@ -259,11 +260,11 @@ export class TieredReader implements BucketReader {
   #keep(first: number, added: Block): Buffer {
     this.#cache.set(first, added)
     this.#bytes += added.bytes.length
-    for (const [oldest, { bytes, isEarly, wasUsed }] of this.#cache) {
+    for (const [oldest, { bytes, isPrefetched, wasUsed }] of this.#cache) {
       if (this.#bytes <= this.#cacheBytes) break
       this.#cache.delete(oldest)
       this.#bytes -= bytes.length
-      if (isEarly && !wasUsed) this.#crampedMs = this.#clock.monotonicMs()
+      if (isPrefetched && !wasUsed) this.#thrashedMs = this.#clock.monotonicMs()
       // Waiting reads take their references first.
       this.#clock.atTickEnd(() => this.#blocks.release(bytes))
     }

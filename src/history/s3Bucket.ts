@@ -9,7 +9,7 @@ import { type Exchange, loadS3Sdk, S3Connection, type S3Options, type S3Sdk } fr
 const HASH_BYTES = 256 * 1024
 const FIRST_PAUSE_MS = 50
 /** Transient errors with a status below 500. */
-const PASSING_CODES = ['RequestTimeout', 'BadDigest', 'OperationAborted', 'RequestTimeTooSkewed']
+const TRANSIENT_CODES = ['RequestTimeout', 'BadDigest', 'OperationAborted', 'RequestTimeTooSkewed']
 const STALE_KEY_CODES = ['ExpiredToken', 'InvalidToken', 'InvalidAccessKeyId']
 /** Statuses that do not come from the store itself, which may still work on the request. */
 const UNCERTAIN_STATUSES = [0, 502, 504]
@@ -47,7 +47,7 @@ export class S3Bucket implements Bucket {
         ContinuationToken: token,
         StartAfter: token === undefined && after !== undefined ? prefix + after : undefined
       }
-      const { output, response } = await this.#ask((client, sdk, via) =>
+      const { output, response } = await this.#request((client, sdk, via) =>
         client.send(new sdk.ListObjectsV2Command(input), via)
       )
       // The SDK mistakes a proxy's HTML page for an empty folder.
@@ -108,7 +108,7 @@ export class S3Bucket implements Bucket {
       ServerSideEncryption: (encryption || undefined) as ServerSideEncryption | undefined,
       SSEKMSKeyId: kmsKeyId || undefined
     }
-    const { output } = await this.#ask(
+    const { output } = await this.#request(
       (client, sdk, via) => client.send(new sdk.PutObjectCommand(input), via),
       { isWrite: true }
     )
@@ -120,7 +120,7 @@ export class S3Bucket implements Bucket {
 
   async remove(name: string): Promise<void> {
     try {
-      const { output } = await this.#ask((client, sdk, via) =>
+      const { output } = await this.#request((client, sdk, via) =>
         client.send(new sdk.DeleteObjectCommand(this.#object(name)), via)
       )
       // A version id proves nothing: Garage returns one, and keeps no versions.
@@ -146,10 +146,10 @@ export class S3Bucket implements Bucket {
     const input = { ...this.#object(name), Range: range }
     const send: Send<unknown> = (client, sdk, via) =>
       client.send(new sdk.GetObjectCommand(input), via)
-    return (await this.#ask(send, { sink })).response
+    return (await this.#request(send, { sink })).response
   }
 
-  async #ask<T>(
+  async #request<T>(
     send: Send<T>,
     { sink, isWrite = false }: { sink?: Exchange['sink']; isWrite?: boolean } = {}
   ): Promise<{ output: T; response: HttpResponse }> {
@@ -172,14 +172,14 @@ export class S3Bucket implements Bucket {
         }
         if (STALE_KEY_CODES.includes(code)) this.#connection.clearCredentials()
         // A wrong address is reported at once.
-        const mayPass =
+        const isTransient =
           (status >= 500 && status !== 501) ||
           status === 429 ||
           code === 'ExpiredToken' ||
-          PASSING_CODES.includes(code) ||
+          TRANSIENT_CODES.includes(code) ||
           (status === 0 && this.#wasReached)
         // R-H9: the caller retries such a write under another name.
-        if (!mayPass || tries >= retries || (isWrite && UNCERTAIN_STATUSES.includes(status)))
+        if (!isTransient || tries >= retries || (isWrite && UNCERTAIN_STATUSES.includes(status)))
           throw error
       }
       await pause(clock, FIRST_PAUSE_MS * 2 ** tries++)

@@ -150,14 +150,14 @@ function lastStoreTime({ bytes, count }: Entry): number {
  * Removes the chunks that restore points added while the segment was growing. Its parts replace
  * them. Attempts above `lastAttempt` may belong to a later leader.
  */
-export async function removePieces(
+export async function removeChunks(
   bucket: Bucket,
   segment: Range,
   stored: StoredSegment,
   lastAttempt: number
 ): Promise<void> {
   const { folder } = stored
-  const isPiece = async (first: number, bytes: number, attempt: number): Promise<boolean> => {
+  const isChunk = async (first: number, bytes: number, attempt: number): Promise<boolean> => {
     const part = sliceAt(segment, first, PART_BYTES)
     if (part.first !== first || part.end - first !== bytes) return true
     if (attempt === 0 || attempt === attemptAt(stored, first) || attempt > lastAttempt) return false
@@ -169,7 +169,7 @@ export async function removePieces(
       const [first, bytes = 0, attempt = 0] = numbersOf(name)
       if (first === undefined || first < segment.first) continue
       if (first >= segment.end) return
-      if (await isPiece(first, bytes, attempt)) await bucket.remove(`${folder}/log/${name}`)
+      if (await isChunk(first, bytes, attempt)) await bucket.remove(`${folder}/log/${name}`)
     }
     const last = names.at(-1) ?? ''
     if (names.length < PAGE || last <= after) return

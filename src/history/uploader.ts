@@ -20,7 +20,7 @@ import { type Bucket, BucketError, inFolder, NOT_ENCRYPTED } from './bucket.ts'
 import { attemptAt, LATEST_FOLDER, markerName, sumsName } from './layout.ts'
 import type { EntryRange } from './logParts.ts'
 import type { Probe } from './probe.ts'
-import { ForeignPartError, removePieces, uploadSegment } from './uploadSegment.ts'
+import { ForeignPartError, removeChunks, uploadSegment } from './uploadSegment.ts'
 import { writePoint } from './writePoint.ts'
 
 const ID_BYTES = 8
@@ -186,7 +186,7 @@ export class Uploader {
     this.#attempts.advance()
     // A restore learns the names of parts with attempt numbers only from the next catalog.
     if ((head.point?.position ?? 0) > range.first && change.segment.attempts === undefined)
-      await this.#removePieces(change.segment)
+      await this.#removeChunks(change.segment)
   }
 
   /** Uploads the lost parts of a stored segment again. */
@@ -211,9 +211,9 @@ export class Uploader {
   }
 
   /** Leftover chunks are deleted when the segment expires. */
-  async #removePieces(segment: StoredSegment): Promise<void> {
+  async #removeChunks(segment: StoredSegment): Promise<void> {
     const range = { first: segment.firstPosition, end: this.#host.tables.tiered.endOf(segment) }
-    await removePieces(this.#bucket, range, segment, this.#attempts.highest).catch(() => {})
+    await removeChunks(this.#bucket, range, segment, this.#attempts.highest).catch(() => {})
   }
 
   async #record(change: TieredChange): Promise<void> {
@@ -246,7 +246,7 @@ export class Uploader {
   async #writePoint(head: TieredHead): Promise<void> {
     const { folder, point: before } = head
     const point = await writePoint(this.#host, inFolder(this.#bucket, folder), head, {
-      reusesPieces: before !== this.#auditor.lostPoint,
+      reusesChunks: before !== this.#auditor.lostPoint,
       nextAttempt: () => this.#attempts.draw(),
       storeBefore: async position => {
         for (let next = this.#nextSealed(); next !== null && next.first < position; ) {
@@ -259,6 +259,6 @@ export class Uploader {
     this.#isCatalogStale = false
     const sealed =
       before === null ? undefined : this.#host.tables.tiered.segmentAt(before.position - 1)
-    if (sealed?.folder === folder && sealed.attempts !== undefined) await this.#removePieces(sealed)
+    if (sealed?.folder === folder && sealed.attempts !== undefined) await this.#removeChunks(sealed)
   }
 }

@@ -25,11 +25,11 @@ import { attemptAt, PART_BYTES } from './layout.ts'
 import { partsOf } from './logParts.ts'
 
 /** Number of earlier chunks whose size a new point checks. The auditor checks all of them. */
-const PIECES_CHECKED = 32
+const CHUNKS_CHECKED = 32
 
 export interface PointSteps {
   /** Whether the chunks of the last point may be reused. */
-  readonly reusesPieces: boolean
+  readonly reusesChunks: boolean
   nextAttempt(): number
   /** Uploads and records the sealed segments before a position. */
   storeBefore(position: number): Promise<void>
@@ -56,7 +56,7 @@ export async function writePoint(
     const manifest = { ...described, stateIndex: saved.index }
     await steps.storeBefore(manifest.segments.at(-1)!.firstPosition)
     const previous = (await readLatest(target)) ?? undefined
-    const pieces = await uploadPieces(host, target, head, manifest, previous, steps)
+    const pieces = await uploadChunks(host, target, head, manifest, previous, steps)
     const state = await uploadState(host, target, at, path, saved.bytes)
     const earlier = earlierSegments(host, head, manifest.start.position)
     const sealed = [...earlier, ...manifest.segments.slice(0, -1)]
@@ -88,18 +88,18 @@ function storedParts(
 /**
  * Uploads what was appended to the active segment since the last point. Resolves to all its chunks.
  */
-async function uploadPieces(
+async function uploadChunks(
   { log, platform }: TieredHost,
   target: BackupTarget,
   { point }: TieredHead,
   manifest: Manifest,
   previous: BackupPoint | undefined,
-  { reusesPieces, nextAttempt }: PointSteps
+  { reusesChunks, nextAttempt }: PointSteps
 ): Promise<StoredPart[]> {
   const { firstPosition, firstIndex } = manifest.segments.at(-1)!
   const pieces =
-    reusesPieces && point !== null && previous !== undefined && point.position > firstPosition
-      ? await intactPieces(target, previous, firstPosition, point.position)
+    reusesChunks && point !== null && previous !== undefined && point.position > firstPosition
+      ? await intactChunks(target, previous, firstPosition, point.position)
       : []
   const range = {
     first: pieces.length > 0 ? point!.position : firstPosition,
@@ -117,7 +117,7 @@ async function uploadPieces(
 }
 
 /** Returns a point's chunks of [first, end), or none if any is missing. */
-async function intactPieces(
+async function intactChunks(
   target: BackupTarget,
   point: BackupPoint,
   first: number,
@@ -126,7 +126,7 @@ async function intactPieces(
   const { log = [] } = (await readCatalog(target, point)) ?? {}
   const pieces = log.filter(piece => piece.first >= first && piece.end <= end)
   if (pieces[0]?.first !== first || pieces.at(-1)!.end !== end) return []
-  for (const piece of pieces.slice(-PIECES_CHECKED))
+  for (const piece of pieces.slice(-CHUNKS_CHECKED))
     if ((await damageOf(target, piece.name, piece.end - piece.first)) !== null) return []
   return pieces
 }

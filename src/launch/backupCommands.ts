@@ -33,7 +33,7 @@ async function openTarget(
   group: string,
   config?: LiveConfig
 ): Promise<BackupTarget> {
-  const root = args.need('d').replace(/\/+$/, '')
+  const root = args.required('d').replace(/\/+$/, '')
   const location = `${root}/${group}`
   if (location.startsWith('s3://')) {
     const { bucketOptions, S3Bucket } = await import('../history/index.ts')
@@ -83,9 +83,9 @@ const backup: Command = {
   oneOf: ['b', 'c'],
   async run(context) {
     const { args } = context
-    const keepDays = args.whole('k', 0)
+    const keepDays = args.integer('k', 0)
     if (args.has('k') && keepDays < 1) throw new CommandError('-k needs at least 1 day')
-    const keepLast = args.whole('l', 0)
+    const keepLast = args.integer('l', 0)
     if (args.has('l') && keepLast < 1) throw new CommandError('-l needs at least 1 backup')
     const keep = {
       keepMs: keepDays === 0 ? null : keepDays * DAY_MS,
@@ -111,7 +111,7 @@ const backup: Command = {
 async function sourcesOf({ args, admin }: CommandContext): Promise<string[]> {
   const broker = args.get('b')
   if (broker !== null) return [broker]
-  const groups = await admin.nameServers.clusterBrokers(args.need('c'))
+  const groups = await admin.nameServers.clusterBrokers(args.required('c'))
   return groups.map(({ addresses }) => addresses.get(Math.min(...addresses.keys()))!)
 }
 
@@ -195,7 +195,7 @@ const restore: Command = {
   async run(context) {
     const { platform, args } = context
     const { openBrokerConfig } = await import('./brokerConfig.ts')
-    const configFile = args.need('c')
+    const configFile = args.required('c')
     const config = await openBrokerConfig(configFile, undefined, readEnvironment(), platform)
     const { settings } = config
     const { selfId, peers, raftGroup, rootDirectory: directory } = settings
@@ -206,15 +206,15 @@ const restore: Command = {
       throw new CommandError(
         `"${time}" is not a valid time: use ms since 1970, or yyyy-MM-dd#HH:mm:ss:SSS`
       )
-    const needless = args.has('i') ? await whyNeedless(context, settings) : null
-    if (needless !== null) {
-      context.write(`Nothing was restored: ${needless}.\n`)
+    const skipReason = args.has('i') ? await reasonToSkip(context, settings) : null
+    if (skipReason !== null) {
+      context.write(`Nothing was restored: ${skipReason}.\n`)
       return
     }
     if (!args.has('i') && !args.has('f')) await mustNotRun(context, settings)
     const { folderToRestore } = await import('../history/index.ts')
-    const isOwn = isTieredBucket(args.need('d'), config)
-    if (!isOwn && settings.tiered !== null && args.need('d').startsWith('s3://'))
+    const isOwn = isTieredBucket(args.required('d'), config)
+    if (!isOwn && settings.tiered !== null && args.required('d').startsWith('s3://'))
       context.warn(
         `-d is not the historyBucket of ${configFile}: its endpoint and keys are not used`
       )
@@ -236,7 +236,7 @@ const restore: Command = {
     await keepingOwner(directory, true, async () => {
       await recordRestore(platform.disk, directory, {
         restoredIndex: isProvisional ? plan.manifest.index : 0,
-        restoredMembers: args.whole('m', settings.joins || peers.length > 1 ? 0 : 1)
+        restoredMembers: args.integer('m', settings.joins || peers.length > 1 ? 0 : 1)
       })
       await restoreBackup({
         platform,
@@ -263,7 +263,7 @@ const restore: Command = {
  * Returns why a broker needs no restore, or null if it needs one. Rejects if no name server
  * responds: a restored store could replace a running group in the routes.
  */
-async function whyNeedless(
+async function reasonToSkip(
   { platform }: CommandContext,
   { rootDirectory, nameServers, brokerName, publicHost, listenPort }: Settings
 ): Promise<string | null> {

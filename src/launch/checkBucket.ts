@@ -40,7 +40,8 @@ async function optionsOf({
   platform
 }: CommandContext): Promise<Omit<S3Options, 'variables'> & { folder: string }> {
   const file = args.get('c')
-  if (file === null) return { clock: platform.clock, location: args.need('d'), folder: 'probes' }
+  if (file === null)
+    return { clock: platform.clock, location: args.required('d'), folder: 'probes' }
   const { openBrokerConfig } = await import('./brokerConfig.ts')
   const { bucketOptions } = await import('../history/index.ts')
   const config = await openBrokerConfig(file, undefined, readEnvironment(), platform)

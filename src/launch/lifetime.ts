@@ -32,7 +32,7 @@ export async function main(run: () => Promise<void>, failureStatus = 1): Promise
   try {
     await run()
   } catch (error) {
-    process.stderr.write(`${sentence(error)}\n`)
+    process.stderr.write(`${describeError(error)}\n`)
     endProcess(failureStatus)
   }
 }
@@ -96,7 +96,7 @@ export async function serve(
     endLogged(status)
   }
   const failed = (what: string, status: number) => (error: unknown) => {
-    const reason = sentence(error)
+    const reason = describeError(error)
     logger.error(what, { reason })
     fail(reason, status)
   }
@@ -149,21 +149,21 @@ export async function serve(
 }
 
 /** Formats an error as a human-readable sentence. */
-export function sentence(error: unknown): string {
+export function describeError(error: unknown): string {
   if (!(error instanceof Error)) return String(error)
   const { code, syscall, port } = error as NodeJS.ErrnoException & { port?: number }
   if (code === 'EADDRINUSE' && syscall === 'listen')
-    return `Port ${port} is in use by another program${otherwise(port)}.`
+    return `Port ${port} is in use by another program${settingHint(port)}.`
   if (code === 'EADDRNOTAVAIL' && syscall === 'listen')
-    return `This machine has no such address: ${error.message}${otherwise(port)}.`
+    return `This machine has no such address: ${error.message}${settingHint(port)}.`
   if (code === 'EACCES' && syscall === 'listen')
-    return `No permission to listen on port ${port}${otherwise(port)}.`
+    return `No permission to listen on port ${port}${settingHint(port)}.`
   const isDenied = code === 'EACCES' || code === 'EPERM'
-  const problem = fileProblem(error, isDenied ? ifDenied : otherwise)
+  const problem = fileProblem(error, isDenied ? ifDenied : settingHint)
   return problem === null ? error.message : `${problem}.`
 }
 
-function otherwise(portOrPath: number | string | undefined): string {
+function settingHint(portOrPath: number | string | undefined): string {
   const setting = settingOf(portOrPath)
   return setting === null ? '' : `: set another ${setting}`
 }
@@ -171,6 +171,6 @@ function otherwise(portOrPath: number | string | undefined): string {
 /** Never advises another directory for a store: an empty broker would start there. */
 function ifDenied(path: string | undefined): string {
   const setting = settingOf(path)
-  if (setting !== 'storePathRootDir') return otherwise(path)
+  if (setting !== 'storePathRootDir') return settingHint(path)
   return `: ${chownAdvice(pathOf(setting)!)}`
 }

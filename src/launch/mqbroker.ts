@@ -82,7 +82,7 @@ await main(async () => {
     const { namesrvAddr } = values
     const logs = [logger]
     const supervisor = findSupervisor()
-    const { heldPorts = [], lastEnd = null } = supervisor?.situation ?? {}
+    const { heldPorts = [], lastEnd = null } = supervisor?.startContext ?? {}
     if (lastEnd !== null) logger.warn('LMQ7011: Restarted after a crash', { lastEnd })
     let proxy: ProxyServer | null = null
     if (options.enableProxy === true) {

@@ -45,7 +45,7 @@ export function shutdown(argv: readonly string[], host: Host): number {
   }
   const list = pids.join(' ')
   host.stdout(`The ${program}(${list}) is running...`)
-  const rejected = pids.filter(pid => !asked(pid, host))
+  const rejected = pids.filter(pid => !requestStop(pid, host))
   if (rejected.length > 0) host.stderr(`No permission to stop process ${rejected.join(', ')}.`)
   // The others may be another user's.
   if (rejected.length === pids.length) return 1
@@ -53,7 +53,7 @@ export function shutdown(argv: readonly string[], host: Host): number {
   return 0
 }
 
-function asked(pid: number, host: Host): boolean {
+function requestStop(pid: number, host: Host): boolean {
   try {
     host.terminate(pid)
     return true

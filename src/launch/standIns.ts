@@ -26,7 +26,7 @@ export function reportFallbackBrokers(broker: Broker, clock: Clock, supervisor: 
     reported = text
   }
   const starting: Timer = clock.every(STARTING_POLL_MS, () => {
-    if (!isFit(broker) && clock.monotonicMs() - startedMs < READY_TIMEOUT_MS) return
+    if (!isReady(broker) && clock.monotonicMs() - startedMs < READY_TIMEOUT_MS) return
     starting.cancel()
     poll()
     supervisor.send({ type: 'ready' })
@@ -52,7 +52,7 @@ function fallbackBrokersOf({ store }: Broker, tls: TlsSettings): FallbackBrokers
  * Returns whether the broker is the leader or can forward to one, and has caught up. A slave
  * without its master serves on its own.
  */
-function isFit(broker: Broker): boolean {
+function isReady(broker: Broker): boolean {
   const { leaderId, lacksState, appliedIndex, commitIndex } = broker.store.raft.status()
   return (leaderId !== null || broker.lacksMaster()) && !lacksState && appliedIndex >= commitIndex
 }

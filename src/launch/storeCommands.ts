@@ -47,7 +47,7 @@ const checkStoreCommand: Command = {
   ],
   async run(context) {
     const { platform, args } = context
-    const directory = args.need('p')
+    const directory = args.required('p')
     if (args.has('a') && !args.has('r')) throw new CommandError('-a needs -r: specify both')
     const { checkStore, rebuildStore } = await loadStore()
     if (args.has('r')) {
@@ -95,9 +95,9 @@ const raftRestoreCommand: Command = {
   ],
   async run(context) {
     const { platform, args } = context
-    const directory = args.need('p')
-    const selfId = args.need('i')
-    const raftAddress = args.need('a')
+    const directory = args.required('p')
+    const selfId = args.required('i')
+    const raftAddress = args.required('a')
     if (!/^\S+:\d+$/.test(raftAddress)) throw new CommandError(`-a ${raftAddress}: use host:port`)
     const progress = progressTo(context)
     const { planRestore, restoreGroup } = await loadStore()
@@ -138,9 +138,9 @@ const importStoreCommand: Command = {
   ],
   async run(context) {
     const { platform, args } = context
-    const root = args.need('s')
+    const root = args.required('s')
     const { openBrokerConfig } = await import('./brokerConfig.ts')
-    const configFile = args.need('c')
+    const configFile = args.required('c')
     const environment = readEnvironment()
     const { settings } = await openBrokerConfig(configFile, undefined, environment, platform)
     const { selfId, peers, segmentBytes, rootDirectory: directory } = settings
@@ -184,12 +184,12 @@ const exportStoreCommand: Command = {
   async run(context) {
     const { platform, args } = context
     const { clock, network } = platform
-    const root = args.need('s')
+    const root = args.required('s')
     const { exportStore, RemoteBroker } = await loadMigration()
     const { RemotingClient } = await import('../remoting/index.ts')
     const client = new RemotingClient({ clock, network, logger: silentLogger })
     try {
-      const group = new RemoteBroker(args.need('b'), client, null)
+      const group = new RemoteBroker(args.required('b'), client, null)
       const messages = await exportStore({
         platform,
         root,
@@ -208,7 +208,8 @@ const exportStoreCommand: Command = {
 function onStoreAt(option: string, command: Command): Command {
   return {
     ...command,
-    run: context => keepingOwner(context.args.need(option), false, async () => command.run(context))
+    run: context =>
+      keepingOwner(context.args.required(option), false, async () => command.run(context))
   }
 }
 

@@ -18,7 +18,7 @@ const AGAIN_MS = 500
 const SIGNATURE = /^[A-Za-z0-9+/]{27}=$/
 
 /** Account of all clients if the brokers have no access control. */
-const ANYBODY = new Account('', null, 0)
+const ANONYMOUS = new Account('', null, 0)
 
 /** Applies the brokers' users and policies to MQTT clients. */
 export class Access implements ReadAccess {
@@ -42,7 +42,7 @@ export class Access implements ReadAccess {
     user: { readonly username: string | undefined; readonly password: Buffer | undefined },
     address: string
   ): Promise<Account | null> {
-    if (this.#check === null) return ANYBODY
+    if (this.#check === null) return ANONYMOUS
     const { username = '', password = Buffer.alloc(0) } = user
     const text = password.toString('utf8')
     const signatures = [createHmac('sha1', text).update(clientId, 'utf8').digest('hex')]
@@ -71,14 +71,14 @@ export class Access implements ReadAccess {
   }
 
   /** Resolves to whether the client's session may outlive its connection. */
-  async mayLast({ claimant }: Account): Promise<boolean> {
+  async mayPersist({ claimant }: Account): Promise<boolean> {
     if (this.#check === null || claimant === null) return true
     const kind = rules['connect with a session that lasts']
     return (await this.#check.rejection(claimant, { kind })) === null
   }
 
   /** Resolves to whether the user who set the will may publish it now. */
-  async mayLeave({ publication, sender }: Will): Promise<boolean> {
+  async mayPublishWill({ publication, sender }: Will): Promise<boolean> {
     if (this.#check === null || sender === undefined) return true
     const claimant = { ...sender, isProven: true, signature: '', signedText: '' }
     const topic = rocketTopicOf(publication.topic)
@@ -122,7 +122,7 @@ export class Access implements ReadAccess {
   }
 
   /** Waits for a broker while the client is connected: a rejection would skip its messages. */
-  async ask(session: MqttSession, rocketTopic: string): Promise<boolean> {
+  async check(session: MqttSession, rocketTopic: string): Promise<boolean> {
     for (;;) {
       const { account } = session
       if (account === null || this.#isClosed) return true
@@ -146,7 +146,7 @@ export class Access implements ReadAccess {
         const { will } = session
         const isKnown = (await check.rejection(claimant, { kind: rules.connect })) === null
         writable.clear()
-        const keepsWill = will === null || (isKnown && (await this.mayLeave(will)))
+        const keepsWill = will === null || (isKnown && (await this.mayPublishWill(will)))
         if (!keepsWill && session.will === will) {
           session.will = null
           session.isChanged = true

@@ -5,7 +5,7 @@ import type { PulledMessage } from './pulled.ts'
  * Number of readers reconnecting within `GATHER_MS` that counts as a burst, so that more are
  * expected.
  */
-const CROWD = 16
+const BURST_READERS = 16
 const GATHER_MS = 50
 /** Longest lull within a burst, ms. TCP retransmits a dropped SYN after a second. */
 const LULL_MAX_MS = 1_200
@@ -124,7 +124,7 @@ export class CatchUp<Reader> {
       const waiting = this.#awake.size - this.served.size
       const isDue = waiting > 0 && this.#clock.monotonicMs() - this.#passMs >= PASS_MAX_MS
       if (waiting >= this.served.size || isDue) {
-        if (this.#arrivals >= CROWD) await this.#gather()
+        if (this.#arrivals >= BURST_READERS) await this.#gather()
         this.#arrivals = 0
         this.#passMs = this.#clock.monotonicMs()
         for (const reader of this.#awake) this.served.add(reader)
@@ -138,14 +138,14 @@ export class CatchUp<Reader> {
   async #gather(): Promise<void> {
     const newcomers = [...this.#awake].filter(reader => !this.#slow.has(reader))
     let messages = 0
-    if (newcomers.length >= CROWD)
+    if (newcomers.length >= BURST_READERS)
       for (const [source, offset] of this.#earliest(newcomers)) messages += source.position - offset
     const lullMs = Math.min(messages / MESSAGES_PER_MS, LULL_MAX_MS)
     let quietMs = 0
     for (let ms = 0; ms < GATHER_MAX_MS + 2 * lullMs; ms += GATHER_MS) {
       this.#arrivals = 0
       await pause(this.#clock, GATHER_MS)
-      quietMs = this.#arrivals >= CROWD ? 0 : quietMs + GATHER_MS
+      quietMs = this.#arrivals >= BURST_READERS ? 0 : quietMs + GATHER_MS
       if (quietMs > lullMs) return
     }
   }

@@ -21,7 +21,7 @@ export interface PacketReceiver {
   malformed(error: Error): void
 }
 
-const OF_MESSAGES = [
+const MESSAGE_PROPERTIES = [
   'payloadFormatIndicator',
   'messageExpiryInterval',
   'contentType',
@@ -40,8 +40,8 @@ const PROPERTIES: Readonly<Record<string, readonly string[]>> = {
     'authenticationMethod',
     'authenticationData'
   ],
-  will: [...OF_MESSAGES, 'willDelayInterval'],
-  publish: [...OF_MESSAGES, 'topicAlias'],
+  will: [...MESSAGE_PROPERTIES, 'willDelayInterval'],
+  publish: [...MESSAGE_PROPERTIES, 'topicAlias'],
   subscribe: ['subscriptionIdentifier'],
   unsubscribe: [],
   disconnect: ['sessionExpiryInterval', 'reasonString']
@@ -52,17 +52,17 @@ const ACK_PROPERTIES = ['reasonString']
  * Whether all fields are present and allowed, and no property is repeated. The parser does not
  * check this.
  */
-function isWhole(packet: Packet): boolean {
+function isValid(packet: Packet): boolean {
   if (packet.messageId === -1 || packet.messageId === 0) return false
   if (packet.cmd === 'connect' && packet.will !== undefined) {
     const { qos = 0, properties } = packet.will
-    if (qos > 2 || !areWhole('will', properties)) return false
+    if (qos > 2 || !areValid('will', properties)) return false
   }
-  return !('properties' in packet) || areWhole(packet.cmd, packet.properties)
+  return !('properties' in packet) || areValid(packet.cmd, packet.properties)
 }
 
 /** A truncated property is null, -1 or, for a subscription, false. A repeated one is a list. */
-function areWhole(packetType: string, properties: object = {}): boolean {
+function areValid(packetType: string, properties: object = {}): boolean {
   const allowed = PROPERTIES[packetType] ?? ACK_PROPERTIES
   return Object.entries(properties).every(
     ([name, value]) =>
@@ -92,7 +92,7 @@ export class PacketParser {
       if (packet.cmd === 'connect') this.isReusable = false
       if ((packet.length ?? 0) > packetBytesMax)
         this.#receiver?.malformed(new PacketTooLargeError())
-      else if (!isWhole(packet))
+      else if (!isValid(packet))
         this.#receiver?.malformed(new Error('a field is truncated, repeated or not allowed'))
       else this.#receiver?.packet(packet)
     })

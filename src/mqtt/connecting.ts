@@ -62,11 +62,11 @@ export async function connect(
     const { topic, properties } = will.publication
     if (!isTopicName(topic) || !isSupported(topic)) return reject(Reason.TOPIC_INVALID)
     if (!areStorable(properties)) return reject(Reason.MALFORMED)
-    if (!(await access.mayLeave(will))) return reject(Reason.NOT_AUTHORIZED)
+    if (!(await access.mayPublishWill(will))) return reject(Reason.NOT_AUTHORIZED)
   }
   const keepAlive = keepAliveOf(packet, settings.keepAliveMaxSeconds)
   const requested = Math.min(expiryOf(packet), settings.sessionExpiryMaxSeconds)
-  const expirySeconds = requested > 0 && (await access.mayLast(account)) ? requested : 0
+  const expirySeconds = requested > 0 && (await access.mayPersist(account)) ? requested : 0
   const sessionRequest = {
     clientId,
     account,

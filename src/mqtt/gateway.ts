@@ -153,9 +153,9 @@ export class MqttGateway {
     const access = new Access(check, platform.clock)
     const router = new Router(access)
     const shares = new SharedSubscriptions(this.#engine, storages.home)
-    const made = (topic: string): void => {
-      readTopics.made(topic)
-      routes.made(topic)
+    const created = (topic: string): void => {
+      readTopics.created(topic)
+      routes.created(topic)
     }
     const notices: GatewayNotices<Notice> = this.#engine.notices(
       storedProperties(NOTICE_TOPIC, GATEWAY_TOPIC, { clientId: '' }, { qos: 1, retain: false })
@@ -165,7 +165,7 @@ export class MqttGateway {
         const notice = notices.read(signed.toString('utf8'))
         if (notice === null) return
         if ('release' in notice) sessions.release(notice.release, notice.owner)
-        else made(notice.made)
+        else created(notice.made)
       } catch (error) {
         logger.warn('LMQ6202: A notice from another gateway is ignored', {
           reason: reasonOf(error)
@@ -190,8 +190,8 @@ export class MqttGateway {
     const publisher = new Publisher({
       backend,
       storages,
-      made: topic => {
-        made(topic)
+      created: topic => {
+        created(topic)
         notices.send({ made: topic })
       }
     })
@@ -204,7 +204,7 @@ export class MqttGateway {
       access,
       shares,
       expiryMaxSeconds: settings.sessionExpiryMaxSeconds,
-      askFor: (clientId, owner) => notices.send({ release: clientId, owner })
+      requestRelease: (clientId, owner) => notices.send({ release: clientId, owner })
     })
     const parts = { access, readTopics, router, publisher, sessions, shares, storages }
     return { settings, platform, logger, ...parts }

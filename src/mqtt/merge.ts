@@ -99,15 +99,15 @@ export class Merge {
     for (const { messages } of this.#waiting.values())
       for (const { commitLogOffset } of messages) last = Math.max(last, commitLogOffset)
     /** Topics, and topic lists, whose end offsets were queried in this round. */
-    const asked = new Set<string>()
+    const queried = new Set<string>()
     const ends = new Map<Merged, number>()
     for (let first = this.#first(); first !== null; first = this.#first()) {
       const [source, batch] = first
       const message = batch.messages[batch.at]!
       if (message.commitLogOffset > last) return
       const { after } = message
-      if (after !== undefined && !asked.has(after)) {
-        await this.#whileMoving(this.#ask(asked, ends), () => ends.size)
+      if (after !== undefined && !queried.has(after)) {
+        await this.#whileMoving(this.#queryEnds(queried, ends), () => ends.size)
         continue
       }
       if (this.#isBehind(ends)) {
@@ -142,15 +142,15 @@ export class Merge {
   }
 
   /** Finds the ends of all queues in which waiting messages may have predecessors. */
-  async #ask(asked: Set<string>, ends: Map<Merged, number>): Promise<void> {
+  async #queryEnds(queried: Set<string>, ends: Map<Merged, number>): Promise<void> {
     const topics = new Set<string>()
     const lists = new Set<string>()
     for (const { messages } of this.#waiting.values())
       for (const message of messages) lists.add(message.after ?? '')
     for (const list of lists)
       for (const topic of list.split(',', TRAIL_MAX))
-        if (!asked.has(topic) && rocketTopicOf(topic) === topic) topics.add(topic)
-    for (const name of [...lists, ...topics]) asked.add(name)
+        if (!queried.has(topic) && rocketTopicOf(topic) === topic) topics.add(topic)
+    for (const name of [...lists, ...topics]) queried.add(name)
     await Promise.all(
       [...topics].map(async topic => {
         const sources = (await this.#sourcesOf(topic)).filter(({ isStuck }) => !isStuck)

@@ -69,7 +69,7 @@ export interface OutboxHost {
    * A lower limit than `BACKLOG_MAX` while the client is offline, because many sessions share the
    * memory.
    */
-  readonly awayPositionsMax?: number | undefined
+  readonly offlinePositionsMax?: number | undefined
   /** null if the client has no subscription for the message any more. */
   grantOf(message: MqttMessage): Grant | null
   /** Resolves when the state of QoS 2 messages is stored; null if it need not be. */
@@ -79,7 +79,7 @@ export interface OutboxHost {
   /** Called when something was acknowledged. */
   changed(): void
   /** Called when there is capacity again after `offer` returned false. */
-  roomy(): void
+  onCapacity(): void
 }
 
 /** The messages for one client: those in flight, and the positions of the following ones. */
@@ -114,7 +114,7 @@ export class Outbox<Reader> {
     }
     const backlogMax =
       link === null
-        ? Math.min(BACKLOG_MAX, this.#host.awayPositionsMax ?? BACKLOG_MAX)
+        ? Math.min(BACKLOG_MAX, this.#host.offlinePositionsMax ?? BACKLOG_MAX)
         : CONNECTED_BACKLOG_MAX
     if (this.backlog.length >= backlogMax) {
       this.#wasFull = true
@@ -199,7 +199,7 @@ export class Outbox<Reader> {
   /** Retransmits the unacknowledged messages, then continues. */
   attach(link: Link): void {
     this.#link = link
-    void this.#repeat(link)
+    void this.#retransmit(link)
   }
 
   detach(): void {
@@ -285,7 +285,7 @@ export class Outbox<Reader> {
     this.#isPumping = false
     if (!this.#wasFull || this.backlog.length > BACKLOG_MAX / 2) return
     this.#wasFull = false
-    this.#host.roomy()
+    this.#host.onCapacity()
   }
 
   /** Reads a message again. Returns null if it was deleted, or the client may no longer read it. */
@@ -369,7 +369,7 @@ export class Outbox<Reader> {
     else void saved.then(then)
   }
 
-  async #repeat(link: Link): Promise<void> {
+  async #retransmit(link: Link): Promise<void> {
     this.#isPumping = true
     for (const [id, delivery] of [...this.inFlight]) {
       if (delivery.isReceived) {

@@ -45,7 +45,7 @@ export interface PublisherHost {
   readonly backend: ClientInstance
   readonly storages: GatewayStorages
   /** Called when a message may have created its RocketMQ topic. */
-  made(rocketTopic: string): void
+  created(rocketTopic: string): void
 }
 
 /** Maximum number of topics that are remembered as missing. */
@@ -111,10 +111,10 @@ export class Publisher {
   }
 
   /** Records that the topic now exists. */
-  made(rocketTopic: string): void {
+  created(rocketTopic: string): void {
     if (!this.#missing.delete(rocketTopic)) return
     this.#host.backend.routes.refreshSoon(rocketTopic)
-    this.#host.made(rocketTopic)
+    this.#host.created(rocketTopic)
   }
 }
 
@@ -131,7 +131,7 @@ class FirstWaiter implements StoreWaiter {
   }
 
   stored(): void {
-    this.#publisher.made(this.#rocketTopic)
+    this.#publisher.created(this.#rocketTopic)
     this.#waiter?.stored()
   }
 

@@ -126,7 +126,7 @@ export class ReadTopics<Reader> {
   }
 
   /** Reads a topic that a message has just created, if wildcards need it. */
-  made(topic: string): void {
+  created(topic: string): void {
     if (this.#wildcards > 0 && !this.#byName.has(topic)) this.#open(topic, this.#polledMs)
   }
 

@@ -10,7 +10,7 @@ export interface ReadAccess {
   /** Returns null if the brokers must be queried. */
   known(session: MqttSession, rocketTopic: string): boolean | null
   /** Resolves when the decision is known. */
-  ask(session: MqttSession, rocketTopic: string): Promise<unknown>
+  check(session: MqttSession, rocketTopic: string): Promise<unknown>
 }
 
 /** Number of subscribers of one filter at which it pays to cache those that are not lagging. */
@@ -113,7 +113,7 @@ export class Router {
     const { topic } = source.queue
     const may = this.#access.known(session, topic)
     session.changed()
-    if (may === null) void this.#access.ask(session, topic).then(() => source.resume(session))
+    if (may === null) void this.#access.check(session, topic).then(() => source.resume(session))
     return may === null ? false : !may || session.offer(source, offset, message, grant)
   }
 

@@ -30,11 +30,11 @@ export interface SessionLink extends Link {
 
 export interface SessionHost {
   /** See `OutboxHost`. */
-  readonly awayPositionsMax?: number
+  readonly offlinePositionsMax?: number
   /** Stores the session. Resolves when that is done. */
   save(session: MqttSession): Promise<void>
   /** Called when the session has capacity for messages that it missed. */
-  roomy(session: MqttSession): void
+  onCapacity(session: MqttSession): void
   /** A connection of the client has begun or ended. */
   linked(session: MqttSession): void
   /** Resolves to whether the client may read a RocketMQ topic. */
@@ -129,8 +129,8 @@ export class MqttSession {
     return grant
   }
 
-  get awayPositionsMax(): number | undefined {
-    return this.#host.awayPositionsMax
+  get offlinePositionsMax(): number | undefined {
+    return this.#host.offlinePositionsMax
   }
 
   save(): Promise<void> | null {
@@ -145,7 +145,7 @@ export class MqttSession {
     this.isChanged ||= this.isDurable
   }
 
-  roomy(): void {
-    this.#host.roomy(this)
+  onCapacity(): void {
+    this.#host.onCapacity(this)
   }
 }

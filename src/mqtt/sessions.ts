@@ -43,7 +43,7 @@ const ADOPTIONS_WITHIN_MS = 10_000
  */
 const SAVES_MAX = 1_000
 /** Number of backlog positions that all offline sessions share. */
-const AWAY_POSITIONS_MAX = 200_000
+const OFFLINE_POSITIONS_MAX = 200_000
 
 export interface SessionsHost {
   readonly backend: ClientInstance
@@ -56,7 +56,7 @@ export interface SessionsHost {
   /** Time after which any session ends without a connection. */
   readonly expiryMaxSeconds: number
   /** Requests that the gateway that owns a session release it. */
-  askFor(clientId: string, owner: string): void
+  requestRelease(clientId: string, owner: string): void
 }
 
 /** The session that a client requests in CONNECT. */
@@ -140,8 +140,8 @@ export class Sessions implements SessionHost {
     return this.#sessions.size
   }
 
-  get awayPositionsMax(): number {
-    return Math.floor(AWAY_POSITIONS_MAX / this.#sessions.size)
+  get offlinePositionsMax(): number {
+    return Math.floor(OFFLINE_POSITIONS_MAX / this.#sessions.size)
   }
 
   /**
@@ -271,11 +271,11 @@ export class Sessions implements SessionHost {
   /** Waits until a live gateway has released the session. Returns the session as stored then. */
   async #free(clientId: string, present: StoredSession): Promise<StoredSession | null> {
     let stored: StoredSession | null = present
-    const { backend, askFor } = this.#host
+    const { backend, requestRelease } = this.#host
     const { clock } = backend.platform
     const { owner } = present.record
     if (!this.gateways.isResponsive(owner)) return present
-    askFor(clientId, owner)
+    requestRelease(clientId, owner)
     let pollMs = RELEASE_POLL_MS.first
     const endMs = clock.monotonicMs() + RELEASE_MAX_MS
     // Count the pauses rather than elapsed time, because a slow broker also delays the other
@@ -353,27 +353,27 @@ export class Sessions implements SessionHost {
     const { access, shares } = this.#host
     const { link } = session
     const topic = rocketTopicOf(subscription.filter)
-    const may = access.known(session, topic) ?? (await access.ask(session, topic))
+    const may = access.known(session, topic) ?? (await access.check(session, topic))
     const isKept = [...session.subscriptions.values()].includes(subscription)
     if (may && isKept && session.link === link) await shares.join(session, subscription)
   }
 
   mayRead(session: MqttSession, rocketTopic: string): Promise<boolean> {
-    return this.#host.access.ask(session, rocketTopic)
+    return this.#host.access.check(session, rocketTopic)
   }
 
-  roomy(session: MqttSession): void {
+  onCapacity(session: MqttSession): void {
     for (const source of sourcesOf(this.#host.readTopics, session)) source.resume(session)
   }
 
   /** Continues the sessions that have waited for these queues of a topic. */
   async opening(topic: string, sources: readonly Source<MqttSession>[]): Promise<void> {
     // The sessions of one gateway all query the same time.
-    const asked = new Map<string, Promise<number>>()
+    const queries = new Map<string, Promise<number>>()
     const offsetAt = (source: Source<MqttSession>, timeMs: number): Promise<number> => {
       const key = `${source.key} ${timeMs}`
-      if (!asked.has(key)) asked.set(key, source.offsetAt(timeMs))
-      return asked.get(key)!
+      if (!queries.has(key)) queries.set(key, source.offsetAt(timeMs))
+      return queries.get(key)!
     }
     const resume = async (session: MqttSession): Promise<void> => {
       await session.parked?.resume(session, topic, sources, offsetAt)

@@ -90,7 +90,7 @@ export async function subscribe(
   connection.send({ cmd: 'suback', messageId, granted })
   for (const subscription of retained)
     for (const read of gateway.readTopics.of(subscription.filter)) {
-      await gateway.access.ask(session, read.topic)
+      await gateway.access.check(session, read.topic)
       // The client may have reconnected meanwhile. If it is offline, its outbox checks later.
       if (gateway.access.known(session, read.topic) !== true) continue
       read.retained.find(subscription.filter, message =>

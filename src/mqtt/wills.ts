@@ -53,9 +53,9 @@ export class Wills {
   }
 
   async #isAllowed(will: Will): Promise<boolean> {
-    for (let asked = 1; ; asked++) {
-      const isAllowed = await this.#access.mayLeave(will).catch(() => null)
-      if (isAllowed !== null || asked === ATTEMPTS_MAX || this.#isStopping)
+    for (let attempt = 1; ; attempt++) {
+      const isAllowed = await this.#access.mayPublishWill(will).catch(() => null)
+      if (isAllowed !== null || attempt === ATTEMPTS_MAX || this.#isStopping)
         return isAllowed === true
       await pause(this.#clock, 1_000)
     }

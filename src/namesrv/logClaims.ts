@@ -68,7 +68,7 @@ export class LogClaims {
     for (const other of isKnown
       ? rivals.filter(({ reportedRival }) => reportedRival === null)
       : others)
-      ask(other)
+      requestRegistration(other)
     return rival
   }
 
@@ -79,7 +79,8 @@ export class LogClaims {
     claims.delete(brokerAddr)
     if (claims.size === 0) this.#byName.delete(brokerName)
     this.#byConnection.get(claim.connection)?.delete(claim)
-    for (const other of claims.values()) if (other.reportedRival === brokerAddr) ask(other)
+    for (const other of claims.values())
+      if (other.reportedRival === brokerAddr) requestRegistration(other)
   }
 
   connectionLost(connection: Connection): void {
@@ -117,6 +118,6 @@ export class LogClaims {
 }
 
 /** Asks a broker to register now. */
-function ask({ connection }: Claim): void {
+function requestRegistration({ connection }: Claim): void {
   connection.oneway(request(RequestCode.REGISTER_BROKER))
 }

@@ -152,7 +152,7 @@ export class NameServer {
     this.#lastScanMs = nowMs
     if (lateMs > intervalMs) {
       // This process was suspended, so the brokers' messages are still waiting in its sockets.
-      this.#table.forgiveSilence(lateMs)
+      this.#table.extendDeadlines(lateMs)
       return
     }
     for (const { member, silentMs, connection } of this.#table.expire(nowMs)) {

@@ -149,7 +149,7 @@ export class RouteTable {
   }
 
   /** Extends every heartbeat deadline by the time for which this process was suspended. */
-  forgiveSilence(ms: number): void {
+  extendDeadlines(ms: number): void {
     for (const group of this.groups.values()) {
       for (const member of group.members.values()) member.seenMs += ms
     }

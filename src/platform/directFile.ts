@@ -2,7 +2,7 @@ import fs from 'node:fs'
 import { APPEND_BLOCK_BYTES, appendBlockEnd, type DiskFile } from './disk.ts'
 
 /** Longer writes are split into chunks of this size. */
-const PIECE_BYTES = 2 * 1024 * 1024
+const CHUNK_BYTES = 2 * 1024 * 1024
 /** Sufficient for any disk: controllers need 4 to 512, Linux before 6.0 the logical block. */
 const MEMORY_ALIGNMENT = 4096
 /** `malloc` returns multiples of it; JavaScript cannot see addresses. */
@@ -19,16 +19,16 @@ const KEPT_BLOCKS = 2
  * trial.
  */
 class Stage {
-  readonly #memory = Buffer.allocUnsafeSlow(PIECE_BYTES + MEMORY_ALIGNMENT)
+  readonly #memory = Buffer.allocUnsafeSlow(CHUNK_BYTES + MEMORY_ALIGNMENT)
   #shift = FIRST_SHIFT
-  piece = this.#memory.subarray(FIRST_SHIFT, FIRST_SHIFT + PIECE_BYTES)
+  chunk = this.#memory.subarray(FIRST_SHIFT, FIRST_SHIFT + CHUNK_BYTES)
 
   /** Moves the first `bytes` to the next candidate address, in a cycle. */
   shift(bytes: number): void {
     const next = (this.#shift + MEMORY_STEP) % MEMORY_ALIGNMENT
     this.#memory.copyWithin(next, this.#shift, this.#shift + bytes)
     this.#shift = next
-    this.piece = this.#memory.subarray(next, next + PIECE_BYTES)
+    this.chunk = this.#memory.subarray(next, next + CHUNK_BYTES)
   }
 }
 
@@ -137,38 +137,38 @@ export class DirectFile {
       const isWhole = append || end === appendBlockEnd(end)
       // Copied, because an append that shares no block with this write may complete in the
       // meantime.
-      const behind = isWhole ? null : Buffer.from(await this.#block(blockOf(end)))
+      const lastBlock = isWhole ? null : Buffer.from(await this.#block(blockOf(end)))
       let at = blockOf(position)
       let filled = position - at
-      if (filled > 0) (await this.#block(at)).copy(stage.piece, 0, 0, filled)
+      if (filled > 0) (await this.#block(at)).copy(stage.chunk, 0, 0, filled)
       if (at < this.#lastEnd && this.#lastAt < end) this.clearCache()
       for (const buffer of buffers) {
         for (let taken = 0; taken < buffer.length; ) {
-          const count = buffer.copy(stage.piece, filled, taken)
+          const count = buffer.copy(stage.chunk, filled, taken)
           taken += count
           filled += count
-          if (filled < PIECE_BYTES) continue
-          await this.#writePiece(stage, filled, at)
+          if (filled < CHUNK_BYTES) continue
+          await this.#writeChunk(stage, filled, at)
           at += filled
           filled = 0
         }
       }
       if (filled === 0) return
       const whole = appendBlockEnd(filled)
-      if (behind === null) stage.piece.fill(0, filled, whole)
-      else behind.copy(stage.piece, filled, filled % APPEND_BLOCK_BYTES)
-      await this.#writePiece(stage, whole, at)
+      if (lastBlock === null) stage.chunk.fill(0, filled, whole)
+      else lastBlock.copy(stage.chunk, filled, filled % APPEND_BLOCK_BYTES)
+      await this.#writeChunk(stage, whole, at)
       // After the gap are preallocated zeros. The next append continues before it.
       const isAhead = this.#lastAt !== -1 && position > this.#lastEnd
-      if (append && !isAhead) this.#remember(stage.piece, whole, at)
+      if (append && !isAhead) this.#remember(stage.chunk, whole, at)
     } finally {
       if (stages.length < KEPT_STAGES_MAX) stages.push(stage)
     }
   }
 
-  #remember(piece: Buffer, length: number, at: number): void {
+  #remember(chunk: Buffer, length: number, at: number): void {
     const from = Math.max(0, length - this.#last.length)
-    piece.copy(this.#last, 0, from, length)
+    chunk.copy(this.#last, 0, from, length)
     this.#lastAt = at + from
     this.#lastEnd = at + length
   }
@@ -181,7 +181,7 @@ export class DirectFile {
     return block
   }
 
-  async #writePiece(stage: Stage, length: number, position: number): Promise<void> {
+  async #writeChunk(stage: Stage, length: number, position: number): Promise<void> {
     let done = 0
     while (done < length) {
       const blocks = blockOf(await this.#writeOnce(stage, done, length, position))
@@ -195,7 +195,7 @@ export class DirectFile {
   async #writeOnce(stage: Stage, done: number, length: number, position: number): Promise<number> {
     for (let tried = 1; ; tried++) {
       try {
-        return await this.#tryOnce(stage.piece, done, length - done, position + done)
+        return await this.#tryOnce(stage.chunk, done, length - done, position + done)
       } catch (error) {
         if ((error as NodeJS.ErrnoException).code !== 'EINVAL') throw error
         stage.shift(length)
@@ -206,9 +206,9 @@ export class DirectFile {
     }
   }
 
-  #tryOnce(piece: Buffer, offset: number, length: number, position: number): Promise<number> {
+  #tryOnce(chunk: Buffer, offset: number, length: number, position: number): Promise<number> {
     return new Promise((resolve, reject) =>
-      this.#call(this.#descriptor, piece, offset, length, position, (error, written) =>
+      this.#call(this.#descriptor, chunk, offset, length, position, (error, written) =>
         error ? reject(error) : resolve(written)
       )
     )

@@ -2,7 +2,7 @@ import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import { type Logger, silentLogger } from './logger.ts'
 import type { TlsSettings } from './tls.ts'
-import { FileIdentity, SelfMadeIdentity, type TlsIdentity } from './tlsIdentity.ts'
+import { FileIdentity, SelfSignedIdentity, type TlsIdentity } from './tlsIdentity.ts'
 
 const HANDSHAKE_TIMEOUT_MS = 10_000
 
@@ -30,7 +30,7 @@ export class Encryption {
     this.settings = settings
     this.#protocols = protocols
     this.#server = settings.testMode
-      ? SelfMadeIdentity.insteadOf(settings.server)
+      ? SelfSignedIdentity.insteadOf(settings.server)
       : new FileIdentity(settings.server, 'server', logger)
     this.#client = new FileIdentity(settings.client, 'client', logger)
   }
@@ -46,7 +46,7 @@ export class Encryption {
    */
   async accept(plain: Socket, received: () => Buffer): Promise<TLSSocket> {
     const { testMode, clientCertificate, server } = this.settings
-    const asks = !testMode && clientCertificate !== 'none'
+    const requestsCert = !testMode && clientCertificate !== 'none'
     const identity = await this.#server.current()
     const { createServer } = await import('node:tls')
     if (plain.destroyed) throw new Error('closed during the TLS handshake')
@@ -58,7 +58,7 @@ export class Encryption {
         ...identity,
         ...(this.#protocols.length === 0 ? {} : { ALPNProtocols: [...this.#protocols] }),
         handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
-        requestCert: asks,
+        requestCert: requestsCert,
         rejectUnauthorized: false
       })
       one.once('tlsClientError', reject)
@@ -67,7 +67,7 @@ export class Encryption {
         const isAccepted = isShown
           ? secure.authorized || !server.verifiesPeer
           : clientCertificate !== 'require'
-        if (!asks || isAccepted) resolve(secure)
+        if (!requestsCert || isAccepted) resolve(secure)
         else
           reject(
             new Error(

@@ -30,7 +30,7 @@ export async function keepingOwner<T>(
   } finally {
     // The directory itself may be a link; links in it are not followed.
     const real = await fs.realpath(top).catch(() => null)
-    if (owner !== null && owner.uid !== ROOT && real !== null) await handOver(real, owner)
+    if (owner !== null && owner.uid !== ROOT && real !== null) await chownTree(real, owner)
   }
 }
 
@@ -49,12 +49,12 @@ function ownerOf(path: string): Promise<Owner | null> {
   return fs.stat(path).catch(() => null)
 }
 
-async function handOver(path: string, owner: Owner): Promise<void> {
+async function chownTree(path: string, owner: Owner): Promise<void> {
   const info = await fs.lstat(path).catch(() => null)
   if (info === null) return
   if (info.isDirectory())
     for (const name of await fs.readdir(path))
-      if (name !== 'lost+found') await handOver(join(path, name), owner)
+      if (name !== 'lost+found') await chownTree(join(path, name), owner)
   // A file with a second hard link may be a system file.
   if (info.uid === ROOT && (info.isDirectory() || info.nlink === 1))
     await fs.lchown(path, owner.uid, owner.gid)

@@ -4,7 +4,7 @@ import { Readable } from 'node:stream'
 import { buffersDropped } from './garbage.ts'
 
 /** Idle timeout of a connection, ms. */
-const SILENCE_MS = 15_000
+const IDLE_TIMEOUT_MS = 15_000
 /** Limit of a whole request, for servers that trickle, ms. */
 const REQUEST_MS = 300_000
 const RESPONSE_BYTES_MAX = 64 * 1024 * 1024
@@ -61,7 +61,7 @@ export class HttpClient {
     let deadline: NodeJS.Timeout | undefined
     let tunnel: NodeJS.Timeout | undefined
     return await new Promise<HttpResponse>((resolve, reject) => {
-      const options = { method, headers, agent, ca: this.#ca, timeout: SILENCE_MS }
+      const options = { method, headers, agent, ca: this.#ca, timeout: IDLE_TIMEOUT_MS }
       const request = protocol.request(url, options)
       let hasFailed = false
       const fail = (error: Error): void => {
@@ -74,9 +74,12 @@ export class HttpClient {
         REQUEST_MS
       )
       // The socket's timeout begins only when a proxy has made the connection.
-      tunnel = setTimeout(() => fail(new Error(`no connection after ${SILENCE_MS} ms`)), SILENCE_MS)
+      tunnel = setTimeout(
+        () => fail(new Error(`no connection after ${IDLE_TIMEOUT_MS} ms`)),
+        IDLE_TIMEOUT_MS
+      )
       request.on('socket', () => clearTimeout(tunnel))
-      request.on('timeout', () => fail(new Error(`no response for ${SILENCE_MS} ms`)))
+      request.on('timeout', () => fail(new Error(`no response for ${IDLE_TIMEOUT_MS} ms`)))
       request.on('error', fail)
       request.on('response', response => {
         const chunks: Buffer[] = []

@@ -7,7 +7,7 @@ export interface LogTarget {
 
 /** Maximum characters buffered for a slow, hanging or full target. Further lines are dropped. */
 const WAITING_MAX = 1024 * 1024
-const PIECE_CHARACTERS = 64 * 1024
+const CHUNK_CHARACTERS = 64 * 1024
 /** Pause before a failed target is tried again, ms. */
 const RETRY_MS = 1000
 /** Pause before a pipe with a slow reader is tried again, ms. */
@@ -15,7 +15,7 @@ const SLOW_READER_MS = 20
 
 export interface LogWriterOptions {
   /** Returns the line that reports `count` dropped lines. */
-  readonly leftOut: (count: number) => string
+  readonly droppedLine: (count: number) => string
   /** Called when the target begins to fail, and with null when it works again. */
   readonly onError?: (error: NodeJS.ErrnoException | null) => void
 }
@@ -29,7 +29,7 @@ export class LogWriter {
   readonly #options: LogWriterOptions
   #lines: string[] = []
   #characters = 0
-  #leftOut = 0
+  #dropped = 0
   /** The rest of a chunk that the target has not accepted yet. */
   #rest: Buffer = Buffer.alloc(0)
   #writing: Promise<void> | null = null
@@ -44,7 +44,7 @@ export class LogWriter {
   /** Adds a line, without its line break. */
   write(line: string): void {
     if (this.#characters > WAITING_MAX) {
-      this.#leftOut += 1
+      this.#dropped += 1
       return
     }
     this.#lines.push(line)
@@ -68,10 +68,10 @@ export class LogWriter {
    * that is being written.
    */
   take(): Buffer {
-    const pieces = [this.#rest]
-    while (this.#lines.length > 0) pieces.push(Buffer.from(this.#nextPiece()))
+    const chunks = [this.#rest]
+    while (this.#lines.length > 0) chunks.push(Buffer.from(this.#nextChunk()))
     this.#rest = Buffer.alloc(0)
-    return Buffer.concat(pieces)
+    return Buffer.concat(chunks)
   }
 
   #start(): void {
@@ -91,7 +91,7 @@ export class LogWriter {
   async #run(): Promise<void> {
     try {
       for (;;) {
-        if (this.#rest.length === 0) this.#rest = Buffer.from(this.#nextPiece())
+        if (this.#rest.length === 0) this.#rest = Buffer.from(this.#nextChunk())
         if (this.#rest.length === 0) return
         const bytes = await this.#target.append(this.#rest)
         this.#rest = this.#rest.subarray(bytes)
@@ -103,18 +103,18 @@ export class LogWriter {
     }
   }
 
-  #nextPiece(): string {
+  #nextChunk(): string {
     let count = 0
     let characters = 0
-    while (count < this.#lines.length && characters < PIECE_CHARACTERS) {
+    while (count < this.#lines.length && characters < CHUNK_CHARACTERS) {
       characters += this.#lines[count]!.length
       count += 1
     }
     const lines = this.#lines.splice(0, count)
     this.#characters -= characters
-    if (this.#lines.length === 0 && this.#leftOut > 0) {
-      lines.push(this.#options.leftOut(this.#leftOut))
-      this.#leftOut = 0
+    if (this.#lines.length === 0 && this.#dropped > 0) {
+      lines.push(this.#options.droppedLine(this.#dropped))
+      this.#dropped = 0
     }
     return lines.map(line => `${line}\n`).join('')
   }

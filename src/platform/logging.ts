@@ -123,7 +123,7 @@ export class Logging {
 
   #leftOutOf(name: string): Pick<LogWriterOptions, 'leftOut'> {
     return {
-      leftOut: count =>
+      droppedLine: count =>
         this.#line(name, 'warn', 'LMQ7031: Log lines dropped: they could not be written', { count })
     }
   }
@@ -137,15 +137,15 @@ type LineOf = (name: string, level: LogLevel, message: string, fields?: LogField
  * its fields.
  */
 function jsonLineOf(name: string, level: LogLevel, message: string, fields?: LogFields): string {
-  const event = { time: new Date().toISOString(), level, logger: name, message: cut(message) }
+  const event = { time: new Date().toISOString(), level, logger: name, message: truncate(message) }
   const more = Object.entries(fields ?? {}).map(([key, value]) => [key, jsonValue(value)])
   // The event's own names come first, and win.
   return JSON.stringify({ ...event, ...Object.fromEntries(more), ...event })
 }
 
 function jsonValue(value: unknown): unknown {
-  if (value instanceof Error) return cut(value.stack ?? value.message)
-  if (typeof value === 'string') return cut(value)
+  if (value instanceof Error) return truncate(value.stack ?? value.message)
+  if (typeof value === 'string') return truncate(value)
   return typeof value === 'bigint' ? String(value) : value
 }
 
@@ -154,7 +154,7 @@ function jsonValue(value: unknown): unknown {
  * role=leader`.
  */
 function lineOf(name: string, level: LogLevel, message: string, fields?: LogFields): string {
-  const sentence = oneLine(cut(message))
+  const sentence = oneLine(truncate(message))
   return `${localTime(new Date())} ${level.toUpperCase()} ${name} - ${sentence}${tail(fields)}`
 }
 
@@ -173,16 +173,16 @@ function tail(fields: LogFields | undefined): string {
 }
 
 function plain(value: unknown): string {
-  if (value instanceof Error) return JSON.stringify(cut(value.stack ?? value.message))
+  if (value instanceof Error) return JSON.stringify(truncate(value.stack ?? value.message))
   if (typeof value === 'string') {
-    const text = cut(value)
+    const text = truncate(value)
     return /^[\w./:@%;,+-]+$/.test(text) ? text : JSON.stringify(text)
   }
-  if (typeof value === 'object' && value !== null) return oneLine(cut(JSON.stringify(value)))
+  if (typeof value === 'object' && value !== null) return oneLine(truncate(JSON.stringify(value)))
   return String(value)
 }
 
-function cut(text: string): string {
+function truncate(text: string): string {
   if (text.length <= FIELD_CHARACTERS_MAX) return text
   return `${text.slice(0, FIELD_CHARACTERS_MAX)}… (${text.length} characters)`
 }

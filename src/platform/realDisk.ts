@@ -137,7 +137,7 @@ class RealFile implements DiskFile {
       const part = rest.length > BUFFERS_PER_WRITE_MAX ? rest.slice(0, BUFFERS_PER_WRITE_MAX) : rest
       const written = await this.#writeOnce(descriptor, part, at)
       at += written
-      rest = behind(rest, written)
+      rest = skipBytes(rest, written)
     }
   }
 
@@ -192,7 +192,7 @@ class RealFile implements DiskFile {
 }
 
 /** Returns the rest of `buffers` after their first `bytes` bytes. */
-function behind(buffers: readonly Buffer[], bytes: number): readonly Buffer[] {
+function skipBytes(buffers: readonly Buffer[], bytes: number): readonly Buffer[] {
   let left = bytes
   let first = 0
   while (first < buffers.length && left >= buffers[first]!.length) {

@@ -47,7 +47,7 @@ async function listenOnce(
       listening(socket)
       onConnection(new RealSocket(socket, offered, received))
     }
-    return listenThere(supervisor, options, offered, take)
+    return listenViaSupervisor(supervisor, options, offered, take)
   }
   const server = net.createServer({ noDelay: true }, socket => {
     if (isBackground) socket.unref()
@@ -60,7 +60,7 @@ async function listenOnce(
 }
 
 /** Lets the supervisor listen, which passes each connection on. */
-async function listenThere(
+async function listenViaSupervisor(
   supervisor: Supervisor,
   { port, host }: ListenOptions,
   offered: Encryption | null,

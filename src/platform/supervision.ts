@@ -8,13 +8,13 @@ import { systemFunction } from './systemFunction.ts'
 import type { TlsSettings } from './tls.ts'
 
 /** Environment variable with a `Situation` as JSON. */
-export const SITUATION_VARIABLE = 'LEDGERMQ_SUPERVISOR'
+export const START_CONTEXT_VARIABLE = 'LEDGERMQ_SUPERVISOR'
 
 /** Exit status with which a broker requests an immediate restart (EX_TEMPFAIL). */
 export const RESTART_STATUS = 75
 
 /** Context passed to a starting broker. */
-export interface Situation {
+export interface StartContext {
   /** Ports that are open already, because an earlier process served them. */
   readonly heldPorts: readonly number[]
   /** How the previous process exited, such as `by SIGKILL`; null for the first one. */
@@ -63,14 +63,14 @@ interface Pending {
 
 /** The broker's side. */
 export class Supervisor {
-  readonly situation: Situation
+  readonly startContext: StartContext
   readonly #listeners = new Map<number, TakeSocket>()
   readonly #pending = new Map<number, Pending>()
   #onSignal: (signal: NodeJS.Signals, count: number) => void = () => {}
   #lastId = 0
 
-  constructor(situation: Situation) {
-    this.situation = situation
+  constructor(startContext: StartContext) {
+    this.startContext = startContext
     process.on('message', (message: FromSupervisor, socket?: net.Socket) =>
       this.#onMessage(message, socket)
     )
@@ -161,9 +161,9 @@ let found: Supervisor | null | undefined
 /** Returns this process' supervisor; null if it runs without one. */
 export function findSupervisor(): Supervisor | null {
   if (found === undefined) {
-    const text = process.env[SITUATION_VARIABLE]
+    const text = process.env[START_CONTEXT_VARIABLE]
     const isSupervised = process.send !== undefined && text !== undefined
-    found = isSupervised ? new Supervisor(JSON.parse(text) as Situation) : null
+    found = isSupervised ? new Supervisor(JSON.parse(text) as StartContext) : null
   }
   return found
 }

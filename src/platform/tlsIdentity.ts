@@ -13,14 +13,14 @@ export interface TlsIdentity {
 }
 
 /** Certificate for test mode, created for the first handshake: most servers never get one. */
-export class SelfMadeIdentity implements TlsIdentity {
-  static readonly #all = new WeakMap<TlsFiles, SelfMadeIdentity>()
+export class SelfSignedIdentity implements TlsIdentity {
+  static readonly #all = new WeakMap<TlsFiles, SelfSignedIdentity>()
   #made: Promise<SecureContextOptions> | null = null
 
   /** Returns the one for all ports with these settings: each key costs up to a second of CPU. */
-  static insteadOf(files: TlsFiles): SelfMadeIdentity {
-    const identity = SelfMadeIdentity.#all.get(files) ?? new SelfMadeIdentity()
-    SelfMadeIdentity.#all.set(files, identity)
+  static insteadOf(files: TlsFiles): SelfSignedIdentity {
+    const identity = SelfSignedIdentity.#all.get(files) ?? new SelfSignedIdentity()
+    SelfSignedIdentity.#all.set(files, identity)
     return identity
   }
 

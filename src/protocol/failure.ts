@@ -31,7 +31,10 @@ export interface Failure {
 
 /** Truncates both texts, and removes the two property separators. */
 export function boundedFailure(reason: string, stack = ''): Failure {
-  return { reason: cut(reason, REASON_CHARACTERS_MAX), stack: cut(stack, STACK_CHARACTERS_MAX) }
+  return {
+    reason: truncate(reason, REASON_CHARACTERS_MAX),
+    stack: truncate(stack, STACK_CHARACTERS_MAX)
+  }
 }
 
 /** Reads the fields `reason` and `stack` of a request; null if it has no reason. */
@@ -59,7 +62,7 @@ export function setFailure(
   }
 }
 
-function cut(text: string, charactersMax: number): string {
+function truncate(text: string, charactersMax: number): string {
   // biome-ignore lint/suspicious/noControlCharactersInRegex: these two are what must not occur
   const start = text.slice(0, charactersMax).replace(/[\u0001\u0002]/g, ' ')
   // The copy repairs a split surrogate pair, and lets the long text be garbage-collected.

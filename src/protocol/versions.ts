@@ -31,14 +31,14 @@ export function versionName(ordinal: number): string {
 }
 
 function makeNames(): string[] {
-  const made = ['V3_0_0_SNAPSHOT', 'V3_0_0_ALPHA1']
+  const result = ['V3_0_0_SNAPSHOT', 'V3_0_0_ALPHA1']
   for (let beta = 1; beta <= 9; beta++) {
-    if (beta >= 6) made.push(`V3_0_0_BETA${beta}_SNAPSHOT`)
-    made.push(`V3_0_0_BETA${beta}`)
+    if (beta >= 6) result.push(`V3_0_0_BETA${beta}_SNAPSHOT`)
+    result.push(`V3_0_0_BETA${beta}`)
   }
-  made.push('V3_0_0_FINAL')
+  result.push('V3_0_0_FINAL')
   const release = (major: number, minor: number, patch: number): void => {
-    made.push(`V${major}_${minor}_${patch}_SNAPSHOT`, `V${major}_${minor}_${patch}`)
+    result.push(`V${major}_${minor}_${patch}_SNAPSHOT`, `V${major}_${minor}_${patch}`)
   }
   for (let patch = 1; patch <= 15; patch++) release(3, 0, patch)
   for (let minor = 1; minor <= 2; minor++)
@@ -48,6 +48,6 @@ function makeNames(): string[] {
   for (let major = 4; major <= 5; major++)
     for (let minor = 0; minor <= 9; minor++)
       for (let patch = 0; patch <= 9; patch++) release(major, minor, patch)
-  made.push('HIGHER_VERSION')
-  return made
+  result.push('HIGHER_VERSION')
+  return result
 }

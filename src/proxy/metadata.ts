@@ -2,8 +2,8 @@ import {
   type AnyBroker,
   type ClientInstance,
   LEADER_WITHIN_MS,
-  patiently,
-  Recent,
+  withFailoverRetries,
+  TtlCache,
   readBody
 } from '../client/parts.ts'
 import {
@@ -31,18 +31,20 @@ interface TopicKind {
 export class Metadata {
   readonly #backend: ClientInstance
   readonly #brokers: AnyBroker
-  readonly #topics: Recent<TopicKind>
-  readonly #groups: Recent<SubscriptionGroupConfig>
+  readonly #topics: TtlCache<TopicKind>
+  readonly #groups: TtlCache<SubscriptionGroupConfig>
 
   constructor(backend: ClientInstance, brokers: AnyBroker) {
     this.#backend = backend
     this.#brokers = brokers
     const { clock } = backend.platform
-    this.#topics = new Recent(clock, LIFE_MS, topic =>
-      patiently(backend, topic, LEADER_WITHIN_MS, () => this.#askTopic(topic))
+    this.#topics = new TtlCache(clock, LIFE_MS, topic =>
+      withFailoverRetries(backend, topic, LEADER_WITHIN_MS, () => this.#fetchTopic(topic))
     )
-    this.#groups = new Recent(clock, LIFE_MS, group =>
-      patiently(backend, SystemTopic.SELF_TEST, LEADER_WITHIN_MS, () => this.#askGroup(group))
+    this.#groups = new TtlCache(clock, LIFE_MS, group =>
+      withFailoverRetries(backend, SystemTopic.SELF_TEST, LEADER_WITHIN_MS, () =>
+        this.#fetchGroup(group)
+      )
     )
   }
 
@@ -58,13 +60,13 @@ export class Metadata {
     return this.#groups.get(group)
   }
 
-  async #askTopic(topic: string): Promise<TopicKind> {
+  async #fetchTopic(topic: string): Promise<TopicKind> {
     const { routes, caller } = this.#backend
     const broker = (await routes.get(topic))?.brokers[0]
     if (broker === undefined)
       throw new CallRejection(Code.TOPIC_NOT_FOUND, `no name server knows the topic ${topic}`)
     const address = await this.#backend.replica(topic, broker.brokerName)
-    const response = await caller.ask(address, RequestCode.GET_TOPIC_CONFIG, { topic })
+    const response = await caller.request(address, RequestCode.GET_TOPIC_CONFIG, { topic })
     const { attributes } = readBody(TopicConfigAndQueueMapping, response.body, address)
     const type = attributes.get(TYPE_ATTRIBUTE) ?? 'NORMAL'
     return {
@@ -73,8 +75,10 @@ export class Metadata {
     }
   }
 
-  async #askGroup(group: string): Promise<SubscriptionGroupConfig> {
-    const response = await this.#brokers.ask(RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG, { group })
+  async #fetchGroup(group: string): Promise<SubscriptionGroupConfig> {
+    const response = await this.#brokers.request(RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG, {
+      group
+    })
     return readBody(SubscriptionGroupConfig, response.body, 'a broker')
   }
 }

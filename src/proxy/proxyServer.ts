@@ -113,7 +113,7 @@ export class ProxyServer {
           ChangeInvisibleDuration: receiving.ChangeInvisibleDuration,
           ForwardMessageToDeadLetterQueue: receiving.ForwardMessageToDeadLetterQueue,
           SyncLiteSubscription: lite.SyncLiteSubscription,
-          Telemetry: (stream, call) => clients.talk(stream, call),
+          Telemetry: (stream, call) => clients.handleTelemetry(stream, call),
           Heartbeat: async (_request, call) => {
             clients.alive(call)
             return { status: OK }

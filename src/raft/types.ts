@@ -202,7 +202,7 @@ export interface LogReader {
    * Returns the result of one of these reads. If it hits a damaged entry, waits up to `timeoutMs`
    * for the repair.
    */
-  patiently<T>(read: () => Promise<T>, timeoutMs: number): Promise<T>
+  awaitingRepair<T>(read: () => Promise<T>, timeoutMs: number): Promise<T>
   /** Returns the index of the entry at `position`, committed or not. Rejects like `read`. */
   indexAt(position: number): Promise<number>
   /**
@@ -220,14 +220,14 @@ export interface StopOptions {
 }
 
 /** Operations for an operator. */
-export interface GroupAffairs {
+export interface GroupAdmin {
   /**
    * Returns the last durable index of each connected non-voting member, in descending order; null
    * if there are other voters, which are counted before an entry is committed. Leader only.
    */
   copies(): readonly number[] | null
   /** Adds a peer to connect to, or changes its address. Without effect on the configuration. */
-  meet(peer: RaftPeer): void
+  addPeer(peer: RaftPeer): void
   /**
    * Transfers leadership to this member, or to the best one if null. Returns the outcome with a
    * reason.
@@ -242,7 +242,7 @@ export interface GroupAffairs {
    * Notifies followers of commits without delay for a second, because a client that made a request
    * through a follower may read the result there.
    */
-  followersAreAsked(): void
+  expediteCommitNotices(): void
   /**
    * Reports whether a name server lists this node, so that clients can find it. An unlisted node
    * transfers leadership if another can lead (R-E12). null means not known yet.
@@ -257,7 +257,7 @@ export interface GroupAffairs {
   termPositions(): Promise<readonly TermPosition[]>
 }
 
-export interface RaftNode extends GroupAffairs {
+export interface RaftNode extends GroupAdmin {
   /** Listens, connects to the peers and starts the timers. Rejects if the port is not available. */
   start(): Promise<void>
   /**

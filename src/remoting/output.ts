@@ -51,7 +51,7 @@ export class OutputBuffer {
   readonly #reservation: { buffer: Buffer; offset: number }
   #reservedBytes = 0
   #chunk: Buffer | null = null
-  #pieceStart = 0
+  #sliceStart = 0
   #fill = 0
   /** Whether the last tick needed more than a small chunk. */
   #isBusy = false
@@ -96,7 +96,7 @@ export class OutputBuffer {
     this.#reservedBytes = 0
     if (buffer === this.#chunk) this.#fill += bytes
     else {
-      this.#sealPiece()
+      this.#sealSlice()
       this.#parts.push(buffer.subarray(0, bytes))
     }
     this.pendingBytes += bytes
@@ -110,7 +110,7 @@ export class OutputBuffer {
       blocks.release(view)
       return
     }
-    this.#sealPiece()
+    this.#sealSlice()
     this.#parts.push(view)
     if (blocks !== collectedBlocks) this.#lent.push({ view, blocks })
     this.pendingBytes += view.length
@@ -118,7 +118,7 @@ export class OutputBuffer {
 
   /** Returns all output since the last call, for the socket. */
   take(): Buffer[] {
-    this.#sealPiece()
+    this.#sealSlice()
     const parts = this.#parts
     this.#parts = []
     this.#isBusy = this.pendingBytes > SMALL_CHUNK_BYTES
@@ -159,22 +159,22 @@ export class OutputBuffer {
   #clearChunk(): void {
     this.#chunk = null
     this.#reservation.buffer = EMPTY
-    this.#pieceStart = 0
+    this.#sliceStart = 0
     this.#fill = 0
   }
 
   #nextChunk(bytesMax: number): void {
-    this.#sealPiece()
+    this.#sealSlice()
     if (this.#chunk !== null) this.#full.push(this.#chunk)
     const isSmall = this.#chunk === null && !this.#isBusy && bytesMax <= SMALL_CHUNK_BYTES
     this.#chunk = this.#pool.take(isSmall ? SMALL_CHUNK_BYTES : OUTPUT_CHUNK_BYTES)
-    this.#pieceStart = 0
+    this.#sliceStart = 0
     this.#fill = 0
   }
 
-  #sealPiece(): void {
-    if (this.#fill === this.#pieceStart) return
-    this.#parts.push(this.#chunk!.subarray(this.#pieceStart, this.#fill))
-    this.#pieceStart = this.#fill
+  #sealSlice(): void {
+    if (this.#fill === this.#sliceStart) return
+    this.#parts.push(this.#chunk!.subarray(this.#sliceStart, this.#fill))
+    this.#sliceStart = this.#fill
   }
 }

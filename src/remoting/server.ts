@@ -121,7 +121,7 @@ export class RemotingServer {
     const { port, secondPort } = this.#options
     this.#listener = await this.#listenAt(port, BIND_RETRY_MS)
     this.#endpoint.start()
-    if (secondPort !== undefined) await this.#listenBesides(secondPort, true)
+    if (secondPort !== undefined) await this.#listenOnSecondPort(secondPort, true)
   }
 
   #listenAt(port: number, bindRetryMs: number): Promise<Listener> {
@@ -132,7 +132,7 @@ export class RemotingServer {
     )
   }
 
-  async #listenBesides(port: number, isFirst: boolean): Promise<void> {
+  async #listenOnSecondPort(port: number, isFirst: boolean): Promise<void> {
     const { clock, logger } = this.#options
     this.#secondRetry = null
     this.#secondListener = this.#listenAt(port, 0).catch(error => {
@@ -144,7 +144,7 @@ export class RemotingServer {
     if ((await this.#secondListener) !== null || this.#stopping) return
     this.#secondRetry = clock.after(
       SECOND_PORT_RETRY_MS,
-      () => void this.#listenBesides(port, false)
+      () => void this.#listenOnSecondPort(port, false)
     )
   }
 

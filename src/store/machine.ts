@@ -86,7 +86,7 @@ export class Machine {
    * Entries of earlier terms after this index are committed by a leader that did not write them, so
    * their senders have received no response.
    */
-  #inheritsBehind = Number.POSITIVE_INFINITY
+  #inheritsAfter = Number.POSITIVE_INFINITY
   #ends: readonly QueueEnd[]
   #arrivals: ConsumeQueue[] = []
   #changes = new CollectedChanges()
@@ -139,8 +139,8 @@ export class Machine {
     if (term <= this.#term) return
     this.#term = term
     // Entries left by an earlier change may still wait to be applied.
-    const before = Math.max(this.#inheritsBehind, this.appliedIndex)
-    this.#inheritsBehind = Math.min(before, commitIndex)
+    const before = Math.max(this.#inheritsAfter, this.appliedIndex)
+    this.#inheritsAfter = Math.min(before, commitIndex)
   }
 
   /**
@@ -197,7 +197,7 @@ export class Machine {
     const fresh = entry.index > this.#restored.tables
     const intoQueues = entry.index > this.#restored.queues
     const intoIndex = index !== null && entry.index > this.#restored.keys
-    const inherited = entry.index > this.#inheritsBehind && entry.term < this.#term
+    const inherited = entry.index > this.#inheritsAfter && entry.term < this.#term
     let at = ENTRY_HEADER_BYTES
     for (let i = 0; i < entry.count; i++) {
       const wrong = message.read(bytes, at, end)
@@ -249,7 +249,7 @@ export class Machine {
       queue.beginAt(
         this.#host.tables.gaps.of(queue.topic, queue.queueId).unitOf(message.queueOffset)
       )
-    if (message.queueOffset !== queue.maxOffset + queue.skipped) this.#leap(entry, queue)
+    if (message.queueOffset !== queue.maxOffset + queue.skipped) this.#skipGap(entry, queue)
     const tagsCode = tagsCodeOf(message, queue, this.#host.delayLevelsMs)
     if (queue.arrivedFrom < 0) {
       queue.arrivedFrom = queue.maxOffset
@@ -260,7 +260,7 @@ export class Machine {
   }
 
   /** Continues the queue at the message's offset. Throws if no gap explains that offset. */
-  #leap(entry: Entry, queue: ConsumeQueue): void {
+  #skipGap(entry: Entry, queue: ConsumeQueue): void {
     const { topic, queueId, maxOffset } = queue
     const offset = this.#message.queueOffset
     const { gaps } = this.#host.tables

@@ -83,7 +83,7 @@ export function openOffline(options: StoreOptions): Promise<OpenedStore> {
 }
 
 /** State and settings that survive a reopening. */
-interface Lasting {
+interface Persistent {
   readonly events: StoreEvents
   readonly gate: WriteGate
   readonly counters: StoreCounters
@@ -93,7 +93,7 @@ interface Lasting {
   onInstall(): void
 }
 
-function liveSettings(options: StoreOptions): Pick<Lasting, 'retention' | 'pullLimits'> {
+function liveSettings(options: StoreOptions): Pick<Persistent, 'retention' | 'pullLimits'> {
   return {
     pullLimits: { ...DEFAULT_PULL_LIMITS, ...options.pullLimits },
     retention: {
@@ -111,7 +111,7 @@ function liveSettings(options: StoreOptions): Pick<Lasting, 'retention' | 'pullL
   }
 }
 
-async function openOnce(options: StoreOptions, lasting: Lasting): Promise<OpenedStore> {
+async function openOnce(options: StoreOptions, lasting: Persistent): Promise<OpenedStore> {
   const { platform, directory } = options
   await platform.disk.makeDirectory(directory)
   const lock = options.openState === undefined ? await lockStore(platform.disk, directory) : null
@@ -125,7 +125,7 @@ async function openOnce(options: StoreOptions, lasting: Lasting): Promise<Opened
 
 async function openLocked(
   requested: StoreOptions,
-  lasting: Lasting,
+  lasting: Persistent,
   lock: StoreLock | null
 ): Promise<OpenedStore> {
   const { platform, logger, directory } = requested
@@ -220,7 +220,7 @@ async function installState(
 
 async function openOn(
   options: StoreOptions,
-  lasting: Lasting,
+  lasting: Persistent,
   state: KeyValueStore,
   bootId: string,
   lock: StoreLock | null

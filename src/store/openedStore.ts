@@ -157,7 +157,7 @@ export class OpenedStore implements StateMachine {
         whole,
         log: () => (tables.tiered.isOn ? whole : this.node.log),
         offsetAt: (queue, position) => lookups.offsetAt(queue, position),
-        whenBack: (...block) => this.#repair.whenBack(...block),
+        whenRebuilt: (...block) => this.#repair.whenRebuilt(...block),
         compacted: tables.compacted,
         lastMessages: lookups.lastMessages
       },

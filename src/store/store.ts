@@ -4,7 +4,7 @@
  * from the store when you need it, and do not keep it beyond one event loop tick.
  */
 import { Mutex } from '../platform/index.ts'
-import type { GroupAffairs, RaftNode, RaftStatus, StopOptions } from '../raft/index.ts'
+import type { GroupAdmin, RaftNode, RaftStatus, StopOptions } from '../raft/index.ts'
 import type {
   AppendRejection,
   AppendWaiter,
@@ -248,7 +248,7 @@ export class Store {
     return this.#current.tables
   }
 
-  get raft(): GroupAffairs &
+  get raft(): GroupAdmin &
     Pick<
       RaftNode,
       | 'status'

@@ -172,8 +172,8 @@ export function startCluster(options: TestClusterOptions = {}): Promise<TestClus
 
 async function start(options: TestClusterOptions): Promise<TestCluster> {
   const { settings = {}, logger = silentLogger } = options
-  let receptions = 0
-  const platform = testPlatform(() => receptions++)
+  let reads = 0
+  const platform = testPlatform(() => reads++)
   const clock = platform.clock
   const home = { userHome: '/home', rocketmqHome: '/home' }
   const nameServerEntries = new Map([
@@ -212,7 +212,7 @@ async function start(options: TestClusterOptions): Promise<TestCluster> {
     throw error
   }
   const { raft } = broker.store
-  const activity = (): number => receptions + raft.status().appliedIndex
+  const activity = (): number => reads + raft.status().appliedIndex
   return new TestCluster(address, clock, activity, () => {
     stopping ??= inForeground(stop())
     return stopping

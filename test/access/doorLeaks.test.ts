@@ -149,7 +149,7 @@ t.test("one user's gRPC clients leave capacity for other users", async t => {
         write: () => resolve(true),
         fail: () => resolve(false)
       }
-      clients.talk(stream as never, { user, clientId } as never)
+      clients.handleTelemetry(stream as never, { user, clientId } as never)
     })
   const outcomes = []
   for (const [at, user] of ['idle', 'idle', 'idle', 'bob'].entries())

@@ -149,7 +149,13 @@ t.test("requests for name servers at the proxy's remoting port", async t => {
     await row(t, String(code), expectation, (user, { topic }) =>
       instances
         .get(user)!
-        .caller.ask(address, code, { topic, queueId: 0, cluster: 'C', namespace: 'n', key: 'k' })
+        .caller.request(address, code, {
+          topic,
+          queueId: 0,
+          cluster: 'C',
+          namespace: 'n',
+          key: 'k'
+        })
         .then(
           () => true,
           error => error.responseCode !== ResponseCode.NO_PERMISSION

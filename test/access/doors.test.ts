@@ -330,7 +330,7 @@ t.test('a proxy checks clients by its own settings, although brokers do not', as
     const options = resolveOptions({ nameServers, ...keys })
     const instance = new ClientInstance(options, { producerGroups: [], consumer: null })
     return instance.caller
-      .ask(nameServers, code, fields, { body: Buffer.from('x') })
+      .request(nameServers, code, fields, { body: Buffer.from('x') })
       .finally(() => instance.close())
   }
   const sent = { a: 'P', b: 'B', c: 'TBW102', d: 1, e: 0, f: 0, g: 0, h: 0 }

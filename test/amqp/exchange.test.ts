@@ -80,8 +80,8 @@ t.test('a full gateway responds once it has capacity', async t => {
   await exchange.onNotice(you.sign({ kind: 'ask', group: 'g' }))
   t.strictSame(told, [])
   feed.room = 2
-  exchange.roomy('g')
-  exchange.roomy('g')
+  exchange.capacityFreed('g')
+  exchange.capacityFreed('g')
   t.match(told, [{ kind: 'tell', selectors: [''], room: 2 }])
   t.equal(told.length, 1)
 })

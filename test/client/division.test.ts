@@ -1,6 +1,6 @@
 import t from 'tap'
 import { Rebalancer } from '../../src/client/assignment/division.ts'
-import type { DividedGroup } from '../../src/client/assignment/rebalance.ts'
+import type { RebalancedGroup } from '../../src/client/assignment/rebalance.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 
 t.test('a topic without a route is looked up again soon, then with backoff', async t => {
@@ -9,7 +9,7 @@ t.test('a topic without a route is looked up again soon, then with backoff', asy
   const routes = { get: async () => askedMs.push(clock.monotonicMs()) && null }
   const group = { instance: { platform: { clock }, routes }, options: { group: 'G' } }
   const hooks = { topics: () => ['T'], divided: async () => true }
-  const division = new Rebalancer(group as unknown as DividedGroup, 20_000, hooks)
+  const division = new Rebalancer(group as unknown as RebalancedGroup, 20_000, hooks)
   await division.run()
   while (clock.monotonicMs() < 3_000) {
     clock.advance(10)

@@ -96,7 +96,7 @@ export class FakeLog implements LogReader {
     return await this.read(position, size)
   }
 
-  async patiently<T>(read: () => Promise<T>, timeoutMs: number): Promise<T> {
+  async awaitingRepair<T>(read: () => Promise<T>, timeoutMs: number): Promise<T> {
     try {
       return await read()
     } catch (error) {
@@ -303,7 +303,7 @@ export class FakeNode implements RaftNode {
     this.spaceLooks += 1
   }
 
-  followersAreAsked(): void {}
+  expediteCommitNotices(): void {}
 
   listed(): void {}
 
@@ -321,7 +321,7 @@ export class FakeNode implements RaftNode {
     return null
   }
 
-  meet(): void {}
+  addPeer(): void {}
 
   async changeMembership(): Promise<ChangeResult> {
     return this.forceRecover()

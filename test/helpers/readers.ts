@@ -1,6 +1,6 @@
 /** Clients that send single requests, for tests that must see a broker's exact responses. */
 import { ClientInstance, type ConsumerMembership } from '../../src/client/cluster/instance.ts'
-import { patiently, reachNameServer } from '../../src/client/cluster/patiently.ts'
+import { withFailoverRetries, reachNameServer } from '../../src/client/cluster/patiently.ts'
 import { compareQueues, type MessageQueue } from '../../src/client/cluster/queue.ts'
 import { subscribeGroups, subscribeQueues } from '../../src/client/cluster/route.ts'
 import { ClientError } from '../../src/client/errors.ts'
@@ -51,7 +51,7 @@ class Reader {
   }
 
   protected patiently<T>(topic: string, run: () => Promise<T>): Promise<T> {
-    return patiently(this.instance, topic, this.#retryWithinMs, run)
+    return withFailoverRetries(this.instance, topic, this.#retryWithinMs, run)
   }
 
   protected everythingOf(topic: string): Subscription {
@@ -170,7 +170,7 @@ export class PopReader extends Reader {
     const body = batchAckBody(this.group, brokerName, handled)
     await this.patiently(topic, async () => {
       const address = await this.instance.leader(topic, brokerName)
-      await this.instance.caller.ask(address, RequestCode.BATCH_ACK_MESSAGE, {}, { body })
+      await this.instance.caller.request(address, RequestCode.BATCH_ACK_MESSAGE, {}, { body })
     })
   }
 

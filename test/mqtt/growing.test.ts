@@ -41,7 +41,7 @@ t.test('a broker group that is added later is read too, without its old messages
   const taken: string[] = []
   const session = new MqttSession('worker', {
     save: async () => {},
-    roomy: () => {},
+    onCapacity: () => {},
     linked: () => {},
     mayRead: async () => true
   })

@@ -13,7 +13,7 @@ function message(text: string, qos: 0 | 1 | 2): MqttMessage {
 
 /** The outbox of a client that takes one message of QoS 1 at a time, and what it was sent. */
 function connected(save: OutboxHost['save'] = () => null) {
-  const host = { save, changed() {}, roomy() {} } as Partial<OutboxHost> as OutboxHost
+  const host = { save, changed() {}, onCapacity() {} } as Partial<OutboxHost> as OutboxHost
   const outbox = new Outbox<object>(host)
   const sent: string[] = []
   const link = {

@@ -35,7 +35,7 @@ function gateway(id: string, brokers: Brokers) {
   })
   const session = new MqttSession('device', {
     save: each => log.save(each),
-    roomy: () => {},
+    onCapacity: () => {},
     linked: () => {},
     mayRead: async () => true
   })

@@ -1,7 +1,7 @@
 import fs from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { sentence } from '../../src/launch/lifetime.ts'
+import { describeError } from '../../src/launch/lifetime.ts'
 import { chosenBy } from '../../src/launch/places.ts'
 import { keepingOwner } from '../../src/platform/index.ts'
 
@@ -42,7 +42,7 @@ t.test('an existing store keeps its own owner', asRoot, async t => {
 t.test('a store that may not be opened gets chown as advice, not another directory', async t => {
   chosenBy('storePathRootDir', '/var/lib/some/store')
   const path = '/var/lib/some/store/raft'
-  const text = sentence(Object.assign(new Error(), { code: 'EACCES', path }))
+  const text = describeError(Object.assign(new Error(), { code: 'EACCES', path }))
   t.match(text, /chown -R \d+:\d+ \/var\/lib\/some\/store"/)
   t.notMatch(text, 'another')
 })

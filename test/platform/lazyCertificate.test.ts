@@ -7,7 +7,7 @@ import { mock } from 'node:test'
 import { connect } from 'node:tls'
 import t from 'tap'
 import { createRealPlatform, TLS_DEFAULTS } from '../../src/platform/index.ts'
-import { SelfMadeIdentity } from '../../src/platform/tlsIdentity.ts'
+import { SelfSignedIdentity } from '../../src/platform/tlsIdentity.ts'
 import { useQuickKeys } from '../helpers/quickKeys.ts'
 
 const { cache } = createRequire(import.meta.url)
@@ -17,7 +17,7 @@ t.test('the certificate and its library wait for the first TLS handshake', async
   useQuickKeys(t)
   const keys = mock.method(crypto, 'generateKeyPair')
   syncBuiltinESMExports()
-  const identities = mock.method(SelfMadeIdentity.prototype, 'current')
+  const identities = mock.method(SelfSignedIdentity.prototype, 'current')
   const timers = [mock.method(globalThis, 'setTimeout'), mock.method(globalThis, 'setInterval')]
   const { network } = createRealPlatform(TLS_DEFAULTS)
   const listener = await network.listen({ host: '127.0.0.1', port: 0, tls: true }, socket => {

@@ -145,7 +145,7 @@ t.test('a disk that is full for a while', async t => {
       },
       close: () => Promise.resolve()
     },
-    { leftOut: count => `${count} left out`, onError: error => troubles.push(error?.message) }
+    { droppedLine: count => `${count} left out`, onError: error => troubles.push(error?.message) }
   )
   writer.write('12345678901234567890')
   await until(() => troubles.length === 1)

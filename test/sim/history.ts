@@ -3,7 +3,7 @@ import { crc32 } from 'node:zlib'
 import { BucketError, scatter } from '../../src/history/bucket.ts'
 import { attemptAt, partName, sumsName } from '../../src/history/layout.ts'
 import { decodeStoredMessage, decodeStoredMessages } from '../../src/protocol/index.ts'
-import { entryHeaderCrc, entryIsSound, entrySize, type Manifest } from '../../src/raft/index.ts'
+import { entryHeaderCrc, isEntryValid, entrySize, type Manifest } from '../../src/raft/index.ts'
 import { readStateParts } from '../../src/store/backup/backupFiles.ts'
 import { readPoints } from '../../src/store/backup/backupPoints.ts'
 import { StoredBytes } from '../../src/store/backup/storedBytes.ts'
@@ -160,7 +160,7 @@ async function isWhole(log: StoredBytes, { segments }: Manifest): Promise<boolea
   for (const { firstPosition, firstIndex, lastIndex, lastHeaderCrc, bytes } of segments) {
     const all = await log.readAll(firstPosition, bytes)
     for (let index = firstIndex, at = 0; index <= lastIndex; index++, at += entrySize(all, at)) {
-      if (!entryIsSound(all.subarray(at, at + entrySize(all, at)))) return false
+      if (!isEntryValid(all.subarray(at, at + entrySize(all, at)))) return false
       if (index === lastIndex && entryHeaderCrc(all, at) !== lastHeaderCrc) return false
     }
   }
@@ -192,6 +192,7 @@ async function checkUp(
         })
       ).messages.some(found => decodeStoredMessage(found).physicalOffset === physicalOffset)
   }
-  if (lookups.isGone(physicalOffset) || queues.minOffset(topic, queueId) > queueOffset) return null
+  if (lookups.isDeleted(physicalOffset) || queues.minOffset(topic, queueId) > queueOffset)
+    return null
   return Object.entries(ways).find(([, isFound]) => !isFound)?.[0] ?? null
 }

@@ -1,11 +1,11 @@
 import t from 'tap'
-import { Gathering } from '../../src/store/append/gathering.ts'
+import { Linger } from '../../src/store/append/gathering.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 
-function opened(): { clock: FakeClock; gathering: Gathering; completed: () => number } {
+function opened(): { clock: FakeClock; gathering: Linger; completed: () => number } {
   const clock = new FakeClock()
   let count = 0
-  const gathering = new Gathering(clock, () => {
+  const gathering = new Linger(clock, () => {
     count += 1
   })
   return { clock, gathering, completed: () => count }

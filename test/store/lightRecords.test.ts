@@ -50,9 +50,9 @@ t.test('light message queues in memory', async t => {
     table.append(table.obtain('%LMQ%new'), 0, message, 0)
     table.subscribe({ ...client, add: ['%LMQ%new'] })
     t.equal(held.record, table.find('%LMQ%new')!.record, 'its place is used again')
-    const { isGone, maxOffset, minOffset, storedS, readers } = held
+    const { isRemoved, maxOffset, minOffset, storedS, readers } = held
     t.strictSame(
-      { isGone, maxOffset, minOffset, storedS, readers },
+      { isGone: isRemoved, maxOffset, minOffset, storedS, readers },
       { isGone: true, maxOffset: 0, minOffset: 0, storedS: 0, readers: null }
     )
     const rest: LightQueue[] = [...subscribed]

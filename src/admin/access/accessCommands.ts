@@ -36,10 +36,10 @@ export const updateAclConfig: Command = {
   async run(context) {
     const { args } = context
     const account = {
-      accessKey: args.need('a'),
-      secretKey: (await readSecret(context.io, args.need('s')))!,
+      accessKey: args.required('a'),
+      secretKey: (await readSecret(context.io, args.required('s')))!,
       whiteRemoteAddress: args.get('w'),
-      admin: args.truth('m', false),
+      admin: args.boolean('m', false),
       defaultTopicPerm: args.get('i'),
       defaultGroupPerm: args.get('u'),
       topicPerms: args.get('t')?.split(',') ?? null,
@@ -71,7 +71,7 @@ export const deleteAclConfig: Command = {
   oneOf: ['b', 'c'],
   options: [...BROKER_OR_CLUSTER, required('a', 'accessKey', 'name of the account')],
   async run(context) {
-    const accessKey = context.args.need('a')
+    const accessKey = context.args.required('a')
     const { access } = context.admin
     const reached = await changeEach(context, address => access.deleteAccount(address, accessKey))
     for (const address of reached)
@@ -102,7 +102,7 @@ export const clusterAclConfigVersion: Command = {
       '#AclConfigVersionNum',
       '#AclLastUpdateTime'
     )
-    for (const address of await admin.addresses(args.need('c')))
+    for (const address of await admin.addresses(args.required('c')))
       await printVersions(context, address)
     context.print("get cluster's plain access config version success.%n")
   }
@@ -135,7 +135,11 @@ export const updateGlobalWhiteAddr: Command = {
   async run(context) {
     const { args, admin } = context
     const reached = await changeEach(context, address =>
-      admin.access.putWhiteAddresses(address, args.need('g').split(','), args.get('p') ?? undefined)
+      admin.access.putWhiteAddresses(
+        address,
+        args.required('g').split(','),
+        args.get('p') ?? undefined
+      )
     )
     for (const address of reached)
       context.print('update global white remote addresses to %s success.%n', address)

@@ -21,7 +21,7 @@ const PASSWORD_FILE = value('f', 'passwordFile', 'file whose first line is the p
 const SUBJECT = required('s', 'subject', 'user to whom the policies apply, such as User:name')
 
 /** Creates a command that applies a change on all members and reports each of them. */
-function changing(
+function changeCommand(
   command: Pick<Command, 'name' | 'description' | 'options'>,
   done: string,
   change: (context: CommandContext, address: string, password: string | null) => Promise<void>
@@ -42,7 +42,7 @@ function changing(
   }
 }
 
-export const createUser = changing(
+export const createUser = changeCommand(
   {
     name: 'createUser',
     description: 'Create a user',
@@ -57,11 +57,11 @@ export const createUser = changing(
   ({ args, admin }, address, password) => {
     if (password === null) throw new UsageError('specify -p or -f')
     const userType = args.get('t') ?? undefined
-    return admin.auth.createUser(address, { username: args.need('u'), password, userType })
+    return admin.auth.createUser(address, { username: args.required('u'), password, userType })
   }
 )
 
-export const updateUser = changing(
+export const updateUser = changeCommand(
   {
     name: 'updateUser',
     description: 'Change a user',
@@ -79,16 +79,16 @@ export const updateUser = changing(
     const [userType, userStatus] = ['t', 's'].map(name => args.get(name) ?? undefined)
     if ((password ?? userType ?? userStatus) === undefined)
       throw new UsageError('specify -p, -f, -t or -s')
-    const username = args.need('u')
+    const username = args.required('u')
     return admin.auth.updateUser(address, { username, password, userType, userStatus })
   }
 )
 
-export const deleteUser = changing(
+export const deleteUser = changeCommand(
   { name: 'deleteUser', description: 'Delete a user with its policies', options: [USERNAME] },
   'delete user',
   async ({ args, admin }, address) => {
-    const username = args.need('u')
+    const username = args.required('u')
     if ((await admin.auth.user(address, username)) === null)
       throw new CommandError(`there is no user ${username}`)
     await admin.auth.deleteUser(address, username)
@@ -102,7 +102,7 @@ export const getUser: Command = {
   options: [...BROKER_OR_CLUSTER, USERNAME],
   async run(context) {
     const { args, admin } = context
-    const username = args.need('u')
+    const username = args.required('u')
     for await (const address of context.targets()) {
       const user = await admin.auth.user(address, username)
       if (user === null) continue
@@ -146,7 +146,7 @@ export const copyUser: Command = {
   ],
   async run(context) {
     const { args, admin } = context
-    const [from, to] = [args.need('f'), args.need('t')]
+    const [from, to] = [args.required('f'), args.required('t')]
     const requested = list(context, 'u')
     for (const user of await admin.auth.users(from)) {
       const { username } = user
@@ -169,26 +169,26 @@ const POLICY_OPTIONS = [
 /** Returns the policy that the options describe. */
 function policyOf(context: CommandContext): AuthAcl {
   const [actions, sourceIps] = [list(context, 'a'), list(context, 'i')]
-  const decision = context.args.need('d')
+  const decision = context.args.required('d')
   const entries = list(context, 'r').map(resource => ({ resource, actions, sourceIps, decision }))
   return { policies: [{ entries }] }
 }
 
-export const createAcl = changing(
+export const createAcl = changeCommand(
   { name: 'createAcl', description: 'Create an access policy for a user', options: POLICY_OPTIONS },
   'create acl',
   (context, address) =>
-    context.admin.auth.createAcl(address, context.args.need('s'), policyOf(context))
+    context.admin.auth.createAcl(address, context.args.required('s'), policyOf(context))
 )
 
-export const updateAcl = changing(
+export const updateAcl = changeCommand(
   { name: 'updateAcl', description: 'Change an access policy of a user', options: POLICY_OPTIONS },
   'update acl',
   (context, address) =>
-    context.admin.auth.updateAcl(address, context.args.need('s'), policyOf(context))
+    context.admin.auth.updateAcl(address, context.args.required('s'), policyOf(context))
 )
 
-export const deleteAcl = changing(
+export const deleteAcl = changeCommand(
   {
     name: 'deleteAcl',
     description: 'Delete the access policies of a user',
@@ -196,7 +196,7 @@ export const deleteAcl = changing(
   },
   'delete acl',
   ({ args, admin }, address) =>
-    admin.auth.deleteAcl(address, args.need('s'), args.get('r') ?? undefined)
+    admin.auth.deleteAcl(address, args.required('s'), args.get('r') ?? undefined)
 )
 
 export const getAcl: Command = {
@@ -205,7 +205,7 @@ export const getAcl: Command = {
   oneOf: ['b', 'c'],
   options: [...BROKER_OR_CLUSTER, SUBJECT],
   async run(context) {
-    const subject = context.args.need('s')
+    const subject = context.args.required('s')
     for await (const address of context.targets()) {
       const acl = await context.admin.auth.acl(address, subject)
       if (acl === null) continue
@@ -258,7 +258,7 @@ export const copyAcl: Command = {
   ],
   async run(context) {
     const { args, admin } = context
-    const [from, to] = [args.need('f'), args.need('t')]
+    const [from, to] = [args.required('f'), args.required('t')]
     const requested = list(context, 's')
     for (const acl of await admin.auth.acls(from)) {
       const { subject = '' } = acl

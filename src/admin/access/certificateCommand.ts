@@ -15,9 +15,9 @@ export const raftCertificates: Command = {
   ],
   async run(context) {
     const { args, platform } = context
-    const directory = args.need('d')
+    const directory = args.required('d')
     const ids = args
-      .need('i')
+      .required('i')
       .split(',')
       .map(id => id.trim())
     const wrong = ids.find(id => !ID.test(id))

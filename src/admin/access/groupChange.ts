@@ -15,7 +15,7 @@ export async function changeEach(
     await change(broker)
     return [broker]
   }
-  const cluster = args.need('c')
+  const cluster = args.required('c')
   const reached: string[] = []
   for (const group of await admin.nameServers.clusterBrokers(cluster)) {
     const address = anyAddress(group)

@@ -84,13 +84,13 @@ export class Arguments {
   }
 
   /** Returns the value of a required option. */
-  need(short: string): string {
+  required(short: string): string {
     const raw = this.get(short)
     if (raw === null) throw new UsageError(`the option -${short} is missing`)
     return raw
   }
 
-  whole(short: string, fallback: number): number {
+  integer(short: string, fallback: number): number {
     const raw = this.get(short)
     if (raw === null) return fallback
     if (!/^-?\d+$/.test(raw)) throw new UsageError(`-${short} needs a whole number, not "${raw}"`)
@@ -98,7 +98,7 @@ export class Arguments {
   }
 
   /** Returns a boolean option, which most RocketMQ options write as the text `true` or `false`. */
-  truth(short: string, fallback: boolean): boolean {
+  boolean(short: string, fallback: boolean): boolean {
     const raw = this.get(short)
     if (raw === null) return fallback
     if (!/^(true|false)$/i.test(raw)) {
@@ -291,7 +291,7 @@ export class CommandContext {
    */
   async *targets(timeoutMs?: number): AsyncGenerator<string, void> {
     const broker = this.args.get('b')
-    if (broker === null) yield* this.admin.eachLeader(this.args.need('c'), timeoutMs)
+    if (broker === null) yield* this.admin.eachLeader(this.args.required('c'), timeoutMs)
     else yield broker
   }
 

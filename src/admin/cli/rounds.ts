@@ -6,9 +6,9 @@ import { type CommandContext, CommandError } from './command.ts'
  * Some brokers did not respond; the data of the others was shown. `failures` contains the reason
  * for each.
  */
-export class PartlyShownError extends CommandError {
-  constructor(silent: readonly string[]) {
-    super(`no response from ${silent.join(', ')}`)
+export class PartialResultError extends CommandError {
+  constructor(failures: readonly string[]) {
+    super(`no response from ${failures.join(', ')}`)
   }
 }
 
@@ -29,7 +29,7 @@ export async function inRounds(
       await round()
     } catch (error) {
       const isElection = error instanceof ClientError && error.code === 'NO_LEADER'
-      if (isFirst && !isElection && !(error instanceof PartlyShownError)) throw error
+      if (isFirst && !isElection && !(error instanceof PartialResultError)) throw error
       context.warn(reasonOf(error))
     }
     await pause(context.platform.clock, seconds * 1_000)

@@ -23,9 +23,9 @@ export const bench: Command = {
   ],
   async run(context) {
     const { args, admin } = context
-    const seconds = args.whole('d', SECONDS)
-    const open = args.whole('o', OPEN)
-    const bytes = args.whole('s', BYTES)
+    const seconds = args.integer('d', SECONDS)
+    const open = args.integer('o', OPEN)
+    const bytes = args.integer('s', BYTES)
     if (seconds < 1 || open < 1 || bytes < 1)
       throw new CommandError('-d, -o and -s need at least 1')
     const topic = args.get('t') ?? `Bench-${context.platform.random.bytes(4).toString('hex')}`
@@ -93,7 +93,9 @@ function printRates(
   bytes: number
 ): void {
   const perSecond = (count * 1_000) / tookMs
-  const [median, most, nearlyAll] = [0.5, 0.99, 0.999].map(share => latencies.at(share).toFixed(2))
+  const [median, most, nearlyAll] = [0.5, 0.99, 0.999].map(quantile =>
+    latencies.at(quantile).toFixed(2)
+  )
   context.print(
     line,
     what,
@@ -149,9 +151,9 @@ async function measureReads(
   let count = 0
   const readAll = async (queue: MessageQueue, at: number): Promise<void> => {
     for (let offset = begins[at]!; offset < ends[at]!; ) {
-      const askedMs = clock.monotonicMs()
+      const requestedMs = clock.monotonicMs()
       const result = await messages.pull(queue, offset, { maxMessages: PULL_MESSAGES })
-      latencies.add(clock.monotonicMs() - askedMs)
+      latencies.add(clock.monotonicMs() - requestedMs)
       count += result.messages.length
       if (result.nextOffset <= offset) return
       offset = result.nextOffset
@@ -175,8 +177,8 @@ class Latencies {
   }
 
   /** Returns the latency at this quantile, in ms. */
-  at(share: number): number {
-    let left = this.count * share
+  at(quantile: number): number {
+    let left = this.count * quantile
     for (let at = 0; at < this.#counts.length; at++) {
       left -= this.#counts[at] ?? 0
       if (left <= 0) return Math.min(this.longestMs, SHORTEST_MS * Math.exp(at * STEP))

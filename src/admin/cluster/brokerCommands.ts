@@ -23,7 +23,7 @@ export const brokerStatus: Command = {
       await printStatus(context, broker, false)
       return
     }
-    for (const address of await admin.addresses(args.need('c'))) {
+    for (const address of await admin.addresses(args.required('c'))) {
       await printStatus(context, address, true)
     }
   }
@@ -54,10 +54,10 @@ export const updateBrokerConfig: Command = {
   async run(context) {
     const { args, admin } = context
     const cluster = args.get('c')
-    const all = cluster !== null && args.truth('a', true)
+    const all = cluster !== null && args.boolean('a', true)
     const addresses = all ? await admin.addresses(cluster) : context.targets()
     for await (const address of addresses) {
-      const left = await admin.brokers.updateConfig(address, args.need('k'), args.need('v'))
+      const left = await admin.brokers.updateConfig(address, args.required('k'), args.required('v'))
       context.print('update broker config success, %s%n', address)
       if (left !== null) context.print('%s%n', left)
     }
@@ -77,7 +77,7 @@ export const getBrokerConfig: Command = {
       await printConfig(context, broker)
       return
     }
-    for (const group of await admin.nameServers.clusterBrokers(args.need('c'))) {
+    for (const group of await admin.nameServers.clusterBrokers(args.required('c'))) {
       const leader = group.addresses.get(0)
       if (leader !== undefined) {
         context.print('============Master: %s============%n', leader)
@@ -113,11 +113,11 @@ export const brokerConsumeStats: Command = {
   ],
   async run(context) {
     const { args, admin } = context
-    const level = args.whole('l', 0)
+    const level = args.integer('l', 0)
     const list = await admin.brokers.consumeStats(
-      args.need('b'),
-      args.truth('o', false),
-      args.whole('t', 50_000)
+      args.required('b'),
+      args.boolean('o', false),
+      args.integer('t', 50_000)
     )
     context.head(
       STATS_LINE,
@@ -197,8 +197,8 @@ export const addBroker: Command = {
   ],
   async run(context) {
     const { args, admin } = context
-    await admin.brokers.addToContainer(args.need('c'), args.need('b'))
-    context.print('add broker to %s success%n', args.need('c'))
+    await admin.brokers.addToContainer(args.required('c'), args.required('b'))
+    context.print('add broker to %s success%n', args.required('c'))
   }
 }
 
@@ -215,11 +215,13 @@ export const removeBroker: Command = {
   ],
   async run(context) {
     const { args, admin } = context
-    const [brokerClusterName = '', brokerName = '', id = '', ...more] = args.need('b').split(':')
+    const [brokerClusterName = '', brokerName = '', id = '', ...more] = args
+      .required('b')
+      .split(':')
     if (brokerName === '' || !/^\d+$/.test(id) || more.length > 0)
-      throw new UsageError(`-b ${args.need('b')}: use clusterName:brokerName:brokerId`)
+      throw new UsageError(`-b ${args.required('b')}: use clusterName:brokerName:brokerId`)
     const broker = { brokerClusterName, brokerName, brokerId: Number(id) }
-    await admin.brokers.removeFromContainer(args.need('c'), broker)
-    context.print('remove broker from %s success%n', args.need('c'))
+    await admin.brokers.removeFromContainer(args.required('c'), broker)
+    context.print('remove broker from %s success%n', args.required('c'))
   }
 }

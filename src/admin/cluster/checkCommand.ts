@@ -45,7 +45,7 @@ type Listings = ReadonlyMap<string, ReadonlyMap<string, BrokerData>>
 
 async function findingsOf(context: CommandContext): Promise<Finding[]> {
   const findings: Finding[] = []
-  const listings = await askNameServers(context, findings)
+  const listings = await queryNameServers(context, findings)
   if (listings.size === 0) return findings
   const groups = new Map<string, BrokerData>()
   for (const listed of listings.values())
@@ -62,7 +62,7 @@ async function findingsOf(context: CommandContext): Promise<Finding[]> {
  * Queries every name server, because clients may use any of them. Adds those that do not respond to
  * `findings`.
  */
-async function askNameServers(context: CommandContext, findings: Finding[]): Promise<Listings> {
+async function queryNameServers(context: CommandContext, findings: Finding[]): Promise<Listings> {
   const { nameServers } = context.admin
   const cluster = context.args.get('c')
   const listings = new Map<string, ReadonlyMap<string, BrokerData>>()
@@ -137,7 +137,7 @@ async function findLeader(
   if (lacking(listings).length === 0) return []
   // A new leader registers within moments.
   await pause(context.platform.clock, REGISTERED_MS)
-  const now = await askNameServers(context, [])
+  const now = await queryNameServers(context, [])
   const without = lacking(now)
   if (without.length === 0) return []
   const text = `clients do not find ${leaderId}, the leader of ${brokerName}, at the name server ${without.join(', ')}`

@@ -1,7 +1,7 @@
 import { type BrokerData, compareText } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import { type Command, type CommandContext, CommandError, flag, value } from '../cli/command.ts'
-import { inRounds, PartlyShownError } from '../cli/rounds.ts'
+import { inRounds, PartialResultError } from '../cli/rounds.ts'
 import { format } from '../text/format.ts'
 
 const HOUR_MS = 3_600_000
@@ -31,11 +31,11 @@ export const clusterList: Command = {
     value('c', 'clusterName', 'only this cluster')
   ],
   async run(context) {
-    const seconds = context.args.whole('i', 0)
+    const seconds = context.args.integer('i', 0)
     await inRounds(context, seconds, async () => {
       const failed = await printClusters(context)
       if (seconds > 0) context.print('%n')
-      if (failed.length > 0) throw new PartlyShownError(failed)
+      if (failed.length > 0) throw new PartialResultError(failed)
     })
   }
 }

@@ -90,7 +90,7 @@ export const exportConfigs: Command = {
   options: [required('c', 'clusterName', 'name of the cluster'), filePath],
   async run(context) {
     const { args, admin } = context
-    const groups = await admin.nameServers.clusterBrokers(args.need('c'))
+    const groups = await admin.nameServers.clusterBrokers(args.required('c'))
     const brokerConfigs: Record<string, Record<string, string>> = {}
     for (const { brokerName, addresses } of groups) {
       const leader = addresses.get(0)
@@ -128,7 +128,7 @@ export const exportMetrics: Command = {
       scheduleOneDayInNum: 0
     }
     for (const { brokerName, addresses } of await admin.nameServers.clusterBrokers(
-      args.need('c')
+      args.required('c')
     )) {
       const address = addresses.get(0)
       if (address === undefined) {

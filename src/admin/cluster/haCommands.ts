@@ -1,7 +1,7 @@
 import type { HARuntimeInfo } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import { BROKER_OR_CLUSTER, type Command, type CommandContext, value } from '../cli/command.ts'
-import { inRounds, PartlyShownError } from '../cli/rounds.ts'
+import { inRounds, PartialResultError } from '../cli/rounds.ts'
 import { timeWithMillis } from '../text/format.ts'
 import { brokersNamed } from './brokerNames.ts'
 
@@ -19,7 +19,7 @@ export const haStatus: Command = {
   options: [...BROKER_OR_CLUSTER, INTERVAL],
   oneOf: ['b', 'c'],
   async run(context) {
-    await inRounds(context, context.args.whole('i', 0), async () => {
+    await inRounds(context, context.args.integer('i', 0), async () => {
       await showEach(context.targets(0), async address => {
         const info = await statusOf(context, address)
         printStatus(context, address, info)
@@ -100,7 +100,7 @@ export const getBrokerEpoch: Command = {
   ],
   oneOf: ['b', 'c'],
   async run(context) {
-    await inRounds(context, context.args.whole('i', 0), async () => {
+    await inRounds(context, context.args.integer('i', 0), async () => {
       await showEach(await replicas(context), address => printEpochs(context, address))
     })
   }
@@ -108,7 +108,7 @@ export const getBrokerEpoch: Command = {
 
 async function replicas(context: CommandContext): Promise<readonly string[]> {
   const name = context.args.get('b')
-  if (name === null) return context.admin.addresses(context.args.need('c'))
+  if (name === null) return context.admin.addresses(context.args.required('c'))
   return [...(await brokersNamed(context, name)).addresses.values()]
 }
 
@@ -136,9 +136,9 @@ async function showEach(
   show: (address: string) => Promise<void>
 ): Promise<void> {
   const failed: { address: string; error: unknown }[] = []
-  let asked = 0
+  let queried = 0
   for await (const address of addresses) {
-    asked += 1
+    queried += 1
     try {
       await show(address)
     } catch (error) {
@@ -146,6 +146,8 @@ async function showEach(
     }
   }
   if (failed.length === 0) return
-  if (asked === 1) throw failed[0]!.error
-  throw new PartlyShownError(failed.map(({ address, error }) => `${address} (${reasonOf(error)})`))
+  if (queried === 1) throw failed[0]!.error
+  throw new PartialResultError(
+    failed.map(({ address, error }) => `${address} (${reasonOf(error)})`)
+  )
 }

@@ -13,19 +13,19 @@ const RETRY_MS = 200
 export async function atAny<T>(
   { admin }: CommandContext,
   brokerName: string,
-  ask: (address: string) => Promise<T>
+  request: (address: string) => Promise<T>
 ): Promise<T> {
   const { brokers } = await admin.nameServers.clusters()
   const address = anyAddress(brokers.get(brokerName))
   if (address === null) throw new CommandError(`no broker of ${brokerName} is registered any more`)
-  return ask(address)
+  return request(address)
 }
 
 /** Sends a request to the leader of a broker group, waiting for an election if necessary. */
 export async function atLeader<T>(
   { admin, platform }: CommandContext,
   brokerName: string,
-  ask: (address: string) => Promise<T>
+  request: (address: string) => Promise<T>
 ): Promise<T> {
   const { clock } = platform
   const untilMs = clock.monotonicMs() + ELECTION_WAIT_MS
@@ -35,10 +35,10 @@ export async function atLeader<T>(
       const address = leaderAddress(brokers.get(brokerName))
       if (address === null)
         throw new ClientError('NO_LEADER', `the broker group ${brokerName} has no leader`)
-      return await ask(address)
+      return await request(address)
     } catch (error) {
-      const mayPass = error instanceof ClientError && error.retryable
-      if (!mayPass || clock.monotonicMs() >= untilMs) throw error
+      const isTransient = error instanceof ClientError && error.retryable
+      if (!isTransient || clock.monotonicMs() >= untilMs) throw error
       await pause(clock, RETRY_MS)
     }
   }

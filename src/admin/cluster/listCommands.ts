@@ -51,7 +51,7 @@ export const updateSubGroupList: Command = {
 
 /** Encodes the file's list for the request. */
 async function listAs(name: string, { args, platform }: CommandContext): Promise<Buffer> {
-  const path = args.need('f')
+  const path = args.required('f')
   if (!(await platform.disk.exists(path)))
     throw new CommandError(`the file path ${path} does not exists`)
   const text = (await platform.disk.readFile(path)).toString('utf8').trim()

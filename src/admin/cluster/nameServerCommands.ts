@@ -11,7 +11,7 @@ export const updateKvConfig: Command = {
   options: [namespace, key, required('v', 'value', 'its value')],
   async run(context) {
     const { args, admin } = context
-    await admin.nameServers.putKv(args.need('s'), args.need('k'), args.need('v'))
+    await admin.nameServers.putKv(args.required('s'), args.required('k'), args.required('v'))
     context.print('create or update kv config to namespace success.%n')
   }
 }
@@ -22,9 +22,9 @@ export const deleteKvConfig: Command = {
   options: [namespace, key],
   async run(context) {
     const { args, admin } = context
-    if ((await admin.nameServers.kv(args.need('s'), args.need('k'))) === null)
-      throw new CommandError(`the namespace ${args.need('s')} has no key ${args.need('k')}`)
-    await admin.nameServers.deleteKv(args.need('s'), args.need('k'))
+    if ((await admin.nameServers.kv(args.required('s'), args.required('k'))) === null)
+      throw new CommandError(`the namespace ${args.required('s')} has no key ${args.required('k')}`)
+    await admin.nameServers.deleteKv(args.required('s'), args.required('k'))
     context.print('delete kv config from namespace success.%n')
   }
 }
@@ -50,7 +50,7 @@ export const addWritePerm: Command = {
 /** Changes all name servers, even after a failure. The first failure is reported at the end. */
 async function changeWritePerm(context: CommandContext, verb: 'wipe' | 'add'): Promise<void> {
   const { nameServers } = context.admin
-  const name = context.args.need('b')
+  const name = context.args.required('b')
   await brokersNamed(context, name)
   let failure: unknown = null
   for (const server of nameServers.addresses) {
@@ -95,9 +95,9 @@ export const updateNamesrvConfig: Command = {
   options: [required('k', 'key', 'name of the setting'), required('v', 'value', 'its new value')],
   async run(context) {
     const { args, admin } = context
-    const left = await admin.nameServers.updateConfig(args.need('k'), args.need('v'))
+    const left = await admin.nameServers.updateConfig(args.required('k'), args.required('v'))
     context.print('update name server config success!%s%n', admin.nameServers.addresses.join(';'))
-    context.print('%s : %s%n', args.need('k'), args.need('v'))
+    context.print('%s : %s%n', args.required('k'), args.required('v'))
     if (left !== null) context.print('%s%n', left)
   }
 }

@@ -27,7 +27,7 @@ import { format } from '../text/format.ts'
 
 const MEMBER_LINE = '%-6s  %-8s  %-13s  %-22s  %-22s  %12s  %10s  %-5s  %-8s%n'
 /** How long a change is retried after a transient rejection, s. */
-const PASSING_SECONDS = 15
+const RETRY_SECONDS = 15
 const CATCH_UP_SECONDS = 60
 
 const NODE_ID = (description: string): OptionSpec => required('i', 'nodeId', description)
@@ -38,7 +38,7 @@ export const raftStatus: Command = {
   options: [...BROKER_OR_CLUSTER, value('r', 'interval', 'repeat at this interval, seconds')],
   oneOf: ['b', 'c'],
   async run(context) {
-    const seconds = context.args.whole('r', 0)
+    const seconds = context.args.integer('r', 0)
     await inRounds(context, seconds, async () => {
       await printStatus(context)
       if (seconds > 0) context.print('%n')
@@ -49,9 +49,11 @@ export const raftStatus: Command = {
 type Member = RaftStatus['members'][number]
 
 async function printStatus(context: CommandContext): Promise<void> {
-  const asked = context.args.get('b')
+  const broker = context.args.get('b')
   const statuses =
-    asked === null ? await groupStatuses(context) : [await context.admin.brokers.raftStatus(asked)]
+    broker === null
+      ? await groupStatuses(context)
+      : [await context.admin.brokers.raftStatus(broker)]
   for (const [at, status] of statuses.entries()) {
     if (at > 0) context.print('%n')
     printGroup(context, status)
@@ -63,7 +65,7 @@ async function printStatus(context: CommandContext): Promise<void> {
  * member that responds.
  */
 async function groupStatuses(context: CommandContext): Promise<RaftStatus[]> {
-  const cluster = context.args.need('c')
+  const cluster = context.args.required('c')
   const groups = await context.admin.nameServers.clusterBrokers(cluster)
   const found: RaftStatus[] = []
   for (const group of groups) found.push(await statusOfGroup(context, group))
@@ -123,7 +125,7 @@ function printGroup(context: CommandContext, status: RaftStatus): void {
   context.print(MEMBER_LINE, ...titles)
   const members = [...status.members].sort((a, b) => compareText(a.id, b.id))
   for (const member of members) {
-    const knows = role === 'leader'
+    const isLeader = role === 'leader'
     context.print(
       MEMBER_LINE,
       member.id,
@@ -131,29 +133,29 @@ function printGroup(context: CommandContext, status: RaftStatus): void {
       memberState({ ...member, problem: '' }, status),
       member.raftAddr,
       member.brokerAddr,
-      knows ? member.matchIndex : '-',
-      knows ? member.lagEntries : '-',
+      isLeader ? member.matchIndex : '-',
+      isLeader ? member.lagEntries : '-',
       member.priority,
       member.uid.slice(0, 8)
     )
   }
   for (const member of members)
-    for (const trouble of memberTroubles(member))
+    for (const trouble of memberProblems(member))
       context.print('#Trouble       %s %s%n', member.id, trouble)
 }
 
 /** Clock skew below this value is not reported, ms. */
-const CLOCK_OFF_MS = 1_000
+const CLOCK_SKEW_MS = 1_000
 
 function secondsText(aheadMs: number): string {
   return `${Math.round(Math.abs(aheadMs) / 1000)} s ${aheadMs > 0 ? 'ahead of' : 'behind'}`
 }
 
 /** Returns the problems of a member that do not fit into the table. */
-function memberTroubles({ unlisted, clockAheadMs = 0, problem }: Member): string[] {
+function memberProblems({ unlisted, clockAheadMs = 0, problem }: Member): string[] {
   const found = problem === '' ? [] : [`is not connected: ${problem}`]
   if (unlisted) found.push('is not listed by any name server, so clients cannot find it')
-  if (Math.abs(clockAheadMs) >= CLOCK_OFF_MS)
+  if (Math.abs(clockAheadMs) >= CLOCK_SKEW_MS)
     found.push(`has a clock that is ${secondsText(clockAheadMs)} that of most members`)
   return found
 }
@@ -190,7 +192,7 @@ function selfText({ membership, role, trouble, members, selfId }: RaftStatus): s
 async function groupNode(context: CommandContext): Promise<string> {
   const broker = context.args.get('b')
   if (broker !== null) return broker
-  const cluster = context.args.need('c')
+  const cluster = context.args.required('c')
   const groups = await context.admin.nameServers.clusterBrokers(cluster)
   if (groups.length > 1) {
     const names = groups.map(group => group.brokerName).join(', ')
@@ -218,17 +220,17 @@ async function groupNode(context: CommandContext): Promise<string> {
  * leader was lost, the change may already be committed. The next leader then rejects it with
  * `alreadyDone`, which counts as success.
  */
-async function insist(
+async function retryChange(
   context: CommandContext,
-  ask: (node: string) => Promise<RaftResponse>,
+  send: (node: string) => Promise<RaftResponse>,
   alreadyDone = ''
 ): Promise<RaftResponse> {
   const { clock } = context.platform
-  const deadlineMs = clock.monotonicMs() + PASSING_SECONDS * 1000
+  const deadlineMs = clock.monotonicMs() + RETRY_SECONDS * 1000
   const progress = new LogOnce()
   let wasLost = false
   for (;;) {
-    const response = await groupNode(context).then(ask).catch(leaderLostResponse)
+    const response = await groupNode(context).then(send).catch(leaderLostResponse)
     const { refusal, text } = response
     if (refusal === '') return response
     if (wasLost && refusal === alreadyDone)
@@ -266,11 +268,11 @@ export const raftAddMember: Command = {
   ],
   oneOf: ['b', 'c'],
   async run(context) {
-    const id = context.args.need('i')
+    const id = context.args.required('i')
     const change = { op: 'add' as const, id, ...addressAndPriority(context) }
-    const ask = (node: string): Promise<RaftResponse> =>
+    const send = (node: string): Promise<RaftResponse> =>
       context.admin.brokers.raftChangeMember(node, change)
-    const response = await insist(context, ask, 'isMember')
+    const response = await retryChange(context, send, 'isMember')
     context.print('%s%n', response.text)
     await untilVoter(context, id)
   }
@@ -292,7 +294,7 @@ export const raftPromote: Command = {
   async run(context) {
     const requestedId = context.args.get('i')
     const status = await context.admin.brokers.raftStatus(await groupNode(context))
-    if (status.copiedMaster !== undefined) return takeOver(context)
+    if (status.copiedMaster !== undefined) return replaceMaster(context)
     const { members } = status
     const slaves = members.filter(
       member => roleOf(member) === 'slave' && (requestedId ?? member.id) === member.id
@@ -303,7 +305,7 @@ export const raftPromote: Command = {
       )
     for (const { id } of slaves) {
       const change = { op: 'update' as const, id, priority: 0 }
-      await insist(context, node => context.admin.brokers.raftChangeMember(node, change))
+      await retryChange(context, node => context.admin.brokers.raftChangeMember(node, change))
       await untilVoter(context, id)
     }
     const now = await context.admin.brokers.raftStatus(await groupNode(context))
@@ -316,11 +318,11 @@ export const raftPromote: Command = {
  * Makes the group replace the RocketMQ master that it replicates. If the leader changes meanwhile,
  * the new one starts over.
  */
-async function takeOver(context: CommandContext): Promise<void> {
+async function replaceMaster(context: CommandContext): Promise<void> {
   const { brokers } = context.admin
   const progress = new LogOnce()
   for (let isOver = false; !isOver; ) {
-    const { text } = await insist(context, async node => {
+    const { text } = await retryChange(context, async node => {
       const { leaderAddr, leaderId } = await brokers.raftStatus(node)
       if (leaderAddr === '')
         return { refusal: 'notLeader', text: 'the group has no leader', leaderId }
@@ -364,7 +366,7 @@ function addressAndPriority(context: CommandContext): { raftAddr?: string; prior
   const raftAddr = context.args.get('a')
   return {
     ...(raftAddr === null ? {} : { raftAddr }),
-    ...(context.args.has('p') ? { priority: context.args.whole('p', 0) } : {})
+    ...(context.args.has('p') ? { priority: context.args.integer('p', 0) } : {})
   }
 }
 
@@ -381,8 +383,8 @@ export const raftUpdateMember: Command = {
   async run(context) {
     const { args } = context
     if (!args.has('a') && !args.has('p')) throw new UsageError('specify -a, -p or both')
-    const change = { op: 'update' as const, id: args.need('i'), ...addressAndPriority(context) }
-    const response = await insist(context, node =>
+    const change = { op: 'update' as const, id: args.required('i'), ...addressAndPriority(context) }
+    const response = await retryChange(context, node =>
       context.admin.brokers.raftChangeMember(node, change)
     )
     context.print('%s%n', response.text)
@@ -395,11 +397,11 @@ export const raftRemoveMember: Command = {
   options: [...BROKER_OR_CLUSTER, NODE_ID('id of the member, running or lost')],
   oneOf: ['b', 'c'],
   async run(context) {
-    const id = context.args.need('i')
+    const id = context.args.required('i')
     const change = { op: 'remove' as const, id }
-    const ask = (node: string): Promise<RaftResponse> =>
+    const send = (node: string): Promise<RaftResponse> =>
       context.admin.brokers.raftChangeMember(node, change)
-    const response = await insist(context, ask, 'unknownMember')
+    const response = await retryChange(context, send, 'unknownMember')
     context.print('%s%n', response.text)
   }
 }
@@ -432,10 +434,10 @@ export const raftForceRecover: Command = {
   ],
   async run(context) {
     const ids = context.args
-      .need('i')
+      .required('i')
       .split(',')
       .map(id => id.trim())
-    const broker = context.args.need('b')
+    const broker = context.args.required('b')
     context.warn(
       format(
         'WARNING: acknowledged messages that are only on the disks of %s will be lost.',

@@ -42,8 +42,8 @@ export const report: Command = {
 /** Adds the responses of brokers and name servers, or their errors. */
 async function addCluster(context: CommandContext, files: Map<string, Buffer>): Promise<void> {
   const { admin, args } = context
-  const add = async (name: string, ask: () => Promise<unknown>): Promise<void> => {
-    const response = await ask().catch((error: unknown) => ({ error: reasonOf(error) }))
+  const add = async (name: string, query: () => Promise<unknown>): Promise<void> => {
+    const response = await query().catch((error: unknown) => ({ error: reasonOf(error) }))
     files.set(name, Buffer.from(`${JSON.stringify(response, plain, 2)}\n`))
   }
   const only = args.get('c')

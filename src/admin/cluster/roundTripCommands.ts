@@ -16,14 +16,14 @@ export const checkMsgSendRT: Command = {
   ],
   async run(context) {
     const { args } = context
-    const amount = args.whole('a', 100)
-    const body = Buffer.alloc(args.whole('s', 128), 'a')
+    const amount = args.integer('a', 100)
+    const body = Buffer.alloc(args.integer('s', 128), 'a')
     const { clock } = context.platform
     const producer = await context.producer('PID_CHECKMSGSENDRT')
     try {
       const line = '%-32s  %-4s  %-20s    %s%n'
       context.head(line, '#Broker Name', '#QID', '#Send Result', '#RT')
-      const queues = await producer.queues(args.need('t'))
+      const queues = await producer.queues(args.required('t'))
       let totalMs = 0
       for (let at = 0; at < amount; at++) {
         const queue = queues[at % queues.length]!
@@ -51,15 +51,15 @@ export const sendMsgStatus: Command = {
   ],
   async run(context) {
     const { args, platform } = context
-    const topic = args.need('b')
+    const topic = args.required('b')
     // A send would create a topic with this name.
     await brokersNamed(context, topic)
-    const body = Buffer.alloc(args.whole('s', 128), 'hello jodie')
+    const body = Buffer.alloc(args.integer('s', 128), 'hello jodie')
     const producer = await context.producer('PID_SMSC')
     try {
       // Opens the connection before the measurement.
       await producer.send({ topic, body: Buffer.alloc(16, 'hello jodie') })
-      for (let left = args.whole('c', 50); left > 0; left--) {
+      for (let left = args.integer('c', 50); left > 0; left--) {
         const startedMs = platform.clock.monotonicMs()
         const result = await producer.send({ topic, body })
         const tookMs = Math.round(platform.clock.monotonicMs() - startedMs)
@@ -85,9 +85,9 @@ export const clusterRT: Command = {
   ],
   async run(context) {
     const { args, admin, platform } = context
-    const asLog = args.truth('p', false)
+    const asLog = args.boolean('p', false)
     const requested = args.get('c')
-    const rounds = args.whole('r', Number.POSITIVE_INFINITY)
+    const rounds = args.integer('r', Number.POSITIVE_INFINITY)
     if (!Number.isFinite(rounds)) context.isEndless()
     const producer = await context.producer('PID_CLUSTERRT')
     try {
@@ -109,7 +109,7 @@ export const clusterRT: Command = {
           for (const name of brokerNames) await measure(context, producer, cluster, name, asLog)
         }
         if (round >= rounds) return
-        await pause(platform.clock, args.whole('i', 10) * 1_000)
+        await pause(platform.clock, args.integer('i', 10) * 1_000)
       }
     } finally {
       await producer.close()
@@ -126,8 +126,8 @@ async function measure(
 ): Promise<void> {
   const { args, platform } = context
   const { clock } = platform
-  const amount = args.whole('a', 100)
-  const body = Buffer.alloc(args.whole('s', 128), 'a')
+  const amount = args.integer('a', 100)
+  const body = Buffer.alloc(args.integer('s', 128), 'a')
   let failed = 0
   let totalMs = 0
   for (let i = 0; i < amount; i++) {

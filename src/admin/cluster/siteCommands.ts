@@ -83,7 +83,7 @@ async function inEachGroup(
   const { args, admin } = context
   const named = args.get('i')?.split(/\s*,\s*/) ?? []
   const runAt = async (find: () => Promise<string>): Promise<void> => {
-    const { address, site, group, selfId } = await patiently(context, async () => {
+    const { address, site, group, selfId } = await withRetries(context, async () => {
       const address = await find()
       const site = await siteStatus(context, address)
       return { ...(await admin.brokers.raftStatus(address)), address, site }
@@ -91,15 +91,15 @@ async function inEachGroup(
     // The first site may have grown beyond this broker's dLegerPeers.
     const ids = (members: readonly Member[]): string[] => {
       if (named.length > 1) return named
-      const mates = members.map(({ id }) => id).filter(id => !isSlaveId(id) && !isSlaveId(selfId))
-      return [...new Set([...site.ids, ...mates])]
+      const peers = members.map(({ id }) => id).filter(id => !isSlaveId(id) && !isSlaveId(selfId))
+      return [...new Set([...site.ids, ...peers])]
     }
     const report = (text: string): void => context.print('%s%n', `${group}: ${text}`)
     await run({ address, site, ids, report })
   }
-  if (args.has('b')) return await runAt(async () => args.need('b'))
+  if (args.has('b')) return await runAt(async () => args.required('b'))
   if (!args.has('i')) throw new UsageError('-c needs -i: specify both')
-  const groups = await admin.nameServers.clusterBrokers(args.need('c'))
+  const groups = await admin.nameServers.clusterBrokers(args.required('c'))
   let failures = 0
   await Promise.all(
     groups.map(group =>
@@ -116,12 +116,12 @@ async function inEachGroup(
  * Retries while a broker is restarting or has not joined yet, as happens when a site has just
  * recovered.
  */
-async function patiently<T>(context: CommandContext, ask: () => Promise<T>): Promise<T> {
+async function withRetries<T>(context: CommandContext, request: () => Promise<T>): Promise<T> {
   const { platform } = context
   const endMs = platform.clock.monotonicMs() + TIMEOUT_MS
   for (let isFirst = true; ; isFirst = false) {
     try {
-      return await ask()
+      return await request()
     } catch (error) {
       if (isRejection(error, ResponseCode.NO_PERMISSION)) throw error
       if (platform.clock.monotonicMs() > endMs) throw error
@@ -136,11 +136,11 @@ async function patiently<T>(context: CommandContext, ask: () => Promise<T>): Pro
  * minutes.
  */
 function addressIn({ admin }: CommandContext, group: BrokerData, id: string): Promise<string> {
-  const asked = [...group.addresses.values()].map(async address => {
+  const queries = [...group.addresses.values()].map(async address => {
     const { members } = await admin.brokers.raftStatus(address)
     return members.findLast(member => member.id === id && member.brokerAddr !== '')!.brokerAddr
   })
-  return Promise.any(asked).catch(() => {
+  return Promise.any(queries).catch(() => {
     throw new CommandError(`no responding broker knows a member ${id}: start it, see raftStatus`)
   })
 }
@@ -154,7 +154,7 @@ async function force(context: CommandContext, target: Target, status: RaftStatus
   const { admin, args, platform } = context
   const { address, site, report } = target
   const { selfId } = status
-  await mustBeLost(context, status)
+  await assertOtherSiteIsDown(context, status)
   const newest =
     site.newestMs === 0 ? '' : ` Its newest message is from ${timeText(site.newestMs)}.`
   report(
@@ -179,7 +179,7 @@ async function force(context: CommandContext, target: Target, status: RaftStatus
 }
 
 /** Rejects if the voters are evidently still working without the slave. */
-async function mustBeLost({ admin }: CommandContext, status: RaftStatus): Promise<void> {
+async function assertOtherSiteIsDown({ admin }: CommandContext, status: RaftStatus): Promise<void> {
   const voters = status.members.filter(({ role }) => role === 'voter')
   const responses = await Promise.allSettled(
     voters.map(({ brokerAddr }) => admin.brokers.raftStatus(brokerAddr))
@@ -214,7 +214,7 @@ async function moveTo(context: CommandContext, target: Target): Promise<void> {
       if (status.role !== 'leader') throw new Error('the leader is changing')
       const next = nextStep(status, target.ids(status.members), goalIndex ?? status.commitIndex)
       if (next === null) {
-        if (!hasMoved) await mustNotBeTakenOver(context, status)
+        if (!hasMoved) await assertNoFailover(context, status)
         report(`${status.leaderId} leads${hasMoved ? '. The move has lost nothing' : ' already'}.`)
         return await reportQuarantined(context, target, status)
       }
@@ -246,7 +246,7 @@ async function moveTo(context: CommandContext, target: Target): Promise<void> {
 }
 
 /** Rejects if the leader has just recovered and has not yet stepped down for its former slave. */
-async function mustNotBeTakenOver(context: CommandContext, status: RaftStatus): Promise<void> {
+async function assertNoFailover(context: CommandContext, status: RaftStatus): Promise<void> {
   const { logId } = await siteStatus(context, status.leaderAddr)
   for (const { id, brokerAddr } of status.members.filter(isSlave)) {
     const slave = await siteStatus(context, brokerAddr).catch(() => null)
@@ -270,7 +270,7 @@ function nextStep(status: RaftStatus, ids: readonly string[], goalIndex: number)
   const own = members.filter(({ id }) => ids.includes(id))
   const slaves = own.filter(isSlave)
   // Until all members have joined, a voter in this site would only add a point of failure.
-  const absent = ids.filter(id => !own.some(member => member.id === id && isThere(member)))
+  const absent = ids.filter(id => !own.some(member => member.id === id && isAvailable(member)))
   if (absent.length > 0 && (slaves.length > 0 || own.length === 0))
     return { state: `waiting for ${absent.join(', ')} to join` }
   const behind = slaves.find(({ matchIndex }) => matchIndex < goalIndex)
@@ -292,7 +292,7 @@ function nextStep(status: RaftStatus, ids: readonly string[], goalIndex: number)
   return { state: `${other.id} becomes a slave`, change }
 }
 
-function isThere({ role, active, paused }: Member): boolean {
+function isAvailable({ role, active, paused }: Member): boolean {
   return role === 'voter' || (active && !paused)
 }
 

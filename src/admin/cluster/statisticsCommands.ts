@@ -132,12 +132,12 @@ export const queryCq: Command = {
   ],
   async run(context) {
     const { args, admin } = context
-    const topic = args.need('t')
+    const topic = args.required('t')
     const broker = args.get('b') ?? (await admin.topicBrokers(topic))[0] ?? ''
     const response = await admin.topics.consumeQueue(
       broker,
-      { topic, queueId: args.whole('q', 0) },
-      { index: args.whole('i', 0), count: args.whole('c', 10) },
+      { topic, queueId: args.integer('q', 0) },
+      { index: args.integer('i', 0), count: args.integer('c', 10) },
       args.get('g')
     )
     const rule = `${'='.repeat(38)}\n`
@@ -149,7 +149,7 @@ export const queryCq: Command = {
     }
     const { minQueueIndex, maxQueueIndex } = response
     context.write(`Queue data: \nmax: ${maxQueueIndex}, min: ${minQueueIndex}\n${rule}`)
-    let index = args.whole('i', 0)
+    let index = args.integer('i', 0)
     for (const entry of response.queueData ?? []) {
       const { physicOffset, physicSize, tagsCode, extendDataJson, bitMap, msg } = entry
       context.write(`idx: ${index++}\n`)

@@ -14,12 +14,12 @@ export const setConsumeMode: Command = {
   ],
   async run(context) {
     const { args, admin } = context
-    const topic = args.need('t')
-    const consumerGroup = args.need('g')
-    const mode = args.need('m').toUpperCase()
+    const topic = args.required('t')
+    const consumerGroup = args.required('g')
+    const mode = args.required('m').toUpperCase()
     if (mode !== 'PULL' && mode !== 'POP')
       throw new UsageError(`the mode is PULL or POP, not ${mode}`)
-    const popShareQueueNum = args.whole('q', 0)
+    const popShareQueueNum = args.integer('q', 0)
     await admin.route(topic)
     for await (const address of context.targets()) {
       await admin.brokers.setRequestMode(address, { topic, consumerGroup, mode, popShareQueueNum })

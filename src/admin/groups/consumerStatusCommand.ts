@@ -20,7 +20,7 @@ export const consumerStatus: Command = {
   ],
   async run(context) {
     const { args } = context
-    const group = args.need('g')
+    const group = args.required('g')
     const broker = args.get('b') ?? (await brokerOf(context, group))
     const clientId = args.get('i')
     if (clientId === null) await writeAll(context, broker, group)

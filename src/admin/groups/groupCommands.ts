@@ -72,16 +72,16 @@ export const updateSubGroup: Command = {
     const { args, admin } = context
     const policy = args.get('p')
     const config = SubscriptionGroupConfig.of({
-      groupName: args.need('g'),
-      consumeEnable: args.truth('s', true),
-      consumeFromMinEnable: args.truth('m', false),
-      consumeBroadcastEnable: args.truth('d', false),
-      consumeMessageOrderly: args.truth('o', false),
-      retryQueueNums: args.whole('q', 1),
-      retryMaxTimes: args.whole('r', 16),
-      brokerId: args.whole('i', 0),
-      whichBrokerWhenConsumeSlowly: args.whole('w', 1),
-      notifyConsumerIdsChangedEnable: args.truth('a', true),
+      groupName: args.required('g'),
+      consumeEnable: args.boolean('s', true),
+      consumeFromMinEnable: args.boolean('m', false),
+      consumeBroadcastEnable: args.boolean('d', false),
+      consumeMessageOrderly: args.boolean('o', false),
+      retryQueueNums: args.integer('q', 1),
+      retryMaxTimes: args.integer('r', 16),
+      brokerId: args.integer('i', 0),
+      whichBrokerWhenConsumeSlowly: args.integer('w', 1),
+      notifyConsumerIdsChangedEnable: args.boolean('a', true),
       attributes: parseAttributes(args.get('attributes')),
       ...(policy === null ? {} : { groupRetryPolicy: parseRetryPolicy(policy) })
     })
@@ -114,14 +114,14 @@ export const deleteSubGroup: Command = {
   ],
   async run(context) {
     const { args, admin } = context
-    const group = args.need('g')
+    const group = args.required('g')
     const cluster = args.get('c')
     const topics = cluster === null ? [] : [retryTopic(group), `${DLQ_PREFIX}${group}`]
     let isKnown = false
     for await (const address of context.targets()) {
-      if (!(await hasTracesOf(context, address, group))) continue
+      if (!(await hasGroupState(context, address, group))) continue
       isKnown = true
-      await admin.topics.deleteGroup(address, group, args.truth('r', false))
+      await admin.topics.deleteGroup(address, group, args.boolean('r', false))
       if (cluster === null) {
         context.print('delete subscription group [%s] from broker [%s] success.%n', group, address)
       } else {
@@ -140,7 +140,7 @@ export const deleteSubGroup: Command = {
 }
 
 /** Whether a broker has the group or its offsets, which outlive its settings. */
-async function hasTracesOf(
+async function hasGroupState(
   { admin }: CommandContext,
   address: string,
   group: string
@@ -155,7 +155,7 @@ export const getConsumerConfig: Command = {
   options: [required('g', 'groupName', 'name of the consumer group')],
   async run(context) {
     const { args, admin } = context
-    const group = args.need('g')
+    const group = args.required('g')
     const { clusters, brokers } = await admin.nameServers.clusters()
     let found = false
     for (const [cluster, names] of clusters) {
@@ -214,7 +214,7 @@ export const consumerConnection: Command = {
     value('b', 'brokerAddr', 'query this broker, host:port')
   ],
   async run(context) {
-    const group = context.args.need('g')
+    const group = context.args.required('g')
     const connection = await connectionOf(context, group, context.args.get('b'))
     const line = '%-36s %-22s %-10s %s%n'
     context.print(line, '#ClientId', '#ClientAddr', '#Language', '#Version')
@@ -243,8 +243,8 @@ export const producerConnection: Command = {
   ],
   async run(context) {
     const { args, admin } = context
-    const group = args.need('g')
-    const [address] = await admin.topicBrokers(args.need('t'))
+    const group = args.required('g')
+    const [address] = await admin.topicBrokers(args.required('t'))
     if (address === undefined) throw new CommandError('no broker of this topic is registered')
     const connections = await admin.topics.producerConnections(address, group)
     connections.forEach(({ clientId, clientAddr, language, version }, at) => {
@@ -265,7 +265,9 @@ export const producers: Command = {
   description: 'Show all producers that are connected to a broker',
   options: [required('b', 'broker', 'address of the broker, host:port')],
   async run(context) {
-    for (const [group, members] of await context.admin.brokers.producers(context.args.need('b'))) {
+    for (const [group, members] of await context.admin.brokers.producers(
+      context.args.required('b')
+    )) {
       if (members.length === 0) context.print('producer group (%s) instances are empty%n', group)
       for (const { clientId, remoteIP, language, version, lastUpdateTimestamp } of members) {
         const text =
@@ -294,7 +296,7 @@ export const consumerProgress: Command = {
   async run(context) {
     const group = context.args.get('g')
     if (group === null) await printAllProgress(context)
-    else await printProgress(context, group, context.args.truth('s', false))
+    else await printProgress(context, group, context.args.boolean('s', false))
   }
 }
 
@@ -443,17 +445,17 @@ async function* groupsWithRetries(context: CommandContext): AsyncGenerator<strin
     // This is not a retry topic, or it was deleted after the list was fetched.
     if (route === null) continue
     const name = topic.slice(RETRY_PREFIX.length)
-    const poppers = [...name.matchAll(/[_+]/g)].flatMap(({ index }) =>
+    const popGroups = [...name.matchAll(/[_+]/g)].flatMap(({ index }) =>
       topics.has(name.slice(index + 1)) ? [name.slice(0, index)] : []
     )
     const address = anyAddress(route.brokers[0])
     let group: string | undefined = name
     // Only the brokers know whether `a_b` is a group, or the POP retry topic of group a for topic
     // b.
-    if (address !== null && poppers.length > 0) {
+    if (address !== null && popGroups.length > 0) {
       const known = tables.get(address) ?? (await admin.topics.groups(address))
       tables.set(address, known)
-      group = [name, ...poppers].find(each => known.has(each))
+      group = [name, ...popGroups].find(each => known.has(each))
     }
     if (group === undefined || seen.has(group)) continue
     seen.add(group)

@@ -35,7 +35,7 @@ export async function keysOf(
   key: string | null = null
 ): Promise<KeyProgress | null> {
   if (isGroupTopic(topic)) return null
-  const asked = { group, topic, limit: KEYS_LISTED, ...(key === null ? {} : { key }) }
+  const query = { group, topic, limit: KEYS_LISTED, ...(key === null ? {} : { key }) }
   const unless = <T>(error: unknown, instead: T): T => {
     if (WITHOUT_KEYS.some(code => isRejection(error, code))) return instead
     throw error
@@ -45,7 +45,7 @@ export async function keysOf(
   // Followers would hold the request, which would block a report that otherwise needs no leader.
   if (!brokers.every(address => address !== null)) return null
   const responses = await Promise.all(
-    brokers.map(at => admin.offsets.keyProgress(at, asked).catch(error => unless(error, null)))
+    brokers.map(at => admin.offsets.keyProgress(at, query).catch(error => unless(error, null)))
   )
   const parts = responses.filter(part => part !== null)
   if (parts.length === 0) return null
@@ -147,7 +147,7 @@ export const rewindKey: Command = {
     required('s', 'timestamp', 'ms since 1970, or yyyy-MM-dd#HH:mm:ss:SSS')
   ],
   async run(context) {
-    const text = context.args.need('s')
+    const text = context.args.required('s')
     const timestamp = parseTime(text)
     if (timestamp === null)
       throw new CommandError(
@@ -165,7 +165,12 @@ async function changeKey(
   more: { timestamp?: number } = {}
 ): Promise<void> {
   const { admin, args } = context
-  const change = { group: args.need('g'), topic: args.need('t'), key: args.need('k'), action }
+  const change = {
+    group: args.required('g'),
+    topic: args.required('t'),
+    key: args.required('k'),
+    action
+  }
   let isChanged = false
   for (const address of await admin.topicBrokers(change.topic))
     isChanged = (await admin.offsets.changeKey(address, { ...change, ...more })) || isChanged

@@ -45,7 +45,7 @@ export const resetOffsetByTime: Command = {
   ],
   async run(context) {
     const { args } = context
-    const text = args.need('s')
+    const text = args.required('s')
     const timestamp = text === 'now' ? NOW : parseTime(text)
     if (timestamp === null) {
       throw new CommandError(
@@ -69,7 +69,7 @@ async function resetQueue(context: CommandContext, reset: Reset, timeText: strin
   if (logical) throw new CommandError(`${topic} is a static topic: reset all of its queues`)
   const broker = brokers.find(({ addresses }) => [...addresses.values()].includes(address))
   if (broker === undefined) throw new CommandError(`${address} has no queue of the topic ${topic}`)
-  const queue = { topic, brokerName: broker.brokerName, queueId: args.whole('q', 0) }
+  const queue = { topic, brokerName: broker.brokerName, queueId: args.integer('q', 0) }
   context.print(
     'start reset consumer offset by specified, group[%s], topic[%s], queueId[%s], broker[%s], timestamp(string)[%s], timestamp(long)[%s]%n',
     group,
@@ -79,7 +79,7 @@ async function resetQueue(context: CommandContext, reset: Reset, timeText: strin
     timeText,
     timestamp
   )
-  const offset = args.has('o') ? args.whole('o', 0) : await offsetAt(context, queue, timestamp)
+  const offset = args.has('o') ? args.integer('o', 0) : await offsetAt(context, queue, timestamp)
   await admin.offsets.reset(address, { ...reset, queueId: queue.queueId, offset })
   context.print('reset consumer offset to %d%n', offset)
 }
@@ -106,10 +106,10 @@ export const skipAccumulatedMessage: Command = {
 function resetOf(context: CommandContext, timestamp: number): Reset {
   const { args } = context
   return {
-    group: args.need('g'),
-    topic: args.need('t'),
+    group: args.required('g'),
+    topic: args.required('t'),
     timestamp,
-    isForce: args.truth('f', true)
+    isForce: args.boolean('f', true)
   }
 }
 
@@ -223,8 +223,8 @@ export const cloneGroupOffset: Command = {
   ],
   async run(context) {
     const { args, admin } = context
-    const source = args.need('s')
-    const target = args.need('d')
+    const source = args.required('s')
+    const target = args.required('d')
     const offsets = new Map<string, [MessageQueue, number]>()
     for (const address of await groupBrokers(context, source)) {
       const { offsetTable } = await admin.offsets.consumeStats(address, source)
@@ -233,7 +233,7 @@ export const cloneGroupOffset: Command = {
       }
     }
     if (offsets.size === 0) throw new CommandError(`the group ${source} has no offsets`)
-    const route = await admin.route(args.need('t'))
+    const route = await admin.route(args.required('t'))
     for (const [queue, offset] of offsets.values()) {
       const address = anyAddress(route.brokers.find(data => data.brokerName === queue.brokerName))
       if (address !== null && offset >= 0) await admin.offsets.set(address, target, queue, offset)
@@ -242,7 +242,7 @@ export const cloneGroupOffset: Command = {
       'clone group offset success. srcGroup[%s], destGroup=[%s], topic[%s]',
       source,
       target,
-      args.need('t')
+      args.required('t')
     )
   }
 }

@@ -39,11 +39,11 @@ export const consumeMessage: Command = {
   ],
   async run(context) {
     const { args } = context
-    const count = args.whole('c', COUNT_DEFAULT)
+    const count = args.integer('c', COUNT_DEFAULT)
     checkConsumeArguments(context, count)
-    const route = await context.admin.route(args.need('t'))
+    const route = await context.admin.route(args.required('t'))
     const broker = args.get('b')
-    const queueId = args.whole('i', -1)
+    const queueId = args.integer('i', -1)
     const queues = subscribeQueues(route).filter(
       queue =>
         (broker === null || queue.brokerName === broker) &&
@@ -64,7 +64,7 @@ async function followQueue(context: CommandContext, queue: MessageQueue): Promis
   const { admin, args, platform } = context
   const beginMs = timeOption(context, 's')
   let offset = args.has('o')
-    ? args.whole('o', 0)
+    ? args.integer('o', 0)
     : beginMs === null
       ? await admin.messages.maxOffset(queue)
       : await admin.messages.offsetByTime(queue, beginMs)
@@ -124,7 +124,7 @@ async function consumeQueue(
 ): Promise<void> {
   const { args } = context
   const range = await offsetRange(context, queue, { begin: 's', end: 'e' })
-  let offset = args.whole('o', range.from)
+  let offset = args.integer('o', range.from)
   if (offset < range.from || offset > range.to) {
     throw new CommandError(
       `the offset ${offset} is outside the queue, which has ${range.from} to ${range.to}`

@@ -16,8 +16,8 @@ export const copyMessages: Command = {
   ],
   async run(context) {
     const { args, admin } = context
-    const queues = subscribeQueues(await admin.route(args.need('t')))
-    const producer = await context.producer('PID_COPYMESSAGES', { nameServers: args.need('d') })
+    const queues = subscribeQueues(await admin.route(args.required('t')))
+    const producer = await context.producer('PID_COPYMESSAGES', { nameServers: args.required('d') })
     // Messages of one queue stay together, in their order.
     const send = (message: ReceivedMessage): Promise<unknown> =>
       producer.send(message, { selectQueue: all => all[message.queue.queueId % all.length]! })

@@ -22,7 +22,7 @@ export const removeRepeatingJob: Command = {
   description: 'Remove a recurring job',
   options: [required('t', 'topic', 'topic'), required('k', 'key', 'key of the job')],
   async run(context) {
-    const [topic, key] = [context.args.need('t'), context.args.need('k')]
+    const [topic, key] = [context.args.required('t'), context.args.required('k')]
     if (!(await context.admin.jobs.removeRepeating(topic, key)))
       throw new CommandError(`${topic} has no recurring job ${key}: see listRepeatingJobs`)
     context.print('Recurring job %s removed%n', key)
@@ -40,9 +40,9 @@ export const cancelMessage: Command = {
   oneOf: ['i', 'k'],
   async run(context) {
     const { admin, args } = context
-    const selector = args.has('i') ? { messageId: args.need('i') } : { key: args.need('k') }
-    const { inTime, messages } = await admin.jobs.cancel(args.need('t'), selector)
-    if (messages.length === 0) throw new CommandError(`${args.need('t')} has no such message`)
+    const selector = args.has('i') ? { messageId: args.required('i') } : { key: args.required('k') }
+    const { inTime, messages } = await admin.jobs.cancel(args.required('t'), selector)
+    if (messages.length === 0) throw new CommandError(`${args.required('t')} has no such message`)
     const line = '%-32s  %-24s  %s%n'
     context.print(line, '#Message ID', '#Retry Of Group', '#Outcome')
     for (const { messageId, group, outcome } of messages)

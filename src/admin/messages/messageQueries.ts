@@ -36,13 +36,13 @@ export const queryMsgById: Command = {
   async run(context) {
     const { args } = context
     for (const id of args
-      .need('i')
+      .required('i')
       .split(',')
       .map(each => each.trim())) {
       const message = await messageOf(context, id)
       if (args.has('g') && args.has('d')) await consumeDirectly(context, message)
       else if (args.has('s')) {
-        if (args.truth('s', false)) await sendAgain(context, message, id)
+        if (args.boolean('s', false)) await sendAgain(context, message, id)
       } else await showMessage(context, message, { withId: true, bounds: null, suffix: '' })
     }
   }
@@ -107,11 +107,11 @@ export function sendResultText(result: Awaited<ReturnType<Producer['send']>>): s
 async function consumeDirectly(context: CommandContext, message: ReceivedMessage): Promise<void> {
   const { args, admin } = context
   // Consumers are connected to the leader. The broker that stored the message may be down.
-  const keeper = await admin.messages.keeper(message)
+  const storingGroup = await admin.messages.keeper(message)
   const result = await admin.offsets.consumeDirectly(
-    anyAddress(keeper) ?? message.storeHost,
-    args.need('g'),
-    args.need('d'),
+    anyAddress(storingGroup) ?? message.storeHost,
+    args.required('g'),
+    args.required('d'),
     message.offsetMessageId
   )
   const { order, autoCommit, consumeResult, remark, spentTimeMills } = result
@@ -140,16 +140,18 @@ export const queryMsgByKey: Command = {
     const { args, admin } = context
     const reasons: string[] = []
     const messages = await admin.messages.byKey({
-      topic: args.need('t'),
-      key: args.need('k'),
+      topic: args.required('t'),
+      key: args.required('k'),
       route: args.get('c') ?? undefined,
-      maxMessages: args.whole('m', 64),
-      beginMs: args.whole('b', 0),
-      endMs: args.whole('e', Number.MAX_SAFE_INTEGER),
+      maxMessages: args.integer('m', 64),
+      beginMs: args.integer('b', 0),
+      endMs: args.integer('e', Number.MAX_SAFE_INTEGER),
       onIncomplete: reason => reasons.push(reason)
     })
     if (messages.length === 0 && reasons.length === 0) {
-      throw new CommandError(`no message of ${args.need('t')} has the key ${args.need('k')}`)
+      throw new CommandError(
+        `no message of ${args.required('t')} has the key ${args.required('k')}`
+      )
     }
     const line = '%-50s %4s %40s%n'
     context.print(line, '#Message ID', '#QID', '#Offset')
@@ -173,7 +175,7 @@ export const queryMsgByUniqueKey: Command = {
   ],
   async run(context) {
     const { args, admin } = context
-    const [name, id] = [args.need('t'), args.need('i')]
+    const [name, id] = [args.required('t'), args.required('i')]
     const found = await admin.messages.byUniqueKey(name, id, args.get('c') ?? undefined)
     const first = found[0]
     if (first === undefined) {
@@ -204,17 +206,17 @@ export const queryMsgByOffset: Command = {
   async run(context) {
     const { args, admin } = context
     const queue = {
-      topic: args.need('t'),
-      brokerName: args.need('b'),
-      queueId: args.whole('i', 0)
+      topic: args.required('t'),
+      brokerName: args.required('b'),
+      queueId: args.integer('i', 0)
     }
     await admin.route(queue.topic)
-    const offset = args.whole('o', 0)
+    const offset = args.integer('o', 0)
     const result = await admin.messages.pull(queue, offset, { maxMessages: 1 })
     const message = result.messages[0]
     if (message === undefined) {
       throw new CommandError(
-        `there is no message at ${args.need('o')}: the queue has offsets from ${result.minOffset} to before ${result.maxOffset}`
+        `there is no message at ${args.required('o')}: the queue has offsets from ${result.minOffset} to before ${result.maxOffset}`
       )
     }
     // A pull in a gap returns the next message. Messages in light message queues have the offsets

@@ -88,7 +88,7 @@ export const printMsg: Command = {
   async run(context) {
     const { args } = context
     const decode = bodyDecoder(context, 'c')
-    const withBody = args.truth('d', true)
+    const withBody = args.boolean('d', true)
     for (const queue of javaQueueOrder(await queuesToPrint(context), each => each)) {
       const { from, to } = await offsetRange(context, queue, { begin: 'b', end: 'e' })
       context.remark('minOffset=%s, maxOffset=%s, %s%n', from, to, describeQueue(queue))
@@ -108,7 +108,7 @@ export const printMsg: Command = {
  * `-l`.
  */
 async function queuesToPrint({ args, admin }: CommandContext): Promise<MessageQueue[]> {
-  const topic = args.need('t')
+  const topic = args.required('t')
   const parent = args.get('l')
   if (parent === null) return subscribeQueues(await admin.route(topic))
   const { brokers } = await admin.messages.route(parent)
@@ -172,16 +172,16 @@ export const printMsgByQueue: Command = {
   async run(context) {
     const { args } = context
     const queue = {
-      topic: args.need('t'),
-      brokerName: args.need('a'),
-      queueId: args.whole('i', 0)
+      topic: args.required('t'),
+      brokerName: args.required('a'),
+      queueId: args.integer('i', 0)
     }
     const queues = subscribeQueues(await context.admin.route(queue.topic))
     if (!queues.some(each => queueKey(each) === queueKey(queue)))
       throw new CommandError(`there is no ${describeQueue(queue)}`)
     const decode = bodyDecoder(context, 'c')
-    const print = args.truth('p', false)
-    const withBody = args.truth('d', false)
+    const print = args.boolean('p', false)
+    const withBody = args.boolean('d', false)
     const counts = new Map<string, number>()
     const range = await offsetRange(context, queue, { begin: 'b', end: 'e' })
     await readQueue(context, queue, range, result => {
@@ -193,7 +193,7 @@ export const printMsgByQueue: Command = {
         printMessage(context, message, result, body)
       }
     })
-    if (!args.truth('f', false)) return
+    if (!args.boolean('f', false)) return
     const sorted = [...counts].sort(([a, m], [b, n]) => n - m || compareText(a, b))
     for (const [tag, count] of sorted) context.print('Tag: %-30s Count: %s%n', tag, count)
   }

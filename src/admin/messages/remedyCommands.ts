@@ -62,11 +62,11 @@ export const resendMessage: Command = {
     const { admin, args } = context
     const named = namedIn(context)
     const { topic, group, uniqueKey } = named
-    const copy = await curable(admin, named, 'resend')
+    const copy = await actionableCopy(admin, named, 'resend')
     const message = await admin.messages.byOffsetId(copy.id)
     const body = args.get('p')
     // Skip first. Done after the resend, it could also drop a retry of the new copy.
-    if (copy.state === 'DELAYED') mustBe(await admin.jobs.skipRetry(topic, group, uniqueKey))
+    if (copy.state === 'DELAYED') assertChanged(await admin.jobs.skipRetry(topic, group, uniqueKey))
     try {
       await admin.tracking.resend(group, { ...message, topic }, body ? Buffer.from(body) : null)
     } catch (error) {
@@ -80,11 +80,11 @@ export const resendMessage: Command = {
 }
 
 function namedIn({ args }: CommandContext): Named {
-  return { topic: args.need('t'), group: args.need('g'), uniqueKey: args.need('i') }
+  return { topic: args.required('t'), group: args.required('g'), uniqueKey: args.required('i') }
 }
 
 /** Returns the group's current copy. Rejects if the action does not apply to its state. */
-async function curable(admin: Admin, named: Named, remedy: Remedy): Promise<LocatedCopy> {
+async function actionableCopy(admin: Admin, named: Named, remedy: Remedy): Promise<LocatedCopy> {
   const { topic, group, uniqueKey } = named
   const copy = currentCopy(await trackMessage(admin, named), group)
   if (copy !== undefined && remediesOf(copy).includes(remedy)) return copy
@@ -99,24 +99,24 @@ async function curable(admin: Admin, named: Named, remedy: Remedy): Promise<Loca
  * pending now.
  */
 async function undelayed(admin: Admin, named: Named, remedy: Remedy): Promise<LocatedCopy> {
-  const copy = await curable(admin, named, remedy)
-  mustBe(copy.state !== 'DELAYED')
+  const copy = await actionableCopy(admin, named, remedy)
+  assertChanged(copy.state !== 'DELAYED')
   return copy
 }
 
-function mustBe(isChanged: boolean): void {
+function assertChanged(isChanged: boolean): void {
   if (!isChanged) throw new CommandError('the state of the message has changed: check it again')
 }
 
 async function changeKey(admin: Admin, copy: LocatedCopy, action: 'RETRY' | 'SKIP'): Promise<void> {
   const { address, group, topic, key } = copy
-  mustBe(await admin.offsets.changeKey(address, { group, topic, key, action }))
+  assertChanged(await admin.offsets.changeKey(address, { group, topic, key, action }))
 }
 
 /** Stores the dead letter first, so a failure in between leaves two copies rather than none. */
 async function deadLetterAndSkip(admin: Admin, copy: LocatedCopy, named: Named): Promise<void> {
   const { address, group, topic, queueId, queueOffset } = copy
-  if (copy.handle === '') mustBe(await isAtConsumer(admin, copy))
+  if (copy.handle === '') assertChanged(await isAtConsumer(admin, copy))
   await admin.tracking.deadLetter(address, copy, SKIP_REASON)
   const { copies } = await trackMessage(admin, named)
   if (copies.findLast(each => each.group === group)?.state !== 'DEAD')

@@ -11,7 +11,7 @@ export const resendDeadLetters: Command = {
   ],
   async run(context) {
     const { args } = context
-    const group = args.need('g')
+    const group = args.required('g')
     const ids = args.get('i')
     const isSingle = ids !== null
     const requestedIds = new Set(ids?.split(',').map(id => id.trim().toUpperCase()))
@@ -23,10 +23,10 @@ export const resendDeadLetters: Command = {
       })) {
         if (isSingle && !requestedIds.delete(message.offsetMessageId)) continue
         const { messageId: uniqueId, bornTimestamp: bornMs, storeTimestamp: storeMs } = message
-        const letter = { uniqueId, bornMs, storeMs }
+        const deadLetter = { uniqueId, bornMs, storeMs }
         // Brokers store a single offset, so resent dead letters that follow an unresolved one still
         // count as unresolved.
-        if (!isSingle && (await resentMsOf(context.admin, group, letter)) > 0) {
+        if (!isSingle && (await resentMsOf(context.admin, group, deadLetter)) > 0) {
           await discard()
           continue
         }
@@ -52,15 +52,17 @@ export const resendDeadLetters: Command = {
 export async function resentMsOf(
   admin: Admin,
   group: string,
-  letter: { readonly uniqueId: string; readonly bornMs: number; readonly storeMs: number }
+  deadLetter: { readonly uniqueId: string; readonly bornMs: number; readonly storeMs: number }
 ): Promise<number> {
   try {
-    const copies = await admin.messages.byUniqueKey(retryTopic(group), letter.uniqueId)
+    const copies = await admin.messages.byUniqueKey(retryTopic(group), deadLetter.uniqueId)
     // A Java producer that sends the same message object twice produces two messages with the same
     // id.
     const resent = copies.find(
       ({ reconsumeTimes, bornTimestamp, storeTimestamp }) =>
-        reconsumeTimes === 0 && bornTimestamp === letter.bornMs && storeTimestamp > letter.storeMs
+        reconsumeTimes === 0 &&
+        bornTimestamp === deadLetter.bornMs &&
+        storeTimestamp > deadLetter.storeMs
     )
     return resent?.storeTimestamp ?? 0
   } catch (error) {

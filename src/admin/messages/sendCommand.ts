@@ -11,7 +11,7 @@ import {
 import { readLines, readWhole } from '../cli/input.ts'
 
 /** Maximum number of sends in flight. Each queue receives them in input order. */
-const OPEN_MAX = 256
+const IN_FLIGHT_MAX = 256
 const RANDOM_BYTES = 16
 
 export const sendMessage: Command = {
@@ -40,18 +40,18 @@ export const sendMessage: Command = {
     if (broker === null && args.has('i')) {
       throw new CommandError('Broker name must be set if the queue is chosen!')
     }
-    const count = args.whole('count', 1)
+    const count = args.integer('count', 1)
     if (count < 1) throw new CommandError('--count needs at least 1')
     if (count > 1 && args.get('f') === '-')
       throw new CommandError('standard input can be sent only once: leave out --count')
     const isOne = !args.has('f') && !args.has('count')
     const producer = await context.producer('PID_SENDMESSAGE', {
-      trace: args.truth('m', false)
+      trace: args.boolean('m', false)
     })
     try {
       const send = sender(context, producer, broker)
       if (isOne) {
-        const result = await send(args.need('p'), 1)
+        const result = await send(args.required('p'), 1)
         const line = '%-32<32s  %-4s  %-20s    %s%n'
         context.print(line, '#Broker Name', '#QID', '#Send Result', '#MsgId')
         const { brokerName, queueId } = result.queue
@@ -89,12 +89,12 @@ function sender(
       ? {}
       : {
           selectQueue: (queues: readonly MessageQueue[]) =>
-            chosen(queues, broker, args.whole('i', -1))
+            chosen(queues, broker, args.integer('i', -1))
         }
   return (body, number) =>
     producer.send(
       {
-        topic: args.need('t'),
+        topic: args.required('t'),
         body: typeof body === 'string' ? fill(body, number) : body,
         ...(tag === null ? {} : { tag: fill(tag, number) }),
         ...(key === null ? {} : { keys: fill(key, number) })
@@ -125,7 +125,7 @@ export async function sendEach<M>(
       )
       .then(() => void open.delete(sending))
     open.add(sending)
-    if (open.size >= OPEN_MAX) await Promise.race(open)
+    if (open.size >= IN_FLIGHT_MAX) await Promise.race(open)
   }
   await Promise.all(open)
   if (failures.length === 0) return sent
@@ -144,7 +144,7 @@ async function* roundsOf(context: CommandContext, count: number): AsyncGenerator
 async function* bodiesOf(context: CommandContext): AsyncGenerator<string | Buffer> {
   const { args } = context
   const file = args.get('f')
-  if (file === null) yield args.need('p')
+  if (file === null) yield args.required('p')
   else if (args.has('whole')) yield await readWhole(context.io, file)
   else yield* readLines(context.io, file)
 }

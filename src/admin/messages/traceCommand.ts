@@ -22,13 +22,13 @@ export const queryMsgTraceById: Command = {
   ],
   async run(context) {
     const { args, admin } = context
-    const id = args.need('i')
+    const id = args.required('i')
     const beginMs = timeOption(context, 'b')
     const endMs = timeOption(context, 'e')
     const traces = await admin.messages.traces({
       topic: args.get('t') ?? SystemTopic.TRACE,
       key: id,
-      maxMessages: args.whole('c', MESSAGES_MAX),
+      maxMessages: args.integer('c', MESSAGES_MAX),
       ...(beginMs === null ? {} : { beginMs }),
       ...(endMs === null ? {} : { endMs })
     })

@@ -16,7 +16,7 @@ export interface ClusterTrack extends Omit<TrackedMessage, 'copies'> {
 }
 
 /** Identifies a message by one of its copies, or by its producer-assigned id. */
-export type Sought =
+export type TrackQuery =
   | { readonly brokerName: string; readonly offset: number }
   | { readonly topic: string; readonly uniqueKey: string; readonly group: string }
 
@@ -24,34 +24,38 @@ export type Sought =
  * Rejects if the broker group that stores the message does not respond or does not support the
  * request. Failures of other broker groups only make the result incomplete.
  */
-export async function trackMessage(admin: Admin, sought: Sought): Promise<ClusterTrack> {
+export async function trackMessage(admin: Admin, query: TrackQuery): Promise<ClusterTrack> {
   const { brokers } = await admin.nameServers.clusters()
   type Named = { offset: number } | { topic: string; uniqueKey: string }
-  const ask = async (brokerName: string, named: Named, groups: string[]): Promise<ClusterTrack> => {
+  const trackAt = async (
+    brokerName: string,
+    named: Named,
+    groups: string[]
+  ): Promise<ClusterTrack> => {
     const data = brokers.get(brokerName)
     const address = data === undefined ? null : leaderAddress(data)
     if (address === null) throw new ClientError('NO_LEADER', `${brokerName} has no leader`)
     const tracked = await admin.tracking.track(address, { ...named, groups })
     return { ...tracked, copies: tracked.copies.map(copy => ({ ...copy, brokerName, address })) }
   }
-  if ('topic' in sought) {
-    const { group, ...named } = sought
-    const asked = [...brokers.keys()].map(name => ask(name, named, [group]))
-    const responses = await Promise.allSettled(asked)
+  if ('topic' in query) {
+    const { group, ...named } = query
+    const requests = [...brokers.keys()].map(name => trackAt(name, named, [group]))
+    const responses = await Promise.allSettled(requests)
     const parts = responses.flatMap(each => (each.status === 'fulfilled' ? [each.value] : []))
     // If no copy was found, a failed request may be the reason.
-    if (parts.every(({ copies }) => copies.length === 0)) await Promise.all(asked)
+    if (parts.every(({ copies }) => copies.length === 0)) await Promise.all(requests)
     const all = merged(parts)
-    return { ...all, isComplete: all.isComplete && parts.length === asked.length }
+    return { ...all, isComplete: all.isComplete && parts.length === requests.length }
   }
-  const others = [...brokers.keys()].filter(name => name !== sought.brokerName)
+  const others = [...brokers.keys()].filter(name => name !== query.brokerName)
   const round = async (groups: string[]): Promise<{ all: ClusterTrack; known: number }> => {
-    const first = await ask(sought.brokerName, { offset: sought.offset }, groups)
+    const first = await trackAt(query.brokerName, { offset: query.offset }, groups)
     const { topic, uniqueKey } = first
     const names = first.groups.map(({ name }) => name)
     const failed = { ...first, copies: [], isComplete: false }
     const rest = (uniqueKey === '' ? [] : others).map(name =>
-      ask(name, { topic, uniqueKey }, names).catch(() => failed)
+      trackAt(name, { topic, uniqueKey }, names).catch(() => failed)
     )
     return { all: merged([first, ...(await Promise.all(rest))]), known: names.length }
   }
@@ -84,7 +88,7 @@ function merged(parts: readonly ClusterTrack[]): ClusterTrack {
   }
 }
 
-const OVER: readonly MessageCopy['state'][] = ['PASSED', 'ENDED', 'DEAD', 'SETTLED']
+const FINISHED: readonly MessageCopy['state'][] = ['PASSED', 'ENDED', 'DEAD', 'SETTLED']
 const OPEN: readonly MessageCopy['state'][] = ['IN_FLIGHT', 'PAUSED', 'HELD']
 
 /**
@@ -94,7 +98,7 @@ const OPEN: readonly MessageCopy['state'][] = ['IN_FLIGHT', 'PAUSED', 'HELD']
 export function currentCopy({ copies }: ClusterTrack, group: string): LocatedCopy | undefined {
   const own = copies.filter(copy => copy.group === group)
   const newest = own.at(-1)
-  if (newest === undefined || !OVER.includes(newest.state)) return newest
+  if (newest === undefined || !FINISHED.includes(newest.state)) return newest
   // After a rewind, an older copy is in flight again.
   return own.findLast(({ state }) => OPEN.includes(state)) ?? newest
 }

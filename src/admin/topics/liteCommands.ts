@@ -27,7 +27,7 @@ const PARENT = required('p', 'parentTopic', 'parent of the lite topics')
 const GROUP = required('g', 'group', 'consumer group')
 const TOP = 20
 
-interface Asked {
+interface BrokerResponse {
   readonly brokerName: string
   readonly body: Buffer | null
 }
@@ -36,13 +36,13 @@ interface Asked {
  * Sends a request to each broker group of the parent topic and calls `show` for each response.
  * Reports the brokers that failed, then throws the first error.
  */
-async function askEach(
+async function requestEach(
   context: CommandContext,
   code: number,
   fields: Record<string, string | number>,
-  show: (asked: Asked) => void
+  show: (selected: BrokerResponse) => void
 ): Promise<void> {
-  const { brokers } = await context.admin.route(context.args.need('p'))
+  const { brokers } = await context.admin.route(context.args.required('p'))
   const reasons: unknown[] = []
   for (const broker of brokers) {
     const address = anyAddress(broker)
@@ -107,20 +107,25 @@ export const getParentTopicInfo: Command = {
   description: 'Show the lite topics and groups of a parent topic',
   options: [PARENT],
   async run(context) {
-    const topic = context.args.need('p')
+    const topic = context.args.required('p')
     context.head('Parent Topic Info: [%s]%n', topic)
     context.head(PARENT_LINE, '#Broker Name', '#TTL', '#Lite Count', '#LMQ NUM', '#GROUPS')
-    await askEach(context, RequestCode.GET_PARENT_TOPIC_INFO, { topic }, ({ brokerName, body }) => {
-      const info = ParentTopicInfo.decode(body)
-      context.print(
-        PARENT_LINE,
-        brokerName,
-        info.ttl,
-        info.liteTopicCount,
-        info.lmqNum,
-        listText(info.groups)
-      )
-    })
+    await requestEach(
+      context,
+      RequestCode.GET_PARENT_TOPIC_INFO,
+      { topic },
+      ({ brokerName, body }) => {
+        const info = ParentTopicInfo.decode(body)
+        context.print(
+          PARENT_LINE,
+          brokerName,
+          info.ttl,
+          info.liteTopicCount,
+          info.lmqNum,
+          listText(info.groups)
+        )
+      }
+    )
   }
 }
 
@@ -135,8 +140,8 @@ export const getLiteTopicInfo: Command = {
     flag('s', 'showClientId', 'show the subscribers')
   ],
   async run(context) {
-    const parentTopic = context.args.need('p')
-    const liteTopic = context.args.need('l')
+    const parentTopic = context.args.required('p')
+    const liteTopic = context.args.required('l')
     const queue = lightQueueOf(parentTopic, liteTopic)
     context.head('Lite Topic Info: [%s] [%s] [%s]%n', parentTopic, liteTopic, queue)
     context.head(
@@ -148,7 +153,7 @@ export const getLiteTopicInfo: Command = {
       '#Sharding',
       '#SubClientCount'
     )
-    await askEach(
+    await requestEach(
       context,
       RequestCode.GET_LITE_TOPIC_INFO,
       { parentTopic, liteTopic },
@@ -185,12 +190,12 @@ export const getLiteClientInfo: Command = {
     flag('s', 'showDetail', 'show the names of the lite topics')
   ],
   async run(context) {
-    const parentTopic = context.args.need('p')
-    const group = context.args.need('g')
-    const clientId = context.args.need('c')
+    const parentTopic = context.args.required('p')
+    const group = context.args.required('g')
+    const clientId = context.args.required('c')
     context.head('Lite Client Info: [%s] [%s] [%s]%n', parentTopic, group, clientId)
     context.head(CLIENT_LINE, '#Broker', '#LiteTopicCount', '#LastAccessTime', '#LastConsumeTime')
-    await askEach(
+    await requestEach(
       context,
       RequestCode.GET_LITE_CLIENT_INFO,
       { parentTopic, group, clientId, maxCount: 1_000 },
@@ -223,9 +228,9 @@ export const getLiteGroupInfo: Command = {
   ],
   async run(context) {
     const { args, platform } = context
-    const group = args.need('g')
+    const group = args.required('g')
     const liteTopic = args.get('l') ?? ''
-    context.head('Lite Group Info: [%s] [%s]%n', group, args.need('p'))
+    context.head('Lite Group Info: [%s] [%s]%n', group, args.required('p'))
     if (liteTopic !== '')
       context.head(
         PROGRESS_LINE,
@@ -240,8 +245,12 @@ export const getLiteGroupInfo: Command = {
     let earliestMs = Math.round(nowMs)
     const byCount: LiteLag[] = []
     const byTime: LiteLag[] = []
-    const fields = { group, topK: args.whole('k', TOP), ...(liteTopic === '' ? {} : { liteTopic }) }
-    await askEach(context, RequestCode.GET_LITE_GROUP_INFO, fields, ({ brokerName, body }) => {
+    const fields = {
+      group,
+      topK: args.integer('k', TOP),
+      ...(liteTopic === '' ? {} : { liteTopic })
+    }
+    await requestEach(context, RequestCode.GET_LITE_GROUP_INFO, fields, ({ brokerName, body }) => {
       const info = LiteGroupInfo.decode(body)
       total += Math.max(0, info.totalLagCount)
       const { earliestUnconsumedTimestamp: firstMs } = info
@@ -297,14 +306,15 @@ export const triggerLiteDispatch: Command = {
   ],
   async run(context) {
     const { args } = context
-    const group = args.need('g')
-    context.head('Group And Topic Info: [%s] [%s]%n%n', group, args.need('p'))
-    const { brokers } = await context.admin.route(args.need('p'))
+    const group = args.required('g')
+    context.head('Group And Topic Info: [%s] [%s]%n%n', group, args.required('p'))
+    const { brokers } = await context.admin.route(args.required('p'))
     const clientId = args.get('c')
     const only = args.get('b')
-    const asked = brokers.filter(({ brokerName }) => only === null || only === brokerName)
-    if (asked.length === 0) throw new CommandError(`no broker group ${only ?? ''} has this topic`)
-    for (const broker of asked) {
+    const selected = brokers.filter(({ brokerName }) => only === null || only === brokerName)
+    if (selected.length === 0)
+      throw new CommandError(`no broker group ${only ?? ''} has this topic`)
+    for (const broker of selected) {
       const address = anyAddress(broker)
       if (address === null) continue
       const fields = { group, ...(clientId === null ? {} : { clientId }) }
@@ -328,7 +338,7 @@ export const switchTimerEngine: Command = {
   ],
   oneOf: ['b', 'c'],
   async run(context) {
-    const type = context.args.need('e')
+    const type = context.args.required('e')
     const name = ENGINES.get(type)
     if (name === undefined) throw new UsageError('-e needs R or F')
     for await (const address of context.targets()) {

@@ -22,7 +22,7 @@ export const spreadTopics: Command = {
   description:
     "Copy a cluster's users, policies, consumer groups and topics to a new broker group, and rebalance the queues of static topics",
   options: [required('b', 'brokerName', 'name of the new broker group')],
-  run: context => spreadTo(context, context.args.need('b'))
+  run: context => spreadTo(context, context.args.required('b'))
 }
 
 /**
@@ -61,7 +61,7 @@ export async function spreadTo(context: CommandContext, target: string): Promise
     const { mappingDetail } = await atLeader(context, source, at =>
       context.admin.topics.config(at, name)
     )
-    if (mappingDetail !== undefined) await shareQueues(context, name, target)
+    if (mappingDetail !== undefined) await rebalanceStaticQueues(context, name, target)
     else if (!keepsOrder(config)) {
       if (!present.has(name)) {
         await atLeader(context, target, at => context.admin.topics.put(at, config))
@@ -136,7 +136,11 @@ async function copyGroups(context: CommandContext, from: string, to: string): Pr
   }
 }
 
-async function shareQueues(context: CommandContext, topic: string, target: string): Promise<void> {
+async function rebalanceStaticQueues(
+  context: CommandContext,
+  topic: string,
+  target: string
+): Promise<void> {
   await finishStaticChange(context, topic)
   const led = leadingSegments(await configsOf(context, topic, atLeader))
   const hosts = new Set([...led.values()].map(segments => segments.at(-1)!.bname))

@@ -45,10 +45,10 @@ export const updateStaticTopic: Command = {
   oneOf: ['b', 'c'],
   options: [...options, required('qn', 'totalQueueNum', 'total number of queues')],
   async run(context) {
-    const queues = context.args.whole('qn', 0)
+    const queues = context.args.integer('qn', 0)
     if (queues < 1) throw new CommandError(`-qn needs 1 or more, not ${queues}`)
     await change(context, async (topic, targets) => {
-      const isForced = context.args.truth('fr', false)
+      const isForced = context.args.boolean('fr', false)
       if (isForced && (await finishStaticChange(context, topic, targets)) === queues) return
       await growStaticTopic(context, topic, targets, queues)
     })
@@ -86,7 +86,7 @@ export function moveStaticQueues(
   return replan(context, 'REMAPPING', topic, async configs => {
     if (configs.size === 0) throw new CommandError(`no broker has the static topic ${topic}`)
     checkConsistent(topic, configs)
-    await dropExpired(context, topic, configs, context.args.truth('fr', false))
+    await dropExpired(context, topic, configs, context.args.boolean('fr', false))
     return planMoves(topic, configs, { targets, nowMs: context.platform.clock.wallMs() })
   })
 }
@@ -118,10 +118,10 @@ async function change(
   run: (topic: string, targets: ReadonlySet<string>) => Promise<void>
 ): Promise<void> {
   const { args } = context
-  const topic = args.need('t')
+  const topic = args.required('t')
   const file = args.get('mf')
   if (file === null) await run(topic, await targetsOf(context))
-  else await executePlan(context, await readPlan(context, topic, file), args.truth('fr', false))
+  else await executePlan(context, await readPlan(context, topic, file), args.boolean('fr', false))
 }
 
 async function replan(
@@ -142,7 +142,7 @@ async function targetsOf({ args, admin }: CommandContext): Promise<ReadonlySet<s
   const groups = await admin.nameServers.clusterBrokers(null)
   const nameOf = ({ cluster, brokerName }: BrokerData): string =>
     args.get('b') === null ? cluster : brokerName
-  const named = (args.get('b') ?? args.need('c')).split(',').map(name => name.trim())
+  const named = (args.get('b') ?? args.required('c')).split(',').map(name => name.trim())
   const known = new Set(groups.map(nameOf))
   const missing = named.find(name => !known.has(name))
   if (missing !== undefined)

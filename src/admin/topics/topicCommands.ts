@@ -43,14 +43,14 @@ export const updateTopic: Command = {
   async run(context) {
     const { args } = context
     const config = TopicConfig.of({
-      topicName: args.need('t'),
-      readQueueNums: args.whole('r', 8),
-      writeQueueNums: args.whole('w', 8),
-      perm: args.whole('p', 6),
-      order: args.truth('o', false),
+      topicName: args.required('t'),
+      readQueueNums: args.integer('r', 8),
+      writeQueueNums: args.integer('w', 8),
+      perm: args.integer('p', 6),
+      order: args.boolean('o', false),
       topicSysFlag:
-        (args.truth('u', false) ? TopicSysFlag.unit : 0) |
-        (args.truth('s', false) ? TopicSysFlag.unitSub : 0),
+        (args.boolean('u', false) ? TopicSysFlag.unit : 0) |
+        (args.boolean('s', false) ? TopicSysFlag.unitSub : 0),
       attributes: parseAttributes(args.get('a'))
     })
     for await (const address of context.targets()) {
@@ -85,7 +85,7 @@ async function keepOrderConf(context: CommandContext, config: TopicConfig): Prom
   const broker = args.get('b')
   const names =
     broker === null
-      ? (await admin.nameServers.clusterBrokers(args.need('c'))).map(data => data.brokerName)
+      ? (await admin.nameServers.clusterBrokers(args.required('c'))).map(data => data.brokerName)
       : [...brokers.values()]
           .filter(data => [...data.addresses.values()].includes(broker))
           .map(data => data.brokerName)
@@ -107,8 +107,8 @@ export const deleteTopic: Command = {
   description: 'Delete a topic from the brokers of a cluster and from the name servers',
   options: [topic, required('c', 'clusterName', 'name of the cluster')],
   async run(context) {
-    const cluster = context.args.need('c')
-    const name = context.args.need('t')
+    const cluster = context.args.required('c')
+    const name = context.args.required('t')
     if (!(await hasTopic(context, cluster, name)))
       throw new CommandError(`the cluster ${cluster} has no topic ${name}`)
     await deleteTopicEverywhere(context, cluster, name)
@@ -155,8 +155,8 @@ export const updateTopicPerm: Command = {
   ],
   async run(context) {
     const { args, admin } = context
-    const name = args.need('t')
-    const perm = args.whole('p', 6)
+    const name = args.required('t')
+    const perm = args.integer('p', 6)
     const broker = args.get('b')
     let isFound = false
     for await (const address of context.targets()) {
@@ -183,7 +183,7 @@ export const updateTopicPerm: Command = {
     if (isFound) return
     throw new CommandError(
       broker === null
-        ? `the cluster ${args.need('c')} has no topic ${name}`
+        ? `the cluster ${args.required('c')} has no topic ${name}`
         : `${broker} leads no broker group of the topic ${name}`
     )
   }
@@ -199,14 +199,14 @@ export const updateOrderConf: Command = {
   ],
   async run(context) {
     const { args, admin } = context
-    const name = args.need('t')
-    const method = args.need('m')
+    const name = args.required('t')
+    const method = args.required('m')
     if (method === 'get') {
       const conf = await admin.nameServers.kv(ORDER_NAMESPACE, name)
       if (conf === null) throw new CommandError(`the topic ${name} has no order configuration`)
       context.print('get orderConf success. topic=[%s], orderConf=[%s] ', name, conf)
     } else if (method === 'put') {
-      const conf = args.need('v')
+      const conf = args.required('v')
       await admin.nameServers.putKv(ORDER_NAMESPACE, name, conf)
       context.print('update orderConf success. topic=[%s], orderConf=[%s]', name, conf)
     } else if (method === 'delete') {

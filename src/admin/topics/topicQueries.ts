@@ -37,7 +37,7 @@ export const topicRoute: Command = {
   description: 'Show the route of a topic',
   options: [topic, flag('l', 'list', 'Use list format to print data')],
   async run(context) {
-    const route = await context.admin.nameServers.route(context.args.need('t'))
+    const route = await context.admin.nameServers.route(context.args.required('t'))
     if (!context.args.has('l')) {
       context.write(`${routeText(route)}\n`)
       return
@@ -75,7 +75,7 @@ export const topicStatus: Command = {
   options: [topic, ROUTE],
   async run(context) {
     const { admin, args } = context
-    const name = args.need('t')
+    const name = args.required('t')
     const table: QueueTable<TopicOffset> = []
     for (const address of await admin.topicBrokers(args.get('c') ?? name)) {
       table.push(...(await admin.topics.stats(address, name)).offsetTable)
@@ -104,7 +104,7 @@ export const topicClusterList: Command = {
   description: 'Show the clusters that hold a topic',
   options: [topic],
   async run(context) {
-    for (const cluster of clustersOf(await context.admin.route(context.args.need('t')))) {
+    for (const cluster of clustersOf(await context.admin.route(context.args.required('t')))) {
       context.print('%s%n', cluster)
     }
   }
@@ -170,15 +170,15 @@ export const allocateMQ: Command = {
   description: 'Compute how consumers would share a topic',
   options: [topic, required('i', 'ipList', 'the consumers, separated by commas')],
   async run(context) {
-    const route = await context.admin.route(context.args.need('t'))
+    const route = await context.admin.route(context.args.required('t'))
     const clients = context.args
-      .need('i')
+      .required('i')
       .split(',')
       .map(ip => ip.trim())
       .filter(ip => ip !== '')
     const queues = javaQueueOrder(subscribeQueues(route), queue => queue)
     const result: Record<string, readonly MessageQueue[]> = {}
-    for (const client of clients) result[client] = share(queues, clients, client)
+    for (const client of clients) result[client] = assignedQueues(queues, clients, client)
     context.print('%s%n', JSON.stringify({ result }))
   }
 }
@@ -187,7 +187,7 @@ export const allocateMQ: Command = {
  * Assigns queues as consumers do, in the iteration order of RocketMQ's set, which this command
  * prints.
  */
-function share(
+function assignedQueues(
   queues: readonly MessageQueue[],
   clients: readonly string[],
   client: string

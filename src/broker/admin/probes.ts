@@ -11,7 +11,7 @@ interface Probed extends Pick<CoreContext, 'platform' | 'store'> {
  * Maximum number of committed entries that a ready member may lag by. An entry contains up to a few
  * MB.
  */
-const BEHIND_MAX = 100
+const LAG_ENTRIES_MAX = 100
 /** Maximum wait for a change, in ms. keepalived polls every second. */
 const CHANGE_WAIT_MS = 800
 /**
@@ -55,7 +55,7 @@ function ready(broker: Probed | null): TextResponse {
   if (broker === null) return failed('starting')
   const { leaderId, leaderless, behind } = broker.store.raft.status()
   if (broker.member.rejectionReason !== null) return failed(broker.member.rejectionReason)
-  if (leaderId !== null && (!broker.member.hasState() || behind > BEHIND_MAX))
+  if (leaderId !== null && (!broker.member.hasState() || behind > LAG_ENTRIES_MAX))
     return failed('copying the log of its group')
   return leaderId === null ? failed(leaderless ?? 'no leader is known') : passed('serving')
 }

@@ -10,13 +10,13 @@ const RETRY_MIN_MS = 1_000
 const RETRY_MAX_MS = 60_000
 
 /** Creates the system topics, built-in groups and initial users. */
-export function firstState(broker: ClusterContext, member: Member): Feature {
-  const make = (term: LeaderTerm): void =>
-    void makeFirstState(broker, () => term.isActive && !member.isStopping)
+export function initialState(broker: ClusterContext, member: Member): Feature {
+  const create = (term: LeaderTerm): void =>
+    void createInitialState(broker, () => term.isActive && !member.isStopping)
   broker.config.onChange(changed => {
-    if (changed.includes('autoCreateTopicEnable') && member.acceptsWrites()) make(broker.term)
+    if (changed.includes('autoCreateTopicEnable') && member.acceptsWrites()) create(broker.term)
   })
-  return { lead: make }
+  return { lead: create }
 }
 
 /**
@@ -24,10 +24,10 @@ export function firstState(broker: ClusterContext, member: Member): Feature {
  * `isLeading` returns false: without its system topics, a group cannot auto-create topics for
  * producers. Registers after each attempt, so that existing topics are not delayed.
  */
-async function makeFirstState(broker: ClusterContext, isLeading: () => boolean): Promise<void> {
+async function createInitialState(broker: ClusterContext, isLeading: () => boolean): Promise<void> {
   let retryMs = RETRY_MIN_MS
   while (isLeading()) {
-    const isMade = await ensureFirstState(broker).then(
+    const isCreated = await ensureInitialState(broker).then(
       () => true,
       (error: unknown) => {
         broker.logger.warn('LMQ3010: Failed to create the system topics; retrying', {
@@ -37,13 +37,13 @@ async function makeFirstState(broker: ClusterContext, isLeading: () => boolean):
       }
     )
     if (isLeading()) broker.registration.registerNow()
-    if (isMade) return
+    if (isCreated) return
     await pause(broker.platform.clock, retryMs)
     retryMs = Math.min(2 * retryMs, RETRY_MAX_MS)
   }
 }
 
-async function ensureFirstState({
+async function ensureInitialState({
   store,
   platform,
   topics,

@@ -31,7 +31,7 @@ export class Handover {
   readonly #forwarder: Forwarder
   readonly #expedition: Promise<void>
   #resolveExpedition: () => void = () => {}
-  #hurried: boolean = false
+  #isExpedited: boolean = false
 
   constructor(broker: Needs, forwarder: Forwarder) {
     this.#broker = broker
@@ -43,7 +43,7 @@ export class Handover {
 
   /** Ends all waits: stop() was called twice. */
   expedite(): void {
-    this.#hurried = true
+    this.#isExpedited = true
     this.#resolveExpedition()
   }
 
@@ -56,7 +56,7 @@ export class Handover {
     }
     if (!store.ready) return store.raft.status().leaderId === null ? 'alone' : 'moved'
     await this.#drain()
-    if (this.#hurried) return 'hurried'
+    if (this.#isExpedited) return 'hurried'
     const done = await store.raft.transferLeadership().catch(() => false)
     const text = done ? 'Leadership handed over' : 'No other member could take the leadership'
     logger.info(text, { leader: store.raft.status().leaderId })
@@ -74,12 +74,12 @@ export class Handover {
    * Forwards until the clients have moved or the grace period ends. `lastLedMs` (monotonic) is when
    * this node last led: clients may still connect here for the grace period after it.
    */
-  async forwardForAWhile(lastLedMs: number): Promise<void> {
+  async forwardDuringGrace(lastLedMs: number): Promise<void> {
     const { config, logger, store } = this.#broker
     const { clock } = this.#broker.platform
     const nowMs = clock.monotonicMs()
     const untilMs = Math.min(nowMs, lastLedMs) + config.settings.shutdownGraceMs
-    if (untilMs <= nowMs || this.#hurried) return
+    if (untilMs <= nowMs || this.#isExpedited) return
     logger.info('Forwarding until clients have moved', {
       leader: store.raft.status().leaderId,
       graceMs: Math.round(untilMs - nowMs)
@@ -106,10 +106,10 @@ export class Handover {
   }
 
   /** Waits until `condition` returns false, the timeout expires, or `expedite` is called. */
-  async #waitWhile(holds: () => boolean, timeoutMs: number): Promise<void> {
+  async #waitWhile(condition: () => boolean, timeoutMs: number): Promise<void> {
     const { clock } = this.#broker.platform
     const untilMs = clock.monotonicMs() + timeoutMs
-    while (holds() && !this.#hurried && clock.monotonicMs() < untilMs)
+    while (condition() && !this.#isExpedited && clock.monotonicMs() < untilMs)
       await pause(clock, DRAIN_POLL_MS)
   }
 

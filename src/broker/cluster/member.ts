@@ -14,7 +14,7 @@ import { Handover, type HandoverOutcome } from './handover.ts'
 import { isCopying, type Migration, type OpenMigration } from './migration.ts'
 import { rejectionReasonOf } from './refusalReason.ts'
 import type { Sites } from './sites/index.ts'
-import { type KeptOffsets, MasterLink } from './slaves/index.ts'
+import { type BufferedOffsets, MasterLink } from './slaves/index.ts'
 
 /** Sends and pulls that are read in place, without the dispatcher. */
 export interface FastPaths {
@@ -22,8 +22,8 @@ export interface FastPaths {
   readonly pull: FrameHandler
 }
 
-const notTaken = (): boolean => false
-const NO_FAST_PATHS: FastPaths = { send: notTaken, pull: notTaken }
+const notHandled = (): boolean => false
+const NO_FAST_PATHS: FastPaths = { send: notHandled, pull: notHandled }
 
 /**
  * This broker as a member of its group. It follows the Raft node's role, begins and ends the leader
@@ -43,7 +43,7 @@ export class Member {
   readonly #broker: ClusterContext
   readonly #sites: Sites
   /** null if this is a member of a group by its dLegerPeers. */
-  readonly #keptOffsets: KeptOffsets | null
+  readonly #keptOffsets: BufferedOffsets | null
   readonly #dispatcher: Dispatcher
   readonly #forwarder: Forwarder
   readonly #masterLink: MasterLink
@@ -57,7 +57,7 @@ export class Member {
   /** Whether the last term is over. The Raft node may still win an election while it stops. */
   #isClosed: boolean = false
 
-  constructor(broker: ClusterContext, sites: Sites, keptOffsets: KeptOffsets | null) {
+  constructor(broker: ClusterContext, sites: Sites, keptOffsets: BufferedOffsets | null) {
     const { platform, logger, config, store, members, limits } = broker
     this.#broker = broker
     this.#sites = sites
@@ -240,7 +240,7 @@ export class Member {
     const { migration } = this
     const forwarded = dispatcher.forwardToMaster !== null
     const forwards = this.#isCopying && migration !== null
-    dispatcher.forwardToMaster = forwards ? migration.take.bind(migration) : null
+    dispatcher.forwardToMaster = forwards ? migration.forward.bind(migration) : null
     const copies = this.#isCopying && !forwards
     const reason = rejectionReasonOf(status, { isSlave: this.#isSlave, copies })
     const isNewReason = reason !== dispatcher.rejectionReason
@@ -277,7 +277,7 @@ export class Member {
     this.#handover = handover
     const outcome = await handover.run()
     await registration.stop()
-    if (outcome === 'moved') await handover.forwardForAWhile(this.roleChangedMs)
+    if (outcome === 'moved') await handover.forwardDuringGrace(this.roleChangedMs)
     server.quiesce()
     await handover.settle()
     if ((await leaves?.()) === true) await this.#masterLink.leave()

@@ -8,7 +8,7 @@ import type { CopiedMaster } from './copiedMaster.ts'
 /** Serves the clients while this group copies a RocketMQ master. `src/migration` implements it. */
 export interface Migration extends CopiedMaster {
   /** Forwards a client's request to the master. */
-  take(handler: Handler, request: RemotingCommand, caller: Caller): null
+  forward(handler: Handler, request: RemotingCommand, caller: Caller): null
   /** Called when a client's connection is closed. */
   closed(client: Connection): void
   /** Called when this node begins to lead, and again when the group has replaced the master. */

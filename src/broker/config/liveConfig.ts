@@ -156,12 +156,12 @@ export class LiveConfig {
     }
     if (problems.length > 0) throw new ConfigError(problems)
     if (changes.length === 0) return result
-    this.#take(changes)
+    this.#apply(changes)
     if (result.applied.length > 0) for (const listener of this.#listeners) listener(result.applied)
     return result
   }
 
-  #take(changes: readonly [string, boolean | number | string][]): void {
+  #apply(changes: readonly [string, boolean | number | string][]): void {
     const next = { ...this.values, ...Object.fromEntries(changes) } as ConfigValues
     // All values must be valid together, including those for the next start.
     compileSettings(next, this.#platform)

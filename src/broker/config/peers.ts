@@ -14,16 +14,16 @@ const PEER_TEXT = /^([A-Za-z0-9_.]+)-(.+):(\d{1,5})$/
 export function parsePeers(text: string): PeerAddress[] | string {
   const peers: PeerAddress[] = []
   for (const part of text.split(';')) {
-    const piece = part.trim()
-    if (piece === '') continue
-    const match = PEER_TEXT.exec(piece)
-    if (match === null) return `"${piece}" is not of the form n0-host:port`
+    const entry = part.trim()
+    if (entry === '') continue
+    const match = PEER_TEXT.exec(entry)
+    if (match === null) return `"${entry}" is not of the form n0-host:port`
     const peer = {
       id: match[1]!,
       host: match[2]!.replace(/^\[(.*)\]$/, '$1'),
       port: Number(match[3])
     }
-    if (peer.port > 65_535) return `"${piece}" names port ${peer.port}, the highest is 65535`
+    if (peer.port > 65_535) return `"${entry}" names port ${peer.port}, the highest is 65535`
     if (peers.some(other => other.id === peer.id)) return `${peer.id} is listed twice`
     peers.push(peer)
   }

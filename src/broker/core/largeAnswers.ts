@@ -28,8 +28,8 @@ export class LargeResponses {
    * Returns the body with a whole table, encoded once per version of its content: slaves, proxies
    * and consoles request it every few seconds, and 5000 groups take 50 ms.
    */
-  ofTable(code: number, holds: object, encode: () => Buffer): Buffer {
-    const version = JSON.stringify(holds)
+  ofTable(code: number, contentVersion: object, encode: () => Buffer): Buffer {
+    const version = JSON.stringify(contentVersion)
     const known = this.#tables.get(code)
     if (known?.version === version) return known.body
     const body = encode()
@@ -44,17 +44,17 @@ export class LargeResponses {
   run(
     queues: number,
     connection: Connection,
-    make: (yielder: Yielder) => Promise<RemotingCommand>
+    build: (yielder: Yielder) => Promise<RemotingCommand>
   ): Promise<RemotingCommand | null> {
     const yielder = new Yielder(this.#clock)
-    if (queues <= QUEUES_AT_ONCE) return make(yielder)
+    if (queues <= QUEUES_AT_ONCE) return build(yielder)
     if (queues > QUEUES_MAX)
       return reject(`${queues} queues do not fit into a response, the limit is ${QUEUES_MAX}`)
     if (this.#mutex.pending >= WAITING_MAX)
       return reject(
         `${WAITING_MAX} requests with large responses are already waiting, try again later`
       )
-    return this.#mutex.run(async () => (connection.closed ? null : make(yielder)))
+    return this.#mutex.run(async () => (connection.closed ? null : build(yielder)))
   }
 }
 

@@ -114,11 +114,11 @@ export class LeaderTerm {
 
   /** Like `Clock.after`, unless the timer is cancelled or the term ends first. */
   after(delayMs: number, callback: () => void, dueInMs?: number): Timer {
-    const ring = (): void => {
+    const fire = (): void => {
       this.#timers.delete(timer)
       callback()
     }
-    const timer = this.#clock.after(delayMs, ring, dueInMs)
+    const timer = this.#clock.after(delayMs, fire, dueInMs)
     return this.#own(timer)
   }
 

@@ -232,7 +232,7 @@ export class Admin {
     fields: Record<string, string | number | boolean> = {},
     body: Buffer | null = null
   ): Promise<{ fields: Record<string, string>; body: Buffer | null; remark: string | null }> {
-    const response = await this.#instance.caller.ask(address, code, fields, { body })
+    const response = await this.#instance.caller.request(address, code, fields, { body })
     return { fields: response.extFields ?? {}, body: response.body, remark: response.remark }
   }
 

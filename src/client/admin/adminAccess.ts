@@ -22,7 +22,7 @@ export class AccessAdmin {
    */
   async putAccount(broker: string, account: Responses.AccessAccount): Promise<void> {
     const { topicPerms, groupPerms, admin = false, ...fields } = account
-    await this.#instance.caller.ask(broker, RequestCode.UPDATE_AND_CREATE_ACL_CONFIG, {
+    await this.#instance.caller.request(broker, RequestCode.UPDATE_AND_CREATE_ACL_CONFIG, {
       ...fields,
       admin,
       topicPerms: topicPerms?.join(),
@@ -36,7 +36,7 @@ export class AccessAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   async deleteAccount(broker: string, accessKey: string): Promise<void> {
-    await this.#instance.caller.ask(broker, RequestCode.DELETE_ACL_CONFIG, { accessKey })
+    await this.#instance.caller.request(broker, RequestCode.DELETE_ACL_CONFIG, { accessKey })
   }
 
   /**
@@ -50,7 +50,7 @@ export class AccessAdmin {
     addresses: readonly string[],
     file?: string
   ): Promise<void> {
-    await this.#instance.caller.ask(broker, RequestCode.UPDATE_GLOBAL_WHITE_ADDRS_CONFIG, {
+    await this.#instance.caller.request(broker, RequestCode.UPDATE_GLOBAL_WHITE_ADDRS_CONFIG, {
       globalWhiteAddrs: addresses.join(),
       aclFileFullPath: file
     })
@@ -63,7 +63,7 @@ export class AccessAdmin {
    */
   async versions(broker: string): Promise<Responses.AccessVersions> {
     const code = RequestCode.GET_BROKER_CLUSTER_ACL_INFO
-    const response = await this.#instance.caller.ask(broker, code)
+    const response = await this.#instance.caller.request(broker, code)
     const text = field(broker, response, 'allAclFileVersion')
     return {
       clusterName: field(broker, response, 'clusterName'),

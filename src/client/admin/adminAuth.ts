@@ -50,7 +50,7 @@ export class AuthAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   user(broker: string, username: string): Promise<Responses.AuthUser | null> {
-    return this.#ask(broker, RequestCode.AUTH_GET_USER, { username }, UserInfo)
+    return this.#query(broker, RequestCode.AUTH_GET_USER, { username }, UserInfo)
   }
 
   /**
@@ -59,7 +59,7 @@ export class AuthAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async users(broker: string, filter = ''): Promise<readonly Responses.AuthUser[]> {
-    return (await this.#ask(broker, RequestCode.AUTH_LIST_USER, { filter }, UserInfos)) ?? []
+    return (await this.#query(broker, RequestCode.AUTH_LIST_USER, { filter }, UserInfos)) ?? []
   }
 
   /**
@@ -96,7 +96,7 @@ export class AuthAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   acl(broker: string, subject: string): Promise<Responses.AuthAcl | null> {
-    return this.#ask(broker, RequestCode.AUTH_GET_ACL, { subject }, AclInfo)
+    return this.#query(broker, RequestCode.AUTH_GET_ACL, { subject }, AclInfo)
   }
 
   /**
@@ -112,15 +112,20 @@ export class AuthAdmin {
     resourceFilter = ''
   ): Promise<readonly Responses.AuthAcl[]> {
     const fields = { subjectFilter, resourceFilter }
-    return (await this.#ask(broker, RequestCode.AUTH_LIST_ACL, fields, AclInfos)) ?? []
+    return (await this.#query(broker, RequestCode.AUTH_LIST_ACL, fields, AclInfos)) ?? []
   }
 
   async #change(broker: string, code: number, fields: Fields, body?: Buffer): Promise<void> {
-    await this.#instance.caller.ask(broker, code, fields, { body: body ?? null })
+    await this.#instance.caller.request(broker, code, fields, { body: body ?? null })
   }
 
-  async #ask<T>(broker: string, code: number, fields: Fields, form: Decoder<T>): Promise<T | null> {
-    const { body } = await this.#instance.caller.ask(broker, code, fields)
+  async #query<T>(
+    broker: string,
+    code: number,
+    fields: Fields,
+    form: Decoder<T>
+  ): Promise<T | null> {
+    const { body } = await this.#instance.caller.request(broker, code, fields)
     return body === null || body.length === 0 ? null : readBody(form, body, broker)
   }
 }

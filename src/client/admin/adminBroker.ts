@@ -38,7 +38,7 @@ export class BrokerAdmin {
    */
   async setRequestMode(broker: string, mode: Responses.MessageRequestMode): Promise<void> {
     const body = SetMessageRequestModeRequestBody.encode(mode)
-    await this.#instance.caller.ask(broker, RequestCode.SET_MESSAGE_REQUEST_MODE, {}, { body })
+    await this.#instance.caller.request(broker, RequestCode.SET_MESSAGE_REQUEST_MODE, {}, { body })
   }
 
   /**
@@ -48,7 +48,10 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async runtimeInfo(broker: string): Promise<ReadonlyMap<string, string>> {
-    const response = await this.#instance.caller.ask(broker, RequestCode.GET_BROKER_RUNTIME_INFO)
+    const response = await this.#instance.caller.request(
+      broker,
+      RequestCode.GET_BROKER_RUNTIME_INFO
+    )
     return readBody(KVTable, response.body, broker).table
   }
 
@@ -58,7 +61,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   async config(broker: string): Promise<ReadonlyMap<string, string>> {
-    const response = await this.#instance.caller.ask(broker, RequestCode.GET_BROKER_CONFIG)
+    const response = await this.#instance.caller.request(broker, RequestCode.GET_BROKER_CONFIG)
     return readConfigText(response.body?.toString('utf8') ?? '')
   }
 
@@ -71,7 +74,7 @@ export class BrokerAdmin {
   async updateConfig(broker: string, key: string, value: string): Promise<string | null> {
     const body = Buffer.from(configText([[key, value]]), 'utf8')
     const code = RequestCode.UPDATE_BROKER_CONFIG
-    const { remark } = await this.#instance.caller.ask(broker, code, {}, { body })
+    const { remark } = await this.#instance.caller.request(broker, code, {}, { body })
     return remark === null || remark === '' ? null : remark
   }
 
@@ -86,10 +89,14 @@ export class BrokerAdmin {
     statsKey: string
   ): Promise<Responses.BrokerStatsData | null> {
     try {
-      const response = await this.#instance.caller.ask(broker, RequestCode.VIEW_BROKER_STATS_DATA, {
-        statsName,
-        statsKey
-      })
+      const response = await this.#instance.caller.request(
+        broker,
+        RequestCode.VIEW_BROKER_STATS_DATA,
+        {
+          statsName,
+          statsKey
+        }
+      )
       return readBody(BrokerStatsData, response.body, broker)
     } catch (error) {
       if (isRejection(error, ResponseCode.SYSTEM_ERROR)) return null
@@ -108,7 +115,7 @@ export class BrokerAdmin {
     timeoutMs: number
   ): Promise<Responses.ConsumeStatsList> {
     const code = RequestCode.GET_BROKER_CONSUME_STATS
-    const response = await this.#instance.caller.ask(broker, code, { isOrder }, { timeoutMs })
+    const response = await this.#instance.caller.request(broker, code, { isOrder }, { timeoutMs })
     return readBody(ConsumeStatsList, response.body, broker)
   }
 
@@ -121,7 +128,7 @@ export class BrokerAdmin {
   async consumeSums(broker: string, timeoutMs: number): Promise<Responses.ConsumeStatsList> {
     const code = RequestCode.GET_BROKER_CONSUME_STATS
     const fields = { isOrder: false, sums: true }
-    const response = await this.#instance.caller.ask(broker, code, fields, { timeoutMs })
+    const response = await this.#instance.caller.request(broker, code, fields, { timeoutMs })
     return readBody(ConsumeStatsList, response.body, broker)
   }
 
@@ -131,7 +138,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async producers(broker: string): Promise<ReadonlyMap<string, readonly Responses.ProducerInfo[]>> {
-    const response = await this.#instance.caller.ask(broker, RequestCode.GET_ALL_PRODUCER_INFO)
+    const response = await this.#instance.caller.request(broker, RequestCode.GET_ALL_PRODUCER_INFO)
     return readBody(ProducerTableInfo, response.body, broker).data
   }
 
@@ -141,7 +148,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async haStatus(broker: string): Promise<Responses.HARuntimeInfo> {
-    const response = await this.#instance.caller.ask(broker, RequestCode.GET_BROKER_HA_STATUS)
+    const response = await this.#instance.caller.request(broker, RequestCode.GET_BROKER_HA_STATUS)
     return readBody(HARuntimeInfo, response.body, broker)
   }
 
@@ -151,7 +158,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async epochCache(broker: string): Promise<Responses.EpochEntryCache> {
-    const response = await this.#instance.caller.ask(broker, RequestCode.GET_BROKER_EPOCH_CACHE)
+    const response = await this.#instance.caller.request(broker, RequestCode.GET_BROKER_EPOCH_CACHE)
     return readBody(EpochEntryCache, response.body, broker)
   }
 
@@ -161,7 +168,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async raftStatus(broker: string): Promise<Responses.RaftStatus> {
-    const response = await this.#instance.caller.ask(broker, RaftRequestCode.RAFT_STATUS)
+    const response = await this.#instance.caller.request(broker, RaftRequestCode.RAFT_STATUS)
     return readBody(RaftStatusBody, response.body, broker)
   }
 
@@ -212,7 +219,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   async makeBackup(broker: string): Promise<{ manifest: Buffer; timeMs: number }> {
-    const response = await this.#instance.caller.ask(
+    const response = await this.#instance.caller.request(
       broker,
       RaftRequestCode.RAFT_MAKE_BACKUP,
       {},
@@ -231,7 +238,7 @@ export class BrokerAdmin {
    */
   async backupDone(broker: string, timeMs: number): Promise<void> {
     const fields = { storeTime: Math.floor(timeMs) }
-    await this.#instance.caller.ask(broker, RaftRequestCode.RAFT_BACKUP_DONE, fields)
+    await this.#instance.caller.request(broker, RaftRequestCode.RAFT_BACKUP_DONE, fields)
   }
 
   /**
@@ -245,7 +252,7 @@ export class BrokerAdmin {
     file: { snapshotId: string; name: string; offset: number; length: number }
   ): Promise<Buffer> {
     const code = RaftRequestCode.RAFT_READ_BACKUP
-    const response = await this.#instance.caller.ask(broker, code, file, START)
+    const response = await this.#instance.caller.request(broker, code, file, START)
     return response.body ?? Buffer.alloc(0)
   }
 
@@ -264,7 +271,7 @@ export class BrokerAdmin {
     code: number,
     fields: Record<string, string | number>
   ): Promise<Responses.RaftResponse> {
-    const response = await this.#instance.caller.ask(broker, code, fields)
+    const response = await this.#instance.caller.request(broker, code, fields)
     return readBody(RaftResponseBody, response.body, broker)
   }
 
@@ -274,7 +281,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   async cleanExpiredConsumeQueues(broker: string): Promise<void> {
-    await this.#instance.caller.ask(broker, RequestCode.CLEAN_EXPIRED_CONSUMEQUEUE)
+    await this.#instance.caller.request(broker, RequestCode.CLEAN_EXPIRED_CONSUMEQUEUE)
   }
 
   /**
@@ -283,7 +290,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   async cleanUnusedTopics(broker: string): Promise<void> {
-    await this.#instance.caller.ask(broker, RequestCode.CLEAN_UNUSED_TOPIC)
+    await this.#instance.caller.request(broker, RequestCode.CLEAN_UNUSED_TOPIC)
   }
 
   /**
@@ -292,7 +299,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   async deleteExpiredCommitLog(broker: string): Promise<void> {
-    await this.#instance.caller.ask(broker, RequestCode.DELETE_EXPIRED_COMMITLOG)
+    await this.#instance.caller.request(broker, RequestCode.DELETE_EXPIRED_COMMITLOG)
   }
 
   /**
@@ -303,7 +310,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   async addToContainer(container: string, configPath: string): Promise<void> {
-    await this.#instance.caller.ask(container, RequestCode.ADD_BROKER, { configPath }, START)
+    await this.#instance.caller.request(container, RequestCode.ADD_BROKER, { configPath }, START)
   }
 
   /**
@@ -316,6 +323,6 @@ export class BrokerAdmin {
     container: string,
     broker: { brokerClusterName: string; brokerName: string; brokerId: number }
   ): Promise<void> {
-    await this.#instance.caller.ask(container, RequestCode.REMOVE_BROKER, { ...broker }, START)
+    await this.#instance.caller.request(container, RequestCode.REMOVE_BROKER, { ...broker }, START)
   }
 }

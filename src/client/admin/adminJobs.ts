@@ -11,7 +11,7 @@ import {
 import { readBody } from '../cluster/bodies.ts'
 import type { Fields } from '../cluster/caller.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
-import { LEADER_WITHIN_MS, patiently } from '../cluster/patiently.ts'
+import { LEADER_WITHIN_MS, withFailoverRetries } from '../cluster/patiently.ts'
 import { anyAddress, type BrokerData, withoutReplaced } from '../cluster/route.ts'
 import { badArgument, ClientError, isRejection } from '../errors.ts'
 import { checkTopic } from '../options.ts'
@@ -80,7 +80,10 @@ export interface CancelResult {
 }
 
 /** Sends a request to one broker group, and resolves to its response and address. */
-type Ask = (code: number, fields: Fields) => Promise<{ response: RemotingCommand; address: string }>
+type Send = (
+  code: number,
+  fields: Fields
+) => Promise<{ response: RemotingCommand; address: string }>
 
 /**
  * Manages recurring jobs, delayed messages and pending retries. Each call queries all broker groups
@@ -104,10 +107,10 @@ export class JobAdmin {
    */
   async repeating(topic?: string, key?: string): Promise<RepeatingJob[]> {
     const { namespace } = this.#instance
-    const lists = await this.#atAll(topic ?? null, async (ask, brokerName) => {
+    const lists = await this.#atAll(topic ?? null, async (send, brokerName) => {
       const jobs: RepeatingJob[] = []
       for (let after: string | null = null; after !== ''; ) {
-        const { response, address } = await ask(JobRequestCode.LIST_REPEATING_JOBS, { key, after })
+        const { response, address } = await send(JobRequestCode.LIST_REPEATING_JOBS, { key, after })
         const page: RepeatingJobList = readBody(RepeatingJobList, response.body, address)
         for (const job of page.jobs)
           if (namespace.full(job.topic) === job.topic)
@@ -141,8 +144,8 @@ export class JobAdmin {
    */
   async waiting(topic: string, selector: MessageSelector): Promise<WaitingMessage[]> {
     const fields = fieldsOf(selector)
-    const lists = await this.#atAll(topic, async ask => {
-      const { response, address } = await ask(JobRequestCode.LIST_WAITING_MESSAGES, fields)
+    const lists = await this.#atAll(topic, async send => {
+      const { response, address } = await send(JobRequestCode.LIST_WAITING_MESSAGES, fields)
       return readBody(WaitingList, response.body, address).messages
     })
     return lists.flat().map(message => this.#withGroup(message))
@@ -163,8 +166,8 @@ export class JobAdmin {
    */
   async cancel(topic: string, selector: MessageSelector): Promise<CancelResult> {
     const fields = fieldsOf(selector)
-    const lists = await this.#atAll(topic, async ask => {
-      const { response, address } = await ask(JobRequestCode.CANCEL_MESSAGES, fields)
+    const lists = await this.#atAll(topic, async send => {
+      const { response, address } = await send(JobRequestCode.CANCEL_MESSAGES, fields)
       return readBody(CancelList, response.body, address).messages
     })
     const messages = lists.flat().map(message => this.#withGroup(message))
@@ -196,9 +199,9 @@ export class JobAdmin {
   }
 
   async #change(topic: string, code: number, fields: Fields, only?: string): Promise<boolean> {
-    const changed = await this.#atAll(topic, async (ask, brokerName) => {
+    const changed = await this.#atAll(topic, async (send, brokerName) => {
       if (brokerName !== (only ?? brokerName)) return false
-      const { response } = await ask(code, fields)
+      const { response } = await send(code, fields)
       return response.extFields?.['changed'] === 'true'
     })
     return changed.includes(true)
@@ -211,15 +214,15 @@ export class JobAdmin {
   /** Runs `work` for each broker group of the topic, or for all if it is null. */
   async #atAll<T>(
     plain: string | null,
-    work: (ask: Ask, brokerName: string) => Promise<T>
+    work: (send: Send, brokerName: string) => Promise<T>
   ): Promise<T[]> {
     const instance = this.#instance
     if (plain !== null) checkTopic(plain)
     const topic = plain === null ? null : instance.namespace.full(plain)
     const repeated = <R>(run: () => Promise<R>): Promise<R> =>
-      patiently(instance, topic ?? SystemTopic.AUTO_CREATE, LEADER_WITHIN_MS, run)
+      withFailoverRetries(instance, topic ?? SystemTopic.AUTO_CREATE, LEADER_WITHIN_MS, run)
     const groups = await repeated(() => this.#groups(topic))
-    const asking = (first: BrokerData): Ask => {
+    const senderFor = (first: BrokerData): Send => {
       const { brokerName } = first
       let known: BrokerData | undefined = first
       return (code, fields) =>
@@ -232,11 +235,13 @@ export class JobAdmin {
           if (address === null)
             throw new ClientError('NO_LEADER', `no broker of ${brokerName} is registered`)
           const all = { ...fields, topic, bname: brokerName }
-          const response = await instance.caller.ask(address, code, all).catch(explainUnsupported)
+          const response = await instance.caller
+            .request(address, code, all)
+            .catch(explainUnsupported)
           return { response, address }
         })
     }
-    return Promise.all(groups.map(group => work(asking(group), group.brokerName)))
+    return Promise.all(groups.map(group => work(senderFor(group), group.brokerName)))
   }
 
   /** Uses all groups if the topic has no route, because it may have just been created. */

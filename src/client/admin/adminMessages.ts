@@ -96,11 +96,11 @@ export class MessageAdmin {
    */
   async keeper({ queue, storeHost }: ReceivedMessage): Promise<BrokerData | undefined> {
     const { brokers } = await new NameServerAdmin(this.#instance).clusters()
-    const isKeeper = ({ brokerName, addresses }: BrokerData): boolean =>
+    const storesIt = ({ brokerName, addresses }: BrokerData): boolean =>
       queue.brokerName === ''
         ? [...addresses.values()].includes(storeHost)
         : brokerName === queue.brokerName
-    return [...brokers.values()].find(isKeeper)
+    return [...brokers.values()].find(storesIt)
   }
 
   async #viewElsewhere(id: string, physicalOffset: number): Promise<ReceivedMessage | null> {
@@ -119,7 +119,7 @@ export class MessageAdmin {
 
   /** VIEW_MESSAGE_BY_ID (33). */
   async #view(address: string, physicalOffset: number, brokerName = ''): Promise<ReceivedMessage> {
-    const response = await this.#instance.caller.ask(
+    const response = await this.#instance.caller.request(
       address,
       RequestCode.VIEW_MESSAGE_BY_ID,
       { offset: physicalOffset },
@@ -245,13 +245,13 @@ export class MessageAdmin {
   async earliestStoreTime(queue: MessageQueue): Promise<number> {
     const address = await this.#instance.leaderOf(queue)
     const code = RequestCode.GET_EARLIEST_MSG_STORETIME
-    const response = await this.#instance.caller.ask(address, code, queueFields(queue))
+    const response = await this.#instance.caller.request(address, code, queueFields(queue))
     return numberField(address, response, 'timestamp')
   }
 
   async #query(query: KeyQuery, unique: boolean): Promise<ReceivedMessage[]> {
     const route = await this.route(query.route ?? query.topic)
-    const asked = route.brokers.map(async broker => {
+    const queries = route.brokers.map(async broker => {
       const address = anyAddress(broker)
       if (address === null) return []
       const response = await this.#instance.caller.call(
@@ -280,7 +280,7 @@ export class MessageAdmin {
       }
       return readMessages(response.body, broker.brokerName)
     })
-    const found = (await Promise.all(asked)).flat()
+    const found = (await Promise.all(queries)).flat()
     return found.sort((a, b) => a.storeTimestamp - b.storeTimestamp)
   }
 

@@ -53,7 +53,7 @@ export class NameServerAdmin {
    *   rejects the request.
    */
   async route(topic: string): Promise<TopicRoute> {
-    const { address, command } = await this.#instance.nameServers.ask(
+    const { address, command } = await this.#instance.nameServers.request(
       RequestCode.GET_ROUTEINFO_BY_TOPIC,
       { topic, acceptStandardJsonOnly: true }
     )
@@ -70,8 +70,8 @@ export class NameServerAdmin {
     const code = RequestCode.GET_BROKER_CLUSTER_INFO
     const { address, command } =
       nameServer === null
-        ? await nameServers.ask(code)
-        : { address: nameServer, command: await caller.ask(nameServer, code) }
+        ? await nameServers.request(code)
+        : { address: nameServer, command: await caller.request(nameServer, code) }
     const info = readBody(ClusterInfo, command.body, address)
     return {
       clusters: info.clusterAddrTable,
@@ -144,7 +144,7 @@ export class NameServerAdmin {
    */
   async kvList(namespace: string): Promise<ReadonlyMap<string, string>> {
     const { nameServers } = this.#instance
-    const response = await nameServers.ask(RequestCode.GET_KVLIST_BY_NAMESPACE, { namespace })
+    const response = await nameServers.request(RequestCode.GET_KVLIST_BY_NAMESPACE, { namespace })
     return readBody(KVTable, response.command.body, response.address).table
   }
 
@@ -155,7 +155,7 @@ export class NameServerAdmin {
    */
   async putKv(namespace: string, key: string, value: string): Promise<void> {
     const { nameServers } = this.#instance
-    await nameServers.askEach(RequestCode.PUT_KV_CONFIG, { namespace, key, value })
+    await nameServers.requestEach(RequestCode.PUT_KV_CONFIG, { namespace, key, value })
   }
 
   /**
@@ -164,7 +164,7 @@ export class NameServerAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   async deleteKv(namespace: string, key: string): Promise<void> {
-    await this.#instance.nameServers.askEach(RequestCode.DELETE_KV_CONFIG, { namespace, key })
+    await this.#instance.nameServers.requestEach(RequestCode.DELETE_KV_CONFIG, { namespace, key })
   }
 
   /**
@@ -192,7 +192,7 @@ export class NameServerAdmin {
    */
   async deleteTopic(topic: string, clusterName: string): Promise<void> {
     const { nameServers } = this.#instance
-    await nameServers.askEach(RequestCode.DELETE_TOPIC_IN_NAMESRV, { topic, clusterName })
+    await nameServers.requestEach(RequestCode.DELETE_TOPIC_IN_NAMESRV, { topic, clusterName })
   }
 
   /**
@@ -201,7 +201,7 @@ export class NameServerAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   async config(nameServer: string): Promise<ReadonlyMap<string, string>> {
-    const response = await this.#instance.caller.ask(nameServer, RequestCode.GET_NAMESRV_CONFIG)
+    const response = await this.#instance.caller.request(nameServer, RequestCode.GET_NAMESRV_CONFIG)
     return readConfigText(response.body?.toString('utf8') ?? '')
   }
 
@@ -214,12 +214,12 @@ export class NameServerAdmin {
   async updateConfig(key: string, value: string): Promise<string | null> {
     const body = Buffer.from(`${key}=${value}\n`, 'utf8')
     const code = RequestCode.UPDATE_NAMESRV_CONFIG
-    const responses = await this.#instance.nameServers.askEach(code, {}, { body })
+    const responses = await this.#instance.nameServers.requestEach(code, {}, { body })
     return responses.map(({ command }) => command.remark).find(remark => remark) ?? null
   }
 
   async #topicList(code: number, fields: Record<string, string>): Promise<readonly string[]> {
-    const { address, command } = await this.#instance.nameServers.ask(code, fields)
+    const { address, command } = await this.#instance.nameServers.request(code, fields)
     return readBody(TopicList, command.body, address).topicList
   }
 
@@ -229,7 +229,7 @@ export class NameServerAdmin {
     brokerName: string,
     verb: 'wipe' | 'add'
   ): Promise<number> {
-    const command = await this.#instance.caller.ask(address, code, { brokerName })
+    const command = await this.#instance.caller.request(address, code, { brokerName })
     return Number(responseField({ address, command }, `${verb}TopicCount`))
   }
 }

@@ -36,7 +36,7 @@ export class OffsetAdmin {
     consumerGroup: string,
     topic: string | null = null
   ): Promise<Responses.ConsumeStats> {
-    const response = await this.#instance.caller.ask(
+    const response = await this.#instance.caller.request(
       broker,
       RequestCode.GET_CONSUME_STATS,
       { consumerGroup, topic: topic ?? '' },
@@ -59,7 +59,7 @@ export class OffsetAdmin {
   ): Promise<Responses.KeyProgress> {
     const fields = { consumerGroup: group, ...more }
     const options = { timeoutMs: SLOW_CALL_TIMEOUT_MS }
-    const response = await this.#instance.caller.ask(broker, GET_KEY_PROGRESS, fields, options)
+    const response = await this.#instance.caller.request(broker, GET_KEY_PROGRESS, fields, options)
     return readBody(KeyProgress, response.body, broker)
   }
 
@@ -86,7 +86,7 @@ export class OffsetAdmin {
   ): Promise<boolean> {
     const fields = { consumerGroup: group, ...more }
     const options = { timeoutMs: SLOW_CALL_TIMEOUT_MS }
-    const response = await this.#instance.caller.ask(broker, CHANGE_KEY, fields, options)
+    const response = await this.#instance.caller.request(broker, CHANGE_KEY, fields, options)
     return response.extFields?.['changed'] === 'true'
   }
 
@@ -101,7 +101,7 @@ export class OffsetAdmin {
     group: string
   ): Promise<Responses.QueueTimeSpan[]> {
     const code = RequestCode.QUERY_CONSUME_TIME_SPAN
-    const response = await this.#instance.caller.ask(broker, code, { topic, group })
+    const response = await this.#instance.caller.request(broker, code, { topic, group })
     return readBody(QueryConsumeTimeSpanBody, response.body, broker).consumeTimeSpanSet
   }
 
@@ -124,7 +124,7 @@ export class OffsetAdmin {
     }
   ): Promise<Responses.QueueTable<number>> {
     const code = RequestCode.INVOKE_BROKER_TO_RESET_OFFSET
-    const response = await this.#instance.caller.ask(broker, code, {
+    const response = await this.#instance.caller.request(broker, code, {
       queueId: -1,
       offset: -1,
       ...where
@@ -155,7 +155,7 @@ export class OffsetAdmin {
   ): Promise<void> {
     const code = RequestCode.UPDATE_CONSUMER_OFFSET
     const fields = { consumerGroup, ...queueFields(queue), commitOffset }
-    await this.#instance.caller.ask(broker, code, fields)
+    await this.#instance.caller.request(broker, code, fields)
   }
 
   /**
@@ -165,7 +165,12 @@ export class OffsetAdmin {
    */
   async clone(broker: string, srcGroup: string, destGroup: string, topic: string): Promise<void> {
     const code = RequestCode.CLONE_GROUP_OFFSET
-    await this.#instance.caller.ask(broker, code, { srcGroup, destGroup, topic, offline: false })
+    await this.#instance.caller.request(broker, code, {
+      srcGroup,
+      destGroup,
+      topic,
+      offline: false
+    })
   }
 
   /**
@@ -179,7 +184,7 @@ export class OffsetAdmin {
     group: string,
     clientAddr: string | null = null
   ): Promise<ReadonlyMap<string, Responses.QueueTable<number>>> {
-    const response = await this.#instance.caller.ask(
+    const response = await this.#instance.caller.request(
       broker,
       RequestCode.INVOKE_BROKER_TO_GET_CONSUMER_STATUS,
       { topic, group, clientAddr },
@@ -201,7 +206,7 @@ export class OffsetAdmin {
     clientId: string,
     jstackEnable = false
   ): Promise<string> {
-    const response = await this.#instance.caller.ask(
+    const response = await this.#instance.caller.request(
       broker,
       RequestCode.GET_CONSUMER_RUNNING_INFO,
       { consumerGroup, clientId, jstackEnable },
@@ -221,7 +226,7 @@ export class OffsetAdmin {
     clientId: string,
     msgId: string
   ): Promise<Responses.ConsumeMessageDirectlyResult> {
-    const response = await this.#instance.caller.ask(
+    const response = await this.#instance.caller.request(
       broker,
       RequestCode.CONSUME_MESSAGE_DIRECTLY,
       { consumerGroup, clientId, msgId },

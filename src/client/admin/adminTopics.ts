@@ -42,7 +42,7 @@ export class TopicAdmin {
     const attributes = [...config.attributes].map(([name, value]) =>
       /^[+-]/.test(name) ? (name.startsWith('+') ? `${name}=${value}` : name) : `+${name}=${value}`
     )
-    await this.#instance.caller.ask(broker, RequestCode.UPDATE_AND_CREATE_TOPIC, {
+    await this.#instance.caller.request(broker, RequestCode.UPDATE_AND_CREATE_TOPIC, {
       ...headerOf(config),
       attributes: attributes.length === 0 ? null : attributes.join(',')
     })
@@ -61,7 +61,7 @@ export class TopicAdmin {
     { mappingDetail, ...config }: Responses.StaticTopicConfig,
     force = false
   ): Promise<boolean> {
-    const response = await this.#instance.caller.ask(
+    const response = await this.#instance.caller.request(
       broker,
       RequestCode.UPDATE_AND_CREATE_STATIC_TOPIC,
       { ...headerOf(config), force },
@@ -77,7 +77,7 @@ export class TopicAdmin {
    */
   async config(broker: string, topic: string): Promise<Responses.StaticTopicConfig> {
     const code = RequestCode.GET_TOPIC_CONFIG
-    const response = await this.#instance.caller.ask(broker, code, { topic, lo: true })
+    const response = await this.#instance.caller.request(broker, code, { topic, lo: true })
     return readBody(TopicConfigAndQueueMapping, response.body, broker)
   }
 
@@ -87,7 +87,7 @@ export class TopicAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   async delete(broker: string, topic: string): Promise<void> {
-    await this.#instance.caller.ask(broker, RequestCode.DELETE_TOPIC_IN_BROKER, { topic })
+    await this.#instance.caller.request(broker, RequestCode.DELETE_TOPIC_IN_BROKER, { topic })
   }
 
   /**
@@ -96,7 +96,7 @@ export class TopicAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async all(broker: string): Promise<ReadonlyMap<string, Responses.TopicConfig>> {
-    const response = await this.#instance.caller.ask(broker, RequestCode.GET_ALL_TOPIC_CONFIG)
+    const response = await this.#instance.caller.request(broker, RequestCode.GET_ALL_TOPIC_CONFIG)
     return readBody(TopicConfigSerializeWrapper, response.body, broker).topicConfigTable
   }
 
@@ -106,7 +106,7 @@ export class TopicAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async stats(broker: string, topic: string): Promise<Responses.TopicStatsTable> {
-    const response = await this.#instance.caller.ask(broker, RequestCode.GET_TOPIC_STATS_INFO, {
+    const response = await this.#instance.caller.request(broker, RequestCode.GET_TOPIC_STATS_INFO, {
       topic
     })
     return readBody(TopicStatsTable, response.body, broker)
@@ -118,7 +118,7 @@ export class TopicAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async consumerGroups(broker: string, topic: string): Promise<readonly string[]> {
-    const response = await this.#instance.caller.ask(
+    const response = await this.#instance.caller.request(
       broker,
       RequestCode.QUERY_TOPIC_CONSUME_BY_WHO,
       {
@@ -142,7 +142,7 @@ export class TopicAdmin {
     const { topic, queueId } = queue
     const code = RequestCode.QUERY_CONSUME_QUEUE
     const fields = { topic, queueId, ...range, consumerGroup }
-    const response = await this.#instance.caller.ask(broker, code, fields)
+    const response = await this.#instance.caller.request(broker, code, fields)
     if (response.body === null && response.remark !== null) {
       throw new ClientError('REFUSED', response.remark, {
         responseCode: response.code,
@@ -164,7 +164,7 @@ export class TopicAdmin {
     const config = SubscriptionGroupConfig.of(settings)
     const body = SubscriptionGroupConfig.encode(config)
     const code = RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP
-    await this.#instance.caller.ask(broker, code, {}, { body })
+    await this.#instance.caller.request(broker, code, {}, { body })
     return config
   }
 
@@ -174,7 +174,7 @@ export class TopicAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   async deleteGroup(broker: string, groupName: string, removeOffsets: boolean): Promise<void> {
-    await this.#instance.caller.ask(broker, RequestCode.DELETE_SUBSCRIPTIONGROUP, {
+    await this.#instance.caller.request(broker, RequestCode.DELETE_SUBSCRIPTIONGROUP, {
       groupName,
       // 5.3 reads the first name, 4.9 the second.
       cleanOffset: removeOffsets,
@@ -189,7 +189,7 @@ export class TopicAdmin {
    */
   async groups(broker: string): Promise<ReadonlyMap<string, Responses.SubscriptionGroupConfig>> {
     const code = RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG
-    const response = await this.#instance.caller.ask(broker, code)
+    const response = await this.#instance.caller.request(broker, code)
     return readBody(SubscriptionGroupWrapper, response.body, broker).subscriptionGroupTable
   }
 
@@ -200,7 +200,7 @@ export class TopicAdmin {
    */
   async consumerIds(broker: string, consumerGroup: string): Promise<readonly string[]> {
     const code = RequestCode.GET_CONSUMER_LIST_BY_GROUP
-    const response = await this.#instance.caller.ask(broker, code, { consumerGroup })
+    const response = await this.#instance.caller.request(broker, code, { consumerGroup })
     return readBody(GetConsumerListByGroupResponseBody, response.body, broker).consumerIdList
   }
 
@@ -214,7 +214,7 @@ export class TopicAdmin {
     consumerGroup: string
   ): Promise<Responses.ConsumerConnection> {
     const code = RequestCode.GET_CONSUMER_CONNECTION_LIST
-    const response = await this.#instance.caller.ask(broker, code, { consumerGroup })
+    const response = await this.#instance.caller.request(broker, code, { consumerGroup })
     return readBody(ConsumerConnection, response.body, broker)
   }
 
@@ -228,7 +228,7 @@ export class TopicAdmin {
     producerGroup: string
   ): Promise<Responses.ClientConnection[]> {
     const code = RequestCode.GET_PRODUCER_CONNECTION_LIST
-    const response = await this.#instance.caller.ask(broker, code, { producerGroup })
+    const response = await this.#instance.caller.request(broker, code, { producerGroup })
     return readBody(ProducerConnection, response.body, broker).connectionSet
   }
 }

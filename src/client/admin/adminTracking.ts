@@ -40,7 +40,12 @@ export class TrackingAdmin {
   /** FIND_MESSAGES. */
   async find(broker: string, key: string, after: string): Promise<FoundMessages> {
     const options = { timeoutMs: SEARCH_TIMEOUT_MS }
-    const response = await this.#instance.caller.ask(broker, FIND_MESSAGES, { key, after }, options)
+    const response = await this.#instance.caller.request(
+      broker,
+      FIND_MESSAGES,
+      { key, after },
+      options
+    )
     return readBody(FoundMessages, response.body, broker)
   }
 
@@ -48,13 +53,13 @@ export class TrackingAdmin {
   async track(broker: string, { groups, ...message }: Tracked): Promise<TrackedMessage> {
     const fields = { ...message, groups: groups.join(',') }
     const options = { timeoutMs: SEARCH_TIMEOUT_MS }
-    const response = await this.#instance.caller.ask(broker, TRACK_MESSAGE, fields, options)
+    const response = await this.#instance.caller.request(broker, TRACK_MESSAGE, fields, options)
     return readBody(TrackedMessage, response.body, broker)
   }
 
   /** GET_OPEN_MESSAGES. */
   async open(broker: string): Promise<OpenMessages> {
-    const response = await this.#instance.caller.ask(broker, GET_OPEN_MESSAGES)
+    const response = await this.#instance.caller.request(broker, GET_OPEN_MESSAGES)
     return readBody(OpenMessages, response.body, broker)
   }
 
@@ -77,18 +82,18 @@ export class TrackingAdmin {
     reason: string
   ): Promise<void> {
     const fields = { group, offset: position, delayLevel: -1, reason }
-    await this.#instance.caller.ask(broker, RequestCode.CONSUMER_SEND_MSG_BACK, fields)
+    await this.#instance.caller.request(broker, RequestCode.CONSUMER_SEND_MSG_BACK, fields)
   }
 
   /** ACK_MESSAGE (200051) for a copy with a handle. */
   async acknowledge(broker: string, copy: MessageCopy): Promise<void> {
-    await this.#instance.caller.ask(broker, RequestCode.ACK_MESSAGE, handleFields(copy))
+    await this.#instance.caller.request(broker, RequestCode.ACK_MESSAGE, handleFields(copy))
   }
 
   /** CHANGE_MESSAGE_INVISIBLETIME (200053): ends the invisible time of a copy with a handle. */
   async release(broker: string, copy: MessageCopy): Promise<void> {
     const fields = { ...handleFields(copy), invisibleTime: 0 }
-    await this.#instance.caller.ask(broker, RequestCode.CHANGE_MESSAGE_INVISIBLETIME, fields)
+    await this.#instance.caller.request(broker, RequestCode.CHANGE_MESSAGE_INVISIBLETIME, fields)
   }
 }
 

@@ -12,7 +12,7 @@ const MEMBERS_MAX = 100
  * Reports group members that subscribe to different topics. Each topic's queues are assigned across
  * all members, so the queues assigned to a member that does not subscribe are never consumed.
  */
-export class AlikeCheck {
+export class SubscriptionCheck {
   readonly #instance: ClientInstance
   readonly #group: string
   readonly #mismatches = new LogOnce()
@@ -28,7 +28,7 @@ export class AlikeCheck {
     if (this.#rejected || clientIds.length < 2 || clientIds.length > MEMBERS_MAX) return
     try {
       // GET_CONSUMER_CONNECTION_LIST: brokers keep the subscriptions of the last heartbeat.
-      const response = await this.#instance.caller.ask(
+      const response = await this.#instance.caller.request(
         address,
         RequestCode.GET_CONSUMER_CONNECTION_LIST,
         { consumerGroup: this.#group }

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import { describeQueue } from '../cluster/queue.ts'
-import { whole } from '../options.ts'
+import { integer } from '../options.ts'
 import type { AllocationStrategy } from './allocation.ts'
 
 const VIRTUAL_NODES_DEFAULT = 10
@@ -13,7 +13,7 @@ const VIRTUAL_NODES_DEFAULT = 10
  * @throws {@link ClientError} `BAD_ARGUMENT` unless `virtualNodes` is an integer of at least 1.
  */
 export function consistentHashAllocation(virtualNodes?: number): AllocationStrategy {
-  const points = whole('virtualNodes', virtualNodes, VIRTUAL_NODES_DEFAULT, 1)
+  const points = integer('virtualNodes', virtualNodes, VIRTUAL_NODES_DEFAULT, 1)
   return {
     name: 'CONSISTENT_HASH',
     allocate(self, queues, clients) {

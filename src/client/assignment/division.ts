@@ -1,8 +1,8 @@
 import type { Timer } from '../../platform/index.ts'
 import { type MessageQueue, queueKey } from '../cluster/queue.ts'
 import { asError } from '../errors.ts'
-import { AlikeCheck } from './alikeCheck.ts'
-import { assignTopic, type DividedGroup, type Members } from './rebalance.ts'
+import { SubscriptionCheck } from './alikeCheck.ts'
+import { assignTopic, type RebalancedGroup, type Members } from './rebalance.ts'
 
 /**
  * Backoff before the next rebalance after a failure, ms. It starts short because name servers learn
@@ -17,7 +17,7 @@ export interface RebalancerHooks {
    * Reports the queues of one topic that are now assigned to this client. Returning false requests
    * another round.
    */
-  divided(topic: string, queues: readonly MessageQueue[]): Promise<boolean>
+  assigned(topic: string, queues: readonly MessageQueue[]): Promise<boolean>
   /** Reports a topic that does not exist. */
   missing?(topic: string): Promise<void>
 }
@@ -27,10 +27,10 @@ export interface RebalancerHooks {
  * during a round trigger one more round.
  */
 export class Rebalancer {
-  readonly #group: DividedGroup
+  readonly #group: RebalancedGroup
   readonly #hooks: RebalancerHooks
   readonly #every: Timer
-  readonly #alike: AlikeCheck
+  readonly #subscriptionCheck: SubscriptionCheck
   #running: Promise<void> | null = null
   #again: boolean = false
   #retry: Timer | null = null
@@ -38,10 +38,10 @@ export class Rebalancer {
   #unfinished = 0
   #stopped: boolean = false
 
-  constructor(group: DividedGroup, intervalMs: number, hooks: RebalancerHooks) {
+  constructor(group: RebalancedGroup, intervalMs: number, hooks: RebalancerHooks) {
     this.#group = group
     this.#hooks = hooks
-    this.#alike = new AlikeCheck(group.instance, group.options.group)
+    this.#subscriptionCheck = new SubscriptionCheck(group.instance, group.options.group)
     this.#every = group.instance.platform.clock.every(intervalMs, () => void this.run())
   }
 
@@ -82,10 +82,10 @@ export class Rebalancer {
       if (this.#stopped) return
       if (queues === 'missing') await this.#hooks.missing?.(topic)
       if (queues === null || queues === 'missing') unfinished = true
-      else if (!(await this.#hooks.divided(topic, queues))) unfinished = true
+      else if (!(await this.#hooks.assigned(topic, queues))) unfinished = true
     }
     const members = known.at(-1)
-    if (members !== undefined) void this.#alike.run(members, this.#hooks.topics)
+    if (members !== undefined) void this.#subscriptionCheck.run(members, this.#hooks.topics)
     this.#retry?.cancel()
     const { clock } = this.#group.instance.platform
     this.#unfinished = unfinished ? this.#unfinished + 1 : 0
@@ -115,7 +115,7 @@ export type AssignmentListener = (
 
 /** Calls the user's listeners with names that have no namespace. Logs their exceptions. */
 export function notifyAssignment(
-  { instance, options }: Pick<DividedGroup, 'instance'> & { options: { group: string } },
+  { instance, options }: Pick<RebalancedGroup, 'instance'> & { options: { group: string } },
   listeners: readonly AssignmentListener[],
   added: readonly MessageQueue[],
   removed: readonly MessageQueue[]

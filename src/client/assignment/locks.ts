@@ -5,7 +5,7 @@ import {
   RequestCode
 } from '../../protocol/index.ts'
 import { readBody } from '../cluster/bodies.ts'
-import { patiently } from '../cluster/patiently.ts'
+import { withFailoverRetries } from '../cluster/patiently.ts'
 import { type MessageQueue, queueKey } from '../cluster/queue.ts'
 import type { ConsumerGroup } from '../consume/group.ts'
 import { asError } from '../errors.ts'
@@ -35,7 +35,7 @@ export async function lockQueues(
   queues: readonly MessageQueue[]
 ): Promise<Locked> {
   const address = await instance.leaderOf(queues[0]!)
-  const response = await instance.caller.ask(
+  const response = await instance.caller.request(
     address,
     RequestCode.LOCK_BATCH_MQ,
     {},
@@ -61,10 +61,10 @@ export async function unlockQueues(
   const { topic, brokerName } = queues[0]!
   const body = lockBody({ instance, options }, queues)
   try {
-    await patiently(instance, topic, withinMs, async () => {
+    await withFailoverRetries(instance, topic, withinMs, async () => {
       const address = await instance.leaderOf(queues[0]!)
       const code = RequestCode.UNLOCK_BATCH_MQ
-      await instance.caller.ask(address, code, {}, { body, timeoutMs: LOCK_TIMEOUT_MS })
+      await instance.caller.request(address, code, {}, { body, timeoutMs: LOCK_TIMEOUT_MS })
     })
   } catch (error) {
     instance.logger.info('Queues could not be unlocked, their locks will expire', {

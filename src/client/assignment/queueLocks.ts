@@ -36,7 +36,7 @@ export class QueueLocks {
   async mayPull(process: ProcessQueue): Promise<boolean> {
     const { instance, options } = this.#group
     if (!options.clustering) return true
-    if (!options.orderly) return process.nextPullOffset !== null || this.#isLeft(process)
+    if (!options.orderly) return process.nextPullOffset !== null || this.#isReleased(process)
     const nowMs = instance.platform.clock.monotonicMs()
     if (process.isLocked(nowMs)) return true
     const { granted } = await this.#lock(process.queue)
@@ -70,7 +70,7 @@ export class QueueLocks {
   }
 
   /** Returns whether no other member is processing the queue, as far as the broker knows. */
-  async #isLeft(process: ProcessQueue): Promise<boolean> {
+  async #isReleased(process: ProcessQueue): Promise<boolean> {
     const { instance, options } = this.#group
     const nowMs = instance.platform.clock.monotonicMs()
     const sinceMs = this.#waitingMs.get(process) ?? nowMs
@@ -83,8 +83,9 @@ export class QueueLocks {
       return heldByMember === null ? isOver : !heldByMember
     } catch (error) {
       // Without locks, messages may be delivered twice, which is better than not at all.
-      const mayPass = error instanceof ClientError && error.retryable && error.code !== 'NO_LEADER'
-      return !mayPass || isOver
+      const isTransient =
+        error instanceof ClientError && error.retryable && error.code !== 'NO_LEADER'
+      return !isTransient || isOver
     }
   }
 

@@ -18,7 +18,7 @@ import { allocateQueues } from './allocation.ts'
 export type Assignment = readonly MessageQueue[] | 'missing' | null
 
 /** The properties of a consumer that a rebalance needs. */
-export interface DividedGroup {
+export interface RebalancedGroup {
   readonly instance: ClientInstance
   readonly options: Pick<ResolvedConsumerOptions, 'group' | 'clustering' | 'allocation'>
 }
@@ -36,7 +36,7 @@ export interface Members {
  * to it.
  */
 export async function assignTopic(
-  group: DividedGroup,
+  group: RebalancedGroup,
   topic: string,
   known: Members[]
 ): Promise<Assignment> {
@@ -68,7 +68,7 @@ export async function assignTopic(
  * to release all queues.
  */
 async function groupMembers(
-  group: DividedGroup,
+  group: RebalancedGroup,
   route: TopicRoute,
   known: Members[]
 ): Promise<Members | null> {
@@ -80,9 +80,13 @@ async function groupMembers(
     const named = known.find(members => members.address === address)
     if (named !== undefined) return named
     try {
-      const response = await instance.caller.ask(address, RequestCode.GET_CONSUMER_LIST_BY_GROUP, {
-        consumerGroup: options.group
-      })
+      const response = await instance.caller.request(
+        address,
+        RequestCode.GET_CONSUMER_LIST_BY_GROUP,
+        {
+          consumerGroup: options.group
+        }
+      )
       const form = GetConsumerListByGroupResponseBody
       const clientIds = readBody(form, response.body, address).consumerIdList
       if (!clientIds.includes(instance.clientId)) continue

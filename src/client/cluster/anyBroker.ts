@@ -1,7 +1,7 @@
 import type { RemotingCommand } from '../../protocol/index.ts'
 import { NameServerAdmin, onlyCluster } from '../admin/adminNameServer.ts'
 import { ClientError } from '../errors.ts'
-import { Recent } from '../recent.ts'
+import { TtlCache } from '../recent.ts'
 import type { CallOptions, Fields } from './caller.ts'
 import type { ClientInstance } from './instance.ts'
 
@@ -11,25 +11,25 @@ const LIFE_MS = 20_000
 /** Queries any broker for data that all of them have: groups and accounts. */
 export class AnyBroker {
   readonly #backend: ClientInstance
-  readonly #addresses: Recent<readonly string[]>
+  readonly #addresses: TtlCache<readonly string[]>
   readonly #cluster: string | undefined
 
   /** If the name servers know `cluster`, only its brokers are queried. */
   constructor(backend: ClientInstance, cluster?: string) {
     this.#cluster = cluster
     this.#backend = backend
-    this.#addresses = new Recent(backend.platform.clock, LIFE_MS, () => this.#find())
+    this.#addresses = new TtlCache(backend.platform.clock, LIFE_MS, () => this.#find())
   }
 
   /**
    * Resolves to the response of the first reachable broker. Rejects if that broker rejects the
    * request, or if none is reachable.
    */
-  async ask(code: number, fields: Fields, options: CallOptions = {}): Promise<RemotingCommand> {
+  async request(code: number, fields: Fields, options: CallOptions = {}): Promise<RemotingCommand> {
     let failure: unknown = null
     for (const address of await this.#addresses.get('')) {
       try {
-        return await this.#backend.caller.ask(address, code, fields, options)
+        return await this.#backend.caller.request(address, code, fields, options)
       } catch (error) {
         if (!(error instanceof ClientError && error.retryable) || error.code === 'REFUSED')
           throw error

@@ -67,7 +67,7 @@ export class Caller {
   }
 
   /** Resolves to the response if its code is SUCCESS, else rejects with REFUSED. */
-  async ask(
+  async request(
     address: string,
     code: number,
     fields: Fields = {},

@@ -61,9 +61,9 @@ export class ClientInstance {
    * Brokers that accepted a heartbeat, with their versions. The client unregisters from them on
    * close.
    */
-  readonly #greeted = new Map<string, number>()
+  readonly #registered = new Map<string, number>()
   /** The heartbeat in flight for each address, and the follow-up that includes later changes. */
-  readonly #greeting = new Map<string, { done: Promise<void>; next: Promise<void> | null }>()
+  readonly #registering = new Map<string, { done: Promise<void>; next: Promise<void> | null }>()
   /** The instance whose routes this one shares, or null if it has its own. */
   readonly #host: ClientInstance | null
   readonly #unwatchRoutes: () => void
@@ -128,7 +128,7 @@ export class ClientInstance {
   /** Returns the version of a broker group's leader (`MQVersion`); null if it is unknown. */
   brokerVersion(brokerName: string): number | null {
     const address = leaderAddress(this.routes.broker(brokerName))
-    return address === null ? null : (this.#greeted.get(address) ?? null)
+    return address === null ? null : (this.#registered.get(address) ?? null)
   }
 
   /** Returns the address of a queue's leader; refreshes the route if none is known. */
@@ -184,8 +184,8 @@ export class ClientInstance {
    * Sends heartbeats to the brokers that have not accepted one yet, and resolves when each has
    * responded or failed.
    */
-  async introduce(): Promise<void> {
-    const unregistered = this.#addresses().filter(address => !this.#greeted.has(address))
+  async registerMissing(): Promise<void> {
+    const unregistered = this.#addresses().filter(address => !this.#registered.has(address))
     await Promise.all(unregistered.map(address => this.#register(address)))
   }
 
@@ -197,13 +197,13 @@ export class ClientInstance {
     this.#unwatchRoutes()
     if (this.#host === null) this.routes.close()
     const { producerGroups, consumer } = this.#membership
-    const goodbyes = [
+    const unregistrations = [
       { producerGroup: producerGroups[0], consumerGroup: consumer?.group },
       ...producerGroups.slice(1).map(producerGroup => ({ producerGroup }))
     ].map(groups => ({ clientID: this.clientId, ...groups }))
     await Promise.all(
-      [...this.#greeted.keys()].flatMap(address =>
-        goodbyes.map(fields =>
+      [...this.#registered.keys()].flatMap(address =>
+        unregistrations.map(fields =>
           // There is no need to unregister from a broker that is down.
           this.caller.call(address, RequestCode.UNREGISTER_CLIENT, fields).catch(() => {})
         )
@@ -239,13 +239,13 @@ export class ClientInstance {
    * their routes at once, and each heartbeat lists all of them.
    */
   #register(address: string): Promise<void> {
-    const running = this.#greeting.get(address)
+    const running = this.#registering.get(address)
     if (running !== undefined) {
       running.next ??= running.done.then(() => this.#register(address))
       return running.next
     }
-    const done = this.#sendHeartbeat(address).finally(() => this.#greeting.delete(address))
-    this.#greeting.set(address, { done, next: null })
+    const done = this.#sendHeartbeat(address).finally(() => this.#registering.delete(address))
+    this.#registering.set(address, { done, next: null })
     return done
   }
 
@@ -272,10 +272,10 @@ export class ClientInstance {
       withoutSub: false
     })
     try {
-      const response = await this.caller.ask(address, RequestCode.HEART_BEAT, {}, { body })
+      const response = await this.caller.request(address, RequestCode.HEART_BEAT, {}, { body })
       this.outages.ended(address)
-      const isNew = !this.#greeted.has(address)
-      this.#greeted.set(address, response.version)
+      const isNew = !this.#registered.has(address)
+      this.#registered.set(address, response.version)
       if (isNew && !this.#closed) this.events.emit('connected', { address })
     } catch (error) {
       if (!this.#closed)
@@ -291,9 +291,9 @@ export class ClientInstance {
     if (this.#closed) return
     this.events.emit('lost', { address, reason })
     this.routes.refreshAt(address)
-    if (!this.#greeted.delete(address)) return
+    if (!this.#registered.delete(address)) return
     this.platform.clock.after(REREGISTER_MS, () => {
-      if (this.#addresses().includes(address) && !this.#greeted.has(address)) {
+      if (this.#addresses().includes(address) && !this.#registered.has(address)) {
         void this.#register(address)
       }
     })

@@ -29,28 +29,28 @@ export class NameServers {
     return this.#any(address => this.#caller.forward(address, { ...request }, timeoutMs))
   }
 
-  async #any(ask: (address: string) => Promise<RemotingCommand>): Promise<NameServerResponse> {
+  async #any(send: (address: string) => Promise<RemotingCommand>): Promise<NameServerResponse> {
     let last: ClientError | null = null
     for (let tried = 0; tried < this.addresses.length; tried++) {
-      const asked = this.#current
-      const address = this.addresses[asked]!
+      const index = this.#current
+      const address = this.addresses[index]!
       try {
-        const command = await ask(address)
+        const command = await send(address)
         this.#hasResponded = true
         return { address, command }
       } catch (error) {
         if (!(error instanceof ClientError) || !error.retryable) throw error
         last = error
         // Another call may have switched already; in that case, keep its choice.
-        if (this.#current === asked) this.#current = (asked + 1) % this.addresses.length
+        if (this.#current === index) this.#current = (index + 1) % this.addresses.length
       }
     }
     const where = this.addresses.join(', ')
     const reason = last?.message ?? ''
     // A server resets the connection if it requires TLS and the client does not use it, or when it
     // shuts down.
-    const isCut = /ECONNRESET|closed by the peer/.test(reason)
-    const hint = isCut && !this.#hasResponded ? ': does it require TLS?' : ''
+    const isReset = /ECONNRESET|closed by the peer/.test(reason)
+    const hint = isReset && !this.#hasResponded ? ': does it require TLS?' : ''
     throw new ClientError(
       'NO_NAME_SERVER',
       `no name server responds (${where}): ${reason}${hint}`,
@@ -61,7 +61,7 @@ export class NameServers {
   }
 
   /** Like `call`, but rejects unless the response code is SUCCESS. */
-  async ask(
+  async request(
     code: number,
     fields: Fields = {},
     options: CallOptions = {}
@@ -77,14 +77,17 @@ export class NameServers {
   }
 
   /** Calls every name server sequentially. Stops at the first rejection or failure. */
-  async askEach(
+  async requestEach(
     code: number,
     fields: Fields = {},
     options: CallOptions = {}
   ): Promise<NameServerResponse[]> {
     const responses: NameServerResponse[] = []
     for (const address of this.addresses) {
-      responses.push({ address, command: await this.#caller.ask(address, code, fields, options) })
+      responses.push({
+        address,
+        command: await this.#caller.request(address, code, fields, options)
+      })
     }
     return responses
   }

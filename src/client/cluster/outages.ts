@@ -40,7 +40,7 @@ export class Outages {
     const nowMs = this.#clock.monotonicMs()
     const failing = this.#record(work, nowMs)
     const all = { ...fields, error: asError(error).message }
-    if (!mayPass(error) && !failing.isReported) failing.isReported = true
+    if (!isTransient(error) && !failing.isReported) failing.isReported = true
     else if (nowMs - failing.sinceMs < QUIET_MS || nowMs < this.#remindMs) {
       this.#logger.debug(message, all)
       return
@@ -69,7 +69,7 @@ export class Outages {
 }
 
 /** Whether the failure may resolve without intervention. */
-function mayPass(error: unknown): boolean {
+function isTransient(error: unknown): boolean {
   if (!(error instanceof ClientError)) return false
   return error.retryable && error.responseCode !== ResponseCode.NO_PERMISSION
 }

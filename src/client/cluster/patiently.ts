@@ -11,7 +11,7 @@ export const LEADER_WITHIN_MS = 10_000
  * Retries a call with a refreshed route while a failover may explain its failure. Stops after
  * `withinMs` in total, or when `signal` fires.
  */
-export async function patiently<T>(
+export async function withFailoverRetries<T>(
   instance: ClientInstance,
   topic: string,
   withinMs: number,
@@ -25,7 +25,7 @@ export async function patiently<T>(
       return await run()
     } catch (error) {
       if (signal?.aborted === true || instance.closed) throw error
-      if (!isCuredByLeader(error) || clock.monotonicMs() + RETRY_PAUSE_MS >= deadlineMs) throw error
+      if (!isFailoverError(error) || clock.monotonicMs() + RETRY_PAUSE_MS >= deadlineMs) throw error
       await pause(clock, RETRY_PAUSE_MS)
       await instance.routes.refresh(topic).catch(() => null)
     }
@@ -38,11 +38,11 @@ export async function patiently<T>(
  */
 export async function reachNameServer(instance: ClientInstance, withinMs: number): Promise<void> {
   let isFirst = true
-  await patiently(instance, SystemTopic.AUTO_CREATE, withinMs, async () => {
+  await withFailoverRetries(instance, SystemTopic.AUTO_CREATE, withinMs, async () => {
     try {
       await instance.routes.get(SystemTopic.AUTO_CREATE)
     } catch (error) {
-      if (isFirst && isCuredByLeader(error))
+      if (isFirst && isFailoverError(error))
         instance.logger.warn('LMQ5007: Waiting for a name server', {
           withinMs,
           error: asError(error).message
@@ -54,7 +54,7 @@ export async function reachNameServer(instance: ClientInstance, withinMs: number
 }
 
 /** Whether a new leader may resolve the failure. */
-export function isCuredByLeader(error: unknown): boolean {
+export function isFailoverError(error: unknown): boolean {
   return (
     error instanceof ClientError &&
     error.retryable &&

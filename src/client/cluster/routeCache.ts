@@ -19,7 +19,7 @@ export type RouteListener = (route: TopicRoute, before: TopicRoute | null) => vo
 
 interface Known {
   route: TopicRoute
-  askedMs: number
+  fetchedMs: number
   /** Whether it was looked up since `#ensureCapacity` last scanned it. */
   isUsed: boolean
 }
@@ -34,7 +34,7 @@ export class RouteCache {
   readonly #outages: Outages
   readonly #known = new Map<string, Known>()
   readonly #watched = new Set<string>()
-  readonly #asking = new Map<string, Promise<TopicRoute | null>>()
+  readonly #fetching = new Map<string, Promise<TopicRoute | null>>()
   readonly #listeners = new Set<RouteListener>()
   readonly #leaderListeners: ((broker: BrokerData) => void)[] = []
   readonly #brokers = new Map<string, BrokerData>()
@@ -107,14 +107,14 @@ export class RouteCache {
    */
   refresh(topic: string): Promise<TopicRoute | null> {
     const known = this.#known.get(topic)
-    if (known !== undefined && this.#clock.monotonicMs() - known.askedMs < REFRESH_GAP_MS) {
+    if (known !== undefined && this.#clock.monotonicMs() - known.fetchedMs < REFRESH_GAP_MS) {
       return Promise.resolve(known.route)
     }
-    const running = this.#asking.get(topic)
+    const running = this.#fetching.get(topic)
     if (running !== undefined) return running
-    const asking = this.#ask(topic).finally(() => this.#asking.delete(topic))
-    this.#asking.set(topic, asking)
-    return asking
+    const fetching = this.#fetch(topic).finally(() => this.#fetching.delete(topic))
+    this.#fetching.set(topic, fetching)
+    return fetching
   }
 
   /** Fetches the routes of all topics in use. Logs failures and keeps the known routes. */
@@ -147,7 +147,7 @@ export class RouteCache {
     this.#leaderListeners.length = 0
   }
 
-  async #ask(topic: string): Promise<TopicRoute | null> {
+  async #fetch(topic: string): Promise<TopicRoute | null> {
     const { address, command } = await this.#nameServers.call(RequestCode.GET_ROUTEINFO_BY_TOPIC, {
       topic,
       acceptStandardJsonOnly: true
@@ -171,7 +171,7 @@ export class RouteCache {
     const route = readTopicRoute(topic, command.body, address)
     if (known !== undefined || this.#ensureCapacity()) {
       const isUsed = known?.isUsed ?? false
-      this.#known.set(topic, { route, askedMs: this.#clock.monotonicMs(), isUsed })
+      this.#known.set(topic, { route, fetchedMs: this.#clock.monotonicMs(), isUsed })
     }
     for (const broker of route.brokers) this.#learn(broker)
     if (before === null || !sameRoute(before, route)) {

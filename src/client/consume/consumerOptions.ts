@@ -1,7 +1,7 @@
 import { type ConsumeFromWhere, RATE_MAX, RATE_MIN } from '../../protocol/index.ts'
 import { type AllocationStrategy, averageAllocation } from '../assignment/allocation.ts'
 import { badArgument } from '../errors.ts'
-import { type ClientOptions, positive, resolveGroup, whole } from '../options.ts'
+import { type ClientOptions, positive, resolveGroup, integer } from '../options.ts'
 import type { MessageListener } from './listener.ts'
 
 /**
@@ -150,7 +150,7 @@ export function resolveConsumerOptions(options: PushConsumerOptions): ResolvedCo
   }
   if (liteTopics !== null && !(clustering && Array.isArray(liteTopics)))
     throw badArgument('liteTopics must be a list of names, and cannot be broadcast')
-  const retries = whole('maxReconsumeTimes', options.maxReconsumeTimes, -1, -1)
+  const retries = integer('maxReconsumeTimes', options.maxReconsumeTimes, -1, -1)
   return {
     group,
     listener: options.listener,
@@ -160,21 +160,21 @@ export function resolveConsumerOptions(options: PushConsumerOptions): ResolvedCo
     clustering,
     consumeFrom: options.consumeFrom ?? 'last',
     allocation: options.allocation ?? averageAllocation,
-    concurrency: whole('concurrency', options.concurrency, 20, 1),
+    concurrency: integer('concurrency', options.concurrency, 20, 1),
     ...ratesOf(options),
-    messagesPerCall: whole('messagesPerCall', options.messagesPerCall, 1, 1),
-    messagesPerPull: whole('messagesPerPull', options.messagesPerPull, 32, 1),
+    messagesPerCall: integer('messagesPerCall', options.messagesPerCall, 1, 1),
+    messagesPerPull: integer('messagesPerPull', options.messagesPerPull, 32, 1),
     maxReconsumeTimes: retries === -1 ? (orderly ? UNLIMITED : RETRIES_DEFAULT) : retries,
     keyRetries: retries === -1 ? RETRIES_DEFAULT : retries,
     retryWithinMs: positive('retryWithinMs', options.retryWithinMs, 10_000),
     consumeTimeoutMs: positive('consumeTimeoutMs', options.consumeTimeoutMs, 900_000),
     pullSuspendMs: positive('pullSuspendMs', options.pullSuspendMs, 15_000),
-    queueMessagesMax: whole('queueMessagesMax', options.queueMessagesMax, 1_000, 1),
-    queueBytesMax: whole('queueBytesMax', options.queueBytesMax, 100 * 1_048_576, 1),
-    queueSpanMax: whole('queueSpanMax', options.queueSpanMax, 2_000, 1),
+    queueMessagesMax: integer('queueMessagesMax', options.queueMessagesMax, 1_000, 1),
+    queueBytesMax: integer('queueBytesMax', options.queueBytesMax, 100 * 1_048_576, 1),
+    queueSpanMax: integer('queueSpanMax', options.queueSpanMax, 2_000, 1),
     persistIntervalMs: positive('persistIntervalMs', options.persistIntervalMs, 5_000),
     rebalanceIntervalMs: positive('rebalanceIntervalMs', options.rebalanceIntervalMs, 20_000),
-    closeTimeoutMs: whole('closeTimeoutMs', options.closeTimeoutMs, 10_000, 0),
+    closeTimeoutMs: integer('closeTimeoutMs', options.closeTimeoutMs, 10_000, 0),
     offsetDirectory: options.offsetDirectory ?? null
   }
 }

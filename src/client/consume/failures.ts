@@ -59,7 +59,7 @@ export class SettledFailure extends Error {
  * Whether redelivery is pointless: the listener threw `DeadLetter`, or the message cannot be
  * decoded.
  */
-export function isHopeless(error: unknown): error is Error {
+export function isPermanentFailure(error: unknown): error is Error {
   return (
     error instanceof DeadLetter ||
     (error instanceof ClientError && error.code === 'INVALID_MESSAGE')

@@ -4,7 +4,7 @@ import { ClientError } from '../errors.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 import { traceHandle } from '../trace/telemetry.ts'
 import { TraceOutcome } from '../trace/traceRecords.ts'
-import { failureOf, isHopeless, RetryLater, SettledFailure } from './failures.ts'
+import { failureOf, isPermanentFailure, RetryLater, SettledFailure } from './failures.ts'
 import { type ConsumerGroup, statsOf } from './group.ts'
 import type { ConsumeContext } from './listener.ts'
 import type { ProcessQueue } from './processQueue.ts'
@@ -81,7 +81,7 @@ export class ListenerCall implements ConsumeContext {
   failed(error: unknown): void {
     this.failure = failureOf(reasonOf(error))
     this.verdict = error instanceof SettledFailure ? 'done' : 'later'
-    if (isHopeless(error)) this.delayLevel = DEAD_LETTER_LEVEL
+    if (isPermanentFailure(error)) this.delayLevel = DEAD_LETTER_LEVEL
     if (!(error instanceof RetryLater)) return
     this.retryAfterMs = error.afterMs
     this.suspendMs = error.afterMs ?? this.suspendMs
@@ -116,7 +116,7 @@ export async function callListener(
   } catch (error) {
     call.failed(error)
     const cause = reasonOf(error)
-    if (!(cause instanceof RetryLater) && (cause !== error || !isHopeless(cause))) {
+    if (!(cause instanceof RetryLater) && (cause !== error || !isPermanentFailure(cause))) {
       group.instance.report('LMQ5009: The message listener failed', cause, {
         group: group.options.group,
         topic: messages[0]?.topic,

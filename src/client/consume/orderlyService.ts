@@ -120,8 +120,8 @@ export class OrderlyService implements ConsumeService {
       this.#finish(queue, batch)
       return 0
     }
-    const { gone, left } = await this.#countFailure(batch, call)
-    if (gone.length > 0) this.#finish(queue, gone)
+    const { deadLettered, left } = await this.#countFailure(batch, call)
+    if (deadLettered.length > 0) this.#finish(queue, deadLettered)
     if (left.length === 0) return 0
     reporter.paused(call, pauseMs)
     queue.putBack(left)
@@ -164,23 +164,23 @@ export class OrderlyService implements ConsumeService {
   async #countFailure(
     batch: readonly ReceivedMessage[],
     { isDead, failure }: ListenerCall
-  ): Promise<{ gone: ReceivedMessage[]; left: ReceivedMessage[] }> {
+  ): Promise<{ deadLettered: ReceivedMessage[]; left: ReceivedMessage[] }> {
     const { maxReconsumeTimes } = this.#group.options
-    const gone: ReceivedMessage[] = []
+    const deadLettered: ReceivedMessage[] = []
     const left: ReceivedMessage[] = []
     for (const delivered of batch) {
       const message = { ...delivered, reconsumeTimes: delivered.reconsumeTimes + 1 }
-      const isGone =
+      const isDeadLettered =
         (isDead || message.reconsumeTimes > maxReconsumeTimes) &&
         (await sendBack(this.#group, this.#sender, message, {
           delayLevel: -1,
           retryAfterMs: null,
           failure: failure ?? boundedFailure('it failed too often')
         }))
-      if (isGone) gone.push(message)
+      if (isDeadLettered) deadLettered.push(message)
       else left.push(message)
     }
-    return { gone, left }
+    return { deadLettered, left }
   }
 
   #finish(queue: ProcessQueue, messages: readonly ReceivedMessage[]): void {

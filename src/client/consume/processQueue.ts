@@ -137,14 +137,14 @@ export class ProcessQueue {
       const slot = this.#find(message.queueOffset)
       if (slot !== undefined) slot.state = STATE_DONE
     }
-    let gone = 0
-    while (this.#slots[gone]?.state === STATE_DONE) {
-      this.#bytes -= this.#slots[gone]!.message.body.length
-      gone++
+    let removed = 0
+    while (this.#slots[removed]?.state === STATE_DONE) {
+      this.#bytes -= this.#slots[removed]!.message.body.length
+      removed++
     }
-    if (gone > 0) {
-      this.#slots.splice(0, gone)
-      this.#firstWaiting = Math.max(0, this.#firstWaiting - gone)
+    if (removed > 0) {
+      this.#slots.splice(0, removed)
+      this.#firstWaiting = Math.max(0, this.#firstWaiting - removed)
     }
     return this.firstOffset ?? this.#endOffset
   }

@@ -279,7 +279,7 @@ export class PushConsumer {
     }
     this.#rebalancer = new Rebalancer(this.#group, options.rebalanceIntervalMs, {
       topics: () => [...subscriptions.keys()],
-      divided: (topic, queues) => this.#divided(topic, queues),
+      assigned: (topic, queues) => this.#assigned(topic, queues),
       // For clustering groups, the brokers record this.
       missing: async topic => {
         this.#keyed.missing(topic)
@@ -430,7 +430,7 @@ export class PushConsumer {
   }
 
   /** Resolves to false if it is not known yet whether the topic is popped. */
-  async #divided(topic: string, queues: readonly MessageQueue[]): Promise<boolean> {
+  async #assigned(topic: string, queues: readonly MessageQueue[]): Promise<boolean> {
     const { orderly, clustering, byPriority } = this.#group.options
     const isRetry = topic.startsWith(RETRY_PREFIX)
     const isShared = clustering && !isRetry

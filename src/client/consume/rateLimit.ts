@@ -31,7 +31,7 @@ const ELECTION_MS = 10_000
 /** Backoff after a transient failure, and after any other failure, ms. */
 const PAUSE_MS = 200
 const REJECTED_PAUSE_MS = 1_000
-const ASK_TIMEOUT_MS = 5_000
+const REQUEST_TIMEOUT_MS = 5_000
 /** Request fields that only probe whether a leader tracks the limit. */
 const NO_PERMITS = { rate: 1, count: 0 }
 
@@ -67,7 +67,7 @@ export class RateLimit {
    */
   async check(): Promise<void> {
     await this.#call(NO_PERMITS, null).catch((error: unknown) => {
-      if (isUnknown(error)) throw unsupported(error)
+      if (isUnsupported(error)) throw unsupported(error)
     })
   }
 
@@ -87,7 +87,7 @@ export class RateLimit {
     return new Promise(resolve => {
       const interrupt = (): void => resolve(0)
       this.#interrupts.add(interrupt)
-      void this.#ask({ rate, count, waitedMs }, null).then(response => {
+      void this.#request({ rate, count, waitedMs }, null).then(response => {
         const permits = Number(response?.extFields?.['permits']) || 0
         if (permits > 0) this.#waitingSinceMs = null
         if (this.#interrupts.delete(interrupt)) resolve(permits)
@@ -119,7 +119,7 @@ export class RateLimit {
     const keyOfEach = messages.map(message => (rate === null ? undefined : this.#keyOf(message)))
     const keys = keyOfEach.filter(key => key !== undefined)
     if (keys.length === 0) return messages.map(() => 0)
-    const response = await this.#ask({ rate, inLine }, PermitKeys.encode({ keys }))
+    const response = await this.#request({ rate, inLine }, PermitKeys.encode({ keys }))
     const waits = response?.extFields?.['waits']?.split(',').map(Number)
     if (waits?.length !== keys.length) return null
     return keyOfEach.map(key => (key === undefined ? 0 : waits.shift()!))
@@ -138,7 +138,7 @@ export class RateLimit {
   }
 
   /** Resolves to null, after a pause, if it failed. */
-  async #ask(fields: Fields, body: Buffer | null): Promise<RemotingCommand | null> {
+  async #request(fields: Fields, body: Buffer | null): Promise<RemotingCommand | null> {
     const { outages, platform } = this.#instance
     try {
       const response = await this.#call(fields, body)
@@ -146,12 +146,12 @@ export class RateLimit {
       return response
     } catch (error) {
       if (this.#instance.closed) return null
-      const isPassing = error instanceof ClientError && error.retryable
+      const isTransient = error instanceof ClientError && error.retryable
       const text = 'LMQ5014: Consumption is paused: no broker grants rate limit permits'
-      const reason = isUnknown(error) ? unsupported(error) : error
+      const reason = isUnsupported(error) ? unsupported(error) : error
       outages.failed(this, text, reason, { group: this.#options.group })
       this.#routeMs = Number.NEGATIVE_INFINITY
-      await pause(platform.clock, isPassing ? PAUSE_MS : REJECTED_PAUSE_MS)
+      await pause(platform.clock, isTransient ? PAUSE_MS : REJECTED_PAUSE_MS)
       return null
     }
   }
@@ -164,10 +164,10 @@ export class RateLimit {
     const { routes, caller } = this.#instance
     const address = leaderAddress(routes.broker(name))
     const all = { ...fields, consumerGroup: this.#options.group, bname: name }
-    const options = { body, timeoutMs: ASK_TIMEOUT_MS }
+    const options = { body, timeoutMs: REQUEST_TIMEOUT_MS }
     try {
       if (address === null) throw new ClientError('NO_LEADER', `${name} has no leader`)
-      const response = await caller.ask(address, TAKE_PERMITS, all, options)
+      const response = await caller.request(address, TAKE_PERMITS, all, options)
       this.#leaderless.delete(name)
       return response
     } catch (error) {
@@ -210,7 +210,7 @@ export class RateLimit {
   }
 }
 
-function isUnknown(error: unknown): error is ClientError {
+function isUnsupported(error: unknown): error is ClientError {
   return isRejection(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
 }
 

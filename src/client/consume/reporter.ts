@@ -7,7 +7,7 @@ import {
   WORKER_BATCH_MAX
 } from '../../protocol/index.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
-import { isCuredByLeader } from '../cluster/patiently.ts'
+import { isFailoverError } from '../cluster/patiently.ts'
 import { asError, badArgument, isRejection } from '../errors.ts'
 import { encodeJson } from '../message/json.ts'
 import type { ReceivedMessage } from '../message/received.ts'
@@ -24,7 +24,7 @@ const UNSENT_MAX = 10_000
  * How long reporting is suspended if a broker does not support it, ms. RocketMQ brokers would log
  * each report.
  */
-const UNKNOWN_MS = 600_000
+const UNSUPPORTED_MS = 600_000
 const CLOSE_WITHIN_MS = 1_000
 
 /** A `ListenerCall` has this shape. */
@@ -56,7 +56,7 @@ export class Reporter {
   #round: Promise<void> = Promise.resolve()
   /** Monotonic time before which nothing is sent, ms. */
   #nextMs = 0
-  #isUnknown: boolean = false
+  #isUnsupported: boolean = false
   #isClosed: boolean = false
 
   constructor(instance: ClientInstance, group: string) {
@@ -107,7 +107,7 @@ export class Reporter {
   }
 
   #add(call: Call, state: CallReport['state'], pauseMs: number): void {
-    if (this.#isClosed || (this.#isUnknown && this.#nowMs() < this.#nextMs)) return
+    if (this.#isClosed || (this.#isUnsupported && this.#nowMs() < this.#nextMs)) return
     const { reason = '', stack = '' } = call.failure ?? {}
     const progress = call.progressText
     for (const { topic, messageId, reconsumeTimes } of call.messages) {
@@ -140,7 +140,7 @@ export class Reporter {
       entries.push(entry)
     }
     this.#unsent = new Map()
-    this.#isUnknown = false
+    this.#isUnsupported = false
     for (const [topic, entries] of byTopic) {
       try {
         while (entries.length > 0) {
@@ -152,15 +152,15 @@ export class Reporter {
         this.#failed(topic, entries, error)
       }
     }
-    if (this.#isUnknown) this.#unsent.clear()
-    this.#nextMs = this.#nowMs() + (this.#isUnknown ? UNKNOWN_MS : GAP_MS)
+    if (this.#isUnsupported) this.#unsent.clear()
+    this.#nextMs = this.#nowMs() + (this.#isUnsupported ? UNSUPPORTED_MS : GAP_MS)
   }
 
   #failed(topic: string, entries: readonly [string, Unsent][], error: unknown): void {
     const { logger, routes } = this.#instance
     logger.debug('Progress could not be reported', { topic, error: asError(error).message })
-    this.#isUnknown ||= isRejection(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
-    if (!isCuredByLeader(error)) return
+    this.#isUnsupported ||= isRejection(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
+    if (!isFailoverError(error)) return
     routes.refresh(topic).catch(() => {})
     for (const [name, unsent] of entries)
       if (this.#unsent.size < UNSENT_MAX && !this.#unsent.has(name)) this.#unsent.set(name, unsent)

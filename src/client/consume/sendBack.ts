@@ -67,10 +67,10 @@ export async function sendBack(
 ): Promise<boolean> {
   const dead = retry.delayLevel < 0 || message.reconsumeTimes >= group.options.maxReconsumeTimes
   const withReason = dead && retry.failure !== null
-  const timed = !dead && retry.retryAfterMs !== null && hasTimers(group, message)
+  const isDelayed = !dead && retry.retryAfterMs !== null && hasTimers(group, message)
   const sent =
-    ((withReason || timed) && (await sendRetryCopy(group, sender, message, retry))) ||
-    (await askBroker(group, message, retry)) !== null ||
+    ((withReason || isDelayed) && (await sendRetryCopy(group, sender, message, retry))) ||
+    (await requestSendBack(group, message, retry)) !== null ||
     (!withReason && (await sendRetryCopy(group, sender, message, { ...retry, retryAfterMs: null })))
   if (!sent) {
     group.instance.logger.warn(
@@ -93,7 +93,11 @@ export async function deadLetter(
   message: PoppedMessage,
   failure: Failure | null
 ): Promise<boolean> {
-  const outcome = await askBroker(group, message, { delayLevel: -1, retryAfterMs: null, failure })
+  const outcome = await requestSendBack(group, message, {
+    delayLevel: -1,
+    retryAfterMs: null,
+    failure
+  })
   if (outcome === 'stored') reportDeadLetter(group, message, failure)
   return outcome !== null
 }
@@ -121,7 +125,7 @@ export function levelDelayMs(level: number): number {
 }
 
 /** CONSUMER_SEND_MSG_BACK (36). Resolves to null if it failed. */
-async function askBroker(
+async function requestSendBack(
   group: ConsumerGroup,
   message: ReceivedMessage & { readonly handle?: string },
   { delayLevel, retryAfterMs, failure }: Retry
@@ -132,7 +136,7 @@ async function askBroker(
   if (isLogicalBrokerName(brokerName)) return null
   try {
     const address = await instance.leader(message.queue.topic, brokerName)
-    const response = await instance.caller.ask(
+    const response = await instance.caller.request(
       address,
       RequestCode.CONSUMER_SEND_MSG_BACK,
       {

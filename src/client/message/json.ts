@@ -1,4 +1,4 @@
-import { badArgument, because, ClientError } from '../errors.ts'
+import { badArgument, wrapError, ClientError } from '../errors.ts'
 
 /** Body of a message to send: text as UTF-8, bytes as they are, everything else as JSON. */
 export type Body = string | Uint8Array | object | number | boolean | null
@@ -36,7 +36,7 @@ export function encodeJson(value: unknown, changed?: (text: string) => void): Bu
     isPlain = isPlainJson(value, '')
   } catch (error) {
     if (error instanceof ClientError) throw error
-    throw because('BAD_ARGUMENT', 'the body cannot be written as JSON', error)
+    throw wrapError('BAD_ARGUMENT', 'the body cannot be written as JSON', error)
   }
   if (text === undefined)
     throw badArgument(`the body is ${describe(value)}, which JSON cannot represent`)
@@ -104,6 +104,6 @@ export function jsonOf(this: { readonly body: Buffer; readonly messageId: string
   try {
     return JSON.parse(this.body.toString('utf8'))
   } catch (error) {
-    throw because('INVALID_MESSAGE', `the message ${this.messageId} is not JSON`, error)
+    throw wrapError('INVALID_MESSAGE', `the message ${this.messageId} is not JSON`, error)
   }
 }

@@ -404,8 +404,8 @@ export class Client {
     checkOptions(options)
     checkNames('deadLetters', options)
     this.#deadLetters ??= new DeadLetters(resolveOptions(this.#options))
-    const letters = this.#deadLetters.read(resolveGroup({ ...this.#options, group }), options)
-    return isTyped ? valuesOf(first, letters) : letters
+    const deadLetters = this.#deadLetters.read(resolveGroup({ ...this.#options, group }), options)
+    return isTyped ? valuesOf(first, deadLetters) : deadLetters
   }
 
   /**
@@ -425,7 +425,7 @@ export class Client {
    */
   async close(): Promise<void> {
     const isAwaited = [...this.#consumers.keys()].some(consumer => consumer.awaitsCaller)
-    this.#closing ??= apart(() => this.#close())
+    this.#closing ??= detached(() => this.#close())
     if (!isAwaited) await this.#closing
   }
 
@@ -459,7 +459,7 @@ export class Client {
     }
     return startConsumer(this.#options, topic, options, listener, consumer => {
       this.#consumers.set(consumer, consumed)
-      const closed = (): Promise<void> => apart(() => consumer.close())
+      const closed = (): Promise<void> => detached(() => consumer.close())
       const ended = (): void => {
         this.#consumers.delete(consumer)
         if (running.count > 0) this.#warnOfLate(consumed, running.count)
@@ -500,7 +500,7 @@ function withQueueSelector(options: ValueOptions): SendOptions {
  * Calls `close` on a fresh stack. With a handler in its stack, `close` would not wait for that
  * handler.
  */
-async function apart(close: () => Promise<void>): Promise<void> {
+async function detached(close: () => Promise<void>): Promise<void> {
   await null
   return close()
 }

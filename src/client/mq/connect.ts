@@ -1,5 +1,5 @@
 import { abortable, checkSignal } from '../aborting.ts'
-import { because, ClientError } from '../errors.ts'
+import { wrapError, ClientError } from '../errors.ts'
 import { checkOptions } from '../options.ts'
 import { Producer } from '../send/producer.ts'
 import { Client } from './client.ts'
@@ -46,6 +46,6 @@ export async function connect(
   } catch (error) {
     await producer.close()
     if (!(error instanceof ClientError) || error.code !== 'NO_NAME_SERVER') throw error
-    throw because(error.code, 'pass the right address to connect(), or set NAMESRV_ADDR', error)
+    throw wrapError(error.code, 'pass the right address to connect(), or set NAMESRV_ADDR', error)
   }
 }

@@ -4,7 +4,7 @@ import type { PushConsumerOptions } from '../consume/consumerOptions.ts'
 import type { ConsumeContext, MessageListener } from '../consume/listener.ts'
 import { PushConsumer } from '../consume/pushConsumer.ts'
 import type { ReceivedMessage } from '../message/received.ts'
-import { type ClientOptions, checkFunction, checkOptions, whole } from '../options.ts'
+import { type ClientOptions, checkFunction, checkOptions, integer } from '../options.ts'
 import { type AnyTopic, decodeFrom, nameOf, type OutputOf } from './topic.ts'
 
 type Tuning = Omit<
@@ -95,12 +95,12 @@ export async function startConsumer(
   topic: AnyTopic,
   options: ConsumeOptions,
   listener: MessageListener,
-  made: (consumer: PushConsumer) => void
+  onCreated: (consumer: PushConsumer) => void
 ): Promise<PushConsumer> {
   checkOptions(options)
   const { retries, tags = '*', sql, signal, ...tuning } = options
   checkSignal(signal)
-  if (retries !== undefined) whole('retries', retries, 0, 0)
+  if (retries !== undefined) integer('retries', retries, 0, 0)
   const name = nameOf(topic)
   const consumer = new PushConsumer({
     ...client,
@@ -109,7 +109,7 @@ export async function startConsumer(
     ...(retries === undefined ? {} : { maxReconsumeTimes: retries }),
     listener
   })
-  made(consumer)
+  onCreated(consumer)
   const unsubscribe = onAbort(signal, () => void consumer.close())
   consumer.on('closing', unsubscribe)
   try {

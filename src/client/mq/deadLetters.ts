@@ -9,7 +9,7 @@ import {
   retryTopic
 } from '../../protocol/index.ts'
 import { ClientInstance } from '../cluster/instance.ts'
-import { patiently } from '../cluster/patiently.ts'
+import { withFailoverRetries } from '../cluster/patiently.ts'
 import { type MessageQueue, queueKey } from '../cluster/queue.ts'
 import { subscribeQueues } from '../cluster/route.ts'
 import { retryCopy } from '../consume/sendBack.ts'
@@ -83,15 +83,15 @@ export interface BuriedValue<Value> extends BuriedMessage {
 /** Yields the dead letters of one topic, with their values. */
 export async function* valuesOf<T extends AnyTopic>(
   topic: T,
-  letters: AsyncIterable<BuriedMessage>
+  deadLetters: AsyncIterable<BuriedMessage>
 ): AsyncGenerator<BuriedValue<OutputOf<T>>, void, undefined> {
   const name = nameOf(topic)
   const schema = typeof topic === 'string' ? null : topic.schema
   const read = async (message: ReceivedMessage): Promise<unknown> => decodeFrom(schema, message)
-  for await (const letter of letters) {
-    if (letter.message.topic !== name) continue
-    const value = await read(letter.message).catch(() => null)
-    yield { ...letter, value: value as OutputOf<T> | null }
+  for await (const deadLetter of deadLetters) {
+    if (deadLetter.message.topic !== name) continue
+    const value = await read(deadLetter.message).catch(() => null)
+    yield { ...deadLetter, value: value as OutputOf<T> | null }
   }
 }
 
@@ -160,7 +160,7 @@ export class DeadLetters {
       let offset = all ? oldest : settled.before
       const end = await this.#edge(RequestCode.GET_MAX_OFFSET, queue)
       while (offset < end) {
-        const result = await this.#patiently(queue, () =>
+        const result = await this.#withRetries(queue, () =>
           pull(this.#instance, {
             group,
             queue,
@@ -225,11 +225,11 @@ export class DeadLetters {
     const { before } = settled
     while (settled.ahead.delete(settled.before)) settled.before += 1
     if (settled.before === before) return
-    await this.#patiently(queue, () => commitOffset(this.#instance, group, queue, settled.before))
+    await this.#withRetries(queue, () => commitOffset(this.#instance, group, queue, settled.before))
   }
 
   async #settledOf(group: string, queue: MessageQueue, oldest: number): Promise<Settled> {
-    const stored = await this.#patiently(queue, () => queryOffset(this.#instance, group, queue))
+    const stored = await this.#withRetries(queue, () => queryOffset(this.#instance, group, queue))
     const known = this.#settled.get(queueKey(queue)) ?? { before: 0, ahead: new Set() }
     this.#settled.set(queueKey(queue), known)
     known.before = Math.max(known.before, oldest, stored ?? 0)
@@ -241,10 +241,10 @@ export class DeadLetters {
     code: typeof RequestCode.GET_MAX_OFFSET | typeof RequestCode.GET_MIN_OFFSET,
     queue: MessageQueue
   ): Promise<number> {
-    return this.#patiently(queue, () => queueEdge(this.#instance, code, queue))
+    return this.#withRetries(queue, () => queueEdge(this.#instance, code, queue))
   }
 
-  #patiently<T>(queue: MessageQueue, run: () => Promise<T>): Promise<T> {
-    return patiently(this.#instance, queue.topic, RETRY_WITHIN_MS, run)
+  #withRetries<T>(queue: MessageQueue, run: () => Promise<T>): Promise<T> {
+    return withFailoverRetries(this.#instance, queue.topic, RETRY_WITHIN_MS, run)
   }
 }

@@ -2,11 +2,11 @@ import { createHash } from 'node:crypto'
 import { JobRequestCode, javaHash, MessageProperty } from '../../protocol/index.ts'
 import { explainUnsupported, JobAdmin, type RepeatingJob } from '../admin/adminJobs.ts'
 import { numberField } from '../cluster/caller.ts'
-import { patiently } from '../cluster/patiently.ts'
+import { withFailoverRetries } from '../cluster/patiently.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import { badArgument } from '../errors.ts'
 import type { Message } from '../message/outgoing.ts'
-import { whole } from '../options.ts'
+import { integer } from '../options.ts'
 import type { Producer } from '../send/producer.ts'
 import type { ProducerParts, SendOptions } from '../send/producerParts.ts'
 import type { SendResult } from '../send/sendRequest.ts'
@@ -43,7 +43,7 @@ export class Jobs {
       if (typeof key !== 'string' || key === '')
         throw badArgument('deduplicationKey must be a non-empty string')
       fields['deduplicationKey'] = key
-      fields['withinMs'] = String(whole('withinMs', withinMs, DEDUPLICATION_MS, 1))
+      fields['withinMs'] = String(integer('withinMs', withinMs, DEDUPLICATION_MS, 1))
       const hasQueue = (options.queue ?? options.selectQueue ?? options.liteTopic) !== undefined
       const selectQueue = (queues: readonly MessageQueue[]): MessageQueue => {
         const brokerName = groupOfKey(queues, key)
@@ -70,7 +70,7 @@ export class Jobs {
     const { topic, body, propertiesText } = prepare(message, marks)
     const key = options.key ?? digest(cron, timeZone, body).slice(0, 16)
     const holders = (await this.admin.repeating(message.topic, key)).map(job => job.brokerName)
-    const job = await patiently(instance, topic, producer.retryWithinMs, async () => {
+    const job = await withFailoverRetries(instance, topic, producer.retryWithinMs, async () => {
       const queues = await sender.queues(topic, true)
       const queue =
         shardingKey === undefined ? null : queues[Math.abs(javaHash(shardingKey) % queues.length)]!
@@ -90,7 +90,7 @@ export class Jobs {
         bname: brokerName
       }
       const response = await instance.caller
-        .ask(address, JobRequestCode.PUT_REPEATING_JOB, fields, { body })
+        .request(address, JobRequestCode.PUT_REPEATING_JOB, fields, { body })
         .catch(explainUnsupported)
       const nextAtMs = numberField(address, response, 'nextAtMs')
       return { topic: message.topic, key, cron, timeZone, nextAtMs, body: `${body}`, brokerName }
@@ -110,7 +110,7 @@ function priorityProperty(options: JobOptions): Record<string, string> {
       throw badArgument(
         `priority and ${name} both choose the message's queue: specify only one of them`
       )
-  return { [MessageProperty.PRIORITY]: String(whole('priority', options.priority, 0, 0)) }
+  return { [MessageProperty.PRIORITY]: String(integer('priority', options.priority, 0, 0)) }
 }
 
 /** Uses rendezvous hashing, so adding a broker group only moves the keys that it takes over. */

@@ -1,4 +1,4 @@
-import { badArgument, because, ClientError } from '../errors.ts'
+import { badArgument, wrapError, ClientError } from '../errors.ts'
 import { encodeJson } from '../message/json.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 import { checkTopic } from '../options.ts'
@@ -118,7 +118,7 @@ export async function decodeReply<Output>(
   try {
     value = reply.json()
   } catch (error) {
-    throw because('MALFORMED_ANSWER', 'the reply cannot be decoded', error)
+    throw wrapError('MALFORMED_ANSWER', 'the reply cannot be decoded', error)
   }
   if (schema === null) return value as Output
   return checkedBy(schema, value, problems => {

@@ -1,7 +1,7 @@
 import type { Timer } from '../../platform/index.ts'
 import { RequestCode } from '../../protocol/index.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
-import { isCuredByLeader, patiently } from '../cluster/patiently.ts'
+import { isFailoverError, withFailoverRetries } from '../cluster/patiently.ts'
 import { asError, ClientError } from '../errors.ts'
 import { acknowledge, batchAckBody, type Finished } from '../read/pop.ts'
 
@@ -88,7 +88,7 @@ export class AckBatcher {
     const { group, topic } = deliveries[0]!
     const { routeTopic = topic, ackRetryMs } = this.#options
     try {
-      await patiently(this.#instance, routeTopic, ackRetryMs, () =>
+      await withFailoverRetries(this.#instance, routeTopic, ackRetryMs, () =>
         this.#request(routeTopic, deliveries)
       )
       for (const { waiter } of batch) waiter?.resolve()
@@ -115,7 +115,7 @@ export class AckBatcher {
     if (isLite(first)) return acknowledge(this.#instance, first.group, first)
     const address = await this.#instance.leader(routeTopic, first.brokerName)
     const body = batchAckBody(first.group, first.brokerName, deliveries)
-    await this.#instance.caller.ask(address, RequestCode.BATCH_ACK_MESSAGE, {}, { body })
+    await this.#instance.caller.request(address, RequestCode.BATCH_ACK_MESSAGE, {}, { body })
   }
 }
 
@@ -124,5 +124,5 @@ function isLite({ liteTopic = null }: PopDelivery): boolean {
 }
 
 function isRejection(error: unknown): boolean {
-  return error instanceof ClientError && error.code === 'REFUSED' && !isCuredByLeader(error)
+  return error instanceof ClientError && error.code === 'REFUSED' && !isFailoverError(error)
 }

@@ -16,7 +16,7 @@ export class KeyedTopics {
   /** Whether each topic is popped, according to the brokers' last response. */
   readonly #isKeyed = new Map<string, boolean>()
   /** False once a broker did not support the query. RocketMQ brokers would log each one. */
-  #mayAsk: boolean = true
+  #mayQuery: boolean = true
   #isEnded: boolean = false
 
   constructor(group: ConsumerGroup, service: KeyService) {
@@ -37,9 +37,9 @@ export class KeyedTopics {
     const route = instance.routes.known(topic)
     const brokerNames = route === null ? [] : subscribeGroups(route)
     const known = options.orderly ? undefined : this.#isKeyed.get(topic)
-    const asked = options.liteTopics !== null || this.#ask(topic, brokerNames)
+    const queried = options.liteTopics !== null || this.#query(topic, brokerNames)
     // If there is no order to preserve, the response can take effect at the next rebalance.
-    const isKeyed = known ?? (await asked)
+    const isKeyed = known ?? (await queried)
     const shouldPop = isKeyed === true && !this.#isEnded && subscriptions.has(topic)
     this.#keep(topic, shouldPop ? brokerNames : [])
     return isKeyed
@@ -78,15 +78,15 @@ export class KeyedTopics {
     else this.#loops.delete(topic)
   }
 
-  async #ask(topic: string, brokerNames: readonly string[]): Promise<boolean | null> {
+  async #query(topic: string, brokerNames: readonly string[]): Promise<boolean | null> {
     const { instance, options } = this.#group
-    if (!this.#mayAsk || brokerNames.length === 0) return false
+    if (!this.#mayQuery || brokerNames.length === 0) return false
     for (const brokerName of brokerNames) {
       const order = await topicOrder(instance, options.group, { topic, brokerName }).catch(
         () => null
       )
       if (order === null) continue
-      if (order === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) this.#mayAsk = false
+      if (order === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) this.#mayQuery = false
       if (typeof order === 'number') return this.#isKeyed.get(topic) ?? false
       const expected = options.orderly ? 'KEY' : 'PRIORITY'
       const isPopped = options.clustering && order === expected

@@ -3,7 +3,7 @@ import { type LiteSubscription, RequestCode, ResponseCode } from '../../protocol
 import type { ConsumeFrom } from '../consume/consumerOptions.ts'
 import type { ConsumerGroup } from '../consume/group.ts'
 import { badArgument, ClientError } from '../errors.ts'
-import { checkLiteTopic, whole } from '../options.ts'
+import { checkLiteTopic, integer } from '../options.ts'
 import { changeLiteSubscription } from '../read/lite.ts'
 import type { KeyService } from './keyService.ts'
 
@@ -142,6 +142,6 @@ function optionOf(from: LiteFrom): LiteSubscription['offsetOption'] {
   if (typeof from !== 'object' || from === null)
     throw badArgument("from must be 'first', 'last', { timestampMs } or { lastMessages }")
   return 'lastMessages' in from
-    ? { type: 'TAIL_N', value: whole('lastMessages', from.lastMessages, 0, 0) }
-    : { type: 'TIMESTAMP', value: whole('timestampMs', from.timestampMs ?? -1, 0, 0) }
+    ? { type: 'TAIL_N', value: integer('lastMessages', from.lastMessages, 0, 0) }
+    : { type: 'TIMESTAMP', value: integer('timestampMs', from.timestampMs ?? -1, 0, 0) }
 }

@@ -1,7 +1,7 @@
 import { LogThrottle, type Timer } from '../../platform/index.ts'
 import { type Failure, ResponseCode } from '../../protocol/index.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
-import { patiently } from '../cluster/patiently.ts'
+import { withFailoverRetries } from '../cluster/patiently.ts'
 import { asError, ClientError } from '../errors.ts'
 import { changeInvisibleTime } from '../read/pop.ts'
 import { AckBatcher, type AckOptions, type PopDelivery } from './ackBatcher.ts'
@@ -153,7 +153,7 @@ export class PopLeases {
     this.#acks.flush()
     const { group, topic } = delivery
     const { gateway = null, routeTopic = topic } = this.#options
-    const request = patiently(this.#instance, routeTopic, retryMs, async () => {
+    const request = withFailoverRetries(this.#instance, routeTopic, retryMs, async () => {
       await changeInvisibleTime(this.#instance, group, delivery, delayMs, { ...more, gateway })
     })
     const text = 'LMQ5022: Releasing a message failed, it reappears when its invisible time is over'
@@ -205,7 +205,7 @@ export class PopLeases {
     const { gateway = null, routeTopic = topic, renewalRetryMs = 0 } = this.#options
     const startMs = this.#instance.platform.clock.monotonicMs()
     try {
-      await patiently(this.#instance, routeTopic, renewalRetryMs, async () => {
+      await withFailoverRetries(this.#instance, routeTopic, renewalRetryMs, async () => {
         // A late retry would replace the delay of a message that was released meanwhile.
         if (!this.#leases.has(lease)) return
         const handled = { topic, handle: lease.handle, liteTopic }

@@ -63,8 +63,8 @@ export class PopLoop {
       if (this.#isEnded || capacity === 0) return
       const desired = Math.min(capacity, MESSAGES_MAX)
       const isThrottled = throttled.has(brokerName)
-      const asks = isThrottled || (hasRate && isBusy)
-      const permits: number = asks ? await rateLimit!.permits(desired, isThrottled) : 0
+      const needsPermits = isThrottled || (hasRate && isBusy)
+      const permits: number = needsPermits ? await rateLimit!.permits(desired, isThrottled) : 0
       if (isThrottled && permits === 0) continue
       // An idle member would waste permits. It polls for a single message instead, which it may
       // have to release.
@@ -127,10 +127,10 @@ export class PopLoop {
 
   async #failed(error: unknown): Promise<void> {
     const { instance, options } = this.#group
-    const isPassing = error instanceof ClientError && error.retryable
+    const isTransient = error instanceof ClientError && error.retryable
     const fields = { group: options.group, ...this.#target }
     instance.outages.failed(this, 'LMQ5024: Messages cannot be received, retrying', error, fields)
-    await this.#sleeper.sleep(isPassing ? PAUSE_MS : REJECTED_PAUSE_MS)
+    await this.#sleeper.sleep(isTransient ? PAUSE_MS : REJECTED_PAUSE_MS)
     if (!this.#isEnded) await instance.routes.refresh(this.#target.topic).catch(() => null)
   }
 }

@@ -1,6 +1,6 @@
 import { CheckClientRequestBody, RequestCode } from '../../protocol/index.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
-import { patiently } from '../cluster/patiently.ts'
+import { withFailoverRetries } from '../cluster/patiently.ts'
 import { leaderAddress } from '../cluster/route.ts'
 import { type Subscription, subscriptionBody } from './subscription.ts'
 
@@ -22,11 +22,11 @@ export async function checkFilter(
     group: options.group,
     subscriptionData: subscriptionBody(subscription)
   })
-  await patiently(instance, topic, options.retryWithinMs, async () => {
+  await withFailoverRetries(instance, topic, options.retryWithinMs, async () => {
     for (const broker of (await instance.routes.get(topic))?.brokers ?? []) {
       const address = leaderAddress(broker)
       if (address !== null) {
-        await instance.caller.ask(address, RequestCode.CHECK_CLIENT_CONFIG, {}, { body })
+        await instance.caller.request(address, RequestCode.CHECK_CLIENT_CONFIG, {}, { body })
       }
     }
   })

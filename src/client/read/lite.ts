@@ -4,7 +4,7 @@ import {
   RequestCode
 } from '../../protocol/index.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
-import { patiently } from '../cluster/patiently.ts'
+import { withFailoverRetries } from '../cluster/patiently.ts'
 import { subscribeGroups } from '../cluster/route.ts'
 
 /**
@@ -23,9 +23,9 @@ export async function changeLiteSubscription(
   const body = LiteSubscriptionCtlRequestBody.encode({ subscriptionSet: [change] })
   await Promise.all(
     subscribeGroups(route).map(name =>
-      patiently(instance, topic, withinMs, async () => {
+      withFailoverRetries(instance, topic, withinMs, async () => {
         const address = await instance.leader(topic, name)
-        await instance.caller.ask(address, RequestCode.LITE_SUBSCRIPTION_CTL, {}, { body })
+        await instance.caller.request(address, RequestCode.LITE_SUBSCRIPTION_CTL, {}, { body })
       })
     )
   )

@@ -10,7 +10,7 @@ import {
 import { readBody } from '../cluster/bodies.ts'
 import { type Fields, numberField } from '../cluster/caller.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
-import { patiently } from '../cluster/patiently.ts'
+import { withFailoverRetries } from '../cluster/patiently.ts'
 import { type MessageQueue, queueKey } from '../cluster/queue.ts'
 import { asError, badArgument, rejectionError } from '../errors.ts'
 
@@ -80,7 +80,7 @@ export class RemoteOffsetStore implements OffsetStore {
     const { logger, outages, routes } = this.#instance
     const { queue, offset } = progress
     try {
-      await patiently(this.#instance, queue.topic, withinMs, () =>
+      await withFailoverRetries(this.#instance, queue.topic, withinMs, () =>
         commitOffset(this.#instance, this.#group, queue, offset)
       )
       progress.storedOffset = offset
@@ -226,7 +226,7 @@ export async function queryOffset(
   queue: MessageQueue,
   zeroIfNone = true
 ): Promise<number | null> {
-  const progress = await askProgress(instance, group, queue, {
+  const progress = await requestProgress(instance, group, queue, {
     setZeroIfNotFound: zeroIfNone ? null : false
   })
   return progress?.offset ?? null
@@ -246,10 +246,10 @@ export function queryProgress(
   group: string,
   queue: MessageQueue
 ): Promise<QueueProgress | null> {
-  return askProgress(instance, group, queue, { setZeroIfNotFound: false, inFlight: true })
+  return requestProgress(instance, group, queue, { setZeroIfNotFound: false, inFlight: true })
 }
 
-async function askProgress(
+async function requestProgress(
   instance: ClientInstance,
   group: string,
   queue: MessageQueue,
@@ -287,7 +287,7 @@ export async function commitOffset(
 ): Promise<void> {
   checkOffset(offset)
   const address = await instance.replica(queue.topic, queue.brokerName, queue.queueId)
-  await instance.caller.ask(
+  await instance.caller.request(
     address,
     RequestCode.UPDATE_CONSUMER_OFFSET,
     {
@@ -311,7 +311,7 @@ export async function queueEdge(
   queue: MessageQueue
 ): Promise<number> {
   const address = await instance.replica(queue.topic, queue.brokerName, queue.queueId)
-  const response = await instance.caller.ask(address, code, queueFields(queue), {
+  const response = await instance.caller.request(address, code, queueFields(queue), {
     timeoutMs: EDGE_CALL_TIMEOUT_MS
   })
   return numberField(address, response, 'offset')
@@ -324,7 +324,7 @@ export async function offsetByTime(
   timestampMs: number
 ): Promise<number> {
   const address = await instance.replica(queue.topic, queue.brokerName, queue.queueId)
-  const response = await instance.caller.ask(
+  const response = await instance.caller.request(
     address,
     RequestCode.SEARCH_OFFSET_BY_TIMESTAMP,
     { ...queueFields(queue), timestamp: timestampMs },

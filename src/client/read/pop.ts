@@ -237,7 +237,7 @@ export async function popNotification(
   waitMs: number
 ): Promise<boolean> {
   const address = await instance.leader(target.topic, target.brokerName)
-  const response = await instance.caller.ask(
+  const response = await instance.caller.request(
     address,
     RequestCode.NOTIFICATION,
     {
@@ -273,7 +273,7 @@ export async function acknowledge(
 ): Promise<void> {
   const { brokerName, queueId, mark, offset, startOffset } = decodePopHandle(handle)
   const address = await instance.leader(topic, brokerName)
-  await instance.caller.ask(address, RequestCode.ACK_MESSAGE, {
+  await instance.caller.request(address, RequestCode.ACK_MESSAGE, {
     consumerGroup: group,
     topic: markedTopic(topic, group, mark),
     queueId,
@@ -361,7 +361,7 @@ export async function changeInvisibleTime(
   const { brokerName, queueId, mark } = named
   const offset = named.offset ?? named.startOffset
   const address = await instance.leader(topic, brokerName)
-  const response = await instance.caller.ask(
+  const response = await instance.caller.request(
     address,
     RequestCode.CHANGE_MESSAGE_INVISIBLETIME,
     {

@@ -10,7 +10,7 @@ import {
 } from '../../protocol/index.ts'
 import { readBody } from '../cluster/bodies.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
-import { isCuredByLeader } from '../cluster/patiently.ts'
+import { isFailoverError } from '../cluster/patiently.ts'
 import { leaderAddress, withoutReplaced } from '../cluster/route.ts'
 import { ClientError, isRejection } from '../errors.ts'
 import { Sleeper } from '../sleeper.ts'
@@ -54,7 +54,7 @@ export async function putReports(
   for (const [i, { address, brokerName }] of leaders.entries()) {
     const fields = { consumerGroup, topic, clientId: instance.clientId, bname: brokerName }
     try {
-      await instance.caller.ask(address, PUT_REPORTS, fields, { body })
+      await instance.caller.request(address, PUT_REPORTS, fields, { body })
       return
     } catch (error) {
       if (i === leaders.length - 1 || !isRejection(error, ResponseCode.SERVICE_NOT_AVAILABLE))
@@ -72,12 +72,12 @@ export async function getReports(
   topic: string,
   messageId: string
 ): Promise<HandlerReport[]> {
-  const asked = (await leadersOf(instance, topic)).map(async ({ address, brokerName }) => {
+  const requests = (await leadersOf(instance, topic)).map(async ({ address, brokerName }) => {
     const fields = { topic, messageId, bname: brokerName }
-    const response = await instance.caller.ask(address, GET_REPORTS, fields)
+    const response = await instance.caller.request(address, GET_REPORTS, fields)
     return readBody(HandlerReports, response.body, address).reports
   })
-  const responses = await Promise.allSettled(asked)
+  const responses = await Promise.allSettled(requests)
   const [first] = responses
   if (first?.status === 'rejected' && responses.every(({ status }) => status === 'rejected')) {
     const responseCode = ResponseCode.REQUEST_CODE_NOT_SUPPORTED
@@ -107,7 +107,7 @@ export function watchProgress(
     const reported = new Map<string, string>()
     for (await sleeper.sleep(WATCH_MS); !isOver; await sleeper.sleep(WATCH_MS)) {
       const reports = await getReports(instance, topic, messageId).catch((error: unknown) => {
-        if (!isOver && !isCuredByLeader(error)) throw error
+        if (!isOver && !isFailoverError(error)) throw error
         instance.routes.refresh(topic).catch(() => {})
         return []
       })

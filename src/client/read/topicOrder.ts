@@ -3,7 +3,7 @@ import type { ClientInstance } from '../cluster/instance.ts'
 import { rejectionError } from '../errors.ts'
 import type { PopTarget } from './pop.ts'
 
-const PASSING: readonly number[] = [ResponseCode.SYSTEM_BUSY, ResponseCode.SERVICE_NOT_AVAILABLE]
+const TRANSIENT: readonly number[] = [ResponseCode.SYSTEM_BUSY, ResponseCode.SERVICE_NOT_AVAILABLE]
 
 /**
  * Queries the pop order of a topic with QUERY_ASSIGNMENT (400) and `orderOnly`. Unlike reading the
@@ -22,7 +22,8 @@ export async function topicOrder(
   const address = await instance.replica(topic, brokerName)
   const fields = { orderOnly: true }
   const response = await caller.call(address, RequestCode.QUERY_ASSIGNMENT, fields, { body })
-  if (PASSING.includes(response.code)) throw rejectionError(address, response.code, response.remark)
+  if (TRANSIENT.includes(response.code))
+    throw rejectionError(address, response.code, response.remark)
   if (response.code !== ResponseCode.SUCCESS) return response.code
   if (response.extFields?.['orderBy'] === 'KEY') return 'KEY'
   return response.extFields?.['priorities'] === 'true' ? 'PRIORITY' : 'QUEUE'

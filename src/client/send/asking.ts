@@ -1,12 +1,12 @@
 /** The requester side of request-reply: one request, from validation to reply. */
 import { abortable, checkSignal, onAbort } from '../aborting.ts'
-import { patiently } from '../cluster/patiently.ts'
+import { withFailoverRetries } from '../cluster/patiently.ts'
 import { checkMessage, type Message } from '../message/outgoing.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 import { checkFunction, checkOptions, positive } from '../options.ts'
 import { type Progress, watchProgress } from '../read/reports.ts'
 import type { ProducerParts, SendOptions } from './producerParts.ts'
-import type { Asked, Requests } from './requests.ts'
+import type { PendingRequest, Requests } from './requests.ts'
 
 const REQUEST_TIMEOUT_MS = 3_000
 /** With a signal, the caller controls the timeout. */
@@ -26,7 +26,7 @@ export interface RequestOptions extends SendOptions {
 /**
  * See `Producer.request`. `callSite` was created in the application's call, to capture its stack.
  */
-export function ask(
+export function sendAndAwaitReply(
   producer: ProducerParts,
   requests: Requests,
   message: Message,
@@ -49,15 +49,15 @@ async function exchange(
   requests: Requests,
   message: Message,
   options: RequestOptions,
-  { timeoutMs, callSite }: Pick<Asked, 'timeoutMs' | 'place'>
+  { timeoutMs, callSite }: Pick<PendingRequest, 'timeoutMs' | 'place'>
 ): Promise<ReceivedMessage> {
   const { clock } = instance.platform
   const { signal } = options
   const untilMs = clock.monotonicMs() + timeoutMs
   const topic = instance.namespace.full(message.topic)
   // A broker can push a reply only to a client that it knows.
-  await patiently(instance, topic, timeoutMs, () => sender.queues(topic), signal)
-  await instance.introduce()
+  await withFailoverRetries(instance, topic, timeoutMs, () => sender.queues(topic), signal)
+  await instance.registerMissing()
   checkSignal(signal)
   const withinMs = Math.max(1, untilMs - clock.monotonicMs())
   const correlationId = newId()

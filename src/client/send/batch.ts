@@ -2,7 +2,7 @@ import { encodeBatch, MessageProperty, propertiesText } from '../../protocol/ind
 import { badArgument } from '../errors.ts'
 import { encodeBody } from '../message/json.ts'
 import type { Message, PreparedMessage } from '../message/outgoing.ts'
-import { whole } from '../options.ts'
+import { integer } from '../options.ts'
 import type { SendParts, SendResult } from './sendRequest.ts'
 
 /** Throws BAD_ARGUMENT for messages that cannot be in one batch (`MessageBatch`). */
@@ -86,7 +86,7 @@ export function* splitBatch(
   messages: Iterable<Message>,
   bytesMax?: number
 ): Generator<readonly Message[], void, undefined> {
-  const limit = whole('bytesMax', bytesMax, SPLIT_BYTES_DEFAULT, 1)
+  const limit = integer('bytesMax', bytesMax, SPLIT_BYTES_DEFAULT, 1)
   let batch: Message[] = []
   let bytes = 0
   for (const message of messages) {

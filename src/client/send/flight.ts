@@ -25,39 +25,39 @@ export interface SendWatcher {
 }
 
 /** State that all attempts of a sender share. */
-export interface Surroundings {
+export interface AttemptContext {
   readonly instance: ClientInstance
   /** The attempts in flight. */
-  readonly flights: Set<Flight>
+  readonly flights: Set<SendAttempt>
   readonly watcher?: SendWatcher | null
   readonly faults?: LatencyFaults | null
 }
 
 /** One attempt of a send, from its request to its first outcome. */
-export class Flight implements ResponseReceiver {
+export class SendAttempt implements ResponseReceiver {
   readonly brokerName: string
   readonly address: string
   /** Monotonic time, ms. */
   readonly sentMs: number
-  readonly #surroundings: Surroundings
+  readonly #context: AttemptContext
   readonly #parts: SendParts
   readonly #queue: MessageQueue
   readonly #resolve: (result: SendResult) => void
   readonly #reject: (error: Error) => void
 
   constructor(
-    surroundings: Surroundings,
+    context: AttemptContext,
     parts: SendParts,
     queue: MessageQueue,
     address: string,
     resolve: (result: SendResult) => void,
     reject: (error: Error) => void
   ) {
-    const { routes, platform } = surroundings.instance
+    const { routes, platform } = context.instance
     this.brokerName = routes.groupOf(queue)
     this.address = address
     this.sentMs = platform.clock.monotonicMs()
-    this.#surroundings = surroundings
+    this.#context = context
     this.#parts = parts
     this.#queue = queue
     this.#resolve = resolve
@@ -69,7 +69,7 @@ export class Flight implements ResponseReceiver {
   }
 
   responded(response: RemotingCommand): void {
-    const { instance, flights, faults, watcher } = this.#surroundings
+    const { instance, flights, faults, watcher } = this.#context
     if (!flights.has(this)) return
     const { address } = this
     try {
@@ -91,7 +91,7 @@ export class Flight implements ResponseReceiver {
 
   /** Fails the attempt. A later response is ignored. */
   failed(thrown: unknown): void {
-    const { flights, faults } = this.#surroundings
+    const { flights, faults } = this.#context
     if (!flights.delete(this)) return
     const error = toClientError(this.address, thrown)
     const outcome = error.code === 'REFUSED' ? 'failed' : 'unreachable'
@@ -100,6 +100,6 @@ export class Flight implements ResponseReceiver {
   }
 
   #costMs(): number {
-    return this.#surroundings.instance.platform.clock.monotonicMs() - this.sentMs
+    return this.#context.instance.platform.clock.monotonicMs() - this.sentMs
   }
 }

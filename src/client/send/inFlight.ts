@@ -9,7 +9,7 @@ export interface InFlightLimits {
 }
 
 /** Number of entries that are trimmed from the list of waiting sends at once. */
-const WAITING_CUT = 1_024
+const WAITING_TRIM = 1_024
 
 interface Waiter {
   readonly count: number
@@ -97,8 +97,8 @@ export class SendsInFlight {
       const next = this.#waiting[this.#firstWaiting]!
       if (!this.#fits(next.count, next.bytes)) return
       next.enter()
-      if (++this.#firstWaiting === WAITING_CUT) this.#waiting.splice(0, WAITING_CUT)
-      this.#firstWaiting %= WAITING_CUT
+      if (++this.#firstWaiting === WAITING_TRIM) this.#waiting.splice(0, WAITING_TRIM)
+      this.#firstWaiting %= WAITING_TRIM
     }
     if (this.#waiting.length > 0) this.#waiting = []
     this.#firstWaiting = 0

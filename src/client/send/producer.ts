@@ -1,7 +1,7 @@
 import { UniqueKeyGenerator } from '../../protocol/index.ts'
 import { abortable, checkSignal } from '../aborting.ts'
 import { ClientInstance } from '../cluster/instance.ts'
-import { patiently, reachNameServer } from '../cluster/patiently.ts'
+import { withFailoverRetries, reachNameServer } from '../cluster/patiently.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import { badArgument, ClientError } from '../errors.ts'
 import type { ClientEvents, EventListener } from '../events.ts'
@@ -18,7 +18,7 @@ import { checkOptions, checkTopic, resolveOptions } from '../options.ts'
 import { getReports, type Progress, type ProgressOptions, progressOf } from '../read/reports.ts'
 import { sendsAreTraced, traceSend } from '../trace/telemetry.ts'
 import { Tracer } from '../trace/tracer.ts'
-import { ask, type RequestOptions } from './asking.ts'
+import { sendAndAwaitReply, type RequestOptions } from './asking.ts'
 import { batchParts, checkBatch } from './batch.ts'
 import { Batcher } from './batcher.ts'
 import { SendsInFlight } from './inFlight.ts'
@@ -87,7 +87,7 @@ export class Producer {
       this.#groups = host.#groups
       this.#instance = host.#instance
       this.#requests = host.#requests
-      host.#welcome(this)
+      host.#addGuest(this)
     }
     const { trace, binaryHeaders } = resolved
     this.#tracer =
@@ -152,7 +152,7 @@ export class Producer {
     const full = namespace.full(topic)
     const { retryWithinMs } = this.#options
     const find = (): Promise<readonly MessageQueue[]> => this.#sender.queues(full)
-    const queues = await patiently(this.#instance, full, retryWithinMs, find)
+    const queues = await withFailoverRetries(this.#instance, full, retryWithinMs, find)
     return queues.map(queue => namespace.plainQueue(queue))
   }
 
@@ -235,7 +235,7 @@ export class Producer {
    * ```
    */
   async request(message: Message, options: RequestOptions = {}): Promise<ReceivedMessage> {
-    return ask(this.parts, this.#requests, message, options, new Error())
+    return sendAndAwaitReply(this.parts, this.#requests, message, options, new Error())
   }
 
   /**
@@ -259,7 +259,7 @@ export class Producer {
       throw badArgument('pass the messageId that send() returned')
     const instance = this.#instance
     const full = instance.namespace.full(topic)
-    const reports = await patiently(instance, full, this.#options.retryWithinMs, () =>
+    const reports = await withFailoverRetries(instance, full, this.#options.retryWithinMs, () =>
       getReports(instance, full, messageId)
     )
     const all = reports.map(report => progressOf(instance, report))
@@ -451,7 +451,7 @@ export class Producer {
     })
   }
 
-  #welcome(guest: Producer): void {
+  #addGuest(guest: Producer): void {
     const { group } = guest.#options
     this.#guests.push(guest)
     if (!this.#groups.includes(group)) this.#groups.push(group)

@@ -1,6 +1,6 @@
 import { type Compressor, compressorOf } from '../message/compression.ts'
 import type { ClientOptions } from '../options.ts'
-import { positive, resolveGroup, whole } from '../options.ts'
+import { positive, resolveGroup, integer } from '../options.ts'
 
 const MIB = 1_048_576
 
@@ -92,30 +92,30 @@ export interface ResolvedProducerOptions {
 export function resolveProducerOptions(options: ProducerOptions): ResolvedProducerOptions {
   const group = resolveGroup(options)
   const batching = options.batching === true ? {} : options.batching
-  const messageBytesMax = whole('messageBytesMax', options.messageBytesMax, 4 * MIB, 1)
+  const messageBytesMax = integer('messageBytesMax', options.messageBytesMax, 4 * MIB, 1)
   return {
     group,
     sendTimeoutMs: positive('sendTimeoutMs', options.sendTimeoutMs, 3_000),
     retryWithinMs: positive('retryWithinMs', options.retryWithinMs, 10_000),
-    retries: whole('retries', options.retries, 2, 0),
+    retries: integer('retries', options.retries, 2, 0),
     compressFromBytes: options.compressFromBytes ?? 4_096,
     compressor: compressorOf(options.compression ?? 'zlib', options.compressLevel ?? 5),
     sendLatencyFaultEnable: options.sendLatencyFaultEnable ?? false,
     messageBytesMax,
-    inFlightMax: whole('inFlightMax', options.inFlightMax, 10_000, 1),
-    inFlightBytesMax: whole('inFlightBytesMax', options.inFlightBytesMax, 256 * MIB, 1),
+    inFlightMax: integer('inFlightMax', options.inFlightMax, 10_000, 1),
+    inFlightBytesMax: integer('inFlightBytesMax', options.inFlightBytesMax, 256 * MIB, 1),
     waitsWhenFull: options.whenFull === 'wait',
-    newTopicQueues: whole('newTopicQueues', options.newTopicQueues, 4, 1),
+    newTopicQueues: integer('newTopicQueues', options.newTopicQueues, 4, 1),
     batching:
       batching === undefined || batching === false
         ? null
         : {
-            messagesMax: whole('batching.messagesMax', batching.messagesMax, 64, 1),
+            messagesMax: integer('batching.messagesMax', batching.messagesMax, 64, 1),
             bytesMax: Math.min(
               messageBytesMax,
-              whole('batching.bytesMax', batching.bytesMax, 262_144, 1)
+              integer('batching.bytesMax', batching.bytesMax, 262_144, 1)
             ),
-            lingerMs: whole('batching.lingerMs', batching.lingerMs, 0, 0)
+            lingerMs: integer('batching.lingerMs', batching.lingerMs, 0, 0)
           }
   }
 }

@@ -1,7 +1,7 @@
 import { RequestCode } from '../../protocol/index.ts'
 import { field } from '../cluster/caller.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
-import { patiently } from '../cluster/patiently.ts'
+import { withFailoverRetries } from '../cluster/patiently.ts'
 import { badArgument } from '../errors.ts'
 
 /**
@@ -19,10 +19,10 @@ export async function recallMessage(
 ): Promise<string> {
   const { group, topic, recallHandle, withinMs } = recall
   const brokerName = brokerOf(recallHandle)
-  return patiently(instance, topic, withinMs, async () => {
+  return withFailoverRetries(instance, topic, withinMs, async () => {
     const address = await instance.leader(topic, brokerName)
     const fields = { producerGroup: group, topic, recallHandle, bname: brokerName }
-    const response = await instance.caller.ask(address, RequestCode.RECALL_MESSAGE, fields)
+    const response = await instance.caller.request(address, RequestCode.RECALL_MESSAGE, fields)
     return field(address, response, 'msgId')
   })
 }

@@ -19,10 +19,10 @@ import { checkReceived, type ReceivedMessage } from '../message/received.ts'
 const REQUESTS_MAX = 10_000
 
 /** A request counts as expired this long after its TTL, ms. The margin allows for clock skew. */
-const CLOCKS_DIFFER_MS = 1_000
+const CLOCK_SKEW_MS = 1_000
 
 /** A request that is being sent. */
-export interface Asked {
+export interface PendingRequest {
   readonly correlationId: string
   /** Topic as the application names it. */
   readonly topic: string
@@ -32,7 +32,7 @@ export interface Asked {
   readonly callSite: Error
 }
 
-interface Waiting extends Asked {
+interface Waiting extends PendingRequest {
   readonly timer: Timer
   resolve(reply: ReceivedMessage): void
   reject(error: Error): void
@@ -73,8 +73,8 @@ export class Requests {
   }
 
   /** Rejects with TIMEOUT if no reply came in time, with CLOSED after `close`. */
-  wait(asked: Asked, withinMs: number): Promise<ReceivedMessage> {
-    const { correlationId, topic, timeoutMs, callSite } = asked
+  wait(pending: PendingRequest, withinMs: number): Promise<ReceivedMessage> {
+    const { correlationId, topic, timeoutMs, callSite } = pending
     if (this.#waiting.size >= REQUESTS_MAX) {
       const message = `${REQUESTS_MAX} requests are already waiting for a reply`
       return Promise.reject(new ClientError('TOO_MANY_IN_FLIGHT', message))
@@ -85,7 +85,7 @@ export class Requests {
         const text = `no reply to the request to ${topic} within ${Math.round(timeoutMs)} ms: check that its consumer is running, or increase timeoutMs`
         reject(withCallSite(new ClientError('TIMEOUT', text), callSite))
       })
-      this.#waiting.set(correlationId, { ...asked, timer, resolve, reject })
+      this.#waiting.set(correlationId, { ...pending, timer, resolve, reject })
     })
   }
 
@@ -137,9 +137,9 @@ export function replyTo(request: ReceivedMessage): { topic: string; marks: Messa
   checkReceived(request)
   const { properties } = request
   const cluster = properties.get(MessageProperty.CLUSTER)
-  const asker = properties.get(MessageProperty.REPLY_TO_CLIENT)
+  const requester = properties.get(MessageProperty.REPLY_TO_CLIENT)
   const correlationId = properties.get(MessageProperty.CORRELATION_ID)
-  if (cluster === undefined || asker === undefined || correlationId === undefined) {
+  if (cluster === undefined || requester === undefined || correlationId === undefined) {
     throw badArgument(
       `the message ${request.messageId} is not a request, so it cannot be replied to`
     )
@@ -151,7 +151,7 @@ export function replyTo(request: ReceivedMessage): { topic: string; marks: Messa
       properties: {
         [MessageProperty.MSG_TYPE]: 'reply',
         [MessageProperty.CORRELATION_ID]: correlationId,
-        [MessageProperty.REPLY_TO_CLIENT]: asker,
+        [MessageProperty.REPLY_TO_CLIENT]: requester,
         [MessageProperty.TTL]: properties.get(MessageProperty.TTL) ?? ''
       }
     }
@@ -169,7 +169,7 @@ export function isRequest({ properties }: ReceivedMessage): boolean {
  */
 export function isExpired(request: ReceivedMessage, nowMs: number): boolean {
   const ttlMs = Number(request.properties.get(MessageProperty.TTL) || Number.NaN)
-  return isRequest(request) && nowMs > request.storeTimestamp + ttlMs + CLOCKS_DIFFER_MS
+  return isRequest(request) && nowMs > request.storeTimestamp + ttlMs + CLOCK_SKEW_MS
 }
 
 /**

@@ -6,7 +6,7 @@ import { leaderAddress, publishQueues, type TopicRoute } from '../cluster/route.
 import { badArgument, ClientError, closedError } from '../errors.ts'
 import type { Namespace } from '../namespace.ts'
 import { pause } from '../sleeper.ts'
-import { Flight, type SendWatcher, type Surroundings } from './flight.ts'
+import { SendAttempt, type SendWatcher, type AttemptContext } from './flight.ts'
 import type { LatencyFaults } from './latency.ts'
 import { type SendParts, type SendResult, sendCommand, TEMPLATE_TOPIC } from './sendRequest.ts'
 
@@ -47,14 +47,14 @@ export interface QueueChoice {
 export class Sender {
   readonly #instance: ClientInstance
   readonly #options: SenderOptions
-  readonly #flights = new Set<Flight>()
+  readonly #flights = new Set<SendAttempt>()
   /** Queues of groups with a leader, and of all groups. */
   readonly #queuesByRoute = [
     new WeakMap<TopicRoute, readonly MessageQueue[]>(),
     new WeakMap<TopicRoute, readonly MessageQueue[]>()
   ] as const
   readonly #watch: Timer
-  readonly #surroundings: Surroundings
+  readonly #surroundings: AttemptContext
   /**
    * Number of sends waiting for a route. Later sends take the same path, so that they do not
    * overtake them.
@@ -206,7 +206,7 @@ export class Sender {
     timeoutMs: number
   ): Promise<SendResult> {
     return new Promise((resolve, reject) => {
-      const flight = new Flight(this.#surroundings, parts, queue, address, resolve, reject)
+      const flight = new SendAttempt(this.#surroundings, parts, queue, address, resolve, reject)
       const command = sendCommand(parts, this.#options, queue)
       this.#flights.add(flight)
       try {
@@ -236,13 +236,13 @@ export class Sender {
     for (const flight of this.#slowFlights()) this.#leave(flight, route)
   }
 
-  #slowFlights(): Flight[] {
+  #slowFlights(): SendAttempt[] {
     const nowMs = this.#instance.platform.clock.monotonicMs()
     return [...this.#flights].filter(flight => nowMs - flight.sentMs >= SLOW_MS)
   }
 
   /** Returns false if the route names no other leader. */
-  #leave(flight: Flight, route: TopicRoute): boolean {
+  #leave(flight: SendAttempt, route: TopicRoute): boolean {
     const leader = leaderAddress(route.brokers.find(one => one.brokerName === flight.brokerName))
     if (leader === null || leader === flight.address) return false
     flight.failed(

@@ -128,7 +128,7 @@ export class TransactionProducer extends Producer {
         // The body is a view of the socket's buffer, so copy it.
         const [message] = readMessages(body && Buffer.from(body), fields['bname'] ?? '')
         const producer = producers.get(message?.properties.get(MessageProperty.PGROUP) ?? '')
-        if (producer !== undefined) producer.#asked(message!, fields, connection)
+        if (producer !== undefined) producer.#onCheck(message!, fields, connection)
         return null
       }
     )
@@ -175,7 +175,7 @@ export class TransactionProducer extends Producer {
     // Stored less safely than configured: roll back without calling the listener, as RocketMQ does.
     const verdict =
       stored.status === 'SEND_OK'
-        ? await this.#ask(() => this.#listener.executeLocal(message, stored))
+        ? await this.#callListener(() => this.#listener.executeLocal(message, stored))
         : 'rollback'
     const position = parseOffsetMessageId(stored.offsetMessageId)
     let discarded = false
@@ -194,7 +194,7 @@ export class TransactionProducer extends Producer {
     return { ...stored, verdict, discarded }
   }
 
-  async #ask(
+  async #callListener(
     listener: () => TransactionVerdict | Promised<TransactionVerdict>
   ): Promise<TransactionVerdict> {
     try {
@@ -215,7 +215,7 @@ export class TransactionProducer extends Producer {
    * CHECK_TRANSACTION_STATE (39): responds with END_TRANSACTION, over the same connection or its
    * successor.
    */
-  #asked(message: ReceivedMessage, fields: CheckFields, connection: Connection): void {
+  #onCheck(message: ReceivedMessage, fields: CheckFields, connection: Connection): void {
     if (this.#checking >= CHECKS_MAX) return
     this.#checking++
     this.#respond(message, fields, connection)
@@ -236,7 +236,7 @@ export class TransactionProducer extends Producer {
     connection: Connection
   ): Promise<void> {
     const [plain] = this.instance.namespace.plainMessages([message])
-    const verdict = await this.#ask(() => this.#listener.checkLocal(plain ?? message))
+    const verdict = await this.#callListener(() => this.#listener.checkLocal(plain ?? message))
     if (verdict === 'unknown') return
     await this.#end(verdict, fields['bname'] ?? null, connection.remoteAddress, {
       topic: message.topic,
@@ -259,7 +259,7 @@ export class TransactionProducer extends Producer {
   async #end(
     verdict: 'commit' | 'rollback',
     brokerName: string | null,
-    asker: string | null,
+    checker: string | null,
     end: End
   ): Promise<boolean> {
     const { caller, platform, logger } = this.instance
@@ -283,7 +283,7 @@ export class TransactionProducer extends Producer {
     const untilMs = platform.clock.monotonicMs() + END_WITHIN_MS
     for (;;) {
       try {
-        const address = asker ?? (await this.instance.leader(end.topic, brokerName ?? ''))
+        const address = checker ?? (await this.instance.leader(end.topic, brokerName ?? ''))
         const isAwaited = this.#awaitsEnd && !end.fromCheck
         const discarded = isAwaited && (await this.#confirmed(address, command, verdict, end))
         if (!isAwaited) await caller.sendOneway(address, command)
@@ -302,7 +302,7 @@ export class TransactionProducer extends Producer {
         }
         // The broker that checked back is down, but the current leader of its group also accepts
         // the decision.
-        if (brokerName !== null) asker = null
+        if (brokerName !== null) checker = null
         await pause(platform.clock, END_PAUSE_MS)
         await this.instance.routes.refresh(end.topic).catch(() => null)
       }

@@ -1,6 +1,6 @@
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { compare } from 'bcryptjs'
-import { Recent } from '../../client/parts.ts'
+import { TtlCache } from '../../client/parts.ts'
 import { type Clock, type Disk, KeyedMutex, Mutex, pause } from '../../platform/index.ts'
 import { parsePropertiesFile } from '../../protocol/index.ts'
 import { BusyError } from '../errors.ts'
@@ -27,7 +27,7 @@ const LOGINS_MAX = 16
  */
 const NETWORK_GROUPS = 4
 /** A hash with no known password, so that an unknown name takes as long as a wrong password. */
-const NOBODY = '$2b$10$abcdefghijklmnopqrstuuRjVlDbHeWmSUJWtiUPF7rWJ2Pq5eHdC'
+const DUMMY_HASH = '$2b$10$abcdefghijklmnopqrstuuRjVlDbHeWmSUJWtiUPF7rWJ2Pq5eHdC'
 const NO_PASSWORD = '*'
 const IS_HASH = /^\$2[aby]\$/
 
@@ -39,7 +39,7 @@ const IS_HASH = /^\$2[aby]\$/
 export class ConsoleAccounts {
   readonly #clock: Clock
   readonly #path: string
-  readonly #file: Recent<ReadonlyMap<string, Account>>
+  readonly #file: TtlCache<ReadonlyMap<string, Account>>
   /** Serializes logins per network, so that guessing from one does not block the others. */
   readonly #logins = new KeyedMutex()
   /** Serializes hash checks, each of which uses the CPU for about 50 ms. */
@@ -48,7 +48,7 @@ export class ConsoleAccounts {
   constructor(clock: Clock, disk: Disk, path: string) {
     this.#clock = clock
     this.#path = path
-    this.#file = new Recent(clock, FILE_LIFE_MS, async () =>
+    this.#file = new TtlCache(clock, FILE_LIFE_MS, async () =>
       readAccounts(String(await disk.readFile(path)))
     )
   }
@@ -79,7 +79,7 @@ export class ConsoleAccounts {
       throw new BusyError('Too many logins from your address. Try again in a minute.')
     return this.#logins.run(network, async () => {
       const account = await this.find(name)
-      const secret = account?.secret ?? NOBODY
+      const secret = account?.secret ?? DUMMY_HASH
       if (await this.#checks.run(() => isRight(password, secret))) return account
       await pause(this.#clock, WRONG_MS)
       return null

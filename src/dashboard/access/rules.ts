@@ -4,7 +4,7 @@ import { READS } from '../rocketmq/routes.ts'
 import type { Role } from './accounts.ts'
 
 /** Routes that change nothing and show no secret. */
-const OF_READERS: ReadonlySet<string> = new Set([
+const READER_ROUTES: ReadonlySet<string> = new Set([
   ...PAGES.map(({ path }) => path),
   ...[...PAGES, ...MORE_DATA, ...DOWNLOADS].map(({ path }) => apiPathOf(path)),
   ...[...Object.keys(READS), ...EXPORTS].map(path => `/${path}`),
@@ -22,5 +22,5 @@ export function apiPathOf(path: string): string {
  * administrators.
  */
 export function roleFor(route: string): Role {
-  return OF_READERS.has(route) ? 'reader' : 'admin'
+  return READER_ROUTES.has(route) ? 'reader' : 'admin'
 }

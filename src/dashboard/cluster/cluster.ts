@@ -64,7 +64,7 @@ interface QueriedMember extends Member {
 
 async function groupOf(source: ClusterSource, broker: BrokerData): Promise<BrokerGroup> {
   const queried = await Promise.all(
-    [...broker.addresses].map(([brokerId, address]) => ask(source, brokerId, address))
+    [...broker.addresses].map(([brokerId, address]) => queryMember(source, brokerId, address))
   )
   const statuses = queried.map(({ raft }) => raft).filter(raft => raft !== null)
   // Without a quorum there is no leader, but each member still knows the others.
@@ -75,7 +75,7 @@ async function groupOf(source: ClusterSource, broker: BrokerData): Promise<Broke
       return {
         ...member,
         nodeId: member.nodeId ?? reported?.id ?? null,
-        behind: behind(member, known)
+        behind: lagOf(member, known)
       }
     }),
     ...missing(queried, known)
@@ -91,7 +91,7 @@ async function groupOf(source: ClusterSource, broker: BrokerData): Promise<Broke
 }
 
 /** Only the leader knows the progress of the others. */
-function behind({ address }: Member, known: RaftStatus | null): number | null {
+function lagOf({ address }: Member, known: RaftStatus | null): number | null {
   if (known?.role !== 'leader') return null
   return known.members.find(({ brokerAddr }) => brokerAddr === address)?.lagEntries ?? null
 }
@@ -116,7 +116,7 @@ function missing(queried: readonly QueriedMember[], known: RaftStatus | null): M
     )
 }
 
-async function ask(
+async function queryMember(
   source: ClusterSource,
   brokerId: number,
   address: string

@@ -159,12 +159,12 @@ interface Group {
 async function groupOf(source: ClusterSource, broker: string): Promise<Group> {
   const data = (await source.clusters()).brokers.get(broker)
   if (data === undefined) throw new NotFoundError('No broker {0}', [broker])
-  const asked = Array.from(data.addresses.values(), async address => ({
+  const requests = Array.from(data.addresses.values(), async address => ({
     cluster: data.cluster,
     address,
     status: await source.admin.brokers.raftStatus(address)
   }))
-  return Promise.any(asked).catch(() => asked[0]!)
+  return Promise.any(requests).catch(() => requests[0]!)
 }
 
 async function raftOf(source: ClusterSource, broker: string): Promise<RaftStatus> {

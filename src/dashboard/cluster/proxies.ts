@@ -13,10 +13,10 @@ export type ProxyRow = z.output<typeof proxyRow>
 
 /** Probes the configured proxies, which no name server knows. */
 export function loadProxies(source: ClusterSource): Promise<ProxyRow[]> {
-  return Promise.all(source.proxies.map(address => askProxy(source, address)))
+  return Promise.all(source.proxies.map(address => probeProxy(source, address)))
 }
 
-async function askProxy({ admin, clock }: ClusterSource, address: string): Promise<ProxyRow> {
+async function probeProxy({ admin, clock }: ClusterSource, address: string): Promise<ProxyRow> {
   const startMs = clock.monotonicMs()
   try {
     await admin.ask(address, RequestCode.GET_BROKER_CLUSTER_INFO)

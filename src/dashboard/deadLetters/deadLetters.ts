@@ -31,7 +31,7 @@ export async function loadGroups(
       if (name.startsWith(DLQ_PREFIX)) groups.add(name.slice(DLQ_PREFIX.length))
   const found = [...groups].filter(group => isFound(group, query)).sort(compareText)
   const part = partOf(found, query)
-  const rows = part.rows.map(async group => ({ group, ...(await countLetters(source, group)) }))
+  const rows = part.rows.map(async group => ({ group, ...(await countDeadLetters(source, group)) }))
   return { ...part, rows: await Promise.all(rows) }
 }
 
@@ -39,14 +39,14 @@ export async function loadGroups(
  * Counts the dead letters of a group. Only a leader reports the offset up to which they were
  * resent.
  */
-export async function countLetters(
+export async function countDeadLetters(
   source: ClusterSource,
   group: string
 ): Promise<{ letters: number; waiting: number | null }> {
   let letters = 0
   let waiting: number | null = 0
   const topic = dlqTopic(group)
-  const { leaderless } = await source.ailing()
+  const { leaderless } = await source.unhealthy()
   for (const { broker, address } of await topicConfigs(source, topic)) {
     const { offsetTable } = await source.admin.topics.stats(address, topic)
     for (const [queue, range] of offsetTable) {
@@ -77,7 +77,7 @@ export const lettersResponse = z.object({
 export type Letters = z.output<typeof lettersResponse>
 
 /** Returns dead letters of a group that the fields select; empty if the group has none. */
-export async function loadLetters(source: ClusterSource, query: PageQuery): Promise<Letters> {
+export async function loadDeadLetters(source: ClusterSource, query: PageQuery): Promise<Letters> {
   const group = query.of('group')
   const found = await messagesOf(source, dlqTopic(group), query)
   const rows: Letters['rows'] = []
@@ -92,5 +92,5 @@ export async function loadLetters(source: ClusterSource, query: PageQuery): Prom
     hasMarks = resentMs !== null
     rows.push({ ...row, resentMs: resentMs ?? 0 })
   }
-  return { ...(await countLetters(source, group)), rows, olderMs: found?.olderMs ?? null }
+  return { ...(await countDeadLetters(source, group)), rows, olderMs: found?.olderMs ?? null }
 }

@@ -11,7 +11,7 @@ import type { BodyReader } from '../schemas/bodyReader.ts'
 import type { ClusterSource } from '../source.ts'
 import { CELL_MAX, SHEET_TYPE, sheetFile } from './sheet.ts'
 
-type Cell = (letter: ReceivedMessage, reader: BodyReader) => string
+type Cell = (deadLetter: ReceivedMessage, reader: BodyReader) => string
 
 /** Columns of the file, as in RocketMQ's dashboard (`DlqMessageExcelModel`). */
 const COLUMNS: Readonly<Record<string, Cell>> = {
@@ -22,7 +22,7 @@ const COLUMNS: Readonly<Record<string, Cell>> = {
   storeTimestamp: ({ storeTimestamp }) => timeText(storeTimestamp),
   reconsumeTimes: ({ reconsumeTimes }) => String(reconsumeTimes),
   properties: ({ properties }) => JSON.stringify(Object.fromEntries(properties)),
-  messageBody: (letter, reader) => preview(reader.read(letter).bytes, CELL_MAX),
+  messageBody: (deadLetter, reader) => preview(reader.read(deadLetter).bytes, CELL_MAX),
   bodyCRC: ({ bodyCrc }) => String(bodyCrc),
   exception: ({ properties }) => properties.get(DEAD_LETTER_REASON) ?? ''
 }
@@ -31,7 +31,7 @@ const COLUMNS: Readonly<Record<string, Cell>> = {
  * Exports the dead letters with the field `ids` to an Excel file, by default all that the other
  * fields select, however long decoding takes.
  */
-export function exportLetters(source: ClusterSource, query: PageQuery): FileContent {
+export function exportDeadLetters(source: ClusterSource, query: PageQuery): FileContent {
   const group = query.of('group')
   const ids = query.of('ids')
   const rows = ids === '' ? found(source, group, query) : named(source, group, ids.split(','))
@@ -47,8 +47,8 @@ export function fileOf(name: string, rows: AsyncIterable<readonly string[]>): Fi
   }
 }
 
-export function rowOf(letter: ReceivedMessage, reader: BodyReader): string[] {
-  return Object.values(COLUMNS).map(cell => cell(letter, reader))
+export function rowOf(deadLetter: ReceivedMessage, reader: BodyReader): string[] {
+  return Object.values(COLUMNS).map(cell => cell(deadLetter, reader))
 }
 
 /** Returns the row of a dead letter that cannot be found. */
@@ -66,7 +66,8 @@ async function* found(
   const topic = dlqTopic(group)
   const key = query.of('key').trim()
   if (key !== '')
-    for (const letter of (await withKey(source, topic, key)) ?? []) yield rowOf(letter, reader)
+    for (const deadLetter of (await withKey(source, topic, key)) ?? [])
+      yield rowOf(deadLetter, reader)
   else
     for await (const part of partsBack(source, topic, query, { take: rowOf, reader }))
       yield* part?.values ?? []
@@ -79,9 +80,9 @@ async function* named(
 ): AsyncGenerator<readonly string[]> {
   const reader = source.schemas.reader(Number.POSITIVE_INFINITY)
   for (const id of ids) {
-    const letter = await messageById(source, id)
-    if (letter.queue.topic !== dlqTopic(group)) throw new NotFoundError('No message {0}', [id])
-    await reader.rest()
-    yield rowOf(letter, reader)
+    const deadLetter = await messageById(source, id)
+    if (deadLetter.queue.topic !== dlqTopic(group)) throw new NotFoundError('No message {0}', [id])
+    await reader.yieldIfDue()
+    yield rowOf(deadLetter, reader)
   }
 }

@@ -3,11 +3,11 @@ import { type Action, action, labelled, nameField } from '../action.ts'
 import { NotFoundError } from '../errors.ts'
 import { membersText } from '../groups/groupActions.ts'
 import { UNKNOWN } from '../views/html.ts'
-import { countLetters } from './deadLetters.ts'
+import { countDeadLetters } from './deadLetters.ts'
 
-const LETTERS_MAX = 1_000
+const DEAD_LETTERS_MAX = 1_000
 
-export const resendLetters = action({
+export const resendDeadLetters = action({
   name: 'resendDeadLetters',
   title: 'Resend dead letters',
   fields: z.object({
@@ -16,13 +16,13 @@ export const resendLetters = action({
       z
         .array(z.string().regex(/^[0-9a-f]+$/i))
         .min(1)
-        .max(LETTERS_MAX),
+        .max(DEAD_LETTERS_MAX),
       'Messages'
     ).optional()
   }),
   isComplete: true,
   effect: async ({ group, ids }, { source, translate }) => {
-    const count = ids?.length ?? (await countLetters(source, group)).waiting
+    const count = ids?.length ?? (await countDeadLetters(source, group)).waiting
     if (count === 0) throw new NotFoundError('{0} has no dead letters to resend', [group])
     return [
       translate(
@@ -41,4 +41,4 @@ export const resendLetters = action({
   next: ({ group }) => `/dead-letters/${encodeURIComponent(group)}`
 })
 
-export const LETTER_ACTIONS: readonly Action[] = [resendLetters]
+export const DEAD_LETTER_ACTIONS: readonly Action[] = [resendDeadLetters]

@@ -8,15 +8,15 @@ import {
   type Letters,
   lettersResponse,
   loadGroups,
-  loadLetters
+  loadDeadLetters
 } from './deadLetters.ts'
-import { exportLetters } from './exportLetters.ts'
+import { exportDeadLetters } from './exportLetters.ts'
 
 const { topic: _, ...FIELDS } = MESSAGES_FIELDS
 /** The message columns that are shown, leaving space for the reason. */
 const SHOWN: ReadonlySet<string> = new Set(['Message', 'Stored', 'Tag', 'Keys'])
 
-export const LETTER_PAGES = [
+export const DEAD_LETTER_PAGES = [
   page({
     path: '/dead-letters',
     summary: 'Consumer groups with dead letters',
@@ -46,7 +46,7 @@ ${table(
     summary: 'Dead letters of a consumer group, newest first',
     fields: FIELDS,
     response: lettersResponse,
-    load: loadLetters,
+    load: loadDeadLetters,
     show: (letters, view) => {
       const group = view.query.of('group')
       return {
@@ -62,9 +62,9 @@ ${table(
 ]
 
 /** The dead letters with the field `ids`, or those that the fields of the page select. */
-export const LETTER_FILE: Download = {
+export const DEAD_LETTER_FILE: Download = {
   path: '/dead-letters/:group/export',
-  load: exportLetters
+  load: exportDeadLetters
 }
 
 function pathOf({ to }: View, group: string): string {

@@ -62,9 +62,9 @@ export async function findKeys(
   return progress === null ? null : { group, topic, ...progress, list: [...progress.list] }
 }
 
-async function needKeys(...asked: Parameters<typeof findKeys>): Promise<Keys> {
-  const keys = await findKeys(...asked)
-  if (keys === null) throw new NotFoundError('{0} does not read {1} by key', [asked[1], asked[2]])
+async function needKeys(...args: Parameters<typeof findKeys>): Promise<Keys> {
+  const keys = await findKeys(...args)
+  if (keys === null) throw new NotFoundError('{0} does not read {1} by key', [args[1], args[2]])
   return keys
 }
 
@@ -155,7 +155,10 @@ function words({ group, topic, key }: Named): string[] {
 }
 
 /** Describes how many messages wait after the key's first one. Rejects if it has none. */
-async function behind({ group, topic, key }: Named, { source, translate }: Scope): Promise<string> {
+async function backlogText(
+  { group, topic, key }: Named,
+  { source, translate }: Scope
+): Promise<string> {
   const { list } = await needKeys(source, group, topic, key)
   if (list.length === 0) throw new NotFoundError('The key {0} has no pending messages', [key])
   const messages = list.reduce((sum, row) => sum + row.messages, 0)
@@ -174,7 +177,7 @@ export const KEY_ACTIONS: readonly Action[] = [
         named.group,
         named.key
       ),
-      await behind(named, scope)
+      await backlogText(named, scope)
     ],
     commands: named => Promise.resolve([['retryKey', ...words(named)]]),
     next: keysPath
@@ -191,7 +194,7 @@ export const KEY_ACTIONS: readonly Action[] = [
         named.key,
         named.group
       ),
-      await behind(named, scope)
+      await backlogText(named, scope)
     ],
     commands: named => Promise.resolve([['skipKey', ...words(named)]]),
     next: keysPath

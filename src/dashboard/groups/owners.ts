@@ -38,12 +38,12 @@ export async function ownersOf(
   members: readonly ClientConnection[]
 ): Promise<Owners> {
   const owners = new Owners()
-  const asked = members.slice(0, MEMBERS_MAX).map(async ({ clientId }) => {
+  const requests = members.slice(0, MEMBERS_MAX).map(async ({ clientId }) => {
     const info = await runningInfo(source, brokers, { group, clientId, hasThreads: false })
     for (const [queue] of info?.mqTable ?? []) owners.add(clientId, queue)
     for (const [queue] of info?.mqPopTable ?? []) owners.add(clientId, queue)
   })
-  await atMostAwake(source.clock, TIMEOUT_MS, Promise.all(asked))
+  await atMostAwake(source.clock, TIMEOUT_MS, Promise.all(requests))
   return owners
 }
 

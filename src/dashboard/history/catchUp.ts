@@ -26,6 +26,6 @@ export async function timeToCatchUp(
 export function timeAtRate(values: Values, stepMs: number, lag: number): number | null {
   const from = values.findIndex(value => value !== null)
   const to = values.findLastIndex(value => value !== null)
-  const gone = from === -1 ? 0 : values[from]! - values[to]!
-  return gone > 0 ? (lag * (to - from) * stepMs) / gone : null
+  const decrease = from === -1 ? 0 : values[from]! - values[to]!
+  return decrease > 0 ? (lag * (to - from) * stepMs) / decrease : null
 }

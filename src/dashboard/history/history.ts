@@ -20,14 +20,14 @@ export interface Top {
 }
 
 /** A source of time series for charts. */
-export interface Past {
+export interface TimeSeriesSource {
   /** Returns the values of some series from one time to another, ms since 1970. */
   read(names: readonly string[], fromMs: number, toMs: number, nowMs: number): Promise<Curves>
   /** Returns the objects with the largest means in the 24 hours before a time, largest first. */
   top(subject: Subject, figure: Figure, toMs: number, count: number): Promise<Top[]>
 }
 
-interface Grain {
+interface Resolution {
   /** Key prefix. */
   readonly name: string
   /** Interval between values, ms. */
@@ -42,10 +42,10 @@ const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS
 
 /** A day at 10 s. */
-const FINE: Grain = { name: 'fine', stepMs: 10_000, length: 360, keptMs: DAY_MS + HOUR_MS }
+const FINE: Resolution = { name: 'fine', stepMs: 10_000, length: 360, keptMs: DAY_MS + HOUR_MS }
 /** 30 days at 10 min. */
-const COARSE: Grain = { name: 'coarse', stepMs: 600_000, length: 144, keptMs: 31 * DAY_MS }
-const GRAINS = [FINE, COARSE]
+const COARSE: Resolution = { name: 'coarse', stepMs: 600_000, length: 144, keptMs: 31 * DAY_MS }
+const RESOLUTIONS = [FINE, COARSE]
 
 /** Series of one sample; those with the largest values are kept. About 100 MB on disk. */
 const SERIES_MAX = 2_000
@@ -74,10 +74,10 @@ interface Step {
 }
 
 /** The console's own time series store: one day at 10 s resolution, 30 days at 10 min. */
-export class History implements Past {
+export class History implements TimeSeriesSource {
   readonly #level: Level<string, Buffer> | null
   readonly #parts = new Map<string, Part>()
-  readonly #steps = new Map<Grain, Step>()
+  readonly #steps = new Map<Resolution, Step>()
   #flushedMs = 0
 
   private constructor(level: Level<string, Buffer> | null) {
@@ -109,16 +109,16 @@ export class History implements Past {
     const kept = [...figures].filter(([, value]) => value !== 0)
     if (kept.length > SERIES_MAX) kept.sort(([, a], [, b]) => b - a).splice(SERIES_MAX)
     const sample = new Map([[SAMPLED, 1], ...kept])
-    for (const grain of GRAINS) {
-      const number = Math.floor(atMs / grain.stepMs)
-      let step = this.#steps.get(grain)
+    for (const resolution of RESOLUTIONS) {
+      const number = Math.floor(atMs / resolution.stepMs)
+      let step = this.#steps.get(resolution)
       if (step?.number !== number) step = { number, samples: 0, names: new Set() }
-      this.#steps.set(grain, step)
+      this.#steps.set(resolution, step)
       step.samples += 1
       for (const name of new Set([...step.names, ...sample.keys()])) {
-        const part = await this.#part(grain, name, atMs)
-        const before = step.names.has(name) ? part.values[number % grain.length]! : 0
-        part.values[number % grain.length] =
+        const part = await this.#part(resolution, name, atMs)
+        const before = step.names.has(name) ? part.values[number % resolution.length]! : 0
+        part.values[number % resolution.length] =
           before + ((sample.get(name) ?? 0) - before) / step.samples
         part.isChanged = true
         step.names.add(name)
@@ -134,12 +134,12 @@ export class History implements Past {
     nowMs: number
   ): Promise<Curves> {
     const isRecent = fromMs >= nowMs - DAY_MS && toMs - fromMs <= DAY_MS
-    const grain = isRecent ? FINE : COARSE
-    const { stepMs } = grain
+    const resolution = isRecent ? FINE : COARSE
+    const { stepMs } = resolution
     const first = Math.floor(fromMs / stepMs)
     const count = Math.max(0, Math.floor(toMs / stepMs) - first + 1)
     const [sampled, ...series] = await Promise.all(
-      [SAMPLED, ...names].map(name => this.#values(grain, name, first, count))
+      [SAMPLED, ...names].map(name => this.#values(resolution, name, first, count))
     )
     return { fromMs: first * stepMs, stepMs, series: series.map(complete) }
 
@@ -181,7 +181,7 @@ export class History implements Past {
   }
 
   async #values(
-    grain: Grain,
+    resolution: Resolution,
     name: string,
     first: number,
     count: number
@@ -189,9 +189,9 @@ export class History implements Past {
     const found: (number | null)[] = []
     while (found.length < count) {
       const at = first + found.length
-      const values = await this.#load(keyOf(grain, name, at * grain.stepMs))
-      const from = at % grain.length
-      const end = Math.min(grain.length, from + count - found.length)
+      const values = await this.#load(keyOf(resolution, name, at * resolution.stepMs))
+      const from = at % resolution.length
+      const end = Math.min(resolution.length, from + count - found.length)
       for (let i = from; i < end; i++) {
         const value = values?.[i] ?? Number.NaN
         found.push(Number.isNaN(value) ? null : value)
@@ -211,11 +211,11 @@ export class History implements Past {
   }
 
   /** Returns the part for a time, from the disk after a restart. */
-  async #part(grain: Grain, name: string, atMs: number): Promise<Part> {
-    const key = keyOf(grain, name, atMs)
+  async #part(resolution: Resolution, name: string, atMs: number): Promise<Part> {
+    const key = keyOf(resolution, name, atMs)
     let part = this.#parts.get(key)
     if (part === undefined) {
-      const values = (await this.#load(key)) ?? new Float32Array(grain.length).fill(Number.NaN)
+      const values = (await this.#load(key)) ?? new Float32Array(resolution.length).fill(Number.NaN)
       part = { values, isChanged: false }
       this.#parts.set(key, part)
     }
@@ -242,20 +242,22 @@ export class History implements Past {
     )
     for (const [, part] of changed) part.isChanged = false
     if (nowMs === null) return
-    for (const grain of GRAINS) {
-      const oldest = keyOf(grain, '', nowMs - grain.keptMs)
-      await this.#level?.clear({ gte: grain.name, lt: oldest })
+    for (const resolution of RESOLUTIONS) {
+      const oldest = keyOf(resolution, '', nowMs - resolution.keptMs)
+      await this.#level?.clear({ gte: resolution.name, lt: oldest })
       // Without a disk, keep everything in memory.
       const needed =
-        this.#level === null ? oldest : keyOf(grain, '', nowMs - grain.stepMs * grain.length)
+        this.#level === null
+          ? oldest
+          : keyOf(resolution, '', nowMs - resolution.stepMs * resolution.length)
       for (const key of this.#parts.keys())
-        if (key.startsWith(grain.name) && key < needed) this.#parts.delete(key)
+        if (key.startsWith(resolution.name) && key < needed) this.#parts.delete(key)
     }
   }
 }
 
 /** Returns the key of a part; keys are ordered by time. */
-function keyOf({ name, stepMs, length }: Grain, series: string, atMs: number): string {
+function keyOf({ name, stepMs, length }: Resolution, series: string, atMs: number): string {
   const number = Math.floor(atMs / (stepMs * length))
   return `${name} ${String(number).padStart(8, '0')} ${series}`
 }

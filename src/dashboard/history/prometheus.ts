@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { fetchJson, reasonOf } from '../../platform/index.ts'
-import type { Curves, Past, Top, Values } from './history.ts'
+import type { Curves, TimeSeriesSource, Top, Values } from './history.ts'
 import { type Figure, partsOfSeries, type Subject } from './series.ts'
 
 const TIMEOUT_MS = 10_000
@@ -41,7 +41,7 @@ const response = z.union([
 ])
 
 /** Reads time series from a Prometheus server that scrapes the brokers. */
-export class Prometheus implements Past {
+export class Prometheus implements TimeSeriesSource {
   readonly #url: URL
   readonly #clusters: () => Promise<Iterable<string>>
 
@@ -60,7 +60,7 @@ export class Prometheus implements Past {
       const values = new Array<number | null>(count).fill(null)
       const { subject, object, figure } = partsOfSeries(name)
       const selector = `${clusters},${LABELS[subject]}=${JSON.stringify(object)}`
-      const [found] = await this.#ask('query_range', {
+      const [found] = await this.#query('query_range', {
         query: `sum(${over(figure, selector, Math.max(RATE_S, stepMs / 1_000))})`,
         start: (first * stepMs) / 1_000,
         end: ((first + count - 1) * stepMs) / 1_000,
@@ -76,7 +76,7 @@ export class Prometheus implements Past {
   async top(subject: Subject, figure: Figure, toMs: number, count: number): Promise<Top[]> {
     const label = LABELS[subject]
     const selector = `${await this.#selector()},is_system="false",topic!~"%.*"`
-    const found = await this.#ask('query', {
+    const found = await this.#query('query', {
       query: `topk(${count}, sum by (${label}) (${over(figure, selector, 86_400)}))`,
       time: toMs / 1_000
     })
@@ -91,7 +91,7 @@ export class Prometheus implements Past {
     return `cluster=~${JSON.stringify(names.join('|'))}`
   }
 
-  async #ask(
+  async #query(
     call: 'query' | 'query_range',
     fields: Readonly<Record<string, string | number>>
   ): Promise<Extract<z.output<typeof response>, { status: 'success' }>['data']['result']> {

@@ -11,7 +11,7 @@ const PERIOD_MS = 10_000
  * Fraction of the time that sampling may take. Brokers spend less than this fraction of a core on
  * it, however many topics and groups they have.
  */
-const SHARE = 0.01
+const DUTY_CYCLE = 0.01
 /** Number of topics whose rate is queried in one round. Rates are means over a minute. */
 const TOPICS_PER_ROUND = 200
 
@@ -53,7 +53,7 @@ export class Sampler {
       })
     }
     const tookMs = this.#clock.monotonicMs() - startMs
-    return Math.max(PERIOD_MS, tookMs / SHARE) - tookMs
+    return Math.max(PERIOD_MS, tookMs / DUTY_CYCLE) - tookMs
   }
 
   async #figures(): Promise<Map<string, number>> {
@@ -76,13 +76,13 @@ export class Sampler {
             if (topic !== undefined) add(seriesOf.topicOut(topic), consumeTps)
           }
     }
-    await this.#askTopics(locations.map(({ address }) => address))
+    await this.#queryTopics(locations.map(({ address }) => address))
     for (const [topic, rate] of this.#rates) add(seriesOf.topicIn(topic), rate)
     return figures
   }
 
   /** Queries the rates of the least recently queried topics. */
-  async #askTopics(brokers: readonly string[]): Promise<void> {
+  async #queryTopics(brokers: readonly string[]): Promise<void> {
     const own = ownTopics(await this.#source.clusters())
     const known = new Set<string>()
     for (const address of brokers)

@@ -16,10 +16,10 @@ export interface Edges {
  */
 export function edgesOf(source: ClusterSource, topic: string): Edges {
   const { messages } = source.admin
-  let asked: Promise<ReadonlyMap<string, TopicOffset>> | null = null
+  let request: Promise<ReadonlyMap<string, TopicOffset>> | null = null
   const known = async (queue: MessageQueue): Promise<TopicOffset | undefined> => {
-    asked ??= offsetsOf(source, topic)
-    return (await asked).get(nameOf(queue))
+    request ??= offsetsOf(source, topic)
+    return (await request).get(nameOf(queue))
   }
   // Edges of static topics are unknown: their brokers use other offsets.
   return {

@@ -136,8 +136,8 @@ export async function groupStatesOf(
   const { topic, uniqueKey, moreGroups, isComplete } = found
   // Reports only supplement the log.
   const reports = await admin.messages.reports(topic, uniqueKey).catch(() => [])
-  const nobody = { name: '', expression: '', isPopping: false, mayConsume: true }
-  const groups = (found.groups.length > 0 ? found.groups : [nobody]).flatMap(group => {
+  const noGroup = { name: '', expression: '', isPopping: false, mayConsume: true }
+  const groups = (found.groups.length > 0 ? found.groups : [noGroup]).flatMap(group => {
     const report = reports.find(each => each.group === group.name)
     return groupStateOf(found, group, report) ?? []
   })

@@ -82,7 +82,7 @@ async function search(
 ): Promise<Pick<Found, 'hasMore' | 'next' | 'failures'> & { messages: FoundMessage[] }> {
   const failures: Found['failures'] = []
   const { brokers } = await source.clusters()
-  const asked = [...brokers.values()].map(async data => {
+  const requests = [...brokers.values()].map(async data => {
     try {
       const response = await source.admin.tracking.find(anyAddress(data) ?? '', key, after)
       if (response.problem !== '')
@@ -98,7 +98,7 @@ async function search(
       return []
     }
   })
-  const responses = (await Promise.all(asked)).flat()
+  const responses = (await Promise.all(requests)).flat()
   // Retries may be at another broker group than their message.
   const found = new Map<string, FoundMessage>()
   for (const message of responses.flatMap(({ messages }) => messages)) {

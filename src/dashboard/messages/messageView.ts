@@ -13,15 +13,15 @@ import { groupStateCard, traceLine } from './fateViews.ts'
 import type { Message } from './message.ts'
 
 /** Reserved properties that applications set. */
-const OF_PRODUCERS: readonly string[] = [
+const PRODUCER_PROPERTIES: readonly string[] = [
   MessageProperty.SHARDING_KEY,
   MessageProperty.PRIORITY,
   MessageProperty.LITE_TOPIC,
   MessageProperty.CORRELATION_ID
 ]
-const OF_BROKERS: ReadonlySet<string> = new Set(
+const BROKER_PROPERTIES: ReadonlySet<string> = new Set(
   [...Object.values(MessageProperty), ...FAILURE_PROPERTIES, BODY_CORRECTED].filter(
-    name => !OF_PRODUCERS.includes(name)
+    name => !PRODUCER_PROPERTIES.includes(name)
   )
 )
 
@@ -83,7 +83,7 @@ ${undecoded === '' ? '' : html`<p class="warn">${translate('The body does not ma
 function properties(message: Message, { translate }: View): Html {
   const { queue, offset, properties: all } = message
   return html`<h2>${translate('Properties')}</h2>
-${facts([[translate('Message id'), message.uniqueId], ...all.filter(([name]) => !OF_BROKERS.has(name))])}
+${facts([[translate('Message id'), message.uniqueId], ...all.filter(([name]) => !BROKER_PROPERTIES.has(name))])}
 <details><summary>${translate('For brokers')}</summary>
 ${facts([
   [translate("Broker's id"), message.id],
@@ -93,6 +93,6 @@ ${facts([
   ],
   [translate('Stored'), html`${time(message.storeMs)}, ${message.storeHost}`],
   [translate('Retried'), number(message.retries)],
-  ...all.filter(([name]) => OF_BROKERS.has(name))
+  ...all.filter(([name]) => BROKER_PROPERTIES.has(name))
 ])}</details>`
 }

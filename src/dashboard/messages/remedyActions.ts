@@ -27,7 +27,7 @@ async function found(source: ClusterSource, id: string): Promise<Found> {
 }
 
 /** Rejects if the action does not apply to the group's state. */
-async function curable(
+async function actionable(
   source: ClusterSource,
   { id, group }: Named,
   remedy: GroupState['remedies'][number]
@@ -51,7 +51,7 @@ const retryMessage = action({
   fields,
   isComplete: true,
   effect: async (named, { source, translate }) => {
-    const { groupState, topic, uniqueId } = await curable(source, named, 'retry')
+    const { groupState, topic, uniqueId } = await actionable(source, named, 'retry')
     return [
       translate('{0} receives the message {1} of {2} now.', named.group, uniqueId, topic),
       ...atConsumer(groupState, translate)
@@ -68,7 +68,7 @@ const skipMessage = action({
   isComplete: true,
   isDangerous: true,
   effect: async (named, { source, translate }) => {
-    const { groupState, topic, uniqueId } = await curable(source, named, 'skip')
+    const { groupState, topic, uniqueId } = await actionable(source, named, 'skip')
     // Only a waiting retry can be resent as it is.
     const text = groupState.remedies.includes('resend')
       ? '{0} does not retry the message {1} of {2}. Its page can resend it until it expires.'
@@ -86,7 +86,7 @@ function atConsumer({ state }: GroupState, translate: Scope['translate']): strin
 }
 
 async function resendEffect(named: Named, { source, translate }: Scope): Promise<string[]> {
-  const { groupState, topic, uniqueId } = await curable(source, named, 'resend')
+  const { groupState, topic, uniqueId } = await actionable(source, named, 'resend')
   return [
     translate(
       '{0} receives the message {1} of {2} again, with a fresh retry count, outside the order of its queue or key. Other groups do not.',
@@ -112,7 +112,7 @@ const resendMessage = action({
  * Returns the body that the group received last. Rejects if a form could not preserve its bytes.
  */
 async function bodyOf(source: ClusterSource, named: Named): Promise<string> {
-  const { groupState } = await curable(source, named, 'resend')
+  const { groupState } = await actionable(source, named, 'resend')
   const { body, undecoded } = await messageById(source, groupState.copyId)
   const text = body.toString('utf8')
   if (

@@ -187,7 +187,7 @@ export async function* partsBack<T>(
 ): AsyncGenerator<Found<T> | null> {
   const matches = filterOf(query, reader)
   const inspect: Take<T> = async message => {
-    await reader.rest()
+    await reader.yieldIfDue()
     return matches === null || matches(message) ? { value: take(message, reader) } : null
   }
   const sinceMs = timeOf(query.of('since'))

@@ -6,7 +6,7 @@ import { NotFoundError, TextError } from '../errors.ts'
 import { History } from '../history/history.ts'
 import { Prometheus } from '../history/prometheus.ts'
 import { Sampler } from '../history/sampler.ts'
-import { KeptFile } from '../keptFile.ts'
+import { JsonFile } from '../keptFile.ts'
 import type { Schemas } from '../schemas/schemas.ts'
 import { ClusterSource, type Sources } from '../source.ts'
 import type { TlsSwitch } from './tlsSwitch.ts'
@@ -42,7 +42,7 @@ interface Entry {
 /** The entries of the configuration, and those that administrators have added. */
 export class KnownSources implements Sources {
   readonly #options: SourcesOptions
-  readonly #file: KeptFile<string[]>
+  readonly #file: JsonFile<string[]>
   readonly #entries = new Map<string, Entry>()
   readonly #added = new Set<string>()
   readonly #changes = new Mutex()
@@ -51,7 +51,7 @@ export class KnownSources implements Sources {
   private constructor(options: SourcesOptions) {
     const { platform, directory } = options
     this.#options = options
-    this.#file = new KeptFile(
+    this.#file = new JsonFile(
       platform.disk,
       `${directory}/name-servers.json`,
       z.array(z.string()).max(ENTRIES_MAX)

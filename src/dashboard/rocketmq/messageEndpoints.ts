@@ -3,7 +3,7 @@ import type { ReceivedMessage } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import { dlqTopic } from '../../protocol/index.ts'
 import { fileOf, missingRow, rowOf } from '../deadLetters/exportLetters.ts'
-import { resendLetters } from '../deadLetters/letterActions.ts'
+import { resendDeadLetters } from '../deadLetters/letterActions.ts'
 import { NotFoundError, TextError } from '../errors.ts'
 import { edgesOf } from '../messages/edges.ts'
 import { consumeMessage } from '../messages/messageActions.ts'
@@ -54,7 +54,7 @@ async function fullViews(
   const views: object[] = []
   let characters = 0
   for await (const message of messages) {
-    await reader.rest()
+    await reader.yieldIfDue()
     const body = reader.read(message).bytes.toString('utf8')
     characters += body.length
     if (characters > BODIES_MAX)
@@ -190,9 +190,9 @@ export const MESSAGE_CHANGES: Changes = {
   },
   'dlqMessage/batchResendDlqMessage.do': async call => {
     const results: object[] = []
-    for (const { group, msgId } of lettersOf(call)) {
-      const { offsetMessageId } = await letterOf(call, group, msgId)
-      await call.run(resendLetters, { group, ids: [offsetMessageId] })
+    for (const { group, msgId } of deadLettersOf(call)) {
+      const { offsetMessageId } = await deadLetterOf(call, group, msgId)
+      await call.run(resendDeadLetters, { group, ids: [offsetMessageId] })
       results.push({ msgId, consumeResult: 'CR_SUCCESS', remark: null })
     }
     return results
@@ -206,33 +206,33 @@ export const EXPORTS = ['dlqMessage/exportDlqMessage.do', 'dlqMessage/batchExpor
  * Exports the dead letters that a request names. A list has a row for those that are missing too.
  */
 export function exportOf(call: ReadCall): FileContent {
-  const letters = lettersOf(call)
+  const deadLetters = deadLettersOf(call)
   async function* rows(): AsyncGenerator<readonly string[]> {
     const reader = call.source.schemas.reader(Number.POSITIVE_INFINITY)
-    for (const { group, msgId } of letters)
+    for (const { group, msgId } of deadLetters)
       try {
-        yield rowOf(await letterOf(call, group, msgId), reader)
+        yield rowOf(await deadLetterOf(call, group, msgId), reader)
       } catch (error) {
-        if (letters.length === 1) throw error
+        if (deadLetters.length === 1) throw error
         yield missingRow(msgId, reasonOf(error))
       }
   }
-  return fileOf(letters[0]?.group ?? '', rows())
+  return fileOf(deadLetters[0]?.group ?? '', rows())
 }
 
 /** Returns the dead letters of a JSON list in the body, or the one of the fields. */
-function lettersOf({ of, object }: ReadCall): { group: string; msgId: string }[] {
-  const letters: { group: string; msgId: string }[] = []
+function deadLettersOf({ of, object }: ReadCall): { group: string; msgId: string }[] {
+  const deadLetters: { group: string; msgId: string }[] = []
   for (;;) {
-    const { consumerGroup, msgId } = object(String(letters.length))
+    const { consumerGroup, msgId } = object(String(deadLetters.length))
     if (msgId === undefined) break
-    letters.push({ group: String(consumerGroup), msgId: String(msgId) })
+    deadLetters.push({ group: String(consumerGroup), msgId: String(msgId) })
   }
-  return letters.length > 0 ? letters : [{ group: of('consumerGroup'), msgId: of('msgId') }]
+  return deadLetters.length > 0 ? deadLetters : [{ group: of('consumerGroup'), msgId: of('msgId') }]
 }
 
 /** Rejects with NotFoundError if the group has no such dead letter. */
-async function letterOf(
+async function deadLetterOf(
   { source }: ReadCall,
   group: string,
   msgId: string

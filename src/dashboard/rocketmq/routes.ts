@@ -3,7 +3,7 @@ import { type Logger, reasonOf } from '../../platform/index.ts'
 import type { Env } from '../access/viewers.ts'
 import type { Runner } from '../runner.ts'
 import { sendFile } from '../sendFile.ts'
-import { speaker } from '../texts/texts.ts'
+import { translator } from '../texts/texts.ts'
 import { CHART_READS } from './chartEndpoints.ts'
 import { CLUSTER_CHANGES, CLUSTER_READS } from './clusterEndpoints.ts'
 import type { ChangeCall, Changes, ReadCall, Reads } from './endpoint.ts'
@@ -57,7 +57,7 @@ export function serveChanges(app: Hono<Env>, runner: Runner, logger: Logger): vo
     app.on(['POST', 'DELETE'], `/${path}`, async context => {
       const { name } = context.get('viewer')
       const run: ChangeCall['run'] = async (action, fields) => {
-        const scope = { source: context.get('source'), say: speaker('en') }
+        const scope = { source: context.get('source'), say: translator('en') }
         return (await runner.run(action, action.fields.parse(fields), scope, name)).output
       }
       return context.json(

@@ -46,7 +46,7 @@ export class BodyReader {
   }
 
   /** Yields to the event loop if a lot was decoded since the last yield. */
-  async rest(): Promise<void> {
+  async yieldIfDue(): Promise<void> {
     if (this.#stepsSinceYield < YIELD_STEPS) return
     this.#stepsSinceYield = 0
     await endOfTick(this.#clock)

@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { type Clock, type Disk, Mutex, reasonOf, within } from '../../platform/index.ts'
 import { TextError } from '../errors.ts'
-import { KeptFile } from '../keptFile.ts'
+import { JsonFile } from '../keptFile.ts'
 import { BodyReader, REQUEST_STEPS } from './bodyReader.ts'
 import type { Compile, Decode } from './decode.ts'
 
@@ -37,14 +37,14 @@ const content = z.record(z.string(), schema)
 /** Schemas of topics, which administrators upload. They may be hostile, as bodies may. */
 export class Schemas {
   readonly #clock: Clock
-  readonly #file: KeptFile<Record<string, Schema>>
+  readonly #file: JsonFile<Record<string, Schema>>
   readonly #entries = new Map<string, Entry>()
   readonly #changes = new Mutex()
   readonly #compilers = new Map<Schema['format'], Compile>()
 
   private constructor(clock: Clock, disk: Disk, directory: string) {
     this.#clock = clock
-    this.#file = new KeptFile(disk, `${directory}/schemas.json`, content)
+    this.#file = new JsonFile(disk, `${directory}/schemas.json`, content)
   }
 
   /** Opens `schemas.json` in a directory. Rejects if it has another form. */

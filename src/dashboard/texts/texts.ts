@@ -11,7 +11,7 @@ export type Translate = (text: Text, ...values: readonly (string | number)[]) =>
 
 const numbers = new Intl.NumberFormat('en-US', { maximumFractionDigits: 1 })
 
-export function speaker(language: Language): Translate {
+export function translator(language: Language): Translate {
   return (text, ...values) =>
     (language === 'zh' ? CHINESE[text] : text).replace(/\{(\d)\}/g, (_, index: string) => {
       const value = values[Number(index)] ?? ''

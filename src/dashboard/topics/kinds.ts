@@ -19,7 +19,9 @@ export const TOPIC_KINDS = [
 ] as const
 export type TopicKind = (typeof TOPIC_KINDS)[number]
 
-const OF_USERS: ReadonlySet<TopicKind> = new Set(TOPIC_KINDS.slice(0, TOPIC_KINDS.indexOf('retry')))
+const USER_KINDS: ReadonlySet<TopicKind> = new Set(
+  TOPIC_KINDS.slice(0, TOPIC_KINDS.indexOf('retry'))
+)
 
 /** Returns the topics that brokers create for themselves, named after cluster and broker. */
 export function ownTopics({ clusters, brokers }: Clusters): ReadonlySet<string> {
@@ -38,9 +40,9 @@ export function kindOf(config: TopicConfig, own: ReadonlySet<string>): TopicKind
 
 /** Whether a list shows a kind; an empty choice means all topics of users. */
 export function isChosen(kind: TopicKind, choice: string): boolean {
-  return choice === '' ? OF_USERS.has(kind) : choice === 'all' || choice === kind
+  return choice === '' ? USER_KINDS.has(kind) : choice === 'all' || choice === kind
 }
 
 export function isUserTopic(config: TopicConfig, own: ReadonlySet<string>): boolean {
-  return OF_USERS.has(kindOf(config, own))
+  return USER_KINDS.has(kindOf(config, own))
 }

@@ -6,7 +6,7 @@ import type { LiveConfig } from '../../broker/index.ts'
 import type { Logger } from '../../platform/index.ts'
 
 /** The line with which a broker reports that it is serving. */
-const SERVES = /boot success/
+const BOOT_SUCCESS = /boot success/
 
 export interface ContainerOptions {
   readonly logger: Logger
@@ -110,7 +110,7 @@ function untilServing(child: ChildProcess): Promise<void> {
     let output = ''
     const onData = (text: Buffer): void => {
       output = (output + text.toString()).slice(-1_000)
-      if (!SERVES.test(output)) return
+      if (!BOOT_SUCCESS.test(output)) return
       child.stdout!.off('data', onData)
       resolve()
     }

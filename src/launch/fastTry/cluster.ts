@@ -50,7 +50,7 @@ export async function readCluster(session: FastTrySession): Promise<ClusterView>
     const brokers = groups.reduce((sum, { addresses }) => sum + addresses.size, 0)
     for (const { addresses } of groups) {
       const port = Number(addresses.get(LEADER_BROKER_ID)?.split(':').at(-1))
-      const member = [...layout.brokers, ...layout.further].find(broker => broker.port === port)
+      const member = [...layout.brokers, ...layout.spares].find(broker => broker.port === port)
       if (member !== undefined && (await processes.pid(member)) !== null) {
         return { reachable: true, leader: member, brokers }
       }

@@ -58,7 +58,7 @@ function members(layout: Layout): Member[] {
 
 function startedByName(layout: Layout): Member[] {
   return [
-    ...layout.further,
+    ...layout.spares,
     layout.proxy,
     layout.mqtt,
     layout.amqp,
@@ -138,7 +138,7 @@ async function rememberConf({ layout, platform }: FastTrySession): Promise<void>
     await platform.disk.makeDirectory(join(stateDirectory, 'conf'))
     await platform.disk.writeFileAtomic(confFile(stateDirectory), Buffer.from(`${conf}\n`))
   } catch (error) {
-    throw permissionSentence(error, stateDirectory)
+    throw explainPermissionError(error, stateDirectory)
   }
 }
 
@@ -152,18 +152,18 @@ async function startMember(session: FastTrySession, member: Member): Promise<voi
   try {
     await processes.start(member)
   } catch (error) {
-    throw permissionSentence(error, session.layout.stateDirectory)
+    throw explainPermissionError(error, session.layout.stateDirectory)
   }
   print(`${member.name} is up on port ${member.port} (process ${await processes.pid(member)}).`)
   const { layout } = session
-  if (!layout.further.includes(member) || !(await waitsToBeAdded(session, member))) return
+  if (!layout.spares.includes(member) || !(await waitsToBeAdded(session, member))) return
   print(`${member.name} is not a member of the group yet. Add it:`)
   print(
     `  bin/mqadmin raftAddMember -n ${layout.namesrvAddress} -c ${layout.clusterName} -i ${member.name}`
   )
 }
 
-function permissionSentence(error: unknown, directory: string): unknown {
+function explainPermissionError(error: unknown, directory: string): unknown {
   const { code } = error as NodeJS.ErrnoException
   if (code !== 'EACCES' && code !== 'EPERM' && code !== 'EROFS') return error
   return new Error(
@@ -182,8 +182,8 @@ async function untilLeader(session: FastTrySession): Promise<{ leader: Member }>
     const isWhole = session.layout.conf === RAFT_CONF || brokers >= session.layout.brokers.length
     if (leader !== null && isWhole) return { leader }
     for (const member of await usualMembers(session)) {
-      const lastWords = await session.processes.ending(member)
-      if (lastWords !== null) throw new Error(`${member.name} has exited:\n${lastWords}`)
+      const lastOutput = await session.processes.lastOutput(member)
+      if (lastOutput !== null) throw new Error(`${member.name} has exited:\n${lastOutput}`)
     }
     if (clock.monotonicMs() > deadlineMs) {
       throw new Error(
@@ -233,7 +233,7 @@ async function killOne({ processes, print }: FastTrySession, member: Member): Pr
  */
 async function killProcess(session: FastTrySession, member: Member): Promise<void> {
   const { layout, processes, print } = session
-  const isBroker = layout.brokers.includes(member) || layout.further.includes(member)
+  const isBroker = layout.brokers.includes(member) || layout.spares.includes(member)
   const pid = isBroker ? await processes.brokerPid(member) : null
   if (pid === null) {
     await killOne(session, member)
@@ -289,7 +289,7 @@ async function clean(session: FastTrySession): Promise<void> {
   try {
     await platform.disk.remove(layout.stateDirectory)
   } catch (error) {
-    throw permissionSentence(error, layout.stateDirectory)
+    throw explainPermissionError(error, layout.stateDirectory)
   }
   print(`Removed ${layout.stateDirectory}.`)
 }

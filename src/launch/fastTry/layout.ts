@@ -6,7 +6,7 @@ import { type ConfigCopy, effectiveText } from './configCopy.ts'
 /** `dLegerSelfId` of the three brokers that bootstrap the group. */
 const BOOTSTRAP_IDS = ['n0', 'n1', 'n2'] as const
 /** `dLegerSelfId` of brokers that can be added. */
-const FURTHER_IDS = ['n3', 'n4'] as const
+const SPARE_IDS = ['n3', 'n4'] as const
 /** Folder of `conf` with one Raft group. */
 export const RAFT_CONF = 'dledger'
 /** Three groups, each with a member on each of three machines. */
@@ -71,7 +71,7 @@ export interface Layout {
   /** The bootstrap members of the group, or all masters and slaves. */
   brokers: Member[]
   /** Spare brokers: started by name the first time, and with the others from then on. */
-  further: Member[]
+  spares: Member[]
   /**
    * Proxy for gRPC clients, gateways for MQTT and AMQP, and dashboard; all are started on request.
    */
@@ -159,7 +159,7 @@ export async function readLayout(
         ? (await filesLike(/^broker-(.+)\.conf$/)).map(broker)
         : (await filesLike(/^(.+)\.properties$/)).map(masterOrSlave)
   )
-  const further = isRaft ? await Promise.all(FURTHER_IDS.map(broker)) : []
+  const spares = isRaft ? await Promise.all(SPARE_IDS.map(broker)) : []
   const namesrvConfig: ConfigCopy = {
     file: join(stateDirectory, 'conf', 'namesrv.conf'),
     sampleText: `listenPort=${namesrvPort}\nkvConfigPath=${stateDirectory}/namesrv/kvConfig.json\n`
@@ -236,7 +236,7 @@ export async function readLayout(
     namesrvAddress,
     namesrv,
     brokers,
-    further,
+    spares,
     proxy,
     mqtt,
     amqp,

@@ -63,7 +63,7 @@ export class Processes {
   }
 
   /** Returns the last output of a member that has exited, or null while it is running. */
-  async ending(member: Member): Promise<string | null> {
+  async lastOutput(member: Member): Promise<string | null> {
     return (await this.pid(member)) === null ? lastLines(member) : null
   }
 

@@ -112,7 +112,7 @@ export async function alignClaims(hook: Hook, desired: DesiredSet): Promise<void
   const set = await hook.api.find<StatefulSet>(resource)
   if (set === null) return
   const present = set.spec.volumeClaimTemplates?.[0]
-  if (present === undefined || !isDeepStrictEqual(essenceOf(present), essenceOf(desired.claim)))
+  if (present === undefined || !isDeepStrictEqual(normalized(present), normalized(desired.claim)))
     await replaceSet(hook, set, desired.claim)
   for (let ordinal = 0; ordinal < set.spec.replicas; ordinal += 1)
     await attachClaim(hook, desired, ordinal)
@@ -202,7 +202,7 @@ function isReady(pod: Pod | null): boolean {
 }
 
 /** Returns what the chart sets in a template, without the API's defaults and spelling. */
-function essenceOf(claim: ClaimTemplate): unknown[] {
+function normalized(claim: ClaimTemplate): unknown[] {
   const { name, labels = {}, annotations = {} } = claim.metadata
   return [name, labels, annotations, claim.spec.storageClassName, bytesOf(sizeOf(claim))]
 }

@@ -104,7 +104,7 @@ async function test(hook: Hook): Promise<void> {
 
 /** Prints the address in its last line. */
 async function printAddress(context: CommandContext, api: KubernetesApi): Promise<void> {
-  const name = context.args.need('s')
+  const name = context.args.required('s')
   await waitFor({ context }, ADDRESS_SECONDS, async () => {
     const service = await api.find<{
       status?: { loadBalancer?: { ingress?: { hostname?: string; ip?: string }[] } }

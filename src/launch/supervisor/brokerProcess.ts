@@ -5,13 +5,13 @@ import {
   type FromBroker,
   type FromSupervisor,
   RESTART_STATUS,
-  SITUATION_VARIABLE,
-  type Situation
+  START_CONTEXT_VARIABLE,
+  type StartContext
 } from '../../platform/supervision.ts'
 import { Ports } from './ports.ts'
 
 /** Restart backoff for a broker that does not stay up for `STEADY_MS`, ms. */
-const PAUSES_MS = [0, 1_000, 2_000, 4_000, 8_000, 16_000, 30_000]
+const BACKOFF_MS = [0, 1_000, 2_000, 4_000, 8_000, 16_000, 30_000]
 const STEADY_MS = 60_000
 /**
  * Delay before a restart while other members serve the clients, ms, so that their election
@@ -19,7 +19,7 @@ const STEADY_MS = 60_000
  */
 const ELECTION_MS = 1_000
 /** Time for a dead broker's last IPC messages to arrive, ms. */
-const LAST_WORDS_MS = 10
+const IPC_DRAIN_MS = 10
 /**
  * Number of consecutive restarts that may fail with a reason (status 253) before the supervisor
  * exits.
@@ -29,7 +29,7 @@ const FAILED_STARTS_MAX = 6
 /** Exit statuses of a deliberate exit: stopped, start rejected, fatal error. */
 const STOPPED = 0
 const START_FAILED = 253
-const CANNOT_GO_ON = 255
+const FATAL = 255
 const SIGNAL_STATUS = 128
 
 const SIGNALS = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const
@@ -46,7 +46,7 @@ export class BrokerProcess {
   #startedMs = 0
   /** Whether it has served clients before. */
   #hasServed: boolean = false
-  #isObedient: boolean = false
+  #handlesSignals: boolean = false
   #isEnding: boolean = false
   /**
    * Counts of received signals, which distinguish a repeated signal from one sent to the whole
@@ -54,7 +54,7 @@ export class BrokerProcess {
    */
   readonly #signals = new Map<NodeJS.Signals, number>()
   /** Consecutive crashes. */
-  #deaths = 0
+  #crashes = 0
   #rejections = 0
 
   constructor(command: string, args: readonly string[]) {
@@ -66,14 +66,14 @@ export class BrokerProcess {
   }
 
   start(lastEnd: string | null = null): void {
-    const situation: Situation = { heldPorts: this.#ports.numbers, lastEnd }
+    const situation: StartContext = { heldPorts: this.#ports.numbers, lastEnd }
     this.#startedMs = performance.now()
-    this.#isObedient = false
+    this.#handlesSignals = false
     const child = spawn(this.#command, this.#args, {
       // Distinguishes it from this process in process lists.
       argv0: 'mqbroker',
       stdio: ['inherit', 'inherit', 'inherit', 'ipc'],
-      env: { ...process.env, [SITUATION_VARIABLE]: JSON.stringify(situation) }
+      env: { ...process.env, [START_CONTEXT_VARIABLE]: JSON.stringify(situation) }
     })
     this.#child = child
     child.on('message', message => this.#onMessage(message as FromBroker))
@@ -83,7 +83,7 @@ export class BrokerProcess {
     })
     child.once('exit', (status, signal) => {
       // Its last messages may still be in flight.
-      setTimeout(() => this.#ended(status, signal), LAST_WORDS_MS)
+      setTimeout(() => this.#ended(status, signal), IPC_DRAIN_MS)
     })
   }
 
@@ -93,7 +93,7 @@ export class BrokerProcess {
   }
 
   #onMessage(message: FromBroker): void {
-    if (message.type === 'obedient') this.#isObedient = true
+    if (message.type === 'obedient') this.#handlesSignals = true
     else if (message.type === 'ending') this.#isEnding = true
     else this.#ports.onMessage(message)
     if (message.type === 'ready') {
@@ -108,7 +108,7 @@ export class BrokerProcess {
     this.#signals.set(signal, count)
     const child = this.#child
     if (child === null) process.exit(0) // The broker is between restarts.
-    if (this.#isObedient) this.#send({ type: 'signal', signal, count })
+    if (this.#handlesSignals) this.#send({ type: 'signal', signal, count })
     else child.kill(signal)
   }
 
@@ -125,19 +125,19 @@ export class BrokerProcess {
       process.exit(status ?? 1)
     }
     this.#ports.brokerEnded()
-    if (performance.now() - this.#startedMs > STEADY_MS) this.#deaths = 0
+    if (performance.now() - this.#startedMs > STEADY_MS) this.#crashes = 0
     const pauseMs = Math.max(
-      PAUSES_MS[Math.min(this.#deaths, PAUSES_MS.length - 1)]!,
+      BACKOFF_MS[Math.min(this.#crashes, BACKOFF_MS.length - 1)]!,
       this.#ports.hasFallbackBrokers ? ELECTION_MS : 0
     )
-    this.#deaths += 1
+    this.#crashes += 1
     process.stderr.write(`The broker ended ${end}. Restarting it in ${pauseMs} ms.\n`)
     setTimeout(() => this.start(end), pauseMs)
   }
 
   /** Returns whether the broker should stay down. */
   #isFinal(status: number | null, signal: NodeJS.Signals | null): boolean {
-    if (this.#isEnding || status === STOPPED || status === CANNOT_GO_ON) return true
+    if (this.#isEnding || status === STOPPED || status === FATAL) return true
     // A broker that was killed may have been serving and died before reporting it.
     if (!this.#hasServed && signal === null) return true
     if (status === START_FAILED) this.#rejections += 1

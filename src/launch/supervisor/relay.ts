@@ -52,7 +52,7 @@ export class SupervisorRelay {
   readonly #requests = new FrameReader()
   readonly #responses = new FrameReader()
   /** Pending requests by `opaque`. */
-  readonly #open = new Map<number, RemotingCommand>()
+  readonly #pending = new Map<number, RemotingCommand>()
   #untilMs = 0
   #seekMs = SEEK_MS
   #member: net.Socket | null = null
@@ -128,13 +128,13 @@ export class SupervisorRelay {
     const member = tls === null ? plain : await encrypted(plain, tls)
     const { remoteAddress = '', remotePort = 0 } = this.#client
     const client = { host: remoteAddress, port: remotePort }
-    const number = challengeOf(await this.#ask(member, request(CHALLENGE)))
-    await this.#ask(member, introduce(membershipProof(key, address, number, client), client))
+    const number = challengeOf(await this.#invoke(member, request(CHALLENGE)))
+    await this.#invoke(member, introduce(membershipProof(key, address, number, client), client))
     return member
   }
 
   /** Resolves to the response; rejects if it is an error response. */
-  #ask(member: net.Socket, command: RemotingCommand): Promise<RemotingCommand> {
+  #invoke(member: net.Socket, command: RemotingCommand): Promise<RemotingCommand> {
     for (const part of encodeCommand(command)) member.write(part)
     return new Promise((resolve, reject) => {
       member.once('data', chunk => {
@@ -155,7 +155,7 @@ export class SupervisorRelay {
     member.once('close', () => client.resetAndDestroy())
     member.on('data', this.#guarded(this.#responded))
     member.on('drain', () => this.#flow())
-    client.on('data', this.#guarded(this.#requested))
+    client.on('data', this.#guarded(this.#onRequestData))
     client.on('drain', () => member.resume())
     this.#pass()
     this.#flow()
@@ -176,7 +176,7 @@ export class SupervisorRelay {
     }
   }
 
-  readonly #requested = (chunk: Buffer): void => {
+  readonly #onRequestData = (chunk: Buffer): void => {
     this.#requests.push(chunk)
     this.#pass()
   }
@@ -186,7 +186,7 @@ export class SupervisorRelay {
     for (let frame = this.#requests.next(); frame !== null; frame = this.#requests.next()) {
       const { code, opaque, flag, extFields } = decodeCommand(frame)
       if ((flag & (CommandFlag.response | CommandFlag.oneway)) === 0)
-        this.#open.set(opaque, { ...response(code, null, extFields), opaque })
+        this.#pending.set(opaque, { ...response(code, null, extFields), opaque })
       if (this.#member?.write(bytesOf(frame)) === false) this.#client.pause()
     }
   }
@@ -195,7 +195,7 @@ export class SupervisorRelay {
     this.#responses.push(chunk)
     for (let frame = this.#responses.next(); frame !== null; frame = this.#responses.next()) {
       const { opaque, flag } = decodeCommand(frame)
-      if ((flag & CommandFlag.response) !== 0) this.#open.delete(opaque)
+      if ((flag & CommandFlag.response) !== 0) this.#pending.delete(opaque)
       if (!this.#client.write(bytesOf(frame))) this.#member?.pause()
     }
     this.#drain()
@@ -211,7 +211,7 @@ export class SupervisorRelay {
       this.#finish(handOff)
       return
     }
-    const waiting = [...this.#open.values()]
+    const waiting = [...this.#pending.values()]
     if (!waiting.some(({ code }) => POPS.has(code))) this.#client.pause()
     if (waiting.some(({ code }) => !PULLS.has(code)) || this.#responses.pendingBytes > 0) return
     const again = waiting.flatMap(pull => encodeCommand(pullAgain(pull)))

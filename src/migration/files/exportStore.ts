@@ -86,7 +86,7 @@ export async function exportStore(options: ExportOptions): Promise<number> {
             ofGroup.set(queueId, numberings[queueId]?.translate(offset) ?? offset)
     }
   } catch (error) {
-    await log.cutBack()
+    await log.rollBack()
     await disk.remove(abort)
     throw error
   }
@@ -237,7 +237,7 @@ class LogEnd {
   }
 
   /** Removes everything that was appended, and closes the log. */
-  async cutBack(): Promise<void> {
+  async rollBack(): Promise<void> {
     while (this.#filePosition > this.#start.filePosition) {
       await this.#file.truncate(0)
       await this.#file.truncate(this.#fileBytes)

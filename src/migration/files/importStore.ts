@@ -19,9 +19,9 @@ import { commandEntries, EntryBuilder, NO_PAIR, propertyPair } from './entries.t
 import { LightPlacements } from './lightPlaces.ts'
 import { SourceError, SourceLog } from './sourceLog.ts'
 import { readSettings, type SourceSettings } from './sourceSettings.ts'
-import { isOwnTopic, type Survey, surveyLog } from './survey.ts'
+import { isOwnTopic, type LogScan, scanLog } from './survey.ts'
 
-const QUEUES_A_COMMAND = 5_000
+const QUEUES_PER_COMMAND = 5_000
 /** Allows for the queues, the key index and the log's own headers, which need less than this. */
 const SPACE_FACTOR = 1.3
 const MIB = 1024 * 1024
@@ -40,7 +40,7 @@ export interface ImportSource {
 
 export interface ImportPlan {
   readonly settings: SourceSettings
-  readonly survey: Survey
+  readonly survey: LogScan
   /** Bytes beyond the end of the log that the queues refer to. */
   readonly missingBytes: number
 }
@@ -66,7 +66,7 @@ export async function planImport(source: ImportSource): Promise<ImportPlan> {
   const { disk } = source.platform
   const settings = await readSettings(disk, source.root)
   const log = await SourceLog.open(disk, source.root, source.logDirectory)
-  const survey = await surveyLog(log, settings, bytes =>
+  const survey = await scanLog(log, settings, bytes =>
     source.progress('reading', percentOf(bytes, log.bytes))
   )
   const end = Math.max(survey.endPosition, log.lastPosition)
@@ -166,8 +166,8 @@ function* settingsCommands(
   const queues = [...begins].flatMap(([topic, offsets]) =>
     [...offsets].map(([queueId, offset]) => ({ topic, queueId, offset }))
   )
-  for (let at = 0; at < queues.length; at += QUEUES_A_COMMAND)
-    yield { type: 'beginQueues', queues: queues.slice(at, at + QUEUES_A_COMMAND) }
+  for (let at = 0; at < queues.length; at += QUEUES_PER_COMMAND)
+    yield { type: 'beginQueues', queues: queues.slice(at, at + QUEUES_PER_COMMAND) }
 }
 
 async function* messageEntries(
@@ -175,20 +175,20 @@ async function* messageEntries(
   bytesMax: number
 ): AsyncGenerator<DatedProposal> {
   const log = await SourceLog.open(platform.disk, root, logDirectory)
-  const chooser = new Chooser(plan)
+  const selector = new MessageSelector(plan)
   const message = new StoredMessageView()
   const builder = new EntryBuilder(bytesMax, entryBytesMax(segmentBytes))
   for await (const { bytes, starts, firstByte } of log.blocks()) {
     for (const at of starts) {
       message.read(bytes, at, bytes.length)
-      if (!chooser.takes(bytes, message, firstByte + at)) continue
-      if (chooser.renewed.length > 0) {
+      if (!selector.takes(bytes, message, firstByte + at)) continue
+      if (selector.renewed.length > 0) {
         const before = builder.take()
         if (before !== null) yield before
-        const drops = chooser.renewed.map(name => ({ name, maxOffset: null }))
+        const drops = selector.renewed.map(name => ({ name, maxOffset: null }))
         yield* commandEntries([{ type: 'lightDrop', drops }], message.storeTimestamp, bytesMax)
       }
-      const full = builder.add(message, chooser.queueOffset, chooser.pair)
+      const full = builder.add(message, selector.queueOffset, selector.pair)
       if (full !== null) yield full
     }
     progress('writing', percentOf(firstByte + bytes.length, log.bytes))
@@ -198,7 +198,7 @@ async function* messageEntries(
 }
 
 /** Selects the messages to import, with their offsets and an additional property. */
-class Chooser {
+class MessageSelector {
   queueOffset = 0
   pair = NO_PAIR
   /** Light message queues that restart with this message. */

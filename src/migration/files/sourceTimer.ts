@@ -18,7 +18,7 @@ export interface SourceTimer {
   /** UNIQ_KEY of the message that this record recalls; '' if the record is itself a message. */
   readonly recalls: string
   /** Whether this record supersedes an earlier one: the due time was beyond the wheel's range. */
-  readonly isAgain: boolean
+  readonly isRolled: boolean
   /** Start of the slot in the timer wheel, ms since 1970. */
   readonly slotMs: number
   readonly dueMs: number
@@ -29,7 +29,7 @@ export function readTimer(message: StoredMessageView): SourceTimer {
   return {
     topic: propertyOf(message, realTopicName) ?? '',
     recalls: propertyOf(message, tombstoneName) ?? '',
-    isAgain: propertyOf(message, rollsName) !== null,
+    isRolled: propertyOf(message, rollsName) !== null,
     slotMs,
     dueMs: dueTime(message, slotMs)
   }

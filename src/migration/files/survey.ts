@@ -52,7 +52,7 @@ export interface SourceQueue {
   lastTimeMs: number
 }
 
-export interface Survey {
+export interface LogScan {
   readonly queues: ReadonlyMap<string, ReadonlyMap<number, SourceQueue>>
   /** Start bytes of the half messages whose transactions are unresolved. */
   readonly halves: ReadonlySet<number>
@@ -73,20 +73,20 @@ export interface Survey {
   readonly lastTimeMs: number
 }
 
-export async function surveyLog(
+export async function scanLog(
   log: SourceLog,
   settings: SourceSettings,
   progress: (bytes: number) => void
-): Promise<Survey> {
-  const walk = new Walk(settings)
+): Promise<LogScan> {
+  const scanner = new Scanner(settings)
   for await (const { bytes, starts, firstByte } of log.blocks()) {
-    for (const at of starts) walk.see(bytes, at, firstByte + at)
+    for (const at of starts) scanner.see(bytes, at, firstByte + at)
     progress(firstByte + starts.at(-1)!)
   }
-  return walk.result()
+  return scanner.result()
 }
 
-class Walk {
+class Scanner {
   readonly #settings: SourceSettings
   readonly #queues = new Map<string, Map<number, SourceQueue>>()
   readonly #transactions = new LoggedTransactions()
@@ -188,7 +188,7 @@ class Walk {
     return lastTimeMs <= queuedUntilMs && (queueEnds.get(topic)?.get(queueId) ?? 0) === 0
   }
 
-  result(): Survey {
+  result(): LogScan {
     const timers = [...this.#timers.values()]
     let messages = 0
     for (const [topic, queues] of this.#queues) {

@@ -2,7 +2,7 @@
 const WAITING_BYTES_MAX = 16 * 1024 * 1024
 
 /** Buffers received parts of a log until they are copied. */
-export class Arrivals {
+export class ReceiveQueue {
   #chunks: Buffer[] = []
   #waitingBytes = 0
   #hasUpdates = false

@@ -3,7 +3,7 @@ import { pause, reasonOf } from '../../platform/index.ts'
 import { getPhysicalOffset } from '../../protocol/index.ts'
 import { HaLink } from './haLink.ts'
 import { LedgerLink } from './ledgerLink.ts'
-import { type LogLink, START_ANEW } from './logLink.ts'
+import { type LogLink, START_OVER } from './logLink.ts'
 import { MasterLogCopy } from './masterLogCopy.ts'
 import type { Master, Masters } from './masters.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
@@ -153,18 +153,18 @@ export class Follower {
     const position = copiedTo(store)
     if (position === null) {
       if (store.queues.topics().length > 0)
-        throw new Error(`this group has messages of its own: ${START_ANEW}`)
+        throw new Error(`this group has messages of its own: ${START_OVER}`)
       const start = Math.max(0, log.start)
       await store.execute(recordCopied(start))
       return start
     }
     if (position < log.start)
       throw new Error(
-        `the master has deleted its log before ${log.start}, and the copy ends at ${position}: ${START_ANEW}`
+        `the master has deleted its log before ${log.start}, and the copy ends at ${position}: ${START_OVER}`
       )
     if (position > log.end)
       throw new Error(
-        `the master's log ends at ${log.end}, before the copy's end at ${position}: ${START_ANEW}`
+        `the master's log ends at ${log.end}, before the copy's end at ${position}: ${START_OVER}`
       )
     return position
   }

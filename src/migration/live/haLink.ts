@@ -1,6 +1,6 @@
 import type { Clock, Network, Socket, Timer } from '../../platform/index.ts'
 import { getInt32, getInt64, putInt64 } from '../../protocol/index.ts'
-import { Arrivals } from './arrivals.ts'
+import { ReceiveQueue } from './arrivals.ts'
 import type { LogLink } from './logLink.ts'
 
 const CONNECT_TIMEOUT_MS = 3_000
@@ -38,7 +38,7 @@ export class HaLink implements LogLink {
   #end: number
   #reported: number
   #receivedMs: number
-  readonly #arrivals = new Arrivals()
+  readonly #arrivals = new ReceiveQueue()
 
   /** `position`: first byte to read. */
   constructor(o: { clock: Clock; network: Network; host: string; port: number; position: number }) {

@@ -1,8 +1,8 @@
 import { type Clock, pause } from '../../platform/index.ts'
 import { LEDGER_HEADER_BYTES, type LedgerEntry, ledgerBytes } from '../files/records.ts'
-import { Arrivals } from './arrivals.ts'
+import { ReceiveQueue } from './arrivals.ts'
 import type { LedgerMember } from './ledgerMember.ts'
-import { type LogLink, START_ANEW } from './logLink.ts'
+import { type LogLink, START_OVER } from './logLink.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
 
 /** Poll interval for new entries, ms. */
@@ -32,7 +32,7 @@ export class LedgerLink implements LogLink {
   readonly #clock: Clock
   readonly #broker: RemoteBroker
   readonly #member: LedgerMember
-  readonly #arrivals = new Arrivals()
+  readonly #arrivals = new ReceiveQueue()
   /** The next entry to request, and its log position. */
   #index: number
   #position: number
@@ -41,7 +41,7 @@ export class LedgerLink implements LogLink {
   /** Size of the largest entry in the last batch. */
   #entryBytes = AHEAD_BYTES
   /** Pending requests for the next entries, starting at `#index`. */
-  #asked: Promise<EntryResponse>[] = []
+  #inFlight: Promise<EntryResponse>[] = []
 
   private constructor(o: LedgerLinkOptions, first: EntryLocation) {
     this.#clock = o.clock
@@ -87,30 +87,30 @@ export class LedgerLink implements LogLink {
   }
 
   async #fetch(): Promise<void> {
-    this.#ask()
+    this.#requestAhead()
     // The others arrive meanwhile.
-    const first = this.#asked.splice(0, Math.ceil(this.#asked.length / 2))
+    const first = this.#inFlight.splice(0, Math.ceil(this.#inFlight.length / 2))
     this.#arrivals.add(this.#take(await Promise.all(first)))
     this.#arrivals.deliver()
-    this.#ask()
+    this.#requestAhead()
   }
 
   /** Requests only entries that exist: for any other, the leader logs an error. */
-  #ask(): void {
+  #requestAhead(): void {
     const leftBytes = Math.min(this.#committed - this.#position, AHEAD_BYTES)
     const desired = Math.min(REQUESTS_MAX, Math.ceil(leftBytes / this.#entryBytes))
-    while (this.#asked.length < desired) {
-      const response = this.#member.entry(this.#index + this.#asked.length)
+    while (this.#inFlight.length < desired) {
+      const response = this.#member.entry(this.#index + this.#inFlight.length)
       // Reported by `#fetch`.
       response.catch(() => {})
-      this.#asked.push(response)
+      this.#inFlight.push(response)
     }
   }
 
   /** Polls the end of the committed entries, and pauses if nothing is new. */
   async #poll(): Promise<void> {
     // An entry that was uncommitted when it was requested may have been replaced since.
-    this.#asked = []
+    this.#inFlight = []
     const before = this.#committed
     this.#committed = (await this.#broker.log()).end
     if (this.#committed > before) return
@@ -129,7 +129,7 @@ export class LedgerLink implements LogLink {
     for (const entry of found) {
       if (typeof entry === 'string' || entry.pos + entry.size > this.#committed) {
         // They are requested again once they are committed.
-        this.#asked = []
+        this.#inFlight = []
         break
       }
       this.#check(entry)
@@ -154,7 +154,7 @@ export class LedgerLink implements LogLink {
     // DLedger can lose committed entries: it does not wait for its disks, and may truncate old
     // terms.
     if (this.#isOther(entry))
-      throw new Error(`the DLedger group has lost messages that were copied: ${START_ANEW}`)
+      throw new Error(`the DLedger group has lost messages that were copied: ${START_OVER}`)
   }
 
   /** Whether the entry has replaced one that was copied. */

@@ -41,7 +41,7 @@ export class LedgerMember {
 
   /** Returns the id of the leader that this member knows; null if there is none. */
   async leaderId(): Promise<string | null> {
-    return (await this.#ask(METADATA, {})).leaderId ?? null
+    return (await this.#request(METADATA, {})).leaderId ?? null
   }
 
   /**
@@ -49,7 +49,7 @@ export class LedgerMember {
    * if the log ends before it. Rejects if the member is not the leader.
    */
   async entry(index: number): Promise<LedgerEntry | 'before' | 'behind'> {
-    const { code, entries } = await this.#ask(GET, { beginIndex: index })
+    const { code, entries } = await this.#request(GET, { beginIndex: index })
     if (code === INDEX_OUT_OF_RANGE) return 'behind'
     if (code === INDEX_LESS_THAN_LOCAL_BEGIN) return 'before'
     const entry = entries?.[0]
@@ -60,7 +60,7 @@ export class LedgerMember {
     return { ...entry, body: Buffer.from(entry.body, 'base64') }
   }
 
-  async #ask(code: number, fields: Readonly<Record<string, number>>): Promise<LedgerResponse> {
+  async #request(code: number, fields: Readonly<Record<string, number>>): Promise<LedgerResponse> {
     const body = { group: this.#group, remoteId: this.id, ...fields }
     const command = request(code, null, Buffer.from(JSON.stringify(body)))
     const response = await this.#client.invoke(this.address, command, TIMEOUT_MS)

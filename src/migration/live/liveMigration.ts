@@ -61,12 +61,12 @@ class LiveMigration implements Migration {
     this.stop()
     const masters = this.#masters
     if (!this.isCopying) {
-      void this.#insist(() => retire(this.#broker, masters))
+      void this.#retryWhileLeader(() => retire(this.#broker, masters))
       return
     }
     this.#work = { follower: new Follower(this.#broker, masters), takeOver: null }
     // A cutover is aborted when the leadership ends.
-    void this.#insist(() => restoreSettings(this.#broker, masters))
+    void this.#retryWhileLeader(() => restoreSettings(this.#broker, masters))
   }
 
   stop(): void {
@@ -85,7 +85,7 @@ class LiveMigration implements Migration {
    * Forwards a client's request to the master. Every member does this, because clients keep using a
    * former leader for some time after a leader change.
    */
-  take(handler: Handler, request: RemotingCommand, caller: Caller): null {
+  forward(handler: Handler, request: RemotingCommand, caller: Caller): null {
     return this.#openRelay().take(handler, request, caller)
   }
 
@@ -132,8 +132,8 @@ class LiveMigration implements Migration {
       return { refusal: 'failed', text }
     }
     if (this.problem !== null) {
-      const isPassing = work.follower.problem === NOT_CONNECTED
-      return { refusal: isPassing ? 'notReady' : 'failed', text: this.problem }
+      const isTransient = work.follower.problem === NOT_CONNECTED
+      return { refusal: isTransient ? 'notReady' : 'failed', text: this.problem }
     }
     if (changedSettings(this.#broker.store) !== null)
       return { refusal: 'notReady', text: `the original settings of ${master} are being restored` }
@@ -154,7 +154,7 @@ class LiveMigration implements Migration {
       await takeOver.run()
     } catch (error) {
       // The last entry may have been applied despite the error.
-      await this.#insist(async () => {
+      await this.#retryWhileLeader(async () => {
         await this.#broker.store.execute({ type: 'commitOffsets', offsets: [] })
       })
       // After a leader change, the command starts over.
@@ -165,7 +165,7 @@ class LiveMigration implements Migration {
   }
 
   /** Retries an action that must not be left half done, for as long as this node is the leader. */
-  async #insist(act: () => Promise<void>): Promise<void> {
+  async #retryWhileLeader(act: () => Promise<void>): Promise<void> {
     const { platform, store, logger } = this.#broker
     const failure = new LogOnce()
     while (store.ready) {

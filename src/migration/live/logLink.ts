@@ -1,5 +1,5 @@
 /** The remedy if the copy and the log do not match. */
-export const START_ANEW = 'start all members of this group with empty directories'
+export const START_OVER = 'start all members of this group with empty directories'
 
 /** The log of a RocketMQ master as a stream of bytes, in the form in which the master stores it. */
 export interface LogLink {

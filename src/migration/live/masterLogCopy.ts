@@ -29,7 +29,7 @@ import { ownOffsets, settingsChanges } from './settingsChanges.ts'
 
 /** Space reserved for a property that is added to a message, bytes. */
 const PAIR_BYTES = 64
-const TIMERS_A_COMMAND = 1_000
+const TIMERS_PER_COMMAND = 1_000
 /** Maximum number of commands in flight. */
 const COMMANDS_AT_ONCE = 1_000
 /** Pause while the store applies backpressure, ms. */
@@ -320,11 +320,11 @@ export class MasterLogCopy {
 
   async #takeTimer(): Promise<void> {
     const message = this.#message
-    const { topic, recalls, isAgain, slotMs, dueMs } = readTimer(message)
+    const { topic, recalls, isRolled, slotMs, dueMs } = readTimer(message)
     if (isRevival(topic) || slotMs < this.#timersReadMs) return
     if (recalls !== '') await this.#endTimer(topic, recalls.slice(recalls.lastIndexOf('+') + 1))
     else {
-      if (isAgain) await this.#endTimer(topic, propertyOf(message, uniqueKeyName) ?? '')
+      if (isRolled) await this.#endTimer(topic, propertyOf(message, uniqueKeyName) ?? '')
       await this.#add(TIMER_TOPIC, propertyPair(MessageProperty.TIMER_DELIVER_MS, String(dueMs)))
     }
   }
@@ -361,7 +361,7 @@ export class MasterLogCopy {
     this.#deliveredBefore = this.#delivered
     this.#delivered = new Set()
     for (;;) {
-      const timers = await this.#store.lookups.timers(FIRST_TIMER, untilMs, TIMERS_A_COMMAND)
+      const timers = await this.#store.lookups.timers(FIRST_TIMER, untilMs, TIMERS_PER_COMMAND)
       if (timers.length === 0) return
       this.#execute({ type: 'timersDone', timers })
       await this.#settle()
@@ -377,7 +377,7 @@ export class MasterLogCopy {
     const untilMs = this.#deliveredMs + SLOT_MS_MAX
     const done: TimerRef[] = []
     for (let from = FIRST_TIMER; ; ) {
-      const timers = await lookups.timers(from, untilMs, TIMERS_A_COMMAND)
+      const timers = await lookups.timers(from, untilMs, TIMERS_PER_COMMAND)
       for (const timer of timers) {
         const bytes = await lookups.messageAt(timer.position)
         if (bytes === null) throw new Error('a timer message cannot be read now')

@@ -19,7 +19,7 @@ const PULLS: ReadonlySet<number> = new Set([
   RequestCode.LITE_PULL_MESSAGE
 ])
 /** Long-polling requests. */
-const WAITING: ReadonlySet<number> = new Set([
+const LONG_POLLS: ReadonlySet<number> = new Set([
   ...PULLS,
   RequestCode.POP_MESSAGE,
   RequestCode.NOTIFICATION
@@ -49,7 +49,7 @@ export class MasterRelay {
   /** Links on which the master has received the client's heartbeat. */
   readonly #known = new WeakSet<Connection>()
   /** Requests in flight, excluding long polls. */
-  #underWay = 0
+  #inFlight = 0
   #state: 'passing' | 'holding' | 'ended' = 'passing'
 
   /** `submit` queues a request until this group accepts writes. */
@@ -70,7 +70,7 @@ export class MasterRelay {
 
   /** Whether requests to the master are pending, excluding long polls. */
   get isBusy(): boolean {
-    return this.#underWay > 0
+    return this.#inFlight > 0
   }
 
   take(handler: Handler, request: RemotingCommand, caller: Caller): null {
@@ -124,8 +124,8 @@ export class MasterRelay {
     const link = this.#linkOf(caller.connection)
     if (isOneway(request)) link.oneway({ ...request })
     else {
-      const isWaiting = WAITING.has(request.code)
-      if (!isWaiting) this.#underWay += 1
+      const isWaiting = LONG_POLLS.has(request.code)
+      if (!isWaiting) this.#inFlight += 1
       link.call({ ...request }, TIMEOUT_MS, this.#receiver(handler, request, caller, isWaiting))
     }
   }
@@ -181,7 +181,7 @@ export class MasterRelay {
   ): ResponseReceiver {
     const { connection } = caller
     const done = (): void => {
-      if (!isWaiting) this.#underWay -= 1
+      if (!isWaiting) this.#inFlight -= 1
     }
     return {
       responded: response => {

@@ -21,7 +21,7 @@ import { parseSettings, type SharedSettings } from '../files/sourceSettings.ts'
 const TIMEOUT_MS = 10_000
 /** PullSysFlag: the request has a subscription. */
 const WITH_SUBSCRIPTION = 4
-const MESSAGES_A_PULL = 32
+const MESSAGES_PER_PULL = 32
 const NO_SETTINGS = Buffer.from('{}')
 
 /** Client for the requests that slaves and tools send to a RocketMQ broker. */
@@ -50,7 +50,7 @@ export class RemoteBroker {
   /** Changes settings, in its configuration file too: UPDATE_BROKER_CONFIG (25). */
   async configure(settings: Readonly<Record<string, string>>): Promise<void> {
     const body = Buffer.from(configText(Object.entries(settings)))
-    await this.#ask(RequestCode.UPDATE_BROKER_CONFIG, {}, body)
+    await this.#request(RequestCode.UPDATE_BROKER_CONFIG, {}, body)
   }
 
   /** Returns the range of its log, and the number of bytes not yet dispatched to the queues. */
@@ -120,7 +120,7 @@ export class RemoteBroker {
         topic,
         queueId,
         queueOffset: next,
-        maxMsgNums: MESSAGES_A_PULL,
+        maxMsgNums: MESSAGES_PER_PULL,
         sysFlag: WITH_SUBSCRIPTION,
         commitOffset: 0,
         suspendTimeoutMillis: 0,
@@ -137,10 +137,10 @@ export class RemoteBroker {
   }
 
   async #body(code: number, fields: Readonly<Record<string, string>> = {}): Promise<Buffer> {
-    return (await this.#ask(code, fields)) ?? Buffer.alloc(0)
+    return (await this.#request(code, fields)) ?? Buffer.alloc(0)
   }
 
-  async #ask(
+  async #request(
     code: number,
     fields: Readonly<Record<string, string | number>> = {},
     body: Buffer | null = null

@@ -10,11 +10,11 @@ import { SCHEDULE_TOPIC } from '../../store/parts.ts'
 import type { SharedSettings } from '../files/sourceSettings.ts'
 import { isOwnTopic } from '../files/survey.ts'
 
-const OFFSETS_A_COMMAND = 5_000
+const OFFSETS_PER_COMMAND = 5_000
 
 export function* offsetCommands(offsets: readonly ConsumerOffset[]): Iterable<Command> {
-  for (let at = 0; at < offsets.length; at += OFFSETS_A_COMMAND)
-    yield { type: 'setOffsets', offsets: offsets.slice(at, at + OFFSETS_A_COMMAND) }
+  for (let at = 0; at < offsets.length; at += OFFSETS_PER_COMMAND)
+    yield { type: 'setOffsets', offsets: offsets.slice(at, at + OFFSETS_PER_COMMAND) }
 }
 
 /**

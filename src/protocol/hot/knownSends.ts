@@ -47,7 +47,7 @@ const SIGNED_TIME = 3
 const SIGNED_PROPERTIES = 5
 
 /** Constant bytes, compared as words; the last word may overlap the one before. */
-class Piece {
+class Fragment {
   readonly length: number
   readonly #words: Int32Array
 
@@ -58,7 +58,7 @@ class Piece {
       this.#words[i] = bytes.readInt32LE(Math.min(i * 4, bytes.length - 4))
   }
 
-  standsAt(view: DataView, at: number): boolean {
+  matchesAt(view: DataView, at: number): boolean {
     const words = this.#words
     const last = words.length - 1
     for (let i = 0; i < last; i++) if (view.getInt32(at + i * 4, true) !== words[i]) return false
@@ -69,7 +69,7 @@ class Piece {
 /** fragment, value, fragment, value, …, fragment */
 interface KnownSend {
   readonly header: SendHeader
-  readonly pieces: readonly Piece[]
+  readonly fragments: readonly Fragment[]
   readonly values: readonly Changing[]
   readonly accessKey: string
   /** The four runs of constant signed values. */
@@ -107,21 +107,21 @@ export function matchKnownSend(
   const known = slots[slotOf(frame)]!
   if (known === null) return false
   const { bytes, bodyAt: end } = frame
-  const { pieces, values } = known
+  const { fragments, values } = known
   const words = viewer.of(bytes)
   into.copy(known.header)
   if (signed !== null) copyRuns(known, signed)
   let at = frame.headerAt
   for (let i = 0; i < values.length; i++) {
-    const piece = pieces[i]!
-    if (at + piece.length >= end || !piece.standsAt(words, at)) return false
-    const from = at + piece.length
+    const fragment = fragments[i]!
+    if (at + fragment.length >= end || !fragment.matchesAt(words, at)) return false
+    const from = at + fragment.length
     at = readValue(bytes, from, end, values[i]!, into)
     if (at < 0) return false
     if (signed !== null) recordValue(bytes, from, at, values[i]!, signed)
   }
-  const last = pieces[values.length]!
-  return at + last.length === end && last.standsAt(words, at)
+  const last = fragments[values.length]!
+  return at + last.length === end && last.matchesAt(words, at)
 }
 
 function copyRuns({ accessKey, runs }: KnownSend, signed: SignedValues): void {
@@ -156,11 +156,11 @@ function readValue(
 ): number {
   if (what === 'signature') return stringEnd(bytes, at, end)
   if (what === 'properties') {
-    const behind = scanText(bytes, at, end)
+    const after = scanText(bytes, at, end)
     into.propertiesSource = text.source
     into.propertiesAt = text.at
     into.propertiesBytes = text.length
-    return behind - 1
+    return after - 1
   }
   let to = at
   let value = 0
@@ -208,10 +208,10 @@ const token = /"([^"\\]*)":(?:("(?:[^"\\]|\\.)*")|(-?\d+|true|false|null)|(\{))?
 function knownSend(bytes: Buffer, header: SendHeader, signed: SignedValues): KnownSend | null {
   // One character per byte.
   const json = bytes.toString('latin1')
-  const pieces: Piece[] = []
+  const fragments: Fragment[] = []
   const values: Changing[] = []
   let changing = changingKeys
-  let pieceAt = 0
+  let fragmentAt = 0
   let at = 1
   while (at < json.length) {
     token.lastIndex = at
@@ -231,10 +231,10 @@ function knownSend(bytes: Buffer, header: SendHeader, signed: SignedValues): Kno
       if (values.includes(what) || (string === undefined) !== (what === 'opaque')) return null
       const quotes = string === undefined ? 0 : 1
       const valueAt = at - value.length + quotes
-      if (valueAt - pieceAt < 4) return null
-      pieces.push(new Piece(bytes.subarray(pieceAt, valueAt)))
+      if (valueAt - fragmentAt < 4) return null
+      fragments.push(new Fragment(bytes.subarray(fragmentAt, valueAt)))
       values.push(what)
-      pieceAt = at - quotes
+      fragmentAt = at - quotes
     }
     while (json[at] === '}') {
       at += 1
@@ -242,9 +242,15 @@ function knownSend(bytes: Buffer, header: SendHeader, signed: SignedValues): Kno
     }
     at += 1
   }
-  if (values.length < (values.includes('signature') ? 5 : 4) || json.length - pieceAt < 4)
+  if (values.length < (values.includes('signature') ? 5 : 4) || json.length - fragmentAt < 4)
     return null
-  pieces.push(new Piece(bytes.subarray(pieceAt)))
+  fragments.push(new Fragment(bytes.subarray(fragmentAt)))
   const { accessKey } = signed
-  return { header: new SendHeader().copy(header), pieces, values, accessKey, runs: runsOf(signed) }
+  return {
+    header: new SendHeader().copy(header),
+    fragments,
+    values,
+    accessKey,
+    runs: runsOf(signed)
+  }
 }

@@ -117,9 +117,9 @@ export class PullResponseWriter {
     const known = this.#remarks.get(text)
     if (known !== undefined) return known
     const cut = text.slice(0, REMARK_CHARACTERS_MAX)
-    const made = { json: Buffer.from(JSON.stringify(cut)), utf8: Buffer.from(cut) }
-    if (this.#remarks.size < REMARKS_MAX) this.#remarks.set(text, made)
-    return made
+    const encoded = { json: Buffer.from(JSON.stringify(cut)), utf8: Buffer.from(cut) }
+    if (this.#remarks.size < REMARKS_MAX) this.#remarks.set(text, encoded)
+    return encoded
   }
 }
 

@@ -48,11 +48,11 @@ function readText(bytes: Buffer, from: number, end: number): number {
     return close + 1
   }
   const plainAt = scratchAt
-  const behind = unescapeInto(bytes, from, ~close, end)
+  const after = unescapeInto(bytes, from, ~close, end)
   text.source = scratch
   text.at = plainAt
   text.length = scratchAt - plainAt
-  return behind
+  return after
 }
 
 export function scanJsonHeader(bytes: Buffer, from: number, end: number, into: HotHeader): boolean {
@@ -62,18 +62,18 @@ export function scanJsonHeader(bytes: Buffer, from: number, end: number, into: H
   into.version = 0
   into.opaque = 0
   into.commandFlag = 0
-  let at = blanks(bytes, from, end)
+  let at = skipSpaces(bytes, from, end)
   if (bytes[at] !== OPEN) return false
-  at = blanks(bytes, at + 1, end)
+  at = skipSpaces(bytes, at + 1, end)
   let seenFields = false
   let seenCode = false
-  if (bytes[at] === CLOSE) return blanks(bytes, at + 1, end) === end
+  if (bytes[at] === CLOSE) return skipSpaces(bytes, at + 1, end) === end
   for (;;) {
     if (bytes[at] !== QUOTE) return false
     const keyAt = at + 1
     const keyEnd = stringEnd(bytes, keyAt, end)
     if (keyEnd < 0) return false
-    at = behindColon(bytes, keyEnd + 1, end)
+    at = afterColon(bytes, keyEnd + 1, end)
     if (at < 0) return false
     const key = fixedKey(bytes, keyAt, keyEnd - keyAt)
     if (key === KEY_EXT_FIELDS) {
@@ -97,9 +97,9 @@ export function scanJsonHeader(bytes: Buffer, from: number, end: number, into: H
       else into.version = integer
     }
     if (at < 0) return false
-    at = blanks(bytes, at, end)
+    at = skipSpaces(bytes, at, end)
     const separator = bytes[at]
-    at = blanks(bytes, at + 1, end)
+    at = skipSpaces(bytes, at + 1, end)
     if (separator === CLOSE) return at === end
     if (separator !== COMMA) return false
   }
@@ -150,27 +150,27 @@ function fixedKey(bytes: Uint8Array, at: number, length: number): number {
 /** Returns the end of the object, or -1. */
 function scanExtFields(bytes: Buffer, from: number, end: number, into: HotHeader): number {
   if (bytes[from] !== OPEN) return -1
-  let at = blanks(bytes, from + 1, end)
+  let at = skipSpaces(bytes, from + 1, end)
   if (bytes[at] === CLOSE) return at + 1
   for (;;) {
     if (bytes[at] !== QUOTE) return -1
     const keyAt = at + 1
     const keyEnd = stringEnd(bytes, keyAt, end)
     if (keyEnd < 0) return -1
-    at = behindColon(bytes, keyEnd + 1, end)
+    at = afterColon(bytes, keyEnd + 1, end)
     if (at < 0 || bytes[at] !== QUOTE) return -1
     at = readText(bytes, at + 1, end)
     if (at < 0) return -1
     if (!into.setField(bytes, keyAt, keyEnd - keyAt, text.source, text.at, text.length)) return -1
-    at = blanks(bytes, at, end)
+    at = skipSpaces(bytes, at, end)
     const separator = bytes[at]
     if (separator === CLOSE) return at + 1
     if (separator !== COMMA) return -1
-    at = blanks(bytes, at + 1, end)
+    at = skipSpaces(bytes, at + 1, end)
   }
 }
 
-function blanks(bytes: Uint8Array, from: number, end: number): number {
+function skipSpaces(bytes: Uint8Array, from: number, end: number): number {
   let at = from
   while (at < end && bytes[at]! <= 32) at++
   return at
@@ -189,9 +189,9 @@ export function stringEnd(bytes: Uint8Array, from: number, end: number): number 
   return ~end
 }
 
-function behindColon(bytes: Uint8Array, from: number, end: number): number {
-  const at = blanks(bytes, from, end)
-  return bytes[at] === COLON ? blanks(bytes, at + 1, end) : -1
+function afterColon(bytes: Uint8Array, from: number, end: number): number {
+  const at = skipSpaces(bytes, from, end)
+  return bytes[at] === COLON ? skipSpaces(bytes, at + 1, end) : -1
 }
 
 /** `JAVA` as one word; nearly every client sends it. */

@@ -42,13 +42,13 @@ export function bean<F extends Forms>(name: string, forms: F): Bean<BeanOf<F>> {
     return `{${body}}`
   }
   const readFields = (input: JsonObject, path: string): T => {
-    const made: Record<string, unknown> = {}
+    const result: Record<string, unknown> = {}
     const value = keys.every(key => input[key] !== undefined) ? input : spelledAs(keys, input)
     for (const key of keys) {
       const field = forms[key]!.read(value[key], path && `${path}.${key}`)
-      if (field !== undefined) made[key] = field
+      if (field !== undefined) result[key] = field
     }
-    return made as T
+    return result as T
   }
   const read = (value: JsonValue | undefined, path: string): T => {
     if (absent(value)) return readFields({}, path)

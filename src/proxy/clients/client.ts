@@ -103,7 +103,7 @@ export class ProxyClient {
     return this.#stream !== null
   }
 
-  talksOn(stream: TelemetryStream): boolean {
+  usesStream(stream: TelemetryStream): boolean {
     return this.#stream === stream
   }
 

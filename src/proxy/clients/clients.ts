@@ -16,7 +16,7 @@ import { consumerSettings, producerSettings, type SettingsDraft } from './settin
 /** Maximum number of clients. Each has its own connection to every broker. */
 const CLIENTS_MAX = 10_000
 /** Idle time after which a client is evicted, ms. */
-const SILENCE_MS = 120_000
+const IDLE_MS = 120_000
 const SWEEP_MS = 5_000
 const RESEND_MS = 1_000
 
@@ -82,7 +82,7 @@ export class Clients {
   }
 
   /** Handles Telemetry. A client whose user loses a permission is evicted. */
-  talk(stream: TelemetryStream, call: Call): void {
+  handleTelemetry(stream: TelemetryStream, call: Call): void {
     const { clock } = this.#options.platform
     let responses = 0
     const respond = (settings: SettingsDraft): void => {
@@ -93,7 +93,7 @@ export class Clients {
     }
     const own = (): ProxyClient | undefined => {
       const client = this.#clients.get(call.clientId)
-      return client?.talksOn(stream) === true ? client : undefined
+      return client?.usesStream(stream) === true ? client : undefined
     }
     const pass = this.#access?.pass(call, rejection => {
       const client = own()
@@ -196,7 +196,7 @@ export class Clients {
   #evictIdle(): void {
     const nowMs = this.#nowMs()
     for (const { id, seenMs } of this.#clients.values())
-      if (nowMs - seenMs > SILENCE_MS) void this.remove(id)
+      if (nowMs - seenMs > IDLE_MS) void this.remove(id)
   }
 
   #nowMs(): number {

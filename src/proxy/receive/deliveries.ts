@@ -3,7 +3,7 @@ import {
   changeInvisibleTime,
   isNotInFlight,
   type PopLeases,
-  patiently
+  withFailoverRetries
 } from '../../client/parts.ts'
 import { decodeStoredMessage, popRetryTopics, RequestCode } from '../../protocol/index.ts'
 import type { Call } from '../call.ts'
@@ -51,7 +51,7 @@ export class Deliveries {
     { brokerName, handle, liteTopic }: Receipt,
     withinMs = LEADER_TIMEOUT_MS
   ): Promise<void> {
-    await this.#ask(topic, brokerName, withinMs, () =>
+    await this.#request(topic, brokerName, withinMs, () =>
       this.#leases.acknowledged({ group, topic, brokerName, handle, liteTopic })
     )
   }
@@ -88,7 +88,7 @@ export class Deliveries {
   ): Promise<string> {
     const { handle, brokerName, commitLogOffset, liteTopic } = receipt
     const { invisibleMs, withinMs, ...more } = how
-    const changed = await this.#ask(topic, brokerName, withinMs, () =>
+    const changed = await this.#request(topic, brokerName, withinMs, () =>
       changeInvisibleTime(this.#backend, group, { topic, handle, liteTopic }, invisibleMs, more)
     )
     return receiptText(changed, commitLogOffset, false, liteTopic)
@@ -103,10 +103,10 @@ export class Deliveries {
     { brokerName, commitLogOffset }: Receipt
   ): Promise<void> {
     if (commitLogOffset === null) return
-    const { body } = await this.#ask(topic, brokerName, 0, async () => {
+    const { body } = await this.#request(topic, brokerName, 0, async () => {
       const address = await this.#backend.leader(topic, brokerName)
       const fields = { offset: commitLogOffset }
-      return this.#backend.caller.ask(address, RequestCode.VIEW_MESSAGE_BY_ID, fields)
+      return this.#backend.caller.request(address, RequestCode.VIEW_MESSAGE_BY_ID, fields)
     })
     const found = body === null ? '' : decodeStoredMessage(body).topic
     if (found !== topic && !popRetryTopics(topic, group).includes(found))
@@ -126,9 +126,9 @@ export class Deliveries {
     if (commitLogOffset === null)
       throw new CallRejection(Code.INVALID_RECEIPT_HANDLE, 'commit log offset is empty')
     // Not retried: a copy whose response was lost would be stored twice.
-    await this.#ask(topic, brokerName, 0, async () => {
+    await this.#request(topic, brokerName, 0, async () => {
       const address = await this.#backend.leader(topic, brokerName)
-      await this.#backend.caller.ask(address, RequestCode.CONSUMER_SEND_MSG_BACK, {
+      await this.#backend.caller.request(address, RequestCode.CONSUMER_SEND_MSG_BACK, {
         offset: commitLogOffset,
         group,
         delayLevel: DEAD_LEVEL,
@@ -143,7 +143,7 @@ export class Deliveries {
     await this.acknowledge(owner, receipt)
   }
 
-  async #ask<T>(
+  async #request<T>(
     topic: string,
     brokerName: string,
     withinMs: number,
@@ -157,7 +157,7 @@ export class Deliveries {
         `the receipt handle names an unknown broker: ${brokerName}`
       )
     try {
-      return await patiently(this.#backend, topic, withinMs, run)
+      return await withFailoverRetries(this.#backend, topic, withinMs, run)
     } catch (error) {
       // Clients stop retrying only for this code.
       if (isNotInFlight(error)) throw rejectionOf(Code.INVALID_RECEIPT_HANDLE, error)

@@ -30,8 +30,8 @@ export function pollingMs(
   nowMs: number
 ): number {
   const remainingMs = call.deadlineMs - nowMs
-  const askedMs = msOf(request.longPollingTimeout, remainingMs - requestTimeoutMs / 2)
-  const boundedMs = Math.min(POLLING_MAX_MS, Math.max(POLLING_MIN_MS, askedMs))
+  const requestedMs = msOf(request.longPollingTimeout, remainingMs - requestTimeoutMs / 2)
+  const boundedMs = Math.min(POLLING_MAX_MS, Math.max(POLLING_MIN_MS, requestedMs))
   if (boundedMs <= remainingMs - RESPONSE_MARGIN_MS) return boundedMs
   if (remainingMs >= POLLING_MIN_MS) return remainingMs - RESPONSE_MARGIN_MS
   throw new CallRejection(

@@ -2,7 +2,7 @@ import { ClientError, subscribeGroups, type TopicRoute } from '../../client/inde
 import {
   accepts,
   type ClientInstance,
-  isCuredByLeader,
+  isFailoverError,
   type PoppedMessage,
   pause,
   pop,
@@ -41,7 +41,7 @@ const PAUSE_MS = 100
 const OUTAGE_MS = 5_000
 
 /** A validated ReceiveMessage request. */
-interface Asked {
+interface ValidatedRequest {
   readonly owner: Owner
   /** Broker groups to poll, round robin. */
   readonly brokerNames: readonly string[]
@@ -90,7 +90,7 @@ export class Receiver {
     const settings = await this.#context.metadata.group(group)
     if (request.autoRenew && this.#renewals.isFull(call.clientId))
       throw new CallRejection(Code.TOO_MANY_REQUESTS, 'too many unacknowledged messages')
-    const asked = {
+    const requested = {
       owner: { group, topic },
       invisibleMs: invisibleMsOf(request),
       subscription: subscriptionOf(topic, request.filterExpression, this.#deliveries.nowMs()),
@@ -107,21 +107,21 @@ export class Receiver {
       isLite: client?.consumer?.isLite === true,
       maxKeys: request.autoRenew || client?.consumer?.isPush === true ? 1 : RECEIVE_BATCH
     }
-    const key = `${asked.brokerNames[0]} ${topic}`
+    const key = `${requested.brokerNames[0]} ${topic}`
     const last = client?.lastResponses.get(key)
     client?.lastResponses.delete(key)
     // Clients retry an attempt whose response was lost. They are alive, so renewals would hide its
     // messages for hours. Brokers return ordered and lite messages again on their own.
-    if (last?.attemptId === asked.attemptId && !asked.isOrderly && !asked.isLite)
+    if (last?.attemptId === requested.attemptId && !requested.isOrderly && !requested.isLite)
       this.#renewals.release(call.clientId, last.receipts)
-    const popped = await this.#poll(instance, asked, waitMs, call)
+    const popped = await this.#poll(instance, requested, waitMs, call)
     if (popped.length === 0) return this.#nothing('no new message')
-    const delivered = await this.#sift(popped, asked, settings, request.autoRenew)
+    const delivered = await this.#filter(popped, requested, settings, request.autoRenew)
     if (delivered.length === 0) return this.#nothing('no match message')
     if (request.autoRenew) {
       const receipts = delivered.map(({ receipt }) => receipt)
-      for (const receipt of receipts) this.#renewals.add(call.clientId, asked.owner, receipt)
-      client?.lastResponses.set(key, { attemptId: asked.attemptId, receipts })
+      for (const receipt of receipts) this.#renewals.add(call.clientId, requested.owner, receipt)
+      client?.lastResponses.set(key, { attemptId: requested.attemptId, receipts })
     }
     const named = request.messageQueue!.topic!
     return {
@@ -136,19 +136,19 @@ export class Receiver {
         })),
         this.#end()
       ],
-      lost: () => this.#release(delivered, asked.owner, call.clientId)
+      lost: () => this.#release(delivered, requested.owner, call.clientId)
     }
   }
 
   /** Polls until there is a message or the time is over. Continues at a new leader. */
   async #poll(
     instance: ClientInstance,
-    asked: Asked,
+    requested: ValidatedRequest,
     waitMs: number,
     call: Call
   ): Promise<PoppedMessage[]> {
     const { clock } = instance.platform
-    const { owner, brokerNames, subscription, isOrderly, attemptId, invisibleMs } = asked
+    const { owner, brokerNames, subscription, isOrderly, attemptId, invisibleMs } = requested
     const options = { group: owner.group, popFrom: 'last', orderly: isOrderly } as const
     const endMs = clock.monotonicMs() + waitMs
     let failingSinceMs: number | null = null
@@ -160,13 +160,13 @@ export class Receiver {
         const target = { topic: owner.topic, brokerName }
         const popRequest = {
           subscription,
-          maxMessages: asked.messages,
+          maxMessages: requested.messages,
           invisibleMs,
           waitMs: Math.max(0, Math.round(Math.min(roundMs, endMs - startMs))),
           attemptId,
-          ...(isOrderly ? { clientId: call.clientId, maxKeys: asked.maxKeys } : {})
+          ...(isOrderly ? { clientId: call.clientId, maxKeys: requested.maxKeys } : {})
         }
-        const messages = asked.isLite
+        const messages = requested.isLite
           ? await popLite(
               instance,
               { group: owner.group, clientId: call.clientId },
@@ -182,7 +182,7 @@ export class Receiver {
         failingSinceMs ??= startMs
         const isOver = clock.monotonicMs() + PAUSE_MS >= endMs
         const isOutage = clock.monotonicMs() - failingSinceMs >= OUTAGE_MS
-        if (!isCuredByLeader(error) || (isOver && isOutage)) throw rejectionOfPop(error)
+        if (!isFailoverError(error) || (isOver && isOutage)) throw rejectionOfPop(error)
       }
       if (call.gone.aborted || clock.monotonicMs() + PAUSE_MS >= endMs) return []
       await pause(clock, PAUSE_MS)
@@ -194,9 +194,9 @@ export class Receiver {
    * Removes messages that the group's filter excludes, which are acknowledged, and those with too
    * many deliveries, which become dead letters.
    */
-  async #sift(
+  async #filter(
     popped: readonly PoppedMessage[],
-    { owner, subscription, isLite }: Asked,
+    { owner, subscription, isLite }: ValidatedRequest,
     settings: SubscriptionGroupConfig,
     isRenewed: boolean
   ): Promise<Delivered[]> {
@@ -206,10 +206,10 @@ export class Receiver {
       return { message, receipt: receiptText(handle, commitLogOffset, isRenewed, liteTopic) }
     })
     const matching = all.filter(({ message }) => accepts(subscription, message.tag))
-    const strange = all.filter(each => !matching.includes(each))
-    if (strange.length > 0) {
+    const excluded = all.filter(each => !matching.includes(each))
+    if (excluded.length > 0) {
       Promise.all(
-        strange.map(({ receipt }) => this.#deliveries.acknowledge(owner, readReceipt(receipt, 0)))
+        excluded.map(({ receipt }) => this.#deliveries.acknowledge(owner, readReceipt(receipt, 0)))
       ).catch(error =>
         this.#failed(
           'LMQ6005: Acknowledging filtered messages failed, they are redelivered',
@@ -278,14 +278,14 @@ export class Receiver {
 async function readableBrokers(
   { routes, platform }: ClientInstance,
   topic: string,
-  asked: string,
+  requested: string,
   needsAll: boolean
 ): Promise<readonly string[]> {
   let names = readable(await routes.get(topic), topic)
-  if (!names.includes(asked)) names = readable(await routes.refresh(topic), topic)
+  if (!names.includes(requested)) names = readable(await routes.refresh(topic), topic)
   if (names.length === 0) throw new CallRejection(Code.FORBIDDEN, 'no readable queue')
   if (needsAll) return [...new Set(names)]
-  return [names.includes(asked) ? asked : names[platform.random.below(names.length)]!]
+  return [names.includes(requested) ? requested : names[platform.random.below(names.length)]!]
 }
 
 function readable(route: TopicRoute | null, topic: string): string[] {

@@ -84,7 +84,7 @@ export class Relays {
       return response(ResponseCode.SYSTEM_ERROR, 'the request has no message')
     const startMs = clock.monotonicMs()
     const sent = clientMessage(message, { topic: { name: message.topic } })
-    const reply = await this.#ask(client, nonce => ({
+    const reply = await this.#request(client, nonce => ({
       verifyMessageCommand: { nonce, message: sent }
     }))
     if (reply === null) return timedOut()
@@ -108,7 +108,7 @@ export class Relays {
     const { consumeMessageOrderly } = await this.#metadata.group(group)
     const includesThreads = command.extFields?.['jstackEnable'] === 'true'
     const reply = includesThreads
-      ? await this.#ask(client, nonce => ({ printThreadStackTraceCommand: { nonce } }))
+      ? await this.#request(client, nonce => ({ printThreadStackTraceCommand: { nonce } }))
       : null
     if (includesThreads && reply === null) return timedOut()
     const body = runningInfoBody({
@@ -130,7 +130,7 @@ export class Relays {
   }
 
   /** Resolves to null if the client has no stream or does not respond. */
-  #ask(
+  #request(
     client: ProxyClient,
     commandOf: (nonce: string) => Draft<typeof TelemetryCommand>
   ): Promise<ClientReply | null> {

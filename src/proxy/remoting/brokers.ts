@@ -1,5 +1,5 @@
 import { anyAddress, type Clusters, NameServerAdmin } from '../../client/index.ts'
-import { type ClientInstance, onlyCluster, Recent } from '../../client/parts.ts'
+import { type ClientInstance, onlyCluster, TtlCache } from '../../client/parts.ts'
 import { LockBatchRequestBody, type RemotingCommand, RequestCode } from '../../protocol/index.ts'
 import type { Connection, RemotingClient } from '../../remoting/index.ts'
 
@@ -17,14 +17,14 @@ const FOR_ANY: ReadonlySet<number> = new Set([
 export class Brokers {
   readonly #backend: ClientInstance
   readonly #client: RemotingClient
-  readonly #clusters: Recent<Clusters>
+  readonly #clusters: TtlCache<Clusters>
 
   /** `cluster`: the only one to serve, if the name servers know it. */
   constructor(backend: ClientInstance, client: RemotingClient, cluster: string | undefined) {
     this.#backend = backend
     this.#client = client
     const admin = new NameServerAdmin(backend)
-    this.#clusters = new Recent(backend.platform.clock, LIFE_MS, async () =>
+    this.#clusters = new TtlCache(backend.platform.clock, LIFE_MS, async () =>
       onlyCluster(await admin.clusters(), cluster)
     )
   }

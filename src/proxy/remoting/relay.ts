@@ -134,12 +134,12 @@ export class BrokerRelay {
     if (demands === null && this.#credentials === undefined) return
     try {
       const { remoteHost: address, remotePort: port } = this.#client
-      const asked = newRequest(CHECK_ACCESS, {
+      const query = newRequest(CHECK_ACCESS, {
         client: hostText({ address, port }),
         ...(demands === null ? {} : { demands: 'true' })
       })
-      if (this.#credentials !== undefined) signRequest(asked, this.#credentials)
-      const { code, body, remark } = await connection.invoke(asked, CLIENT_TIMEOUT_MS)
+      if (this.#credentials !== undefined) signRequest(query, this.#credentials)
+      const { code, body, remark } = await connection.invoke(query, CLIENT_TIMEOUT_MS)
       if (demands !== null && (code !== ResponseCode.SUCCESS || body === null))
         throw new Error(`the broker cannot check clients for this proxy: ${remark ?? 'upgrade it'}`)
     } catch (error) {

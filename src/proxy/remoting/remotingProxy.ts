@@ -25,7 +25,7 @@ import { BrokerRelay } from './relay.ts'
  * Fraction of the connection limit. Each client needs another connection to the brokers, and gRPC
  * has the other half.
  */
-const CONNECTIONS_SHARE = 1 / 4
+const CONNECTIONS_FRACTION = 1 / 4
 
 /** Requests that every client needs. Their responses contain broker addresses. */
 const ROUTE_CODES: ReadonlySet<number> = new Set([
@@ -68,7 +68,10 @@ export class RemotingProxy {
       network,
       logger,
       port: settings.remotingListenPort,
-      limits: { ...limits, connectionsMax: Math.floor(limits.connectionsMax * CONNECTIONS_SHARE) }
+      limits: {
+        ...limits,
+        connectionsMax: Math.floor(limits.connectionsMax * CONNECTIONS_FRACTION)
+      }
     })
     const brokers = new Brokers(backend, this.#client, settings.rocketMQClusterName)
     this.#server.onConnection(connection => {
@@ -76,7 +79,7 @@ export class RemotingProxy {
     })
     this.#server.handleDefault((request, connection) =>
       proxyRules.has(request.code)
-        ? this.#askNameServer(request, connection)
+        ? this.#queryNameServer(request, connection)
         : relayOf(connection).toBroker(request)
     )
     this.#server.onClose((connection, reason) => relayOf(connection).close(reason))
@@ -98,12 +101,15 @@ export class RemotingProxy {
     await this.#client.close()
   }
 
-  async #askNameServer(request: RemotingCommand, connection: Connection): Promise<RemotingCommand> {
+  async #queryNameServer(
+    request: RemotingCommand,
+    connection: Connection
+  ): Promise<RemotingCommand> {
     const rejection = await this.#rejection(request, connection)
     if (rejection !== null) return response(ResponseCode.NO_PERMISSION, rejection)
     const { nameServers } = this.#backend
     const { command } = await nameServers.forward(request, NAME_SERVER_TIMEOUT_MS)
-    return { ...command, body: this.#leadingHere(command.body, connection) }
+    return { ...command, body: this.#rewriteAddresses(command.body, connection) }
   }
 
   /**
@@ -139,7 +145,7 @@ export class RemotingProxy {
    * Replaces the broker addresses in a response and keeps everything else byte for byte: old
    * clients need numbers as keys, others text.
    */
-  #leadingHere(body: Buffer | null, connection: Connection): Buffer | null {
+  #rewriteAddresses(body: Buffer | null, connection: Connection): Buffer | null {
     if (body === null) return null
     const host = this.#settings.remotingAccessAddr || connection.localHost
     const here = hostText({ address: host, port: this.port })

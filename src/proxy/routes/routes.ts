@@ -51,32 +51,37 @@ export class Routes {
     }
   }
 
-  async #queues(topic: Resource | undefined, asked: Endpoints | undefined, call: Call) {
+  async #queues(topic: Resource | undefined, requested: Endpoints | undefined, call: Call) {
     const name = topicOf(topic)
     const type = typeFor(call, (await this.#context.metadata.topic(name)).type)
-    const route = await this.#led(name, call)
-    return queuesOf(route, topic!, type, this.#endpointsOf(asked))
+    const route = await this.#routeWithLeader(name, call)
+    return queuesOf(route, topic!, type, this.#endpointsOf(requested))
   }
 
   /** Returns a route with a leader. Waits for one as long as a send would. */
-  async #led(topic: string, call: Call): Promise<TopicRoute> {
+  async #routeWithLeader(topic: string, call: Call): Promise<TopicRoute> {
     const { backend } = this.#context
     const {
       routes,
       platform: { clock }
     } = backend
     const untilMs = clock.monotonicMs() + leaderTimeoutMs(call, clock) - LEADERLESS_PAUSE_MS
-    const isLed = (route: TopicRoute | null): boolean =>
+    const hasLeader = (route: TopicRoute | null): boolean =>
       route?.brokers.some(broker => broker.addresses.has(0)) === true
     let route = await routes.get(topic)
-    if (!isLed(route)) route = await routes.refresh(topic)
-    while (route !== null && !isLed(route) && clock.monotonicMs() < untilMs && !backend.closed) {
+    if (!hasLeader(route)) route = await routes.refresh(topic)
+    while (
+      route !== null &&
+      !hasLeader(route) &&
+      clock.monotonicMs() < untilMs &&
+      !backend.closed
+    ) {
       await pause(clock, LEADERLESS_PAUSE_MS)
       route = await routes.refresh(topic)
     }
     if (route === null)
       throw new CallRejection(Code.TOPIC_NOT_FOUND, `no name server knows the topic ${topic}`)
-    if (!isLed(route))
+    if (!hasLeader(route))
       throw new CallRejection(
         Code.HA_NOT_AVAILABLE,
         `no broker group of ${topic} has a leader: try again`
@@ -89,12 +94,12 @@ export class Routes {
    * In cluster mode clients keep the endpoints that they used, because any proxy will do. In local
    * mode each broker has its own proxy.
    */
-  #endpointsOf(asked: Endpoints | undefined): EndpointsOf {
+  #endpointsOf(requested: Endpoints | undefined): EndpointsOf {
     const { proxyMode, grpcServerPort } = this.#context.settings
     if (proxyMode === 'LOCAL')
       return leader => endpointsAt(parseHostText(leader)?.address ?? '', grpcServerPort)
-    if (asked === undefined || asked.addresses.length === 0)
+    if (requested === undefined || requested.addresses.length === 0)
       throw new CallRejection(Code.BAD_REQUEST, 'the request has no endpoints')
-    return () => asked
+    return () => requested
   }
 }

@@ -1,5 +1,5 @@
 import { ClientError } from '../../client/index.ts'
-import { patiently, readMessages } from '../../client/parts.ts'
+import { withFailoverRetries, readMessages } from '../../client/parts.ts'
 import { MessageSysFlag, type RemotingCommand, RequestCode } from '../../protocol/index.ts'
 import { clientMessage } from '../clientMessage.ts'
 import type { ProxyClient } from '../clients/client.ts'
@@ -36,10 +36,10 @@ export class ProxyTransactions {
     if (decision === undefined) return { status: OK }
     const { backend } = this.#context
     let mayBeDone = false
-    await patiently(backend, topic, END_WITHIN_MS, async () => {
+    await withFailoverRetries(backend, topic, END_WITHIN_MS, async () => {
       const address = await backend.leader(topic, brokerName)
       try {
-        await backend.caller.ask(address, RequestCode.END_TRANSACTION, {
+        await backend.caller.request(address, RequestCode.END_TRANSACTION, {
           topic,
           producerGroup: topic,
           // The client's permission was checked for this topic, and its id may name any message.
@@ -68,13 +68,13 @@ export class ProxyTransactions {
   opened(client: ProxyClient): void {
     if (client.group !== null) return
     client.instance.caller.remoting.onRequest(RequestCode.CHECK_TRANSACTION_STATE, command => {
-      this.#ask(client, command)
+      this.#check(client, command)
       return null
     })
   }
 
   /** The client responds by ending the transaction, or not at all. */
-  #ask(client: ProxyClient, { extFields, body }: RemotingCommand): void {
+  #check(client: ProxyClient, { extFields, body }: RemotingCommand): void {
     const { bname, tranStateTableOffset, commitLogOffset } = extFields ?? {}
     // The body is a view of the socket's buffer, so copy it.
     const [message] = readMessages(body === null ? null : Buffer.from(body), bname ?? '')

@@ -10,7 +10,7 @@ import type { Configuration } from './types.ts'
 
 function commitTo(s: RaftState, index: number): void {
   if (index < s.commitIndex) panic(`commit would fall from ${s.commitIndex} to ${index}`)
-  if (index > s.log.soundIndex) panic(`commit ${index} is beyond the valid log ${s.log.soundIndex}`)
+  if (index > s.log.validIndex) panic(`commit ${index} is beyond the valid log ${s.log.validIndex}`)
   s.commitIndex = index
   s.emit({ kind: 'committed', index })
   learnClusterId(s)
@@ -67,7 +67,7 @@ export function advanceLeaderCommit(s: RaftState, role: LeaderRole): void {
   if (s.log.countedIndex < s.configurationIndex) return
   const index = Math.min(
     quorumValue(s, role, s.log.countedIndex, p => p.matchIndex),
-    s.log.soundIndex
+    s.log.validIndex
   )
   if (index <= s.commitIndex || s.log.terms.termAt(index) !== s.term) return
   commitTo(s, index)
@@ -84,7 +84,7 @@ export function advanceLeaderCommit(s: RaftState, role: LeaderRole): void {
  * a damaged entry.
  */
 export function advanceFollowerCommit(s: RaftState, role: FollowerRole): void {
-  const index = Math.min(role.provedCommit, s.log.soundIndex)
+  const index = Math.min(role.provedCommit, s.log.validIndex)
   if (index > s.commitIndex) commitTo(s, index)
   checkRecovered(s)
 }

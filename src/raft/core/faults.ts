@@ -57,7 +57,7 @@ export class Faults {
    * Removes the fault of a repaired entry. If the one before it is damaged too, it gets its header
    * CRC. Returns false if there was no such fault.
    */
-  heal(index: number, prevCrc: number): boolean {
+  markRepaired(index: number, prevCrc: number): boolean {
     const at = this.#slot(index)
     if (this.#faults[at]?.index !== index) return false
     this.#faults.splice(at, 1)
@@ -68,7 +68,7 @@ export class Faults {
   }
 
   /** Removes `fromIndex` and everything after it. */
-  cutFrom(fromIndex: number): void {
+  truncateFrom(fromIndex: number): void {
     this.#faults.length = this.#slot(fromIndex)
   }
 

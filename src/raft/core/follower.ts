@@ -11,7 +11,7 @@ import {
 
 const DIVERGED_ADVICE =
   'The group continued without entries that are committed here, as happens after raftForceRecover: keep this directory, which contains what the others lack, and start this node with an empty one'
-const NOBODY: readonly NodeId[] = []
+const NO_NODES: readonly NodeId[] = []
 
 /**
  * Whether a node stopped with this reason because its group lacks entries that are committed here.
@@ -56,7 +56,7 @@ export function receiveAppend(
     replyTo(s, role, AppendResult.diskFull, m)
     return
   }
-  const taken = takeEntries(s, role, m.prevIndex, m.count, entries)
+  const taken = acceptEntries(s, role, m.prevIndex, m.count, entries)
   if (taken === null) return
   if (taken !== AppendResult.ok) {
     replyTo(s, role, taken, m)
@@ -108,10 +108,10 @@ export function followLeader(s: RaftState, from: NodeId, term: number): Follower
   }
   s.sinceLeaderTicks = 0
   s.electionTicks = 0
-  if (s.removed) letIn(s, from)
+  if (s.removed) rejoin(s, from)
   if (s.timeoutTicks < s.ticks.election) s.waitFullTimeout()
   role.leaderGone = false
-  s.goneForGood = NOBODY
+  s.lostVoters = NO_NODES
   role.leaderIncarnation = s.links.get(from)?.incarnation ?? 0
   return role
 }
@@ -120,7 +120,7 @@ export function followLeader(s: RaftState, from: NodeId, term: number): Follower
  * Rejoins the group, because a leader replicates to this node although it was notified of its
  * removal. Either it was added again, or that leader does not know of the removal yet.
  */
-function letIn(s: RaftState, from: NodeId): void {
+function rejoin(s: RaftState, from: NodeId): void {
   if (s.memberRole === 'none') return
   s.removed = false
   s.report('info', `${from} leads and counts this node among the members again`)
@@ -133,7 +133,7 @@ function check(s: RaftState, role: FollowerRole, m: AppendMessage): AppendResult
   // Trimmed entries are committed, hence equal on every leader.
   if (m.prevIndex < log.firstIndex - 1) return AppendResult.ok
   if (m.prevIndex > log.lastIndex) return AppendResult.conflict
-  if (isNameless(s, m.prevIndex))
+  if (isUnidentified(s, m.prevIndex))
     return m.prevIndex <= role.passedIndex ? AppendResult.ok : AppendResult.conflict
   if (log.faults.get(m.prevIndex)?.term === null) return AppendResult.ok
   const ownTerm = log.terms.termAt(m.prevIndex)
@@ -156,7 +156,7 @@ function certainIndex(s: RaftState): number {
 }
 
 /** Whether the entry has lost its header and is not yet known to match the leader's. */
-export function isNameless(s: RaftState, index: number): boolean {
+export function isUnidentified(s: RaftState, index: number): boolean {
   return s.log.faults.get(index)?.term === null && index > certainIndex(s)
 }
 
@@ -165,7 +165,7 @@ export function isNameless(s: RaftState, index: number): boolean {
  * damaged ones in place, and truncates only at the first conflict (R-L2). Returns null if the node
  * stopped.
  */
-export function takeEntries(
+export function acceptEntries(
   s: RaftState,
   role: FollowerRole,
   prevIndex: number,
@@ -175,7 +175,7 @@ export function takeEntries(
   const { log } = s
   const from = Math.max(0, log.firstIndex - 1 - prevIndex)
   // `prevIndex` itself may have been skipped without verification.
-  let proved = isNameless(s, prevIndex) ? 0 : prevIndex + Math.min(from, count)
+  let proved = isUnidentified(s, prevIndex) ? 0 : prevIndex + Math.min(from, count)
   let at = from
   let conflict: EntrySummary | null = null
   for (; at < count && conflict === null; at++) {
@@ -187,9 +187,9 @@ export function takeEntries(
     else conflict = entry
   }
   s.provedIndex = Math.max(s.provedIndex, Math.min(proved, log.lastIndex))
-  if (s.damaged) healFaults(s, entries, from)
+  if (s.damaged) repairFaults(s, entries, from)
   if (conflict !== null) {
-    const result = cutConflict(s, role, conflict)
+    const result = truncateConflict(s, role, conflict)
     if (result !== AppendResult.ok) return result
     // The truncation removed more than these entries replace.
     if (log.lastIndex < prevIndex) return AppendResult.conflict
@@ -226,7 +226,7 @@ function fits({ log }: RaftState, { index, term }: EntrySummary): boolean {
 }
 
 /** Overwrites a damaged entry only with an entry that is certain to be the original. */
-function healFaults(s: RaftState, entries: readonly EntrySummary[], from: number): void {
+function repairFaults(s: RaftState, entries: readonly EntrySummary[], from: number): void {
   const certain = certainIndex(s)
   for (let at = from; at < entries.length; at++) {
     const entry = entries[at] as EntrySummary
@@ -247,7 +247,11 @@ export function repairInPlace(s: RaftState, entry: EntrySummary): void {
  * acknowledged, so the node then enters recovery. Returns `busy` if the new end of the log is not
  * known yet, and null if the node stopped.
  */
-function cutConflict(s: RaftState, role: FollowerRole, entry: EntrySummary): AppendResult | null {
+function truncateConflict(
+  s: RaftState,
+  role: FollowerRole,
+  entry: EntrySummary
+): AppendResult | null {
   const { log } = s
   if (entry.index <= s.commitIndex) {
     fatal(
@@ -258,7 +262,7 @@ function cutConflict(s: RaftState, role: FollowerRole, entry: EntrySummary): App
     return null
   }
   let fromIndex = entry.index
-  while (isNameless(s, fromIndex - 1)) fromIndex--
+  while (isUnidentified(s, fromIndex - 1)) fromIndex--
   if (log.faults.get(fromIndex - 1)?.term === null) {
     // It is certainly the leader's but not repaired yet, so its end is unknown.
     role.passedIndex = 0
@@ -271,7 +275,7 @@ function cutConflict(s: RaftState, role: FollowerRole, entry: EntrySummary): App
   const forgets = fromIndex < entry.index
   if (forgets) enterRecovery(s, fromIndex)
   role.passedIndex = Math.min(role.passedIndex, fromIndex - 1)
-  s.emit(log.cutFrom(fromIndex, forgets))
+  s.emit(log.truncateFrom(fromIndex, forgets))
   s.configurationChanged()
   return AppendResult.ok
 }
@@ -326,7 +330,7 @@ function append(s: RaftState, entries: readonly EntrySummary[], from: number): b
  * per heartbeat.
  */
 function replyToAppend(s: RaftState, role: FollowerRole, m: AppendMessage): void {
-  const durable = s.log.countedIndex >= Math.min(s.provedIndex, s.log.soundIndex)
+  const durable = s.log.countedIndex >= Math.min(s.provedIndex, s.log.validIndex)
   if (m.count === 0 || durable || role.sinceReplyTicks >= s.ticks.heartbeat) {
     replyTo(s, role, s.diskLevel === 'full' ? AppendResult.diskFull : AppendResult.ok, m)
   }
@@ -345,7 +349,7 @@ function replyTo(s: RaftState, role: FollowerRole, result: AppendResult, m: Appe
 export function followerStorageDone(s: RaftState, role: FollowerRole): void {
   advanceFollowerCommit(s, role)
   if (!role.replyOwed || role.leaderId === null) return
-  role.replyOwed = s.log.countedIndex < Math.min(s.provedIndex, s.log.soundIndex)
+  role.replyOwed = s.log.countedIndex < Math.min(s.provedIndex, s.log.validIndex)
   role.sinceReplyTicks = 0
   s.reply(role.leaderId, appendReply(s, AppendResult.ok, 0, role.lastStreamSeq, role.lastReadSeq))
 }
@@ -365,7 +369,7 @@ function appendReply(
   // R-L3: the highest index up to prevIndex whose term is not above prevTerm. An entry without a
   // header cannot serve as a hint.
   let hintIndex = conflict ? log.terms.findAtMost(Math.min(prevIndex, log.lastIndex), prevTerm) : 0
-  while (isNameless(s, hintIndex)) hintIndex--
+  while (isUnidentified(s, hintIndex)) hintIndex--
   return {
     type: 'appendReply',
     term: s.term,

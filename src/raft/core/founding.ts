@@ -27,12 +27,12 @@ export function helloSeen(s: RaftState, peer: NodeId, hello: HelloFacts): boolea
     hello.incarnation > role.leaderIncarnation
   )
     leaderIsGone(s, peer)
-  if (s.applicants.get(peer)?.uid === hello.nodeUid) s.applicants.delete(peer)
+  if (s.joinRequests.get(peer)?.uid === hello.nodeUid) s.joinRequests.delete(peer)
   link.uid = hello.nodeUid
   link.incarnation = hello.incarnation
   link.empty = hello.empty
   link.hello = hello
-  tryFound(s)
+  tryBootstrap(s)
   return true
 }
 
@@ -57,7 +57,7 @@ function checkHello(s: RaftState, peer: NodeId, hello: HelloFacts): RejectCode {
   }
   const link = s.links.get(peer)
   if (link?.linked === true && link.uid !== hello.nodeUid) return RejectCode.otherUid
-  if (s.beganOtherwise(hello.clusterId)) return RejectCode.none
+  if (s.hasOtherBootstrap(hello.clusterId)) return RejectCode.none
   const { members, version } = configuration
   if (s.mayBeMember(peer, hello.nodeUid)) return RejectCode.none
   // The sender knows a later configuration, so this node may be behind. A leader never is.
@@ -97,15 +97,15 @@ function remarkFor(s: RaftState, code: RejectCode, hello: HelloFacts): string {
 /** Handles a peer's rejection of this node, which must wait to be added or was removed. */
 export function helloRejected(s: RaftState, peer: NodeId, code: number, remark: string): void {
   if (code === RejectCode.removed) {
-    putOut(s, peer, remark)
+    markRemoved(s, peer, remark)
     return
   }
   const unknown = code === RejectCode.unknownMember || code === RejectCode.otherUid
   if (!unknown || s.isVoter) {
-    const sentence = `LMQ1004: ${peer} rejects this node: ${remark}`
+    const text = `LMQ1004: ${peer} rejects this node: ${remark}`
     // It recurs with each connection attempt, twice a second.
-    if (sentence !== s.loggedRejection) s.report('error', sentence)
-    s.loggedRejection = sentence
+    if (text !== s.loggedRejection) s.report('error', text)
+    s.loggedRejection = text
     return
   }
   // A join-only node has already requested to be added.
@@ -121,7 +121,7 @@ export function helloRejected(s: RaftState, peer: NodeId, code: number, remark: 
   )
 }
 
-function putOut(s: RaftState, peer: NodeId, remark: string): void {
+function markRemoved(s: RaftState, peer: NodeId, remark: string): void {
   if (s.removed || s.role.kind === 'stopped') return
   s.removed = true
   s.report(
@@ -137,17 +137,17 @@ function putOut(s: RaftState, peer: NodeId, remark: string): void {
  * R-D7: bootstraps the group at the first start, once every other member has reported that it is
  * empty too. From then on this node is a voter among these bootstrap members.
  */
-export function tryFound(s: RaftState): void {
+export function tryBootstrap(s: RaftState): void {
   if (s.configuration !== null || s.log.lastIndex > 0 || s.clusterId !== '' || !s.started) return
   if (s.options.joinsOnly === true) return
-  const founders: Member[] = []
+  const bootstrapMembers: Member[] = []
   const missing: NodeId[] = []
   for (const { id, raftAddress, brokerAddress: own } of s.options.peers) {
     const link = s.links.get(id)
     const brokerAddress = link?.hello?.brokerAddress ?? own
     const uid = id === s.selfId ? s.options.selfUid : (link?.uid ?? '')
     if (id !== s.selfId && (link === undefined || uid === '' || !link.empty)) missing.push(id)
-    founders.push({ id, uid, role: 'voter', raftAddress, brokerAddress, priority: 0 })
+    bootstrapMembers.push({ id, uid, role: 'voter', raftAddress, brokerAddress, priority: 0 })
   }
   if (missing.length > 0) {
     const waited = missing.join()
@@ -159,12 +159,12 @@ export function tryFound(s: RaftState): void {
     )
     return
   }
-  s.founders = founders
+  s.founders = bootstrapMembers
   s.configurationChanged()
   s.saveHardState()
   s.report(
     'info',
-    `first start: the group is bootstrapped with ${founders.map(f => f.id).join(', ')}`
+    `first start: the group is bootstrapped with ${bootstrapMembers.map(f => f.id).join(', ')}`
   )
   s.waitFullTimeout()
 }

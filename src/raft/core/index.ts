@@ -1,6 +1,6 @@
 export { Faults } from './faults.ts'
 export { isDiverged } from './follower.ts'
-export { type Cut, LogIndex } from './logIndex.ts'
+export { type Truncation, LogIndex } from './logIndex.ts'
 export { BLANK_BYTES, entryPosition } from './place.ts'
 export { type EntryLocation, EntryLocations } from './places.ts'
 export { FREE_PERMILLE_MIN } from './proposals.ts'

@@ -3,7 +3,7 @@ import type { EntryLocation, EntryLocations } from './places.ts'
 import type { TermMap } from './termMap.ts'
 
 /** Describes a truncation, for a disk log that performs it after the index has already changed. */
-export interface Cut {
+export interface Truncation {
   readonly fromIndex: number
   /** The last entry that stays. */
   readonly lastTerm: number
@@ -61,16 +61,16 @@ export class LogIndex {
   }
 
   /** Removes `fromIndex` and everything after it. */
-  cutFrom(fromIndex: number): Cut {
+  truncateFrom(fromIndex: number): Truncation {
     const last = fromIndex - 1
-    this.terms.cutFrom(fromIndex)
-    this.faults.cutFrom(fromIndex)
+    this.terms.truncateFrom(fromIndex)
+    this.faults.truncateFrom(fromIndex)
     return {
       fromIndex,
       lastTerm: this.terms.termAt(last),
       lastHeaderCrc: this.locations.headerCrcAt(last),
       end: this.locations.endAt(last),
-      positions: this.locations.cutFrom(fromIndex)
+      positions: this.locations.truncateFrom(fromIndex)
     }
   }
 
@@ -89,8 +89,11 @@ export class LogIndex {
   }
 
   /** Marks a damaged entry as repaired. Returns false if it was not damaged. */
-  heal({ index, term, position, sizeBytes, headerCrc }: EntryLocation, prevCrc: number): boolean {
-    if (!this.faults.heal(index, prevCrc)) return false
+  markRepaired(
+    { index, term, position, sizeBytes, headerCrc }: EntryLocation,
+    prevCrc: number
+  ): boolean {
+    if (!this.faults.markRepaired(index, prevCrc)) return false
     this.terms.correct(index, term)
     this.locations.correct(index, position, sizeBytes, headerCrc)
     return true

@@ -64,14 +64,14 @@ export class LogState {
   }
 
   /** Last index before the first fault; `lastIndex` if nothing is damaged. */
-  get soundIndex(): number {
+  get validIndex(): number {
     const { first } = this.faults
     return first === null ? this.lastIndex : first.index - 1
   }
 
   /** The last entry that this node counts toward a quorum: durable, and before the first fault. */
   get countedIndex(): number {
-    return Math.min(this.#durableIndex, this.soundIndex)
+    return Math.min(this.#durableIndex, this.validIndex)
   }
 
   /**
@@ -136,22 +136,22 @@ export class LogState {
     if (entry === undefined) return false
     this.#rewrites.delete(index)
     const { term, positionBytes: position, sizeBytes, headerCrc, prevCrc } = entry
-    return this.index.heal({ index, term, position, sizeBytes, headerCrc }, prevCrc)
+    return this.index.markRepaired({ index, term, position, sizeBytes, headerCrc }, prevCrc)
   }
 
   /**
    * Truncates `fromIndex` and everything after it. Pending writes shrink accordingly, so that their
    * completion never counts for later entries with the same indexes (R-L5, ABA).
    */
-  cutFrom(fromIndex: number, forgets: boolean): Extract<Effect, { kind: 'cut' }> {
-    const cut = this.index.cutFrom(fromIndex)
+  truncateFrom(fromIndex: number, forgets: boolean): Extract<Effect, { kind: 'cut' }> {
+    const truncation = this.index.truncateFrom(fromIndex)
     this.#durableIndex = Math.min(this.#durableIndex, fromIndex - 1)
     for (const write of this.#pending) write.lastIndex = Math.min(write.lastIndex, fromIndex - 1)
     for (const index of this.#rewrites.keys()) if (index >= fromIndex) this.#rewrites.delete(index)
     while ((this.configurations[this.configurations.length - 1]?.index ?? 0) >= fromIndex)
       this.configurations.pop()
     this.#pending.push({ seq: ++this.#writeSeq, lastIndex: 0 })
-    return { kind: 'cut', writeSeq: this.#writeSeq, forgets, ...cut }
+    return { kind: 'cut', writeSeq: this.#writeSeq, forgets, ...truncation }
   }
 
   /**

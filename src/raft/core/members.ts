@@ -1,10 +1,10 @@
 import { Progress } from './progress.ts'
-import type { Applicant, LeaderRole, RaftState } from './state.ts'
+import type { JoinRequest, LeaderRole, RaftState } from './state.ts'
 import type { HelloFacts, Member, NodeId } from './types.ts'
 
 /** The leader's bookkeeping of members, join requests and an operator's pending change. */
 
-const APPLICANTS_MAX = 64
+const JOIN_REQUESTS_MAX = 64
 
 /**
  * Records the join request of a non-member that sent a Hello. The leader may add it, automatically
@@ -13,22 +13,22 @@ const APPLICANTS_MAX = 64
 export function recordJoinRequest(
   s: RaftState,
   id: NodeId,
-  facts: Omit<Applicant, 'ticksAgo'>
+  facts: Omit<JoinRequest, 'ticksAgo'>
 ): void {
-  s.applicants.delete(id)
-  s.applicants.set(id, { ...facts, ticksAgo: 0 })
-  if (s.applicants.size <= APPLICANTS_MAX) return
-  for (const oldest of s.applicants.keys()) {
-    s.applicants.delete(oldest)
+  s.joinRequests.delete(id)
+  s.joinRequests.set(id, { ...facts, ticksAgo: 0 })
+  if (s.joinRequests.size <= JOIN_REQUESTS_MAX) return
+  for (const oldest of s.joinRequests.keys()) {
+    s.joinRequests.delete(oldest)
     return
   }
 }
 
-export function ageApplicants(s: RaftState, count: number): void {
-  if (s.applicants.size === 0) return
-  for (const [id, applicant] of s.applicants) {
-    applicant.ticksAgo += count
-    if (applicant.ticksAgo >= s.ticks.applicant) s.applicants.delete(id)
+export function ageJoinRequests(s: RaftState, count: number): void {
+  if (s.joinRequests.size === 0) return
+  for (const [id, joinRequest] of s.joinRequests) {
+    joinRequest.ticksAgo += count
+    if (joinRequest.ticksAgo >= s.ticks.joinRequest) s.joinRequests.delete(id)
   }
 }
 
@@ -37,7 +37,8 @@ export function ageApplicants(s: RaftState, count: number): void {
  */
 export function keepsConnection(s: RaftState, hello: ConnectionFacts): boolean {
   const { configuration } = s
-  if (configuration === null || s.onlyBootstrapped || s.beganOtherwise(hello.clusterId)) return true
+  if (configuration === null || s.onlyBootstrapped || s.hasOtherBootstrap(hello.clusterId))
+    return true
   if (hello.configurationVersion > configuration.version && s.role.kind !== 'leader') return true
   return s.mayBeMember(hello.nodeId, hello.nodeUid)
 }
@@ -55,7 +56,7 @@ export function followMembers(s: RaftState, role: LeaderRole): void {
   for (const member of s.configuration?.members ?? []) {
     if (member.id === s.selfId) continue
     present.add(member.uid)
-    s.applicants.delete(member.id)
+    s.joinRequests.delete(member.id)
     const known = role.progress.get(member.uid)
     if (known === undefined) role.progress.set(member.uid, newProgress(s, member))
     else known.voter = member.role === 'voter'

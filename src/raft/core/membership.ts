@@ -1,6 +1,6 @@
 import { appendConfiguration } from './proposals.ts'
-import type { Applicant, LeaderRole, RaftState } from './state.ts'
-import { isCaughtUp, isFit, startTransfer } from './transfer.ts'
+import type { JoinRequest, LeaderRole, RaftState } from './state.ts'
+import { isCaughtUp, isHealthy, startTransfer } from './transfer.ts'
 import type { Member, MembershipChange, MembershipRejection, NodeId } from './types.ts'
 
 /**
@@ -29,7 +29,7 @@ export function changeMembership(s: RaftState, requestId: number, change: Member
   const { role } = s
   const verdict =
     role.kind === 'leader'
-      ? (notNow(s, role) ?? evaluate(s, role, change))
+      ? (changeBlocker(s, role) ?? evaluate(s, role, change))
       : { refusal: 'notLeader' as const, text: 'this node is not the leader' }
   if (role.kind !== 'leader' || 'refusal' in verdict || verdict.members === null) {
     const rejection = 'refusal' in verdict ? verdict.refusal : null
@@ -43,7 +43,7 @@ export function changeMembership(s: RaftState, requestId: number, change: Member
 }
 
 /** Returns why no change is possible now; null if one is. */
-function notNow(s: RaftState, role: LeaderRole): Rejected | null {
+function changeBlocker(s: RaftState, role: LeaderRole): Rejected | null {
   if (s.commitIndex < role.ownFirstIndex)
     return {
       refusal: 'notReady',
@@ -91,19 +91,19 @@ function evaluateAdd(
   change: Extract<MembershipChange, { op: 'add' }>
 ): Rejected | Accepted {
   const { id } = change
-  const applicant = s.applicants.get(id)
+  const joinRequest = s.joinRequests.get(id)
   const known = membersOf(s, id)
-  if (known.some(member => isActive(s, role, member)) || (known.length > 0 && !applicant))
+  if (known.some(member => isActive(s, role, member)) || (known.length > 0 && !joinRequest))
     return {
       refusal: 'isMember',
       text: `${id} is a ${known.at(-1)?.role} of the group already; mqadmin raftStatus shows it`
     }
-  if (applicant === undefined)
+  if (joinRequest === undefined)
     return {
       refusal: 'notAsked',
-      text: `no node ${id} asked the leader to join within the last ${Math.round(applicantSeconds(s))} s: start it first, with an empty directory and a configuration file whose dLegerPeers lists the leader ${s.selfId} and ${id} itself`
+      text: `no node ${id} asked the leader to join within the last ${Math.round(joinRequestSeconds(s))} s: start it first, with an empty directory and a configuration file whose dLegerPeers lists the leader ${s.selfId} and ${id} itself`
     }
-  const twin = s.configuration?.members.find(member => member.uid === applicant.uid)
+  const twin = s.configuration?.members.find(member => member.uid === joinRequest.uid)
   if (twin !== undefined)
     return {
       refusal: 'isMember',
@@ -114,13 +114,13 @@ function evaluateAdd(
   const priority = change.priority ?? 0
   const future = priority < 0 ? 'stays one' : 'becomes a voter automatically when it has caught up'
   return {
-    members: withLearner(s, id, applicant, change.raftAddress, priority),
+    members: withLearner(s, id, joinRequest, change.raftAddress, priority),
     text: `${id} is a learner now, and ${future}; mqadmin raftStatus shows its progress`
   }
 }
 
-function applicantSeconds(s: RaftState): number {
-  return (s.ticks.applicant * s.tickMs) / 1000
+function joinRequestSeconds(s: RaftState): number {
+  return (s.ticks.joinRequest * s.tickMs) / 1000
 }
 
 /**
@@ -130,17 +130,17 @@ function applicantSeconds(s: RaftState): number {
 function withLearner(
   s: RaftState,
   id: NodeId,
-  applicant: Applicant,
+  joinRequest: JoinRequest,
   raftAddress: string | null,
   priority: number
 ): readonly Member[] {
   const others = (s.configuration?.members ?? []).filter(m => m.id !== id || m.role === 'voter')
-  const { uid, brokerAddress } = applicant
+  const { uid, brokerAddress } = joinRequest
   const learner: Member = {
     id,
     uid,
     role: 'learner',
-    raftAddress: raftAddress ?? applicant.raftAddress,
+    raftAddress: raftAddress ?? joinRequest.raftAddress,
     brokerAddress,
     priority
   }
@@ -217,22 +217,22 @@ export function membershipTick(s: RaftState, role: LeaderRole, count: number): v
   role.membershipTicks = 0
   for (const p of role.progress.values()) {
     if (p.voter) continue
-    p.caughtUpBeats = isFit(s, p) && isCaughtUp(s, p) ? p.caughtUpBeats + 1 : 0
+    p.caughtUpBeats = isHealthy(s, p) && isCaughtUp(s, p) ? p.caughtUpBeats + 1 : 0
   }
   const members = s.configuration?.members ?? []
-  if (members.length === s.voters.length && s.applicants.size === 0) return
-  if (notNow(s, role) !== null) return
+  if (members.length === s.voters.length && s.joinRequests.size === 0) return
+  if (changeBlocker(s, role) !== null) return
   for (const learner of members) {
-    if (learner.role === 'learner' && settleLearner(s, role, members, learner)) return
+    if (learner.role === 'learner' && promoteLearner(s, role, members, learner)) return
   }
-  for (const [id, applicant] of s.applicants) if (takeBack(s, role, id, applicant)) return
+  for (const [id, joinRequest] of s.joinRequests) if (readmit(s, role, id, joinRequest)) return
 }
 
 /**
  * Promotes a learner that has caught up, unless its priority is below 0. The old disk of its id is
  * removed first (R-M4, R-M6). Returns true if a change was proposed.
  */
-function settleLearner(
+function promoteLearner(
   s: RaftState,
   role: LeaderRole,
   members: readonly Member[],
@@ -268,8 +268,8 @@ function settleLearner(
  * Readmits a wiped node: a member's id with a new disk, which has promised nothing as a voter,
  * while the known disk is inactive (R-M6).
  */
-function takeBack(s: RaftState, role: LeaderRole, id: NodeId, applicant: Applicant): boolean {
-  if (applicant.wasVoter || applicant.ticksAgo >= s.ticks.election) return false
+function readmit(s: RaftState, role: LeaderRole, id: NodeId, joinRequest: JoinRequest): boolean {
+  if (joinRequest.wasVoter || joinRequest.ticksAgo >= s.ticks.election) return false
   const known = membersOf(s, id)
   const first = known[0]
   if (first === undefined || known.length > 2) return false
@@ -277,9 +277,9 @@ function takeBack(s: RaftState, role: LeaderRole, id: NodeId, applicant: Applica
     const p = role.progress.get(member.uid)
     if (p === undefined || p.linked || p.sinceContactTicks < s.ticks.election) return false
   }
-  if (s.configuration?.members.some(member => member.uid === applicant.uid)) return false
+  if (s.configuration?.members.some(member => member.uid === joinRequest.uid)) return false
   s.report('warn', `LMQ1008: ${id} came back with an empty disk: it catches up as a learner`)
   const { priority, raftAddress } = first
-  appendConfiguration(s, role, withLearner(s, id, applicant, raftAddress, priority))
+  appendConfiguration(s, role, withLearner(s, id, joinRequest, raftAddress, priority))
   return true
 }

@@ -22,14 +22,14 @@ export function becomeSnapshot(s: RaftState, p: Progress, neededIndex: number): 
 }
 
 export function snapshotReady(s: RaftState, peer: NodeId, snapshot: SnapshotFacts): void {
-  const p = inNeed(s, peer)
+  const p = awaitingSnapshot(s, peer)
   if (p === null) return
   p.snapshot = snapshot
   sendOffer(s, p)
 }
 
 export function snapshotFailed(s: RaftState, peer: NodeId, reason: string): void {
-  const p = inNeed(s, peer)
+  const p = awaitingSnapshot(s, peer)
   if (p === null) return
   s.report('warn', `LMQ1010: no snapshot for ${peer} yet: ${reason}`)
   p.snapshot = null
@@ -54,7 +54,7 @@ export function updateLacksState(s: RaftState, p: Progress, lacksState: boolean)
 }
 
 /** Returns the peer's progress if it waits for a snapshot from this leader. */
-export function inNeed(s: RaftState, peer: NodeId): Progress | null {
+export function awaitingSnapshot(s: RaftState, peer: NodeId): Progress | null {
   if (s.role.kind !== 'leader') return null
   const p = progressOf(s, s.role, peer)
   return p !== undefined && (p.state === 'snapshot' || p.lacksState) ? p : null

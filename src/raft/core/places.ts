@@ -110,7 +110,7 @@ export class EntryLocations {
   }
 
   /** Removes `index` and everything after it. Returns the positions of what it removed. */
-  cutFrom(index: number): number[] {
+  truncateFrom(index: number): number[] {
     const positions: number[] = []
     for (; this.#last >= index && this.#last > this.#first; this.#last--) {
       positions.push(this.positionAt(this.#last))

@@ -1,5 +1,5 @@
 import { becomeFollower } from './roles.ts'
-import type { RaftState, Survey } from './state.ts'
+import type { RaftState, VoterReport } from './state.ts'
 import type { Configuration, Member, NodeId, Uid, VoteReplyMessage } from './types.ts'
 
 /**
@@ -33,7 +33,7 @@ export function isAtLeast(a: LastEntry, b: LastEntry): boolean {
  */
 export function intactLast(s: RaftState): LastEntry {
   if (!s.damaged || !noPeerHasEntry(s)) return { index: s.log.lastIndex, term: s.log.lastTerm }
-  const index = s.log.soundIndex
+  const index = s.log.validIndex
   return { index, term: s.log.terms.termAt(index) }
 }
 
@@ -48,17 +48,16 @@ function noPeerHasEntry(s: RaftState): boolean {
  */
 export function votersToPoll(s: RaftState): Member[] {
   const others = new Map<Uid, Member>()
-  for (const members of configurationsToAsk(s)) {
+  for (const members of configurationsToPoll(s)) {
     for (const member of members) {
       const { id, uid, role } = member
-      if (role === 'voter' && id !== s.selfId && !s.goneForGood.includes(id))
-        others.set(uid, member)
+      if (role === 'voter' && id !== s.selfId && !s.lostVoters.includes(id)) others.set(uid, member)
     }
   }
   return [...others.values()]
 }
 
-function configurationsToAsk(s: RaftState): (readonly Member[])[] {
+function configurationsToPoll(s: RaftState): (readonly Member[])[] {
   const known = s.log.configurations.map(({ configuration }) => configuration.members)
   if (known.length === 0) known.push(s.voters)
   return [...known, ...s.lostConfigurations.map(({ members }) => members)]
@@ -69,20 +68,20 @@ function configurationsToAsk(s: RaftState): (readonly Member[])[] {
  * elect no leader for a while: their configurations may need this node's vote without its
  * knowledge.
  */
-function isMajorityLost(s: RaftState, whole: ReadonlySet<Uid>): boolean {
+function isMajorityLost(s: RaftState, intact: ReadonlySet<Uid>): boolean {
   if (!s.damaged && s.leaderlessTicks >= LEADERLESS_TIMEOUTS * s.ticks.election) return true
-  return configurationsToAsk(s).some(members => {
+  return configurationsToPoll(s).some(members => {
     const voters = members.filter(({ role }) => role === 'voter')
-    return voters.filter(({ uid }) => whole.has(uid)).length < (voters.length >> 1) + 1
+    return voters.filter(({ uid }) => intact.has(uid)).length < (voters.length >> 1) + 1
   })
 }
 
 export function recordVoterReport(s: RaftState, m: VoteReplyMessage): void {
   if (!votersToPoll(s).some(({ id, uid }) => id === m.voterId && uid === m.voterUid)) return
-  s.survey.set(m.voterUid, {
+  s.voterReports.set(m.voterUid, {
     ticksAgo: 0,
-    whole: !m.recovering && !m.damaged,
-    hearsLeader: m.leaderId !== '',
+    intact: !m.recovering && !m.damaged,
+    hasLeader: m.leaderId !== '',
     intactIndex: m.intactIndex,
     intactTerm: m.intactTerm,
     configurationIndex: m.configurationIndex,
@@ -90,9 +89,9 @@ export function recordVoterReport(s: RaftState, m: VoteReplyMessage): void {
   })
 }
 
-export function ageSurvey(s: RaftState, count: number): void {
-  for (const report of s.survey.values()) report.ticksAgo += count
-  const leaderless = !s.whole && s.activeLeaderId === null && allResponded(s)
+export function ageVoterReports(s: RaftState, count: number): void {
+  for (const report of s.voterReports.values()) report.ticksAgo += count
+  const leaderless = !s.intact && s.activeLeaderId === null && allResponded(s)
   const before = s.leaderlessTicks
   s.leaderlessTicks = leaderless ? before + count : 0
   const limit = LEADERLESS_TIMEOUTS * s.ticks.election
@@ -104,7 +103,7 @@ function reportWaitForLearner(s: RaftState): void {
   const greatest = greatestLog(s)
   if (greatest === null || isAtLeast(intactLast(s), greatest)) return
   const holders = votersToPoll(s).filter(({ uid }) => {
-    const { intactIndex, intactTerm } = s.survey.get(uid) as Survey
+    const { intactIndex, intactTerm } = s.voterReports.get(uid) as VoterReport
     return isAtLeast({ index: intactIndex, term: intactTerm }, greatest)
   })
   if (holders.some(({ id, uid }) => s.isVoterWith(id, uid))) return
@@ -118,8 +117,8 @@ function reportWaitForLearner(s: RaftState): void {
 /** Whether all voters responded recently and none has an active leader. */
 function allResponded(s: RaftState): boolean {
   return votersToPoll(s).every(({ uid }) => {
-    const report = s.survey.get(uid)
-    return report !== undefined && report.ticksAgo < s.ticks.election && !report.hearsLeader
+    const report = s.voterReports.get(uid)
+    return report !== undefined && report.ticksAgo < s.ticks.election && !report.hasLeader
   })
 }
 
@@ -130,15 +129,15 @@ export function knowsVoters(s: RaftState): boolean {
 
 /** Returns the term of an entry; 0 if it is damaged or not in the log. */
 export function certainTermAt({ log }: RaftState, index: number): number {
-  const isSound = index >= log.firstIndex && log.faults.get(index) === null
-  return isSound ? log.terms.termAt(index) : 0
+  const isIntact = index >= log.firstIndex && log.faults.get(index) === null
+  return isIntact ? log.terms.termAt(index) : 0
 }
 
 /**
  * R-D6x: whether the member's log has the entry of this log that took its vote for good. By R-M8
  * that entry is committed, even if this node has forgotten so, and the member never campaigns.
  */
-function holdsOwnDemotion(s: RaftState, uid: Uid, report: Survey): boolean {
+function holdsOwnDemotion(s: RaftState, uid: Uid, report: VoterReport): boolean {
   const roleIn = ({ members }: Configuration) => members.find(member => member.uid === uid)?.role
   if (s.lostConfigurations.some(lost => roleIn(lost) === 'voter')) return false
   const known = s.log.configurations
@@ -152,18 +151,18 @@ function holdsOwnDemotion(s: RaftState, uid: Uid, report: Survey): boolean {
 
 /** Returns the last entry of the most up-to-date log if R-D6w applies now, otherwise null. */
 export function greatestLog(s: RaftState): LastEntry | null {
-  if (s.whole || s.activeLeaderId !== null || !knowsVoters(s)) return null
+  if (s.intact || s.activeLeaderId !== null || !knowsVoters(s)) return null
   if (!allResponded(s)) return null
   let greatest = intactLast(s)
-  const whole = new Set<Uid>()
+  const intact = new Set<Uid>()
   for (const { uid } of votersToPoll(s)) {
-    const report = s.survey.get(uid) as Survey
-    if (report.whole) whole.add(uid)
+    const report = s.voterReports.get(uid) as VoterReport
+    if (report.intact) intact.add(uid)
     if (holdsOwnDemotion(s, uid, report)) continue
     const last = { index: report.intactIndex, term: report.intactTerm }
     if (isAtLeast(last, greatest)) greatest = last
   }
-  return isMajorityLost(s, whole) ? greatest : null
+  return isMajorityLost(s, intact) ? greatest : null
 }
 
 /**
@@ -176,13 +175,13 @@ export function recoveryCampaign(s: RaftState): LastEntry | null {
   const own = intactLast(s)
   if (!isAtLeast(own, greatest)) return null
   if (!s.damaged) return own
-  const mayCut = own.index === s.log.soundIndex && own.index >= s.committedFloor
-  return mayCut ? own : null
+  const mayTruncate = own.index === s.log.validIndex && own.index >= s.committedFloor
+  return mayTruncate ? own : null
 }
 
 /** Excludes voters that an operator declared permanently lost (`raftForceRecover`). */
 export function forceRecover(s: RaftState, without: readonly NodeId[]): void {
-  s.goneForGood = without
+  s.lostVoters = without
   s.report(
     'error',
     `LMQ1012: an operator declared ${without.join(', ')} lost: this node may vote and lead without them, and acknowledged messages that only they have would be missing`

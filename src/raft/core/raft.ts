@@ -1,12 +1,12 @@
 import { advanceLeaderCommit, becomeReadyWhenApplied, checkRecovered } from './commit.ts'
 import { followerStorageDone, receiveAppend } from './follower.ts'
-import { helloRejected, helloSeen, leaderIsGone, linkOf, tryFound } from './founding.ts'
+import { helloRejected, helloSeen, leaderIsGone, linkOf, tryBootstrap } from './founding.ts'
 import { entriesRead, heartbeats, pump } from './leaderSend.ts'
-import { ageApplicants, keepsConnection } from './members.ts'
+import { ageJoinRequests, keepsConnection } from './members.ts'
 import { changeMembership, membershipTick } from './membership.ts'
 import { snapshotFailed, snapshotReady } from './offers.ts'
 import { panic } from './panic.ts'
-import { ageSurvey, forceRecover } from './powerLossRecovery.ts'
+import { ageVoterReports, forceRecover } from './powerLossRecovery.ts'
 import { propose } from './proposals.ts'
 import { countVoters, progressOf } from './quorum.ts'
 import { readIndex } from './reads.ts'
@@ -14,7 +14,7 @@ import {
   recordDamage,
   receiveRepair,
   receiveRepairReply,
-  repairGoesOn,
+  continueRepair,
   repairTick
 } from './repair.ts'
 import { receiveAppendReply } from './replies.ts'
@@ -28,7 +28,7 @@ import {
 import { type LeaderRole, RaftState } from './state.ts'
 import {
   isBetterDue,
-  leaveStuckLog,
+  stepDownIfStuck,
   transferIfDegraded,
   startTransfer,
   transferTick,
@@ -51,7 +51,7 @@ import type {
   RoleName
 } from './types.ts'
 import {
-  askNewLink,
+  requestVoteOnLinkUp,
   campaign,
   campaignTick,
   ownVoteSaved,
@@ -101,12 +101,12 @@ export class Raft implements RaftCore {
         propose(s, event.entryKind, event.sizeBytes, event.token)
         return
       case 'storageDone':
-        if (s.log.writeDone(event.writeSeq)) this.#diskWentOn()
+        if (s.log.writeDone(event.writeSeq)) this.#onDiskProgress()
         return
       case 'repaired':
         if (!s.log.rewritten(event.index)) return
-        repairGoesOn(s)
-        this.#diskWentOn()
+        continueRepair(s)
+        this.#onDiskProgress()
         return
       case 'hardStateSaved':
         s.hardStateSaved(event.seq)
@@ -193,9 +193,9 @@ export class Raft implements RaftCore {
   /** Notifies the driver once nothing is left to repair and the node is not recovering (R-D6). */
   #notifyIntact(): void {
     const s = this.#s
-    if (s.whole === s.knownWhole) return
-    s.knownWhole = s.whole
-    if (s.whole) s.emit({ kind: 'whole' })
+    if (s.intact === s.notifiedIntact) return
+    s.notifiedIntact = s.intact
+    if (s.intact) s.emit({ kind: 'whole' })
   }
 
   /** Rejects requests to a stopped node. */
@@ -216,7 +216,7 @@ export class Raft implements RaftCore {
     s.waitFullTimeout()
     if (s.commitIndex > 0) s.emit({ kind: 'committed', index: s.commitIndex })
     s.roleEffect()
-    tryFound(s)
+    tryBootstrap(s)
     this.#campaignAtOnce()
   }
 
@@ -230,8 +230,8 @@ export class Raft implements RaftCore {
   #tick(count: number): void {
     const s = this.#s
     const role = s.role
-    ageSurvey(s, count)
-    ageApplicants(s, count)
+    ageVoterReports(s, count)
+    ageJoinRequests(s, count)
     repairTick(s, count)
     switch (role.kind) {
       case 'follower':
@@ -247,7 +247,7 @@ export class Raft implements RaftCore {
         return
       case 'leader':
         heartbeats(s, role, count)
-        if (!this.#checkQuorum(role) || leaveStuckLog(s, role, count)) return
+        if (!this.#checkQuorum(role) || stepDownIfStuck(s, role, count)) return
         transferTick(s, role, count)
         membershipTick(s, role, count)
         return
@@ -303,7 +303,7 @@ export class Raft implements RaftCore {
   }
 
   /** Handles progress of the disk: more of the log counts toward a quorum. */
-  #diskWentOn(): void {
+  #onDiskProgress(): void {
     const s = this.#s
     if (s.role.kind === 'leader') advanceLeaderCommit(s, s.role)
     else if (s.role.kind === 'follower') followerStorageDone(s, s.role)
@@ -315,7 +315,7 @@ export class Raft implements RaftCore {
     const s = this.#s
     if (!helloSeen(s, peer, hello)) return
     linkOf(s, peer).linked = true
-    askNewLink(s, peer)
+    requestVoteOnLinkUp(s, peer)
     if (s.role.kind !== 'leader') return
     const p = progressOf(s, s.role, peer)
     if (p === undefined) return

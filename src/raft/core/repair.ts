@@ -1,5 +1,5 @@
 import { advanceFollowerCommit } from './commit.ts'
-import { repairInPlace, isNameless, takeEntries } from './follower.ts'
+import { repairInPlace, isUnidentified, acceptEntries } from './follower.ts'
 import { becomeFollower } from './roles.ts'
 import type { RaftState } from './state.ts'
 import {
@@ -27,7 +27,7 @@ export function repairTick(s: RaftState, count: number): void {
     s.repairIndex = decidingIndex
     s.repairNone.clear()
   }
-  for (const fault of openFaults(s)) ask(s, fault)
+  for (const fault of openFaults(s)) requestRepair(s, fault)
 }
 
 /**
@@ -36,26 +36,27 @@ export function repairTick(s: RaftState, count: number): void {
  */
 function openFaults({ log }: RaftState): Fault[] {
   const faults = log.faults.values()
-  const asked = faults.slice(0, REPAIRS_A_ROUND)
-  if (asked.at(-1)?.headerCrc === null) {
+  const requested = faults.slice(0, REPAIRS_A_ROUND)
+  if (requested.at(-1)?.headerCrc === null) {
     const named = faults.slice(REPAIRS_A_ROUND).find(({ headerCrc }) => headerCrc !== null)
-    if (named !== undefined) asked.push(named)
+    if (named !== undefined) requested.push(named)
   }
-  return asked.filter(({ index }) => !log.isBeingRewritten(index))
+  return requested.filter(({ index }) => !log.isBeingRewritten(index))
 }
 
 /**
  * Requests the next damaged entry as soon as one is repaired, so that a damaged block does not cost
  * a round per entry.
  */
-export function repairGoesOn(s: RaftState): void {
+export function continueRepair(s: RaftState): void {
   const open = openFaults(s)
   // The first may have been rejected until the repaired one was back; the last has not been
   // requested yet.
-  for (const fault of new Set([open[0], open.at(-1)])) if (fault !== undefined) ask(s, fault)
+  for (const fault of new Set([open[0], open.at(-1)]))
+    if (fault !== undefined) requestRepair(s, fault)
 }
 
-function ask(s: RaftState, { index, term, headerCrc }: Fault): void {
+function requestRepair(s: RaftState, { index, term, headerCrc }: Fault): void {
   for (const [id, link] of s.links) {
     if (link.linked)
       s.send(id, { type: 'repair', index, term: term ?? 0, headerCrc: headerCrc ?? -1 })
@@ -107,9 +108,9 @@ export function receiveRepairReply(
   // (R-L2).
   if (role.kind !== 'follower' || role.leaderId !== from || m.term !== s.term) return
   const prevIndex = m.index - 1
-  if (isNameless(s, prevIndex) || entry.term > s.term) return
+  if (isUnidentified(s, prevIndex) || entry.term > s.term) return
   if (log.faults.get(prevIndex)?.term !== null && log.terms.termAt(prevIndex) !== m.prevTerm) return
-  if (takeEntries(s, role, prevIndex, 1, entries) === AppendResult.ok)
+  if (acceptEntries(s, role, prevIndex, 1, entries) === AppendResult.ok)
     advanceFollowerCommit(s, role)
 }
 
@@ -123,9 +124,9 @@ export function recordDamage(s: RaftState, faults: readonly Fault[]): void {
     if (!s.log.index.addFault(fault)) continue
     s.report('error', `LMQ1014: entry ${fault.index} is damaged on this disk`)
     // A reader is waiting for it.
-    if (s.log.faults.size <= REPAIRS_A_ROUND) ask(s, fault)
+    if (s.log.faults.size <= REPAIRS_A_ROUND) requestRepair(s, fault)
   }
   const { role } = s
   const campaigns = role.kind === 'preCandidate' || role.kind === 'candidate'
-  if (campaigns && s.log.soundIndex < role.lastIndex) becomeFollower(s, s.term, null)
+  if (campaigns && s.log.validIndex < role.lastIndex) becomeFollower(s, s.term, null)
 }

@@ -93,8 +93,8 @@ export function becomeCandidate(
 
 export function becomeLeader(s: RaftState): void {
   if (s.role.kind !== 'candidate') panic(`a ${s.role.kind} does not become leader`)
-  const isFork = !s.whole || s.role.isRecovery
-  if (s.damaged) cutAtFirstFault(s)
+  const isFork = !s.intact || s.role.isRecovery
+  if (s.damaged) truncateAtFirstFault(s)
   const progress = new Map<Uid, Progress>()
   for (const member of s.configuration?.members ?? []) {
     if (member.id === s.selfId) continue
@@ -121,7 +121,7 @@ export function becomeLeader(s: RaftState): void {
     membershipTicks: 0
   }
   s.role = role
-  s.goneForGood = []
+  s.lostVoters = []
   s.roleEffect()
   appendFirstOfTerm(s, role)
   // Non-members may have been admitted while this node could have been behind.
@@ -132,7 +132,7 @@ export function becomeLeader(s: RaftState): void {
  * Truncates the log at the first fault. Only the winner of an election under R-D6w is still damaged
  * here, and no voter has that entry intact.
  */
-function cutAtFirstFault(s: RaftState): void {
+function truncateAtFirstFault(s: RaftState): void {
   const fault = s.log.faults.first
   if (fault === null) return
   if (fault.index <= s.committedFloor)
@@ -141,7 +141,7 @@ function cutAtFirstFault(s: RaftState): void {
     'error',
     `LMQ1017: entries ${fault.index} to ${s.log.lastIndex} are damaged here and intact on no node, so they are truncated: acknowledged messages may be missing`
   )
-  s.emit(s.log.cutFrom(fault.index, false))
+  s.emit(s.log.truncateFrom(fault.index, false))
   s.configurationChanged()
 }
 

@@ -48,7 +48,7 @@ export interface TickTimings {
    * Time without a heartbeat after which a voter no longer considers its leader active: 0.8 T
    * (R-E4).
    */
-  readonly silence: number
+  readonly leaderLease: number
   readonly jitter: number
   readonly priorityDelay: number
   readonly applyLagDelay: number
@@ -63,7 +63,7 @@ export interface TickTimings {
   readonly offer: number
   readonly offerRetry: number
   /** Time after which a join request expires. */
-  readonly applicant: number
+  readonly joinRequest: number
 }
 
 export function toTicks(t: Timings): TickTimings {
@@ -73,7 +73,7 @@ export function toTicks(t: Timings): TickTimings {
   return {
     heartbeat: ticks(t.heartbeatMs),
     election,
-    silence: Math.max(1, Math.floor(election * 0.8)),
+    leaderLease: Math.max(1, Math.floor(election * 0.8)),
     jitter: from0(t.electionJitterMs),
     priorityDelay: from0(t.priorityDelayMs),
     applyLagDelay: from0(t.applyLagDelayMs),
@@ -87,6 +87,6 @@ export function toTicks(t: Timings): TickTimings {
     repair: ticks(t.repairIntervalMs),
     offer: ticks(t.offerIntervalMs),
     offerRetry: ticks(t.offerRetryMs),
-    applicant: 10 * election
+    joinRequest: 10 * election
   }
 }

@@ -1,6 +1,6 @@
 import { followLeader } from './follower.ts'
 import { pump } from './leaderSend.ts'
-import { inNeed } from './offers.ts'
+import { awaitingSnapshot } from './offers.ts'
 import { becomeStopped } from './roles.ts'
 import type { LeaderRole, RaftState } from './state.ts'
 import type { NodeId, SnapshotDoneMessage, SnapshotFacts, SnapshotOfferMessage } from './types.ts'
@@ -13,7 +13,7 @@ import type { NodeId, SnapshotDoneMessage, SnapshotFacts, SnapshotOfferMessage }
 
 export function receiveSnapshotDone(s: RaftState, from: NodeId, m: SnapshotDoneMessage): void {
   if (s.role.kind !== 'leader') return
-  const p = inNeed(s, from)
+  const p = awaitingSnapshot(s, from)
   if (p === null || p.snapshot?.snapshotId !== m.snapshotId) return
   if (m.ok && p.state === 'snapshot') {
     p.becomeProbe(Math.max(p.matchIndex, p.snapshot.index) + 1)
@@ -43,7 +43,7 @@ export function receiveSnapshotOffer(s: RaftState, from: NodeId, m: SnapshotOffe
 function isNeeded(s: RaftState, { index, indexTerm }: SnapshotFacts): boolean {
   if (s.lacksState && index >= s.log.firstIndex - 1) return true
   if (index <= s.commitIndex) return false
-  return index > s.log.soundIndex || s.log.terms.termAt(index) !== indexTerm
+  return index > s.log.validIndex || s.log.terms.termAt(index) !== indexTerm
 }
 
 /** The copy is complete. The log advanced in the meantime, so check again whether it is needed. */

@@ -112,10 +112,10 @@ export interface LeaderRole {
 export type Role = FollowerRole | CampaignRole | LeaderRole | { readonly kind: 'stopped' }
 
 /** Another voter's last reply to a pre-vote (R-D6w). */
-export interface Survey {
+export interface VoterReport {
   ticksAgo: number
-  whole: boolean
-  hearsLeader: boolean
+  intact: boolean
+  hasLeader: boolean
   intactIndex: number
   intactTerm: number
   configurationIndex: number
@@ -133,7 +133,7 @@ export interface PeerLink {
 }
 
 /** A non-member's request to be added. */
-export interface Applicant {
+export interface JoinRequest {
   readonly uid: Uid
   /** Whether it was a voter of this group by its own configuration. */
   readonly wasVoter: boolean
@@ -229,13 +229,13 @@ export class RaftState {
   loggedWaiting: boolean = false
   /** Last rejection by a peer that was logged. */
   loggedRejection: string = ''
-  readonly applicants = new Map<NodeId, Applicant>()
+  readonly joinRequests = new Map<NodeId, JoinRequest>()
   /**
    * While recovering: configurations under which lost entries may have been acknowledged (R-D6).
    */
   lostConfigurations: readonly Configuration[]
   /** Voters that an operator declared permanently lost (R-D6w). */
-  goneForGood: readonly NodeId[]
+  lostVoters: readonly NodeId[]
   readonly links = new Map<NodeId, PeerLink>()
 
   /** Ticks since the last message from a leader, regardless of role changes. */
@@ -257,8 +257,8 @@ export class RaftState {
 
   recovering: boolean
   /** Value of `intact` last reported to the driver. */
-  knownWhole: boolean
-  readonly survey = new Map<Uid, Survey>()
+  notifiedIntact: boolean
+  readonly voterReports = new Map<Uid, VoterReport>()
   /**
    * Ticks for which all voters have responded and none has an active leader, while this node is not
    * intact.
@@ -298,13 +298,13 @@ export class RaftState {
     }
     this.sinceLeaderTicks = this.ticks.election
     this.knownCommit = Math.max(options.knownCommit, options.appliedIndex)
-    this.commitIndex = Math.min(this.knownCommit, this.log.soundIndex)
+    this.commitIndex = Math.min(this.knownCommit, this.log.validIndex)
     this.appliedIndex = Math.min(options.appliedIndex, this.commitIndex)
     this.lacksState = options.appliedIndex < this.log.firstIndex - 1
     this.recovering = options.recovering || this.knownCommit > this.log.lastIndex
-    this.knownWhole = this.whole
+    this.notifiedIntact = this.intact
     this.lostConfigurations = this.recovering ? options.log.lostConfigurations : []
-    this.goneForGood = options.forceRecoverWithout ?? []
+    this.lostVoters = options.forceRecoverWithout ?? []
     // Older versions saved the id of the log's first configuration.
     this.clusterId = this.ownClusterId ?? this.clusterId
     this.configurationChanged()
@@ -390,7 +390,7 @@ export class RaftState {
     return this.log.faults.size > 0
   }
 
-  get whole(): boolean {
+  get intact(): boolean {
     return !this.recovering && !this.damaged
   }
 
@@ -433,7 +433,7 @@ export class RaftState {
    * lost during the first start, the others bootstrapped again without it. Their group is the one
    * that exists, and its members are admitted (R-D7).
    */
-  beganOtherwise(clusterId: string): boolean {
+  hasOtherBootstrap(clusterId: string): boolean {
     return this.clusterId === '' && clusterId !== '' && clusterId !== this.configuration?.clusterId
   }
 
@@ -498,7 +498,7 @@ export class RaftState {
   get activeLeaderId(): NodeId | null {
     if (this.role.kind === 'leader') return this.selfId
     if (this.role.kind !== 'follower' || this.role.leaderGone) return null
-    return this.sinceLeaderTicks < this.ticks.silence ? this.role.leaderId : null
+    return this.sinceLeaderTicks < this.ticks.leaderLease ? this.role.leaderId : null
   }
 
   /** Extra wait by preference and apply lag. It staggers campaigns and never prevents one. */

@@ -87,7 +87,7 @@ export class TermMap {
   }
 
   /** Removes `fromIndex` and everything after it. */
-  cutFrom(fromIndex: number): void {
+  truncateFrom(fromIndex: number): void {
     if (fromIndex <= this.#startIndex)
       panic(`truncation at ${fromIndex}, the log starts after ${this.#startIndex}`)
     if (fromIndex > this.#lastIndex) return

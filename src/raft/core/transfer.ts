@@ -8,7 +8,7 @@ import { AppendResult, Listing, type NodeId } from './types.ts'
 /** Leadership transfers: on request, to the preferred leader, or away from a degraded node. */
 
 /** Fraction of the transfer timeout spent waiting for the commit. This disk may never finish. */
-const COMMIT_SHARE = 1 / 4
+const COMMIT_FRACTION = 1 / 4
 
 export function startTransfer(s: RaftState, target: NodeId | null): void {
   const role = s.role
@@ -56,7 +56,7 @@ function transferEnded(s: RaftState, target: NodeId | null, ok: boolean, reason:
 export function tryTimeoutNow(s: RaftState, role: LeaderRole): void {
   const { transfer } = role
   if (transfer === null || transfer.sent) return
-  if (s.commitIndex < s.log.lastIndex && transfer.ticks < COMMIT_SHARE * s.ticks.transfer) return
+  if (s.commitIndex < s.log.lastIndex && transfer.ticks < COMMIT_FRACTION * s.ticks.transfer) return
   const p = voterProgress(s, role, transfer.target)
   if (p === undefined || !p.linked || p.matchIndex !== s.log.lastIndex) return
   transfer.sent = true
@@ -73,7 +73,7 @@ export function tryTimeoutNow(s: RaftState, role: LeaderRole): void {
  * nothing after it is ever committed, and no transfer succeeds. After two timeouts without a repair
  * the leader steps down, so that the others elect a leader without that entry.
  */
-export function leaveStuckLog(s: RaftState, role: LeaderRole, count: number): boolean {
+export function stepDownIfStuck(s: RaftState, role: LeaderRole, count: number): boolean {
   // Committed faults before it, trimmed everywhere else, do not prevent a transfer.
   const fault = s.log.faults.values().find(({ index }) => index > s.commitIndex)
   if (fault === undefined) {
@@ -137,7 +137,7 @@ function voterProgress(s: RaftState, role: LeaderRole, id: NodeId): Progress | u
   return voter === undefined ? undefined : role.progress.get(voter.uid)
 }
 
-export function isFit(s: RaftState, p: Progress): boolean {
+export function isHealthy(s: RaftState, p: Progress): boolean {
   return (
     p.linked &&
     p.state === 'replicate' &&
@@ -159,9 +159,9 @@ export function isCaughtUp(s: RaftState, p: Progress): boolean {
 }
 
 /** Returns the voters that could lead at once. */
-function ableFollowers(s: RaftState, role: LeaderRole): Progress[] {
+function eligibleFollowers(s: RaftState, role: LeaderRole): Progress[] {
   return [...role.progress.values()].filter(
-    p => p.voter && isFit(s, p) && isCaughtUp(s, p) && p.freePermille >= FREE_PERMILLE_MIN
+    p => p.voter && isHealthy(s, p) && isCaughtUp(s, p) && p.freePermille >= FREE_PERMILLE_MIN
   )
 }
 
@@ -171,9 +171,9 @@ function ableFollowers(s: RaftState, role: LeaderRole): Progress[] {
  */
 export function transferIfDegraded(s: RaftState, role: LeaderRole): void {
   if (role.transfer !== null || !isDegraded(s)) return
-  const able = ableFollowers(s, role)
-  const found = able.filter(p => !isHarderToFind(s, p))
-  const p = nextTarget(role, found.length > 0 ? found : able)
+  const eligible = eligibleFollowers(s, role)
+  const found = eligible.filter(p => !isHarderToFind(s, p))
+  const p = nextTarget(role, found.length > 0 ? found : eligible)
   if (p === undefined) return
   role.lastTransferTarget = p.id
   s.report('warn', `LMQ1020: this node's storage is degraded: transferring leadership to ${p.id}`)
@@ -223,14 +223,14 @@ function checkBetter(s: RaftState, role: LeaderRole, elapsedTicks: number): void
  * leadership converges.
  */
 function betterLeader(s: RaftState, role: LeaderRole): Progress | null {
-  const able = ableFollowers(s, role)
-  const preferred = able.find(({ id }) => id === s.preferredLeaderId)
+  const eligible = eligibleFollowers(s, role)
+  const preferred = eligible.find(({ id }) => id === s.preferredLeaderId)
   if (s.listing === Listing.unlisted) {
-    const listed = able.filter(({ listing }) => listing === Listing.listed)
+    const listed = eligible.filter(({ listing }) => listing === Listing.listed)
     if (listed.length > 0) return listed.find(p => p === preferred) ?? listed[0]!
   }
   if (s.indexing) {
-    const indexed = able.filter(p => !p.indexing && !isHarderToFind(s, p))
+    const indexed = eligible.filter(p => !p.indexing && !isHarderToFind(s, p))
     if (indexed.length > 0) return nextTarget(role, indexed)!
   } else if (preferred?.indexing === true) return null
   return preferred === undefined || isHarderToFind(s, preferred) ? null : preferred
@@ -243,7 +243,7 @@ function betterLeader(s: RaftState, role: LeaderRole): Progress | null {
 function bestPeer(s: RaftState, role: LeaderRole): Progress | null {
   let best: Progress | null = null
   for (const p of role.progress.values()) {
-    if (!p.voter || !isFit(s, p)) continue
+    if (!p.voter || !isHealthy(s, p)) continue
     if (p.id === s.preferredLeaderId && servesAll(s, p) && !isHarderToFind(s, p)) return p
     if (best === null || isBetter(s, p, best)) best = p
   }

@@ -5,7 +5,7 @@
  */
 
 import type { Fault } from './faults.ts'
-import type { Cut } from './logIndex.ts'
+import type { Truncation } from './logIndex.ts'
 import type {
   AppendResult,
   Configuration,
@@ -271,7 +271,7 @@ export type Effect =
    * (R-L5). With `forgets`, some of it may have been acknowledged, so the hard state must first
    * record that the node is recovering (R-D6).
    */
-  | ({ readonly kind: 'cut'; readonly writeSeq: number; readonly forgets: boolean } & Cut)
+  | ({ readonly kind: 'cut'; readonly writeSeq: number; readonly forgets: boolean } & Truncation)
   /**
    * Overwrite the damaged entry `index` in place with the one that came with this event. Results in
    * `repaired`, independently of other writes.

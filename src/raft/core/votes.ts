@@ -32,34 +32,34 @@ export function campaign(s: RaftState): void {
     if (s.leaderId !== null) becomeFollower(s, s.term, null)
     // R-D6w: the group may need this node's vote (R-E7), and to grant it, the node must know the
     // others' state.
-    if (!s.whole && knowsVoters(s) && !s.removed) askSurvey(s)
+    if (!s.intact && knowsVoters(s) && !s.removed) pollVoters(s)
     else s.waitFullTimeout()
     return
   }
-  if (s.whole) {
-    askPreVotes(s, s.log.lastIndex, s.log.lastTerm)
+  if (s.intact) {
+    requestPreVotes(s, s.log.lastIndex, s.log.lastTerm)
     return
   }
   const last = recoveryCampaign(s)
   if (last === null) {
-    askSurvey(s)
+    pollVoters(s)
     return
   }
   s.report(
     'error',
     `LMQ1022: no majority is intact after a power loss or damage; this log (last ${last.index} of term ${last.term}) is the most up-to-date: campaigning, acknowledged messages may be missing`
   )
-  askPreVotes(s, last.index, last.term)
+  requestPreVotes(s, last.index, last.term)
 }
 
-function askPreVotes(s: RaftState, lastIndex: number, lastTerm: number): void {
+function requestPreVotes(s: RaftState, lastIndex: number, lastTerm: number): void {
   becomePreCandidate(s, lastIndex, lastTerm)
-  askAll(s)
+  requestVotes(s)
   tally(s)
 }
 
 /** Polls the voters to learn which are intact and which have an active leader (R-D6w). */
-function askSurvey(s: RaftState): void {
+function pollVoters(s: RaftState): void {
   const last = intactLast(s)
   for (const { id, uid } of votersToPoll(s)) {
     if (s.isLinked(id) && s.links.get(id)?.uid === uid)
@@ -70,7 +70,7 @@ function askSurvey(s: RaftState): void {
 
 function startVote(s: RaftState, lastIndex: number, lastTerm: number, force: boolean): void {
   becomeCandidate(s, lastIndex, lastTerm, force)
-  askAll(s)
+  requestVotes(s)
 }
 
 function voteMessage(
@@ -86,12 +86,12 @@ function voteMessage(
   return { type: 'vote', term, candidateId, candidateUid, lastIndex, lastTerm, pre, force }
 }
 
-function askAll(s: RaftState): void {
+function requestVotes(s: RaftState): void {
   if (s.role.kind !== 'preCandidate' && s.role.kind !== 'candidate') return
-  for (const voter of s.voters) if (voter.id !== s.selfId) askVote(s, s.role, voter.id)
+  for (const voter of s.voters) if (voter.id !== s.selfId) requestVote(s, s.role, voter.id)
 }
 
-function askVote(s: RaftState, role: CampaignRole, to: NodeId): void {
+function requestVote(s: RaftState, role: CampaignRole, to: NodeId): void {
   if (!s.isLinked(to)) return
   const pre = role.kind === 'preCandidate'
   const term = pre ? s.term + 1 : s.term
@@ -99,10 +99,10 @@ function askVote(s: RaftState, role: CampaignRole, to: NodeId): void {
 }
 
 /** Requests the vote of a voter that became reachable during a campaign. */
-export function askNewLink(s: RaftState, peer: NodeId): void {
+export function requestVoteOnLinkUp(s: RaftState, peer: NodeId): void {
   const role = s.role
   if (role.kind !== 'preCandidate' && role.kind !== 'candidate') return
-  if (!role.votes.has(peer) && s.voters.some(voter => voter.id === peer)) askVote(s, role, peer)
+  if (!role.votes.has(peer) && s.voters.some(voter => voter.id === peer)) requestVote(s, role, peer)
 }
 
 /** Counts this node's own vote once it is persisted: only a persisted vote may elect a leader. */
@@ -220,7 +220,7 @@ export function receiveVoteReply(s: RaftState, from: NodeId, m: VoteReplyMessage
   // Only the disk on the current connection counts: an earlier one promised nothing for its
   // successor (R-D7).
   if (!s.isLinked(from) || s.links.get(from)?.uid !== m.voterUid) return
-  if (m.pre && !s.whole) recordVoterReport(s, m)
+  if (m.pre && !s.intact) recordVoterReport(s, m)
   if (!s.isVoterWith(m.voterId, m.voterUid)) return
   if (!m.granted && m.term > s.term) {
     becomeFollower(s, m.term, null)
@@ -242,7 +242,7 @@ export function receiveVoteReply(s: RaftState, from: NodeId, m: VoteReplyMessage
  */
 export function receiveTimeoutNow(s: RaftState, from: NodeId, m: TimeoutNowMessage): void {
   if (m.term !== s.term || s.role.kind !== 'follower' || s.role.leaderId !== from) return
-  if (!mayLead(s) || !s.whole) {
+  if (!mayLead(s) || !s.intact) {
     s.report(
       'warn',
       `LMQ1024: ${from} is transferring leadership here, but this node may not campaign now`

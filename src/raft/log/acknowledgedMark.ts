@@ -90,7 +90,7 @@ async function readIndex(file: DiskFile): Promise<number | null> {
     ignoreUnreadable(error)
     return null
   }
-  const sound =
+  const valid =
     bytes.readUInt32BE(0) === MARK_MAGIC && bytes.readUInt32BE(4) === crc32(bytes.subarray(8))
-  return sound ? getUint64(bytes, 8) : null
+  return valid ? getUint64(bytes, 8) : null
 }

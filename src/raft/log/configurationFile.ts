@@ -98,11 +98,11 @@ export class ConfigurationFile {
    * Creates the file before the first entries are written, because a file that was never written
    * proves that no entry ever was.
    */
-  entriesCome(): void {
+  beforeEntries(): void {
     if (this.#file.isEmpty) this.#dirty = true
   }
 
-  cut(fromIndex: number): void {
+  truncate(fromIndex: number): void {
     this.items = this.items.filter(({ index }) => index < fromIndex)
   }
 

@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib'
 import type { Clock, Disk, DiskFile } from '../../platform/index.ts'
 import {
-  bodyIsSound,
+  isBodyValid,
   ENTRY_BYTES_MAX,
   ENTRY_HEADER_BYTES,
   entryBodyCrc,
@@ -11,7 +11,7 @@ import {
   entryPrevCrc,
   entrySize,
   entryTerm,
-  headerIsSound,
+  isHeaderValid,
   positionAfter
 } from './entry.ts'
 import { IndexFile, putUnit, UNIT_BYTES } from './indexFile.ts'
@@ -112,12 +112,12 @@ export class LogCopy {
     const copy = new LogCopy(disk, directory, manifest, index, verified)
     // An earlier, longer copy may have left units after the end.
     if (before !== null) await index.zeroFrom(manifest.index + 1)
-    await copy.#takeStock()
+    await copy.#reconcile()
     return copy
   }
 
   /** Keeps the files that match the manifest and removes the rest. */
-  async #takeStock(): Promise<void> {
+  async #reconcile(): Promise<void> {
     const { segments } = this.manifest
     const data = joinPath(this.directory, 'data')
     const expected = new Map(segments.map(segment => [fileName(segment.firstPosition), segment]))
@@ -160,25 +160,25 @@ export class LogCopy {
    * Returns the next missing chunk: segments in order, then the state. Returns null if everything
    * is present and verified. Verifies complete files along the way.
    */
-  async nextMissing(pieceBytes: number): Promise<MissingPart | null> {
+  async nextMissing(chunkBytes: number): Promise<MissingPart | null> {
     for (const segment of this.manifest.segments) {
       if (this.#verified.has(segment.firstPosition)) continue
       const file = fileName(segment.firstPosition)
-      const missing = this.#missingOf(file, segment.bytes, pieceBytes)
+      const missing = this.#missingOf(file, segment.bytes, chunkBytes)
       if (missing !== null) return missing
       await this.#verifySegment(segment)
     }
     if (this.#stateVerified) return null
-    const missing = this.#missingOf(STATE_NAME, this.manifest.stateBytes, pieceBytes)
+    const missing = this.#missingOf(STATE_NAME, this.manifest.stateBytes, chunkBytes)
     if (missing !== null) return missing
     await this.#verifyState()
     return null
   }
 
-  #missingOf(file: string, wholeBytes: number, pieceBytes: number): MissingPart | null {
+  #missingOf(file: string, wholeBytes: number, chunkBytes: number): MissingPart | null {
     const offset = this.#sizes.get(file) ?? 0
     if (offset >= wholeBytes) return null
-    return { file, offset, bytes: Math.min(pieceBytes, wholeBytes - offset) }
+    return { file, offset, bytes: Math.min(chunkBytes, wholeBytes - offset) }
   }
 
   /** Writes the missing chunk, or a prefix of it. */
@@ -254,7 +254,7 @@ export class LogCopy {
     for (; index <= segment.lastIndex; index++) {
       const header = await view(ENTRY_HEADER_BYTES)
       const position = segment.firstPosition + at
-      if (!headerIsSound(header)) return `entry ${index} is not at ${position}`
+      if (!isHeaderValid(header)) return `entry ${index} is not at ${position}`
       const sizeBytes = entrySize(header)
       if (sizeBytes > ENTRY_BYTES_MAX) return `entry ${index} is too large`
       const fits =
@@ -267,7 +267,7 @@ export class LogCopy {
       term = entryTerm(header)
       prevCrc = entryHeaderCrc(header)
       const unit = { position, term, sizeBytes, headerCrc: prevCrc, bodyCrc: entryBodyCrc(header) }
-      if (!bodyIsSound(await view(sizeBytes))) return `entry ${index} at ${position} is damaged`
+      if (!isBodyValid(await view(sizeBytes))) return `entry ${index} at ${position} is damaged`
       putUnit(units, (index - unitsFirst) * UNIT_BYTES, index, unit)
       if (index - unitsFirst + 1 === UNITS_A_WRITE) {
         await this.#index.writeRaw(unitsFirst, units)

@@ -1,18 +1,18 @@
-import type { Cut, EntryLocation } from '../core/index.ts'
+import type { Truncation, EntryLocation } from '../core/index.ts'
 import { storedConfiguration } from './configurations.ts'
 import { mustContinue } from './continuity.ts'
 import { type Entry, EntryKind, entryHeaderCrc } from './entry.ts'
 import { LogError, LogFailedError } from './errors.ts'
 import { unitOf } from './indexFile.ts'
 import { closeFiles, LOG_DEFAULTS, type LogParts, logStatistics } from './logParts.ts'
-import { Preparer } from './preparer.ts'
+import { Preallocator } from './preparer.ts'
 import type { LogListener, RaftLog } from './raftLog.ts'
 import { ReadableLog } from './readableLog.ts'
 import { Repairer } from './repairer.ts'
 import type { Segment } from './segments.ts'
 import { SegmentWriter } from './segmentWriter.ts'
 import { reportShortage } from './shortage.ts'
-import { type CutOperation, StorageQueue } from './storageQueue.ts'
+import { type TruncateOperation, StorageQueue } from './storageQueue.ts'
 import type { Fault, HardStatePatch, LogOptions, LogStatistics, WriteDone } from './types.ts'
 import { WatermarkSaver } from './watermark.ts'
 
@@ -25,7 +25,7 @@ export class DiskLog extends ReadableLog implements RaftLog {
   readonly #options: LogOptions
   readonly #writer: SegmentWriter
   readonly #queue: StorageQueue
-  readonly #preparer: Preparer
+  readonly #preparer: Preallocator
   readonly #repairer: Repairer
   #listener: LogListener | null = null
   #released: number
@@ -62,18 +62,18 @@ export class DiskLog extends ReadableLog implements RaftLog {
       {
         written: done => this.#written(done),
         synced: index => this.#synced(index),
-        short: shortage => this.#short(shortage),
+        short: shortage => this.#onShortage(shortage),
         failed: (operation, error) => this.fail(operation, error),
         progressed: () => this.#progressed(),
         beforeWrite: () =>
           this.files.configurations.dirty ? this.files.configurations.save() : null,
-        beforeCut: operation => this.#beforeCut(operation)
+        beforeTruncate: operation => this.#beforeTruncate(operation)
       }
     )
     const watermarkMs = options.watermarkIntervalMs ?? LOG_DEFAULTS.watermarkIntervalMs
     this.#watermark = new WatermarkSaver(options.clock, parts.hardState, watermarkMs)
     this.#repairer = new Repairer(this, options.clock, options.logger)
-    this.#preparer = new Preparer(
+    this.#preparer = new Preallocator(
       { ...LOG_DEFAULTS.prepare, ...options.prepare },
       parts.segments,
       options.clock,
@@ -96,12 +96,12 @@ export class DiskLog extends ReadableLog implements RaftLog {
   }
 
   async saveHardState(patch: HardStatePatch): Promise<void> {
-    this.mustWork()
+    this.mustBeWritable()
     await this.files.hardState.update({ ...patch, commit: this.#commitOnDisk })
   }
 
-  async markWhole(): Promise<void> {
-    this.mustWork()
+  async markIntact(): Promise<void> {
+    this.mustBeWritable()
     if (this.faults.size > 0) {
       throw new LogError(
         'LMQ_LOG_REPAIR',
@@ -112,8 +112,8 @@ export class DiskLog extends ReadableLog implements RaftLog {
   }
 
   append(entries: readonly Entry[], writeSeq: number): void {
-    this.mustWork()
-    this.files.configurations.entriesCome()
+    this.mustBeWritable()
+    this.files.configurations.beforeEntries()
     const { segmentBytes } = this.#options
     for (const entry of entries) {
       mustContinue(entry, this, segmentBytes)
@@ -132,21 +132,26 @@ export class DiskLog extends ReadableLog implements RaftLog {
     if (entries.length > 0) this.#queue.write(entries, writeSeq)
   }
 
-  cut(fromIndex: number, writeSeq: number, forgets = false, cut: Cut | null = null): void {
-    this.mustWork()
+  truncate(
+    fromIndex: number,
+    writeSeq: number,
+    forgets = false,
+    cut: Truncation | null = null
+  ): void {
+    this.mustBeWritable()
     if (fromIndex <= this.commitIndex || fromIndex > this.lastIndex) {
       // R-L4: committed entries are never truncated.
       throw new Error(
         `the log cannot be truncated from ${fromIndex}: it is committed up to ${this.commitIndex} and ends with ${this.lastIndex}`
       )
     }
-    const { lastTerm, lastHeaderCrc, end, positions } = cut ?? this.index.cutFrom(fromIndex)
+    const { lastTerm, lastHeaderCrc, end, positions } = cut ?? this.index.truncateFrom(fromIndex)
     const lastIndex = fromIndex - 1
-    this.tail.cut(fromIndex)
-    if (!forgets) this.files.configurations.cut(fromIndex)
+    this.tail.truncate(fromIndex)
+    if (!forgets) this.files.configurations.truncate(fromIndex)
     this.reader.evictFrom(positions[0])
     this.waits.changed()
-    this.cuts += 1
+    this.truncations += 1
     // `lastTimeMs` stays, because time never goes backwards.
     this.lastIndex = lastIndex
     this.lastTerm = lastTerm
@@ -155,7 +160,7 @@ export class DiskLog extends ReadableLog implements RaftLog {
     this.writtenIndex = Math.min(this.writtenIndex, lastIndex)
     this.syncedIndex = Math.min(this.syncedIndex, lastIndex)
     this.#indexed = Math.min(this.#indexed, lastIndex)
-    this.#queue.cut({ kind: 'cut', fromIndex, writeSeq, lastTerm, end, positions, forgets })
+    this.#queue.truncate({ kind: 'cut', fromIndex, writeSeq, lastTerm, end, positions, forgets })
   }
 
   /**
@@ -198,7 +203,7 @@ export class DiskLog extends ReadableLog implements RaftLog {
   }
 
   async #trim(index: number, position: number): Promise<void> {
-    this.mustWork()
+    this.mustBeWritable()
     if (index <= this.firstIndex) return
     const keep = this.segmentFiles.at(position)
     if (keep === null || keep.firstPosition !== position || keep.firstIndex !== index) {
@@ -298,10 +303,10 @@ export class DiskLog extends ReadableLog implements RaftLog {
     this.#listener?.synced(this.syncedIndex)
   }
 
-  async #beforeCut(operation: CutOperation): Promise<void> {
+  async #beforeTruncate(operation: TruncateOperation): Promise<void> {
     // A repair that began before the truncation must not restore its entry afterwards.
     await this.#repairer.settle()
-    await this.#watermark.beforeCut(operation.fromIndex, operation.forgets)
+    await this.#watermark.beforeTruncate(operation.fromIndex, operation.forgets)
     await this.units.zeroFrom(operation.fromIndex)
   }
 
@@ -322,7 +327,7 @@ export class DiskLog extends ReadableLog implements RaftLog {
     this.tail.evict(Math.min(this.#released, this.units.writtenIndex, this.#indexed))
   }
 
-  #short(shortage: Error | null): void {
+  #onShortage(shortage: Error | null): void {
     reportShortage(shortage, this.#options.logger)
     this.#listener?.diskFull(shortage !== null)
   }
@@ -336,7 +341,7 @@ export class DiskLog extends ReadableLog implements RaftLog {
   /** Called by the repairer. */
   repaired(location: EntryLocation, prevCrc: number): void {
     this.#listener?.repaired?.(location.index)
-    this.index.heal(location, prevCrc)
+    this.index.markRepaired(location, prevCrc)
     this.waits.changed()
   }
 
@@ -357,7 +362,7 @@ export class DiskLog extends ReadableLog implements RaftLog {
   }
 
   /** Throws if the log is closed or has failed. */
-  mustWork(): void {
+  mustBeWritable(): void {
     this.mustBeOpen()
     if (this.#failure !== null) throw new LogFailedError(this.#failure)
   }

@@ -143,7 +143,7 @@ export function decodeEntry(bytes: Buffer): Entry {
 }
 
 /** Whether the 64 bytes at `at` are a valid header: magic, version, kind, size, CRC. */
-export function headerIsSound(buffer: Buffer, at = 0): boolean {
+export function isHeaderValid(buffer: Buffer, at = 0): boolean {
   if (at + ENTRY_HEADER_BYTES > buffer.length) return false
   if (buffer.readUInt32BE(at) !== ENTRY_MAGIC) return false
   if (crc32(buffer.subarray(at, at + 60)) !== buffer.readUInt32BE(at + 60)) return false
@@ -165,13 +165,13 @@ export function headerIsSound(buffer: Buffer, at = 0): boolean {
  */
 export function findHeader(bytes: Buffer, position: number, from = 0): number {
   let at = bytes.indexOf(MAGIC_BYTES, from)
-  while (at !== -1 && !(headerIsSound(bytes, at) && entryPosition(bytes, at) === position + at))
+  while (at !== -1 && !(isHeaderValid(bytes, at) && entryPosition(bytes, at) === position + at))
     at = bytes.indexOf(MAGIC_BYTES, at + 1)
   return at
 }
 
 /** Whether the body after a valid header at `at` is complete and matches the header's CRC. */
-export function bodyIsSound(buffer: Buffer, at = 0): boolean {
+export function isBodyValid(buffer: Buffer, at = 0): boolean {
   const end = at + entrySize(buffer, at)
   return (
     end <= buffer.length &&
@@ -180,8 +180,8 @@ export function bodyIsSound(buffer: Buffer, at = 0): boolean {
 }
 
 /** Whether `bytes` are exactly one valid entry. */
-export function entryIsSound(bytes: Buffer): boolean {
-  return headerIsSound(bytes) && entrySize(bytes) === bytes.length && bodyIsSound(bytes)
+export function isEntryValid(bytes: Buffer): boolean {
+  return isHeaderValid(bytes) && entrySize(bytes) === bytes.length && isBodyValid(bytes)
 }
 
 export function locationOf({ index, term, position, bytes }: Entry): EntryLocation {

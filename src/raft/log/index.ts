@@ -8,11 +8,11 @@ export {
   encodeBlank,
   entryBytesMax,
   entryHeaderCrc,
-  entryIsSound,
+  isEntryValid,
   entryPrevCrc,
   entrySize,
   FLAG_FORK,
-  headerIsSound,
+  isHeaderValid,
   positionAfter,
   sealEntry
 } from './entry.ts'

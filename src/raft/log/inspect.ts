@@ -79,7 +79,7 @@ export async function inspectLog(options: InspectOptions): Promise<LogInspection
       lastTerm: log.lastTerm,
       endPosition: log.endPosition,
       badUnits,
-      strange: await strangeFiles(options.disk, directory)
+      strange: await unexpectedFiles(options.disk, directory)
     }
   } finally {
     await log.close({ orderly: false })
@@ -135,7 +135,7 @@ async function readAll(
       count(reportAt(reports, entry.position), entry)
     }
   }
-  log.listen(NOBODY)
+  log.listen(NO_LISTENER)
   while (nextIndex <= log.lastIndex) {
     const found = await log.verify(nextIndex, STEP_BYTES, visit)
     badUnits += found.repairedUnits
@@ -146,7 +146,7 @@ async function readAll(
   return { badUnits, faults: log.faults.values() }
 }
 
-const NOBODY = { written() {}, synced() {}, failed() {}, diskFull() {}, damaged() {} }
+const NO_LISTENER = { written() {}, synced() {}, failed() {}, diskFull() {}, damaged() {} }
 
 function emptyReport(firstPosition: number): SegmentReport {
   return {
@@ -181,7 +181,7 @@ function count(report: SegmentReport | undefined, entry: Entry): void {
   report.usedBytes = position + bytes.length - report.firstPosition
 }
 
-async function strangeFiles(disk: Disk, directory: string): Promise<string[]> {
+async function unexpectedFiles(disk: Disk, directory: string): Promise<string[]> {
   const strange: string[] = []
   for (const folder of ['data', 'index']) {
     for (const { name } of await disk.list(`${directory}/${folder}`)) {

@@ -5,7 +5,7 @@ import { ignoreUnreadable } from './unreadable.ts'
 
 const CHUNK_BYTES = 1024 * 1024
 
-interface Piece {
+interface Range {
   readonly at: number
   readonly length: number
 }
@@ -14,7 +14,7 @@ export interface Leftovers {
   /** Whether anything was written there. */
   readonly found: boolean
   /** Ranges within the segment in which the log ends. */
-  readonly pieces: readonly Piece[]
+  readonly ranges: readonly Range[]
 }
 
 /** Scans for remains of writes after the end of the log. */
@@ -29,25 +29,25 @@ export async function findLeftovers(
   let found = false
   let last = segments.list.length - 1
   for (; last > 0 && segments.list[last]!.firstPosition >= end; last--)
-    found ||= (await piecesBehind(segments, segments.list[last]!, 0, lengthMax)).length > 0
+    found ||= (await rangesAfter(segments, segments.list[last]!, 0, lengthMax)).length > 0
   const segment = segments.list[last]!
-  const pieces = await piecesBehind(segments, segment, end - segment.firstPosition, lengthMax)
-  return { found: found || pieces.length > 0, pieces }
+  const ranges = await rangesAfter(segments, segment, end - segment.firstPosition, lengthMax)
+  return { found: found || ranges.length > 0, ranges }
 }
 
 /**
  * Overwrites the remains after the end with zeros, last ones first, and removes later segments.
  * Otherwise they could be mistaken for entries once others are written before them (R-L5).
  */
-export async function wipe(segments: Segments, end: number, { pieces }: Leftovers): Promise<void> {
+export async function wipe(segments: Segments, end: number, { ranges }: Leftovers): Promise<void> {
   while (segments.list.length > 1 && segments.last().firstPosition >= end)
     await segments.retireLast()
   await segments.disk.syncDirectory(segments.directory)
   const segment = segments.last()
   const file = await segments.acquire(segment)
   try {
-    for (const { at, length } of pieces.toReversed()) await file.write([Buffer.alloc(length)], at)
-    if (pieces.length > 0) await file.datasync()
+    for (const { at, length } of ranges.toReversed()) await file.write([Buffer.alloc(length)], at)
+    if (ranges.length > 0) await file.datasync()
   } finally {
     segments.release(segment)
   }
@@ -57,14 +57,14 @@ export async function wipe(segments: Segments, end: number, { pieces }: Leftover
  * Returns the ranges after the log's end `from` that contain anything but zeros in the clearance,
  * or headers that name their own positions.
  */
-async function piecesBehind(
+async function rangesAfter(
   segments: Segments,
   segment: Segment,
   from: number,
   lengthMax: number
-): Promise<Piece[]> {
+): Promise<Range[]> {
   const buffer = Buffer.allocUnsafe(CHUNK_BYTES + ENTRY_HEADER_BYTES)
-  const found: Piece[] = []
+  const found: Range[] = []
   const scan = async (at: number, length: number, isLeft: (bytes: Buffer) => boolean) => {
     let got = length
     try {

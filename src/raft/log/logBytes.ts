@@ -2,7 +2,7 @@ import type { Segment, Segments } from './segments.ts'
 import { ignoreUnreadable } from './unreadable.ts'
 
 const WINDOW_BYTES = 2 * 1024 * 1024
-const PIECE_BYTES = 4096
+const SECTOR_BYTES = 4096
 
 /** Reads the segments sequentially through one window, for scans. */
 export class LogBytes {
@@ -59,20 +59,25 @@ export class LogBytes {
       return got
     } catch (error) {
       ignoreUnreadable(error)
-      return this.#readPieces(segment, target, length, inSegment)
+      return this.#readSectors(segment, target, length, inSegment)
     }
   }
 
-  async #readPieces(segment: Segment, target: Buffer, length: number, at: number): Promise<number> {
+  async #readSectors(
+    segment: Segment,
+    target: Buffer,
+    length: number,
+    at: number
+  ): Promise<number> {
     const end = Math.min(length, Math.max(0, segment.preparedBytes - at))
-    for (let done = 0; done < end; done += PIECE_BYTES) {
-      const part = Math.min(PIECE_BYTES, end - done)
-      const piece = target.subarray(done, done + part)
+    for (let done = 0; done < end; done += SECTOR_BYTES) {
+      const part = Math.min(SECTOR_BYTES, end - done)
+      const sector = target.subarray(done, done + part)
       try {
-        await this.#segments.read(segment, piece, part, at + done)
+        await this.#segments.read(segment, sector, part, at + done)
       } catch (error) {
         ignoreUnreadable(error)
-        piece.fill(0)
+        sector.fill(0)
       }
     }
     return end

@@ -8,7 +8,7 @@ import {
   entryIndex,
   entryPosition,
   entryTimeMs,
-  headerIsSound
+  isHeaderValid
 } from './entry.ts'
 import { UnusableLogError } from './errors.ts'
 import { isOtherFile } from './fileIdentity.ts'
@@ -113,15 +113,15 @@ async function recover(options: LogOptions, files: LogFiles): Promise<RaftLog> {
     keepFrom: Math.max(state.commit, start.index)
   })
   const scanFrom = segments.ofIndex(Math.max(state.watermark, start.index + 1))
-  await goThrough(scanner, segments, scanFrom)
+  await scanLog(scanner, segments, scanFrom)
 
   const lastIndex = scanner.nextIndex - 1
-  const behind = state.clean ? null : await findLeftovers(segments, scanner.end, powerLoss)
-  const leftovers = behind?.found === true
+  const remains = state.clean ? null : await findLeftovers(segments, scanner.end, powerLoss)
+  const leftovers = remains?.found === true
   const { droppedUnknown } = scanner
   const torn = leftovers || droppedUnknown
   // The configuration file is written and synced before the first entry.
-  const neverTookIn = lastIndex === 0 && configurations.found === 'nothing'
+  const neverAppended = lastIndex === 0 && configurations.found === 'nothing'
   const endDamaged = !state.clean && scanner.faults.has(lastIndex)
   const recovering = whyRecovering(
     state,
@@ -129,7 +129,7 @@ async function recover(options: LogOptions, files: LogFiles): Promise<RaftLog> {
       isCopy,
       endDamaged,
       acknowledged: state.clean ? 0 : acknowledged.index,
-      mayHaveLost: powerLoss && !neverTookIn,
+      mayHaveLost: powerLoss && !neverAppended,
       leftovers,
       droppedUnknown
     },
@@ -138,7 +138,7 @@ async function recover(options: LogOptions, files: LogFiles): Promise<RaftLog> {
   // The evidence is removed next, and this start may be interrupted.
   if (recovering !== null && torn && !fresh)
     await hardState.update({ recovering: true, bootId: '' })
-  if (behind !== null) await wipe(segments, scanner.end, behind)
+  if (remains !== null) await wipe(segments, scanner.end, remains)
   await units.zeroFrom(scanner.nextIndex)
   units.writtenIndex = lastIndex
   if (!state.clean && scanner.aboveWatermark !== null) {
@@ -265,7 +265,7 @@ async function readHeader(
     ignoreUnreadable(error)
     return null
   }
-  return headerIsSound(header) && entryPosition(header) === segment.firstPosition + at
+  return isHeaderValid(header) && entryPosition(header) === segment.firstPosition + at
     ? header
     : null
 }
@@ -274,7 +274,7 @@ async function readHeader(
  * Scans the log: by index units up to the segment of the watermark, by the entries themselves from
  * there on and where units are damaged.
  */
-async function goThrough(scanner: Scanner, segments: Segments, scanFrom: Segment): Promise<void> {
+async function scanLog(scanner: Scanner, segments: Segments, scanFrom: Segment): Promise<void> {
   while (scanner.nextIndex < scanFrom.firstIndex) {
     await scanner.walk(scanFrom.firstIndex)
     if (scanner.nextIndex >= scanFrom.firstIndex) break

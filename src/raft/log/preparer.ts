@@ -14,15 +14,15 @@ import type { PrepareOptions } from './types.ts'
 const CHUNK_BYTES = 1024 * 1024
 const PAUSE_AFTER_SHORTAGE_MS = 5000
 /** The log is busy if it grows faster than this fraction of `bytesPerSecond`. */
-const BUSY_SHARE = 1 / 16
+const BUSY_FRACTION = 1 / 16
 const BUSY_PAUSE_MS = 250
 /** With `warm`, a log that grows faster than this fraction is preallocated just in time. */
-const WARM_GROWTH_SHARE = 1 / 128
+const WARM_GROWTH_FRACTION = 1 / 128
 /**
  * Fraction of the free space that preallocation or the spare may use. On a small disk, messages
  * take priority.
  */
-const FREE_SHARE = 1 / 16
+const FREE_FRACTION = 1 / 16
 const SPACE_PERIOD_MS = 5000
 /** Safety factor on the estimated need. */
 const WARM_RESERVE = 1.2
@@ -51,7 +51,7 @@ interface SpareInProgress {
  * sends at half load had a p99 of 32 ms. With SYNC_FLUSH, zeros are written like the log; with
  * ASYNC_FLUSH they stay in the page cache unless `warm`.
  */
-export class Preparer {
+export class Preallocator {
   readonly #options: PrepareOptions
   readonly #segments: Segments
   readonly #clock: Clock
@@ -139,7 +139,7 @@ export class Preparer {
     const space = await disk.space(directory).catch(() => null)
     // Some file systems do not report their size.
     if (space === null || space.totalBytes === 0) return
-    const blocks = Math.floor((space.freeBytes * FREE_SHARE) / APPEND_BLOCK_BYTES)
+    const blocks = Math.floor((space.freeBytes * FREE_FRACTION) / APPEND_BLOCK_BYTES)
     this.#bytesMax = blocks * APPEND_BLOCK_BYTES
   }
 
@@ -209,14 +209,14 @@ export class Preparer {
       const written = (await this.#zeroSpare()) || (busy ? 0 : await this.#zeroAhead())
       if (written === 0 && !(busy && this.#needsZeros())) return
       const delayMs = (written / this.#rate()) * 1000
-      await this.#pause(busy ? Math.max(delayMs / BUSY_SHARE, BUSY_PAUSE_MS) : delayMs)
+      await this.#pause(busy ? Math.max(delayMs / BUSY_FRACTION, BUSY_PAUSE_MS) : delayMs)
     }
   }
 
   /** Returns the preallocation rate in bytes per second. */
   #rate(): number {
     const { warm, bytesPerSecond } = this.#options
-    const isGrowing = this.#growth > bytesPerSecond * WARM_GROWTH_SHARE
+    const isGrowing = this.#growth > bytesPerSecond * WARM_GROWTH_FRACTION
     return warm && isGrowing
       ? Math.min(bytesPerSecond, this.#growth * this.#lead())
       : bytesPerSecond
@@ -244,7 +244,7 @@ export class Preparer {
     this.#seenEnd = end
     this.#seenMs = nowMs
     this.#growth += (grownBytes / seconds - this.#growth) * Math.min(1, seconds)
-    return grownBytes > this.#options.bytesPerSecond * BUSY_SHARE * seconds
+    return grownBytes > this.#options.bytesPerSecond * BUSY_FRACTION * seconds
   }
 
   #needsZeros(): boolean {

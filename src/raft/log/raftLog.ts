@@ -1,4 +1,4 @@
-import type { Cut, Fault, Faults, LogIndex } from '../core/index.ts'
+import type { Truncation, Fault, Faults, LogIndex } from '../core/index.ts'
 import type { KnownConfigurations } from './configurations.ts'
 import type { Entry } from './entry.ts'
 import type { Shipping } from './shipping.ts'
@@ -85,7 +85,7 @@ export interface RaftLog {
    * Saves the boot id, because the node is neither recovering nor damaged any more. Rejects while
    * there are faults.
    */
-  markWhole(): Promise<void>
+  markIntact(): Promise<void>
 
   /**
    * Appends entries, which must continue the log; throws if index, position or CRC chain do not.
@@ -99,7 +99,7 @@ export interface RaftLog {
    * node is recovering (R-D6), and their configurations are kept. `truncation` is passed if the
    * index was already truncated. Throws for committed or released entries.
    */
-  cut(fromIndex: number, writeSeq: number, forgets?: boolean, cut?: Cut): void
+  truncate(fromIndex: number, writeSeq: number, forgets?: boolean, truncation?: Truncation): void
   /** Bytes of appended entries whose write has not returned. */
   readonly queuedBytes: number
 
@@ -139,7 +139,7 @@ export interface RaftLog {
   /** See LogReader.readSized. */
   readSized(position: number, headBytes: number, sizeOf: SizeOf): Promise<Buffer>
   /** See LogReader. */
-  patiently<T>(read: () => Promise<T>, timeoutMs: number): Promise<T>
+  awaitingRepair<T>(read: () => Promise<T>, timeoutMs: number): Promise<T>
 
   /** Resolves to the index of the entry at `position`. Rejects like `readEntries`. */
   indexAt(position: number): Promise<number>

@@ -40,7 +40,7 @@ export abstract class ReadableLog {
   endPosition: number
   writtenIndex: number
   /** Number of truncations so far, for the reader. */
-  cuts = 0
+  truncations = 0
   protected isClosed = false
   protected readonly files: LogFiles
   protected readonly reader: EntryReader
@@ -135,8 +135,8 @@ export abstract class ReadableLog {
     return this.reader.sizedBytes(position, headBytes, sizeOf)
   }
 
-  patiently<T>(read: () => Promise<T>, timeoutMs: number): Promise<T> {
-    return this.waits.patiently(read, timeoutMs)
+  awaitingRepair<T>(read: () => Promise<T>, timeoutMs: number): Promise<T> {
+    return this.waits.awaitingRepair(read, timeoutMs)
   }
 
   async indexAt(position: number): Promise<number> {

@@ -7,13 +7,13 @@ import {
   entryBodyCrc,
   entryHeaderCrc,
   entryIndex,
-  entryIsSound,
+  isEntryValid,
   entryMagic,
   entryPosition,
   entryPrevCrc,
   entrySize,
   entryTerm,
-  headerIsSound,
+  isHeaderValid,
   locationOf,
   positionAfter
 } from './entry.ts'
@@ -32,7 +32,7 @@ const READ_BYTES = 1024 * 1024
  */
 const SCATTERED_READ_BYTES = 16 * 1024
 /** A read this close after the previous one counts as its continuation. */
-const GOES_ON_BYTES = 128 * 1024
+const SEQUENTIAL_BYTES = 128 * 1024
 const RECENT_BLOCKS = 8
 /**
  * Smallest size that a cached block counts with, so that their number stays small enough to search.
@@ -67,7 +67,7 @@ export interface LogReaderHost {
   readonly endPosition: number
   readonly lastIndex: number
   /** Counts truncations. A read that spans one proves nothing. */
-  readonly cuts: number
+  readonly truncations: number
   damaged(fault: Fault): void
   /** Throws if the log is closed. */
   mustBeOpen(): void
@@ -95,10 +95,10 @@ export class EntryReader {
     const dropped = this.#blocks.filter(block => block.end > position)
     this.#blocks = this.#blocks.filter(block => block.end <= position)
     this.#bytes = this.#blocks.reduce((sum, block) => sum + block.bytes, 0)
-    for (const block of dropped) this.#letGo(block)
+    for (const block of dropped) this.#release(block)
   }
 
-  #letGo({ memory }: Block): void {
+  #release({ memory }: Block): void {
     this.#host.tail.blocks.release(memory)
   }
 
@@ -139,17 +139,17 @@ export class EntryReader {
     if (known !== null) return this.#lend(known, hold)
     this.#host.mustBeOpen()
     const location = await this.locateAt(position)
-    const coming = this.#comingWith(location)
-    if (coming !== null) {
+    const pending = this.#pendingRead(location)
+    if (pending !== null) {
       // That read may fail because of another entry, and the log may be truncated in the meantime.
-      await coming.catch(() => {})
+      await pending.catch(() => {})
       return await this.#entryAt(position, scattered, hold)
     }
-    const ahead = !scattered || this.#goesOn(location)
+    const ahead = !scattered || this.#isSequential(location)
     const block = await this.#loadKept(location, ahead)
     const entry = entryIn(block, position)
     if (entry !== null) this.#lend(entry, hold)
-    this.#letGo(block)
+    this.#release(block)
     if (entry === null) throw this.#notThere(position)
     return entry
   }
@@ -169,15 +169,15 @@ export class EntryReader {
     return entry
   }
 
-  #comingWith({ position, sizeBytes }: EntryLocation): Promise<Block> | null {
+  #pendingRead({ position, sizeBytes }: EntryLocation): Promise<Block> | null {
     for (const loading of this.#loading)
       if (loading.position <= position && position + sizeBytes <= loading.end) return loading.block
     return null
   }
 
-  #goesOn({ position }: EntryLocation): boolean {
+  #isSequential({ position }: EntryLocation): boolean {
     const isNear = (read: { readonly position: number; readonly end: number }): boolean =>
-      read.position < position && position - read.end < GOES_ON_BYTES
+      read.position < position && position - read.end < SEQUENTIAL_BYTES
     for (const loading of this.#loading) if (isNear(loading)) return true
     return this.#blocks.slice(-RECENT_BLOCKS).some(isNear)
   }
@@ -283,7 +283,7 @@ export class EntryReader {
     const header = Buffer.alloc(ENTRY_HEADER_BYTES)
     for (let at = from; ; at++) {
       await segments.read(segment, header, ENTRY_HEADER_BYTES, end - segment.firstPosition)
-      if (!headerIsSound(header) || entryIndex(header) !== at || entryPosition(header) !== end) {
+      if (!isHeaderValid(header) || entryIndex(header) !== at || entryPosition(header) !== end) {
         const fault: Fault = {
           index,
           position: end,
@@ -311,13 +311,13 @@ export class EntryReader {
   /** `reused`: into pooled memory that is released later. */
   async #load(location: EntryLocation, bytesMax: number, reused: boolean): Promise<Block> {
     for (;;) {
-      const cuts = this.#host.cuts
+      const truncations = this.#host.truncations
       const memory = this.#memoryFor(location, bytesMax, reused)
       const block = memory === null ? null : await this.#read(location, memory)
-      if (block !== null && cuts === this.#host.cuts) return block
+      if (block !== null && truncations === this.#host.truncations) return block
       if (memory !== null) this.#host.tail.blocks.release(memory)
       if (location.position < this.#host.startPosition) throw this.#notThere(location.position)
-      if (cuts !== this.#host.cuts) {
+      if (truncations !== this.#host.truncations) {
         if (this.#isGone(location)) throw this.#notThere(location.position)
         continue
       }
@@ -360,7 +360,7 @@ export class EntryReader {
     }
     if (got < location.sizeBytes) return null
     const first = buffer.subarray(0, location.sizeBytes)
-    if (!entryIsSound(first) || entryHeaderCrc(first) !== location.headerCrc) return null
+    if (!isEntryValid(first) || entryHeaderCrc(first) !== location.headerCrc) return null
     if (entryIndex(first) !== location.index || entryPosition(first) !== location.position)
       return null
     const entries = [decodeEntry(first)]
@@ -376,7 +376,7 @@ export class EntryReader {
         entryIndex(bytes) === index &&
         entryPrevCrc(bytes) === crc &&
         entryPosition(bytes) === positionAfter(location.position + end, size, segments.segmentBytes)
-      if (!follows || this.#isReplaced(index, entryHeaderCrc(bytes)) || !entryIsSound(bytes)) break
+      if (!follows || this.#isReplaced(index, entryHeaderCrc(bytes)) || !isEntryValid(bytes)) break
       entries.push(decodeEntry(bytes))
       crc = entryHeaderCrc(bytes)
       end += size
@@ -407,7 +407,7 @@ export class EntryReader {
 
   #keep(block: Block): void {
     if (block.position < this.#host.startPosition) {
-      this.#letGo(block)
+      this.#release(block)
       return
     }
     this.#blocks.push(block)
@@ -415,7 +415,7 @@ export class EntryReader {
     while (this.#bytes > this.#cacheBytes && this.#blocks.length > 1) {
       const oldest = this.#blocks.shift()!
       this.#bytes -= oldest.bytes
-      this.#letGo(oldest)
+      this.#release(oldest)
     }
   }
 }

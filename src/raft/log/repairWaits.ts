@@ -27,7 +27,7 @@ export class RepairWaits {
    * Returns the result of `read`, and retries it if it hit a damaged entry that is then repaired
    * within `timeoutMs`.
    */
-  async patiently<T>(read: () => Promise<T>, timeoutMs: number): Promise<T> {
+  async awaitingRepair<T>(read: () => Promise<T>, timeoutMs: number): Promise<T> {
     const endMs = this.#clock.monotonicMs() + timeoutMs
     for (;;) {
       try {

@@ -4,7 +4,7 @@ import {
   decodeEntry,
   entryHeaderCrc,
   entryIndex,
-  entryIsSound,
+  isEntryValid,
   entryPosition,
   entryPrevCrc,
   locationOf
@@ -22,7 +22,7 @@ export interface RepairHost {
   readonly faults: Faults
   readonly firstIndex: number
   headerCrcAt(index: number): Promise<number | null>
-  mustWork(): void
+  mustBeWritable(): void
   fail(operation: 'write', error: Error): void
   /** Called when the entry is repaired. */
   repaired(location: EntryLocation, prevCrc: number): void
@@ -56,7 +56,7 @@ export class Repairer {
   }
 
   async #repair(index: number, bytes: Buffer): Promise<void> {
-    this.#host.mustWork()
+    this.#host.mustBeWritable()
     const fault = this.#host.faults.get(index)
     if (fault === null) return // It was truncated or trimmed while this repair was queued.
     try {
@@ -66,7 +66,7 @@ export class Repairer {
     }
     let isLogged = false
     while (!this.#isGone(fault)) {
-      this.#host.mustWork()
+      this.#host.mustBeWritable()
       try {
         await this.#put(fault, bytes)
         return
@@ -120,7 +120,7 @@ export class Repairer {
 
   /** Throws unless `bytes` are the damaged entry. */
   async #mustBe({ index, headerCrc }: Fault, bytes: Buffer): Promise<void> {
-    if (!entryIsSound(bytes) || entryIndex(bytes) !== index)
+    if (!isEntryValid(bytes) || entryIndex(bytes) !== index)
       throw new RepairError(index, 'they are not a valid entry of that index')
     if (this.#host.segmentFiles.at(entryPosition(bytes)) === null)
       throw new RepairError(index, `they belong to ${entryPosition(bytes)}, outside of this log`)

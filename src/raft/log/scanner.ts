@@ -2,7 +2,7 @@ import { Faults, LogIndex, type EntryLocation, EntryLocations, TermMap } from '.
 import {
   BLANK_HEADER_BYTES,
   BLANK_MAGIC,
-  bodyIsSound,
+  isBodyValid,
   ENTRY_HEADER_BYTES,
   entryBodyCrc,
   entryHeaderCrc,
@@ -14,7 +14,7 @@ import {
   entryTimeMs,
   findHeader,
   getUint64,
-  headerIsSound,
+  isHeaderValid,
   positionAfter
 } from './entry.ts'
 import { UnusableLogError } from './errors.ts'
@@ -180,7 +180,7 @@ export class Scanner {
   #takeHeld(): boolean {
     const header = this.bytes.held(this.end, ENTRY_HEADER_BYTES)
     if (header === null || this.#distrust || this.#unknown.length > 0) return false
-    if (!headerIsSound(header) || entryPosition(header) !== this.end) return false
+    if (!isHeaderValid(header) || entryPosition(header) !== this.end) return false
     if (entryIndex(header) !== this.nextIndex || entryPrevCrc(header) !== this.#prevCrc)
       return false
     const sizeBytes = entrySize(header)
@@ -188,7 +188,7 @@ export class Scanner {
     const { segments } = this.#o
     if (positionAfter(this.end, sizeBytes, segments.segmentBytes) !== this.end) return false
     const whole = this.bytes.held(this.end, sizeBytes)
-    if (term < this.#prevTerm || whole === null || !bodyIsSound(whole)) return false
+    if (term < this.#prevTerm || whole === null || !isBodyValid(whole)) return false
     const unit = this.#units.held(this.nextIndex)
     const headerCrc = entryHeaderCrc(header)
     if (unit?.headerCrc !== headerCrc || unit.position !== this.end) return false
@@ -221,7 +221,7 @@ export class Scanner {
     const { segmentBytes } = this.#o.segments
     const header = await this.bytes.view(position, ENTRY_HEADER_BYTES)
     const bad: Record = { kind: 'bad', position, meta: null, bodyCrc: 0 }
-    if (!headerIsSound(header) || entryPosition(header) !== position) return bad
+    if (!isHeaderValid(header) || entryPosition(header) !== position) return bad
     if (entryIndex(header) !== this.nextIndex) return bad
     const sizeBytes = entrySize(header)
     if ((position % segmentBytes) + sizeBytes + BLANK_HEADER_BYTES > segmentBytes) return bad
@@ -239,7 +239,7 @@ export class Scanner {
     if (!chained || meta.term < this.#prevTerm)
       return { kind: 'chainBroken', position, meta, bodyCrc }
     const whole = await this.bytes.view(position, sizeBytes)
-    return { kind: bodyIsSound(whole) ? 'good' : 'bodyBad', position, meta, bodyCrc }
+    return { kind: isBodyValid(whole) ? 'good' : 'bodyBad', position, meta, bodyCrc }
   }
 
   async #takeGood(record: Record, unit: Unit | null): Promise<void> {
@@ -266,7 +266,7 @@ export class Scanner {
    */
   async #settleUnknown(next: { index: number; position: number }): Promise<void> {
     const header = await this.bytes.view(next.position, ENTRY_HEADER_BYTES)
-    const named = headerIsSound(header) && entryIndex(header) === next.index
+    const named = isHeaderValid(header) && entryIndex(header) === next.index
     const prevCrc = named && entryPosition(header) === next.position ? entryPrevCrc(header) : null
     let first = true
     for (const { index, position } of this.#unknown) {
@@ -340,7 +340,7 @@ export class Scanner {
     this.#prevTerm = Math.min(this.#prevTerm, meta.term)
     this.#last = { ...last, term: identified ? before.term : this.#prevTerm, headerCrc: prevCrc }
     this.#locations?.correct(last.index, last.position, last.sizeBytes, prevCrc)
-    this.#terms.cutFrom(last.index)
+    this.#terms.truncateFrom(last.index)
     this.#terms.append(last.index, Math.max(this.#last.term, this.#terms.lastTerm))
     return true
   }
@@ -350,7 +350,7 @@ export class Scanner {
     if (this.nextIndex <= this.#o.watermark) return true
     const hasUnit = unit !== null || (await this.#units.lastIndex(this.nextIndex)) > this.nextIndex
     if (this.#o.powerLoss) return this.#o.weakestMode === 'sync' && hasUnit
-    return hasUnit || (await this.#searchBehind(record)) !== null
+    return hasUnit || (await this.#searchAfter(record)) !== null
   }
 
   /**
@@ -397,11 +397,11 @@ export class Scanner {
       const { segmentBytes } = this.#o.segments
       const end = record.position + record.meta.sizeBytes
       const header = await this.bytes.view(end, ENTRY_HEADER_BYTES)
-      const follows = headerIsSound(header) && entryPosition(header) === end
+      const follows = isHeaderValid(header) && entryPosition(header) === end
       if (follows) return { index: this.nextIndex + 1, position: end }
       const boundary = end + segmentBytes - (end % segmentBytes)
       const over = await this.bytes.view(boundary, ENTRY_HEADER_BYTES)
-      if (headerIsSound(over) && entryIndex(over) === this.nextIndex + 1) {
+      if (isHeaderValid(over) && entryIndex(over) === this.nextIndex + 1) {
         return { index: this.nextIndex + 1, position: boundary }
       }
     }
@@ -410,11 +410,11 @@ export class Scanner {
       const unit = await this.#unitAt(index)
       if (unit !== null) return { index, position: unit.position }
     }
-    return this.#searchBehind(record)
+    return this.#searchAfter(record)
   }
 
   /** Finds a valid header after `end` that names its position, and this index or a later one. */
-  async #searchBehind(record: Record): Promise<{ index: number; position: number } | null> {
+  async #searchAfter(record: Record): Promise<{ index: number; position: number } | null> {
     const { segments } = this.#o
     const { segmentBytes } = segments
     const segmentEnd = this.end + segmentBytes - (this.end % segmentBytes)

@@ -14,7 +14,7 @@ interface WriteOperation {
   readonly writeSeq: number
 }
 
-export interface CutOperation {
+export interface TruncateOperation {
   readonly kind: 'cut'
   readonly fromIndex: number
   readonly writeSeq: number
@@ -55,7 +55,7 @@ export interface QueueEvents {
   /** Writes what must be on disk before the entries; null if there is nothing. */
   beforeWrite(): Promise<void> | null
   /** Updates watermark and index units before entries are overwritten with zeros (R-L5). */
-  beforeCut(operation: CutOperation): Promise<void>
+  beforeTruncate(operation: TruncateOperation): Promise<void>
 }
 
 /**
@@ -68,7 +68,7 @@ export class StorageQueue {
   queuedBytes = 0
   readonly #o: QueueOptions
   readonly #events: QueueEvents
-  #queue: (WriteOperation | CutOperation)[] = []
+  #queue: (WriteOperation | TruncateOperation)[] = []
   /** Operations that the current write consists of. */
   #current: WriteOperation[] = []
   #state: 'idle' | 'writing' | 'cutting' | 'stopped' = 'idle'
@@ -93,7 +93,7 @@ export class StorageQueue {
     this.#pump()
   }
 
-  cut(operation: CutOperation): void {
+  truncate(operation: TruncateOperation): void {
     for (const waiting of this.#queue) {
       if (waiting.kind === 'write') this.#keepBelow(waiting, operation.fromIndex)
     }
@@ -128,7 +128,7 @@ export class StorageQueue {
       return
     }
     this.#state = head.kind === 'cut' ? 'cutting' : 'writing'
-    const run = head.kind === 'cut' ? this.#runCut(head) : this.#runWrites()
+    const run = head.kind === 'cut' ? this.#runTruncate(head) : this.#runWrites()
     this.#runDone = run
       .catch(error => this.#fail(head.kind, error as Error))
       .finally(() => {
@@ -249,15 +249,15 @@ export class StorageQueue {
     if (!this.#isStopped) this.#events.synced(claim.lastIndex)
   }
 
-  async #runCut(operation: CutOperation): Promise<void> {
+  async #runTruncate(operation: TruncateOperation): Promise<void> {
     while (this.#syncDone !== null) await this.#syncDone
     if (this.#isStopped) return
-    const wasCut = await this.#withSpace(async () => {
-      await this.#events.beforeCut(operation)
+    const wasTruncated = await this.#withSpace(async () => {
+      await this.#events.beforeTruncate(operation)
       await this.#o.acknowledged.lower(operation.fromIndex - 1)
       await this.#o.writer.zeroFrom(operation.end, operation.positions)
     })
-    if (wasCut === null) return
+    if (wasTruncated === null) return
     // Entries before the truncation may still be unsynced.
     await this.#o.writer.sync()
     this.#unsynced = null

@@ -98,7 +98,7 @@ export class TailCache {
    * Drops `fromIndex` and everything after it. Does not release the memory, which a disk write may
    * still be using.
    */
-  cut(fromIndex: number): void {
+  truncate(fromIndex: number): void {
     while (this.entries > 0 && this.#last >= fromIndex)
       this.bytes -= this.#entries.pop()!.bytes.length
     this.first = Math.min(this.first, fromIndex)

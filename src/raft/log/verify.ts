@@ -12,7 +12,7 @@ export interface VerifyHost {
   readonly firstIndex: number
   readonly writtenIndex: number
   /** Counts truncations. A read that spans one proves nothing. */
-  readonly cuts: number
+  readonly truncations: number
 }
 
 export interface VerifyRequest {
@@ -41,7 +41,7 @@ export async function verifyRange(
       nextIndex += 1
       continue
     }
-    const { cuts } = host
+    const { truncations } = host
     let entries: readonly Entry[]
     try {
       entries = await reader.entriesFrom(nextIndex, maxBytes - bytes)
@@ -51,13 +51,13 @@ export async function verifyRange(
         damagedEntries += 1
         bytes += ENTRY_HEADER_BYTES
         nextIndex += 1
-      } else if (error instanceof LogError && cuts !== host.cuts) break
+      } else if (error instanceof LogError && truncations !== host.truncations) break
       else throw error
       continue
     }
     for (const entry of entries) bytes += entry.bytes.length
     visit(entries)
-    repairedUnits += await repairUnits(host, entries, cuts)
+    repairedUnits += await repairUnits(host, entries, truncations)
     nextIndex += entries.length
   }
   return { nextIndex, bytes, damagedEntries, repairedUnits }
@@ -66,7 +66,7 @@ export async function verifyRange(
 async function repairUnits(
   host: VerifyHost,
   entries: readonly Entry[],
-  cuts: number
+  truncations: number
 ): Promise<number> {
   const first = entries[0]!.index
   const count = Math.min(entries.length, host.units.writtenIndex - first + 1)
@@ -79,7 +79,7 @@ async function repairUnits(
     const found = getUnit(raw, i * UNIT_BYTES, index)
     const isSame = found?.headerCrc === unit.headerCrc && found.position === position
     if (isSame && found.bodyCrc === unit.bodyCrc) continue
-    if (cuts !== host.cuts || index < host.firstIndex) return repaired
+    if (truncations !== host.truncations || index < host.firstIndex) return repaired
     await host.units.rewrite(index, unit).catch(ignoreShortage)
     repaired += 1
   }

@@ -31,7 +31,7 @@ export class WatermarkSaver {
    * Lowers the saved watermark before entries from `fromIndex` on are truncated. With `forgets` one
    * of them may have been acknowledged, so the node enters recovery (R-D6).
    */
-  async beforeCut(fromIndex: number, forgets: boolean): Promise<void> {
+  async beforeTruncate(fromIndex: number, forgets: boolean): Promise<void> {
     // The timer may fire before the truncation is complete.
     this.#syncedIndex = Math.min(this.#syncedIndex, fromIndex - 1)
     const { watermark } = this.#hardState.state as StoredState

@@ -76,7 +76,7 @@ export class Applier {
       }
       const entries = this.#log.recentEntries(this.#appliedIndex + 1, BATCH_BYTES)
       if (entries === null || entries.length === 0) {
-        this.#readOn()
+        this.#readNext()
         return
       }
       tickBytes += this.#applyBatch(entries, this.#targetIndex)
@@ -100,7 +100,7 @@ export class Applier {
     })
   }
 
-  #readOn(): void {
+  #readNext(): void {
     this.#busy = true
     // Entries committed now never change. Later ones may be truncated and replaced during the read.
     const limit = this.#targetIndex

@@ -10,7 +10,7 @@ import {
 /** Rate limit per follower. */
 const BYTES_PER_SECOND = 100 * 1024 * 1024
 /** Fraction of that rate used while commits are slow, so that live traffic has priority. */
-const SLOW_SHARE = 0.5
+const SLOW_FRACTION = 0.5
 /** Delay before retrying a read that failed for lack of descriptors or memory. */
 const SHORTAGE_PAUSE_MS = 250
 
@@ -38,11 +38,11 @@ export class CatchUp {
   readonly #log: RaftLog
   readonly #clock: Clock
   readonly #host: CatchUpHost
-  readonly #pieces = new Map<string, Entry[]>()
+  readonly #batches = new Map<string, Entry[]>()
   /** Earliest time of each peer's next read. */
   readonly #nextMs = new Map<string, number>()
   /** Counts periods of leadership; reads from an earlier one are discarded. */
-  #reign = 0
+  #generation = 0
   #stopped = false
 
   constructor(log: RaftLog, clock: Clock, host: CatchUpHost) {
@@ -53,63 +53,63 @@ export class CatchUp {
 
   stop(): void {
     this.#stopped = true
-    this.#pieces.clear()
+    this.#batches.clear()
   }
 
   request(request: ReadRequest): void {
-    this.#pieces.delete(request.peer)
-    const reign = this.#reign
+    this.#batches.delete(request.peer)
+    const generation = this.#generation
     const delayMs = (this.#nextMs.get(request.peer) ?? 0) - this.#clock.monotonicMs()
     if (delayMs <= 1) this.#read(request)
     else {
       this.#clock.after(delayMs, () => {
-        if (this.#reign === reign) this.#read(request)
+        if (this.#generation === generation) this.#read(request)
       })
     }
   }
 
   /** Returns the entry as last read for this peer; null if it was not. */
   entryAt(peer: string, index: number): Entry | null {
-    const piece = this.#pieces.get(peer)
-    if (piece === undefined) return null
-    return piece[index - piece[0]!.index] ?? null
+    const batch = this.#batches.get(peer)
+    if (batch === undefined) return null
+    return batch[index - batch[0]!.index] ?? null
   }
 
   /** Drops the batch of a disconnected peer. */
   evict(peer: string): void {
-    this.#pieces.delete(peer)
+    this.#batches.delete(peer)
   }
 
   /** Drops all batches when leadership ends, because the log may be truncated from then on. */
   clear(): void {
-    this.#reign += 1
-    this.#pieces.clear()
+    this.#generation += 1
+    this.#batches.clear()
   }
 
   #read(request: ReadRequest): void {
     if (this.#stopped) return
-    const reign = this.#reign
+    const generation = this.#generation
     this.#log.readEntries(request.firstIndex, request.maxBytes).then(
       entries => {
-        if (this.#stopped || this.#reign !== reign) return
+        if (this.#stopped || this.#generation !== generation) return
         const count = request.lastIndex - request.firstIndex + 1
         if (entries.length > count) entries.length = count
         let bytes = 0
         for (const entry of entries) bytes += entry.bytes.length
-        const share = this.#host.commitsAreSlow() ? SLOW_SHARE : 1
-        const pauseMs = (bytes * 1000) / (BYTES_PER_SECOND * share)
+        const fraction = this.#host.commitsAreSlow() ? SLOW_FRACTION : 1
+        const pauseMs = (bytes * 1000) / (BYTES_PER_SECOND * fraction)
         this.#nextMs.set(request.peer, this.#clock.monotonicMs() + pauseMs)
-        if (entries.length > 0) this.#pieces.set(request.peer, entries)
+        if (entries.length > 0) this.#batches.set(request.peer, entries)
         this.#host.entriesRead(request, entries)
       },
       (error: Error) => {
-        if (this.#stopped || this.#reign !== reign) return
+        if (this.#stopped || this.#generation !== generation) return
         // The log reports damage to the core, and the node reports trimming.
         if (error instanceof DamagedEntryError || error instanceof TrimmedError) {
           this.#host.entriesRead(request, [])
         } else if (isShortage(error)) {
           this.#clock.after(SHORTAGE_PAUSE_MS, () => {
-            if (this.#reign === reign) this.#read(request)
+            if (this.#generation === generation) this.#read(request)
           })
         } else {
           this.#host.readFailed(request, error)

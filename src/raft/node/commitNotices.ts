@@ -29,7 +29,7 @@ export class CommitNotices {
   }
 
   /** Returns false if the notice must be sent now. */
-  keeps(to: string, message: AppendMessage): boolean {
+  defers(to: string, message: AppendMessage): boolean {
     const nowMs = this.#clock.monotonicMs()
     if (nowMs < this.#expediteUntilMs) return false
     this.#waiting.set(to, { message, sinceMs: nowMs })

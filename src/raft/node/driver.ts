@@ -72,7 +72,7 @@ export class Driver {
     this.handshakes = new Handshakes(
       options,
       core,
-      event => this.#ask(event),
+      event => this.#submitHello(event),
       peerId => host.peerAddressChanged(peerId)
     )
     const secret =
@@ -177,13 +177,13 @@ export class Driver {
 
   start(): void {
     this.deliver({ kind: 'start' })
-    this.#effects.meetPeers()
+    this.#effects.connectPeers()
     this.#ticker.start()
   }
 
   /** Connects to the current peers. */
-  meetPeers(): void {
-    this.#effects.meetPeers()
+  connectPeers(): void {
+    this.#effects.connectPeers()
     this.run()
   }
 
@@ -347,7 +347,7 @@ export class Driver {
   }
 
   /** Passes a Hello to the core and returns its rejection; null if it is accepted. */
-  #ask(event: Event): HandshakeRejection | null {
+  #submitHello(event: Event): HandshakeRejection | null {
     if (this.#ended) return { code: WireRejectCode.protocol, remark: 'the node is stopping' }
     this.#effects.rejection = null
     this.deliver(event)

@@ -10,7 +10,7 @@ import { type DriverHost, ROLE_LINES, type Role } from './driverHost.ts'
 import type { EntryClock } from './entryClock.ts'
 import type { Outgoing } from './outgoing.ts'
 import { mayPropose } from './pace.ts'
-import { meetPeers } from './peers.ts'
+import { connectPeers } from './peers.ts'
 import type { Proposer } from './proposer.ts'
 import type { Reads } from './reads.ts'
 import { serveRepair } from './repairs.ts'
@@ -82,7 +82,7 @@ export class Effects {
       }
       case 'cut':
         this.#writes.push(effect.writeSeq)
-        this.#parts.log.cut(effect.fromIndex, effect.writeSeq, effect.forgets, effect)
+        this.#parts.log.truncate(effect.fromIndex, effect.writeSeq, effect.forgets, effect)
         return
       case 'rewrite':
         this.#rewrite(effect.index, received)
@@ -125,7 +125,7 @@ export class Effects {
         this.#parts.host.membershipEnded(effect)
         return
       case 'configurationChanged':
-        this.meetPeers()
+        this.connectPeers()
         this.#parts.host.configurationChanged()
         return
       case 'refuseHello':
@@ -144,7 +144,7 @@ export class Effects {
         )
         return
       case 'whole':
-        this.#parts.log.markWhole().catch((error: Error) => {
+        this.#parts.log.markIntact().catch((error: Error) => {
           this.#logger.warn('LMQ1041: Could not save the boot id', { cause: error.message })
         })
         return
@@ -153,7 +153,7 @@ export class Effects {
         return
       case 'installSnapshot':
         this.#parts.snapshots.install(effect.from, effect.snapshot)
-        this.meetPeers()
+        this.connectPeers()
         return
       case 'dropSnapshot':
         this.#parts.snapshots.drop(effect.snapshotId)
@@ -170,12 +170,12 @@ export class Effects {
   }
 
   /** Keeps streams to exactly the members of the configuration and to the sender of a snapshot. */
-  meetPeers(): void {
-    for (const peer of meetPeers(
+  connectPeers(): void {
+    for (const peer of connectPeers(
       this.#parts.core,
       this.#parts.options,
       this.#parts.transport,
-      this.#parts.snapshots.giver
+      this.#parts.snapshots.sourceMember
     )) {
       this.#parts.catchUp.evict(peer)
       this.#parts.push({ kind: 'linkDown', peer })
@@ -189,11 +189,11 @@ export class Effects {
     const learned = clusterId === '' ? null : this.#parts.core.configuration
     const founders = effect.founders ?? learned?.members ?? null
     const patch = { term, vote: vote ?? '', clusterId }
-    const withFounders =
+    const withMembers =
       founders === null
         ? patch
         : { ...patch, founders: founders.map(({ id, uid }) => ({ id, uid })) }
-    this.#parts.log.saveHardState(withFounders).then(
+    this.#parts.log.saveHardState(withMembers).then(
       () => this.#parts.deliver({ kind: 'hardStateSaved', seq }),
       (error: Error) =>
         this.#parts.deliver({ kind: 'storageFailed', reason: `hard state: ${error.message}` })

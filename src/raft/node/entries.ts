@@ -6,7 +6,7 @@ import {
   type Entry,
   EntryKind,
   entryHeaderCrc,
-  entryIsSound,
+  isEntryValid,
   entryPrevCrc,
   entrySize
 } from '../log/index.ts'
@@ -41,7 +41,7 @@ export function receiveEntries(
     }
     const bytes = payload.subarray(at, at + size)
     const expected = firstIndex + entries.length
-    if (!entryIsSound(bytes)) throw new WireError(`entry ${expected} arrived damaged`)
+    if (!isEntryValid(bytes)) throw new WireError(`entry ${expected} arrived damaged`)
     const entry = decodeEntry(bytes)
     if (entry.index !== expected) {
       throw new WireError(`entry ${entry.index} arrived, expected ${expected}`)

@@ -20,7 +20,7 @@ export class EntryClock {
   /** Monotonic time at which the last entry was written or received, or the node opened. */
   #lastSeenMs: number
   /** Whether an entry was written or received since the start. */
-  #goesOn = false
+  #isRunning = false
 
   constructor(clock: Clock, group: GroupClock, lastEntryTimeMs: number) {
     this.#clock = clock
@@ -33,7 +33,7 @@ export class EntryClock {
   received(entryTimeMs: number): void {
     this.#lastMs = entryTimeMs
     this.#lastSeenMs = this.#clock.monotonicMs()
-    this.#goesOn = true
+    this.#isRunning = true
   }
 
   /** Returns the time that an entry would get now. */
@@ -45,7 +45,7 @@ export class EntryClock {
   next(): number {
     this.#lastMs = this.#time()
     this.#lastSeenMs = this.#clock.monotonicMs()
-    this.#goesOn = true
+    this.#isRunning = true
     return Math.floor(this.#lastMs)
   }
 
@@ -71,7 +71,7 @@ export class EntryClock {
   }
 
   #time(): number {
-    if (this.#goesOn) return this.#progressed()
+    if (this.#isRunning) return this.#progressed()
     const wallMs = this.wallMs()
     if (this.#lastMs === 0) return wallMs
     return Math.min(Math.max(wallMs, this.#lastMs), this.#lastMs + DOWNTIME_MS_MAX)

@@ -45,7 +45,7 @@ export class GroupClock {
     const ownMs = wallMs - nowMs
     if (!this.#isSettled || nowMs - this.#comparedMs >= PERIOD_MS)
       this.#compare(nowMs, ownMs, logMs)
-    const distanceMs = this.#held(ownMs)
+    const distanceMs = this.#median(ownMs)
     if (distanceMs === ownMs || distanceMs === Number.NEGATIVE_INFINITY) return wallMs
     return Math.floor(nowMs + distanceMs)
   }
@@ -59,12 +59,12 @@ export class GroupClock {
   }
 
   /** Returns the median of the own clock and the others'. */
-  #held(ownMs: number): number {
+  #median(ownMs: number): number {
     return Math.min(Math.max(ownMs, this.#leastMs), this.#mostMs)
   }
 
   #compare(nowMs: number, ownMs: number, logMs: number): void {
-    const unchangedMs = this.#isSettled ? this.#held(ownMs) : logMs - nowMs
+    const unchangedMs = this.#isSettled ? this.#median(ownMs) : logMs - nowMs
     const unchanged = { leastMs: unchangedMs, mostMs: unchangedMs }
     const readings = this.#readings()
     const votes = readings.map(reading =>

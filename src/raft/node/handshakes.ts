@@ -21,7 +21,7 @@ export class Handshakes {
   diskBytes = 0
   readonly #options: RaftOptions
   readonly #core: RaftCore
-  readonly #ask: (event: Event) => HandshakeRejection | null
+  readonly #submitHello: (event: Event) => HandshakeRejection | null
   readonly #addressChanged: (peerId: string) => void
   readonly #brokerAddresses = new Map<string, string>()
   readonly #capabilities = new Map<string, number>()
@@ -38,12 +38,12 @@ export class Handshakes {
   constructor(
     options: RaftOptions,
     core: RaftCore,
-    ask: (event: Event) => HandshakeRejection | null,
+    submitHello: (event: Event) => HandshakeRejection | null,
     addressChanged: (peerId: string) => void
   ) {
     this.#options = options
     this.#core = core
-    this.#ask = ask
+    this.#submitHello = submitHello
     this.#addressChanged = addressChanged
     this.#brokerAddresses.set(options.selfId, options.brokerAddress)
     const { clock, random } = options.platform
@@ -99,7 +99,7 @@ export class Handshakes {
 
   checkHello(hello: Hello): HandshakeRejection | null {
     const rejection =
-      this.#ask({ kind: 'hello', peer: hello.nodeId, hello: factsOf(hello) }) ??
+      this.#submitHello({ kind: 'hello', peer: hello.nodeId, hello: factsOf(hello) }) ??
       // Checked after the core, which counts it among the bootstrap members, so that the others can
       // bootstrap the group without it.
       this.#checkSegments(hello)
@@ -114,7 +114,8 @@ export class Handshakes {
 
   checkReply(peer: string, reply: HelloReply): HandshakeRejection | null {
     const rejection =
-      this.#checkSegments(reply) ?? this.#ask({ kind: 'linkUp', peer, hello: factsOf(reply) })
+      this.#checkSegments(reply) ??
+      this.#submitHello({ kind: 'linkUp', peer, hello: factsOf(reply) })
     if (rejection === null) this.#remember(reply)
     return rejection
   }

@@ -30,7 +30,7 @@ const SILENCE_MS = 6000
  * Maximum connections that have not sent a Hello yet. Beyond it the oldest is closed, so that
  * unauthenticated clients cannot lock peers out.
  */
-const UNGREETED_MAX = 64
+const PENDING_HANDSHAKES_MAX = 64
 /** Replies that the socket has not sent yet: a few repaired entries of the largest size. */
 const BUFFERED_BYTES_MAX = 64 * 1024 * 1024
 const REJECTION_LOG_PERIOD_MS = 30_000
@@ -57,7 +57,7 @@ export class Inbound {
   readonly #events: InboundEvents
   readonly #sessions = new Map<string, PeerSession>()
   readonly #sockets = new Set<Socket>()
-  readonly #ungreeted = new Set<Socket>()
+  readonly #handshaking = new Set<Socket>()
   #listener: Listener | null = null
   /** When each rejection was last logged; several nodes may be rejected alternately. */
   readonly #rejectionsMs = new Map<string, number>()
@@ -136,13 +136,13 @@ export class Inbound {
       socket.destroy()
       return
     }
-    if (this.#ungreeted.size >= UNGREETED_MAX) {
-      const [oldest] = this.#ungreeted
-      this.#ungreeted.delete(oldest!)
+    if (this.#handshaking.size >= PENDING_HANDSHAKES_MAX) {
+      const [oldest] = this.#handshaking
+      this.#handshaking.delete(oldest!)
       oldest!.destroy()
     }
     this.#sockets.add(socket)
-    this.#ungreeted.add(socket)
+    this.#handshaking.add(socket)
     const { clock } = this.#platform
     // A closed socket has none.
     const address = socket.remoteAddress
@@ -152,12 +152,12 @@ export class Inbound {
     let nonces: Nonces | null = null
     let isActive = true
     /** Rejected or broken: further bytes are ignored. */
-    let deaf = false
+    let isDiscarding = false
     let watch: Timer = clock.after(HANDSHAKE_MS, () =>
       socket.destroy(new Error('no Hello was received'))
     )
     const received = (bytes: number): void => {
-      if (deaf) return
+      if (isDiscarding) return
       this.receivedBytes += bytes
       traffic.receivedBytes += bytes
       isActive = true
@@ -171,10 +171,10 @@ export class Inbound {
             if (isFirst && nonces !== null) continue
             session = this.#completeHandshake(socket, hello, nonces, traffic)
             if (session === null) {
-              deaf = true
+              isDiscarding = true
               return
             }
-            this.#ungreeted.delete(socket)
+            this.#handshaking.delete(socket)
             reader.frameBytesMax = FRAME_BYTES_MAX
             watch.cancel()
             watch = clock.every(SILENCE_MS, () => {
@@ -193,7 +193,7 @@ export class Inbound {
         }
       } catch (error) {
         if (!(error instanceof WireError)) throw error
-        deaf = true
+        isDiscarding = true
         const peer = session?.peerId ?? 'an unknown peer'
         this.#logger.warn(`LMQ1043: Dropped a connection of ${peer}`, {
           reason: error.message,
@@ -210,7 +210,7 @@ export class Inbound {
       if (traffic.receivedBytes === 0 && error !== null)
         this.#logRejection(`LMQ1044: Rejected a connection: ${error.message}`, address)
       this.#sockets.delete(socket)
-      this.#ungreeted.delete(socket)
+      this.#handshaking.delete(socket)
       if (session === null || this.#sessions.get(session.peerId) !== session) return
       this.#sessions.delete(session.peerId)
       this.#events.inboundDown(session.peerId)
@@ -288,13 +288,13 @@ export class Inbound {
   }
 
   /** Logs each message at most twice a minute, because a rejected node retries twice a second. */
-  #logRejection(sentence: string, address: string): void {
+  #logRejection(message: string, address: string): void {
     const nowMs = this.#platform.clock.monotonicMs()
-    const loggedMs = this.#rejectionsMs.get(sentence)
+    const loggedMs = this.#rejectionsMs.get(message)
     if (loggedMs !== undefined && nowMs - loggedMs < REJECTION_LOG_PERIOD_MS) return
     if (this.#rejectionsMs.size >= REJECTIONS_KEPT_MAX) this.#rejectionsMs.clear()
-    this.#rejectionsMs.set(sentence, nowMs)
-    this.#logger.warn(sentence, { address })
+    this.#rejectionsMs.set(message, nowMs)
+    this.#logger.warn(message, { address })
   }
 }
 

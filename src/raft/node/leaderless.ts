@@ -17,7 +17,7 @@ export function whyLeaderless(members: readonly MemberStatus[]): string | null {
 }
 
 /** Returns the rejections that prevent a group from bootstrapping, or null if there are none. */
-export function whyNotBegun(peers: readonly PeerStatus[]): string | null {
+export function whyNotBootstrapped(peers: readonly PeerStatus[]): string | null {
   const rejected = peers.filter(({ problem }) => problem !== null)
   return rejected.map(({ id, problem }) => `${id} is not connected (${problem})`).join('; ') || null
 }

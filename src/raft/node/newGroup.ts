@@ -89,7 +89,7 @@ export async function makeNewGroup(options: NewGroupOptions): Promise<NewGroup> 
   let made: NewGroup
   try {
     const writes = new Writes(log)
-    if (cutFrom !== null && cutFrom <= log.lastIndex) await writes.cut(cutFrom)
+    if (cutFrom !== null && cutFrom <= log.lastIndex) await writes.truncate(cutFrom)
     if (log.faults.size > 0) {
       throw new UnusableLogError(
         `entry ${log.faults.first?.index} of the log is damaged: discard it and all later entries`

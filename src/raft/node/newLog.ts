@@ -20,7 +20,7 @@ import { Writes } from './writes.ts'
 
 const TERM = 1
 /** Size of a request for a part of a copied log. */
-const PIECE_BYTES = 1024 * 1024
+const CHUNK_BYTES = 1024 * 1024
 /** Entries are prepared while up to this many bytes are being written. */
 const QUEUED_BYTES_MAX = 8 * 1024 * 1024
 
@@ -90,7 +90,7 @@ export async function copyNewLog(
   const copy = await LogCopy.open(disk, clock, directory, manifest, UNITS_PER_INDEX_FILE)
   try {
     for (;;) {
-      const part = await copy.nextMissing(PIECE_BYTES)
+      const part = await copy.nextMissing(CHUNK_BYTES)
       if (part === null) break
       await copy.write(part, await read(part))
     }

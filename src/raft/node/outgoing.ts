@@ -39,7 +39,7 @@ export class Outgoing {
 
   /** Sends with the next flush, or a moment later if the message may wait. */
   send({ to, message, mayWait }: Extract<Effect, { kind: 'send' }>): void {
-    if (mayWait && message.type === 'append' && this.#notices.keeps(to, message)) return
+    if (mayWait && message.type === 'append' && this.#notices.defers(to, message)) return
     if (message.type === 'snapshotOffer') {
       const manifest = this.#manifestOf(message.snapshotId)
       if (manifest !== null) this.#transport.send(to, message, [{ bytes: manifest }])

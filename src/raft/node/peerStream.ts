@@ -41,7 +41,7 @@ const TLS_HANDSHAKE_MS = 5000
 const PING_PERIOD_MS = 1000
 const PINGS_MISSED_MAX = 3
 /** A peer that stops closes one or two connections without a reason. */
-const CUTS_MIN = 4
+const RESETS_MIN = 4
 /** Minimum time before the same rejection is logged again. */
 const REJECTION_LOG_PERIOD_MS = 30_000
 
@@ -110,7 +110,7 @@ export class PeerStream {
   /** Index of the next address to try. */
   #at = 0
   /** Address of the last established connection. */
-  #stoodAt: Address | null = null
+  #connectedAt: Address | null = null
   /** The peer's reply to the Hello; null while not connected. */
   #reply: HelloReply | null = null
   #process: RemoteProcess | null = null
@@ -127,7 +127,7 @@ export class PeerStream {
   #isRejected = false
   #rejectedInARow = 0
   /** Consecutive connections that the peer closed without replying to the Hello. */
-  #cutInARow = 0
+  #resetsInARow = 0
   #reportedGone = false
   #pingsPending = 0
   /** Monotonic time of the first pending ping. */
@@ -195,7 +195,7 @@ export class PeerStream {
   }
 
   /** Changes the addresses. An established connection stays. */
-  reachAt(addresses: readonly Address[]): void {
+  setAddresses(addresses: readonly Address[]): void {
     const same =
       addresses.length === this.#addresses.length &&
       addresses.every(({ host, port }, at) => {
@@ -205,7 +205,7 @@ export class PeerStream {
     if (same) return
     this.#addresses = addresses
     this.#at = 0
-    this.#stoodAt = null
+    this.#connectedAt = null
     this.#rejectedInARow = 0
     this.#logger.info(`Address of ${this.#id} changed`, {
       addresses: addresses.map(({ host, port }) => `${host}:${port}`).join(' ')
@@ -291,18 +291,18 @@ export class PeerStream {
     const received = (bytes: number): void => {
       if (this.#state.kind === 'stopped' || broken) return
       this.traffic.receivedBytes += bytes
-      if (this.#standsOn(socket)) this.#sent.waiting(socket.bufferedBytes)
+      if (this.#isUpOn(socket)) this.#sent.waiting(socket.bufferedBytes)
       try {
         reader.received(bytes)
         for (let frame = reader.next(); frame !== null; frame = reader.next()) {
           if (frame.type === FrameType.pong) this.#ponged(frame)
           else if (frame.type !== FrameType.helloReply) {
-            if (this.#standsOn(socket)) this.#events.frame(this.#id, frame)
+            if (this.#isUpOn(socket)) this.#events.frame(this.#id, frame)
           } else if (this.#state === opening) {
             const reply = helloReplyCodec.decode(frame.header)
             if (this.#isChallenge(opening, reply)) continue
             reader.frameBytesMax = FRAME_BYTES_MAX
-            this.#greeted(socket, opening, reply)
+            this.#onHelloReply(socket, opening, reply)
           }
         }
       } catch (error) {
@@ -340,7 +340,7 @@ export class PeerStream {
     return true
   }
 
-  #greeted(socket: Socket, opening: Opening, reply: HelloReply): void {
+  #onHelloReply(socket: Socket, opening: Opening, reply: HelloReply): void {
     opening.deadline?.cancel()
     if (this.#secret?.isRequired === true && opening.challenge === '' && reply.refuseCode === 0) {
       this.#logRejection(`${this.#id} has no raftSecret, which this node requires`)
@@ -359,7 +359,7 @@ export class PeerStream {
     this.#clockReading = null
     const pings = this.#platform.clock.every(PING_PERIOD_MS, () => this.#ping(socket))
     this.#state = { kind: 'up', socket, pings }
-    this.#stoodAt = this.#address
+    this.#connectedAt = this.#address
     this.#reply = reply
     this.#process = remoteProcessOf(reply, socket, this.#platform.clock.monotonicMs())
     // Ping before any vote is requested: a leader must know the time.
@@ -382,7 +382,7 @@ export class PeerStream {
     })
   }
 
-  #standsOn(socket: Socket): boolean {
+  #isUpOn(socket: Socket): boolean {
     return this.#state.kind === 'up' && this.#state.socket === socket
   }
 
@@ -422,7 +422,7 @@ export class PeerStream {
     // are the proof.
     let delayMs = 0
     // A refused connection proves nothing at an address that never accepted one.
-    const mayProve = this.#addresses.length === 1 || this.#stoodAt === this.#address
+    const mayProve = this.#addresses.length === 1 || this.#connectedAt === this.#address
     if (isPortClosed && mayProve && this.#rejectedInARow === 1 && !this.#reportedGone)
       delayMs = PROOF_RETRY_MS
     else if (!wasUp || this.#isWrongPeer) {
@@ -448,16 +448,16 @@ export class PeerStream {
   /** Logs each new cause once, not every attempt. */
   #logBreak(state: State, error: Error | null): void {
     const cause = error === null ? 'closed by the peer' : error.message
-    const isCut = error === null || (error as NodeJS.ErrnoException).code === 'ECONNRESET'
+    const isReset = error === null || (error as NodeJS.ErrnoException).code === 'ECONNRESET'
     const sentHello = state.kind === 'opening' && state.deadline !== null
-    this.#cutInARow = isCut && sentHello ? this.#cutInARow + 1 : 0
+    this.#resetsInARow = isReset && sentHello ? this.#resetsInARow + 1 : 0
     if (isTlsError(error)) this.#warn(`No TLS connection to ${this.#id}: ${cause}`)
-    else if (this.#cutInARow >= CUTS_MIN)
+    else if (this.#resetsInARow >= RESETS_MIN)
       this.#warn(
         `${this.#id} closes connections without replying, and its log has the reason: it may not trust this node's certificate`
       )
     else {
-      if (this.#cutInARow === 0) this.#problem = null
+      if (this.#resetsInARow === 0) this.#problem = null
       if (state.kind === 'up')
         this.#logger.warn(`LMQ1047: Lost connection to ${this.#id}`, { cause })
       else if (cause !== this.#lastError && error !== null)
@@ -466,21 +466,21 @@ export class PeerStream {
     this.#lastError = cause
   }
 
-  #logRejection(sentence: string): void {
+  #logRejection(message: string): void {
     this.#isRejected = true
-    this.#warn(sentence)
+    this.#warn(message)
   }
 
   /** Logs a persistent problem, at most twice a minute. */
-  #warn(sentence: string): void {
+  #warn(message: string): void {
     const nowMs = this.#platform.clock.monotonicMs()
-    this.#problem = sentence
+    this.#problem = message
     this.#backoffMs = this.#timings.reconnectMaxMs
-    if (sentence === this.#lastRejection && nowMs - this.#lastRejectionMs < REJECTION_LOG_PERIOD_MS)
+    if (message === this.#lastRejection && nowMs - this.#lastRejectionMs < REJECTION_LOG_PERIOD_MS)
       return
-    this.#lastRejection = sentence
+    this.#lastRejection = message
     this.#lastRejectionMs = nowMs
-    this.#logger.warn(`LMQ1048: ${sentence}`)
+    this.#logger.warn(`LMQ1048: ${message}`)
   }
 }
 

@@ -15,7 +15,7 @@ import type { Transport } from './transport.ts'
 function peersOf(
   core: RaftCore,
   { peers, selfId }: RaftOptions,
-  giver: Member | null
+  snapshotSource: Member | null
 ): PeerAddresses[] {
   const addressesById = new Map<string, Address[]>()
   const add = (id: string, address: Address | null): void => {
@@ -30,20 +30,20 @@ function peersOf(
   const belongs = core.configuration !== null
   for (const { id, host, port } of peers)
     if (!belongs || addressesById.has(id)) add(id, { host, port })
-  if (giver !== null) add(giver.id, parseAddress(giver.raftAddress))
+  if (snapshotSource !== null) add(snapshotSource.id, parseAddress(snapshotSource.raftAddress))
   return [...addressesById]
     .map(([id, addresses]) => ({ id, addresses }))
     .filter(({ addresses }) => addresses.length > 0)
 }
 
 /** Connects to the current members. Returns the peers whose connection was closed as a result. */
-export function meetPeers(
+export function connectPeers(
   core: RaftCore,
   options: RaftOptions,
   transport: Transport,
-  giver: Member | null
+  snapshotSource: Member | null
 ): string[] {
-  const lost = transport.connectTo(peersOf(core, options, giver))
+  const lost = transport.connectTo(peersOf(core, options, snapshotSource))
   transport.keepOnly(hello => core.keepsConnection(factsOf(hello)))
   return lost
 }

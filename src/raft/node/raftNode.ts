@@ -28,7 +28,7 @@ import {
 import { encodeConfiguration, type FileRange } from '../wire/index.ts'
 import { Driver } from './driver.ts'
 import type { DriverHost, DriverParts, TransferEnd } from './driverHost.ts'
-import { impairmentOf, whyLeaderless, whyNotBegun } from './leaderless.ts'
+import { impairmentOf, whyLeaderless, whyNotBootstrapped } from './leaderless.ts'
 import { replicationOf, termPositionsOf } from './replication.ts'
 import { memberStatuses, peerStatuses } from './statuses.ts'
 
@@ -131,12 +131,12 @@ export class Node implements RaftNode {
       .sort((a, b) => b - a)
   }
 
-  meet(peer: RaftPeer): void {
+  addPeer(peer: RaftPeer): void {
     const { peers } = this.#options
     const known = peers.find(({ id }) => id === peer.id)
     if (known?.host === peer.host && known.port === peer.port) return
     this.#options.peers = [...peers.filter(other => other !== known), peer]
-    if (this.#phase === 'running') this.#driver.meetPeers()
+    if (this.#phase === 'running') this.#driver.connectPeers()
   }
 
   wake(enough: boolean): void {
@@ -213,7 +213,7 @@ export class Node implements RaftNode {
       role: stopped ? 'stopped' : core.role,
       ready: this.ready,
       leaderId,
-      leaderless: leaderId === null ? (whyLeaderless(members) ?? whyNotBegun(peers)) : null,
+      leaderless: leaderId === null ? (whyLeaderless(members) ?? whyNotBootstrapped(peers)) : null,
       leaderBrokerAddress: leaderId === null ? null : handshakes.addressOf(leaderId),
       commitIndex: core.commitIndex,
       behind: core.behind,
@@ -253,7 +253,7 @@ export class Node implements RaftNode {
     return this.#handOverTo(targetId, this.#timings.transferTimeoutMs)
   }
 
-  followersAreAsked(): void {
+  expediteCommitNotices(): void {
     this.#driver.outgoing.expediteNotices()
   }
 
@@ -499,7 +499,7 @@ export class Node implements RaftNode {
   }
 
   async #closeOnce(reason: string, orderly: boolean): Promise<void> {
-    const untold = this.#phase !== 'opened' && this.#driver.core.role !== 'stopped'
+    const mustNotify = this.#phase !== 'opened' && this.#driver.core.role !== 'stopped'
     this.#phase = 'stopped'
     this.#stopReason ??= reason
     this.#driver.halt()
@@ -507,7 +507,7 @@ export class Node implements RaftNode {
     this.#changes.clear()
     this.#driver.transport.disconnect()
     await this.#driver.snapshots.stop()
-    if (untold) this.#machine.roleChanged(this.status())
+    if (mustNotify) this.#machine.roleChanged(this.status())
     try {
       await this.#driver.log.close({ orderly })
     } finally {

@@ -22,15 +22,15 @@ interface Round {
  */
 export class Reads {
   readonly #clock: Clock
-  readonly #ask: (id: number) => void
+  readonly #request: (id: number) => void
   #nextId = 1
   #collecting: Waiter[] = []
   readonly #rounds = new Map<number, Round>()
   #waiting = 0
 
-  constructor(clock: Clock, ask: (id: number) => void) {
+  constructor(clock: Clock, request: (id: number) => void) {
     this.#clock = clock
-    this.#ask = ask
+    this.#request = request
   }
 
   readIndex(): Promise<number> {
@@ -50,7 +50,7 @@ export class Reads {
     const id = this.#nextId
     this.#nextId += 1
     this.#rounds.set(id, { id, index: 0, waiters })
-    this.#ask(id)
+    this.#request(id)
   }
 
   /** A majority confirmed the read: once `index` is applied here, the state is recent enough. */

@@ -33,7 +33,11 @@ export function remoteProcessOf(hello: Hello, socket: Socket | null, nowMs: numb
  * Whether both processes are running. Usually another process under the same id is the next start
  * of the first.
  */
-export function areTwo(known: RemoteProcess, newcomer: RemoteProcess, nowMs: number): boolean {
+export function areBothRunning(
+  known: RemoteProcess,
+  newcomer: RemoteProcess,
+  nowMs: number
+): boolean {
   if (known.processId === '' || newcomer.processId === '') return false
   return known.processId !== newcomer.processId && nowMs - known.lastSeenMs < SILENT_MS
 }

@@ -20,7 +20,7 @@ export interface RepairRequest {
 export async function serveRepair(
   log: Pick<RaftLog, 'readEntries'>,
   request: RepairRequest,
-  leadsStill: () => boolean,
+  isStillLeader: () => boolean,
   send: (to: string, message: RepairReplyMessage, entries: readonly Entry[]) => void
 ): Promise<void> {
   const { to, index, headerCrc, asLeader, term, prevTerm } = request
@@ -30,9 +30,9 @@ export async function serveRepair(
   const exact = entry !== undefined && entryHeaderCrc(entry.bytes) === headerCrc
   const result = exact
     ? RepairResult.have
-    : entry !== undefined && asLeader && leadsStill()
+    : entry !== undefined && asLeader && isStillLeader()
       ? RepairResult.leaders
       : RepairResult.none
-  const behind = result === RepairResult.none || entry === undefined ? [] : [entry]
-  send(to, { type: 'repairReply', index, answer: result, term, prevTerm }, behind)
+  const attached = result === RepairResult.none || entry === undefined ? [] : [entry]
+  send(to, { type: 'repairReply', index, answer: result, term, prevTerm }, attached)
 }

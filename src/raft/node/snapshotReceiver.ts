@@ -15,7 +15,7 @@ import type { SnapshotProgress } from '../types.ts'
 import type { FileRange, FileRangeReply } from '../wire/index.ts'
 
 /** Size of a request, and the part of a copy that is in memory. */
-const PIECE_BYTES = 1024 * 1024
+const CHUNK_BYTES = 1024 * 1024
 /**
  * A chunk is requested again after this time, because the connection was lost or the source is
  * slow.
@@ -111,7 +111,7 @@ export class SnapshotReceiver {
     return [{ direction: 'receiving', peerId: source, snapshotId, index, doneBytes, totalBytes }]
   }
 
-  get giver(): Member | null {
+  get sourceMember(): Member | null {
     if (this.#current === null) return null
     const { source, manifest } = this.#current
     return manifest.configuration.members.find(member => member.id === source) ?? null
@@ -173,7 +173,7 @@ export class SnapshotReceiver {
     while (this.#current === current && !this.#stopped) {
       let part: MissingPart | null
       try {
-        part = await copy.nextMissing(PIECE_BYTES)
+        part = await copy.nextMissing(CHUNK_BYTES)
       } catch (error) {
         if (!(error instanceof CopyDamagedError)) throw error
         damages += 1

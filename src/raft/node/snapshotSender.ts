@@ -34,7 +34,7 @@ const FRESH_MS = 600_000
 /** Number of offers to members that are kept, newest first. Backups have one more. */
 const OFFERS_MAX = 2
 /** Fraction of the configured rate used while commits are slow. */
-const SLOW_SHARE = 0.25
+const SLOW_FRACTION = 0.25
 const RANGE_BYTES_MAX = 1024 * 1024
 /**
  * Maximum pending requests. A follower requests one chunk at a time, and again if it seems lost.
@@ -291,12 +291,12 @@ export class SnapshotSender {
     this.#waitingRanges.set(peer, waiting + 1)
     const nowMs = this.#clock.monotonicMs()
     const atMs = Math.max(nowMs, this.#nextMs)
-    const share = this.#host.commitsAreSlow() ? SLOW_SHARE : 1
+    const fraction = this.#host.commitsAreSlow() ? SLOW_FRACTION : 1
     const length = Math.min(range.length, RANGE_BYTES_MAX)
-    this.#nextMs = atMs + (length * 1000) / (this.#bytesPerSecond * share)
+    this.#nextMs = atMs + (length * 1000) / (this.#bytesPerSecond * fraction)
     try {
       if (atMs - nowMs > 1) await pause(this.#clock, atMs - nowMs)
-      return await this.#piece(peer, range, length)
+      return await this.#chunk(peer, range, length)
     } finally {
       const left = (this.#waitingRanges.get(peer) ?? 1) - 1
       if (left === 0) this.#waitingRanges.delete(peer)
@@ -304,7 +304,7 @@ export class SnapshotSender {
     }
   }
 
-  async #piece(peer: string, range: FileRange, length: number): Promise<Buffer | null | 'refused'> {
+  async #chunk(peer: string, range: FileRange, length: number): Promise<Buffer | null | 'refused'> {
     if (this.#stopped) return 'refused'
     const offer = this.#offers.find(known => known.manifest.snapshotId === range.snapshotId)
     let bytes: Buffer | null = null

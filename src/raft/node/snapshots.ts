@@ -140,8 +140,8 @@ export class Snapshots {
   }
 
   /** The member whose snapshot is being copied, by its configuration; null if there is none. */
-  get giver(): Member | null {
-    return this.#receiver.giver
+  get sourceMember(): Member | null {
+    return this.#receiver.sourceMember
   }
 
   committed(index: number): void {

@@ -10,7 +10,7 @@ import {
 import type { ClockReading } from './groupClock.ts'
 import { Inbound, type InboundEvents } from './inbound.ts'
 import { type Bytes, type PeerAddresses, PeerStream, type PeerStreamEvents } from './peerStream.ts'
-import { areTwo, isOlder, rejectionOfCopy, remoteProcessOf } from './remoteProcess.ts'
+import { areBothRunning, isOlder, rejectionOfCopy, remoteProcessOf } from './remoteProcess.ts'
 import type { SharedSecret } from './sharedSecret.ts'
 
 export type TransportEvents = InboundEvents & PeerStreamEvents
@@ -80,7 +80,7 @@ export class Transport {
     for (const peer of peers) {
       const known = this.#streams.get(peer.id)
       if (known !== undefined) {
-        known.reachAt(peer.addresses)
+        known.setAddresses(peer.addresses)
         continue
       }
       const stream = new PeerStream(platform, logger, peer, timings, events, secret)
@@ -107,7 +107,7 @@ export class Transport {
     const newcomer = remoteProcessOf(hello, null, nowMs)
     const id = hello.nodeId
     for (const other of [this.#inbound.connectionOf(id)?.process, this.#streams.get(id)?.process]) {
-      if (other == null || !areTwo(other, newcomer, nowMs)) continue
+      if (other == null || !areBothRunning(other, newcomer, nowMs)) continue
       if (isOlder(other, newcomer)) return rejectionOfCopy(id, other)
       other.socket?.destroy(new Error(`an older process runs as ${id}`))
     }

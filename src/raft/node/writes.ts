@@ -30,8 +30,8 @@ export class Writes {
     return this.#failure
   }
 
-  cut(fromIndex: number): Promise<void> {
-    return this.#done(seq => this.#log.cut(fromIndex, seq))
+  truncate(fromIndex: number): Promise<void> {
+    return this.#done(seq => this.#log.truncate(fromIndex, seq))
   }
 
   append(...entries: Parameters<RaftLog['append']>[0]): Promise<void> {

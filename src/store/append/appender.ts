@@ -39,7 +39,7 @@ import {
   Slab
 } from './batch.ts'
 import { failureOf } from './failures.ts'
-import { Gathering } from './gathering.ts'
+import { Linger } from './gathering.ts'
 import { LightOffsets } from './lightOffsets.ts'
 import { messageRejection, topicRejection } from './messageChecks.ts'
 import { MessageWriter } from './messageWriter.ts'
@@ -108,7 +108,7 @@ export class Appender implements ProposalSource {
   #pendingCommands = 0
   #checks = 0
   readonly #timer: Timer
-  readonly #gathering: Gathering
+  readonly #linger: Linger
   #idleListeners: (() => void)[] = []
 
   /** `entryBytesMax`: size limit of an entry in the log, header included. */
@@ -125,7 +125,7 @@ export class Appender implements ProposalSource {
     this.#slab = new Slab(Math.min(BATCH_BYTES_TARGET, entryBytesMax), host.blocks)
     const capacityBytes = entryBytesMax - ENTRY_HEADER_BYTES - TRAILER_LENGTH_BYTES
     this.#appendBytesMax = Math.min(APPEND_BYTES_MAX, capacityBytes)
-    this.#gathering = new Gathering(host.clock, () => host.wake(false))
+    this.#linger = new Linger(host.clock, () => host.wake(false))
     this.#timer = host.clock.every(TIMEOUT_CHECK_MS, () => this.#checkTimeouts())
   }
 
@@ -295,8 +295,7 @@ export class Appender implements ProposalSource {
     if (!this.#pending.hasClosed) {
       const open = this.#open
       if (open === null) return null
-      if (!atOnce && open.bytesHeld < ENOUGH_BYTES && this.#gathering.holds(open.waiting))
-        return null
+      if (!atOnce && open.bytesHeld < ENOUGH_BYTES && this.#linger.holds(open.waiting)) return null
       this.#closeOpen()
     }
     return this.#pending.take()
@@ -316,11 +315,11 @@ export class Appender implements ProposalSource {
       const latencyMs = this.#host.clock.monotonicMs() - batch.openedMs
       this.#host.counters.latency(latencyMs, batch.waiting)
     }
-    this.#gathering.responding(this.#pendingSends)
+    this.#linger.responding(this.#pendingSends)
     this.#release(batch)
     this.#releaseBytes(batch)
-    this.#telling(() => batch.stored())
-    this.#telling(() => batch.commandsApplied(results))
+    this.#notifying(() => batch.stored())
+    this.#notifying(() => batch.commandsApplied(results))
     this.#notifyIdle()
   }
 
@@ -360,7 +359,7 @@ export class Appender implements ProposalSource {
   /** Rejects new writes. Accepted ones continue. */
   rejectAll(): void {
     this.#stopped = true
-    this.#gathering.end()
+    this.#linger.end()
   }
 
   failAll(reason: AppendFailure): void {
@@ -380,7 +379,7 @@ export class Appender implements ProposalSource {
   }
 
   close(): void {
-    this.#gathering.end()
+    this.#linger.end()
     this.#timer.cancel()
     this.failAll('notLeader')
   }
@@ -476,7 +475,7 @@ export class Appender implements ProposalSource {
     if (before < ENOUGH_BYTES && batch.bytesHeld >= ENOUGH_BYTES) this.#host.wake(true)
     this.#pendingBytes += bytes
     this.#pendingSends += 1
-    this.#gathering.joined(batch.waiting)
+    this.#linger.joined(batch.waiting)
     if (batch.isFull(this.#slab)) this.#closeOpen()
   }
 
@@ -509,11 +508,11 @@ export class Appender implements ProposalSource {
   #fail(batch: MessageBatch | CommandBatch, reason: AppendFailure): void {
     this.#host.counters.putFailed += batch.waiting
     this.#release(batch)
-    this.#telling(() => batch.failed(reason))
+    this.#notifying(() => batch.failed(reason))
   }
 
   /** Waiters are caller code. If one throws, log the error and keep notifying the rest. */
-  #telling(notify: () => void): void {
+  #notifying(notify: () => void): void {
     for (;;) {
       try {
         notify()

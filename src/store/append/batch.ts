@@ -21,7 +21,7 @@ export const BATCH_BYTES_TARGET = 1024 * 1024
  * Slab size in batches. A batch that reaches the slab's end is closed, so a slab should hold
  * several.
  */
-const BLOCKS_A_SLAB = 4
+const BLOCKS_PER_SLAB = 4
 
 /** Receives the outcome of a command. */
 export interface CommandWaiter {
@@ -48,7 +48,7 @@ export class Slab {
   /** Reserves space for a batch of at least `bytes`, header included. Returns its start. */
   open(bytes: number): number {
     if (this.free + bytes > this.bytes.length) {
-      const slabBytes = BLOCKS_A_SLAB * this.blocks.blockBytes
+      const slabBytes = BLOCKS_PER_SLAB * this.blocks.blockBytes
       this.blocks.release(this.bytes)
       this.bytes = bytes > slabBytes ? Buffer.allocUnsafeSlow(bytes) : this.blocks.take(slabBytes)
       this.free = 0

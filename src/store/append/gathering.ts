@@ -10,7 +10,7 @@ const WAIT_MS = 1
  * however small it is. With 32 and 64 sends in flight, throughput is 1.25 and 1.15 times as high,
  * at three quarters of the CPU.
  */
-export class Gathering {
+export class Linger {
   readonly #clock: Clock
   /** Called when the batch need not wait any more. */
   readonly #complete: () => void
@@ -38,22 +38,22 @@ export class Gathering {
     if (this.#timer !== null) return true
     if (this.#ended || this.#expected < SENDERS_MIN || waiting >= this.#expected) return false
     if (this.#clock.monotonicMs() >= this.#untilMs) return false
-    this.#timer = this.#clock.after(WAIT_MS, this.#goOn)
+    this.#timer = this.#clock.after(WAIT_MS, this.#release)
     return true
   }
 
   /** Another send has joined the batch. */
   joined(waiting: number): void {
-    if (this.#timer !== null && waiting >= this.#expected) this.#goOn()
+    if (this.#timer !== null && waiting >= this.#expected) this.#release()
   }
 
   /** Ends the delay, because no more sends will arrive. */
   end(): void {
     this.#ended = true
-    if (this.#timer !== null) this.#goOn()
+    if (this.#timer !== null) this.#release()
   }
 
-  readonly #goOn = (): void => {
+  readonly #release = (): void => {
     this.#timer?.cancel()
     this.#timer = null
     this.#expected = 0

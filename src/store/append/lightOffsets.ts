@@ -19,7 +19,7 @@ const NO_OFFSETS = new Uint8Array(0)
 export class LightOffsets {
   readonly #table: LightTable
   /** Counts changes of this node's role. */
-  #part = 0
+  #generation = 0
   /** Queues of the messages that are being appended. */
   readonly #assigned: LightQueue[] = []
   #memory = memoryOf(4_096)
@@ -39,7 +39,7 @@ export class LightOffsets {
    * were looked up before all earlier entries were applied.
    */
   begin(): void {
-    this.#part += 1
+    this.#generation += 1
   }
 
   /**
@@ -114,8 +114,8 @@ export class LightOffsets {
 
   #next(name: Uint8Array, start: number, end: number): number {
     const queue = this.#table.obtainByBytes(name, start, end)
-    if (queue.part !== this.#part || queue.nextOffset === 0) {
-      queue.part = this.#part
+    if (queue.part !== this.#generation || queue.nextOffset === 0) {
+      queue.part = this.#generation
       queue.nextOffset = this.#firstOffset(queue)
     }
     this.#assigned.push(queue)

@@ -156,7 +156,9 @@ export class OffsetCommits {
       commands.push({ type: 'commitOffsets', offsets: forward })
     const sent: Sent = { seq: ++this.#sentSeq, entries: waiting }
     this.#inFlight.push(sent)
-    const flight = new Flight(commands.length, failure => this.#completed(sent, waiters, failure))
+    const flight = new FlushWaiter(commands.length, failure =>
+      this.#completed(sent, waiters, failure)
+    )
     for (const command of commands) {
       const rejection = this.#host.propose(command, flight)
       if (rejection !== null) flight.failed(rejection)
@@ -250,7 +252,7 @@ export class OffsetCommits {
 }
 
 /** One or two commands of a flush. Reports once, when both have ended. */
-class Flight implements CommandWaiter {
+class FlushWaiter implements CommandWaiter {
   #left: number
   #failure: string | null = null
   readonly #completed: (failure: string | null) => void

@@ -147,14 +147,14 @@ export class BackupCopy {
   }
 
   async #read(file: string, from: number, end: number): Promise<Buffer> {
-    const pieces: Buffer[] = []
+    const chunks: Buffer[] = []
     for (let at = from; at < end; ) {
-      const piece = await this.#options.source.read(this.#manifest.snapshotId, file, at, end - at)
-      if (piece.length === 0) throw new Error(`the broker's file ${file} ends at byte ${at}`)
-      pieces.push(piece)
-      at += piece.length
+      const chunk = await this.#options.source.read(this.#manifest.snapshotId, file, at, end - at)
+      if (chunk.length === 0) throw new Error(`the broker's file ${file} ends at byte ${at}`)
+      chunks.push(chunk)
+      at += chunk.length
     }
-    return Buffer.concat(pieces)
+    return Buffer.concat(chunks)
   }
 
   #copy(bytes: Buffer, partOf: (attempt: number, crc: number) => StoredPart): Promise<StoredPart> {

@@ -26,7 +26,7 @@ export interface BackupTarget {
 
 /** Returns a target below `directory`, which is created with the first file. */
 export function folderTarget(disk: Disk, directory: string): BackupTarget {
-  const made = new Set<string>()
+  const created = new Set<string>()
   return {
     isAtomic: true,
     async list(folder) {
@@ -45,8 +45,8 @@ export function folderTarget(disk: Disk, directory: string): BackupTarget {
     },
     async write(name, bytes) {
       const folder = name.slice(0, name.lastIndexOf('/'))
-      if (!made.has(folder)) await disk.makeDirectory(join(directory, folder))
-      made.add(folder)
+      if (!created.has(folder)) await disk.makeDirectory(join(directory, folder))
+      created.add(folder)
       await disk.writeFileAtomic(join(directory, name), bytes, MODE)
     },
     remove: name => disk.remove(join(directory, name))

@@ -8,7 +8,7 @@ import {
   EntryKind,
   entryHeaderCrc,
   entrySize,
-  headerIsSound,
+  isHeaderValid,
   type Manifest,
   type MissingPart,
   makeNewGroup,
@@ -104,7 +104,7 @@ export async function planBackupRestore(
   const used = base === null ? [next.point] : [next.point, base]
   const log = await StoredBytes.ofLog(target, whole, used)
   return {
-    manifest: await cutAfter(log, whole, before?.manifest ?? null, base?.timeMs, untilMs),
+    manifest: await truncateAfter(log, whole, before?.manifest ?? null, base?.timeMs, untilMs),
     base,
     points: used,
     timeMs: untilMs
@@ -156,7 +156,7 @@ function joined(before: Manifest, next: Manifest): Manifest | null {
  * only the log time, so their wall time is derived from the preceding message, or from `beforeMs`,
  * the time of `before`.
  */
-async function cutAfter(
+async function truncateAfter(
   log: StoredBytes,
   whole: Manifest,
   before: Manifest | null,
@@ -174,7 +174,7 @@ async function cutAfter(
     for (; index <= segment.lastIndex; index++) {
       const header = await log.readAll(position, ENTRY_HEADER_BYTES)
       const entry = decodeEntry(header)
-      if (!headerIsSound(header) || entry.index !== index)
+      if (!isHeaderValid(header) || entry.index !== index)
         throw new Error(`the backup is damaged: no entry ${index} at ${position} of its log`)
       if (entry.kind === EntryKind.messages) {
         const head = await log.readAll(position + ENTRY_HEADER_BYTES, STORE_TIME_REACH_BYTES)
@@ -279,12 +279,12 @@ async function partsOf({
   const allBytes = manifestBytes(manifest)
   let doneBytes = 0
   return async ({ file, offset, bytes }) => {
-    const piece =
+    const chunk =
       file === STATE_NAME
         ? await state.read(offset, bytes)
         : await log.read(Number(file) + offset, bytes)
-    doneBytes += piece.length
+    doneBytes += chunk.length
     progress('copying', percentOf(doneBytes, allBytes))
-    return piece
+    return chunk
   }
 }

@@ -71,7 +71,7 @@ export class StoredBytes {
 
   /** Returns at least the byte at `position`, at most `length` bytes. Rejects if there is none. */
   async read(position: number, length: number): Promise<Buffer> {
-    if (this.#last === null || !holds(this.#last.part, position))
+    if (this.#last === null || !contains(this.#last.part, position))
       this.#last = await this.#load(position)
     const at = position - this.#last.part.first
     return this.#last.bytes.subarray(at, at + length)
@@ -79,13 +79,13 @@ export class StoredBytes {
 
   /** Returns exactly `length` bytes, from one or more parts. */
   async readAll(position: number, length: number): Promise<Buffer> {
-    const pieces: Buffer[] = []
+    const chunks: Buffer[] = []
     for (let done = 0; done < length; ) {
-      const piece = await this.read(position + done, length - done)
-      pieces.push(piece)
-      done += piece.length
+      const chunk = await this.read(position + done, length - done)
+      chunks.push(chunk)
+      done += chunk.length
     }
-    return pieces.length === 1 ? pieces[0]! : Buffer.concat(pieces)
+    return chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks)
   }
 
   async #load(position: number): Promise<{ part: StoredPart; bytes: Buffer }> {
@@ -96,7 +96,7 @@ export class StoredBytes {
     this.#parts = [...this.#parts, ...more]
     const found = await this.#firstIntact(position)
     if (found !== null) return found
-    const part = this.#parts.find(each => holds(each, position))
+    const part = this.#parts.find(each => contains(each, position))
     const why = part === undefined ? '' : `: ${part.name} ${this.#damage.get(part.name)}`
     throw new Error(`the backup lacks the byte ${position}${why}`)
   }
@@ -104,7 +104,7 @@ export class StoredBytes {
   async #firstIntact(position: number): Promise<{ part: StoredPart; bytes: Buffer } | null> {
     for (const part of this.#parts) {
       const { name, first, end, crc } = part
-      if (!holds(part, position) || this.#damage.has(name)) continue
+      if (!contains(part, position) || this.#damage.has(name)) continue
       const bytes = await readIfThere(this.#target, name)
       if (bytes?.length === end - first && (crc === null || crc32(bytes) === crc))
         return { part, bytes }
@@ -114,7 +114,7 @@ export class StoredBytes {
   }
 }
 
-function holds({ first, end }: StoredPart, position: number): boolean {
+function contains({ first, end }: StoredPart, position: number): boolean {
   return first <= position && position < end
 }
 

@@ -3,7 +3,7 @@ import {
   decodeManifest,
   ENTRY_HEADER_BYTES,
   entryPrevCrc,
-  headerIsSound,
+  isHeaderValid,
   type Manifest,
   manifestBytes
 } from '../../raft/index.ts'
@@ -51,11 +51,11 @@ export interface BackupReport {
  */
 export async function takeBackup(options: BackupOptions): Promise<BackupReport> {
   const { source, target } = options
-  const made = await source.make()
-  const manifest = decodeManifest(made.manifest)
+  const snapshot = await source.make()
+  const manifest = decodeManifest(snapshot.manifest)
   if (manifest === null)
     throw new Error('this version does not understand the snapshot: use the mqadmin of the broker')
-  const point = { index: manifest.index, timeMs: made.timeMs }
+  const point = { index: manifest.index, timeMs: snapshot.timeMs }
   const newest = await pointsFrom(target, await readPoints(target)).next()
   const last = newest.done === true ? null : newest.value
   if (last !== null) await mustContinue(source, manifest, last.manifest)
@@ -97,7 +97,7 @@ async function mustContinue(source: BackupSource, now: Manifest, before: Manifes
   if (segment.lastIndex > before.index) {
     const offset = before.endPosition - position
     const next = await source.read(now.snapshotId, nameOf(position), offset, ENTRY_HEADER_BYTES)
-    crc = headerIsSound(next) ? entryPrevCrc(next) : -1
+    crc = isHeaderValid(next) ? entryPrevCrc(next) : -1
   }
   if (crc !== before.headerCrc)
     throw new Error(`the group has another entry ${before.index} than the last backup: ${another}`)

@@ -37,8 +37,9 @@ export async function damageOf(
     for (let at = from; at < size; at += READ_BYTES) {
       const length = Math.min(size - at, READ_BYTES)
       // The extra byte reveals a file that is too long.
-      const asked = buffer.subarray(0, at + length === size ? length + 1 : length)
-      if ((await target.readInto(name, at, [asked])) !== length) return `${name} has another size`
+      const requested = buffer.subarray(0, at + length === size ? length + 1 : length)
+      if ((await target.readInto(name, at, [requested])) !== length)
+        return `${name} has another size`
       if (isRight?.(buffer.subarray(0, length), at) === false) return `${name} has other bytes`
     }
     return null

@@ -140,7 +140,9 @@ export class CompactedReader extends Reader {
     try {
       const read = (): Promise<Buffer> => log.read(position, size)
       const timeoutMs = isFirst ? (request.repairTimeoutMs ?? 0) : 0
-      const message = originalOf(log.peek(position, size) ?? (await log.patiently(read, timeoutMs)))
+      const message = originalOf(
+        log.peek(position, size) ?? (await log.awaitingRepair(read, timeoutMs))
+      )
       if (firstMismatch(message, queue, offset) === -1) return message
       throw new Error(
         `${queue.topic}/${queue.queueId}: the copy of ${offset} is not at ${position}`

@@ -112,7 +112,7 @@ function* inParts<T>(items: Iterable<T>): Generator<T[]> {
 }
 
 function next(last: LastMessage | null, change: Buffer): LastMessage | null {
-  const isMeant = last?.position === getInt64(change, LAST_BYTES + 1)
+  const isTarget = last?.position === getInt64(change, LAST_BYTES + 1)
   switch (KINDS[change[LAST_BYTES]!]!) {
     case 'value':
       return decodeLast(change)
@@ -121,9 +121,9 @@ function next(last: LastMessage | null, change: Buffer): LastMessage | null {
       return last === null ? null : decodeLast(change)
     // A newer message may have arrived since the leader read the old one.
     case 'copy':
-      return isMeant ? decodeLast(change) : last
+      return isTarget ? decodeLast(change) : last
     case 'forget':
-      return isMeant ? null : last
+      return isTarget ? null : last
   }
 }
 

@@ -25,7 +25,7 @@ const EditTag = {
 } as const
 
 /** The position at which to truncate a log so that the remainder is a state that once existed. */
-export interface LevelCut {
+export interface LevelTruncation {
   readonly name: string
   readonly atBytes: number
   /** Later logs, to be deleted. */
@@ -37,7 +37,7 @@ export interface LevelReport {
   readonly isEmpty: boolean
   /** Damage that makes the whole database unusable; empty if there is none. */
   readonly faults: readonly string[]
-  readonly cut: LevelCut | null
+  readonly cut: LevelTruncation | null
   readonly tables: number
   readonly bytes: number
 }
@@ -47,7 +47,7 @@ export async function checkLevel(disk: Disk, directory: string): Promise<LevelRe
   const files = new Map((await disk.list(directory)).map(info => [info.name, info.bytes]))
   const report = { isEmpty: !files.has('CURRENT') && !hasData(files), tables: 0, bytes: 0 }
   const faults: string[] = []
-  let cut: LevelCut | null = null
+  let cut: LevelTruncation | null = null
   if (!report.isEmpty) {
     try {
       const version = await readVersion(disk, directory)
@@ -57,7 +57,7 @@ export async function checkLevel(disk: Disk, directory: string): Promise<LevelRe
         report.tables += 1
         report.bytes += bytes
       }
-      cut = await cutOfLogs(disk, directory, files, version.logNumber)
+      cut = await findTruncation(disk, directory, files, version.logNumber)
     } catch (error) {
       faults.push(reasonOf(error))
     }
@@ -143,8 +143,8 @@ function badBlock(table: Buffer): number {
   const footer = new VarintReader(table, footerAt)
   const metaindex = { at: footer.number(), bytes: footer.number() }
   const index = { at: footer.number(), bytes: footer.number() }
-  if (!isSoundBlock(table, metaindex.at, metaindex.bytes)) return metaindex.at
-  if (!isSoundBlock(table, index.at, index.bytes)) return index.at
+  if (!isValidBlock(table, metaindex.at, metaindex.bytes)) return metaindex.at
+  if (!isValidBlock(table, index.at, index.bytes)) return index.at
   const end = index.at + index.bytes
   const raw = table.subarray(index.at, end)
   const entries = table[end] === SNAPPY ? unsnappy(raw) : raw
@@ -158,13 +158,13 @@ function badBlock(table: Buffer): number {
     reader.at += keyBytes
     const at = reader.number()
     const bytes = reader.number()
-    if (at !== next || !isSoundBlock(table, at, bytes)) return next
+    if (at !== next || !isValidBlock(table, at, bytes)) return next
     next = at + bytes + TRAILER_BYTES
   }
   return -1
 }
 
-function isSoundBlock(table: Buffer, at: number, bytes: number): boolean {
+function isValidBlock(table: Buffer, at: number, bytes: number): boolean {
   const end = at + bytes
   if (end + TRAILER_BYTES > table.length) return false
   return maskedCrc(crc32c(table, at, end + 1)) === table.readUInt32LE(end + 1)
@@ -174,12 +174,12 @@ function isSoundBlock(table: Buffer, at: number, bytes: number): boolean {
  * Finds where the logs must be truncated. Batches are numbered across all logs, so nothing after a
  * damaged record or a gap may count.
  */
-async function cutOfLogs(
+async function findTruncation(
   disk: Disk,
   directory: string,
   files: ReadonlyMap<string, number>,
   logNumber: number
-): Promise<LevelCut | null> {
+): Promise<LevelTruncation | null> {
   const names = [...files.keys()]
     .filter(name => /^\d+\.log$/.test(name) && Number.parseInt(name, 10) >= logNumber)
     .sort((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10))
@@ -200,7 +200,7 @@ async function cutOfLogs(
       expected = sequence + bytes.readUInt32LE(8)
     }
     if (log.badAt === -1) continue
-    if (log.goesOn) return { name, atBytes: log.badAt, behind }
+    if (log.hasLaterRecords) return { name, atBytes: log.badAt, behind }
     end ??= { name, atBytes: log.badAt }
   }
   return end === null ? null : { ...end, behind: [] }

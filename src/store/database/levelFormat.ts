@@ -138,14 +138,14 @@ export interface LevelLog {
    */
   readonly badAt: number
   /** Whether complete records follow the damaged fragment. */
-  readonly goesOn: boolean
+  readonly hasLaterRecords: boolean
 }
 
 /** Reads the records of a log or a manifest. */
 export function readLevelLog(file: Buffer): LevelLog {
   const records: LevelLogRecord[] = []
   let badAt = -1
-  let goesOn = false
+  let hasLaterRecords = false
   let parts: Buffer[] = []
   let recordAt = 0
   for (let at = 0; at + LOG_HEADER_BYTES <= file.length; ) {
@@ -166,14 +166,14 @@ export function readLevelLog(file: Buffer): LevelLog {
       continue
     }
     if (end > file.length && end <= blockEnd) break
-    const isSound =
+    const isValid =
       end <= blockEnd &&
       type <= RecordType.last &&
       maskedCrc(crc32c(file, at + 6, end)) === file.readUInt32LE(at)
     const continues = type === RecordType.middle || type === RecordType.last
-    if (!isSound || continues !== parts.length > 0) {
+    if (!isValid || continues !== parts.length > 0) {
       if (badAt === -1) badAt = parts.length > 0 ? recordAt : at
-      if (!isSound) {
+      if (!isValid) {
         parts = []
         at = blockEnd
         continue
@@ -189,8 +189,8 @@ export function readLevelLog(file: Buffer): LevelLog {
     at = end
     if (type !== RecordType.full && type !== RecordType.last) continue
     if (badAt === -1) records.push({ at: recordAt, bytes: Buffer.concat(parts) })
-    else goesOn = true
+    else hasLaterRecords = true
     parts = []
   }
-  return { records, badAt, goesOn }
+  return { records, badAt, hasLaterRecords }
 }

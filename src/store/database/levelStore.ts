@@ -14,7 +14,7 @@ import {
   StateDamagedError,
   StateOpenError
 } from './keyValueStore.ts'
-import { checkLevel, type LevelCut } from './levelCheck.ts'
+import { checkLevel, type LevelTruncation } from './levelCheck.ts'
 
 const BLOCK_PAIRS_MAX = 1000
 /** Changes added to a batch before yielding to the event loop. Each takes a few microseconds. */
@@ -53,7 +53,7 @@ async function openLevel(
   if (faults.length > 0) {
     throw new StateDamagedError(`the state database ${directory} is damaged: ${faults.join('; ')}`)
   }
-  if (cut !== null) await cutLevel(disk, directory, cut, logger)
+  if (cut !== null) await truncateLevel(disk, directory, cut, logger)
   const level = new Level<Buffer, Buffer>(directory, {
     keyEncoding: 'buffer',
     valueEncoding: 'buffer',
@@ -94,10 +94,10 @@ function spaceAdvice(cause = ''): string {
  * Truncates the logs. The state up to that point once existed, and the Raft log contains everything
  * after it.
  */
-async function cutLevel(
+async function truncateLevel(
   disk: Disk,
   directory: string,
-  { name, atBytes, behind }: LevelCut,
+  { name, atBytes, behind }: LevelTruncation,
   logger: Logger
 ): Promise<void> {
   logger.warn('LMQ2013: The log of the state database is damaged and was truncated', {
@@ -186,7 +186,7 @@ class LevelStore implements KeyValueStore {
 
   /** Writes one chained batch, which is five times as fast as a batch from an array. */
   async #write(changes: Iterable<KeyValueChange>, sync: boolean): Promise<void> {
-    if (this.#failed) await this.#openAnew()
+    if (this.#failed) await this.#reopen()
     this.#batch ??= this.#level.batch() as unknown as ReusedBatch
     const batch = this.#batch
     let count = 0
@@ -225,7 +225,7 @@ class LevelStore implements KeyValueStore {
    * after a failed sync or compaction. A reopened database turns its log into a table and starts a
    * new log.
    */
-  async #openAnew(): Promise<void> {
+  async #reopen(): Promise<void> {
     if (this.#closed) throw new Error(`the state database ${this.#directory} is closed`)
     const { totalBytes, freeBytes } = await this.#platform.disk.space(this.#directory)
     if (totalBytes > 0 && freeBytes < REOPEN_BYTES) {

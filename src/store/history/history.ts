@@ -257,27 +257,27 @@ export class TieredTable {
    * Whether a gap would now also lose the older segments. Topic deletions before `beganAt` are
    * known only from uploads, and without them a topic could be confused with an earlier one.
    */
-  get gapTakesAll(): boolean {
+  get gapLosesAll(): boolean {
     return this.head !== null && this.storedUntil < this.head.beganAt
   }
 
   /** Called when the log was trimmed. */
   skipTo(position: number): void {
     if (this.head === null || position <= this.head.stored) return
-    const gapTakesAll = this.gapTakesAll && position > this.storedUntil
-    if (gapTakesAll) this.#expire(position)
-    this.#setHead({ ...this.head, stored: position, point: gapTakesAll ? null : this.head.point })
+    const gapLosesAll = this.gapLosesAll && position > this.storedUntil
+    if (gapLosesAll) this.#expire(position)
+    this.#setHead({ ...this.head, stored: position, point: gapLosesAll ? null : this.head.point })
   }
 
   #expire(position: number): boolean {
     for (const [topic, at] of [...DELETED.entries(this.#values)])
       if (at < position) this.#values.apply(DELETED.put(topic, null))
     if (this.#evicted < position) this.#values.apply(EVICTED.put(EVICTED_KEY, null))
-    const gone = this.segments.slice(0, this.#indexFrom(position))
-    for (const { firstPosition } of gone)
+    const expired = this.segments.slice(0, this.#indexFrom(position))
+    for (const { firstPosition } of expired)
       this.#values.apply(SEGMENTS.put(String(firstPosition), null))
-    this.segments = this.segments.slice(gone.length)
-    return gone.length > 0
+    this.segments = this.segments.slice(expired.length)
+    return expired.length > 0
   }
 
   #putSegment(segment: StoredSegment): void {

@@ -218,11 +218,11 @@ export async function mergeRuns(
     }
     const rest = out.subarray(0, outAt)
     crcs.push(crcsOf(sequence, written / PAGE_BYTES, rest))
-    const behind = Buffer.concat(crcs)
+    const trailer = Buffer.concat(crcs)
     if (outAt > 0) await file.write([rest], written)
     written += outAt
-    if (behind.length > 0) await file.write([behind], written)
-    await file.truncate(written + behind.length)
+    if (trailer.length > 0) await file.write([trailer], written)
+    await file.truncate(written + trailer.length)
     await file.datasync()
   } finally {
     await file.close()

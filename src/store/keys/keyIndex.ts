@@ -344,16 +344,16 @@ export class KeyIndex implements KeySink {
   async trim(position: number): Promise<void> {
     this.#startPosition = position
     await this.#mutex.settled()
-    const gone = this.#runs.filter(run => run.lastPosition < position)
+    const expired = this.#runs.filter(run => run.lastPosition < position)
     // Keep the last run: its record specifies how far the index is complete.
-    if (gone.length > 0 && gone.length === this.#runs.length) gone.pop()
-    if (gone.length === 0) return
+    if (expired.length > 0 && expired.length === this.#runs.length) expired.pop()
+    if (expired.length === 0) return
     await this.#state.write(
-      gone.map(run => ({ key: runKey(run.sequence), value: null })),
+      expired.map(run => ({ key: runKey(run.sequence), value: null })),
       { sync: false }
     )
-    this.#runs = this.#runs.filter(run => !gone.includes(run))
-    await this.#removeFiles(gone)
+    this.#runs = this.#runs.filter(run => !expired.includes(run))
+    await this.#removeFiles(expired)
   }
 
   async close(): Promise<void> {

@@ -15,7 +15,7 @@ import { NO_UNIT } from './unitPool.ts'
  * Journal entries per queue before its record is rewritten. More slow down startup, fewer slow down
  * sends.
  */
-const JOURNAL_SHARE = 4
+const JOURNAL_PER_QUEUE = 4
 /** The same for all queues together, if they are few. */
 const JOURNAL_MIN = 262_144
 
@@ -35,7 +35,7 @@ export class LightCheckpoint {
   #untilRenewal = 1
   #renewed: KeyValueChange[] = []
   /** Keys of queues and blocks to delete. */
-  #gone: Buffer[] = []
+  #deletedKeys: Buffer[] = []
   /** Queues whose units up to `until` are in blocks that are being written. */
   #spilled: { queue: LightQueue; until: number }[] = []
   /** Records of the queues by their numbers, while they are loaded. */
@@ -52,13 +52,13 @@ export class LightCheckpoint {
 
   /** Marks the queue for the next checkpoint. */
   markDirty(queue: LightQueue): void {
-    if (queue.isGone || queue.saved === Saved.soon) return
+    if (queue.isRemoved || queue.saved === Saved.soon) return
     queue.saved = Saved.soon
     this.#changed.push(queue)
   }
 
   /** Records the queue's last message, which is not its first. */
-  took(queue: LightQueue, position: number, size: number, tags: number): void {
+  appended(queue: LightQueue, position: number, size: number, tags: number): void {
     const isLong = queue.maxOffset - queue.memoryFrom >= 2 * BLOCK_UNITS
     if (isLong || queue.saved === Saved.nowhere) this.markDirty(queue)
     else if (queue.saved !== Saved.soon) {
@@ -70,13 +70,13 @@ export class LightCheckpoint {
 
   /** Deletes the queue's record. */
   deleteRecord(queue: LightQueue): void {
-    if (queue.saved !== Saved.nowhere) this.#gone.push(lightKey(queue))
+    if (queue.saved !== Saved.nowhere) this.#deletedKeys.push(lightKey(queue))
   }
 
   /** Deletes blocks that end at `until` or before. */
   deleteBlocks(queue: LightQueue, until: number): void {
     for (let block = blockOf(queue.minOffset); (block + 1) * BLOCK_UNITS <= until; block++)
-      this.#gone.push(blockKey(queue.name, block))
+      this.#deletedKeys.push(blockKey(queue.name, block))
   }
 
   /**
@@ -85,7 +85,7 @@ export class LightCheckpoint {
    */
   #renewNext(): void {
     const records = this.#records
-    this.#untilRenewal = Math.max(JOURNAL_SHARE, Math.ceil(JOURNAL_MIN / records.count))
+    this.#untilRenewal = Math.max(JOURNAL_PER_QUEUE, Math.ceil(JOURNAL_MIN / records.count))
     if (this.#renewing === this.#renewingUntil) {
       this.#journal.trim(this.#renewedUntil)
       this.#renewedUntil = this.#journal.sequence
@@ -104,14 +104,14 @@ export class LightCheckpoint {
   /** Adds records of all changes since the last call. */
   capture(into: KeyValueChange[]): void {
     const changed = this.#changed
-    const gone = this.#gone
+    const gone = this.#deletedKeys
     for (const record of this.#renewed) into.push(record)
     this.#renewed = []
     this.#changed = []
-    this.#gone = []
+    this.#deletedKeys = []
     for (const key of gone) into.push({ key, value: null })
     for (const queue of changed) {
-      if (queue.isGone) continue
+      if (queue.isRemoved) continue
       queue.saved = queue.isEmpty ? Saved.nowhere : Saved.inRecord
       const value = queue.isEmpty
         ? null

@@ -74,7 +74,7 @@ export class LightQueue {
   }
 
   /** Whether the queue was removed. A queue that now has the same name is a different one. */
-  get isGone(): boolean {
+  get isRemoved(): boolean {
     return this.#get(Field.number) !== this.#number
   }
 
@@ -84,7 +84,7 @@ export class LightQueue {
   }
 
   get name(): string {
-    this.#name ??= this.isGone ? '' : this.#records.names.textAt(this.#getHalf(Half.name))
+    this.#name ??= this.isRemoved ? '' : this.#records.names.textAt(this.#getHalf(Half.name))
     return this.#name
   }
 
@@ -95,12 +95,12 @@ export class LightQueue {
 
   /** Whether the queue has the name that `bytes` holds from `start` to `end`. */
   isNamed(bytes: Uint8Array, start: number, end: number): boolean {
-    return !this.isGone && this.#records.names.isAt(this.#getHalf(Half.name), bytes, start, end)
+    return !this.isRemoved && this.#records.names.isAt(this.#getHalf(Half.name), bytes, start, end)
   }
 
   /** First unit whose message is still in the log, as of the last `LightTable.settle`. */
   get minOffset(): number {
-    return this.isGone ? 0 : this.#get(Field.minOffset)
+    return this.isRemoved ? 0 : this.#get(Field.minOffset)
   }
 
   set minOffset(offset: number) {
@@ -109,7 +109,7 @@ export class LightQueue {
 
   /** One past the last unit. 0: the next message decides where the queue begins. */
   get maxOffset(): number {
-    return this.isGone ? 0 : this.#get(Field.maxOffset)
+    return this.isRemoved ? 0 : this.#get(Field.maxOffset)
   }
 
   set maxOffset(offset: number) {
@@ -126,12 +126,12 @@ export class LightQueue {
 
   /** First unit in memory. */
   get first(): number {
-    return this.isGone ? NO_UNIT : this.#getHalf(Half.first)
+    return this.isRemoved ? NO_UNIT : this.#getHalf(Half.first)
   }
 
   /** Store time of the last message, in seconds since 1970. */
   get storedS(): number {
-    return this.isGone ? 0 : this.#getHalf(Half.storedS) >>> 0
+    return this.isRemoved ? 0 : this.#getHalf(Half.storedS) >>> 0
   }
 
   set storedS(seconds: number) {
@@ -185,7 +185,7 @@ export class LightQueue {
 
   /** First of the groups that have an offset or clients here. */
   get readers(): LightReader | null {
-    return this.isGone ? null : readerAt(this.#records, this.#getHalf(Half.readers))
+    return this.isRemoved ? null : readerAt(this.#records, this.#getHalf(Half.readers))
   }
 
   readerOf(group: string): LightReader | null {
@@ -215,7 +215,7 @@ export class LightQueue {
   }
 
   /** Clears messages and readers, and assigns a new number. Keeps `nextOffset`. */
-  beginAnew(number: number): void {
+  reset(number: number): void {
     while (this.first !== NO_UNIT) this.drop()
     for (let reader = this.readers; reader !== null; ) {
       const { record, next } = reader

@@ -48,7 +48,7 @@ export class LightRecords<Client> {
   lastNumber = 0
   readonly #byName = new HashSlots()
   readonly #seed: number
-  readonly #nobody: readonly Client[] = []
+  readonly #noClients: readonly Client[] = []
 
   /** `secret` seeds the hash, so that an attacker cannot choose names that all collide. */
   constructor(secret: string) {
@@ -113,12 +113,12 @@ export class LightRecords<Client> {
     this.readers.set(record, ReaderField.offset, -1)
     this.readers.set(record, ReaderField.next, next)
     this.groupOf[record] = group
-    this.clientsOf[record] = this.#nobody
+    this.clientsOf[record] = this.#noClients
     return record
   }
 
   removeReader(record: number): void {
-    this.clientsOf[record] = this.#nobody
+    this.clientsOf[record] = this.#noClients
     this.readers.remove(record)
   }
 }

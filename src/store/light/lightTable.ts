@@ -141,7 +141,7 @@ export class LightTable implements LightView {
     queue.storedS = Math.floor(message.storeTimestamp / 1_000)
     // The journal does not record where a queue begins.
     if (isFirst) this.#checkpoint.markDirty(queue)
-    else this.#checkpoint.took(queue, message.physicalOffset, message.size, tags)
+    else this.#checkpoint.appended(queue, message.physicalOffset, message.size, tags)
     return new LightArrival(queue, tags)
   }
 
@@ -266,7 +266,7 @@ export class LightTable implements LightView {
     this.#checkpoint.deleteRecord(queue)
     if (queue.nextOffset <= end) queue.nextOffset = 0
     // The journal still has messages under the old number.
-    queue.beginAnew(++this.#records.lastNumber)
+    queue.reset(++this.#records.lastNumber)
     this.removeIfEmpty(queue)
   }
 
@@ -310,7 +310,7 @@ export class LightTable implements LightView {
       setSpan(into, bytes, (offset - first) * UNIT_BYTES)
       return into.units > 0
     }
-    if (queue.isGone || offset < queue.minOffset) return false
+    if (queue.isRemoved || offset < queue.minOffset) return false
     throw new Error(`light queue ${queue.name}: the state database lacks unit ${offset}`)
   }
 
@@ -358,7 +358,7 @@ export class LightTable implements LightView {
 
   /** Removes a queue that has no messages, no readers and no pending message. */
   removeIfEmpty(queue: LightQueue): void {
-    if (queue.isGone) return
+    if (queue.isRemoved) return
     // A message that this leader has appended, and that is not applied yet, decides where the queue
     // begins; the next one must follow it.
     const isAwaited = queue.nextOffset > queue.maxOffset

@@ -96,7 +96,7 @@ export class OfflineNode implements RaftNode {
 
   readonly leaderUnlisted = false
 
-  followersAreAsked(): void {}
+  expediteCommitNotices(): void {}
 
   wallMs(): number {
     return this.timeMs()
@@ -122,7 +122,7 @@ export class OfflineNode implements RaftNode {
     return null
   }
 
-  meet(): void {}
+  addPeer(): void {}
 
   async changeMembership(): Promise<ChangeResult> {
     return this.forceRecover()

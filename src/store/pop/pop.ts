@@ -344,12 +344,12 @@ export class PopTable implements PopView {
   }
 
   /** Removes messages in flight of a deleted topic or group. */
-  remove(goes: (queue: PopQueueRef) => boolean): void {
+  remove(isDeleted: (queue: PopQueueRef) => boolean): void {
     for (const [name, queue] of this.#queues) {
-      if (!goes(queue)) continue
+      if (!isDeleted(queue)) continue
       for (const checkpoint of queue.checkpoints.values()) {
         for (const offset of checkpoint.remainingOffsets()) checkpoint.take(offset)
-        this.#gone(checkpoint)
+        this.#removed(checkpoint)
       }
       this.#queues.delete(name)
     }
@@ -414,12 +414,12 @@ export class PopTable implements PopView {
     this.#dirty.add(checkpoint)
     if (checkpoint.remaining > 0) return true
     queue.checkpoints.delete(checkpointName(checkpoint))
-    this.#gone(checkpoint)
+    this.#removed(checkpoint)
     if (queue.checkpoints.size === 0) this.#queues.delete(queueName(queue))
     return true
   }
 
-  #gone(checkpoint: PopCheckpoint): void {
+  #removed(checkpoint: PopCheckpoint): void {
     this.usage.remove(checkpoint.group)
     // A checkpoint that was created and completed between two writes of the state is never written.
     if (checkpoint.written) this.#dirty.add(checkpoint)

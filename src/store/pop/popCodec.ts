@@ -200,9 +200,12 @@ export function decodeChange(bytes: Buffer): PopChange {
 }
 
 /** If `isRemoved` is set, returns the removal of the record. */
-export function encodeCheckpointRecord(record: PopCheckpointRecord, gone: boolean): KeyValueChange {
+export function encodeCheckpointRecord(
+  record: PopCheckpointRecord,
+  isRemoved: boolean
+): KeyValueChange {
   const key = recordKey(record)
-  if (gone) return { key, value: null }
+  if (isRemoved) return { key, value: null }
   const writer = new PopWriter()
   writer.i64(record.invisibleMs)
   writer.i64(record.position)

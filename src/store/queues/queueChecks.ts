@@ -106,8 +106,8 @@ export class QueueChecks {
     const key = blockRecordKey(queue.topic, queue.queueId, first)
     const pending = this.#pending.get(key.toString('latin1'))
     if (pending !== undefined) return pending
-    const behind = Buffer.concat([key, Buffer.alloc(1)])
-    for await (const block of this.#state.entries(key, behind)) {
+    const after = Buffer.concat([key, Buffer.alloc(1)])
+    for await (const block of this.#state.entries(key, after)) {
       for (const [, value] of block) return getUint32(value, 0)
     }
     return null

@@ -28,6 +28,6 @@ export function roughStoreTime(tiered: TieredView, position: number): number {
     return next?.firstStoreMs ?? -1
   }
   const { firstPosition, bytes, firstStoreMs, lastStoreMs } = segment
-  const share = Math.min(1, (position - firstPosition) / bytes)
-  return Math.round(firstStoreMs + share * (lastStoreMs - firstStoreMs))
+  const fraction = Math.min(1, (position - firstPosition) / bytes)
+  return Math.round(firstStoreMs + fraction * (lastStoreMs - firstStoreMs))
 }

@@ -121,7 +121,7 @@ export class Lookups {
       return message === null ? null : originalOf(message)
     } catch (error) {
       // The position is inside an entry, or the message is trimmed or damaged.
-      if (!this.#host.whole.isRemote(current) || this.isGone(current)) return null
+      if (!this.#host.whole.isRemote(current) || this.isDeleted(current)) return null
       throw new Error(`tiered storage cannot be read, try again: ${reasonOf(error)}`, {
         cause: error
       })
@@ -129,7 +129,7 @@ export class Lookups {
   }
 
   /** Whether retention has deleted the position from both the disk and tiered storage. */
-  isGone(position: number): boolean {
+  isDeleted(position: number): boolean {
     return this.#host.whole.keptFrom(position) > position
   }
 
@@ -142,7 +142,7 @@ export class Lookups {
       // The segment may have been deleted locally during the read.
       if (!whole.isRemote(position)) throw error
     }
-    if (!Number.isSafeInteger(position) || this.isGone(position)) return null
+    if (!Number.isSafeInteger(position) || this.isDeleted(position)) return null
     const head = await limited(whole.lookUp(position, STORED_MESSAGE_FIXED_BYTES), wait)
     if (!isMessageAt(head, 0, position)) return null
     const message = await limited(whole.lookUp(position, messageSize(head)), wait)
@@ -169,7 +169,7 @@ export class Lookups {
     const head = log.peek(position, MESSAGE_HEAD_BYTES)
     const message =
       head === null
-        ? await log.patiently(
+        ? await log.awaitingRepair(
             () => log.readSized(position, MESSAGE_HEAD_BYTES, messageSize),
             timeoutMs
           )
@@ -277,7 +277,7 @@ export class Lookups {
     const { whole } = this.#host
     const read = (): Promise<Buffer> => whole.lookUp(position, STORE_TIME_REACH_BYTES)
     const head = whole.peek(position, STORE_TIME_REACH_BYTES)
-    return readStoreTime(head ?? (await whole.patiently(read, REPAIR_TIMEOUT_MS)), 0)
+    return readStoreTime(head ?? (await whole.awaitingRepair(read, REPAIR_TIMEOUT_MS)), 0)
   }
 
   /** Returns the store time of the first message at or after an entry; -1 if none is near. */

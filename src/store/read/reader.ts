@@ -82,7 +82,7 @@ export class Reader {
   async #retry(request: PullRequest, error: unknown): Promise<PullResult> {
     const { repairTimeoutMs: timeoutMs } = request
     if (!(error instanceof QueueDamagedError) || timeoutMs === undefined) throw error
-    if (!(await this.#host.whenBack(error.queue, error.first, timeoutMs))) throw error
+    if (!(await this.#host.whenRebuilt(error.queue, error.first, timeoutMs))) throw error
     return await this.#pull(request)
   }
 
@@ -210,7 +210,7 @@ export class Reader {
     selection.diskReads += 1
     try {
       const timeoutMs = isFirst ? (request.repairTimeoutMs ?? 0) : 0
-      selection.read = await log.patiently(
+      selection.read = await log.awaitingRepair(
         () => this.#load(request, position, size, true),
         timeoutMs
       )
@@ -220,7 +220,7 @@ export class Reader {
       selection.done = true
       if (!isFirst) return null
       if (this.#host.whole.keptFrom(position) === position) throw error
-      return await this.#passGone(queue, position, Math.max(selection.next + 1, queue.minOffset))
+      return await this.#skipDeleted(queue, position, Math.max(selection.next + 1, queue.minOffset))
     }
   }
 
@@ -233,12 +233,12 @@ export class Reader {
    * Responds to a pull whose first message, at `position`, was deleted. The client continues from
    * `next`.
    */
-  async #passGone(queue: ReadableQueue, position: number, next: number): Promise<PullResult> {
+  async #skipDeleted(queue: ReadableQueue, position: number, next: number): Promise<PullResult> {
     const { whole, counters, offsetAt } = this.#host
     counters.getMissed += 1
     // A gap in tiered storage may span millions of messages, and the min offset does not skip them.
-    const behind = whole.isRemote(position) ? await offsetAt(queue, whole.keptFrom(position)) : 0
-    return emptyResult(PullStatus.MESSAGE_WAS_REMOVING, queue, Math.max(next, behind))
+    const afterGap = whole.isRemote(position) ? await offsetAt(queue, whole.keptFrom(position)) : 0
+    return emptyResult(PullStatus.MESSAGE_WAS_REMOVING, queue, Math.max(next, afterGap))
   }
 
   /** Selects units in memory. Returns false if the first one, or a message to filter, is not. */
@@ -383,7 +383,7 @@ export class Reader {
         const chunk = log.peek(position, length, hold)
         // A pull waits for the bucket once at most.
         if (chunk === null && chunks.length > 0 && whole.isRemote(position)) break
-        chunks.push(chunk ?? (await log.patiently(read, timeoutMs)))
+        chunks.push(chunk ?? (await log.awaitingRepair(read, timeoutMs)))
       } catch (error) {
         // Return the messages before the unreadable position. The client pulls the rest again.
         if (chunks.length > 0) break
@@ -391,7 +391,7 @@ export class Reader {
         if (kept === position) throw error
         // Skip only trimmed messages: the rest of the selection may still exist.
         const last = selection.positions.findLastIndex(at => at < kept)
-        return await this.#passGone(queue, position, selection.nexts[last]!)
+        return await this.#skipDeleted(queue, position, selection.nexts[last]!)
       }
     }
     return this.#found(queue, selection, chunks)

@@ -18,5 +18,5 @@ export interface StoreReaderHost {
   /** As `Lookups.offsetAt`. */
   offsetAt(queue: ReadableQueue, position: number): Promise<number>
   /** Resolves to true when the queue's damaged block is rebuilt, or to false after `timeoutMs`. */
-  whenBack(queue: ConsumeQueue, first: number, timeoutMs: number): Promise<boolean>
+  whenRebuilt(queue: ConsumeQueue, first: number, timeoutMs: number): Promise<boolean>
 }

@@ -97,8 +97,8 @@ export class WholeLog implements MessageLog {
     return await this.#bucket.read(position, length, purpose, hold)
   }
 
-  patiently<T>(read: () => Promise<T>, timeoutMs: number): Promise<T> {
-    return this.#host.log().patiently(read, timeoutMs)
+  awaitingRepair<T>(read: () => Promise<T>, timeoutMs: number): Promise<T> {
+    return this.#host.log().awaitingRepair(read, timeoutMs)
   }
 
   /** See `BucketReader`. */

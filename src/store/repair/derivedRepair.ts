@@ -131,7 +131,7 @@ export class DerivedRepair {
    * Resolves to true when the block is rebuilt or no longer needed. Resolves to false after
    * `timeoutMs`, or if too many readers are waiting.
    */
-  whenBack(queue: ConsumeQueue, first: number, timeoutMs: number): Promise<boolean> {
+  whenRebuilt(queue: ConsumeQueue, first: number, timeoutMs: number): Promise<boolean> {
     if (!this.#isDamaged(queue, first)) return Promise.resolve(true)
     if (this.#stopped || timeoutMs <= 0 || this.#waiters.size >= WAITING_MAX)
       return Promise.resolve(false)
@@ -222,7 +222,7 @@ export class DerivedRepair {
     const failures = noFailures()
     this.#failures = failures
     for (;;) {
-      this.#mustGoOn()
+      this.#throwIfStopped()
       const jobs = await this.#queues.jobs(this.#untried())
       if (jobs.length > 0) {
         const before = this.#rebuiltBlocks
@@ -272,27 +272,27 @@ export class DerivedRepair {
   }
 
   #visitor(message: ScanVisitor['message'], awaitCapacity?: () => Promise<void>): ScanVisitor {
-    this.#mustGoOn()
+    this.#throwIfStopped()
     let failures = 0
     return {
       message,
-      pieceDone: async () => {
+      chunkDone: async () => {
         failures = 0
-        this.#mustGoOn()
+        this.#throwIfStopped()
         await awaitCapacity?.()
         return true
       },
       readFailed: async error => {
-        this.#mustGoOn()
+        this.#throwIfStopped()
         failures += 1
         if (failures > READ_RETRIES_MAX) throw error
         await pause(this.#host.clock, READ_RETRY_MS)
-        this.#mustGoOn()
+        this.#throwIfStopped()
       }
     }
   }
 
-  #mustGoOn(): void {
+  #throwIfStopped(): void {
     if (this.#stopped) throw new Error('the store is shutting down')
   }
 

@@ -17,7 +17,7 @@ export interface ScanVisitor {
   /** `message` is refilled for each call. Its properties are not scanned. */
   message(message: StoredMessageView, entryIndex: number): void
   /** Called after each chunk of the log with its size. Returns whether to continue. */
-  pieceDone(bytes: number): Promise<boolean>
+  chunkDone(bytes: number): Promise<boolean>
   /**
    * Called if a chunk is unreadable. Resolve to retry, reject to end the scan. Damaged entries are
    * repaired meanwhile.
@@ -35,7 +35,7 @@ export async function scanMessages(
   const view = new StoredMessageView()
   let index = fromPosition <= log.startPosition ? log.firstIndex : await log.indexAt(fromPosition)
   let position = fromPosition
-  let stored: { readonly until: number; readonly pieces: AsyncIterator<readonly Entry[]> } | null =
+  let stored: { readonly until: number; readonly chunks: AsyncIterator<readonly Entry[]> } | null =
     null
   for (;;) {
     if (whole.keptFrom(position) >= endPosition) return
@@ -43,14 +43,14 @@ export async function scanMessages(
     try {
       if (whole.isRemote(position)) {
         const until = Math.min(log.startPosition, endPosition)
-        stored ??= { until, pieces: whole.storedEntries(position, until) }
-        const piece: IteratorResult<readonly Entry[]> = await stored.pieces.next()
-        if (piece.done === true) {
+        stored ??= { until, chunks: whole.storedEntries(position, until) }
+        const chunk: IteratorResult<readonly Entry[]> = await stored.chunks.next()
+        if (chunk.done === true) {
           position = Math.max(position, stored.until)
           stored = null
           continue
         }
-        entries = piece.value
+        entries = chunk.value
       } else entries = await log.readEntries(Math.max(index, log.firstIndex), READ_BYTES)
     } catch (error) {
       stored = null
@@ -76,6 +76,6 @@ export async function scanMessages(
       }
     }
     if (entries.length === 0) return
-    if (!(await visitor.pieceDone(bytes))) return
+    if (!(await visitor.chunkDone(bytes))) return
   }
 }

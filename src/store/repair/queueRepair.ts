@@ -95,7 +95,7 @@ export class QueueRepair {
           bytes: Buffer.alloc(units * UNIT_BYTES),
           found: new Uint8Array(units),
           fromPosition: Math.max(fromPosition, whole.indexedPosition),
-          endPosition: await this.#positionBehind(queue, end),
+          endPosition: await this.#positionAfter(queue, end),
           missing: units - Math.max(0, queue.minOffset - first),
           refuted: false,
           isPartial
@@ -129,8 +129,8 @@ export class QueueRepair {
       seenPosition = view.physicalOffset + view.size
       take(view, index)
     })
-    const pieceDone = async (bytes: number): Promise<boolean> => {
-      await visitor.pieceDone(bytes)
+    const chunkDone = async (bytes: number): Promise<boolean> => {
+      await visitor.chunkDone(bytes)
       const ready = new Set<Job>()
       for (const job of open) {
         if (job.endPosition <= seenPosition || (await this.#isProved(job))) ready.add(job)
@@ -142,7 +142,7 @@ export class QueueRepair {
     }
     try {
       const { log, whole } = this.#host
-      await scanMessages(log(), whole, { fromPosition, endPosition }, { ...visitor, pieceDone })
+      await scanMessages(log(), whole, { fromPosition, endPosition }, { ...visitor, chunkDone })
     } catch (error) {
       for (const { queue, first, fromPosition: from } of open) {
         if (from <= seenPosition) this.#host.failed(queue, first, error)
@@ -231,7 +231,7 @@ export class QueueRepair {
   }
 
   /** Returns the position of the unit if it is valid, or else the end of the applied entries. */
-  async #positionBehind(queue: ConsumeQueue, unit: number): Promise<number> {
+  async #positionAfter(queue: ConsumeQueue, unit: number): Promise<number> {
     const { files } = this.#host
     const span = new UnitSpan()
     if (queue.spanInMemory(unit, span)) return unitPosition(span.bytes, span.at)
@@ -265,13 +265,13 @@ export class QueueRepair {
       )
     }
     const end = Math.min(files.checks.geometry.blockEnd(first), queue.flushedOffset)
-    const behind = await this.#behind(job, end)
-    const bytes = Buffer.concat([job.bytes, behind.bytes])
+    const appended = await this.#appendedSince(job, end)
+    const bytes = Buffer.concat([job.bytes, appended.bytes])
     const isWhole = end === files.checks.geometry.blockEnd(first)
     const crc = checkedCrc(queue, first, bytes)
     const expected = isWhole ? await files.checks.expected(queue, first) : queue.flushedCrc
     const isAsBefore = crc === expected || end <= queue.checkedFrom
-    if (!isAsBefore && !behind.isCertain) throw new Error('the block has grown meanwhile')
+    if (!isAsBefore && !appended.isCertain) throw new Error('the block has grown meanwhile')
     await files.rewrite(queue, first, bytes)
     if (!isAsBefore) await this.#adopt(queue, first, bytes, isWhole)
     this.#host.done(queue, first, true)
@@ -297,7 +297,7 @@ export class QueueRepair {
   }
 
   /** Returns the units of the block that were written since the pass started. */
-  async #behind(
+  async #appendedSince(
     { queue, first, units }: Job,
     end: number
   ): Promise<{ bytes: Uint8Array; isCertain: boolean }> {

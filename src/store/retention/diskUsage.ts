@@ -18,9 +18,9 @@ const MEASURE_MS = 600_000
 const PAUSE_FACTOR = 4
 const PAUSE_MS_MAX = 30_000
 /** Changes of other files below this fraction of the disk are neither saved nor reported. */
-const NOISE_SHARE = 0.002
+const NOISE_FRACTION = 0.002
 /** A disk counts as smaller than the group's if it has less than this fraction of their size. */
-const SMALLER_SHARE = 0.8
+const SMALLER_FRACTION = 0.8
 const MIB = 1024 * 1024
 
 export interface DiskUsageSettings {
@@ -84,10 +84,10 @@ export class DiskUsage implements DiskUsageView {
 
   get mustTrim(): boolean {
     // Uploaded segments can be deleted without data loss.
-    return this.#isTight && (this.#settings.cleanFileForcibly || this.#host.tables.tiered.isOn)
+    return this.#isLowOnSpace && (this.#settings.cleanFileForcibly || this.#host.tables.tiered.isOn)
   }
 
-  get #isTight(): boolean {
+  get #isLowOnSpace(): boolean {
     return this.usedPercent > this.#settings.diskForcePercent
   }
 
@@ -101,7 +101,7 @@ export class DiskUsage implements DiskUsageView {
     const { totalBytes, freeBytes } = space
     this.#totalBytes = totalBytes
     this.usedPercent = totalBytes === 0 ? 0 : Math.ceil((1 - freeBytes / totalBytes) * 100)
-    if (!this.#isTight) this.foreignBytes = 0
+    if (!this.#isLowOnSpace) this.foreignBytes = 0
     if (!this.mustTrim) this.trimTo = 0
     this.#evaluateFull()
     if (thorough && totalBytes > 0) {
@@ -117,8 +117,8 @@ export class DiskUsage implements DiskUsageView {
     const { diskFullPercent } = this.#settings
     // Between the two watermarks the state is unchanged, unless no deletion will reach the lower
     // one.
-    const staysTight = this.foreignBytes > 0 && this.trimTo === 0 && percent < diskFullPercent
-    const isFull = percent > diskFullPercent || (this.isFull && this.#isTight && !staysTight)
+    const staysLow = this.foreignBytes > 0 && this.trimTo === 0 && percent < diskFullPercent
+    const isFull = percent > diskFullPercent || (this.isFull && this.#isLowOnSpace && !staysLow)
     if (isFull === this.isFull) return
     this.isFull = isFull
     if (isFull)
@@ -131,7 +131,7 @@ export class DiskUsage implements DiskUsageView {
     const usualBytes = ofMajority(status, ownBytes, ({ diskBytes }) => diskBytes)
     const wasSmaller = this.smaller !== null
     const [own, usual] = [ownBytes, usualBytes].map(bytes => Math.round(bytes / MIB))
-    const isSmaller = ownBytes < usualBytes * SMALLER_SHARE
+    const isSmaller = ownBytes < usualBytes * SMALLER_FRACTION
     this.smaller = isSmaller ? `${own} MiB, most voters have ${usual} MiB` : null
     if (!isSmaller || wasSmaller) return
     this.#host.logger.warn(
@@ -143,7 +143,7 @@ export class DiskUsage implements DiskUsageView {
   async #evaluateLog(before: DiskSpace): Promise<void> {
     const { clock, disk, directory, node } = this.#host
     const beganMs = clock.monotonicMs()
-    if (beganMs < (this.#isTight ? this.#measureMs.may : this.#measureMs.must)) return
+    if (beganMs < (this.#isLowOnSpace ? this.#measureMs.may : this.#measureMs.must)) return
     const { startPosition } = node().log
     if (!this.#isSettledAt(startPosition)) return
     const ownBytes = await bytesBelow(disk, directory, OWN_NAMES)
@@ -155,10 +155,10 @@ export class DiskUsage implements DiskUsageView {
     // Whatever changed meanwhile counts as foreign, which deletes nothing.
     const usedBytes = Math.max(...[before, after].map(each => each.totalBytes - each.freeBytes))
     const otherBytes = Math.max(0, usedBytes - ownBytes)
-    const noiseBytes = after.totalBytes * NOISE_SHARE
+    const noiseBytes = after.totalBytes * NOISE_FRACTION
     this.#lasting = await this.#lastingBytes(otherBytes, noiseBytes)
     const newBytes = otherBytes - this.#lasting
-    if (!this.#isTight) return
+    if (!this.#isLowOnSpace) return
     const limitBytes = (after.totalBytes * this.#settings.diskForcePercent) / 100
     const missingBytes = Math.ceil(usedBytes - newBytes - limitBytes)
     // The disk would be too full even without the log.

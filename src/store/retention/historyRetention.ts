@@ -160,7 +160,7 @@ export class TieredRetention {
     let blocker = cleanFileForcibly
       ? `historyWhenDiskFull is ${rule}`
       : 'cleanFileForciblyEnable is false'
-    const from = tables.tiered.gapTakesAll ? tables.keptFrom(0) : stored
+    const from = tables.tiered.gapLosesAll ? tables.keptFrom(0) : stored
     for (let count = rule === 'REFUSE_SENDS' ? 0 : starts.length; count > 0; count >>= 1) {
       const { firstIndex: index, firstPosition: position } = starts[count - 1]!
       const lost = await lossesOfTrim(this.#host, { from, early: from, to: position })

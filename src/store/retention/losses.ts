@@ -119,12 +119,12 @@ export class Losses {
     const lastMs = this.#host.timeMs()
     return byCause(losses).map(([cause, added]) => {
       const before = this.of(cause)
-      const goesOn = before !== null && lastMs - before.lastMs < APART_MS
+      const continues = before !== null && lastMs - before.lastMs < APART_MS
       const account: LossAccount = {
         total: (before?.total ?? 0) + messagesOf(added),
         lastMs,
-        recent: (goesOn ? before.recent : 0) + messagesOf(added),
-        topics: byTopic([...(goesOn ? before.topics : []), ...added]).slice(0, TOPICS_MAX)
+        recent: (continues ? before.recent : 0) + messagesOf(added),
+        topics: byTopic([...(continues ? before.topics : []), ...added]).slice(0, TOPICS_MAX)
       }
       return ACCOUNTS.put(cause, account)
     })

@@ -25,7 +25,7 @@ import { lossesOfTrim } from './unconsumed.ts'
 
 const SPACE_INTERVAL_MS = 1_000
 /** Maximum number of segments deleted in one pass, as in RocketMQ. */
-const SEGMENTS_A_PASS = 10
+const SEGMENTS_PER_PASS = 10
 /**
  * Expiry by wall-clock time requires that no clock has stepped for this long, because a clock may
  * be wrong for a while.
@@ -154,8 +154,8 @@ export class Retention {
     this.#checking = this.diskUsage.check(true)
     await this.#checking
     const nowMs = this.#host.clock.monotonicMs()
-    const isAsked = this.#requiredStart() > this.#host.node().log.startPosition
-    const urgent = isAsked || this.diskUsage.usedPercent > this.#settings.diskForcePercent
+    const isRequested = this.#requiredStart() > this.#host.node().log.startPosition
+    const urgent = isRequested || this.diskUsage.usedPercent > this.#settings.diskForcePercent
     if (nowMs < this.#cleanDueMs && !urgent) return
     this.#cleanDueMs = nowMs + this.#settings.cleanIntervalMs
     this.#host.trimmer.check()
@@ -240,7 +240,7 @@ export class Retention {
     // Segments of `count` that can be deleted now.
     let free = 0
     // The limit spreads out deletions that lose messages.
-    const countMax = tables.tiered.isOn ? segments.length : SEGMENTS_A_PASS
+    const countMax = tables.tiered.isOn ? segments.length : SEGMENTS_PER_PASS
     while (count < countMax && count + 1 < segments.length) {
       const segment = segments[count]!
       const next = segments[count + 1]!

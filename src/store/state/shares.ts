@@ -8,14 +8,14 @@ export interface QuotaUsageView {
   largest(): { readonly owner: string; readonly count: number } | null
 }
 
-interface Share {
+interface OwnerUsage {
   readonly owner: string
   count: number
 }
 
 /** Counts items by owner, to enforce quotas. */
 export class QuotaUsage implements QuotaUsageView {
-  readonly #byOwner = new Map<string, Share>()
+  readonly #byOwner = new Map<string, OwnerUsage>()
   total = 0
 
   of(owner: string): number {
@@ -24,32 +24,32 @@ export class QuotaUsage implements QuotaUsageView {
 
   /** Returns the interned name of the owner, so that many items share one string. */
   add(owner: string, count = 1): string {
-    let share = this.#byOwner.get(owner)
-    if (share === undefined) {
-      share = { owner, count: 0 }
-      this.#byOwner.set(owner, share)
+    let usage = this.#byOwner.get(owner)
+    if (usage === undefined) {
+      usage = { owner, count: 0 }
+      this.#byOwner.set(owner, usage)
     }
-    share.count += count
+    usage.count += count
     this.total += count
-    return share.owner
+    return usage.owner
   }
 
   remove(owner: string, count = 1): void {
-    const share = this.#byOwner.get(owner)
-    if (share === undefined) return
-    share.count -= count
+    const usage = this.#byOwner.get(owner)
+    if (usage === undefined) return
+    usage.count -= count
     this.total -= count
-    if (share.count <= 0) this.#byOwner.delete(owner)
+    if (usage.count <= 0) this.#byOwner.delete(owner)
   }
 
   owners(): Iterable<string> {
     return this.#byOwner.keys()
   }
 
-  largest(): Share | null {
-    let largest: Share | null = null
-    for (const share of this.#byOwner.values())
-      if (largest === null || share.count > largest.count) largest = share
+  largest(): OwnerUsage | null {
+    let largest: OwnerUsage | null = null
+    for (const usage of this.#byOwner.values())
+      if (largest === null || usage.count > largest.count) largest = usage
     return largest
   }
 }

@@ -2,7 +2,7 @@ import t from 'tap'
 import { KEYED_LIMITS, type KeyedHost } from '../../../src/broker/consume/keyed/host.ts'
 import { KeyRegistry } from '../../../src/broker/consume/keyed/keyBook.ts'
 import { release } from '../../../src/broker/consume/keyed/operations.ts'
-import type { Reading } from '../../../src/broker/consume/keyed/reading.ts'
+import type { KeyReader } from '../../../src/broker/consume/keyed/reading.ts'
 import type { KeyState } from '../../../src/store/index.ts'
 
 const limits = { ...KEYED_LIMITS, round: 2 }
@@ -24,7 +24,7 @@ t.test('the keys of a dead gateway are freed in commands of bounded size', async
     return { next: 0, waiting: 0, out: { messages, given: 1, state: 'given', ...lease } }
   })
   const sizes: number[] = []
-  while (await release(7)({ registry: book } as Reading, { limits } as KeyedHost))
+  while (await release(7)({ registry: book } as KeyReader, { limits } as KeyedHost))
     sizes.push(book.takeChanges().length)
   t.strictSame(sizes, [2, 2, 1])
   t.equal(book.ready.size, 5)

@@ -18,7 +18,7 @@ function turnsOf(tookMs: number) {
     header.queueOffset = offset
     header.consumerGroup = group
     header.subscription = subscription
-    turns.take(new Pull(header, {} as Connection, clock.nowMs), true)
+    turns.submit(new Pull(header, {} as Connection, clock.nowMs), true)
   }
   return { clock, done, turns, take }
 }

@@ -73,11 +73,11 @@ t.test(
     const pace = new RateLimiter(0, 400)
     pace.take(1, 400, 0)
     t.strictSame(
-      Array.from({ length: 6 }, () => pace.lineUp(400, 0)),
+      Array.from({ length: 6 }, () => pace.nextRetryDelay(400, 0)),
       [400, 800, 1_200, 1_600, 2_000, 2_400]
     )
     pace.take(1, 400, 1_300)
-    t.equal(pace.lineUp(400, 1_600), 100)
+    t.equal(pace.nextRetryDelay(400, 1_600), 100)
   }
 )
 

@@ -13,11 +13,11 @@ t.test("one client's pending requests leave capacity for other clients", async t
       filter: null
     }) as never
   let entered = 0
-  while (capacity.enter(poll('10.0.0.1', entered))) entered++
+  while (capacity.acquire(poll('10.0.0.1', entered))) entered++
   t.equal(entered, 5, 'half of the limit, over any number of connections')
-  t.equal(capacity.enter(poll('10.0.0.2', 100)), true)
-  capacity.leave(poll('10.0.0.2', 100))
-  t.equal(capacity.enter(poll('10.0.0.1', 50)), false)
-  capacity.leave(poll('10.0.0.1', 0))
-  t.equal(capacity.enter(poll('10.0.0.1', 50)), true, 'what ends makes room')
+  t.equal(capacity.acquire(poll('10.0.0.2', 100)), true)
+  capacity.release(poll('10.0.0.2', 100))
+  t.equal(capacity.acquire(poll('10.0.0.1', 50)), false)
+  capacity.release(poll('10.0.0.1', 0))
+  t.equal(capacity.acquire(poll('10.0.0.1', 50)), true, 'what ends makes room')
 })

@@ -7,7 +7,10 @@ t.test('a commit is known to be in order when no older one can arrive after it',
   const clock = new FakeClock()
   const order = new CommitOrder(clock, () => 120_000)
   const by = (forwarded: boolean, openedMs: number): boolean =>
-    order.isSure({ forwarded, heldMs: 0, connection: { openedMs } } as unknown as Caller, 'T@G@0')
+    order.isInOrder(
+      { forwarded, heldMs: 0, connection: { openedMs } } as unknown as Caller,
+      'T@G@0'
+    )
   /** The event loop tick ends. */
   const turn = (): Promise<void> => new Promise(resolve => setImmediate(resolve))
   const first = clock.monotonicMs()
@@ -24,7 +27,7 @@ t.test('a commit is known to be in order when no older one can arrive after it',
   t.equal(by(false, waited), false)
   t.equal(by(false, clock.monotonicMs() + 1), true)
   const held = { forwarded: false, heldMs: 1, connection: { openedMs: clock.monotonicMs() } }
-  t.equal(order.isSure(held as Caller, 'T@G@0'), false, 'it waited here for a leader')
+  t.equal(order.isInOrder(held as Caller, 'T@G@0'), false, 'it waited here for a leader')
   const second = clock.monotonicMs()
   clock.advance(120_001)
   t.equal(by(false, first), true, 'a connection that was silent for so long is closed')
@@ -32,7 +35,7 @@ t.test('a commit is known to be in order when no older one can arrive after it',
   clock.advance(10)
   t.equal(by(false, second), false, 'the client may have gone to that member after it sent this')
   t.equal(
-    order.isSure(
+    order.isInOrder(
       { forwarded: false, heldMs: 0, connection: { openedMs: second } } as Caller,
       'T@G@1'
     ),

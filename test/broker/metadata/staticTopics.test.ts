@@ -1,7 +1,7 @@
 import t, { type Test } from 'tap'
 import { runMqadmin } from '../../../src/admin/index.ts'
 import type { Broker } from '../../../src/broker/index.ts'
-import { SENT_ON } from '../../../src/broker/metadata/staticTopics/lateArrivals.ts'
+import { FORWARDED_FROM } from '../../../src/broker/metadata/staticTopics/lateArrivals.ts'
 import { TransactionProducer } from '../../../src/client/index.ts'
 import { pause } from '../../../src/platform/index.ts'
 import {
@@ -305,9 +305,9 @@ async function sentOnByDyingLeader(t: Test): Promise<{
   const commit = await transaction(client, 'Once')
   await mqadmin(t, a, 'remappingStaticTopic -b b -t Once')
   const first = a.leader()
-  const ask = first.otherGroups.ask.bind(first.otherGroups)
+  const ask = first.otherGroups.invoke.bind(first.otherGroups)
   const killed = new Promise<void>(resolve => {
-    first.otherGroups.ask = async (...args) => {
+    first.otherGroups.invoke = async (...args) => {
       const response = await ask(...args)
       t.equal(response?.code, ResponseCode.SUCCESS)
       resolve(a.kill(first))
@@ -332,7 +332,7 @@ t.test('a late message is stored once although its leader dies before it notes t
   const received = new TestClient(t, owner.address)
   const [stored] = await received.read('Once', 0)
   const props = Object.fromEntries(stored!.properties)
-  t.ok(props[SENT_ON])
+  t.ok(props[FORWARDED_FROM])
   const again = await received.send('Once', 'again', { props })
   t.equal(again.code, ResponseCode.SUCCESS)
   t.equal(owner.store.queues.maxOffset('Once', 0), 2)

@@ -82,13 +82,13 @@ function needsText({ actions, all, topic, group, text, replies, open }: Rule): s
   if (actions.length === 0) return open === true ? 'nothing' : 'an account'
   const named = (field: string | undefined, what: string): string[] =>
     field === undefined ? [] : [field.endsWith('?') ? `${what} if named` : what]
-  const things = [
+  const resources = [
     ...(all === undefined ? [] : [all === 'Cluster' ? 'cluster' : `\`${all}:*\``]),
     ...named(topic, replies === true ? 'topic, unless it is the reply topic' : 'topic'),
     ...named(group, 'group'),
     ...(text === undefined ? [] : [text])
   ]
-  return `${actions.map(action => `\`${action}\``).join(' or ')}: ${things.join('; ')}`
+  return `${actions.map(action => `\`${action}\``).join(' or ')}: ${resources.join('; ')}`
 }
 
 /** Compares a table with the one between its marks in the page. `REWRITE=1` writes it there. */

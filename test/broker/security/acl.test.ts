@@ -1,6 +1,11 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import t, { type Test } from 'tap'
-import { AccessGate, type Accounts, brokerRules, words4 } from '../../../src/access/index.ts'
+import {
+  AccessGate,
+  type Accounts,
+  brokerRules,
+  rejectionTexts4
+} from '../../../src/access/index.ts'
 import { parseAclFile } from '../../../src/broker/security/acl/accounts.ts'
 import { isListed, parseAddressRule } from '../../../src/broker/security/acl/addresses.ts'
 import { AccessControl } from '../../../src/broker/security/acl/index.ts'
@@ -33,7 +38,7 @@ function gateOf(accounts: Accounts): AccessGate {
     accounts,
     rules: brokerRules,
     cluster: 'C',
-    words: words4,
+    words: rejectionTexts4,
     logger,
     ...codes
   })

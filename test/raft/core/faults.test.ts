@@ -21,14 +21,14 @@ t.test('faults are kept by rising index, one for each entry', async t => {
   t.equal(faults.get(4), null)
   t.ok(faults.has(5))
   faults.trimTo(4)
-  faults.cutFrom(6)
+  faults.truncateFrom(6)
   t.same(faults.keys(), [5])
 })
 
 t.test('a repaired entry reveals the header CRC of a damaged one before it', async t => {
   const faults = new Faults([4, 5, 6, 8].map(index => fault(index, WITHOUT_HEADER)))
-  t.ok(faults.heal(5, 44))
-  t.notOk(faults.heal(5, 44), 'it is whole already')
+  t.ok(faults.markRepaired(5, 44))
+  t.notOk(faults.markRepaired(5, 44), 'it is whole already')
   t.same(
     faults.values().map(({ index, headerCrc }) => [index, headerCrc]),
     [
@@ -41,6 +41,6 @@ t.test('a repaired entry reveals the header CRC of a damaged one before it', asy
 
 t.test("a known header CRC is not replaced by a neighbour's value", async t => {
   const faults = new Faults([fault(4), fault(5)])
-  faults.heal(5, 99)
+  faults.markRepaired(5, 99)
   t.equal(faults.first?.headerCrc, 4)
 })

@@ -14,7 +14,7 @@ const LOST_HEADER = { sizeBytes: null, term: null, headerCrc: null }
 t.test('a truncation keeps its details when other entries have replaced the old ones', async t => {
   const index = filled()
   index.addFault({ index: 4, position: 300, ...LOST_HEADER })
-  const cut = index.cutFrom(3)
+  const cut = index.truncateFrom(3)
   for (const sizeBytes of [70, 80]) index.add(2, index.endPosition, sizeBytes, 0)
   t.strictSame(cut, {
     fromIndex: 3,
@@ -43,8 +43,8 @@ t.test('damage and its repair count once, regardless of who reports them', async
   t.notOk(index.addFault(fault))
   t.notOk(index.addFault({ ...fault, index: 6 }), 'there is no such entry')
   const position = { index: 3, term: 1, position: 200, sizeBytes: 100, headerCrc: 30 }
-  t.ok(index.heal(position, 20))
-  t.notOk(index.heal(position, 20))
+  t.ok(index.markRepaired(position, 20))
+  t.notOk(index.markRepaired(position, 20))
   index.trimTo(3)
   index.trimTo(3)
   t.same([index.firstIndex, index.terms.termAt(2), index.terms.termAt(1)], [3, 1, 0])

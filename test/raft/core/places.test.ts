@@ -31,13 +31,13 @@ t.test(
   async t => {
     const known = positions(1000, 2)
     for (let at = 0; at < 4; at++) known.add(100 + at * 100, 100, at)
-    t.same(known.cutFrom(6), [200, 300, 400])
+    t.same(known.truncateFrom(6), [200, 300, 400])
     t.equal(known.endAt(5), 200)
     t.notOk(known.isRecent(5), 'its bytes may have left the memory')
     known.add(200, 900, 1)
     known.add(1100, 50, 2)
     t.same([known.isRecent(6), known.isRecent(7), known.sizeAt(7)], [true, true, 50])
-    t.same(known.cutFrom(5), [100, 200, 1100])
+    t.same(known.truncateFrom(5), [100, 200, 1100])
     t.equal(known.endAt(4), 100, 'the first known one is never cut')
   }
 )

@@ -42,7 +42,7 @@ t.test('the terms of a log', async t => {
       // 13 to 15 are known to be of term 4; the terms of 17 to 18 were lost, and are assumed to be
       // 4 like the ones before.
       const terms = filled()
-      terms.cutFrom(16)
+      terms.truncateFrom(16)
       terms.append(18, 4)
       terms.append(20, 7)
       terms.correct(17, 6)
@@ -55,7 +55,7 @@ t.test('the terms of a log', async t => {
       terms.correct(17, 7)
       t.same(seen(terms), [2, 2, 4, 4, 4, 4, 7, 7, 7, 7])
       t.equal(terms.findAtMost(20, 6), 16)
-      terms.cutFrom(17)
+      terms.truncateFrom(17)
       t.equal(terms.lastTerm, 4)
       t.throws(() => filled().correct(13, 9))
     }
@@ -81,7 +81,7 @@ t.test('the terms of a log', async t => {
       const found = terms.findAtMost(asked, limit)
       if (found !== walked) wrong.push(`round ${round}: found ${found}, walked to ${walked}`)
       const cut = start + 1 + chance.below(19)
-      terms.cutFrom(cut)
+      terms.truncateFrom(cut)
       if (terms.lastIndex !== cut - 1 || terms.lastTerm !== list.get(cut - 1))
         wrong.push(`round ${round}: cut at ${cut} leaves ${terms.lastIndex} of ${terms.lastTerm}`)
     }
@@ -101,10 +101,10 @@ t.test('the terms of a log', async t => {
 
   t.test('a cut and a trim keep what is between them', async t => {
     const terms = filled()
-    terms.cutFrom(17)
+    terms.truncateFrom(17)
     t.equal(terms.lastIndex, 16)
     t.equal(terms.lastTerm, 7)
-    terms.cutFrom(16)
+    terms.truncateFrom(16)
     t.equal(terms.lastTerm, 4)
     terms.trimTo(13)
     t.same(
@@ -114,7 +114,7 @@ t.test('the terms of a log', async t => {
     terms.append(16, 9)
     t.equal(terms.termAt(16), 9)
     t.throws(() => terms.append(17, 8), /term 8 behind/)
-    t.throws(() => terms.cutFrom(13), /cut at 13/)
+    t.throws(() => terms.truncateFrom(13), /cut at 13/)
     t.throws(() => terms.trimTo(17), /trim to 17/)
   })
 })

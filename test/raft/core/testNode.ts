@@ -1,6 +1,6 @@
 import {
   type Configuration,
-  type Cut,
+  type Truncation,
   type Effect,
   type EntrySummary,
   type Event,
@@ -373,7 +373,7 @@ export class TestNode {
   }
 
   /** The index has moved on, so the effect itself specifies what to truncate. */
-  #checkCut({ fromIndex, end, lastTerm, lastHeaderCrc, positions }: Cut): void {
+  #checkCut({ fromIndex, end, lastTerm, lastHeaderCrc, positions }: Truncation): void {
     const last = this.log[fromIndex - 2]
     const isRight =
       end === (last === undefined ? 0 : last.positionBytes + last.sizeBytes) &&

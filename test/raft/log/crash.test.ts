@@ -2,7 +2,7 @@ import t from 'tap'
 import {
   type Entry,
   entryHeaderCrc,
-  entryIsSound,
+  isEntryValid,
   type FlushMode
 } from '../../../src/raft/log/index.ts'
 import { generator } from '../../helpers/generator.ts'
@@ -118,7 +118,7 @@ async function check(
   const entries = await readAll(process)
   let crc = log.hardState.start.headerCrc
   for (const entry of entries) {
-    if (!entryIsSound(entry.bytes)) return `entry ${entry.index} is damaged`
+    if (!isEntryValid(entry.bytes)) return `entry ${entry.index} is damaged`
     const known = book.history.get(key(entry))
     if (known === undefined || !known.bytes.equals(entry.bytes))
       return `entry ${entry.index} is not ours`
@@ -168,7 +168,7 @@ async function run(seed: number, flushMode: FlushMode, power: boolean): Promise<
       return `life ${life}: recovering is ${recovery.recovering}`
     }
     book.first = process.log.firstIndex
-    if (recovery.recovering !== null) await process.wait(process.log.markWhole())
+    if (recovery.recovering !== null) await process.wait(process.log.markIntact())
     let killed = false
     const kill = (): void => {
       killed = true

@@ -72,7 +72,7 @@ async function replacing(directory: string, fromIndex: number): Promise<[RaftLog
   const log = await slow.open()
   log.listen(listener)
   const letGo = slow.hold()
-  log.cut(fromIndex, 2)
+  log.truncate(fromIndex, 2)
   const { endPosition: position, lastHeaderCrc: prevCrc } = log
   const bytes = Buffer.alloc(ENTRY_HEADER_BYTES + 30, 9)
   const kind = EntryKind.messages

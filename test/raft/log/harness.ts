@@ -122,7 +122,7 @@ export class Process {
 
   cut(fromIndex: number, forgets = false): void {
     this.#writeSeq += 1
-    this.log.cut(fromIndex, this.#writeSeq, forgets)
+    this.log.truncate(fromIndex, this.#writeSeq, forgets)
   }
 
   /** Lets time pass until it is so. */

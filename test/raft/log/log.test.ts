@@ -6,7 +6,7 @@ import {
   decodeEntry,
   type Entry,
   entryBytesMax,
-  entryIsSound,
+  isEntryValid,
   type FlushMode,
   LogFailedError,
   positionAfter,
@@ -315,13 +315,13 @@ t.test('a damaged entry is found when it is read, and repaired in place', async 
   t.equal((await a.wait(a.log.readEntries(10, 10_000))).length, 2, 'ends before the fault')
   t.match(a.told.damaged, [{ index: 12, position: broken.position, term: 1 }])
   t.equal(a.log.faults.size, 1)
-  await t.rejects(a.log.markWhole(), { code: 'LMQ_LOG_REPAIR' })
+  await t.rejects(a.log.markIntact(), { code: 'LMQ_LOG_REPAIR' })
   await t.rejects(a.wait(a.log.writeRepair(12, made[12]!.bytes)), { code: 'LMQ_LOG_REPAIR' })
   await t.rejects(a.wait(a.log.writeRepair(13, made[12]!.bytes)), { code: 'LMQ_LOG_REPAIR' })
   await a.wait(a.log.writeRepair(12, broken.bytes))
   t.equal(a.log.faults.size, 0)
   t.ok((await a.wait(a.log.read(broken.position, 564))).equals(broken.bytes))
-  await a.wait(a.log.markWhole())
+  await a.wait(a.log.markIntact())
   await a.stop()
 })
 
@@ -329,7 +329,7 @@ t.test('a waiting reader blocks on a damaged entry until it is repaired, or time
   const { disk, a, made } = await withCommitted(30)
   for (const entry of [made[11]!, made[12]!]) flip(disk, entry, 300)
   const patient = (position: number, lengthBytes: number, timeoutMs: number): Promise<Buffer> =>
-    a.log.patiently(() => a.log.read(position, lengthBytes), timeoutMs)
+    a.log.awaitingRepair(() => a.log.read(position, lengthBytes), timeoutMs)
   const at = made[11]!.position + 64
   const other = made[12]!.position + 64
   const waiting = [patient(at, 10, 1e6), patient(at, 20, 1e6)]
@@ -403,10 +403,10 @@ t.test('a repair that waits for another is left out when its entry is cut meanwh
   await b.wait(b.log.verify(1, 1e6))
   t.same([...b.log.faults.keys()], [12, 13])
   const repairs = [12, 13].map(index => b.log.writeRepair(index, made[index - 1]!.bytes))
-  b.log.cut(12, 1)
+  b.log.truncate(12, 1)
   await b.wait(Promise.all(repairs))
   t.equal(b.log.lastIndex, 11)
-  await b.wait(b.log.markWhole())
+  await b.wait(b.log.markIntact())
   await b.stop()
 })
 
@@ -810,7 +810,7 @@ t.test('zeros are written ahead of the end, and never over entries', async t => 
   t.ok(disk.contents(first).length >= a.log.endPosition + 1024)
   disk.kill()
   const b = await Process.start(disk)
-  t.equal((await readAll(b)).filter(entry => entryIsSound(entry.bytes)).length, 8)
+  t.equal((await readAll(b)).filter(entry => isEntryValid(entry.bytes)).length, 8)
   await b.stop()
 })
 

@@ -86,7 +86,7 @@ for (const mode of ['sync', 'async'] as const) {
     await until(() => log.writtenIndex === 300)
     log.commitTo(250)
     log.release(250)
-    log.cut(281, ++seq)
+    log.truncate(281, ++seq)
     await until(() => log.writtenIndex === 280)
     const third = log.segments()[2]!
     await log.trimPrefix(third.firstIndex, third.firstPosition)
@@ -141,7 +141,7 @@ t.test(
     t.match(await open(copy), /is a copy or a backup/)
     t.match(await open(copy), /it was recovering/, 'an orderly stop does not make it whole')
     const again = await openLog(options(copy, 'sync'))
-    await again.markWhole()
+    await again.markIntact()
     await again.close({ orderly: true })
     t.equal(await open(copy), null, 'it is where it was')
   }

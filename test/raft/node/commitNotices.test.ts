@@ -27,29 +27,29 @@ t.test('a commit notice waits to piggyback on an append', async t => {
   const sent: string[] = []
   const waiting = new CommitNotices(clock, (to, { commit }) => sent.push(`${to} ${commit}`))
 
-  waiting.keeps('n1', updates(7))
-  waiting.keeps('n2', updates(7))
+  waiting.defers('n1', updates(7))
+  waiting.defers('n2', updates(7))
   waiting.supersede('n1')
   t.same(sent, [], 'not at once')
   clock.advance(10)
   t.same(sent, ['n2 7'], 'and goes alone when none comes')
 
   for (let commit = 8; commit < 20; commit += 1) {
-    waiting.keeps('n1', updates(commit))
+    waiting.defers('n1', updates(commit))
     clock.advance(1)
     waiting.supersede('n1')
   }
   t.same(sent, ['n2 7'], 'nothing is sent while appends follow each other')
 
-  waiting.keeps('n1', updates(20))
-  waiting.keeps('n1', updates(21))
+  waiting.defers('n1', updates(20))
+  waiting.defers('n1', updates(21))
   clock.advance(10)
   t.same(sent, ['n2 7', 'n1 21'], 'the newest is enough')
 
   waiting.expedite()
-  t.notOk(waiting.keeps('n1', updates(22)), 'not where followers are asked')
+  t.notOk(waiting.defers('n1', updates(22)), 'not where followers are asked')
   clock.advance(1_000)
-  t.ok(waiting.keeps('n1', updates(22)))
+  t.ok(waiting.defers('n1', updates(22)))
   waiting.stop()
   clock.advance(10)
   t.equal(sent.length, 2, 'nothing leaves a node that has stopped')

@@ -11,7 +11,7 @@ const ENTRY_BYTES_MAX = 262_144
 /**
  * Maximum fraction of the log that pinned messages may occupy. Above it, copying frees too little.
  */
-const SHARE_MAX = 0.5
+const PINNED_RATIO_MAX = 0.5
 
 /**
  * Relocates pinned messages so that old segments can be deleted. When such a message blocks
@@ -28,7 +28,7 @@ export class RelocationService {
   #requestedPosition = 0
   #running: boolean = false
   /** Whether the warning about too many pinned messages was logged. */
-  #isCrowded: boolean = false
+  #hasTooManyPinned: boolean = false
 
   constructor(broker: Needs, kinds: () => readonly PinnedMessages[]) {
     this.#broker = broker
@@ -116,9 +116,9 @@ export class RelocationService {
     const bytes = Object.values(sizes).reduce((sum, size) => sum + size, 0)
     const { logStartPosition, logEndPosition } = store.runtime()
     const logBytes = logEndPosition - logStartPosition
-    const wasCrowded = this.#isCrowded
-    this.#isCrowded = bytes > SHARE_MAX * logBytes
-    if (!this.#isCrowded) return true
+    const wasCrowded = this.#hasTooManyPinned
+    this.#hasTooManyPinned = bytes > PINNED_RATIO_MAX * logBytes
+    if (!this.#hasTooManyPinned) return true
     if (wasCrowded) return false
     logger.warn(
       'LMQ3002: Old segments are retained: pinned messages occupy more than half of the log',

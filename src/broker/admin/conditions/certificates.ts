@@ -47,17 +47,17 @@ export function unreadable(broker: CoreContext, files: File[]): Promise<string |
 async function describe(
   { platform, store }: CoreContext,
   files: File[],
-  holds: ((leftMs: number) => boolean) | null
+  matches: ((leftMs: number) => boolean) | null
 ): Promise<string | null> {
   const texts: string[] = []
   for (const [path, kind] of new Map(files)) {
     if (path === null) continue
     try {
       const endMs = await expiryOf(platform.disk, path, kind)
-      if (holds?.(endMs - store.dates.wallMs()))
+      if (matches?.(endMs - store.dates.wallMs()))
         texts.push(`${path} is valid until ${new Date(endMs).toISOString()}`)
     } catch (error) {
-      if (holds === null) texts.push(`${path}: ${reasonOf(error)}`)
+      if (matches === null) texts.push(`${path}: ${reasonOf(error)}`)
     }
   }
   return texts.join('; ') || null

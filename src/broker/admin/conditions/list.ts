@@ -61,8 +61,8 @@ export const conditions: readonly Condition[] = [
     says: 'The disk is nearly full',
     find({ store, config }) {
       const { usedPercent } = store.diskUsage
-      const holds = usedPercent >= config.settings.diskForcePercent && !isFull(store)
-      return holds ? `${usedPercent} %` : null
+      const isActive = usedPercent >= config.settings.diskForcePercent && !isFull(store)
+      return isActive ? `${usedPercent} %` : null
     }
   },
   {
@@ -220,7 +220,9 @@ export const conditions: readonly Condition[] = [
     severity: 'critical',
     says: 'No name server lists the leader, so clients do not find it',
     find({ registration, store }) {
-      const isUnlisted = store.ready ? ownPart(store)?.unlisted === true : store.raft.leaderUnlisted
+      const isUnlisted = store.ready
+        ? ownStatus(store)?.unlisted === true
+        : store.raft.leaderUnlisted
       if (!isUnlisted || registration.hasNoNameServers) return null
       return registration.failures.join('; ')
     }
@@ -280,7 +282,7 @@ export const conditions: readonly Condition[] = [
     severity: 'warning',
     says: 'The clock differs from those of most members',
     find({ store }) {
-      const aheadMs = ownPart(store)?.clockAheadMs ?? 0
+      const aheadMs = ownStatus(store)?.clockAheadMs ?? 0
       if (Math.abs(aheadMs) < CLOCK_OFF_MS) return null
       const seconds = Math.round(Math.abs(aheadMs) / 1000)
       return `${seconds} s ${aheadMs > 0 ? 'ahead' : 'behind'}`
@@ -378,13 +380,13 @@ export const conditions: readonly Condition[] = [
 ]
 
 /** Returns this node's status in its group, or null if it belongs to none. */
-function ownPart({ raft }: ClusterContext['store']): MemberStatus | null {
+function ownStatus({ raft }: ClusterContext['store']): MemberStatus | null {
   const { members, selfId } = raft.status()
   return members.find(({ id }) => id === selfId) ?? null
 }
 
 function isFull(store: ClusterContext['store']): boolean {
-  return store.diskUsage.isFull || ownPart(store)?.diskFull === true
+  return store.diskUsage.isFull || ownStatus(store)?.diskFull === true
 }
 
 /** Describes the group's losses if the last one is younger than `lossWarningHours`; else null. */

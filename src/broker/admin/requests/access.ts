@@ -145,7 +145,10 @@ export const checkAccess: Handler<SecurityContext> = {
     const { extFields, body } = request
     const client = parseHostText(extFields?.['client'] ?? '')
     if (client !== null) {
-      const lack = broker.gate.lack(senderOf(request, connection), broker.gate.operating)
+      const lack = broker.gate.checkPermissions(
+        senderOf(request, connection),
+        broker.gate.operating
+      )
       if (lack !== null) return lack
       connection.actFor(client.address, client.port, false)
     }
@@ -167,15 +170,15 @@ function rejectionOf(
     remoteHostBytes: encodeHost(address, 0),
     remoteAddress: address
   }
-  const asked = remotingRequest(code, {
+  const clientRequest = remotingRequest(code, {
     ...Object.fromEntries(fields),
     ...(accessKey === '' ? {} : { [AccessField.ACCESS_KEY]: accessKey })
   })
   const proof: Proof = secretKey =>
     isProven === true || isTextSignedWith(secretKey, signedText, signature)
-  accountChanges.asked(accessKey, origin.remoteHostBytes)
-  const rejection = gate.rejection(asked, origin, proof, accessQueryRules)
-  const sender = senderOf(asked, origin)
+  accountChanges.recordQuery(accessKey, origin.remoteHostBytes)
+  const rejection = gate.rejection(clientRequest, origin, proof, accessQueryRules)
+  const sender = senderOf(clientRequest, origin)
   if (rejection !== null || code !== protocolPermissions.use.code || gate.isClient(sender))
     return rejection
   return gate.reject(sender, `User:${accessKey} has no permission for any topic.`)

@@ -57,7 +57,7 @@ const updateConfig: Handler<ClusterContext> = {
       const update = broker.config.update(entries)
       await broker.config.file?.save(update.changed)
       logUpdate(broker, update, caller.address)
-      return response(ResponseCode.SUCCESS, whatIsLeft(update, broker.config.file !== null))
+      return response(ResponseCode.SUCCESS, describeUnapplied(update, broker.config.file !== null))
     } catch (error) {
       if (error instanceof ConfigForbiddenError)
         return response(ResponseCode.NO_PERMISSION, error.message)
@@ -75,7 +75,7 @@ const updateConfig: Handler<ClusterContext> = {
  * Returns why parts of a change are not in effect yet; null if all are. Our mqadmin shows it,
  * RocketMQ's does not.
  */
-function whatIsLeft(update: ConfigUpdate, isKept: boolean): string | null {
+function describeUnapplied(update: ConfigUpdate, isKept: boolean): string | null {
   const { atNextStart, atFirstStart, withoutEffect, unknown } = update
   const left: string[] = []
   if (atNextStart.length > 0)

@@ -64,9 +64,10 @@ const queryMessage: Handler<MetadataContext> = {
       indexLastUpdateTimestamp: String(found.lastUpdateTimestamp),
       indexLastUpdatePhyoffset: String(found.lastUpdatePhysicalOffset)
     }
-    const lack =
+    const incompleteRemark =
       found.incomplete === undefined ? null : `tiered storage was not searched: ${found.incomplete}`
-    if (found.messages.length === 0 && lack !== null) return systemError(lack)
+    if (found.messages.length === 0 && incompleteRemark !== null)
+      return systemError(incompleteRemark)
     if (found.messages.length === 0)
       return response(
         ResponseCode.QUERY_NOT_FOUND,
@@ -74,7 +75,7 @@ const queryMessage: Handler<MetadataContext> = {
         position
       )
     const body = Buffer.concat(newestThatFit(found.messages))
-    return response(ResponseCode.SUCCESS, lack, position, body)
+    return response(ResponseCode.SUCCESS, incompleteRemark, position, body)
   }
 }
 

@@ -198,7 +198,8 @@ const cloneOffset: Handler<AdminContext> = {
       store.tables.topicsOf(from).filter(name => name !== retryTopic(from))
     const names = topic === '' ? all() : [topic]
     const needs = names.map(name => topicNeed(name, UPDATE))
-    const rejection = topic === '' ? broker.gate.lack(clientOf(request, caller), needs) : null
+    const rejection =
+      topic === '' ? broker.gate.checkPermissions(clientOf(request, caller), needs) : null
     if (rejection !== null) return rejection
     for (const name of names) {
       if (broker.topics.find(name) === undefined) continue

@@ -152,7 +152,7 @@ const forceRecover: Handler<ClusterContext> = {
   }
 }
 
-const makeBackup: Handler<ClusterContext> = {
+const createBackup: Handler<ClusterContext> = {
   code: RaftRequestCode.RAFT_MAKE_BACKUP,
   aboutThisMember: true,
   needsLeader: false,
@@ -212,7 +212,7 @@ export const raftAdminHandlers: readonly Handler<ClusterContext>[] = [
   changeMember,
   transferLeader,
   forceRecover,
-  makeBackup,
+  createBackup,
   readBackup,
   backupDone
 ]

@@ -29,7 +29,7 @@ export async function logicalOffsetsByTime(
     if (segments.at(-1)?.bname !== broker.config.settings.brokerName) continue
     const code = timestamp < 0 ? RequestCode.GET_MAX_OFFSET : RequestCode.SEARCH_OFFSET_BY_TIMESTAMP
     const fields = { topic, queueId: id, timestamp: String(timestamp) }
-    const response = await ask(code, fields, caller, broker)
+    const response = await invoke(code, fields, caller, broker)
     table.push([{ brokerName, queueId: Number(id), topic }, requiredLong(response, 'offset')])
   }
   return table
@@ -44,7 +44,7 @@ export async function storeLogicalOffsets(
 ): Promise<void> {
   for (const [{ topic, queueId }, offset] of table) {
     const fields = { topic, queueId: String(queueId), commitOffset: String(offset) }
-    await ask(
+    await invoke(
       RequestCode.UPDATE_CONSUMER_OFFSET,
       { consumerGroup: group, ...fields },
       caller,
@@ -53,7 +53,7 @@ export async function storeLogicalOffsets(
   }
 }
 
-async function ask(
+async function invoke(
   code: number,
   fields: Record<string, string>,
   caller: Caller,

@@ -243,11 +243,11 @@ export function distributionText(buckets: Float64Array): string {
 /**
  * Returns the latency in ms at `quantile` (0 to 1), interpolated within a bucket; 0 without sends.
  */
-export function latencyAt(share: number, buckets: Float64Array, longestMs: number): number {
+export function latencyAt(quantile: number, buckets: Float64Array, longestMs: number): number {
   let total = 0
   for (const count of buckets) total += count
   if (total === 0) return 0
-  const rank = total * share
+  const rank = total * quantile
   let before = 0
   for (const [i, count] of buckets.entries()) {
     if (count > 0 && before + count >= rank) {

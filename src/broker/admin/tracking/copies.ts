@@ -19,7 +19,7 @@ import { Yielder } from '../../core/largeAnswers.ts'
 import { ownerOfGroupName } from '../../metadata/topics/index.ts'
 
 /** Internal topics that contain messages until they are delivered to their real topic. */
-export const WAITING_TOPICS: readonly string[] = [
+export const STAGING_TOPICS: readonly string[] = [
   SystemTopic.SCHEDULE,
   SystemTopic.TIMER,
   SystemTopic.TRANS_HALF

@@ -13,7 +13,7 @@ import {
 import type { ConsumeContext } from '../../consume/context.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Handler } from '../../core/handler.ts'
-import { type Copy, CopyReader, WAITING_TOPICS } from './copies.ts'
+import { type Copy, CopyReader, STAGING_TOPICS } from './copies.ts'
 
 /**
  * Maximum number of topics and duration (ms) of one request. The next request continues the search.
@@ -39,12 +39,12 @@ export const findMessages: Handler<ConsumeContext> = {
     const all = [...store.tables.topics.keys()].filter(topic => !isSystemTopic(topic))
     const readable = all.filter(topic => gate.allows(sender, topicNeed(topic, READ)))
     if (readable.length === 0) {
-      const rejection = gate.lack(sender, [topicNeed(all[0] ?? '', READ)], true)
+      const rejection = gate.checkPermissions(sender, [topicNeed(all[0] ?? '', READ)], true)
       if (rejection !== null) return rejection
     }
     const key = requiredText(request.extFields, 'key')
     const after = optionalText(request.extFields, 'after') ?? ''
-    const ranks = [...WAITING_TOPICS, ...readable]
+    const ranks = [...STAGING_TOPICS, ...readable]
       .filter(topic => store.queues.queueIds(topic).length > 0)
       .map(rankOf)
       .filter(rank => rank > after)
@@ -59,7 +59,7 @@ export const findMessages: Handler<ConsumeContext> = {
  * letters last.
  */
 function rankOf(topic: string): string {
-  if (WAITING_TOPICS.includes(topic)) return `0${topic}`
+  if (STAGING_TOPICS.includes(topic)) return `0${topic}`
   return `${isGroupTopic(topic) ? 2 : 1}${topic}`
 }
 
@@ -82,7 +82,7 @@ async function search(
   let searched = 0
   for (const rank of ranks.slice(0, TOPICS_MAX)) {
     const topic = rank.slice(1)
-    const max = WAITING_TOPICS.includes(topic) ? OF_WAITING_MAX : OF_TOPIC_MAX
+    const max = STAGING_TOPICS.includes(topic) ? OF_WAITING_MAX : OF_TOPIC_MAX
     for (const copy of await reader.withKey(topic, key, max)) add(copy)
     searched += 1
     if (reader.isFull || clock.monotonicMs() >= untilMs) break

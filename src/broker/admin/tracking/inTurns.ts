@@ -20,13 +20,13 @@ export function serialPerUser<Context extends CoreContext>(
     ...handler,
     handle(request, caller, broker) {
       const user = broker.gate.isOn ? clientOf(request, caller).user : ''
-      const line = user === '' ? `host ${hostOf(caller.address)}` : `user ${user}`
-      if (mutex.pending(line) >= OF_USER_MAX)
+      const mutexKey = user === '' ? `host ${hostOf(caller.address)}` : `user ${user}`
+      if (mutex.pending(mutexKey) >= OF_USER_MAX)
         return response(
           ResponseCode.SYSTEM_BUSY,
           `you already have ${OF_USER_MAX} pending searches`
         )
-      return mutex.run(line, async () => {
+      return mutex.run(mutexKey, async () => {
         // In-memory searches would otherwise run back to back without yielding to other requests.
         await endOfTick(broker.platform.clock)
         return caller.connection.closed ? null : await handler.handle(request, caller, broker)

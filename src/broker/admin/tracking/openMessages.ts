@@ -44,7 +44,7 @@ export function openMessages(pops: Pops): Handler {
       }
       const yielder = new Yielder(platform.clock)
       const reader = new CopyReader(broker)
-      const sources = await waitingOf(store, yielder)
+      const sources = await pendingMessagesOf(store, yielder)
       let isComplete = sources.every(({ length }) => length < PER_SOURCE_MAX)
       const still = new Map<number, Known>()
       for (const { position } of sources.flat().sort((a, b) => a.dueMs - b.dueMs)) {
@@ -75,24 +75,24 @@ export function openMessages(pops: Pops): Handler {
   }
 }
 
-interface Waiting {
+interface PendingMessage {
   readonly position: number
   readonly dueMs: number
 }
 
 /** Returns the first timer messages, and the first messages of each delay level. */
-async function waitingOf(
+async function pendingMessagesOf(
   { lookups, queues, tables }: Store,
   yielder: Yielder
-): Promise<Waiting[][]> {
+): Promise<PendingMessage[][]> {
   const { SCHEDULE } = SystemTopic
   const start = { dueMs: 0, position: 0 }
-  const sources: Waiting[][] = [
+  const sources: PendingMessage[][] = [
     await lookups.timers(start, Number.MAX_SAFE_INTEGER - 1, PER_SOURCE_MAX)
   ]
   for (const queueId of queues.queueIds(SCHEDULE)) {
     const first = Math.max(tables.delayProgress(queueId + 1), queues.minOffset(SCHEDULE, queueId))
-    const level: Waiting[] = []
+    const level: PendingMessage[] = []
     while (level.length < PER_SOURCE_MAX) {
       const { length } = level
       const units = await lookups.units(SCHEDULE, queueId, first + length, PER_SOURCE_MAX - length)

@@ -25,7 +25,7 @@ import type { PopService } from '../../consume/delivery/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Handler } from '../../core/handler.ts'
 import { messageRejection } from '../../security/auth/index.ts'
-import { type Copy, CopyReader, WAITING_TOPICS } from './copies.ts'
+import { type Copy, CopyReader, STAGING_TOPICS } from './copies.ts'
 import { stateOf } from './states.ts'
 
 const GROUPS_MAX = 100
@@ -60,10 +60,10 @@ export const trackMessage = (pops: Pops): Handler<ConsumeContext> => ({
     const target = await targetOf(request, sender, reader, broker)
     if ('code' in target) return target
     const { topic, uniqueKey, named } = target
-    const asked = optionalText(request.extFields, 'groups')?.split(',', GROUPS_MAX) ?? []
-    const all = [...new Set([named?.group ?? '', ...asked, ...groupsOf(topic, broker)])].filter(
-      group => group !== '' && broker.gate.allows(sender, groupNeed(group, READ))
-    )
+    const requestedGroups = optionalText(request.extFields, 'groups')?.split(',', GROUPS_MAX) ?? []
+    const all = [
+      ...new Set([named?.group ?? '', ...requestedGroups, ...groupsOf(topic, broker)])
+    ].filter(group => group !== '' && broker.gate.allows(sender, groupNeed(group, READ)))
     const groups = all.slice(0, GROUPS_MAX)
     await broker.store.offsets.settle()
     let copies = await copiesOf(target, groups, reader, broker)
@@ -106,7 +106,7 @@ async function targetOf(
   const offset = optionalLong(fields, 'offset')
   if (offset === null) {
     const [topic, uniqueKey] = [requiredText(fields, 'topic'), requiredText(fields, 'uniqueKey')]
-    return broker.gate.lack(sender, needsOf(topic)) ?? { topic, uniqueKey, named: null }
+    return broker.gate.checkPermissions(sender, needsOf(topic)) ?? { topic, uniqueKey, named: null }
   }
   const bytes = await broker.store.lookups.namedMessage(offset)
   const named = bytes === null ? null : await reader.at(offset)
@@ -143,9 +143,9 @@ async function copiesOf(
     dlqTopic(group)
   ])
   const found = new Set(named === null ? [] : [named])
-  for (const searchedTopic of uniqueKey === '' ? [] : [...WAITING_TOPICS, topic, ...ofGroups]) {
+  for (const searchedTopic of uniqueKey === '' ? [] : [...STAGING_TOPICS, topic, ...ofGroups]) {
     if (store.queues.queueIds(searchedTopic).length === 0) continue
-    const max = WAITING_TOPICS.includes(searchedTopic) ? OF_WAITING_MAX : OF_TOPIC_MAX
+    const max = STAGING_TOPICS.includes(searchedTopic) ? OF_WAITING_MAX : OF_TOPIC_MAX
     for (const copy of await reader.withKey(searchedTopic, uniqueKey, max))
       if (copy.uniqueKey === uniqueKey && copy.origin === topic) found.add(copy)
   }

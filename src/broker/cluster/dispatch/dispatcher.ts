@@ -25,7 +25,7 @@ import {
 } from '../../core/members/mark.ts'
 import { LimitReachedError } from '../../metadata/topics/index.ts'
 import type { ClusterContext } from '../context.ts'
-import { type Forwarder, Introductions } from '../forward/index.ts'
+import { type Forwarder, MemberHandshakes } from '../forward/index.ts'
 
 /**
  * Requests that members also send on their own behalf, without a client's signature. Knowing the
@@ -44,7 +44,7 @@ export class Dispatcher {
   readonly #acceptsWrites: () => boolean
   readonly #handlers = new Map<number, Handler>()
   #forwarder: Forwarder | null = null
-  readonly #introductions: Introductions
+  readonly #introductions: MemberHandshakes
   /** Why this node serves no clients, or null if it does. */
   rejectionReason: string | null = null
   /** Forwards requests to the RocketMQ master while this group copies it; else null. */
@@ -56,7 +56,7 @@ export class Dispatcher {
     this.#broker = broker
     this.#acceptsWrites = acceptsWrites
     const { store, platform, address } = broker
-    this.#introductions = new Introductions(store, platform.random, address)
+    this.#introductions = new MemberHandshakes(store, platform.random, address)
   }
 
   /** Registers the handlers with the server. Throws if a code has two. */
@@ -84,7 +84,7 @@ export class Dispatcher {
 
   /** Accepts a member's connection, or one of a client that a member's supervisor relays. */
   #introduced(request: RemotingCommand, connection: Connection): RemotingCommand {
-    const client = this.#introductions.take(request, connection)
+    const client = this.#introductions.verify(request, connection)
     if (client === null)
       return response(ResponseCode.NO_PERMISSION, 'this is for members of the group only')
     if (client === 'member') return response(ResponseCode.SUCCESS)
@@ -143,7 +143,7 @@ export class Dispatcher {
     const { request, caller } = opened
     const rejection = this.#rejectionOfForwarded(request, caller)
     if (rejection !== null) return rejection
-    this.#broker.store.raft.followersAreAsked()
+    this.#broker.store.raft.expediteCommitNotices()
     const handler = this.#handlers.get(request.code)
     if (handler === undefined)
       return response(
@@ -169,7 +169,7 @@ export class Dispatcher {
       (handler.needsKnownConsumers === true && !caller.forwarded && !this.#broker.knowsConsumers())
     if (needsLeader && !this.#acceptsWrites() && !this.#confirmsRestore(handler)) {
       const isHere = handler.servedWithoutMaster === true && this.#broker.lacksMaster()
-      if (!isHere) return this.#elsewhere(handler, request, caller)
+      if (!isHere) return this.#forwardToLeader(handler, request, caller)
     }
     const reply = this.#call(handler, request, caller)
     return reply instanceof Promise ? this.#caught(handler, request, caller, reply) : reply
@@ -215,10 +215,14 @@ export class Dispatcher {
     if (error instanceof LimitReachedError || error instanceof UpgradeRequiredError)
       return response(ResponseCode.SYSTEM_ERROR, error.message)
     if (!(error instanceof NotLeaderError) || !handler.needsLeader) throw error
-    return this.#elsewhere(handler, request, caller)
+    return this.#forwardToLeader(handler, request, caller)
   }
 
-  #elsewhere(handler: Handler, request: RemotingCommand, caller: Caller): RemotingCommand | null {
+  #forwardToLeader(
+    handler: Handler,
+    request: RemotingCommand,
+    caller: Caller
+  ): RemotingCommand | null {
     // Only one hop is allowed: the member that forwarded the request looks up the leader again.
     if (caller.forwarded)
       return markNotLeader(

@@ -19,7 +19,7 @@ const UNAVAILABLE_REMARK =
 export type RunHere = (handler: Handler, request: RemotingCommand, caller: Caller) => void
 
 /** A request for the leader, held or in flight. */
-class Forwarded implements ResponseReceiver {
+class ForwardedRequest implements ResponseReceiver {
   readonly handler: Handler
   readonly request: RemotingCommand
   readonly caller: Caller
@@ -83,7 +83,7 @@ export class Forwarder {
   readonly #stalls: Stalls
   readonly #acceptsWrites: () => boolean
   readonly #runHere: RunHere
-  #held: Forwarded[] = []
+  #held: ForwardedRequest[] = []
   /** Number of each client host's requests in `#held`. */
   readonly #requests = new QuotaUsage()
   readonly #bytes = new QuotaUsage()
@@ -143,7 +143,7 @@ export class Forwarder {
    */
   submit(handler: Handler, request: RemotingCommand, caller: Caller): void {
     const bytes = (request.body?.length ?? 0) + fieldBytes(request) + REQUEST_OVERHEAD_BYTES
-    const item = new Forwarded(
+    const item = new ForwardedRequest(
       this,
       handler,
       request,
@@ -172,7 +172,7 @@ export class Forwarder {
     for (const item of this.#takeHeld()) this.#reject(item)
   }
 
-  #send(item: Forwarded): boolean {
+  #send(item: ForwardedRequest): boolean {
     if (this.#stopped) return false
     const heldMs = this.#platform.clock.monotonicMs() - item.arrivedMs + item.caller.heldMs
     if (this.#acceptsWrites()) {
@@ -198,13 +198,13 @@ export class Forwarder {
    * have closed the connection and retried at the leader long ago, so it is held until that is
    * known.
    */
-  #mayBeAbandoned({ request }: Forwarded): boolean {
+  #mayBeAbandoned({ request }: ForwardedRequest): boolean {
     this.#stalls.check()
     const canHold = this.#config.values.forwardHoldMillis > 4 * AFTER_STALL_MS
     return canHold && !isOneway(request) && this.#stalls.endedWithin(AFTER_STALL_MS)
   }
 
-  #hold(item: Forwarded): void {
+  #hold(item: ForwardedRequest): void {
     const { forwardHoldMillis } = this.#config.values
     const waitedMs = this.#platform.clock.monotonicMs() - item.arrivedMs
     if (
@@ -220,13 +220,13 @@ export class Forwarder {
     this.#timer ??= this.#platform.clock.every(RETRY_PERIOD_MS, () => this.#pump())
   }
 
-  #keep(item: Forwarded): void {
+  #keep(item: ForwardedRequest): void {
     this.#held.push(item)
     this.#requests.add(item.host)
     this.#bytes.add(item.host, item.bytes)
   }
 
-  #takeHeld(): readonly Forwarded[] {
+  #takeHeld(): readonly ForwardedRequest[] {
     const held = this.#held
     this.#held = []
     for (const { host, bytes } of held) {
@@ -254,13 +254,13 @@ export class Forwarder {
     this.#timer = null
   }
 
-  answered(item: Forwarded, response: RemotingCommand): void {
+  answered(item: ForwardedRequest, response: RemotingCommand): void {
     this.#inFlight--
     if (isNotLeaderResponse(response)) this.#hold(item)
     else item.caller.connection.respond(item.request, response)
   }
 
-  failed(item: Forwarded, error: Error): void {
+  failed(item: ForwardedRequest, error: Error): void {
     this.#inFlight--
     const mayHaveRun = !(error instanceof RemotingError) || error.mayHaveRun
     // Only queries are retried. A send may have been stored, so its client decides.
@@ -276,7 +276,7 @@ export class Forwarder {
     this.#reject(item)
   }
 
-  #reject(item: Forwarded): void {
+  #reject(item: ForwardedRequest): void {
     if (item.handler.withoutLeader === 'silence') return
     const reply = response(ResponseCode.SERVICE_NOT_AVAILABLE, UNAVAILABLE_REMARK)
     item.caller.connection.respond(item.request, reply)

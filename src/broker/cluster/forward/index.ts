@@ -1,2 +1,2 @@
 export { Forwarder } from './forwarder.ts'
-export { Introductions } from './introductions.ts'
+export { MemberHandshakes } from './introductions.ts'

@@ -13,15 +13,15 @@ import type { Connection } from '../../../remoting/index.ts'
 import type { Store } from '../../../store/index.ts'
 import { memberKeyOf } from '../../core/members/keys.ts'
 
-const NUMBER_BYTES = 16
+const NONCE_BYTES = 16
 
 /** Authenticates the connections of other members with a challenge-response handshake. */
-export class Introductions {
+export class MemberHandshakes {
   readonly #store: Store
   readonly #random: Random
   readonly #address: string
   /** Outstanding nonces. Each is valid for one proof. */
-  readonly #numbers = new WeakMap<Connection, string>()
+  readonly #nonces = new WeakMap<Connection, string>()
   readonly #members = new WeakSet<Connection>()
 
   /** `address` is that of this broker, as the members know it. */
@@ -38,22 +38,22 @@ export class Introductions {
 
   /** Responds to a CHALLENGE. */
   challenge(connection: Connection): RemotingCommand {
-    const number = this.#random.bytes(NUMBER_BYTES).toString('hex')
-    this.#numbers.set(connection, number)
-    return response(ResponseCode.SUCCESS, null, challenge(number))
+    const nonce = this.#random.bytes(NONCE_BYTES).toString('hex')
+    this.#nonces.set(connection, nonce)
+    return response(ResponseCode.SUCCESS, null, challenge(nonce))
   }
 
   /**
    * Verifies an INTRODUCTION. Returns the client that the connection relays, `member` for a
    * member's own connection, or null if the proof is wrong.
    */
-  take(request: RemotingCommand, connection: Connection): RelayedClient | 'member' | null {
-    const number = this.#numbers.get(connection)
-    this.#numbers.delete(connection)
+  verify(request: RemotingCommand, connection: Connection): RelayedClient | 'member' | null {
+    const nonce = this.#nonces.get(connection)
+    this.#nonces.delete(connection)
     const key = memberKeyOf(this.#store)
-    if (number === undefined || key === '') return null
+    if (nonce === undefined || key === '') return null
     const { proof, client } = introduced(request)
-    if (!isSameSecret(proof, membershipProof(key, this.#address, number, client))) return null
+    if (!isSameSecret(proof, membershipProof(key, this.#address, nonce, client))) return null
     if (client !== null) return client
     this.#members.add(connection)
     return 'member'

@@ -5,7 +5,7 @@ import { ClusterInfo, parseHostText, RequestCode, request } from '../../../proto
 import type { RemotingClient } from '../../../remoting/index.ts'
 import type { Settings } from '../../config/index.ts'
 
-const ASK_TIMEOUT_MS = 1_000
+const QUERY_TIMEOUT_MS = 1_000
 const LEADER_ID = 0
 
 /**
@@ -34,7 +34,7 @@ export async function listedLeaders(
   const responses = await Promise.allSettled(
     nameServers.map(async nameServer => {
       const command = request(RequestCode.GET_BROKER_CLUSTER_INFO)
-      const { body } = await client.invoke(nameServer, command, ASK_TIMEOUT_MS)
+      const { body } = await client.invoke(nameServer, command, QUERY_TIMEOUT_MS)
       return ClusterInfo.decode(body).brokerAddrTable.get(brokerName)?.brokerAddrs.get(LEADER_ID)
     })
   )

@@ -8,7 +8,7 @@ import { nameIsHeld } from './ownName.ts'
 import { RegistrationRequests } from './requests.ts'
 
 /** Changes within this time are registered together, ms. */
-const GATHER_MS = 20
+const DEBOUNCE_MS = 20
 /**
  * A 2 MB table costs its sender and its receiver a tenth of a second, so changes send at most this
  * many bytes of it per ms.
@@ -21,7 +21,7 @@ const CHECK_INTERVAL_MS = 1_000
  * servers, the other members register again after the first, and consider a name server lost after
  * the second.
  */
-const ASK_AGAIN_MS = 2_000
+const REREGISTER_MS = 2_000
 const LOST_MS = 5_000
 
 /**
@@ -43,7 +43,7 @@ export class Registration {
   #nameServers: NameServerLink[]
   #timer: Timer | null = null
   #checkTimer: Timer | null = null
-  #gather: Timer | null = null
+  #debounce: Timer | null = null
   #running: boolean = false
   /**
    * The broker in whose favor a name server rejected this empty one. This one stays unlisted until
@@ -156,7 +156,7 @@ export class Registration {
     const isUnsure = raft.leaderUnlisted
     if (isUnsure && this.#isMember())
       for (const nameServer of this.#nameServers)
-        if (nameServer.lists(ASK_AGAIN_MS) === false) nameServer.register()
+        if (nameServer.lists(REREGISTER_MS) === false) nameServer.register()
     const freshMs = isUnsure ? LOST_MS : Number.POSITIVE_INFINITY
     const listed = this.#nameServers.map(nameServer => nameServer.lists(freshMs))
     raft.listed(listed.includes(true) ? true : listed.includes(null) ? null : false)
@@ -181,8 +181,8 @@ export class Registration {
   tableChanged(): void {
     if (!this.#running || this.#requests.leaderTerm === null) return
     const tableMs = this.#requests.tableBytes / TABLE_BYTES_PER_MS
-    this.#gather ??= this.#clock.after(Math.max(GATHER_MS, tableMs), () => {
-      this.#gather = null
+    this.#debounce ??= this.#clock.after(Math.max(DEBOUNCE_MS, tableMs), () => {
+      this.#debounce = null
       this.registerNow()
     })
   }
@@ -217,7 +217,7 @@ export class Registration {
     this.#running = false
     this.#timer?.cancel()
     this.#checkTimer?.cancel()
-    this.#gather?.cancel()
+    this.#debounce?.cancel()
     for (const nameServer of this.#nameServers) nameServer.close()
     await Promise.all(this.#nameServers.map(nameServer => nameServer.unregister()))
   }

@@ -22,19 +22,19 @@ export class RestoredStore {
   readonly #broker: Needs
   readonly #file: SiteFile
   readonly #otherLogs: () => readonly string[]
-  readonly #ask: (address: string, code: number) => Promise<RemotingCommand>
+  readonly #invoke: (address: string, code: number) => Promise<RemotingCommand>
   readonly #beganMs: number
 
   constructor(
     broker: Needs,
     file: SiteFile,
     otherLogs: () => readonly string[],
-    ask: (address: string, code: number) => Promise<RemotingCommand>
+    invoke: (address: string, code: number) => Promise<RemotingCommand>
   ) {
     this.#broker = broker
     this.#file = file
     this.#otherLogs = otherLogs
-    this.#ask = ask
+    this.#invoke = invoke
     this.#beganMs = broker.platform.clock.monotonicMs()
   }
 
@@ -76,7 +76,7 @@ export class RestoredStore {
 
   async #hasLeaderAndMember(address: string, selfId: string): Promise<boolean> {
     try {
-      const { body } = await this.#ask(address, RaftRequestCode.RAFT_STATUS)
+      const { body } = await this.#invoke(address, RaftRequestCode.RAFT_STATUS)
       const { leaderId, members } = RaftStatusBody.decode(body)
       return leaderId !== '' && members.length > 1 && members.some(({ id }) => id === selfId)
     } catch {

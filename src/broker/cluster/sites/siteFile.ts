@@ -16,7 +16,7 @@ import { listedLeaders } from '../registration/index.ts'
 import { moveStore } from '../slaves/index.ts'
 
 const NAME = 'sites.json'
-const ASK_TIMEOUT_MS = 1_000
+const QUERY_TIMEOUT_MS = 1_000
 
 interface Opening {
   readonly settings: Settings
@@ -124,7 +124,7 @@ async function isEmptyBesideOtherSite({ settings, platform, client }: Opening): 
   for (const address of await listedLeaders(settings, client)) {
     const command = signed(request(RaftRequestCode.RAFT_STATUS), innerCredentials)
     const status = await client
-      .invoke(address, command, ASK_TIMEOUT_MS)
+      .invoke(address, command, QUERY_TIMEOUT_MS)
       .then(({ body }) => RaftStatusBody.decode(body))
       .catch(() => null)
     if (status?.group !== raftGroup || !isSlaveId(status.leaderId)) continue

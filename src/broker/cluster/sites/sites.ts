@@ -26,7 +26,7 @@ import type { SiteFile } from './siteFile.ts'
 type Needs = Pick<ClusterContext, 'platform' | 'logger' | 'config' | 'store' | 'client' | 'address'>
 
 const POLL_INTERVAL_MS = 1_000
-const ASK_TIMEOUT_MS = 2_000
+const QUERY_TIMEOUT_MS = 2_000
 /** Lease duration: how long a group with a witness accepts writes after a query, in ms. */
 const LEASE_MS = 10_000
 /** Margin for clock drift and for sends that were already accepted, in ms. */
@@ -68,7 +68,7 @@ export class Sites {
     restart: (reason: string) => void,
     otherLogs: () => readonly string[]
   ) {
-    this.restored = new RestoredStore(broker, file, otherLogs, (at, code) => this.#ask(at, code))
+    this.restored = new RestoredStore(broker, file, otherLogs, (at, code) => this.#invoke(at, code))
     this.#broker = broker
     this.#poll = new PeriodicTask(broker.platform.clock, () => this.#pollSites())
     this.#file = file
@@ -140,8 +140,8 @@ export class Sites {
     }
     try {
       await Promise.all([
-        hasWitness ? this.#askWitness(logId).then(renew) : null,
-        Promise.all(slaves.map(({ brokerAddress }) => this.#askSlave(brokerAddress, logId))).then(
+        hasWitness ? this.#queryWitness(logId).then(renew) : null,
+        Promise.all(slaves.map(({ brokerAddress }) => this.#querySlave(brokerAddress, logId))).then(
           responses => renew(responses.length > 0 && !responses.includes(false))
         )
       ])
@@ -164,7 +164,7 @@ export class Sites {
   }
 
   /** Returns whether the witness confirms that no slave is taking over this log. */
-  async #askWitness(logId: string): Promise<boolean> {
+  async #queryWitness(logId: string): Promise<boolean> {
     try {
       const newPrimary = await this.#recordedPrimary(logId)
       this.#witnessStatus =
@@ -179,16 +179,16 @@ export class Sites {
   /** Returns the address of the new primary that the witness has recorded, or null. */
   async #recordedPrimary(logId: string): Promise<string | null> {
     const fields = { namespace: WITNESS_NAMESPACE, key: logId }
-    const response = await this.#ask(this.#witness, RequestCode.GET_KV_CONFIG, fields)
+    const response = await this.#invoke(this.#witness, RequestCode.GET_KV_CONFIG, fields)
     if (response.code === ResponseCode.QUERY_NOT_FOUND) return null
     return succeeded(response).extFields?.['value'] ?? ''
   }
 
   /** Returns whether the slave still follows this log. Yields to it if it has taken over. */
-  async #askSlave(address: string, logId: string): Promise<boolean> {
+  async #querySlave(address: string, logId: string): Promise<boolean> {
     let status: SiteStatusBody
     try {
-      const response = await this.#ask(address, RaftRequestCode.SITE_STATUS)
+      const response = await this.#invoke(address, RaftRequestCode.SITE_STATUS)
       if (response.code !== ResponseCode.SUCCESS) return false
       status = SiteStatusBody.decode(response.body)
     } catch {
@@ -268,7 +268,7 @@ export class Sites {
         if (newPrimary !== null && newPrimary !== address)
           throw new Error(`${newPrimary} has taken over`)
         const fields = { namespace: WITNESS_NAMESPACE, key: logId, value: address }
-        succeeded(await this.#ask(witness, RequestCode.PUT_KV_CONFIG, fields))
+        succeeded(await this.#invoke(witness, RequestCode.PUT_KV_CONFIG, fields))
       }
     } catch (error) {
       this.#isTakingOver = false
@@ -297,10 +297,14 @@ export class Sites {
     this.#restart('Taking over: restarting as the leader.')
   }
 
-  #ask(address: string, code: number, fields?: Record<string, string>): Promise<RemotingCommand> {
+  #invoke(
+    address: string,
+    code: number,
+    fields?: Record<string, string>
+  ): Promise<RemotingCommand> {
     const { client, config } = this.#broker
     const command = signed(request(code, fields), config.settings.innerCredentials)
-    return client.invoke(address, command, ASK_TIMEOUT_MS)
+    return client.invoke(address, command, QUERY_TIMEOUT_MS)
   }
 
   handlers(): Handler<ClusterContext>[] {

@@ -1,4 +1,4 @@
-export { KeptOffsets } from './keptOffsets.ts'
+export { BufferedOffsets } from './keptOffsets.ts'
 export { MasterLink } from './masterLink.ts'
 export { moveStore, markAheadOfMaster, quarantineStore } from './setAside.ts'
 export { SlaveCopies } from './slaveCopies.ts'

@@ -19,14 +19,14 @@ const WRITE_MS = 1_000
 const QUEUES_MAX = 200_000
 const HAND_BACK_TIMEOUT_MS = 3_000
 /** Maximum number of offsets in flight to the master. */
-const AT_ONCE = 64
+const IN_FLIGHT_MAX = 64
 
 /**
  * Buffers offsets that consumers commit at a slave while its master is down. They survive restarts,
  * and are sent to the master when it returns or when this slave is promoted, so that no message is
  * redelivered (RocketMQ loses them).
  */
-export class KeptOffsets {
+export class BufferedOffsets {
   readonly #store: Store
   readonly #members: MemberLinks
   readonly #logger: Logger
@@ -39,8 +39,8 @@ export class KeptOffsets {
   #isHandingBack: boolean = false
 
   /** Returns null for a member of a group by its dLegerPeers, which has no master to lose. */
-  static of(broker: Needs): KeptOffsets | null {
-    return broker.config.settings.part === 'member' ? null : new KeptOffsets(broker)
+  static of(broker: Needs): BufferedOffsets | null {
+    return broker.config.settings.part === 'member' ? null : new BufferedOffsets(broker)
   }
 
   private constructor(o: Needs) {
@@ -122,9 +122,9 @@ export class KeptOffsets {
     this.#isHandingBack = true
     const kept = [...this.#offsets]
     try {
-      for (let at = 0; at < kept.length; at += AT_ONCE)
+      for (let at = 0; at < kept.length; at += IN_FLIGHT_MAX)
         await Promise.all(
-          kept.slice(at, at + AT_ONCE).map(async ([name, offset]) => {
+          kept.slice(at, at + IN_FLIGHT_MAX).map(async ([name, offset]) => {
             await this.#send(master, offset)
             if (this.#offsets.get(name) === offset) this.#offsets.delete(name)
           })

@@ -39,7 +39,7 @@ const CALL_TIMEOUT_MS = 3_000
  */
 const ACT_AFTER_MS = 3_000
 /** How long joining is retried while the master has not seen this slave's connection yet, in ms. */
-const UNHEARD_MS = 2_000
+const JOIN_RETRY_MS = 2_000
 const RETRY_INTERVAL_MS = 50
 /** Time limit for leaving the group, which may need a new leader first, ms. */
 const LEAVE_MS = 5 * ELECTION_TIMEOUT_MS
@@ -127,8 +127,8 @@ export class MasterLink {
     if (status.leaderId === null) {
       // Members elect a leader; the configuration has their addresses.
       const isMember = membership === 'voter' || (membership === 'learner' && part !== 'slave')
-      const asks = part === 'slave' || joins || this.#broker.sites.follows
-      if (asks && !isMember) await this.#join(status)
+      const requestsJoin = part === 'slave' || joins || this.#broker.sites.follows
+      if (requestsJoin && !isMember) await this.#join(status)
       return
     }
     this.#hasBelonged = true
@@ -202,7 +202,7 @@ export class MasterLink {
     const { raft } = this.#broker.store
     const { settings } = this.#broker.config
     const address = await this.#masterAddress()
-    const response = await this.#ask(address, request(RaftRequestCode.RAFT_STATUS))
+    const response = await this.#invoke(address, request(RaftRequestCode.RAFT_STATUS))
     const { group, leaderId, members } = RaftStatusBody.decode(response.body)
     if (group !== settings.raftGroup)
       throw new Error(`${address} is a broker of ${group}, not of ${settings.raftGroup}`)
@@ -210,7 +210,7 @@ export class MasterLink {
     const endpoint = parseHostText(settings.masterAddress ?? leader?.raftAddr ?? '')
     if (endpoint === null || endpoint.port === 0)
       throw new Error(`the master at ${address} is not ready yet`)
-    raft.meet({ id: leaderId, host: endpoint.address, port: endpoint.port })
+    raft.addPeer({ id: leaderId, host: endpoint.address, port: endpoint.port })
     if (membership === 'learner') {
       const own = this.#broker.store.raft.status().members.find(({ id }) => id === selfId)
       if (members.some(({ uid }) => uid === own?.uid)) return
@@ -219,7 +219,7 @@ export class MasterLink {
       )
     }
     const { clock } = this.#broker.platform
-    const untilMs = clock.monotonicMs() + UNHEARD_MS
+    const untilMs = clock.monotonicMs() + JOIN_RETRY_MS
     const hasVote = members.some(({ id, role }) => id === selfId && role === 'voter')
     const staysLearner = (settings.part === 'slave' || this.#broker.sites.follows) && !hasVote
     for (;;) {
@@ -239,11 +239,14 @@ export class MasterLink {
   }
 
   async #change(address: string, fields: Record<string, string>): Promise<RaftResponseBody> {
-    const response = await this.#ask(address, request(RaftRequestCode.RAFT_CHANGE_MEMBER, fields))
+    const response = await this.#invoke(
+      address,
+      request(RaftRequestCode.RAFT_CHANGE_MEMBER, fields)
+    )
     return RaftResponseBody.decode(response.body)
   }
 
-  async #ask(address: string, command: RemotingCommand): Promise<RemotingCommand> {
+  async #invoke(address: string, command: RemotingCommand): Promise<RemotingCommand> {
     const { innerCredentials } = this.#broker.config.settings
     if (innerCredentials !== null) signRequest(command, innerCredentials)
     const response = await this.#broker.client.invoke(address, command, CALL_TIMEOUT_MS)

@@ -13,7 +13,7 @@ import type { LiveConfig } from '../../config/index.ts'
 const POLL_INTERVAL_MS = 1_000
 
 /** A stored send whose response waits for replication to slaves. */
-export interface Copied {
+export interface ReplicatedSend {
   /** The response code. */
   code: number
   /** Whether the client requested to wait (property WAIT). */
@@ -33,7 +33,7 @@ interface Waiting<T> {
  * FLUSH_SLAVE_TIMEOUT after `slaveTimeout`. With `inSyncReplicas` above 0 it counts like 5.x: that
  * many replicas, including the master.
  */
-export class SlaveCopies<T extends Copied> {
+export class SlaveCopies<T extends ReplicatedSend> {
   readonly #platform: Platform
   readonly #logger: Logger
   readonly #config: LiveConfig

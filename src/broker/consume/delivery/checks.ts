@@ -20,7 +20,7 @@ type Needs = Pick<ConsumeContext, 'config' | 'store' | 'topics' | 'groups' | 'fi
 /** A pop that arrives this long after its client's deadline is rejected as timed out, in ms. */
 const LATE_MS = 500
 
-interface Asked {
+interface ReadRequest {
   readonly group: string
   readonly topic: string
   readonly queueId: number
@@ -31,7 +31,7 @@ interface Asked {
  * the topic, or the rejection.
  */
 export function checkRead(
-  asked: Asked,
+  read: ReadRequest,
   broker: Pick<ConsumeContext, 'config' | 'topics' | 'groups'>,
   remoteAddress: string,
   verb = 'peeking'
@@ -42,26 +42,23 @@ export function checkRead(
       ResponseCode.NO_PERMISSION,
       `the broker[${config.settings.publicHost}] ${verb} message is forbidden`
     )
-  return checkTopic(asked, topics.find(asked.topic), remoteAddress) ?? checkGroup()
+  return checkTopic(read, topics.find(read.topic), remoteAddress) ?? checkGroup()
 
   function checkGroup(): RemotingCommand | TopicSettings {
-    const group = groups.findOrDefault(asked.group)
+    const group = groups.findOrDefault(read.group)
     if (group === undefined)
       return response(
         ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST,
-        `subscription group [${asked.group}] does not exist`
+        `subscription group [${read.group}] does not exist`
       )
     if (!group.consumeEnable)
-      return response(
-        ResponseCode.NO_PERMISSION,
-        `subscription group no permission, ${asked.group}`
-      )
-    return topics.find(asked.topic)!
+      return response(ResponseCode.NO_PERMISSION, `subscription group no permission, ${read.group}`)
+    return topics.find(read.topic)!
   }
 }
 
 function checkTopic(
-  { topic: name, queueId }: Asked,
+  { topic: name, queueId }: ReadRequest,
   topic: TopicSettings | undefined,
   remoteAddress: string
 ): RemotingCommand | null {

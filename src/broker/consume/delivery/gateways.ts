@@ -13,7 +13,7 @@ const CHECK_INTERVAL_MS = 1_000
  */
 const SILENT_MS = 10_000
 /** The same timeout if its connection has closed. */
-const GONE_MS = 3_000
+const DISCONNECTED_MS = 3_000
 /** Silence after which other gateways no longer wait for its messages, ms. */
 const EVICT_MS = 15_000
 
@@ -82,7 +82,7 @@ export class Gateways {
     const nowMs = platform.clock.monotonicMs()
     const leaving = new Set<number | undefined>()
     for (const [gateway, { atMs, connection, isStopping }] of this.#reports)
-      if (isStopping || connection?.closed || nowMs - atMs >= GONE_MS) leaving.add(gateway)
+      if (isStopping || connection?.closed || nowMs - atMs >= DISCONNECTED_MS) leaving.add(gateway)
     if (leaving.size === 0) return false
     const queues = popRetryTopics(topicName, group).map(topic => ({ group, topic, queueId: 0 }))
     for (let queueId = 0; queueId < readQueueNums; queueId++)
@@ -101,7 +101,7 @@ export class Gateways {
     for (const [gateway, report] of this.#reports) {
       if (pausedMs > CHECK_INTERVAL_MS) report.atMs += pausedMs
       const silentMs = nowMs - report.atMs
-      if (silentMs < (report.connection?.closed === true ? GONE_MS : SILENT_MS)) continue
+      if (silentMs < (report.connection?.closed === true ? DISCONNECTED_MS : SILENT_MS)) continue
       if (report.isReleased !== true) this.#release(gateway)
       report.isReleased = true
       if (silentMs >= EVICT_MS) this.#reports.delete(gateway)

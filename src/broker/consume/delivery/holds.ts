@@ -38,12 +38,12 @@ export class PopHolds {
       isOver: (pop, nowMs) =>
         pop.isOver(nowMs) ||
         (pop.freeMs !== Number.POSITIVE_INFINITY && pop.freeMs <= store.raft.timeMs()),
-      left: pop => this.#prune(pop),
+      onRemoved: pop => this.#prune(pop),
       again
     })
     store.onApplied(({ arrivals }) => {
       if (this.#scanning.size > 0) this.#miss(arrivals)
-      this.#polls.arrived(arrivals, this.#heed)
+      this.#polls.arrived(arrivals, this.#onArrival)
     })
   }
 
@@ -142,7 +142,7 @@ export class PopHolds {
     for (const name of popRetryTopics(pop.topic, pop.group)) this.#retryTopics.set(name, pop)
   }
 
-  readonly #heed = (arrival: Arrival): void => {
+  readonly #onArrival = (arrival: Arrival): void => {
     for (const queues of this.#topics.get(arrival.topic)?.values() ?? []) {
       this.#wakeMatching(queues.get(-1), arrival)
       this.#wakeMatching(queues.get(arrival.queueId), arrival)

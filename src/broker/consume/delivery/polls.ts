@@ -64,14 +64,17 @@ export class PopPolls {
    * Responds to a NOTIFICATION, or holds it and returns null. `readyMs` returns the log time from
    * which a pop may find something; infinite if none would.
    */
-  notify(asked: PopRequest, readyMs: (topic: TopicSettings) => number): RemotingCommand | null {
+  notify(
+    notification: PopRequest,
+    readyMs: (topic: TopicSettings) => number
+  ): RemotingCommand | null {
     const { store } = this.#broker
-    const topic = checkRead(asked, this.#broker, asked.connection.remoteAddress)
+    const topic = checkRead(notification, this.#broker, notification.connection.remoteAddress)
     if ('code' in topic) return topic
     const atMs = readyMs(topic)
     const isReady = atMs <= store.raft.timeMs()
     if (isReady || !store.ready) return notificationResponse(isReady)
-    const held = this.notifications.hold(asked, atMs)
+    const held = this.notifications.hold(notification, atMs)
     return held === 'held' ? null : notificationResponse(false, held === 'full')
   }
 }

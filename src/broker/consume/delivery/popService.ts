@@ -104,8 +104,8 @@ export class PopService implements Feature<ConsumeContext> {
   }
 
   /** NOTIFICATION (200054): long-polls for whether there are messages to pop. */
-  #notify(asked: PopRequest): RemotingCommand | null {
-    return this.#broker.modes.forPop(asked).notify(asked)
+  #notify(notification: PopRequest): RemotingCommand | null {
+    return this.#broker.modes.forPop(notification).notify(notification)
   }
 
   /** POP_MESSAGE (200050) and POP_LITE_MESSAGE (200070). Resolves to null if the pop is held. */

@@ -63,7 +63,7 @@ const CONFLICTS_LENGTH = 1024 * 1024
 /** Deduplication window for a message that a client resends through another gateway, in ms. */
 const REPEATED_WITHIN_MS = 600_000
 /** Maximum number of delayed messages with the same key that are searched for a duplicate. */
-const TWINS_MAX = 16
+const SAME_KEY_MAX = 16
 /** Settings of topics that a gateway's message auto-creates. */
 const NEW_TOPIC: NewTopic = { template: SystemTopic.AUTO_CREATE, queues: 4, sysFlag: 0 }
 
@@ -243,12 +243,12 @@ class GatewayRequest {
     const inputs: MessageInput[] = []
     const rejected = new Set<number | undefined>()
     Object.assign(result, sessionCapacity(broker.store.tables))
-    const unfit = new Set(
+    const overQuota = new Set(
       changes.filter(each => !this.#quotas.admits(each)).map(each => each.message)
     )
     for (const [at, message] of messages.entries()) {
       if (stored.has(at)) continue
-      const input = unfit.has(at) ? FULL : this.#inputOf(message, topics.get(message.topic)!)
+      const input = overQuota.has(at) ? FULL : this.#inputOf(message, topics.get(message.topic)!)
       if ('remark' in input) {
         result.refused.push(rejectionEntry(at, input))
         rejected.add(at)
@@ -323,7 +323,7 @@ class GatewayRequest {
         decodeStoredMessage(found).properties.get(MessageProperty.REAL_TOPIC) === topic
       if (
         (await find(topic, 1)).length > 0 ||
-        (await find(SystemTopic.TIMER, TWINS_MAX)).some(isOwn)
+        (await find(SystemTopic.TIMER, SAME_KEY_MAX)).some(isOwn)
       )
         stored.add(at)
     }
@@ -338,7 +338,10 @@ class GatewayRequest {
     const { intake } = this.#path
     for (const { topic } of messages)
       if (!found.has(topic))
-        found.set(topic, intake.find(topic) ?? (await intake.make(topic, NEW_TOPIC, this.#address)))
+        found.set(
+          topic,
+          intake.find(topic) ?? (await intake.create(topic, NEW_TOPIC, this.#address))
+        )
     return found
   }
 

@@ -15,7 +15,7 @@ export const CHANGEOVER_POLL_MS = 100
 const UNORDERED_MS_MAX = 300_000
 
 /** Returns a retry topic in which unordered pops have left messages; undefined if none has any. */
-export function leftRetries(
+export function remainingRetryTopic(
   broker: Needs,
   topic: string,
   group: string
@@ -33,7 +33,8 @@ export function leftRetries(
 export function blockerOf(broker: Needs, topic: string, group: string): string | null {
   const { tables, raft, dates } = broker.store
   if (tables.keyed.find(topic, group) !== undefined) return null
-  if (leftRetries(broker, topic, group) !== undefined) return 'retries of unordered pops come first'
+  if (remainingRetryTopic(broker, topic, group) !== undefined)
+    return 'retries of unordered pops come first'
   const topics = [topic, ...retryTopicsOfPop(topic, group, broker)]
   const sinceMs = dates.wallMs() - UNORDERED_MS_MAX
   for (const queue of queuesOf(broker, topics, group)) {

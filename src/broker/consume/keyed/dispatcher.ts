@@ -14,9 +14,9 @@ import { CHANGEOVER_POLL_MS } from './changeover.ts'
 import { type KeyedHost, policyOf } from './host.ts'
 import type { Worker } from './key.ts'
 import type { Operation } from './operations.ts'
-import { Reading } from './reading.ts'
+import { KeyReader } from './reading.ts'
 import { GRACE_MS } from './readyKeys.ts'
-import { type KeyedDelivery, Serving, type KeyedPop } from './serving.ts'
+import { type KeyedDelivery, RoundSelector, type KeyedPop } from './serving.ts'
 
 /** Maximum number of read rounds after which a pop that cannot wait gets an empty response. */
 const ROUNDS_MAX = 8
@@ -29,7 +29,7 @@ interface Pending {
 }
 
 /** Responses that a round sends once its command is applied. */
-interface Owed {
+interface DeferredResponses {
   readonly operations: (Pending & { changed: boolean })[]
   readonly pops: (readonly [KeyedPop, KeyedDelivery])[]
 }
@@ -37,7 +37,7 @@ interface Owed {
 export class Dispatcher {
   readonly #host: KeyedHost
   readonly #alarm: DueAlarm
-  #reading: Reading | null = null
+  #reading: KeyReader | null = null
   #operations: Pending[] = []
   /** Waiting pops by worker, oldest first. */
   readonly #popsByWorker = new Map<string, { requests: Set<KeyedPop>; worker: Worker | null }>()
@@ -46,7 +46,7 @@ export class Dispatcher {
   /** The pop that is being filled, and whether it was cancelled meanwhile. */
   #filling: { request: KeyedPop; isCancelled: boolean } | null = null
   #isRunning: boolean = false
-  #isAsked: boolean = false
+  #needsRound: boolean = false
   /** The reason why it stopped. */
   #stopped: { error: unknown } | null = null
 
@@ -98,7 +98,7 @@ export class Dispatcher {
 
   /** Starts a round soon. */
   wake(): void {
-    this.#isAsked = true
+    this.#needsRound = true
     if (this.#isRunning) return
     this.#isRunning = true
     void this.#work()
@@ -113,17 +113,18 @@ export class Dispatcher {
   }
 
   async #work(): Promise<void> {
-    while (this.#isAsked && this.#stopped === null) {
+    while (this.#needsRound && this.#stopped === null) {
       await endOfTick(this.#host.clock)
       if (this.#stopped !== null) break
-      this.#isAsked = false
-      const owed: Owed = { operations: [], pops: [] }
+      this.#needsRound = false
+      const deferred: DeferredResponses = { operations: [], pops: [] }
       try {
-        await this.#round(owed)
+        await this.#round(deferred)
       } catch (error) {
         this.#reading = null
-        for (const { reject } of [...owed.operations, ...this.#operations.splice(0)]) reject(error)
-        for (const [request] of owed.pops) request.fail(error)
+        for (const { reject } of [...deferred.operations, ...this.#operations.splice(0)])
+          reject(error)
+        for (const [request] of deferred.pops) request.fail(error)
         for (const request of this.#allRequests()) if (this.#remove(request)) request.fail(error)
       }
     }
@@ -131,7 +132,7 @@ export class Dispatcher {
     this.#isRunning = false
   }
 
-  async #round(owed: Owed): Promise<void> {
+  async #round(deferred: DeferredResponses): Promise<void> {
     const host = this.#host
     host.log.beginRound?.()
     const reading = await this.#open()
@@ -142,46 +143,46 @@ export class Dispatcher {
       return
     }
     reading.registry.advance(host.timeMs())
-    await this.#operate(reading, owed)
+    await this.#operate(reading, deferred)
     const isRequested = this.hasPops
     const fresh = [...this.#fresh.keys()]
-    const isFull = isRequested && (await this.#serve(reading, fresh, owed))
+    const isFull = isRequested && (await this.#serve(reading, fresh, deferred))
     const change = await reading.takeChange(isRequested)
     if (change !== null && this.#stopped !== null) throw this.#stopped.error
     if (change !== null && !(await host.commit(change))) {
       this.#reading = null
-      this.#operations = [...owed.operations, ...this.#operations]
-      for (const [request] of owed.pops) request.respond(null)
-      this.#isAsked = true
+      this.#operations = [...deferred.operations, ...this.#operations]
+      for (const [request] of deferred.pops) request.respond(null)
+      this.#needsRound = true
       return
     }
-    for (const { resolve, changed } of owed.operations) resolve(changed)
-    for (const [request, delivery] of owed.pops.splice(0)) request.respond(delivery)
+    for (const { resolve, changed } of deferred.operations) resolve(changed)
+    for (const [request, delivery] of deferred.pops.splice(0)) request.respond(delivery)
     if (reading.serial === 0) this.#reading = null
     const { registry } = reading
     const hasMore = isFull || reading.readMs <= registry.nowMs
     this.#holdFresh(hasMore, fresh)
-    if (this.#operations.length > 0 || (this.hasPops && hasMore)) this.#isAsked = true
+    if (this.#operations.length > 0 || (this.hasPops && hasMore)) this.#needsRound = true
     const graceMs = registry.ready.size > 0 ? registry.nowMs + GRACE_MS : Number.POSITIVE_INFINITY
     const popsMs = Math.min(graceMs, registry.nextDueMs, reading.readMs)
     this.#alarm.set(Math.min(reading.offsetsDueMs, this.hasPops ? popsMs : Infinity))
     if (change !== null) host.changed()
   }
 
-  async #open(): Promise<Reading | null> {
+  async #open(): Promise<KeyReader | null> {
     if (this.#reading !== null && !this.#isStale(this.#reading)) return this.#reading
     this.#reading = null
     for (const waiting of this.#popsByWorker.values()) waiting.worker = null
-    this.#reading = await Reading.open(this.#host, this.#allRequests()[0]?.fromMax ?? false)
+    this.#reading = await KeyReader.open(this.#host, this.#allRequests()[0]?.fromMax ?? false)
     return this.#reading
   }
 
-  #isStale({ serial }: Reading): boolean {
+  #isStale({ serial }: KeyReader): boolean {
     const { topic, group } = this.#host
     return (this.#host.tables().keyed.find(topic, group)?.serial ?? 0) !== serial
   }
 
-  async #operate(reading: Reading, owed: Owed): Promise<void> {
+  async #operate(reading: KeyReader, deferred: DeferredResponses): Promise<void> {
     const { round } = this.#host.limits
     const pending = this.#operations.splice(0, round)
     for (const [i, each] of pending.entries()) {
@@ -190,7 +191,7 @@ export class Dispatcher {
         return
       }
       try {
-        owed.operations.push({ ...each, changed: await each.operation(reading, this.#host) })
+        deferred.operations.push({ ...each, changed: await each.operation(reading, this.#host) })
       } catch (error) {
         each.reject(error)
       }
@@ -198,30 +199,36 @@ export class Dispatcher {
   }
 
   /** Serves the waiting pops. Resolves to whether the round ended before all were served. */
-  async #serve(reading: Reading, fresh: readonly KeyedPop[], owed: Owed): Promise<boolean> {
+  async #serve(
+    reading: KeyReader,
+    fresh: readonly KeyedPop[],
+    deferred: DeferredResponses
+  ): Promise<boolean> {
     const host = this.#host
     const { registry } = reading
     const group = host.tables().groups.get(host.group)
     if (group === undefined) return false
-    const serving = new Serving(host, registry, policyOf(group))
+    const serving = new RoundSelector(host, registry, policyOf(group))
     for (const request of fresh)
       if (this.#fresh.get(request) === 0)
-        await this.#fill(request, owed, () =>
+        await this.#fill(request, deferred, () =>
           serving.repeat(request, registry.ready.worker(request.worker))
         )
     await reading.read()
     const beforeMs = registry.nowMs - (fresh.every(({ mayWait }) => mayWait) ? GRACE_MS : 0)
     while (registry.ready.size > 0 && !serving.isFull) {
-      const next = this.#neediest(reading)
+      const next = this.#nextPop(reading)
       if (next === null) break
       const { request, worker } = next
-      const share = Math.min(
+      const fairKeys = Math.min(
         request.maxKeys,
         Math.ceil(registry.ready.size / this.#popsByWorker.size)
       )
       if (request.isGone()) this.cancel(request)
       else if (
-        !(await this.#fill(request, owed, () => serving.fill(request, worker, share, beforeMs)))
+        !(await this.#fill(request, deferred, () =>
+          serving.fill(request, worker, fairKeys, beforeMs)
+        ))
       )
         break
     }
@@ -230,7 +237,7 @@ export class Dispatcher {
   }
 
   /** Returns the oldest pop of the worker with the lowest rank. Ties are served round robin. */
-  #neediest({ registry }: Reading): { request: KeyedPop; worker: Worker } | null {
+  #nextPop({ registry }: KeyReader): { request: KeyedPop; worker: Worker } | null {
     let best: { request: KeyedPop; worker: Worker } | null = null
     for (const [id, waiting] of this.#popsByWorker) {
       if (waiting.worker === null) {
@@ -252,7 +259,7 @@ export class Dispatcher {
   /** Resolves to false if the pop received nothing and still waits. */
   async #fill(
     request: KeyedPop,
-    owed: Owed,
+    deferred: DeferredResponses,
     choose: () => Promise<KeyedDelivery | null>
   ): Promise<boolean> {
     if (this.#fresh.get(request) === 0) this.#fresh.set(request, 1)
@@ -264,7 +271,7 @@ export class Dispatcher {
     if (delivery === null && !filling.isCancelled) return false
     this.#remove(request)
     if (delivery === null) request.respond(null)
-    else owed.pops.push([request, delivery])
+    else deferred.pops.push([request, delivery])
     return true
   }
 

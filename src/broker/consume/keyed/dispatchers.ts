@@ -29,7 +29,7 @@ import type { PopPolls } from '../delivery/polls.ts'
 import { POLL_CHECK_MS, type PopRequest } from '../delivery/popRequest.ts'
 import { emptyResponse, orderedHead } from '../delivery/responses.ts'
 import { deadMessage } from '../delivery/retryMessage.ts'
-import { leftRetries, blockerOf } from './changeover.ts'
+import { remainingRetryTopic, blockerOf } from './changeover.ts'
 import { Dispatcher } from './dispatcher.ts'
 import { KEYED_LIMITS, type KeyedHost } from './host.ts'
 import { type Operation, release } from './operations.ts'
@@ -85,7 +85,7 @@ export class Dispatchers {
   /** By topic, then by group. */
   readonly #topics = new Map<string, Map<string, Entry>>()
   /** Bytes of failure details that are not committed yet, by group. */
-  readonly #coming = new QuotaUsage()
+  readonly #pendingFailureBytes = new QuotaUsage()
 
   /** `limit` bounds the keys with open messages. */
   constructor(
@@ -102,7 +102,7 @@ export class Dispatchers {
     this.#polls = new LongPolls(platform.clock, store, quota, {
       checkIntervalMs: POLL_CHECK_MS,
       isOver: (pop, nowMs) => pop.isOver(nowMs),
-      left: pop => this.#cancels.get(pop)?.(),
+      onRemoved: pop => this.#cancels.get(pop)?.(),
       again: () => {}
     })
     term.onApplied(({ arrivals, offsetsBack, tables }) => {
@@ -153,19 +153,19 @@ export class Dispatchers {
   ): Promise<boolean> {
     if (failure === null) return await this.run(topic, group, operationOf(undefined))
     const usage = this.#broker.store.tables.keyed.failureUsage
-    const coming = this.#coming
+    const pending = this.#pendingFailureBytes
     const bytes = failureBytes(failure)
-    const own = usage.of(group) + coming.of(group) + bytes
-    const total = usage.total + coming.total + bytes
+    const own = usage.of(group) + pending.of(group) + bytes
+    const total = usage.total + pending.total + bytes
     if (own + total > (own <= FEW_FAILURE_BYTES ? 4 : 1) * FAILURE_BYTES_MAX) {
       const short = boundedFailure(failure.reason.slice(0, SHORT_REASON))
       return await this.run(topic, group, operationOf(short))
     }
-    coming.add(group, bytes)
+    pending.add(group, bytes)
     try {
       return await this.run(topic, group, operationOf(failure))
     } finally {
-      coming.remove(group, bytes)
+      pending.remove(group, bytes)
     }
   }
 
@@ -291,11 +291,11 @@ export class Dispatchers {
     return entry
   }
 
-  #drop(goes: (entry: Entry, topic: string) => boolean): void {
+  #drop(shouldDrop: (entry: Entry, topic: string) => boolean): void {
     const term = this.#term
     for (const [topic, groups] of this.#topics) {
       for (const [group, entry] of groups) {
-        if (!goes(entry, topic)) continue
+        if (!shouldDrop(entry, topic)) continue
         groups.delete(group)
         entry.dispatcher.stop(
           term.isActive ? new Error(`topic ${topic} is no longer ordered by key`) : term.notLeader()
@@ -331,7 +331,7 @@ export class Dispatchers {
           blocker
         )
         // Only a new pop reads the retry topics.
-        if (leftRetries(this.#broker, topic, group) !== undefined)
+        if (remainingRetryTopic(this.#broker, topic, group) !== undefined)
           for (const [pop, cancel] of this.#cancels)
             if (pop.topic === topic && pop.group === group) cancel()
         return true

@@ -124,17 +124,19 @@ export class KeyRegistry {
    * Applies a slice before the cursor, which starts at `from`, to all keys that resume within it.
    */
   refill(from: number, { messages, end }: Slice): void {
-    const riders = new Set<Key>()
-    for (const key of this.#incomplete) if (key.resume >= from && key.resume <= end) riders.add(key)
+    const resuming = new Set<Key>()
+    for (const key of this.#incomplete)
+      if (key.resume >= from && key.resume <= end) resuming.add(key)
     const full = new Set<Key>()
     for (const { position, key: name } of messages) {
       const key = this.#keys.get(name)
-      if (key === undefined || !riders.has(key) || full.has(key) || position < key.resume) continue
+      if (key === undefined || !resuming.has(key) || full.has(key) || position < key.resume)
+        continue
       if (this.#list(key, position)) continue
       key.resume = position
       full.add(key)
     }
-    for (const key of riders) {
+    for (const key of resuming) {
       if (!full.has(key)) key.resume = end
       // After a trim, more keys may end here than one command can hold.
       const isCounted = key.resume >= this.cursor && this.changes < this.#limits.round
@@ -165,7 +167,7 @@ export class KeyRegistry {
   }
 
   /** Makes a key's first waiting message outstanding. */
-  draw(key: Key, queueId: number, offset: number): void {
+  checkOut(key: Key, queueId: number, offset: number): void {
     const message = { position: this.#shift(key), queueId, offset, deliveries: 0 }
     if (key.out === undefined) {
       const times = { popTime: 0, sinceMs: 0, visibleMs: 0 }
@@ -305,11 +307,11 @@ export class KeyRegistry {
       return [name, state] as const
     })
     this.#dirty.clear()
-    this.#tidy()
+    this.#evict()
     return changes
   }
 
-  #tidy(): void {
+  #evict(): void {
     if (this.#idle.size > this.#limits.idle)
       for (const key of this.#idle) {
         if (this.#idle.size <= this.#limits.idle * 0.9) break

@@ -31,7 +31,7 @@ import type { PopRequest } from '../delivery/popRequest.ts'
 import { storeOffsets } from '../delivery/queueProgress.ts'
 import { changedResponse, notInFlightResponse } from '../delivery/responses.ts'
 import { keyHandlers } from './admin.ts'
-import { CHANGEOVER_POLL_MS, leftRetries, blockerOf } from './changeover.ts'
+import { CHANGEOVER_POLL_MS, remainingRetryTopic, blockerOf } from './changeover.ts'
 import { Dispatchers } from './dispatchers.ts'
 import { policyOf } from './host.ts'
 import { messageState } from './messageState.ts'
@@ -124,16 +124,16 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
   async take(pop: PopRequest): Promise<RemotingCommand | null> {
     if (!pop.order && pop.gateway !== undefined)
       return response(ResponseCode.INVALID_PARAMETER, `${pop.topic} orders by key: pop it in order`)
-    const retry = leftRetries(this.#broker, pop.topic, pop.group)
+    const retry = remainingRetryTopic(this.#broker, pop.topic, pop.group)
     const retried = retry === undefined ? null : await this.#takeRetries(pop, retry)
     return retried ?? (await this.#dispatchers.pop(pop))
   }
 
-  notify(asked: PopRequest): RemotingCommand | null {
-    const { topic, group } = asked
+  notify(notification: PopRequest): RemotingCommand | null {
+    const { topic, group } = notification
     const { store, term } = this.#broker
-    return this.#polls.notify(asked, () => {
-      if (leftRetries(this.#broker, topic, group) !== undefined) return 0
+    return this.#polls.notify(notification, () => {
+      if (remainingRetryTopic(this.#broker, topic, group) !== undefined) return 0
       if (!this.serves(topic, group)) return store.raft.timeMs() + CHANGEOVER_POLL_MS
       return term.find(Dispatchers)?.readyMs(topic, group) ?? 0
     })

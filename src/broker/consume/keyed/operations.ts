@@ -2,14 +2,14 @@
 import type { Failure } from '../../../protocol/index.ts'
 import type { KeyedHost } from './host.ts'
 import type { Delivered } from './keyBook.ts'
-import type { Reading } from './reading.ts'
+import type { KeyReader } from './reading.ts'
 import { deadLetter } from './serving.ts'
 
 /** Maximum number of slices that a skip reads to find a key's first message. */
 const SKIP_SLICES_MAX = 64
 
 /** Returns whether it changed anything. It may throw only before a change of its own. */
-export type Operation = (reading: Reading, host: KeyedHost) => boolean | Promise<boolean>
+export type Operation = (reading: KeyReader, host: KeyedHost) => boolean | Promise<boolean>
 
 export function acknowledge(messages: readonly Delivered[]): Operation {
   return ({ registry }) => {

@@ -34,11 +34,11 @@ export async function keyLag(store: Store, topic: string, group: string): Promis
   let lag = 0
   for (const record of keys?.values() ?? []) lag += openMessages(record)
   const consumed: Offsets = new Map(store.tables.offsets.get(`${topic}@${group}`))
-  return lag + (await countBehind(store, topic, cursor, consumed))
+  return lag + (await countAfterCursor(store, topic, cursor, consumed))
 }
 
 /** Counts the unconsumed messages from the cursor on, which are not in any key's record yet. */
-async function countBehind(
+async function countAfterCursor(
   store: Store,
   topic: string,
   cursor: number,
@@ -83,7 +83,7 @@ export async function keyProgress(
     last = listed.at(-1)
   }
   const consumed: Offsets = new Map(store.tables.offsets.get(`${topic}@${group}`))
-  const lag = open + (await countBehind(store, topic, cursor, consumed))
+  const lag = open + (await countAfterCursor(store, topic, cursor, consumed))
   const timeFrom = (position: number) => storeTimeFrom(store, topic, position, consumed)
   const list: KeyInfo[] = []
   const wait = store.lookups.bucketWait()

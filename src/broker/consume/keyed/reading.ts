@@ -9,7 +9,7 @@ const SLICES_MAX = 16
 /** Interval at which consumer offsets advance to the oldest open message, in ms. */
 const OFFSETS_MS = 1_000
 /** Backoff after a failed read, or at the key limit, in ms. */
-export const AGAIN_MS = 1_000
+export const RETRY_MS = 1_000
 /**
  * Maximum backoff of a starving key after a failed read, in ms. The backoff grows with the number
  * of such keys.
@@ -17,7 +17,7 @@ export const AGAIN_MS = 1_000
 const PAUSE_MS_MAX = 15_000
 
 /** Reads a topic for one group: fills its keys from the log, and maintains its consumer offsets. */
-export class Reading {
+export class KeyReader {
   readonly registry: KeyRegistry
   /** Serial of the last change that was taken. */
   serial: number
@@ -36,7 +36,7 @@ export class Reading {
    * Resumes from the state in the log. Resolves to null while the topic is not ordered by key, the
    * group does not exist, or deliveries of another mode are open.
    */
-  static async open(host: KeyedHost, fromMax: boolean): Promise<Reading | null> {
+  static async open(host: KeyedHost, fromMax: boolean): Promise<KeyReader | null> {
     const { topic, group, log } = host
     const tables = host.tables()
     const settings = tables.topics.get(topic)
@@ -58,7 +58,7 @@ export class Reading {
       offsets.set(queueId, isNew ? await host.firstOffset(queueId, fromMax) : Math.max(0, offset))
     }
     const ahead = await offsetsAt(log, registry.cursor, offsets)
-    return new Reading(host, registry, serial, { ahead, offsets, committed })
+    return new KeyReader(host, registry, serial, { ahead, offsets, committed })
   }
 
   private constructor(
@@ -102,14 +102,14 @@ export class Reading {
         registry.starving.add(key)
         if (!(await this.#tried(this.refill(key.resume)))) {
           // Only this key pauses: the messages of others may be readable.
-          const pauseMs = AGAIN_MS * Math.ceil(registry.starving.size / SLICES_MAX)
+          const pauseMs = RETRY_MS * Math.ceil(registry.starving.size / SLICES_MAX)
           key.notBeforeMs = registry.nowMs + Math.min(pauseMs, PAUSE_MS_MAX)
           registry.classify(key)
         }
       }
       if (this.#needsAhead && this.#aheadMs <= registry.nowMs) {
         const isRead = host.admitsKeys() && (await this.#tried(this.#readAhead()))
-        if (!isRead) this.#aheadMs = registry.nowMs + AGAIN_MS
+        if (!isRead) this.#aheadMs = registry.nowMs + RETRY_MS
       }
       if (registry.ready.size > 0 || registry.changes >= host.limits.round) return
     }
@@ -168,7 +168,7 @@ export class Reading {
         this.#offsets = await offsetsAt(this.#host.log, registry.floor(), this.#offsets)
       }
       const isMoved = await this.#tried(move())
-      this.offsetsDueMs = isMoved ? Number.POSITIVE_INFINITY : registry.nowMs + AGAIN_MS
+      this.offsetsDueMs = isMoved ? Number.POSITIVE_INFINITY : registry.nowMs + RETRY_MS
     } else if (hasChanged)
       this.offsetsDueMs = Math.min(this.offsetsDueMs, registry.nowMs + OFFSETS_MS)
   }

@@ -16,7 +16,7 @@ export class ReadyKeys {
   size = 0
   readonly #workers = new BoundedMap<string, Worker>(WORKERS_MAX)
   /** Contains the keys without a worker. */
-  readonly #nobody = new Worker('')
+  readonly #unassigned = new Worker('')
   readonly #withKeys = new Set<Worker>()
 
   worker(id: string): Worker {
@@ -26,7 +26,7 @@ export class ReadyKeys {
   }
 
   add(key: Key, nowMs: number): void {
-    const owner = key.worker ?? this.#nobody
+    const owner = key.worker ?? this.#unassigned
     key.readyMs = nowMs
     owner.push(key)
     this.#withKeys.add(owner)
@@ -38,7 +38,7 @@ export class ReadyKeys {
    * only if its own pop `isEmpty`, and from other workers only keys that were ready by `beforeMs`.
    */
   take(worker: Worker, isEmpty: boolean, beforeMs: number): Key | null {
-    let from = worker.readyMs <= this.#nobody.readyMs ? worker : this.#nobody
+    let from = worker.readyMs <= this.#unassigned.readyMs ? worker : this.#unassigned
     let fromMs = from.readyMs - AFFINITY_MS
     for (const other of this.#withKeys) {
       const { readyMs } = other

@@ -3,7 +3,7 @@ import type { KeyMessage } from '../../../store/index.ts'
 import type { KeyedHost, KeyPolicy } from './host.ts'
 import type { Key, Worker } from './key.ts'
 import type { KeyRegistry } from './keyBook.ts'
-import { AGAIN_MS } from './reading.ts'
+import { RETRY_MS } from './reading.ts'
 
 /**
  * Byte limits: a response accepts no further message beyond the first, and a round no further pop
@@ -45,7 +45,7 @@ interface Picked {
 }
 
 /** Chooses the messages for the pops of one round. */
-export class Serving {
+export class RoundSelector {
   readonly #host: KeyedHost
   readonly #registry: KeyRegistry
   readonly #policy: KeyPolicy
@@ -159,7 +159,7 @@ export class Serving {
         if (message === null || !request.accepts(message)) registry.finish(key, i)
         else {
           if (again === undefined)
-            registry.draw(key, getQueueId(message, 0), getQueueOffset(message, 0))
+            registry.checkOut(key, getQueueId(message, 0), getQueueOffset(message, 0))
           stored.push(this.#copy(message))
         }
       } catch (error) {
@@ -205,7 +205,7 @@ export class Serving {
 
   #postpone(key: Key, text: string, error: unknown): void {
     this.#host.warn(text, error)
-    key.notBeforeMs = this.#registry.nowMs + AGAIN_MS
+    key.notBeforeMs = this.#registry.nowMs + RETRY_MS
   }
 }
 

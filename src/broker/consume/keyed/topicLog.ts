@@ -117,10 +117,10 @@ export async function readSlice(
       return { queueId, from, count: log.count(queueId, from) }
     })
     .filter(({ count }) => count > 0)
-  const share = Math.ceil(max / ranges.length)
+  const perQueue = Math.ceil(max / ranges.length)
   const units: { position: number; size: number; queueId: number; offset: number }[] = []
   for (const { queueId, from, count } of ranges) {
-    const read = await log.units(queueId, from, Math.min(share, count))
+    const read = await log.units(queueId, from, Math.min(perQueue, count))
     // The queue's next message may precede those of other queues.
     if (read.length < count) end = Math.min(end, (read.at(-1)?.physicalOffset ?? -1) + 1)
     for (const [i, { physicalOffset: position, size }] of read.entries())

@@ -13,7 +13,7 @@ type Needs = Pick<ConsumeContext, 'platform' | 'logger' | 'store'>
 /** Interval for checking lite topics and subscriptions (liteTtlCheckInterval), in ms. */
 const CHECK_MS = 120_000
 /** Minimum TTL of a lite topic after its last message (minLiteTTl), in ms. */
-const LIFE_MS_MIN = 900_000
+const TTL_MS_MIN = 900_000
 /** Subscription timeout (liteSubscriptionCheckTimeoutMills), in ms. Clients renew every 30 s. */
 const SILENCE_MS = 180_000
 /** Maximum number of lite topics scanned in one event loop tick, and removed by one command. */
@@ -22,7 +22,7 @@ const DROPS_MAX = 1_000
 const PAUSE_MS = 1
 
 /** How long a parent's lite topics live after their last message. */
-interface Life {
+interface Lifetime {
   readonly ms: number
   /** Groups that read all of them. */
   readonly readers: string[]
@@ -69,7 +69,7 @@ export class LiteExpiry {
   async #run(term: LeaderTerm): Promise<void> {
     await this.#endSilent()
     const { store } = this.#broker
-    const lives = this.#lives()
+    const lifetimes = this.#lifetimes()
     const { tiered, trim } = store.tables
     const offloaded = tiered.segments.findLast(each => each.firstPosition < trim.position)
     let drops: { name: string; maxOffset: number }[] = []
@@ -83,7 +83,7 @@ export class LiteExpiry {
       this.#broker.logger.info('Lite topics removed', { count: dropped.length })
     }
     for (const queue of store.tables.light.all()) {
-      if (this.#isOver(queue, lives, offloaded?.lastStoreMs ?? 0)) {
+      if (this.#isOver(queue, lifetimes, offloaded?.lastStoreMs ?? 0)) {
         const { name, minOffset, maxOffset, readers } = queue
         drops.push({ name, maxOffset })
         const topic = liteTopicOf(name)?.parent ?? name
@@ -109,23 +109,27 @@ export class LiteExpiry {
   }
 
   /** Returns the lifetimes by parent. */
-  #lives(): Map<string, Life> {
+  #lifetimes(): Map<string, Lifetime> {
     const { topics, groups } = this.#broker.store.tables
-    const lives = new Map<string, Life>()
+    const lifetimes = new Map<string, Lifetime>()
     for (const { topicName, attributes } of topics.values()) {
       const minutes = Number(attributes?.['lite.topic.expiration'] ?? -1)
-      const ms = minutes > 0 ? Math.max(LIFE_MS_MIN, minutes * 60_000) : Number.POSITIVE_INFINITY
-      lives.set(topicName, { ms, readers: [] })
+      const ms = minutes > 0 ? Math.max(TTL_MS_MIN, minutes * 60_000) : Number.POSITIVE_INFINITY
+      lifetimes.set(topicName, { ms, readers: [] })
     }
     for (const group of groups.values()) {
       const lite = liteGroupOf(group)
-      if (lite?.isWildcard === true) lives.get(lite.parent)?.readers.push(group.groupName)
+      if (lite?.isWildcard === true) lifetimes.get(lite.parent)?.readers.push(group.groupName)
     }
-    return lives
+    return lifetimes
   }
 
   /** `offloadedMs` is the store time of the last message that is only in tiered storage. */
-  #isOver(queue: LightQueue, lives: ReadonlyMap<string, Life>, offloadedMs: number): boolean {
+  #isOver(
+    queue: LightQueue,
+    lifetimes: ReadonlyMap<string, Lifetime>,
+    offloadedMs: number
+  ): boolean {
     if (hasClients(queue)) return false
     const { light } = this.#broker.store.tables
     const { minOffset = 0, maxOffset = 0 } = light.find(queue.name) ?? {}
@@ -134,7 +138,7 @@ export class LiteExpiry {
     // Consumers of other light message queues track their own offsets.
     if (lite === null) return isEmpty && queue.readers === null
     if (isEmpty) return true
-    const life = lives.get(lite.parent)
+    const life = lifetimes.get(lite.parent)
     if (life === undefined) return false
     const isExpired = queue.storedS * 1_000 + life.ms <= this.#broker.store.dates.storeMs()
     const isOffloaded = (queue.storedS + 1) * 1_000 <= offloadedMs

@@ -226,7 +226,9 @@ async function groupInfo(
   const lite = liteGroup(group, broker)
   if ('code' in lite) return lite
   // A group's creator can bind it to any topic, so the permission for that topic is checked.
-  const rejection = broker.gate.lack(clientOf(request, caller), [topicNeed(lite.parent, GET)])
+  const rejection = broker.gate.checkPermissions(clientOf(request, caller), [
+    topicNeed(lite.parent, GET)
+  ])
   if (rejection !== null) return rejection
   const liteTopic = optionalText(extFields, 'liteTopic') ?? ''
   const body = LiteGroupInfo.of({ group, parentTopic: lite.parent })

@@ -12,7 +12,7 @@ export interface LiteGroup {
   readonly isWildcard: boolean
   readonly quota: number
   /** Whether a lite topic's offset is reset when another client takes it over. */
-  readonly restartsTakenOver: boolean
+  readonly resetsOnTakeover: boolean
   /** Whether a lite topic's offset is reset when a client unsubscribes. */
   readonly resetsOnUnsubscribe: boolean
 }
@@ -28,7 +28,7 @@ export function liteGroupOf(group: GroupSettings | undefined): LiteGroup | null 
     isExclusive: attributes['lite.sub.model'] === 'Exclusive',
     isWildcard: attributes['lite.sub.wildcard'] !== undefined,
     quota: Number(attributes['lite.sub.client.quota'] ?? QUOTA),
-    restartsTakenOver: isOn('lite.sub.reset.offset.exclusive'),
+    resetsOnTakeover: isOn('lite.sub.reset.offset.exclusive'),
     resetsOnUnsubscribe: isOn('lite.sub.reset.offset.unsubscribe')
   }
 }

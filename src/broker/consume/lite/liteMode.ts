@@ -30,7 +30,7 @@ import {
   orderedHead
 } from '../delivery/responses.ts'
 import { OrderedMode, type Suspension } from '../pop/orderedMode.ts'
-import { type TakenQueue, PopReader } from '../pop/take.ts'
+import { type PoppedQueue, PopReader } from '../pop/take.ts'
 import { type Subscriber, type Subscribers, hasMore } from './audiences.ts'
 import { checkLitePop, liteIdRejection } from './checks.ts'
 import { liteGroupOf } from './liteGroup.ts'
@@ -52,7 +52,7 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     this.#held = new LongPolls<LitePopRequest>(broker.platform.clock, broker.store, polls.quota, {
       checkIntervalMs: POLL_CHECK_MS,
       isOver: (pop, nowMs) => pop.isOver(nowMs),
-      left: pop => subscribers().find(pop.group, pop.clientId)?.waiting.delete(pop),
+      onRemoved: pop => subscribers().find(pop.group, pop.clientId)?.waiting.delete(pop),
       again: polls.resume
     })
   }
@@ -132,14 +132,14 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     return this.found(pop, taken, delivered)
   }
 
-  override notify(asked: LitePopRequest): RemotingCommand | null {
+  override notify(notification: LitePopRequest): RemotingCommand | null {
     if (!this.broker.store.ready) return notificationResponse(false)
-    const checked = this.check(asked)
+    const checked = this.check(notification)
     if ('code' in checked) return checked
-    const { group } = asked
-    const subscriber = this.#subscribers().of(group, asked.clientId)
+    const { group } = notification
+    const subscriber = this.#subscribers().of(group, notification.clientId)
     const scanned = new Map<string, LightQueue>()
-    for (const topic of this.#names(asked, subscriber, scanned)) {
+    for (const topic of this.#names(notification, subscriber, scanned)) {
       const queue = scanned.get(topic)!
       if (this.isFree({ group, topic, queueId: 0 })) {
         // The lite topic stays in the ready list for the pop that follows.
@@ -148,7 +148,7 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
       }
       this.#subscribers().block(queue, group)
     }
-    return this.#holdOr(asked, subscriber)
+    return this.#holdOr(notification, subscriber)
   }
 
   queueOf(request: RemotingCommand, named: PopQueueRef): Promise<PopQueueRef | null> {
@@ -190,7 +190,7 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
   }
 
   /** Counts for the parent: statistics of a million lite topics would not fit. */
-  protected override count(pop: PopRequest, queue: TakenQueue, tookMs: number): void {
+  protected override count(pop: PopRequest, queue: PoppedQueue, tookMs: number): void {
     const { offsets, bytes, behindBytes, lastStoreMs } = queue
     const got = { messages: offsets.length, bytes, tookMs, behindBytes, lastStoreMs }
     this.broker.stats.got(pop.group, pop.topic, 0, got)

@@ -158,7 +158,7 @@ export class LiteSubscriptions {
       return lite.resetsOnUnsubscribe ? remove.map(name => [name, 0] as [string, number]) : []
     if (action !== 'PARTIAL_ADD') return []
     const offsets: [string, number][] = []
-    if (lite.isExclusive && lite.restartsTakenOver)
+    if (lite.isExclusive && lite.resetsOnTakeover)
       for (const name of add) if (this.#others(group, name) > 0) offsets.push([name, 0])
     if (offsetOption === undefined) return offsets
     for (const name of named) {

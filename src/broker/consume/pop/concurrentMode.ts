@@ -81,7 +81,7 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
 
   async take(pop: PopRequest, topic: TopicSettings): Promise<RemotingCommand | null> {
     const reviveQueueId = this.#nextReviveQueue()
-    const again = await this.broker.term.get(FormerPops).again(pop, reviveQueueId)
+    const again = await this.broker.term.get(FormerPops).replay(pop, reviveQueueId)
     if (again !== null) return this.found(pop, again, again.queues)
     return await this.takeFromQueues(pop, topic, reviveQueueId)
   }

@@ -3,7 +3,7 @@ import type { PopCheckpoint } from '../../../store/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { type InFlight, positionOf } from './inFlight.ts'
-import { asDelivered, Taken } from './take.ts'
+import { asDelivered, PopResult } from './take.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'config' | 'store'>
 
@@ -46,7 +46,7 @@ export class FormerPops {
    * Returns the messages that a former leader popped for this attempt; null if there are none, or
    * if the client has shown that it received them.
    */
-  async again(pop: PopRequest, reviveQueueId: number): Promise<Taken | null> {
+  async replay(pop: PopRequest, reviveQueueId: number): Promise<PopResult | null> {
     if (this.#attempts.size === 0) return null
     if (this.#broker.platform.clock.monotonicMs() > this.#untilMs) this.#attempts.clear()
     const { attempt } = pop
@@ -59,7 +59,7 @@ export class FormerPops {
     await this.#inFlight.settle()
     const dueMs = this.#broker.store.dates.wallMs() + pop.invisibleMs * LEFT_MIN
     if (!last.every(batch => batch.isWhole && batch.dueMs >= dueMs)) return null
-    const taken = new Taken(popTime, reviveQueueId)
+    const taken = new PopResult(popTime, reviveQueueId)
     for (const batch of last) await this.#read(pop, taken, batch)
     return taken.queues.length === 0 ? null : taken
   }
@@ -67,7 +67,7 @@ export class FormerPops {
   /**
    * Adds a batch, unless one of its messages cannot be read; it is then redelivered when it is due.
    */
-  async #read(pop: PopRequest, taken: Taken, batch: PopCheckpoint): Promise<void> {
+  async #read(pop: PopRequest, taken: PopResult, batch: PopCheckpoint): Promise<void> {
     const { store } = this.#broker
     const { group, topic, queueId, startOffset } = batch
     const offsets = batch.offsets()

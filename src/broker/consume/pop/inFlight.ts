@@ -24,7 +24,7 @@ const ACKS_MAX = 2_000
 export class InFlight {
   readonly #broker: Needs
   #acks: PopAck[] = []
-  #leaving: Promise<void> | null = null
+  #flushing: Promise<void> | null = null
   /** Number of pending commands that end in-flight deliveries. */
   #pending = 0
   readonly #reviving = new Set<PopCheckpoint>()
@@ -69,8 +69,8 @@ export class InFlight {
     // A renewal that precedes the acknowledgement in the log moves the message to another batch.
     for (let acks = this.located(ack); acks.length > 0; acks = this.located(ack)) {
       this.#acks.push(...acks)
-      this.#leaving ??= this.#leave()
-      await this.#leaving
+      this.#flushing ??= this.#flush()
+      await this.#flushing
     }
   }
 
@@ -140,14 +140,14 @@ export class InFlight {
   }
 
   /** Proposes this tick's acknowledgements as one command, at about 100 bytes each. */
-  async #leave(): Promise<void> {
+  async #flush(): Promise<void> {
     const { store, platform } = this.#broker
     this.#pending += 1
     try {
       await endOfTick(platform.clock)
       const acks = this.#acks
       this.#acks = []
-      this.#leaving = null
+      this.#flushing = null
       const commands = []
       for (let at = 0; at < acks.length; at += ACKS_MAX)
         commands.push(store.execute({ type: 'popAcks', acks: acks.slice(at, at + ACKS_MAX) }))

@@ -64,13 +64,13 @@ export class OrderedMode extends PopMode implements DeliveryMode {
     const offsets = ack.offsets.filter(offset => offset >= before)
     // The acknowledgement is stale: the messages were already acknowledged or redelivered.
     if (offsets.length === 0 || order === undefined || order.popTime !== popTime) return null
-    const strange = offsets.find(offset =>
+    const unknownOffset = offsets.find(offset =>
       order.messages.every(message => message.offset !== offset)
     )
-    if (strange !== undefined)
+    if (unknownOffset !== undefined)
       return response(
         ResponseCode.MESSAGE_ILLEGAL,
-        `offset is illegal, key:${topic}@${group}@${queueId}, old:${before}, commit:${strange}, next:-1, `
+        `offset is illegal, key:${topic}@${group}@${queueId}, old:${before}, commit:${unknownOffset}, next:-1, `
       )
     const ackCommand = { group, topic, queueId, popTime, offsets }
     await store.execute({ type: 'popOrderAck', ack: ackCommand })
@@ -78,17 +78,25 @@ export class OrderedMode extends PopMode implements DeliveryMode {
     return null
   }
 
-  async extend(asked: InvisibleChange): Promise<RemotingCommand> {
-    const { queue, offset, handle, invisibleMs } = asked
+  async extend(requested: InvisibleChange): Promise<RemotingCommand> {
+    const { queue, offset, handle, invisibleMs } = requested
     const { group, topic, queueId } = queue
     const { store } = this.broker
-    if (asked.keepsHandle && !this.#isInFlight(asked)) return notInFlightResponse()
+    if (requested.keepsHandle && !this.#isInFlight(requested)) return notInFlightResponse()
     // RocketMQ's response for a message before the offset has no fields.
     if (offset < store.tables.consumerOffset(group, topic, queueId))
       return response(ResponseCode.SUCCESS)
     const { popTime } = handle
     const visibleMs = store.raft.timeMs() + invisibleMs
-    const change = { group, topic, queueId, popTime, offset, visibleMs, ...this.suspension(asked) }
+    const change = {
+      group,
+      topic,
+      queueId,
+      popTime,
+      offset,
+      visibleMs,
+      ...this.suspension(requested)
+    }
     await store.execute({ type: 'popOrderChange', change })
     // The queue may be free earlier than waiting pops know.
     this.freed(queue)

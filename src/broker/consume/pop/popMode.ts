@@ -18,7 +18,7 @@ import {
   logBusyResponse
 } from '../delivery/responses.ts'
 import { readyMs } from './readiness.ts'
-import { type Taken, type TakenQueue, PopReader } from './take.ts'
+import { type PopResult, type PoppedQueue, PopReader } from './take.ts'
 
 /** Retry interval of a pop that a limit kept from reading queues, in ms. */
 const LIMITED_MS = 1_000
@@ -41,8 +41,8 @@ export abstract class PopMode extends QueueProgress {
     return checkPop(pop, this.broker)
   }
 
-  notify(asked: PopRequest): RemotingCommand | null {
-    return this.polls.notify(asked, topic => readyMs(this.broker, asked, topic))
+  notify(notification: PopRequest): RemotingCommand | null {
+    return this.polls.notify(notification, topic => readyMs(this.broker, notification, topic))
   }
 
   /** Checks both ordered and unordered pops: a group may have both. */
@@ -68,7 +68,11 @@ export abstract class PopMode extends QueueProgress {
   }
 
   /** Counts the messages of a pop, and returns its response. */
-  protected found(pop: PopRequest, taken: Taken, queues: readonly TakenQueue[]): RemotingCommand {
+  protected found(
+    pop: PopRequest,
+    taken: PopResult,
+    queues: readonly PoppedQueue[]
+  ): RemotingCommand {
     const tookMs = this.broker.platform.clock.monotonicMs() - pop.arrivedMs
     for (const queue of queues) this.count(pop, queue, tookMs)
     if (!pop.order) this.broker.stats.popped(pop.group, pop.topic)
@@ -83,7 +87,7 @@ export abstract class PopMode extends QueueProgress {
     )
   }
 
-  protected count(pop: PopRequest, queue: TakenQueue, tookMs: number): void {
+  protected count(pop: PopRequest, queue: PoppedQueue, tookMs: number): void {
     const { topic, queueId, offsets, bytes, behindBytes, lastStoreMs } = queue
     this.broker.stats.got(pop.group, topic, queueId, {
       messages: offsets.length,
@@ -95,7 +99,7 @@ export abstract class PopMode extends QueueProgress {
     })
   }
 
-  #withRetries(queue: TakenQueue, { popTime }: Taken): DeliveredQueue {
+  #withRetries(queue: PoppedQueue, { popTime }: PopResult): DeliveredQueue {
     const order = this.broker.store.tables.popOrder(queue)
     if (order?.popTime !== popTime) return queue
     const retries = queue.offsets.map(
@@ -104,7 +108,7 @@ export abstract class PopMode extends QueueProgress {
     return { ...queue, retries }
   }
 
-  async #read(pop: PopRequest, topic: TopicSettings, reviveQueueId: number): Promise<Taken> {
+  async #read(pop: PopRequest, topic: TopicSettings, reviveQueueId: number): Promise<PopResult> {
     const reader = this.broker.term.get(PopReader)
     let taken = await reader.take(pop, topic, reviveQueueId)
     for (let i = 1; i < PASSES_MAX && isPassing(taken); i++)
@@ -112,7 +116,7 @@ export abstract class PopMode extends QueueProgress {
     return taken
   }
 
-  #holdOr(pop: PopRequest, taken: Taken, missed: boolean): RemotingCommand | null {
+  #holdOr(pop: PopRequest, taken: PopResult, missed: boolean): RemotingCommand | null {
     if (taken.busy) return logBusyResponse()
     const { pops } = this.polls
     const limitMs = taken.limited ? this.broker.store.raft.timeMs() + LIMITED_MS : taken.freeMs
@@ -125,7 +129,7 @@ export abstract class PopMode extends QueueProgress {
 }
 
 /** Returns whether nothing was found although messages remain after those read. */
-function isPassing({ queues, moved, restNum, busy }: Taken): boolean {
+function isPassing({ queues, moved, restNum, busy }: PopResult): boolean {
   return queues.length === 0 && moved && restNum > 0 && !busy
 }
 

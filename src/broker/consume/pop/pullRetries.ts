@@ -106,7 +106,7 @@ export class PullRetries {
     const unit = await store.lookups.unit(topic, queueId, offset)
     const stored = unit === null ? null : await store.lookups.messageAt(unit.physicalOffset)
     if (stored === null) {
-      if (unit !== null && !store.lookups.isGone(unit.physicalOffset))
+      if (unit !== null && !store.lookups.isDeleted(unit.physicalOffset))
         throw new Error(`no message can be read at ${unit.physicalOffset}`)
       return null
     }

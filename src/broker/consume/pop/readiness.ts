@@ -9,10 +9,10 @@ import type { ConsumeContext } from '../context.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 
 /** Returns the log time from which a pop may find something in its queues; infinite if never. */
-export function readyMs(broker: ConsumeContext, asked: PopRequest, topic: TopicSettings): number {
+export function readyMs(broker: ConsumeContext, pop: PopRequest, topic: TopicSettings): number {
   let firstMs = Number.POSITIVE_INFINITY
-  for (const queue of queuesOf(broker, asked, topic)) {
-    firstMs = Math.min(firstMs, queueReadyMs(broker.store, asked, queue))
+  for (const queue of queuesOf(broker, pop, topic)) {
+    firstMs = Math.min(firstMs, queueReadyMs(broker.store, pop, queue))
     if (firstMs === 0) break
   }
   return firstMs
@@ -31,10 +31,10 @@ function* queuesOf(
   }
 }
 
-function queueReadyMs(store: Store, asked: PopRequest, queue: PopQueueRef): number {
+function queueReadyMs(store: Store, pop: PopRequest, queue: PopQueueRef): number {
   const { group, topic, queueId } = queue
-  const order = asked.order ? store.tables.popOrder(queue) : undefined
-  if (order !== undefined && (order.attemptId === null || order.attemptId !== asked.attemptId)) {
+  const order = pop.order ? store.tables.popOrder(queue) : undefined
+  if (order !== undefined && (order.attemptId === null || order.attemptId !== pop.attemptId)) {
     const freeMs = orderFreeMs(order)
     if (freeMs > store.raft.timeMs()) return freeMs
   }

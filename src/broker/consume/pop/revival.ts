@@ -23,7 +23,7 @@ type Needs = Pick<
 /** Maximum number of messages in one round, and in one entry. */
 const MESSAGES_MAX = 1_024
 /** Backoff for messages that could not be redelivered, in ms. Other messages continue meanwhile. */
-const AGAIN_MS = 1_000
+const RETRY_MS = 1_000
 const SLEEP_MS_MAX = 5_000
 /**
  * The due queue is rebuilt when its size exceeds the batches in flight by this factor plus the
@@ -123,7 +123,7 @@ export class Revival {
       if (!work.signal.aborted) {
         this.#inFlight.open(due)
         for (const checkpoint of due)
-          if (checkpoint.remaining > 0) queue.add(nowMs + AGAIN_MS, checkpoint)
+          if (checkpoint.remaining > 0) queue.add(nowMs + RETRY_MS, checkpoint)
       }
     }
     return AT_ONCE
@@ -194,7 +194,7 @@ export class Revival {
     const stored = position === null ? null : await store.lookups.messageAt(position, wait)
     if (stored === null) {
       // The message is damaged, or was just relocated.
-      const isThere = position !== null && !store.lookups.isGone(position)
+      const isThere = position !== null && !store.lookups.isDeleted(position)
       if (isThere || position !== (await positionOf(store, checkpoint, offset)))
         throw new Error(`no message can be read at ${position}`)
       logger.warn('LMQ3047: In-flight message dropped: it was deleted from the log', {

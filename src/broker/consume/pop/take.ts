@@ -51,7 +51,7 @@ type Needs = Pick<
 const SPAN_MAX = 65_536
 
 /** Messages that one pop read from one queue. Deliver them only after `done` has resolved. */
-export interface TakenQueue extends PopQueueRef {
+export interface PoppedQueue extends PopQueueRef {
   readonly mark: string
   readonly startOffset: number
   readonly offsets: readonly number[]
@@ -64,11 +64,11 @@ export interface TakenQueue extends PopQueueRef {
 }
 
 /** The result of one pass over the queues of a pop. */
-export class Taken {
+export class PopResult {
   /** Wall clock time in ms: clients compare it with theirs. */
   readonly popTime: number
   readonly reviveQueueId: number
-  readonly queues: TakenQueue[] = []
+  readonly queues: PoppedQueue[] = []
   count = 0
   bytes = 0
   /** Messages that remain in all queues together. */
@@ -131,10 +131,10 @@ export class PopReader {
    * Reads the queues of a pop in RocketMQ's order until it is full. Rejects if no queue yields
    * messages and one cannot be read.
    */
-  async take(pop: PopRequest, topic: TopicSettings, reviveQueueId: number): Promise<Taken> {
+  async take(pop: PopRequest, topic: TopicSettings, reviveQueueId: number): Promise<PopResult> {
     const { store, topics } = this.#broker
     if (!pop.order) this.#pullRetries.check(pop.group)
-    const taken = new Taken(store.dates.wallMs(), reviveQueueId)
+    const taken = new PopResult(store.dates.wallMs(), reviveQueueId)
     if (pop.fromMax && pop.queueId < 0 && !pop.order && topicTypeOf(topic) === 'PRIORITY')
       await this.#initOffsets(pop, taken, topic)
     const { isRetryFirst, firstQueue, isReversed, isOldRetry } = this.#choose(pop, topic)
@@ -150,15 +150,19 @@ export class PopReader {
   }
 
   /** Reads only a retry topic. */
-  async takeRetries(pop: PopRequest, retry: TopicSettings, reviveQueueId: number): Promise<Taken> {
-    const taken = new Taken(this.#broker.store.dates.wallMs(), reviveQueueId)
+  async takeRetries(
+    pop: PopRequest,
+    retry: TopicSettings,
+    reviveQueueId: number
+  ): Promise<PopResult> {
+    const taken = new PopResult(this.#broker.store.dates.wallMs(), reviveQueueId)
     await this.#takeTopic(pop, taken, retry, 0)
     return taken
   }
 
   /** Reads light message queues in this order until the pop is full. */
-  async takeLight(pop: PopRequest, names: Iterable<string>): Promise<Taken> {
-    const taken = new Taken(this.#broker.store.dates.wallMs(), POP_ORDER_REVIVE_QUEUE)
+  async takeLight(pop: PopRequest, names: Iterable<string>): Promise<PopResult> {
+    const taken = new PopResult(this.#broker.store.dates.wallMs(), POP_ORDER_REVIVE_QUEUE)
     if (pop.maxMessages > 0)
       for (const name of names) {
         await this.#takeQueue(pop, taken, name, 0)
@@ -172,7 +176,7 @@ export class PopReader {
    * Sets the initial offsets of a new group at all priorities. A low priority may not be read for a
    * long time, and starting at its end then would skip the messages sent meanwhile.
    */
-  async #initOffsets(pop: PopRequest, taken: Taken, topic: TopicSettings): Promise<void> {
+  async #initOffsets(pop: PopRequest, taken: PopResult, topic: TopicSettings): Promise<void> {
     for (let queueId = 0; queueId < topic.readQueueNums; queueId++) {
       const queue = { group: pop.group, topic: topic.topicName, queueId }
       if (this.#positions.next(queue) >= 0) continue
@@ -214,7 +218,7 @@ export class PopReader {
 
   async #takeTopic(
     pop: PopRequest,
-    taken: Taken,
+    taken: PopResult,
     { topicName, readQueueNums }: TopicSettings,
     from: number,
     isReversed: boolean = false
@@ -227,7 +231,7 @@ export class PopReader {
   }
 
   /** Skips a queue, but counts its remaining messages. */
-  #pass(taken: Taken, queue: PopQueueRef): void {
+  #skip(taken: PopResult, queue: PopQueueRef): void {
     const { store } = this.#broker
     const next = Math.max(
       this.#positions.next(queue),
@@ -236,10 +240,15 @@ export class PopReader {
     taken.restNum += Math.max(0, store.queues.count(queue.topic, queue.queueId, next))
   }
 
-  async #takeQueue(pop: PopRequest, taken: Taken, topic: string, queueId: number): Promise<void> {
+  async #takeQueue(
+    pop: PopRequest,
+    taken: PopResult,
+    topic: string,
+    queueId: number
+  ): Promise<void> {
     const queue = { group: pop.group, topic, queueId }
     if (taken.busy || taken.count >= pop.maxMessages) {
-      this.#pass(taken, queue)
+      this.#skip(taken, queue)
       return
     }
     await this.#positions.exclusively(queue, async () => {
@@ -257,7 +266,7 @@ export class PopReader {
    * Returns whether an ordered batch of the group, neither acknowledged nor expired, blocks the
    * queue.
    */
-  #isBlocked(pop: PopRequest, taken: Taken, queue: PopQueueRef): boolean {
+  #isBlocked(pop: PopRequest, taken: PopResult, queue: PopQueueRef): boolean {
     if (!taken.isOrdered) return false
     if (this.#positions.isPending(queue)) return true
     const order = this.#broker.store.tables.popOrder(queue)
@@ -278,12 +287,12 @@ export class PopReader {
     )
   }
 
-  async #read(pop: PopRequest, taken: Taken, queue: PopQueueRef): Promise<void> {
+  async #read(pop: PopRequest, taken: PopResult, queue: PopQueueRef): Promise<void> {
     const known = this.#positions.next(queue)
     const { resets } = this.#broker
     // The group's offset was reset already.
     if (resets.find(queue.group, queue.topic, queue.queueId) !== null)
-      resets.followed(queue.group, queue.topic, queue.queueId)
+      resets.complete(queue.group, queue.topic, queue.queueId)
     const read = await this.#tryRead(pop, taken, queue, known)
     if (read === null) return
     const { offset, result } = read
@@ -306,7 +315,7 @@ export class PopReader {
    */
   async #tryRead(
     pop: PopRequest,
-    taken: Taken,
+    taken: PopResult,
     queue: PopQueueRef,
     known: number
   ): Promise<{ offset: number; result: PullResult } | null> {
@@ -320,14 +329,14 @@ export class PopReader {
     } catch (error) {
       if (error instanceof NotLeaderError) throw error
       taken.unreadable ??= error
-      this.#pass(taken, queue)
+      this.#skip(taken, queue)
       return null
     }
   }
 
   async #pull(
     pop: PopRequest,
-    taken: Taken,
+    taken: PopResult,
     queue: PopQueueRef,
     offset: number
   ): Promise<PullResult> {
@@ -354,7 +363,7 @@ export class PopReader {
 
   #found(
     pop: PopRequest,
-    taken: Taken,
+    taken: PopResult,
     queue: PopQueueRef,
     read: { known: number; offset: number; result: PullResult }
   ): void {
@@ -407,7 +416,7 @@ export class PopReader {
 
   #moveCommand(
     pop: PopRequest,
-    taken: Taken,
+    taken: PopResult,
     queue: PopQueueRef,
     known: number,
     next: number
@@ -418,7 +427,7 @@ export class PopReader {
 
   #takeCommand(
     pop: PopRequest,
-    taken: Taken,
+    taken: PopResult,
     queue: PopQueueRef,
     read: {
       known: number
@@ -445,7 +454,7 @@ export class PopReader {
 
   /** Returns null if the log is applying backpressure; nothing is popped then. */
   #propose(
-    taken: Taken,
+    taken: PopResult,
     queue: PopQueueRef,
     next: number,
     command: Command
@@ -466,7 +475,7 @@ export class PopReader {
 export function asDelivered(
   { config }: Pick<ConsumeContext, 'config'>,
   pop: PopRequest,
-  { popTime, reviveQueueId }: Taken,
+  { popTime, reviveQueueId }: PopResult,
   { topic, queueId, startOffset }: PopQueueRef & { readonly startOffset: number },
   stored: readonly Buffer[]
 ): readonly Buffer[] {

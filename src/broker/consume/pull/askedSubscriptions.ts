@@ -23,15 +23,15 @@ const EXPRESSION_CHARACTERS_MAX = 4_096
  * received (GET_CONSUMER_RUNNING_INFO, 307). RocketMQ's Java client drops a heartbeat while another
  * one is in flight (`lockHeartbeat` in `MQClientInstance`), and sends the next one 30 s later.
  */
-export class AskedSubscriptions {
+export class QueriedSubscriptions {
   /** By connection, group and topic, the oldest first. */
-  readonly #kept = new Map<string, SubscriptionData>()
-  readonly #asking = new Map<string, Promise<void>>()
+  readonly #cache = new Map<string, SubscriptionData>()
+  readonly #queries = new Map<string, Promise<void>>()
   #waiting = 0
 
   /** Returns the subscription of the pull's consumer; undefined if it must be queried. */
   find(pull: Pull): SubscriptionData | undefined {
-    const kept = this.#kept.get(keyOf(pull))
+    const kept = this.#cache.get(keyOf(pull))
     return kept === undefined || kept.subVersion < pull.subVersion ? undefined : kept
   }
 
@@ -39,24 +39,24 @@ export class AskedSubscriptions {
    * Queries the consumer, and calls `again` when it has responded or timed out. Returns false if
    * this pull has already queried, or too many pulls wait.
    */
-  ask(pull: Pull, again: () => void): boolean {
-    if (pull.asked || this.#waiting >= WAITING_MAX) return false
-    pull.asked = true
+  query(pull: Pull, again: () => void): boolean {
+    if (pull.wasQueried || this.#waiting >= WAITING_MAX) return false
+    pull.wasQueried = true
     const key = keyOf(pull)
-    let asking = this.#asking.get(key)
-    if (asking === undefined) {
-      asking = this.#ask(pull, key)
-      this.#asking.set(key, asking)
+    let pending = this.#queries.get(key)
+    if (pending === undefined) {
+      pending = this.#query(pull, key)
+      this.#queries.set(key, pending)
     }
     this.#waiting += 1
-    void asking.then(() => {
+    void pending.then(() => {
       this.#waiting -= 1
       again()
     })
     return true
   }
 
-  async #ask(pull: Pull, key: string): Promise<void> {
+  async #query(pull: Pull, key: string): Promise<void> {
     try {
       const response = await pull.connection.invoke(
         request(RequestCode.GET_CONSUMER_RUNNING_INFO, {
@@ -78,17 +78,17 @@ export class AskedSubscriptions {
     } catch {
       // Without a response the pull is rejected, which RocketMQ does immediately.
     } finally {
-      this.#asking.delete(key)
+      this.#queries.delete(key)
     }
   }
 
   #keep(key: string, subscription: SubscriptionData): void {
     if (subscription.subString.length > EXPRESSION_CHARACTERS_MAX) return
-    this.#kept.delete(key)
-    this.#kept.set(key, subscription)
-    if (this.#kept.size <= KEPT_MAX) return
-    for (const oldest of this.#kept.keys()) {
-      this.#kept.delete(oldest)
+    this.#cache.delete(key)
+    this.#cache.set(key, subscription)
+    if (this.#cache.size <= KEPT_MAX) return
+    for (const oldest of this.#cache.keys()) {
+      this.#cache.delete(oldest)
       break
     }
   }

@@ -22,7 +22,7 @@ import {
 import { FilterSyntaxError, RetryFilter, SQL92 } from '../../metadata/filter/index.ts'
 import { badParameterCode } from '../../produce/send/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import type { AskedSubscriptions } from './askedSubscriptions.ts'
+import type { QueriedSubscriptions } from './askedSubscriptions.ts'
 import type { Pull } from './pull.ts'
 
 type Needs = Pick<
@@ -48,12 +48,12 @@ interface OwnSubscription {
  */
 export class PullChecks {
   readonly #broker: Needs
-  readonly #asked: AskedSubscriptions
+  readonly #queried: QueriedSubscriptions
   readonly #expressions = new BoundedMap<string, Subscription>(EXPRESSIONS_MAX)
 
-  constructor(broker: Needs, asked: AskedSubscriptions) {
+  constructor(broker: Needs, queried: QueriedSubscriptions) {
     this.#broker = broker
-    this.#asked = asked
+    this.#queried = queried
   }
 
   /** Returns the rejection of the pull, or null if it may read. */
@@ -148,14 +148,14 @@ export class PullChecks {
     const subscription = consumers?.subscriptions.get(pull.topic)
     if (subscription !== undefined && subscription.version >= pull.subVersion)
       return this.#groupFilter(pull, subscription)
-    return this.#unheard(pull, consumers, subscription)
+    return this.#withoutHeartbeat(pull, consumers, subscription)
   }
 
   /**
    * Serves a consumer whose last heartbeat is missing, using its own subscription. Rejects the pull
    * and sets `lacksHeartbeat` if that is unknown.
    */
-  #unheard(
+  #withoutHeartbeat(
     pull: Pull,
     consumers: ConsumerGroup | undefined,
     subscription: Subscription | undefined
@@ -163,13 +163,13 @@ export class PullChecks {
     if (pull.subscription !== null) return this.#ownFilter(pull, pull)
     // RocketMQ's Java client filters the received messages by tag itself (`PullAPIWrapper`).
     if (pull.language === LanguageCode.JAVA && isTagType(pull.expressionType)) return null
-    const asked = this.#asked.find(pull)
-    if (asked !== undefined)
+    const queried = this.#queried.find(pull)
+    if (queried !== undefined)
       return this.#ownFilter(pull, {
-        subscription: asked.subString,
-        expressionType: asked.expressionType
+        subscription: queried.subString,
+        expressionType: queried.expressionType
       })
-    pull.unheard = true
+    pull.lacksHeartbeat = true
     return missingHeartbeatResponse(consumers, subscription)
   }
 

@@ -44,7 +44,7 @@ export class PullHolds {
     this.#polls = new LongPolls(clock, store, quota, {
       checkIntervalMs: CHECK_INTERVAL_MS,
       isOver: (pull, nowMs) => pull.deadlineMs <= nowMs || pull.unchecked,
-      left: pull => this.#remove(pull),
+      onRemoved: pull => this.#remove(pull),
       again: pull => this.#again(pull)
     })
   }
@@ -58,8 +58,8 @@ export class PullHolds {
     this.#again = again
     this.#accepts = true
     this.#store.onApplied(({ arrivals, lightArrivals }) => {
-      this.#polls.arrived(arrivals, this.#heed)
-      if (this.#lightQueues > 0) this.#polls.arrived(lightArrivals, this.#heed)
+      this.#polls.arrived(arrivals, this.#onArrival)
+      if (this.#lightQueues > 0) this.#polls.arrived(lightArrivals, this.#onArrival)
     })
   }
 
@@ -100,7 +100,7 @@ export class PullHolds {
       for (const pull of waiting) this.#polls.wake(pull)
   }
 
-  readonly #heed = (arrival: Arrival): void => {
+  readonly #onArrival = (arrival: Arrival): void => {
     const { topic, queueId } = arrival
     const waiting = this.#topics.get(topic)?.get(queueId)
     if (waiting === undefined) return

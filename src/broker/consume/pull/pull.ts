@@ -38,9 +38,9 @@ export class Pull implements RequestHead {
    * Whether its consumer's last heartbeat, and therefore its subscription, is missing. Set by the
    * checks.
    */
-  unheard: boolean = false
+  lacksHeartbeat: boolean = false
   /** Whether its consumer was queried for its subscription. */
-  asked: boolean = false
+  wasQueried: boolean = false
   /** Latest end of the hold, monotonic ms. */
   deadlineMs = 0
   /** Whether messages arrived during the hold that the filter has not evaluated. */

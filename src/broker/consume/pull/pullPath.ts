@@ -28,7 +28,7 @@ import {
   StaticPulls
 } from '../../metadata/staticTopics/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import { AskedSubscriptions } from './askedSubscriptions.ts'
+import { QueriedSubscriptions } from './askedSubscriptions.ts'
 import { PullChecks } from './checks.ts'
 import { Pull } from './pull.ts'
 import { PullScheduler } from './turns.ts'
@@ -103,7 +103,7 @@ function pullCode(status: PullStatus, offset: number): number {
  */
 export class PullPath {
   readonly #broker: Needs
-  readonly #asked = new AskedSubscriptions()
+  readonly #queried = new QueriedSubscriptions()
   readonly #checks: PullChecks
   readonly #scheduler: PullScheduler
   readonly #header = new PullHeader()
@@ -124,10 +124,10 @@ export class PullPath {
 
   constructor(broker: Needs) {
     this.#broker = broker
-    this.#checks = new PullChecks(broker, this.#asked)
+    this.#checks = new PullChecks(broker, this.#queried)
     this.#scheduler = new PullScheduler(broker.platform.clock, this.#evaluate)
     this.#static = new StaticPulls(broker, (header, connection, part) =>
-      this.#scheduler.take(this.#newPull(header, connection, part), true)
+      this.#scheduler.submit(this.#newPull(header, connection, part), true)
     )
   }
 
@@ -142,7 +142,7 @@ export class PullPath {
     // Another group may have the messages, and gets the whole request.
     if (this.#broker.topics.find(header.topic)?.mapping !== undefined) return false
     if (this.#broker.gate.isOn && !this.#isAdmitted(frame, header, connection)) return false
-    this.#scheduler.take(this.#newPull(header, connection), true)
+    this.#scheduler.submit(this.#newPull(header, connection), true)
     return true
   }
 
@@ -163,14 +163,14 @@ export class PullPath {
         const topic = this.#broker.topics.find(header.topic)
         if (isLogical(topic, request))
           return this.#static.take(topic, request, header, caller.connection)
-        this.#scheduler.take(this.#newPull(header, caller.connection), true)
+        this.#scheduler.submit(this.#newPull(header, caller.connection), true)
         return null
       }
     }))
   }
 
   /** Re-evaluates a pull that was held. It always gets a response. */
-  readonly again = (pull: Pull): void => this.#scheduler.take(pull, false)
+  readonly again = (pull: Pull): void => this.#scheduler.submit(pull, false)
 
   /** Responds to all waiting pulls, and to later ones immediately. */
   end(): void {
@@ -191,12 +191,16 @@ export class PullPath {
 
   #run(pull: Pull, first: boolean): void {
     if (pull.part !== null && this.#static.hasMoved(pull.topic, pull.part)) {
-      this.#sendBack(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, 'QUEUE_MOVED', pull.offset)
+      this.#redirect(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, 'QUEUE_MOVED', pull.offset)
       return
     }
     const rejected = this.#checks.check(pull)
     if (rejected !== null) {
-      if (pull.unheard && this.#asked.ask(pull, () => this.#scheduler.take(pull, first))) return
+      if (
+        pull.lacksHeartbeat &&
+        this.#queried.query(pull, () => this.#scheduler.submit(pull, first))
+      )
+        return
       pull.connection.respond(pull, rejected)
       return
     }
@@ -206,7 +210,7 @@ export class PullPath {
     if (first && pull.group !== TOOLS_GROUP && this.#fallsBack(pull)) return
     if (pull.connection.closed) return
     if (pull.connection.bufferedBytes > UNREAD_BYTES_MAX) {
-      this.#sendBack(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, 'ANSWERS_NOT_READ', pull.offset)
+      this.#redirect(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, 'ANSWERS_NOT_READ', pull.offset)
       return
     }
     const result = this.#broker.store.reader.pull({
@@ -237,10 +241,10 @@ export class PullPath {
    */
   #isReset(pull: Pull, offset: number): boolean {
     if (pull.offset === offset) {
-      this.#broker.resets.followed(pull.group, pull.topic, pull.queueId)
+      this.#broker.resets.complete(pull.group, pull.topic, pull.queueId)
       return false
     }
-    this.#sendBack(pull, ResponseCode.PULL_OFFSET_MOVED, 'OFFSET_RESET', offset)
+    this.#redirect(pull, ResponseCode.PULL_OFFSET_MOVED, 'OFFSET_RESET', offset)
     return true
   }
 
@@ -251,13 +255,13 @@ export class PullPath {
     if (stored === null) offsets.moved.check(pull, pull.connection.remoteAddress)
     else {
       offsets.moved.record(pull, pull.connection.remoteAddress, stored, 'fork')
-      this.#sendBack(pull, ResponseCode.PULL_OFFSET_MOVED, 'OTHER_BRANCH', stored)
+      this.#redirect(pull, ResponseCode.PULL_OFFSET_MOVED, 'OTHER_BRANCH', stored)
     }
     return stored !== null
   }
 
   /** Responds without messages: the client continues at `offset`. */
-  #sendBack(pull: Pull, code: number, remark: string, offset: number): void {
+  #redirect(pull: Pull, code: number, remark: string, offset: number): void {
     if (pull.connection.closed || (pull.flag & CommandFlag.oneway) !== 0) return
     const { store } = this.#broker
     const head = this.#head
@@ -305,7 +309,7 @@ export class PullPath {
    */
   #commit(pull: Pull): void {
     if ((pull.sysFlag & PullSysFlag.commitOffset) === 0 || pull.commitOffset < 0) return
-    this.#broker.offsets.ride(pull.group, pull.topic, pull.queueId, pull.commitOffset)
+    this.#broker.offsets.commitFromPull(pull.group, pull.topic, pull.queueId, pull.commitOffset)
   }
 
   #finish(pull: Pull, result: PullResult, first: boolean): void {

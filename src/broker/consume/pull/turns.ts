@@ -3,12 +3,12 @@ import { GATEWAY_GROUP } from '../../../protocol/index.ts'
 import type { Pull } from './pull.ts'
 
 /** Time budget for pulls in one event loop tick, before the sockets are read again, in ms. */
-const SHARE_MS = 0.05
+const BUDGET_MS = 0.05
 /**
  * The budget for a gateway's pulls. One entry wakes the pulls of all its queues. If they complete
  * in one tick, they cost one socket write here, and one per subscriber at the gateway.
  */
-const GATEWAY_SHARE_MS = 0.5
+const GATEWAY_BUDGET_MS = 0.5
 /**
  * Maximum number of queued pulls, and of characters in their names and expressions. Beyond that a
  * pull is evaluated immediately.
@@ -44,7 +44,7 @@ export class PullScheduler {
     this.#run = run
   }
 
-  take(pull: Pull, first: boolean): void {
+  submit(pull: Pull, first: boolean): void {
     this.#scheduleTickEnd()
     if (this.#mustWait(pull) && this.#hasCapacity()) {
       this.#waiting.push({ pull, first })
@@ -59,7 +59,7 @@ export class PullScheduler {
   }
 
   #mustWait(pull: Pull): boolean {
-    return !this.#ended && (this.#waiting.length > 0 || this.#usedMs >= shareOf(pull))
+    return !this.#ended && (this.#waiting.length > 0 || this.#usedMs >= budgetOf(pull))
   }
 
   #hasCapacity(): boolean {
@@ -84,7 +84,7 @@ export class PullScheduler {
     let done = 0
     while (done < this.#waiting.length) {
       const { pull, first } = this.#waiting[done]!
-      if (this.#usedMs >= shareOf(pull) && !this.#ended) break
+      if (this.#usedMs >= budgetOf(pull) && !this.#ended) break
       done += 1
       this.#waitingCharacters -= charactersOf(pull)
       this.#runNow(pull, first)
@@ -99,8 +99,8 @@ export class PullScheduler {
   }
 }
 
-function shareOf({ group }: Pull): number {
-  return group === GATEWAY_GROUP ? GATEWAY_SHARE_MS : SHARE_MS
+function budgetOf({ group }: Pull): number {
+  return group === GATEWAY_GROUP ? GATEWAY_BUDGET_MS : BUDGET_MS
 }
 
 function charactersOf(pull: Pull): number {

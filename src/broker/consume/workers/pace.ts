@@ -47,7 +47,7 @@ export class RateLimiter {
    * rate. It is advice, not a permit. A message that returns slightly early joins the short
    * schedule, not the end of the backlog.
    */
-  lineUp(intervalMs: number, nowMs: number): number {
+  nextRetryDelay(intervalMs: number, nowMs: number): number {
     let atMs = Math.max(this.#shortMs, this.nextMs(intervalMs))
     if (atMs - nowMs <= SHORT_MS_MAX) this.#shortMs = atMs + intervalMs
     else {

@@ -169,9 +169,9 @@ export class PermitService {
     limited.timer = null
     while (waiters.length > 0) {
       const { count, intervalMs, caller } = waiters[0]!
-      const isGone = caller.connection.closed
-      const permits = isGone ? 0 : limiter.take(count, intervalMs, nowMs, sinceMs)
-      if (isGone || permits > 0) {
+      const isDisconnected = caller.connection.closed
+      const permits = isDisconnected ? 0 : limiter.take(count, intervalMs, nowMs, sinceMs)
+      if (isDisconnected || permits > 0) {
         waiters.shift()!.respond(permits)
         continue
       }
@@ -199,7 +199,9 @@ export class PermitService {
       keys.set(key, limiter)
     }
     if (limiter.take(1, intervalMs, nowMs) > 0) return 0
-    const waitMs = isInLine ? limiter.lineUp(intervalMs, nowMs) : limiter.nextMs(intervalMs) - nowMs
+    const waitMs = isInLine
+      ? limiter.nextRetryDelay(intervalMs, nowMs)
+      : limiter.nextMs(intervalMs) - nowMs
     return Math.max(1, Math.ceil(waitMs))
   }
 

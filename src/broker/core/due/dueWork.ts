@@ -50,7 +50,7 @@ export interface DueWorkOptions {
   /**
    * Rewinds to the first item that is not marked as done, after an entry failed to reach the log.
    */
-  readonly goBack?: () => void
+  readonly rewind?: () => void
 }
 
 interface Task {
@@ -76,7 +76,7 @@ export class DueWork<T> {
   #outcome: 'known' | 'inDoubt' | 'failed' = 'known'
   #state: 'asleep' | 'working' = 'asleep'
   /** Earliest wake-up time requested during a round. */
-  #askedMs = NEVER
+  #requestedMs = NEVER
   readonly #tasks: Task[] = []
   #onSettled: () => void = () => {}
 
@@ -99,13 +99,13 @@ export class DueWork<T> {
 
   /** Starts a round now, or after the current one. */
   wake(): void {
-    if (this.#state === 'working') this.#askedMs = AT_ONCE
+    if (this.#state === 'working') this.#requestedMs = AT_ONCE
     else if (!this.signal.aborted) void this.#work()
   }
 
   /** Begins a round at this time at the latest. */
   wakeAt(atMs: number): void {
-    if (this.#state === 'working') this.#askedMs = Math.min(this.#askedMs, atMs)
+    if (this.#state === 'working') this.#requestedMs = Math.min(this.#requestedMs, atMs)
     else if (!this.signal.aborted && atMs < this.#alarm.atMs) this.#alarm.set(atMs)
   }
 
@@ -179,7 +179,7 @@ export class DueWork<T> {
 
   /** Resolves when no entry is in flight. Rejects if one never reached the log. */
   async drained(): Promise<void> {
-    while (this.flights.size > 0) await this.#nextLanding()
+    while (this.flights.size > 0) await this.#nextSettled()
     if (this.#outcome === 'failed') throw new Error('an entry did not reach the log')
   }
 
@@ -194,9 +194,9 @@ export class DueWork<T> {
     let bytes = 0
     for (let taken = 0; taken < items.length; ) {
       const some = items.slice(taken, taken + readsMax)
-      const made = await Promise.all(some.map(item => job.messageOf(item)))
+      const prepared = await Promise.all(some.map(item => job.messageOf(item)))
       this.signal.throwIfAborted()
-      for (const [i, message] of made.entries()) {
+      for (const [i, message] of prepared.entries()) {
         if (message === 'stop') return { taken, done, messages }
         if (message !== 'skip') {
           const size = message === null ? 0 : message.body.length + message.properties.length
@@ -226,16 +226,16 @@ export class DueWork<T> {
     if (typeof stored === 'string') return stored
     this.flights.add(items)
     stored.then(
-      reachedLog => this.#land(items, reachedLog),
+      reachedLog => this.#settle(items, reachedLog),
       (error: unknown) => {
         if (!this.signal.aborted) this.#warn(error)
-        this.#land(items, false)
+        this.#settle(items, false)
       }
     )
     return null
   }
 
-  #land(items: readonly T[], reachedLog: boolean): void {
+  #settle(items: readonly T[], reachedLog: boolean): void {
     this.flights.delete(items)
     if (!reachedLog) this.#outcome = 'failed'
     else if (this.flights.size === 0 && this.#outcome === 'inDoubt') this.#outcome = 'known'
@@ -243,7 +243,7 @@ export class DueWork<T> {
     if (this.flights.size === 0 && this.#outcome === 'failed') this.wake()
   }
 
-  async #nextLanding(): Promise<void> {
+  async #nextSettled(): Promise<void> {
     await new Promise<void>(resolve => {
       this.#onSettled = resolve
     })
@@ -260,22 +260,22 @@ export class DueWork<T> {
       if (this.signal.aborted) return
       this.#warn(error)
       nextMs = this.#options.timeMs() + RETRY_MS
-      this.#askedMs = NEVER
+      this.#requestedMs = NEVER
     }
     this.#state = 'asleep'
-    this.#alarm.set(Math.min(nextMs, this.#askedMs))
-    this.#askedMs = NEVER
+    this.#alarm.set(Math.min(nextMs, this.#requestedMs))
+    this.#requestedMs = NEVER
   }
 
   async #step(): Promise<number> {
     if (this.#mustWait()) {
-      await this.#nextLanding()
+      await this.#nextSettled()
       return AT_ONCE
     }
-    this.#askedMs = NEVER
+    this.#requestedMs = NEVER
     if (this.#outcome === 'failed') {
       this.#outcome = 'known'
-      this.#options.goBack?.()
+      this.#options.rewind?.()
       return this.#options.timeMs() + RETRY_MS
     }
     // Avoids an extra microtask: requests that arrive after the due time must find its work

@@ -13,7 +13,7 @@ import { storedBytes } from '../stats/index.ts'
 
 /** The parts of a broker that due work needs. */
 export interface DueContext extends Pick<CoreContext, 'platform' | 'logger' | 'store' | 'stats'> {
-  readonly topics: { isQueueOver(topic: string, queueId: number): boolean }
+  readonly topics: { isQueueClosed(topic: string, queueId: number): boolean }
 }
 
 /** Interval for polling an entry whose outcome is unknown, in ms. */
@@ -83,7 +83,7 @@ function append(
   if (messages.length === 0)
     return settled(broker, term, messages, mark, options, execute(term, mark))
   // The logical queue has moved since the message was built. A later attempt sends it there.
-  if (messages.some(({ topic, queueId }) => broker.topics.isQueueOver(topic, queueId)))
+  if (messages.some(({ topic, queueId }) => broker.topics.isQueueClosed(topic, queueId)))
     return 'busy'
   const result = term.tryAppend(messages, { commands: mark.commands, freesSpace: options.moves })
   return typeof result === 'string'

@@ -79,10 +79,15 @@ export class MemberLinks {
   async #prove(address: string): Promise<MemberLink> {
     const connection = this.#client.open(address)
     try {
-      const asked = await connection.invoke(request(CHALLENGE), OPEN_TIMEOUT_MS)
-      if (asked.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
+      const challengeResponse = await connection.invoke(request(CHALLENGE), OPEN_TIMEOUT_MS)
+      if (challengeResponse.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
         return { connection, oldKey: oldKeyOf(this.#store) ?? '' }
-      const proof = membershipProof(memberKeyOf(this.#store), address, challengeOf(asked), null)
+      const proof = membershipProof(
+        memberKeyOf(this.#store),
+        address,
+        challengeOf(challengeResponse),
+        null
+      )
       const { code, remark } = await connection.invoke(introduce(proof, null), OPEN_TIMEOUT_MS)
       if (code !== ResponseCode.SUCCESS)
         throw new Error(`${address} rejects this member: ${remark}`)

@@ -19,7 +19,7 @@ export interface LongPollsOptions<T> {
   /** Returns whether a poll must not wait any longer; `nowMs` is monotonic. */
   readonly isOver: (poll: T, nowMs: number) => boolean
   /** Called when a poll stops waiting, before it is rerun. */
-  readonly left: (poll: T) => void
+  readonly onRemoved: (poll: T) => void
   /** Reruns a poll. */
   readonly again: (poll: T) => void
 }
@@ -55,7 +55,7 @@ export class LongPolls<T extends LongPoll> {
 
   /** Returns false if a limit is reached. */
   add(poll: T): boolean {
-    if (!this.#quota.enter(poll)) return false
+    if (!this.#quota.acquire(poll)) return false
     this.#waiting.add(poll)
     this.#timer ??= this.#clock.every(this.#options.checkIntervalMs, () => this.#checkTimeouts())
     return true
@@ -73,12 +73,12 @@ export class LongPolls<T extends LongPoll> {
   }
 
   /** Calls `onArrival` for each arrival if any poll waits. */
-  arrived(arrivals: readonly Arrival[], heed: (arrival: Arrival) => void): void {
+  arrived(arrivals: readonly Arrival[], onArrival: (arrival: Arrival) => void): void {
     if (this.#waiting.size === 0) return
     this.#workLeft = ARRIVAL_WORK_MAX
     for (const arrival of arrivals) {
       this.#responses.clear()
-      heed(arrival)
+      onArrival(arrival)
     }
   }
 
@@ -116,8 +116,8 @@ export class LongPolls<T extends LongPoll> {
 
   #remove(poll: T): boolean {
     if (!this.#waiting.delete(poll)) return false
-    this.#quota.leave(poll)
-    this.#options.left(poll)
+    this.#quota.release(poll)
+    this.#options.onRemoved(poll)
     return true
   }
 

@@ -34,7 +34,7 @@ export class PollQuota {
   }
 
   /** Acquires a slot; returns false if a limit is reached. */
-  enter(poll: PollCost): boolean {
+  acquire(poll: PollCost): boolean {
     const { id, remoteAddress } = poll.connection
     const client = this.#clients.get(id) ?? { host: hostOf(remoteAddress), polls: 0 }
     const weight = weightOf(poll)
@@ -51,7 +51,7 @@ export class PollQuota {
     return true
   }
 
-  leave(poll: PollCost): void {
+  release(poll: PollCost): void {
     const { id } = poll.connection
     const client = this.#clients.get(id)
     if (client === undefined) return

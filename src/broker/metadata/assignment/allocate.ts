@@ -39,20 +39,21 @@ export function assign(
   queues: readonly MessageQueue[],
   clientId: string,
   clients: readonly string[],
-  share: number | null
+  popShare: number | null
 ): readonly MessageQueue[] | null {
   const strategy = strategies.get(strategyName)
   if (strategy === undefined) return null
   const sorted = [...queues].sort(compareQueues)
   const members = [...clients].sort(compareText)
-  if (share !== null && (share <= 0 || share >= members.length - 1)) return wholeBrokers(sorted)
+  if (popShare !== null && (popShare <= 0 || popShare >= members.length - 1))
+    return wholeBrokers(sorted)
   const position = members.indexOf(clientId)
   if (position < 0 || sorted.length === 0) return []
-  if (share === null) return strategy(sorted, position, members.length)
+  if (popShare === null) return strategy(sorted, position, members.length)
   // With more members than queues, each member gets one.
   if (members.length > sorted.length) return [sorted[position % sorted.length]!]
   const shared = new Set<MessageQueue>()
-  for (let i = 0; i <= share; i++)
+  for (let i = 0; i <= popShare; i++)
     for (const queue of strategy(sorted, (position + i) % members.length, members.length))
       shared.add(queue)
   return [...shared]

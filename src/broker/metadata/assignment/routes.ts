@@ -19,16 +19,16 @@ const timeoutMs = 3_000
 /** Time after which a failed query is repeated, ms. */
 const failureKeptMs = 1_000
 
-interface Known {
+interface CachedRoute {
   queues: readonly MessageQueue[] | null
   staleMs: number
-  asking: Promise<void> | null
+  refreshing: Promise<void> | null
 }
 
 /** Queues of a topic on all broker groups, from the name servers. */
 export class SubscribeRoutes {
   readonly #broker: Needs
-  readonly #topics = new BoundedMap<string, Known>(topicsMax)
+  readonly #topics = new BoundedMap<string, CachedRoute>(topicsMax)
 
   constructor(broker: Needs) {
     this.#broker = broker
@@ -42,17 +42,17 @@ export class SubscribeRoutes {
     const { clock } = this.#broker.platform
     let known = this.#topics.get(topic)
     if (known === undefined) {
-      known = { queues: null, staleMs: 0, asking: null }
+      known = { queues: null, staleMs: 0, refreshing: null }
       this.#topics.set(topic, known)
     }
     if (known.staleMs <= clock.monotonicMs()) {
-      known.asking ??= this.#ask(topic, known)
-      if (known.queues === null) await known.asking
+      known.refreshing ??= this.#refresh(topic, known)
+      if (known.queues === null) await known.refreshing
     }
     return known.queues
   }
 
-  async #ask(topic: string, known: Known): Promise<void> {
+  async #refresh(topic: string, known: CachedRoute): Promise<void> {
     const { clock } = this.#broker.platform
     const response = await this.#fromNameServers(topic)
     // Without a response from a name server, this group's own queues are used.
@@ -64,7 +64,7 @@ export class SubscribeRoutes {
         ? failureKeptMs
         : this.#broker.config.values.loadBalancePollNameServerInterval
     known.staleMs = clock.monotonicMs() + (response === 'unknown' ? failureKeptMs : keptMs)
-    known.asking = null
+    known.refreshing = null
   }
 
   /** Returns null if no name server responds. */

@@ -8,12 +8,12 @@ import type { ConsumerGroup, ConsumerTable } from './consumers.ts'
  * Window in which changes of a group are combined into one notification, in ms. Otherwise thousands
  * of members that connect at once would each be notified of every other.
  */
-const gatherMs = 50
+const debounceMs = 50
 
 /**
  * Sends NOTIFY_CONSUMER_IDS_CHANGED (40) to all members of a changed group, including the new one.
  */
-export class ChangeNotices {
+export class ChangeNotifier {
   readonly #clock: Clock
   readonly #config: LiveConfig
   readonly #groups: GroupService
@@ -41,7 +41,7 @@ export class ChangeNotices {
       if (group.messageModel === 'BROADCASTING') return
     }
     this.#changed.add(group.name)
-    this.#timer ??= this.#clock.after(gatherMs, () => this.#send(consumers()))
+    this.#timer ??= this.#clock.after(debounceMs, () => this.#send(consumers()))
   }
 
   /**

@@ -9,7 +9,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
-import { askOtherMembers } from './consumerIds.ts'
+import { queryOtherMembers } from './consumerIds.ts'
 
 /** Returns the user that is connected to this member with the id; undefined if none is. */
 function ownerOf(
@@ -44,7 +44,7 @@ export function ownerElsewhere(
   broker: MetadataContext
 ): Promise<string | undefined> | null {
   if (!broker.gate.knowsUsers || ownerOf(clientId, broker) !== undefined) return null
-  return askOtherMembers(broker, request(CLIENT_OWNER, { clientId })).then(responses =>
+  return queryOtherMembers(broker, request(CLIENT_OWNER, { clientId })).then(responses =>
     responses.map(({ extFields }) => extFields?.['user']).find(user => user !== undefined)
   )
 }

@@ -31,9 +31,9 @@ export interface ConnectionClients {
 export function clientsOf(connection: Connection): ConnectionClients {
   const present = connection.attachment as ConnectionClients | undefined | null
   if (present !== undefined && present !== null) return present
-  const made: ConnectionClients = { producerGroups: new Set(), consumerGroups: new Set() }
-  connection.attachment = made
-  return made
+  const created: ConnectionClients = { producerGroups: new Set(), consumerGroups: new Set() }
+  connection.attachment = created
+  return created
 }
 
 /** Throws LimitReachedError if a limit keeps the client of this connection out of the group. */

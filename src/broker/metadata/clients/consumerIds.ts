@@ -31,7 +31,7 @@ export async function consumerIds(broker: MetadataContext, group: string): Promi
     consumerGroup: group,
     [OWN_CONSUMERS_ONLY]: 'true'
   })
-  const responses = await askOtherMembers(broker, query)
+  const responses = await queryOtherMembers(broker, query)
   const more = responses.flatMap(
     ({ body }) => GetConsumerListByGroupResponseBody.decode(body).consumerIdList
   )
@@ -39,7 +39,7 @@ export async function consumerIds(broker: MetadataContext, group: string): Promi
 }
 
 /** Resolves to the successful responses of the connected members. Late ones are omitted. */
-export async function askOtherMembers(
+export async function queryOtherMembers(
   broker: MetadataContext,
   query: RemotingCommand
 ): Promise<RemotingCommand[]> {

@@ -50,8 +50,8 @@ export const heartbeat: Handler<MetadataContext> = {
       )
     const { clientID: clientId } = data
     const sender = clientOf(request, caller)
-    const asking = ownerElsewhere(clientId, broker)
-    const owner = asking === null ? undefined : await asking
+    const ownerQuery = ownerElsewhere(clientId, broker)
+    const owner = ownerQuery === null ? undefined : await ownerQuery
     const rejection =
       idRejection(clientId, sender, broker) ?? idRejection(clientId, sender, broker, owner)
     if (rejection !== null) return rejection
@@ -64,7 +64,7 @@ export const heartbeat: Handler<MetadataContext> = {
     let rejected = 0
     let reason = ''
     /** Returns false if a limit forbids what `register` does. */
-    const isTaken = (register: () => void): boolean => {
+    const tryRegister = (register: () => void): boolean => {
       try {
         register()
         return true
@@ -76,14 +76,16 @@ export const heartbeat: Handler<MetadataContext> = {
       }
     }
     for (const { groupName } of data.producerDataSet)
-      isTaken(() => broker.producers.register(groupName, client, caller.connection))
-    const taken: ConsumerData[] = []
+      tryRegister(() => broker.producers.register(groupName, client, caller.connection))
+    const accepted: ConsumerData[] = []
     const rejectsPulls = broker.config.values.rejectPullConsumerEnable
     for (const consumer of data.consumerDataSet)
       if (rejectsPulls && consumer.consumeType === 'CONSUME_ACTIVELY') continue
-      else if (isTaken(() => takeConsumer(consumer, data.withoutSub, client, caller, broker)))
-        taken.push(consumer)
-    await Promise.all(taken.map(consumer => makeGroup(consumer, broker)))
+      else if (
+        tryRegister(() => registerConsumer(consumer, data.withoutSub, client, caller, broker))
+      )
+        accepted.push(consumer)
+    await Promise.all(accepted.map(consumer => createGroup(consumer, broker)))
     if (rejected > 0) {
       broker.logger.warn('LMQ3052: Heartbeat rejected: a limit is reached', {
         clientId,
@@ -100,7 +102,7 @@ export const heartbeat: Handler<MetadataContext> = {
   }
 }
 
-function takeConsumer(
+function registerConsumer(
   consumer: ConsumerData,
   withoutSub: boolean,
   client: Registrant,
@@ -147,9 +149,9 @@ function subscriptionOf(data: SubscriptionData, filters: FilterCache): Subscript
   }
 }
 
-async function makeGroup(consumer: ConsumerData, broker: MetadataContext): Promise<void> {
+async function createGroup(consumer: ConsumerData, broker: MetadataContext): Promise<void> {
   const name = consumer.groupName
-  if (!broker.isLeader() || !(broker.groups.find(name) || broker.groups.mayBeMade(name))) return
+  if (!broker.isLeader() || !(broker.groups.find(name) || broker.groups.mayBeCreated(name))) return
   try {
     const group = await broker.groups.ensure(name)
     if (consumer.messageModel === 'CLUSTERING') {

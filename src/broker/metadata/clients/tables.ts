@@ -1,6 +1,6 @@
 import type { Feature } from '../../core/feature.ts'
 import type { MetadataContext } from '../context.ts'
-import { ChangeNotices } from './changeNotices.ts'
+import { ChangeNotifier } from './changeNotices.ts'
 import { ConsumerTable } from './consumers.ts'
 import { ClientHousekeeping } from './housekeeping.ts'
 import { ProducerTable } from './producers.ts'
@@ -15,7 +15,7 @@ export function clientTables({
   limits: fair,
   groups
 }: Needs): { producers: ProducerTable; consumers: ConsumerTable; feature: Feature } {
-  const notices = new ChangeNotices(clock, config, groups)
+  const notices = new ChangeNotifier(clock, config, groups)
   const groupsMax = (): number => config.values.maxGroups
   const membersMax = (): number => config.values.maxClientsPerGroup
   const subscriptionsMax = (): number => config.values.maxSubscriptionsPerGroup

@@ -103,7 +103,7 @@ function comparedWith(node: NumberNode, slot: number): (at: PropertyLookup) => n
   }
 }
 
-const holds: Readonly<Record<OrderOperator, (sign: number) => boolean>> = {
+const orderTests: Readonly<Record<OrderOperator, (sign: number) => boolean>> = {
   '<': sign => sign < 0,
   '<=': sign => sign <= 0,
   '>': sign => sign > 0,
@@ -117,14 +117,14 @@ export function compileOrder(
   right: Node,
   within: Compiling
 ): Test {
-  const isSo = holds[operator]
+  const isSatisfied = orderTests[operator]
   if (left.kind === 'property' && isNumber(right)) {
     const slot = within.scan.slotOf(left.name)
     const compared = comparedWith(right, slot)
     return at => {
       if (!at.has(slot)) return Outcome.null
       const sign = compared(at)
-      return Number.isNaN(sign) ? Outcome.failed : outcomeOf(isSo(sign))
+      return Number.isNaN(sign) ? Outcome.failed : outcomeOf(isSatisfied(sign))
     }
   }
   return generalOrder(operator, left, right, within)
@@ -137,7 +137,7 @@ export function generalOrder(
   right: Node,
   within: Compiling
 ): Test {
-  const isSo = holds[operator]
+  const isSatisfied = orderTests[operator]
   const leftOf = operand(left, within)
   const rightOf = operand(right, within)
   return at => {
@@ -148,7 +148,7 @@ export function generalOrder(
     if (other === FAILED) return Outcome.failed
     if (other === null) return Outcome.null
     const sign = orderValues(one, other)
-    return sign === FAILED ? Outcome.failed : outcomeOf(isSo(sign))
+    return sign === FAILED ? Outcome.failed : outcomeOf(isSatisfied(sign))
   }
 }
 

@@ -12,7 +12,7 @@ const KEPT_CHARACTERS_MAX = 262_144
 export class FilterCache {
   readonly #logger: Logger
   /** In order of use, the latest last. */
-  readonly #kept = new Map<string, SqlFilter | FilterSyntaxError>()
+  readonly #cache = new Map<string, SqlFilter | FilterSyntaxError>()
   #characters = 0
 
   constructor(logger: Logger) {
@@ -21,26 +21,26 @@ export class FilterCache {
 
   /** Compiles a SQL92 expression. Never throws. */
   compile(expression: string): SqlFilter | FilterSyntaxError {
-    const known = this.#kept.get(expression)
+    const known = this.#cache.get(expression)
     if (known !== undefined) {
-      this.#kept.delete(expression)
-      this.#kept.set(expression, known)
+      this.#cache.delete(expression)
+      this.#cache.set(expression, known)
       return known
     }
-    const made = this.#make(expression)
+    const compiled = this.#compile(expression)
     // An expression that is too long would only displace the others.
-    if (expression.length > EXPRESSION_CHARACTERS_MAX) return made
-    this.#kept.set(expression, made)
+    if (expression.length > EXPRESSION_CHARACTERS_MAX) return compiled
+    this.#cache.set(expression, compiled)
     this.#characters += expression.length
-    for (const oldest of this.#kept.keys()) {
-      if (this.#kept.size <= EXPRESSIONS_MAX && this.#characters <= KEPT_CHARACTERS_MAX) break
-      this.#kept.delete(oldest)
+    for (const oldest of this.#cache.keys()) {
+      if (this.#cache.size <= EXPRESSIONS_MAX && this.#characters <= KEPT_CHARACTERS_MAX) break
+      this.#cache.delete(oldest)
       this.#characters -= oldest.length
     }
-    return made
+    return compiled
   }
 
-  #make(expression: string): SqlFilter | FilterSyntaxError {
+  #compile(expression: string): SqlFilter | FilterSyntaxError {
     try {
       return new SqlFilter(expression)
     } catch (error) {

@@ -94,7 +94,7 @@ class Parser {
   readonly #text: string
   readonly #lexer: Lexer
   #token: Token | null = null
-  #behind: Token | null = null
+  #lookahead: Token | null = null
   /** Kinds of tokens that were acceptable in place of the current one. */
   readonly #expected = new Set<Kind>()
   #depth = 0
@@ -118,16 +118,16 @@ class Parser {
   }
 
   /** Returns the token after the current one. */
-  #peekBehind(): Token {
+  #peekAhead(): Token {
     this.#peek()
-    this.#behind ??= this.#lexer.next()
-    return this.#behind
+    this.#lookahead ??= this.#lexer.next()
+    return this.#lookahead
   }
 
   #take(): Token {
     const token = this.#peek()
-    this.#token = this.#behind
-    this.#behind = null
+    this.#token = this.#lookahead
+    this.#lookahead = null
     this.#expected.clear()
     return token
   }
@@ -224,7 +224,7 @@ class Parser {
       this.#term()
       const negated = this.#has(Kind.not)
       if (negated) {
-        if (!negatable.includes(this.#peekBehind().kind)) throw this.#notNegatable()
+        if (!negatable.includes(this.#peekAhead().kind)) throw this.#notNegatable()
         this.#take()
       }
       left = this.#comparisonOf(left, negated)

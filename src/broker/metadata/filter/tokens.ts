@@ -34,7 +34,7 @@ export const Kind = {
 } as const
 export type Kind = (typeof Kind)[keyof typeof Kind]
 
-const words = new Map<string, Kind>([
+const keywords = new Map<string, Kind>([
   ['NOT', Kind.not],
   ['AND', Kind.and],
   ['OR', Kind.or],
@@ -49,7 +49,7 @@ const words = new Map<string, Kind>([
   ['ENDSWITH', Kind.endsWith]
 ])
 
-const signs = new Map<string, Kind>([
+const symbols = new Map<string, Kind>([
   ['=', Kind.equal],
   ['<>', Kind.notEqual],
   ['>', Kind.greater],
@@ -69,7 +69,7 @@ const images = new Map<Kind, string>([
   [Kind.float, '<FLOATING_POINT_LITERAL>'],
   [Kind.string, '<STRING_LITERAL>'],
   [Kind.name, '<ID>'],
-  ...[...words, ...signs].map(([text, kind]): [Kind, string] => [kind, `"${text}"`])
+  ...[...keywords, ...symbols].map(([text, kind]): [Kind, string] => [kind, `"${text}"`])
 ])
 
 /** Returns the name of a kind in messages. */
@@ -144,7 +144,7 @@ export class Lexer {
   #word(at: number): Token | null {
     const text = this.#match(name, at)
     if (text === '') return null
-    return { kind: words.get(text.toUpperCase()) ?? Kind.name, text, at }
+    return { kind: keywords.get(text.toUpperCase()) ?? Kind.name, text, at }
   }
 
   /**
@@ -166,7 +166,7 @@ export class Lexer {
 
   #sign(at: number): Token | null {
     const text = this.#match(sign, at)
-    return text === '' ? null : { kind: signs.get(text)!, text, at }
+    return text === '' ? null : { kind: symbols.get(text)!, text, at }
   }
 
   #nothingAt(at: number): TokenError {

@@ -15,7 +15,7 @@ import { newGroup, UnusedGroups } from './unusedGroups.ts'
 /** Pause after a search that found no unused group, ms. */
 const RESCAN_MS = 5_000
 /** Maximum number of groups that are created concurrently. */
-const MAKING_MAX = 10_000
+const CREATING_MAX = 10_000
 
 /** The consumer groups of this broker: read from the replicated table, created through the log. */
 export class GroupService {
@@ -28,7 +28,7 @@ export class GroupService {
   #clearing: Promise<void> | null = null
   /** Monotonic time of the next search for unused groups, ms. */
   #clearAgainMs = 0
-  readonly #making = new Map<string, Promise<GroupSettings>>()
+  readonly #creating = new Map<string, Promise<GroupSettings>>()
   /** Number of groups that are being added to the table. */
   #reserved = 0
   /** Defaults of groups that are not in the log yet, so that pulls do not wait for it. */
@@ -65,24 +65,24 @@ export class GroupService {
   findOrDefault(group: string): GroupSettings | undefined {
     const present = this.find(group)
     if (present !== undefined) return present
-    if (!this.mayBeMade(group)) return undefined
+    if (!this.mayBeCreated(group)) return undefined
     let settings = this.#defaults.get(group)
     if (settings === undefined) {
       settings = newGroup(group)
       this.#defaults.capacity = this.#config.values.maxGroups
       this.#defaults.set(group, settings)
     }
-    if (this.#store.ready && !this.#making.has(group))
+    if (this.#store.ready && !this.#creating.has(group))
       this.ensure(group).catch(error => this.#failed(group, error))
     return settings
   }
 
   /** Returns the same as `findOrDefault`, without creating the group. */
   peek(group: string): GroupSettings | undefined {
-    return this.find(group) ?? (this.mayBeMade(group) ? newGroup(group) : undefined)
+    return this.find(group) ?? (this.mayBeCreated(group) ? newGroup(group) : undefined)
   }
 
-  mayBeMade(group: string): boolean {
+  mayBeCreated(group: string): boolean {
     const { autoCreateSubscriptionGroup, enableCreateSysGroup } = this.#config.values
     return (
       groupProblem(group) === null &&
@@ -99,17 +99,17 @@ export class GroupService {
   ensure(group: string): Promise<GroupSettings> {
     const present = this.find(group)
     if (present !== undefined) return Promise.resolve(present)
-    const making = this.#making.get(group)
-    if (making !== undefined) return making
-    if (this.#making.size >= MAKING_MAX)
+    const creating = this.#creating.get(group)
+    if (creating !== undefined) return creating
+    if (this.#creating.size >= CREATING_MAX)
       return Promise.reject(
         new LimitReachedError(
-          `subscription group [${group}] was not created: ${MAKING_MAX} are being created`
+          `subscription group [${group}] was not created: ${CREATING_MAX} are being created`
         )
       )
-    const made = this.#make(group)
-    this.#making.set(group, made)
-    return made
+    const created = this.#create(group)
+    this.#creating.set(group, created)
+    return created
   }
 
   /**
@@ -164,7 +164,7 @@ export class GroupService {
     ])
   }
 
-  async #make(name: string): Promise<GroupSettings> {
+  async #create(name: string): Promise<GroupSettings> {
     try {
       const group = newGroup(name)
       await this.withCapacity(name, () =>
@@ -174,7 +174,7 @@ export class GroupService {
       this.#logger.info('Subscription group created', { group: name })
       return this.find(name) ?? newGroup(name)
     } finally {
-      this.#making.delete(name)
+      this.#creating.delete(name)
       this.#defaults.delete(name)
     }
   }

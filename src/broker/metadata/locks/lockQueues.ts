@@ -70,12 +70,12 @@ export const lockQueues: Handler<MetadataContext> = {
     const { group, isHandover } = groupOfLock(body.consumerGroup)
     // Locks stay in the table until their group's next request, so only known groups may hold any.
     if (broker.actingLocks === null && broker.groups.find(group) === undefined) {
-      if (!broker.groups.mayBeMade(group))
+      if (!broker.groups.mayBeCreated(group))
         return response(ResponseCode.SUCCESS, null, null, LockBatchResponseBody.encode(nothing))
       await broker.groups.ensure(group)
     }
     const onlyFromMembers = isHandover && broker.actingLocks === null
-    if (onlyFromMembers) await unlockGone(body, group, broker)
+    if (onlyFromMembers) await unlockDeparted(body, group, broker)
     const requested = requestedOf(body, broker)
     const granted = new Set((await lock(body, broker)).map(keyOf))
     const lockOKMQSet = requested
@@ -95,7 +95,7 @@ function keyOf({ topic, queueId }: QueueRef): string {
  * Releases the requested queues of clients that have left the group. A concurrent consumer only
  * waits for a member that is still processing a queue.
  */
-async function unlockGone(
+async function unlockDeparted(
   { consumerGroup: name, clientId, ...body }: LockBatchRequestBody,
   group: string,
   broker: MetadataContext

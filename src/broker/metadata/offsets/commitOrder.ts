@@ -54,7 +54,7 @@ export class CommitOrder {
   }
 
   /** Records the commit for the group's queue `key`. Returns whether it is certainly in order. */
-  isSure({ forwarded, connection, heldMs }: Caller, key: string): boolean {
+  isInOrder({ forwarded, connection, heldMs }: Caller, key: string): boolean {
     const nowMs = this.#clock.monotonicMs()
     if (forwarded) {
       this.#prune(nowMs)
@@ -93,17 +93,17 @@ export class CommitOrder {
 
   #markUncertain(key: string): void {
     this.#uncertainMs.set(key, Number.POSITIVE_INFINITY)
-    if (this.#young.size + this.#old.size === 0) this.#clock.atTickEnd(() => this.#turned())
+    if (this.#young.size + this.#old.size === 0) this.#clock.atTickEnd(() => this.#tickEnded())
     this.#young.add(key)
   }
 
   /** Ends a tick: connections that were pending at the last call have been accepted by now. */
-  #turned(): void {
+  #tickEnded(): void {
     const nowMs = this.#clock.monotonicMs()
     for (const key of this.#old) if (!this.#young.has(key)) this.#uncertainMs.set(key, nowMs)
     this.#old = this.#young
     this.#young = new Set()
-    if (this.#old.size > 0) this.#clock.atTickEnd(() => this.#turned())
+    if (this.#old.size > 0) this.#clock.atTickEnd(() => this.#tickEnded())
   }
 
   #prune(nowMs: number): void {

@@ -31,21 +31,25 @@ export class OffsetService {
   readonly order: CommitOrder
   readonly moved: MovedReaders
   readonly #store: Store
-  readonly #kept: SlaveOffsets | null
+  readonly #buffered: SlaveOffsets | null
 
   /** `buffered` is null if this broker is neither master nor slave. */
-  constructor({ store, platform, logger }: Needs, order: CommitOrder, kept: SlaveOffsets | null) {
+  constructor(
+    { store, platform, logger }: Needs,
+    order: CommitOrder,
+    buffered: SlaveOffsets | null
+  ) {
     this.moved = new MovedReaders(store, platform.clock, logger)
     this.#store = store
     this.order = order
-    this.#kept = kept
+    this.#buffered = buffered
   }
 
   /**
    * Commits an offset that is piggybacked on a pull. It only moves forward; a known offset costs
    * nothing.
    */
-  ride(group: string, topic: string, queueId: number, offset: number): void {
+  commitFromPull(group: string, topic: string, queueId: number, offset: number): void {
     if (!this.#store.ready || this.#store.tables.consumerOffset(group, topic, queueId) >= offset)
       return
     this.#store.offsets.commit(this.#resolved({ group, topic, queueId, offset }))
@@ -59,8 +63,8 @@ export class OffsetService {
     offset: { group: string; topic: string; queueId: number; offset: number },
     { heldMs, mayGoBack }: { heldMs: number; mayGoBack: boolean }
   ): void {
-    if (this.#kept?.lacksMaster === true) {
-      this.#kept.put(offset, mayGoBack)
+    if (this.#buffered?.lacksMaster === true) {
+      this.#buffered.put(offset, mayGoBack)
       return
     }
     const taken = this.#store.offsets.commit(this.#resolved(offset), { ageMs: heldMs, mayGoBack })
@@ -72,17 +76,17 @@ export class OffsetService {
     offset: { group: string; topic: string; queueId: number; offset: number },
     { heldMs, mayGoBack }: { heldMs: number; mayGoBack: boolean }
   ): Promise<void> {
-    if (this.#kept?.lacksMaster !== true)
+    if (this.#buffered?.lacksMaster !== true)
       await this.#store.offsets.commitAndWait(this.#resolved(offset), { ageMs: heldMs, mayGoBack })
-    else if (this.#kept.put(offset, mayGoBack)) await this.#kept.write()
+    else if (this.#buffered.put(offset, mayGoBack)) await this.#buffered.write()
     else
       throw new LimitReachedError('this slave cannot buffer more offsets until its master is back')
   }
 
   /** Returns the offset as this node knows it now, -1 if there is none. */
   known(group: string, topic: string, queueId: number): number {
-    return this.#kept?.lacksMaster === true
-      ? this.#kept.find(group, topic, queueId)
+    return this.#buffered?.lacksMaster === true
+      ? this.#buffered.find(group, topic, queueId)
       : this.#store.tables.consumerOffset(group, topic, queueId)
   }
 
@@ -91,7 +95,7 @@ export class OffsetService {
    * accepted before. Rejects with NotLeaderError.
    */
   async query(group: string, topic: string, queueId: number): Promise<number> {
-    if (this.#kept?.lacksMaster === true) return this.#kept.find(group, topic, queueId)
+    if (this.#buffered?.lacksMaster === true) return this.#buffered.find(group, topic, queueId)
     await this.#store.offsets.settle()
     await this.#store.raft.readIndex()
     const stored = this.#store.tables.consumerOffset(group, topic, queueId)
@@ -127,6 +131,6 @@ export class OffsetService {
    * local ones. Rejects with NotLeaderError.
    */
   async endsAreKnown(): Promise<void> {
-    if (this.#kept?.lacksMaster !== true) await this.#store.raft.readIndex()
+    if (this.#buffered?.lacksMaster !== true) await this.#store.raft.readIndex()
   }
 }

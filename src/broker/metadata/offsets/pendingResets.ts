@@ -54,7 +54,7 @@ export class PendingResets {
   }
 
   /** Ends a reset: the consumer pulls from its offset. */
-  followed(group: string, topic: string, queueId: number): void {
+  complete(group: string, topic: string, queueId: number): void {
     this.#end(keyOf(group, topic, queueId))
   }
 

@@ -39,10 +39,10 @@ export const updateConsumerOffset: Handler<MetadataContext> = {
     const { order, moved } = broker.offsets
     moved.check(progress, caller.address)
     const key = `${topic}@${group}@${queueId}`
-    const isSure = order.isSure(caller, key)
+    const isInOrder = order.isInOrder(caller, key)
     const mayGoBack =
       order.isReset(key, offset) ||
-      (isSure && !broker.consumers.isReplaced(group, caller.connection))
+      (isInOrder && !broker.consumers.isReplaced(group, caller.connection))
     const { heldMs } = caller
     if (isOneway(request)) {
       broker.offsets.update(progress, { heldMs, mayGoBack })

@@ -18,10 +18,10 @@ type Needs = Pick<MetadataContext, 'store'>
  * Property of a message that another group has forwarded (`storedElsewhere`): that group, and the
  * position in its log at which the message was pending.
  */
-export const SENT_ON = 'LMQ_SENT_ON'
+export const FORWARDED_FROM = 'LMQ_SENT_ON'
 /** Producer group of messages that another group forwards. */
 export const SENDERS = 'CLIENT_INNER_PRODUCER'
-const SENT_ON_NAME = Buffer.from(SENT_ON)
+const FORWARDED_FROM_NAME = Buffer.from(FORWARDED_FROM)
 const UNIQUE_KEY_NAME = Buffer.from(MessageProperty.UNIQ_KEY)
 /**
  * Maximum number of messages searched for one UNIQ_KEY: an application may send the same object
@@ -45,7 +45,7 @@ export function lateArrivalOf(header: SendHeader): LateArrival | null {
     findProperty(propertiesSource, propertiesAt, propertiesAt + propertiesBytes, name, range)
       ? propertiesSource.toString('utf8', range.start, range.end)
       : ''
-  const sentOn = property(SENT_ON_NAME)
+  const sentOn = property(FORWARDED_FROM_NAME)
   return sentOn === '' ? null : { topic, key: property(UNIQUE_KEY_NAME), sentOn }
 }
 
@@ -83,5 +83,7 @@ async function isStored(
     beginTimestamp: 0,
     endTimestamp: Number.MAX_SAFE_INTEGER
   })
-  return messages.some(bytes => decodeStoredMessage(bytes).properties.get(SENT_ON) === sentOn)
+  return messages.some(
+    bytes => decodeStoredMessage(bytes).properties.get(FORWARDED_FROM) === sentOn
+  )
 }

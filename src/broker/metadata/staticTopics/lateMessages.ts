@@ -11,7 +11,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { MessageInput } from '../../../store/index.ts'
 import type { MetadataContext } from '../context.ts'
-import { SENDERS, SENT_ON } from './lateArrivals.ts'
+import { SENDERS, FORWARDED_FROM } from './lateArrivals.ts'
 import { ownersOf, type StaticTopic } from './mapping.ts'
 
 type Needs = Pick<MetadataContext, 'logger' | 'config' | 'topics' | 'otherGroups'>
@@ -27,7 +27,7 @@ const STORED: readonly number[] = [
   ResponseCode.FLUSH_SLAVE_TIMEOUT
 ]
 /** Properties that would make the other group delay the message again. */
-const WAITED: readonly string[] = [
+const DELAY_PROPERTIES: readonly string[] = [
   MessageProperty.DELAY,
   MessageProperty.TIMER_DELAY_SEC,
   MessageProperty.TIMER_DELAY_MS,
@@ -50,7 +50,7 @@ export async function storedElsewhere(
   waitedAt: number,
   broker: Needs
 ): Promise<MessageInput | null> {
-  if (!broker.topics.isQueueOver(message.topic, message.queueId)) return message
+  if (!broker.topics.isQueueClosed(message.topic, message.queueId)) return message
   const topic = broker.topics.find(message.topic) as StaticTopic
   const { brokerName } = broker.config.settings
   const owners = ownersOf(topic, brokerName)
@@ -58,7 +58,7 @@ export async function storedElsewhere(
   const group = owner.next!.bname
   try {
     const send = sendOf(message, owner.queueId, `${brokerName}/${waitedAt}`)
-    const response = await broker.otherGroups.ask(group, send, { repeatable: true, signs: true })
+    const response = await broker.otherGroups.invoke(group, send, { repeatable: true, signs: true })
     if (response !== null && STORED.includes(response.code)) return null
     throw new Error(response?.remark ?? `code ${response?.code}`)
   } catch (error) {
@@ -73,8 +73,8 @@ export async function storedElsewhere(
 
 function sendOf(message: MessageInput, queueId: number, sentOn: string): RemotingCommand {
   const properties = decodeProperties(message.properties)
-  for (const name of WAITED) properties.delete(name)
-  properties.set(SENT_ON, sentOn)
+  for (const name of DELAY_PROPERTIES) properties.delete(name)
+  properties.set(FORWARDED_FROM, sentOn)
   if (!properties.has(MessageProperty.UNIQ_KEY)) properties.set(MessageProperty.UNIQ_KEY, sentOn)
   const fields = sendExtFields({
     producerGroup: SENDERS,

@@ -72,13 +72,17 @@ const owners = new WeakMap<QueueMapping, ReadonlyMap<number, Owner>>()
 export function ownersOf({ mapping }: StaticTopic, brokerName: string): ReadonlyMap<number, Owner> {
   const known = owners.get(mapping)
   if (known !== undefined) return known
-  const made = new Map<number, Owner>()
+  const byPhysicalId = new Map<number, Owner>()
   for (const [id, segments] of Object.entries(mapping.queues))
     for (const [at, segment] of segments.entries())
       if (segment.bname === brokerName)
-        made.set(segment.queueId, { queueId: Number(id), segment, next: segments[at + 1] ?? null })
-  owners.set(mapping, made)
-  return made
+        byPhysicalId.set(segment.queueId, {
+          queueId: Number(id),
+          segment,
+          next: segments[at + 1] ?? null
+        })
+  owners.set(mapping, byPhysicalId)
+  return byPhysicalId
 }
 
 /**

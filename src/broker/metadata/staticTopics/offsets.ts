@@ -17,12 +17,12 @@ import {
 import type { Caller, Handler } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
 import { isLogical, type StaticTopic, segmentsOf } from './mapping.ts'
-import { askSegment, endOf, passOn, textsOf, unknownQueue } from './passOn.ts'
+import { querySegment, endOf, forwardToOwner, textsOf, unknownQueue } from './passOn.ts'
 
-type AskedFields = Readonly<Record<string, number | boolean | string>>
+type QueryFields = Readonly<Record<string, number | boolean | string>>
 
 /** A request about a logical queue that this group leads. */
-interface Asked {
+interface LogicalRequest {
   readonly request: RemotingCommand
   readonly caller: Caller
   readonly broker: MetadataContext
@@ -32,11 +32,11 @@ interface Asked {
    * Sends the same request for the physical queue of a segment. Resolves to null if there is no
    * response.
    */
-  ask(segment: Segment, fields?: AskedFields): Promise<RemotingCommand | null>
+  ask(segment: Segment, fields?: QueryFields): Promise<RemotingCommand | null>
 }
 
 /** Handles a request about a logical queue; resolves to null for no response. */
-type LogicalHandler = (asked: Asked) => Promise<RemotingCommand | null>
+type LogicalHandler = (asked: LogicalRequest) => Promise<RemotingCommand | null>
 
 /**
  * Adds static topics to handlers of requests for offsets. The handlers themselves know physical
@@ -63,7 +63,7 @@ function overLogicalQueue(
       const response = handleLogically(handler, logicalHandler, topic, request, caller, broker)
       if (handler.withoutLeader !== 'silence') return response
       return response.then(
-        sent => (sent !== null && passingCodes.includes(sent.code) ? null : sent),
+        sent => (sent !== null && transientCodes.includes(sent.code) ? null : sent),
         () => null
       )
     }
@@ -71,7 +71,7 @@ function overLogicalQueue(
 }
 
 /** Codes of a group that is temporarily unavailable. Clients would mistake them for a result. */
-const passingCodes: readonly number[] = [
+const transientCodes: readonly number[] = [
   ResponseCode.SYSTEM_ERROR,
   ResponseCode.SERVICE_NOT_AVAILABLE
 ]
@@ -89,9 +89,10 @@ async function handleLogically(
   const segments = segmentsOf(topic, queueId)
   const last = segments.at(-1)
   if (last === undefined) return unknownQueue(topic, queueId, brokerName)
-  if (last.bname !== brokerName) return await passOn(request, last, broker, { repeatable: true })
-  const ask: Asked['ask'] = async (segment, fields = {}) => {
-    if (segment.bname !== brokerName) return await askSegment(request, segment, fields, broker)
+  if (last.bname !== brokerName)
+    return await forwardToOwner(request, last, broker, { repeatable: true })
+  const ask: LogicalRequest['ask'] = async (segment, fields = {}) => {
+    if (segment.bname !== brokerName) return await querySegment(request, segment, fields, broker)
     const changes = textsOf({ ...fields, queueId: segment.queueId, lo: false })
     const extFields = { ...request.extFields, ...changes }
     return await handler.handle({ ...request, extFields }, caller, broker)
@@ -200,7 +201,7 @@ const updateConsumerOffset: LogicalHandler = async ({
           .catch(() => null)
   } else if (known !== -1 && known !== setBackTo(segment)) {
     const key = `${queue.topic}@${group}@${queue.queueId}`
-    if (!broker.offsets.order.isSure(caller, key))
+    if (!broker.offsets.order.isInOrder(caller, key))
       return response(ResponseCode.SERVICE_NOT_AVAILABLE, 'the group has a larger offset')
     const mark = { ...queue, offset: setBackTo(segment) }
     await broker.store.execute({ type: 'setOffsets', offsets: [mark] })

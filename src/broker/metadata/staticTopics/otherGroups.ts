@@ -21,7 +21,7 @@ const RETRY_MS = 50
 /** Maximum number of requests in flight to other groups; more are rejected as busy. */
 const REQUESTS_MAX = 10_000
 
-export interface AskOptions {
+export interface InvokeOptions {
   /** Time for which the other group may hold the request, ms. */
   readonly holdMs?: number
   /** Whether the request is idempotent. */
@@ -41,8 +41,8 @@ export class OtherGroups {
   #addresses: ReadonlyMap<string, string> = new Map()
   /** Monotonic time at which the cached addresses expire, in ms. */
   #staleMs = 0
-  #asking: Promise<void> | null = null
-  #underWay = 0
+  #refreshing: Promise<void> | null = null
+  #inFlight = 0
 
   constructor(o: { platform: Platform; config: LiveConfig; client: RemotingClient }) {
     this.#platform = o.platform
@@ -55,12 +55,12 @@ export class OtherGroups {
    * reachable group keep their order. Rejects with RemotingError, or Error if no name server knows
    * the group.
    */
-  async ask(
+  async invoke(
     brokerName: string,
     command: RemotingCommand,
-    options: AskOptions = {}
+    options: InvokeOptions = {}
   ): Promise<RemotingCommand | null> {
-    if (this.#underWay >= REQUESTS_MAX)
+    if (this.#inFlight >= REQUESTS_MAX)
       throw new RemotingError(
         'LMQ_TOO_MANY_REQUESTS',
         `${REQUESTS_MAX} requests to other broker groups are in flight`
@@ -68,18 +68,18 @@ export class OtherGroups {
     const kept: RemotingCommand = { ...command }
     const { innerCredentials } = this.#config.settings
     if (options.signs === true && innerCredentials !== null) signRequest(kept, innerCredentials)
-    this.#underWay += 1
+    this.#inFlight += 1
     try {
-      return await this.#ask(brokerName, kept, options)
+      return await this.#invoke(brokerName, kept, options)
     } finally {
-      this.#underWay -= 1
+      this.#inFlight -= 1
     }
   }
 
-  async #ask(
+  async #invoke(
     brokerName: string,
     command: RemotingCommand,
-    { holdMs = 0, repeatable = false }: AskOptions
+    { holdMs = 0, repeatable = false }: InvokeOptions
   ): Promise<RemotingCommand | null> {
     const { clock } = this.#platform
     const { forwardHoldMillis, forwardTimeoutMillis } = this.#config.values
@@ -109,14 +109,14 @@ export class OtherGroups {
   }
 
   #refresh(): Promise<void> {
-    this.#asking ??= this.#askNameServers().finally(() => {
-      this.#asking = null
+    this.#refreshing ??= this.#queryNameServers().finally(() => {
+      this.#refreshing = null
     })
-    return this.#asking
+    return this.#refreshing
   }
 
   /** Keeps the known addresses if no name server responds. */
-  async #askNameServers(): Promise<void> {
+  async #queryNameServers(): Promise<void> {
     const { clock } = this.#platform
     for (const nameServer of this.#config.settings.nameServers) {
       try {

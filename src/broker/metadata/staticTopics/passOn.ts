@@ -11,7 +11,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { MetadataContext } from '../context.ts'
 import type { StaticTopic } from './mapping.ts'
-import type { AskOptions } from './otherGroups.ts'
+import type { InvokeOptions } from './otherGroups.ts'
 
 /**
  * Remark prefix of a request that another group forwarded, followed by the generation of its queue.
@@ -24,11 +24,11 @@ const PASSED_ON = 'passed on for generation '
  * queue has moved only at their next route refresh. RocketMQ rejects the request, and sends fail
  * until then. Each hop needs a newer generation, so a request never loops.
  */
-export async function passOn(
+export async function forwardToOwner(
   command: RemotingCommand,
   { bname, gen }: Segment,
   broker: Pick<MetadataContext, 'otherGroups'>,
-  options: AskOptions = {}
+  options: InvokeOptions = {}
 ): Promise<RemotingCommand | null> {
   const { remark } = command
   const passedFor = remark?.startsWith(PASSED_ON) ? Number(remark.slice(PASSED_ON.length)) : -1
@@ -36,7 +36,7 @@ export async function passOn(
     return response(ResponseCode.SERVICE_NOT_AVAILABLE, 'the queue is moving, try again')
   try {
     const passed = { ...command, remark: `${PASSED_ON}${gen}` }
-    return await broker.otherGroups.ask(bname, passed, options)
+    return await broker.otherGroups.invoke(bname, passed, options)
   } catch (error) {
     return response(
       ResponseCode.SERVICE_NOT_AVAILABLE,
@@ -49,7 +49,7 @@ export async function passOn(
  * Sends a client's request, changed by `fields`, to the group of a segment, about its physical
  * queue. Rejects if that cannot be reached. The request must be safe to repeat.
  */
-export async function askSegment(
+export async function querySegment(
   command: RemotingCommand,
   { bname, queueId }: Segment,
   fields: Readonly<Record<string, number | boolean | string>>,
@@ -57,7 +57,7 @@ export async function askSegment(
 ): Promise<RemotingCommand> {
   const extFields = { ...command.extFields, ...textsOf({ ...fields, queueId, lo: false }), bname }
   const flag = command.flag & ~CommandFlag.oneway
-  const response = await broker.otherGroups.ask(
+  const response = await broker.otherGroups.invoke(
     bname,
     { ...command, flag, extFields },
     { repeatable: true, signs: true }
@@ -74,7 +74,7 @@ export async function endOf(
   if (segment.bname === broker.config.settings.brokerName)
     return broker.store.queues.maxOffset(topic, segment.queueId)
   const command = request(RequestCode.GET_MAX_OFFSET, { topic })
-  const response = await askSegment(command, segment, {}, broker)
+  const response = await querySegment(command, segment, {}, broker)
   return requiredLong(response.extFields, 'offset')
 }
 

@@ -13,7 +13,7 @@ import {
 import type { Connection } from '../../../remoting/index.ts'
 import type { MetadataContext } from '../context.ts'
 import { type StaticTopic, segmentsOf } from './mapping.ts'
-import { askSegment, endOf, passOn, textsOf, unknownQueue } from './passOn.ts'
+import { querySegment, endOf, forwardToOwner, textsOf, unknownQueue } from './passOn.ts'
 import { logicalResponse, type QueuePart } from './queuePart.ts'
 
 type Needs = Pick<MetadataContext, 'config' | 'store' | 'topics' | 'offsets' | 'otherGroups'>
@@ -54,7 +54,7 @@ export class StaticPulls {
     if (last === undefined) return unknownQueue(topic, header.queueId, brokerName)
     if (last.bname !== brokerName) {
       const holdMs = (header.sysFlag & PullSysFlag.suspend) === 0 ? 0 : header.suspendTimeoutMillis
-      return passOn(request, last, this.#broker, { holdMs, repeatable: true })
+      return forwardToOwner(request, last, this.#broker, { holdMs, repeatable: true })
     }
     const part = this.#partAt(topic, segments, header.queueOffset)
     if (part === null) return unknownQueue(topic, header.queueId, brokerName)
@@ -100,7 +100,7 @@ export class StaticPulls {
     const holdMs = holds ? Math.min(suspendTimeoutMillis, HOLD_MS_MAX) : 0
     const kept = sysFlag & ~(PullSysFlag.commitOffset | (holds ? 0 : PullSysFlag.suspend))
     const fields = { queueOffset: offset, sysFlag: kept, suspendTimeoutMillis: holdMs }
-    const response = await askSegment(request, part.segment, fields, this.#broker)
+    const response = await querySegment(request, part.segment, fields, this.#broker)
     const nextBeginOffset = optionalLong(response.extFields, 'nextBeginOffset')
     // Rejections have no positions.
     if (nextBeginOffset === null) return response

@@ -7,7 +7,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { MetadataContext } from '../context.ts'
 import { isLogical, ownersOf, type StaticTopic, segmentsOf } from './mapping.ts'
-import { passOn, unknownQueue } from './passOn.ts'
+import { forwardToOwner, unknownQueue } from './passOn.ts'
 
 /** The logical queue to which a message is sent, for the response to its producer. */
 export interface SentTo {
@@ -58,7 +58,7 @@ export function targetOfSend(
   const segment = segmentsOf(topic, chosen).at(-1)
   if (segment === undefined) return unknownQueue(topic, queueId, brokerName)
   if (segment.bname !== brokerName)
-    return passOn(named ? request : withQueue(request, chosen), segment, broker)
+    return forwardToOwner(named ? request : withQueue(request, chosen), segment, broker)
   return { queueId: segment.queueId, logical: named ? { queueId: chosen, segment } : null }
 }
 

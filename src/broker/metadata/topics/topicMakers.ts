@@ -5,7 +5,7 @@ import { hostOf } from '../../core/limits/index.ts'
  * Tracks clients' usage of `maxTopics`: the host that auto-created each topic. It is known for
  * topics created at this node since its start; older ones count, but have no owner.
  */
-export class TopicMakers implements QuotaUsageView {
+export class TopicCreators implements QuotaUsageView {
   readonly #store: Store
   readonly #usage = new QuotaUsage()
   readonly #hosts = new Map<string, string>()

@@ -16,7 +16,7 @@ import { type Store, TOPIC_NAME_BYTES_MAX, type TopicSettings } from '../../../s
 import type { LiveConfig } from '../../config/index.ts'
 import { type FairLimit, type FairLimits, hostOf } from '../../core/limits/index.ts'
 import { isStatic, ownerOfWaiting, ownersOf } from '../staticTopics/mapping.ts'
-import { TopicMakers } from './topicMakers.ts'
+import { TopicCreators } from './topicMakers.ts'
 
 const BENCHMARK_QUEUES = 1_024
 const CLUSTER_QUEUES = 16
@@ -78,8 +78,8 @@ export class TopicService {
   readonly #logger: Logger
   readonly #register: (topic: string) => Promise<void>
   /** Creations in progress, so that a thousand senders to a new topic share one command. */
-  readonly #making = new Map<string, Promise<TopicSettings>>()
-  readonly #makers: TopicMakers
+  readonly #creating = new Map<string, Promise<TopicSettings>>()
+  readonly #creators: TopicCreators
   readonly #limit: FairLimit
 
   constructor(o: {
@@ -94,11 +94,11 @@ export class TopicService {
     this.#config = o.config
     this.#logger = o.logger
     this.#register = o.register
-    this.#makers = new TopicMakers(o.store)
+    this.#creators = new TopicCreators(o.store)
     this.#limit = o.limits.add({
       name: 'maxTopics',
       ownedBy: 'client',
-      usage: () => this.#makers,
+      usage: () => this.#creators,
       max: () => o.config.values.maxTopics
     })
   }
@@ -119,8 +119,8 @@ export class TopicService {
    * Returns true until name servers know the new topic: sends to it wait for `ensure`, in their
    * order.
    */
-  isBeingMade(topic: string): boolean {
-    return this.#making.size > 0 && this.#making.has(topic)
+  isBeingCreated(topic: string): boolean {
+    return this.#creating.size > 0 && this.#creating.has(topic)
   }
 
   /**
@@ -154,7 +154,7 @@ export class TopicService {
    * Returns whether a static topic's queue here accepts no more messages, because its logical queue
    * has moved.
    */
-  isQueueOver(topic: string, queueId: number): boolean {
+  isQueueClosed(topic: string, queueId: number): boolean {
     const settings = this.find(topic)
     if (settings === undefined || !isStatic(settings)) return false
     const owner = ownersOf(settings, this.#config.settings.brokerName).get(queueId)
@@ -180,8 +180,8 @@ export class TopicService {
    */
   ensure(settings: TopicSettings, client: string | null = null): Promise<TopicSettings> {
     const name = settings.topicName
-    const making = this.#making.get(name)
-    if (making !== undefined) return making
+    const creating = this.#creating.get(name)
+    if (creating !== undefined) return creating
     const present = this.find(name)
     if (present !== undefined) return Promise.resolve(present)
     // The prefixes %RETRY% and %DLQ% can make a group's name too long for a topic.
@@ -195,10 +195,10 @@ export class TopicService {
     const problem = this.#problem(name, client)
     if (problem !== null)
       return Promise.reject(new LimitReachedError(`topic[${name}] was not created: ${problem}`))
-    if (client !== null) this.#makers.add(name, client)
-    const made = this.#make(settings)
-    this.#making.set(name, made)
-    return made
+    if (client !== null) this.#creators.add(name, client)
+    const created = this.#create(settings)
+    this.#creating.set(name, created)
+    return created
   }
 
   /** Returns the limit that forbids another topic; null if none does. */
@@ -216,27 +216,27 @@ export class TopicService {
 
   /** Whether there are `maxTopics` topics, including the broker's few own ones. */
   get isFull(): boolean {
-    return this.#makers.total >= this.#config.values.maxTopics
+    return this.#creators.total >= this.#config.values.maxTopics
   }
 
-  async #make(settings: TopicSettings): Promise<TopicSettings> {
+  async #create(settings: TopicSettings): Promise<TopicSettings> {
     const name = settings.topicName
     try {
       await this.#store.execute({ type: 'putTopic', topic: settings, ifAbsent: true })
-      const made = this.find(name)
+      const created = this.find(name)
       // The topic was deleted again in the same tick: the caller gets the requested settings, and
       // the next send recreates it.
-      if (made === undefined) return settings
+      if (created === undefined) return settings
       await this.#register(name)
       this.#logger.info('Topic created', {
         topic: name,
-        queues: made.writeQueueNums,
-        perm: made.perm
+        queues: created.writeQueueNums,
+        perm: created.perm
       })
-      return made
+      return created
     } finally {
-      this.#making.delete(name)
-      this.#makers.settled(name)
+      this.#creating.delete(name)
+      this.#creators.settled(name)
     }
   }
 

@@ -18,12 +18,12 @@ type Needs = Pick<ProduceContext, 'config' | 'store'>
  * Default of `maxCompactedBytes`, as a fraction of the disk. Messages are relocated only while they
  * occupy at most half of the log.
  */
-const DISK_SHARE = 1 / 3
+const DISK_FRACTION = 1 / 3
 /** Fraction of the limit by which messages that no checkpoint has counted may exceed it. */
-const UNCOUNTED_SHARE = 1 / 4
+const UNCOUNTED_FRACTION = 1 / 4
 const UNCOUNTED_BYTES_MIN = 4 * 1024 * 1024
 /** Fraction of its quota from which a topic is reported, and retains no further tombstones. */
-const COMPACTED_WARNING_SHARE = 0.8
+const COMPACTED_WARNING_FRACTION = 0.8
 /**
  * Maximum number of pending delayed, timer and transactional values of all topics. Each takes about
  * 150 bytes of memory.
@@ -43,14 +43,16 @@ const NO_KEY: SendRejection = {
 
 /** Returns the quota for the latest values of all compacted topics, in bytes. */
 export function compactedBytesMax({ config, store }: Needs): number {
-  const ofDisk = Math.floor(store.diskUsage.capacityBytes * DISK_SHARE)
+  const ofDisk = Math.floor(store.diskUsage.capacityBytes * DISK_FRACTION)
   return config.values.maxCompactedBytes || Math.min(ofDisk, Number.MAX_SAFE_INTEGER)
 }
 
 /** Returns the bytes by which a topic can grow before it is reported; negative once it is. */
 export function compactedBytesSpare(broker: Needs, topic: string): number {
   const { usage } = broker.store.tables.compacted
-  return (COMPACTED_WARNING_SHARE * compactedBytesMax(broker) - usage.of(topic) - usage.total) / 2
+  return (
+    (COMPACTED_WARNING_FRACTION * compactedBytesMax(broker) - usage.of(topic) - usage.total) / 2
+  )
 }
 
 /** Checks messages for compacted topics. */
@@ -113,6 +115,8 @@ export class CompactedIntake {
         code: ResponseCode.SERVICE_NOT_AVAILABLE,
         remark: `topic[${topic}] has exhausted its quota: it keeps ${usage.of(topic)} bytes, all compacted topics ${usage.total}, and a topic may keep no more than is left of maxCompactedBytes=${limit.max}. Delete keys, or raise the limit`
       }
-    return unwrittenBytes > Math.max(UNCOUNTED_BYTES_MIN, limit.max * UNCOUNTED_SHARE) ? BUSY : null
+    return unwrittenBytes > Math.max(UNCOUNTED_BYTES_MIN, limit.max * UNCOUNTED_FRACTION)
+      ? BUSY
+      : null
   }
 }

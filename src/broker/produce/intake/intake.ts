@@ -147,14 +147,14 @@ export class Intake {
       }
     const { topics } = this.#broker
     const topic = topics.find(name)
-    return topic === undefined || topics.isBeingMade(name) ? null : topic
+    return topic === undefined || topics.isBeingCreated(name) ? null : topic
   }
 
   /**
    * Creates the topic of a first message, or returns why not. `client` is the sender's address,
    * ip:port. Rejects as `TopicService.ensure`, but not if a limit is reached.
    */
-  async make(
+  async create(
     name: string,
     requested: NewTopic,
     client: string
@@ -164,8 +164,14 @@ export class Intake {
     // RocketMQ applies the setting to TBW102 only, but the cluster's topic is a template too.
     if (gate.isOn && !config.values.autoCreateTopicEnable) return noTopic(name)
     try {
-      const made = await this.#broker.topics.createBySend(name, template, queues, sysFlag, client)
-      return made ?? noTopic(name)
+      const created = await this.#broker.topics.createBySend(
+        name,
+        template,
+        queues,
+        sysFlag,
+        client
+      )
+      return created ?? noTopic(name)
     } catch (error) {
       if (!(error instanceof LimitReachedError)) throw error
       return { code: ResponseCode.SYSTEM_ERROR, remark: error.message }

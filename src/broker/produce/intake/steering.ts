@@ -30,7 +30,7 @@ export function steeringRejection(
   sender: Sender,
   gate: AccessGate
 ): SendRejection | null {
-  const lack = gate.isOn ? gate.lack(sender, needsOf(scan, topic)) : null
+  const lack = gate.isOn ? gate.checkPermissions(sender, needsOf(scan, topic)) : null
   return lack === null ? null : { code: lack.code, remark: lack.remark ?? '' }
 }
 

@@ -101,7 +101,8 @@ class Reply {
       queues: header.defaultTopicQueueNums,
       sysFlag: header.unitMode ? TopicSysFlag.unit : 0
     }
-    const topic = intake.find(header.topic) ?? (await intake.make(header.topic, requested, address))
+    const topic =
+      intake.find(header.topic) ?? (await intake.create(header.topic, requested, address))
     const rejection = 'remark' in topic ? topic : intake.rejection(topic, header.queueId, address)
     if (rejection !== null) return responses.rejection(rejection, header.version)
     if (header.batch || this.#body.length > this.#broker.config.values.maxMessageSize)

@@ -20,7 +20,7 @@ export function sending(path: SendPath): Feature<ProduceContext> {
       copies?.stop()
     },
     roleChanged({ role }) {
-      if (role !== 'leader') open.leadsNoMore()
+      if (role !== 'leader') open.lostLeadership()
     },
     closed: () => open.closed()
   }

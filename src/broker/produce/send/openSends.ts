@@ -114,7 +114,7 @@ export class OpenSends {
   }
 
   /** Scans for sends whose clients received a timeout. */
-  tookTooLong(): void {
+  timedOut(): void {
     this.#scheduleScan()
   }
 
@@ -225,7 +225,7 @@ export class OpenSends {
    * Removes unstored sends when this node loses the leadership: they are reported again when
    * committed. Stored ones are kept, in case it leads again.
    */
-  leadsNoMore(): void {
+  lostLeadership(): void {
     for (const open of this.#inOrder) {
       if (!open.isStored) this.#remove(open)
       for (const send of open.waiting.splice(0)) this.#outcome.fail(send, 'notLeader')
@@ -234,7 +234,7 @@ export class OpenSends {
 
   /** Removes all sends, and stops tracking. */
   stop(): void {
-    this.leadsNoMore()
+    this.lostLeadership()
     this.#stopped = true
     this.#inOrder = []
     this.#byName.clear()

@@ -108,8 +108,8 @@ class GeneralSend {
       queues: header.defaultTopicQueueNums,
       sysFlag: header.unitMode ? TopicSysFlag.unit : 0
     }
-    const made = await this.#path.intake.make(header.topic, requested, this.#caller.address)
-    return 'remark' in made ? this.#rejected(made) : await this.#put(made)
+    const created = await this.#path.intake.create(header.topic, requested, this.#caller.address)
+    return 'remark' in created ? this.#rejected(created) : await this.#put(created)
   }
 
   #rejected(rejection: SendRejection): RemotingCommand {

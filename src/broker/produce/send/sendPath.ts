@@ -96,7 +96,7 @@ export class SendPath implements BatchSender {
     if (header.topic.charCodeAt(0) === PERCENT) return false
     const { topics, gate } = this.#broker
     const topic = topics.find(header.topic)
-    if (topic === undefined || topics.isBeingMade(header.topic)) return false
+    if (topic === undefined || topics.isBeingCreated(header.topic)) return false
     // Another group may lead the queue, and gets the whole request.
     if (topic.mapping !== undefined) return false
     if (this.intake.rejection(topic, header.queueId, connection.remoteAddress) !== null)
@@ -246,7 +246,7 @@ export class SendPath implements BatchSender {
   }
 
   failed(send: SendWaiter, reason: AppendFailure): void {
-    if (reason === 'timeout') this.open.tookTooLong()
+    if (reason === 'timeout') this.open.timedOut()
     const response = this.responses.failed(reason)
     this.#responded(send, response.code)
     send.connection.respond(send, response)

@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../../../platform/index.ts'
 import { DueQueue } from '../../core/due/index.ts'
-import type { Asked } from './checkProducers.ts'
+import type { CheckTarget } from './checkProducers.ts'
 
 /** Interval for polling whether producers have reconnected, in ms. */
 const POLL_INTERVAL_MS = 500
@@ -13,10 +13,10 @@ const POLL_INTERVAL_MS = 500
 export class AbsentGroups {
   readonly #clock: Pick<Clock, 'every'>
   readonly #timeMs: () => number
-  readonly #isThere: (asked: Asked) => boolean
+  readonly #hasProducer: (target: CheckTarget) => boolean
   readonly #release: (physicalOffset: number) => void
   readonly #released: () => void
-  readonly #groups = new Map<string, { asked: Asked; waiting: DueQueue }>()
+  readonly #groups = new Map<string, { target: CheckTarget; waiting: DueQueue }>()
   #timer: Timer | null = null
 
   constructor(
@@ -24,7 +24,7 @@ export class AbsentGroups {
     callbacks: {
       /** Returns the log's time, ms. */
       timeMs: () => number
-      isThere: (asked: Asked) => boolean
+      hasProducer: (target: CheckTarget) => boolean
       /** Called for each transaction that is due again. */
       release: (physicalOffset: number) => void
       /** Called after some were released. */
@@ -33,22 +33,22 @@ export class AbsentGroups {
   ) {
     this.#clock = clock
     this.#timeMs = callbacks.timeMs
-    this.#isThere = callbacks.isThere
+    this.#hasProducer = callbacks.hasProducer
     this.#release = callbacks.release
     this.#released = callbacks.released
   }
 
-  has(asked: Asked): boolean {
-    return this.#groups.has(keyOf(asked))
+  has(target: CheckTarget): boolean {
+    return this.#groups.has(keyOf(target))
   }
 
   /** Adds a transaction. It is released at `untilMs`, a time of the log, at the latest. */
-  add({ group, realTopic }: Asked, physicalOffset: number, untilMs: number): void {
-    const asked = { group, realTopic }
-    let waiting = this.#groups.get(keyOf(asked))?.waiting
+  add({ group, realTopic }: CheckTarget, physicalOffset: number, untilMs: number): void {
+    const target = { group, realTopic }
+    let waiting = this.#groups.get(keyOf(target))?.waiting
     if (waiting === undefined) {
       waiting = new DueQueue()
-      this.#groups.set(keyOf(asked), { asked, waiting })
+      this.#groups.set(keyOf(target), { target, waiting })
     }
     waiting.add(untilMs, physicalOffset)
     this.#timer ??= this.#clock.every(POLL_INTERVAL_MS, () => this.#poll())
@@ -63,8 +63,8 @@ export class AbsentGroups {
   #poll(): void {
     const nowMs = this.#timeMs()
     let any = false
-    for (const [key, { asked, waiting }] of this.#groups) {
-      const untilMs = this.#isThere(asked) ? Number.POSITIVE_INFINITY : nowMs
+    for (const [key, { target, waiting }] of this.#groups) {
+      const untilMs = this.#hasProducer(target) ? Number.POSITIVE_INFINITY : nowMs
       while (waiting.size > 0 && waiting.nextDueMs <= untilMs) {
         this.#release(waiting.take()!)
         any = true
@@ -79,6 +79,6 @@ export class AbsentGroups {
   }
 }
 
-function keyOf({ group, realTopic }: Asked): string {
+function keyOf({ group, realTopic }: CheckTarget): string {
   return `${realTopic} ${group}`
 }

@@ -19,7 +19,7 @@ type Needs = Pick<ProduceContext, 'producers' | 'gate'>
 const BUFFERED_BYTES_MAX = 1_048_576
 
 /** Producer group and topic of a transaction. */
-export type Asked = Pick<HalfMessage, 'group' | 'realTopic'>
+export type CheckTarget = Pick<HalfMessage, 'group' | 'realTopic'>
 
 /**
  * Chooses the producer for a check: the members of a group round robin, like RocketMQ's
@@ -35,21 +35,21 @@ export class CheckProducers {
   }
 
   /** Returns whether a producer of the group is connected to this node. */
-  isThere(asked: Asked): boolean {
-    return this.#living(asked).length > 0
+  hasProducer(target: CheckTarget): boolean {
+    return this.#connected(target).length > 0
   }
 
   /** Returns null if no producer is connected, or none reads its connection. */
-  choose(asked: Asked): Connection | null {
-    const living = this.#living(asked)
-    for (let tried = 0; tried < living.length; tried++) {
-      const { connection } = living[this.#roundRobin++ % living.length]!
+  choose(target: CheckTarget): Connection | null {
+    const connected = this.#connected(target)
+    for (let tried = 0; tried < connected.length; tried++) {
+      const { connection } = connected[this.#roundRobin++ % connected.length]!
       if (connection.bufferedBytes < BUFFERED_BYTES_MAX) return connection
     }
     return null
   }
 
-  #living({ group, realTopic }: Asked): ClientInfo[] {
+  #connected({ group, realTopic }: CheckTarget): ClientInfo[] {
     const { producers, gate } = this.#broker
     const need = topicNeed(realTopic, PUB)
     const code = RequestCode.END_TRANSACTION

@@ -77,7 +77,7 @@ async function applyDecision(
   if (half === null || half.realTopic !== (end.onlyOfTopic ?? half.realTopic))
     return response(ResponseCode.SYSTEM_ERROR, NOT_FOUND)
   const rejection =
-    broker.gate.lack(end.sender, [topicNeed(half.realTopic, PUB)], true) ??
+    broker.gate.checkPermissions(end.sender, [topicNeed(half.realTopic, PUB)], true) ??
     rejectionOf(end, half, broker)
   if (rejection !== null) return rejection
   // A closed transaction does not send its message again.

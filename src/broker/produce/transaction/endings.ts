@@ -20,7 +20,7 @@ export type Ending = 'ended' | 'notInDoubt' | { open: AppendRejection }
  */
 export class Endings {
   readonly #broker: Needs
-  readonly #underWay = new KeyedMutex<number>()
+  readonly #mutex = new KeyedMutex<number>()
 
   constructor(broker: Needs) {
     this.#broker = broker
@@ -28,16 +28,16 @@ export class Endings {
 
   /** Counts the transactions that are being ended. */
   get size(): number {
-    return this.#underWay.size
+    return this.#mutex.size
   }
 
-  isUnderWay(physicalOffset: number): boolean {
-    return this.#underWay.pending(physicalOffset) > 0
+  isInProgress(physicalOffset: number): boolean {
+    return this.#mutex.pending(physicalOffset) > 0
   }
 
   /** Runs `work` when no other work for this transaction runs. */
   exclusively<T>(physicalOffset: number, work: () => Promise<T>): Promise<T> {
-    return this.#underWay.run(physicalOffset, work)
+    return this.#mutex.run(physicalOffset, work)
   }
 
   /**

@@ -79,7 +79,7 @@ export class TransactionChecks {
     const { store, config } = broker
     this.#absent = new AbsentGroups(term, {
       timeMs: () => store.raft.timeMs(),
-      isThere: asked => this.#producers.isThere(asked),
+      hasProducer: asked => this.#producers.hasProducer(asked),
       release: physicalOffset => this.#due.add(store.raft.timeMs(), physicalOffset),
       released: () => this.#arm()
     })
@@ -165,7 +165,7 @@ export class TransactionChecks {
       const { checks, abandoned, more } = await this.#takeDue(signal)
       await Promise.all(abandoned.map(half => this.#tryToAbandon(half, signal)))
       signal.throwIfAborted()
-      if (checks.length > 0) await this.#ask(checks, signal)
+      if (checks.length > 0) await this.#sendChecks(checks, signal)
       return more ? AT_ONCE : this.#due.nextDueMs
     } catch (error) {
       // Transactions that were taken from the queue are still due.
@@ -189,7 +189,7 @@ export class TransactionChecks {
       const transaction = store.tables.transactions.get(physicalOffset)
       if (transaction === undefined) continue
       const dueMs = this.#dueMs(transaction)
-      if (dueMs > nowMs || this.#endings.isUnderWay(physicalOffset)) {
+      if (dueMs > nowMs || this.#endings.isInProgress(physicalOffset)) {
         this.#due.add(Math.max(dueMs, nowMs + RETRY_MS), physicalOffset)
         continue
       }
@@ -203,7 +203,8 @@ export class TransactionChecks {
       bytes += half.bytes.length
       const expired = this.#expiryMs(transaction) <= nowMs
       if (expired || transaction.checks >= config.values.transactionCheckMax) abandoned.push(half)
-      else if (this.#producers.isThere(half)) checks.push({ half, times: transaction.checks + 1 })
+      else if (this.#producers.hasProducer(half))
+        checks.push({ half, times: transaction.checks + 1 })
       else if (this.#waitsUntilMs(transaction) <= nowMs) abandoned.push(half)
       else this.#wait(half, transaction)
     }
@@ -242,7 +243,7 @@ export class TransactionChecks {
   }
 
   /** Counts the checks, then sends those whose transactions are still unresolved. */
-  async #ask(due: readonly DueCheck[], signal: AbortSignal): Promise<void> {
+  async #sendChecks(due: readonly DueCheck[], signal: AbortSignal): Promise<void> {
     const { store, config } = this.#broker
     const asked: (DueCheck & { producer: Connection })[] = []
     for (const check of due) {
@@ -264,10 +265,10 @@ export class TransactionChecks {
       if (transaction === undefined) continue
       this.#due.add(this.#dueMs(transaction), physicalOffset)
       // It has ended meanwhile, or a former leader's count applied.
-      if (transaction.checks !== times || this.#endings.isUnderWay(physicalOffset)) continue
+      if (transaction.checks !== times || this.#endings.isInProgress(physicalOffset)) continue
       // The chosen producer may have left while the check was counted.
-      const living = producer.closed ? this.#producers.choose(half) : producer
-      living?.oneway(checkCommand(half, times, config.settings.brokerName))
+      const connected = producer.closed ? this.#producers.choose(half) : producer
+      connected?.oneway(checkCommand(half, times, config.settings.brokerName))
     }
   }
 

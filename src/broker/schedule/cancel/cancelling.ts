@@ -37,7 +37,7 @@ import {
   timerOf,
   waits
 } from './copies.ts'
-import { getReadOffsets, type Outcome, TooManyMarksError, Withdrawals } from './withdrawals.ts'
+import { getReadOffsets, type Outcome, TooManyMarksError, CancelMarks } from './withdrawals.ts'
 
 const MS_PER_HOUR = 3_600_000
 /** A message's outcome is the last in this list that any of its copies has. */
@@ -50,19 +50,19 @@ type Ending = 'cancel' | 'deliver'
  * Cancels pending messages, or delivers them early. Each such change is one entry, which no
  * delivery overlaps.
  */
-export class Cancelling implements Feature<ScheduleContext> {
+export class CancelService implements Feature<ScheduleContext> {
   readonly #broker: ScheduleContext
   readonly #timers: TimerService
-  readonly #withdrawals: Withdrawals
+  readonly #marks: CancelMarks
 
   constructor(broker: ScheduleContext, timers: TimerService) {
     this.#broker = broker
     this.#timers = timers
-    this.#withdrawals = new Withdrawals(broker)
+    this.#marks = new CancelMarks(broker)
   }
 
   lead(): void {
-    this.#withdrawals.led()
+    this.#marks.led()
   }
 
   handlers(): Handler<ScheduleContext>[] {
@@ -79,9 +79,9 @@ export class Cancelling implements Feature<ScheduleContext> {
         })
     })
     return [
-      handler(JobRequestCode.LIST_WAITING_MESSAGES, (...asked) => this.#list(...asked)),
-      handler(JobRequestCode.CANCEL_MESSAGES, (...asked) => this.#cancel(...asked)),
-      handler(JobRequestCode.CHANGE_RETRY, (...asked) => this.#changeRetry(...asked)),
+      handler(JobRequestCode.LIST_WAITING_MESSAGES, (...args) => this.#list(...args)),
+      handler(JobRequestCode.CANCEL_MESSAGES, (...args) => this.#cancel(...args)),
+      handler(JobRequestCode.CHANGE_RETRY, (...args) => this.#changeRetry(...args)),
       getReadOffsets
     ]
   }
@@ -149,7 +149,7 @@ export class Cancelling implements Feature<ScheduleContext> {
     const { copies } = await this.#end(selection, mayEnd, 'cancel')
     const queued = await findCopies(store, selection.topic, selection)
     await this.#keepRecords([...copies, ...queued])
-    const outcomes = await this.#withdrawals.cancel(selection.topic, queued)
+    const outcomes = await this.#marks.cancel(selection.topic, queued)
     const results = new Map<string, CancelList['messages'][number]>()
     const add = (copy: Copy, outcome: Outcome): void => {
       const { messageId, group } = copy
@@ -223,10 +223,10 @@ export class Cancelling implements Feature<ScheduleContext> {
     // Levels come first: retention moves their messages to the timer messages.
     const delayed = await find(SystemTopic.SCHEDULE)
     const inLevels = await this.#waiting(delayed)
-    if (inLevels.length > 0) await this.#withdrawals.admit(inLevels)
+    if (inLevels.length > 0) await this.#marks.admit(inLevels)
     for (const queueId of new Set(inLevels.map(({ stored }) => stored.queueId))) {
       const some = inLevels.filter(({ stored }) => stored.queueId === queueId)
-      const job = jobOf(copies => this.#withdrawals.markOf(copies))
+      const job = jobOf(copies => this.#marks.markOf(copies))
       await this.#broker.term.get(DelayLevels).end(queueId + 1, job, some)
     }
     const timedJob = jobOf(copies => ({

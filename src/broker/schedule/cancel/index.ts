@@ -1,1 +1,1 @@
-export { Cancelling } from './cancelling.ts'
+export { CancelService } from './cancelling.ts'

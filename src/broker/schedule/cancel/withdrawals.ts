@@ -17,7 +17,7 @@ import { type Mark, storeOnce } from '../../core/due/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
-import { askOtherMembers } from '../../metadata/clients/consumerIds.ts'
+import { queryOtherMembers } from '../../metadata/clients/consumerIds.ts'
 import { markerRecord, markerName, wasCancelled } from '../../produce/jobs/notes.ts'
 import type { ScheduleContext } from '../context.ts'
 import type { Copy } from './copies.ts'
@@ -55,7 +55,7 @@ export class TooManyMarksError extends Error {
  * memory how far it has delivered each queue, and a cancellation is certain only if all members
  * have tracked since the message was stored and have not reached it.
  */
-export class Withdrawals {
+export class CancelMarks {
   readonly #broker: ScheduleContext
   readonly #limit: FairLimit
   /** End of the log when this node last began to lead. */
@@ -155,7 +155,7 @@ export class Withdrawals {
     const positions = copies.map(({ physicalOffset }) => physicalOffset).join(' ')
     const query = request(JobRequestCode.GET_READ_OFFSETS, { topic, positions })
     const own = readOffsets(store, topic)
-    const responses = await askOtherMembers(this.#broker, query)
+    const responses = await queryOtherMembers(this.#broker, query)
     const others = responses.map(({ body }) => ReadOffsets.decode(body))
     const { members, selfId } = store.raft.status()
     if (!term.isActive || others.length < members.filter(({ id }) => id !== selfId).length)

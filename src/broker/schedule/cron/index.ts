@@ -1,1 +1,1 @@
-export { RepeatingJobs } from './repeatingJobs.ts'
+export { RecurringJobs } from './repeatingJobs.ts'

@@ -64,7 +64,7 @@ const ANY_USE = [...PUB, ...SUB, ...GET]
 const NO_USAGE = new QuotaUsage()
 
 /** Recurring (cron) jobs: clients define them, and the leader sends their ticks. */
-export class RepeatingJobs implements Feature<ScheduleContext> {
+export class RecurringJobs implements Feature<ScheduleContext> {
   readonly #broker: Needs
   readonly #intake: Intake
   readonly #limit: FairLimit
@@ -169,7 +169,7 @@ export class RepeatingJobs implements Feature<ScheduleContext> {
     const queues = optionalInt(fields, 'newTopicQueues') ?? 4
     const requested = { template: SystemTopic.AUTO_CREATE, queues, sysFlag: 0 }
     const found =
-      this.#intake.find(topic) ?? (await this.#intake.make(topic, requested, caller.address))
+      this.#intake.find(topic) ?? (await this.#intake.create(topic, requested, caller.address))
     const trial = 'remark' in found ? found : this.#tickOf(job, firstMs)
     if ('remark' in trial) return trial
     // Admitted as if its parts arrived one by one: the last one must fit alongside the others.

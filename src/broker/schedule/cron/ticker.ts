@@ -33,7 +33,7 @@ const TICKS_MAX = 64
 /** Maximum number of a job's overdue ticks that are caught up. Further ones are skipped. */
 const MISSED_MAX = 100
 /** Backoff for a job whose topic rejects its tick, in ms. */
-const AGAIN_MS = 10_000
+const REJECTED_RETRY_MS = 10_000
 const SLEEP_MS_MAX = 500
 /** The queue is rebuilt when it has this many more entries than there are jobs. */
 const STALE_MAX = 1_000
@@ -191,7 +191,7 @@ export class Ticker {
         const nextMs = tickMsOf(tables, name)
         if (nextMs > nowMs) this.#missed.delete(name)
         else if (nextMs > atMs) this.#missed.set(name, (this.#missed.get(name) ?? 0) + 1)
-        this.#due.add(this.#rejected.has(name) ? nowMs + AGAIN_MS : nextMs, name)
+        this.#due.add(this.#rejected.has(name) ? nowMs + REJECTED_RETRY_MS : nextMs, name)
       }
     }
   }

@@ -68,9 +68,9 @@ export class DelayLevel {
       sleepMsMax: SLEEP_MS_MAX,
       flightsMax: FLIGHTS_MAX,
       round: () => this.#round(),
-      goBack: () => this.#goBack()
+      rewind: () => this.#rewind()
     })
-    this.#goBack()
+    this.#rewind()
     this.#work.wake()
   }
 
@@ -88,7 +88,7 @@ export class DelayLevel {
     return this.#work.exclusively(() => this.#work.deliverOthers(job, items))
   }
 
-  #goBack(): void {
+  #rewind(): void {
     const { store } = this.#broker
     const minOffset = store.queues.minOffset(SystemTopic.SCHEDULE, this.#level - 1)
     this.#next = Math.max(store.tables.delayProgress(this.#level), minOffset)

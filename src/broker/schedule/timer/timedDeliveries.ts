@@ -44,7 +44,7 @@ export class TimedDeliveries {
       sleepMsMax: SLEEP_MS_MAX,
       flightsMax: FLIGHTS_MAX,
       round: () => this.#round(),
-      goBack: () => this.#cursor.goBack()
+      rewind: () => this.#cursor.rewind()
     })
     this.#cursor = new TimerCursor(store, this.#work.signal, this.#work.flights)
     term.onApplied(({ earliestTimerMs }) => {

@@ -8,7 +8,7 @@ const TIMERS_MAX = 1_024
  */
 const AHEAD_MIN = 64
 /** Backoff for an unreadable message, in ms. */
-const AGAIN_MS = 1_000
+const RETRY_MS = 1_000
 const START: TimerRef = { dueMs: 0, position: 0 }
 
 /**
@@ -47,7 +47,7 @@ export class TimerCursor {
 
   /** Resolves to the due messages, the earliest first. */
   async due(): Promise<readonly TimerRef[]> {
-    this.#heedArrivals()
+    this.#applyArrivals()
     if (this.#ahead.length === 0) await this.#readAhead()
     if (this.#retryDeferred()) await this.#readAhead()
     const nowMs = this.#store.dates.wallMs()
@@ -66,11 +66,11 @@ export class TimerCursor {
   /** Defers an unreadable message while others continue; other members repair it. */
   defer(timer: TimerRef): void {
     this.#deferred.set(timer.position, timer)
-    this.#deferredUntilMs = Math.min(this.#deferredUntilMs, this.#store.dates.wallMs() + AGAIN_MS)
+    this.#deferredUntilMs = Math.min(this.#deferredUntilMs, this.#store.dates.wallMs() + RETRY_MS)
   }
 
   /** Returns to the earliest waiting message. */
-  goBack(): void {
+  rewind(): void {
     this.#goTo(START)
   }
 
@@ -88,7 +88,7 @@ export class TimerCursor {
   #retryDeferred(): boolean {
     const leftMs = this.#deferredUntilMs - this.#store.dates.wallMs()
     // More than the whole pause is left if the clocks were set back.
-    if (this.#deferred.size === 0 || (leftMs > 0 && leftMs <= AGAIN_MS)) return false
+    if (this.#deferred.size === 0 || (leftMs > 0 && leftMs <= RETRY_MS)) return false
     for (const timer of this.#deferred.values())
       if (compareTimers(timer, this.#from) < 0) this.#from = timer
     this.reread()
@@ -97,7 +97,7 @@ export class TimerCursor {
     return true
   }
 
-  #heedArrivals(): void {
+  #applyArrivals(): void {
     const arrivedMs = this.#arrivedMs
     this.#arrivedMs = Number.POSITIVE_INFINITY
     const last = this.#ahead.at(-1)

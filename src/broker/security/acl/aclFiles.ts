@@ -16,7 +16,7 @@ export interface AclRules {
 }
 
 /** An access control file. */
-interface Known {
+interface KnownFile {
   /** Text on disk at the last check; null if the file did not exist. */
   seen: string | null
   /** The last valid text and its content; null if it was always empty. */
@@ -46,7 +46,7 @@ export class AclFiles {
   readonly yaml: Yaml
   readonly #options: AclFilesOptions
   /** Files by path. If two have the same account, the first one counts. */
-  #known = new Map<string, Known>()
+  #known = new Map<string, KnownFile>()
   /** Texts of the log that were already examined. */
   readonly #examined = new Map<string, string>()
   /** Time of the last change of the log written to each file, ms since 1970. */
@@ -113,7 +113,7 @@ export class AclFiles {
   }
 
   /** Texts in effect and their content, by path below the home folder. */
-  get all(): ReadonlyMap<string, Pick<Known, 'text' | 'file'>> {
+  get all(): ReadonlyMap<string, Pick<KnownFile, 'text' | 'file'>> {
     return this.#known
   }
 
@@ -182,7 +182,7 @@ export class AclFiles {
    * Returns whether the disk has this change or a later one, written by another member that shares
    * the folder.
    */
-  #isAsNew(text: string | null, { file }: Known): boolean {
+  #isAsNew(text: string | null, { file }: KnownFile): boolean {
     if (text === null) return false
     try {
       const there = parseAclFile(text, this.yaml)
@@ -192,7 +192,7 @@ export class AclFiles {
     }
   }
 
-  async #write(path: string, known: Known): Promise<void> {
+  async #write(path: string, known: KnownFile): Promise<void> {
     const { disk, home } = this.#options
     const { text, file } = known
     await disk.makeDirectory(dirname(`${home}/${path}`))

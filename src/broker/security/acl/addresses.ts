@@ -56,9 +56,9 @@ function expand(address: string): string[] {
   const [head = '', tail, ...more] = address.split('::')
   if (tail === undefined || more.length > 0) return address.split(':')
   const before = head === '' ? [] : head.split(':')
-  const behind = tail === '' ? [] : tail.split(':')
-  const missing = Math.max(1, V6.parts - before.length - behind.length)
-  return [...before, ...new Array<string>(missing).fill('0'), ...behind]
+  const after = tail === '' ? [] : tail.split(':')
+  const missing = Math.max(1, V6.parts - before.length - after.length)
+  return [...before, ...new Array<string>(missing).fill('0'), ...after]
 }
 
 /** Returns whether a host matches; `host` has 8 or 20 bytes, address and port. */

@@ -9,7 +9,7 @@ const CHANGES_MAX = 1_000
 export class AccountChanges {
   readonly #accounts: Accounts
   readonly #random: Random
-  readonly #asked = new Map<string, Account>()
+  readonly #queried = new Map<string, Account>()
   /** Names in the order of their changes. */
   #changed: string[] = []
   /** Identifies the list of changes; empty until the first query. */
@@ -27,9 +27,9 @@ export class AccountChanges {
   }
 
   /** Records that a proxy or gateway caches a decision about this user at this address. */
-  asked(name: string, host: Buffer): void {
+  recordQuery(name: string, host: Buffer): void {
     const account = this.#accounts.find(name)
-    if (account !== undefined && !this.#asked.has(name)) this.#asked.set(name, account)
+    if (account !== undefined && !this.#queried.has(name)) this.#queried.set(name, account)
     this.#hasTrusted ||= this.#accounts.trusts(host)
   }
 
@@ -42,12 +42,12 @@ export class AccountChanges {
 
   #compare(): void {
     this.#mayHaveChanged = false
-    for (const [name, account] of this.#asked) {
+    for (const [name, account] of this.#queried) {
       const now = this.#accounts.find(name)
       if (now === account) continue
       this.#changed.push(name)
-      if (now === undefined) this.#asked.delete(name)
-      else this.#asked.set(name, now)
+      if (now === undefined) this.#queried.delete(name)
+      else this.#queried.set(name, now)
     }
     if (this.#changed.length <= CHANGES_MAX && !this.#hasTrusted) return
     this.#changed = []

@@ -27,7 +27,7 @@ const ACLS = new ValueMap<AclInfo>('authAcls', {
 })
 
 /** An account with the encoded values from which it was built. */
-interface Known {
+interface CachedAccount {
   readonly user: string
   readonly acl: string | undefined
   readonly account: Account
@@ -43,7 +43,7 @@ export class AuthService implements Accounts {
   readonly #store: Store
   readonly #config: LiveConfig
   readonly #logger: Logger
-  readonly #known = new Map<string, Known>()
+  readonly #known = new Map<string, CachedAccount>()
   /** Counts changes of the log's values. */
   #change = 0
   readonly #mutex = new Mutex()

@@ -1,4 +1,4 @@
-import { AccessGate, brokerRules, words4, words5 } from '../../../access/index.ts'
+import { AccessGate, brokerRules, rejectionTexts4, rejectionTexts5 } from '../../../access/index.ts'
 import type { Logger, Platform } from '../../../platform/index.ts'
 import type { RemotingServer } from '../../../remoting/index.ts'
 import type { Store } from '../../../store/index.ts'
@@ -38,7 +38,7 @@ export function brokerGate(broker: {
     accounts,
     rules: brokerRules,
     cluster: settings.clusterName,
-    words: isOf4 ? words4 : words5,
+    words: isOf4 ? rejectionTexts4 : rejectionTexts5,
     logger,
     unsigned: isOf4 ? new Set() : unsigned,
     unruled: isOf4 ? new Set() : unruled,

@@ -24,7 +24,7 @@ export async function messageRejection(
   // Any bytes of a body can look like a message. Only its queue proves that it is one.
   const unit = await store.lookups.unit(topic, queueId, queueOffset)
   const isQueued = unit?.physicalOffset === physicalOffset
-  return gate.lack(sender, isQueued ? needsOf(sentTo(message)) : gate.operating, true)
+  return gate.checkPermissions(sender, isQueued ? needsOf(sentTo(message)) : gate.operating, true)
 }
 
 function sentTo({ topic, properties }: StoredMessage): string {
