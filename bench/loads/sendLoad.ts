@@ -33,7 +33,7 @@ import {
 } from '../../src/protocol/index.ts'
 import { costs, cpuOf, watchedProcesses } from '../harness/processes.ts'
 import { connectFor, signFor } from '../harness/security.ts'
-import { ResponseReader } from './answers.ts'
+import { ResponseReader } from './responses.ts'
 import { beginSchedule, NONE, nowUs, type Slots, scheduleOf, slotsOf } from './slots.ts'
 import { Window } from './window.ts'
 

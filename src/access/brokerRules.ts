@@ -45,7 +45,7 @@ import {
   SUB,
   UPDATE
 } from './rules.ts'
-import { consumerNeeds, groupNeed, handleNeeds, topicNeed } from './things.ts'
+import { consumerNeeds, groupNeed, handleNeeds, topicNeed } from './resources.ts'
 
 const consuming: Rule = { actions: SUB, topic: 'topic', group: 'consumerGroup' }
 const byHandle: Rule = {

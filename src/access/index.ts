@@ -6,7 +6,7 @@ export {
   protocolRuleOf,
   protocolRules,
   accessQueryRules
-} from './doorRules.ts'
+} from './protocolRules.ts'
 export { AuthError } from './error.ts'
 export {
   AccessGate,
@@ -36,5 +36,5 @@ export { nameServerRules, proxyRules } from './nameServerRules.ts'
 export { operatorsGate } from './operatorsGate.ts'
 export { compilePolicies, type Policies } from './policies.ts'
 export { GET, PUB, READ, type Rule, type Rules, SUB, UPDATE } from './rules.ts'
-export { groupNeed, redeliveryNeeds, topicNeed } from './things.ts'
-export { rejectionTexts4, rejectionTexts5 } from './words.ts'
+export { groupNeed, redeliveryNeeds, topicNeed } from './resources.ts'
+export { rejectionTexts4, rejectionTexts5 } from './rejectionTexts.ts'

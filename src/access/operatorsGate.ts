@@ -3,7 +3,7 @@ import { Account } from './account.ts'
 import { AccessGate } from './gate.ts'
 import type { InitialUser } from './initialUsers.ts'
 import type { Rules } from './rules.ts'
-import { rejectionTexts5 } from './words.ts'
+import { rejectionTexts5 } from './rejectionTexts.ts'
 
 /**
  * Creates the access control of a server that knows only the super users in its configuration, such

@@ -19,7 +19,7 @@ export {
   remediesOf,
   type ClusterTrack,
   trackMessage
-} from './messages/whereabouts.ts'
+} from './messages/clusterTrack.ts'
 export { COMMANDS, runMqadmin } from './mqadmin.ts'
 export { runQuickstart } from './quickstart.ts'
 export { parseTime, permText, timeText } from './text/format.ts'

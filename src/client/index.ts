@@ -2,7 +2,7 @@ export type { Logger, Platform, TlsFiles } from '../platform/index.ts'
 export { compareText, TOOLS_GROUP } from '../protocol/index.ts'
 export { Admin } from './admin/admin.ts'
 export { AccessAdmin } from './admin/adminAccess.ts'
-export type * from './admin/adminAnswers.ts'
+export type * from './admin/adminResponses.ts'
 export { AuthAdmin } from './admin/adminAuth.ts'
 export { BrokerAdmin } from './admin/adminBroker.ts'
 export {
@@ -28,7 +28,7 @@ export {
   nearbyAllocation
 } from './assignment/allocation.ts'
 export { consistentHashAllocation } from './assignment/consistentHash.ts'
-export type { AssignmentListener } from './assignment/division.ts'
+export type { AssignmentListener } from './assignment/rebalancer.ts'
 export {
   compareQueues,
   describeQueue,
@@ -62,7 +62,7 @@ export type { Compression } from './message/compression.ts'
 export type { Body } from './message/json.ts'
 export type { Message } from './message/outgoing.ts'
 export type { ReceivedMessage } from './message/received.ts'
-export type { Answerer, ResponseOptions } from './mq/answering.ts'
+export type { Answerer, ResponseOptions } from './mq/replying.ts'
 export { Client } from './mq/client.ts'
 export type {
   ConnectOptions,
@@ -86,7 +86,7 @@ export { type ClientOptions, parseNameServers } from './options.ts'
 export type { LiteFrom } from './pop/liteSubscriptions.ts'
 export type { PullResult } from './read/pull.ts'
 export type { Progress, ProgressOptions } from './read/reports.ts'
-export type { RequestOptions } from './send/asking.ts'
+export type { RequestOptions } from './send/requesting.ts'
 export { splitBatch } from './send/batch.ts'
 export { Producer } from './send/producer.ts'
 export type { BatchingOptions, ProducerOptions } from './send/producerOptions.ts'

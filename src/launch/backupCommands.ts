@@ -36,7 +36,7 @@ async function openTarget(
   const root = args.required('d').replace(/\/+$/, '')
   const location = `${root}/${group}`
   if (location.startsWith('s3://')) {
-    const { bucketOptions, S3Bucket } = await import('../history/index.ts')
+    const { bucketOptions, S3Bucket } = await import('../tiered/index.ts')
     const { clock } = platform
     const options =
       config && isTieredBucket(root, config) ? bucketOptions(config, clock) : { clock }
@@ -212,7 +212,7 @@ const restore: Command = {
       return
     }
     if (!args.has('i') && !args.has('f')) await mustNotRun(context, settings)
-    const { folderToRestore } = await import('../history/index.ts')
+    const { folderToRestore } = await import('../tiered/index.ts')
     const isOwn = isTieredBucket(args.required('d'), config)
     if (!isOwn && settings.tiered !== null && args.required('d').startsWith('s3://'))
       context.warn(

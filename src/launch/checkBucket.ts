@@ -1,6 +1,6 @@
 /** mqadmin checkBucket (docs/operating/object-stores.md). */
 import { type Command, type CommandContext, CommandError, value } from '../admin/index.ts'
-import type { S3Options } from '../history/index.ts'
+import type { S3Options } from '../tiered/index.ts'
 import { readEnvironment } from './environment.ts'
 
 const RETRIES = 3
@@ -15,7 +15,7 @@ export const checkBucket: Command = {
   ],
   oneOf: ['c', 'd'],
   async run(context) {
-    const { probeBucket, S3Bucket } = await import('../history/index.ts')
+    const { probeBucket, S3Bucket } = await import('../tiered/index.ts')
     const { folder, ...options } = await optionsOf(context)
     const variables = (name: string): string | undefined => context.io.env[name]
     const bucket = new S3Bucket({ ...options, variables, retries: RETRIES })
@@ -43,7 +43,7 @@ async function optionsOf({
   if (file === null)
     return { clock: platform.clock, location: args.required('d'), folder: 'probes' }
   const { openBrokerConfig } = await import('./brokerConfig.ts')
-  const { bucketOptions } = await import('../history/index.ts')
+  const { bucketOptions } = await import('../tiered/index.ts')
   const config = await openBrokerConfig(file, undefined, readEnvironment(), platform)
   if (config.settings.tiered === null) throw new CommandError(`${file} has no historyBucket`)
   return { ...bucketOptions(config, platform.clock), folder: `${config.settings.raftGroup}/probes` }

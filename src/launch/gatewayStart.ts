@@ -11,7 +11,7 @@ import {
 import { ResponseCode } from '../protocol/index.ts'
 import { openLogging, readEnvironment, serverMachine } from './environment.ts'
 import { main, serve } from './lifetime.ts'
-import { tryPorts } from './places.ts'
+import { tryPorts } from './settingOrigins.ts'
 import { programOptions } from './programOptions.ts'
 
 const START_FAILED = 255

@@ -9,7 +9,7 @@ import {
   type Logging,
   mapStackTraces
 } from '../platform/index.ts'
-import { pathOf, settingOf } from './places.ts'
+import { pathOf, settingOf } from './settingOrigins.ts'
 
 /** Exit status that a shell shows for SIGPIPE, 128 + 13. */
 const PIPE_CLOSED = 141

@@ -15,10 +15,10 @@ import { openLogging, readEnvironment, serverMachine } from './environment.ts'
 import { exemptMembers } from './exemptMembers.ts'
 import { main, STOP_LIMIT_MS, serve } from './lifetime.ts'
 import { startMetrics } from './metricsStart.ts'
-import { chosenBy, tryPorts } from './places.ts'
+import { chosenBy, tryPorts } from './settingOrigins.ts'
 import { startProbes } from './probeStart.ts'
 import { programOptions } from './programOptions.ts'
-import { reportFallbackBrokers } from './standIns.ts'
+import { reportFallbackBrokers } from './fallbackBrokers.ts'
 
 /** RocketMQ's exit statuses: -3 for a rejected start, -1 for a later failure. */
 const START_FAILED = 253
@@ -113,7 +113,7 @@ await main(async () => {
     let started: Broker | null = null
     const probes = await startProbes(settings, logger, () => started)
     const migrates = config.settings.rocketmqMasters.length > 0
-    const tiered = settings.tiered === null ? null : await import('../history/index.ts')
+    const tiered = settings.tiered === null ? null : await import('../tiered/index.ts')
     // Later, loading it would stall a running member.
     await tiered?.loadS3Sdk()
     const broker = await openBroker(config, platform, logger, {

@@ -19,7 +19,7 @@ import { openBrokerConfig } from './brokerConfig.ts'
 import { BrokerContainer } from './container/brokerContainer.ts'
 import { openLogging, readEnvironment, serverMachine } from './environment.ts'
 import { main, serve } from './lifetime.ts'
-import { chosenBy } from './places.ts'
+import { chosenBy } from './settingOrigins.ts'
 import { programOptions } from './programOptions.ts'
 
 /** RocketMQ's exit status for a rejected start, -3. */

@@ -12,7 +12,7 @@ import {
   tlsOfEnvironment
 } from './environment.ts'
 import { main, serve } from './lifetime.ts'
-import { chosenBy } from './places.ts'
+import { chosenBy } from './settingOrigins.ts'
 import { programOptions } from './programOptions.ts'
 
 const START_FAILED = 255

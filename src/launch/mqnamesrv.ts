@@ -3,7 +3,7 @@ import { NameServer, NamesrvConfig } from '../namesrv/index.ts'
 import { parsePropertiesFile } from '../protocol/index.ts'
 import { openLogging, readEnvironment, serverMachine } from './environment.ts'
 import { main, serve } from './lifetime.ts'
-import { chosenBy } from './places.ts'
+import { chosenBy } from './settingOrigins.ts'
 import { programOptions } from './programOptions.ts'
 
 /** RocketMQ's exit status for a failed start, -3. */

@@ -10,7 +10,7 @@ import {
 } from '../platform/index.ts'
 import { ProxyServer, type ProxySettings, parseProxySettings } from '../proxy/index.ts'
 import { tlsOfEnvironment } from './environment.ts'
-import { tryPorts } from './places.ts'
+import { tryPorts } from './settingOrigins.ts'
 
 export interface ProxyStart {
   /** JSON file. Default: `conf/rmq-proxy.json` below `rocketmqHome`, if it exists. */

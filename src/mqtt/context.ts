@@ -7,7 +7,7 @@ import type { Router } from './router.ts'
 import type { MqttSession } from './session.ts'
 import type { Sessions } from './sessions.ts'
 import type { MqttSettings } from './settings.ts'
-import type { SharedSubscriptions } from './shares.ts'
+import type { SharedSubscriptions } from './sharedSubscriptions.ts'
 
 /** Parts of a gateway, as the handlers of packets see them. */
 export interface GatewayContext {

@@ -27,7 +27,7 @@ import { Router } from './router.ts'
 import type { MqttSession } from './session.ts'
 import { Sessions } from './sessions.ts'
 import type { MqttSettings } from './settings.ts'
-import { SharedSubscriptions } from './shares.ts'
+import { SharedSubscriptions } from './sharedSubscriptions.ts'
 
 /** Interval at which keep alive timeouts are checked, ms. */
 const CHECK_MS = 1_000

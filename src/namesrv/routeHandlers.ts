@@ -23,7 +23,7 @@ import {
   unitSubscribedNotUnitTopics,
   unitSubscribedTopics,
   unitTopics
-} from './routeAnswers.ts'
+} from './routeResponses.ts'
 
 /** Clients and tools match on this text. */
 const NO_ROUTE = 'No topic route info in name server for the topic: '

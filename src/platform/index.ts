@@ -53,10 +53,10 @@ export { closeToOthers, keepFilesPrivate } from './privateFiles.ts'
 export type { Random } from './random.ts'
 export { readOnlyDisk } from './readOnlyDisk.ts'
 export { reasonOf } from './reasonOf.ts'
-export { fill, type ReceiveBuffer } from './reception.ts'
+export { fill, type ReceiveBuffer } from './receiveBuffer.ts'
 export { releaseProgramLater } from './releaseProgram.ts'
 export { replaceFile } from './replaceFile.ts'
-export { mapStackTraces } from './sourcePlaces.ts'
+export { mapStackTraces } from './stackTraces.ts'
 export { Stalls } from './stalls.ts'
 export {
   findSupervisor,

@@ -1,4 +1,4 @@
-import type { ReceiveBuffer } from './reception.ts'
+import type { ReceiveBuffer } from './receiveBuffer.ts'
 import type { TlsSettings } from './tls.ts'
 
 /** A TCP connection. All callbacks are set once, right after the socket was received. */

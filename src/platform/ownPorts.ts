@@ -1,5 +1,5 @@
 import type { ConnectOptions, Network, Socket } from './network.ts'
-import { fill, type ReceiveBuffer } from './reception.ts'
+import { fill, type ReceiveBuffer } from './receiveBuffer.ts'
 
 const LOCALHOST = 'localhost'
 /** Buffered bytes at which a writer must pause. */

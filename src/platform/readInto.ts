@@ -1,5 +1,5 @@
 import type net from 'node:net'
-import { fill, type ReceiveBuffer } from './reception.ts'
+import { fill, type ReceiveBuffer } from './receiveBuffer.ts'
 
 /** Fields in which a Node.js socket keeps its `onread` option. */
 interface Slots {

@@ -2,7 +2,7 @@ import type net from 'node:net'
 import type { Encryption } from './encryption.ts'
 import { numeric, type Socket } from './network.ts'
 import { readInto, replaceReceiveBuffer } from './readInto.ts'
-import { fill, type ReceiveBuffer } from './reception.ts'
+import { fill, type ReceiveBuffer } from './receiveBuffer.ts'
 
 /**
  * First byte of a TLS connection. No RocketMQ frame begins with it, because it would have 352 MB.

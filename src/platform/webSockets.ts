@@ -2,7 +2,7 @@ import http from 'node:http'
 import type net from 'node:net'
 import type { WebSocket } from 'ws'
 import type { Listener, Socket } from './network.ts'
-import { fill, type ReceiveBuffer } from './reception.ts'
+import { fill, type ReceiveBuffer } from './receiveBuffer.ts'
 import { listenForStreams, type StreamListenOptions } from './streams.ts'
 
 /** Waiting output above which `write` returns false, as for other connections. */

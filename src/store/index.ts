@@ -24,7 +24,7 @@ export {
   StateOpenError
 } from './database/keyValueStore.ts'
 export { type GatedFeature, UpgradeRequiredError } from './featureLevel.ts'
-export type { TieredStatus, OpenTieredStore } from './history/service.ts'
+export type { TieredStatus, OpenTieredStore } from './tiered/service.ts'
 export {
   failureBytes,
   firstOpen,
@@ -75,9 +75,9 @@ export { NOT_INDEXED } from './read/readableQueues.ts'
 export { NO_BUCKET } from './read/wholeLog.ts'
 export { holdCommand, holdsOf, type LogHold } from './retention/holds.ts'
 export { LOSS_CAUSES, type Loss, type LossCause } from './retention/losses.ts'
-export { COPY_BYTES, relocatedCopy, lastCopy } from './state/carried.ts'
+export { COPY_BYTES, relocatedCopy, lastCopy } from './state/relocated.ts'
 export type { Command } from './state/commands.ts'
-export { QuotaUsage, type QuotaUsageView } from './state/shares.ts'
+export { QuotaUsage, type QuotaUsageView } from './state/quotaUsage.ts'
 export type { StoreTables } from './state/tables.ts'
 export type {
   CommandResult,
@@ -102,4 +102,4 @@ export {
   TEXT_VALUES,
   ValueMap
 } from './values/valueMap.ts'
-export { isCancelled, CANCELLED, cancelledOf } from './values/withdrawn.ts'
+export { isCancelled, CANCELLED, cancelledOf } from './values/cancelled.ts'

@@ -36,8 +36,8 @@ export type {
   TieredPoint,
   TieredView,
   StoredSegment
-} from './history/history.ts'
-export type { TieredStore, TieredHost, RequestCounts } from './history/service.ts'
+} from './tiered/tiered.ts'
+export type { TieredStore, TieredHost, RequestCounts } from './tiered/service.ts'
 export { topicSeed } from './keys/keyHash.ts'
 export { addKeys, type KeySink } from './keys/keySink.ts'
 export { feedsLightQueues } from './light/lightQueue.ts'
@@ -46,7 +46,7 @@ export { QUEUE_FILE_NAME } from './queues/queueFiles.ts'
 export type { BucketReader } from './read/wholeLog.ts'
 export { scanMessages } from './repair/logScan.ts'
 export { percentOf } from './repair/percent.ts'
-export type { TrimVerdict, TrimVerifier } from './retention/historyRetention.ts'
+export type { TrimVerdict, TrimVerifier } from './retention/tieredRetention.ts'
 export { decodeCommands, encodeCommand } from './state/commandCodec.ts'
 export {
   belongsToQueue,

@@ -9,7 +9,7 @@ import { compareText, Producer, PushConsumer } from '../../src/client/index.ts'
 import { createRealPlatform, ownVersion } from '../../src/platform/index.ts'
 import { RequestCode } from '../../src/protocol/index.ts'
 import { Collector, startCluster, until } from '../client/cluster.ts'
-import { hurried } from '../helpers/hurried.ts'
+import { hurried } from '../helpers/fastClock.ts'
 
 const platform = createRealPlatform()
 

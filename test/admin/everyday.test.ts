@@ -7,7 +7,7 @@ import t from 'tap'
 import { COMMANDS, runMqadmin } from '../../src/admin/index.ts'
 import { createRealPlatform, type Platform } from '../../src/platform/index.ts'
 import { startCluster, until } from '../client/cluster.ts'
-import { Mortal } from '../raft/node/mortal.ts'
+import { Mortal } from '../raft/node/killablePlatform.ts'
 
 const platform = createRealPlatform()
 

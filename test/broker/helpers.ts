@@ -2,7 +2,7 @@ import { mkdirSync } from 'node:fs'
 import root, { type Test } from 'tap'
 import { type Broker, LiveConfig, openBroker } from '../../src/broker/index.ts'
 import type { BrokerOptions } from '../../src/broker/open.ts'
-import { brokerTieredStore } from '../../src/history/index.ts'
+import { brokerTieredStore } from '../../src/tiered/index.ts'
 import { openMigration } from '../../src/migration/index.ts'
 import {
   createRealPlatform,
@@ -27,7 +27,7 @@ import { openRaft } from '../../src/raft/index.ts'
 import { RemotingClient } from '../../src/remoting/index.ts'
 import { clockOfLog, MovedClock } from '../../src/testing/movedClock.ts'
 import { freePorts } from '../helpers/freePorts.ts'
-import { Mortal } from '../raft/node/mortal.ts'
+import { Mortal } from '../raft/node/killablePlatform.ts'
 
 /** Properties that a broker adds to every message. */
 export const ofBroker = { CLUSTER: 'C', MSG_REGION: 'DefaultRegion', TRACE_ON: 'true' }

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { parseAmqpSettings } from '../../src/amqp/settings.ts'
 import { authKeys } from '../../src/broker/config/authKeys.ts'
-import { tieredKeys } from '../../src/broker/config/historyKeys.ts'
+import { tieredKeys } from '../../src/broker/config/tieredKeys.ts'
 import { configKeys } from '../../src/broker/config/index.ts'
 import { ownKeys } from '../../src/broker/config/ownKeys.ts'
 import { popKeys } from '../../src/broker/config/popKeys.ts'

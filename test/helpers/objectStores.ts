@@ -5,7 +5,7 @@ import { mkdirSync, openSync, writeFileSync } from 'node:fs'
 import { createServer, request, type Server } from 'node:http'
 import { join, resolve } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { S3Bucket, type S3Options } from '../../src/history/index.ts'
+import { S3Bucket, type S3Options } from '../../src/tiered/index.ts'
 import { createRealPlatform } from '../../src/platform/index.ts'
 
 /** Stores by the names of their programs. */

@@ -2,7 +2,7 @@ import fs from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { describeError } from '../../src/launch/lifetime.ts'
-import { chosenBy } from '../../src/launch/places.ts'
+import { chosenBy } from '../../src/launch/settingOrigins.ts'
 import { keepingOwner } from '../../src/platform/index.ts'
 
 const SERVICE = 1234

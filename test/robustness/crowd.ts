@@ -8,7 +8,7 @@ import { Producer } from '../../src/client/index.ts'
 import { freePorts } from '../helpers/freePorts.ts'
 import { mib } from './fuzzRun.ts'
 import { HealthyClient, pause } from './healthyClient.ts'
-import { FAT_MESSAGES, type Order, type Role } from './people.ts'
+import { FAT_MESSAGES, type Order, type Role } from './crowdProcess.ts'
 import { VictimProcess, type VictimReport } from './victimProcess.ts'
 
 /**
@@ -30,7 +30,7 @@ const CROWDS: [Role, string, number][] = [
 const directory = await mkdtemp(join(tmpdir(), 'ledgermq-crowd-'))
 const victim = await VictimProcess.start({ directory, raftPorts: await freePorts(1), broker: {} })
 const nameServer = `127.0.0.1:${victim.nameServerPort}`
-const people = fork(new URL('./people.js', import.meta.url), { stdio: 'inherit' })
+const people = fork(new URL('./crowdProcess.js', import.meta.url), { stdio: 'inherit' })
 
 async function report(order: Order | 'leave'): Promise<string> {
   const responded = once(people, 'message')

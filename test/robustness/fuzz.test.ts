@@ -2,7 +2,7 @@ import process from 'node:process'
 import t from 'tap'
 import { thorough } from '../helpers/needs.ts'
 import { FuzzRun } from './fuzzRun.ts'
-import { evaluate } from './judge.ts'
+import { evaluate } from './checks.ts'
 
 /** A fixed share of the tests' time, the same requests each time; `npm run fuzz` draws others, for as long as one likes. */
 const SECONDS = 3

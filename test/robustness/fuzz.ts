@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import process from 'node:process'
 import { parseArgs } from 'node:util'
 import { FuzzRun } from './fuzzRun.ts'
-import { evaluate } from './judge.ts'
+import { evaluate } from './checks.ts'
 
 /**
  * `node build/test/robustness/fuzz.js [--seconds N] [--seed S] [--members 1|3]`: fuzzes a name server and a group of three

@@ -1,5 +1,5 @@
-import { scatter } from '../../src/history/bucket.ts'
-import { type Bucket, BucketError } from '../../src/history/index.ts'
+import { scatter } from '../../src/tiered/bucket.ts'
+import { type Bucket, BucketError } from '../../src/tiered/index.ts'
 import type { Dice } from './dice.ts'
 import type { Owner, Scheduler } from './scheduler.ts'
 

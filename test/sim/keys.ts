@@ -3,7 +3,7 @@ import { type PoppedMessage, PopReader } from '../helpers/readers.ts'
 import { CLUSTER, type SimCluster } from './cluster.ts'
 import type { Dice } from './dice.ts'
 import type { SimProcess } from './machine.ts'
-import { patiently, pause } from './patience.ts'
+import { patiently, pause } from './retry.ts'
 
 export const KEY_TOPIC = 'SimKeys'
 const GROUP = 'sim_keys'

@@ -1,6 +1,6 @@
 import type { Clock, Disk, Platform, Timer } from '../../src/platform/index.ts'
 import { MemoryDisk, type Unsynced } from '../helpers/memoryDisk.ts'
-import { spoiltBlocks } from '../helpers/spoiltBlocks.ts'
+import { spoiltBlocks } from '../helpers/poisonedBlocks.ts'
 import type { Dice } from './dice.ts'
 import type { Owner, Scheduler, SimEvent } from './scheduler.ts'
 import { StateDisk } from './stateDisk.ts'

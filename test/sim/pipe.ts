@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib'
-import { isSpoilt } from '../helpers/spoiltBlocks.ts'
+import { isSpoilt } from '../helpers/poisonedBlocks.ts'
 import type { Link, SimNetwork, SimSocket } from './network.ts'
 
 /** A system's buffer takes this much of a program at once; what it has not taken waits with the program. */

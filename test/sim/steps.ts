@@ -3,7 +3,7 @@ import { RemotingClient } from '../../src/remoting/index.ts'
 import { BROKER_PORT, type SimCluster } from './cluster.ts'
 import type { Dice } from './dice.ts'
 import type { SimProcess } from './machine.ts'
-import { pause } from './patience.ts'
+import { pause } from './retry.ts'
 import { ARBITRARY_OFFSETS_FROM, TOPIC } from './workload.ts'
 
 const GROUP = 'sim_steps'

@@ -15,7 +15,7 @@ import { CLUSTER, type SimCluster } from './cluster.ts'
 import type { Dice } from './dice.ts'
 import type { Operation, QueueCall, RegisterCall } from './linear.ts'
 import type { SimProcess } from './machine.ts'
-import { patiently, pause } from './patience.ts'
+import { patiently, pause } from './retry.ts'
 
 export const TOPIC = 'Sim'
 export const DELAYED_TOPIC = 'SimLater'

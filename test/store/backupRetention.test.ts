@@ -1,5 +1,5 @@
 import t from 'tap'
-import { BucketError, scatter } from '../../src/history/bucket.ts'
+import { BucketError, scatter } from '../../src/tiered/bucket.ts'
 import { encodeManifest, type Manifest } from '../../src/raft/log/manifest.ts'
 import { StoredBytes } from '../../src/store/backup/storedBytes.ts'
 import {

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { newTopic } from '../../src/broker/metadata/topics/index.ts'
 import { SystemTopic } from '../../src/protocol/index.ts'
-import { DELETED_NAMES_MAX } from '../../src/store/history/history.ts'
+import { DELETED_NAMES_MAX } from '../../src/store/tiered/tiered.ts'
 import type { Command } from '../../src/store/state/commands.ts'
 import { createTables } from '../../src/store/state/tables.ts'
 

@@ -2,7 +2,7 @@
 import type { Admin } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import { type Command, type CommandContext, CommandError, required, value } from '../cli/command.ts'
-import { currentCopy, type LocatedCopy, remediesOf, trackMessage } from './whereabouts.ts'
+import { currentCopy, type LocatedCopy, remediesOf, trackMessage } from './clusterTrack.ts'
 
 const SKIP_REASON = 'skipped by an operator'
 

@@ -1,6 +1,6 @@
 import type { ClusterContext } from '../cluster/context.ts'
 import type { ConsumeContext, LightUse } from '../consume/context.ts'
-import type { LargeResponses } from '../core/largeAnswers.ts'
+import type { LargeResponses } from '../core/largeResponses.ts'
 import type { RuntimeRates } from '../core/stats/index.ts'
 
 /**

@@ -12,7 +12,7 @@ import { Dispatcher } from './dispatch/index.ts'
 import { Forwarder } from './forward/index.ts'
 import { Handover, type HandoverOutcome } from './handover.ts'
 import { isCopying, type Migration, type OpenMigration } from './migration.ts'
-import { rejectionReasonOf } from './refusalReason.ts'
+import { rejectionReasonOf } from './rejectionReason.ts'
 import type { Sites } from './sites/index.ts'
 import { type BufferedOffsets, MasterLink } from './slaves/index.ts'
 

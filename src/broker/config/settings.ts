@@ -2,7 +2,7 @@ import { type InitialUser, initialUsers, innerCredentials } from '../../access/i
 import type { MemberTls, Platform } from '../../platform/index.ts'
 import { ConfigError, type Credentials, encodeAddress } from '../../protocol/index.ts'
 import { parseDelayLevels } from './delayLevels.ts'
-import { type BucketSettings, bucketSettings, NO_TIERED_STORAGE } from './historyKeys.ts'
+import { type BucketSettings, bucketSettings, NO_TIERED_STORAGE } from './tieredKeys.ts'
 import { followerBrokerId, type PeerAddress, parsePeers } from './peers.ts'
 import type { ConfigValues } from './table.ts'
 

@@ -1,7 +1,7 @@
 import { type KeySpec, nettyKeys, type ValuesOf } from '../../protocol/index.ts'
 import { authKeys } from './authKeys.ts'
 import { brokerKeys } from './brokerKeys.ts'
-import { tieredKeys } from './historyKeys.ts'
+import { tieredKeys } from './tieredKeys.ts'
 import { ignoredKeys, unsupportedKeys } from './ignoredKeys.ts'
 import { ownKeys } from './ownKeys.ts'
 import { popKeys } from './popKeys.ts'

@@ -2,7 +2,7 @@ import { parseFileVersions, RequestCode } from '../../protocol/index.ts'
 import { readBody } from '../cluster/bodies.ts'
 import { field } from '../cluster/caller.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
-import type * as Responses from './adminAnswers.ts'
+import type * as Responses from './adminResponses.ts'
 
 /**
  * Manages the accounts of brokers with `aclEnable=true`. A change on any member of a group is

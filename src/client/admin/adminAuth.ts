@@ -2,7 +2,7 @@ import { AclInfo, AclInfos, RequestCode, UserInfo, UserInfos } from '../../proto
 import { type Decoder, readBody } from '../cluster/bodies.ts'
 import type { Fields } from '../cluster/caller.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
-import type * as Responses from './adminAnswers.ts'
+import type * as Responses from './adminResponses.ts'
 
 /**
  * Manages the users and policies of brokers with `authenticationEnabled=true`. A change on any

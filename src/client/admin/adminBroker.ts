@@ -17,7 +17,7 @@ import {
 import { readBody } from '../cluster/bodies.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import { isRejection } from '../errors.ts'
-import type * as Responses from './adminAnswers.ts'
+import type * as Responses from './adminResponses.ts'
 
 /** Options for slow requests, such as starting a broker, which replays its log. */
 const START = { timeoutMs: 120_000 }

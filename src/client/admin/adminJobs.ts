@@ -11,7 +11,7 @@ import {
 import { readBody } from '../cluster/bodies.ts'
 import type { Fields } from '../cluster/caller.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
-import { LEADER_WITHIN_MS, withFailoverRetries } from '../cluster/patiently.ts'
+import { LEADER_WITHIN_MS, withFailoverRetries } from '../cluster/failoverRetries.ts'
 import { anyAddress, type BrokerData, withoutReplaced } from '../cluster/route.ts'
 import { badArgument, ClientError, isRejection } from '../errors.ts'
 import { checkTopic } from '../options.ts'

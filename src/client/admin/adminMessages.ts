@@ -16,7 +16,7 @@ import { type PullResult, pull } from '../read/pull.ts'
 import { getReports } from '../read/reports.ts'
 import { tagSubscription } from '../read/subscription.ts'
 import { type MessageTrace, readTraces } from '../trace/traceRecords.ts'
-import type { HandlerReport } from './adminAnswers.ts'
+import type { HandlerReport } from './adminResponses.ts'
 import { NameServerAdmin } from './adminNameServer.ts'
 
 /** Queries by key may have to read a lot of data. */

@@ -13,7 +13,7 @@ import { readBody } from '../cluster/bodies.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import { queueFields, queryOffset } from '../read/offsets.ts'
-import type * as Responses from './adminAnswers.ts'
+import type * as Responses from './adminResponses.ts'
 
 /** These requests scan all queues of a group, or call a client. */
 const SLOW_CALL_TIMEOUT_MS = 15_000

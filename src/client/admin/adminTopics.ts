@@ -19,7 +19,7 @@ import type { ClientInstance } from '../cluster/instance.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import { ClientError } from '../errors.ts'
 import { TEMPLATE_TOPIC } from '../send/sendRequest.ts'
-import type * as Responses from './adminAnswers.ts'
+import type * as Responses from './adminResponses.ts'
 
 /** Topics, consumer groups and connections at single brokers. */
 export class TopicAdmin {

@@ -5,7 +5,7 @@ import {
   RequestCode
 } from '../../protocol/index.ts'
 import { readBody } from '../cluster/bodies.ts'
-import { withFailoverRetries } from '../cluster/patiently.ts'
+import { withFailoverRetries } from '../cluster/failoverRetries.ts'
 import { type MessageQueue, queueKey } from '../cluster/queue.ts'
 import type { ConsumerGroup } from '../consume/group.ts'
 import { asError } from '../errors.ts'

@@ -1,7 +1,7 @@
 import type { RemotingCommand } from '../../protocol/index.ts'
 import { NameServerAdmin, onlyCluster } from '../admin/adminNameServer.ts'
 import { ClientError } from '../errors.ts'
-import { TtlCache } from '../recent.ts'
+import { TtlCache } from '../ttlCache.ts'
 import type { CallOptions, Fields } from './caller.ts'
 import type { ClientInstance } from './instance.ts'
 

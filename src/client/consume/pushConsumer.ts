@@ -5,10 +5,10 @@ import {
   Rebalancer,
   difference,
   notifyAssignment
-} from '../assignment/division.ts'
+} from '../assignment/rebalancer.ts'
 import { HANDOVER_WITHIN_MS, LOCK_RENEWAL_MS, QueueLocks } from '../assignment/queueLocks.ts'
 import { ClientInstance } from '../cluster/instance.ts'
-import { reachNameServer } from '../cluster/patiently.ts'
+import { reachNameServer } from '../cluster/failoverRetries.ts'
 import { type MessageQueue, queueKey } from '../cluster/queue.ts'
 import { leaderAddress, subscribeQueues, type TopicRoute } from '../cluster/route.ts'
 import { asError, badArgument, ClientError } from '../errors.ts'

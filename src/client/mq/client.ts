@@ -11,7 +11,7 @@ import type { Producer } from '../send/producer.ts'
 import type { ProducerOptions } from '../send/producerOptions.ts'
 import type { SendOptions } from '../send/producerParts.ts'
 import type { SendResult } from '../send/sendRequest.ts'
-import { type Answerer, type ResponseOptions, replyingListener } from './answering.ts'
+import { type Answerer, type ResponseOptions, replyingListener } from './replying.ts'
 import type { EveryOptions, JobOptions, QuestionOptions, ValueOptions } from './clientOptions.ts'
 import {
   type ConsumeOptions,

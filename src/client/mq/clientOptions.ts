@@ -1,5 +1,5 @@
 import type { Message } from '../message/outgoing.ts'
-import type { RequestOptions } from '../send/asking.ts'
+import type { RequestOptions } from '../send/requesting.ts'
 import type { ProducerOptions } from '../send/producerOptions.ts'
 import type { SendOptions } from '../send/producerParts.ts'
 

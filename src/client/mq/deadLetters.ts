@@ -9,7 +9,7 @@ import {
   retryTopic
 } from '../../protocol/index.ts'
 import { ClientInstance } from '../cluster/instance.ts'
-import { withFailoverRetries } from '../cluster/patiently.ts'
+import { withFailoverRetries } from '../cluster/failoverRetries.ts'
 import { type MessageQueue, queueKey } from '../cluster/queue.ts'
 import { subscribeQueues } from '../cluster/route.ts'
 import { retryCopy } from '../consume/sendBack.ts'

@@ -1,7 +1,7 @@
 import { nearestName } from '../../protocol/index.ts'
 import { badArgument } from '../errors.ts'
 import type { ProgressOptions } from '../read/reports.ts'
-import type { ResponseOptions } from './answering.ts'
+import type { ResponseOptions } from './replying.ts'
 import type {
   ConnectOptions,
   EveryOptions,

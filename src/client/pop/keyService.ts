@@ -9,7 +9,7 @@ import { accepts } from '../read/subscription.ts'
 import type { Sender } from '../send/sender.ts'
 import { atMost } from '../sleeper.ts'
 import type { PopDelivery } from './ackBatcher.ts'
-import { type KeyBatch, keyBatchesOf } from './lane.ts'
+import { type KeyBatch, keyBatchesOf } from './keyBatch.ts'
 import { type LeaseHolder, PopLeases } from './popLeases.ts'
 
 /**

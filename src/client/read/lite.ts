@@ -4,7 +4,7 @@ import {
   RequestCode
 } from '../../protocol/index.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
-import { withFailoverRetries } from '../cluster/patiently.ts'
+import { withFailoverRetries } from '../cluster/failoverRetries.ts'
 import { subscribeGroups } from '../cluster/route.ts'
 
 /**

@@ -10,7 +10,7 @@ import {
 import { readBody } from '../cluster/bodies.ts'
 import { type Fields, numberField } from '../cluster/caller.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
-import { withFailoverRetries } from '../cluster/patiently.ts'
+import { withFailoverRetries } from '../cluster/failoverRetries.ts'
 import { type MessageQueue, queueKey } from '../cluster/queue.ts'
 import { asError, badArgument, rejectionError } from '../errors.ts'
 

@@ -10,7 +10,7 @@ import {
 } from '../../protocol/index.ts'
 import { readBody } from '../cluster/bodies.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
-import { isFailoverError } from '../cluster/patiently.ts'
+import { isFailoverError } from '../cluster/failoverRetries.ts'
 import { leaderAddress, withoutReplaced } from '../cluster/route.ts'
 import { ClientError, isRejection } from '../errors.ts'
 import { Sleeper } from '../sleeper.ts'

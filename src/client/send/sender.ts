@@ -6,7 +6,7 @@ import { leaderAddress, publishQueues, type TopicRoute } from '../cluster/route.
 import { badArgument, ClientError, closedError } from '../errors.ts'
 import type { Namespace } from '../namespace.ts'
 import { pause } from '../sleeper.ts'
-import { SendAttempt, type SendWatcher, type AttemptContext } from './flight.ts'
+import { SendAttempt, type SendWatcher, type AttemptContext } from './sendAttempt.ts'
 import type { LatencyFaults } from './latency.ts'
 import { type SendParts, type SendResult, sendCommand, TEMPLATE_TOPIC } from './sendRequest.ts'
 

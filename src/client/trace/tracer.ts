@@ -11,7 +11,7 @@ import { asError } from '../errors.ts'
 import { compressorOf } from '../message/compression.ts'
 import { prepareMessage } from '../message/outgoing.ts'
 import type { ReceivedMessage } from '../message/received.ts'
-import type { SendWatcher } from '../send/flight.ts'
+import type { SendWatcher } from '../send/sendAttempt.ts'
 import { roundRobin, Sender } from '../send/sender.ts'
 import { type SendParts, type SendResult, singleParts } from '../send/sendRequest.ts'
 import {

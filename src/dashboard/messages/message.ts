@@ -7,7 +7,7 @@ import type { PageQuery } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import { traceRow, tracesOf } from '../traces/traces.ts'
 import { BODY_FORMS, shownBody } from './bodies.ts'
-import { eventRow, groupStateRow, groupStatesOf } from './fates.ts'
+import { eventRow, groupStateRow, groupStatesOf } from './groupStates.ts'
 
 export const messageResponse = z.object({
   id: z.string(),

@@ -5,7 +5,7 @@ import { type Action, action, labelled, nameField, type Scope } from '../action.
 import { TextError } from '../errors.ts'
 import type { ClusterSource } from '../source.ts'
 import { messagePath } from '../views/html.ts'
-import { type GroupState, groupStatesOf } from './fates.ts'
+import { type GroupState, groupStatesOf } from './groupStates.ts'
 import { messageById } from './message.ts'
 
 /** Largest body that is offered for a correction, bytes. */

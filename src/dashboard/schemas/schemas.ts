@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { type Clock, type Disk, Mutex, reasonOf, within } from '../../platform/index.ts'
 import { TextError } from '../errors.ts'
-import { JsonFile } from '../keptFile.ts'
+import { JsonFile } from '../jsonFile.ts'
 import { BodyReader, REQUEST_STEPS } from './bodyReader.ts'
 import type { Compile, Decode } from './decode.ts'
 

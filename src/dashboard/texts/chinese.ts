@@ -1,4 +1,4 @@
-import { CHINESE_STATES } from './chineseFates.ts'
+import { CHINESE_STATES } from './chineseStates.ts'
 import { CHINESE_KEYS } from './chineseKeys.ts'
 
 /**

@@ -1,6 +1,6 @@
 import type { Clock, Network, Socket, Timer } from '../../platform/index.ts'
 import { getInt32, getInt64, putInt64 } from '../../protocol/index.ts'
-import { ReceiveQueue } from './arrivals.ts'
+import { ReceiveQueue } from './receiveQueue.ts'
 import type { LogLink } from './logLink.ts'
 
 const CONNECT_TIMEOUT_MS = 3_000

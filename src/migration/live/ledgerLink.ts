@@ -1,6 +1,6 @@
 import { type Clock, pause } from '../../platform/index.ts'
 import { LEDGER_HEADER_BYTES, type LedgerEntry, ledgerBytes } from '../files/records.ts'
-import { ReceiveQueue } from './arrivals.ts'
+import { ReceiveQueue } from './receiveQueue.ts'
 import type { LedgerMember } from './ledgerMember.ts'
 import { type LogLink, START_OVER } from './logLink.ts'
 import type { RemoteBroker } from './remoteBroker.ts'

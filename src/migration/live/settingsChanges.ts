@@ -8,7 +8,7 @@ import {
 } from '../../store/index.ts'
 import { SCHEDULE_TOPIC } from '../../store/parts.ts'
 import type { SharedSettings } from '../files/sourceSettings.ts'
-import { isOwnTopic } from '../files/survey.ts'
+import { isOwnTopic } from '../files/logScan.ts'
 
 const OFFSETS_PER_COMMAND = 5_000
 

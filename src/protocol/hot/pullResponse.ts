@@ -1,7 +1,7 @@
 import { putInt16, putInt32 } from '../bytes.ts'
 import { CommandFlag, SerializeType } from '../command.ts'
 import { languageName } from '../languageCodes.ts'
-import { binaryKey, numberEntry, putBytes } from './answerTemplate.ts'
+import { binaryKey, numberEntry, putBytes } from './responseTemplate.ts'
 import { writeDecimal } from './decimal.ts'
 
 /** The variable values of a pull response. The writer only reads them. */

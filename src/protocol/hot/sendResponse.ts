@@ -1,7 +1,7 @@
 import { putInt16, putInt32 } from '../bytes.ts'
 import { CommandFlag, SerializeType } from '../command.ts'
 import { languageName } from '../languageCodes.ts'
-import { binaryEntry, binaryKey, numberEntry, putBytes } from './answerTemplate.ts'
+import { binaryEntry, binaryKey, numberEntry, putBytes } from './responseTemplate.ts'
 import { decimalBytes, writeDecimal, writeHex, writeHexLong } from './decimal.ts'
 
 /**

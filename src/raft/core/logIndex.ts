@@ -1,5 +1,5 @@
 import type { Fault, Faults } from './faults.ts'
-import type { EntryLocation, EntryLocations } from './places.ts'
+import type { EntryLocation, EntryLocations } from './locations.ts'
 import type { TermMap } from './termMap.ts'
 
 /** Describes a truncation, for a disk log that performs it after the index has already changed. */

@@ -1,7 +1,7 @@
 import { pumpAll } from './leaderSend.ts'
 import { followMembers } from './members.ts'
 import { panic } from './panic.ts'
-import { BLANK_BYTES } from './place.ts'
+import { BLANK_BYTES } from './position.ts'
 import { countVoters } from './quorum.ts'
 import { confirmReads } from './reads.ts'
 import type { LeaderRole, RaftState } from './state.ts'

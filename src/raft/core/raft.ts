@@ -1,6 +1,6 @@
 import { advanceLeaderCommit, becomeReadyWhenApplied, checkRecovered } from './commit.ts'
 import { followerStorageDone, receiveAppend } from './follower.ts'
-import { helloRejected, helloSeen, leaderIsGone, linkOf, tryBootstrap } from './founding.ts'
+import { helloRejected, helloSeen, leaderIsGone, linkOf, tryBootstrap } from './bootstrap.ts'
 import { entriesRead, heartbeats, pump } from './leaderSend.ts'
 import { ageJoinRequests, keepsConnection } from './members.ts'
 import { changeMembership, membershipTick } from './membership.ts'

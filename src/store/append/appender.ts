@@ -39,7 +39,7 @@ import {
   Slab
 } from './batch.ts'
 import { failureOf } from './failures.ts'
-import { Linger } from './gathering.ts'
+import { Linger } from './linger.ts'
 import { LightOffsets } from './lightOffsets.ts'
 import { messageRejection, topicRejection } from './messageChecks.ts'
 import { MessageWriter } from './messageWriter.ts'

@@ -6,7 +6,7 @@
 import { ByteRange, findProperty, getBodyRange, TOMBSTONE } from '../../protocol/index.ts'
 import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
 import { PackedChanges } from '../database/packedChanges.ts'
-import { QuotaUsage, type QuotaUsageView } from '../state/shares.ts'
+import { QuotaUsage, type QuotaUsageView } from '../state/quotaUsage.ts'
 import { StoredMessageView } from '../storedMessageView.ts'
 import { tagsHash } from '../tagsCode.ts'
 import { type KeyChange, KeyChanges, type Totals } from './merge.ts'

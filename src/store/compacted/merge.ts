@@ -5,7 +5,7 @@
 import { getInt64, putInt64 } from '../../protocol/index.ts'
 import { type KeyValueStore, NO_VALUE } from '../database/keyValueStore.ts'
 import { PackedChanges } from '../database/packedChanges.ts'
-import { COPY_BYTES } from '../state/carried.ts'
+import { COPY_BYTES } from '../state/relocated.ts'
 import {
   decodeLast,
   encodeLast,

@@ -14,7 +14,7 @@
  */
 import type { Failure } from '../../protocol/index.ts'
 import type { KeyValueChange } from '../database/keyValueStore.ts'
-import { QuotaUsage, type QuotaUsageView } from '../state/shares.ts'
+import { QuotaUsage, type QuotaUsageView } from '../state/quotaUsage.ts'
 
 export const KEYED_RECORD = 'K'
 

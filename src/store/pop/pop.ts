@@ -10,7 +10,7 @@
  */
 
 import type { KeyValueChange } from '../database/keyValueStore.ts'
-import { QuotaUsage, type QuotaUsageView } from '../state/shares.ts'
+import { QuotaUsage, type QuotaUsageView } from '../state/quotaUsage.ts'
 import { decodeCheckpointRecord, encodeCheckpointRecord } from './popCodec.ts'
 import type {
   PopAck,

@@ -11,7 +11,7 @@ import { keyHash, topicSeed } from '../keys/keyHash.ts'
 import type { KeyIndex } from '../keys/keyIndex.ts'
 import { decodeUnit, type QueueUnit, UNIT_BYTES, UnitSpan } from '../queues/consumeQueue.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
-import { originalOf } from '../state/carried.ts'
+import { originalOf } from '../state/relocated.ts'
 import type { Tables } from '../state/tables.ts'
 import {
   isMessageAt,
@@ -21,7 +21,7 @@ import {
 } from '../storedMessageView.ts'
 import { readTimers, readTimersBefore, type TimerRef } from '../timers/timers.ts'
 import { BucketWait, limited } from './bucketWait.ts'
-import { rangeOfTime, roughStoreTime } from './historyTimes.ts'
+import { rangeOfTime, roughStoreTime } from './tieredTimes.ts'
 import { type PullLimits, REPAIR_TIMEOUT_MS } from './pull.ts'
 import { NOT_INDEXED, type ReadableQueue, type ReadableQueues } from './readableQueues.ts'
 import type { WholeLog } from './wholeLog.ts'

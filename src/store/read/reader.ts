@@ -13,7 +13,7 @@ import {
 } from '../queues/consumeQueue.ts'
 import { QueueDamagedError } from '../queues/queueFiles.ts'
 import { firstMismatch, readStoreTime } from '../storedMessageView.ts'
-import { cancelledOf } from '../values/withdrawn.ts'
+import { cancelledOf } from '../values/cancelled.ts'
 import { limited } from './bucketWait.ts'
 import {
   type MessageFilter,

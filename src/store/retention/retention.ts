@@ -18,7 +18,7 @@ import {
   TieredRetention,
   type TieredRetentionHost,
   type TieredSettings
-} from './historyRetention.ts'
+} from './tieredRetention.ts'
 import { firstHeld } from './holds.ts'
 import type { Trimmer } from './trimmer.ts'
 import { lossesOfTrim } from './unconsumed.ts'

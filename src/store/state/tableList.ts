@@ -1,7 +1,7 @@
 import { compactionTable } from '../compacted/table.ts'
 import { delayTable } from '../delays/table.ts'
 import { epochTable, topicEpochTable } from '../epochs/table.ts'
-import { tieredTable } from '../history/table.ts'
+import { tieredTable } from '../tiered/table.ts'
 import { keyedTable } from '../keyed/table.ts'
 import { lightTable } from '../light/table.ts'
 import { lockTable } from '../locks/table.ts'

@@ -1,5 +1,5 @@
 /** The start of the log, as decided by the group. */
-import type { TieredTable } from '../history/history.ts'
+import type { TieredTable } from '../tiered/tiered.ts'
 import { command, type Dispatcher, type Table } from './table.ts'
 
 /** Index and position of the log's first entry. */

@@ -1,8 +1,8 @@
 /** Record: H i64 physical offset → see `encodeTransaction`. */
 import { getInt64, putInt64, SystemTopic } from '../../protocol/index.ts'
 import type { WaitingValues } from '../compacted/waitingValues.ts'
-import { isLastCopy, readRelocated } from '../state/carried.ts'
-import type { QuotaUsageView } from '../state/shares.ts'
+import { isLastCopy, readRelocated } from '../state/relocated.ts'
+import type { QuotaUsageView } from '../state/quotaUsage.ts'
 import { command, type EntryInfo, type Table } from '../state/table.ts'
 import {
   decodeChecks,

@@ -5,7 +5,7 @@
  * unless the leader has relocated them (relocated.ts).
  */
 import { getInt64, getUint32, MessageProperty, putInt32, putInt64 } from '../../protocol/index.ts'
-import { QuotaUsage } from '../state/shares.ts'
+import { QuotaUsage } from '../state/quotaUsage.ts'
 import { propertyOf, type StoredMessageView } from '../storedMessageView.ts'
 
 const RECORD_BYTES = 28

@@ -1,5 +1,5 @@
 /** The key-value space for state that needs no commands of its own. Use it through `ValueMap`. */
-import type { QuotaUsage, QuotaUsageView } from '../state/shares.ts'
+import type { QuotaUsage, QuotaUsageView } from '../state/quotaUsage.ts'
 import { command, type Table } from '../state/table.ts'
 import { VALUE_RECORD, ValueTable } from './values.ts'
 

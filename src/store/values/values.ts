@@ -1,5 +1,5 @@
 import type { KeyValueChange } from '../database/keyValueStore.ts'
-import { QuotaUsage } from '../state/shares.ts'
+import { QuotaUsage } from '../state/quotaUsage.ts'
 
 /** Record: V namespace 00 key → text. */
 export const VALUE_RECORD = 'V'

@@ -1,6 +1,6 @@
 import t from 'tap'
 import type { AdminContext } from '../../../src/broker/admin/context.ts'
-import { RateLimiter } from '../../../src/broker/consume/workers/pace.ts'
+import { RateLimiter } from '../../../src/broker/consume/workers/rateLimiter.ts'
 import { PermitService } from '../../../src/broker/consume/workers/permitService.ts'
 import { ReportService } from '../../../src/broker/consume/workers/reportService.ts'
 import type { Caller } from '../../../src/broker/core/handler.ts'

@@ -5,7 +5,7 @@ import { silentLogger } from '../../../src/platform/index.ts'
 import type { BatchAppendWaiter, Command, MessageInput } from '../../../src/store/index.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
 import { nextTerm } from '../fakeTerm.ts'
-import { HOST, waitingMessage } from '../waitingMessage.ts'
+import { HOST, waitingMessage } from '../delayedMessage.ts'
 
 /** A leader with one level; messages lie at 1000, 1001, … */
 class Stage {

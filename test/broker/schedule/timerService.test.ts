@@ -19,7 +19,7 @@ import type {
 } from '../../../src/store/index.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
 import { nextTerm } from '../fakeTerm.ts'
-import { HOST, waitingMessage } from '../waitingMessage.ts'
+import { HOST, waitingMessage } from '../delayedMessage.ts'
 
 interface Append {
   bodies: string[]

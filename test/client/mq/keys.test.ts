@@ -5,7 +5,7 @@ import {
   type Handler,
   RetryLater
 } from '../../../src/client/index.ts'
-import { keyBatchesOf } from '../../../src/client/pop/lane.ts'
+import { keyBatchesOf } from '../../../src/client/pop/keyBatch.ts'
 import type { PoppedMessage } from '../../../src/client/read/pop.ts'
 import { movedPlatform } from '../../broker/helpers.ts'
 import { Collector, startCluster, until } from '../cluster.ts'

@@ -7,7 +7,7 @@ import type {
   Message,
   NodeId
 } from '../../../src/raft/core/index.ts'
-import { Book, type TestEntry } from './book.ts'
+import { Book, type TestEntry } from './invariants.ts'
 import {
   defaultSettings,
   type NodeSettings,

@@ -4,7 +4,7 @@ import {
   type MembershipChange,
   type NodeId
 } from '../../../src/raft/core/index.ts'
-import type { TestEntry } from './book.ts'
+import type { TestEntry } from './invariants.ts'
 import { Cluster } from './cluster.ts'
 import { isKeyEffect, showEffect, showMessage } from './show.ts'
 import type { NodeSettings, TestNode, TestSnapshot } from './testNode.ts'

@@ -19,7 +19,7 @@ import {
   type SnapshotFacts,
   TermMap
 } from '../../../src/raft/core/index.ts'
-import type { Book, TestEntry } from './book.ts'
+import type { Book, TestEntry } from './invariants.ts'
 
 type SaveHardState = Extract<Effect, { kind: 'saveHardState' }>
 

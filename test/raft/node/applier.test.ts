@@ -1,7 +1,7 @@
 import t from 'tap'
 import type { Entry, RaftLog } from '../../../src/raft/log/index.ts'
 import { Applier } from '../../../src/raft/node/applier.ts'
-import { HandClock } from '../../helpers/handClock.ts'
+import { HandClock } from '../../helpers/manualClock.ts'
 import { chain } from '../log/chain.ts'
 
 t.test('entries that were read before a cut are not applied after it', async t => {

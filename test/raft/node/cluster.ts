@@ -20,7 +20,7 @@ import {
 } from '../../../src/raft/index.ts'
 import { freePort, freePorts } from '../../helpers/freePorts.ts'
 import { steady } from '../../helpers/steady.ts'
-import { Mortal } from './mortal.ts'
+import { Mortal } from './killablePlatform.ts'
 
 export const TIMINGS = {
   tickMs: 10,

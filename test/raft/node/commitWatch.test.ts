@@ -1,6 +1,6 @@
 import t from 'tap'
 import { CommitWatch } from '../../../src/raft/node/commitWatch.ts'
-import { HandClock } from '../../helpers/handClock.ts'
+import { HandClock } from '../../helpers/manualClock.ts'
 
 t.test('commit times count each own entry once', async t => {
   const clock = new HandClock()

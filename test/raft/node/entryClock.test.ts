@@ -1,7 +1,7 @@
 import t from 'tap'
 import { EntryClock } from '../../../src/raft/node/entryClock.ts'
 import { GroupClock } from '../../../src/raft/node/groupClock.ts'
-import { HandClock } from '../../helpers/handClock.ts'
+import { HandClock } from '../../helpers/manualClock.ts'
 
 t.test('the time in entries', async t => {
   const entryClock = (clock: HandClock, lastMs: number): EntryClock =>

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { type ClockReading, GroupClock } from '../../../src/raft/node/groupClock.ts'
-import { HandClock } from '../../helpers/handClock.ts'
+import { HandClock } from '../../helpers/manualClock.ts'
 
 const HOUR_MS = 3_600_000
 const PERIOD_MS = 500

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { Reads } from '../../../src/raft/node/reads.ts'
 import { NotLeaderError } from '../../../src/raft/types.ts'
-import { HandClock } from '../../helpers/handClock.ts'
+import { HandClock } from '../../helpers/manualClock.ts'
 
 t.test('reads', async t => {
   const clock = new HandClock()

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { Ticker } from '../../../src/raft/node/ticker.ts'
-import { HandClock } from '../../helpers/handClock.ts'
+import { HandClock } from '../../helpers/manualClock.ts'
 
 t.test('ticks', async t => {
   const clock = new HandClock()

@@ -19,7 +19,7 @@ import {
 } from '../../../src/raft/wire/index.ts'
 import { generator } from '../../helpers/generator.ts'
 import { sized } from '../../helpers/needs.ts'
-import { spoiltBlocks } from '../../helpers/spoiltBlocks.ts'
+import { spoiltBlocks } from '../../helpers/poisonedBlocks.ts'
 
 const reply: HelloReply = {
   protocol: 1,

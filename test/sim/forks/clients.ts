@@ -7,7 +7,7 @@ import {
 } from '../../../src/client/index.ts'
 import { type PoppedMessage, PopReader, QueueReader } from '../../helpers/readers.ts'
 import type { Dice } from '../dice.ts'
-import { patiently } from '../patience.ts'
+import { patiently } from '../retry.ts'
 import type { Checker } from './checker.ts'
 import type { World } from './world.ts'
 

@@ -12,7 +12,7 @@ import {
   memberCertificates,
   unreadable
 } from './certificates.ts'
-import { bucketProblem, indexingLeft, uploadLag } from './history.ts'
+import { bucketProblem, indexingLeft, uploadLag } from './tieredStorage.ts'
 
 /**
  * A state that needs an operator's attention. Each entry in the list below becomes a log line, a

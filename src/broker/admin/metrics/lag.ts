@@ -3,7 +3,7 @@ import type { ConsumeContext } from '../../consume/context.ts'
 import { type Lag, noLag } from '../../consume/delivery/index.ts'
 import type { Families, Labels } from '../../core/families.ts'
 import { groupLabels } from '../../core/families.ts'
-import { Yielder } from '../../core/largeAnswers.ts'
+import { Yielder } from '../../core/largeResponses.ts'
 import { awaitedTopics } from '../../metadata/groups/index.ts'
 
 interface LabelledLag extends Lag {

@@ -28,7 +28,7 @@ import {
 import type { Handler } from '../../core/handler.ts'
 import { type AclChange, AclError } from '../../security/acl/index.ts'
 import type { SecurityContext } from '../../security/context.ts'
-import { success, systemError } from './refusals.ts'
+import { success, systemError } from './rejections.ts'
 
 /**
  * Response codes of failed account changes in RocketMQ 4.9. 5.3 has neither these requests nor the

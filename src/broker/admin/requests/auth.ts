@@ -13,7 +13,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import type { SecurityContext } from '../../security/context.ts'
-import { invalidParameter, success } from './refusals.ts'
+import { invalidParameter, success } from './rejections.ts'
 
 /**
  * Handlers for users and policies of 5.3. Tools send a change to each broker, so repeating one is

@@ -15,7 +15,7 @@ import {
   reportWithoutEffect
 } from '../../config/index.ts'
 import type { Handler } from '../../core/handler.ts'
-import { invalidParameter, success } from './refusals.ts'
+import { invalidParameter, success } from './rejections.ts'
 
 /** GET_BROKER_CONFIG (26): settings of this node, with its current role and id. */
 const showConfig: Handler<ClusterContext> = {

@@ -1,7 +1,7 @@
 import { RequestCode } from '../../../protocol/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
-import { success } from './refusals.ts'
+import { success } from './rejections.ts'
 
 /**
  * CLEAN_EXPIRED_CONSUMEQUEUE (306): always responds with 0, as RocketMQ does if it finds nothing.

@@ -27,7 +27,7 @@ import type { Handler } from '../../core/handler.ts'
 import type { ClientInfo, Subscription } from '../../metadata/clients/index.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
 import { messageRejection } from '../../security/auth/index.ts'
-import { success, systemError } from './refusals.ts'
+import { success, systemError } from './rejections.ts'
 
 /**
  * GET_CONSUMER_CONNECTION_LIST (203): members connected to this node. Tools use response code 206

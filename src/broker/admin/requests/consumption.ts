@@ -13,11 +13,11 @@ import {
 } from '../../../protocol/index.ts'
 import type { TopicSettings } from '../../../store/index.ts'
 import type { Handler } from '../../core/handler.ts'
-import type { Yielder } from '../../core/largeAnswers.ts'
+import type { Yielder } from '../../core/largeResponses.ts'
 import { StatName } from '../../core/stats/index.ts'
 import type { AdminContext } from '../context.ts'
 import { subscriptionDataOf } from './clients.ts'
-import { success, topicUnknown } from './refusals.ts'
+import { success, topicUnknown } from './rejections.ts'
 
 /** GET_CONSUME_STATS (208): a group's lag per queue. */
 const consumeStats: Handler<AdminContext> = {

@@ -8,7 +8,7 @@ import {
 import type { Handler } from '../../core/handler.ts'
 import type { AdminContext } from '../context.ts'
 import { removeGroup } from './groups.ts'
-import { groupProblemText, invalidParameter, success } from './refusals.ts'
+import { groupProblemText, invalidParameter, success } from './rejections.ts'
 import { deletionRejection, removeTopic } from './topics.ts'
 
 /** Maximum number of names in one request. */

@@ -14,7 +14,7 @@ import {
   SubscriptionGroupWrapper
 } from '../../../protocol/index.ts'
 import { type GroupSettings, POP_MESSAGES_MAX } from '../../../store/index.ts'
-import { gatewayValues } from '../../consume/gateways/rooms.ts'
+import { gatewayValues } from '../../consume/gateways/quotas.ts'
 import { liteGroupOf } from '../../consume/lite/index.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import { removeAwaited } from '../../metadata/groups/index.ts'
@@ -35,7 +35,7 @@ import {
   type Ranges,
   rangeProblem,
   success
-} from './refusals.ts'
+} from './rejections.ts'
 
 /**
  * UPDATE_AND_CREATE_SUBSCRIPTIONGROUP (200). The retry topic is created by the group's first

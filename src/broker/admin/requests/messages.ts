@@ -17,7 +17,7 @@ import { isTagType, type Subscription } from '../../metadata/clients/index.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
 import { messageRejection } from '../../security/auth/index.ts'
 import { subscriptionDataOf } from './clients.ts'
-import { success, systemError } from './refusals.ts'
+import { success, systemError } from './rejections.ts'
 
 /**
  * VIEW_MESSAGE_BY_ID (33): sent to the address in the message id, which may be a follower by now,

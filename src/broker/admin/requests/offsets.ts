@@ -26,7 +26,7 @@ import type { Caller, Handler } from '../../core/handler.ts'
 import { isStatic, type StaticTopic } from '../../metadata/staticTopics/index.ts'
 import { queueCount } from '../../metadata/topics/index.ts'
 import type { AdminContext } from '../context.ts'
-import { success, systemError } from './refusals.ts'
+import { success, systemError } from './rejections.ts'
 import { logicalOffsetsByTime, storeLogicalOffsets } from './staticReset.ts'
 
 /** An offset takes about 15 bytes of a response, whereas a queue's statistics take 150 or more. */

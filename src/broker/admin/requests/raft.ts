@@ -11,7 +11,7 @@ import type { MembershipChange } from '../../../raft/index.ts'
 import type { ClusterContext } from '../../cluster/context.ts'
 import type { Handler } from '../../core/handler.ts'
 import { recordBackup } from '../conditions/index.ts'
-import { invalidParameter, success, systemError } from './refusals.ts'
+import { invalidParameter, success, systemError } from './rejections.ts'
 
 /**
  * Handlers for an operator's requests about the Raft group (docs/operating/raft.md). Codes and fields are in

@@ -8,7 +8,7 @@ import {
 import type { FollowerProgress } from '../../../raft/index.ts'
 import type { ClusterContext } from '../../cluster/context.ts'
 import type { Handler } from '../../core/handler.ts'
-import { success } from './refusals.ts'
+import { success } from './rejections.ts'
 
 /**
  * Handlers that show the Raft group to tools of RocketMQ 5: the leader as master, followers as

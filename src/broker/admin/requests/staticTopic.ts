@@ -9,7 +9,7 @@ import {
 import type { Handler } from '../../core/handler.ts'
 import { mappingProblem, mergedMapping } from '../../metadata/staticTopics/index.ts'
 import type { AdminContext } from '../context.ts'
-import { changeFailed, invalidParameter } from './refusals.ts'
+import { changeFailed, invalidParameter } from './rejections.ts'
 import { putTopic, topicRejection, topicSettingsOf, requestedTopic } from './topicSettings.ts'
 
 /**

@@ -13,7 +13,7 @@ import { PENDING_SENDS_MAX, PUT_LATENCY_BUCKETS } from '../../../store/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import { findings } from '../conditions/index.ts'
 import type { AdminContext } from '../context.ts'
-import { success, systemError } from './refusals.ts'
+import { success, systemError } from './rejections.ts'
 
 /** RocketMQ's value for "no buffer pool". */
 const NO_BUFFER_POOL = 2_147_483_647

@@ -42,7 +42,7 @@ import {
   parseAttributeChanges,
   wholeNumber
 } from './attributes.ts'
-import { invalidParameter, type Ranges, rangeProblem, systemTopicText } from './refusals.ts'
+import { invalidParameter, type Ranges, rangeProblem, systemTopicText } from './rejections.ts'
 
 const RANGES: Ranges<TopicConfig> = [
   ['perm', 0, 7, 'the sum of 4 (read), 2 (write) and 1 (inherited by new topics)'],

@@ -20,7 +20,7 @@ import {
   TopicStatsTable,
   topicProblemText
 } from '../../../protocol/index.ts'
-import { gatewayValues } from '../../consume/gateways/rooms.ts'
+import { gatewayValues } from '../../consume/gateways/quotas.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import { StatName } from '../../core/stats/index.ts'
 import { removeAwaited } from '../../metadata/groups/index.ts'
@@ -34,7 +34,7 @@ import {
   systemError,
   systemTopicText,
   topicUnknown
-} from './refusals.ts'
+} from './rejections.ts'
 import { updateStaticTopic } from './staticTopic.ts'
 import {
   noSuchTopic,

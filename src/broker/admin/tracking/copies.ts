@@ -15,7 +15,7 @@ import {
 } from '../../../protocol/index.ts'
 import { NOT_INDEXED, type Store } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
-import { Yielder } from '../../core/largeAnswers.ts'
+import { Yielder } from '../../core/largeResponses.ts'
 import { ownerOfGroupName } from '../../metadata/topics/index.ts'
 
 /** Internal topics that contain messages until they are delivered to their real topic. */

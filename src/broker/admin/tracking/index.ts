@@ -1,7 +1,7 @@
 import type { ConsumeContext } from '../../consume/context.ts'
 import type { Handler } from '../../core/handler.ts'
 import { findMessages } from './find.ts'
-import { serialPerUser } from './inTurns.ts'
+import { serialPerUser } from './serialPerUser.ts'
 import { openMessages } from './openMessages.ts'
 import { type Pops, trackMessage } from './track.ts'
 

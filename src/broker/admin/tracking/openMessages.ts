@@ -8,7 +8,7 @@ import {
 } from '../../../protocol/index.ts'
 import { isCancelled, type Store } from '../../../store/index.ts'
 import type { Handler } from '../../core/handler.ts'
-import { Yielder } from '../../core/largeAnswers.ts'
+import { Yielder } from '../../core/largeResponses.ts'
 import { type Copy, CopyReader } from './copies.ts'
 import type { Pops } from './track.ts'
 

@@ -1,7 +1,7 @@
 import { popRetryTopics } from '../../../protocol/index.ts'
 import type { Arrival } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { LongPolls, type PollQuota } from '../../core/waiting/index.ts'
+import { LongPolls, type PollQuota } from '../../core/longPolling/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { POLL_CHECK_MS, type PopRequest } from './popRequest.ts'
 

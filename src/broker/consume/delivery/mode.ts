@@ -8,7 +8,7 @@ import type {
 } from '../../../protocol/index.ts'
 import type { PopAck, PopQueueRef, TopicSettings } from '../../../store/index.ts'
 import type { Caller } from '../../core/caller.ts'
-import type { Yielder } from '../../core/largeAnswers.ts'
+import type { Yielder } from '../../core/largeResponses.ts'
 import type { PopRequest } from './popRequest.ts'
 
 /**

@@ -1,7 +1,7 @@
 import type { RemotingCommand } from '../../../protocol/index.ts'
 import type { TopicSettings } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { PollQuota } from '../../core/waiting/index.ts'
+import { PollQuota } from '../../core/longPolling/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { checkRead } from './checks.ts'
 import { PopCommits } from './commits.ts'

@@ -1,5 +1,5 @@
 import { offsetMessageId, RETRY_PREFIX, type RemotingCommand } from '../../../protocol/index.ts'
-import type { Yielder } from '../../core/largeAnswers.ts'
+import type { Yielder } from '../../core/largeResponses.ts'
 import { isAwaited } from '../../metadata/groups/index.ts'
 import { isStatic } from '../../metadata/staticTopics/index.ts'
 import type { ConsumeContext } from '../context.ts'

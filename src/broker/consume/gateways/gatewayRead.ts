@@ -10,7 +10,7 @@ import {
 import type { Handler } from '../../core/handler.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { GatewayPops } from './pops.ts'
-import { gatewayValues } from './rooms.ts'
+import { gatewayValues } from './quotas.ts'
 import { untilLogApplied } from './untilLogApplied.ts'
 
 /** Response size in characters above which the remaining values are left for the next page. */

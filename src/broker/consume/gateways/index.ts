@@ -4,9 +4,9 @@ import type { ConsumeContext } from '../context.ts'
 import { gatewayRead } from './gatewayRead.ts'
 import { gatewayStore } from './gatewayStore.ts'
 import type { GatewayPops } from './pops.ts'
-import { GatewayQuotas } from './rooms.ts'
+import { GatewayQuotas } from './quotas.ts'
 
-export { topRetainedUsage, topSessionUsage } from './rooms.ts'
+export { topRetainedUsage, topSessionUsage } from './quotas.ts'
 
 /** Handlers for gateways of other protocols, which keep their state in the log. */
 export function gatewayHandlers(

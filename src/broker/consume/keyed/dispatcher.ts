@@ -14,7 +14,7 @@ import { CHANGEOVER_POLL_MS } from './changeover.ts'
 import { type KeyedHost, policyOf } from './host.ts'
 import type { Worker } from './key.ts'
 import type { Operation } from './operations.ts'
-import { KeyReader } from './reading.ts'
+import { KeyReader } from './keyReader.ts'
 import { GRACE_MS } from './readyKeys.ts'
 import { type KeyedDelivery, RoundSelector, type KeyedPop } from './serving.ts'
 

@@ -1,7 +1,7 @@
 import type { Clock } from '../../../platform/index.ts'
 import { type Failure, retriesOf } from '../../../protocol/index.ts'
 import type { GroupSettings, KeyedChange, StoreTables } from '../../../store/index.ts'
-import type { RegistryLimits } from './keyBook.ts'
+import type { RegistryLimits } from './keyRegistry.ts'
 import type { TopicLog } from './topicLog.ts'
 
 export interface KeyedLimits extends RegistryLimits {

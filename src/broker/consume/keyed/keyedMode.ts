@@ -11,7 +11,7 @@ import type { PopAck, PopQueueRef, TopicSettings } from '../../../store/index.ts
 import type { Families } from '../../core/families.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { Handler } from '../../core/handler.ts'
-import { Yielder } from '../../core/largeAnswers.ts'
+import { Yielder } from '../../core/largeResponses.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import type { ConsumeContext } from '../context.ts'

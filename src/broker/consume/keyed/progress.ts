@@ -9,7 +9,7 @@ import {
   type Store
 } from '../../../store/index.ts'
 import { type Families, groupLabels, type Labels } from '../../core/families.ts'
-import type { Yielder } from '../../core/largeAnswers.ts'
+import type { Yielder } from '../../core/largeResponses.ts'
 import { countFrom, type Offsets, offsetsAt, topicLog } from './topicLog.ts'
 
 /** A delivery that lasts longer counts as stuck, ms. */

@@ -21,7 +21,7 @@ import { clientOf } from '../../core/caller.ts'
 import type { HandlerResult, Caller, Handler } from '../../core/handler.ts'
 import { isLiteParent } from '../../metadata/topics/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import { type Subscribers, queuesOf, unreadOf } from './audiences.ts'
+import { type Subscribers, queuesOf, unreadOf } from './subscribers.ts'
 import { type LiteGroup, liteGroupOf } from './liteGroup.ts'
 
 /** Maximum number of lite topics in one response (`LiteManagerProcessor`). */

@@ -9,8 +9,8 @@ import {
 } from '../../../protocol/index.ts'
 import type { LightQueue, PopQueueRef, TopicSettings } from '../../../store/index.ts'
 import type { Caller } from '../../core/handler.ts'
-import type { Yielder } from '../../core/largeAnswers.ts'
-import { LongPolls } from '../../core/waiting/index.ts'
+import type { Yielder } from '../../core/largeResponses.ts'
+import { LongPolls } from '../../core/longPolling/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import type {
   DeliveryMode,
@@ -30,8 +30,8 @@ import {
   orderedHead
 } from '../delivery/responses.ts'
 import { OrderedMode, type Suspension } from '../pop/orderedMode.ts'
-import { type PoppedQueue, PopReader } from '../pop/take.ts'
-import { type Subscriber, type Subscribers, hasMore } from './audiences.ts'
+import { type PoppedQueue, PopReader } from '../pop/popReader.ts'
+import { type Subscriber, type Subscribers, hasMore } from './subscribers.ts'
 import { checkLitePop, liteIdRejection } from './checks.ts'
 import { liteGroupOf } from './liteGroup.ts'
 import { LitePopRequest } from './litePopRequest.ts'

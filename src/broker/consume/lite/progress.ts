@@ -1,9 +1,9 @@
 /** Lag and reset of a lite group, over all lite topics that it reads. */
 import type { ConsumerOffset, LightQueue } from '../../../store/index.ts'
-import { Yielder } from '../../core/largeAnswers.ts'
+import { Yielder } from '../../core/largeResponses.ts'
 import type { ConsumeContext } from '../context.ts'
 import { type Lag, noLag, type Reset } from '../delivery/mode.ts'
-import { queuesOf, unreadOf } from './audiences.ts'
+import { queuesOf, unreadOf } from './subscribers.ts'
 import { liteGroupOf } from './liteGroup.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'groups'>

@@ -22,7 +22,7 @@ import { InFlight } from './inFlight.ts'
 import { PopMode } from './popMode.ts'
 import { PopPositions } from './positions.ts'
 import { Revival } from './revival.ts'
-import { PopReader } from './take.ts'
+import { PopReader } from './popReader.ts'
 
 /**
  * A message whose invisible time changes becomes its own batch. Such changes may exceed the batch

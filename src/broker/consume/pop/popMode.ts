@@ -18,7 +18,7 @@ import {
   logBusyResponse
 } from '../delivery/responses.ts'
 import { readyMs } from './readiness.ts'
-import { type PopResult, type PoppedQueue, PopReader } from './take.ts'
+import { type PopResult, type PoppedQueue, PopReader } from './popReader.ts'
 
 /** Retry interval of a pop that a limit kept from reading queues, in ms. */
 const LIMITED_MS = 1_000

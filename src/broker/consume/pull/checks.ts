@@ -22,7 +22,7 @@ import {
 import { FilterSyntaxError, RetryFilter, SQL92 } from '../../metadata/filter/index.ts'
 import { badParameterCode } from '../../produce/send/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import type { QueriedSubscriptions } from './askedSubscriptions.ts'
+import type { QueriedSubscriptions } from './queriedSubscriptions.ts'
 import type { Pull } from './pull.ts'
 
 type Needs = Pick<

@@ -3,7 +3,7 @@ import { isLightQueue } from '../../../protocol/index.ts'
 import type { Arrival, Store } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 import type { FairLimits } from '../../core/limits/index.ts'
-import { LongPolls, PollQuota } from '../../core/waiting/index.ts'
+import { LongPolls, PollQuota } from '../../core/longPolling/index.ts'
 import type { Pull } from './pull.ts'
 
 /** Number of pulls that may be held regardless of the settings. One takes about 0.5 KB. */

@@ -28,10 +28,10 @@ import {
   StaticPulls
 } from '../../metadata/staticTopics/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import { QueriedSubscriptions } from './askedSubscriptions.ts'
+import { QueriedSubscriptions } from './queriedSubscriptions.ts'
 import { PullChecks } from './checks.ts'
 import { Pull } from './pull.ts'
-import { PullScheduler } from './turns.ts'
+import { PullScheduler } from './scheduler.ts'
 
 type Needs = Pick<
   ConsumeContext,

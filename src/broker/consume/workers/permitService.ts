@@ -18,7 +18,7 @@ import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { shortName } from '../../core/shortName.ts'
 import type { ConsumeContext } from '../context.ts'
-import { RateLimiter, SLACK_MS } from './pace.ts'
+import { RateLimiter, SLACK_MS } from './rateLimiter.ts'
 import { teamOf } from './team.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'term' | 'groups' | 'limits' | 'gate'>

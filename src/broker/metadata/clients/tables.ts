@@ -1,6 +1,6 @@
 import type { Feature } from '../../core/feature.ts'
 import type { MetadataContext } from '../context.ts'
-import { ChangeNotifier } from './changeNotices.ts'
+import { ChangeNotifier } from './changeNotifier.ts'
 import { ConsumerTable } from './consumers.ts'
 import { ClientHousekeeping } from './housekeeping.ts'
 import { ProducerTable } from './producers.ts'

@@ -17,7 +17,7 @@ import {
 import type { Caller, Handler } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
 import { isLogical, type StaticTopic, segmentsOf } from './mapping.ts'
-import { querySegment, endOf, forwardToOwner, textsOf, unknownQueue } from './passOn.ts'
+import { querySegment, endOf, forwardToOwner, textsOf, unknownQueue } from './forward.ts'
 
 type QueryFields = Readonly<Record<string, number | boolean | string>>
 

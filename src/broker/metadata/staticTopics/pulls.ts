@@ -13,7 +13,7 @@ import {
 import type { Connection } from '../../../remoting/index.ts'
 import type { MetadataContext } from '../context.ts'
 import { type StaticTopic, segmentsOf } from './mapping.ts'
-import { querySegment, endOf, forwardToOwner, textsOf, unknownQueue } from './passOn.ts'
+import { querySegment, endOf, forwardToOwner, textsOf, unknownQueue } from './forward.ts'
 import { logicalResponse, type QueuePart } from './queuePart.ts'
 
 type Needs = Pick<MetadataContext, 'config' | 'store' | 'topics' | 'offsets' | 'otherGroups'>

@@ -16,7 +16,7 @@ import { type Store, TOPIC_NAME_BYTES_MAX, type TopicSettings } from '../../../s
 import type { LiveConfig } from '../../config/index.ts'
 import { type FairLimit, type FairLimits, hostOf } from '../../core/limits/index.ts'
 import { isStatic, ownerOfWaiting, ownersOf } from '../staticTopics/mapping.ts'
-import { TopicCreators } from './topicMakers.ts'
+import { TopicCreators } from './topicCreators.ts'
 
 const BENCHMARK_QUEUES = 1_024
 const CLUSTER_QUEUES = 16

@@ -10,7 +10,7 @@ import { hasTombstoneMark } from '../../../store/index.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import type { ProduceContext } from '../context.ts'
 import { encodePair, type PropertyScan } from './propertyScan.ts'
-import { BUSY, ILLEGAL, type SendRejection } from './refusal.ts'
+import { BUSY, ILLEGAL, type SendRejection } from './rejection.ts'
 
 type Needs = Pick<ProduceContext, 'config' | 'store'>
 

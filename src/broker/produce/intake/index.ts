@@ -10,4 +10,4 @@ export {
 } from './intake.ts'
 export { LIGHT_OFF, LightNames } from './lightQueues.ts'
 export { encodePair, PropertyScan } from './propertyScan.ts'
-export { BUSY, forbidden, ILLEGAL, type SendRejection } from './refusal.ts'
+export { BUSY, forbidden, ILLEGAL, type SendRejection } from './rejection.ts'

@@ -20,7 +20,7 @@ import { appendHalfPairs, groupOfHalf } from '../transaction/half.ts'
 import { CompactedIntake } from './compaction.ts'
 import { typeOf, typeProblem } from './messageType.ts'
 import { encodePair, PropertyScan } from './propertyScan.ts'
-import { BUSY, forbidden, ILLEGAL, type SendRejection } from './refusal.ts'
+import { BUSY, forbidden, ILLEGAL, type SendRejection } from './rejection.ts'
 import { steeringRejection } from './steering.ts'
 import { timeMessage } from './timedSend.ts'
 

@@ -10,7 +10,7 @@ import type { Store, TopicSettings } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 import { isLiteParent } from '../../metadata/topics/index.ts'
 import type { PropertyScan } from './propertyScan.ts'
-import type { SendRejection } from './refusal.ts'
+import type { SendRejection } from './rejection.ts'
 
 const DISPATCH_NAME = Buffer.from(`${MessageProperty.INNER_MULTI_DISPATCH}\u0001`)
 /**

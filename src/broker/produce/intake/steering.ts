@@ -13,7 +13,7 @@ import {
   MessageProperty
 } from '../../../protocol/index.ts'
 import type { PropertyScan } from './propertyScan.ts'
-import type { SendRejection } from './refusal.ts'
+import type { SendRejection } from './rejection.ts'
 
 /**
  * Returns why the sender may not use the destinations in the scanned properties, or null if it may.

@@ -8,7 +8,7 @@ import {
 } from '../../../protocol/index.ts'
 import { isCancelled, type Store, type TimerRef } from '../../../store/index.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
-import { unreadableError } from '../../produce/jobs/notes.ts'
+import { unreadableError } from '../../produce/jobs/markers.ts'
 
 /** Maximum number of a topic's messages with one key that a request inspects. */
 const COPIES_MAX = 1_000

@@ -1,1 +1,1 @@
-export { CancelService } from './cancelling.ts'
+export { CancelService } from './cancelService.ts'

@@ -1,1 +1,1 @@
-export { RecurringJobs } from './repeatingJobs.ts'
+export { RecurringJobs } from './recurringJobs.ts'

@@ -1,2 +1,0 @@
-export { RelocationService } from './carryService.ts'
-export { pinnedLastValues } from './lastValues.ts'

@@ -1,0 +1,2 @@
+export { RelocationService } from './relocationService.ts'
+export { pinnedLastValues } from './lastValues.ts'

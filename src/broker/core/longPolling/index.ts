@@ -1,0 +1,2 @@
+export { LongPolls } from './longPolls.ts'
+export { PollQuota } from './pollQuota.ts'

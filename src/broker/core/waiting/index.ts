@@ -1,2 +1,0 @@
-export { LongPolls } from './longPolls.ts'
-export { PollQuota } from './pollRoom.ts'

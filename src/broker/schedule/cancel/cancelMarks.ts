@@ -1,0 +1,236 @@
+import { pause } from '../../../platform/index.ts'
+import {
+  isCompacted,
+  isOrderedByKey,
+  JobRequestCode,
+  MessageProperty,
+  ReadOffsets,
+  ResponseCode,
+  request,
+  requiredText,
+  response,
+  SystemTopic,
+  TOOLS_GROUP
+} from '../../../protocol/index.ts'
+import { isCancelled, type Store, CANCELLED, cancelledOf } from '../../../store/index.ts'
+import { type Mark, storeOnce } from '../../core/due/index.ts'
+import type { Handler } from '../../core/handler.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import type { FairLimit } from '../../core/limits/index.ts'
+import { queryOtherMembers } from '../../metadata/clients/consumerIds.ts'
+import { markerRecord, markerName, wasCancelled } from '../../produce/jobs/markers.ts'
+import type { ScheduleContext } from '../context.ts'
+import type { Copy } from './copies.ts'
+
+/** Quota for cancellation marks, in characters. One takes about 12. */
+const MARKS_LENGTH_MAX = 6_000_000
+/**
+ * A topic that uses fewer characters than this may exceed the quota by half, because twenty topics
+ * could exhaust it.
+ */
+const FEW_LENGTH = 1_200
+const FEW_FACTOR = 1.5
+/**
+ * Maximum number of marks removed at once, and the pause after all removable ones are removed, in
+ * ms.
+ */
+const SWEEP_MAX = 2_000
+const SWEEP_PAUSE_MS = 60_000
+/** How many times a member polls whether it has applied a mark, and the interval in ms. */
+const POLLS_MAX = 80
+const POLL_INTERVAL_MS = 5
+
+export type Outcome = 'cancelled' | 'uncertain' | 'tooLate'
+
+/** The quota for marks is exhausted. The message is for the client. */
+export class TooManyMarksError extends Error {
+  override readonly name = 'TooManyMarksError'
+}
+
+/**
+ * Marks messages as cancelled in queues and delay levels, from which they cannot be removed.
+ *
+ * No member delivers a message once it has applied its mark. The log does not record whether one
+ * did before: consumers prefetch, also from followers, and commit later. So each member tracks in
+ * memory how far it has delivered each queue, and a cancellation is certain only if all members
+ * have tracked since the message was stored and have not reached it.
+ */
+export class CancelMarks {
+  readonly #broker: ScheduleContext
+  readonly #limit: FairLimit
+  /** End of the log when this node last began to lead. */
+  #ledFrom = 0
+  /** Log time of the next sweep, ms. */
+  #sweepMs = 0
+
+  constructor(broker: ScheduleContext) {
+    this.#broker = broker
+    this.#limit = broker.limits.add({
+      name: 'withdrawnMessages',
+      ownedBy: 'topic',
+      usage: () => broker.store.tables.valueUsage(CANCELLED),
+      max: () => MARKS_LENGTH_MAX
+    })
+  }
+
+  /** Records the end of the log at the beginning of a term. */
+  led(): void {
+    this.#ledFrom = this.#broker.store.lookups.endPosition
+  }
+
+  /**
+   * Frees quota for the marks of these copies. Rejects with TooManyMarksError if it is exhausted.
+   */
+  async admit(copies: readonly Copy[]): Promise<void> {
+    await this.#sweep()
+    const length = copies.length * String(this.#broker.store.lookups.endPosition).length
+    for (const topic of new Set(copies.map(copy => copy.topic))) {
+      const isFew = this.#limit.usage.of(topic) + length <= FEW_LENGTH
+      if (!this.#limit.admits(topic, length, isFew ? FEW_FACTOR : 1))
+        throw new TooManyMarksError(
+          `too many messages of ${topic} were cancelled in their queues: wait until retention has removed some`
+        )
+    }
+  }
+
+  markOf(copies: readonly Copy[]): Mark {
+    const { store } = this.#broker
+    const [first] = copies
+    return {
+      commands: copies.map(({ topic, physicalOffset, stored }) =>
+        // The mark can be removed when its delay level has passed this offset.
+        cancelledOf(topic).put(
+          String(physicalOffset),
+          stored.topic === SystemTopic.SCHEDULE ? [stored.queueId + 1, stored.queueOffset] : []
+        )
+      ),
+      isSet: () => isCancelled(store.tables, first!.topic, first!.physicalOffset)
+    }
+  }
+
+  /** Cancels messages of one topic in their queues. Resolves to the outcome of each. */
+  async cancel(topic: string, copies: readonly Copy[]): Promise<Outcome[]> {
+    const { store } = this.#broker
+    const { term } = this.#broker
+    const isMarked = (copy: Copy): boolean => isCancelled(store.tables, topic, copy.physicalOffset)
+    const groups = store.tables.groupsOf(topic).filter(group => group !== TOOLS_GROUP)
+    const cancelled = new Set<Copy>()
+    for (const copy of copies.filter(isMarked))
+      if (await wasCancelled(store, copy)) cancelled.add(copy)
+    // In a compacted topic the message has already replaced the previous value.
+    const possible = store.tables.compacted.has(topic) ? [] : copies
+    const fresh = possible.filter(copy => !isMarked(copy) && this.#mayCancel(copy, groups))
+    if (fresh.length > 0) {
+      await this.admit(fresh)
+      await this.#store([markerName('change', topic, '')], this.markOf(fresh), term)
+    }
+    const open = copies.filter(copy => isMarked(copy) && !cancelled.has(copy))
+    const unread = open.length === 0 ? [] : await this.#unread(topic, open, term)
+    if (unread.length > 0) {
+      // Consumers will read past them, which advances the members' delivered offsets, so the result
+      // is recorded.
+      const names = unread.map(({ messageId }) => markerName('cancelled', topic, messageId))
+      await this.#store(names, { commands: [], isSet: () => wasCancelled(store, unread[0]!) }, term)
+      for (const copy of unread) cancelled.add(copy)
+    }
+    return copies.map(copy => {
+      if (cancelled.has(copy)) return 'cancelled'
+      return isMarked(copy) ? 'uncertain' : 'tooLate'
+    })
+  }
+
+  /** Stores marker records and a mark as one entry. */
+  async #store(names: readonly string[], mark: Mark, term: LeaderTerm): Promise<void> {
+    const broker = this.#broker
+    const markers = names.map(name => markerRecord(name, broker.storeHost))
+    const stored = storeOnce(broker, term, markers, mark, { moves: true })
+    if (stored === 'notLeader') throw term.notLeader()
+    if (typeof stored === 'string' || !(await stored))
+      throw new Error('the log rejected the cancellation: try again')
+  }
+
+  /** Resolves to those marked copies that certainly no member has delivered. */
+  async #unread(topic: string, copies: readonly Copy[], term: LeaderTerm): Promise<Copy[]> {
+    const { store } = this.#broker
+    const positions = copies.map(({ physicalOffset }) => physicalOffset).join(' ')
+    const query = request(JobRequestCode.GET_READ_OFFSETS, { topic, positions })
+    const own = readOffsets(store, topic)
+    const responses = await queryOtherMembers(this.#broker, query)
+    const others = responses.map(({ body }) => ReadOffsets.decode(body))
+    const { members, selfId } = store.raft.status()
+    if (!term.isActive || others.length < members.filter(({ id }) => id !== selfId).length)
+      return []
+    const nowMs = store.dates.storeMs()
+    return copies.filter(copy => {
+      const ageMs = nowMs - copy.storeTimestamp
+      return (
+        (own.countedMs > ageMs || copy.physicalOffset >= this.#ledFrom) &&
+        others.every(({ countedMs }) => countedMs > ageMs) &&
+        ![own, ...others].some(offsets => isRead(copy, offsets))
+      )
+    })
+  }
+
+  #mayCancel(copy: Copy, groups: readonly string[]): boolean {
+    const { store, topics } = this.#broker
+    const { topic, queueId, queueOffset, properties } = copy.stored
+    // Keyed, compacted and light message queues are read in other ways, which do not check marks.
+    const attributes = topics.find(topic)?.attributes
+    if (isOrderedByKey(attributes) || isCompacted(attributes)) return false
+    if (properties.has(MessageProperty.INNER_MULTI_QUEUE_OFFSET)) return false
+    return (
+      store.reader.deliveredOffset(topic, queueId) <= queueOffset &&
+      groups.every(group => store.tables.consumerOffset(group, topic, queueId) <= queueOffset)
+    )
+  }
+
+  /** Removes marks of messages that have left the log or their delay level, or lost their topic. */
+  async #sweep(): Promise<void> {
+    const { store } = this.#broker
+    const { tables } = store
+    const nowMs = store.raft.timeMs()
+    if (nowMs < this.#sweepMs) return
+    this.#sweepMs = nowMs + SWEEP_PAUSE_MS
+    const removed: Promise<unknown>[] = []
+    for (const topic of tables.valueUsage(CANCELLED).owners())
+      for (const [key, [level, offset]] of cancelledOf(topic).entries(tables)) {
+        const hasLeft = level !== undefined && tables.delayProgress(level) > offset!
+        const isGone = Number(key) < Math.max(tables.keptFrom(0), tables.topicEpochs.startOf(topic))
+        if (removed.length < SWEEP_MAX && (hasLeft || isGone))
+          removed.push(store.execute(cancelledOf(topic).put(key, null)))
+      }
+    await Promise.all(removed)
+    if (removed.length === SWEEP_MAX) this.#sweepMs = 0
+  }
+}
+
+function isRead({ stored }: Copy, { queues }: ReadOffsets): boolean {
+  return queues.some(
+    ({ queueId, offset }) => queueId === stored.queueId && offset > stored.queueOffset
+  )
+}
+
+function readOffsets({ reader, queues }: Store, topic: string): ReadOffsets {
+  return {
+    countedMs: Math.floor(reader.countedMs),
+    queues: queues
+      .queueIds(topic)
+      .map(queueId => ({ queueId, offset: reader.deliveredOffset(topic, queueId) }))
+  }
+}
+
+/** GET_READ_OFFSETS, from the leader. */
+export const getReadOffsets: Handler<ScheduleContext> = {
+  code: JobRequestCode.GET_READ_OFFSETS,
+  needsLeader: false,
+  aboutThisMember: true,
+  async handle({ extFields }, _caller, { store, platform }) {
+    const topic = requiredText(extFields, 'topic')
+    const positions = requiredText(extFields, 'positions').split(' ').map(Number)
+    for (let polls = 0; !positions.every(at => isCancelled(store.tables, topic, at)); polls++) {
+      if (polls === POLLS_MAX) return response(ResponseCode.SYSTEM_BUSY, 'this member lags')
+      await pause(platform.clock, POLL_INTERVAL_MS)
+    }
+    return response(ResponseCode.SUCCESS, null, null, ReadOffsets.encode(readOffsets(store, topic)))
+  }
+}

@@ -1,0 +1,264 @@
+import { GET, groupNeed, SUB, UPDATE } from '../../../access/index.ts'
+import {
+  CancelList,
+  JobRequestCode,
+  offsetIdOf,
+  optionalText,
+  type RemotingCommand,
+  ResponseCode,
+  requiredText,
+  response,
+  SystemTopic,
+  TOOLS_GROUP,
+  WaitingList
+} from '../../../protocol/index.ts'
+import type { MessageInput } from '../../../store/index.ts'
+import { clientOf } from '../../core/caller.ts'
+import type { DueJob } from '../../core/due/index.ts'
+import type { Feature } from '../../core/feature.ts'
+import type { Caller, Handler } from '../../core/handler.ts'
+import { deliveryAt } from '../../produce/intake/delivery.ts'
+import { holdLog } from '../../produce/jobs/holdLog.ts'
+import {
+  markerRecord,
+  markerName,
+  unreadableError,
+  wasCancelled
+} from '../../produce/jobs/markers.ts'
+import { firstOf } from '../../produce/jobs/sendJob.ts'
+import type { ScheduleContext } from '../context.ts'
+import { DelayLevels } from '../delay/index.ts'
+import type { TimerService } from '../timer/index.ts'
+import {
+  type Copy,
+  findCopies,
+  type Selection,
+  TooManyCopiesError,
+  timerOf,
+  waits
+} from './copies.ts'
+import { getReadOffsets, type Outcome, TooManyMarksError, CancelMarks } from './cancelMarks.ts'
+
+const MS_PER_HOUR = 3_600_000
+/** A message's outcome is the last in this list that any of its copies has. */
+const OUTCOMES: readonly Outcome[] = ['cancelled', 'uncertain', 'tooLate']
+
+/** Whether a pending message is cancelled, or delivered now. */
+type Ending = 'cancel' | 'deliver'
+
+/**
+ * Cancels pending messages, or delivers them early. Each such change is one entry, which no
+ * delivery overlaps.
+ */
+export class CancelService implements Feature<ScheduleContext> {
+  readonly #broker: ScheduleContext
+  readonly #timers: TimerService
+  readonly #marks: CancelMarks
+
+  constructor(broker: ScheduleContext, timers: TimerService) {
+    this.#broker = broker
+    this.#timers = timers
+    this.#marks = new CancelMarks(broker)
+  }
+
+  lead(): void {
+    this.#marks.led()
+  }
+
+  handlers(): Handler<ScheduleContext>[] {
+    type Handle = (request: RemotingCommand, caller: Caller) => Promise<RemotingCommand>
+    const handler = (code: number, handle: Handle): Handler<ScheduleContext> => ({
+      code,
+      needsLeader: true,
+      repeatable: true,
+      handle: (request, caller) =>
+        handle(request, caller).catch((error: unknown) => {
+          if (error instanceof TooManyCopiesError || error instanceof TooManyMarksError)
+            return response(ResponseCode.ILLEGAL_OPERATION, error.message)
+          throw error
+        })
+    })
+    return [
+      handler(JobRequestCode.LIST_WAITING_MESSAGES, (...args) => this.#list(...args)),
+      handler(JobRequestCode.CANCEL_MESSAGES, (...args) => this.#cancel(...args)),
+      handler(JobRequestCode.CHANGE_RETRY, (...args) => this.#changeRetry(...args)),
+      getReadOffsets
+    ]
+  }
+
+  /** Resolves to null if no message has the deduplication key. */
+  async #selection({ extFields: fields }: RemotingCommand): Promise<Selection | null> {
+    const topic = requiredText(fields, 'topic')
+    const key = optionalText(fields, 'key')
+    if (key !== null) return { topic, key, isId: false }
+    const once = optionalText(fields, 'deduplicationKey')
+    if (once === null) return { topic, key: requiredText(fields, 'messageId'), isId: true }
+    const first = await firstOf(this.#broker.store, markerName('sent', topic, once))
+    return first?.topic === topic ? { topic, key: first.key, isId: true } : null
+  }
+
+  async #list(request: RemotingCommand, caller: Caller): Promise<RemotingCommand> {
+    const { store, gate } = this.#broker
+    const sender = clientOf(request, caller)
+    const selection = await this.#selection(request)
+    /** The last copy of each message and group. */
+    const last = new Map<string, Copy>()
+    for (const where of [SystemTopic.SCHEDULE, SystemTopic.TIMER])
+      for (const copy of selection === null ? [] : await findCopies(store, where, selection)) {
+        if (copy.group !== '' && !gate.allows(sender, groupNeed(copy.group, [...SUB, ...GET])))
+          continue
+        const name = nameOf(copy)
+        if (copy.physicalOffset > (last.get(name)?.physicalOffset ?? -1)) last.set(name, copy)
+      }
+    const result = WaitingList.of()
+    for (const copy of last.values()) {
+      const isWaiting = await waits(store, copy)
+      if (!isWaiting && !(await wasCancelled(store, copy))) continue
+      const { messageId, group, stored } = copy
+      const { topic, queueId, queueOffset, reconsumeTimes } = stored
+      const unit =
+        topic === SystemTopic.TIMER ? null : await store.lookups.unit(topic, queueId, queueOffset)
+      result.messages.push({
+        messageId,
+        group,
+        dueAtMs: unit?.tagsCode ?? (timerOf(copy).dueMs || 0),
+        reconsumeTimes,
+        offsetMessageId: offsetIdOf(stored),
+        isCancelled: !isWaiting
+      })
+    }
+    return response(ResponseCode.SUCCESS, null, null, WaitingList.encode(result))
+  }
+
+  async #cancel(request: RemotingCommand, caller: Caller): Promise<RemotingCommand> {
+    const { gate } = this.#broker
+    const sender = clientOf(request, caller)
+    const mayEnd = ({ group }: Copy): boolean =>
+      group === '' || gate.allows(sender, groupNeed(group, [...SUB, ...UPDATE]))
+    const selection = await this.#selection(request)
+    const messages = selection === null ? [] : await this.#cancelAll(selection, mayEnd)
+    return response(ResponseCode.SUCCESS, null, null, CancelList.encode({ messages }))
+  }
+
+  /** Follows the path of a message: delay levels, timer messages, its queue. */
+  async #cancelAll(
+    selection: Selection,
+    mayEnd: (copy: Copy) => boolean
+  ): Promise<CancelList['messages']> {
+    const { store } = this.#broker
+    const { copies } = await this.#end(selection, mayEnd, 'cancel')
+    const queued = await findCopies(store, selection.topic, selection)
+    await this.#keepRecords([...copies, ...queued])
+    const outcomes = await this.#marks.cancel(selection.topic, queued)
+    const results = new Map<string, CancelList['messages'][number]>()
+    const add = (copy: Copy, outcome: Outcome): void => {
+      const { messageId, group } = copy
+      const before = results.get(nameOf(copy))?.outcome ?? outcome
+      if (OUTCOMES.indexOf(outcome) >= OUTCOMES.indexOf(before))
+        results.set(nameOf(copy), { messageId, group, outcome })
+    }
+    // An earlier attempt of this request may have cancelled them.
+    for (const copy of copies)
+      if (await wasCancelled(store, copy)) add(copy, 'cancelled')
+      else if (copy.group === '' && !queued.some(({ messageId }) => messageId === copy.messageId))
+        add(copy, 'tooLate')
+    const groups = store.tables.groupsOf(selection.topic).filter(group => group !== TOOLS_GROUP)
+    for (const [at, copy] of queued.entries()) {
+      const stopped = [...results.values()]
+        .filter(({ messageId, group }) => messageId === copy.messageId && group !== '')
+        .map(({ group }) => group)
+      // Its first delivery does not count if it failed in all groups, and all retries are stopped.
+      const isStopped = stopped.length > 0 && groups.every(group => stopped.includes(group))
+      if (!isStopped) add(copy, outcomes[at]!)
+    }
+    return [...results.values()]
+  }
+
+  /**
+   * Retains copies and their markers in the log, so that a retried request gets the same response.
+   */
+  async #keepRecords(copies: readonly Copy[]): Promise<void> {
+    const { store, config } = this.#broker
+    const forMs = config.values.cancelReservedTime * MS_PER_HOUR
+    if (copies.length === 0 || forMs === 0) return
+    await holdLog(store, Math.min(...copies.map(copy => copy.physicalOffset)), forMs)
+  }
+
+  async #changeRetry(request: RemotingCommand, caller: Caller): Promise<RemotingCommand> {
+    const fields = request.extFields
+    const topic = requiredText(fields, 'topic')
+    const group = requiredText(fields, 'group')
+    const messageId = requiredText(fields, 'messageId')
+    const action = requiredText(fields, 'action')
+    if (action !== 'RETRY' && action !== 'SKIP')
+      return response(ResponseCode.INVALID_PARAMETER, 'action must be RETRY or SKIP')
+    const { ended } = await this.#end(
+      { topic, key: messageId, isId: true },
+      copy => copy.group !== '' && copy.group === group,
+      action === 'SKIP' ? 'cancel' : 'deliver'
+    )
+    const change = { topic, group, messageId, action, by: caller.address }
+    if (ended > 0) this.#broker.logger.info('Retry changed', change)
+    return response(ResponseCode.SUCCESS, null, { changed: String(ended > 0) })
+  }
+
+  /** Ends the chosen copies that are pending. Resolves to all chosen ones, and how many ended. */
+  async #end(
+    selection: Selection,
+    isChosen: (copy: Copy) => boolean,
+    ending: Ending
+  ): Promise<{ copies: Copy[]; ended: number }> {
+    const { store } = this.#broker
+    const find = async (where: string): Promise<Copy[]> =>
+      (await findCopies(store, where, selection)).filter(isChosen)
+    let ended = 0
+    const jobOf = (markOf: DueJob<Copy>['markOf']): DueJob<Copy> => ({
+      moves: ending === 'cancel',
+      messageOf: async copy => ((await waits(store, copy)) ? this.#instead(copy, ending) : 'skip'),
+      markOf: (copies, messages) => {
+        ended += copies.length
+        return markOf(copies, messages)
+      }
+    })
+    // Levels come first: retention moves their messages to the timer messages.
+    const delayed = await find(SystemTopic.SCHEDULE)
+    const inLevels = await this.#waiting(delayed)
+    if (inLevels.length > 0) await this.#marks.admit(inLevels)
+    for (const queueId of new Set(inLevels.map(({ stored }) => stored.queueId))) {
+      const some = inLevels.filter(({ stored }) => stored.queueId === queueId)
+      const job = jobOf(copies => this.#marks.markOf(copies))
+      await this.#broker.term.get(DelayLevels).end(queueId + 1, job, some)
+    }
+    const timedJob = jobOf(copies => ({
+      commands: [{ type: 'timersDone', timers: copies.map(timerOf) }],
+      isSet: async () => !(await waits(store, copies[0]!).catch(() => true))
+    }))
+    for (;;) {
+      const { moves } = this.#timers
+      const timed = await find(SystemTopic.TIMER)
+      // This also applies to copies that are no longer pending: a relocation in progress must have
+      // finished.
+      const isDone = timed.length === 0 || (await this.#timers.end(timedJob, timed, moves))
+      if (isDone) return { copies: [...delayed, ...timed], ended }
+    }
+  }
+
+  async #waiting(copies: readonly Copy[]): Promise<Copy[]> {
+    const isWaiting = await Promise.all(copies.map(copy => waits(this.#broker.store, copy)))
+    return copies.filter((_, at) => isWaiting[at])
+  }
+
+  /** Resolves to the message of the entry that ends a copy's wait. */
+  async #instead(copy: Copy, ending: Ending): Promise<MessageInput | null> {
+    const broker = this.#broker
+    if (ending === 'cancel')
+      return markerRecord(markerName('cancelled', copy.topic, copy.messageId), broker.storeHost)
+    const message = await deliveryAt(broker, copy.physicalOffset)
+    if (message === 'unreadable') throw unreadableError()
+    return message
+  }
+}
+
+function nameOf({ messageId, group }: Copy): string {
+  return `${group} ${messageId}`
+}

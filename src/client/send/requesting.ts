@@ -1,0 +1,86 @@
+/** The requester side of request-reply: one request, from validation to reply. */
+import { abortable, checkSignal, onAbort } from '../aborting.ts'
+import { withFailoverRetries } from '../cluster/failoverRetries.ts'
+import { checkMessage, type Message } from '../message/outgoing.ts'
+import type { ReceivedMessage } from '../message/received.ts'
+import { checkFunction, checkOptions, positive } from '../options.ts'
+import { type Progress, watchProgress } from '../read/reports.ts'
+import type { ProducerParts, SendOptions } from './producerParts.ts'
+import type { PendingRequest, Requests } from './requests.ts'
+
+const REQUEST_TIMEOUT_MS = 3_000
+/** With a signal, the caller controls the timeout. */
+const REQUEST_TIMEOUT_WITH_SIGNAL_MS = 600_000
+
+/** Options of a request. */
+export interface RequestOptions extends SendOptions {
+  /** Time for sending and for the reply, ms. Default 3000, or 600000 with a `signal`. */
+  readonly timeoutMs?: number
+  /**
+   * Receives the values that the consumer passes to `progress`, at most five per second, until the
+   * reply arrives. Requires LedgerMQ brokers.
+   */
+  readonly onProgress?: (value: unknown, progress: Progress) => unknown
+}
+
+/**
+ * See `Producer.request`. `callSite` was created in the application's call, to capture its stack.
+ */
+export function sendAndAwaitReply(
+  producer: ProducerParts,
+  requests: Requests,
+  message: Message,
+  options: RequestOptions,
+  callSite: Error
+): Promise<ReceivedMessage> {
+  producer.checkStarted()
+  checkMessage(message)
+  checkOptions(options)
+  const { signal } = options
+  checkSignal(signal)
+  if (options.onProgress !== undefined) checkFunction('onProgress', options.onProgress)
+  const standardMs = signal === undefined ? REQUEST_TIMEOUT_MS : REQUEST_TIMEOUT_WITH_SIGNAL_MS
+  const timeoutMs = positive('timeoutMs', options.timeoutMs, standardMs)
+  return abortable(signal, exchange(producer, requests, message, options, { timeoutMs, callSite }))
+}
+
+async function exchange(
+  { instance, sender, sendMarked, newId }: ProducerParts,
+  requests: Requests,
+  message: Message,
+  options: RequestOptions,
+  { timeoutMs, callSite }: Pick<PendingRequest, 'timeoutMs' | 'place'>
+): Promise<ReceivedMessage> {
+  const { clock } = instance.platform
+  const { signal } = options
+  const untilMs = clock.monotonicMs() + timeoutMs
+  const topic = instance.namespace.full(message.topic)
+  // A broker can push a reply only to a client that it knows.
+  await withFailoverRetries(instance, topic, timeoutMs, () => sender.queues(topic), signal)
+  await instance.registerMissing()
+  checkSignal(signal)
+  const withinMs = Math.max(1, untilMs - clock.monotonicMs())
+  const correlationId = newId()
+  const replied = requests.wait(
+    { correlationId, topic: message.topic, timeoutMs, callSite },
+    withinMs
+  )
+  const cancel = (): void => requests.cancel(correlationId)
+  const unsubscribe = onAbort(signal, cancel)
+  // Nothing awaits this promise until the message was sent.
+  replied.then(unsubscribe, unsubscribe)
+  try {
+    const marks = requests.marks(correlationId, timeoutMs)
+    const { messageId } = await sendMarked(message, { ...options, withinMs }, marks)
+    if (options.onProgress !== undefined && signal?.aborted !== true) {
+      const end = watchProgress(instance, topic, messageId, options.onProgress)
+      const unsubscribeEnd = onAbort(signal, end)
+      replied.finally(unsubscribeEnd).then(end, end)
+    }
+  } catch (error) {
+    cancel()
+    unsubscribe()
+    throw error
+  }
+  return replied
+}

@@ -1,0 +1,119 @@
+import { html } from 'hono/html'
+import { MESSAGES_FIELDS } from '../messages/messages.ts'
+import { messageColumns, moreFilters, olderLink } from '../messages/messageTable.ts'
+import { type Download, type Html, PART_FIELDS, page, type View } from '../page.ts'
+import { actionLink, number, pager, search, table, time, UNKNOWN } from '../views/html.ts'
+import {
+  groupsResponse,
+  type Letters,
+  lettersResponse,
+  loadGroups,
+  loadDeadLetters
+} from './deadLetters.ts'
+import { exportDeadLetters } from './exportDeadLetters.ts'
+
+const { topic: _, ...FIELDS } = MESSAGES_FIELDS
+/** The message columns that are shown, leaving space for the reason. */
+const SHOWN: ReadonlySet<string> = new Set(['Message', 'Stored', 'Tag', 'Keys'])
+
+export const DEAD_LETTER_PAGES = [
+  page({
+    path: '/dead-letters',
+    summary: 'Consumer groups with dead letters',
+    fields: PART_FIELDS,
+    response: groupsResponse,
+    load: loadGroups,
+    show: (part, view) => ({
+      title: view.translate('Dead letters'),
+      body: html`${search(view, 'Search by name')}
+${table(
+  view,
+  [
+    {
+      title: 'Group',
+      of: ({ group }) => html`<a href="${pathOf(view, group)}">${group}</a>`
+    },
+    { title: 'Dead letters', of: ({ letters }) => number(letters), isNumber: true },
+    { title: 'Not resent', of: ({ waiting }) => number(waiting), isNumber: true }
+  ],
+  part.rows,
+  'No dead letters.'
+)}${pager(view, part)}`
+    })
+  }),
+  page({
+    path: '/dead-letters/:group',
+    summary: 'Dead letters of a consumer group, newest first',
+    fields: FIELDS,
+    response: lettersResponse,
+    load: loadDeadLetters,
+    show: (letters, view) => {
+      const group = view.query.of('group')
+      return {
+        title: view.translate('Dead letters of {0}', group),
+        links:
+          letters.waiting === 0 || letters.waiting === null
+            ? html``
+            : html`${actionLink(view, 'resendDeadLetters', 'Resend all', { group })}`,
+        body: lettersBody(group, letters, view)
+      }
+    }
+  })
+]
+
+/** The dead letters with the field `ids`, or those that the fields of the page select. */
+export const DEAD_LETTER_FILE: Download = {
+  path: '/dead-letters/:group/export',
+  load: exportDeadLetters
+}
+
+function pathOf({ to }: View, group: string): string {
+  return to(`/dead-letters/${encodeURIComponent(group)}`)
+}
+
+function lettersBody(group: string, { rows, olderMs, ...counts }: Letters, view: View): Html {
+  const { translate, to, query, mayChange } = view
+  const names = Object.keys(FIELDS)
+  const selected = names.filter(name => query.of(name) !== '')
+  const exported = to(`/api/dead-letters/${encodeURIComponent(group)}/export`)
+  const key = translate('Key or message id')
+  const isUpperLimit = counts.waiting !== 0 && rows.some(({ resentMs }) => resentMs > 0)
+  const mayResend = mayChange && counts.waiting !== null
+  return html`<form class="search many" role="search">
+<input name="key" value="${query.of('key')}" placeholder="${key}" aria-label="${key}">
+<button>${translate('Search')}</button>
+${moreFilters(view)}
+</form>
+<p class="pager">${translate(isUpperLimit ? '{0} in all, at most {1} not resent' : '{0} in all, {1} not resent', counts.letters, counts.waiting ?? UNKNOWN)}</p>
+<form method="post" action="${to('/actions/resendDeadLetters')}">
+<input type="hidden" name="group" value="${group}">
+${selected.map(name => html`<input type="hidden" name="${name}" value="${query.of(name)}">`)}
+${table(
+  view,
+  [
+    {
+      title: 'Select',
+      of: ({ id }) => html`<input type="checkbox" name="ids" value="${id}" aria-label="${id}">`
+    },
+    ...messageColumns(view).filter(({ title }) => SHOWN.has(title)),
+    { title: 'Topic', of: ({ topic }) => topic },
+    { title: 'Reason', of: ({ reason }) => html`<span class="reason">${reason}</span>` },
+    {
+      title: 'State',
+      of: ({ resentMs }) =>
+        resentMs === 0
+          ? ''
+          : html`<span class="good">${translate('Resent')}</span><small>${time(resentMs)}</small>`
+    }
+  ],
+  rows,
+  'No dead letters.'
+)}
+${
+  rows.length === 0
+    ? ''
+    : html`<p>${mayResend ? html`<button>${translate('Resend')}</button> ` : ''}<button formmethod="get" formaction="${exported}">${translate('Export')}</button>
+<small>${mayResend ? translate('Without a selection, all that were not resent are resent, and all that were found are exported.') : translate('Without a selection, all that were found are exported.')}</small></p>`
+}</form>
+${olderLink(view, olderMs, names)}`
+}

@@ -1,7 +1,0 @@
-export { brokerTieredStore, bucketOptions } from './brokerHistory.ts'
-export { type Bucket, BucketError } from './bucket.ts'
-export { folderToRestore } from './findHistory.ts'
-export { type TieredStoreOptions, tieredStoreIn } from './openHistory.ts'
-export { probeBucket } from './probe.ts'
-export { S3Bucket } from './s3Bucket.ts'
-export { loadS3Sdk, type S3Options } from './s3Client.ts'

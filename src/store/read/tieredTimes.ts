@@ -1,0 +1,33 @@
+/** Maps between store times and positions in tiered storage, without a request to the bucket. */
+import type { TieredView } from '../tiered/tiered.ts'
+
+/**
+ * Returns the log range [from, to) in which `timeMs` falls. Messages before it were stored before
+ * `timeMs` or have been deleted; messages after it were not. `localPosition` is the start of the
+ * local log.
+ */
+export function rangeOfTime(
+  tiered: TieredView,
+  localPosition: number,
+  timeMs: number
+): [from: number, to: number] {
+  const segment = tiered.segments.find(({ lastStoreMs }) => lastStoreMs >= timeMs)
+  if (segment === undefined || segment.firstPosition >= localPosition)
+    return [localPosition, Number.POSITIVE_INFINITY]
+  const { firstPosition, firstStoreMs } = segment
+  return [firstPosition, firstStoreMs >= timeMs ? firstPosition : tiered.endOf(segment)]
+}
+
+/** Estimates the store time at a position, or at the next one that is stored; -1 if none is. */
+export function roughStoreTime(tiered: TieredView, position: number): number {
+  const segment = tiered.segmentAt(position)
+  if (segment === undefined || segment.lastStoreMs === 0) {
+    const next = tiered.segments.find(
+      ({ firstPosition, lastStoreMs }) => firstPosition > position && lastStoreMs > 0
+    )
+    return next?.firstStoreMs ?? -1
+  }
+  const { firstPosition, bytes, firstStoreMs, lastStoreMs } = segment
+  const fraction = Math.min(1, (position - firstPosition) / bytes)
+  return Math.round(firstStoreMs + fraction * (lastStoreMs - firstStoreMs))
+}

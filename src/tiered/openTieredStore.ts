@@ -1,0 +1,87 @@
+import type { OpenTieredStore } from '../store/index.ts'
+import type { RequestCounts } from '../store/parts.ts'
+import { Auditor } from './auditor.ts'
+import { Backfill } from './backfill.ts'
+import { type Bucket, counted } from './bucket.ts'
+import { DownloadLimiter } from './downloadLimiter.ts'
+import { Probe } from './probe.ts'
+import { TieredReader } from './reader.ts'
+import { Remover } from './remover.ts'
+import { RetryingTask } from './retryingTask.ts'
+import { Uploader, type UploadSettings } from './uploader.ts'
+
+export interface TieredStoreOptions extends UploadSettings {
+  /** Memory for blocks that were read from the bucket, bytes. */
+  readonly cacheBytes: number
+  /** Returns the download limit for consumers while producers are active; 0 or absent for none. */
+  readBytesPerSecond?: () => number
+  /** Called for each opening of the store, which closes the bucket when it stops. */
+  openBucket(): Bucket
+}
+
+/** Returns the store's `openTieredStore` option. */
+export function tieredStoreIn(options: TieredStoreOptions): OpenTieredStore {
+  return host => {
+    const { logger, tables } = host
+    const { clock } = host.platform
+    const requests = new Map<string, RequestCounts>()
+    const bucket = counted(options.openBucket(), requests)
+    const limiter = new DownloadLimiter(host, options.readBytesPerSecond ?? (() => 0))
+    const reader = new TieredReader(
+      host.platform,
+      tables.tiered,
+      bucket,
+      limiter,
+      options.cacheBytes
+    )
+    const probe = new Probe(host, bucket, options.group)
+    const auditor: Auditor = new Auditor(host, bucket, () => upload.lastingProblem !== null)
+    const uploader = new Uploader(host, bucket, options, { probe, auditor })
+    const remover = new Remover(host, bucket)
+    const backfill = new Backfill(host)
+    const upload = new RetryingTask({ clock, logger }, 'Upload to tiered storage', () =>
+      uploader.step()
+    )
+    const removal = new RetryingTask({ clock, logger }, 'Removal of expired objects', () =>
+      remover.step()
+    )
+    const indexing = new RetryingTask({ clock, logger }, 'Indexing of tiered storage', () =>
+      backfill.step()
+    )
+    const probing = new RetryingTask({ clock, logger }, 'Probe of the object store', () =>
+      probe.step()
+    )
+    const audit = new RetryingTask({ clock, logger }, 'Audit of tiered storage', () =>
+      auditor.step()
+    )
+    // The store may be stopped while it starts.
+    let isStopped = false
+    const tasks = [probing, upload, removal, indexing, audit]
+    return {
+      reader,
+      verifier: auditor,
+      get status() {
+        return {
+          behindMs: uploader.behindMs,
+          uploadProblem: upload.problem,
+          removalProblem: removal.problem,
+          indexProblem: indexing.problem,
+          readProblem: reader.problem ?? auditor.problem,
+          probeProblem: probing.lastingProblem,
+          lostObjects: auditor.lostObjects,
+          requests
+        }
+      },
+      start() {
+        if (!isStopped) for (const task of tasks) task.start()
+      },
+      async stop() {
+        isStopped = true
+        const stopped = tasks.map(task => task.stop())
+        backfill.stop()
+        bucket.close()
+        await Promise.all(stopped)
+      }
+    }
+  }
+}

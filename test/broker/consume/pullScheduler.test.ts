@@ -1,0 +1,83 @@
+import t from 'tap'
+import { Pull } from '../../../src/broker/consume/pull/pull.ts'
+import { PullScheduler } from '../../../src/broker/consume/pull/scheduler.ts'
+import { GATEWAY_GROUP, PullHeader } from '../../../src/protocol/index.ts'
+import type { Connection } from '../../../src/remoting/index.ts'
+import { HandClock } from '../../helpers/manualClock.ts'
+
+/** Pulls that take `tookMs` each; `done` has the offsets of those that were evaluated. */
+function turnsOf(tookMs: number) {
+  const clock = new HandClock()
+  const done: number[] = []
+  const turns = new PullScheduler(clock, pull => {
+    done.push(pull.offset)
+    clock.pass(tookMs)
+  })
+  const take = (offset: number, subscription = '*', group = 'g'): void => {
+    const header = new PullHeader()
+    header.queueOffset = offset
+    header.consumerGroup = group
+    header.subscription = subscription
+    turns.submit(new Pull(header, {} as Connection, clock.nowMs), true)
+  }
+  return { clock, done, turns, take }
+}
+
+t.test('pulls use their budget per event loop tick, and the rest follow in order', async t => {
+  const { clock, done, take } = turnsOf(0.02)
+  for (let offset = 0; offset < 8; offset++) take(offset)
+  t.strictSame(done, [0, 1, 2], 'sends of this turn are next')
+  clock.endTurn()
+  t.strictSame(done, [0, 1, 2, 3, 4, 5])
+  take(8)
+  t.equal(done.length, 6, 'nobody overtakes')
+  while (clock.endTurn() > 0);
+  t.strictSame(done, [0, 1, 2, 3, 4, 5, 6, 7, 8])
+  take(9)
+  t.equal(done.length, 10, 'with nothing before it a pull does not wait')
+})
+
+t.test('a pull that takes longer than the share does not keep the next ones for ever', async t => {
+  const { clock, done, take } = turnsOf(5)
+  for (let offset = 0; offset < 3; offset++) take(offset)
+  t.equal(done.length, 1)
+  clock.endTurn()
+  t.equal(done.length, 2)
+  clock.endTurn()
+  t.equal(done.length, 3)
+})
+
+t.test('on shutdown, all pending and later pulls are evaluated', async t => {
+  const { done, turns, take } = turnsOf(1)
+  for (let offset = 0; offset < 5; offset++) take(offset)
+  turns.end()
+  t.strictSame(done, [0, 1, 2, 3, 4])
+  take(5)
+  t.equal(done.length, 6)
+})
+
+t.test('pending pulls are bounded by count and by size', async t => {
+  const { clock, done, take } = turnsOf(1)
+  for (let offset = 0; offset < 16_388; offset++) take(offset)
+  t.strictSame(done, [0, 16_385, 16_386, 16_387])
+  const long = turnsOf(1)
+  for (let offset = 0; offset < 20; offset++) long.take(offset, 'a'.repeat(1_048_576))
+  t.strictSame(long.done, [0, 17, 18, 19])
+  for (const [which, count] of [
+    [clock, 16_388],
+    [long.clock, 20]
+  ] as const) {
+    while (which.endTurn() > 0);
+    t.equal(which === clock ? done.length : long.done.length, count)
+  }
+})
+
+t.test("a gateway's pulls have a larger share, but overtake nobody", async t => {
+  const { clock, done, take } = turnsOf(0.15)
+  for (let offset = 0; offset < 8; offset++) take(offset, '*', offset === 6 ? 'g' : GATEWAY_GROUP)
+  t.strictSame(done, [0, 1, 2, 3])
+  clock.endTurn()
+  t.strictSame(done, [0, 1, 2, 3, 4, 5])
+  clock.endTurn()
+  t.strictSame(done, [0, 1, 2, 3, 4, 5, 6, 7])
+})

@@ -1,0 +1,60 @@
+import t from 'tap'
+import { Linger } from '../../src/store/append/linger.ts'
+import { FakeClock } from '../helpers/fakeClock.ts'
+
+function opened(): { clock: FakeClock; gathering: Linger; completed: () => number } {
+  const clock = new FakeClock()
+  let count = 0
+  const gathering = new Linger(clock, () => {
+    count += 1
+  })
+  return { clock, gathering, completed: () => count }
+}
+
+t.test(
+  'a batch waits until as many senders are back as were in flight at the last responses',
+  async t => {
+    const { gathering, completed } = opened()
+    gathering.responding(20)
+    t.ok(gathering.holds(1))
+    for (let waiting = 2; waiting < 20; waiting += 1) gathering.joined(waiting)
+    t.equal(completed(), 0)
+    t.ok(gathering.holds(19), 'also when it is asked for again')
+    gathering.joined(20)
+    t.equal(completed(), 1)
+    t.notOk(gathering.holds(20), 'then it may go')
+    gathering.joined(21)
+    t.equal(completed(), 1, 'which is said once')
+  }
+)
+
+t.test('senders that do not return are awaited briefly, and only once', async t => {
+  const { clock, gathering, completed } = opened()
+  gathering.responding(20)
+  t.ok(gathering.holds(3))
+  clock.advance(5)
+  t.equal(completed(), 1)
+  t.notOk(gathering.holds(3))
+})
+
+t.test('a batch does not wait for few senders, nor for those acknowledged long ago', async t => {
+  const { clock, gathering } = opened()
+  t.notOk(gathering.holds(1), 'nobody was answered')
+  gathering.responding(3)
+  t.notOk(gathering.holds(1), 'few')
+  gathering.responding(20)
+  clock.advance(5)
+  t.notOk(gathering.holds(1), 'long ago')
+})
+
+t.test('a batch is proposed when no more senders can arrive', async t => {
+  const { clock, gathering, completed } = opened()
+  gathering.responding(20)
+  t.ok(gathering.holds(1))
+  gathering.end()
+  t.equal(completed(), 1)
+  gathering.responding(20)
+  t.notOk(gathering.holds(1))
+  clock.advance(5)
+  t.equal(completed(), 1)
+})

@@ -1,0 +1,225 @@
+/** Stores that confirm what they have not kept, lose objects, or hang. */
+import t from 'tap'
+import { newTopic } from '../../src/broker/metadata/topics/index.ts'
+import { Admin } from '../../src/client/index.ts'
+import { folderToRestore } from '../../src/tiered/index.ts'
+import { RequestCode } from '../../src/protocol/index.ts'
+import { StoredBytes } from '../../src/store/backup/storedBytes.ts'
+import { type GroupSettings, planBackupRestore } from '../../src/store/index.ts'
+import { targetOf } from '../sim/tiered.ts'
+import { message, send } from '../store/helpers.ts'
+import { A_SEGMENT, names, onCluster, readAll, type Scene, SEGMENT_BYTES } from './onCluster.ts'
+
+const MANY = 3 * A_SEGMENT
+/** Fewer heartbeats, for tests that wait for minutes. */
+const TIMINGS = { tickMs: 500, heartbeatMs: 1_000, electionTimeoutMs: 4_000 }
+
+/** Stores three segments, which stay on the disks. Resolves to the name of the first part. */
+async function stored(scene: Scene): Promise<string> {
+  scene.store.configure({ fileReservedMs: Number.POSITIVE_INFINITY })
+  await scene.send('T', MANY + 2)
+  await scene.until('stored', () => scene.store.tables.tiered.head!.stored >= 3 * SEGMENT_BYTES)
+  const { folder } = scene.store.tables.tiered.head!
+  const name = scene.bucket.names(`${folder}/log`).find(each => each.includes('65536'))
+  return `${folder}/log/${name}`
+}
+
+async function mustReadFromBucket(scene: Scene, count: number): Promise<void> {
+  scene.store.configure({ fileReservedMs: 1 })
+  await scene.offload()
+  const read = await readAll(scene.store, 'T')
+  if (String(read) !== String(names('T', 0, count))) throw new Error(`read: ${read}`)
+}
+
+/** Reads the newest point from a store whose listings are empty. Resolves to its last entry. */
+async function restoreUnlisted({ bucket }: Scene): Promise<number> {
+  const unlisted = { names: () => [], objects: bucket.objects }
+  const folder = await folderToRestore('g', null, async name => targetOf(unlisted, name))
+  const target = targetOf(unlisted, folder)
+  const { manifest, points } = await planBackupRestore(target, null)
+  const log = await StoredBytes.ofLog(target, manifest, points)
+  for (const { firstPosition, bytes } of manifest.segments) await log.readAll(firstPosition, bytes)
+  const state = await StoredBytes.ofState(target, points[0]!, manifest.stateBytes)
+  await state.readAll(0, manifest.stateBytes)
+  return manifest.index
+}
+
+t.test('a segment stays on the disks while the store keeps other bytes than it confirms', t =>
+  onCluster(
+    t,
+    {},
+    async scene => {
+      const { bucket, store } = scene
+      await scene.until('a point', () => store.tables.tiered.head!.point !== null)
+      bucket.kept = (name, bytes) => (name.includes('/log/') ? Buffer.alloc(bytes.length) : bytes)
+      await scene.send('T', MANY)
+      await scene.until(
+        'the operator is told',
+        async () => 'historyBehind' in (await scene.conditions())
+      )
+      t.match(await scene.conditions(), { historyBehind: /confirmed a write, but .* other bytes/ })
+      t.equal(store.tables.trim.position, 0)
+      t.ok(
+        bucket.names(`${store.tables.tiered.head!.folder}/log`).length <= 3,
+        'attempts do not pile up'
+      )
+      bucket.kept = (_name, bytes) => bytes
+      await mustReadFromBucket(scene, MANY)
+    },
+    TIMINGS
+  )
+)
+
+t.test('no part is written twice, by one leader or by two', t =>
+  onCluster(
+    t,
+    { pointMs: 5_000 },
+    async scene => {
+      const { bucket, cluster } = scene
+      await scene.send('T', MANY)
+      await scene.offload()
+      bucket.faults.add('stalls')
+      await scene.send('T', MANY)
+      await cluster.scheduler.delay(10_000)
+      await scene.store.raft.transferLeadership()
+      await scene.until('a leader', () => cluster.leader() !== null && scene.store.ready)
+      await cluster.scheduler.delay(3_000)
+      bucket.faults.clear()
+      await scene.offload()
+      await cluster.scheduler.delay(20_000)
+      const writes = bucket.requests.filter(request => /^PUT .*\/(log|sums)\//.test(request))
+      t.equal(new Set(writes).size, writes.length)
+      t.strictSame(await readAll(scene.store, 'T'), names('T', 0, 2 * MANY))
+      t.equal(await restoreUnlisted(scene), scene.store.tables.tiered.head!.point!.index)
+    },
+    TIMINGS
+  )
+)
+
+t.test('an object that is damaged after its upload is replaced before the trim', t =>
+  onCluster(t, {}, async scene => {
+    scene.bucket.objects.get(await stored(scene))![9_999]! ^= 1
+    await mustReadFromBucket(scene, MANY + 2)
+    for (const machine of scene.cluster.brokers)
+      t.strictSame(await readAll(scene.storeOf(machine), 'T'), names('T', 0, MANY + 2))
+  })
+)
+
+t.test('so is an object whose downloads always break off', t =>
+  onCluster(t, {}, async scene => {
+    scene.bucket.unreadable.add(await stored(scene))
+    await mustReadFromBucket(scene, MANY + 2)
+  })
+)
+
+t.test('full disks keep a segment that the bucket has lost and does not take again', t =>
+  onCluster(t, {}, async scene => {
+    scene.bucket.objects.delete(await stored(scene))
+    scene.bucket.faults.add('full')
+    for (const { disk } of scene.cluster.brokers)
+      disk.shownBytes = Math.ceil((disk.usedBytes() - 0.5 * SEGMENT_BYTES) / 0.85)
+    await scene.until('the operator is told', () => scene.store.tiered.blocker !== null)
+    await scene.cluster.scheduler.delay(5_000)
+    t.match(await scene.conditions(), {
+      historyFillsDisk: /has lost/,
+      historyObjectsLost: /missing/
+    })
+    t.equal(scene.store.tables.trim.position, 0)
+  })
+)
+
+t.test('a bucket that loses everything is filled again from the disks', t =>
+  onCluster(
+    t,
+    {},
+    async scene => {
+      await stored(scene)
+      scene.bucket.objects.clear()
+      await scene.until('it can be restored', async () => {
+        const index = await restoreUnlisted(scene).catch(() => 0)
+        return index > 0
+      })
+      t.notOk('historyObjectsLost' in (await scene.conditions()))
+      await mustReadFromBucket(scene, MANY + 2)
+    },
+    TIMINGS
+  )
+)
+
+t.test('a lost object without a copy is reported before anybody reads it, until it is back', t =>
+  onCluster(
+    t,
+    {},
+    async scene => {
+      const name = await stored(scene)
+      scene.store.configure({ fileReservedMs: 1 })
+      await scene.offload()
+      const bytes = scene.bucket.objects.get(name)!
+      scene.bucket.objects.delete(name)
+      const isReported = async (): Promise<boolean> =>
+        'historyObjectsLost' in (await scene.conditions())
+      await scene.until('it is reported', isReported)
+      t.match(await scene.conditions(), {
+        historyObjectsLost: `on the disks: 1; ${name} is missing`
+      })
+      scene.bucket.objects.set(name, bytes)
+      await scene.until('it is not', async () => !(await isReported()))
+    },
+    TIMINGS
+  )
+)
+
+t.test('old messages in a bucket that hangs delay neither other keys nor other retries', t =>
+  onCluster(t, {}, async scene => {
+    const { cluster, bucket, store, leader } = scene
+    const { scheduler, nameServerAddresses: nameServers } = cluster
+    const admin = new Admin({ nameServers, platform: cluster.spawnClient(0).platform })
+    const pop = async (topic: string, invisibleTime: number): Promise<boolean> => {
+      const fields = { consumerGroup: topic, topic, queueId: -1, maxMsgNums: 1, invisibleTime }
+      const all = { ...fields, pollTime: 0, bornTime: 0, initMode: 0 }
+      const response = await admin
+        .ask(scene.leader.address, RequestCode.POP_MESSAGE, all)
+        .catch(() => null)
+      return (response?.body?.length ?? 0) > 0
+    }
+    const msUntilPopped = async (topic: string, invisibleMs: number): Promise<number> => {
+      const fromMs = scheduler.nowMs
+      await scene.until(`a message of ${topic}`, () => pop(topic, invisibleMs))
+      return scheduler.nowMs - fromMs
+    }
+    const sendKey = (key: string) =>
+      send(scene.store, message('Keyed', 0, key, { __SHARDINGKEY: key }))
+    await store.execute({ type: 'beginLight' })
+    const attributes = { 'order.by': 'KEY' }
+    await store.execute({ type: 'putTopic', topic: { ...newTopic('Keyed', 1), attributes } })
+    for (const topic of ['Keyed', 'Old', 'Fresh']) {
+      await leader.topics.ensure(newTopic(topic, 1))
+      const group = { groupName: topic, consumeEnable: true, retryMaxTimes: 16 }
+      await store.execute({ type: 'putGroup', group: group as GroupSettings })
+    }
+    const dueMs = scheduler.nowMs + 30_000
+    for (const key of ['a', 'b', 'c']) {
+      await sendKey(key)
+      await msUntilPopped('Keyed', 30_000)
+    }
+    await scene.send('Old', 3)
+    await scene.send('Filler', MANY)
+    await scene.offload()
+    for (let i = 0; i < 3; i++) await msUntilPopped('Old', Math.round(dueMs - scheduler.nowMs))
+    // The next leader has nothing in its cache.
+    await store.raft.transferLeadership()
+    await scene.until('a leader', () => cluster.leader() !== null && scene.store.ready)
+    bucket.faults.add('hangs')
+    await scheduler.delay(dueMs + 500 - scheduler.nowMs)
+    await scene.send('Fresh', 1)
+    await msUntilPopped('Fresh', 1_000)
+    for (const key of ['x', 'y']) {
+      t.ok((await msUntilPopped('Fresh', 1_000)) < 2_000, 'a retry of another group')
+      await sendKey(key)
+      t.ok((await msUntilPopped('Keyed', 600_000)) < 1_500, 'a new key')
+    }
+    bucket.faults.clear()
+    for (const topic of ['Old', 'Keyed']) await msUntilPopped(topic, 600_000)
+    await admin.close()
+  })
+)
