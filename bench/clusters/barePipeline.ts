@@ -166,9 +166,9 @@ class Leader {
   /** Pending blocks, oldest first, and the number of the first one. */
   #open: Block[] = []
   #firstOpen = 0
-  #turnRuns: Buffer[] = []
-  #turnBytes = 0
-  #turnAskers = new Map<net.Socket, number>()
+  #tickRuns: Buffer[] = []
+  #tickBytes = 0
+  #tickSenders = new Map<net.Socket, number>()
 
   constructor(path: string, ring: boolean, followerPorts: readonly number[]) {
     let ownWritten = 0
@@ -187,22 +187,22 @@ class Leader {
   }
 
   #take(asker: net.Socket, run: Buffer, frames: number): void {
-    if (this.#turnBytes === 0) setImmediate(() => this.#endTurn())
-    this.#turnRuns.push(run)
-    this.#turnBytes += run.length
-    this.#turnAskers.set(asker, (this.#turnAskers.get(asker) ?? 0) + frames)
+    if (this.#tickBytes === 0) setImmediate(() => this.#endTick())
+    this.#tickRuns.push(run)
+    this.#tickBytes += run.length
+    this.#tickSenders.set(asker, (this.#tickSenders.get(asker) ?? 0) + frames)
   }
 
-  #endTurn(): void {
-    const framed = Buffer.allocUnsafe(LENGTH_BYTES + this.#turnBytes)
-    framed.writeInt32BE(this.#turnBytes)
+  #endTick(): void {
+    const framed = Buffer.allocUnsafe(LENGTH_BYTES + this.#tickBytes)
+    framed.writeInt32BE(this.#tickBytes)
     let at = LENGTH_BYTES
-    for (const run of this.#turnRuns) at += run.copy(framed, at)
+    for (const run of this.#tickRuns) at += run.copy(framed, at)
     const bytes = framed.subarray(LENGTH_BYTES)
-    this.#open.push({ bytes, written: 0, askers: this.#turnAskers })
-    this.#turnRuns = []
-    this.#turnBytes = 0
-    this.#turnAskers = new Map()
+    this.#open.push({ bytes, written: 0, askers: this.#tickSenders })
+    this.#tickRuns = []
+    this.#tickBytes = 0
+    this.#tickSenders = new Map()
     for (const socket of this.#followers) socket.write(framed)
     this.#disk.write(bytes)
   }

@@ -12,7 +12,7 @@ const FILES_AT_ONCE = 200
  * iflag=nocache`). Needs no root and does not affect other files. Resolves to the number of bytes
  * still cached, or to null if `fincore` (util-linux) is not installed.
  */
-export async function forgetFiles(directory: string): Promise<number | null> {
+export async function evictFiles(directory: string): Promise<number | null> {
   await exec('sync', ['-f', directory])
   const files = await filesBelow(directory)
   for (const file of files) {

@@ -21,7 +21,7 @@ export function orderOf(round: number, length: number): number[] {
  * Returns each system's reports in round order. A round measures every system once, and each round
  * starts with a different one. Waits for the systems to become idle before each measurement.
  */
-export async function takeTurns(
+export async function alternate(
   rounds: Options['rounds'],
   systems: readonly System[],
   measures: readonly Measure[]

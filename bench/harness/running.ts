@@ -1,7 +1,7 @@
 import type { Series } from '../report/figures.ts'
 import type { Row } from '../report/results.ts'
 import { LOADS, type Load, type Options } from './options.ts'
-import { inSlices, orderOf, takeTurns } from './rounds.ts'
+import { alternate, inSlices, orderOf } from './rounds.ts'
 import type { System } from './system.ts'
 
 /** Load on each system before the first round. */
@@ -53,7 +53,7 @@ export async function measureRow(
 ): Promise<Row> {
   const timing = { seconds, warmupSeconds, rate: null }
   const measures = systems.map(system => () => system.measure(load, timing))
-  const reports = await takeTurns(rounds, systems, measures)
+  const reports = await alternate(rounds, systems, measures)
   const series = systems.map(
     ({ name, space }, i): Series => ({ system: name, space, reports: reports[i]! })
   )

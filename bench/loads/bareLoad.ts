@@ -53,7 +53,7 @@ class Connection {
     this.#socket = net.connect({ host, port: Number(port), noDelay: true })
     this.ready = new Promise(resolve => {
       this.#socket.on('connect', () => {
-        this.look()
+        this.poll()
         resolve()
       })
     })
@@ -63,7 +63,7 @@ class Connection {
   }
 
   /** Sends what is due. */
-  look(): void {
+  poll(): void {
     this.#send(nowUs())
   }
 
@@ -99,7 +99,7 @@ const connections = Array.from({ length: connectionCount }, (_, i) => new Connec
 await Promise.all(connections.map(({ ready }) => ready))
 beginSchedule(
   schedule,
-  connections.map(connection => () => connection.look())
+  connections.map(connection => () => connection.poll())
 )
 const watched = watchedProcesses(values.pid)
 const report = await window.measure(Number(values.warmup), Number(values.seconds), watched, 1)

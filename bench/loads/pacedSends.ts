@@ -1,7 +1,7 @@
 const TICK_MS = 2
 
 /** Sends at a fixed rate without waiting for responses, up to a limit of sends in flight. */
-export class PacedSends {
+export class RateLimitedSends {
   readonly #perSecond: number
   readonly #openMax: number
   readonly #send: (i: number) => Promise<void>

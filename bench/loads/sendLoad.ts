@@ -195,14 +195,14 @@ class Connection {
     this.#socket.on('close', () => fail('the broker closed the connection'))
     this.ready = new Promise(resolve => {
       this.#socket.on('connect', () => {
-        this.look()
+        this.poll()
         resolve()
       })
     })
   }
 
   /** Sends what is due. */
-  look(): void {
+  poll(): void {
     this.#send(nowUs())
   }
 
@@ -288,7 +288,7 @@ const connections = Array.from({ length: connectionCount }, (_, i) => new Connec
 await Promise.all(connections.map(({ ready }) => ready))
 beginSchedule(
   schedule,
-  connections.map(connection => () => connection.look())
+  connections.map(connection => () => connection.poll())
 )
 const report =
   messagesMax > 0

@@ -17,7 +17,7 @@ export interface Schedule {
 }
 
 /** Due times of one connection's sends: its round-robin part of the schedule. */
-export class Pace {
+export class Rate {
   readonly #schedule: Schedule
   #next: number
 
@@ -46,15 +46,15 @@ function dueAt({ firstUs, intervalUs }: Schedule, number: number): number {
  * omission). Slots are reused in the order in which they were freed.
  */
 export class Slots {
-  readonly #pace: Pace | null
+  readonly #rate: Rate | null
   readonly #startedUs: Float64Array
   /** A ring of the free ones. */
   readonly #free: Int32Array
   #firstFree = 0
   #freeCount: number
 
-  constructor(count: number, pace: Pace | null) {
-    this.#pace = pace
+  constructor(count: number, rate: Rate | null) {
+    this.#rate = rate
     this.#startedUs = new Float64Array(count)
     this.#free = Int32Array.from({ length: count }, (_, slot) => slot)
     this.#freeCount = count
@@ -63,7 +63,7 @@ export class Slots {
   /** A slot to send in now, or `NONE`. */
   take(nowUs: number): number {
     if (this.#freeCount === 0) return NONE
-    const startedUs = this.#pace === null ? nowUs : this.#pace.take(nowUs)
+    const startedUs = this.#rate === null ? nowUs : this.#rate.take(nowUs)
     if (startedUs === NONE) return NONE
     const slot = this.#free[this.#firstFree]!
     this.#firstFree = (this.#firstFree + 1) % this.#free.length
@@ -96,7 +96,7 @@ export function scheduleOf(perSecond: number, connections: number): Schedule | n
 
 /** Slots of connection number `connection`. */
 export function slotsOf(schedule: Schedule | null, connection: number, count: number): Slots {
-  return new Slots(count, schedule === null ? null : new Pace(schedule, connection))
+  return new Slots(count, schedule === null ? null : new Rate(schedule, connection))
 }
 
 /**

@@ -16,7 +16,7 @@ export interface Report {
   targetPerSecond?: number
   /** Sends that got an error response, since the first connection. */
   refused?: number
-  lastRefusal?: string
+  lastRejection?: string
   /** User and system CPU time of each process within the window, divided by the messages acknowledged in it. */
   cpuMicrosPerMessage: Record<string, number>
   residentMb: Record<string, number>
@@ -104,7 +104,7 @@ export class Window {
       maxMs: this.#latencyUs.maxValue / 1000,
       longestPauseMs: this.#longestPauseUs / 1000,
       refused: this.#rejected,
-      ...(this.#rejected > 0 ? { lastRefusal: this.#lastRejection } : {}),
+      ...(this.#rejected > 0 ? { lastRejection: this.#lastRejection } : {}),
       ...costs(watched, before, messages)
     }
   }

@@ -41,7 +41,7 @@ let encodeMs = 0
 let applyMs = 0
 const node = {
   ready: true,
-  diskRoom: true,
+  hasDiskSpace: true,
   timeMs: () => 1_700_000_000_000 + index,
   durableIndex: 0,
   term: 1,

@@ -125,7 +125,7 @@ export async function measureProducer(
       messagesPerSecond: Math.round(rate),
       refused: rejected,
       warmUp,
-      ...(rejected > 0 ? { lastRefusal: 'the producer does not say why' } : {}),
+      ...(rejected > 0 ? { lastRejection: 'the producer does not say why' } : {}),
       ...costs(watched, before, rate * counted.length * SECONDS_PER_LINE)
     }
   } finally {

@@ -53,7 +53,7 @@ function longestPauseMs(reports: readonly Report[]): number {
 const KEPT_UP = 0.98
 
 /** Returns the reason why a case is doubtful, or null. */
-export function doubt({ row, system, name, reports }: Case): string | null {
+export function uncertainty({ row, system, name, reports }: Case): string | null {
   const late = reports.filter(
     ({ targetPerSecond, messagesPerSecond }) =>
       targetPerSecond !== undefined && messagesPerSecond < KEPT_UP * targetPerSecond
@@ -68,5 +68,5 @@ export function doubt({ row, system, name, reports }: Case): string | null {
 
 /** Returns the rejection of the last report that has one. */
 export function lastRejection(reports: readonly Report[]): string | undefined {
-  return reports.findLast(report => report.lastRefusal !== undefined)?.lastRefusal
+  return reports.findLast(report => report.lastRejection !== undefined)?.lastRejection
 }

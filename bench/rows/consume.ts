@@ -1,7 +1,7 @@
 import type { LedgerMq } from '../clusters/ledgermq.ts'
 import { LOADS, type Load, type Options, type RowName, type Timing } from '../harness/options.ts'
-import { forgetFiles } from '../harness/pageCache.ts'
-import { takeTurns } from '../harness/rounds.ts'
+import { evictFiles } from '../harness/pageCache.ts'
+import { alternate } from '../harness/rounds.ts'
 import type { Report } from '../loads/window.ts'
 import type { Case } from '../report/cases.ts'
 import { medianOf } from '../report/figures.ts'
@@ -35,11 +35,11 @@ export async function readBacklog(
       return ours.consume(BACKLOG)
     },
     async (): Promise<Report> => {
-      keptBytes = await forgetFiles(ours.directory)
+      keptBytes = await evictFiles(ours.directory)
       return ours.consume(BACKLOG)
     }
   ]
-  const [cached, cold] = await takeTurns(options.rounds, [ours], measures)
+  const [cached, cold] = await alternate(options.rounds, [ours], measures)
   const kept = keptBytes === null ? 'unknown how much' : `${Math.round(keptBytes / MIB)} MiB`
   return [
     base,
@@ -69,7 +69,7 @@ export async function readDuring(
       return sent
     })
   ]
-  const [alone, ...beside] = await takeTurns(options.rounds, [ours], measures)
+  const [alone, ...beside] = await alternate(options.rounds, [ours], measures)
   const base = caseOf('read-during', ours, `sends at ${rate}/s alone`, alone!, null)
   return [
     base,
@@ -96,7 +96,7 @@ export async function sendToGroups(
       return sent
     }
   ]
-  const [alone, consumed] = await takeTurns(rounds, [ours], measures)
+  const [alone, consumed] = await alternate(rounds, [ours], measures)
   const base = caseOf('groups', ours, 'sends without consumers', alone!, null)
   return [
     base,

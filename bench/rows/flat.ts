@@ -1,7 +1,7 @@
 import { createRealPlatform } from '../../src/platform/index.ts'
 import type { LedgerMq } from '../clusters/ledgermq.ts'
 import { LOADS, type Load, type Options, type RowName, type Timing } from '../harness/options.ts'
-import { takeTurns } from '../harness/rounds.ts'
+import { alternate } from '../harness/rounds.ts'
 import { Crowd } from '../loads/crowd.ts'
 import type { Report } from '../loads/window.ts'
 import type { Case } from '../report/cases.ts'
@@ -117,7 +117,7 @@ async function compare(
         () =>
           measure(timing)
     )
-    const reports = await takeTurns(rounds, clusters, measures)
+    const reports = await alternate(rounds, clusters, measures)
     const named = sides.map(
       ({ name }, i): Case => ({
         row,

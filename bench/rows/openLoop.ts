@@ -1,5 +1,5 @@
 import type { Load, Options, RowName } from '../harness/options.ts'
-import { takeTurns } from '../harness/rounds.ts'
+import { alternate } from '../harness/rounds.ts'
 import type { System } from '../harness/system.ts'
 import type { Case } from '../report/cases.ts'
 import { medianOf, type Series } from '../report/figures.ts'
@@ -37,7 +37,7 @@ export async function openLoop(
     const measures = systems.map(
       (system, i) => () => system.measure(load, { seconds, warmupSeconds, rate: rates[i]! })
     )
-    const reports = await takeTurns(options.rounds, systems, measures)
+    const reports = await alternate(options.rounds, systems, measures)
     for (const [i, { name }] of systems.entries()) {
       const percent = `${100 * share} % of its maximum, ${rates[i]}/s`
       cases.push({ row, system: name, name: percent, reports: reports[i]!, base: null })

@@ -2,7 +2,7 @@ import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
 import { RemotingClient } from '../../src/remoting/index.ts'
 import type { LedgerMq } from '../clusters/ledgermq.ts'
 import { LOADS, type Load, type Options } from '../harness/options.ts'
-import { forgetFiles } from '../harness/pageCache.ts'
+import { evictFiles } from '../harness/pageCache.ts'
 import { peakMb, residentMb, watchedProcesses } from '../harness/processes.ts'
 import { untilServed } from '../loads/probe.ts'
 import { median } from '../report/figures.ts'
@@ -45,7 +45,7 @@ export async function startTimes(ours: LedgerMq, options: Options): Promise<Star
       starts.push(start)
       for (let round = 0; round < options.rounds; round += 1) {
         await end()
-        if (cold) await forgetFiles(ours.directory)
+        if (cold) await evictFiles(ours.directory)
         start.rounds.push(await startAgain(ours))
       }
     }

@@ -4,7 +4,7 @@ import process from 'node:process'
 import { Floor } from '../clusters/floor.ts'
 import { LedgerMq, POSITIONS } from '../clusters/ledgermq.ts'
 import { LOADS, type Load, type Options, type PeerName, type RowName } from '../harness/options.ts'
-import { takeTurns } from '../harness/rounds.ts'
+import { alternate } from '../harness/rounds.ts'
 import { measurePairs, measureRow, start, startPeers, stop, warmUp } from '../harness/running.ts'
 import type { System } from '../harness/system.ts'
 import { WARM_UP_HEAD, warmUntilLevel, warmUpLine } from '../harness/warmUp.ts'
@@ -12,7 +12,7 @@ import { measureProducer, resolveProducer } from '../peers/javaProducer.ts'
 import { kafkaSystems } from '../peers/kafka.ts'
 import { Nats } from '../peers/nats.ts'
 import { RocketMq } from '../peers/rocketmq.ts'
-import { CASES_HEAD, type Case, caseLine, doubt, lastRejection } from '../report/cases.ts'
+import { CASES_HEAD, type Case, caseLine, lastRejection, uncertainty } from '../report/cases.ts'
 import {
   known,
   medianOf,
@@ -198,7 +198,7 @@ async function javaRow(systems: readonly System[], options: Options): Promise<Ro
       )
   )
   // One long round: each new producer needs a warm-up of its own.
-  const reports = await takeTurns(1, systems, measures)
+  const reports = await alternate(1, systems, measures)
   const series = able.map(({ name, space }, i) => ({ system: name, space, reports: reports[i]! }))
   return { load, series }
 }
@@ -297,7 +297,7 @@ function printDoubts({ rows, cases }: Result): void {
     }
   }
   for (const each of cases) {
-    const sentence = doubt(each)
+    const sentence = uncertainty(each)
     if (sentence !== null) console.log(`\n${sentence}`)
   }
 }

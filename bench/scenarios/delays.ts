@@ -21,7 +21,7 @@ import { RemotingClient } from '../../src/remoting/index.ts'
 import { Brokers } from '../clusters/brokers.ts'
 import { cpuSeconds, peakMb, residentMb } from '../harness/processes.ts'
 import { Consumer, Deliveries, numbered, readQueue } from '../loads/deliveries.ts'
-import { PacedSends, pause } from '../loads/pacedSends.ts'
+import { pause, RateLimitedSends } from '../loads/pacedSends.ts'
 import { sendFields } from '../loads/probe.ts'
 
 const { values: options } = parseArgs({
@@ -173,7 +173,7 @@ async function learnTimes(leader: Leader): Promise<void> {
 /** Ordinary sends, each retried until it gets a response. */
 class PlainLoad {
   readonly #leader: Leader
-  readonly #sends = new PacedSends(rate, 64 * QUEUES, i => this.#one(i))
+  readonly #sends = new RateLimitedSends(rate, 64 * QUEUES, i => this.#one(i))
   readonly #body = Buffer.alloc(sizeBytes, 'x')
   /** Rejects if a send times out. */
   running: Promise<void> = Promise.resolve()
@@ -181,7 +181,7 @@ class PlainLoad {
   readonly tookMs: number[] = []
   again = 0
   /** Called for each response, with the time of its attempt. */
-  onAnswer: (sentMs: number) => void = () => {}
+  onResponse: (sentMs: number) => void = () => {}
 
   constructor(leader: Leader) {
     this.#leader = leader
@@ -205,7 +205,7 @@ class PlainLoad {
       try {
         await this.#leader.send(PLAIN, i % QUEUES, this.#body, [])
         this.tookMs.push(performance.now() - startedMs)
-        this.onAnswer(sentMs)
+        this.onResponse(sentMs)
         return
       } catch (cause) {
         if (performance.now() - startedMs > STUCK_SECONDS * 1_000)
@@ -227,7 +227,7 @@ interface Fault {
 async function killInTheMiddle(brokers: Brokers, leader: Leader, load: PlainLoad): Promise<Fault> {
   const { member } = leader
   const responded = new Promise<number>(resolve => {
-    load.onAnswer = sentMs => {
+    load.onResponse = sentMs => {
       if (fault.killedMs > 0 && sentMs > fault.killedMs) resolve(Date.now())
     }
   })
@@ -237,7 +237,7 @@ async function killInTheMiddle(brokers: Brokers, leader: Leader, load: PlainLoad
   if (!options.group) brokers.startMember(member)
   await Promise.race([responded, load.running])
   fault.servingMs = await responded
-  load.onAnswer = () => {}
+  load.onResponse = () => {}
   print('kill -9 until a send is answered again, ms', fault.servingMs - fault.killedMs)
   print('memory of who leads then, MiB', residentMb(leader.pid))
   if (options.group) brokers.startMember(member)
@@ -294,14 +294,16 @@ async function main(brokers: Brokers): Promise<boolean> {
   leader.member = await brokers.leader()
   for (const topic of [delayed.topic, timed.topic, PLAIN]) await brokers.createTopic(topic, QUEUES)
   const body = Buffer.alloc(WARM_BODY_BYTES, 'x')
-  const warming = new PacedSends(fillRate, OPEN_MAX, i => leader.send(PLAIN, i % QUEUES, body, []))
+  const warming = new RateLimitedSends(fillRate, OPEN_MAX, i =>
+    leader.send(PLAIN, i % QUEUES, body, [])
+  )
   await warming.run(WARM_MESSAGES)
   await pause(REST_MS)
   print('memory of the leader before, MiB', residentMb(leader.pid))
 
   const beganMs = Date.now()
   const firstDueMs = beganMs + aheadSeconds * 1_000
-  const filling = new PacedSends(fillRate, OPEN_MAX, i => sendOne(leader, firstDueMs, i))
+  const filling = new RateLimitedSends(fillRate, OPEN_MAX, i => sendOne(leader, firstDueMs, i))
   await filling.run(2 * messages)
   const fillMs = Date.now() - beganMs
   print(`${messages} messages of ${levels} levels and ${messages} timers sent, ms`, fillMs)

@@ -20,7 +20,7 @@ import { join } from 'node:path'
 import process from 'node:process'
 import { parseArgs } from 'node:util'
 import { Admin } from '../../src/client/index.ts'
-import { historyKeys, KEYS, ObjectStore } from '../../test/helpers/objectStores.ts'
+import { KEYS, ObjectStore, tieredKeys } from '../../test/helpers/objectStores.ts'
 import { LedgerMq, QUEUES } from '../clusters/ledgermq.ts'
 import { LOADS, type Load } from '../harness/options.ts'
 import {
@@ -191,8 +191,8 @@ async function consume(ours: LedgerMq): Promise<number> {
 async function measureSends(ours: LedgerMq): Promise<void> {
   const timing = { seconds: Number(values.seconds), warmupSeconds: 1, rate: Number(values.rate) }
   const p99Ms = async (): Promise<number> => {
-    const { p99Ms, refused, lastRefusal } = await ours.measure(SENDS, timing)
-    if (refused !== 0) throw new Error(`${refused} sends were rejected: ${lastRefusal}`)
+    const { p99Ms, refused, lastRejection } = await ours.measure(SENDS, timing)
+    if (refused !== 0) throw new Error(`${refused} sends were rejected: ${lastRejection}`)
     return p99Ms!
   }
   // One process for all rounds: the start of another would slow the sends more than its pulls do.
@@ -222,7 +222,7 @@ async function measureSends(ours: LedgerMq): Promise<void> {
 async function ownRow(row: string): Promise<void> {
   const objects = new ObjectStore('seaweedfs', directory, await freePorts(8))
   const settings = {
-    ...historyKeys(objects.url),
+    ...tieredKeys(objects.url),
     mappedFileSizeCommitLog: segmentBytes,
     fileReservedTime: 0
   }

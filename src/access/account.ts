@@ -2,8 +2,8 @@ import { BoundedMap } from '../platform/index.ts'
 import { holdsWaitingMessages, SigningKey } from '../protocol/index.ts'
 import type { Action, Need, ResourceType } from './model.ts'
 import { decide, forDelayedMessages, isForClients, type Policies } from './policies.ts'
-import { REPLY, SUB } from './rules.ts'
 import { groupOfDeadLetters } from './resources.ts'
+import { REPLY, SUB } from './rules.ts'
 
 /**
  * Maximum number of cached decisions per account and address; beyond it they are computed again.

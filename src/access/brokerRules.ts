@@ -30,6 +30,7 @@ import {
   TRACK_MESSAGE
 } from '../protocol/index.ts'
 import type { Need } from './model.ts'
+import { consumerNeeds, groupNeed, handleNeeds, topicNeed } from './resources.ts'
 import {
   anyAccount,
   CREATE,
@@ -45,7 +46,6 @@ import {
   SUB,
   UPDATE
 } from './rules.ts'
-import { consumerNeeds, groupNeed, handleNeeds, topicNeed } from './resources.ts'
 
 const consuming: Rule = { actions: SUB, topic: 'topic', group: 'consumerGroup' }
 const byHandle: Rule = {

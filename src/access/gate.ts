@@ -13,8 +13,8 @@ import {
 import type { Account, Decision, Host } from './account.ts'
 import type { Action, Need, ResourceType } from './model.ts'
 import { needsOf } from './needs.ts'
-import { type Rules, UPDATE } from './rules.ts'
 import type { RejectionTexts } from './rejectionTexts.ts'
+import { type Rules, UPDATE } from './rules.ts'
 
 /** The address of a client, as its connection reports it. */
 export interface Origin extends Host {

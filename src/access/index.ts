@@ -1,12 +1,5 @@
 export { Account, type Decision } from './account.ts'
 export { brokerRules } from './brokerRules.ts'
-export {
-  type ProtocolPermission,
-  protocolPermissions,
-  protocolRuleOf,
-  protocolRules,
-  accessQueryRules
-} from './protocolRules.ts'
 export { AuthError } from './error.ts'
 export {
   AccessGate,
@@ -35,6 +28,13 @@ export {
 export { nameServerRules, proxyRules } from './nameServerRules.ts'
 export { operatorsGate } from './operatorsGate.ts'
 export { compilePolicies, type Policies } from './policies.ts'
-export { GET, PUB, READ, type Rule, type Rules, SUB, UPDATE } from './rules.ts'
-export { groupNeed, redeliveryNeeds, topicNeed } from './resources.ts'
+export {
+  accessQueryRules,
+  type ProtocolPermission,
+  protocolPermissions,
+  protocolRuleOf,
+  protocolRules
+} from './protocolRules.ts'
 export { rejectionTexts4, rejectionTexts5 } from './rejectionTexts.ts'
+export { groupNeed, redeliveryNeeds, topicNeed } from './resources.ts'
+export { GET, PUB, READ, type Rule, type Rules, SUB, UPDATE } from './rules.ts'

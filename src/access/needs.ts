@@ -1,8 +1,8 @@
 import { optionalText, type RemotingCommand, replyTopic } from '../protocol/index.ts'
 import { AuthError } from './error.ts'
 import type { Need } from './model.ts'
-import { operators, REPLY, type Rule, type Rules } from './rules.ts'
 import { consumerNeeds, topicNeed } from './resources.ts'
+import { operators, REPLY, type Rule, type Rules } from './rules.ts'
 
 /** Name that stands for all topics or groups. Policies for single ones do not match it. */
 const EVERYTHING = '*'

@@ -2,8 +2,8 @@ import type { Logger } from '../platform/index.ts'
 import { Account } from './account.ts'
 import { AccessGate } from './gate.ts'
 import type { InitialUser } from './initialUsers.ts'
-import type { Rules } from './rules.ts'
 import { rejectionTexts5 } from './rejectionTexts.ts'
+import type { Rules } from './rules.ts'
 
 /**
  * Creates the access control of a server that knows only the super users in its configuration, such

@@ -11,15 +11,15 @@ export type { CommandIo, ToolCredentials } from './cli/io.ts'
 export { atLeader } from './cluster/leaders.ts'
 export { memberState } from './cluster/raftCommands.ts'
 export { keysOf } from './groups/keyCommands.ts'
-export { messageTracks } from './messages/messageTrack.ts'
-export { resentMsOf } from './messages/resendCommand.ts'
 export {
+  type ClusterTrack,
   currentCopy,
   type LocatedCopy,
   remediesOf,
-  type ClusterTrack,
   trackMessage
 } from './messages/clusterTrack.ts'
+export { messageTracks } from './messages/messageTrack.ts'
+export { resentMsOf } from './messages/resendCommand.ts'
 export { COMMANDS, runMqadmin } from './mqadmin.ts'
 export { runQuickstart } from './quickstart.ts'
 export { parseTime, permText, timeText } from './text/format.ts'

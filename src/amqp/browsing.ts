@@ -2,12 +2,12 @@ import type { MessageQueue, ReceivedMessage } from '../client/index.ts'
 import {
   type ClientInstance,
   LEADER_WITHIN_MS,
-  withFailoverRetries,
   pull,
   queryProgress,
   queueEdge,
   type Subscription,
-  subscribeQueues
+  subscribeQueues,
+  withFailoverRetries
 } from '../client/parts.ts'
 import type { Engine, GatewayPops, Origin, OriginPart } from '../gateway/index.ts'
 import { endOfTick } from '../platform/index.ts'

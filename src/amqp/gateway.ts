@@ -16,8 +16,8 @@ import { popRetryTopics } from '../protocol/index.ts'
 import { Access, UNAUTHORIZED } from './access.ts'
 import { queueGroup, TEMPORARY_TOPIC } from './addresses.ts'
 import { BrowsingOrigin } from './browsing.ts'
-import type { GatewayContext } from './context.ts'
 import { ClientConnection } from './clientConnection.ts'
+import type { GatewayContext } from './context.ts'
 import { Exchange, NOTICE_TAG } from './exchange.ts'
 import { FRAME_BYTES_MAX, FrameSocket, protocolHeader } from './frames.ts'
 import { isJms } from './jms.ts'
@@ -177,7 +177,7 @@ export class AmqpGateway {
   #feed(origin: Origin, skipsUnmatched: boolean, more: Partial<FeedOptions> = {}): Feed {
     const { platform, logger } = this.#options
     const { clock } = platform
-    const options = { clock, logger, skipsUnwanted: skipsUnmatched, deliveriesMax: DELIVERIES_MAX }
+    const options = { clock, logger, skipsUnmatched: skipsUnmatched, deliveriesMax: DELIVERIES_MAX }
     return new Feed(origin, { ...options, groupOf, priorityOf, ...more })
   }
 
@@ -247,9 +247,9 @@ export class AmqpGateway {
         ? {}
         : {
             maySearch: () => this.#maySearch(),
-            unwanted: () => this.#exchange?.unmatched(group),
+            onUnmatched: () => this.#exchange?.unmatched(group),
             joined: () => this.#exchange?.joined(group),
-            roomy: () => this.#exchange?.capacityFreed(group)
+            onCapacity: () => this.#exchange?.capacityFreed(group)
           }
       const options = { group, topic, subscribed }
       const origin = new GroupOrigin(this.#engine, options)

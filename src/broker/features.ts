@@ -1,7 +1,7 @@
-import { RelocationService, pinnedLastValues } from './admin/relocation/index.ts'
 import { ConditionLog } from './admin/conditions/index.ts'
 import type { AdminContext } from './admin/context.ts'
 import { brokerMetrics } from './admin/metrics/index.ts'
+import { pinnedLastValues, RelocationService } from './admin/relocation/index.ts'
 import { adminHandlers } from './admin/requests/index.ts'
 import { trackingHandlers } from './admin/tracking/index.ts'
 import { initialState } from './cluster/initialState.ts'

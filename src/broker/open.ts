@@ -23,7 +23,7 @@ export interface BrokerOptions {
   /** Replaces fileReservedTime, which is in hours; for simulations. */
   fileReservedMs?: number
   /** Replaces historyReservedTime in the same way. */
-  tieredRetentionMs?: number
+  tieredReservedMs?: number
   /** Called with the reason when the broker has stopped itself permanently. */
   onFatal?: (reason: string) => void
   /** Called with the reason when a failover requires the broker to be stopped and reopened. */
@@ -129,7 +129,7 @@ function storeSettings({ settings, values }: LiveConfig, options: BrokerOptions)
     diskFullPercent: settings.diskFullPercent,
     cleanFileForcibly: values.cleanFileForciblyEnable,
     tieredEnds: settings.tieredEnds,
-    tieredReservedMs: options.tieredRetentionMs ?? settings.tieredRetentionMs,
+    tieredReservedMs: options.tieredReservedMs ?? settings.tieredReservedMs,
     historyWhenDiskFull: values.historyWhenDiskFull,
     pullLimits: {
       memoryBytes: values.maxTransferBytesOnMessageInMemory,

@@ -2,7 +2,6 @@ export type { Logger, Platform, TlsFiles } from '../platform/index.ts'
 export { compareText, TOOLS_GROUP } from '../protocol/index.ts'
 export { Admin } from './admin/admin.ts'
 export { AccessAdmin } from './admin/adminAccess.ts'
-export type * from './admin/adminResponses.ts'
 export { AuthAdmin } from './admin/adminAuth.ts'
 export { BrokerAdmin } from './admin/adminBroker.ts'
 export {
@@ -16,6 +15,7 @@ export {
 export { type KeyQuery, MessageAdmin } from './admin/adminMessages.ts'
 export { type Clusters, NameServerAdmin } from './admin/adminNameServer.ts'
 export { OffsetAdmin } from './admin/adminOffsets.ts'
+export type * from './admin/adminResponses.ts'
 export { TopicAdmin } from './admin/adminTopics.ts'
 export {
   type AllocationStrategy,
@@ -62,7 +62,6 @@ export type { Compression } from './message/compression.ts'
 export type { Body } from './message/json.ts'
 export type { Message } from './message/outgoing.ts'
 export type { ReceivedMessage } from './message/received.ts'
-export type { Answerer, ResponseOptions } from './mq/replying.ts'
 export { Client } from './mq/client.ts'
 export type {
   ConnectOptions,
@@ -74,6 +73,7 @@ export type {
 export { connect } from './mq/connect.ts'
 export type { ConsumeOptions, Delivery, Handler } from './mq/consuming.ts'
 export type { BuriedMessage, BuriedValue, DeadLetterOptions } from './mq/deadLetters.ts'
+export type { Answerer, ResponseOptions } from './mq/replying.ts'
 export type { SchemaIssue, SchemaResult, StandardSchema } from './mq/standardSchema.ts'
 export { type AnyTopic, type InputOf, type OutputOf, type Topic, topic } from './mq/topic.ts'
 export type {
@@ -86,11 +86,11 @@ export { type ClientOptions, parseNameServers } from './options.ts'
 export type { LiteFrom } from './pop/liteSubscriptions.ts'
 export type { PullResult } from './read/pull.ts'
 export type { Progress, ProgressOptions } from './read/reports.ts'
-export type { RequestOptions } from './send/requesting.ts'
 export { splitBatch } from './send/batch.ts'
 export { Producer } from './send/producer.ts'
 export type { BatchingOptions, ProducerOptions } from './send/producerOptions.ts'
 export type { SendOptions } from './send/producerParts.ts'
+export type { RequestOptions } from './send/requesting.ts'
 export type { SendResult, SendStatus } from './send/sendRequest.ts'
 export {
   type TransactionListener,

@@ -6,8 +6,12 @@
 export { onlyCluster } from './admin/adminNameServer.ts'
 export { AnyBroker } from './cluster/anyBroker.ts'
 export { readBody } from './cluster/bodies.ts'
+export {
+  isFailoverError,
+  LEADER_WITHIN_MS,
+  withFailoverRetries
+} from './cluster/failoverRetries.ts'
 export { ClientInstance, type ConsumerMembership } from './cluster/instance.ts'
-export { isFailoverError, LEADER_WITHIN_MS, withFailoverRetries } from './cluster/failoverRetries.ts'
 export { LEADER_ID, publishGroups, subscribeQueues } from './cluster/route.ts'
 export { unknownGroup } from './consume/callbacks.ts'
 export { runningInfoBody } from './consume/runningInfo.ts'
@@ -41,10 +45,10 @@ export {
   tagSubscription
 } from './read/subscription.ts'
 export { topicOrder } from './read/topicOrder.ts'
-export { TtlCache } from './ttlCache.ts'
 export { queueOfGroup } from './send/queueOfGroup.ts'
 export { recallMessage } from './send/recall.ts'
 export { type QueueChoice, roundRobin, Sender } from './send/sender.ts'
 export type { SendParts } from './send/sendRequest.ts'
 export { atMost, pause } from './sleeper.ts'
 export { readTraceRecords, type TraceRecord } from './trace/traceRecords.ts'
+export { TtlCache } from './ttlCache.ts'

@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import type { PageQuery } from './page.ts'
 import type { ClusterSource } from './source.ts'
-import type { Translate, Text } from './texts/texts.ts'
+import type { Text, Translate } from './texts/texts.ts'
 
 /** A command line argument that is neither shown nor written to the audit log. */
 export class Secret {

@@ -44,7 +44,7 @@ export class ActionPages {
       const error = parsed.error.issues.map(issue => `${issue.path.join('.')}: ${issue.message}`)
       return { status: 400, body: { error: input === null ? 'Send JSON' : error.join('; ') } }
     }
-    const scope = { source: this.#source, say: view.translate }
+    const scope = { source: this.#source, translate: view.translate }
     if (view.query.of('preview') !== '')
       return { status: 200, body: await this.#runner.preview(this.#action, parsed.data, scope) }
     return {
@@ -75,7 +75,7 @@ export class ActionPages {
       )
       return this.#form(view, values, problems)
     }
-    const scope = { source: this.#source, say: translate }
+    const scope = { source: this.#source, translate: translate }
     const query: PageQuery = { of: name => sent.get(name) ?? view.query.of(name) }
     let before = await this.#before(query)
     const hasChanged = sent.has(BEFORE) && sent.get(BEFORE) !== before
@@ -109,7 +109,7 @@ export class ActionPages {
 
   async #run(view: View, input: z.output<Action['fields']>, viewer: Viewer): Promise<Shown> {
     const { translate, to } = view
-    const scope = { source: this.#source, say: translate }
+    const scope = { source: this.#source, translate: translate }
     const { commands, output } = await this.#runner.run(this.#action, input, scope, viewer.name)
     const problem = this.#action.problem?.(output) ?? null
     return {

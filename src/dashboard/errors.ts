@@ -1,4 +1,4 @@
-import { translator, type Text } from './texts/texts.ts'
+import { type Text, translator } from './texts/texts.ts'
 
 /** A rejection that is shown in the viewer's language. The message is English. */
 export class TextError extends Error {

@@ -10,7 +10,7 @@ import {
 import { NotFoundError, TextError } from './errors.ts'
 import type { PageQuery } from './page.ts'
 import type { ClusterSource } from './source.ts'
-import type { Translate, Text } from './texts/texts.ts'
+import type { Text, Translate } from './texts/texts.ts'
 
 /**
  * Describes objects that have settings on each broker group: topics or consumer groups. `S` is the

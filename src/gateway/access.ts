@@ -1,7 +1,7 @@
 import { type ProtocolPermission, protocolPermissions } from '../access/index.ts'
 import { type AnyBroker, TtlCache } from '../client/parts.ts'
 import { type Clock, PeriodicTask, type Timer } from '../platform/index.ts'
-import { AccessUpdates, AccessQuery, CHECK_ACCESS } from '../protocol/index.ts'
+import { AccessQuery, AccessUpdates, CHECK_ACCESS } from '../protocol/index.ts'
 
 /**
  * Time for which a permission is cached, ms. Brokers of 0.1.0 report no changes, so it applies

@@ -1,7 +1,7 @@
 import type { ReceivedMessage } from '../client/index.ts'
 import type { Lease, LeaseHolder, PoppedMessage } from '../client/parts.ts'
 import { decodePopHandle, RetryMark } from '../protocol/index.ts'
-import type { Item, Origin, OriginPart, Demand } from './origin.ts'
+import type { Demand, Item, Origin, OriginPart } from './origin.ts'
 import {
   deliveryOf,
   type GatewayPops,

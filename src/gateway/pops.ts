@@ -8,12 +8,12 @@ import {
   PopLeases,
   type PoppedMessage,
   type PopTarget,
-  withFailoverRetries,
   pop,
   popNotification,
   queryOffset,
   tagSubscription,
-  topicOrder
+  topicOrder,
+  withFailoverRetries
 } from '../client/parts.ts'
 import { type Clock, endOfTick, reasonOf, type Timer } from '../platform/index.ts'
 import {

@@ -328,7 +328,7 @@ export class GatewayStorage {
       : body.length > BODY_BYTES_MAX
         ? { refused: messages.map((_, at) => ({ at, ...TOO_LARGE })) }
         : await this.#store(isLate => (isLate ? encode(true) : body), messages.length)
-    if (refused.length > 0) this.#sayRejection(messages[refused[0]!.at]!.topic, refused[0]!.reason)
+    if (refused.length > 0) this.#logRejection(messages[refused[0]!.at]!.topic, refused[0]!.reason)
     const rejections = new Map(refused.map(rejection => [messages[rejection.at], rejection]))
     for (const sending of part) {
       this.#pendingBytes -= sizeOf(sending)
@@ -437,7 +437,7 @@ export class GatewayStorage {
    * Logs rejections at a limited rate, because a client that expects no response never learns of
    * them.
    */
-  #sayRejection(topic: string, reason: string): void {
+  #logRejection(topic: string, reason: string): void {
     const { logger } = this.#backend
     if (!this.#warnings.isDue('rejected')) return
     logger.warn('LMQ6110: Brokers reject messages', { topic, reason })

@@ -5,11 +5,11 @@ import {
   offsetByTime,
   type PulledReader,
   type PullResult,
-  withFailoverRetries,
   pullAs,
   queueEdge,
   type Subscription,
-  tagSubscription
+  tagSubscription,
+  withFailoverRetries
 } from '../client/parts.ts'
 import { pause, reasonOf } from '../platform/index.ts'
 import { GATEWAY_GROUP, RequestCode } from '../protocol/index.ts'

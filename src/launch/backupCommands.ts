@@ -231,7 +231,7 @@ const restore: Command = {
         `Older messages stay in the bucket${isOwn ? '' : ': the broker needs it as its historyBucket'}.\n`
       )
     mustBeConfirmed(context)
-    const { noteRestore: recordRestore } = await import('../broker/index.ts')
+    const { recordRestore } = await import('../broker/index.ts')
     const isProvisional = args.has('i') && settings.part === 'member'
     await keepingOwner(directory, true, async () => {
       await recordRestore(platform.disk, directory, {

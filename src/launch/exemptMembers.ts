@@ -15,7 +15,7 @@ export function exemptMembers(
   { store, platform: { clock, network } }: Broker,
   environment: Pick<Environment, 'connectionsPerAddress' | 'unlimitedAddresses'>,
   logger: Logger,
-  supervisor: Pick<Supervisor, 'tell'> | null
+  supervisor: Pick<Supervisor, 'send'> | null
 ): void {
   const { connectionsPerAddress: max, unlimitedAddresses } = environment
   if (max === Number.POSITIVE_INFINITY) return

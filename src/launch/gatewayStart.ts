@@ -11,8 +11,8 @@ import {
 import { ResponseCode } from '../protocol/index.ts'
 import { openLogging, readEnvironment, serverMachine } from './environment.ts'
 import { main, serve } from './lifetime.ts'
-import { tryPorts } from './settingOrigins.ts'
 import { programOptions } from './programOptions.ts'
+import { tryPorts } from './settingOrigins.ts'
 
 const START_FAILED = 255
 /** Garbage allowed to accumulate before a full collection. */

@@ -1,5 +1,5 @@
 import { hostname } from 'node:os'
-import { handleProbe, type Broker } from '../broker/index.ts'
+import { type Broker, handleProbe } from '../broker/index.ts'
 import { type Logger, LogOnce, PeriodicTask, reasonOf } from '../platform/index.ts'
 import { apiOfPod } from './kubernetes/api.ts'
 

@@ -1,10 +1,10 @@
 import process from 'node:process'
 import {
   type Clock,
+  chownAdvice,
   endProcess,
   fileProblem,
   findSupervisor,
-  chownAdvice,
   type Logger,
   type Logging,
   mapStackTraces

@@ -13,12 +13,12 @@ import { storeNames } from '../store/index.ts'
 import { openBrokerConfig } from './brokerConfig.ts'
 import { openLogging, readEnvironment, serverMachine } from './environment.ts'
 import { exemptMembers } from './exemptMembers.ts'
+import { reportFallbackBrokers } from './fallbackBrokers.ts'
 import { main, STOP_LIMIT_MS, serve } from './lifetime.ts'
 import { startMetrics } from './metricsStart.ts'
-import { chosenBy, tryPorts } from './settingOrigins.ts'
 import { startProbes } from './probeStart.ts'
 import { programOptions } from './programOptions.ts'
-import { reportFallbackBrokers } from './fallbackBrokers.ts'
+import { chosenBy, tryPorts } from './settingOrigins.ts'
 
 /** RocketMQ's exit statuses: -3 for a rejected start, -1 for a later failure. */
 const START_FAILED = 253

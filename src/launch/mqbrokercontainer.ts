@@ -19,8 +19,8 @@ import { openBrokerConfig } from './brokerConfig.ts'
 import { BrokerContainer } from './container/brokerContainer.ts'
 import { openLogging, readEnvironment, serverMachine } from './environment.ts'
 import { main, serve } from './lifetime.ts'
-import { chosenBy } from './settingOrigins.ts'
 import { programOptions } from './programOptions.ts'
+import { chosenBy } from './settingOrigins.ts'
 
 /** RocketMQ's exit status for a rejected start, -3. */
 const START_FAILED = 253

@@ -12,8 +12,8 @@ import {
   tlsOfEnvironment
 } from './environment.ts'
 import { main, serve } from './lifetime.ts'
-import { chosenBy } from './settingOrigins.ts'
 import { programOptions } from './programOptions.ts'
+import { chosenBy } from './settingOrigins.ts'
 
 const START_FAILED = 255
 /** Port of RocketMQ's own dashboard 2.x. */

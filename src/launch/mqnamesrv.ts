@@ -3,8 +3,8 @@ import { NameServer, NamesrvConfig } from '../namesrv/index.ts'
 import { parsePropertiesFile } from '../protocol/index.ts'
 import { openLogging, readEnvironment, serverMachine } from './environment.ts'
 import { main, serve } from './lifetime.ts'
-import { chosenBy } from './settingOrigins.ts'
 import { programOptions } from './programOptions.ts'
+import { chosenBy } from './settingOrigins.ts'
 
 /** RocketMQ's exit status for a failed start, -3. */
 const START_FAILED = 253

@@ -1,4 +1,4 @@
-import { handleProbe, type Broker, type Settings } from '../broker/index.ts'
+import { type Broker, handleProbe, type Settings } from '../broker/index.ts'
 import { type Listener, type Logger, reasonOf, serveText } from '../platform/index.ts'
 
 /**

@@ -43,7 +43,7 @@ export async function tryPorts(network: Network, ports: readonly RequiredPort[])
   const tried = ports.map(async ({ setting, port, host }) => {
     if (port === 0) return
     chosenBy(setting, port)
-    const options = { port, patienceMs: BIND_RETRY_MS, ...(host === undefined ? {} : { host }) }
+    const options = { port, bindRetryMs: BIND_RETRY_MS, ...(host === undefined ? {} : { host }) }
     const listener = await network.listen(options, socket => socket.destroy())
     await listener.close()
   })

@@ -19,6 +19,6 @@ export interface GatewayContext {
   readonly router: Router
   readonly publisher: Publisher
   readonly sessions: Sessions
-  readonly shares: SharedSubscriptions
+  readonly sharedSubscriptions: SharedSubscriptions
   readonly storages: GatewayStorages
 }

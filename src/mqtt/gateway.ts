@@ -152,7 +152,7 @@ export class MqttGateway {
     const { settings, platform, logger } = this.#options
     const access = new Access(check, platform.clock)
     const router = new Router(access)
-    const shares = new SharedSubscriptions(this.#engine, storages.home)
+    const sharedSubscriptions = new SharedSubscriptions(this.#engine, storages.home)
     const created = (topic: string): void => {
       readTopics.created(topic)
       routes.created(topic)
@@ -202,11 +202,11 @@ export class MqttGateway {
       router,
       publisher,
       access,
-      shares,
+      sharedSubscriptions,
       expiryMaxSeconds: settings.sessionExpiryMaxSeconds,
       requestRelease: (clientId, owner) => notices.send({ release: clientId, owner })
     })
-    const parts = { access, readTopics, router, publisher, sessions, shares, storages }
+    const parts = { access, readTopics, router, publisher, sessions, sharedSubscriptions, storages }
     return { settings, platform, logger, ...parts }
   }
 

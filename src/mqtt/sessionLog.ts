@@ -4,8 +4,8 @@ import { RECEIVED_SPACE } from './publisher.ts'
 import type { ReadTopics } from './readTopics.ts'
 import { recordOf } from './recordOf.ts'
 import { sourcesOf } from './restore.ts'
-import { SessionQuota } from './sessionQuota.ts'
 import type { MqttSession } from './session.ts'
+import { SessionQuota } from './sessionQuota.ts'
 import type { SessionRecord } from './sessionRecord.ts'
 
 const SESSIONS_SPACE = `${GATEWAY_SPACE}sessions`

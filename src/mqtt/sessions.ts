@@ -52,7 +52,7 @@ export interface SessionsHost {
   readonly router: Router
   readonly publisher: Publisher
   readonly access: Access
-  readonly shares: SharedSubscriptions
+  readonly sharedSubscriptions: SharedSubscriptions
   /** Time after which any session ends without a connection. */
   readonly expiryMaxSeconds: number
   /** Requests that the gateway that owns a session release it. */
@@ -132,7 +132,7 @@ export class Sessions implements SessionHost {
     await this.#host.storages.flushed()
     await this.gateways.stop()
     // Other gateways get shared messages that these clients have not acknowledged.
-    this.#host.shares.close()
+    this.#host.sharedSubscriptions.close()
     for (const session of this.#sessions.values()) session.detach(this.#nowMs())
   }
 
@@ -340,22 +340,23 @@ export class Sessions implements SessionHost {
   }
 
   linked(session: MqttSession): void {
-    const { shares } = this.#host
+    const { sharedSubscriptions } = this.#host
     for (const subscription of session.subscriptions.values()) {
       if (subscription.share === null) continue
-      if (session.link === null) shares.leave(session, subscription)
+      if (session.link === null) sharedSubscriptions.leave(session, subscription)
       else this.#rejoin(session, subscription).catch(() => {})
     }
   }
 
   /** Joins a share of an earlier connection again, unless the client may no longer read it. */
   async #rejoin(session: MqttSession, subscription: Subscription): Promise<void> {
-    const { access, shares } = this.#host
+    const { access, sharedSubscriptions } = this.#host
     const { link } = session
     const topic = rocketTopicOf(subscription.filter)
     const may = access.known(session, topic) ?? (await access.check(session, topic))
     const isKept = [...session.subscriptions.values()].includes(subscription)
-    if (may && isKept && session.link === link) await shares.join(session, subscription)
+    if (may && isKept && session.link === link)
+      await sharedSubscriptions.join(session, subscription)
   }
 
   mayRead(session: MqttSession, rocketTopic: string): Promise<boolean> {

@@ -40,7 +40,7 @@ export function groupOfShare(share: string, filter: string): string {
 export class SharedSubscriptions {
   readonly #engine: SharedEngine
   readonly #home: GatewayStorage
-  readonly #shares = new Map<string, Share>()
+  readonly #sharedSubscriptions = new Map<string, Share>()
 
   constructor(engine: SharedEngine, home: GatewayStorage) {
     this.#engine = engine
@@ -50,8 +50,9 @@ export class SharedSubscriptions {
   /** Resolves when the group gets what is published from then on. */
   join(session: MqttSession, subscription: Subscription): Promise<void> {
     const group = groupOfShare(subscription.share ?? '', subscription.filter)
-    const share = this.#shares.get(group) ?? this.#open(group, rocketTopicOf(subscription.filter))
-    this.#shares.set(group, share)
+    const share =
+      this.#sharedSubscriptions.get(group) ?? this.#open(group, rocketTopicOf(subscription.filter))
+    this.#sharedSubscriptions.set(group, share)
     const { feed, members, begun } = share
     const before = members.get(session)
     if (before !== undefined) feed.leave(before)
@@ -63,19 +64,19 @@ export class SharedSubscriptions {
 
   leave(session: MqttSession, { share: name, filter }: Subscription): void {
     const group = groupOfShare(name ?? '', filter)
-    const share = this.#shares.get(group)
+    const share = this.#sharedSubscriptions.get(group)
     const consumer = share?.members.get(session)
     if (share === undefined || consumer === undefined) return
     share.members.delete(session)
     share.feed.leave(consumer)
     if (share.members.size > 0) return
     share.feed.close()
-    this.#shares.delete(group)
+    this.#sharedSubscriptions.delete(group)
   }
 
   /** Stops delivering. */
   close(): void {
-    for (const { feed } of this.#shares.values()) feed.close()
+    for (const { feed } of this.#sharedSubscriptions.values()) feed.close()
   }
 
   #open(group: string, topic: string): Share {
@@ -94,7 +95,7 @@ export class SharedSubscriptions {
       for (const { outbox } of members.keys()) capacity += outbox.capacity
       return Math.min(capacity, OPEN_MAX - origin.size)
     }
-    const options = { clock, logger, skipsUnwanted: true, deliveriesMax: Number.POSITIVE_INFINITY }
+    const options = { clock, logger, skipsUnmatched: true, deliveriesMax: Number.POSITIVE_INFINITY }
     const feed = new Feed(origin, { ...options, consumerCapacity })
     const begun = Promise.all([subscribed, origin.ready()]).then(async ([since]) => {
       // Store the time only now, or another gateway would position the group by it, which is less

@@ -61,9 +61,9 @@ export async function subscribe(
     }
     const isNew = !session.subscriptions.has(requested.topic)
     if (subscription.share !== null) {
-      await gateway.shares.join(session, subscription)
+      await gateway.sharedSubscriptions.join(session, subscription)
       // The next connection joins again.
-      if (session.link === null) gateway.shares.leave(session, subscription)
+      if (session.link === null) gateway.sharedSubscriptions.leave(session, subscription)
     } else if (isNew && !(await gateway.readTopics.add(subscription.filter))) {
       granted.push(connection.version === 5 ? Reason.QUOTA_EXCEEDED : Reason.UNSPECIFIED)
       continue
@@ -137,7 +137,7 @@ async function accept(
 
 /** Handles UNSUBSCRIBE. */
 export async function unsubscribe(
-  { readTopics, router, shares }: GatewayContext,
+  { readTopics, router, sharedSubscriptions }: GatewayContext,
   connection: MqttConnection,
   { session }: Connected,
   { unsubscriptions, messageId = 0 }: IUnsubscribePacket
@@ -153,7 +153,7 @@ export async function unsubscribe(
     if (subscription === undefined) continue
     session.subscriptions.delete(text)
     if (subscription.share !== null) {
-      shares.leave(session, subscription)
+      sharedSubscriptions.leave(session, subscription)
       continue
     }
     const { filter } = subscription

@@ -89,7 +89,7 @@ export class RouteTable {
     if (registration.topics !== null && (leads || this.#isPrimeSlave(group, registration))) {
       const applied = this.#applyTopics(group, registration, registration.topics)
       if (applied.changed > 0) changes.push(`${applied.changed} topics`)
-      overLimit = applied.withoutRoom
+      overLimit = applied.overLimit
     }
     const outcome = previous === null ? 'new' : changes.length === 0 ? 'same' : 'changed'
     return {
@@ -306,14 +306,14 @@ export class RouteTable {
   }
 
   /**
-   * Applies a table. `changed` are the topics that differ now; `withoutRoom` are new ones beyond
+   * Applies a table. `changed` are the topics that differ now; `overLimit` are new ones beyond
    * the limits, which are tried again with the next registration.
    */
   #applyTopics(
     group: BrokerGroup,
     registration: Registration,
     table: ReadonlyMap<string, TopicQueues>
-  ): { changed: number; withoutRoom: number } {
+  ): { changed: number; overLimit: number } {
     const { brokerName } = group
     const differs =
       group.appliedFrom !== registration.brokerAddr ||
@@ -341,7 +341,7 @@ export class RouteTable {
     }
     group.appliedFrom = registration.brokerAddr
     group.appliedVersion = registration.version
-    return { changed, withoutRoom: overLimit }
+    return { changed, overLimit }
   }
 
   /** Returns false if nothing changed. */

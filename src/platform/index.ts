@@ -23,7 +23,7 @@ export { clientConnectionsMax, type Host, QUEUE_FILES_SHARE } from './host.ts'
 export type { Http2Connection } from './http2Connection.ts'
 export { type Http2Listener, type Http2ListenOptions, listenForHttp2 } from './http2Server.ts'
 export type { Http2Stream, Http2StreamListener } from './http2Stream.ts'
-export { type HttpResponse, HttpClient, type HttpRequest, streamOf } from './httpClient.ts'
+export { HttpClient, type HttpRequest, type HttpResponse, streamOf } from './httpClient.ts'
 export { serveHttp } from './httpServer.ts'
 export { type LogFields, type Logger, silentLogger } from './logger.ts'
 export { LOG_FORMATS, LOG_LEVELS, type LogFormat, Logging, type LogLevel } from './logging.ts'
@@ -59,9 +59,9 @@ export { replaceFile } from './replaceFile.ts'
 export { mapStackTraces } from './stackTraces.ts'
 export { Stalls } from './stalls.ts'
 export {
+  type FallbackBrokers,
   findSupervisor,
   RESTART_STATUS,
-  type FallbackBrokers,
   type Supervisor
 } from './supervision.ts'
 export { serveText, type TextResponse } from './textServer.ts'

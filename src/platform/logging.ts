@@ -121,7 +121,7 @@ export class Logging {
     return { error: at('error'), warn: at('warn'), info: at('info'), debug: at('debug') }
   }
 
-  #leftOutOf(name: string): Pick<LogWriterOptions, 'leftOut'> {
+  #leftOutOf(name: string): Pick<LogWriterOptions, 'droppedLine'> {
     return {
       droppedLine: count =>
         this.#line(name, 'warn', 'LMQ7031: Log lines dropped: they could not be written', { count })

@@ -8,6 +8,6 @@ export function pause(clock: Clock, delayMs: number): Promise<void> {
 }
 
 /** Resolves at the end of this event loop tick. */
-export function endOfTick(clock: Pick<Clock, 'turnEnd'>): Promise<void> {
+export function endOfTick(clock: Pick<Clock, 'atTickEnd'>): Promise<void> {
   return new Promise(resolve => clock.atTickEnd(resolve))
 }

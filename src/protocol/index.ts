@@ -116,8 +116,8 @@ export type { Form } from './json/schema.ts'
 export { type JsonObject, type JsonValue, ObjectKeyed } from './json/value.ts'
 export { LanguageCode, languageCode, languageName } from './languageCodes.ts'
 export {
-  isLogicalBrokerName,
   hasLogicalOffset,
+  isLogicalBrokerName,
   logicalBrokerName,
   logicalOffset,
   logicalQueuesOf,
@@ -217,9 +217,9 @@ export { type Gap, gapsOf, NO_GAPS, QueueGaps } from './queueGaps.ts'
 export {
   isSlave,
   isSlaveId,
-  TRANSIENT_REJECTIONS,
   RaftRequestCode,
-  SLAVE_PRIORITY
+  SLAVE_PRIORITY,
+  TRANSIENT_REJECTIONS
 } from './raftCodes.ts'
 export { RequestCode } from './requestCodes.ts'
 export { ResponseCode } from './responseCodes.ts'

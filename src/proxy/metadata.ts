@@ -2,9 +2,9 @@ import {
   type AnyBroker,
   type ClientInstance,
   LEADER_WITHIN_MS,
-  withFailoverRetries,
+  readBody,
   TtlCache,
-  readBody
+  withFailoverRetries
 } from '../client/parts.ts'
 import {
   isCompacted,

@@ -126,7 +126,7 @@ export class RemotingServer {
 
   #listenAt(port: number, bindRetryMs: number): Promise<Listener> {
     const { network, host, supervised = false } = this.#options
-    const options = { port, patienceMs: bindRetryMs, supervised, resetOnDeath: true, tls: true }
+    const options = { port, bindRetryMs, supervised, resetOnDeath: true, tls: true }
     return network.listen(host === undefined ? options : { ...options, host }, socket =>
       this.#accept(socket)
     )

@@ -24,7 +24,6 @@ export {
   StateOpenError
 } from './database/keyValueStore.ts'
 export { type GatedFeature, UpgradeRequiredError } from './featureLevel.ts'
-export type { TieredStatus, OpenTieredStore } from './tiered/service.ts'
 export {
   failureBytes,
   firstOpen,
@@ -75,9 +74,9 @@ export { NOT_INDEXED } from './read/readableQueues.ts'
 export { NO_BUCKET } from './read/wholeLog.ts'
 export { holdCommand, holdsOf, type LogHold } from './retention/holds.ts'
 export { LOSS_CAUSES, type Loss, type LossCause } from './retention/losses.ts'
-export { COPY_BYTES, relocatedCopy, lastCopy } from './state/relocated.ts'
 export type { Command } from './state/commands.ts'
 export { QuotaUsage, type QuotaUsageView } from './state/quotaUsage.ts'
+export { COPY_BYTES, lastCopy, relocatedCopy } from './state/relocated.ts'
 export type { StoreTables } from './state/tables.ts'
 export type {
   CommandResult,
@@ -89,8 +88,10 @@ export type {
 export type { Store } from './store.ts'
 export { mustBeNew, mustNotBeForeign, OWN_NAMES as storeNames } from './storeOwner.ts'
 export { passesFilter } from './tagsCode.ts'
+export type { OpenTieredStore, TieredStatus } from './tiered/service.ts'
 export { compareTimers, type TimerRef } from './timers/timers.ts'
 export type { UnresolvedTransaction } from './transactions/transactions.ts'
+export { CANCELLED, cancelledOf, isCancelled } from './values/cancelled.ts'
 export { REQUEST_MODES, type RequestMode } from './values/requestModes.ts'
 export {
   FLAG_VALUES,
@@ -102,4 +103,3 @@ export {
   TEXT_VALUES,
   ValueMap
 } from './values/valueMap.ts'
-export { isCancelled, CANCELLED, cancelledOf } from './values/cancelled.ts'

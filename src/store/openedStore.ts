@@ -11,7 +11,6 @@ import type { StoreCounters } from './counters.ts'
 import { Dates } from './dates.ts'
 import { type Epoch, nextEpoch } from './epochs/epochs.ts'
 import { FeatureLevel } from './featureLevel.ts'
-import type { TieredStore, TieredStatus } from './tiered/service.ts'
 import { Machine } from './machine.ts'
 import { ReadableQueues } from './read/readableQueues.ts'
 import type { Reader } from './read/reader.ts'
@@ -25,6 +24,7 @@ import { lossesOfTopic } from './retention/unconsumed.ts'
 import { encodeCommand } from './state/commandCodec.ts'
 import type { Tables } from './state/tables.ts'
 import type { StoreParts } from './storeParts.ts'
+import type { TieredStatus, TieredStore } from './tiered/service.ts'
 
 const STOP_GRACE_MS = 3_000
 

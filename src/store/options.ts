@@ -1,9 +1,9 @@
 import type { Logger, Platform } from '../platform/index.ts'
 import type { ProposalSource, RaftNode, RaftOptions, StateMachine } from '../raft/index.ts'
 import type { KeyValueStore } from './database/keyValueStore.ts'
-import type { OpenTieredStore } from './tiered/service.ts'
 import type { PullLimits } from './read/pull.ts'
 import type { WhenDiskFull } from './retention/tieredRetention.ts'
+import type { OpenTieredStore } from './tiered/service.ts'
 
 /**
  * Times in ms, sizes in bytes. Brackets name RocketMQ's configuration keys (`MessageStoreConfig`,
@@ -84,8 +84,8 @@ export type StoreSettings = Pick<
   | 'diskForcePercent'
   | 'diskFullPercent'
   | 'cleanFileForcibly'
-  | 'historyEnds'
-  | 'historyReservedMs'
+  | 'tieredEnds'
+  | 'tieredReservedMs'
   | 'historyWhenDiskFull'
   | 'pullLimits'
 >

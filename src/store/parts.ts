@@ -30,14 +30,6 @@ export {
 export { damageOf, differenceFrom, isMissing, readIfThere, writeVerified } from './backup/verify.ts'
 export { encodeNumber } from './checkpoint/tablesCodec.ts'
 export { isEpochOffset } from './epochs/epochs.ts'
-export type {
-  TieredChange,
-  TieredHead,
-  TieredPoint,
-  TieredView,
-  StoredSegment
-} from './tiered/tiered.ts'
-export type { TieredStore, TieredHost, RequestCounts } from './tiered/service.ts'
 export { topicSeed } from './keys/keyHash.ts'
 export { addKeys, type KeySink } from './keys/keySink.ts'
 export { feedsLightQueues } from './light/lightQueue.ts'
@@ -51,12 +43,20 @@ export { decodeCommands, encodeCommand } from './state/commandCodec.ts'
 export {
   belongsToQueue,
   PAIR_END,
-  stampCopies,
   propertyOf,
   readStoreTime,
-  StoredMessageView
+  StoredMessageView,
+  stampCopies
 } from './storedMessageView.ts'
 export { lockStore } from './storeLock.ts'
 export { POINT_STATE } from './storeOwner.ts'
 export { SCHEDULE_TOPIC, tagsCodeOf } from './tagsCode.ts'
+export type { RequestCounts, TieredHost, TieredStore } from './tiered/service.ts'
+export type {
+  StoredSegment,
+  TieredChange,
+  TieredHead,
+  TieredPoint,
+  TieredView
+} from './tiered/tiered.ts'
 export { TIMER_TOPIC } from './timers/timers.ts'

@@ -5,7 +5,7 @@
  */
 import { join } from 'node:path'
 import { Level } from 'level'
-import { type Disk, chownAdvice } from '../platform/index.ts'
+import { chownAdvice, type Disk } from '../platform/index.ts'
 import { StateOpenError } from './database/keyValueStore.ts'
 import { mustNotBeForeign } from './storeOwner.ts'
 

@@ -3,7 +3,6 @@ import type { WriteGate } from './append/writeGate.ts'
 import type { Restored } from './checkpoint/restore.ts'
 import type { StoreCounters } from './counters.ts'
 import type { KeyValueStore } from './database/keyValueStore.ts'
-import type { OpenTieredStore } from './tiered/service.ts'
 import type { KeyIndex } from './keys/keyIndex.ts'
 import type { StoreEvents } from './listeners.ts'
 import type { QueueFiles } from './queues/queueFiles.ts'
@@ -13,6 +12,7 @@ import type { ScrubSettings } from './repair/scrubber.ts'
 import type { RetentionSettings } from './retention/retention.ts'
 import type { Tables } from './state/tables.ts'
 import type { StoreLock } from './storeLock.ts'
+import type { OpenTieredStore } from './tiered/service.ts'
 
 /** Everything that one opening of the store consists of (openStore.ts). */
 export interface StoreParts {

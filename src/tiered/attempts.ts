@@ -3,7 +3,7 @@
  * be open in the object store. When it ends, some stores delete or truncate the object of that
  * name, even if a later upload has completed it.
  */
-import type { TieredHost, StoredSegment } from '../store/parts.ts'
+import type { StoredSegment, TieredHost } from '../store/parts.ts'
 import { PART_BYTES, type Range } from './layout.ts'
 
 /** At one attempt every 15 s, these last for eight years. */

@@ -7,14 +7,14 @@ import { crc32 } from 'node:zlib'
 import { atMostAwake, reasonOf } from '../platform/index.ts'
 import {
   damageOf,
-  type TieredHost,
-  type TieredPoint,
   readCatalog,
   readIfIntact,
   readIfThere,
   readLatest,
   type StoredPart,
   type StoredSegment,
+  type TieredHost,
+  type TieredPoint,
   type TrimVerdict,
   type TrimVerifier
 } from '../store/parts.ts'

@@ -13,10 +13,10 @@ import {
   belongsToQueue,
   type ConsumeQueue,
   encodeNumber,
-  type TieredHost,
   type KeySink,
   type StoredMessageView,
   scanMessages,
+  type TieredHost,
   tagsCodeOf,
   UNIT_BYTES
 } from '../store/parts.ts'
@@ -122,12 +122,12 @@ export class Backfill {
       found.set(queue, units)
       units.add(physicalOffset, view.size, tagsCodeOf(view, queue, delayLevelsMs))
     }
-    const pieceDone = async (): Promise<boolean> => {
+    const chunkDone = async (): Promise<boolean> => {
       this.#throwIfStopped()
       await awaitCapacity()
       return true
     }
-    const visitor = { message, pieceDone, readFailed: (error: unknown) => Promise.reject(error) }
+    const visitor = { message, chunkDone, readFailed: (error: unknown) => Promise.reject(error) }
     return scanMessages(log(), whole, { fromPosition: first, endPosition: end }, visitor)
   }
 

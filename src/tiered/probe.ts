@@ -3,7 +3,7 @@
  * (docs/operating/object-stores.md).
  */
 import { type Random, reasonOf } from '../platform/index.ts'
-import { type TieredHost, readIfThere, writeVerified } from '../store/parts.ts'
+import { readIfThere, type TieredHost, writeVerified } from '../store/parts.ts'
 import type { Bucket } from './bucket.ts'
 
 const OBJECT_BYTES = 1_024

@@ -7,15 +7,15 @@ import {
   decodeEntry,
   ENTRY_HEADER_BYTES,
   type Entry,
-  isEntryValid,
   entrySize,
+  isEntryValid,
   isHeaderValid
 } from '../raft/index.ts'
-import type { BucketReader, TieredView, StoredSegment } from '../store/parts.ts'
+import type { BucketReader, StoredSegment, TieredView } from '../store/parts.ts'
 import type { Bucket } from './bucket.ts'
-import { DOWNLOADS_MAX, Downloads, type BlockLocation, type Purpose } from './downloads.ts'
-import { BLOCK_BYTES, PART_BYTES, type Range, sliceAt } from './layout.ts'
 import type { DownloadLimiter } from './downloadLimiter.ts'
+import { type BlockLocation, DOWNLOADS_MAX, Downloads, type Purpose } from './downloads.ts'
+import { BLOCK_BYTES, PART_BYTES, type Range, sliceAt } from './layout.ts'
 
 /** Read timeout, below the clients' request timeout of 3 s, ms. The download continues. */
 const READ_TIMEOUT_MS = 2_500

@@ -5,10 +5,10 @@
 import { decodeManifest } from '../raft/index.ts'
 import {
   type BackupPoint,
-  type TieredHost,
   numbersOf,
   readIfIntact,
-  readIfThere
+  readIfThere,
+  type TieredHost
 } from '../store/parts.ts'
 import { type Bucket, inFolder } from './bucket.ts'
 

@@ -6,9 +6,9 @@
 import type { S3Client, S3ClientConfig } from '@aws-sdk/client-s3'
 import {
   type Clock,
-  type HttpResponse,
   HttpClient,
   type HttpRequest,
+  type HttpResponse,
   setEnvironmentDefault,
   streamOf
 } from '../platform/index.ts'

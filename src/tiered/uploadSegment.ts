@@ -9,15 +9,15 @@ import {
 import {
   decodeCommands,
   differenceFrom,
-  type TieredChange,
-  type TieredHead,
-  type TieredHost,
   nameOf,
   numbersOf,
   readIfThere,
   readStoreTime,
   StoredMessageView,
   type StoredSegment,
+  type TieredChange,
+  type TieredHead,
+  type TieredHost,
   writeVerified
 } from '../store/parts.ts'
 import type { SegmentAttempts } from './attempts.ts'

@@ -6,12 +6,12 @@
  * determine them, and the log accepts no more records from it.
  */
 import {
-  type TieredChange,
-  type TieredHead,
-  type TieredHost,
   readIfThere,
   readLatest,
   type StoredSegment,
+  type TieredChange,
+  type TieredHead,
+  type TieredHost,
   writeVerified
 } from '../store/parts.ts'
 import { Attempts } from './attempts.ts'

@@ -9,9 +9,6 @@ import {
   catalogName,
   damageOf,
   encodeCatalog,
-  type TieredHead,
-  type TieredHost,
-  type TieredPoint,
   logPart,
   POINT_STATE,
   publishPoint,
@@ -19,6 +16,9 @@ import {
   readLatest,
   type StoredPart,
   statePart,
+  type TieredHead,
+  type TieredHost,
+  type TieredPoint,
   writeVerified
 } from '../store/parts.ts'
 import { attemptAt, PART_BYTES } from './layout.ts'

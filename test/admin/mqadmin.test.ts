@@ -15,8 +15,8 @@ import {
 } from '../../src/protocol/index.ts'
 import {
   RecordedServer,
-  recordedResponse,
   recordedOutput,
+  recordedResponse,
   recordedWords
 } from './recordedServer.ts'
 

@@ -2,8 +2,8 @@ import t, { type Test } from 'tap'
 import { runMqadmin } from '../../src/admin/index.ts'
 import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
 import {
-  RaftResponseBody,
   RaftRequestCode,
+  RaftResponseBody,
   RaftStatusBody,
   ResponseCode,
   response

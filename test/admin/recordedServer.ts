@@ -13,7 +13,7 @@ interface Exchange {
   response: { frame: string } | null
 }
 
-type Answerer = (request: RemotingCommand) => RemotingCommand | null
+type Responder = (request: RemotingCommand) => RemotingCommand | null
 
 /**
  * One server that plays every name server and broker of the recorded cluster; its platform routes
@@ -25,7 +25,7 @@ export class RecordedServer {
   readonly requests: RemotingCommand[] = []
   readonly platform: Platform
   readonly #server: RemotingServer
-  readonly #overrides = new Map<number, Answerer>()
+  readonly #overrides = new Map<number, Responder>()
   #port = 0
 
   constructor() {
@@ -60,7 +60,7 @@ export class RecordedServer {
   }
 
   /** Overrides the recorded response for a code. */
-  on(code: number, response: Answerer): void {
+  on(code: number, response: Responder): void {
     this.#overrides.set(code, response)
   }
 

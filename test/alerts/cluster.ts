@@ -15,7 +15,7 @@ import {
   writeMemberCertificates
 } from '../../src/platform/index.ts'
 import type { InjectOrder } from '../chaos/inject.ts'
-import { historyKeys, ObjectStore } from '../helpers/objectStores.ts'
+import { ObjectStore, tieredKeys } from '../helpers/objectStores.ts'
 
 export const IDS = ['n0', 'n1', 'n2']
 export const NAME_SERVERS = '127.0.0.1:9876;127.0.0.1:9877'
@@ -65,7 +65,7 @@ export class Cluster {
   })
   readonly objects = new ObjectStore('rclone', this.path('bucket'), 8333)
   readonly #programs = new Map<string, ChildProcess>()
-  #historyKeys: Labels = {}
+  #tieredKeys: Labels = {}
 
   async start(): Promise<void> {
     execFileSync('ip', ['link', 'set', 'lo', 'up'])
@@ -104,9 +104,9 @@ export class Cluster {
   }
 
   /** Restarts the members with a bucket, for good. Segments leave the disks once it has them. */
-  async beginHistory(): Promise<void> {
+  async enableTieredStorage(): Promise<void> {
     await this.objects.start()
-    this.#historyKeys = { ...historyKeys(this.objects.url), fileReservedTime: '0' }
+    this.#tieredKeys = { ...tieredKeys(this.objects.url), fileReservedTime: '0' }
     await this.kill(...IDS)
     for (const id of IDS) this.run(id)
   }
@@ -160,7 +160,7 @@ export class Cluster {
       raftTlsCaPath: this.path('ca.pem'),
       metricsExporterType: 'PROM',
       metricsPromExporterPort: this.instance(name).split(':')[1],
-      ...this.#historyKeys
+      ...this.#tieredKeys
     }
     const lines = Object.entries(settings).map(([key, value]) => `${key}=${value}\n`)
     writeFileSync(file, lines.join(''))

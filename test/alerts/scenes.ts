@@ -224,7 +224,7 @@ export const scenes: Record<string, (stage: Stage) => Promise<void>> = {
 
   async 'the bucket of the history is away until the disks fill'({ cluster, fire, condition }) {
     const { admin, objects, producer } = cluster
-    await cluster.beginHistory()
+    await cluster.enableTieredStorage()
     const [leader, follower] = await cluster.whole()
     const logOffset = async (which: 'Min' | 'Max'): Promise<number> => {
       const info = await admin.brokers.runtimeInfo(cluster.address(leader))

@@ -29,10 +29,10 @@ function start(t: Pick<Test, 'teardown'>) {
   const feed = {
     consumers: new Set([{ selector: '' }]),
     room: 2,
-    get hasUnwanted() {
+    get hasUnmatched() {
       return waiting.length > 0
     },
-    passOn: (_: unknown, countMax: number) => waiting.splice(0, countMax),
+    forward: (_: unknown, countMax: number) => waiting.splice(0, countMax),
     take: (messages: readonly unknown[]) => taken.push(...messages)
   }
   const exchange = new Exchange({

@@ -519,7 +519,7 @@ t.test('a subscription that was removed begins anew', async t => {
   const admin = new Admin({ nameServers: cluster.nameServer })
   t.teardown(() => admin.close())
   const { address } = cluster.leader()
-  const isGivenBack = async (): Promise<boolean> =>
+  const isReleased = async (): Promise<boolean> =>
     [...(await admin.topics.all(address)).keys()].some(name => /^%RETRY%.*Anew$/.test(name))
   for (const waits of [false, true]) {
     const body = `new ${waits}`
@@ -530,13 +530,13 @@ t.test('a subscription that was removed begins anew', async t => {
     receiver.detach()
     await next(receiver, 'receiver_close')
     await send(sender, { body: 'missed' })
-    while (waits && !(await isGivenBack())) await new Promise(done => setTimeout(done, 20))
+    while (waits && !(await isReleased())) await new Promise(done => setTimeout(done, 20))
     const leaving = openUnsubscribing(connection, 'anew')
     await next(leaving, 'receiver_open')
     leaving.close()
     await next(leaving, 'receiver_close')
   }
-  t.notOk(await isGivenBack())
+  t.notOk(await isReleased())
   const last = next(await open(), 'message')
   await send(sender, { body: 'last' })
   t.equal((await last).message?.body, 'last')
@@ -550,8 +550,8 @@ t.test('a client has several connections, unless it asks for a sole one', async 
   t.equal(await send(first.open_sender('Twins'), { body: 'from the other' }), 'accepted')
   t.match((await coming).message, { body: 'from the other' })
 
-  const wishes = ['DELAYED_DELIVERY', 'sole-connection-for-container']
-  const sole = { container_id: 'jms', desired_capabilities: wishes }
+  const requests = ['DELAYED_DELIVERY', 'sole-connection-for-container']
+  const sole = { container_id: 'jms', desired_capabilities: requests }
   const before = await connect(t, port, sole)
   const twin = await connect(t, port, sole)
   if (twin.is_open()) await next(twin, 'connection_close')

@@ -2,7 +2,7 @@ import t from 'tap'
 import { LOADS, parseOptions } from '../../bench/harness/options.ts'
 import type { Report } from '../../bench/loads/window.ts'
 import { producerLines } from '../../bench/peers/javaProducer.ts'
-import { CASES_HEAD, type Case, caseLine, doubt } from '../../bench/report/cases.ts'
+import { CASES_HEAD, type Case, caseLine, uncertainty } from '../../bench/report/cases.ts'
 import { chartsOf, cpuMicros, latencyPoints } from '../../bench/report/charts.ts'
 import { type Result, saved } from '../../bench/report/results.ts'
 import { startLine } from '../../bench/rows/start.ts'
@@ -45,10 +45,13 @@ t.test('a case is compared with its base round by round', async t => {
 })
 
 t.test('an open loop that misses its rate, and rejections, are reported', async t => {
-  t.equal(doubt(caseOf([report(99, { targetPerSecond: 100 })])), null)
-  t.match(doubt(caseOf([report(90, { targetPerSecond: 100 })])), /keep up in 1 of 1 rounds/)
-  const rejected = report(9, { refused: 3, lastRefusal: 'code 1' })
-  t.match(doubt(caseOf([rejected, report(9)])), /ours, half, a case: 3 rejected, the last: code 1/)
+  t.equal(uncertainty(caseOf([report(99, { targetPerSecond: 100 })])), null)
+  t.match(uncertainty(caseOf([report(90, { targetPerSecond: 100 })])), /keep up in 1 of 1 rounds/)
+  const rejected = report(9, { refused: 3, lastRejection: 'code 1' })
+  t.match(
+    uncertainty(caseOf([rejected, report(9)])),
+    /ours, half, a case: 3 rejected, the last: code 1/
+  )
 })
 
 t.test('a start shows the median, the extremes, and the largest broker', async t => {

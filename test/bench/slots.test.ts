@@ -1,5 +1,5 @@
 import t from 'tap'
-import { NONE, Pace, type Schedule, Slots, scheduleOf, slotsOf } from '../../bench/loads/slots.ts'
+import { NONE, Rate, type Schedule, Slots, scheduleOf, slotsOf } from '../../bench/loads/slots.ts'
 
 /** A send is due every 10 µs, alternating between two connections. */
 const schedule: Schedule = { firstUs: 1000, intervalUs: 10, connections: 2 }
@@ -21,8 +21,8 @@ t.test('slots are reused in the order in which they were freed', async t => {
 
 t.test('the sends of an open loop are spread over its connections', async t => {
   const due = (connection: number): number[] => {
-    const pace = new Pace(schedule, connection)
-    return Array.from({ length: 4 }, () => pace.take(1045))
+    const rate = new Rate(schedule, connection)
+    return Array.from({ length: 4 }, () => rate.take(1045))
   }
   t.same(due(0), [1000, 1020, 1040, NONE])
   t.same(due(1), [1010, 1030, NONE, NONE])
@@ -36,7 +36,7 @@ t.test('a schedule that has not begun has nothing due', async t => {
 })
 
 t.test('an open loop sends nothing before it is due', async t => {
-  const slots = new Slots(8, new Pace(schedule, 0))
+  const slots = new Slots(8, new Rate(schedule, 0))
   t.equal(slots.take(999), NONE)
   t.equal(slots.take(1003), 0)
   t.equal(slots.release(0), 1000, 'it counts from when it was due')
@@ -44,7 +44,7 @@ t.test('an open loop sends nothing before it is due', async t => {
 })
 
 t.test('a send that waits for a slot is timed from when it was due', async t => {
-  const slots = new Slots(1, new Pace(schedule, 0))
+  const slots = new Slots(1, new Rate(schedule, 0))
   slots.take(1000)
   // Everything stalls; five more become due meanwhile.
   t.equal(slots.take(1100), NONE)

@@ -43,7 +43,7 @@ export class TableClient extends PopClient {
    * Resolves when the brokers' logs have lost all that they hold now. Later messages stay. The
    * first broker leads.
    */
-  async turnOver(...brokers: [Broker, ...Broker[]]): Promise<void> {
+  async nextTick(...brokers: [Broker, ...Broker[]]): Promise<void> {
     const [{ store }] = brokers
     const end = store.runtime().logEndPosition
     for (let i = 0; i < 3; i++) await this.send('Filler', Buffer.alloc(SEGMENT_BYTES / 2))

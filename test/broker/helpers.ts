@@ -2,7 +2,6 @@ import { mkdirSync } from 'node:fs'
 import root, { type Test } from 'tap'
 import { type Broker, LiveConfig, openBroker } from '../../src/broker/index.ts'
 import type { BrokerOptions } from '../../src/broker/open.ts'
-import { brokerTieredStore } from '../../src/tiered/index.ts'
 import { openMigration } from '../../src/migration/index.ts'
 import {
   createRealPlatform,
@@ -26,6 +25,7 @@ import {
 import { openRaft } from '../../src/raft/index.ts'
 import { RemotingClient } from '../../src/remoting/index.ts'
 import { clockOfLog, MovedClock } from '../../src/testing/movedClock.ts'
+import { brokerTieredStore } from '../../src/tiered/index.ts'
 import { freePorts } from '../helpers/freePorts.ts'
 import { Mortal } from '../raft/node/killablePlatform.ts'
 
@@ -68,7 +68,8 @@ export function newDirectory(): string {
   return `${rootDirectory}/${directories++}`
 }
 
-export interface StartOptions extends Pick<BrokerOptions, 'doors' | 'onRestart' | 'openHistory'> {
+export interface StartOptions
+  extends Pick<BrokerOptions, 'adapters' | 'onRestart' | 'openTieredStore'> {
   readonly logger?: Logger
   readonly platform?: Platform
   /** Allows `kill`. */

@@ -27,7 +27,7 @@ export interface Popped {
   readonly orderCount: number
 }
 
-export interface PopGiven {
+export interface PopDelivery {
   group?: string
   queueId?: number
   max?: number
@@ -46,7 +46,7 @@ export interface PopGiven {
 
 /** POP requests of a 5.x client. */
 export class PopClient extends TestClient {
-  pop(topic: string, given: PopGiven = {}): Promise<RemotingCommand> {
+  pop(topic: string, given: PopDelivery = {}): Promise<RemotingCommand> {
     return this.ask(
       RequestCode.POP_MESSAGE,
       {
@@ -72,7 +72,7 @@ export class PopClient extends TestClient {
   }
 
   /** The messages of a pop; none when it found nothing. Throws when it was rejected. */
-  async popped(topic: string, given: PopGiven = {}): Promise<Popped[]> {
+  async popped(topic: string, given: PopDelivery = {}): Promise<Popped[]> {
     const response = await this.pop(topic, given)
     if (response.code === 210) return []
     if (response.code !== 0) throw new Error(`${response.code} ${response.remark}`)
@@ -141,7 +141,7 @@ export class PopClient extends TestClient {
   }
 
   /** Pops until no messages are left, and acknowledges all of them. */
-  async drain(topic: string, given: PopGiven = {}): Promise<string[]> {
+  async drain(topic: string, given: PopDelivery = {}): Promise<string[]> {
     const bodies: string[] = []
     for (;;) {
       const batch = await this.popped(topic, given)

@@ -38,7 +38,7 @@ export function orderedDelivery(
 
 interface Register {
   /** Highest offset whose commit was acknowledged, and highest that was requested. */
-  answered: number
+  acknowledged: number
   asked: number
   /** Highest offset that a read or a sample returned. */
   seen: number
@@ -58,17 +58,19 @@ export function registers(events: readonly OffsetEvent[]): string[] {
     const name = `${event.group} ${event.topic}/${event.queue}`
     let register = known.get(name)
     if (register === undefined) {
-      register = { answered: 0, asked: 0, seen: 0, atLeast: 0 }
+      register = { acknowledged: 0, asked: 0, seen: 0, atLeast: 0 }
       known.set(name, register)
     }
     const offset = event.offset ?? 0
     switch (event.op) {
       case 'commit':
         if (event.kind === 'invoke') register.asked = Math.max(register.asked, offset)
-        else if (event.kind === 'ok') register.answered = Math.max(register.answered, offset)
+        else if (event.kind === 'ok')
+          register.acknowledged = Math.max(register.acknowledged, offset)
         break
       case 'read':
-        if (event.kind === 'invoke') register.atLeast = Math.max(register.answered, register.seen)
+        if (event.kind === 'invoke')
+          register.atLeast = Math.max(register.acknowledged, register.seen)
         else if (event.kind === 'ok') {
           if (offset < register.atLeast)
             found.push(`${name}: ${offset} was read, ${register.atLeast} was there before`)

@@ -10,8 +10,8 @@ import { OUTAGE_MS, pause } from './topics.ts'
 const CALM_MS = 1000
 const EVALUATE_TIMEOUT_MS = 120_000 + OUTAGE_MS
 
-export interface Pace {
-  laneMs: number
+export interface Rate {
+  senderMs: number
   looseMs: number
 }
 
@@ -29,7 +29,7 @@ export interface Episode {
 export interface EpisodePlan {
   number: number
   random: Seeded
-  pace: Pace
+  rate: Rate
   watchMs: number
   smallDisks: boolean
   membership: boolean

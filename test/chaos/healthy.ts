@@ -46,9 +46,9 @@ function healthy(minutes: number): Fault {
         await stall(scene)
         stalls += 1
       }
-      const { messagesPerSecond, refused, lastRefusal } = await load
+      const { messagesPerSecond, refused, lastRejection } = await load
       if (refused !== undefined && refused > 0) {
-        throw new Error(`${refused} sends of the full load were rejected: ${lastRefusal}`)
+        throw new Error(`${refused} sends of the full load were rejected: ${lastRejection}`)
       }
       return `${Math.round(messagesPerSecond)} sends of 128 bytes a second for ${seconds} s, ${stalls} stalls of ${STALL_MS} ms`
     }

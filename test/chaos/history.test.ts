@@ -2,9 +2,9 @@ import t from 'tap'
 import { type Acknowledged, check, type History, longestGap } from './history.ts'
 
 const acknowledged: Acknowledged[] = [
-  { lane: 0, sequence: 0, queueId: 0, queueOffset: 0, atMs: 10 },
-  { lane: 0, sequence: 1, queueId: 0, queueOffset: 1, atMs: 20 },
-  { lane: 1, sequence: 0, queueId: 1, queueOffset: 0, atMs: 30 }
+  { sender: 0, sequence: 0, queueId: 0, queueOffset: 0, atMs: 10 },
+  { sender: 0, sequence: 1, queueId: 0, queueOffset: 1, atMs: 20 },
+  { sender: 1, sequence: 0, queueId: 1, queueOffset: 0, atMs: 30 }
 ]
 const stored = [
   { queueId: 0, queueOffset: 0, body: '0:0' },
@@ -91,7 +91,7 @@ for (const [name, change, violation] of broken) {
 }
 
 t.test('the longest gap is measured from a start time', async t => {
-  const late = { lane: 1, sequence: 1, queueId: 1, queueOffset: 1, atMs: 34 }
+  const late = { sender: 1, sequence: 1, queueId: 1, queueOffset: 1, atMs: 34 }
   t.equal(longestGap([...acknowledged, late], 0), 10)
   t.equal(longestGap([...acknowledged, late], 30), 4)
   t.equal(longestGap(acknowledged, 30), 0)

@@ -4,7 +4,7 @@
 
 /** An acknowledged send. `lane` is a sequential sender to `queueId`. */
 export interface Acknowledged {
-  lane: number
+  sender: number
   sequence: number
   queueId: number
   queueOffset: number
@@ -79,11 +79,11 @@ function notWhereAcknowledged(
   positions: ReadonlyMap<string, string>
 ): string[] {
   const found: string[] = []
-  for (const { lane, sequence, queueId, queueOffset } of acknowledged) {
+  for (const { sender, sequence, queueId, queueOffset } of acknowledged) {
     const body = positions.get(`${queueId}@${queueOffset}`)
-    if (body !== `${lane}:${sequence}`) {
+    if (body !== `${sender}:${sequence}`) {
       found.push(
-        `${lane}:${sequence} was acknowledged at ${queueId}@${queueOffset}, where ${body ?? 'nothing'} lies`
+        `${sender}:${sequence} was acknowledged at ${queueId}@${queueOffset}, where ${body ?? 'nothing'} lies`
       )
     }
   }

@@ -12,7 +12,7 @@ import { OffsetRegister } from './register.ts'
 import { JAVA_CLIENTS, LOOSE, ORDERED } from './topics.ts'
 
 export type LoadRequest =
-  | { op: 'open'; nameServers: string; laneMs: number; looseMs: number }
+  | { op: 'open'; nameServers: string; senderMs: number; looseMs: number }
   | { op: 'counts' }
   /** The producers end; resolves when their last send is settled. */
   | { op: 'drain' }
@@ -74,9 +74,9 @@ bus.serve<LoadRequest>(Subject.load, async request => {
 })
 
 async function open(request: Extract<LoadRequest, { op: 'open' }>): Promise<null> {
-  const { nameServers, laneMs, looseMs } = request
+  const { nameServers, senderMs, looseMs } = request
   const recorder = new Recorder(bus, 'load')
-  const producers = new Producers(nameServers, recorder, { laneMs, looseMs })
+  const producers = new Producers(nameServers, recorder, { senderMs, looseMs })
   const consumers = new Consumers(nameServers, recorder)
   const register = new OffsetRegister(nameServers, recorder)
   await producers.open()
@@ -86,7 +86,7 @@ async function open(request: Extract<LoadRequest, { op: 'open' }>): Promise<null
   register.start()
   const java: JavaClients[] = []
   for (const client of withJava === 'java' ? JAVA_CLIENTS : []) {
-    const pauseMs = laneMs * JAVA_PAUSES
+    const pauseMs = senderMs * JAVA_PAUSES
     const report = (event: HistoryEvent): void => {
       if (event.op === 'deliver') consumers.saw(event)
     }

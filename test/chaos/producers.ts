@@ -6,12 +6,12 @@ import {
 } from '../../src/client/index.ts'
 import type { Recorder } from './bus.ts'
 import { sharedNowMs } from './events.ts'
-import { asApplication, SENDER, LOOSE, LOOSE_SENDER, ORDERED, pause, QUEUES } from './topics.ts'
+import { asApplication, LOOSE, LOOSE_SENDER, ORDERED, pause, QUEUES, SENDER } from './topics.ts'
 
 /** Pauses between sends, ms. */
-export interface Pace {
+export interface Rate {
   /** Interval of each sequential sender. */
-  laneMs: number
+  senderMs: number
   /** Interval of the asynchronous sender, which does not wait for responses. */
   looseMs: number
 }
@@ -25,7 +25,7 @@ const PADDING_BYTES_MAX = 600
 /** Sends continuously, and retries each message under the same name until it gets a response. */
 export class Producers {
   readonly #recorder: Recorder
-  readonly #pace: Pace
+  readonly #rate: Rate
   readonly #producer: Producer
   readonly #work: Promise<void>[] = []
   #queues: readonly MessageQueue[] = []
@@ -35,9 +35,9 @@ export class Producers {
   #lastMs = 0
   #inFlight = 0
 
-  constructor(nameServers: string, recorder: Recorder, pace: Pace) {
+  constructor(nameServers: string, recorder: Recorder, rate: Rate) {
     this.#recorder = recorder
-    this.#pace = pace
+    this.#rate = rate
     this.#producer = new Producer({ nameServers, ...asApplication, group: 'chaos_producer' })
   }
 
@@ -74,7 +74,7 @@ export class Producers {
   async #sender(sender: string, queue: MessageQueue): Promise<void> {
     for (let sequence = 0; this.#working; sequence += 1) {
       await this.#untilStored(sender, sequence, ORDERED, { queue })
-      await pause(this.#pace.laneMs)
+      await pause(this.#rate.senderMs)
     }
   }
 
@@ -88,7 +88,7 @@ export class Producers {
       })
       open.add(sending)
       if (this.#inFlight >= IN_FLIGHT_MAX) await Promise.race(open)
-      await pause(this.#pace.looseMs)
+      await pause(this.#rate.looseMs)
     }
     await Promise.all(open)
   }

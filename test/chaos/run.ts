@@ -20,7 +20,7 @@ const MINUTE_MS = 60_000
 /** The checks hold a history in memory, so a fault that lasts over 20 minutes gets a slower load. */
 const SLOWER = Math.max(1, OUTAGE_MS / (20 * MINUTE_MS))
 /** Pauses between sends: so many that the load is one of clients, not of a benchmark. */
-const PACE = { laneMs: 10 * SLOWER, looseMs: 5 * SLOWER }
+const RATE = { senderMs: 10 * SLOWER, looseMs: 5 * SLOWER }
 
 /** Three times an election's usual length at least. */
 const WATCH_MS = { ledgermq: 6000, rocketmq: 20_000 } as const
@@ -83,7 +83,7 @@ export async function runChaos(options: ChaosOptions): Promise<number> {
       const running = runEpisode(bus, {
         number,
         random: new Seeded(seed * 1000 + number),
-        pace: PACE,
+        rate: RATE,
         watchMs: WATCH_MS[system],
         smallDisks: options.faults.some(fault => fault.name.startsWith('disk-full')),
         membership: system === 'ledgermq',

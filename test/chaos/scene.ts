@@ -35,7 +35,7 @@ const WHOLE_TIMEOUT_MS = 60_000
 export interface SceneOptions {
   episode: number
   /** Pauses between sends, ms. */
-  pace: { laneMs: number; looseMs: number }
+  rate: { senderMs: number; looseMs: number }
   /** How long two nodes that must not elect are watched: longer than an election takes. */
   watchMs: number
   /** Whether brokers get disks that can be filled. */
@@ -71,7 +71,7 @@ export class Scene {
     random: Seeded,
     options: SceneOptions
   ): Promise<Scene> {
-    const { episode, pace, smallDisks } = options
+    const { episode, rate, smallDisks } = options
     const scene = new Scene(bus, recorder, random, options)
     const opened = await bus.ask<OpenResponse>(
       Subject.agent,
@@ -92,7 +92,7 @@ export class Scene {
     if (IS_SECURE) await scene.#makeUser()
     const javaTopics = JAVA_CLIENTS.map(({ topic }) => topic)
     for (const topic of [ORDERED, LOOSE, ...javaTopics, PROBE]) await scene.makeTopic(topic, QUEUES)
-    await scene.load({ op: 'open', nameServers, ...pace })
+    await scene.load({ op: 'open', nameServers, ...rate })
     await scene.until('the first acknowledgements', () => scene.acknowledging())
     return scene
   }

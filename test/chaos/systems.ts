@@ -8,7 +8,7 @@ import {
   VERSION,
   writeLogging
 } from '../../bench/peers/rocketmq.ts'
-import { historyKeys } from '../helpers/objectStores.ts'
+import { tieredKeys } from '../helpers/objectStores.ts'
 import { HARNESS_ADDRESS } from './links.ts'
 import { HAS_BUCKET, IS_SECURE, OPERATOR } from './topics.ts'
 
@@ -21,7 +21,7 @@ export const RAFT_PORT = 40_911
 const NAME_SERVER_PORT = 9876
 export const BUCKET_PORT = 9000
 const HISTORY = {
-  ...historyKeys(`http://${HARNESS_ADDRESS}:${BUCKET_PORT}`),
+  ...tieredKeys(`http://${HARNESS_ADDRESS}:${BUCKET_PORT}`),
   fileReservedTime: 0,
   historyPointMinutes: 1
 }

@@ -13,11 +13,11 @@ import {
   halt,
   memberSettings,
   newDirectory,
-  TIMEOUT_MS,
   platform,
   type Settings,
   type StartOptions,
   startBroker,
+  TIMEOUT_MS,
   until
 } from '../broker/helpers.ts'
 import { startNameServer } from '../namesrv/helpers.ts'

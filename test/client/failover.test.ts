@@ -3,7 +3,7 @@ import { Producer, PushConsumer, type ReceivedMessage } from '../../src/client/i
 import { hostText, parseOffsetMessageId } from '../../src/protocol/index.ts'
 import { thorough } from '../helpers/needs.ts'
 import { QueueReader } from '../helpers/readers.ts'
-import { Collector, TIMEOUT_MS, startCluster } from './cluster.ts'
+import { Collector, startCluster, TIMEOUT_MS } from './cluster.ts'
 
 t.test('a failover passes unnoticed (3 brokers)', async t => {
   const cluster = await startCluster(t, 3)
@@ -79,9 +79,9 @@ t.test('requests, times and shared queues outlive a leader (3 brokers)', thoroug
   for (const topic of ['Asked', 'Timed', 'Pulled']) await cluster.topic(topic, 2)
   const options = { group: 'PG', nameServers: cluster.nameServer, retryWithinMs: TIMEOUT_MS }
   const producer = new Producer({ ...options, trace: { topic: 'Traces' } })
-  const answerer = new Producer({ ...options, group: 'Answerers' })
-  t.teardown(() => Promise.all([producer.close(), answerer.close()]))
-  await Promise.all([producer.start(), answerer.start()])
+  const responder = new Producer({ ...options, group: 'Answerers' })
+  t.teardown(() => Promise.all([producer.close(), responder.close()]))
+  await Promise.all([producer.start(), responder.start()])
   const timed = new Collector<string>()
   const consumer = new PushConsumer({
     ...options,
@@ -89,7 +89,7 @@ t.test('requests, times and shared queues outlive a leader (3 brokers)', thoroug
     consumeFrom: 'first',
     listener: async ([message]) => {
       if (message!.topic === 'Timed') timed.add(message!.body.toString())
-      else await answerer.reply(message!, message!.body)
+      else await responder.reply(message!, message!.body)
     }
   })
   t.teardown(() => consumer.close())

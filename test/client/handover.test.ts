@@ -5,9 +5,9 @@ import {
   type Cluster,
   Collector,
   consume,
-  TIMEOUT_MS,
   producerOf,
   startCluster,
+  TIMEOUT_MS,
   until
 } from './cluster.ts'
 

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { SendsInFlight } from '../../src/client/send/inFlight.ts'
 
-const LIMITS = { inFlightMax: 2, inFlightBytesMax: 100, waitsForRoom: true }
+const LIMITS = { inFlightMax: 2, inFlightBytesMax: 100, waitsWhenFull: true }
 
 t.test('a send that throws synchronously releases its permit', async t => {
   const inFlight = new SendsInFlight(LIMITS)

@@ -2,7 +2,7 @@ import t from 'tap'
 import { type ClientError, Producer, type SendOptions } from '../../src/client/index.ts'
 import { popRetryTopic } from '../../src/protocol/index.ts'
 import { type PoppedMessage, PopReader, type PopReaderOptions } from '../helpers/readers.ts'
-import { TIMEOUT_MS, startCluster, until } from './cluster.ts'
+import { startCluster, TIMEOUT_MS, until } from './cluster.ts'
 
 const texts = (messages: readonly PoppedMessage[]): string[] =>
   messages.map(message => message.body.toString())

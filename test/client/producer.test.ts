@@ -9,7 +9,7 @@ import {
   RequestCode,
   response
 } from '../../src/protocol/index.ts'
-import { TIMEOUT_MS, platform, until } from '../broker/helpers.ts'
+import { platform, TIMEOUT_MS, until } from '../broker/helpers.ts'
 import {
   reject,
   type ScriptedBroker,

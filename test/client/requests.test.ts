@@ -1,5 +1,5 @@
 import t from 'tap'
-import { consume, TIMEOUT_MS, producerOf, startCluster, until } from './cluster.ts'
+import { consume, producerOf, startCluster, TIMEOUT_MS, until } from './cluster.ts'
 
 t.test('with one broker', async t => {
   const cluster = await startCluster(t, 1)
@@ -8,12 +8,12 @@ t.test('with one broker', async t => {
   t.test('a request gets the reply of its consumer', async t => {
     await cluster.topic('Asked', 2)
     const asker = await producerOf(t, cluster, { group: 'Askers' })
-    const answerer = await producerOf(t, cluster, { group: 'Answerers' })
+    const responder = await producerOf(t, cluster, { group: 'Answerers' })
     const { got } = await consume(t, cluster, 'Asked', {
       listener: async ([message]) => {
         got.add(message!)
         if (message!.tag === 'silence') return
-        await answerer.reply(message!, `${message!.body.toString()}!`.repeat(message!.body.length))
+        await responder.reply(message!, `${message!.body.toString()}!`.repeat(message!.body.length))
       }
     })
     const replies = await Promise.all(
@@ -42,7 +42,7 @@ t.test('with one broker', async t => {
       message: /no reply to the request to Asked within 200 ms/
     })
     const noRequest = { ...long!, properties: new Map() }
-    await t.rejects(answerer.reply(noRequest, 'x'), { code: 'BAD_ARGUMENT' })
+    await t.rejects(responder.reply(noRequest, 'x'), { code: 'BAD_ARGUMENT' })
     const waiting = asker.request({ ...silent, body: 'last' }, { timeoutMs: TIMEOUT_MS })
     const closed = t.rejects(waiting, { code: 'CLOSED' })
     // Not by their number: the question before may have been stored never, or several times.

@@ -10,7 +10,7 @@ import { RequestCode } from '../../src/protocol/index.ts'
 import { Collector, startCluster, until } from './cluster.ts'
 import { reject, scripted } from './scriptedCluster.ts'
 
-const patient = {
+const longTimeout = {
   transactionTimeOut: '3600000',
   transactionCheckInterval: '3600000',
   forwardHoldMillis: '1500',
@@ -18,7 +18,7 @@ const patient = {
 }
 
 t.test('a transaction ends as the listener decides', async t => {
-  const cluster = await startCluster(t, 1, patient)
+  const cluster = await startCluster(t, 1, longTimeout)
   const leader = await cluster.settled()
   await cluster.topic('Tx', 1)
   const executed: Message[] = []
@@ -152,7 +152,7 @@ t.test('a failed store starts no transaction; an unsafe one is rolled back', asy
 })
 
 t.test('a transaction outlives the leader that it began with (3 brokers)', async t => {
-  const cluster = await startCluster(t, 3, patient)
+  const cluster = await startCluster(t, 3, longTimeout)
   const leader = await cluster.settled()
   await cluster.topic('Tx', 1)
   const asked = new Collector<ReceivedMessage>()

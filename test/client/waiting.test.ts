@@ -8,7 +8,7 @@ import { freePort } from '../helpers/freePorts.ts'
 import { PopReader } from '../helpers/readers.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'
 import { startNameServer } from '../namesrv/helpers.ts'
-import { Collector, consume, TIMEOUT_MS, producerOf, startCluster, until } from './cluster.ts'
+import { Collector, consume, producerOf, startCluster, TIMEOUT_MS, until } from './cluster.ts'
 
 t.test('a group that was there before its topic gets all messages', async t => {
   // No topic's route leads a consumer to the broker.

@@ -3,8 +3,8 @@ import { setTimeout as pause } from 'node:timers/promises'
 import t from 'tap'
 import { connect, DeadLetter, RetryLater } from '../../src/client/index.ts'
 import type { Letters } from '../../src/dashboard/deadLetters/deadLetters.ts'
-import type { GroupState } from '../../src/dashboard/messages/groupStates.ts'
 import type { Found } from '../../src/dashboard/messages/find.ts'
+import type { GroupState } from '../../src/dashboard/messages/groupStates.ts'
 import type { Message } from '../../src/dashboard/messages/message.ts'
 import { silentLogger } from '../../src/platform/index.ts'
 import { LockBatchRequestBody, RequestCode } from '../../src/protocol/index.ts'
@@ -33,14 +33,14 @@ class Order {
     return rows[0]!
   }
 
-  async fate(group: string): Promise<GroupState | undefined> {
+  async stateOf(group: string): Promise<GroupState | undefined> {
     return (await this.row()).groups.find(({ name }) => name === group)
   }
 
   /** Resolves when a client, which acts by itself, has brought the message to a state. */
   async reach(group: string, state: GroupState['state']): Promise<GroupState> {
     for (let checks = 0; ; checks++) {
-      const outcome = await this.fate(group)
+      const outcome = await this.stateOf(group)
       if (outcome?.state === state) return outcome
       if (checks === 1_000) throw new Error(`not ${state}: ${JSON.stringify(outcome)}`)
       await pause(30)
@@ -96,7 +96,12 @@ t.test("the console shows a message's outcome, and can act on it", async t => {
     await mq.send('Orders', { card: 'bad' }, { keys: 'order-1', properties: { shop: 'north' } })
     const order = new Order(console, 'order-1')
     const waiting = await order.reach('payment', 'retry')
-    t.match(waiting, { retry: 1, consumed: false, reason: /card <rejected>/, stack: /fates\.test/ })
+    t.match(waiting, {
+      retry: 1,
+      consumed: false,
+      reason: /card <rejected>/,
+      stack: /groupStates\.test/
+    })
     t.ok(waiting.atMs > Date.now() + HOUR_MS / 2)
     const page = await order.page()
     t.match(page, /Waiting for retry 1 at [\d :-]+<\/strong>: .*card &lt;rejected&gt;/)
@@ -107,7 +112,7 @@ t.test("the console shows a message's outcome, and can act on it", async t => {
     t.equal(found.headers.get('location'), `/messages/${(await order.row()).id}`)
 
     t.equal(await order.act('skipMessage', 'payment'), 200)
-    t.match(await order.fate('payment'), { state: 'skipped', remedies: ['resend'] })
+    t.match(await order.stateOf('payment'), { state: 'skipped', remedies: ['resend'] })
     t.equal(await order.act('retryMessage', 'payment'), 409)
     t.equal(await order.act('resendMessage', 'payment'), 200)
     await order.reach('payment', 'retry')
@@ -117,7 +122,7 @@ t.test("the console shows a message's outcome, and can act on it", async t => {
 
     t.equal(await order.act('correctMessage', 'payment', { body: '{"card":\r\n"good"}' }), 200)
     t.strictSame((await got.reach(4)).at(-1), { card: 'good' })
-    while ((await order.fate('payment'))?.progress !== '40') await pause(30)
+    while ((await order.stateOf('payment'))?.progress !== '40') await pause(30)
     t.match(await order.page(), /Being processed.*<progress max="100" value="40">/)
     finish.add(null)
     await consumer.close()
@@ -148,20 +153,20 @@ t.test("the console shows a message's outcome, and can act on it", async t => {
     t.strictSame(await states(), { all: 'waiting', ...others })
     const other = await put('Push', 'push-2', { TAGS: 'new', total: '9' })
     t.match(
-      [await other.fate('tags'), await other.fate('sql')],
+      [await other.stateOf('tags'), await other.stateOf('sql')],
       [{ state: 'waiting' }, { state: 'waiting' }]
     )
     await raw.pull('Push', 0, 0, { group: 'all' })
-    t.match(await order.fate('all'), { state: 'running', remedies: { length: 0 } })
+    t.match(await order.stateOf('all'), { state: 'running', remedies: { length: 0 } })
     const { physicalOffset: offset } = (await raw.read('Push', 0))[0]!
     await raw.ask(RequestCode.CONSUMER_SEND_MSG_BACK, { group: 'all', offset, delayLevel: 18 })
     await Promise.all([commit('all', 'Push', 2), commit('tags', 'Push', 2)])
     t.strictSame(await states(), { all: 'retry', ...others })
-    t.match(await other.fate('all'), { state: 'consumed' })
+    t.match(await other.stateOf('all'), { state: 'consumed' })
     t.equal(await order.act('retryMessage', 'all'), 200)
-    t.match(await order.fate('all'), { state: 'waiting', retry: 1 })
+    t.match(await order.stateOf('all'), { state: 'waiting', retry: 1 })
     await commit('all', '%RETRY%all', 1)
-    t.match(await order.fate('all'), { state: 'consumed', retry: 1 })
+    t.match(await order.stateOf('all'), { state: 'consumed', retry: 1 })
   })
 
   await t.test('messages that wait for their time or their transaction', async t => {
@@ -174,11 +179,11 @@ t.test("the console shows a message's outcome, and can act on it", async t => {
       const order = await put('Later', key, wait)
       t.match(await order.row(), { topic: 'Later', groups: [{ name: 'later', state: 'delayed' }] })
       t.equal(await order.act('cancelMessage', undefined), 200)
-      t.match(await order.fate('later'), { state: 'cancelled' })
+      t.match(await order.stateOf('later'), { state: 'cancelled' })
     }
     const queued = await put('Later', 'queued')
     await admin.jobs.cancel('Later', { key: 'queued' })
-    t.match(await queued.fate('later'), { state: 'cancelled' })
+    t.match(await queued.stateOf('later'), { state: 'cancelled' })
     const producer = new UserClient(t, broker.address, null)
     for (const [key, commitOrRollback, state] of [
       ['kept', 8, 'waiting'],
@@ -186,7 +191,7 @@ t.test("the console shows a message's outcome, and can act on it", async t => {
     ] as const) {
       const half = await producer.half('Later', key)
       const order = new Order(console, key)
-      t.match(await order.fate('later'), { state: 'uncommitted' })
+      t.match(await order.stateOf('later'), { state: 'uncommitted' })
       await producer.ask(RequestCode.END_TRANSACTION, { ...commitOf(half), commitOrRollback })
       await order.reach('later', state)
     }
@@ -198,30 +203,34 @@ t.test("the console shows a message's outcome, and can act on it", async t => {
     const pop = () =>
       raw.popped('Pop', { invisibleMs: HOUR_MS, pollMs: 20_000, bornMs: Date.now() })
     await raw.ack((await pop())[1]!)
-    t.match(await order.fate('G'), { state: 'inFlight', retry: 0 })
-    t.match(await other.fate('G'), { state: 'consumed' })
+    t.match(await order.stateOf('G'), { state: 'inFlight', retry: 0 })
+    t.match(await other.stateOf('G'), { state: 'consumed' })
     t.equal(await order.act('retryMessage', 'G'), 200)
     await pop()
-    t.match(await order.fate('G'), { state: 'inFlight', retry: 1 })
+    t.match(await order.stateOf('G'), { state: 'inFlight', retry: 1 })
     t.equal(await order.act('skipMessage', 'G'), 200)
-    t.match(await order.fate('G'), { state: 'dead', reason: 'skipped by an operator' })
+    t.match(await order.stateOf('G'), { state: 'dead', reason: 'skipped by an operator' })
     t.equal(broker.store.tables.pops.count, 0)
     await Promise.all([routed('%DLQ%G'), routed('%RETRY%G')])
     // The letter names the topic of the group's retries.
     t.equal((await console.post('resendDeadLetters', { group: 'G' })).status, 200)
     await raw.ack((await pop())[0]!)
-    t.match(await order.fate('G'), { state: 'consumed' })
+    t.match(await order.stateOf('G'), { state: 'consumed' })
   })
 
   await t.test('queues that are popped in order, and lite topics', async t => {
     await cluster.topic('Fifo', 1)
     const [first, second] = [await put('Fifo', 'fifo-1'), await put('Fifo', 'fifo-2')]
     await raw.popped('Fifo', { group: 'fifo', order: true, max: 1 })
-    t.match(await first.fate('fifo'), { state: 'inFlight', isBlocking: true, remedies: ['skip'] })
-    t.match(await second.fate('fifo'), { state: 'behind', blockerId: (await first.row()).id })
+    t.match(await first.stateOf('fifo'), {
+      state: 'inFlight',
+      isBlocking: true,
+      remedies: ['skip']
+    })
+    t.match(await second.stateOf('fifo'), { state: 'behind', blockerId: (await first.row()).id })
     t.equal(await first.act('skipMessage', 'fifo'), 200)
     t.match(
-      [await first.fate('fifo'), await second.fate('fifo')],
+      [await first.stateOf('fifo'), await second.stateOf('fifo')],
       [{ state: 'dead' }, { state: 'waiting' }]
     )
 
@@ -231,11 +240,11 @@ t.test("the console shows a message's outcome, and can act on it", async t => {
     await lite.liteGroup('chats')
     await lite.subscribe(['a'])
     const chat = await put('P', 'chat-1', { __LITE_TOPIC: 'a' })
-    t.match(await chat.fate('chats'), { state: 'waiting' })
+    t.match(await chat.stateOf('chats'), { state: 'waiting' })
     const [popped] = await lite.receive()
-    t.match(await chat.fate('chats'), { state: 'inFlight' })
+    t.match(await chat.stateOf('chats'), { state: 'inFlight' })
     await lite.ackLite(popped!)
-    t.match(await chat.fate('chats'), { state: 'consumed' })
+    t.match(await chat.stateOf('chats'), { state: 'consumed' })
   })
 
   await t.test("RocketMQ's orderly consumers", async t => {
@@ -246,8 +255,8 @@ t.test("the console shows a message's outcome, and can act on it", async t => {
     const lock = LockBatchRequestBody.of({ consumerGroup: 'locker', clientId: raw.id, mqSet })
     await raw.ask(RequestCode.LOCK_BATCH_MQ, null, LockBatchRequestBody.encode(lock))
     await raw.pull('Locked', 0, 0, { group: 'locker' })
-    t.match(await first.fate('locker'), { state: 'running', isBlocking: true, client: raw.id })
-    t.match(await second.fate('locker'), { state: 'behind', blockerId: (await first.row()).id })
+    t.match(await first.stateOf('locker'), { state: 'running', isBlocking: true, client: raw.id })
+    t.match(await second.stateOf('locker'), { state: 'behind', blockerId: (await first.row()).id })
   })
 
   for (const by of ['QUEUE', 'KEY'])
@@ -266,7 +275,7 @@ t.test("the console shows a message's outcome, and can act on it", async t => {
       })
       const [first, second] = [new Order(console, `${by}-1`), new Order(console, `${by}-2`)]
       t.match(await first.reach(group, 'retry'), { reason: /no stock/, isBlocking: true })
-      t.match(await second.fate(group), { state: 'behind', blockerId: (await first.row()).id })
+      t.match(await second.stateOf(group), { state: 'behind', blockerId: (await first.row()).id })
       if (by === 'KEY') {
         t.equal((await new Order(console, by).row()).id, (await first.row()).id)
         t.equal(await first.act('retryMessage', group), 200)
@@ -276,7 +285,7 @@ t.test("the console shows a message's outcome, and can act on it", async t => {
       t.equal(await first.act('skipMessage', group), 200)
       await until(() => got.items.includes(2))
       await consumer.close()
-      t.match(await first.fate(group), { state: 'dead' })
+      t.match(await first.stateOf(group), { state: 'dead' })
       await second.reach(group, 'consumed')
     })
 
@@ -288,7 +297,7 @@ t.test("the console shows a message's outcome, and can act on it", async t => {
     await commit('all', 'Push', 3)
     const props = { UNIQ_KEY: 'ID-far-1', KEYS: 'far-1', RETRY_TOPIC: 'Push', DELAY: '18' }
     await other.send('%RETRY%all', '{}', { props, reconsumeTimes: 1, maxReconsumeTimes: 16 })
-    const { state, copyId } = (await order.fate('all'))!
+    const { state, copyId } = (await order.stateOf('all'))!
     t.equal(state, 'retry')
     const { groups } = await console.json<Message>(`/messages/${copyId}`)
     t.match(groups, { length: 4, 0: { name: 'all', state: 'retry' } })

@@ -10,7 +10,7 @@ const SEND = { kind: 'send', topic: 'Orders' } as const
 /** A pass with one permission, and its broker. `news` is null for a 0.1.0 broker. */
 async function scene(updates: AccessUpdates | null, demands = {}) {
   const clock = new FakeClock()
-  const broker = { news: updates, refusal: null as string | null, answers: true }
+  const broker = { changes: updates, refusal: null as string | null, answers: true }
   const ask = async () => {
     if (!broker.answers) throw new Error('no broker answers')
     const fields = broker.refusal === null ? null : { refusal: broker.refusal }
@@ -18,7 +18,7 @@ async function scene(updates: AccessUpdates | null, demands = {}) {
       0,
       null,
       fields,
-      broker.news === null ? null : AccessUpdates.encode(broker.news)
+      broker.changes === null ? null : AccessUpdates.encode(broker.changes)
     )
   }
   const check = new AccessCheck({ ask } as unknown as AnyBroker, clock, demands)
@@ -41,10 +41,13 @@ t.test(
   'a change of its user ends a pass within a second, that of another user does not',
   async t => {
     const { broker, lost, pass } = await scene(UPDATES)
-    Object.assign(broker, { refusal: 'denied', news: { epoch: 'a', count: 1, users: ['other'] } })
+    Object.assign(broker, {
+      refusal: 'denied',
+      changes: { epoch: 'a', count: 1, users: ['other'] }
+    })
     await pass(1_000)
     t.strictSame(lost, [])
-    broker.news = { epoch: 'a', count: 2, users: ['shop'] }
+    broker.changes = { epoch: 'a', count: 2, users: ['shop'] }
     await pass(500)
     t.strictSame(lost, ['denied'])
   }
@@ -57,7 +60,7 @@ t.test(
     broker.answers = false
     await pass(2_000)
     t.strictSame(lost, [])
-    Object.assign(broker, { answers: true, refusal: 'denied', news: { ...UPDATES, epoch: 'b' } })
+    Object.assign(broker, { answers: true, refusal: 'denied', changes: { ...UPDATES, epoch: 'b' } })
     await pass(500)
     t.strictSame(lost, ['denied'])
   }

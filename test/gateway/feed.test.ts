@@ -32,7 +32,7 @@ t.test('a consumer that leaves does not make the others rescan all messages', as
   const part: OriginPart = { read: async () => reads.shift() ?? null }
   const origin = { ends: true, open: async (add: (part: OriginPart) => void) => add(part) }
   const { clock } = platform
-  const options = { clock, logger: silentLogger, skipsUnwanted: false, deliveriesMax: 16 }
+  const options = { clock, logger: silentLogger, skipsUnmatched: false, deliveriesMax: 16 }
   const feed = new Feed(origin as unknown as Origin, options)
   let checks = 0
   const consumer = (): Consumer => ({
@@ -71,7 +71,7 @@ async function fed(count: number, more: Partial<FeedOptions>, selects = (_: numb
     dead: ({ position }: Item) => dead.push(position)
   }
   const clock = new FakeClock()
-  const options = { clock, logger: silentLogger, skipsUnwanted: false, deliveriesMax: 16 }
+  const options = { clock, logger: silentLogger, skipsUnmatched: false, deliveriesMax: 16 }
   const feed = new Feed(origin as unknown as Origin, { ...options, groupOf, ...more })
   const taken: Item[] = []
   feed.join({
@@ -162,18 +162,18 @@ async function shared(brokerNames: string[]) {
   })
   const engine = { pops, routes: { follow } } as unknown as Engine
   const origin = new GroupOrigin(engine, { group: 'G', topic: 'T', subscribed: null })
-  const options = { clock, logger: silentLogger, skipsUnwanted: true, deliveriesMax: 16 }
+  const options = { clock, logger: silentLogger, skipsUnmatched: true, deliveriesMax: 16 }
   const client = {
-    ...{ wants: true, selector: '', seen: 0, matches: () => true },
+    ...{ isReady: true, selector: '', seen: 0, matches: () => true },
     take: () => {
-      client.wants = false
+      client.isReady = false
     }
   }
-  const feed = new Feed(origin, { ...options, consumerCapacity: () => Number(client.wants) })
+  const feed = new Feed(origin, { ...options, consumerCapacity: () => Number(client.isReady) })
   feed.join(client)
   await turn()
   const acknowledge = (): Promise<void> => {
-    client.wants = true
+    client.isReady = true
     feed.offer()
     return turn()
   }
@@ -212,9 +212,9 @@ t.test('a drain takes neither a slow nor a failed read for the end of the queue'
     const origin: Origin = {
       open: async add => add({ read: ({ waits }) => tails.read({ ...reader, offset }, waits) })
     }
-    const options = { clock, logger: silentLogger, skipsUnwanted: true, deliveriesMax: 16 }
+    const options = { clock, logger: silentLogger, skipsUnmatched: true, deliveriesMax: 16 }
     const feed = new Feed(origin, options)
-    const client = { wants: true, selector: '', seen: 0, matches: () => true, take() {} }
+    const client = { isReady: true, selector: '', seen: 0, matches: () => true, take() {} }
     feed.join(client)
     let isIdle = false
     void feed.drain(client).then(() => {

@@ -30,7 +30,7 @@ t.test('messages that waited while requests failed may be stored already', async
     new Promise(resolve => {
       const empty = Buffer.alloc(0)
       const fields = { topic: 'T', spread: 0, bornTimestamp: 0, bornHost: empty, properties: empty }
-      const waiter = { stored: resolve, refused: () => {} }
+      const waiter = { stored: resolve, rejected: () => {} }
       storage.send({ ...fields, body: Buffer.from(body) }, [], waiter, identity)
     })
   await Promise.all([send('mqtt', null), send('jms', 'new'), send('first', 'repeated')])

@@ -10,7 +10,7 @@ import { type Kind, Scene } from './scene.ts'
 /** Time limit for clients to recover, ms. On their own, they look up the new leader after 30 s. */
 const AGAIN_MS = 20_000
 const PAUSE_MS = 10
-const GIVEN_UP_MS = 30_000
+const ABANDONED_MS = 30_000
 const TIMEOUT_MS = 480_000
 
 const reason = missingForNamespaces()
@@ -55,7 +55,7 @@ async function survives(t: import('tap').Test, kind: Kind): Promise<void> {
         acknowledged.push(body)
         return performance.now() - beganMs
       } catch (error) {
-        if (performance.now() - beganMs > GIVEN_UP_MS) throw error
+        if (performance.now() - beganMs > ABANDONED_MS) throw error
         await pause()
       }
     }

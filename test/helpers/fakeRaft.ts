@@ -169,7 +169,7 @@ export class FakeNode implements RaftNode {
   peerFacts: Partial<RaftStatus['peers'][number]>[] = []
   /** Index of this node's last trim request. */
   trimTo = 0
-  spaceLooks = 0
+  spaceChecks = 0
   /** From the log's time to the time of day. */
   wallAheadMs = 0
   readonly #source: ProposalSource
@@ -300,7 +300,7 @@ export class FakeNode implements RaftNode {
 
   spaceSeen(_space: unknown, trimTo: number): void {
     this.trimTo = trimTo
-    this.spaceLooks += 1
+    this.spaceChecks += 1
   }
 
   expediteCommitNotices(): void {}

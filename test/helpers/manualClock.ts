@@ -5,7 +5,7 @@ export class HandClock implements Clock {
   nowMs = 1000
   wall = 1_700_000_000_000
   #every: (() => void)[] = []
-  #turnEnds: (() => void)[] = []
+  #tickEnds: (() => void)[] = []
   wallMs(): number {
     return this.wall
   }
@@ -20,7 +20,7 @@ export class HandClock implements Clock {
     return { cancel: () => this.#every.splice(0) }
   }
   atTickEnd(callback: () => void): void {
-    this.#turnEnds.push(callback)
+    this.#tickEnds.push(callback)
   }
   pass(ms: number): void {
     this.nowMs += ms
@@ -29,8 +29,8 @@ export class HandClock implements Clock {
   fire(): void {
     for (const callback of this.#every) callback()
   }
-  endTurn(): number {
-    const callbacks = this.#turnEnds.splice(0)
+  endTick(): number {
+    const callbacks = this.#tickEnds.splice(0)
     for (const callback of callbacks) callback()
     return callbacks.length
   }

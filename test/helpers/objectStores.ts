@@ -5,8 +5,8 @@ import { mkdirSync, openSync, writeFileSync } from 'node:fs'
 import { createServer, request, type Server } from 'node:http'
 import { join, resolve } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { S3Bucket, type S3Options } from '../../src/tiered/index.ts'
 import { createRealPlatform } from '../../src/platform/index.ts'
+import { S3Bucket, type S3Options } from '../../src/tiered/index.ts'
 
 /** Stores by the names of their programs. */
 export const STORES = {
@@ -21,14 +21,14 @@ export const KEYS = {
   accessKeyId: `GK${'c0ffee'.repeat(4)}`,
   secretAccessKey: 'c0ffee00'.repeat(8)
 }
-export const POSITION = 's3://history/mq'
+export const LOCATION = 's3://history/mq'
 const START_MS = 180_000
 const SLOW_MS = 4_000
 
 /** Returns a broker's keys for a store at this address. */
-export function historyKeys(endpoint: string): Record<string, string> {
+export function tieredKeys(endpoint: string): Record<string, string> {
   return {
-    historyBucket: POSITION,
+    historyBucket: LOCATION,
     historyEndpoint: endpoint,
     historyAccessKey: KEYS.accessKeyId,
     historySecretKey: KEYS.secretAccessKey
@@ -52,7 +52,7 @@ export class ObjectStore {
 
   bucket(more: Partial<S3Options> = {}): S3Bucket {
     const { clock } = createRealPlatform()
-    const options = { clock, place: POSITION, endpoint: this.url, keys: () => KEYS }
+    const options = { clock, location: LOCATION, endpoint: this.url, keys: () => KEYS }
     return new S3Bucket({ ...options, variables: () => undefined, ...more })
   }
 

@@ -1,6 +1,7 @@
 /** Clients that send single requests, for tests that must see a broker's exact responses. */
+
+import { reachNameServer, withFailoverRetries } from '../../src/client/cluster/failoverRetries.ts'
 import { ClientInstance, type ConsumerMembership } from '../../src/client/cluster/instance.ts'
-import { withFailoverRetries, reachNameServer } from '../../src/client/cluster/failoverRetries.ts'
 import { compareQueues, type MessageQueue } from '../../src/client/cluster/queue.ts'
 import { subscribeGroups, subscribeQueues } from '../../src/client/cluster/route.ts'
 import { ClientError } from '../../src/client/errors.ts'

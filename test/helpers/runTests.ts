@@ -46,7 +46,7 @@ const SLOW_NAMES =
 /** Files for `--all`, besides the tests that `needs.ts` marks. */
 const ALL_ONLY = [
   // Every kind of consumer through the console takes seconds; dashboard/find has the basics.
-  'dashboard/fates.',
+  'dashboard/groupStates.',
   'dashboard/fallbacks.',
   // It tests the programs of the benchmark.
   'bench/loads.',
@@ -55,14 +55,14 @@ const ALL_ONLY = [
   'launch/release.',
   'packages/packages.',
   // A simulated group for each case; tiered/reading has the main cases.
-  'history/rules.',
-  'history/forks.',
-  'history/points.',
+  'tiered/rules.',
+  'tiered/forks.',
+  'tiered/points.',
   // They wait for uploads, which brokers start once a second of real time.
-  'history/doors.',
-  'history/newGroups.',
+  'tiered/readPaths.',
+  'tiered/newGroups.',
   // An hour of simulated time.
-  'history/outage.',
+  'tiered/outage.',
   // Waits for real seconds at a rate limit.
   'client/mq/workersFailover.',
   // Four brokers, restarted again and again; broker/sites has the same with two.
@@ -142,7 +142,7 @@ const troubles: string[] = []
 const jobs = Number(
   process.env['TAP_JOBS'] ?? Math.min(JOBS_MAX, JOBS_PER_CORE * availableParallelism())
 )
-await Promise.all(Array.from({ length: jobs }, (_, index) => runInTurn(index)))
+await Promise.all(Array.from({ length: jobs }, (_, index) => runSerially(index)))
 writeFileSync(join(reports, 'processes.tap'), troubles.map(text => `not ok - ${text}\n`).join(''))
 
 function rank(file: string): number {
@@ -150,7 +150,7 @@ function rank(file: string): number {
   return at < 0 ? LONG.length : at
 }
 
-async function runInTurn(index: number): Promise<void> {
+async function runSerially(index: number): Promise<void> {
   for (let file = alone.shift(); file !== undefined; file = alone.shift()) {
     const startedMs = performance.now()
     await start(file, file.replace('.test.js', '').replaceAll('/', '-')).ended

@@ -83,7 +83,7 @@ async function kind(stage: Stage): Promise<void> {
     await restart(stage, at, name)
     await stage.helm('test', at)
   })
-  await stage.judge(load)
+  await stage.checker(load)
   await stage.helm('uninstall', at)
 }
 
@@ -169,7 +169,7 @@ async function company(stage: Stage): Promise<void> {
   await stage.startStore()
   const stored = load.acknowledged.length
   await stage.step('backup', load, () => stage.backUp(at, 'first'))
-  await stage.judge(load)
+  await stage.checker(load)
   await stage.helm('uninstall', at)
   await stage.step('restore in another namespace', null, () => restore(stage, passwords, stored))
 }
@@ -252,7 +252,7 @@ async function cloud(stage: Stage): Promise<void> {
     const { addresses } = brokers.find(({ brokerName }) => brokerName === 'other-ledgermq')!
     assert.match(addresses.get(0)!, /^10\.97\./, 'the address of its load balancer')
   })
-  await stage.judge(load)
+  await stage.checker(load)
   await stage.helm('uninstall', `${at}/other`)
   await stage.helm('uninstall', at)
 }
@@ -273,11 +273,11 @@ async function secured(stage: Stage): Promise<void> {
     upgrade('tls.enforce=false,tls.internal=false,memberTls.enforce=false')
   )
   await stage.step('servers use it', plain, () => upgrade('tls.enforce=false'))
-  await stage.judge(plain)
+  await stage.checker(plain)
   const tls = { trustCertPath: await stage.trust('company') }
   const encrypted = await new Load('T', [{ nameServers, tls }]).start()
   await stage.step('TLS is enforced', encrypted, () => upgrade())
-  await stage.judge(encrypted)
+  await stage.checker(encrypted)
   await stage.step('accounts', null, () =>
     upgrade('auth.enabled=true,auth.requireRaftSecret=false')
   )
@@ -313,7 +313,7 @@ async function earlier(stage: Stage, clone: string): Promise<void> {
     await keepsTable(stage, at)
     await stage.helm('test', at)
   })
-  await stage.judge(load)
+  await stage.checker(load)
   await stage.helm('uninstall', at)
 }
 

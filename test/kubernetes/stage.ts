@@ -200,7 +200,7 @@ export class Stage {
   }
 
   /** Ends a load. Rejects if a send has failed or a message is missing. */
-  async judge(load: Load): Promise<void> {
+  async checker(load: Load): Promise<void> {
     const lost = await load.end()
     const { acknowledged, failed } = load
     print(`${acknowledged.length} acknowledged, ${lost} lost, ${failed} sends failed`)

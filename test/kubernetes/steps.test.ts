@@ -9,7 +9,7 @@ import {
 } from '../../src/admin/topics/staticTopics.ts'
 import { Admin, Producer } from '../../src/client/index.ts'
 import type { KubernetesApi } from '../../src/launch/kubernetes/api.ts'
-import type { Plan, DesiredSet } from '../../src/launch/kubernetes/hook.ts'
+import type { DesiredSet, Plan } from '../../src/launch/kubernetes/hook.ts'
 import { chartSteps } from '../../src/launch/kubernetes/steps.ts'
 import type { Platform } from '../../src/platform/index.ts'
 import { DEFAULT_PULL_LIMITS } from '../../src/store/read/reader.ts'

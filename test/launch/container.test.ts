@@ -6,7 +6,7 @@ import { RequestCode, ResponseCode } from '../../src/protocol/index.ts'
 import { TestClient } from '../broker/helpers.ts'
 import { freePort } from '../helpers/freePorts.ts'
 import { thorough } from '../helpers/needs.ts'
-import { responses, bin, mqadmin, Program, runProgram } from './programs.ts'
+import { bin, mqadmin, Program, responses, runProgram } from './programs.ts'
 
 // Many processes one after the other, on a machine that may be slow.
 t.setTimeout(480_000)

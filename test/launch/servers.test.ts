@@ -7,7 +7,7 @@ import { readEnvironment } from '../../src/launch/environment.ts'
 import { eventually, platform, TestClient, until } from '../broker/helpers.ts'
 import { freePort, reserveDefaultPort } from '../helpers/freePorts.ts'
 import { thorough } from '../helpers/needs.ts'
-import { responses, bin, holdPort, mqadmin, Program, runProgram } from './programs.ts'
+import { bin, holdPort, mqadmin, Program, responses, runProgram } from './programs.ts'
 
 /** Statuses of the original: -3 for a start that was rejected. */
 const START_FAILED = 253

@@ -164,9 +164,9 @@ t.test('a will is published when the device is lost, and not after DISCONNECT', 
     after: (delayMs, callback) =>
       platform.clock.after(delayMs, delayMs === LINGER_MS ? () => {} : callback)
   }
-  const patient = await startGateway(t, cluster.nameServer, {}, { ...platform, clock })
+  const longTimeout = await startGateway(t, cluster.nameServer, {}, { ...platform, clock })
   const host = '127.0.0.1'
-  const deaf = new MqttClient(t, connect({ port: patient.port, host, allowHalfOpen: true }))
+  const deaf = new MqttClient(t, connect({ port: longTimeout.port, host, allowHalfOpen: true }))
   await deaf.connect({ clientId: 'deaf', ...will('Wills/deaf') })
   deaf.write(Buffer.from('3600', 'hex'))
   t.match(await watcher.message(), { topic: 'Wills/deaf', text: 'bye' })

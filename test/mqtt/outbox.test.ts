@@ -18,7 +18,7 @@ function connected(save: OutboxHost['save'] = () => null) {
   const sent: string[] = []
   const link = {
     receiveMaximum: 1,
-    isChoked: false,
+    isBackpressured: false,
     publish: ({ payload }: MqttMessage) => sent.push(payload.toString()) > 0,
     release() {}
   }
@@ -39,9 +39,9 @@ t.test('messages of QoS 0 do not wait for an acknowledgement', async t => {
   // The client asks for its settings while it works.
   retained('settings', 0)
   t.strictSame(sent, ['task', 'settings'])
-  link.isChoked = true
+  link.isBackpressured = true
   retained('more', 0)
-  link.isChoked = false
+  link.isBackpressured = false
   outbox.pump()
   t.strictSame(sent, ['task', 'settings', 'more'])
 })
@@ -49,11 +49,11 @@ t.test('messages of QoS 0 do not wait for an acknowledgement', async t => {
 t.test('QoS 0 messages keep their order after retained ones', async t => {
   const { outbox, link, sent, arrives, retained } = connected()
   arrives('task', 1)
-  link.isChoked = true
+  link.isBackpressured = true
   retained('retained', 0)
   arrives('next task', 1)
   arrives('old', 0)
-  link.isChoked = false
+  link.isBackpressured = false
   outbox.pump()
   arrives('new', 0)
   outbox.acknowledged(1)
@@ -63,7 +63,10 @@ t.test('QoS 0 messages keep their order after retained ones', async t => {
 
 t.test('a client that is away keeps its share of positions, and then searches', async t => {
   let isRoomy = false
-  const host = { awayPositionsMax: 0, roomy: () => (isRoomy = true) } as unknown as OutboxHost
+  const host = {
+    offlinePositionsMax: 0,
+    onCapacity: () => (isRoomy = true)
+  } as unknown as OutboxHost
   const outbox = new Outbox<object>(host)
   const grant = { qos: 1, retainAsPublished: false, identifiers: [] } as const
   t.equal(outbox.offer(source, 0, message('news', 1), grant), false)

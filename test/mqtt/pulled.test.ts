@@ -69,7 +69,7 @@ t.test('a message that is retained or waits for a client keeps only its own byte
   const pulled = readPulled(body, QUEUE, null)
   const before = readPulled(body, QUEUE, null).map(fieldsOf)
   const outbox = new Outbox<object>({} as never)
-  outbox.attach({ receiveMaximum: 1, isChoked: true } as never)
+  outbox.attach({ receiveMaximum: 1, isBackpressured: true } as never)
   const grant = { qos: 1, retainAsPublished: false, identifiers: [] } as const
   for (const at of [0, 2]) outbox.offer({} as never, at, pulled[at]!, grant)
   const retained = new Retained(QUEUE.topic)

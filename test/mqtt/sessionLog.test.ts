@@ -72,7 +72,7 @@ t.test('a session that another gateway has taken is not replaced by late saves',
 t.test('another gateway does not repeat retained messages of QoS 0', async t => {
   const brokers = new Brokers()
   const { log, session } = gateway('here', brokers)
-  const link = { receiveMaximum: 9, isChoked: true, publish: () => true, release() {} }
+  const link = { receiveMaximum: 9, isBackpressured: true, publish: () => true, release() {} }
   session.attach({ ...link, takenOver() {}, confirm() {} }, {} as Account)
   const grant = { qos: 1, retainAsPublished: false, identifiers: [] } as const
   for (const qos of [0, 1] as const)

@@ -6,9 +6,9 @@ import { join } from 'node:path'
 import process from 'node:process'
 import { Producer } from '../../src/client/index.ts'
 import { freePorts } from '../helpers/freePorts.ts'
+import { FAT_MESSAGES, type Order, type Role } from './crowdProcess.ts'
 import { mib } from './fuzzRun.ts'
 import { HealthyClient, pause } from './healthyClient.ts'
-import { FAT_MESSAGES, type Order, type Role } from './crowdProcess.ts'
 import { VictimProcess, type VictimReport } from './victimProcess.ts'
 
 /**

@@ -1,8 +1,8 @@
 import process from 'node:process'
 import t from 'tap'
 import { thorough } from '../helpers/needs.ts'
-import { FuzzRun } from './fuzzRun.ts'
 import { evaluate } from './checks.ts'
+import { FuzzRun } from './fuzzRun.ts'
 
 /** A fixed share of the tests' time, the same requests each time; `npm run fuzz` draws others, for as long as one likes. */
 const SECONDS = 3
@@ -16,7 +16,7 @@ t.test(
   async t => {
     const seed = Number(process.env['FUZZ_SEED'] ?? SEED)
     t.comment(`seed ${seed}: FUZZ_SEED=${seed} or npm run fuzz -- --members 1 --seed ${seed}`)
-    const limits = { seconds: SECONDS, patienceMs: TIMEOUT_MS }
+    const limits = { seconds: SECONDS, timeoutMs: TIMEOUT_MS }
     const run = new FuzzRun({ ...limits, seed, members: 1, directory: t.testdir() })
     const report = await run.run()
     const { findings, health } = report

@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import process from 'node:process'
 import { parseArgs } from 'node:util'
-import { FuzzRun } from './fuzzRun.ts'
 import { evaluate } from './checks.ts'
+import { FuzzRun } from './fuzzRun.ts'
 
 /**
  * `node build/test/robustness/fuzz.js [--seconds N] [--seed S] [--members 1|3]`: fuzzes a name server and a group of three

@@ -27,7 +27,7 @@ export interface FuzzOptions {
   members: number
   directory: string
   /** Time after which a call of the good client has failed, ms. Default: as for any client. */
-  patienceMs?: number
+  timeoutMs?: number
   /** Called periodically with the progress. */
   progress?: (text: string) => void
 }
@@ -79,8 +79,8 @@ export class FuzzRun {
     seed: number
   ): Promise<FuzzReport> {
     const { brokerPorts, nameServerPort } = victim
-    const { patienceMs } = this.#options
-    const healthy = new HealthyClient(`127.0.0.1:${nameServerPort}`, `healthy-${seed}`, patienceMs)
+    const { timeoutMs } = this.#options
+    const healthy = new HealthyClient(`127.0.0.1:${nameServerPort}`, `healthy-${seed}`, timeoutMs)
     await healthy.start()
     const neighbour = new Neighbour(`127.0.0.1:${nameServerPort}`, 'victims', `neighbour-${seed}`)
     await neighbour.start()

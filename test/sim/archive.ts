@@ -36,7 +36,7 @@ export class Archive {
   }
 
   /** These were lost, and replaced by others. */
-  forgetFrom(index: number): void {
+  dropFrom(index: number): void {
     while (this.#entries.length > 0 && this.#entries.at(-1)!.index >= index) this.#entries.pop()
     this.#messages = null
   }

@@ -1,8 +1,8 @@
 import { type Broker, LiveConfig, openBroker } from '../../src/broker/index.ts'
 import type { BrokerOptions } from '../../src/broker/open.ts'
-import { tieredStoreIn } from '../../src/tiered/index.ts'
 import { NameServer, NamesrvConfig } from '../../src/namesrv/index.ts'
 import { openRaft } from '../../src/raft/index.ts'
+import { tieredStoreIn } from '../../src/tiered/index.ts'
 import { Archive } from './archive.ts'
 import { SimBucket } from './bucket.ts'
 import type { Dice } from './dice.ts'
@@ -11,7 +11,7 @@ import { Machine, type SimProcess } from './machine.ts'
 import { SimNetwork } from './network.ts'
 import { mayTrim, type Plan } from './plan.ts'
 import { Scheduler } from './scheduler.ts'
-import { LogBook } from './simLogger.ts'
+import { LogRecorder } from './simLogger.ts'
 
 export const CLUSTER = 'C'
 const NAME_SERVER_PORT = 9876
@@ -27,12 +27,12 @@ export class SimCluster {
   readonly plan: Plan
   readonly scheduler = new Scheduler()
   readonly network: SimNetwork
-  readonly judge: Evaluate
+  readonly checker: Evaluate
   /** null: nothing goes from the log. */
   readonly archive: Archive | null
   /** null if the group has no tiered storage. */
   readonly bucket: SimBucket | null
-  readonly log: LogBook
+  readonly log: LogRecorder
   /** All that were ever started as members of the group. */
   readonly brokers: Machine[]
   /** Not in the group yet. */
@@ -53,7 +53,7 @@ export class SimCluster {
     const { scheduler } = this
     this.plan = plan
     this.#dice = dice
-    this.log = new LogBook(() => scheduler.nowMs)
+    this.log = new LogRecorder(() => scheduler.nowMs)
     this.network = new SimNetwork(scheduler, dice.fork('network'), {
       latencyMs: plan.latencyMs,
       windowBytes: plan.windowBytes,
@@ -77,7 +77,7 @@ export class SimCluster {
     this.spares = plan.faults.has('members')
       ? [3, 4].map(i => machine(`n${i}`, `10.0.0.${10 + i}`))
       : []
-    this.judge = new Evaluate({
+    this.checker = new Evaluate({
       archive: this.archive,
       syncFlush: plan.syncFlush,
       membersChange: plan.faults.has('members'),
@@ -86,7 +86,7 @@ export class SimCluster {
       nowMs: () => scheduler.nowMs,
       violation: text => this.violation(text)
     })
-    for (const broker of this.brokers) this.judge.add(broker)
+    for (const broker of this.brokers) this.checker.add(broker)
     scheduler.onThrow = (error, owner) => {
       this.violation(`${owner?.name ?? 'the simulator'} threw: ${describe(error)}`)
     }
@@ -124,7 +124,7 @@ export class SimCluster {
   join(spare: Machine): void {
     this.spares.splice(this.spares.indexOf(spare), 1)
     this.brokers.push(spare)
-    this.judge.add(spare)
+    this.checker.add(spare)
     this.start(spare)
   }
 
@@ -134,13 +134,13 @@ export class SimCluster {
 
   /** Kill -9. */
   kill(machine: Machine): void {
-    if (this.brokers.includes(machine)) this.judge.closing(machine)
+    if (this.brokers.includes(machine)) this.checker.closing(machine)
     machine.kill()
     this.#gone(machine)
   }
 
   powerLoss(machine: Machine): void {
-    if (this.brokers.includes(machine)) this.judge.closing(machine, !this.plan.syncFlush)
+    if (this.brokers.includes(machine)) this.checker.closing(machine, !this.plan.syncFlush)
     this.network.powerLost(machine)
     machine.powerLoss()
     this.#gone(machine)
@@ -195,7 +195,7 @@ export class SimCluster {
 
   #gone(machine: Machine): void {
     this.running.delete(machine)
-    if (this.brokers.includes(machine)) this.judge.closed(machine)
+    if (this.brokers.includes(machine)) this.checker.closed(machine)
   }
 
   async #startNameServer(process: SimProcess): Promise<void> {
@@ -249,8 +249,8 @@ export class SimCluster {
         openNode: async (options, source, store) => {
           // Less than may be configured: what is applied is soon read from the disk, and its memory used again.
           const small = { ...options, tailCacheBytes: plan.segmentBytes / 8 }
-          const node = await openRaft(small, source, this.judge.watched(machine, store))
-          if (process.alive) this.judge.opened(machine, node)
+          const node = await openRaft(small, source, this.checker.watched(machine, store))
+          if (process.alive) this.checker.opened(machine, node)
           return node
         }
       }
@@ -263,7 +263,7 @@ export class SimCluster {
     const { history } = this.plan
     if (history === null) return {}
     return {
-      tieredRetentionMs: history.reservedMs ?? Number.POSITIVE_INFINITY,
+      tieredReservedMs: history.reservedMs ?? Number.POSITIVE_INFINITY,
       openTieredStore: tieredStoreIn({
         group: 'g',
         description: CLUSTER,
@@ -274,7 +274,7 @@ export class SimCluster {
     }
   }
 
-  #logger(process: SimProcess): ReturnType<LogBook['of']> {
+  #logger(process: SimProcess): ReturnType<LogRecorder['of']> {
     return this.log.of(process.name, () => !process.alive)
   }
 

@@ -58,7 +58,7 @@ export class Disks {
   /**
    * Judges the end of a run. `gone`: messages that were acknowledged, not consumed, and are deleted.
    */
-  async judge(gone: number): Promise<void> {
+  async checker(gone: number): Promise<void> {
     const cluster = this.#cluster
     const broker = cluster.running.get(cluster.leader()!)!
     const { losses, tables } = broker.store

@@ -170,7 +170,7 @@ export class Faults {
 
   #powerLoss(machine: Machine): void {
     if (!machine.powered) return
-    if (!this.#cluster.plan.syncFlush) this.#cluster.judge.harmed(machine)
+    if (!this.#cluster.plan.syncFlush) this.#cluster.checker.harmed(machine)
     this.#cluster.powerLoss(machine)
     this.#startLater(machine)
   }
@@ -203,7 +203,7 @@ export class Faults {
       }
       case 'powerLossAll':
         this.#count(kind, null)
-        if (!cluster.plan.syncFlush) cluster.judge.allLosePower()
+        if (!cluster.plan.syncFlush) cluster.checker.allLosePower()
         for (const machine of cluster.brokers) this.#powerLoss(machine)
         break
       case 'isolate':
@@ -298,7 +298,7 @@ export class Faults {
         const operations = { failWrite: 'write', failSync: 'sync', failRead: 'read' } as const
         this.#count(kind, this.#victim)
         cluster.mayEnd.add(this.#victim)
-        cluster.judge.harmed(this.#victim)
+        cluster.checker.harmed(this.#victim)
         const path = dice.pick(['', '/raft/data/', '/raft/index', '/consumequeue/'])
         this.#victim.disk.failNext(operations[kind], 'EIO', { path })
         break
@@ -433,13 +433,13 @@ export class Faults {
   #wipe(): void {
     const cluster = this.#cluster
     const victim = this.#victim
-    if (this.#wiped || cluster.judge.committedCount === 0) return
+    if (this.#wiped || cluster.checker.committedCount === 0) return
     if (cluster.brokers.some(machine => !cluster.running.has(machine))) return
     this.#wiped = true
     this.#count('wipe', victim)
     cluster.mayEnd.add(victim)
     this.#kill(victim)
-    cluster.judge.wiped(victim)
+    cluster.checker.wiped(victim)
     victim.disk.wipe()
     victim.disk.foreignBytes = 0
     victim.state.wipe()
@@ -487,7 +487,7 @@ export class Faults {
    * follower lacks, and that may be what nobody else has.
    */
   #rotAtStart(): void {
-    const { judge, log, mayEnd } = this.#cluster
+    const { checker, log, mayEnd } = this.#cluster
     const victim = this.#victim
     const dice = this.#dice
     const last = newestSegment(victim)
@@ -495,7 +495,7 @@ export class Faults {
     const at = Math.max(0, last.end - 1 - dice.below(2048))
     if (victim.disk.contents(last.path)[at] === 0) return
     this.#count('rotAtStart', victim, `${last.path} at ${at}`)
-    judge.harmed(victim)
+    checker.harmed(victim)
     mayEnd.add(victim)
     log.add('FAULT', 'faults', `${last.path}, bit at ${at}`)
     victim.disk.corrupt(last.path, at, 1 << dice.below(8))
@@ -506,13 +506,13 @@ export class Faults {
    * the log was written last.
    */
   #rot(): void {
-    const { judge, log, mayEnd } = this.#cluster
+    const { checker, log, mayEnd } = this.#cluster
     const victim = this.#victim
     const dice = this.#dice
     const { disk } = victim
     const paths = disk.paths().filter(path => isRotten(path) && disk.contents(path).length > 0)
     if (paths.length === 0) return
-    judge.harmed(victim)
+    checker.harmed(victim)
     mayEnd.add(victim)
     const last = newestSegment(victim)
     const atEnd = last !== undefined && dice.chance(0.4)

@@ -145,9 +145,9 @@ export class Evaluate {
   }
 
   /** Another entry is committed where one was lost: the old entry and all after it are void. */
-  #forgetFrom(index: number): void {
+  #dropFrom(index: number): void {
     this.#committed.length = index - 1
-    this.#o.archive?.forgetFrom(index)
+    this.#o.archive?.dropFrom(index)
     for (const at of this.#states.keys()) if (at >= index) this.#states.delete(at)
     for (const member of this.#members.values()) {
       member.appliedEver = Math.min(member.appliedEver, index - 1)
@@ -300,7 +300,7 @@ export class Evaluate {
       const same = before.crc === crc && before.term === entry.term
       if (same) this.#tentativeFrom = entry.index + 1
       else {
-        this.#forgetFrom(entry.index)
+        this.#dropFrom(entry.index)
         before = undefined
       }
     }

@@ -160,13 +160,13 @@ export class KeyClients {
 
   /** Checks a delivery. One that is not `inTime` may have been overtaken on its way. */
   #saw(message: PoppedMessage, inTime: boolean): Head {
-    const { judge, archive } = this.#cluster
+    const { checker, archive } = this.#cluster
     const body = message.body.toString()
     const key = body.split(' ')[0]!
     const position = message.commitLogOffset
     const head = this.#heads.get(key) ?? { position: -1, state: 'done' }
     this.#delivered.add(body)
-    if (inTime && judge.lossesMs.length === 0) {
+    if (inTime && checker.lossesMs.length === 0) {
       if (position < head.position) this.#cluster.violation(`${body} came after a later message`)
       if (position === head.position && head.state === 'done')
         this.#cluster.violation(`${body} came again after it was acknowledged`)

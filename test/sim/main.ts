@@ -16,7 +16,7 @@ import { Campaign, type Depth } from './campaign.ts'
 import { replayCore, usualCore } from './coreRun.ts'
 import { CLUSTER_EXPECTED, CORE_EXPECTED } from './expected.ts'
 import { replayCluster } from './minimize.ts'
-import { type FaultKind, isFaultKind, type Expected } from './plan.ts'
+import { type Expected, type FaultKind, isFaultKind } from './plan.ts'
 import type { RunCut } from './run.ts'
 import { parseRanges } from './shrink.ts'
 
@@ -34,7 +34,7 @@ interface Options {
   steps?: number
   until?: number
   onlyFaults?: ReadonlySet<string>
-  onlyLanes?: ReadonlySet<string>
+  onlySenders?: ReadonlySet<string>
   onlySteps?: readonly number[]
 }
 
@@ -97,7 +97,7 @@ async function playOne(seed: number): Promise<boolean> {
   const cut: RunCut = {
     untilMs: values.until ?? null,
     faults: values.onlyFaults ?? null,
-    lanes: values.onlyLanes ?? null
+    senders: values.onlySenders ?? null
   }
   return replayCluster(seed, cut, expected, minimize, values.lines, print)
 }

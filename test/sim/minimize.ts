@@ -7,12 +7,12 @@ import { shrinkCount, shrinkList } from './shrink.ts'
 
 export function clusterCommand(
   seed: number,
-  { untilMs, faults, lanes }: RunCut,
+  { untilMs, faults, senders }: RunCut,
   expected: Expected
 ): string {
   const until = untilMs === null ? '' : ` --until ${untilMs}`
   const kept = faults === null ? '' : ` --only-faults '${[...faults].join()}'`
-  const working = lanes === null ? '' : ` --only-lanes '${[...lanes].join()}'`
+  const working = senders === null ? '' : ` --only-lanes '${[...senders].join()}'`
   const asked = expected.faults.length === 0 ? '' : ` --with ${expected.faults.join()}`
   const flush = expected.flush === null ? '' : ` --flush ${expected.flush}`
   return `npm run sim -- --seed ${seed}${asked}${flush}${until}${kept}${working}`
@@ -39,16 +39,16 @@ export async function minimizeCluster(
     fails({ ...WHOLE_RUN, untilMs: ms })
   )
   const short = { ...WHOLE_RUN, untilMs }
-  const { happened, lanes } = await runSeed(seed, undefined, short, expected)
+  const { happened, senders } = await runSeed(seed, undefined, short, expected)
   const keptFaults = await shrinkList([...new Set(happened)], kept =>
     fails({ ...short, faults: new Set(kept) })
   )
   const few = { ...short, faults: new Set(keptFaults) }
-  const keptSenders = await shrinkList(lanes, kept => fails({ ...few, lanes: new Set(kept) }))
+  const keptSenders = await shrinkList(senders, kept => fails({ ...few, senders: new Set(kept) }))
   print(
-    `${plays} runs: ${keptFaults.length} of ${happened.length} faults and ${keptSenders.length} of ${lanes.length} clients are left`
+    `${plays} runs: ${keptFaults.length} of ${happened.length} faults and ${keptSenders.length} of ${senders.length} clients are left`
   )
-  return { ...few, lanes: new Set(keptSenders) }
+  return { ...few, senders: new Set(keptSenders) }
 }
 
 /** Prints the run's plan, the end of its log and its result. Returns true if it passed. */

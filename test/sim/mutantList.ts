@@ -450,19 +450,19 @@ export const MUTANTS: readonly Mutant[] = [
     'H1',
     'a block from the bucket is used whatever its checksum',
     'test',
-    'history/downloads.js',
+    'tiered/downloads.js',
     '!== crcs[at / BLOCK_BYTES]',
     '< 0',
-    { test: 'history/reading.test.js' }
+    { test: 'tiered/reading.test.js' }
   ),
   one(
     'R-H9',
     'a repeated upload uses the name of the one that stalled',
     'test',
-    'history/attempts.js',
+    'tiered/attempts.js',
     'isOld ? 0 : ++this.highest',
     '0',
-    { test: 'history/verification.test.js' }
+    { test: 'tiered/verification.test.js' }
   ),
   one(
     'H2',
@@ -471,7 +471,7 @@ export const MUTANTS: readonly Mutant[] = [
     'store/retention/trimmer.js',
     'isDue && hasHistory && index !== null',
     'false',
-    { test: 'history/reading.test.js' }
+    { test: 'tiered/reading.test.js' }
   ),
   one(
     'H3',
@@ -480,7 +480,7 @@ export const MUTANTS: readonly Mutant[] = [
     'store/checkpoint/stateDump.js',
     'lacksHistory ? Math.min(lacksFrom, minOffset) : -1',
     '-1',
-    { test: 'history/reading.test.js' }
+    { test: 'tiered/reading.test.js' }
   ),
   one(
     'M36',

@@ -250,7 +250,7 @@ export class SimSocket implements Socket {
   #out: Pipe | null = null
   #in: Pipe | null = null
   #onConnect: () => void = () => {}
-  #reception: ReceiveBuffer | null = null
+  #receiveBuffer: ReceiveBuffer | null = null
   #onDrain: () => void = () => {}
   #onClose: (error: Error | null) => void = () => {}
   #early: Buffer[] = []
@@ -260,7 +260,7 @@ export class SimSocket implements Socket {
   #paused = false
   /** The server's program has set its callbacks. */
   #open = false
-  #wantsDrain = false
+  #needsDrain = false
 
   constructor(network: SimNetwork, process: SimProcess, address: string, port: number) {
     this.#network = network
@@ -280,8 +280,8 @@ export class SimSocket implements Socket {
   onConnect(callback: () => void): void {
     this.#onConnect = callback
   }
-  onData(reception: ReceiveBuffer): void {
-    this.#reception = reception
+  onData(receiveBuffer: ReceiveBuffer): void {
+    this.#receiveBuffer = receiveBuffer
   }
   onDrain(callback: () => void): void {
     this.#onDrain = callback
@@ -297,8 +297,8 @@ export class SimSocket implements Socket {
       return false
     }
     this.#out.write(buffers)
-    this.#wantsDrain = this.#out.waitingBytes > 0
-    return !this.#wantsDrain
+    this.#needsDrain = this.#out.waitingBytes > 0
+    return !this.#needsDrain
   }
 
   pause(): void {
@@ -363,7 +363,7 @@ export class SimSocket implements Socket {
     this.#early = []
     if (early.length > 0 && !this.#closing) {
       this.#out!.write(early)
-      this.#wantsDrain = true
+      this.#needsDrain = true
       if (this.#out!.waitingBytes === 0) this.drained()
     }
     this.#in!.deliverLater()
@@ -375,12 +375,12 @@ export class SimSocket implements Socket {
   }
 
   data(chunk: Buffer): void {
-    if (this.#reception !== null) fill(this.#reception, chunk)
+    if (this.#receiveBuffer !== null) fill(this.#receiveBuffer, chunk)
   }
 
   drained(): void {
-    if (!this.#wantsDrain) return
-    this.#wantsDrain = false
+    if (!this.#needsDrain) return
+    this.#needsDrain = false
     this.app(() => {
       if (!this.isOver && !this.#closing) this.#onDrain()
     })

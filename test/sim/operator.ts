@@ -83,7 +83,7 @@ export class Operator {
     if (cluster.spares.includes(machine)) cluster.join(machine)
     else if (dice.chance(0.5) && this.#isGoneForGood(machine, members)) {
       cluster.kill(machine)
-      cluster.judge.wiped(machine)
+      cluster.checker.wiped(machine)
       machine.disk.wipe()
       machine.state.wipe()
     }

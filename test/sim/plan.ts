@@ -52,7 +52,7 @@ export interface Plan {
   /** Age at which a segment may go; null: nothing goes. */
   readonly reservedMs: number | null
   /** null: the group has no bucket. */
-  readonly history: HistoryPlan | null
+  readonly history: TieredPlan | null
   readonly queueFileBytes: number
   readonly latencyMs: number
   readonly windowBytes: number
@@ -66,10 +66,10 @@ export interface Plan {
   readonly faultyMs: number
   /** Short elections, for runs with many of them; null: the usual ones. */
   readonly raftTimings: Readonly<Record<string, number>> | null
-  readonly lanes: number
-  readonly batchLanes: number
-  readonly delayLanes: number
-  readonly transactionLanes: number
+  readonly senders: number
+  readonly batchSenders: number
+  readonly delaySenders: number
+  readonly transactionSenders: number
   /** Share of deliveries that the shared group sends back to be delivered again. */
   readonly laterShare: number
   readonly pauseMs: number
@@ -77,7 +77,7 @@ export interface Plan {
   readonly orderly: boolean
 }
 
-export interface HistoryPlan {
+export interface TieredPlan {
   /** Age at which a segment leaves the bucket; null: never. */
   readonly reservedMs: number | null
   readonly pointMs: number
@@ -175,10 +175,10 @@ export function drawPlan(seed: number, dice: Dice, expected: Expected = NOTHING_
     spanMaxMs: storm ? 2_000 : 15_000,
     faultyMs: dice.between(5_000, 30_000),
     raftTimings: storm ? STORM_TIMINGS : null,
-    lanes: 1 + dice.below(storm ? 2 : 4),
-    batchLanes: dice.below(3),
-    delayLanes: dice.below(2),
-    transactionLanes: dice.below(2),
+    senders: 1 + dice.below(storm ? 2 : 4),
+    batchSenders: dice.below(3),
+    delaySenders: dice.below(2),
+    transactionSenders: dice.below(2),
     laterShare: dice.chance(0.3) ? 0.1 : 0,
     // Few runs have much traffic: it costs the most time and meets the least.
     pauseMs: storm ? dice.skewed(20, 200) : dice.skewed(dice.chance(0.1) ? 1 : 8, 200),
@@ -186,13 +186,14 @@ export function drawPlan(seed: number, dice: Dice, expected: Expected = NOTHING_
     bodyBytesMax: Math.min(dice.pick(BODY_BYTES), segmentBytes / 16),
     orderly: dice.chance(0.3)
   }
-  if (expected.faults.includes('bucket')) return withHistory(plan, faults, dice.fork('bucket'))
+  if (expected.faults.includes('bucket'))
+    return withTieredStorage(plan, faults, dice.fork('bucket'))
   if (faults.has('trim')) return { ...plan, ...trimmed(later) }
   return mayTrim(plan) ? { ...plan, ...trimmed(later), reservedMs: null } : plan
 }
 
 /** Only `--with bucket` enables tiered storage, so that all other seeds keep their meaning. */
-function withHistory(plan: Plan, faults: Map<FaultKind, number>, dice: Dice): Plan {
+function withTieredStorage(plan: Plan, faults: Map<FaultKind, number>, dice: Dice): Plan {
   // Full disks may leave gaps, which the clients' checks would report as losses. test/tiered covers
   // them.
   faults.delete('smallDisk')
@@ -217,7 +218,7 @@ function trimmed(dice: Dice): Partial<Plan> {
     reservedMs: dice.skewed(100, 3_000),
     pauseMs: dice.skewed(8, TRIMMED_PAUSE_MS_MAX),
     // Waiting messages keep the log, so often there are none.
-    ...(dice.chance(0.5) ? { delayLanes: 0, transactionLanes: 0, laterShare: 0 } : {})
+    ...(dice.chance(0.5) ? { delaySenders: 0, transactionSenders: 0, laterShare: 0 } : {})
   }
 }
 
@@ -235,7 +236,7 @@ export function isFaultKind(name: string): name is FaultKind {
 
 export function describePlan(plan: Plan): string {
   const { faults, raftTimings, history, ...others } = plan
-  const rest = history === null ? others : { ...others, historyMs: history.reservedMs }
+  const rest = history === null ? others : { ...others, tieredMs: history.reservedMs }
   const kinds = [...faults].map(([kind, ms]) => `${kind}/${Math.round(ms)}`)
   const rounded = Object.entries(rest).map(
     ([key, value]) => `${key}=${typeof value === 'number' ? Number(value.toPrecision(4)) : value}`

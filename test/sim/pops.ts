@@ -207,7 +207,7 @@ export class PopClients {
     const { queueId } = message.queue
     const position = `${message.handle.split(' ')[4]} ${queueId}@${message.queueOffset}`
     const before = this.#seen.get(position)
-    const lossless = this.#cluster.judge.lossesMs.length === 0
+    const lossless = this.#cluster.checker.lossesMs.length === 0
     if (before !== undefined && lossless)
       this.#cluster.violation(
         `a pop gave ${position} out twice: ${before.body} (called at ${before.calledMs}) and ${body} (called at ${calledMs})`

@@ -51,7 +51,7 @@ export const RULES: readonly Rule[] = [
     'R-E3',
     'a vote is rejected while a leader is heard',
     `${CORE}/votes.js`,
-    'return VoteReason.hearsLeader'
+    'return VoteReason.hasLeader'
   ),
   rule(
     'R-E4',
@@ -302,7 +302,7 @@ export const RULES: readonly Rule[] = [
     '4.6',
     'a stall of the own loop is no silence',
     `${NODE}/ticker.js`,
-    'this.#clock.turnEnd(() => this.#clock.turnEnd('
+    'this.#clock.atTickEnd(() => this.#clock.atTickEnd('
   ),
   rule(
     '4.6',

@@ -4,7 +4,7 @@ import { Faults } from './faults.ts'
 import { guardGlobals } from './guard.ts'
 import { KeyClients } from './keys.ts'
 import { LightWork } from './lightQueues.ts'
-import { describePlan, drawPlan, NOTHING_EXPECTED, type Plan, type Expected } from './plan.ts'
+import { describePlan, drawPlan, type Expected, NOTHING_EXPECTED, type Plan } from './plan.ts'
 import { PopClients } from './pops.ts'
 import { Steps } from './steps.ts'
 import { Story } from './story.ts'
@@ -23,7 +23,7 @@ const LIGHT_SHARE = 0.3
 /** In which a topic is ordered by key. */
 const KEYS_SHARE = 0.25
 /** In which two members have to go on without the third when the faults are over. */
-const ASIDE_SHARE = 0.3
+const OFFLINE_SHARE = 0.3
 
 export interface RunResult {
   readonly seed: number
@@ -35,7 +35,7 @@ export interface RunResult {
   readonly faults: Readonly<Record<string, number>>
   /** Ids of the faults, in their order. */
   readonly happened: readonly string[]
-  readonly lanes: readonly string[]
+  readonly senders: readonly string[]
   readonly faultyMs: number
   readonly acknowledged: number
   readonly delivered: number
@@ -58,10 +58,10 @@ export interface RunCut {
   /** Faults end so soon, ms. */
   readonly untilMs: number | null
   readonly faults: ReadonlySet<string> | null
-  readonly lanes: ReadonlySet<string> | null
+  readonly senders: ReadonlySet<string> | null
 }
 
-export const WHOLE_RUN: RunCut = { untilMs: null, faults: null, lanes: null }
+export const WHOLE_RUN: RunCut = { untilMs: null, faults: null, senders: null }
 
 /** One whole life of a cluster, decided by the seed alone. `change` alters the plan, for tests. */
 export async function runSeed(
@@ -75,21 +75,21 @@ export async function runSeed(
   const plan = { ...drawn, faultyMs: Math.min(drawn.faultyMs, cut.untilMs ?? drawn.faultyMs) }
   const cluster = new SimCluster(plan, dice.fork('cluster'))
   const faults = new Faults(cluster, dice.fork('faults'), cut.faults)
-  const workload = new Workload(cluster, dice.fork('workload'), cut.lanes)
+  const workload = new Workload(cluster, dice.fork('workload'), cut.senders)
   const popDice = dice.fork('pops')
-  const hasPops = popDice.chance(POP_SHARE) && cut.lanes?.has('pops') !== false
+  const hasPops = popDice.chance(POP_SHARE) && cut.senders?.has('pops') !== false
   const pops = hasPops ? new PopClients(cluster, popDice, workload.consumerProcess) : null
   const stepDice = dice.fork('steps')
-  const hasSteps = stepDice.chance(STEPS_SHARE) && cut.lanes?.has('steps') !== false
+  const hasSteps = stepDice.chance(STEPS_SHARE) && cut.senders?.has('steps') !== false
   const steps = hasSteps ? new Steps(cluster, stepDice, workload.consumerProcess) : null
   const timedDice = dice.fork('timed')
-  const hasTimed = timedDice.chance(TIMED_SHARE) && cut.lanes?.has('timed') !== false
+  const hasTimed = timedDice.chance(TIMED_SHARE) && cut.senders?.has('timed') !== false
   const timed = hasTimed ? new TimedClient(cluster, timedDice, workload.consumerProcess) : null
   const lightDice = dice.fork('light')
-  const hasLight = lightDice.chance(LIGHT_SHARE) && cut.lanes?.has('light') !== false
+  const hasLight = lightDice.chance(LIGHT_SHARE) && cut.senders?.has('light') !== false
   const light = hasLight ? new LightWork(cluster, lightDice, workload.consumerProcess) : null
   const keyDice = dice.fork('keys')
-  const hasKeys = keyDice.chance(KEYS_SHARE) && cut.lanes?.has('keys') !== false
+  const hasKeys = keyDice.chance(KEYS_SHARE) && cut.senders?.has('keys') !== false
   const keys = hasKeys ? new KeyClients(cluster, keyDice, workload.consumerProcess) : null
   const others = [
     hasPops ? 'pops' : '',
@@ -98,7 +98,7 @@ export async function runSeed(
     hasLight ? 'light' : '',
     hasKeys ? 'keys' : ''
   ]
-  const { scheduler, judge } = cluster
+  const { scheduler, checker } = cluster
   const rejected = (error: unknown): void => {
     cluster.violation(`a rejection that nobody handled: ${describe(error)}`)
   }
@@ -108,13 +108,13 @@ export async function runSeed(
   scheduler.afterEvent = () => {
     if (--countdown > 0) return
     countdown = CHECK_EVERY_EVENTS
-    judge.look()
+    checker.look()
   }
-  const asideDice = dice.fork('aside')
+  const offlineDice = dice.fork('aside')
   const mayStayDown = !plan.faults.has('members') && !plan.faults.has('wipe')
-  const aside =
-    asideDice.chance(ASIDE_SHARE) && mayStayDown ? asideDice.pick(cluster.brokers) : null
-  const story = new Story(cluster, faults, workload, { pops, steps, timed, light, keys }, aside)
+  const offline =
+    offlineDice.chance(OFFLINE_SHARE) && mayStayDown ? offlineDice.pick(cluster.brokers) : null
+  const story = new Story(cluster, faults, workload, { pops, steps, timed, light, keys }, offline)
   scheduler.after(0, null, 'sim', () => {
     story.tell().then(
       () => scheduler.stop(),
@@ -144,16 +144,16 @@ export async function runSeed(
       ...story.counts
     ]),
     happened: faults.happened,
-    lanes: [...workload.laneNames, ...others.filter(name => name !== '')],
+    senders: [...workload.senderNames, ...others.filter(name => name !== '')],
     faultyMs: plan.faultyMs,
     acknowledged: workload.acknowledged.length,
     delivered: workload.delivered.length,
     duplicates: story.duplicates,
     trimmed: story.trimmed,
     gone: story.gone,
-    committedEntries: judge.committedCount,
-    statesCompared: judge.statesCompared,
-    elections: judge.electionsWon,
+    committedEntries: checker.committedCount,
+    statesCompared: checker.statesCompared,
+    elections: checker.electionsWon,
     registerReads: workload.registerReads,
     fatals: cluster.fatals,
     lines: cluster.log.lines

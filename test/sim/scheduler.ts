@@ -29,7 +29,7 @@ const KIND_NUMBERS: Readonly<Record<EventKind, number>> = {
 /** Taken before a run replaces it by something that rejects. */
 const realSetImmediate = setImmediate
 /** Yields to the real event loop after this many events, for a parent's message or a signal. */
-const EVENTS_A_TURN = 256
+const EVENTS_PER_TICK = 256
 
 /**
  * Runs all ready promises and `process.nextTick` callbacks, as Node.js does between two event loop
@@ -90,7 +90,7 @@ export class Scheduler {
     return new Promise((resolve, reject) => {
       const turn = (): void => {
         try {
-          for (let i = 0; i < EVENTS_A_TURN; i++) {
+          for (let i = 0; i < EVENTS_PER_TICK; i++) {
             const event = this.#stopped ? null : this.#pop()
             if (event === null || event.atMs > untilMs) {
               resolve(this.#stopped ? 'stopped' : event === null ? 'idle' : 'timeUp')

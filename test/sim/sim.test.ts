@@ -49,10 +49,10 @@ t.test(
   thorough,
   async t => {
     const there = await traceInOtherProcess(TRACED_SEED)
-    const cut = { untilMs: TRACED_MS, faults: null, lanes: new Set(['send0']) }
+    const cut = { untilMs: TRACED_MS, faults: null, senders: new Set(['send0']) }
     t.match(there, /^[0-9a-f]{16}$/)
     t.equal((await runSeed(TRACED_SEED, undefined, cut)).traceHash, there)
-    const idle = { untilMs: 0, faults: new Set<string>(), lanes: new Set<string>() }
+    const idle = { untilMs: 0, faults: new Set<string>(), senders: new Set<string>() }
     const one = await runSeed(TRACED_SEED, undefined, idle)
     t.not((await runSeed(TRACED_SEED + 1, undefined, idle)).traceHash, one.traceHash)
   }
@@ -71,13 +71,13 @@ t.test('every counted rule and every planted bug has its location in the program
 t.test('a seed makes a run that can be made short', async t => {
   const short = (plan: Plan): Plan => ({ ...plan, faultyMs: 3_000 })
   const whole = await runSeed(SHORT_SEED, short)
-  const cut = { untilMs: null, faults: new Set(whole.happened), lanes: new Set(whole.lanes) }
+  const cut = { untilMs: null, faults: new Set(whole.happened), senders: new Set(whole.senders) }
   const again = await runSeed(SHORT_SEED, short, cut)
   t.equal(again.traceHash, whole.traceHash, 'all faults and lanes by name are the whole run')
   const less = await runSeed(TRACED_SEED, undefined, {
     ...cut,
     faults: new Set(),
-    lanes: new Set()
+    senders: new Set()
   })
   t.strictSame([less.happened, less.acknowledged, less.violations], [[], 0, []])
 })
@@ -98,7 +98,7 @@ t.test('a run without faults is calm', thorough, async t => {
 })
 
 t.test('messages are delivered on time soon after all clocks were corrected', async t => {
-  const timed = { untilMs: null, faults: null, lanes: new Set(['timed']) }
+  const timed = { untilMs: null, faults: null, senders: new Set(['timed']) }
   const jumping = (plan: Plan): Plan => ({
     ...plan,
     faults: new Map([['clocksJump', 500]]),
@@ -133,7 +133,7 @@ t.test('an orderly group that sends messages back keeps up with the senders', th
 t.test('a group whose log is trimmed and whose members change is whole in the end', async t => {
   // Waiting messages keep the log: none of these clients sends any.
   const senders = new Set(['send0', 'batch0', 'register0', 'sample', 'steps'])
-  const cut = { untilMs: null, faults: null, lanes: senders }
+  const cut = { untilMs: null, faults: null, senders }
   const operated = (plan: Plan): Plan => ({
     ...plan,
     faults: new Map([
@@ -159,7 +159,7 @@ t.test('a group whose log is trimmed and whose members change is whole in the en
 
 t.test('the checkers of stored offsets hold when a power loss begins an epoch', async t => {
   const senders = new Set(['register0', 'register1', 'steps'])
-  const cut = { untilMs: 10_000, faults: new Set(['powerLossAll:1']), lanes: senders }
+  const cut = { untilMs: 10_000, faults: new Set(['powerLossAll:1']), senders }
   const expected = { faults: ['transfer'], flush: null } as const
   const { violations, lines, registerReads } = await runSeed(EPOCH_SEED, undefined, cut, expected)
   t.strictSame(violations, [])
@@ -168,7 +168,7 @@ t.test('the checkers of stored offsets hold when a power loss begins an epoch', 
 })
 
 t.test('messages lost to small disks are reported to the operator', async t => {
-  const cut = { untilMs: null, faults: null, lanes: new Set(['send0', 'batch0']) }
+  const cut = { untilMs: null, faults: null, senders: new Set(['send0', 'batch0']) }
   const tight = (plan: Plan): Plan => ({
     ...plan,
     faults: new Map([
@@ -195,14 +195,14 @@ t.test('messages lost to small disks are reported to the operator', async t => {
 })
 
 t.test("a log's disk contents are queried from the last process that had it", t => {
-  const { judge, machine, violations } = evaluateOfOne()
+  const { checker, machine, violations } = evaluateOfOne()
   const process = (starts: number, ends: number, stopReason: string | null): void => {
     let status = { lastIndex: starts, durableIndex: starts, stopReason: null as string | null }
     const node = { term: 1, status: () => ({ ...status, trouble: null, commitIndex: 0 }) }
-    judge.opened(machine, node as unknown as RaftNode)
+    checker.opened(machine, node as unknown as RaftNode)
     status = { lastIndex: ends, durableIndex: ends, stopReason }
-    judge.closing(machine)
-    judge.closed(machine)
+    checker.closing(machine)
+    checker.closed(machine)
   }
   process(0, 159, null)
   process(159, 158, 'stopped')
@@ -216,15 +216,15 @@ t.test("a log's disk contents are queried from the last process that had it", t 
 })
 
 t.test('a member that recovered before the power went is not asked to recover still', t => {
-  const { judge, machine, violations } = evaluateOfOne()
+  const { checker, machine, violations } = evaluateOfOne()
   const process = (starts: string | null, ends: string | null): void => {
     let fault = starts
     const status = { lastIndex: 9, durableIndex: 9, stopReason: null, commitIndex: 0 }
     const node = { term: 1, status: () => ({ ...status, trouble: fault }) }
-    judge.opened(machine, node as unknown as RaftNode)
+    checker.opened(machine, node as unknown as RaftNode)
     fault = ends
-    judge.closing(machine, true)
-    judge.closed(machine)
+    checker.closing(machine, true)
+    checker.closed(machine)
   }
   process('recovering', 'recovering')
   process('recovering', null)
@@ -297,7 +297,7 @@ t.test('nothing that was acknowledged is lost in a share of disturbed clusters',
 })
 
 /** A judge of a group of one machine, `n0`. */
-function evaluateOfOne(): { judge: Evaluate; machine: Machine; violations: string[] } {
+function evaluateOfOne(): { checker: Evaluate; machine: Machine; violations: string[] } {
   const violations: string[] = []
   const evaluate = new Evaluate({
     syncFlush: false,
@@ -310,5 +310,5 @@ function evaluateOfOne(): { judge: Evaluate; machine: Machine; violations: strin
   })
   const machine = { name: 'n0' } as Machine
   evaluate.add(machine)
-  return { judge: evaluate, machine, violations }
+  return { checker: evaluate, machine, violations }
 }

@@ -3,7 +3,7 @@ import type { LogFields, Logger } from '../../src/platform/index.ts'
 const LINES_MAX = 400
 
 /** The last lines of all processes, for the report of a failing run. */
-export class LogBook {
+export class LogRecorder {
   readonly lines: string[] = []
   errors = 0
   /** Hears of each line. */

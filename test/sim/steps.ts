@@ -129,7 +129,7 @@ export class Steps {
     if (response?.code !== ResponseCode.SUCCESS) return sure === 0 && response !== null
     const offset = Number(response.extFields?.['offset'])
     this.#note(`read ${offset} at ${address}`)
-    if (this.#cluster.judge.lossesMs.length > 0) return true
+    if (this.#cluster.checker.lossesMs.length > 0) return true
     if (offset < sure || offset > this.#tried) {
       this.#cluster.violation(
         `an offset of ${offset} is stored, ${sure} was committed and ${this.#tried} the highest that was asked for`

@@ -12,7 +12,6 @@ import {
 } from './clientChecks.ts'
 import type { SimCluster } from './cluster.ts'
 import type { Faults } from './faults.ts'
-import { HistoryEvaluate } from './tiered.ts'
 import { stateText } from './invariants.ts'
 import { KEY_TOPIC, type KeyClients } from './keys.ts'
 import type { LightWork } from './lightQueues.ts'
@@ -20,6 +19,7 @@ import type { Machine } from './machine.ts'
 import type { FaultKind } from './plan.ts'
 import { POP_GROUP, POP_TOPIC, type PopClients } from './pops.ts'
 import type { Steps } from './steps.ts'
+import { TieredChecker } from './tiered.ts'
 import { TIMED_TOPIC, type TimedClient, type Waited } from './timers.ts'
 import {
   DELAYED_TOPIC,
@@ -52,7 +52,7 @@ const CHECK_MS = 50
 const LATE_MS_MAX = 1_000
 /** For two members to become whole, and then to go on without the third; the longest time without an acknowledgement meanwhile. */
 const WHOLE_MS = 20_000
-const ASIDE_MS = 5_000
+const OFFLINE_MS = 5_000
 const UNACKNOWLEDGED_MS_MAX = 15_000
 /** Longer than two flushes of ASYNC_FLUSH, slow ones too. */
 const TOPICS_SYNCED_MS = 2_000
@@ -87,7 +87,7 @@ export class Story {
   readonly #timed: TimedClient | null
   readonly #light: LightWork | null
   readonly #keys: KeyClients | null
-  readonly #aside: Machine | null
+  readonly #offline: Machine | null
 
   /** `aside` is the member that stays down for a while after the faults end. */
   constructor(
@@ -95,9 +95,9 @@ export class Story {
     faults: Faults,
     workload: Workload,
     others: Others,
-    aside: Machine | null
+    offline: Machine | null
   ) {
-    this.#aside = aside
+    this.#offline = offline
     this.#cluster = cluster
     this.#faults = faults
     this.#workload = workload
@@ -111,7 +111,7 @@ export class Story {
   async tell(): Promise<void> {
     const cluster = this.#cluster
     const workload = this.#workload
-    const history = cluster.bucket === null ? null : new HistoryEvaluate(cluster, cluster.bucket)
+    const history = cluster.bucket === null ? null : new TieredChecker(cluster, cluster.bucket)
     cluster.startAll()
     await this.#within(START_MS, 'the cluster comes up', workload.start())
     if (this.#pops !== null) await this.#within(START_MS, 'POP clients start', this.#pops.start())
@@ -125,7 +125,7 @@ export class Story {
     if (!cluster.plan.syncFlush) await cluster.scheduler.delay(TOPICS_SYNCED_MS)
     this.#faults.start()
     await cluster.scheduler.delay(cluster.plan.faultyMs)
-    if (this.#aside !== null) await this.#goOnWithout(this.#aside)
+    if (this.#offline !== null) await this.#goOnWithout(this.#offline)
     this.#faults.heal()
     cluster.log.add('CALM', 'faults', 'everything is whole from here on')
     await this.#until('a leader', () => cluster.leader() !== null)
@@ -142,7 +142,7 @@ export class Story {
     if (history !== null) await this.#indexed()
     // A request that timed out at the client may still be in flight through a stalled member.
     if (this.#maySleep()) await cluster.scheduler.delay(SETTLE_MS)
-    const losses: Losses = { lossesMs: cluster.judge.lossesMs, mayOvertake: this.#mayOvertake() }
+    const losses: Losses = { lossesMs: cluster.checker.lossesMs, mayOvertake: this.#mayOvertake() }
     const lossless = losses.lossesMs.length === 0
     const readable = await this.#within(CALM_MS, 'everything can be read', workload.readAll())
     const trimmed = this.#trimmed(TOPIC, readable).map(({ queueId, queueOffset, body }) => ({
@@ -201,9 +201,9 @@ export class Story {
     if (cluster.plan.faults.has('noNameServer')) await this.#leaveUnlisted()
     await this.#until('all members are equal', () => this.#equal())
     if (lossless) this.gone = workload.unconsumed(trimmed)
-    await this.#faults.disks.judge(this.gone)
+    await this.#faults.disks.checker(this.gone)
     await this.#compareUnits()
-    if (history !== null) await this.#evaluateHistory(history)
+    if (history !== null) await this.#checkTieredStorage(history)
   }
 
   /** Waits until all members have the group's state, and have indexed its tiered storage. */
@@ -214,7 +214,7 @@ export class Story {
     })
   }
 
-  async #evaluateHistory(history: HistoryEvaluate): Promise<void> {
+  async #checkTieredStorage(history: TieredChecker): Promise<void> {
     await this.#indexed()
     const stores = this.#memberStores()!
     await this.#until('the history has a point', () => stores[0]!.tables.tiered.head?.point != null)
@@ -278,7 +278,7 @@ export class Story {
     const wholeMs = scheduler.nowMs
     let seen = acknowledged.length
     let seenMs = wholeMs
-    while (scheduler.nowMs - wholeMs < ASIDE_MS || seenMs === wholeMs) {
+    while (scheduler.nowMs - wholeMs < OFFLINE_MS || seenMs === wholeMs) {
       await scheduler.delay(CHECK_MS)
       if (!areWhole()) return
       if (acknowledged.length > seen) {
@@ -456,11 +456,11 @@ export class Story {
   }
 
   #equal(): boolean {
-    const { judge } = this.#cluster
+    const { checker } = this.#cluster
     const stores = this.#memberStores()
     if (stores === null) return false
     const statuses = stores.map(store => store.raft.status())
-    if (statuses.some(status => status.appliedIndex !== judge.committedCount)) return false
+    if (statuses.some(status => status.appliedIndex !== checker.committedCount)) return false
     if (statuses.some(status => status.trouble !== null)) return false
     const [first, ...others] = stores.map(stateText)
     for (const [at, other] of others.entries()) {

@@ -1,13 +1,13 @@
 /** Checks the rules R-H1 to R-H7 and R-H9 in runs with a bucket. */
 import { crc32 } from 'node:zlib'
-import { BucketError, scatter } from '../../src/tiered/bucket.ts'
-import { attemptAt, partName, sumsName } from '../../src/tiered/layout.ts'
 import { decodeStoredMessage, decodeStoredMessages } from '../../src/protocol/index.ts'
-import { entryHeaderCrc, isEntryValid, entrySize, type Manifest } from '../../src/raft/index.ts'
+import { entryHeaderCrc, entrySize, isEntryValid, type Manifest } from '../../src/raft/index.ts'
 import { readStateParts } from '../../src/store/backup/backupFiles.ts'
 import { readPoints } from '../../src/store/backup/backupPoints.ts'
 import { StoredBytes } from '../../src/store/backup/storedBytes.ts'
 import { type BackupTarget, planBackupRestore, type Store } from '../../src/store/index.ts'
+import { BucketError, scatter } from '../../src/tiered/bucket.ts'
+import { attemptAt, partName, sumsName } from '../../src/tiered/layout.ts'
 import { type Archived, archived } from './archive.ts'
 import type { SimBucket } from './bucket.ts'
 import type { SimCluster } from './cluster.ts'
@@ -36,7 +36,7 @@ export function targetOf(
   }
 }
 
-export class HistoryEvaluate {
+export class TieredChecker {
   readonly #cluster: SimCluster
   readonly #bucket: SimBucket
   /** CRC of everything that was ever written to a part or its checksums. */

@@ -62,7 +62,7 @@ export class Workload {
   readonly ends = new Map<number, Operation<QueueCall>[]>()
   /** Sent back, and not delivered again yet. */
   readonly owedAgain = new Set<string>()
-  readonly laneNames: string[] = []
+  readonly senderNames: string[] = []
   /** A client sends one message after the other. */
   sends: boolean = false
   /** Deliveries of the orderly consumer, by queue. */
@@ -140,19 +140,19 @@ export class Workload {
         checkLocal: ({ body }) => this.#verdict(body.toString())
       }
     })
-    const clients = [...registers, ...(plan.transactionLanes > 0 ? [transactions] : [])]
+    const clients = [...registers, ...(plan.transactionSenders > 0 ? [transactions] : [])]
     for (const client of clients) await this.#patiently(() => client.start())
     this.#closers.push(admin, producer, reader, ...clients, ...members)
-    for (let sender = 0; sender < plan.lanes; sender++) {
+    for (let sender = 0; sender < plan.senders; sender++) {
       this.#begin(`send${sender}`, dice => this.#sender(producer, sender, dice))
     }
-    for (let i = 0; i < plan.batchLanes; i++) {
-      this.#begin(`batch${i}`, dice => this.#batchSender(producer, plan.lanes + i, dice))
+    for (let i = 0; i < plan.batchSenders; i++) {
+      this.#begin(`batch${i}`, dice => this.#batchSender(producer, plan.senders + i, dice))
     }
-    for (let i = 0; i < plan.delayLanes; i++) {
+    for (let i = 0; i < plan.delaySenders; i++) {
       this.#begin(`delay${i}`, dice => this.#delaySender(producer, i, dice))
     }
-    for (let i = 0; i < plan.transactionLanes; i++) {
+    for (let i = 0; i < plan.transactionSenders; i++) {
       this.#begin(`transaction${i}`, dice => this.#transactionSender(transactions, i, dice))
     }
     for (const [i, register] of registers.entries()) {
@@ -166,7 +166,7 @@ export class Workload {
    * Each client loop has its own random generator, so that omitting one does not affect the others.
    */
   #begin(name: string, run: (dice: Dice) => Promise<void>): void {
-    this.laneNames.push(name)
+    this.senderNames.push(name)
     if (this.#only?.has(name) === false) return
     this.sends ||= name.startsWith('send')
     const sender = run(this.#dice.fork(name))
@@ -303,9 +303,14 @@ export class Workload {
     const { queueId, queueOffset } = seen
     const highest = this.#delivered.get(queueId) ?? -1
     this.#delivered.set(queueId, Math.max(highest, queueOffset))
-    const { plan, judge } = this.#cluster
-    const isGap = queueOffset > highest + 1 && queueOffset > judge.trimmedTo(TOPIC, queueId)
-    if (plan.orderly && isGap && !isLeap(highest + 1, queueOffset) && judge.lossesMs.length === 0) {
+    const { plan, checker } = this.#cluster
+    const isGap = queueOffset > highest + 1 && queueOffset > checker.trimmedTo(TOPIC, queueId)
+    if (
+      plan.orderly &&
+      isGap &&
+      !isLeap(highest + 1, queueOffset) &&
+      checker.lossesMs.length === 0
+    ) {
       this.#cluster.violation(
         `an orderly consumer got ${queueId}@${queueOffset} behind ${queueId}@${highest}`
       )
@@ -357,7 +362,15 @@ export class Workload {
   ): void {
     const atMs = this.#process.platform.clock.monotonicMs()
     const returnMs = this.#nowMs
-    this.acknowledged.push({ lane: sender, sequence, queueId, queueOffset, atMs, callMs, returnMs })
+    this.acknowledged.push({
+      sender,
+      sequence,
+      queueId,
+      queueOffset,
+      atMs,
+      callMs,
+      returnMs
+    })
   }
 
   async #batchSender(producer: Producer, sender: number, dice: Dice): Promise<void> {

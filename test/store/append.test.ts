@@ -515,7 +515,7 @@ t.test('a full disk rejects sends and takes commands', async t => {
   ] as const) {
     freeBytes = free
     // A disk check reads files, and one may be in progress.
-    for (const end = node.spaceLooks + 2; node.spaceLooks < end; ) {
+    for (const end = node.spaceChecks + 2; node.spaceChecks < end; ) {
       clock.advance(1_000)
       await new Promise(resolve => setImmediate(resolve))
     }

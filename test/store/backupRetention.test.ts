@@ -1,5 +1,4 @@
 import t from 'tap'
-import { BucketError, scatter } from '../../src/tiered/bucket.ts'
 import { encodeManifest, type Manifest } from '../../src/raft/log/manifest.ts'
 import { StoredBytes } from '../../src/store/backup/storedBytes.ts'
 import {
@@ -8,6 +7,7 @@ import {
   planBackupRestore,
   takeBackup
 } from '../../src/store/index.ts'
+import { BucketError, scatter } from '../../src/tiered/bucket.ts'
 
 const SEGMENT_BYTES = 1_000
 const ENTRY_BYTES = 100

@@ -55,7 +55,7 @@ async function trim({ store, log }: Opened): Promise<void> {
 }
 
 /** Relocates all latest messages into their own segment, and deletes everything before it. */
-async function turnOver(
+async function nextTick(
   opened: Opened,
   meanwhile = async (): Promise<unknown> => 0
 ): Promise<void> {
@@ -171,9 +171,9 @@ async function run(t: Test, directory: string, seed: number): Promise<void> {
     [4, () => leader.store.checkpoint()],
     [4, () => Promise.all([leader.store.checkpoint(), write()])],
     [4, () => trim(leader)],
-    [5, () => turnOver(leader, write)],
-    [2, () => turnOver(leader, () => turnOver(leader, write))],
-    [0.5, () => turnOver(leader, () => create().then(write))],
+    [5, () => nextTick(leader, write)],
+    [2, () => nextTick(leader, () => nextTick(leader, write))],
+    [0.5, () => nextTick(leader, () => create().then(write))],
     [3, restart],
     [8, follow],
     [2, () => replica.store.checkpoint()],
@@ -208,7 +208,7 @@ async function run(t: Test, directory: string, seed: number): Promise<void> {
     await slow.commit(leader.store)
     const end = leader.store.runtime().logEndPosition
     // The second one ends the tombstones.
-    for (let i = 0; i < 2; i++) await turnOver(leader)
+    for (let i = 0; i < 2; i++) await nextTick(leader)
     mustHold('a new consumer', await new Cache().readAll(leader.store))
     follow()
     // Each one clears a deleted topic.
@@ -236,8 +236,8 @@ t.test('a copy that a newer message has overtaken does not count', async t => {
   const leader = await opened(t)
   const { store } = leader
   for (const key of ['a', 'b', 'c']) await put(store, key, `old ${key}`)
-  await turnOver(leader, () => Promise.all([put(store, 'a', 'new a'), put(store, 'b', '')]))
-  await turnOver(leader)
+  await nextTick(leader, () => Promise.all([put(store, 'a', 'new a'), put(store, 'b', '')]))
+  await nextTick(leader)
   t.strictSame(bodies(await pull(store, {})), ['old c', 'new a', ''])
 })
 
@@ -247,7 +247,7 @@ t.test('a consumer that reads a deleted value just before the trim gets the tomb
   await put(store, 'a', '1')
   await put(store, 'a', '')
   const cache = new Cache()
-  await turnOver(leader, () => cache.read(store, 0, 1))
+  await nextTick(leader, () => cache.read(store, 0, 1))
   t.equal(cache.values.size, 1)
   t.equal((await cache.readAll(store)).size, 0)
 })
@@ -285,7 +285,7 @@ t.test('a pull that a trim overtakes continues with the copies', async t => {
   const read = log.read.bind(log)
   log.read = async (position, length) => {
     log.read = read
-    await turnOver(leader)
+    await nextTick(leader)
     return await read(position, length)
   }
   t.strictSame(bodies(await pull(store, {})), ['1'])
@@ -338,7 +338,7 @@ t.test('a pop skips a wide gap before it takes messages', async t => {
   const leader = await opened(t)
   const { store } = leader
   for (const key of 'aaaabccccd') await put(store, key, key)
-  await turnOver(leader)
+  await nextTick(leader)
   t.match(await pull(store, { maxSpan: 3 }), { status: 'OFFSET_TOO_SMALL', nextBeginOffset: 3 })
   const near = await pull(store, { offset: 3, maxSpan: 3 })
   t.strictSame([bodies(near), near.nextBeginOffset], [['a', 'b'], 8])

@@ -336,9 +336,9 @@ t.test('a pull that waits gets the messages of a damaged queue', async t => {
   log.damagedFrom = log.entries[2]!.position
   const again = await open({ ...first, directory })
   await t.rejects(pull(again.store, { repairTimeoutMs: 20 }), /rebuilt/, 'not for ever')
-  const patient = pull(again.store, { repairTimeoutMs: 20_000 })
+  const longTimeout = pull(again.store, { repairTimeoutMs: 20_000 })
   log.damagedFrom = Number.MAX_SAFE_INTEGER
-  t.equal(bodies(await patient)[0], 'body 0')
+  t.equal(bodies(await longTimeout)[0], 'body 0')
   await again.store.stop()
 })
 
@@ -359,7 +359,7 @@ t.test('data that cannot be rebuilt does not block the rest', async t => {
   log.readEntries = async (from, bytes) =>
     (await readEntries(from, bytes)).filter(({ index }) => index !== lost.index)
   const again = await open({ ...first, directory })
-  const expected = { offset: 100, patienceMs: 1 }
+  const expected = { offset: 100, repairTimeoutMs: 1 }
   await t.rejects(pull(again.store, expected), /rebuilt/)
   await t.rejects(pull(again.store, { topic: 'A' }), /rebuilt/)
   const query = { topic: 'T', key: 'key7', maxMessages: 5, beginTimestamp: 0, endTimestamp: 1e15 }

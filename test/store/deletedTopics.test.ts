@@ -1,9 +1,9 @@
 import t from 'tap'
 import { newTopic } from '../../src/broker/metadata/topics/index.ts'
 import { SystemTopic } from '../../src/protocol/index.ts'
-import { DELETED_NAMES_MAX } from '../../src/store/tiered/tiered.ts'
 import type { Command } from '../../src/store/state/commands.ts'
 import { createTables } from '../../src/store/state/tables.ts'
+import { DELETED_NAMES_MAX } from '../../src/store/tiered/tiered.ts'
 
 t.test('tiered storage that never expires keeps a limited number of deleted names', async t => {
   const tables = createTables()

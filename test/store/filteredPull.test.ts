@@ -128,8 +128,8 @@ t.test(
     await t.rejects(pull(store, { filter, offset: 3 }), /nothing to read/)
     log.repair = Promise.resolve()
     t.match(await pull(store, { filter, repairTimeoutMs: 1_000 }), { nextBeginOffset: 3 })
-    const patient = await pull(store, { filter, offset: 3, repairTimeoutMs: 1_000 })
-    t.match(patient, { status: 'FOUND', nextBeginOffset: 6 })
+    const longTimeout = await pull(store, { filter, offset: 3, repairTimeoutMs: 1_000 })
+    t.match(longTimeout, { status: 'FOUND', nextBeginOffset: 6 })
     log.startPosition = first[2]!.physicalOffset + 1
     t.match(await pull(store, { filter }), { status: 'MESSAGE_WAS_REMOVING', nextBeginOffset: 1 })
     await store.stop()

@@ -52,8 +52,8 @@ t.test('light message queues in memory', async t => {
     t.equal(held.record, table.find('%LMQ%new')!.record, 'its place is used again')
     const { isRemoved, maxOffset, minOffset, storedS, readers } = held
     t.strictSame(
-      { isGone: isRemoved, maxOffset, minOffset, storedS, readers },
-      { isGone: true, maxOffset: 0, minOffset: 0, storedS: 0, readers: null }
+      { isRemoved: isRemoved, maxOffset, minOffset, storedS, readers },
+      { isRemoved: true, maxOffset: 0, minOffset: 0, storedS: 0, readers: null }
     )
     const rest: LightQueue[] = [...subscribed]
     t.notOk(rest.some(({ name }) => name === '%LMQ%old'))

@@ -210,10 +210,10 @@ t.test(
     const served = await pull(store, { repairTimeoutMs: 1_000 })
     t.match(served, { messageCount: 3, nextBeginOffset: 3 }, 'what is there does not wait')
     await t.rejects(pull(store, { offset: 3 }), /nothing to read/, 'without patience')
-    const patient = pull(store, { offset: 3, repairTimeoutMs: 1_000 })
+    const longTimeout = pull(store, { offset: 3, repairTimeoutMs: 1_000 })
     const found = store.lookups.messageAt(second[1]!.physicalOffset)
     repaired()
-    t.match(await patient, { status: 'FOUND', messageCount: 3, nextBeginOffset: 6 })
+    t.match(await longTimeout, { status: 'FOUND', messageCount: 3, nextBeginOffset: 6 })
     t.not(await found, null)
     log.startPosition = first[2]!.physicalOffset + 1
     t.match(await pull(store, { offset: 0, maxMessages: 1 }), {

@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import t from 'tap'
 import { decodeStoredMessage } from '../../src/protocol/index.ts'
-import { relocatedCopy, type PopCheckpointRef, type Store } from '../../src/store/index.ts'
+import { type PopCheckpointRef, relocatedCopy, type Store } from '../../src/store/index.ts'
 import { HOST, message, openFake, openLeader, send } from './helpers.ts'
 
 const POPPED: PopCheckpointRef = {

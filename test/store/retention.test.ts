@@ -168,8 +168,8 @@ const young = { ...percents, fileReservedMs: 1_000 * HOUR_MS }
 
 /** Resolves when whole passes have seen what was changed before. */
 async function passes({ node, clock }: Opened & { clock: FakeClock }): Promise<void> {
-  const end = node.spaceLooks + 3
-  while (node.spaceLooks < end) {
+  const end = node.spaceChecks + 3
+  while (node.spaceChecks < end) {
     clock.advance(31_000)
     await turn()
   }

@@ -8,8 +8,8 @@ import { dumpState, loadState } from '../../src/store/checkpoint/stateDump.ts'
 import type { GroupSettings, TopicSettings } from '../../src/store/index.ts'
 import {
   type Command,
-  relocatedCopy,
   openStore,
+  relocatedCopy,
   type Store,
   type StoreOptions
 } from '../../src/store/index.ts'

@@ -213,7 +213,7 @@ t.test('the log keeps what waits, even when the disk is full', async t => {
   for (let i = 0; i < 4; i++) append('T')
   node.automatic = true
   // The second check determines how much of the log must be trimmed.
-  while (node.spaceLooks < 2) await turn()
+  while (node.spaceChecks < 2) await turn()
   while (await store.cleanExpired()) await turn()
   const [waiting] = await store.lookups.timers(start, far, 1)
   t.ok(store.tables.trim.position > 0, 'what is older went')

@@ -142,7 +142,7 @@ t.test('a half message in doubt keeps its part of the log, even when the disk is
   t.ok(await store.lookups.messageAt(physicalOffset), 'still there')
   freeBytes = 12
   // A disk check reads real files, and one may be in progress.
-  for (const end = node.spaceLooks + 3; node.spaceLooks < end; ) {
+  for (const end = node.spaceChecks + 3; node.spaceChecks < end; ) {
     clock.advance(1_000)
     for (let turns = 0; turns < 5; turns++) await turn()
   }

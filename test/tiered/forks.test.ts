@@ -3,7 +3,6 @@ import { cp } from 'node:fs/promises'
 import t from 'tap'
 import { CopyReader } from '../../src/broker/admin/tracking/copies.ts'
 import type { Broker } from '../../src/broker/index.ts'
-import { folderToRestore } from '../../src/tiered/index.ts'
 import { silentLogger } from '../../src/platform/index.ts'
 import { decodeManifest, encodeManifest } from '../../src/raft/index.ts'
 import { pointName } from '../../src/store/backup/backupFiles.ts'
@@ -11,10 +10,11 @@ import { readPoints } from '../../src/store/backup/backupPoints.ts'
 import { StoredBytes } from '../../src/store/backup/storedBytes.ts'
 import { promoteSlave } from '../../src/store/index.ts'
 import { OpenedStore } from '../../src/store/openedStore.ts'
+import { folderToRestore } from '../../src/tiered/index.ts'
 import { halt, newDirectory, platform, serving, startBroker } from '../broker/helpers.ts'
 import { targetOf } from '../sim/tiered.ts'
 import { message, send } from '../store/helpers.ts'
-import { MemoryBucket, SMALL_HISTORY, toBucket } from './memoryBucket.ts'
+import { MemoryBucket, SMALL_TIERED_STORE, toBucket } from './memoryBucket.ts'
 import { A_SEGMENT, names, onCluster, readAll, SEGMENT_BYTES } from './onCluster.ts'
 
 const MANY = 3 * A_SEGMENT
@@ -22,7 +22,7 @@ const MANY = 3 * A_SEGMENT
 t.test('both branches go on in one bucket, and each reads its own messages', async t => {
   const bucket = new MemoryBucket()
   const start = async (directory: string, changed: string[] = []): Promise<Broker> => {
-    const settings = { ...SMALL_HISTORY, storePathRootDir: directory }
+    const settings = { ...SMALL_TIERED_STORE, storePathRootDir: directory }
     const broker = await startBroker(t, settings, { openTieredStore: bucket.history(changed) })
     await serving(broker)
     return broker

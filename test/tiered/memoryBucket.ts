@@ -1,14 +1,14 @@
 /** A bucket for brokers that run on real time in the test's process. */
 import type { Broker } from '../../src/broker/index.ts'
 import { newTopic } from '../../src/broker/metadata/topics/index.ts'
+import type { OpenTieredStore } from '../../src/store/index.ts'
 import { scatter } from '../../src/tiered/bucket.ts'
 import { type Bucket, BucketError, tieredStoreIn } from '../../src/tiered/index.ts'
-import type { OpenTieredStore } from '../../src/store/index.ts'
 import { type Settings, until } from '../broker/helpers.ts'
 import { message, send } from '../store/helpers.ts'
 import { SEGMENT_BYTES } from './onCluster.ts'
 
-export const SMALL_HISTORY: Settings = {
+export const SMALL_TIERED_STORE: Settings = {
   historyBucket: 's3://unused',
   mappedFileSizeCommitLog: String(SEGMENT_BYTES)
 }
@@ -27,7 +27,7 @@ export class MemoryBucket {
       .sort((a, b) => (a < b ? -1 : 1))
   }
 
-  /** Returns a broker's `openHistory`, without a cache. It notes the names which it changes. */
+  /** Returns a broker's `openTieredStore`, without a cache. It notes the names which it changes. */
   history(changed: string[] = []): OpenTieredStore {
     const { objects } = this
     const bucket: Bucket = {

@@ -16,7 +16,7 @@ import {
 import { mqadmin } from '../launch/programs.ts'
 import { targetOf } from '../sim/tiered.ts'
 import { message, messagesOf, pull, send } from '../store/helpers.ts'
-import { MemoryBucket, SMALL_HISTORY, toBucket } from './memoryBucket.ts'
+import { MemoryBucket, SMALL_TIERED_STORE, toBucket } from './memoryBucket.ts'
 import { readAll } from './onCluster.ts'
 
 const HOUR_MS = 3_600_000
@@ -38,8 +38,8 @@ const folderOf = ({ store }: Broker): string => store.tables.tiered.head!.folder
 
 t.test('tiered storage follows a failover and the failback', async t => {
   const bucket = new MemoryBucket()
-  const options = { openHistory: bucket.history() }
-  const sites = await TwoSites.start(t, 1, () => SMALL_HISTORY, options)
+  const options = { openTieredStore: bucket.history() }
+  const sites = await TwoSites.start(t, 1, () => SMALL_TIERED_STORE, options)
   await serving(sites.of('n0'))
   await caughtUp(sites.of(SLAVE), sites.of('n0'))
   await offload(sites.of('n0'), 'both')
@@ -65,7 +65,11 @@ t.test('tiered storage follows a failover and the failback', async t => {
   t.equal(folderOf(sites.of('n0')), successor)
   t.strictSame(await bodies(() => sites.of('n0')), ['both', 'second site', 'back'])
   const [, directory = ''] = /n0 has quarantined .*: (\S+)/.exec(back.text) ?? []
-  const aside = await startBroker(t, { ...SMALL_HISTORY, storePathRootDir: directory }, options)
+  const aside = await startBroker(
+    t,
+    { ...SMALL_TIERED_STORE, storePathRootDir: directory },
+    options
+  )
   await serving(aside)
   t.strictSame(await bodies(() => aside), ['both', 'first site only'])
 })
@@ -73,7 +77,7 @@ t.test('tiered storage follows a failover and the failback', async t => {
 t.test('tiered storage follows raftRestore', async t => {
   const bucket = new MemoryBucket()
   const changed: string[] = []
-  const settings = { ...SMALL_HISTORY, storePathRootDir: newDirectory() }
+  const settings = { ...SMALL_TIERED_STORE, storePathRootDir: newDirectory() }
   const first = await startBroker(t, settings, { openTieredStore: bucket.history() })
   await serving(first)
   await offload(first, 'before')
@@ -93,8 +97,8 @@ t.test('tiered storage follows raftRestore', async t => {
 t.test('a reader lives through a restore from the bucket to a point in time', async t => {
   const bucket = new MemoryBucket()
   const platform = movedPlatform()
-  const options = { platform, openHistory: bucket.history() }
-  const old = await startBroker(t, SMALL_HISTORY, options)
+  const options = { platform, openTieredStore: bucket.history() }
+  const old = await startBroker(t, SMALL_TIERED_STORE, options)
   await serving(old)
   await offload(old, 'offloaded')
   const pointOf = (): number => old.store.tables.tiered.head?.point?.index ?? 0
@@ -124,7 +128,11 @@ t.test('a reader lives through a restore from the bucket to a point in time', as
   }
   const plan = await planBackupRestore(target, untilMs)
   await restoreBackup({ ...bootstrapMember, target, plan, progress() {} })
-  const successor = await startBroker(t, { ...SMALL_HISTORY, storePathRootDir: directory }, options)
+  const successor = await startBroker(
+    t,
+    { ...SMALL_TIERED_STORE, storePathRootDir: directory },
+    options
+  )
   await serving(successor)
   const fresh = ['a', 'b', 'c']
   for (const body of fresh) await send(successor.store, message('T', 0, body))
@@ -139,8 +147,8 @@ t.test('a reader lives through a restore from the bucket to a point in time', as
 t.test('a restored group drops what the old one has expired since the restore point', async t => {
   const bucket = new MemoryBucket()
   const platform = movedPlatform()
-  const options = { platform, openHistory: bucket.history() }
-  const settings = { ...SMALL_HISTORY, historyReservedTime: '2' }
+  const options = { platform, openTieredStore: bucket.history() }
+  const settings = { ...SMALL_TIERED_STORE, historyReservedTime: '2' }
   const old = await startBroker(t, settings, options)
   await serving(old)
   await offload(old, 'expired')
@@ -170,7 +178,11 @@ t.test('a restored group drops what the old one has expired since the restore po
     raftAddress: '127.0.0.1:1'
   }
   await restoreBackup({ ...bootstrapMember, target, plan, progress() {} })
-  const successor = await startBroker(t, { ...SMALL_HISTORY, storePathRootDir: directory }, options)
+  const successor = await startBroker(
+    t,
+    { ...SMALL_TIERED_STORE, storePathRootDir: directory },
+    options
+  )
   await serving(successor)
   await until(() => /is missing/.test(successor.store.tiered.status?.indexProblem ?? ''))
   await t.rejects(readAll(successor.store, 'T'), /still indexing/)

@@ -9,7 +9,7 @@ import type { SimBucket } from '../sim/bucket.ts'
 import { describe, SimCluster } from '../sim/cluster.ts'
 import { Dice } from '../sim/dice.ts'
 import type { Machine } from '../sim/machine.ts'
-import { drawPlan, type HistoryPlan, type Plan } from '../sim/plan.ts'
+import { drawPlan, type Plan, type TieredPlan } from '../sim/plan.ts'
 import { message, messagesOf, pull, send } from '../store/helpers.ts'
 
 export const SEGMENT_BYTES = 65_536
@@ -147,7 +147,7 @@ export function names(name: string, from: number, to: number): string[] {
 /** The simulation's checks run too. */
 export async function onCluster(
   t: Test,
-  history: Partial<HistoryPlan>,
+  history: Partial<TieredPlan>,
   play: (scene: Scene) => Promise<void>,
   raftTimings: Plan['raftTimings'] = null
 ): Promise<void> {

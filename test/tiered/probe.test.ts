@@ -5,11 +5,11 @@ import { join } from 'node:path'
 import process from 'node:process'
 import t from 'tap'
 import { findings } from '../../src/broker/admin/conditions/index.ts'
-import { S3Bucket } from '../../src/tiered/index.ts'
 import { makeCertificate } from '../../src/platform/certificate.ts'
+import { S3Bucket } from '../../src/tiered/index.ts'
 import { eventually, newDirectory, platform, serving, startBroker } from '../broker/helpers.ts'
 import { thorough } from '../helpers/needs.ts'
-import { historyKeys, KEYS } from '../helpers/objectStores.ts'
+import { KEYS, tieredKeys } from '../helpers/objectStores.ts'
 import { mqadmin } from '../launch/programs.ts'
 import { FakeAws } from './fakeAws.ts'
 
@@ -55,7 +55,7 @@ for (const [title, { says, page, encryption = '' }] of Object.entries(UNFIT))
       if (page !== undefined) response.end(page)
       return page !== undefined
     }
-    const settings = { ...historyKeys(aws.url), historyEncryption: encryption }
+    const settings = { ...tieredKeys(aws.url), historyEncryption: encryption }
     const broker = await startBroker(t, settings)
     await serving(broker)
     await eventually(async () => says.test(broker.store.tiered.status!.uploadProblem ?? ''))
@@ -76,7 +76,7 @@ t.test('a listing goes on after a page that calls itself complete', async t => {
   const aws = await FakeAws.start(t)
   const all = ['a', 'b', 'c', 'd', 'e']
   for (const name of all) aws.objects.set(`/history/f/${name}`, Buffer.alloc(1))
-  const options = { clock: platform.clock, place: 's3://history', endpoint: aws.url }
+  const options = { clock: platform.clock, location: 's3://history', endpoint: aws.url }
   const bucket = new S3Bucket({ ...options, keys: () => KEYS, variables: () => undefined })
   t.teardown(() => bucket.close())
   t.strictSame(await bucket.list('f'), all)

@@ -10,14 +10,14 @@ import { openConsole } from '../dashboard/console.ts'
 import { PopReader } from '../helpers/readers.ts'
 import { mqadmin } from '../launch/programs.ts'
 import { MqttClient, startGateway } from '../mqtt/mqttClient.ts'
-import { MemoryBucket, SMALL_HISTORY, toBucket } from './memoryBucket.ts'
+import { MemoryBucket, SMALL_TIERED_STORE, toBucket } from './memoryBucket.ts'
 import { names } from './onCluster.ts'
 
 const bucket = new MemoryBucket()
 let cluster: Cluster
 
 t.before(async () => {
-  const settings = { ...SMALL_HISTORY, enablePropertyFilter: 'true' }
+  const settings = { ...SMALL_TIERED_STORE, enablePropertyFilter: 'true' }
   cluster = await startCluster(t, 1, settings, { openTieredStore: bucket.history() })
   await cluster.settled()
 })

@@ -1,11 +1,11 @@
 import { crc32 } from 'node:zlib'
 import t from 'tap'
-import { type Bucket, scatter } from '../../src/tiered/bucket.ts'
-import { BLOCK_BYTES, encodeSums } from '../../src/tiered/layout.ts'
-import { DownloadLimiter, type LimiterHost } from '../../src/tiered/downloadLimiter.ts'
-import { TieredReader } from '../../src/tiered/reader.ts'
 import { ReusedBlocks } from '../../src/platform/index.ts'
-import type { TieredView, StoredSegment } from '../../src/store/parts.ts'
+import type { StoredSegment, TieredView } from '../../src/store/parts.ts'
+import { type Bucket, scatter } from '../../src/tiered/bucket.ts'
+import { DownloadLimiter, type LimiterHost } from '../../src/tiered/downloadLimiter.ts'
+import { BLOCK_BYTES, encodeSums } from '../../src/tiered/layout.ts'
+import { TieredReader } from '../../src/tiered/reader.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 
 const MIB = BLOCK_BYTES
@@ -50,15 +50,15 @@ function readerOf(segmentBytes: number, cacheBytes: number) {
   const member = { ready: true, limit: 10 * MIB }
   const counters = { putMessages: 0, putBytes: 0 }
   const host = { counters, node: () => member, platform: { clock } } as unknown as LimiterHost
-  const pace = new DownloadLimiter(host, () => member.limit)
-  const reader = new TieredReader({ clock, blocks }, history, bucket, pace, cacheBytes)
+  const rate = new DownloadLimiter(host, () => member.limit)
+  const reader = new TieredReader({ clock, blocks }, history, bucket, rate, cacheBytes)
   return {
     ...{ reader, requests, clock, blocks, member },
     /** Lets a second pass with so many sends. */
     send(messages: number, bytes = 0): void {
       // Begins a new sample.
       clock.advance(1000)
-      pace.delayMs(0, 1)
+      rate.delayMs(0, 1)
       counters.putMessages += messages
       counters.putBytes += bytes
       clock.advance(1000)

@@ -18,7 +18,7 @@ import {
 } from '../broker/helpers.ts'
 import { eightFreePorts } from '../helpers/freePorts.ts'
 import { needs } from '../helpers/needs.ts'
-import { historyKeys, KEYS, ObjectStore, POSITION, STORES } from '../helpers/objectStores.ts'
+import { KEYS, LOCATION, ObjectStore, STORES, tieredKeys } from '../helpers/objectStores.ts'
 import { mqadmin } from '../launch/programs.ts'
 
 /** Two parts, the second one shorter; messages lie across blocks and parts. */
@@ -62,7 +62,7 @@ for (const [program, name] of Object.entries(STORES)) {
     const note = (...words: unknown[]): void => void lines.push(JSON.stringify(words))
     const logger = { debug: note, info: note, warn: note, error: note }
     const settings = {
-      ...historyKeys(objects.url),
+      ...tieredKeys(objects.url),
       mappedFileSizeCommitLog: String(SEGMENT_BYTES),
       fileReservedTime: '0',
       historyEncryption: name === 'seaweedfs' ? 'AES256' : ''
@@ -109,7 +109,7 @@ for (const [program, name] of Object.entries(STORES)) {
     const restore = async (...more: string[]): Promise<Broker> => {
       const own = { ...settings, storePathRootDir: newDirectory() }
       const file = await fileOf(own)
-      const { status, text } = await mqadmin('restore', '-d', POSITION, '-c', file, '-y', ...more)
+      const { status, text } = await mqadmin('restore', '-d', LOCATION, '-c', file, '-y', ...more)
       t.equal(status, 0, text)
       if (more.length === 0) t.match(text, 'Older messages stay in the bucket.')
       const restored = await startBroker(t, own)
@@ -127,13 +127,13 @@ for (const [program, name] of Object.entries(STORES)) {
     const twice = await mqadmin(
       'restore',
       '-d',
-      POSITION,
+      LOCATION,
       '-c',
       await fileOf({ ...settings, storePathRootDir: newDirectory() })
     )
     t.match(twice.text, /select one of these tiered storage folders with -g: b\/\w{16} \(cluster C/)
     const mistyped = await fileOf({ ...settings, storePathRootDir: newDirectory() })
-    const other = await mqadmin('restore', '-d', `${POSITION}q`, '-c', mistyped)
+    const other = await mqadmin('restore', '-d', `${LOCATION}q`, '-c', mistyped)
     t.match(other, { status: 1, text: /-d is not the historyBucket of / })
     const earlier = await readAll(
       t,

@@ -1,10 +1,10 @@
 import t from 'tap'
 import { newTopic } from '../../src/broker/metadata/topics/index.ts'
-import { encodeSums, sumsName } from '../../src/tiered/layout.ts'
 import { readPoints } from '../../src/store/backup/backupPoints.ts'
 import { type GroupSettings, planBackupRestore, type Store } from '../../src/store/index.ts'
-import { targetOf } from '../sim/tiered.ts'
+import { encodeSums, sumsName } from '../../src/tiered/layout.ts'
 import { SHOWN_DISK_BYTES } from '../sim/machine.ts'
+import { targetOf } from '../sim/tiered.ts'
 import { message, messagesOf, pull, send } from '../store/helpers.ts'
 import {
   A_SEGMENT,

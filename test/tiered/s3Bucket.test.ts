@@ -6,7 +6,7 @@ import t from 'tap'
 import { LiveConfig } from '../../src/broker/index.ts'
 import { bucketOptions, S3Bucket } from '../../src/tiered/index.ts'
 import { platform, small } from '../broker/helpers.ts'
-import { historyKeys, KEYS } from '../helpers/objectStores.ts'
+import { KEYS, tieredKeys } from '../helpers/objectStores.ts'
 
 function configWith(more: Record<string, string>): LiveConfig {
   const entries = { ...small, storePathRootDir: '/store', ...more } as Record<string, string>
@@ -29,7 +29,7 @@ t.test(
     await once(server.listen(0, '127.0.0.1'), 'listening')
     t.teardown(() => server.close())
     const config = configWith({
-      ...historyKeys(`http://127.0.0.1:${(server.address() as AddressInfo).port}`),
+      ...tieredKeys(`http://127.0.0.1:${(server.address() as AddressInfo).port}`),
       historyEncryption: 'aws:kms',
       historyKmsKeyId: 'alias/mq'
     })
@@ -66,7 +66,7 @@ t.test('a range read fills its buffers, however the store responds', async t => 
   await once(server.listen(0, '127.0.0.1'), 'listening')
   t.teardown(() => server.close())
   const config = configWith(
-    historyKeys(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)
+    tieredKeys(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)
   )
   const bucket = new S3Bucket(bucketOptions(config, platform.clock))
   const read = async (name: string, at: number): Promise<Buffer> => {
@@ -83,7 +83,7 @@ t.test('a range read fills its buffers, however the store responds', async t => 
 })
 
 t.test('settings that cannot work are rejected at the start', async t => {
-  const keys = historyKeys('http://store')
+  const keys = tieredKeys('http://store')
   t.throws(() => configWith({ historyBucket: 'bucket' }), /use s3:\/\/bucket\/path/)
   t.throws(() => configWith({ ...keys, historySecretKey: '' }), /belong together/)
   t.throws(() => configWith({ ...keys, historyEndpoint: 'http://a:b@store' }), /without a password/)
@@ -93,7 +93,7 @@ t.test('settings that cannot work are rejected at the start', async t => {
 t.test(
   'fileReservedTime can become 0 at run time, if the broker has started with a bucket',
   async t => {
-    const keys = historyKeys('http://store')
+    const keys = tieredKeys('http://store')
     const config = configWith(keys)
     config.update([['fileReservedTime', '0']])
     t.equal(config.settings.fileReservedMs, 0)

@@ -7,13 +7,13 @@ import { pause, reasonOf } from '../../platform/index.ts'
 import {
   isSlave,
   isSlaveId,
-  TRANSIENT_REJECTIONS,
-  RaftResponseBody,
+  quarantinedText,
   RaftRequestCode,
+  RaftResponseBody,
   ResponseCode,
   SiteStatusBody,
   SLAVE_PRIORITY,
-  quarantinedText
+  TRANSIENT_REJECTIONS
 } from '../../protocol/index.ts'
 import {
   type Command,

@@ -8,14 +8,15 @@ export const explainCode: Command = {
   options: [],
   argument: 'code',
   async run(context) {
-    const given = context.args.get('')
-    if (given === null) throw new UsageError('specify the code that begins the log line: LMQnnnn')
+    const requested = context.args.get('')
+    if (requested === null)
+      throw new UsageError('specify the code that begins the log line: LMQnnnn')
     // A code that was copied from a log line may end with its colon.
-    const code = given.toUpperCase().replace(/^(?:LMQ)?(\d+):?$/, 'LMQ$1')
+    const code = requested.toUpperCase().replace(/^(?:LMQ)?(\d+):?$/, 'LMQ$1')
     const entry = logCodes[code as keyof typeof logCodes]
     if (entry === undefined)
       throw new CommandError(
-        `${given} is not a log code of this version; docs/reference/codes.md lists all codes`
+        `${requested} is not a log code of this version; docs/reference/codes.md lists all codes`
       )
     const { level, summary, remedy } = entry
     context.show(

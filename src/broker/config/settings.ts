@@ -2,9 +2,9 @@ import { type InitialUser, initialUsers, innerCredentials } from '../../access/i
 import type { MemberTls, Platform } from '../../platform/index.ts'
 import { ConfigError, type Credentials, encodeAddress } from '../../protocol/index.ts'
 import { parseDelayLevels } from './delayLevels.ts'
-import { type BucketSettings, bucketSettings, NO_TIERED_STORAGE } from './tieredKeys.ts'
 import { followerBrokerId, type PeerAddress, parsePeers } from './peers.ts'
 import type { ConfigValues } from './table.ts'
+import { type BucketSettings, bucketSettings, NO_TIERED_STORAGE } from './tieredKeys.ts'
 
 /**
  * `member` of a group by its dLegerPeers; `master` or `slave` by its brokerRole. A master is a
@@ -73,7 +73,7 @@ export interface Settings {
   /** `historyBucket=none`. */
   readonly tieredEnds: boolean
   /** Infinite for no limit. */
-  readonly tieredRetentionMs: number
+  readonly tieredReservedMs: number
   readonly diskMaxUsedRatio: number
   /** Disk usage from which the oldest segments are deleted at any age, per cent. */
   readonly diskForcePercent: number
@@ -329,7 +329,7 @@ export function compileSettings(values: ConfigValues, platform: Platform): Setti
     fileReservedMs: values.fileReservedTime * MS_PER_HOUR,
     tiered: bucketSettings(values, problems),
     tieredEnds: values.historyBucket.trim() === NO_TIERED_STORAGE,
-    tieredRetentionMs: values.historyReservedTime * MS_PER_HOUR || Number.POSITIVE_INFINITY,
+    tieredReservedMs: values.historyReservedTime * MS_PER_HOUR || Number.POSITIVE_INFINITY,
     diskMaxUsedRatio: Math.min(95, Math.max(10, values.diskMaxUsedSpaceRatio)) / 100,
     diskForcePercent: Math.min(98, Math.max(30, values.diskSpaceCleanForciblyRatio)),
     diskFullPercent: Math.min(99, Math.max(35, values.diskSpaceWarningLevelRatio)),

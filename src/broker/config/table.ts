@@ -1,11 +1,11 @@
 import { type KeySpec, nettyKeys, type ValuesOf } from '../../protocol/index.ts'
 import { authKeys } from './authKeys.ts'
 import { brokerKeys } from './brokerKeys.ts'
-import { tieredKeys } from './tieredKeys.ts'
 import { ignoredKeys, unsupportedKeys } from './ignoredKeys.ts'
 import { ownKeys } from './ownKeys.ts'
 import { popKeys } from './popKeys.ts'
 import { storeKeys } from './storeKeys.ts'
+import { tieredKeys } from './tieredKeys.ts'
 
 /**
  * All keys of a broker's properties file, with their documentation: `mqbroker -p` prints this

@@ -25,7 +25,7 @@ export interface Handler<Context = CoreContext> {
    * The response if no leader is elected in time: `refuse` (default) sends SERVICE_NOT_AVAILABLE
    * (14). `silence` sends nothing, for requests whose clients interpret any error as "no offset".
    */
-  readonly withoutLeader?: 'refuse' | 'silence'
+  readonly withoutLeader?: 'reject' | 'silence'
   /** Whether a slave handles it itself while its master is down. */
   readonly servedWithoutMaster?: true
   /**

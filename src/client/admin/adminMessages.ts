@@ -11,13 +11,13 @@ import type { MessageQueue } from '../cluster/queue.ts'
 import { anyAddress, type BrokerData, type TopicRoute } from '../cluster/route.ts'
 import { badArgument, ClientError } from '../errors.ts'
 import { type ReceivedMessage, readMessages } from '../message/received.ts'
-import { offsetByTime, queueFields, queueEdge } from '../read/offsets.ts'
+import { offsetByTime, queueEdge, queueFields } from '../read/offsets.ts'
 import { type PullResult, pull } from '../read/pull.ts'
 import { getReports } from '../read/reports.ts'
 import { tagSubscription } from '../read/subscription.ts'
 import { type MessageTrace, readTraces } from '../trace/traceRecords.ts'
-import type { HandlerReport } from './adminResponses.ts'
 import { NameServerAdmin } from './adminNameServer.ts'
+import type { HandlerReport } from './adminResponses.ts'
 
 /** Queries by key may have to read a lot of data. */
 const VIEW_TIMEOUT_MS = 6_000

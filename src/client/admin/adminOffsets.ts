@@ -12,7 +12,7 @@ import {
 import { readBody } from '../cluster/bodies.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
-import { queueFields, queryOffset } from '../read/offsets.ts'
+import { queryOffset, queueFields } from '../read/offsets.ts'
 import type * as Responses from './adminResponses.ts'
 
 /** These requests scan all queues of a group, or call a client. */

@@ -1,8 +1,8 @@
 import type { Timer } from '../../platform/index.ts'
 import { type MessageQueue, queueKey } from '../cluster/queue.ts'
 import { asError } from '../errors.ts'
+import { assignTopic, type Members, type RebalancedGroup } from './rebalance.ts'
 import { SubscriptionCheck } from './subscriptionCheck.ts'
-import { assignTopic, type RebalancedGroup, type Members } from './rebalance.ts'
 
 /**
  * Backoff before the next rebalance after a failure, ms. It starts short because name servers learn

@@ -6,7 +6,7 @@ import type { ConsumerGroup, ConsumeService } from './group.ts'
 import { callListener } from './listenerCall.ts'
 import type { ProcessQueue } from './processQueue.ts'
 import type { RateLimit } from './rateLimit.ts'
-import { type Retry, sendBack, deferMessage } from './sendBack.ts'
+import { deferMessage, type Retry, sendBack } from './sendBack.ts'
 import type { Slots } from './slots.ts'
 
 /** Pause before a message that could not be sent back is consumed here again, ms. */

@@ -1,7 +1,7 @@
 import { type ConsumeFromWhere, RATE_MAX, RATE_MIN } from '../../protocol/index.ts'
 import { type AllocationStrategy, averageAllocation } from '../assignment/allocation.ts'
 import { badArgument } from '../errors.ts'
-import { type ClientOptions, positive, resolveGroup, integer } from '../options.ts'
+import { type ClientOptions, integer, positive, resolveGroup } from '../options.ts'
 import type { MessageListener } from './listener.ts'
 
 /**

@@ -1,14 +1,14 @@
 import type { Timer } from '../../platform/index.ts'
 import { RETRY_PREFIX, retryTopic } from '../../protocol/index.ts'
+import { HANDOVER_WITHIN_MS, LOCK_RENEWAL_MS, QueueLocks } from '../assignment/queueLocks.ts'
 import {
   type AssignmentListener,
-  Rebalancer,
   difference,
-  notifyAssignment
+  notifyAssignment,
+  Rebalancer
 } from '../assignment/rebalancer.ts'
-import { HANDOVER_WITHIN_MS, LOCK_RENEWAL_MS, QueueLocks } from '../assignment/queueLocks.ts'
-import { ClientInstance } from '../cluster/instance.ts'
 import { reachNameServer } from '../cluster/failoverRetries.ts'
+import { ClientInstance } from '../cluster/instance.ts'
 import { type MessageQueue, queueKey } from '../cluster/queue.ts'
 import { leaderAddress, subscribeQueues, type TopicRoute } from '../cluster/route.ts'
 import { asError, badArgument, ClientError } from '../errors.ts'

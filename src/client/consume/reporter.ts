@@ -6,8 +6,8 @@ import {
   ResponseCode,
   WORKER_BATCH_MAX
 } from '../../protocol/index.ts'
-import type { ClientInstance } from '../cluster/instance.ts'
 import { isFailoverError } from '../cluster/failoverRetries.ts'
+import type { ClientInstance } from '../cluster/instance.ts'
 import { asError, badArgument, isRejection } from '../errors.ts'
 import { encodeJson } from '../message/json.ts'
 import type { ReceivedMessage } from '../message/received.ts'

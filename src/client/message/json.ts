@@ -1,4 +1,4 @@
-import { badArgument, wrapError, ClientError } from '../errors.ts'
+import { badArgument, ClientError, wrapError } from '../errors.ts'
 
 /** Body of a message to send: text as UTF-8, bytes as they are, everything else as JSON. */
 export type Body = string | Uint8Array | object | number | boolean | null

@@ -11,7 +11,6 @@ import type { Producer } from '../send/producer.ts'
 import type { ProducerOptions } from '../send/producerOptions.ts'
 import type { SendOptions } from '../send/producerParts.ts'
 import type { SendResult } from '../send/sendRequest.ts'
-import { type Answerer, type ResponseOptions, replyingListener } from './replying.ts'
 import type { EveryOptions, JobOptions, QuestionOptions, ValueOptions } from './clientOptions.ts'
 import {
   type ConsumeOptions,
@@ -31,11 +30,12 @@ import {
 import { deliveriesOf } from './iterating.ts'
 import { Jobs } from './jobs.ts'
 import { checkNames } from './optionNames.ts'
+import { type Answerer, type ResponseOptions, replyingListener } from './replying.ts'
 import type { StandardSchema } from './standardSchema.ts'
 import {
   type AnyTopic,
-  decodeReply,
   checkSchema,
+  decodeReply,
   encodeFor,
   type InputOf,
   nameOf,

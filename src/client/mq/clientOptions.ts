@@ -1,7 +1,7 @@
 import type { Message } from '../message/outgoing.ts'
-import type { RequestOptions } from '../send/requesting.ts'
 import type { ProducerOptions } from '../send/producerOptions.ts'
 import type { SendOptions } from '../send/producerParts.ts'
+import type { RequestOptions } from '../send/requesting.ts'
 
 /** Options of `connect`. All are optional. */
 export interface ConnectOptions extends Partial<ProducerOptions> {

@@ -1,5 +1,5 @@
 import { abortable, checkSignal } from '../aborting.ts'
-import { wrapError, ClientError } from '../errors.ts'
+import { ClientError, wrapError } from '../errors.ts'
 import { checkOptions } from '../options.ts'
 import { Producer } from '../send/producer.ts'
 import { Client } from './client.ts'

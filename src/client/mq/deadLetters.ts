@@ -8,8 +8,8 @@ import {
   RequestCode,
   retryTopic
 } from '../../protocol/index.ts'
-import { ClientInstance } from '../cluster/instance.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
+import { ClientInstance } from '../cluster/instance.ts'
 import { type MessageQueue, queueKey } from '../cluster/queue.ts'
 import { subscribeQueues } from '../cluster/route.ts'
 import { retryCopy } from '../consume/sendBack.ts'

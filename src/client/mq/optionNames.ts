@@ -1,7 +1,6 @@
 import { nearestName } from '../../protocol/index.ts'
 import { badArgument } from '../errors.ts'
 import type { ProgressOptions } from '../read/reports.ts'
-import type { ResponseOptions } from './replying.ts'
 import type {
   ConnectOptions,
   EveryOptions,
@@ -11,6 +10,7 @@ import type {
 } from './clientOptions.ts'
 import type { ConsumeOptions } from './consuming.ts'
 import type { DeadLetterOptions } from './deadLetters.ts'
+import type { ResponseOptions } from './replying.ts'
 import type { TransactionalOptions, TransactionalValueOptions } from './transacting.ts'
 
 /** The compiler ensures that no option is missing. */

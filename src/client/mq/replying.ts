@@ -10,7 +10,7 @@ import { type AnyTopic, encodeFor, nameOf, type OutputOf } from './topic.ts'
 /** Options of `answer`. */
 export interface ResponseOptions<Reply = unknown> extends ConsumeOptions {
   /** Schema that validates replies before they are sent. Default none. */
-  answers?: StandardSchema<Answer, unknown>
+  answers?: StandardSchema<Reply, unknown>
 }
 
 /** Handles a request and returns the reply. If it throws, the requester is notified. */
@@ -43,7 +43,7 @@ export function replyingListener<T extends AnyTopic, Reply>(
   const listener = listenerOf(topic, handleRequest, running)
   return async (messages, context) => {
     const [message] = messages
-    if (producer.isGivenUp(message!)) return
+    if (producer.isAbandoned(message!)) return
     try {
       await listener(messages, context)
     } catch (error) {

@@ -1,4 +1,4 @@
-import { badArgument, wrapError, ClientError } from '../errors.ts'
+import { badArgument, ClientError, wrapError } from '../errors.ts'
 import { encodeJson } from '../message/json.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 import { checkTopic } from '../options.ts'

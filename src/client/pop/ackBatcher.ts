@@ -1,7 +1,7 @@
 import type { Timer } from '../../platform/index.ts'
 import { RequestCode } from '../../protocol/index.ts'
-import type { ClientInstance } from '../cluster/instance.ts'
 import { isFailoverError, withFailoverRetries } from '../cluster/failoverRetries.ts'
+import type { ClientInstance } from '../cluster/instance.ts'
 import { asError, ClientError } from '../errors.ts'
 import { acknowledge, batchAckBody, type Finished } from '../read/pop.ts'
 

@@ -1,7 +1,7 @@
 import { LogThrottle, type Timer } from '../../platform/index.ts'
 import { type Failure, ResponseCode } from '../../protocol/index.ts'
-import type { ClientInstance } from '../cluster/instance.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
+import type { ClientInstance } from '../cluster/instance.ts'
 import { asError, ClientError } from '../errors.ts'
 import { changeInvisibleTime } from '../read/pop.ts'
 import { AckBatcher, type AckOptions, type PopDelivery } from './ackBatcher.ts'

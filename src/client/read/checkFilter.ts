@@ -1,6 +1,6 @@
 import { CheckClientRequestBody, RequestCode } from '../../protocol/index.ts'
-import type { ClientInstance } from '../cluster/instance.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
+import type { ClientInstance } from '../cluster/instance.ts'
 import { leaderAddress } from '../cluster/route.ts'
 import { type Subscription, subscriptionBody } from './subscription.ts'
 

@@ -3,8 +3,8 @@ import {
   LiteSubscriptionCtlRequestBody,
   RequestCode
 } from '../../protocol/index.ts'
-import type { ClientInstance } from '../cluster/instance.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
+import type { ClientInstance } from '../cluster/instance.ts'
 import { subscribeGroups } from '../cluster/route.ts'
 
 /**

@@ -9,8 +9,8 @@ import {
 } from '../../protocol/index.ts'
 import { readBody } from '../cluster/bodies.ts'
 import { type Fields, numberField } from '../cluster/caller.ts'
-import type { ClientInstance } from '../cluster/instance.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
+import type { ClientInstance } from '../cluster/instance.ts'
 import { type MessageQueue, queueKey } from '../cluster/queue.ts'
 import { asError, badArgument, rejectionError } from '../errors.ts'
 

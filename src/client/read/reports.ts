@@ -9,8 +9,8 @@ import {
   ResponseCode
 } from '../../protocol/index.ts'
 import { readBody } from '../cluster/bodies.ts'
-import type { ClientInstance } from '../cluster/instance.ts'
 import { isFailoverError } from '../cluster/failoverRetries.ts'
+import type { ClientInstance } from '../cluster/instance.ts'
 import { leaderAddress, withoutReplaced } from '../cluster/route.ts'
 import { ClientError, isRejection } from '../errors.ts'
 import { Sleeper } from '../sleeper.ts'

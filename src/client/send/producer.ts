@@ -1,7 +1,7 @@
 import { UniqueKeyGenerator } from '../../protocol/index.ts'
 import { abortable, checkSignal } from '../aborting.ts'
+import { reachNameServer, withFailoverRetries } from '../cluster/failoverRetries.ts'
 import { ClientInstance } from '../cluster/instance.ts'
-import { withFailoverRetries, reachNameServer } from '../cluster/failoverRetries.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import { badArgument, ClientError } from '../errors.ts'
 import type { ClientEvents, EventListener } from '../events.ts'
@@ -18,7 +18,6 @@ import { checkOptions, checkTopic, resolveOptions } from '../options.ts'
 import { getReports, type Progress, type ProgressOptions, progressOf } from '../read/reports.ts'
 import { sendsAreTraced, traceSend } from '../trace/telemetry.ts'
 import { Tracer } from '../trace/tracer.ts'
-import { sendAndAwaitReply, type RequestOptions } from './requesting.ts'
 import { batchParts, checkBatch } from './batch.ts'
 import { Batcher } from './batcher.ts'
 import { SendsInFlight } from './inFlight.ts'
@@ -31,6 +30,7 @@ import {
 import type { ProducerParts, SendOptions } from './producerParts.ts'
 import { queueOfGroup } from './queueOfGroup.ts'
 import { recallMessage } from './recall.ts'
+import { type RequestOptions, sendAndAwaitReply } from './requesting.ts'
 import { failedReply, isExpired, Requests, replyTo } from './requests.ts'
 import { fixedQueue, type QueueChoice, roundRobin, Sender, selectedQueue } from './sender.ts'
 import { type SendParts, type SendResult, singleParts } from './sendRequest.ts'
@@ -282,7 +282,7 @@ export class Producer {
    *
    * @throws {@link ClientError} `BAD_ARGUMENT` if `request` is not a received message.
    */
-  isGivenUp(request: ReceivedMessage): boolean {
+  isAbandoned(request: ReceivedMessage): boolean {
     checkReceived(request)
     const { platform, logger } = this.#instance
     const isLate = isExpired(request, platform.clock.wallMs())

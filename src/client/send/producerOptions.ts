@@ -1,6 +1,6 @@
 import { type Compressor, compressorOf } from '../message/compression.ts'
 import type { ClientOptions } from '../options.ts'
-import { positive, resolveGroup, integer } from '../options.ts'
+import { integer, positive, resolveGroup } from '../options.ts'
 
 const MIB = 1_048_576
 

@@ -1,7 +1,7 @@
 import { RequestCode } from '../../protocol/index.ts'
 import { field } from '../cluster/caller.ts'
-import type { ClientInstance } from '../cluster/instance.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
+import type { ClientInstance } from '../cluster/instance.ts'
 import { badArgument } from '../errors.ts'
 
 /**

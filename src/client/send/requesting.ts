@@ -49,7 +49,7 @@ async function exchange(
   requests: Requests,
   message: Message,
   options: RequestOptions,
-  { timeoutMs, callSite }: Pick<PendingRequest, 'timeoutMs' | 'place'>
+  { timeoutMs, callSite }: Pick<PendingRequest, 'timeoutMs' | 'callSite'>
 ): Promise<ReceivedMessage> {
   const { clock } = instance.platform
   const { signal } = options

@@ -4,7 +4,7 @@ import { toClientError } from '../cluster/caller.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import type { LatencyFaults } from './latency.ts'
-import { responseRegion, readSendResponse, type SendParts, type SendResult } from './sendRequest.ts'
+import { readSendResponse, responseRegion, type SendParts, type SendResult } from './sendRequest.ts'
 
 /** Observes send attempts, for message traces. */
 export interface SendWatcher {

@@ -6,8 +6,8 @@ import { leaderAddress, publishQueues, type TopicRoute } from '../cluster/route.
 import { badArgument, ClientError, closedError } from '../errors.ts'
 import type { Namespace } from '../namespace.ts'
 import { pause } from '../sleeper.ts'
-import { SendAttempt, type SendWatcher, type AttemptContext } from './sendAttempt.ts'
 import type { LatencyFaults } from './latency.ts'
+import { type AttemptContext, SendAttempt, type SendWatcher } from './sendAttempt.ts'
 import { type SendParts, type SendResult, sendCommand, TEMPLATE_TOPIC } from './sendRequest.ts'
 
 /** Pauses between attempts while a broker group has no leader, ms. The last one repeats. */

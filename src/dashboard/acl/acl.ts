@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { type AuthAcl, type AuthUser, compareText } from '../../client/index.ts'
 import { isFound, type PageQuery } from '../page.ts'
-import type { ClusterSource, BrokerLocation } from '../source.ts'
+import type { BrokerLocation, ClusterSource } from '../source.ts'
 
 export const USER_TYPES = ['Normal', 'Super'] as const
 export const USER_STATES = ['enable', 'disable'] as const

@@ -5,10 +5,10 @@ import {
   type CommandWords,
   isIn,
   labelled,
-  nameField,
   locationField,
   locations,
   locationWords,
+  nameField,
   Secret
 } from '../action.ts'
 import { NotFoundError, TextError } from '../errors.ts'

@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { compareText, type ProducerInfo } from '../../client/index.ts'
 import { languageName, versionName } from '../../protocol/index.ts'
-import { isFound, type Part, partOf, partSchema, type PageQuery } from '../page.ts'
+import { isFound, type PageQuery, type Part, partOf, partSchema } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 
 const producerRow = z.object({

@@ -7,8 +7,8 @@ import {
   groupsResponse,
   type Letters,
   lettersResponse,
-  loadGroups,
-  loadDeadLetters
+  loadDeadLetters,
+  loadGroups
 } from './deadLetters.ts'
 import { exportDeadLetters } from './exportDeadLetters.ts'
 

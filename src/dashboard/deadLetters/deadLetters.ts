@@ -4,7 +4,7 @@ import { compareText } from '../../client/index.ts'
 import { DLQ_PREFIX, dlqTopic, gapsOf } from '../../protocol/index.ts'
 import { messagesOf } from '../messages/messages.ts'
 import { messageRow } from '../messages/search.ts'
-import { isFound, type Part, partOf, partSchema, type PageQuery } from '../page.ts'
+import { isFound, type PageQuery, type Part, partOf, partSchema } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import { topicConfigs } from '../topics/topics.ts'
 

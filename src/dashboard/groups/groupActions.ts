@@ -6,8 +6,8 @@ import {
   action,
   countField,
   labelled,
-  nameField,
   locationField,
+  nameField,
   type Scope
 } from '../action.ts'
 import { NotFoundError } from '../errors.ts'

@@ -16,7 +16,7 @@ import {
 } from '../../protocol/index.ts'
 import { NotFoundError } from '../errors.ts'
 import { timeToCatchUp } from '../history/catchUp.ts'
-import { isFound, type Part, partOf, type PageQuery } from '../page.ts'
+import { isFound, type PageQuery, type Part, partOf } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import { lagOf } from '../topics/topics.ts'
 import { findKeys, keysResponse } from './keys.ts'

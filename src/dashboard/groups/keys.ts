@@ -4,7 +4,7 @@ import { z } from 'zod'
 import { keysOf } from '../../admin/index.ts'
 import { type Action, action, labelled, nameField, type Scope } from '../action.ts'
 import { NotFoundError } from '../errors.ts'
-import { type Html, page, type PageQuery, timeOf, type View } from '../page.ts'
+import { type Html, type PageQuery, page, timeOf, type View } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import type { Text } from '../texts/texts.ts'
 import {

@@ -35,7 +35,7 @@ export const HISTORY = {
       'names of up to 20 series, one in a line, such as "topic Orders in", "group billing lag"',
     ...TIME_FIELDS
   },
-  answer: historyResponse,
+  response: historyResponse,
   load: loadHistory
 }
 

@@ -5,13 +5,13 @@ import { anyAddress, isRejection, type ReceivedMessage } from '../../client/inde
 import { reasonOf } from '../../platform/index.ts'
 import { type FoundMessage, ResponseCode } from '../../protocol/index.ts'
 import { NotFoundError } from '../errors.ts'
-import { type Html, page, type PageQuery, type View } from '../page.ts'
+import { type Html, type PageQuery, page, type View } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import { messagePath, time, topicLink } from '../views/html.ts'
 import { groupStateRow, groupStatesOf } from './groupStates.ts'
-import { groupStateText } from './stateViews.ts'
 import { messageById } from './message.ts'
 import { messageRow, rowOf } from './search.ts'
+import { groupStateText } from './stateViews.ts'
 
 /** Messages of a page. Each one costs a search for its copies. */
 const ROWS_MAX = 20

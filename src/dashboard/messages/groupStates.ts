@@ -1,10 +1,10 @@
 /** A message's state for each group, and the events that led there. */
 import { z } from 'zod'
 import {
+  type ClusterTrack,
   currentCopy,
   type LocatedCopy,
   remediesOf,
-  type ClusterTrack,
   trackMessage
 } from '../../admin/index.ts'
 import {

@@ -9,8 +9,8 @@ import {
 import type { Html, Shown, View } from '../page.ts'
 import { actionLink, facts, messagePath, number, time, topicLink } from '../views/html.ts'
 import { BODY_FORMS } from './bodies.ts'
-import { groupStateCard, traceLine } from './stateViews.ts'
 import type { Message } from './message.ts'
+import { groupStateCard, traceLine } from './stateViews.ts'
 
 /** Reserved properties that applications set. */
 const PRODUCER_PROPERTIES: readonly string[] = [

@@ -2,7 +2,7 @@
 import { html } from 'hono/html'
 import { timeText } from '../../admin/index.ts'
 import type { Html, View } from '../page.ts'
-import type { Translate, Text } from '../texts/texts.ts'
+import type { Text, Translate } from '../texts/texts.ts'
 import type { TraceRow } from '../traces/traces.ts'
 import { actionLink, groupLink, messagePath, time } from '../views/html.ts'
 import type { Event, GroupState, State } from './groupStates.ts'

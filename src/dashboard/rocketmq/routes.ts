@@ -57,7 +57,7 @@ export function serveChanges(app: Hono<Env>, runner: Runner, logger: Logger): vo
     app.on(['POST', 'DELETE'], `/${path}`, async context => {
       const { name } = context.get('viewer')
       const run: ChangeCall['run'] = async (action, fields) => {
-        const scope = { source: context.get('source'), say: translator('en') }
+        const scope = { source: context.get('source'), translate: translator('en') }
         return (await runner.run(action, action.fields.parse(fields), scope, name)).output
       }
       return context.json(

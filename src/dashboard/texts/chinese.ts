@@ -1,5 +1,5 @@
-import { CHINESE_STATES } from './chineseStates.ts'
 import { CHINESE_KEYS } from './chineseKeys.ts'
+import { CHINESE_STATES } from './chineseStates.ts'
 
 /**
  * All texts of the console: English, as the code has it, and Chinese with the terms of RocketMQ's

@@ -7,7 +7,7 @@ import {
   TopicSysFlag,
   TYPE_ATTRIBUTE
 } from '../../protocol/index.ts'
-import { type Action, action, countField, labelled, nameField, locationField } from '../action.ts'
+import { type Action, action, countField, labelled, locationField, nameField } from '../action.ts'
 import { settingsActions } from '../settings.ts'
 import type { Translate } from '../texts/texts.ts'
 import { type LocatedTopic, routeOf, topicConfigs, topicPath } from './topics.ts'

@@ -11,7 +11,7 @@ import {
   locationWords,
   Secret
 } from '../action.ts'
-import type { Translate, Text } from '../texts/texts.ts'
+import type { Text, Translate } from '../texts/texts.ts'
 import { type Content, contentOf, readFile } from './transfer.ts'
 
 const FILE_MAX = 16 * 1024 * 1024

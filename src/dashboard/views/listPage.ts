@@ -3,10 +3,10 @@ import type { z } from 'zod'
 import {
   PART_FIELDS,
   type Page,
+  type PageQuery,
   type Part,
   page,
   partSchema,
-  type PageQuery,
   type View
 } from '../page.ts'
 import type { ClusterSource } from '../source.ts'

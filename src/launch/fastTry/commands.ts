@@ -2,9 +2,9 @@ import { join } from 'node:path'
 import process from 'node:process'
 import { pause } from '../../platform/index.ts'
 import { type ClusterView, readCluster, waitsToBeAdded } from './cluster.ts'
-import { readFromBucket } from './tieredStorageTrial.ts'
 import { confFile, GROUPS_CONF, type Layout, type Member, RAFT_CONF } from './layout.ts'
 import type { FastTrySession } from './session.ts'
+import { readFromBucket } from './tieredStorageTrial.ts'
 import { exchangeMessages } from './trial.ts'
 
 const POLL_MS = 100

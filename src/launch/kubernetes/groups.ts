@@ -8,10 +8,10 @@ import {
   spreadTo
 } from '../../admin/index.ts'
 import {
-  type Hook,
   type DesiredGroup,
   type DesiredTopic,
   type DesiredUser,
+  type Hook,
   waitFor
 } from './hook.ts'
 

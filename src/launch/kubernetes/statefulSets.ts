@@ -1,6 +1,6 @@
 /** Changes of StatefulSets that Kubernetes does not make by itself. */
 import { isDeepStrictEqual } from 'node:util'
-import { type ClaimTemplate, type Hook, type DesiredSet, waitFor } from './hook.ts'
+import { type ClaimTemplate, type DesiredSet, type Hook, waitFor } from './hook.ts'
 
 /** A group has at most 16 members. Claims stay when their set shrinks. */
 const ORDINALS = 16

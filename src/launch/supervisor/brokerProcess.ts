@@ -66,14 +66,14 @@ export class BrokerProcess {
   }
 
   start(lastEnd: string | null = null): void {
-    const situation: StartContext = { heldPorts: this.#ports.numbers, lastEnd }
+    const startContext: StartContext = { heldPorts: this.#ports.numbers, lastEnd }
     this.#startedMs = performance.now()
     this.#handlesSignals = false
     const child = spawn(this.#command, this.#args, {
       // Distinguishes it from this process in process lists.
       argv0: 'mqbroker',
       stdio: ['inherit', 'inherit', 'inherit', 'ipc'],
-      env: { ...process.env, [START_CONTEXT_VARIABLE]: JSON.stringify(situation) }
+      env: { ...process.env, [START_CONTEXT_VARIABLE]: JSON.stringify(startContext) }
     })
     this.#child = child
     child.on('message', message => this.#onMessage(message as FromBroker))

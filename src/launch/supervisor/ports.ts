@@ -6,7 +6,7 @@ import {
 } from '../../platform/connectionsByAddress.ts'
 import { type Logger, silentLogger } from '../../platform/logger.ts'
 import { LogOnce } from '../../platform/logOnce.ts'
-import type { FromBroker, FromSupervisor, FallbackBrokers } from '../../platform/supervision.ts'
+import type { FallbackBrokers, FromBroker, FromSupervisor } from '../../platform/supervision.ts'
 import { SupervisorRelay } from './relay.ts'
 
 const BACKLOG = 4096

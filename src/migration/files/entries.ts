@@ -11,8 +11,8 @@ import {
   CommandBatch,
   encodeCommand,
   PAIR_END,
-  stampCopies,
-  type StoredMessageView
+  type StoredMessageView,
+  stampCopies
 } from '../../store/parts.ts'
 import { SourceError } from './sourceLog.ts'
 

@@ -21,11 +21,11 @@ import {
 } from '../../protocol/index.ts'
 import type { QueueReader } from '../live/sourceQueues.ts'
 import { TRANSACTION_GROUP } from './loggedTransactions.ts'
+import { isOwnTopic } from './logScan.ts'
 import { Numbering } from './numbering.ts'
 import { LIGHT_OFFSETS, type SettingsFiles } from './sourceFiles.ts'
 import { SourceError, SourceLog } from './sourceLog.ts'
 import { parseSettings, readSettings } from './sourceSettings.ts'
-import { isOwnTopic } from './logScan.ts'
 
 /** Minimum size of RocketMQ's marker for the unused end of a file (`END_FILE_MIN_BLANK_LENGTH`). */
 const BLANK_BYTES_MIN = 8

@@ -17,9 +17,9 @@ import {
 import { offsetCommands, ownOffsets } from '../live/settingsChanges.ts'
 import { commandEntries, EntryBuilder, NO_PAIR, propertyPair } from './entries.ts'
 import { LightPlacements } from './lightPlacements.ts'
+import { isOwnTopic, type LogScan, scanLog } from './logScan.ts'
 import { SourceError, SourceLog } from './sourceLog.ts'
 import { readSettings, type SourceSettings } from './sourceSettings.ts'
-import { isOwnTopic, type LogScan, scanLog } from './logScan.ts'
 
 const QUEUES_PER_COMMAND = 5_000
 /** Allows for the queues, the key index and the log's own headers, which need less than this. */

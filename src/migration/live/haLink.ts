@@ -1,7 +1,7 @@
 import type { Clock, Network, Socket, Timer } from '../../platform/index.ts'
 import { getInt32, getInt64, putInt64 } from '../../protocol/index.ts'
-import { ReceiveQueue } from './receiveQueue.ts'
 import type { LogLink } from './logLink.ts'
+import { ReceiveQueue } from './receiveQueue.ts'
 
 const CONNECT_TIMEOUT_MS = 3_000
 const BUFFER_BYTES = 256 * 1024

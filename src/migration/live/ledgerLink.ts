@@ -1,8 +1,8 @@
 import { type Clock, pause } from '../../platform/index.ts'
 import { LEDGER_HEADER_BYTES, type LedgerEntry, ledgerBytes } from '../files/records.ts'
-import { ReceiveQueue } from './receiveQueue.ts'
 import type { LedgerMember } from './ledgerMember.ts'
 import { type LogLink, START_OVER } from './logLink.ts'
+import { ReceiveQueue } from './receiveQueue.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
 
 /** Poll interval for new entries, ms. */

@@ -20,11 +20,11 @@ import {
 import { EntryBuilder, ImportedMessages, NO_PAIR, propertyPair } from '../files/entries.ts'
 import { type LightPlacement, LightPlacements } from '../files/lightPlacements.ts'
 import { firstOpenHalf, LoggedTransactions } from '../files/loggedTransactions.ts'
+import { isOwnTopic, isQueued, isRevival } from '../files/logScan.ts'
 import { ledgerRecordAt, type RecordReader, recordAt } from '../files/records.ts'
 import { SourceError } from '../files/sourceLog.ts'
 import type { SharedSettings } from '../files/sourceSettings.ts'
 import { readTimer, SLOT_MS_MAX } from '../files/sourceTimer.ts'
-import { isOwnTopic, isQueued, isRevival } from '../files/logScan.ts'
 import { ownOffsets, settingsChanges } from './settingsChanges.ts'
 
 /** Space reserved for a property that is added to a message, bytes. */

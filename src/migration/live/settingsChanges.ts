@@ -7,8 +7,8 @@ import {
   type Store
 } from '../../store/index.ts'
 import { SCHEDULE_TOPIC } from '../../store/parts.ts'
-import type { SharedSettings } from '../files/sourceSettings.ts'
 import { isOwnTopic } from '../files/logScan.ts'
+import type { SharedSettings } from '../files/sourceSettings.ts'
 
 const OFFSETS_PER_COMMAND = 5_000
 

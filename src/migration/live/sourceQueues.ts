@@ -2,9 +2,9 @@
 import { decodeStoredMessages, getQueueOffset, SystemTopic } from '../../protocol/index.ts'
 import type { ConsumerOffset } from '../../store/index.ts'
 import { firstOpenHalf } from '../files/loggedTransactions.ts'
+import { isRevival } from '../files/logScan.ts'
 import { PopsInFlight } from '../files/popsInFlight.ts'
 import { offsetOf, type SharedSettings } from '../files/sourceSettings.ts'
-import { isRevival } from '../files/logScan.ts'
 
 const REVIVE_GROUP = 'CID_RMQ_SYS_REVIVE_GROUP'
 

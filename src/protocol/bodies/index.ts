@@ -1,5 +1,5 @@
 /** All JSON bodies. Each name is both a type and a codec with `of`, `encode` and `decode`. */
-export { AccessUpdates, AccessQuery, CHECK_ACCESS, CLIENT_OWNER, Demand } from './access.ts'
+export { AccessQuery, AccessUpdates, CHECK_ACCESS, CLIENT_OWNER, Demand } from './access.ts'
 export {
   AclInfo,
   AclInfos,
@@ -135,7 +135,7 @@ export {
   queueTableOf
 } from './messageQueue.ts'
 export { BatchAck, BatchAckMessageRequestBody } from './pop.ts'
-export { RaftResponseBody, RaftMemberInfo, RaftStatusBody } from './raft.ts'
+export { RaftMemberInfo, RaftResponseBody, RaftStatusBody } from './raft.ts'
 export {
   decodeRegisterBrokerBody,
   encodePackedRegisterBrokerBody,
@@ -162,9 +162,9 @@ export {
 export {
   type Fork,
   type QuarantinedStore,
+  quarantinedText,
   SiteFileBody,
-  SiteStatusBody,
-  quarantinedText
+  SiteStatusBody
 } from './sites.ts'
 export {
   CreateTopicListRequestBody,

@@ -1,5 +1,5 @@
 import { ClientError } from '../../client/index.ts'
-import { withFailoverRetries, readMessages } from '../../client/parts.ts'
+import { readMessages, withFailoverRetries } from '../../client/parts.ts'
 import { MessageSysFlag, type RemotingCommand, RequestCode } from '../../protocol/index.ts'
 import { clientMessage } from '../clientMessage.ts'
 import type { ProxyClient } from '../clients/client.ts'

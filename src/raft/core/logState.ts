@@ -1,7 +1,7 @@
 import type { Fault, Faults } from './faults.ts'
+import type { EntryLocations } from './locations.ts'
 import type { LogIndex } from './logIndex.ts'
 import { entryPosition } from './position.ts'
-import type { EntryLocations } from './locations.ts'
 import type { TermMap } from './termMap.ts'
 import type { Configuration, Effect, EntrySummary, Limits, LogFacts } from './types.ts'
 

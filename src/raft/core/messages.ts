@@ -166,7 +166,7 @@ export const VoteReason = {
   olderTerm: 1,
   votedForAnother: 2,
   notUpToDate: 3,
-  hearsLeader: 4,
+  hasLeader: 4,
   recovering: 5,
   notBootstrapped: 6,
   unknownCandidate: 7,

@@ -49,7 +49,7 @@ function rejectionReason(
 
 /** Whether a majority has disk space for messages. Otherwise they would only time out. */
 function majorityHasSpace(s: RaftState, role: LeaderRole): boolean {
-  if (s.diskLevel !== 'room') return false
+  if (s.diskLevel !== 'ok') return false
   return countVoters(role, p => p.freePermille >= FREE_PERMILLE_MIN) >= s.majority
 }
 

@@ -1,6 +1,6 @@
+import { helloRejected, helloSeen, leaderIsGone, linkOf, tryBootstrap } from './bootstrap.ts'
 import { advanceLeaderCommit, becomeReadyWhenApplied, checkRecovered } from './commit.ts'
 import { followerStorageDone, receiveAppend } from './follower.ts'
-import { helloRejected, helloSeen, leaderIsGone, linkOf, tryBootstrap } from './bootstrap.ts'
 import { entriesRead, heartbeats, pump } from './leaderSend.ts'
 import { ageJoinRequests, keepsConnection } from './members.ts'
 import { changeMembership, membershipTick } from './membership.ts'
@@ -11,10 +11,10 @@ import { propose } from './proposals.ts'
 import { countVoters, progressOf } from './quorum.ts'
 import { readIndex } from './reads.ts'
 import {
-  recordDamage,
+  continueRepair,
   receiveRepair,
   receiveRepairReply,
-  continueRepair,
+  recordDamage,
   repairTick
 } from './repair.ts'
 import { receiveAppendReply } from './replies.ts'
@@ -28,9 +28,9 @@ import {
 import { type LeaderRole, RaftState } from './state.ts'
 import {
   isBetterDue,
+  startTransfer,
   stepDownIfStuck,
   transferIfDegraded,
-  startTransfer,
   transferTick,
   tryTimeoutNow
 } from './transfer.ts'
@@ -51,13 +51,13 @@ import type {
   RoleName
 } from './types.ts'
 import {
-  requestVoteOnLinkUp,
   campaign,
   campaignTick,
   ownVoteSaved,
   receiveTimeoutNow,
   receiveVote,
-  receiveVoteReply
+  receiveVoteReply,
+  requestVoteOnLinkUp
 } from './votes.ts'
 
 /** One node's consensus state machine: events in, effects out, no I/O. */
@@ -141,7 +141,7 @@ export class Raft implements RaftCore {
         helloSeen(s, event.peer, event.hello)
         this.#campaignAtOnce()
         return
-      case 'helloRefused':
+      case 'helloRejected':
         helloRejected(s, event.peer, event.code, event.remark)
         return
       case 'peerGone':

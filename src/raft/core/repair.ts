@@ -1,5 +1,5 @@
 import { advanceFollowerCommit } from './commit.ts'
-import { repairInPlace, isUnidentified, acceptEntries } from './follower.ts'
+import { acceptEntries, isUnidentified, repairInPlace } from './follower.ts'
 import { becomeFollower } from './roles.ts'
 import type { RaftState } from './state.ts'
 import {
@@ -7,9 +7,9 @@ import {
   type EntrySummary,
   type Fault,
   type NodeId,
-  RepairResult,
   type RepairMessage,
-  type RepairReplyMessage
+  type RepairReplyMessage,
+  RepairResult
 } from './types.ts'
 
 /** Repair of damaged entries: fetched from peers and written back in place. */
@@ -73,7 +73,7 @@ export function receiveRepair(s: RaftState, from: NodeId, m: RepairMessage): voi
     return
   }
   s.emit({
-    kind: 'answerRepair',
+    kind: 'serveRepair',
     to: from,
     index,
     headerCrc: m.headerCrc,

@@ -270,7 +270,7 @@ export class RaftState {
   repairIndex = 0
 
   storageSlow: boolean = false
-  diskLevel: 'room' | 'refuse' | 'full' = 'room'
+  diskLevel: 'ok' | 'reject' | 'full' = 'ok'
   freePermille = 1000
   trimTo = 0
   listing: Listing = Listing.unknown

@@ -124,7 +124,7 @@ export function isBetterDue(s: RaftState, role: LeaderRole, count: number): bool
 }
 
 function isDegraded(s: RaftState): boolean {
-  return s.storageSlow || s.damaged || s.diskLevel !== 'room'
+  return s.storageSlow || s.damaged || s.diskLevel !== 'ok'
 }
 
 /** Whether clients find this leader and would not find that follower (R-E12). */

@@ -69,7 +69,7 @@ export type Event =
    */
   | {
       readonly kind: 'diskPressure'
-      readonly level: 'room' | 'refuse' | 'full'
+      readonly level: 'ok' | 'reject' | 'full'
       readonly freePermille: number
       /**
        * Position to which this node's log would have to be trimmed to free enough disk space;
@@ -94,7 +94,7 @@ export type Event =
   | { readonly kind: 'hello'; readonly peer: NodeId; readonly hello: HelloFacts }
   /** A peer rejected our Hello. */
   | {
-      readonly kind: 'helloRefused'
+      readonly kind: 'helloRejected'
       readonly peer: NodeId
       readonly code: number
       readonly remark: string
@@ -355,7 +355,7 @@ export type Effect =
    * `asLeader`, else `none`.
    */
   | {
-      readonly kind: 'answerRepair'
+      readonly kind: 'serveRepair'
       readonly to: NodeId
       readonly index: number
       readonly headerCrc: number

@@ -5,8 +5,8 @@ import {
   isAtLeast,
   knowsVoters,
   recordVoterReport,
-  votersToPoll,
-  recoveryCampaign
+  recoveryCampaign,
+  votersToPoll
 } from './powerLossRecovery.ts'
 import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } from './roles.ts'
 import type { CampaignRole, RaftState } from './state.ts'
@@ -153,7 +153,7 @@ function evaluateVote(s: RaftState, m: VoteMessage): VoteReason {
   if (!mayBeVoter(s, m)) return VoteReason.unknownCandidate
   if (m.pre ? m.term <= s.term : m.term < s.term) return VoteReason.olderTerm
   // R-E3, R-E4: an active leader is not replaced unless it transfers leadership itself.
-  if (!m.force && s.activeLeaderId !== null) return VoteReason.hearsLeader
+  if (!m.force && s.activeLeaderId !== null) return VoteReason.hasLeader
   if (!m.pre && m.term > s.term) becomeFollower(s, m.term, null)
   if (!m.pre && s.vote !== null && s.vote !== m.candidateId) return VoteReason.votedForAnother
   return evaluateLog(s, m)

@@ -1,7 +1,6 @@
 import { crc32 } from 'node:zlib'
 import type { Clock, Disk, DiskFile } from '../../platform/index.ts'
 import {
-  isBodyValid,
   ENTRY_BYTES_MAX,
   ENTRY_HEADER_BYTES,
   entryBodyCrc,
@@ -11,6 +10,7 @@ import {
   entryPrevCrc,
   entrySize,
   entryTerm,
+  isBodyValid,
   isHeaderValid,
   positionAfter
 } from './entry.ts'

@@ -8,10 +8,10 @@ export {
   encodeBlank,
   entryBytesMax,
   entryHeaderCrc,
-  isEntryValid,
   entryPrevCrc,
   entrySize,
   FLAG_FORK,
+  isEntryValid,
   isHeaderValid,
   positionAfter,
   sealEntry

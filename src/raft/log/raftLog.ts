@@ -1,4 +1,4 @@
-import type { Truncation, Fault, Faults, LogIndex } from '../core/index.ts'
+import type { Fault, Faults, LogIndex, Truncation } from '../core/index.ts'
 import type { KnownConfigurations } from './configurations.ts'
 import type { Entry } from './entry.ts'
 import type { Shipping } from './shipping.ts'

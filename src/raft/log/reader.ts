@@ -1,4 +1,4 @@
-import type { Faults, EntryLocation } from '../core/index.ts'
+import type { EntryLocation, Faults } from '../core/index.ts'
 import {
   decodeEntry,
   ENTRY_HEADER_BYTES,
@@ -7,12 +7,12 @@ import {
   entryBodyCrc,
   entryHeaderCrc,
   entryIndex,
-  isEntryValid,
   entryMagic,
   entryPosition,
   entryPrevCrc,
   entrySize,
   entryTerm,
+  isEntryValid,
   isHeaderValid,
   locationOf,
   positionAfter

@@ -1,12 +1,12 @@
 import type { Clock, Logger } from '../../platform/index.ts'
-import type { Faults, EntryLocation } from '../core/index.ts'
+import type { EntryLocation, Faults } from '../core/index.ts'
 import {
   decodeEntry,
   entryHeaderCrc,
   entryIndex,
-  isEntryValid,
   entryPosition,
   entryPrevCrc,
+  isEntryValid,
   locationOf
 } from './entry.ts'
 import { RepairError } from './errors.ts'

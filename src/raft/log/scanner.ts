@@ -1,8 +1,7 @@
-import { Faults, LogIndex, type EntryLocation, EntryLocations, TermMap } from '../core/index.ts'
+import { type EntryLocation, EntryLocations, Faults, LogIndex, TermMap } from '../core/index.ts'
 import {
   BLANK_HEADER_BYTES,
   BLANK_MAGIC,
-  isBodyValid,
   ENTRY_HEADER_BYTES,
   entryBodyCrc,
   entryHeaderCrc,
@@ -14,6 +13,7 @@ import {
   entryTimeMs,
   findHeader,
   getUint64,
+  isBodyValid,
   isHeaderValid,
   positionAfter
 } from './entry.ts'

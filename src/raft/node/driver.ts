@@ -150,7 +150,7 @@ export class Driver {
           this.deliver({ kind: 'storageSlow', slow })
         },
         diskPressure: (level, freePermille, trimTo) => {
-          if (level === 'refuse') this.flushProposals()
+          if (level === 'reject') this.flushProposals()
           this.deliver({ kind: 'diskPressure', level, freePermille, trimTo })
         }
       }
@@ -323,7 +323,7 @@ export class Driver {
   }
 
   rejectedBy(peer: string, { code, remark }: HandshakeRejection): void {
-    if (code < WireRejectCode.group) this.deliver({ kind: 'helloRefused', peer, code, remark })
+    if (code < WireRejectCode.group) this.deliver({ kind: 'helloRejected', peer, code, remark })
   }
 
   frame(from: string, frame: Frame): void {

@@ -4,12 +4,12 @@ import type { Entry, RaftLog } from '../log/index.ts'
 import type { RaftOptions } from '../types.ts'
 import type { HandshakeRejection } from '../wire/index.ts'
 import type { Applier } from './applier.ts'
+import { mayPropose } from './batching.ts'
 import type { CatchUp } from './catchUp.ts'
 import type { CommitWatch } from './commitWatch.ts'
 import { type DriverHost, ROLE_LINES, type Role } from './driverHost.ts'
 import type { EntryClock } from './entryClock.ts'
 import type { Outgoing } from './outgoing.ts'
-import { mayPropose } from './batching.ts'
 import { connectPeers } from './peers.ts'
 import type { Proposer } from './proposer.ts'
 import type { Reads } from './reads.ts'
@@ -131,7 +131,7 @@ export class Effects {
       case 'refuseHello':
         this.rejection = { code: effect.code, remark: effect.remark }
         return
-      case 'answerRepair':
+      case 'serveRepair':
         void serveRepair(
           this.#parts.log,
           effect,

@@ -6,9 +6,9 @@ import {
   type Entry,
   EntryKind,
   entryHeaderCrc,
-  isEntryValid,
   entryPrevCrc,
-  entrySize
+  entrySize,
+  isEntryValid
 } from '../log/index.ts'
 import { decodeConfiguration, WireError } from '../wire/index.ts'
 

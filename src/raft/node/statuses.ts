@@ -1,4 +1,4 @@
-import { AppendResult, Listing, FREE_PERMILLE_MIN } from '../core/index.ts'
+import { AppendResult, FREE_PERMILLE_MIN, Listing } from '../core/index.ts'
 import type { MemberStatus, PeerStatus, RaftOptions } from '../types.ts'
 import type { Driver } from './driver.ts'
 
@@ -54,7 +54,7 @@ export function memberStatuses(driver: Driver, options: RaftOptions): MemberStat
       lagEntries: isLeader ? Math.max(0, core.lastIndex - matchIndex) : 0,
       active: isLeader && (isSelf || peer?.active === true),
       diskFull: isSelf
-        ? watch.level !== 'room'
+        ? watch.level !== 'ok'
         : peer !== undefined && peer.freePermille < FREE_PERMILLE_MIN,
       paused: peer?.result === AppendResult.diskFull,
       unlisted: (isSelf ? core.listing : peer?.listing) === Listing.unlisted,

@@ -1,5 +1,5 @@
 import type { DiskSpace, Platform } from '../../platform/index.ts'
-import { type PeerStatus, FREE_PERMILLE_MIN } from '../core/index.ts'
+import { FREE_PERMILLE_MIN, type PeerStatus } from '../core/index.ts'
 import type { RaftLog } from '../log/index.ts'
 
 /** A write or fsync that takes this long makes the disk slow (R-D9). */
@@ -8,7 +8,7 @@ const SPACE_PERIOD_MS = 10_000
 
 export interface WatchHost {
   storageSlow(slow: boolean): void
-  diskPressure(level: 'room' | 'refuse' | 'full', freePermille: number, trimTo: number): void
+  diskPressure(level: 'ok' | 'reject' | 'full', freePermille: number, trimTo: number): void
 }
 
 /** Watches the disk with each tick: the duration of its operations, and its free space. */
@@ -20,7 +20,7 @@ export class DiskWatch {
   readonly #host: WatchHost
   #slow = false
   #full = false
-  #level: 'room' | 'refuse' | 'full' = 'room'
+  #level: 'ok' | 'reject' | 'full' = 'ok'
   #hasSpace = true
   #freePermille = 1000
   #trimTo = 0
@@ -40,7 +40,7 @@ export class DiskWatch {
     this.#host = host
   }
 
-  get level(): 'room' | 'refuse' | 'full' {
+  get level(): 'ok' | 'reject' | 'full' {
     return this.#level
   }
 
@@ -58,7 +58,7 @@ export class DiskWatch {
       voters += 1
       if (peer.freePermille >= FREE_PERMILLE_MIN) withSpace += 1
     }
-    this.#hasSpace = this.#level === 'room' && withSpace * 2 > voters
+    this.#hasSpace = this.#level === 'ok' && withSpace * 2 > voters
     const slow = this.#log.oldestOperationMs() >= SLOW_MS
     if (slow !== this.#slow) {
       this.#slow = slow
@@ -94,13 +94,13 @@ export class DiskWatch {
 
   #evaluate(mustNotify = false): void {
     const used = 1 - this.#freePermille / 1000
-    const level = this.#full ? 'full' : used > this.#rejectRatio() ? 'refuse' : 'room'
-    if (level === this.#level && level === 'room' && !mustNotify) return
+    const level = this.#full ? 'full' : used > this.#rejectRatio() ? 'reject' : 'ok'
+    if (level === this.#level && level === 'ok' && !mustNotify) return
     this.#level = level
     // Peers compare with a fixed threshold and this node with its configured one, so the reported
     // value is clamped to reflect this node's level.
     const reported =
-      level === 'room'
+      level === 'ok'
         ? Math.max(this.#freePermille, FREE_PERMILLE_MIN)
         : Math.min(this.#freePermille, FREE_PERMILLE_MIN - 1)
     this.#host.diskPressure(level, reported, this.#trimTo)

@@ -4,9 +4,9 @@
  */
 import type {
   Message,
-  RepairResult,
   RepairMessage,
   RepairReplyMessage,
+  RepairResult,
   SnapshotDoneMessage,
   SnapshotOfferMessage,
   TimeoutNowMessage,

@@ -39,8 +39,8 @@ import {
   Slab
 } from './batch.ts'
 import { failureOf } from './failures.ts'
-import { Linger } from './linger.ts'
 import { LightOffsets } from './lightOffsets.ts'
+import { Linger } from './linger.ts'
 import { messageRejection, topicRejection } from './messageChecks.ts'
 import { MessageWriter } from './messageWriter.ts'
 import { PendingBatches } from './pendingBatches.ts'

@@ -203,7 +203,7 @@ export class CompactedTable implements CompactedView {
   removeKeys(topicName: string, lasts: readonly LastRef[]): void {
     const topic = this.#topics.get(topicName)
     if (topic === undefined) return
-    const none = { offset: 0, place: 0, size: 0, tags: 0, isCopy: false, takesRoom: false }
+    const none = { offset: 0, position: 0, size: 0, tags: 0, isCopy: false, usesQuota: false }
     for (const { name, place: position } of lasts)
       this.#recent
         .of(topic)

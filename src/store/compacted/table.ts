@@ -1,7 +1,7 @@
 import { isCompacted } from '../../protocol/index.ts'
 import type { TopicsView } from '../metadata/topics.ts'
-import { isLastCopy } from '../state/relocated.ts'
 import type { QuotaUsageView } from '../state/quotaUsage.ts'
+import { isLastCopy } from '../state/relocated.ts'
 import { command, type Table } from '../state/table.ts'
 import type { ValueTables } from '../values/table.ts'
 import { CompactedTable, type CompactedView, type LastRef } from './compactedTable.ts'

@@ -8,8 +8,8 @@
  */
 
 import { MessageProperty } from '../../protocol/index.ts'
-import { COPY_BYTES } from '../state/relocated.ts'
 import { QuotaUsage } from '../state/quotaUsage.ts'
+import { COPY_BYTES } from '../state/relocated.ts'
 import { propertyOf, type StoredMessageView } from '../storedMessageView.ts'
 import type { ValueTable } from '../values/values.ts'
 import { type CompactedTable, isTombstone } from './compactedTable.ts'

@@ -1,9 +1,9 @@
 import { dirname, join } from 'node:path'
 import { Level } from 'level'
 import {
+  chownAdvice,
   type Disk,
   endOfTick,
-  chownAdvice,
   type Logger,
   Mutex,
   type Platform

@@ -21,9 +21,9 @@ import {
 } from '../storedMessageView.ts'
 import { readTimers, readTimersBefore, type TimerRef } from '../timers/timers.ts'
 import { BucketWait, limited } from './bucketWait.ts'
-import { rangeOfTime, roughStoreTime } from './tieredTimes.ts'
 import { type PullLimits, REPAIR_TIMEOUT_MS } from './pull.ts'
 import { NOT_INDEXED, type ReadableQueue, type ReadableQueues } from './readableQueues.ts'
+import { rangeOfTime, roughStoreTime } from './tieredTimes.ts'
 import type { WholeLog } from './wholeLog.ts'
 
 const MESSAGE_HEAD_BYTES = 40

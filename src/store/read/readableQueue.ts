@@ -6,7 +6,7 @@ export type ReadableQueue = Pick<
   ConsumeQueue,
   'topic' | 'queueId' | 'minOffset' | 'maxOffset' | 'removed' | 'checkedFrom' | 'spanInMemory'
 > &
-  Partial<Pick<ConsumeQueue, 'givenOffset'>> & {
+  Partial<Pick<ConsumeQueue, 'deliveredOffset'>> & {
     /** First unit that this member has built; absent if that is `minOffset`. */
     readonly builtOffset?: number
     /** Absent if its offsets are consecutive. */

@@ -6,7 +6,7 @@ import type { Entry, LogReader } from '../../raft/index.ts'
 import type { StoreTables } from '../state/tables.ts'
 
 /** The log as pulls need it. */
-export type MessageLog = Pick<LogReader, 'committedPosition' | 'peek' | 'read' | 'patiently'>
+export type MessageLog = Pick<LogReader, 'committedPosition' | 'peek' | 'read' | 'awaitingRepair'>
 
 /** Consumers read in order; lookups by id, key or time read anywhere. */
 type Purpose = 'consume' | 'lookUp'

@@ -14,12 +14,12 @@ import type { Table } from '../state/table.ts'
 import { TABLES } from '../state/tableList.ts'
 import type { Tables } from '../state/tables.ts'
 import { DiskUsage, type DiskUsageHost, type DiskUsageSettings, ofMajority } from './diskUsage.ts'
+import { firstHeld } from './holds.ts'
 import {
   TieredRetention,
   type TieredRetentionHost,
   type TieredSettings
 } from './tieredRetention.ts'
-import { firstHeld } from './holds.ts'
 import type { Trimmer } from './trimmer.ts'
 import { lossesOfTrim } from './unconsumed.ts'
 

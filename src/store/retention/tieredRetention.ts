@@ -6,10 +6,10 @@
 
 import type { Logger } from '../../platform/index.ts'
 import type { RaftNode, SegmentInfo } from '../../raft/index.ts'
-import type { StoredSegment } from '../tiered/tiered.ts'
 import type { WholeLog } from '../read/wholeLog.ts'
 import type { Tables } from '../state/tables.ts'
 import { oldestReadable } from '../state/trims.ts'
+import type { StoredSegment } from '../tiered/tiered.ts'
 import { firstHeld } from './holds.ts'
 import type { Loss, Losses } from './losses.ts'
 import { type CountingHost, lossesOfTrim } from './unconsumed.ts'

@@ -1,8 +1,8 @@
 /** Record: H i64 physical offset → see `encodeTransaction`. */
 import { getInt64, putInt64, SystemTopic } from '../../protocol/index.ts'
 import type { WaitingValues } from '../compacted/waitingValues.ts'
-import { isLastCopy, readRelocated } from '../state/relocated.ts'
 import type { QuotaUsageView } from '../state/quotaUsage.ts'
+import { isLastCopy, readRelocated } from '../state/relocated.ts'
 import { command, type EntryInfo, type Table } from '../state/table.ts'
 import {
   decodeChecks,
@@ -10,8 +10,8 @@ import {
   encodeChecks,
   encodeTransaction,
   type TransactionCheck,
-  type UnresolvedTransaction,
-  TransactionTable
+  TransactionTable,
+  type UnresolvedTransaction
 } from './transactions.ts'
 
 const RECORD = 'H'

@@ -13,7 +13,7 @@ import {
   signRequest
 } from '../../../src/protocol/index.ts'
 import { RemotingClient } from '../../../src/remoting/index.ts'
-import { TIMEOUT_MS, platform, until } from '../helpers.ts'
+import { platform, TIMEOUT_MS, until } from '../helpers.ts'
 import { Group } from '../threeMembers.ts'
 
 const FORWARDED_REQUEST = 9_900

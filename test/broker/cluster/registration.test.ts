@@ -229,9 +229,9 @@ t.test('an unresponsive name server delays one new topic, not the next', async t
   const address = silent.address() as { port: number }
   const { server } = await startNameServer(t)
   const { clock } = platform
-  let isPatient = true
+  let isWaiting = true
   const after: typeof clock.after = (delayMs, callback) => {
-    const isStopped = !isPatient && /afterAwake/.test(new Error().stack!)
+    const isStopped = !isWaiting && /afterAwake/.test(new Error().stack!)
     return clock.after(delayMs, isStopped ? () => {} : callback)
   }
   const settings = {
@@ -246,7 +246,7 @@ t.test('an unresponsive name server delays one new topic, not the next', async t
   t.equal((await client.send('First', 'x')).code, ResponseCode.SUCCESS)
   await routes.wait('First')
   // A send that waits for the unresponsive one gets no response from now on.
-  isPatient = false
+  isWaiting = false
   t.equal((await client.send('Next', 'x')).code, ResponseCode.SUCCESS)
   await routes.wait('Next')
 })

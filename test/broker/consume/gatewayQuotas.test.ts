@@ -1,8 +1,8 @@
 import t from 'tap'
 import type { AdminContext } from '../../../src/broker/admin/context.ts'
 import {
-  isFullOfSessions,
   GatewayQuotas,
+  isFullOfSessions,
   topRetainedUsage,
   topSessionUsage
 } from '../../../src/broker/consume/gateways/quotas.ts'

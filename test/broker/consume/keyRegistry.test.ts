@@ -1,14 +1,14 @@
 import t from 'tap'
 import { KEYED_LIMITS, type KeyedHost } from '../../../src/broker/consume/keyed/host.ts'
+import type { KeyReader } from '../../../src/broker/consume/keyed/keyReader.ts'
 import { KeyRegistry } from '../../../src/broker/consume/keyed/keyRegistry.ts'
 import { release } from '../../../src/broker/consume/keyed/operations.ts'
-import type { KeyReader } from '../../../src/broker/consume/keyed/keyReader.ts'
 import type { KeyState } from '../../../src/store/index.ts'
 
 const limits = { ...KEYED_LIMITS, round: 2 }
 
 /** Returns a book of five keys. */
-function bookOf(state: (i: number) => KeyState): KeyRegistry {
+function registryOf(state: (i: number) => KeyState): KeyRegistry {
   const keys = new Map([0, 1, 2, 3, 4].map(i => [`k${i}`, state(i)]))
   return new KeyRegistry(
     { topic: 'T', group: 'G', serial: 1, cursor: 100, timeMs: 0, keys },
@@ -19,24 +19,24 @@ function bookOf(state: (i: number) => KeyState): KeyRegistry {
 
 t.test('the keys of a dead gateway are freed in commands of bounded size', async t => {
   const lease = { popTime: 1, sinceMs: 0, visibleMs: 60_000, worker: 'w', gateway: 7 }
-  const book = bookOf(i => {
+  const registry = registryOf(i => {
     const messages = [{ position: i, queueId: 0, offset: i, deliveries: 1 }]
     return { next: 0, waiting: 0, out: { messages, given: 1, state: 'given', ...lease } }
   })
   const sizes: number[] = []
-  while (await release(7)({ registry: book } as KeyReader, { limits } as KeyedHost))
-    sizes.push(book.takeChanges().length)
+  while (await release(7)({ registry: registry } as KeyReader, { limits } as KeyedHost))
+    sizes.push(registry.takeChanges().length)
   t.strictSame(sizes, [2, 2, 1])
-  t.equal(book.ready.size, 5)
+  t.equal(registry.ready.size, 5)
 })
 
 t.test('keys whose messages were deleted end in commands of bounded size', async t => {
-  const book = bookOf(i => ({ next: i, waiting: 1 }))
+  const registry = registryOf(i => ({ next: i, waiting: 1 }))
   const sizes: number[] = []
   for (let i = 0; i < 3; i++) {
-    book.refill(0, { messages: [], end: 100 })
-    sizes.push(book.takeChanges().length)
+    registry.refill(0, { messages: [], end: 100 })
+    sizes.push(registry.takeChanges().length)
   }
   t.strictSame(sizes, [2, 2, 1])
-  t.equal(book.stored, 0)
+  t.equal(registry.stored, 0)
 })

@@ -14,7 +14,7 @@ import {
 } from '../../../src/protocol/index.ts'
 import type { QuotaUsage } from '../../../src/store/index.ts'
 import { halt, movedPlatform, newDirectory, serving, startBroker, until } from '../helpers.ts'
-import { PopClient, type PopGiven, type Popped } from '../popClient.ts'
+import { PopClient, type PopDelivery, type Popped } from '../popClient.ts'
 import { Group } from '../threeMembers.ts'
 
 const bodies = (batch: readonly Popped[]): string[] => batch.map(({ body }) => body)
@@ -66,7 +66,7 @@ class KeyClient extends PopClient {
       if (response.code !== 0) throw new Error(response.remark ?? '')
   }
 
-  take(given: PopGiven = {}): Promise<Popped[]> {
+  take(given: PopDelivery = {}): Promise<Popped[]> {
     return this.popped(this.name, { group: this.name, order: true, ...given })
   }
 
@@ -75,7 +75,7 @@ class KeyClient extends PopClient {
       if (response.code !== 0) throw new Error(response.remark ?? '')
   }
 
-  all(given: PopGiven = {}): Promise<string[]> {
+  all(given: PopDelivery = {}): Promise<string[]> {
     return this.drain(this.name, { group: this.name, order: true, ...given })
   }
 
@@ -101,14 +101,14 @@ class KeyClient extends PopClient {
     }
   }
 
-  async giveBack({ queueId, offset, handle }: Popped, failures: number): Promise<void> {
+  async release({ queueId, offset, handle }: Popped, failures: number): Promise<void> {
     const names = { topic: this.name, consumerGroup: this.name, queueId, offset, extraInfo: handle }
     const fields = { ...names, invisibleTime: 1_000, failures }
     const response = await this.ask(RequestCode.CHANGE_MESSAGE_INVISIBLETIME, fields)
     if (response.code !== 0) throw new Error(response.remark ?? '')
   }
 
-  async giveUp({ message, handle }: Popped): Promise<void> {
+  async abandon({ message, handle }: Popped): Promise<void> {
     const names = { offset: message.physicalOffset, group: this.name, extraInfo: handle }
     const response = await this.ask(RequestCode.CONSUMER_SEND_MSG_BACK, {
       ...names,
@@ -371,14 +371,14 @@ t.test('order by key at one broker', async t => {
     t.equal(await client.has(0), false)
     const waiting = client.take({ pollMs: 600_000 })
     await client.untilWaiting(1)
-    await client.giveBack(a1!, 1)
+    await client.release(a1!, 1)
     platform.advance(1_000)
     t.strictSame(await waiting, [], 'a pop that waits makes way for the retry')
     t.equal(await client.has(0), true)
     t.strictSame(await client.all(), ['a1'])
     platform.advance(300_000)
     t.strictSame(await client.all(), ['a2', 'b2'], 'one message stops the group only for a while')
-    await client.giveBack(b1!, 1)
+    await client.release(b1!, 1)
     platform.advance(1_000)
     await until(() => broker.store.tables.pops.usage.of('Loose') === 0)
     t.strictSame(await client.all(), ['b1'])
@@ -413,7 +413,7 @@ t.test('order by key at one broker', async t => {
       await client.use(`Lane${order}`, { 'key.max.inflight': '3' }, 0)
       await client.put('a1 a2 a3')
       const batch = await client.take()
-      for (const i of order) await client.giveBack(batch[Number(i)]!, i === '0' ? 1 : 0)
+      for (const i of order) await client.release(batch[Number(i)]!, i === '0' ? 1 : 0)
       platform.advance(1_000)
       t.strictSame(await client.all(), ['a2', 'a3'], order)
       t.strictSame(await client.dead(), ['a1'])
@@ -429,15 +429,15 @@ t.test('order by key at one broker', async t => {
       const [late] = await client.take()
       platform.advance(61_000)
       const batch = await client.take()
-      await client.giveUp(late!)
+      await client.abandon(late!)
       await client.done(...batch)
       const [a2] = await client.take()
-      await client.giveUp(a2!)
+      await client.abandon(a2!)
       await client.done(a2!)
       t.match((await client.progress()).list, [{ key: 'a', state: 'HELD', messages: 1 }])
       await client.group({ 'key.on.exhausted': 'SKIP' }, 16, { retryQueueNums: 0 })
       await client.changeKey('a', 'RETRY')
-      await client.giveUp((await client.take())[0]!)
+      await client.abandon((await client.take())[0]!)
       t.strictSame(await client.dead(), ['a2'])
     }
   )

@@ -257,7 +257,7 @@ t.test('lite topics expire when nobody needs them', async t => {
       execute: (command: Command) => store.execute(command)
     }
   }
-  const subscriptions = { find: () => ({ seenMs: clock.monotonicMs() }), forgetSilent: () => {} }
+  const subscriptions = { find: () => ({ seenMs: clock.monotonicMs() }), removeIdle: () => {} }
   const expiry = new LiteExpiry(stage as never, {} as never, () => subscriptions as never)
   const term = nextTerm(stage)
   expiry.lead(term)

@@ -20,7 +20,7 @@ import {
   startBroker,
   until
 } from '../helpers.ts'
-import { messagesOf, PopClient, type PopGiven } from '../popClient.ts'
+import { messagesOf, PopClient, type PopDelivery } from '../popClient.ts'
 
 const { clock } = platform
 const LONG = 60_000
@@ -692,7 +692,7 @@ t.test('a poll that waits is woken by an offset that is set', async t => {
   const { client } = await start(t)
   await topic(client, 'W')
   await sendAll(client, 'W', ['0', '1', '2'])
-  const waits = (given: PopGiven): Promise<RemotingCommand> =>
+  const waits = (given: PopDelivery): Promise<RemotingCommand> =>
     client.pop('W', { pollMs: 30_000, bornMs: clock.wallMs(), invisibleMs: LONG, ...given })
   const bodiesOf = (response: RemotingCommand, group = 'G'): string[] =>
     bodies(messagesOf(response, 'W', group))

@@ -2,7 +2,7 @@ import t from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'
 import { RequestCode, ResponseCode } from '../../../src/protocol/index.ts'
 import { thorough } from '../../helpers/needs.ts'
-import { halt, movedPlatform, TIMEOUT_MS, platform, until } from '../helpers.ts'
+import { halt, movedPlatform, platform, TIMEOUT_MS, until } from '../helpers.ts'
 import { PopClient, type Popped } from '../popClient.ts'
 import { Group } from '../threeMembers.ts'
 

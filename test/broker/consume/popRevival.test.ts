@@ -133,7 +133,7 @@ class Stage {
           if (this.noTopics) throw new Error('maxTopics is 1')
         },
         ensureDeadLetter: async () => {},
-        isQueueOver: () => false
+        isQueueClosed: () => false
       }
     }
     this.inFlight = new InFlight(broker as never)

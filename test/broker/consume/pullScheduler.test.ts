@@ -27,11 +27,11 @@ t.test('pulls use their budget per event loop tick, and the rest follow in order
   const { clock, done, take } = turnsOf(0.02)
   for (let offset = 0; offset < 8; offset++) take(offset)
   t.strictSame(done, [0, 1, 2], 'sends of this turn are next')
-  clock.endTurn()
+  clock.endTick()
   t.strictSame(done, [0, 1, 2, 3, 4, 5])
   take(8)
   t.equal(done.length, 6, 'nobody overtakes')
-  while (clock.endTurn() > 0);
+  while (clock.endTick() > 0);
   t.strictSame(done, [0, 1, 2, 3, 4, 5, 6, 7, 8])
   take(9)
   t.equal(done.length, 10, 'with nothing before it a pull does not wait')
@@ -41,9 +41,9 @@ t.test('a pull that takes longer than the share does not keep the next ones for 
   const { clock, done, take } = turnsOf(5)
   for (let offset = 0; offset < 3; offset++) take(offset)
   t.equal(done.length, 1)
-  clock.endTurn()
+  clock.endTick()
   t.equal(done.length, 2)
-  clock.endTurn()
+  clock.endTick()
   t.equal(done.length, 3)
 })
 
@@ -67,7 +67,7 @@ t.test('pending pulls are bounded by count and by size', async t => {
     [clock, 16_388],
     [long.clock, 20]
   ] as const) {
-    while (which.endTurn() > 0);
+    while (which.endTick() > 0);
     t.equal(which === clock ? done.length : long.done.length, count)
   }
 })
@@ -76,8 +76,8 @@ t.test("a gateway's pulls have a larger share, but overtake nobody", async t => 
   const { clock, done, take } = turnsOf(0.15)
   for (let offset = 0; offset < 8; offset++) take(offset, '*', offset === 6 ? 'g' : GATEWAY_GROUP)
   t.strictSame(done, [0, 1, 2, 3])
-  clock.endTurn()
+  clock.endTick()
   t.strictSame(done, [0, 1, 2, 3, 4, 5])
-  clock.endTurn()
+  clock.endTick()
   t.strictSame(done, [0, 1, 2, 3, 4, 5, 6, 7])
 })

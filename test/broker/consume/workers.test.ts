@@ -1,7 +1,7 @@
 import t from 'tap'
 import type { AdminContext } from '../../../src/broker/admin/context.ts'
-import { RateLimiter } from '../../../src/broker/consume/workers/rateLimiter.ts'
 import { PermitService } from '../../../src/broker/consume/workers/permitService.ts'
+import { RateLimiter } from '../../../src/broker/consume/workers/rateLimiter.ts'
 import { ReportService } from '../../../src/broker/consume/workers/reportService.ts'
 import type { Caller } from '../../../src/broker/core/handler.ts'
 import { FairLimits } from '../../../src/broker/core/limits/index.ts'
@@ -31,7 +31,7 @@ function leader(mayReadGroups = true) {
     monotonicMs: now,
     after: (ms: number, run: () => void) => set(ms, Number.POSITIVE_INFINITY, run),
     every: (ms: number, run: () => void) => set(ms, ms, run),
-    turnEnd() {}
+    atTickEnd() {}
   }
   const limits = new FairLimits(clock, silentLogger)
   const unstored = new Set<string>()
@@ -59,10 +59,10 @@ function leader(mayReadGroups = true) {
 
 t.test('a rate limiter keeps its rate, with a burst of at most 50 ms', async t => {
   for (const rate of [0.5, 7, 100, 20_000]) {
-    const pace = new RateLimiter(0, 1_000 / rate)
+    const limiter = new RateLimiter(0, 1_000 / rate)
     let permits = 0
     for (let nowMs = 60_000; nowMs < 70_000; nowMs += 13)
-      permits += pace.take(1e6, 1_000 / rate, nowMs)
+      permits += limiter.take(1e6, 1_000 / rate, nowMs)
     t.ok(permits >= rate * 9.98 && permits <= rate * 10.05 + 1, `${permits} for ${rate} a second`)
   }
 })
@@ -70,14 +70,14 @@ t.test('a rate limiter keeps its rate, with a burst of at most 50 ms', async t =
 t.test(
   'a backlog is scheduled at its rate, and an early request is not moved to the end',
   async t => {
-    const pace = new RateLimiter(0, 400)
-    pace.take(1, 400, 0)
+    const limiter = new RateLimiter(0, 400)
+    limiter.take(1, 400, 0)
     t.strictSame(
-      Array.from({ length: 6 }, () => pace.nextRetryDelay(400, 0)),
+      Array.from({ length: 6 }, () => limiter.nextRetryDelay(400, 0)),
       [400, 800, 1_200, 1_600, 2_000, 2_400]
     )
-    pace.take(1, 400, 1_300)
-    t.equal(pace.nextRetryDelay(400, 1_600), 100)
+    limiter.take(1, 400, 1_300)
+    t.equal(limiter.nextRetryDelay(400, 1_600), 100)
   }
 )
 

@@ -21,9 +21,9 @@ import {
   type Cluster,
   Collector,
   consume,
-  TIMEOUT_MS,
   producerOf,
-  startCluster
+  startCluster,
+  TIMEOUT_MS
 } from '../../client/cluster.ts'
 import { thorough } from '../../helpers/needs.ts'
 import { RawPeer } from '../../helpers/rawPeer.ts'

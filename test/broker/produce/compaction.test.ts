@@ -54,7 +54,7 @@ t.test('compacted topics', async t => {
     await commit('Prices', 1, 'Slow')
     t.equal(await client.table('Prices'), '0:a=1 1:b=1 2:a=2 3:c=1 4:a=3', 'all while they are new')
     const [, before] = await client.read('Prices', 0)
-    await client.turnOver(broker)
+    await client.nextTick(broker)
     t.match(await ask(RequestCode.GET_MIN_OFFSET, 'Prices'), { offset: '0' })
     t.equal(await client.table('Prices'), '1:b=1 3:c=1 4:a=3')
     t.equal(await client.table('Prices', 2), '3:c=1 4:a=3', 'a committed offset in a gap')
@@ -76,7 +76,7 @@ t.test('compacted topics', async t => {
     const fresh = { topic: 'Prices', queueId: 0, consumerGroup: 'New' }
     t.match(await client.ask(RequestCode.QUERY_CONSUMER_OFFSET, fresh), { code: 22 })
     await client.put('Prices', 'b=2')
-    await client.turnOver(broker)
+    await client.nextTick(broker)
     t.equal(await client.table('Prices'), '3:c=1 4:a=3 5:b=2')
     t.notOk(broker.store.losses.of('expired')?.topics.some(({ topic }) => topic === 'Prices'))
   })
@@ -87,17 +87,17 @@ t.test('compacted topics', async t => {
     await client.put('Users', 'b=-', { TOMBSTONE: 'true' })
     t.equal((await client.read('Users', 0, 3))[0]?.properties.get('TOMBSTONE'), 'true')
     await commit('Users', 3, 'Slow')
-    await client.turnOver(broker)
+    await client.nextTick(broker)
     t.equal(await client.table('Users'), '2:c=1 3:a= 5:b=-')
     await commit('Users', 4, 'Slow')
-    await client.turnOver(broker)
+    await client.nextTick(broker)
     t.equal(await client.table('Users'), '2:c=1 5:b=-')
   })
 
   await t.test('serve pops, also of values that are replaced while in flight', async t => {
     await client.create('Popped')
     await client.put('Popped', 'a=1 a=2 b=1 c=1 d=1')
-    await client.turnOver(broker)
+    await client.nextTick(broker)
     t.strictSame(await client.drain('Popped', { group: 'InOrder', order: true }), [
       '2',
       '1',
@@ -111,7 +111,7 @@ t.test('compacted topics', async t => {
     await broker.store.checkpoint()
     await client.change(b!, 1)
     await until(() => broker.store.tables.pops.count === 1)
-    await client.turnOver(broker)
+    await client.nextTick(broker)
     await client.change(c!, 1)
     await until(() => broker.store.tables.pops.count === 0)
     const rest = await client.popped('Popped')
@@ -127,7 +127,7 @@ t.test('compacted topics', async t => {
   await t.test('keep a value whose key is followed by an empty one', async t => {
     await client.create('Twice')
     await client.send('Twice', '1', { properties: 'KEYS\u0001a\u0002KEYS\u0001\u0002' })
-    await client.turnOver(broker)
+    await client.nextTick(broker)
     t.equal(await client.table('Twice'), '0:a=1')
   })
 
@@ -206,7 +206,7 @@ t.test('compacted topics', async t => {
     await client.put('Later', 'never=', { DELAY: '17' })
     const { bytes } = waitingValues
     for (let i = 0; i < 4; i++) await client.send('Filler', Buffer.alloc(32_768))
-    await client.turnOver(broker)
+    await client.nextTick(broker)
     t.equal(waitingValues.counts.of('Later'), 3, 'once each after they were carried')
     t.ok(Math.abs(waitingValues.bytes - bytes) < 100)
     await client.ask(RequestCode.END_TRANSACTION, {
@@ -261,7 +261,7 @@ t.test('compacted topics', async t => {
       await client.put('Gone', `${key}=${'x'.repeat(900)}`, { TOMBSTONE: 'true' })
     await broker.store.checkpoint()
     t.equal(usage.of('Gone'), 0, 'they make room at once')
-    await client.turnOver(broker)
+    await client.nextTick(broker)
     t.ok(usage.of('Gone') > 0 && usage.of('Gone') + usage.total <= 0.8 * max)
     const kept = (await client.table('Gone')).split(' ').length
     const lost = broker.store.losses.of('expired')?.topics.find(({ topic }) => topic === 'Gone')
@@ -272,7 +272,7 @@ t.test('compacted topics', async t => {
 
   await t.test('drop a tombstone after a week, and report it', async t => {
     platform.advance(8 * DAY_MS)
-    await client.turnOver(broker)
+    await client.nextTick(broker)
     t.equal(await client.table('Users'), '2:c=1')
     const lost = broker.store.losses.of('expired')?.topics.find(({ topic }) => topic === 'Users')
     t.match(lost, { groups: ['Slow'], messages: 1 })

@@ -30,7 +30,7 @@ t.test('latest values survive a snapshot, and a leader crash during relocation',
   await client.put('T', 'a=1 b=1 c=1')
   await halt(away)
   await client.put('T', 'a=2 b= d=1')
-  await client.turnOver(leader, other)
+  await client.nextTick(leader, other)
   await client.put('T', 'e=1')
   const back = await group.open(group.brokers.indexOf(away))
   await until(() => back.store.queues.maxOffset('T', 0) === 7)
@@ -41,17 +41,17 @@ t.test('latest values survive a snapshot, and a leader crash during relocation',
   await until(() => leader.store.raft.status().snapshots.length === 0)
   const first = (await group.settled()).leader
   client.address = first.address
-  const carries = new Promise<void>(resolve => first.store.onPinned(() => resolve()))
+  const relocations = new Promise<void>(resolve => first.store.onPinned(() => resolve()))
   for (let i = 0; i < 3; i++) await client.send('Filler', Buffer.alloc(32_768))
   await until(() => first.store.raft.status().peers.every(({ active }) => active))
   const timer = setInterval(() => void expire(first), 5)
-  await carries
+  await relocations
   clearInterval(timer)
   await group.kill(first)
   const next = await group.settled()
   client.address = next.leader.address
   await client.put('T', 'c=2')
-  await client.turnOver(next.leader, ...next.followers)
+  await client.nextTick(next.leader, ...next.followers)
   for (const { address } of group.brokers)
     t.equal(await new TableClient(t, address).table('T'), '3:a=2 5:d=1 6:e=1 7:c=2')
 })
@@ -63,7 +63,7 @@ t.test('last values survive a backup, and the loss of all queue files', async t 
   const client = new TableClient(t, broker.address)
   await client.create('T')
   await client.put('T', 'a=1 b=1 a=2')
-  await client.turnOver(broker)
+  await client.nextTick(broker)
   await client.put('T', 'c=1')
   const { raft, dates } = broker.store
   const target = folderTarget(disk, newDirectory())
@@ -94,7 +94,7 @@ t.test('last values survive a backup, and the loss of all queue files', async t 
   client.address = restored.address
   t.equal(await client.table('T'), '1:b=1 2:a=2 3:c=1')
   await client.put('T', 'b=2')
-  await client.turnOver(restored)
+  await client.nextTick(restored)
   // Offsets leap at a restore (R-F2).
   t.match(await client.table('T'), /^2:a=2 3:c=1 \d{10,}:b=2$/)
 })

@@ -27,9 +27,9 @@ const HALF = 'RMQ_SYS_TRANS_HALF_TOPIC'
 const COMMIT = MessageSysFlag.transactionCommit
 const ROLLBACK = MessageSysFlag.transactionRollback
 /** The test decides when transactions are checked. */
-const patient: Settings = { transactionTimeOut: '3600000', transactionCheckInterval: '3600000' }
+const longTimeout: Settings = { transactionTimeOut: '3600000', transactionCheckInterval: '3600000' }
 /** A new leader asks nothing while ends may be on their way from other members: here there are none. */
-const alone: Settings = { ...patient, forwardHoldMillis: '0', forwardTimeoutMillis: '100' }
+const alone: Settings = { ...longTimeout, forwardHoldMillis: '0', forwardTimeoutMillis: '100' }
 
 interface Half {
   key: string
@@ -48,14 +48,14 @@ interface Query {
 
 /** A producer that sends halves and keeps what it is asked. */
 class TransactionClient extends TestClient {
-  readonly questions: Query[] = []
+  readonly checks: Query[] = []
 
   constructor(t: Test, address: string, id?: string) {
     super(t, address, id)
     this.remoting.onRequest(RequestCode.CHECK_TRANSACTION_STATE, command => {
       const body = Buffer.from(command.body!)
       const message = decodeStoredMessage(body)
-      this.questions.push({ fields: command.extFields!, message, body, flag: command.flag })
+      this.checks.push({ fields: command.extFields!, message, body, flag: command.flag })
       return null
     })
   }
@@ -107,7 +107,7 @@ class TransactionClient extends TestClient {
   }
 }
 
-const inDoubt = (broker: Broker): number => broker.store.tables.transactions.size
+const unresolved = (broker: Broker): number => broker.store.tables.transactions.size
 
 /** Makes open transactions due now. The checks after the first one stay far away. */
 function ask(broker: Broker): void {
@@ -149,7 +149,7 @@ t.test('half messages and their ends', async t => {
     t.equal(message!.bornTimestamp, stored!.bornTimestamp)
     t.strictSame(message!.bornHost, stored!.bornHost)
     t.strictSame(message!.properties, stored!.properties, 'the text is kept as it was')
-    t.equal(inDoubt(broker), 0)
+    t.equal(unresolved(broker), 0)
   })
 
   t.test('a rolled back one is never seen', async t => {
@@ -161,7 +161,7 @@ t.test('half messages and their ends', async t => {
       remark: 'Find prepared transaction message failed'
     })
     t.equal(broker.store.queues.maxOffset('Tx', 0), before)
-    t.equal(inDoubt(broker), 0)
+    t.equal(unresolved(broker), 0)
   })
 
   t.test('only one of many concurrent END_TRANSACTION requests takes effect', async t => {
@@ -177,7 +177,7 @@ t.test('half messages and their ends', async t => {
   t.test('a one-way END_TRANSACTION, as clients send it, is executed', async t => {
     const half = await client.half('OneWay', 'U-4')
     await client.oneway(RequestCode.END_TRANSACTION, client.fieldsOf(half, COMMIT))
-    await until(() => inDoubt(broker) === 0)
+    await until(() => unresolved(broker) === 0)
     t.strictSame(await client.bodies('OneWay'), ['U-4'])
   })
 
@@ -201,7 +201,7 @@ t.test('half messages and their ends', async t => {
           code: ResponseCode.SYSTEM_ERROR,
           remark
         })
-    t.equal(inDoubt(broker), 1, 'none of them did anything')
+    t.equal(unresolved(broker), 1, 'none of them did anything')
     t.match(await client.ask(RequestCode.END_TRANSACTION, {}), {
       code: ResponseCode.SYSTEM_ERROR
     })
@@ -218,7 +218,7 @@ t.test('half messages and their ends', async t => {
     // Requests of one connection are taken in their order.
     await client.send('Tx', 'behind it')
     t.equal(responded, false)
-    t.equal(inDoubt(broker), 1)
+    t.equal(unresolved(broker), 1)
     t.equal((await client.end(half, COMMIT)).code, 0)
   })
 
@@ -248,7 +248,7 @@ t.test('half messages and their ends', async t => {
     })
     t.equal(sent.code, 0)
     t.equal(broker.store.queues.maxOffset('SCHEDULE_TOPIC_XXXX', 0), 1, 'a consumer sent it back')
-    t.equal(inDoubt(broker), 0)
+    t.equal(unresolved(broker), 0)
     const timed = await client.send('Tx', 'x', { props: { TRAN_MSG: 'true', TIMER_DELAY_MS: '5' } })
     t.equal(timed.code, ResponseCode.MESSAGE_ILLEGAL)
     const before = broker.store.queues.maxOffset('Tx', 1)
@@ -271,7 +271,7 @@ t.test('half messages and their ends', async t => {
     t.match(third, { code: ResponseCode.SYSTEM_ERROR, remark: /busy/ })
     for (const half of two) await client.end(half, ROLLBACK)
     await client.half('Tx', 'U-12')
-    t.equal(inDoubt(broker), 1, 'there is room again')
+    t.equal(unresolved(broker), 1, 'there is room again')
   })
 
   t.test('the frames of real clients end transactions', async t => {
@@ -285,13 +285,13 @@ t.test('half messages and their ends', async t => {
       const topic = `Frames${group}`
       const before = await client.bodies(topic)
       const half = await client.half(topic, extFields!['msgId']!, { PGROUP: group })
-      const known = inDoubt(broker)
+      const known = unresolved(broker)
       await client.oneway(RequestCode.END_TRANSACTION, {
         ...extFields,
         tranStateTableOffset: half.queueOffset,
         commitLogOffset: String(half.physicalOffset)
       })
-      await until(() => inDoubt(broker) === known - 1)
+      await until(() => unresolved(broker) === known - 1)
       const committed = extFields!['commitOrRollback'] === '8'
       t.equal((await client.bodies(topic)).length, before.length + (committed ? 1 : 0))
     }
@@ -307,8 +307,8 @@ t.test('questions about transactions in doubt', async t => {
     const half = await client.half('Tx', 'U-1', {}, 2)
     const immune = await client.half('Tx', 'U-2', { CHECK_IMMUNITY_TIME_IN_SECONDS: '3600' })
     ask(broker)
-    await until(() => client.questions.length === 1)
-    const { fields, message, flag } = client.questions[0]!
+    await until(() => client.checks.length === 1)
+    const { fields, message, flag } = client.checks[0]!
     t.equal(flag, 2, 'one-way')
     const [recorded] = JSON.parse(
       readFileSync('test/vectors/remoting/0039-CHECK_TRANSACTION_STATE.json', 'utf8')
@@ -354,10 +354,10 @@ t.test('questions about transactions in doubt', async t => {
       const given = 'TRANS_CHECK_MAX_TIME_TOPIC'
       await until(() => broker.store.queues.maxOffset(given, 0) === 1)
       t.strictSame(
-        client.questions.map(one => one.message.properties.get('TRANSACTION_CHECK_TIMES')),
+        client.checks.map(one => one.message.properties.get('TRANSACTION_CHECK_TIMES')),
         ['1', '2', '3']
       )
-      t.equal(inDoubt(broker), 0)
+      t.equal(unresolved(broker), 0)
       const [copy] = await client.read(given, 0)
       t.equal(copy!.properties.get('REAL_TOPIC'), 'Tx')
       t.equal(copy!.properties.get('TRANSACTION_CHECK_TIMES'), '3')
@@ -377,8 +377,8 @@ t.test('questions about transactions in doubt', async t => {
       broker.config.update([['transactionCheckInterval', '3600000']])
       t.match([...broker.store.tables.transactions.values()], [{ checks: 0 }])
       ask(broker)
-      await until(() => client.questions.length > 3)
-      const { fields, message } = client.questions[3]!
+      await until(() => client.checks.length > 3)
+      const { fields, message } = client.checks[3]!
       t.equal(message.properties.get('TRANSACTION_CHECK_TIMES'), '1')
       await client.ask(RequestCode.END_TRANSACTION, {
         ...fields,
@@ -402,10 +402,10 @@ t.test('questions about transactions in doubt', async t => {
     await c!.remoting.close()
     await until(() => broker.producers.members('PG').length === 2)
     ask(broker)
-    await until(() => a!.questions.length + b!.questions.length === 6)
-    t.equal(a!.questions.length, 3)
-    t.equal(b!.questions.length, 3)
-    t.strictSame(outsider.questions, [])
+    await until(() => a!.checks.length + b!.checks.length === 6)
+    t.equal(a!.checks.length, 3)
+    t.equal(b!.checks.length, 3)
+    t.strictSame(outsider.checks, [])
   })
 
   t.test('a group that is gone is asked when it is back, with the next number', async t => {
@@ -420,13 +420,13 @@ t.test('questions about transactions in doubt', async t => {
     await other.heartbeat('G', {}, { producers: ['OtherPG'] })
     await other.half('Tx', 'U-2', { PGROUP: 'OtherPG' })
     ask(broker)
-    await until(() => other.questions.length === 1)
+    await until(() => other.checks.length === 1)
     t.equal(broker.store.tables.transactions.get(half.physicalOffset)?.checks, 0, 'not counted')
     const back = new TransactionClient(t, broker.address, 'back')
     await back.produces()
-    await until(() => back.questions.length === 1)
-    t.equal(back.questions[0]!.message.properties.get('TRANSACTION_CHECK_TIMES'), '1')
-    t.equal(back.questions[0]!.fields['msgId'], 'U-1')
+    await until(() => back.checks.length === 1)
+    t.equal(back.checks[0]!.message.properties.get('TRANSACTION_CHECK_TIMES'), '1')
+    t.equal(back.checks[0]!.fields['msgId'], 'U-1')
   })
 
   t.test(
@@ -445,7 +445,7 @@ t.test('questions about transactions in doubt', async t => {
       t.equal(copy!.properties.get('TRANSACTION_CHECK_TIMES'), '0')
       t.equal(copy!.body.toString(), 'U-1')
       t.ok(broker.store.raft.timeMs() - storedMs >= 200)
-      t.equal(inDoubt(broker), 0)
+      t.equal(unresolved(broker), 0)
     }
   )
 
@@ -459,9 +459,9 @@ t.test('questions about transactions in doubt', async t => {
     )
     await Promise.all(halves.slice(1).map((half, i) => client.end(half, i % 2 ? COMMIT : ROLLBACK)))
     ask(broker)
-    await until(() => client.questions.length > 0)
+    await until(() => client.checks.length > 0)
     t.strictSame(
-      client.questions.map(query => query.fields['msgId']),
+      client.checks.map(query => query.fields['msgId']),
       ['U-0']
     )
   })
@@ -475,12 +475,12 @@ t.test('questions about transactions in doubt', async t => {
       Array.from({ length: 1_000 }, (_, i) => client.half('Tx', `U-${i}`))
     )
     ask(broker)
-    await until(() => client.questions.length >= 1_000)
-    t.equal(new Set(client.questions.map(query => query.fields['msgId'])).size, 1_000)
+    await until(() => client.checks.length >= 1_000)
+    t.equal(new Set(client.checks.map(query => query.fields['msgId'])).size, 1_000)
     await Promise.all(halves.map(half => client.end(half, COMMIT)))
     t.equal((await client.bodies('Tx')).length, 1_000)
-    t.equal(client.questions.length, 1_000)
-    t.equal(inDoubt(broker), 0)
+    t.equal(client.checks.length, 1_000)
+    t.equal(unresolved(broker), 0)
   })
 })
 
@@ -492,7 +492,7 @@ t.test('transactions in doubt survive a restart, with their questions counted', 
   await before.produces()
   const asked = await before.half('Tx', 'U-1')
   ask(first)
-  await until(() => before.questions.length === 1)
+  await until(() => before.checks.length === 1)
   const ended = await before.half('Tx', 'U-2', { CHECK_IMMUNITY_TIME_IN_SECONDS: '3600' })
   const immune = await before.half('Tx', 'U-3', { CHECK_IMMUNITY_TIME_IN_SECONDS: '3600' })
   await before.end(ended, COMMIT)
@@ -510,11 +510,11 @@ t.test('transactions in doubt survive a restart, with their questions counted', 
   t.equal((await after.end(asked, COMMIT)).code, 0)
   t.equal((await after.end(immune, ROLLBACK)).code, 0)
   t.strictSame(await after.bodies('Tx'), ['U-2', 'U-1'])
-  t.equal(inDoubt(second), 0)
+  t.equal(unresolved(second), 0)
 })
 
 async function startGroup(t: Test, more: Settings = {}): ReturnType<Group['settled']> {
-  return (await Group.start(t, { ...patient, ...more })).settled()
+  return (await Group.start(t, { ...longTimeout, ...more })).settled()
 }
 
 t.test(
@@ -525,7 +525,7 @@ t.test(
     const committed = await client.half('Tx', 'U-1')
     const rolledBack = await client.half('Tx', 'U-2')
     const held = await client.half('Tx', 'U-3')
-    await until(() => followers.every(broker => inDoubt(broker) === 3))
+    await until(() => followers.every(broker => unresolved(broker) === 3))
     await halt(leader)
     // Nobody leads yet, or somebody just does: the end waits for it.
     const [a, b] = followers.map(
@@ -537,7 +537,7 @@ t.test(
     client.address = follower.address
     t.equal((await client.end(committed, COMMIT)).code, 0, 'forwarded to the leader')
     t.equal((await client.end(rolledBack, ROLLBACK)).code, 0)
-    await until(() => followers.every(broker => inDoubt(broker) === 0))
+    await until(() => followers.every(broker => unresolved(broker) === 0))
     for (const again of [a!, b!])
       t.equal((await again.end(committed, COMMIT)).code, ResponseCode.SYSTEM_ERROR)
     t.strictSame((await a!.bodies('Tx')).sort(), ['U-1', 'U-3'])
@@ -557,7 +557,7 @@ t.test('a leader change between question and commit asks nothing twice', thoroug
   const responded = await client.half('Tx', 'U-1')
   const again = await client.half('Tx', 'U-2')
   ask(leader)
-  await until(() => client.questions.length === 2)
+  await until(() => client.checks.length === 2)
   await until(() =>
     followers.every(broker =>
       [...broker.store.tables.transactions.values()].every(one => one.checks === 1)
@@ -567,22 +567,22 @@ t.test('a leader change between question and commit asks nothing twice', thoroug
   const next = await leaderOf(followers)
   const producer = new TransactionClient(t, next.address, 'after')
   await producer.produces()
-  const first = client.questions.find(one => one.fields['msgId'] === 'U-1')!
+  const first = client.checks.find(one => one.fields['msgId'] === 'U-1')!
   await producer.oneway(RequestCode.END_TRANSACTION, {
     ...producer.fieldsOf(responded, COMMIT, { fromTransactionCheck: 'true' }),
     tranStateTableOffset: first.fields['tranStateTableOffset']!,
     commitLogOffset: first.fields['commitLogOffset']!
   })
-  await until(() => inDoubt(next) === 1)
+  await until(() => unresolved(next) === 1)
   // The time for the first question is over long since, and it was asked.
   next.config.update([['transactionTimeOut', '0']])
   next.config.update([['transactionCheckInterval', '1']])
-  await until(() => producer.questions.length > 0)
-  t.equal(producer.questions[0]!.fields['msgId'], 'U-2')
-  t.equal(producer.questions[0]!.message.properties.get('TRANSACTION_CHECK_TIMES'), '2')
-  t.equal(producer.questions[0]!.fields['commitLogOffset'], String(again.physicalOffset))
-  await until(() => followers.every(broker => inDoubt(broker) === 0))
-  t.equal(producer.questions.length, 1, 'then it was given up')
+  await until(() => producer.checks.length > 0)
+  t.equal(producer.checks[0]!.fields['msgId'], 'U-2')
+  t.equal(producer.checks[0]!.message.properties.get('TRANSACTION_CHECK_TIMES'), '2')
+  t.equal(producer.checks[0]!.fields['commitLogOffset'], String(again.physicalOffset))
+  await until(() => followers.every(broker => unresolved(broker) === 0))
+  t.equal(producer.checks.length, 1, 'then it was given up')
   t.strictSame(await producer.bodies('Tx'), ['U-1'])
 })
 
@@ -596,7 +596,7 @@ t.test(
       Array.from({ length: 200 }, (_, i) => client.half('Tx', `U-${i}`))
     )
     const ends = halves.map(half => client.end(half, COMMIT).catch(() => null))
-    await until(() => inDoubt(leader) < 190)
+    await until(() => unresolved(leader) < 190)
     await halt(leader)
     await Promise.all(ends)
     const next = await leaderOf(followers)
@@ -608,6 +608,6 @@ t.test(
     const bodies = await client.bodies('Tx')
     t.equal(bodies.length, 200)
     t.equal(new Set(bodies).size, 200)
-    await until(() => followers.every(broker => inDoubt(broker) === 0))
+    await until(() => followers.every(broker => unresolved(broker) === 0))
   }
 )

@@ -4,8 +4,8 @@ import { DelayLevels } from '../../../src/broker/schedule/delay/index.ts'
 import { silentLogger } from '../../../src/platform/index.ts'
 import type { BatchAppendWaiter, Command, MessageInput } from '../../../src/store/index.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
-import { nextTerm } from '../fakeTerm.ts'
 import { HOST, waitingMessage } from '../delayedMessage.ts'
+import { nextTerm } from '../fakeTerm.ts'
 
 /** A leader with one level; messages lie at 1000, 1001, … */
 class Stage {
@@ -71,7 +71,7 @@ class Stage {
       stats: { put: () => {} },
       topics: {
         presentQueue: (_topic: string, queueId: number) => queueId,
-        isQueueOver: () => false
+        isQueueClosed: () => false
       }
     }
     const term = nextTerm(broker)

@@ -42,8 +42,8 @@ function bodies(messages: readonly StoredMessage[]): string[] {
 }
 
 t.test('times that a message may name', async t => {
-  const due = (wishes: Record<string, string>): number | null =>
-    dueTime(new Map(Object.entries(wishes)), 1_000_000)
+  const due = (requests: Record<string, string>): number | null =>
+    dueTime(new Map(Object.entries(requests)), 1_000_000)
   t.equal(due({ TIMER_DELAY_SEC: '3' }), 1_003_000)
   t.equal(due({ TIMER_DELAY_MS: '3' }), 1_000_003)
   t.equal(due({ TIMER_DELIVER_MS: '3' }), 3)
@@ -104,12 +104,12 @@ t.test('a message is delivered at its specified time', async t => {
 
   t.test('whichever way it names it, and in the order of the times', async t => {
     const dueMs = clock.wallMs() + 30_900
-    const wishes = [
+    const requests = [
       { body: 'at', props: { TIMER_DELIVER_MS: String(dueMs) } },
       { body: 'ms', props: { TIMER_DELAY_MS: '30600' } },
       { body: 'sec', props: { TIMER_DELAY_SEC: '31' } }
     ]
-    for (const [i, { body, props }] of wishes.entries()) {
+    for (const [i, { body, props }] of requests.entries()) {
       const sent = await client.send('T', body, { queueId: 1, tags: 'a', props })
       t.equal(sent.code, 0, sent.remark ?? '')
       const position = { queueId: '1', queueOffset: String(i + 1) }

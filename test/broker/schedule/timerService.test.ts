@@ -18,8 +18,8 @@ import type {
   TimerRef
 } from '../../../src/store/index.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
-import { nextTerm } from '../fakeTerm.ts'
 import { HOST, waitingMessage } from '../delayedMessage.ts'
+import { nextTerm } from '../fakeTerm.ts'
 
 interface Append {
   bodies: string[]
@@ -98,7 +98,7 @@ class Stage {
       storeHost: HOST,
       topics: {
         presentQueue: (_topic: string, queueId: number) => queueId,
-        isQueueOver: () => false
+        isQueueClosed: () => false
       },
       logger: silentLogger,
       stats: { put: () => {} }

@@ -24,7 +24,7 @@ t.test('signed sends and pulls are decided without decoding them', async t => {
   }))
   await admin.auth.createAcl(address, 'User:app', { policies: [{ entries }] })
 
-  const decoded = t.capture(gate, 'refusal', gate.rejection)
+  const decoded = t.capture(gate, 'rejection', gate.rejection)
   /** Returns the response code, and whether the general path was taken. */
   const ask = async (
     code: number,

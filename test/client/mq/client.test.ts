@@ -10,7 +10,7 @@ import {
   topic
 } from '../../../src/client/index.ts'
 import type { LogFields } from '../../../src/platform/index.ts'
-import { Collector, TIMEOUT_MS, startCluster, until } from '../cluster.ts'
+import { Collector, startCluster, TIMEOUT_MS, until } from '../cluster.ts'
 
 const Order = z.object({ id: z.number(), total: z.number() })
 type Order = z.infer<typeof Order>

@@ -8,7 +8,7 @@ import { Collector, TIMEOUT_MS } from '../cluster.ts'
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS
 /** For large messages, and a thousand sends at a time. */
-const PATIENT = { callTimeoutMs: TIMEOUT_MS, sendTimeoutMs: TIMEOUT_MS }
+const LONG_TIMEOUT = { callTimeoutMs: TIMEOUT_MS, sendTimeoutMs: TIMEOUT_MS }
 
 t.test('jobs in the cluster for tests', async t => {
   // No retry falls due unless the test moves the clock.
@@ -16,7 +16,7 @@ t.test('jobs in the cluster for tests', async t => {
   const cluster = await startCluster({ settings: { maxRepeatingJobs: '20', messageDelayLevel } })
   const problems = new Collector<string>()
   const mq = await connect(cluster.address, {
-    ...PATIENT,
+    ...LONG_TIMEOUT,
     onError: error => problems.add(error.message)
   })
   const admin = new Admin({ nameServers: cluster.address, callTimeoutMs: TIMEOUT_MS })
@@ -267,7 +267,7 @@ t.test('jobs in the cluster for tests', async t => {
       calls.add(null)
       throw new Error('no')
     })
-    const large = await connect(cluster.address, { ...PATIENT, compressFromBytes: 4_194_304 })
+    const large = await connect(cluster.address, { ...LONG_TIMEOUT, compressFromBytes: 4_194_304 })
     t.teardown(() => large.close())
     const { messageId } = await large.send('Large', 'x'.repeat(4_000_000))
     for (let number = 1; number <= 5; number++) {

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { type Client, type ClientEvents, connect, RetryLater } from '../../../src/client/index.ts'
-import { type Cluster, Collector, TIMEOUT_MS, startCluster, until } from '../cluster.ts'
+import { type Cluster, Collector, startCluster, TIMEOUT_MS, until } from '../cluster.ts'
 
 const LITE = { attributes: { 'message.type': 'LITE' }, queues: 1 }
 

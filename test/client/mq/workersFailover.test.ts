@@ -2,7 +2,7 @@ import t from 'tap'
 import { connect, RetryLater } from '../../../src/client/index.ts'
 import { silentLogger } from '../../../src/platform/index.ts'
 import { startProxy } from '../../proxy/rpcClient.ts'
-import { Collector, TIMEOUT_MS, startCluster, until } from '../cluster.ts'
+import { Collector, startCluster, TIMEOUT_MS, until } from '../cluster.ts'
 
 const RATE = 20
 const MESSAGES = 60

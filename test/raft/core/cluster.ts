@@ -7,7 +7,7 @@ import type {
   Message,
   NodeId
 } from '../../../src/raft/core/index.ts'
-import { Book, type TestEntry } from './invariants.ts'
+import { Invariants, type TestEntry } from './invariants.ts'
 import {
   defaultSettings,
   type NodeSettings,
@@ -42,13 +42,13 @@ const replyTypes = new Set(['appendReply', 'voteReply', 'repairReply', 'snapshot
 
 /** Nodes, and ordered connections between them that nothing moves but the test. */
 export class Cluster implements World {
-  readonly book = new Book()
+  readonly invariants = new Invariants()
   readonly nodes = new Map<NodeId, TestNode>()
   readonly snapshots = new Map<string, TestSnapshot>()
   readonly connections: Connection[] = []
   /** Pairs that cannot reach each other, "a b" with a < b. */
   readonly blocked = new Set<string>()
-  skipWhenRefused = 0
+  skipWhenRejected = 0
   /** Packets in flight on connections that broke; they may still arrive late. */
   readonly stale: Packet[] = []
   onEvent: (node: TestNode, event: Event) => void = () => {}
@@ -138,7 +138,7 @@ export class Cluster implements World {
   connect(c: Connection): boolean {
     const dialer = this.node(c.dialer)
     const acceptor = this.node(c.acceptor)
-    if (c.up && this.#isUnwanted(c)) {
+    if (c.up && this.#isFiltered(c)) {
       this.disconnect(c)
       return true
     }
@@ -157,8 +157,8 @@ export class Cluster implements World {
     )
     if (rejection !== null) {
       const { code, remark } = rejection
-      dialer.step({ kind: 'helloRefused', peer: c.acceptor, code, remark })
-      c.attemptsToSkip = this.skipWhenRefused
+      dialer.step({ kind: 'helloRejected', peer: c.acceptor, code, remark })
+      c.attemptsToSkip = this.skipWhenRejected
       return false
     }
     c.up = true
@@ -171,7 +171,7 @@ export class Cluster implements World {
   }
 
   /** As the driver does it when configurations change. */
-  #isUnwanted({ dialer, acceptor, dialerHello, acceptorHello }: Connection): boolean {
+  #isFiltered({ dialer, acceptor, dialerHello, acceptorHello }: Connection): boolean {
     const there = this.node(acceptor).core
     const here = this.node(dialer).core
     return (
@@ -267,15 +267,15 @@ export class Cluster implements World {
    * Removes committed entries that no disk has any more. The documentation states when their loss
    * is allowed.
    */
-  forgetLost(without: readonly NodeId[] = []): void {
-    const { committed } = this.book
+  dropLost(without: readonly NodeId[] = []): void {
+    const { committed } = this.invariants
     const disks = [...this.nodes.values()].filter(({ id }) => !without.includes(id))
     const isThere = (entry: TestEntry): boolean => disks.some(({ written }) => has(written, entry))
     while (committed.length > 0 && !isThere(committed[committed.length - 1] as TestEntry))
       committed.pop()
   }
 
-  noteEvent(node: TestNode, event: Event): void {
+  recordEvent(node: TestNode, event: Event): void {
     this.onEvent(node, event)
   }
 

@@ -6,7 +6,7 @@ export interface TestEntry extends EntrySummary {
 }
 
 /** The all-seeing book of a test: what has happened anywhere, and what may therefore not happen any more. */
-export class Book {
+export class Invariants {
   /** Uids by term: an old and a new disk under one id are two leaders. */
   readonly #leaders = new Map<number, string>()
   readonly #votes = new Map<string, NodeId>()

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { Faults, LogIndex, EntryLocations, TermMap } from '../../../src/raft/core/index.ts'
+import { EntryLocations, Faults, LogIndex, TermMap } from '../../../src/raft/core/index.ts'
 
 /** Entries 1 to 5 of 100 bytes and term 1, whose header CRCs are 10 times their index. */
 function filled(): LogIndex {

@@ -4,8 +4,8 @@ import {
   type MembershipChange,
   type NodeId
 } from '../../../src/raft/core/index.ts'
-import type { TestEntry } from './invariants.ts'
 import { Cluster } from './cluster.ts'
+import type { TestEntry } from './invariants.ts'
 import { isKeyEffect, showEffect, showMessage } from './show.ts'
 import type { NodeSettings, TestNode, TestSnapshot } from './testNode.ts'
 
@@ -103,7 +103,7 @@ export class Script {
         node.losePower(Number(named.get('entries') ?? 0), Number(named.get('saves') ?? 0))
         this.#cluster.disconnectAll(node.id)
       }),
-    'forget-lost': words => this.#cluster.forgetLost(words),
+    'forget-lost': words => this.#cluster.dropLost(words),
     backup: words => this.#each(words[0], node => node.backup()),
     'put-back': words => this.#each(words[0], node => node.putBack()),
     'lose-state': words => this.#each(words[0], node => node.loseState()),
@@ -125,7 +125,7 @@ export class Script {
       this.#each(words[0], node =>
         node.step({
           kind: 'diskPressure',
-          level: words[1] as 'room' | 'refuse' | 'full',
+          level: words[1] as 'ok' | 'reject' | 'full',
           freePermille: Number(words[2])
         })
       ),

@@ -95,7 +95,7 @@ export function showEffect(effect: Effect): string | null {
       return null
     case 'refuseHello':
       return `refuses ${effect.peer} (code ${effect.code}): ${effect.remark}`
-    case 'answerRepair':
+    case 'serveRepair':
       return `answers a repair of ${effect.index} to ${effect.to}`
     case 'offerSnapshot':
       return `wants a snapshot for ${effect.peer}`
@@ -121,6 +121,6 @@ export function isKeyEffect(effect: Effect): boolean {
     effect.kind !== 'saveHardState' &&
     effect.kind !== 'appendReceived' &&
     effect.kind !== 'readEntries' &&
-    effect.kind !== 'answerRepair'
+    effect.kind !== 'serveRepair'
   )
 }

@@ -102,7 +102,7 @@ export class Simulation {
   #requestId = 0
   readonly #readFloor = new Map<number, number>()
   /** Cut off from all others, until they are let in again. */
-  #alone: NodeId | null = null
+  #isolated: NodeId | null = null
   #leaderChanges = 0
   /** Leads still, while another one of a later term has just committed something. */
   #deposed: TestNode | null = null
@@ -126,7 +126,7 @@ export class Simulation {
     const chance = this.#chance
     this.#flush = chance.below(2) === 0 ? 'sync' : 'async'
     this.#cluster = new Cluster(seed)
-    this.#cluster.skipWhenRefused = 10
+    this.#cluster.skipWhenRejected = 10
     // By the number of its starts, so that a step left out changes nothing for other nodes.
     this.#cluster.bootSeed = ({ id, incarnation }) =>
       (Math.imul(seed, 31) + Math.imul(incarnation, 101) + Number(id.slice(1))) >>> 0
@@ -200,7 +200,7 @@ export class Simulation {
 
   #listen(): void {
     const traced = this.#schedule.traced === true
-    const { book } = this.#cluster
+    const { invariants } = this.#cluster
     this.#cluster.onEvent = () => {
       this.#coverage.events++
     }
@@ -221,7 +221,7 @@ export class Simulation {
         this.#coverage.saw(`role ${effect.role}`)
         if (effect.role === 'leader') this.#leaderChanges++
         if (effect.ready) this.#elected = node
-      } else if (effect.kind === 'committed') this.#noteCommit(node)
+      } else if (effect.kind === 'committed') this.#recordCommit(node)
       else if (effect.kind === 'whole') this.#recovered = node
       else if (effect.kind === 'cut' && effect.forgets) this.#coverage.saw('forgets')
       else if (effect.kind === 'installSnapshot') this.#copier = node
@@ -230,16 +230,18 @@ export class Simulation {
       else if (effect.kind === 'membershipEnded')
         this.#coverage.saw(`change ${effect.refusal ?? 'done'}`)
       else if (effect.kind === 'fatal') {
-        if (!effect.storage) book.fail(`${node.id} ends by itself: ${effect.reason}`)
+        if (!effect.storage) invariants.fail(`${node.id} ends by itself: ${effect.reason}`)
       } else if (effect.kind === 'report') {
         if (effect.level === 'error' && !mayErr)
-          book.fail(`quiet: ${node.id} reports an error without a fault for it: ${effect.text}`)
+          invariants.fail(
+            `quiet: ${node.id} reports an error without a fault for it: ${effect.text}`
+          )
       }
       if (!uncounted.has(effect.kind)) this.#coverage.saw(effect.kind)
     }
   }
 
-  #noteCommit({ core }: TestNode): void {
+  #recordCommit({ core }: TestNode): void {
     if (core?.role !== 'leader') return
     const isDeposed = (n: TestNode): boolean => n.core?.role === 'leader' && n.core.term < core.term
     this.#deposed = this.#nodes.find(isDeposed) ?? null
@@ -267,7 +269,8 @@ export class Simulation {
     this.#recovered = null
     const elected = this.#elected
     this.#elected = null
-    if (this.#alone !== null || this.#rates.get('isolate') === 0 || this.#nodes.length === 1) return
+    if (this.#isolated !== null || this.#rates.get('isolate') === 0 || this.#nodes.length === 1)
+      return
     if (elected?.core?.role === 'leader' && this.#chance.below(6) === 0) {
       this.#coverage.saw('fresh leader cut off')
       this.#cutOff(elected)
@@ -285,7 +288,9 @@ export class Simulation {
   #checkRead(id: number, index: number): void {
     const floor = this.#readFloor.get(id) ?? 0
     if (index < floor)
-      this.#cluster.book.fail(`read ${id} answered at ${index}, committed before it was ${floor}`)
+      this.#cluster.invariants.fail(
+        `read ${id} answered at ${index}, committed before it was ${floor}`
+      )
     this.#coverage.saw('read answered')
   }
 
@@ -370,7 +375,7 @@ export class Simulation {
 
   #ask(node: TestNode): void {
     this.#readId++
-    this.#readFloor.set(this.#readId, this.#cluster.book.committed.length)
+    this.#readFloor.set(this.#readId, this.#cluster.invariants.committed.length)
     node.step({ kind: 'readIndex', id: this.#readId })
   }
 
@@ -533,7 +538,7 @@ export class Simulation {
       case 'disk':
         node.step({
           kind: 'diskPressure',
-          level: chance.pick(['room', 'refuse', 'full']),
+          level: chance.pick(['ok', 'reject', 'full']),
           freePermille: chance.below(200)
         })
         return true
@@ -546,19 +551,20 @@ export class Simulation {
   #isolate(node: TestNode): boolean {
     const cluster = this.#cluster
     if (this.#nodes.length === 1) return false
-    if (this.#alone !== null) {
+    if (this.#isolated !== null) {
       // The others need time to elect one of them.
       if (this.#asleep !== null && this.#chance.below(4) > 0) return false
-      for (const { id } of this.#nodes) if (id !== this.#alone) cluster.unblock(this.#alone, id)
+      for (const { id } of this.#nodes)
+        if (id !== this.#isolated) cluster.unblock(this.#isolated, id)
       // Often just as the interim leader dies, so that unreplicated entries conflict with committed
       // ones.
-      const next = this.#nodes.find(n => n.core?.role === 'leader' && n.id !== this.#alone)
+      const next = this.#nodes.find(n => n.core?.role === 'leader' && n.id !== this.#isolated)
       if (next !== undefined && this.#chance.below(2) === 0) {
         next.kill(0, 0)
         cluster.disconnectAll(next.id)
         this.#coverage.saw('leader killed at a reunion')
       }
-      this.#alone = null
+      this.#isolated = null
       this.#asleep = null
       return true
     }
@@ -569,7 +575,7 @@ export class Simulation {
   }
 
   #cutOff(node: TestNode): void {
-    this.#alone = node.id
+    this.#isolated = node.id
     this.#asleep = this.#chance.below(2) === 0 ? node.id : null
     for (const { id } of this.#nodes) if (id !== node.id) this.#cluster.block(node.id, id)
   }
@@ -582,7 +588,7 @@ export class Simulation {
     if (node.core === null || node.core.role === 'stopped' || !this.#mayLose()) return false
     node.step({ kind: 'storageFailed', reason: 'EIO: fsync' })
     if (node.ended === '')
-      this.#cluster.book.fail(`${node.id} goes on after a write that failed (R-D8)`)
+      this.#cluster.invariants.fail(`${node.id} goes on after a write that failed (R-D8)`)
     node.losePower(this.#chance.below(3), this.#chance.below(2))
     node.recoverNext = true
     this.#cluster.disconnectAll(node.id)
@@ -699,13 +705,13 @@ export class Simulation {
   #heal(): void {
     const cluster = this.#cluster
     cluster.blocked.clear()
-    this.#alone = null
+    this.#isolated = null
     this.#asleep = null
     cluster.stale.length = 0
     for (const node of this.#nodes) {
       if (node.core === null) cluster.start(node.id)
       node.step({ kind: 'storageSlow', slow: false })
-      node.step({ kind: 'diskPressure', level: 'room', freePermille: 900 })
+      node.step({ kind: 'diskPressure', level: 'ok', freePermille: 900 })
     }
     this.#damageUnsent()
     let proposedAt = -1
@@ -742,7 +748,9 @@ export class Simulation {
       n =>
         `${n.id} ${n.core?.role} t${n.core?.term} last ${n.core?.lastIndex} commit ${n.committed}${n.core?.recovering === true ? ' recovering' : ''}${n.core?.damaged === true ? ' damaged' : ''}${n.core?.configuration === null ? ' unfounded' : ''} ${n.core?.membership} v${n.core?.configuration?.version}/${n.core?.committedConfiguration?.version} [${n.core?.configuration?.members.map(m => `${m.uid} ${m.role}`).join(',')}]`
     )
-    this.#cluster.book.fail(`liveness: no progress within 15 s of health: ${states.join('; ')}`)
+    this.#cluster.invariants.fail(
+      `liveness: no progress within 15 s of health: ${states.join('; ')}`
+    )
   }
 
   /**
@@ -772,7 +780,7 @@ export class Simulation {
     this.#leaderChanges = 0
     tick(CALM_TICKS)
     if (this.#leaderChanges > 0)
-      this.#cluster.book.fail(`liveness: ${this.#leaderChanges} elections in a healthy group`)
+      this.#cluster.invariants.fail(`liveness: ${this.#leaderChanges} elections in a healthy group`)
     this.#coverage.saw('calm')
   }
 
@@ -838,7 +846,7 @@ export class Simulation {
         }
       if (!moved) return
     }
-    cluster.book.fail('never settles')
+    cluster.invariants.fail('never settles')
   }
 }
 

@@ -1,7 +1,7 @@
 import {
   type Configuration,
-  type Truncation,
   type Effect,
+  EntryLocations,
   type EntrySummary,
   type Event,
   type Fault,
@@ -12,14 +12,14 @@ import {
   type Member,
   type Message,
   type NodeId,
-  EntryLocations,
   Raft,
   type RaftCoreOptions,
   RepairResult,
   type SnapshotFacts,
-  TermMap
+  TermMap,
+  type Truncation
 } from '../../../src/raft/core/index.ts'
-import type { Book, TestEntry } from './invariants.ts'
+import type { Invariants, TestEntry } from './invariants.ts'
 
 type SaveHardState = Extract<Effect, { kind: 'saveHardState' }>
 
@@ -63,13 +63,13 @@ export const defaultSettings: NodeSettings = {
 
 /** Services that the environment provides to a node. */
 export interface World {
-  readonly book: Book
+  readonly invariants: Invariants
   /** Everything that was ever offered, by its id. */
   readonly snapshots: Map<string, TestSnapshot>
   transmit(from: NodeId, to: NodeId, message: Message, entries: readonly TestEntry[]): void
   /** Effects that are neither storage nor messages. */
   note(node: TestNode, effect: Effect): void
-  noteEvent(node: TestNode, event: Event): void
+  recordEvent(node: TestNode, event: Event): void
   /** How many of these have this entry where an acknowledgement of theirs would count from. */
   countDurable(entry: TestEntry, voters: readonly Member[]): number
 }
@@ -238,7 +238,7 @@ export class TestNode {
   step(event: Event): void {
     const core = this.core
     if (core === null) return
-    this.world.noteEvent(this, event)
+    this.world.recordEvent(this, event)
     this.#stepEntries = event.kind === 'receive' ? event.entries : []
     for (const effect of core.step(event)) {
       this.#relocateOut(effect)
@@ -257,7 +257,7 @@ export class TestNode {
           term: effect.term,
           positionBytes: effect.positionBytes,
           sizeBytes: effect.sizeBytes,
-          headerCrc: this.world.book.nextCrc(),
+          headerCrc: this.world.invariants.nextCrc(),
           kind: effect.entryKind,
           configuration: effect.configuration,
           prevCrc: this.log[effect.index - 2]?.headerCrc ?? 0
@@ -276,10 +276,14 @@ export class TestNode {
       }
       case 'cut': {
         if (effect.fromIndex <= this.committed)
-          this.world.book.fail(`${this.id} cuts ${effect.fromIndex}, committed ${this.committed}`)
+          this.world.invariants.fail(
+            `${this.id} cuts ${effect.fromIndex}, committed ${this.committed}`
+          )
         // Only the way out of R-D6w cuts what a leader has: from its first fault on, before it writes.
         if (this.core?.role === 'leader' && !this.bad.has(effect.fromIndex))
-          this.world.book.fail(`leader append-only: ${this.id} leads and cuts ${effect.fromIndex}`)
+          this.world.invariants.fail(
+            `leader append-only: ${this.id} leads and cuts ${effect.fromIndex}`
+          )
         this.#checkCut(effect)
         this.log.length = effect.fromIndex - 1
         const bad = [...this.bad].filter(index => index >= effect.fromIndex)
@@ -296,7 +300,7 @@ export class TestNode {
       case 'rewrite': {
         const entry = this.#stepEntries.find(e => e.index === effect.index) as TestEntry
         if (this.log[effect.index - 1]?.headerCrc !== entry.headerCrc)
-          this.world.book.fail(`${this.id} heals entry ${effect.index} with another one`)
+          this.world.invariants.fail(`${this.id} heals entry ${effect.index} with another one`)
         this.writes.push({ seq: effect.writeSeq, kind: 'rewrite', entry })
         return
       }
@@ -309,7 +313,7 @@ export class TestNode {
       case 'committed':
         this.#commit(effect.index)
         return
-      case 'answerRepair': {
+      case 'serveRepair': {
         const entry = this.log[effect.index - 1] as TestEntry
         const have = entry.headerCrc === effect.headerCrc && !this.bad.has(effect.index)
         const response = have
@@ -330,8 +334,10 @@ export class TestNode {
       case 'roleChanged':
         if (effect.role === 'leader') {
           if (this.hard.term !== effect.term || this.hard.vote !== this.id)
-            this.world.book.fail(`${this.id} leads term ${effect.term} before its vote is durable`)
-          this.world.book.leads(this.id, this.uid, effect.term, this.log)
+            this.world.invariants.fail(
+              `${this.id} leads term ${effect.term} before its vote is durable`
+            )
+          this.world.invariants.leads(this.id, this.uid, effect.term, this.log)
         }
         return
       case 'offerSnapshot':
@@ -345,7 +351,7 @@ export class TestNode {
         return
       case 'switchLog':
         if (effect.snapshot.index <= this.committed && !this.stateLost)
-          this.world.book.fail(
+          this.world.invariants.fail(
             `${this.id} changes over to snapshot ${effect.snapshot.snapshotId}, committed ${this.committed}`
           )
         this.switching = effect.snapshot
@@ -386,16 +392,16 @@ export class TestNode {
           this.headless.has(fromIndex + at) ||
           position === this.log[fromIndex + at - 1]?.positionBytes
       )
-    if (!isRight) this.world.book.fail(`${this.id} cuts ${fromIndex} by wrong facts`)
+    if (!isRight) this.world.invariants.fail(`${this.id} cuts ${fromIndex} by wrong facts`)
   }
 
   #store(entries: readonly TestEntry[], seq: number): void {
     for (const entry of entries) {
       if (entry.index !== this.log.length + 1)
-        this.world.book.fail(`${this.id} appends ${entry.index} behind ${this.log.length}`)
+        this.world.invariants.fail(`${this.id} appends ${entry.index} behind ${this.log.length}`)
       if (entry.prevCrc !== (this.log[entry.index - 2]?.headerCrc ?? 0))
-        this.world.book.fail(`${this.id}: the chain of CRCs breaks at ${entry.index}`)
-      this.world.book.stored(entry)
+        this.world.invariants.fail(`${this.id}: the chain of CRCs breaks at ${entry.index}`)
+      this.world.invariants.stored(entry)
       this.log.push(entry)
     }
     this.writes.push({ seq, kind: 'append', entries })
@@ -403,24 +409,30 @@ export class TestNode {
 
   #commit(index: number): void {
     if (index < this.committed)
-      this.world.book.fail(`${this.id}: commit falls from ${this.committed} to ${index}`)
+      this.world.invariants.fail(`${this.id}: commit falls from ${this.committed} to ${index}`)
     if (this.core?.role === 'leader') {
       const entry = this.log[index - 1] as TestEntry
       const voters = this.core.configuration?.members.filter(m => m.role === 'voter') ?? []
       const durable = this.world.countDurable(entry, voters)
       if (durable < (voters.length >> 1) + 1)
-        this.world.book.fail(
+        this.world.invariants.fail(
           `commit rule: ${this.id} commits ${index}, durable on ${durable} of ${voters.length} only`
         )
       if (entry.term !== this.core.term)
-        this.world.book.fail(`commit rule: ${this.id} commits ${index} of an older term`)
+        this.world.invariants.fail(`commit rule: ${this.id} commits ${index} of an older term`)
       const by = this.log.findLast(({ configuration }) => configuration !== null)
       if (by !== undefined && this.durableLog[by.index - 1]?.headerCrc !== by.headerCrc)
-        this.world.book.fail(
+        this.world.invariants.fail(
           `commit rule: ${this.id} commits ${index} by configuration ${by.index}, which its disk does not have (R-M7)`
         )
     }
-    this.world.book.commits(this.id, this.core?.term ?? 0, this.committed + 1, index, this.log)
+    this.world.invariants.commits(
+      this.id,
+      this.core?.term ?? 0,
+      this.committed + 1,
+      index,
+      this.log
+    )
     this.committed = index
   }
 
@@ -432,7 +444,7 @@ export class TestNode {
   #send(to: NodeId, message: Message): void {
     this.#checkPersistence(message)
     if (message.type === 'append' && message.count > 0 && message.prevIndex < this.startIndex)
-      this.world.book.fail(`${this.id} sends the trimmed entry ${message.prevIndex + 1}`)
+      this.world.invariants.fail(`${this.id} sends the trimmed entry ${message.prevIndex + 1}`)
     const entries =
       message.type === 'append'
         ? this.log.slice(message.prevIndex, message.prevIndex + message.count)
@@ -442,27 +454,27 @@ export class TestNode {
 
   /** The table of what must be durable before what leaves, by this model's own disk. */
   #checkPersistence(message: Message): void {
-    const { book } = this.world
+    const { invariants } = this.world
     if (message.type === 'appendReply') {
       if (this.hard.term < message.term)
-        book.fail(
+        invariants.fail(
           `persistence: ${this.id} answers in term ${message.term}, saved ${this.hard.term}`
         )
       for (let index = 1; index <= message.match; index++) {
         const entry = this.log[index - 1]
         if (entry === undefined || this.durableLog[index - 1]?.headerCrc !== entry.headerCrc)
-          book.fail(
+          invariants.fail(
             `persistence: ${this.id} acknowledges ${message.match} without ${index} durable`
           )
         if (this.bad.has(index) && !this.#badSinceReply.has(index))
-          book.fail(`${this.id} acknowledges the damaged entry ${index}`)
+          invariants.fail(`${this.id} acknowledges the damaged entry ${index}`)
       }
     }
     if (message.type === 'voteReply' && !message.pre) {
       if (this.hard.term < message.term)
-        book.fail(`persistence: ${this.id} answers a vote in unsaved term ${message.term}`)
+        invariants.fail(`persistence: ${this.id} answers a vote in unsaved term ${message.term}`)
       if (message.granted && this.hard.vote === null)
-        book.fail(`persistence: ${this.id} grants an unsaved vote`)
+        invariants.fail(`persistence: ${this.id} grants an unsaved vote`)
     }
   }
 
@@ -489,14 +501,16 @@ export class TestNode {
 
   #applySave(save: SaveHardState): void {
     if (save.term < this.hard.term)
-      this.world.book.fail(`${this.id}: saved term falls from ${this.hard.term} to ${save.term}`)
+      this.world.invariants.fail(
+        `${this.id}: saved term falls from ${this.hard.term} to ${save.term}`
+      )
     this.hard = {
       term: save.term,
       vote: save.vote,
       founders: save.founders as readonly Member[] | null,
       clusterId: save.clusterId
     }
-    this.world.book.voted(this.uid, save.term, save.vote)
+    this.world.invariants.voted(this.uid, save.term, save.vote)
   }
 
   /** The oldest write reaches the page cache, and with SYNC_FLUSH the disk. */
@@ -615,7 +629,7 @@ export class TestNode {
     const isThere = index >= this.startIndex
     const kept = isThere && this.written[index - 1]?.headerCrc === facts.headerCrc
     if (!kept && index < this.committed)
-      this.world.book.fail(
+      this.world.invariants.fail(
         `${this.id} changes over to ${facts.snapshotId} and loses what is committed`
       )
     this.written = [...snapshot.entries, ...(kept ? this.written.slice(index) : [])]

@@ -2,8 +2,8 @@ import t from 'tap'
 import {
   type Entry,
   entryHeaderCrc,
-  isEntryValid,
-  type FlushMode
+  type FlushMode,
+  isEntryValid
 } from '../../../src/raft/log/index.ts'
 import { generator } from '../../helpers/generator.ts'
 import { MemoryDisk } from '../../helpers/memoryDisk.ts'
@@ -15,7 +15,7 @@ const FIRST_SEED = Number(process.env['CRASH_SEED'] ?? 1)
 const LIVES = 6
 
 /** Everything that one log promised over its lives. */
-class Book {
+class Invariants {
   /** Everything that was ever appended, by index and header CRC. */
   readonly history = new Map<string, Entry>()
   /** The log as it is in memory now. */
@@ -40,7 +40,7 @@ const key = (entry: Entry): string => `${entry.index}/${entryHeaderCrc(entry.byt
  */
 async function live(
   process: Process,
-  book: Book,
+  invariants: Invariants,
   dice: () => number,
   steps: number,
   dead: () => boolean
@@ -51,31 +51,31 @@ async function live(
     if (what < 0.5) {
       for (let i = Math.floor(dice() * 4); i >= 0; i--) {
         const size = dice() < 0.1 ? 3000 + dice() * 4000 : 1 + dice() * 600
-        const entry = process.append(Math.floor(size), { term: book.term })
-        book.history.set(key(entry), entry)
-        book.current[entry.index - 1] = entry
+        const entry = process.append(Math.floor(size), { term: invariants.term })
+        invariants.history.set(key(entry), entry)
+        invariants.current[entry.index - 1] = entry
       }
     } else if (what < 0.6 && log.lastIndex > log.firstIndex) {
       const lowest = Math.max(committed(process) + 1, log.firstIndex)
       const from = Math.max(lowest, log.lastIndex - Math.floor(dice() * 12))
       if (from <= log.lastIndex) {
         process.cut(from)
-        book.cut(from)
-        book.term += 1
+        invariants.cut(from)
+        invariants.term += 1
       }
     } else if (what < 0.7) {
       const commit = Math.max(committed(process), Math.floor(log.writtenIndex - dice() * 4))
       log.commitTo(Math.min(commit, log.lastIndex))
       log.release(committed(process))
     } else if (what < 0.75) {
-      void log.saveHardState({ term: book.term, vote: 'n1' }).catch(() => {})
+      void log.saveHardState({ term: invariants.term, vote: 'n1' }).catch(() => {})
     } else if (what < 0.78) {
       const [, second] = log.segments()
       if (second?.sealed && second.firstIndex > 0 && second.firstIndex <= committed(process)) {
         const trim = log.trimPrefix(second.firstIndex, second.firstPosition)
         trim.then(
           () => {
-            book.first = second.firstIndex
+            invariants.first = second.firstIndex
           },
           () => {}
         )
@@ -84,8 +84,8 @@ async function live(
       for (let i = Math.floor(dice() * 8); i >= 0 && !dead(); i--) await process.rest(1)
     }
     if (dead()) break
-    book.acknowledged = Math.min(log.writtenIndex, log.lastIndex)
-    book.synced = Math.min(log.syncedIndex, log.lastIndex)
+    invariants.acknowledged = Math.min(log.writtenIndex, log.lastIndex)
+    invariants.synced = Math.min(log.syncedIndex, log.lastIndex)
     if (told.failures.length > 0) throw new Error(`the log failed: ${told.failures.join()}`)
   }
 }
@@ -105,40 +105,40 @@ const committed = (process: Process): number => {
 async function check(
   process: Process,
   disk: MemoryDisk,
-  book: Book,
+  invariants: Invariants,
   promised: number,
   segmentBytes: number
 ): Promise<string | null> {
   const { log } = process
   if (log.faults.size > 0) return `faults ${JSON.stringify([...log.faults.values()][0])}`
   if (log.lastIndex < promised) return `ends with ${log.lastIndex}, promised ${promised}`
-  if (log.firstIndex > 1 && log.firstIndex < book.first)
+  if (log.firstIndex > 1 && log.firstIndex < invariants.first)
     return `begins with ${log.firstIndex} again`
   if (!isClearBehind(disk, log.endPosition, segmentBytes)) return 'something stands behind the end'
   const entries = await readAll(process)
   let crc = log.hardState.start.headerCrc
   for (const entry of entries) {
     if (!isEntryValid(entry.bytes)) return `entry ${entry.index} is damaged`
-    const known = book.history.get(key(entry))
+    const known = invariants.history.get(key(entry))
     if (known === undefined || !known.bytes.equals(entry.bytes))
       return `entry ${entry.index} is not ours`
     if (entry.bytes.readUInt32BE(44) !== crc) return `entry ${entry.index} breaks the chain`
     crc = entryHeaderCrc(entry.bytes)
-    if (entry.index <= promised && key(book.current[entry.index - 1]!) !== key(entry)) {
+    if (entry.index <= promised && key(invariants.current[entry.index - 1]!) !== key(entry)) {
       return `entry ${entry.index} was acknowledged with other bytes`
     }
   }
   if (entries.length !== log.lastIndex - log.firstIndex + 1) return 'entries are missing'
-  for (const entry of entries) book.current[entry.index - 1] = entry
-  book.current.length = log.lastIndex
-  book.term = Math.max(book.term, log.lastTerm) + 1
+  for (const entry of entries) invariants.current[entry.index - 1] = entry
+  invariants.current.length = log.lastIndex
+  invariants.term = Math.max(invariants.term, log.lastTerm) + 1
   return null
 }
 
 async function run(seed: number, flushMode: FlushMode, power: boolean): Promise<string | null> {
   const dice = generator(seed)
   const disk = new MemoryDisk({ seed, killedAt: 'page' })
-  const book = new Book()
+  const invariants = new Invariants()
   // Larger ones have space for the contents of a trimmed segment.
   const segmentBytes = seed % 2 === 0 ? SEGMENT_BYTES : 4 * SEGMENT_BYTES
   let boot = 1
@@ -153,8 +153,8 @@ async function run(seed: number, flushMode: FlushMode, power: boolean): Promise<
     const found = await check(
       process,
       disk,
-      book,
-      flushMode === 'async' && power ? book.synced : book.acknowledged,
+      invariants,
+      flushMode === 'async' && power ? invariants.synced : invariants.acknowledged,
       segmentBytes
     )
     const { recovery, hardState } = process.log
@@ -162,19 +162,19 @@ async function run(seed: number, flushMode: FlushMode, power: boolean): Promise<
     if (hardState.incarnation !== life + 1)
       return `life ${life}: incarnation ${hardState.incarnation}`
     // Before the first entry nothing can have been acknowledged.
-    const tookIn = process.log.lastIndex > 0 || book.acknowledged > 0
+    const tookIn = process.log.lastIndex > 0 || invariants.acknowledged > 0
     const mustRecover = power && flushMode === 'async' && life > 0 && tookIn
     if (mustRecover !== (recovery.recovering !== null) && (mustRecover || !power)) {
       return `life ${life}: recovering is ${recovery.recovering}`
     }
-    book.first = process.log.firstIndex
+    invariants.first = process.log.firstIndex
     if (recovery.recovering !== null) await process.wait(process.log.markIntact())
     let killed = false
     const kill = (): void => {
       killed = true
     }
     disk.killAt(1 + Math.floor(dice() * 150), kill)
-    await live(process, book, dice, 80, () => killed)
+    await live(process, invariants, dice, 80, () => killed)
     if (power) {
       disk.powerLoss('random')
       boot += 1

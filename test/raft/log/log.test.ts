@@ -6,8 +6,8 @@ import {
   decodeEntry,
   type Entry,
   entryBytesMax,
-  isEntryValid,
   type FlushMode,
+  isEntryValid,
   LogFailedError,
   positionAfter,
   TrimmedError,
@@ -328,13 +328,13 @@ t.test('a damaged entry is found when it is read, and repaired in place', async 
 t.test('a waiting reader blocks on a damaged entry until it is repaired, or times out', async t => {
   const { disk, a, made } = await withCommitted(30)
   for (const entry of [made[11]!, made[12]!]) flip(disk, entry, 300)
-  const patient = (position: number, lengthBytes: number, timeoutMs: number): Promise<Buffer> =>
+  const longTimeout = (position: number, lengthBytes: number, timeoutMs: number): Promise<Buffer> =>
     a.log.awaitingRepair(() => a.log.read(position, lengthBytes), timeoutMs)
   const at = made[11]!.position + 64
   const other = made[12]!.position + 64
-  const waiting = [patient(at, 10, 1e6), patient(at, 20, 1e6)]
+  const waiting = [longTimeout(at, 10, 1e6), longTimeout(at, 20, 1e6)]
   let others = ''
-  const tooLong = patient(other, 10, 100).catch((error: Error) => {
+  const tooLong = longTimeout(other, 10, 100).catch((error: Error) => {
     others = error.name
   })
   await a.rest(50)
@@ -345,9 +345,9 @@ t.test('a waiting reader blocks on a damaged entry until it is repaired, or time
   t.equal(others, '', 'the other one is not back')
   await a.wait(tooLong)
   t.equal(others, 'DamagedEntryError')
-  await t.rejects(a.wait(patient(other, 10, 0)), DamagedEntryError, 'no patience')
-  await t.rejects(a.wait(patient(1e9, 10, 1e6)), { code: 'LMQ_LOG_NOT_THERE' })
-  const last = patient(other, 10, 1e6)
+  await t.rejects(a.wait(longTimeout(other, 10, 0)), DamagedEntryError, 'no patience')
+  await t.rejects(a.wait(longTimeout(1e9, 10, 1e6)), { code: 'LMQ_LOG_NOT_THERE' })
+  const last = longTimeout(other, 10, 1e6)
   last.catch(() => {})
   await a.rest(20)
   await a.stop()

@@ -19,10 +19,10 @@ import {
   HARD_STATE,
   INDEX,
   isClearBehind,
+  location,
   logOptions,
   notReported,
   Process,
-  location,
   readAll,
   SEGMENT_BYTES
 } from './harness.ts'

@@ -1,7 +1,7 @@
 import t from 'tap'
 import type { Entry } from '../../../src/raft/log/index.ts'
 import { MemoryDisk } from '../../helpers/memoryDisk.ts'
-import { DATA, isClearBehind, notReported, Process, location } from './harness.ts'
+import { DATA, isClearBehind, location, notReported, Process } from './harness.ts'
 
 /** Space for many old entries after the new ones. */
 const ROUND_BYTES = 65_536

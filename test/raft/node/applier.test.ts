@@ -32,6 +32,6 @@ t.test('entries that were read before a cut are not applied after it', async t =
   await null
   t.strictSame(applied, ['1 of term 2'])
   inMemory = [other]
-  clock.endTurn()
+  clock.endTick()
   t.strictSame(applied, ['1 of term 2', '2 of term 3'])
 })

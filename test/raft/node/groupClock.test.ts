@@ -33,7 +33,7 @@ class Group {
   }
 
   /** How far the group thinks that a clock is ahead which is so far ahead of the right one, ms. */
-  judge(aheadMs: number): number | null {
+  checker(aheadMs: number): number | null {
     return this.#group.aheadMs(this.#read(aheadMs)!, Number.NEGATIVE_INFINITY)
   }
 
@@ -54,7 +54,7 @@ t.test('a group of one has the time of its own clock, at once', async t => {
 })
 
 t.test('no clock is wrong before most were heard', async t => {
-  t.equal(new Group(null, null).judge(HOUR_MS), null)
+  t.equal(new Group(null, null).checker(HOUR_MS), null)
 })
 
 t.test('one wrong clock of three changes nothing', async t => {
@@ -66,8 +66,8 @@ t.test('one wrong clock of three changes nothing', async t => {
     leader.clock.wall += wrongMs
     t.ok(Math.abs(leader.ahead()) <= NEAR_MS, 'of the leader')
     t.ok(Math.abs(leader.later()) <= NEAR_MS)
-    t.ok(Math.abs(leader.judge(wrongMs)! - wrongMs) <= NEAR_MS, 'it is known by how much')
-    t.ok(Math.abs(leader.judge(0)!) <= NEAR_MS)
+    t.ok(Math.abs(leader.checker(wrongMs)! - wrongMs) <= NEAR_MS, 'it is known by how much')
+    t.ok(Math.abs(leader.checker(0)!) <= NEAR_MS)
     leader.aheadMs = [0, null]
     for (let i = 0; i < 3; i++)
       t.ok(Math.abs(leader.later()) <= NEAR_MS, 'not even when a right one is lost')

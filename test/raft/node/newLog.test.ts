@@ -11,18 +11,18 @@ const TICKS_MAX = 100_000
 const turn = (): Promise<void> => new Promise(resolve => setImmediate(resolve))
 
 /** `turnsBetween` = how long the next entry takes to make. */
-async function* entries(turnsBetween: number): AsyncGenerator<DatedProposal> {
+async function* entries(ticksBetween: number): AsyncGenerator<DatedProposal> {
   for (let i = 0; i < ENTRIES; i++) {
-    for (let j = 0; j < turnsBetween; j++) await turn()
+    for (let j = 0; j < ticksBetween; j++) await turn()
     const bytes = Buffer.alloc(ENTRY_HEADER_BYTES + 1000, i + 1)
     yield { kind: EntryKind.commands, flags: 0, count: 1, bytes, timeMs: i, seal: () => {} }
   }
 }
 
-async function write(disk: MemoryDisk, turnsBetween: number): Promise<string> {
+async function write(disk: MemoryDisk, ticksBetween: number): Promise<string> {
   const clock = new FakeClock()
   let outcome = ''
-  writeNewLog(logOptions(disk.mount(), clock), entries(turnsBetween)).then(
+  writeNewLog(logOptions(disk.mount(), clock), entries(ticksBetween)).then(
     () => {
       outcome = 'written'
     },
@@ -37,11 +37,11 @@ async function write(disk: MemoryDisk, turnsBetween: number): Promise<string> {
   return outcome
 }
 
-for (const turnsBetween of [0, 40]) {
-  t.test(`a new log ends when the disk is full, ${turnsBetween} turns between entries`, async t => {
+for (const ticksBetween of [0, 40]) {
+  t.test(`a new log ends when the disk is full, ${ticksBetween} turns between entries`, async t => {
     const large = new MemoryDisk()
-    t.equal(await write(large, turnsBetween), 'written')
+    t.equal(await write(large, ticksBetween), 'written')
     const small = new MemoryDisk({ capacityBytes: large.usedBytes() - 3 * SEGMENT_BYTES })
-    t.equal(await write(small, turnsBetween), 'the disk is full')
+    t.equal(await write(small, ticksBetween), 'the disk is full')
   })
 }

@@ -16,9 +16,9 @@ t.test('reads', async t => {
   }
   ask()
   ask()
-  clock.endTurn()
+  clock.endTick()
   ask()
-  clock.endTurn()
+  clock.endTick()
   t.strictSame(asked, [1, 2], 'one question a turn')
   reads.confirmed(1, 10, 9)
   await null
@@ -32,6 +32,6 @@ t.test('reads', async t => {
   t.equal(responses.length, 4, 'the end of leadership answers all')
   for (const error of responses.slice(2)) t.match(error, new NotLeaderError('n2'))
   reads.confirmed(2, 11, 11)
-  clock.endTurn()
+  clock.endTick()
   t.strictSame(asked, [1, 2], 'nothing is asked for those')
 })

@@ -351,10 +351,13 @@ t.test('a port in use is reported to the caller', async t => {
   await node.open({ peers: [{ ...own!, port }, ...others] })
   await t.rejects(node.raft.start(), { code: 'EADDRINUSE' })
   await node.raft.stop()
-  const alone = await Cluster.create(join(t.testdirName, 'alone'), 1)
-  t.teardown(() => alone.stop())
-  await alone.nodes[0]!.start({ peers: [{ ...own!, port: 0 }] })
-  await until(() => alone.nodes[0]!.raft.ready, 'a group of one that nobody may join needs no port')
+  const isolated = await Cluster.create(join(t.testdirName, 'alone'), 1)
+  t.teardown(() => isolated.stop())
+  await isolated.nodes[0]!.start({ peers: [{ ...own!, port: 0 }] })
+  await until(
+    () => isolated.nodes[0]!.raft.ready,
+    'a group of one that nobody may join needs no port'
+  )
 })
 
 t.test('options that contradict each other are rejected', async t => {

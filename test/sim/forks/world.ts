@@ -9,7 +9,7 @@ import type { Dice } from '../dice.ts'
 import { Machine, type SimProcess } from '../machine.ts'
 import { SimNetwork } from '../network.ts'
 import { Scheduler } from '../scheduler.ts'
-import { LogBook } from '../simLogger.ts'
+import { LogRecorder } from '../simLogger.ts'
 import type { ForkPlan } from './plan.ts'
 
 export const STORE = '/store'
@@ -23,7 +23,7 @@ const POLL_MS = 100
 export class World {
   readonly plan: ForkPlan
   readonly scheduler = new Scheduler()
-  readonly log = new LogBook(() => this.scheduler.nowMs)
+  readonly log = new LogRecorder(() => this.scheduler.nowMs)
   readonly network: SimNetwork
   readonly firstSite: readonly Machine[]
   readonly slave: Machine

@@ -71,7 +71,7 @@ export class Model {
     if (!delivery.isVoid) message.isDone = true
   }
 
-  buried(message: Sent): void {
+  deadLettered(message: Sent): void {
     const first = this.#byKey.get(message.key)!.find(each => this.isOpen(each))
     if (message.isDone || (first !== undefined && first.position < message.position))
       this.violations.push(`${nameOf(message)} became a dead letter out of turn`)

@@ -229,7 +229,7 @@ class Run {
         if (!world.isCalm) world.after(dice.below(200), () => dispatcher.cancel(want))
         return true
       },
-      answer: (given: KeyedDelivery | null) => {
+      respond: (given: KeyedDelivery | null) => {
         const deliveries =
           given === null ? [] : this.#delivered(given, attempt, askedMs + invisibleMs)
         if (given !== null && !world.isCalm && dice.chance(0.1)) {

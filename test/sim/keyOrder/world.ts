@@ -231,7 +231,7 @@ export class World {
       deadLetter: async stored => {
         if (this.#fails()) throw new Error('busy')
         this.count('dead letters')
-        effects.push(() => model.buried(this.messageOf(stored)))
+        effects.push(() => model.deadLettered(this.messageOf(stored)))
       },
       changed() {},
       warn: (_, error) => {

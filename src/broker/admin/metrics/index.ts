@@ -3,13 +3,13 @@ import type { ConsumeContext } from '../../consume/context.ts'
 import type { Feature } from '../../core/feature.ts'
 import { clientMetrics } from './clients.ts'
 import { conditionMetrics, lossMetrics } from './conditions.ts'
-import { tieredMetrics } from './tieredStorage.ts'
 import { lagMetrics } from './lag.ts'
 import { limitMetrics } from './limits.ts'
 import { messageMetrics } from './messages.ts'
 import { raftMetrics } from './raft.ts'
 import { requestMetrics } from './requests.ts'
 import { stateMetrics } from './state.ts'
+import { tieredMetrics } from './tieredStorage.ts'
 
 /**
  * Exports the metrics that RocketMQ 5.3 exports with `metricsExporterType`, under their Prometheus

@@ -1,2 +1,2 @@
-export { RelocationService } from './relocationService.ts'
 export { pinnedLastValues } from './lastValues.ts'
+export { RelocationService } from './relocationService.ts'

@@ -1,14 +1,14 @@
 import {
-  protocolPermissions,
+  accessQueryRules,
   type Origin,
   type Proof,
-  accessQueryRules,
+  protocolPermissions,
   senderOf
 } from '../../../access/index.ts'
 import {
   AccessField,
-  AccessUpdates,
   AccessQuery,
+  AccessUpdates,
   CHECK_ACCESS,
   DataVersion,
   encodeHost,

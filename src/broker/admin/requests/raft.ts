@@ -1,6 +1,6 @@
 import {
-  RaftResponseBody,
   RaftRequestCode,
+  RaftResponseBody,
   RaftStatusBody,
   type RemotingCommand,
   ResponseCode,

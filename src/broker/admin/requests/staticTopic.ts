@@ -10,7 +10,7 @@ import type { Handler } from '../../core/handler.ts'
 import { mappingProblem, mergedMapping } from '../../metadata/staticTopics/index.ts'
 import type { AdminContext } from '../context.ts'
 import { changeFailed, invalidParameter } from './rejections.ts'
-import { putTopic, topicRejection, topicSettingsOf, requestedTopic } from './topicSettings.ts'
+import { putTopic, requestedTopic, topicRejection, topicSettingsOf } from './topicSettings.ts'
 
 /**
  * UPDATE_AND_CREATE_STATIC_TOPIC (513, 5.0): creates a topic with logical queues, or moves them.

@@ -39,10 +39,10 @@ import { updateStaticTopic } from './staticTopic.ts'
 import {
   noSuchTopic,
   putTopic,
+  requestedTopic,
   topicConfigOf,
   topicRejection,
-  topicSettingsOf,
-  requestedTopic
+  topicSettingsOf
 } from './topicSettings.ts'
 
 /** UPDATE_AND_CREATE_TOPIC (17). Name servers are notified before the response is sent. */

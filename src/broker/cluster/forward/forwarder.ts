@@ -47,7 +47,7 @@ class ForwardedRequest implements ResponseReceiver {
   }
 
   responded(response: RemotingCommand): void {
-    this.#forwarder.answered(this, response)
+    this.#forwarder.onResponse(this, response)
   }
 
   failed(error: Error): void {
@@ -254,7 +254,7 @@ export class Forwarder {
     this.#timer = null
   }
 
-  answered(item: ForwardedRequest, response: RemotingCommand): void {
+  onResponse(item: ForwardedRequest, response: RemotingCommand): void {
     this.#inFlight--
     if (isNotLeaderResponse(response)) this.#hold(item)
     else item.caller.connection.respond(item.request, response)

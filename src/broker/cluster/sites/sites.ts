@@ -4,16 +4,16 @@ import {
   type Fork,
   isSlave,
   membershipProof,
-  RaftResponseBody,
+  type QuarantinedStore,
+  quarantinedText,
   RaftRequestCode,
+  RaftResponseBody,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
   request,
   response,
-  type QuarantinedStore,
   SiteStatusBody,
-  quarantinedText,
   signed
 } from '../../../protocol/index.ts'
 import { forkedMessages } from '../../../store/index.ts'

@@ -2,17 +2,17 @@ import { LogOnce, PeriodicTask, pause, reasonOf } from '../../../platform/index.
 import {
   ClusterInfo,
   hostText,
-  TRANSIENT_REJECTIONS,
   parseHostText,
-  RaftResponseBody,
   RaftRequestCode,
+  RaftResponseBody,
   RaftStatusBody,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
   request,
   SLAVE_PRIORITY,
-  signRequest
+  signRequest,
+  TRANSIENT_REJECTIONS
 } from '../../../protocol/index.ts'
 import { ELECTION_TIMEOUT_MS, type RaftStatus } from '../../../raft/index.ts'
 import type { ClusterContext } from '../context.ts'

@@ -43,7 +43,7 @@ import {
 import type { SendPath } from '../../produce/send/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { GatewayPops } from './pops.ts'
-import { gatewayValues, type GatewayQuotas, sessionCapacity } from './quotas.ts'
+import { type GatewayQuotas, gatewayValues, sessionCapacity } from './quotas.ts'
 import { untilLogApplied } from './untilLogApplied.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'term' | 'logger' | 'topics' | 'stats'>

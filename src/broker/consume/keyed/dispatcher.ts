@@ -13,10 +13,10 @@ import { DueAlarm } from '../../core/due/index.ts'
 import { CHANGEOVER_POLL_MS } from './changeover.ts'
 import { type KeyedHost, policyOf } from './host.ts'
 import type { Worker } from './key.ts'
-import type { Operation } from './operations.ts'
 import { KeyReader } from './keyReader.ts'
+import type { Operation } from './operations.ts'
 import { GRACE_MS } from './readyKeys.ts'
-import { type KeyedDelivery, RoundSelector, type KeyedPop } from './serving.ts'
+import { type KeyedDelivery, type KeyedPop, RoundSelector } from './serving.ts'
 
 /** Maximum number of read rounds after which a pop that cannot wait gets an empty response. */
 const ROUNDS_MAX = 8

@@ -12,15 +12,15 @@ import { NotLeaderError } from '../../../raft/index.ts'
 import {
   failureBytes,
   passesFilter,
-  SHORT_REASON,
   QuotaUsage,
+  SHORT_REASON,
   StoreError
 } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
+import { LongPolls } from '../../core/longPolling/index.ts'
 import { shortName } from '../../core/shortName.ts'
 import { storedBytes } from '../../core/stats/index.ts'
-import { LongPolls } from '../../core/longPolling/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { checkRead } from '../delivery/checks.ts'
 import { firstOffset } from '../delivery/firstOffset.ts'
@@ -29,7 +29,7 @@ import type { PopPolls } from '../delivery/polls.ts'
 import { POLL_CHECK_MS, type PopRequest } from '../delivery/popRequest.ts'
 import { emptyResponse, orderedHead } from '../delivery/responses.ts'
 import { deadMessage } from '../delivery/retryMessage.ts'
-import { remainingRetryTopic, blockerOf } from './changeover.ts'
+import { blockerOf, remainingRetryTopic } from './changeover.ts'
 import { Dispatcher } from './dispatcher.ts'
 import { KEYED_LIMITS, type KeyedHost } from './host.ts'
 import { type Operation, release } from './operations.ts'

@@ -27,7 +27,7 @@ export const KEYED_LIMITS: KeyedLimits = {
 export interface KeyedHost {
   readonly topic: string
   readonly group: string
-  readonly clock: Pick<Clock, 'after' | 'turnEnd'>
+  readonly clock: Pick<Clock, 'after' | 'atTickEnd'>
   readonly log: TopicLog
   readonly limits: KeyedLimits
   tables(): StoreTables

@@ -1,8 +1,8 @@
 /** Operations of consumers and operators on keys. The dispatcher runs each within a round. */
 import type { Failure } from '../../../protocol/index.ts'
 import type { KeyedHost } from './host.ts'
-import type { Delivered } from './keyRegistry.ts'
 import type { KeyReader } from './keyReader.ts'
+import type { Delivered } from './keyRegistry.ts'
 import { deadLetter } from './serving.ts'
 
 /** Maximum number of slices that a skip reads to find a key's first message. */

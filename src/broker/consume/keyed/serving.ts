@@ -2,8 +2,8 @@ import { getQueueId, getQueueOffset } from '../../../protocol/index.ts'
 import type { KeyMessage } from '../../../store/index.ts'
 import type { KeyedHost, KeyPolicy } from './host.ts'
 import type { Key, Worker } from './key.ts'
-import type { KeyRegistry } from './keyRegistry.ts'
 import { RETRY_MS } from './keyReader.ts'
+import type { KeyRegistry } from './keyRegistry.ts'
 
 /**
  * Byte limits: a response accepts no further message beyond the first, and a round no further pop

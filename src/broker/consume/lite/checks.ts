@@ -6,8 +6,8 @@ import { isLiteParent } from '../../metadata/topics/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { checkInvisible } from '../delivery/checks.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
-import type { Subscriber } from './subscribers.ts'
 import { liteGroupOf } from './liteGroup.ts'
+import type { Subscriber } from './subscribers.ts'
 
 /** A pop that arrives this long after its client's deadline is rejected as timed out, in ms. */
 const LATE_MS = 500

@@ -4,8 +4,8 @@ import { NotLeaderError } from '../../../raft/index.ts'
 import { hasClients, type LightQueue, type Loss } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { ConsumeContext } from '../context.ts'
-import type { Subscribers } from './subscribers.ts'
 import { liteGroupOf } from './liteGroup.ts'
+import type { Subscribers } from './subscribers.ts'
 import type { LiteSubscriptions } from './subscriptions.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'logger' | 'store'>

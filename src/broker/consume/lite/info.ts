@@ -18,11 +18,11 @@ import {
 } from '../../../protocol/index.ts'
 import type { LightQueue, TopicSettings } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
-import type { HandlerResult, Caller, Handler } from '../../core/handler.ts'
+import type { Caller, Handler, HandlerResult } from '../../core/handler.ts'
 import { isLiteParent } from '../../metadata/topics/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import { type Subscribers, queuesOf, unreadOf } from './subscribers.ts'
 import { type LiteGroup, liteGroupOf } from './liteGroup.ts'
+import { queuesOf, type Subscribers, unreadOf } from './subscribers.ts'
 
 /** Maximum number of lite topics in one response (`LiteManagerProcessor`). */
 const RETURN_MAX = 10_000

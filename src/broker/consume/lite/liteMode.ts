@@ -31,12 +31,12 @@ import {
 } from '../delivery/responses.ts'
 import { OrderedMode, type Suspension } from '../pop/orderedMode.ts'
 import { type PoppedQueue, PopReader } from '../pop/popReader.ts'
-import { type Subscriber, type Subscribers, hasMore } from './subscribers.ts'
 import { checkLitePop, liteIdRejection } from './checks.ts'
 import { liteGroupOf } from './liteGroup.ts'
 import { LitePopRequest } from './litePopRequest.ts'
 import { liteLag, resetLite } from './progress.ts'
 import { queueInFlight } from './queueInFlight.ts'
+import { hasMore, type Subscriber, type Subscribers } from './subscribers.ts'
 
 /**
  * Ordered POP from any lite topics that the client subscribes to (`PopLiteMessageProcessor` of

@@ -3,11 +3,11 @@ import type { Handler } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { ConsumeContext, LightUse } from '../context.ts'
 import type { PopPolls } from '../delivery/polls.ts'
-import { Subscribers, queuesOf } from './subscribers.ts'
 import { LiteExpiry } from './expiry.ts'
 import { liteInfoHandlers } from './info.ts'
 import { liteGroupOf } from './liteGroup.ts'
 import { LiteMode } from './liteMode.ts'
+import { queuesOf, Subscribers } from './subscribers.ts'
 import { LiteSubscriptions } from './subscriptions.ts'
 
 const CLEARED_AT_ONCE = 5_000

@@ -3,8 +3,8 @@ import type { ConsumerOffset, LightQueue } from '../../../store/index.ts'
 import { Yielder } from '../../core/largeResponses.ts'
 import type { ConsumeContext } from '../context.ts'
 import { type Lag, noLag, type Reset } from '../delivery/mode.ts'
-import { queuesOf, unreadOf } from './subscribers.ts'
 import { liteGroupOf } from './liteGroup.ts'
+import { queuesOf, unreadOf } from './subscribers.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'groups'>
 

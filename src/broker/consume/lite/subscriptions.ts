@@ -15,9 +15,9 @@ import type { TakenOver } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import type { ConsumeContext } from '../context.ts'
-import type { Subscribers } from './subscribers.ts'
 import { liteIdRejection } from './checks.ts'
 import { type LiteGroup, liteGroupOf } from './liteGroup.ts'
+import type { Subscribers } from './subscribers.ts'
 
 type Needs = Pick<
   ConsumeContext,

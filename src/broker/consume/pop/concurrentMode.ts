@@ -20,9 +20,9 @@ import { changedResponse, notInFlightResponse } from '../delivery/responses.ts'
 import { FormerPops } from './formerPops.ts'
 import { InFlight } from './inFlight.ts'
 import { PopMode } from './popMode.ts'
+import { PopReader } from './popReader.ts'
 import { PopPositions } from './positions.ts'
 import { Revival } from './revival.ts'
-import { PopReader } from './popReader.ts'
 
 /**
  * A message whose invisible time changes becomes its own batch. Such changes may exceed the batch

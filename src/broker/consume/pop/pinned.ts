@@ -1,4 +1,4 @@
-import { relocatedCopy, type MessageInput } from '../../../store/index.ts'
+import { type MessageInput, relocatedCopy } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import { meanSize, type PinnedMessages, SIZE_SAMPLES } from '../../core/pinned.ts'
 import { positionOf } from './inFlight.ts'

@@ -17,8 +17,8 @@ import {
   foundResponse,
   logBusyResponse
 } from '../delivery/responses.ts'
+import { type PoppedQueue, PopReader, type PopResult } from './popReader.ts'
 import { readyMs } from './readiness.ts'
-import { type PopResult, type PoppedQueue, PopReader } from './popReader.ts'
 
 /** Retry interval of a pop that a limit kept from reading queues, in ms. */
 const LIMITED_MS = 1_000

@@ -22,8 +22,8 @@ import {
 import { FilterSyntaxError, RetryFilter, SQL92 } from '../../metadata/filter/index.ts'
 import { badParameterCode } from '../../produce/send/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import type { QueriedSubscriptions } from './queriedSubscriptions.ts'
 import type { Pull } from './pull.ts'
+import type { QueriedSubscriptions } from './queriedSubscriptions.ts'
 
 type Needs = Pick<
   ConsumeContext,

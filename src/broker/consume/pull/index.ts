@@ -3,7 +3,7 @@ import type { ConsumeContext } from '../context.ts'
 import { PullPath } from './pullPath.ts'
 
 export { PullHolds } from './holds.ts'
-export { PullMode, notifyMembers } from './pullMode.ts'
+export { notifyMembers, PullMode } from './pullMode.ts'
 export { PullPath }
 
 /** Pulls, and the long polling of those that find nothing. */

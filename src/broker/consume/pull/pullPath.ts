@@ -28,9 +28,9 @@ import {
   StaticPulls
 } from '../../metadata/staticTopics/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import { QueriedSubscriptions } from './queriedSubscriptions.ts'
 import { PullChecks } from './checks.ts'
 import { Pull } from './pull.ts'
+import { QueriedSubscriptions } from './queriedSubscriptions.ts'
 import { PullScheduler } from './scheduler.ts'
 
 type Needs = Pick<

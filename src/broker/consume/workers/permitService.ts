@@ -13,7 +13,7 @@ import {
   WORKER_BATCH_MAX
 } from '../../../protocol/index.ts'
 import { QuotaUsage } from '../../../store/index.ts'
-import type { HandlerResult, Caller, Handler } from '../../core/handler.ts'
+import type { Caller, Handler, HandlerResult } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { shortName } from '../../core/shortName.ts'

@@ -11,7 +11,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { MessageInput } from '../../../store/index.ts'
 import type { MetadataContext } from '../context.ts'
-import { SENDERS, FORWARDED_FROM } from './lateArrivals.ts'
+import { FORWARDED_FROM, SENDERS } from './lateArrivals.ts'
 import { ownersOf, type StaticTopic } from './mapping.ts'
 
 type Needs = Pick<MetadataContext, 'logger' | 'config' | 'topics' | 'otherGroups'>

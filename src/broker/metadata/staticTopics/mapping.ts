@@ -1,7 +1,7 @@
 import {
   type ExtFields,
-  isLogicalBrokerName,
   hasLogicalOffset,
+  isLogicalBrokerName,
   type MessageQueue,
   type QueueMapping,
   type Segment,

@@ -16,8 +16,8 @@ import {
 } from '../../../protocol/index.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
+import { endOf, forwardToOwner, querySegment, textsOf, unknownQueue } from './forward.ts'
 import { isLogical, type StaticTopic, segmentsOf } from './mapping.ts'
-import { querySegment, endOf, forwardToOwner, textsOf, unknownQueue } from './forward.ts'
 
 type QueryFields = Readonly<Record<string, number | boolean | string>>
 

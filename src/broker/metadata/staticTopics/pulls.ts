@@ -12,8 +12,8 @@ import {
 } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import type { MetadataContext } from '../context.ts'
+import { endOf, forwardToOwner, querySegment, textsOf, unknownQueue } from './forward.ts'
 import { type StaticTopic, segmentsOf } from './mapping.ts'
-import { querySegment, endOf, forwardToOwner, textsOf, unknownQueue } from './forward.ts'
 import { logicalResponse, type QueuePart } from './queuePart.ts'
 
 type Needs = Pick<MetadataContext, 'config' | 'store' | 'topics' | 'offsets' | 'otherGroups'>

@@ -6,8 +6,8 @@ import {
   type Segment
 } from '../../../protocol/index.ts'
 import type { MetadataContext } from '../context.ts'
-import { isLogical, ownersOf, type StaticTopic, segmentsOf } from './mapping.ts'
 import { forwardToOwner, unknownQueue } from './forward.ts'
+import { isLogical, ownersOf, type StaticTopic, segmentsOf } from './mapping.ts'
 
 /** The logical queue to which a message is sent, for the response to its producer. */
 export interface SentTo {

@@ -118,7 +118,7 @@ export class Intake {
       name: 'maxTransactionsInDoubt',
       ownedBy: this.#isQuotaByTopic ? 'topic' : 'group',
       usage: () =>
-        broker.store.tables[this.#isQuotaByTopic ? 'transactionsOfTopics' : 'transactionShares'],
+        broker.store.tables[this.#isQuotaByTopic ? 'transactionsOfTopics' : 'transactionUsage'],
       max: () => broker.config.values.maxTransactionsInDoubt
     })
     this.#compacted = new CompactedIntake(broker)
@@ -415,7 +415,7 @@ export class Intake {
     const { config, store } = this.#broker
     const target = {
       topic: destination.topic,
-      realPlace: realTargetPairs(destination.topic, destination.queueId)
+      realTargetPairs: realTargetPairs(destination.topic, destination.queueId)
     }
     const timing = timeMessage(properties, target, config, store.dates.wallMs())
     if (timing.kind === 'tooLong') return ILLEGAL

@@ -20,7 +20,7 @@ import { recallHandle } from '../intake/recallHandle.ts'
 import { type Append, type SendPath, type StoredSend, sendWith, storedSend } from '../send/index.ts'
 import { illegal, keyRejection, topicRejection } from './checks.ts'
 import { holdLog } from './holdLog.ts'
-import { findMarker, markerRecord, markerName, unreadableError, wasCancelled } from './markers.ts'
+import { findMarker, markerName, markerRecord, unreadableError, wasCancelled } from './markers.ts'
 
 const MS_PER_HOUR = 3_600_000
 /** How long a client may retry its own send, however short its `withinMs` is, in ms. */

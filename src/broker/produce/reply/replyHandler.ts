@@ -166,7 +166,7 @@ class Reply {
    * Stores the reply in the topic of replies, whatever the result of the push. A failure is only
    * logged.
    */
-  async #store(queueId: number, answer: RemotingCommand): Promise<void> {
+  async #store(queueId: number, pushResponse: RemotingCommand): Promise<void> {
     const { term, stats, storeHost, logger, topics } = this.#broker
     const { intake } = this.#path
     const header = this.#header
@@ -199,7 +199,7 @@ class Reply {
       return
     }
     stats.put(topic, queueId, 1, bytes)
-    Object.assign(answer.extFields!, {
+    Object.assign(pushResponse.extFields!, {
       msgId: offsetMessageId(storeHost, outcome.positions.physicalOffset),
       queueId: String(queueId),
       queueOffset: String(outcome.positions.queueOffset)

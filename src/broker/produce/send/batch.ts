@@ -27,9 +27,9 @@ import {
   type LightNames,
   type SendRejection
 } from '../intake/index.ts'
-import type { SendResponses } from './responses.ts'
 import { hasLowestPriority } from './lowestPriority.ts'
 import type { OpenSends } from './openSends.ts'
+import type { SendResponses } from './responses.ts'
 import { BatchSendWaiter, type SendOutcome, type SendWaiter } from './waiters.ts'
 
 /**

@@ -11,14 +11,14 @@ import {
 } from '../../../protocol/index.ts'
 import type { TopicSettings } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
-import type { HandlerResult, Caller, Handler } from '../../core/handler.ts'
+import type { Caller, Handler, HandlerResult } from '../../core/handler.ts'
 import {
   isStatic,
   LateArrivals,
   lateArrivalOf,
-  targetOfSend,
   type SentTo,
-  type StaticTopic
+  type StaticTopic,
+  targetOfSend
 } from '../../metadata/staticTopics/index.ts'
 import type { ProduceContext } from '../context.ts'
 import { noTopic, type SendRejection } from '../intake/index.ts'

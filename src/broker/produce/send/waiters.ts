@@ -1,4 +1,4 @@
-import type { SendResponse, SendHeader } from '../../../protocol/index.ts'
+import type { SendHeader, SendResponse } from '../../../protocol/index.ts'
 import type { Connection, RequestHead } from '../../../remoting/index.ts'
 import type { AppendFailure, AppendWaiter, BatchAppendWaiter } from '../../../store/index.ts'
 import type { SentTo } from '../../metadata/staticTopics/index.ts'

@@ -56,8 +56,8 @@ export class CheckProducers {
     return producers
       .members(group)
       .filter(
-        ({ user = '', connection: place }) =>
-          !place.closed && gate.allows({ user, origin: place, code }, need)
+        ({ user = '', connection }) =>
+          !connection.closed && gate.allows({ user, origin: connection, code }, need)
       )
   }
 }

@@ -12,13 +12,13 @@ import {
   SystemTopic,
   TOOLS_GROUP
 } from '../../../protocol/index.ts'
-import { isCancelled, type Store, CANCELLED, cancelledOf } from '../../../store/index.ts'
+import { CANCELLED, cancelledOf, isCancelled, type Store } from '../../../store/index.ts'
 import { type Mark, storeOnce } from '../../core/due/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { queryOtherMembers } from '../../metadata/clients/consumerIds.ts'
-import { markerRecord, markerName, wasCancelled } from '../../produce/jobs/markers.ts'
+import { markerName, markerRecord, wasCancelled } from '../../produce/jobs/markers.ts'
 import type { ScheduleContext } from '../context.ts'
 import type { Copy } from './copies.ts'
 

@@ -20,8 +20,8 @@ import type { Caller, Handler } from '../../core/handler.ts'
 import { deliveryAt } from '../../produce/intake/delivery.ts'
 import { holdLog } from '../../produce/jobs/holdLog.ts'
 import {
-  markerRecord,
   markerName,
+  markerRecord,
   unreadableError,
   wasCancelled
 } from '../../produce/jobs/markers.ts'
@@ -29,6 +29,7 @@ import { firstOf } from '../../produce/jobs/sendJob.ts'
 import type { ScheduleContext } from '../context.ts'
 import { DelayLevels } from '../delay/index.ts'
 import type { TimerService } from '../timer/index.ts'
+import { CancelMarks, getReadOffsets, type Outcome, TooManyMarksError } from './cancelMarks.ts'
 import {
   type Copy,
   findCopies,
@@ -37,7 +38,6 @@ import {
   timerOf,
   waits
 } from './copies.ts'
-import { getReadOffsets, type Outcome, TooManyMarksError, CancelMarks } from './cancelMarks.ts'
 
 const MS_PER_HOUR = 3_600_000
 /** A message's outcome is the last in this list that any of its copies has. */

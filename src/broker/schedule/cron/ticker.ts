@@ -3,7 +3,7 @@ import { type MessageInput, QuotaUsage } from '../../../store/index.ts'
 import { AT_ONCE, type DueJob, DueQueue, DueWork, RETRY_MS } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { SendRejection } from '../../produce/intake/index.ts'
-import { markerRecord, markerName } from '../../produce/jobs/markers.ts'
+import { markerName, markerRecord } from '../../produce/jobs/markers.ts'
 import type { ScheduleContext } from '../context.ts'
 import {
   areSet,

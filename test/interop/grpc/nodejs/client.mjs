@@ -48,10 +48,10 @@ async function push(consumerGroup, topic) {
   const refused = new Set()
   const consume = async message => {
     const body = message.body.toString()
-    const isRefused = body.endsWith('!') && !refused.has(body)
+    const isRejected = body.endsWith('!') && !refused.has(body)
     refused.add(body)
-    console.log(isRefused ? 'refused' : 'got', body)
-    return isRefused ? mq.ConsumeResult.FAILURE : mq.ConsumeResult.SUCCESS
+    console.log(isRejected ? 'refused' : 'got', body)
+    return isRejected ? mq.ConsumeResult.FAILURE : mq.ConsumeResult.SUCCESS
   }
   const consumer = new mq.PushConsumer({
     ...common,
