@@ -2,12 +2,12 @@
 # files below conf/acl are read as well. These are RocketMQ's sample accounts: change their secret keys before
 # others can reach the brokers.
 
-# Clients with these addresses need no account: 10.0.0.1, 10.0.0.*, 10.0.0.1-20, 10.0.0.{1,2,3}, and the same of IPv6.
-# They may do everything.
+# Clients with these addresses need no account: 10.0.0.1, 10.0.0.*, 10.0.0.1-20, 10.0.0.{1,2,3}, and the IPv6 equivalents.
+# They have all permissions.
 globalWhiteRemoteAddresses: []
 
 accounts:
-  # Both keys have more than 6 characters.
+  # Both keys must be longer than 6 characters.
   - accessKey: RocketMQ
     secretKey: 12345678
     # Clients of this account with this address need neither signature nor permission.
@@ -25,7 +25,7 @@ accounts:
       - groupB=PUB|SUB
       - groupC=SUB
 
-  # An admin may change topics, groups, settings and accounts; without lists of its own it may do everything.
+  # An admin may change topics, groups, settings and accounts. Without its own lists, it has all permissions.
   - accessKey: rocketmq2
     secretKey: 12345678
     whiteRemoteAddress:

@@ -1,7 +1,7 @@
 #!/bin/sh
-# Installs what running needs and compiles it; each only when something has changed since the last time.
-# With "--all" the test tools are installed and the tests compiled too. "--quick" does the same, but
-# after the first time it only translates the changed files, without checking or declaring types.
+# Installs the runtime dependencies and compiles the sources. Each step runs only if its inputs changed.
+# "--all" also installs the test tools and compiles the tests. "--quick" does the same, but after
+# the first run it only transpiles changed files, without type checks or declaration files.
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -9,7 +9,7 @@ say() { echo "$@" >&2; }
 
 # shellcheck source=bin/need-node.sh
 . bin/need-node.sh
-# An installed package comes compiled and with its dependencies.
+# An installed package is already compiled and includes its dependencies.
 if [ ! -d src ]; then exit 0; fi
 if ! command -v npm >/dev/null 2>&1; then
   say "npm is needed, and is not on the PATH; it comes with Node.js, see https://nodejs.org/."
@@ -21,19 +21,19 @@ if [ ! -w . ]; then
 fi
 
 installed=node_modules/.package-lock.json
-# lacks PROGRAM: whether node_modules is without this program or behind package-lock.json.
+# lacks PROGRAM: succeeds if node_modules lacks this program or does not match package-lock.json.
 lacks() {
   if [ ! -e "$installed" ] || [ ! -e "node_modules/.bin/$1" ]; then return 0; fi
-  # A checkout makes the file newer without asking for anything new, and npm takes seconds to see that.
+  # A checkout updates the file's timestamp even if no version changed, and npm takes seconds to notice.
   [ package-lock.json -nt "$installed" ] && ! node -e '
     const [wanted, had] = process.argv.slice(1).map(file => require(`./${file}`).packages)
     const isThere = ([path, { version, optional }]) =>
       path === "" || (path in had ? had[path].version === version : optional)
     process.exit(Object.entries(wanted).every(isThere) ? 0 : 1)' package-lock.json "$installed"
 }
-# install OPTION ...: brings node_modules to the state of package-lock.json. Unlike "npm ci", it keeps what is right already.
+# install OPTION ...: syncs node_modules with package-lock.json. Unlike "npm ci", it keeps packages that are up to date.
 install() {
-  # After an interrupted installation, the next one looks at the packages themselves.
+  # Without this file, the run after an interrupted installation inspects the packages themselves.
   rm -f "$installed"
   npm install --no-save --no-audit --no-fund --loglevel=error "$@" >&2
   touch "$installed"
@@ -50,7 +50,7 @@ if [ "${1:-}" = --all ] || [ "${1:-}" = --quick ]; then
 else
   if lacks esbuild; then
     say "Installing dependencies …"
-    # Who has the test tools keeps them. Others get the compilers only, in the versions of package.json.
+    # Keep the test tools if they are installed. Otherwise install only the compilers, at the versions in package.json.
     if [ -e node_modules/.bin/tap ]; then install; else
       # shellcheck disable=SC2046 # a list of names
       install --omit=dev --save-prod $(sed -nE 's/^ *"(typescript|esbuild|@types\/[a-z-]*)": "(.*)",*$/\1@\2/p' package.json)
@@ -62,7 +62,7 @@ else
   sources="src packages scripts tsconfig.json tsconfig.build.json tsconfig.plugins.json package-lock.json"
 fi
 
-# Each stamp has the time at which its step began, so a file that changed meanwhile is newer.
+# Each stamp records when its step began, so a file that changed during the step is newer.
 translated=build/.stamp-translated
 bundled=build/.stamp-bundled
 # changed STAMP PATH ...: whether the stamp is missing or a file is newer.
@@ -71,7 +71,7 @@ changed() {
   shift
   [ ! -e "$since" ] || [ -n "$(find "$@" -newer "$since" -print -quit)" ]
 }
-# Translates the files that changed since the last time, each by itself: reading all takes seconds.
+# Transpiles each changed file on its own, because loading the whole project takes seconds.
 translate() {
   files="$(find src test bench examples packages -name node_modules -prune -o -newer "$translated" \
     \( -name '*.ts' -o -name '*.js' \( -path 'src/*' -o -path 'examples/*' \) \) -print | sed 's|.*|"../&",|')"
@@ -87,9 +87,9 @@ EOF
   node_modules/.bin/tsc -p build/.tsconfig-changed.json >&2
 }
 bundle() {
-  # What applications import.
+  # The bundles that applications import.
   node scripts/join-packages.js >&2 &
-  # The programs of bin/ start in half the time from a few files than from hundreds of modules.
+  # The programs in bin/ start twice as fast from a few bundles as from hundreds of modules.
   rm -rf build/launch.new
   node_modules/.bin/esbuild build/src/launch/*.js --outdir=build/launch.new --bundle --splitting \
     --packages=external --platform=node --format=esm --sourcemap --log-level=warning >&2
@@ -98,7 +98,7 @@ bundle() {
   wait $!
 }
 
-# Neither the stamps nor the compiler's notes know that its output was removed.
+# The stamps and the compiler's incremental state do not notice that the output was removed.
 if [ ! -d build/src ] || [ ! -d "$output" ]; then rm -f "$stamp" "$translated" "$bundled" build/.tsbuildinfo; fi
 # shellcheck disable=SC2086 # a list of names
 if ! changed "$stamp" $sources; then exit 0; fi
@@ -119,7 +119,7 @@ if [ "${1:-}" = --quick ] && ! changed "$stamp" tsconfig.json; then
 fi
 
 say "Building …"
-# The compiler would skip a file that was changed, translated, and changed back.
+# The compiler would skip a file that was changed, transpiled, and then reverted.
 if [ -e "$translated" ]; then translate; fi
 if [ "$project" = tsconfig.build.json ]; then node_modules/.bin/tsc -p tsconfig.plugins.json >&2; fi &
 node_modules/.bin/tsc -p "$project" --incremental --tsBuildInfoFile build/.tsbuildinfo >&2

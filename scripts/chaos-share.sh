@@ -1,7 +1,7 @@
 #!/bin/sh
-# chaos-share.sh REPORT MINUTES "SEED FAULT,FAULT,... [OPTION]" ...: runs npm run chaos' program on built code for each of the last arguments, each
-# fault once and MINUTES at most, and writes one TAP report. Gets nats-server itself where it may (root on Debian). Status 2: it cannot
-# run here, the reason is told.
+# chaos-share.sh REPORT MINUTES "SEED FAULT,FAULT,... [OPTION]" ...: runs the built chaos test once per quoted argument, injecting each
+# fault once, for at most MINUTES, and writes one TAP report. Installs nats-server if it can (as root on Debian). Exits with status 2,
+# and prints the reason, if it cannot run on this machine.
 set -eu
 cd "$(dirname "$0")/.."
 

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Writes the files that follow from others: the chart's schema, its copies of conf/prometheus, and the
+# Regenerates the derived files: the chart's schema, its copies of conf/prometheus, and the
 # plain manifests. Then tests what the chart renders. Needs helm; `npm run kubernetes` installs it for real.
 set -eu
 cd "$(dirname "$0")/.."

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Makes the API pages of the TypeScript client in build/api, from its docstrings. Fails when an export has none, or a link leads nowhere.
-# The generator needs a compiler with a JavaScript API, which ours is not, so its packages stand apart, in docs/api.
+# Builds the API reference of the TypeScript client in build/api, from its docstrings. Fails on an undocumented export or a dead link.
+# The generator needs a compiler with a JavaScript API, which ours lacks, so it is in a separate package, docs/api.
 set -eu
 cd "$(dirname "$0")/.."
 scripts/build.sh

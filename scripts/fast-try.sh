@@ -1,5 +1,5 @@
 #!/bin/sh
-# A name server and three brokers on this machine, to play with: fast-try.sh help
+# Runs a name server and three brokers on this machine, for trying things out. See: fast-try.sh help
 set -eu
 here="$(cd "$(dirname "$0")" && pwd)"
 "$here/build.sh"

@@ -1,16 +1,16 @@
 #!/bin/sh
-# Installs an unpacked release archive as services of systemd: install.sh [--remove]
-# Makes the user ledgermq, and:
+# Installs an unpacked release archive as systemd services: install.sh [--remove]
+# Creates the user ledgermq, and:
 #   /opt/ledgermq         the program, a link to the folder of its version
 #   /etc/ledgermq         settings
 #   /var/lib/ledgermq     data
-# An upgrade is the same command with the newer archive; settings and data stay. They also stay with
-# --remove, which removes services and program. With DESTDIR=FOLDER, the files go below that folder
-# and no user is made: for those who build packages.
+# To upgrade, run the same command from the newer archive; settings and data are kept. They are also kept by
+# --remove, which removes the services and the program. With DESTDIR=FOLDER, the files are installed below that
+# folder and no user is created, which is useful for building packages.
 set -eu
-# The user of the services must be able to read the program, whatever root's umask is.
+# The service user must be able to read the program, regardless of root's umask.
 umask 022
-# The installed script runs by way of a link.
+# The installed script is run through a symbolic link.
 here="$(cd "$(dirname "$0")/.." && pwd -P)"
 to="${DESTDIR:-}"
 if [ ! -d "$here/build/launch" ] || [ -d "$here/src" ]; then
@@ -32,7 +32,7 @@ if [ "${1:-}" = --remove ]; then
     [ -z "$hasSystemd" ] || systemctl disable --now "$1"
     rm -f "$to/etc/systemd/system/$1"
   }
-  # Gateways need the brokers to end, and clients need the name server to find the next leader.
+  # Gateways need the brokers in order to shut down, and clients need the name server to find the next leader.
   for file in "$here"/conf/systemd/*; do
     case "$file" in *-broker.service | *-namesrv.service) ;; *) removeUnit "${file##*/}" ;; esac
   done
@@ -50,12 +50,12 @@ elif [ $# != 0 ]; then
   exit 2
 fi
 
-# Services have this path, whatever the shell's is.
+# Services use this PATH, not the shell's.
 PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 # shellcheck source=bin/need-node.sh
 [ -x "$here/node/bin/node" ] || . "$here/bin/need-node.sh"
 
-# Running servers keep the folder of their version.
+# Running servers keep using the folder of their version.
 version="ledgermq-$(sed -n 's/^ *"version": "\(.*\)",*$/\1/p' "$here/package.json")"
 mkdir -p "$to/opt"
 if [ "$here" != "$to/opt/$version" ]; then
@@ -68,23 +68,23 @@ if [ "$here" != "$to/opt/$version" ]; then
 fi
 ln -sfn "$version" "$to/opt/ledgermq"
 
-# keep FILE: writes standard input to a file of settings, unless it is there.
+# keep FILE: writes standard input to a configuration file, unless the file exists.
 keep() { [ -e "$to/etc/ledgermq/$1" ] || cat >"$to/etc/ledgermq/$1"; }
 mkdir -p "$to/etc/ledgermq" "$to/etc/systemd/system" "$to/var/lib/ledgermq"
 keep environment <<'END'
-# For all services of LedgerMQ. Separate several name servers by ";".
+# Applies to all LedgerMQ services. Separate several name servers with ";".
 NAMESRV_ADDR=127.0.0.1:9876
-# The journal has the logs: no files.
+# Logs go to the journal, not to files.
 LEDGERMQ_LOG_DIR=/dev/null
-# Its folder conf is /etc/ledgermq.
+# Its conf folder is /etc/ledgermq.
 ROCKETMQ_HOME=/var/lib/ledgermq
 END
 keep broker.conf <<'END'
-# All keys: /opt/ledgermq/docs/reference/configuration.md
+# All keys: /opt/ledgermq/docs/reference/settings.md
 brokerClusterName=DefaultCluster
 brokerName=broker-a
 storePathRootDir=/var/lib/ledgermq/store
-# For a group of three machines: these lines, with the dLegerSelfId of each.
+# For a group of three machines, uncomment these lines and give each its own dLegerSelfId.
 #enableDLegerCommitLog=true
 #dLegerGroup=broker-a
 #dLegerPeers=n0-10.0.0.10:40911;n1-10.0.0.11:40911;n2-10.0.0.12:40911
@@ -95,7 +95,7 @@ listenPort=9876
 kvConfigPath=/var/lib/ledgermq/kvConfig.json
 END
 keep console.properties <<'END'
-# 0.0.0.0 admits everybody who reaches this machine.
+# 0.0.0.0 accepts connections from anyone who can reach this machine.
 server.address=127.0.0.1
 server.port=8082
 END
@@ -106,7 +106,7 @@ cp "$here"/conf/systemd/*.service "$to/etc/systemd/system/"
 
 id ledgermq >/dev/null 2>&1 ||
   useradd --system --user-group --home-dir /var/lib/ledgermq --shell /usr/sbin/nologin ledgermq
-# mqadmin changes settings through the broker. Some are secrets.
+# The broker rewrites its file when mqadmin changes a setting. Some settings are secrets.
 chown -R ledgermq:ledgermq /etc/ledgermq
 chmod 750 /etc/ledgermq
 chown ledgermq:ledgermq /var/lib/ledgermq

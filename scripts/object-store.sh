@@ -1,9 +1,9 @@
 #!/bin/sh
-# A real S3-compatible store on this machine, to try and test the history (docs/operating/tiered-storage.md).
+# Runs a real S3-compatible store on this machine, to try and test tiered storage (docs/operating/tiered-storage.md).
 #   object-store.sh install NAME ...                prints the folders of these programs, for PATH
 #   object-store.sh NAME KEYS PORT                  runs it; its data lie beside the file KEYS
 # NAME is seaweedfs, minio, garage or rclone. Each has the bucket "history".
-# KEYS has SeaweedFS's format. A program that is not on the PATH is fetched from conda-forge.
+# KEYS is in SeaweedFS's format. A program that is not on the PATH is installed from conda-forge.
 set -eu
 cache="${XDG_CACHE_HOME:-$HOME/.cache}/ledgermq/tools"
 
@@ -57,7 +57,7 @@ if [ "$1" = minio ]; then
   exec "$path" server "$data" --address "127.0.0.1:$port" --certs-dir "$data.certs"
 fi
 if [ "$1" = garage ]; then
-  # It takes the next port too. Its key ids are GK and 24 hex digits, its secrets 64 hex digits.
+  # Garage also uses the next port. Its key ids are GK plus 24 hex digits; its secrets are 64 hex digits.
   export GARAGE_CONFIG_FILE="$data/garage.toml"
   cat >"$GARAGE_CONFIG_FILE" <<END
 metadata_dir = "$data/meta"
@@ -85,10 +85,10 @@ END
   ) &
   exec "$path" server
 fi
-# It takes seven more ports. By default gRPC would have each port plus 10000, which the system may
-# have given to an outgoing connection. The first write creates a bucket.
+# SeaweedFS uses seven more ports. By default, gRPC would use each port plus 10000, which the OS may
+# have assigned to an outgoing connection. The first write creates a bucket.
 cd "$data"
-# Version 4.18 also serves Iceberg on port 8181, and ends if another instance has that port.
+# Version 4.18 also serves Iceberg on port 8181, and exits if another instance uses that port.
 if "$path" server -h 2>&1 | grep -q s3.port.iceberg; then set -- -s3.port.iceberg=0; else set --; fi
 exec "$path" server "$@" -dir=. -ip=127.0.0.1 -ip.bind=127.0.0.1 -s3 -s3.config="$keys" -s3.port="$port" \
   -master.port=$((port + 1)) -volume.port=$((port + 2)) -filer.port=$((port + 3)) \

@@ -1,14 +1,14 @@
 #!/bin/sh
-# Makes the release archive of the servers: release.sh [--node FOLDER] [TARGET]
+# Builds the release archive of the servers: release.sh [--node FOLDER] [TARGET]
 # build/ledgermq-VERSION.tar.gz runs after unpacking, without a registry and without a compiler.
-# With --node, the archive also has Node.js, from the installation in that folder, and runs on systems
-# of this kind only. With TARGET, that folder gets the files, and no archive is made.
+# With --node, the archive also contains Node.js, from the installation in that folder, and runs only on
+# this platform. With TARGET, the files are written to that folder instead of an archive.
 set -eu
 root="$(cd "$(dirname "$0")/.." && pwd -P)"
 node=
 if [ "${1:-}" = --node ]; then
   node="${2:-}"
-  # The second place is that of the packages for Debian and Red Hat from nodesource.com.
+  # The Debian and Red Hat packages from nodesource.com use the second location.
   license="$node/LICENSE"
   [ -f "$license" ] || license="$node/share/doc/nodejs/LICENSE"
   if [ ! -x "$node/bin/node" ] || [ ! -f "$license" ]; then
@@ -31,7 +31,7 @@ if [ -d "$root/src" ]; then
   (cd "$root" && npm pack --ignore-scripts --loglevel=error --pack-destination "$work" >/dev/null)
   tar -xzf "$work"/*.tgz -C "$work"
   mv "$work/package" "$files"
-  # Without packages of packages: their folders are inside.
+  # Nested packages are skipped, because their parents' folders contain them.
   (cd "$root" && npm ls --omit=dev --all --parseable) |
     sed -n "s,^$root/\(node_modules/.*\),\1,p" | grep -v '/node_modules/' >"$work/packages"
   tar -cf "$work/packages.tar" -C "$root" -T "$work/packages"

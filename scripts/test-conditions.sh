@@ -1,10 +1,10 @@
 #!/bin/sh
-# Runs scripts/test.sh under conditions that make tests fail by timing, and prints a line for each run:
+# Runs scripts/test.sh under conditions that expose timing-dependent tests, and prints a line for each run:
 #
 #   scripts/test-conditions.sh [CONDITION[=RUNS] ...] [-- TEST_FILE ...]
 #
 # Without a condition: quiet=8 one-core=4 busy=4 slow-sync=4. With files, only those run.
-# The output of failed runs stays in build/conditions. Linux only; slow-sync needs a C compiler.
+# The output of failed runs is kept in build/conditions. Linux only; slow-sync needs a C compiler.
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -49,7 +49,7 @@ under() {
     slow-sync) LD_PRELOAD="$work/slowSync.so${LD_PRELOAD:+ $LD_PRELOAD}" "$@" ;;
     busy)
       for _ in 1 2 3 4; do
-        # Each ends by itself if this script is killed.
+        # Each loop exits by itself if this script is killed.
         (while kill -0 $$ 2>/dev/null; do :; done) &
         busy="$busy $!"
       done

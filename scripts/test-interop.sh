@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Scenarios with RocketMQ's official clients against a cluster of its own, as TAP:
+# Runs scenarios with RocketMQ's official clients against a dedicated cluster, and prints TAP:
 #   scripts/test-interop.sh --own       ours, with the Java client: test/interop/java; needs a JDK and Maven.
 #                                       With ROCKETMQ_VERSION=5.5.0 in the environment: that client
 #   scripts/test-interop.sh --acl       the same with access control: all clients sign their requests
@@ -34,7 +34,7 @@
 #                                       RocketMQ's own example programs, unmodified: test/interop/examples. Port 9876 is in
 #                                       their sources: a network of its own is made for them where that is allowed (root, on
 #                                       Linux), else that port must be free here
-# The cluster gets ports and data of its own: PORT_OFFSET, 20500 when not set.
+# The cluster uses its own ports and data directory: PORT_OFFSET, by default 20500.
 set -eu
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -62,7 +62,7 @@ elif [ "${1:-}" = --mqtt ]; then
     paho_cloned="$PAHO_TESTING"
   fi
 elif [ "${1:-}" = --examples ]; then
-  # Nothing can be fetched from within that network.
+  # Nothing can be downloaded from inside that network namespace.
   if [ -z "${EXAMPLES_APART:-}" ]; then test/interop/examples/run.sh "${2:-}" --build; fi
   if [ -z "${EXAMPLES_APART:-}" ] && unshare --net true 2>/dev/null; then
     EXAMPLES_APART=1 exec unshare --net "$0" "$@"
@@ -92,7 +92,7 @@ if [ "${1:-}" = --acl ]; then
     bin/mqadmin updateBrokerConfig -n "$namesrv" -b "127.0.0.1:$((port + PORT_OFFSET))" -k aclEnable -v true >&2
   done
   $try restart >&2
-  # The sample account of conf/plain_acl.yml that may do everything.
+  # The sample account in conf/plain_acl.yml that has all permissions.
   test/interop/java/run.sh "$namesrv" rocketmq2 12345678
   exit
 fi
@@ -109,7 +109,7 @@ if [ "${1:-}" = --grpc ]; then
   test/interop/grpc/run.sh "$namesrv" "127.0.0.1:$proxy_port" "${@:2}"
   exit
 fi
-# The topic's name follows.
+# The caller appends the topic name.
 export MAKE_KEYED="'$PWD/bin/mqadmin' updateTopic -n $namesrv -c RaftCluster -a +order.by=KEY -t"
 if [ "${1:-}" = --mqtt ]; then
   $try start mqtt >&2
@@ -142,7 +142,7 @@ if [ "${1:-}" = --suite ]; then
 fi
 if [ "${1:-}" = --examples ]; then
   shift
-  # The name server's port is in the programs' sources; the brokers' ports come with the routes.
+  # The name server's port is hard-coded in the programs; the brokers' ports come from the routes.
   node test/interop/examples/forward.mjs 9876 "${namesrv#*:}" &
   trap 'kill %1; $try clean >/dev/null' EXIT
   until (exec 3<>/dev/tcp/127.0.0.1/9876) 2>/dev/null; do sleep 0.2; done

@@ -14,7 +14,7 @@ case "$*" in
 esac
 reports="$(mktemp -d)"
 trap 'rm -rf "$reports"' EXIT
-# tap's own limit of 30 s for a file is too short for a busy machine.
+# tap's default timeout of 30 s per file is too short on a busy machine.
 export TAP_TIMEOUT="${TAP_TIMEOUT:-480}"
 # tap removes a test's directory before its teardown stops the servers that write there.
 export TAP_SAVE_FIXTURE=1

@@ -2,7 +2,7 @@
 # Installs, checks types, builds, and runs the tests that need only Node.js. The last line counts them.
 #   --all   also format and lint, and tests with other programs, such as Chromium, where installed
 #   --fast  without slow tests: test/helpers/runTests.ts says which
-# With TAP_REPORTS set, the reports stay in that folder.
+# If TAP_REPORTS is set, the reports are kept in that folder.
 set -eu
 cd "$(dirname "$0")/.."
 

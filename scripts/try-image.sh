@@ -1,6 +1,6 @@
 #!/bin/sh
-# Builds the image and sends a message through it, without Docker and without a registry of images.
-# Debian's packages and this machine's Node.js stand in for the base images. Needs root, buildah,
+# Builds the image and sends a message through it, without Docker or an image registry.
+# Debian's packages and this machine's Node.js replace the base images. Needs root, buildah,
 # debootstrap and iproute2. With Podman and Docker Compose (docker-compose, version 2 or later), it
 # starts compose.yml too.
 set -eu
@@ -14,7 +14,7 @@ if [ -z "${INSIDE:-}" ]; then
   suite="$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)"
   debootstrap --variant=minbase "$suite" "$work/system" >"$work/log" ||
     { cat "$work/log" && exit 1; }
-  # The servers' ports are taken in a network of their own, and all ends with this script.
+  # The servers bind their ports in a separate network namespace, and everything stops with this script.
   INSIDE="$work" unshare --net --mount --pid --fork --kill-child --mount-proc "$0"
   exit
 fi
@@ -36,7 +36,7 @@ ip link set lo up
 # tryCompose: starts compose.yml on Podman, and sends a message through it.
 tryCompose() (
   mount -t tmpfs tmpfs /run
-  # crun 1.8 gives the streams of "podman exec" to the container's user: not this machine's /dev/null.
+  # crun 1.8 chowns the streams of "podman exec" to the container's user, so do not pass this machine's /dev/null.
   mknod -m 666 /run/null c 1 3
   mount --bind /run/null /dev/null
   # crun works with one version of cgroups, not with both.
@@ -73,7 +73,7 @@ END
 )
 if command -v podman >/dev/null && command -v docker-compose >/dev/null; then tryCompose; fi
 container="$(buildah from localhost/ledgermq)"
-# run COMMAND …: as any user, and with the commands of RocketMQ's guides.
+# run COMMAND …: runs as an arbitrary user, with the commands from RocketMQ's guides.
 run() {
   buildah run --isolation chroot --user 12345:12345 --env NAMESRV_ADDR=127.0.0.1:9876 \
     --env LEDGERMQ_LOG_DIR=/dev/null "$container" -- "$@"

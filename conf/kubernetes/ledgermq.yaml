@@ -100,27 +100,27 @@ stringData:
     storePathRootDir=/home/rocketmq/store
     metricsExporterType=PROM
     followStatefulSet=true
-    # Clients connect to a Service that follows the leader, so nobody needs a stopped one for long.
+    # Clients connect to a Service that follows the leader, so a stopped leader only has to forward briefly.
     shutdownGraceSeconds=5
     # By default, cert-manager renews 30 days ahead.
     certificateWarningDays=14
   start.sh: |
-    # Starts a server: start.sh PART. Its settings get the passwords of the environment here, so that
-    # no manifest has them.
+    # Starts a server: start.sh PART. Passwords are copied from the environment into its settings here, so
+    # that no manifest contains them.
     set -eu
     umask 077
     part="${1:-broker}"
     # shellcheck source=/dev/null
     . /etc/ledgermq/variables.sh
   
-    # Node.js reads one file of authorities. If extraEnv names another, the API's must stay.
+    # Node.js reads only one extra CA file. If extraEnv names another, the Kubernetes API's CA must be kept.
     api_ca=/var/run/secrets/kubernetes.io/serviceaccount/ca.crt
     if [ -f "$api_ca" ] && [ "${NODE_EXTRA_CA_CERTS:-$api_ca}" != "$api_ca" ]; then
       { cat "$api_ca"; echo; cat "$NODE_EXTRA_CA_CERTS"; } >/tmp/authorities.crt
       export NODE_EXTRA_CA_CERTS=/tmp/authorities.crt
     fi
   
-    # secret NAME: prints the variable without the line break of a Secret that was made from a file.
+    # secret NAME: prints the variable without the trailing newline of a Secret that was created from a file.
     secret() {
       value="$(printenv "$1" || true)"
       # Properties files are read as Latin-1.
@@ -168,7 +168,7 @@ stringData:
   
     # shellcheck disable=SC2154 # set by variables.sh
     broker() {
-      # The first pods found the group. Later ones join it, and so does an empty volume.
+      # The first pods bootstrap the group. Later pods join it, as does a pod with an empty volume.
       id="n${HOSTNAME##*-}"
       case ";$founders" in
         *";$id-"*) peers="$founders" ;;
@@ -193,7 +193,7 @@ stringData:
   
     case "$part" in
       restore)
-        # The first pod restores, and the others copy from it.
+        # The first pod restores the backup, and the others replicate from it.
         [ "${HOSTNAME##*-}" = 0 ] || exit 0
         broker >/tmp/broker.conf
         shift
@@ -225,7 +225,7 @@ stringData:
       console)
         data=/home/rocketmq/rocketmq-console/data
         mkdir -p "$data"
-        # A link, so that a changed Secret counts without a restart, and no password is on the volume.
+        # A symlink, so that a changed Secret takes effect without a restart, and no password is stored on the volume.
         if [ -n "$admin" ]; then
           property "$ADMIN_USER" "$password,1" >/tmp/users.properties
           ln -sf /tmp/users.properties "$data/"
@@ -261,22 +261,22 @@ metadata:
 stringData:
   rmq-proxy.json: '{"proxyMode":"cluster"}'
   start.sh: |
-    # Starts a server: start.sh PART. Its settings get the passwords of the environment here, so that
-    # no manifest has them.
+    # Starts a server: start.sh PART. Passwords are copied from the environment into its settings here, so
+    # that no manifest contains them.
     set -eu
     umask 077
     part="${1:-broker}"
     # shellcheck source=/dev/null
     . /etc/ledgermq/variables.sh
   
-    # Node.js reads one file of authorities. If extraEnv names another, the API's must stay.
+    # Node.js reads only one extra CA file. If extraEnv names another, the Kubernetes API's CA must be kept.
     api_ca=/var/run/secrets/kubernetes.io/serviceaccount/ca.crt
     if [ -f "$api_ca" ] && [ "${NODE_EXTRA_CA_CERTS:-$api_ca}" != "$api_ca" ]; then
       { cat "$api_ca"; echo; cat "$NODE_EXTRA_CA_CERTS"; } >/tmp/authorities.crt
       export NODE_EXTRA_CA_CERTS=/tmp/authorities.crt
     fi
   
-    # secret NAME: prints the variable without the line break of a Secret that was made from a file.
+    # secret NAME: prints the variable without the trailing newline of a Secret that was created from a file.
     secret() {
       value="$(printenv "$1" || true)"
       # Properties files are read as Latin-1.
@@ -324,7 +324,7 @@ stringData:
   
     # shellcheck disable=SC2154 # set by variables.sh
     broker() {
-      # The first pods found the group. Later ones join it, and so does an empty volume.
+      # The first pods bootstrap the group. Later pods join it, as does a pod with an empty volume.
       id="n${HOSTNAME##*-}"
       case ";$founders" in
         *";$id-"*) peers="$founders" ;;
@@ -349,7 +349,7 @@ stringData:
   
     case "$part" in
       restore)
-        # The first pod restores, and the others copy from it.
+        # The first pod restores the backup, and the others replicate from it.
         [ "${HOSTNAME##*-}" = 0 ] || exit 0
         broker >/tmp/broker.conf
         shift
@@ -381,7 +381,7 @@ stringData:
       console)
         data=/home/rocketmq/rocketmq-console/data
         mkdir -p "$data"
-        # A link, so that a changed Secret counts without a restart, and no password is on the volume.
+        # A symlink, so that a changed Secret takes effect without a restart, and no password is stored on the volume.
         if [ -n "$admin" ]; then
           property "$ADMIN_USER" "$password,1" >/tmp/users.properties
           ln -sf /tmp/users.properties "$data/"
@@ -411,22 +411,22 @@ metadata:
 stringData:
   namesrv.conf: ""
   start.sh: |
-    # Starts a server: start.sh PART. Its settings get the passwords of the environment here, so that
-    # no manifest has them.
+    # Starts a server: start.sh PART. Passwords are copied from the environment into its settings here, so
+    # that no manifest contains them.
     set -eu
     umask 077
     part="${1:-broker}"
     # shellcheck source=/dev/null
     . /etc/ledgermq/variables.sh
   
-    # Node.js reads one file of authorities. If extraEnv names another, the API's must stay.
+    # Node.js reads only one extra CA file. If extraEnv names another, the Kubernetes API's CA must be kept.
     api_ca=/var/run/secrets/kubernetes.io/serviceaccount/ca.crt
     if [ -f "$api_ca" ] && [ "${NODE_EXTRA_CA_CERTS:-$api_ca}" != "$api_ca" ]; then
       { cat "$api_ca"; echo; cat "$NODE_EXTRA_CA_CERTS"; } >/tmp/authorities.crt
       export NODE_EXTRA_CA_CERTS=/tmp/authorities.crt
     fi
   
-    # secret NAME: prints the variable without the line break of a Secret that was made from a file.
+    # secret NAME: prints the variable without the trailing newline of a Secret that was created from a file.
     secret() {
       value="$(printenv "$1" || true)"
       # Properties files are read as Latin-1.
@@ -474,7 +474,7 @@ stringData:
   
     # shellcheck disable=SC2154 # set by variables.sh
     broker() {
-      # The first pods found the group. Later ones join it, and so does an empty volume.
+      # The first pods bootstrap the group. Later pods join it, as does a pod with an empty volume.
       id="n${HOSTNAME##*-}"
       case ";$founders" in
         *";$id-"*) peers="$founders" ;;
@@ -499,7 +499,7 @@ stringData:
   
     case "$part" in
       restore)
-        # The first pod restores, and the others copy from it.
+        # The first pod restores the backup, and the others replicate from it.
         [ "${HOSTNAME##*-}" = 0 ] || exit 0
         broker >/tmp/broker.conf
         shift
@@ -531,7 +531,7 @@ stringData:
       console)
         data=/home/rocketmq/rocketmq-console/data
         mkdir -p "$data"
-        # A link, so that a changed Secret counts without a restart, and no password is on the volume.
+        # A symlink, so that a changed Secret takes effect without a restart, and no password is stored on the volume.
         if [ -n "$admin" ]; then
           property "$ADMIN_USER" "$password,1" >/tmp/users.properties
           ln -sf /tmp/users.properties "$data/"
@@ -733,7 +733,7 @@ spec:
         app.kubernetes.io/instance: ledgermq
         app.kubernetes.io/name: ledgermq
       annotations:
-        checksum/config: 3d57c258b2a4f6fb0d4dd6551aa9a8a412d2fe56c1be66abddc37c96198ab6a9
+        checksum/config: 3da3f9a2d9df77b04e4cb03d849583c3a0c671b7d181163eb890b8feef7540e3
     spec:
       enableServiceLinks: false
       automountServiceAccountToken: false
@@ -833,7 +833,7 @@ metadata:
 spec:
   replicas: 3
   serviceName: ledgermq-members
-  # The first start needs all founders.
+  # The first start needs all bootstrap members.
   podManagementPolicy: Parallel
   # A restarted member catches up before the next one stops.
   minReadySeconds: 10
@@ -852,7 +852,7 @@ spec:
         app.kubernetes.io/instance: ledgermq
         app.kubernetes.io/name: ledgermq
       annotations:
-        checksum/config: 57c7facf7dfdfdb3791b6269ed4c3fe8cbfc892b6acf00c0d5e5ba7611367f6b
+        checksum/config: 78efeec4c868e3060b72c867d85d81a3f83f17789d9a0590e9a636efe87ac5ca
         kubectl.kubernetes.io/default-container: broker
         prometheus.io/port: "5557"
         prometheus.io/scrape: "true"
@@ -988,7 +988,7 @@ spec:
         app.kubernetes.io/instance: ledgermq
         app.kubernetes.io/name: ledgermq
       annotations:
-        checksum/config: f4920f9d6814031e75bf2b9b6c1b0af7831af9d62354ff0b960db7248d9555ef
+        checksum/config: 3767eda4447256a2e6285f00effab463494101aaacfa78d5c1d2a25cab9fdbeb
     spec:
       enableServiceLinks: false
       automountServiceAccountToken: false

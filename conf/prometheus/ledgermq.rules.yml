@@ -4,7 +4,7 @@
 groups:
   - name: ledgermq
     rules:
-      # Whatever a broker itself warns of; "Conditions" in docs/operating/monitoring.md lists them.
+      # Fires for every condition that a broker reports; "Conditions" in docs/operating/monitoring.md lists them.
       - alert: LedgerMQCondition
         expr: ledgermq_condition == 1
         for: 30s
@@ -13,8 +13,8 @@ groups:
           summary: '{{ $labels.instance }}: {{ $labels.says }}'
           action: 'mqadmin check has the details, docs/operating/monitoring.md the remedy.'
 
-      # Dead brokers report nothing, so the group is known from the day before. After that day, or
-      # if Prometheus has never seen it, the name of the job has to do.
+      # Dead brokers report nothing, so the group name comes from the last day's samples. After that day, or
+      # if Prometheus has never seen the group, the job name is used instead.
       - alert: LedgerMQGroupDown
         expr: |
           group by (cluster, node_id) (present_over_time(ledgermq_raft_term[1d]))
@@ -25,7 +25,7 @@ groups:
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: 'No broker of {{ or $labels.node_id $labels.job }} answers Prometheus'
+          summary: 'No broker of {{ or $labels.node_id $labels.job }} responds to Prometheus'
           action: 'Start the brokers. If they run, mqadmin check says whether clients reach them.'
 
       - alert: LedgerMQBrokerDown
@@ -35,16 +35,16 @@ groups:
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} does not answer Prometheus: nothing watches it'
+          summary: '{{ $labels.instance }} does not respond to Prometheus, so it is not monitored'
 
-      # Members compare their clocks with each other (the condition clockOff). This finds a single
-      # broker, or most members, with a wrong one.
+      # Members compare their clocks with each other (the condition clockOff). This alert detects a wrong
+      # clock on a standalone broker, or on a majority of members.
       - alert: LedgerMQClockOff
         expr: max by (cluster, node_id) (abs(ledgermq_time_seconds - timestamp(ledgermq_time_seconds))) > 30
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: 'The time of group {{ $labels.node_id }} is {{ $value | humanizeDuration }} off that of Prometheus'
+          summary: 'The clock of group {{ $labels.node_id }} is {{ $value | humanizeDuration }} off from Prometheus'
           action: 'Repair NTP on the brokers, or on the machine of Prometheus.'
 
       - alert: LedgerMQNoLeader
@@ -52,7 +52,7 @@ groups:
         for: 15s
         labels: { severity: critical }
         annotations:
-          summary: 'Group {{ $labels.node_id }} takes no writes: it has no leader'
+          summary: 'Group {{ $labels.node_id }} accepts no writes: it has no leader'
           action: 'mqadmin raftStatus says why. Start the members that are missing.'
 
       - alert: LedgerMQOneFailureFromStop
@@ -71,7 +71,7 @@ groups:
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: 'Member {{ $labels.member }} of {{ $labels.node_id }} does not answer its leader'
+          summary: 'Member {{ $labels.member }} of {{ $labels.node_id }} does not respond to its leader'
 
       - alert: LedgerMQMemberBehind
         expr: ledgermq_raft_member_behind_bytes > 256 * 1024 * 1024
@@ -93,7 +93,7 @@ groups:
         expr: sum by (cluster, node_id) (increase(ledgermq_raft_elections_total[15m])) > 5
         labels: { severity: warning }
         annotations:
-          summary: 'Group {{ $labels.node_id }} changes its leader again and again'
+          summary: 'Group {{ $labels.node_id }} changes its leader repeatedly'
           action: 'Look for a stalling disk, a paused machine or a lossy network.'
 
       - alert: LedgerMQDiskFullSoon
@@ -128,10 +128,10 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: 'Group {{ $labels.node_id }} refuses more than 1 % of all sends'
+          summary: 'Group {{ $labels.node_id }} rejects more than 1 % of all sends'
           action: 'The label response_code of rocketmq_rpc_latency_milliseconds_count says why; see "Failed sends" in docs/operating/raft.md.'
 
-      # Only leaders report lag. The range bridges an election, which would end the alert.
+      # Only leaders report lag. The range spans an election, which would otherwise resolve the alert.
       - alert: LedgerMQConsumersBehind
         expr: |
           max by (cluster, consumer_group, topic) (max_over_time(rocketmq_consumer_lag_latency_milliseconds[2m]))
@@ -142,7 +142,7 @@ groups:
           summary: 'Group {{ $labels.consumer_group }} has not consumed messages of {{ $labels.topic }} for {{ $value | humanize }} ms'
           action: 'Start its consumers, or find the message that blocks an orderly one. Delete a group that is no longer used.'
 
-      # The counter of a group appears with its first dead letter, which increase() does not see.
+      # A group's counter first appears with its first dead letter, which increase() misses.
       - alert: LedgerMQDeadLetters
         expr: |
           sum by (cluster, consumer_group) (
@@ -151,11 +151,11 @@ groups:
           ) > 0
         labels: { severity: warning }
         annotations:
-          summary: 'Messages of group {{ $labels.consumer_group }} were given up and are in %DLQ%{{ $labels.consumer_group }}'
+          summary: 'Messages of group {{ $labels.consumer_group }} were dead-lettered to %DLQ%{{ $labels.consumer_group }}'
 
       - alert: LedgerMQBrokerStalls
         expr: nodejs_eventloop_lag_p99_seconds{node_type="broker"} > 0.25
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} stalls for {{ $value | humanizeDuration }}: it lacks processor time'
+          summary: '{{ $labels.instance }} stalls for {{ $value | humanizeDuration }}: it is short of CPU'

@@ -46,14 +46,14 @@ tests:
         alertname: LedgerMQMemberDown
         exp_alerts:
           - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0, member: n2 }
-            exp_annotations: { summary: 'Member n2 of b does not answer its leader' }
+            exp_annotations: { summary: 'Member n2 of b does not respond to its leader' }
       - { eval_time: 6m, alertname: LedgerMQNoLeader, exp_alerts: [] }
       - eval_time: 11m
         alertname: LedgerMQNoLeader
         exp_alerts:
           - exp_labels: { severity: critical, cluster: C, node_id: b }
             exp_annotations:
-              summary: 'Group b takes no writes: it has no leader'
+              summary: 'Group b accepts no writes: it has no leader'
               action: 'mqadmin raftStatus says why. Start the members that are missing.'
 
   - name: a disk fills, and sends fail
@@ -74,7 +74,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, cluster: C, node_id: b }
             exp_annotations:
-              summary: 'Group b refuses more than 1 % of all sends'
+              summary: 'Group b rejects more than 1 % of all sends'
               action: 'The label response_code of rocketmq_rpc_latency_milliseconds_count says why; see "Failed sends" in docs/operating/raft.md.'
 
   - name: full disks, lost messages and a shared broker name alert until they are over
@@ -161,14 +161,14 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, cluster: C, node_id: b }
             exp_annotations:
-              summary: 'No broker of b answers Prometheus'
+              summary: 'No broker of b responds to Prometheus'
               action: 'Start the brokers. If they run, mqadmin check says whether clients reach them.'
       - eval_time: 10m
         alertname: LedgerMQBrokerDown
         exp_alerts:
           - exp_labels: { severity: warning, instance: n0, job: mq }
             exp_annotations:
-              summary: 'n0 does not answer Prometheus: nothing watches it'
+              summary: 'n0 does not respond to Prometheus, so it is not monitored'
       - { eval_time: 20m, alertname: LedgerMQGroupDown, exp_alerts: [] }
       - { eval_time: 20m, alertname: LedgerMQBrokerDown, exp_alerts: [] }
 
@@ -182,7 +182,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: ledgermq }
             exp_annotations:
-              summary: 'No broker of ledgermq answers Prometheus'
+              summary: 'No broker of ledgermq responds to Prometheus'
               action: 'Start the brokers. If they run, mqadmin check says whether clients reach them.'
       - { eval_time: 12m, alertname: LedgerMQGroupDown, exp_alerts: [] }
 
@@ -197,7 +197,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, cluster: C, node_id: b }
             exp_annotations:
-              summary: 'The time of group b is 1h 0m 0s off that of Prometheus'
+              summary: 'The clock of group b is 1h 0m 0s off from Prometheus'
               action: 'Repair NTP on the brokers, or on the machine of Prometheus.'
       - { eval_time: 12m, alertname: LedgerMQClockOff, exp_alerts: [] }
 
@@ -233,13 +233,13 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, cluster: C, consumer_group: g }
             exp_annotations:
-              summary: 'Messages of group g were given up and are in %DLQ%g'
+              summary: 'Messages of group g were dead-lettered to %DLQ%g'
       - eval_time: 31m
         alertname: LedgerMQDeadLetters
         exp_alerts:
           - exp_labels: { severity: warning, cluster: C, consumer_group: g }
             exp_annotations:
-              summary: 'Messages of group g were given up and are in %DLQ%g'
+              summary: 'Messages of group g were dead-lettered to %DLQ%g'
       - { eval_time: 25m, alertname: LedgerMQDeadLetters, exp_alerts: [] }
       - { eval_time: 50m, alertname: LedgerMQDeadLetters, exp_alerts: [] }
 
@@ -269,7 +269,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0, node_type: broker }
             exp_annotations:
-              summary: 'n0 stalls for 500ms: it lacks processor time'
+              summary: 'n0 stalls for 500ms: it is short of CPU'
       - { eval_time: 16m, alertname: LedgerMQMemberBehind, exp_alerts: [] }
       - { eval_time: 16m, alertname: LedgerMQMemberImpaired, exp_alerts: [] }
       - { eval_time: 16m, alertname: LedgerMQBrokerStalls, exp_alerts: [] }
@@ -300,7 +300,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, cluster: C, node_id: b }
             exp_annotations:
-              summary: 'Group b changes its leader again and again'
+              summary: 'Group b changes its leader repeatedly'
               action: 'Look for a stalling disk, a paused machine or a lossy network.'
       - { eval_time: 36m, alertname: LedgerMQSlowDisk, exp_alerts: [] }
       - { eval_time: 36m, alertname: LedgerMQSlowCommits, exp_alerts: [] }

@@ -1,4 +1,4 @@
-# README.md explains how things work. A key that is not listed here or there is refused.
+# README.md explains how the chart works. A key that is not listed here or there is rejected.
 
 # ---- Values that most people set ----
 
@@ -7,39 +7,39 @@ image:
   repository: ledgermq
   # Default: the version of this chart.
   tag: ''
-  # Such as sha256:…; comes before the tag.
+  # Such as sha256:…; takes precedence over the tag.
   digest: ''
   pullPolicy: IfNotPresent
 # Such as [{ name: registry }].
 imagePullSecrets: []
 
 auth:
-  # true: clients need a user, and members of a group a shared secret.
+  # true: clients must authenticate as a user, and members of a group with a shared secret.
   enabled: false
-  # Secret with admin-password, inner-password and raft-secret. Default: a hook makes one, once.
+  # Secret with admin-password, inner-password and raft-secret. Default: a hook generates one, once.
   existingSecret: ''
   # Super user for people and tools.
   adminUser: admin
-  # Super user of brokers, proxies and gateways among themselves.
+  # Super user that brokers, proxies and gateways use with each other.
   innerUser: inner
-  # false admits members without raft-secret, while a running group gets it.
+  # false accepts members without raft-secret, for rolling it out to a running group.
   requireRaftSecret: true
 
 tls:
-  # true: all ports for clients use TLS. Without a certificate below, each server makes its own.
+  # true: all client ports use TLS. Without a certificate below, each server generates its own.
   enabled: false
   # Secret with tls.crt, tls.key and ca.crt. A renewed one is used without a restart.
   existingSecret: ''
   certManager:
-    # Asks cert-manager for the certificate, such as { kind: ClusterIssuer, name: company }.
+    # Requests the certificate from cert-manager, such as { kind: ClusterIssuer, name: company }.
     issuerRef: {}
     # Names besides those of the chart's Services, routes and externalAccess.domain.
     dnsNames: []
     # More fields of the Certificate, such as duration or subject.
     spec: {}
-  # false admits clients without TLS too.
+  # false also accepts clients without TLS.
   enforce: true
-  # false: servers reach each other without TLS, while a running release gets it.
+  # false: servers connect to each other without TLS, for rolling it out to a running release.
   internal: true
   # false: servers do not verify each other. Needed if the Secret has no ca.crt, as with ACME.
   verify: true
@@ -55,11 +55,11 @@ brokers:
   # the loss of one, five the loss of two.
   replicas: 3
   storage:
-    # May grow later, if the class allows it.
+    # Can be increased later, if the storage class allows it.
     size: 100Gi
-    # Default: that of the cluster. Local SSDs are fastest, and safe: each member has a copy.
+    # Default: the cluster's default class. Local SSDs are fastest, and safe because each member has a replica.
     className: ''
-    # Of new claims.
+    # Applies to new claims.
     labels: {}
     annotations: {}
     # Delete removes the claims with the release.
@@ -67,26 +67,26 @@ brokers:
   resources:
     requests: { cpu: 500m, memory: 1Gi }
     limits: { memory: 2Gi }
-  # More lines of broker.conf: docs/reference/configuration.md.
+  # Additional lines for broker.conf: docs/reference/settings.md.
   config: ''
   # Keys of broker.conf with values from Secrets, such as { raftSecret: { name: mq, key: raft } }.
   secretConfig: {}
-  # true: no two members on one node, even if a pod then has to wait for one.
+  # true: never schedule two members on one node, even if a pod then stays pending.
   oneEachNode: false
-  # A new group gets the users and topics of the cluster's others, and queues of static topics.
+  # A new group copies the users and topics of the cluster's other groups, and gets queues of static topics.
   spreadTopics: true
 
 # ---- More parts. Each also takes the keys of "For all pods" and of README.md, "Each part" ----
 
 nameServers:
   replicas: 2
-  # Each name server of another release, as host:port. This release then has none.
+  # The name servers of another release, as host:port. This release then deploys none.
   external: []
-  # Holds their KV table: ordered topics, and the group of the gateways.
+  # Stores their KV table: ordered topics, and the group of the gateways.
   storage:
     size: 1Gi
     className: ''
-  # Lines of namesrv.conf: docs/reference/configuration.md.
+  # Lines for namesrv.conf: docs/reference/settings.md.
   config: ''
   resources:
     requests: { cpu: 50m, memory: 128Mi }
@@ -94,9 +94,9 @@ nameServers:
 
 # For gRPC clients, and for clients outside of the cluster.
 proxies:
-  # 0: none.
+  # 0 disables it.
   replicas: 2
-  # Settings of rmq-proxy.json: docs/reference/configuration.md. Clients outside of the cluster that do not
+  # Settings for rmq-proxy.json: docs/reference/settings.md. Clients outside the cluster that do not
   # use gRPC need the address of the load balancer: { remotingAccessAddr: mq.example.com }.
   config: {}
   resources:
@@ -125,11 +125,11 @@ amqp:
 
 console:
   enabled: false
-  # false: whoever reaches it reads all messages, and nobody can change anything.
+  # false: anyone who can reach it can read all messages, and no one can change anything.
   login: true
   # Secret with its accounts in users.properties: docs/operating/console.md. Default: auth.adminUser.
   existingSecret: ''
-  # Holds its audit log, charts and schemas. An empty size keeps them until the pod ends.
+  # Stores its audit log, charts and schemas. With an empty size, they last only as long as the pod.
   storage:
     size: 1Gi
     className: ''
@@ -139,8 +139,8 @@ console:
     requests: { cpu: 50m, memory: 128Mi }
     limits: { memory: 512Mi }
 
-# More broker groups, by a name of up to 7 characters. Each takes `brokers`, with its own values
-# on top: { b: {}, c: { storage: { size: 1Ti } } }.
+# Additional broker groups, by a name of up to 7 characters. Each inherits `brokers` and can override
+# its values: { b: {}, c: { storage: { size: 1Ti } } }.
 extraGroups: {}
 
 backup:
@@ -149,13 +149,13 @@ backup:
   destination: ''
   # Brokers warn if the last backup is older than backupMaxAgeHours (26).
   schedule: '17 * * * *'
-  # Of the schedule, such as Europe/Berlin.
+  # Time zone of the schedule, such as Europe/Berlin.
   timeZone: ''
   # true pauses the schedule.
   suspend: false
-  # A backup that takes longer is ended. The next one continues its work.
+  # A backup that takes longer is stopped. The next one resumes it.
   timeoutSeconds: 21600
-  # A backup stays while one of these two rules keeps it. 0 switches a rule off; both: all stay.
+  # A backup is kept while either of these two rules applies. 0 disables a rule; if both are 0, all are kept.
   keepDays: 14
   keepLast: 3
   s3:
@@ -169,7 +169,7 @@ backup:
     limits: { memory: 1Gi }
 
 restore:
-  # true: new groups begin with a backup. Groups that have data ignore it.
+  # true: new groups are restored from a backup. Groups that already have data ignore this.
   enabled: false
   # Default: backup.destination.
   source: ''
@@ -182,23 +182,23 @@ restore:
 
 # ---- Security and network ----
 
-# TLS between the members of a group. Every certificate of its authority is admitted.
+# TLS between the members of a group. Every certificate signed by its CA is accepted.
 memberTls:
   # Secret with tls.crt, tls.key and ca.crt. A renewed one is used without a restart.
   existingSecret: ''
-  # true: cert-manager makes an authority for this release, and the certificate.
+  # true: cert-manager creates a CA for this release, and issues the certificate.
   certManager: false
-  # false admits members without TLS, while a running group gets it.
+  # false accepts members without TLS, for rolling it out to a running group.
   enforce: true
 
 networkPolicy:
-  # true: only the peers below, and LedgerMQ's pods in this namespace, get in.
+  # true: only the peers below, and LedgerMQ's pods in this namespace, can connect.
   enabled: false
-  # May use name servers, brokers, proxies and gateways. Default: this namespace.
+  # Peers that may use name servers, brokers, proxies and gateways. Default: this namespace.
   clients: [{ podSelector: {} }]
-  # May use the console, and the ports of ingress and route.
+  # Peers that may use the console, and the ports of ingress and route.
   ingressControllers: []
-  # May read metrics. Default: all namespaces.
+  # Peers that may scrape metrics. Default: all namespaces.
   monitoring: [{ namespaceSelector: {} }]
   # Rules for traffic besides DNS and LedgerMQ's pods: README.md lists them. Default: all.
   egress: []
@@ -206,14 +206,14 @@ networkPolicy:
 # A load balancer for the name servers, for each leader and for each broker.
 externalAccess:
   enabled: false
-  # Brokers are then known as <pod>.<domain>, which external-dns publishes. Default: by the address
+  # Brokers are then advertised as <pod>.<domain>, which external-dns publishes. Default: the addresses
   # of their load balancers.
   domain: ''
   # Keys of README.md, "Services", such as annotations for internal load balancers.
   service: {}
 
 serviceAccount:
-  # The brokers' account, with which they read their StatefulSet and label their pods.
+  # The brokers' service account, with which they read their StatefulSet and label their pods.
   create: true
   # Default: the release's name.
   name: ''
@@ -225,11 +225,11 @@ rbac:
 # ---- Monitoring ----
 
 monitoring:
-  # Prometheus' operator scrapes the brokers. Take one of the two. Both also take interval,
+  # The Prometheus Operator scrapes the brokers. Enable one of the two. Both also accept interval,
   # scrapeTimeout, relabelings and metricRelabelings.
   serviceMonitor: { enabled: false, labels: {} }
   podMonitor: { enabled: false, labels: {} }
-  # The alerts of docs/operating/monitoring.md; `without` names some to leave out. They cover all releases.
+  # The alerts in docs/operating/monitoring.md; `without` lists those to omit. They cover all releases.
   prometheusRule: { enabled: false, labels: {}, alertLabels: {}, without: [] }
   # A ConfigMap for Grafana's sidecar.
   grafanaDashboard: { enabled: false, labels: { grafana_dashboard: '1' }, annotations: {} }
@@ -254,7 +254,7 @@ priorityClassName: ''
 runtimeClassName: ''
 podLabels: {}
 podAnnotations: {}
-# Of the pod. OpenShift chooses users itself: set runAsUser, runAsGroup and fsGroup to null there.
+# Applies to the pod. OpenShift assigns users itself: set runAsUser, runAsGroup and fsGroup to null there.
 securityContext:
   runAsNonRoot: true
   runAsUser: 3000
@@ -262,12 +262,12 @@ securityContext:
   fsGroup: 3000
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: { type: RuntimeDefault }
-# Of the chart's containers.
+# Applies to the chart's containers.
 containerSecurityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: { drop: [ALL] }
-# As env, envFrom, volumes and volumeMounts of Kubernetes.
+# Same format as env, envFrom, volumes and volumeMounts in Kubernetes.
 extraEnv: []
 extraEnvFrom: []
 extraVolumes: []
@@ -279,11 +279,11 @@ hostAliases: []
 
 # Jobs before and after each change, and the pod of `helm test`.
 hooks:
-  # false: no waiting, larger disks, passwords, users or topics.
+  # false: the chart does not wait for pods, resize disks, or create passwords, users or topics.
   enabled: true
-  # An upgrade fails if pods are not ready within this time, before it changes any. 0: go on.
+  # An upgrade fails, before it changes any pod, if the pods are not ready within this time. 0 skips the check.
   healthySeconds: 120
-  # Longest wait for each other step. Helm's --timeout must allow for all of them.
+  # Timeout for each other step. Helm's --timeout must cover all of them.
   timeoutSeconds: 900
   resources:
     requests: { cpu: 50m, memory: 128Mi }
@@ -295,7 +295,7 @@ clusterName: DefaultCluster
 fullnameOverride: ''
 # For the names in certificates.
 clusterDomain: cluster.local
-# Of all objects.
+# Applies to all objects.
 commonLabels: {}
 commonAnnotations: {}
 # More manifests, which may use Helm's templates.

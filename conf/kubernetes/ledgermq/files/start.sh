@@ -1,19 +1,19 @@
-# Starts a server: start.sh PART. Its settings get the passwords of the environment here, so that
-# no manifest has them.
+# Starts a server: start.sh PART. Passwords are copied from the environment into its settings here, so
+# that no manifest contains them.
 set -eu
 umask 077
 part="${1:-broker}"
 # shellcheck source=/dev/null
 . /etc/ledgermq/variables.sh
 
-# Node.js reads one file of authorities. If extraEnv names another, the API's must stay.
+# Node.js reads only one extra CA file. If extraEnv names another, the Kubernetes API's CA must be kept.
 api_ca=/var/run/secrets/kubernetes.io/serviceaccount/ca.crt
 if [ -f "$api_ca" ] && [ "${NODE_EXTRA_CA_CERTS:-$api_ca}" != "$api_ca" ]; then
   { cat "$api_ca"; echo; cat "$NODE_EXTRA_CA_CERTS"; } >/tmp/authorities.crt
   export NODE_EXTRA_CA_CERTS=/tmp/authorities.crt
 fi
 
-# secret NAME: prints the variable without the line break of a Secret that was made from a file.
+# secret NAME: prints the variable without the trailing newline of a Secret that was created from a file.
 secret() {
   value="$(printenv "$1" || true)"
   # Properties files are read as Latin-1.
@@ -61,7 +61,7 @@ address() {
 
 # shellcheck disable=SC2154 # set by variables.sh
 broker() {
-  # The first pods found the group. Later ones join it, and so does an empty volume.
+  # The first pods bootstrap the group. Later pods join it, as does a pod with an empty volume.
   id="n${HOSTNAME##*-}"
   case ";$founders" in
     *";$id-"*) peers="$founders" ;;
@@ -86,7 +86,7 @@ broker() {
 
 case "$part" in
   restore)
-    # The first pod restores, and the others copy from it.
+    # The first pod restores the backup, and the others replicate from it.
     [ "${HOSTNAME##*-}" = 0 ] || exit 0
     broker >/tmp/broker.conf
     shift
@@ -118,7 +118,7 @@ case "$part" in
   console)
     data=/home/rocketmq/rocketmq-console/data
     mkdir -p "$data"
-    # A link, so that a changed Secret counts without a restart, and no password is on the volume.
+    # A symlink, so that a changed Secret takes effect without a restart, and no password is stored on the volume.
     if [ -n "$admin" ]; then
       property "$ADMIN_USER" "$password,1" >/tmp/users.properties
       ln -sf /tmp/users.properties "$data/"

@@ -22,7 +22,7 @@ spec:
   concurrencyPolicy: Forbid
   jobTemplate:
     spec:
-      # Each attempt continues the work of the one before.
+      # Each attempt resumes the previous one.
       backoffLimit: 3
       # No later backup starts while this one runs.
       activeDeadlineSeconds: {{ int64 $own.timeoutSeconds }}

@@ -9,7 +9,7 @@ enableDLegerCommitLog=true
 storePathRootDir=/home/rocketmq/store
 metricsExporterType=PROM
 followStatefulSet=true
-# Clients connect to a Service that follows the leader, so nobody needs a stopped one for long.
+# Clients connect to a Service that follows the leader, so a stopped leader only has to forward briefly.
 shutdownGraceSeconds=5
 # By default, cert-manager renews 30 days ahead.
 certificateWarningDays=14
@@ -41,7 +41,7 @@ ports:
   - { name: raft, containerPort: 40911 }
   - { name: http, containerPort: 10913 }
   - { name: metrics, containerPort: 5557 }
-# The recovery of a large store takes its time.
+# Recovering a large store can take a long time.
 startupProbe:
   httpGet: { path: /live, port: http }
   periodSeconds: 2
@@ -102,7 +102,7 @@ kind: StatefulSet
 spec:
   replicas: {{ $group.replicas }}
   serviceName: {{ $name }}-members
-  # The first start needs all founders.
+  # The first start needs all bootstrap members.
   podManagementPolicy: Parallel
   # A restarted member catches up before the next one stops.
   minReadySeconds: {{ dig "minReadySeconds" 10 $group }}

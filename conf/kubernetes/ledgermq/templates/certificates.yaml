@@ -43,7 +43,7 @@ spec:
   isCA: true
   commonName: {{ $name }} authority
   duration: 87600h
-  # With the same key, members with the old and the renewed authority trust each other.
+  # Keeping the key lets members with the old and the renewed CA trust each other.
   privateKey: { rotationPolicy: Never }
 ---
 apiVersion: cert-manager.io/v1

@@ -54,7 +54,7 @@ spec:
   minReadySeconds: {{ . }}
   {{- end }}
   {{- if $isConsole }}
-  # The old pod has to give up the volume first.
+  # The old pod must release the volume first.
   strategy:
     rollingUpdate: { maxSurge: 0, maxUnavailable: 1 }
   {{- end }}

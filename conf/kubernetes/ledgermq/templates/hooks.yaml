@@ -116,7 +116,7 @@ apiVersion: batch/v1
 kind: Job
 {{ include "ledgermq.hookMetadata" (list $ (printf "%s-%s" $name $step) "hook" $events "0") }}
 spec:
-  # The step has waited and tried again by itself. Only a pod that was evicted is replaced.
+  # The step does its own waiting and retrying. Only an evicted pod is replaced.
   backoffLimit: 0
   podFailurePolicy:
     rules: [{ action: Ignore, onPodConditions: [{ type: DisruptionTarget, status: 'True' }] }]

@@ -8,7 +8,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: {{ $kind }}
 {{ include "ledgermq.metadata" (list $ $name "" $own) }}
 spec:
-  # Alerts look for "ledgermq" in the job's name.
+  # The alerts match "ledgermq" in the job name.
   jobLabel: app.kubernetes.io/name
   namespaceSelector: { matchNames: [{{ quote $.Release.Namespace }}] }
   selector:
