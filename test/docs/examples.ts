@@ -16,7 +16,7 @@ const PORT_OFFSET = Number(process.env['PORT_OFFSET'] ?? 7_300)
 const PORTS = /\b(?:9876|10911|1883|5672|8081)\b/g
 const PAGE_TIMEOUT_SECONDS = 90
 /** Commands that run until the reader presses Ctrl-C. They must stay up for a few seconds. */
-const ENDLESS = /^node examples\/consume\.js/gm
+const ENDLESS = /^.*(?:examples\/consume\.js|quickstart\.Consumer)$/gm
 /** Pages whose shell examples run. Those of other pages need real machines. */
 const RUNNABLE = /^docs\/(?:start|guides)\//
 /** Programs that examples may use. A page is skipped if one of its programs is not installed. */

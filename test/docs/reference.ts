@@ -15,9 +15,10 @@ const byName = (a: { name: string }, b: { name: string }): number =>
 function optionTable(options: readonly OptionSpec[]): string {
   const rows = options.map(({ short, long, takesValue, description }) => {
     const value = takesValue === 'optional' ? ' [VALUE]' : takesValue ? ' VALUE' : ''
-    return [code(short && `-${short}`), code(`--${long}${value}`), text(description)]
+    const names = [...(short === '' ? [] : [`-${short}`]), `--${long}${value}`]
+    return [names.map(code).join(', '), text(description)]
   })
-  return table(['Short', 'Long', 'Description'], rows)
+  return table(['Option', 'Description'], rows)
 }
 
 function commandBlocks({ name, alias, description, options, argument, oneOf }: Command): string[] {
@@ -68,7 +69,7 @@ export function declaredMetrics(): Metric[] {
     .filter(file => file.endsWith('.ts'))
     .flatMap(file => {
       const source = readFileSync(`src/broker/${file}`, 'utf8')
-      const wrappers = source.matchAll(/const (\w+) = \(name[^=]*=>\s*families\.(\w+)\(\s*`(.+?)`/g)
+      const wrappers = source.matchAll(/const (\w+) = \(name.*=>\s*families\.(\w+)\(\s*`(.+?)`/g)
       const callees = [
         ...['gauge', 'counter', 'histogram'].map(type => [`families\\.${type}`, type, NAME]),
         ...Array.from(wrappers, ([, callee, type, template]) => [
@@ -93,13 +94,11 @@ export function declaredMetrics(): Metric[] {
 
 function metricsPage(): string {
   const metrics = declaredMetrics()
-  const tableOf = (prefix: string): string =>
-    table(
-      ['Metric', 'Type', 'Description'],
-      metrics
-        .filter(({ name }) => name.startsWith(prefix))
-        .map(({ name, type, help }) => [code(name), type, text(help)])
-    )
+  const listOf = (prefix: string): string =>
+    metrics
+      .filter(({ name }) => name.startsWith(prefix))
+      .map(({ name, type, help }) => `- **${code(name)}** (${type}): ${text(help)}`)
+      .join('\n')
   return page('Metrics', 'the metric definitions in src/broker', [
     'This page lists the Prometheus metrics of a broker. Set `metricsExporterType=PROM` ([settings](settings.md#metrics)), restart the broker, and scrape it:',
     '```sh\ncurl http://BROKER:5557/metrics\n```',
@@ -107,9 +106,9 @@ function metricsPage(): string {
 the standard \`process_*\` and \`nodejs_*\` metrics. \`conf/prometheus\` contains alert rules and a Grafana dashboard.`,
     "## RocketMQ's metrics",
     'These have the same names as in RocketMQ 5.3. [Compatibility](compatibility.md) lists the missing ones.',
-    tableOf('rocketmq_'),
+    listOf('rocketmq_'),
     "## LedgerMQ's metrics",
-    tableOf('ledgermq_')
+    listOf('ledgermq_')
   ])
 }
 

@@ -9,7 +9,7 @@ import { parseMqttSettings } from '../../src/mqtt/settings.ts'
 import { namesrvKeys } from '../../src/namesrv/config.ts'
 import type { KeySpec, Keys } from '../../src/protocol/index.ts'
 import { parseProxySettings } from '../../src/proxy/settings.ts'
-import { code, page, table, text } from './markdown.ts'
+import { code, page, text } from './markdown.ts'
 
 type Entry = readonly [name: string, spec: KeySpec]
 
@@ -56,6 +56,11 @@ const ORDER = [
   'Access control',
   'Metrics'
 ]
+const APPLIES: Readonly<Record<string, string>> = {
+  now: 'dynamic',
+  start: 'restart',
+  first: 'first start'
+}
 const INT_MAX = 2_147_483_647
 const MIB = 1024 * 1024
 
@@ -64,7 +69,7 @@ const entriesOf = (keys: Keys, ...effects: KeySpec['effect'][]): Entry[] =>
 
 function defaultOf(value: unknown): string {
   if (typeof value === 'number' && value >= MIB && value % MIB === 0)
-    return `${code(value)} (${value / MIB} MiB)`
+    return `${code(value)} = ${value / MIB} MiB`
   return code(Array.isArray(value) ? value.join(',') : value)
 }
 
@@ -74,16 +79,20 @@ function allowedValues({ values, min = 0, max = INT_MAX }: KeySpec): string {
   return min > 0 ? ` Minimum: ${min}.` : ''
 }
 
-function keyTable(entries: readonly Entry[]): string {
-  return table(
-    ['Key', 'Default', 'Applies', 'Description'],
-    entries.map(([name, spec]) => [
-      code(name) + (name in ownKeys || name in tieredKeys ? '\\*' : ''),
-      defaultOf(spec.default),
-      spec.effect,
-      text(spec.doc) + allowedValues(spec)
-    ])
-  )
+/** Formats a key as a list item: long names and descriptions do not fit a table on a narrow screen. */
+function item(name: string, value: unknown, facts: string[], description: string): string {
+  const shown = defaultOf(value)
+  const all = [...(shown === '' ? [] : [`default ${shown}`]), ...facts]
+  return `- **${code(name)}**${all.length === 0 ? '' : ` (${all.join('; ')})`}: ${description}`
+}
+
+function keyItems(entries: readonly Entry[]): string {
+  const items = entries.map(([name, spec]) => {
+    const isOwn = name in ownKeys || name in historyKeys
+    const facts = [APPLIES[spec.effect]!, ...(isOwn ? ['LedgerMQ only'] : [])]
+    return item(name, spec.default, facts, text(spec.doc) + allowedValues(spec))
+  })
+  return items.join('\n')
 }
 
 /** Lists keys that have the same description in one item. */
@@ -96,17 +105,17 @@ function keyList(entries: readonly Entry[]): string {
 }
 
 /** Formats the keys of zod schemas. Their descriptions are their doc comments. */
-function schemaTable(defaults: Readonly<Record<string, unknown>>, ...files: string[]): string {
-  const rows = files.flatMap(file => {
+function schemaItems(defaults: Readonly<Record<string, unknown>>, ...files: string[]): string {
+  const items = files.flatMap(file => {
     const schema = /[fF]orm = [\w.]+\(\{\n([\s\S]*?)\n\}\)/.exec(readFileSync(file, 'utf8'))?.[1]
     if (schema === undefined) throw new Error(`${file} has no schema whose name ends in "form"`)
     const keys = schema.matchAll(/^(?: {2}\/\*\*((?:(?!\*\/)[\s\S])*)\*\/\n)? {2}(\w+):/gm)
     return Array.from(keys, ([, comment, name = '']) => {
       if (comment === undefined) throw new Error(`${file}: add a doc comment to ${name}`)
-      return [code(name), defaultOf(defaults[name]), text(comment.replace(/\n *\*/g, '').trim())]
+      return item(name, defaults[name], [], text(comment.replace(/\n *\*/g, '').trim()))
     })
   })
-  return table(['Key', 'Default', 'Description'], rows)
+  return items.join('\n')
 }
 
 export function settingsPage(): string {
@@ -118,25 +127,25 @@ export function settingsPage(): string {
     `This page lists every configuration key. [Configuration](configuration.md) explains how to set them,
 and covers TLS options and environment variables. To print a broker's current values:`,
     '```sh\nbin/mqadmin getBrokerConfig -n 127.0.0.1:9876 -c RaftCluster\n```',
-    `**Applies** is when a change takes effect: immediately (\`now\`), at the next \`start\`, or only at
-the \`first\` start with an empty store. Keys marked with \\* do not exist in RocketMQ's broker.`,
+    `A change to a *dynamic* key takes effect immediately, and to a *restart* key at the next start. A *first start*
+key is read only when the store is empty. *LedgerMQ only* marks keys that RocketMQ's broker does not have.`,
     '## Broker',
     ...ORDER.flatMap(title => [
       `### ${title}`,
-      keyTable(effective.filter(([name]) => sectionOf(name) === title))
+      keyItems(effective.filter(([name]) => sectionOf(name) === title))
     ]),
     '## Name server',
     '`bin/mqnamesrv -c FILE` reads these keys.',
-    keyTable(entriesOf(namesrvKeys, 'now', 'start')),
+    keyItems(entriesOf(namesrvKeys, 'now', 'start')),
     '## Proxy',
     '`bin/mqproxy` reads these keys from `conf/rmq-proxy.json` at startup.',
-    schemaTable(parseProxySettings('{}').settings, 'src/proxy/settings.ts'),
+    schemaItems(parseProxySettings('{}').settings, 'src/proxy/settings.ts'),
     '## MQTT gateway',
     'The [MQTT gateway](../guides/mqtt.md) reads these keys from `conf/mqtt.conf` at startup.',
-    schemaTable(parseMqttSettings('').settings, gateway, 'src/mqtt/settings.ts'),
+    schemaItems(parseMqttSettings('').settings, gateway, 'src/mqtt/settings.ts'),
     '## AMQP gateway',
     'The [AMQP gateway](../guides/jms.md) reads these keys from `conf/amqp.conf` at startup.',
-    schemaTable(parseAmqpSettings('').settings, gateway, 'src/amqp/settings.ts'),
+    schemaItems(parseAmqpSettings('').settings, gateway, 'src/amqp/settings.ts'),
     '## Unsupported keys',
     'These RocketMQ keys enable features that LedgerMQ does not have. A broker logs a warning if one of them differs from its default.',
     keyList(entriesOf(configKeys, 'missing')),
