@@ -15,8 +15,6 @@ const WORK = 'build/docs-examples'
 const PORT_OFFSET = Number(process.env['PORT_OFFSET'] ?? 7_300)
 const PORTS = /\b(?:9876|10911|1883|5672|8081)\b/g
 const PAGE_TIMEOUT_SECONDS = 90
-/** Commands that run until the reader presses Ctrl-C. They must stay up for a few seconds. */
-const ENDLESS = /^.*(?:examples\/consume\.js|quickstart\.Consumer)$/gm
 /** Pages whose shell examples run. Those of other pages need real machines. */
 const RUNNABLE = /^docs\/(?:start|guides)\//
 /** Programs that examples may use. A page is skipped if one of its programs is not installed. */
@@ -126,12 +124,19 @@ function failureOf(script: string): string | null {
   return status === 0 ? null : `${readFileSync(log, 'utf8').slice(-700)}exit status ${status}`
 }
 
+/** Whether a command runs until Ctrl-C. Such a command passes if it stays up for a few seconds. */
+function isEndless(command: string): boolean {
+  const example = /^node (examples\/\S+)$/.exec(command)?.[1]
+  if (example === undefined) return command.endsWith('quickstart.Consumer')
+  return readFileSync(example, 'utf8').includes('SIGINT')
+}
+
 function scriptOf(blocks: readonly Block[]): string {
   return blocks
     .map(({ code }) => code)
     .join('\n')
     .replace(/\bmosquitto_[ps]ub(?!.* -p )/g, '$& -p 1883')
-    .replace(ENDLESS, 'timeout 5 $& || [ $? = 124 ]')
+    .replace(/^.+$/gm, line => (isEndless(line) ? `timeout 5 ${line} || [ $? = 124 ]` : line))
     .replace(PORTS, port => String(Number(port) + PORT_OFFSET))
 }
 
