@@ -7,7 +7,7 @@ import type net from 'node:net'
 import { systemFunction } from './systemFunction.ts'
 import type { TlsSettings } from './tls.ts'
 
-/** Environment variable with a `Situation` as JSON. */
+/** Environment variable with a `StartContext` as JSON. */
 export const START_CONTEXT_VARIABLE = 'LEDGERMQ_SUPERVISOR'
 
 /** Exit status with which a broker requests an immediate restart (EX_TEMPFAIL). */

@@ -88,7 +88,7 @@ function item(name: string, value: unknown, facts: string[], description: string
 
 function keyItems(entries: readonly Entry[]): string {
   const items = entries.map(([name, spec]) => {
-    const isOwn = name in ownKeys || name in historyKeys
+    const isOwn = name in ownKeys || name in tieredKeys
     const facts = [APPLIES[spec.effect]!, ...(isOwn ? ['LedgerMQ only'] : [])]
     return item(name, spec.default, facts, text(spec.doc) + allowedValues(spec))
   })
