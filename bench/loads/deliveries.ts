@@ -6,7 +6,7 @@ import {
   request
 } from '../../src/protocol/index.ts'
 import type { RemotingClient } from '../../src/remoting/index.ts'
-import { pause } from './pacedSends.ts'
+import { pause } from './rateLimitedSends.ts'
 
 const GROUP = 'bench_consumer'
 const SUSPEND_MS = 15_000

@@ -26,7 +26,7 @@ import { RemotingClient } from '../../src/remoting/index.ts'
 import { Brokers } from '../clusters/brokers.ts'
 import { anonymousMb, cpuSeconds, peakMb, residentMb, rested } from '../harness/processes.ts'
 import { Children, freePorts, makeDirectory, until } from '../harness/system.ts'
-import { pause } from '../loads/pacedSends.ts'
+import { pause } from '../loads/rateLimitedSends.ts'
 import { sendFields, untilServed } from '../loads/probe.ts'
 
 const { values: options } = parseArgs({

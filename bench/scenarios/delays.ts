@@ -21,7 +21,7 @@ import { RemotingClient } from '../../src/remoting/index.ts'
 import { Brokers } from '../clusters/brokers.ts'
 import { cpuSeconds, peakMb, residentMb } from '../harness/processes.ts'
 import { Consumer, Deliveries, numbered, readQueue } from '../loads/deliveries.ts'
-import { pause, RateLimitedSends } from '../loads/pacedSends.ts'
+import { pause, RateLimitedSends } from '../loads/rateLimitedSends.ts'
 import { sendFields } from '../loads/probe.ts'
 
 const { values: options } = parseArgs({

@@ -38,7 +38,7 @@ import {
 } from '../../test/interop/defaultClients.ts'
 import { Brokers, CLUSTER } from '../clusters/brokers.ts'
 import { runLoad, until } from '../harness/system.ts'
-import { pause } from '../loads/pacedSends.ts'
+import { pause } from '../loads/rateLimitedSends.ts'
 import {
   LEDGER_CLUSTER,
   LEDGER_NAME,

@@ -33,7 +33,7 @@ import {
 import { RemotingClient } from '../../src/remoting/index.ts'
 import { Brokers } from '../clusters/brokers.ts'
 import { runLoad } from '../harness/system.ts'
-import { pause } from '../loads/pacedSends.ts'
+import { pause } from '../loads/rateLimitedSends.ts'
 import { untilServed } from '../loads/probe.ts'
 import { median } from '../report/figures.ts'
 

@@ -31,7 +31,7 @@ import {
   runLoad,
   until
 } from '../harness/system.ts'
-import { pause } from '../loads/pacedSends.ts'
+import { pause } from '../loads/rateLimitedSends.ts'
 import type { Report } from '../loads/window.ts'
 import { MASTER_CLUSTER, RocketMqMaster } from '../peers/rocketmqMaster.ts'
 import { median, medianRange } from '../report/figures.ts'

@@ -25,7 +25,7 @@ export interface Mutant {
 
 /** Bugs that are not planted, and why. */
 export const HARMLESS: Readonly<Record<string, string>> = {
-  M9: 'the refusal to cut below the commit is a guard: it is only reached when another rule is broken, so it is planted together with M7',
+  M9: 'the check against truncating below the commit index is a guard: it is only reached when another rule is broken, so it is planted together with M7',
   M16: 'a round of a candidate ends after 250 ms whatever comes (R-E6), and the next append finds a follower'
 }
 
@@ -114,8 +114,8 @@ export const MUTANTS: readonly Mutant[] = [
     'a follower commits what the leader has, not what matched',
     'core',
     `${CORE}/commit.js`,
-    'Math.min(role.provedCommit, s.log.soundIndex)',
-    'Math.min(role.leaderCommit, s.log.soundIndex)'
+    'Math.min(role.provedCommit, s.log.validIndex)',
+    'Math.min(role.leaderCommit, s.log.validIndex)'
   ),
   {
     id: 'M7',
@@ -199,8 +199,8 @@ export const MUTANTS: readonly Mutant[] = [
     'pre-votes are given while a leader is heard',
     'golden',
     `${CORE}/votes.js`,
-    'if (!m.force && s.heardLeaderId !== null)',
-    'if (!m.force && !m.pre && s.heardLeaderId !== null)'
+    'if (!m.force && s.activeLeaderId !== null)',
+    'if (!m.force && !m.pre && s.activeLeaderId !== null)'
   ),
   one(
     'M17b',
@@ -469,7 +469,7 @@ export const MUTANTS: readonly Mutant[] = [
     'a segment leaves the disk while its keys are in memory only',
     'test',
     'store/retention/trimmer.js',
-    'isDue && hasHistory && index !== null',
+    'isDue && isTiered && index !== null',
     'false',
     { test: 'tiered/reading.test.js' }
   ),
@@ -478,7 +478,7 @@ export const MUTANTS: readonly Mutant[] = [
     'a member with a snapshot takes the start of its log for the start of its queues',
     'test',
     'store/checkpoint/stateDump.js',
-    'lacksHistory ? Math.min(lacksFrom, minOffset) : -1',
+    'lacksTiered ? Math.min(lacksFrom, minOffset) : -1',
     '-1',
     { test: 'tiered/reading.test.js' }
   ),
@@ -552,9 +552,9 @@ export const MUTANTS: readonly Mutant[] = [
     'R-D7c',
     'an entry that nobody else has keeps out the members of the group that came about',
     'golden',
-    `${CORE}/founding.js`,
-    'if (s.beganOtherwise(hello.clusterId))',
-    "if (s.onlyFounded && hello.clusterId !== '')"
+    `${CORE}/bootstrap.js`,
+    'if (s.hasOtherBootstrap(hello.clusterId))',
+    "if (s.onlyBootstrapped && hello.clusterId !== '')"
   ),
   one(
     'R-D6x',
@@ -569,8 +569,8 @@ export const MUTANTS: readonly Mutant[] = [
     'a member that was never founded is waited for as a whole one',
     'golden',
     `${CORE}/votes.js`,
-    'givesUp : s.configuration === null),',
-    'givesUp : false),'
+    'losesEntries : s.configuration === null),',
+    'losesEntries : false),'
   ),
   one(
     'R-L2',
@@ -593,8 +593,8 @@ export const MUTANTS: readonly Mutant[] = [
     'a campaign goes on over damage below what it counts on',
     'core',
     `${CORE}/repair.js`,
-    'if (campaigns && s.log.soundIndex < role.lastIndex)',
-    'if (campaigns && s.log.soundIndex < 0)'
+    'if (campaigns && s.log.validIndex < role.lastIndex)',
+    'if (campaigns && s.log.validIndex < 0)'
   ),
   one(
     'R-E9',
@@ -625,7 +625,7 @@ export const MUTANTS: readonly Mutant[] = [
     'a log that was cut behind an own entry does not know its header CRC',
     'core',
     `${CORE}/logIndex.js`,
-    'this.places.seal(index, headerCrc);',
+    'this.locations.seal(index, headerCrc);',
     ';'
   ),
   one(
@@ -693,8 +693,8 @@ export const MUTANTS: readonly Mutant[] = [
     'memory is used again that the socket to a peer still sends from',
     'cluster',
     'raft/node/sentBytes.js',
-    'const takenBytes = this.#givenBytes - bytes;',
-    'const takenBytes = this.#givenBytes;',
+    'const takenBytes = this.#writtenBytes - bytes;',
+    'const takenBytes = this.#writtenBytes;',
     { with: ['slowLink', 'isolate', 'stall'] }
   ),
   one(
@@ -788,28 +788,28 @@ export const MUTANTS: readonly Mutant[] = [
   keyOrder(
     'K2',
     'the handle of an earlier delivery acknowledges',
-    'broker/consume/keyed/keyBook.js',
+    'broker/consume/keyed/keyRegistry.js',
     ' || out.popTime !== message.popTime',
     ''
   ),
   keyOrder(
     'K3',
     'a new leader forgets which messages are out',
-    'broker/consume/keyed/keyBook.js',
+    'broker/consume/keyed/keyRegistry.js',
     'if (out !== undefined) {\n                key.out',
     'if (false) {\n                key.out'
   ),
   keyOrder(
     'K4',
     'a new message is listed before older ones that are not in memory',
-    'broker/consume/keyed/keyBook.js',
+    'broker/consume/keyed/keyRegistry.js',
     'if (key.isComplete && !this.#list(key, position))',
     'if (!this.#list(key, position))'
   ),
   keyOrder(
     'K5',
     'a key continues in a slice that begins behind its place',
-    'broker/consume/keyed/keyBook.js',
+    'broker/consume/keyed/keyRegistry.js',
     'key.resume >= from && key.resume <= end',
     'key.resume <= end'
   ),
@@ -844,29 +844,29 @@ export const MUTANTS: readonly Mutant[] = [
   keyOrder(
     'K10',
     'a rewind leaves the consumer offsets ahead',
-    'broker/consume/keyed/reading.js',
+    'broker/consume/keyed/keyReader.js',
     'Math.min(offset, this.#offsets.get(queueId) ?? 0)',
     'this.#offsets.get(queueId) ?? 0'
   ),
   keyOrder(
     'K11',
     'a rewound key is free while a consumer has it',
-    'broker/consume/keyed/keyBook.js',
+    'broker/consume/keyed/keyRegistry.js',
     'key.out?.isVoid === true && freeMs <= nowMs',
     'key.out?.isVoid === true'
   ),
   keyOrder(
     'K12',
     'consumer offsets follow the cursor',
-    'broker/consume/keyed/reading.js',
-    'book.floor()',
-    'book.cursor'
+    'broker/consume/keyed/keyReader.js',
+    'registry.floor()',
+    'registry.cursor'
   ),
   keyOrder(
     'K13',
     'no alarm is set for a key that pauses',
     'broker/consume/keyed/dispatcher.js',
-    'Math.min(graceMs, book.nextDueMs, reading.readMs)',
+    'Math.min(graceMs, registry.nextDueMs, reading.readMs)',
     'Math.min(graceMs, reading.readMs)'
   ),
   one(

@@ -63,7 +63,7 @@ export const RULES: readonly Rule[] = [
     'R-E5',
     'an append of an older term is answered',
     `${CORE}/follower.js`,
-    's.reply(from, answer(s, AppendResult.conflict, m.prevIndex, m.streamSeq, 0));'
+    's.reply(from, appendReply(s, AppendResult.conflict, m.prevIndex, m.streamSeq, 0));'
   ),
   rule(
     'R-E5',
@@ -126,10 +126,10 @@ export const RULES: readonly Rule[] = [
     'R-L2',
     'nameless entries are cut, and the node recovers',
     `${CORE}/follower.js`,
-    'forget(s, fromIndex);',
+    'enterRecovery(s, fromIndex);',
     CORE_ONLY
   ),
-  rule('R-L5', 'entries in conflict are cut', `${CORE}/follower.js`, 's.emit(log.cutFrom('),
+  rule('R-L5', 'entries in conflict are cut', `${CORE}/follower.js`, 's.emit(log.truncateFrom('),
   rule('R-L5', 'what is cut is overwritten', `${LOG}/segmentWriter.js`, 'await this.#zeroSegment('),
   rule(
     'R-C1',
@@ -217,9 +217,14 @@ export const RULES: readonly Rule[] = [
     'R-D6w',
     'the way out: campaigns with the greatest log',
     `${CORE}/votes.js`,
-    'askPreVotes(s, last.index, last.term);'
+    'requestPreVotes(s, last.index, last.term);'
   ),
-  rule('R-D7', 'the first start founds the group', `${CORE}/founding.js`, 's.founders = founders;'),
+  rule(
+    'R-D7',
+    'the first start founds the group',
+    `${CORE}/bootstrap.js`,
+    's.founders = bootstrapMembers;'
+  ),
   rule(
     'R-D7',
     'the cluster id is learned by a commit',
@@ -229,23 +234,19 @@ export const RULES: readonly Rule[] = [
   rule(
     'R-D7',
     'who is no member is rejected',
-    `${CORE}/founding.js`,
-    'return idIsTaken ? RefuseCode'
+    `${CORE}/bootstrap.js`,
+    'return idIsTaken ? RejectCode'
   ),
-  rule('R-M1', 'a second change has to wait', `${CORE}/membership.js`, "rejection: 'pending'", [
+  rule('R-M1', 'a second change has to wait', `${CORE}/membership.js`, "refusal: 'pending'", [
     'core'
   ]),
-  rule('R-M2', 'no change before an own commit', `${CORE}/membership.js`, "rejection: 'notReady'", [
+  rule('R-M2', 'no change before an own commit', `${CORE}/membership.js`, "refusal: 'notReady'", [
     'core'
   ]),
   rule('R-M4', 'a learner has caught up', `${CORE}/membership.js`, 'const old = s.voters.find('),
-  rule(
-    'R-M5',
-    'a leader does not remove itself',
-    `${CORE}/membership.js`,
-    "rejection: 'isLeader'",
-    ['core']
-  ),
+  rule('R-M5', 'a leader does not remove itself', `${CORE}/membership.js`, "refusal: 'isLeader'", [
+    'core'
+  ]),
   rule(
     'R-M6',
     'the old disk of a wiped member goes first',
@@ -262,7 +263,7 @@ export const RULES: readonly Rule[] = [
     'R-S',
     'a snapshot that is not needed is rejected',
     `${CORE}/snapshots.js`,
-    "tellDone(s, from, snapshotId, true, '')",
+    "sendDone(s, from, snapshotId, true, '')",
     CORE_ONLY
   ),
   rule(
@@ -285,7 +286,7 @@ export const RULES: readonly Rule[] = [
   ),
   rule('R-D9', 'a slow disk is noticed', `${NODE}/watch.js`, 'storageSlow('),
   rule('R-D10', 'a full disk is told', `${LOG}/storageQueue.js`, 'this.#setShort(error);'),
-  rule('R-D11', 'segments are prepared with zeros', `${LOG}/preparer.js`, 'Buffer.alloc('),
+  rule('R-D11', 'segments are prepared with zeros', `${LOG}/preallocator.js`, 'Buffer.alloc('),
   rule(
     'R-T',
     'TimeoutNow leaves when the target has all',
@@ -307,7 +308,7 @@ export const RULES: readonly Rule[] = [
   rule(
     '4.6',
     'fast path: the leader’s process is gone',
-    `${CORE}/founding.js`,
+    `${CORE}/bootstrap.js`,
     'role.leaderGone = true;'
   ),
   rule(

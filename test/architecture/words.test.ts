@@ -1,0 +1,50 @@
+/** Keeps the retired words of docs/glossary.md out of identifiers and file names. */
+import { readdirSync, readFileSync } from 'node:fs'
+import t from 'tap'
+
+/** Retired in every sense. Words such as "history" or "look" also have a standard one. */
+const RETIRED =
+  /^((un)?answer(s|ed|ing|er)?|refus(e|es|ed|ing|al|als)|place[sd]?|give[ns]?|rooms?|says?|said|tells?|told|turns?|(un)?want(s|ed)?|wish(es)?|patien(ce|t|tly)|audiences?|fates?|carr(y|ies|ied|ying)|paced?|aside|alone|reception|withdrawn?|bur(y|ied)|doors?|heirs?|landed|whereabouts|division|things?|chores?|books?|lanes?|found(er|ed|ing)|strangers?|misfits?|mend(ed)?|forg(et|otten))$/
+
+/** Identifiers that keep a retired word, by the reason. */
+const KEPT = {
+  'the public client': 'answer answers Answerer BuriedMessage BuriedValue',
+  'stored formats': 'forgetKeys given place room WITHDRAWN',
+  'wire names': 'aside heir refusal refuseCode refused retriesAlone setAside strangers',
+  "the console's API and the metrics": 'answerMs places says',
+  "RocketMQ's machine rooms":
+    'byRoom clientsByRoom machineRoom machineRoomAllocation MachineRooms queuesByRoom roomOf rooms',
+  'the idiom "in place"': 'putInPlace repairInPlace'
+}
+
+/** Matches comments, strings and regular expressions, which may use any word. */
+const TEXT =
+  /\/\*[\s\S]*?\*\/|\/\/.*|'(?:\\.|[^'\\\n])*'|"(?:\\.|[^"\\\n])*"|`(?:\\.|[^`\\])*`|(?<=[(,=:] ?)\/(?:\\.|[^/\\\n])+\//g
+
+function wordsOf(name: string): string[] {
+  return (name.match(/[A-Z]+(?![a-z])|[A-Z]?[a-z]+/g) ?? []).map(word => word.toLowerCase())
+}
+
+const isRetired = (name: string): boolean => wordsOf(name).some(word => RETIRED.test(word))
+
+function filesIn(folder: string): string[] {
+  return readdirSync(folder, { recursive: true, encoding: 'utf8' })
+    .filter(path => path.endsWith('.ts') && !path.includes('node_modules'))
+    .map(path => `${folder}/${path}`)
+}
+
+t.test('no identifier of the product contains a retired word', async t => {
+  const kept = new Set(Object.values(KEPT).flatMap(names => names.split(' ')))
+  const unused = new Set(kept)
+  const found = ['src', 'packages'].flatMap(filesIn).flatMap(path => {
+    const names = new Set(readFileSync(path, 'utf8').replace(TEXT, ' ').match(/\w+/g))
+    for (const name of names) unused.delete(name)
+    return [...names].filter(name => !kept.has(name) && isRetired(name)).map(n => `${path}: ${n}`)
+  })
+  t.strictSame(found, [], 'docs/glossary.md has the standard terms')
+  t.strictSame([...unused], [], 'every exception is still needed')
+})
+
+t.test('no file name contains a retired word', async t => {
+  t.strictSame(['src', 'packages', 'test', 'bench'].flatMap(filesIn).filter(isRetired), [])
+})
