@@ -10,6 +10,7 @@ import {
   ResponseCode,
   request
 } from '../../../src/protocol/index.ts'
+import { NotLeaderError } from '../../../src/raft/index.ts'
 import type {
   AppendRejection,
   BatchAppendWaiter,
@@ -37,6 +38,8 @@ class Stage {
   unreadable = false
   readonly damaged = new Set<number>()
   logStartPosition = 0
+  /** How far the wall clock was set back, ms; store times do not follow it. */
+  setBackMs = 0
   looks = 0
   #added = 0
   arrived: (earliestMs: number) => void = () => {}
@@ -73,7 +76,11 @@ class Stage {
       },
       runtime: () => ({ logStartPosition: this.logStartPosition }),
       raft: { timeMs: () => this.clock.wallMs(), leaderId: 'n1' },
-      dates: { wallMs: () => this.clock.wallMs(), correction: () => null },
+      dates: {
+        wallMs: () => this.clock.wallMs() - this.setBackMs,
+        reachedMs: () => this.clock.wallMs(),
+        correction: () => null
+      },
       appendAtomic: (
         messages: readonly MessageInput[],
         [command]: readonly Command[],
@@ -329,12 +336,35 @@ t.test('messages are relocated between deliveries, and a recall finds them', asy
   t.strictSame(stage.appends[2]?.timers, [moved])
 })
 
-t.test('a recall does not report success while a message with its key is unreadable', async t => {
+t.test('a delivered message cannot be recalled after the clocks were set back', async t => {
+  const stage = await leading()
+  const delivered = stage.add(10)
+  const pending = stage.add(20)
+  await stage.pass(10)
+  await stage.commit()
+  stage.setBackMs = 200
+  await stage.pass(10)
+  t.equal(await stage.service.recall([delivered]), false)
+  t.equal(await stage.service.recall([pending]), true, 'a pending one can')
+  t.strictSame(stage.marked, [pending])
+})
+
+/** A broker whose key index has no message, and a recall of one that is due in a second. */
+function withoutMessage() {
   const { service, clock } = new Stage()
-  const found = { messages: [] as Buffer[], unreadable: 1 }
+  const state = { unreadable: 0, storeAheadMs: 0, isDeposed: false }
   const broker = {
     platform: { clock },
-    store: { dates: { wallMs: () => clock.wallMs() }, lookups: { query: async () => found } },
+    store: {
+      dates: { wallMs: () => clock.wallMs(), reachedMs: () => clock.wallMs() + state.storeAheadMs },
+      lookups: { query: async () => ({ messages: [], unreadable: state.unreadable }) },
+      raft: {
+        readIndex: async () => {
+          if (state.isDeposed) throw new NotLeaderError(null)
+          return 1
+        }
+      }
+    },
     topics: { find: () => ({}) },
     config: {
       values: {
@@ -353,13 +383,31 @@ t.test('a recall does not report success while a message with its key is unreada
       null as never,
       broker as never
     )
+  return { state, recall }
+}
+
+t.test('a recall does not report success while a message with its key is unreadable', async t => {
+  const { state, recall } = withoutMessage()
+  state.unreadable = 1
   t.match(await recall(), { code: ResponseCode.SYSTEM_ERROR, remark: /cannot be read now/ })
-  found.unreadable = 0
+  state.unreadable = 0
   t.match(
     await recall(),
     { code: ResponseCode.SUCCESS, extFields: { msgId: 'K' } },
     'there is none'
   )
+})
+
+t.test('a recall fails if its message may have been delivered and trimmed', async t => {
+  const { state, recall } = withoutMessage()
+  state.storeAheadMs = 1_000
+  t.match(await recall(), { code: ResponseCode.ILLEGAL_OPERATION, remark: /timestamp invalid/ })
+})
+
+t.test('a deposed leader does not confirm the recall of a message that it lacks', async t => {
+  const { state, recall } = withoutMessage()
+  state.isDeposed = true
+  await t.rejects(recall(), { name: 'NotLeaderError' })
 })
 
 t.test(

@@ -35,7 +35,7 @@ export class MisdatedTimers {
     this.#correction = correction
     const timers = await lookups.timers(this.#from, dates.storeMs(), TIMERS_MAX)
     const due: TimerRef[] = []
-    for (const timer of timers) if (await this.isDue(timer)) due.push(timer)
+    for (const timer of timers) if (await this.#isDue(timer)) due.push(timer)
     if (due.length > 0) await deliver(due)
     const last = timers.at(-1)
     if (last !== undefined) this.#from = { dueMs: last.dueMs, position: last.position + 1 }
@@ -43,7 +43,7 @@ export class MisdatedTimers {
   }
 
   /** Resolves to whether the timer is misdated, and its delay is over. */
-  async isDue({ dueMs, position }: TimerRef): Promise<boolean> {
+  async #isDue({ dueMs, position }: TimerRef): Promise<boolean> {
     const { dates, lookups } = this.#store
     const correctedMs = dates.correction()?.wallMs
     if (correctedMs === undefined || dueMs > dates.storeMs()) return false

@@ -10,6 +10,7 @@ import { findTimers, type TimerRef } from '../../../store/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import { parseRecallHandle, type RecallHandle } from '../../produce/intake/recallHandle.ts'
 import type { ScheduleContext } from '../context.ts'
+import { mayHaveBeenDue } from './timedDeliveries.ts'
 import type { TimerService } from './timerService.ts'
 
 const UNAVAILABLE = 'recall failed, broker service not available'
@@ -44,12 +45,23 @@ async function recall(
     requiredText(extFields, 'recallHandle')
   )
   if ('code' in handle) return handle
+  let isLeaderConfirmed = false
   for (;;) {
     const { moves } = timers
     const waiting = await findWaiting(broker, handle)
     if (waiting === null)
       return response(ResponseCode.SYSTEM_ERROR, 'recall failed, it cannot be read now, try again')
-    const recalled = waiting.length === 0 || (await timers.recall(waiting, moves))
+    if (waiting.length === 0 && !isLeaderConfirmed) {
+      // A deposed leader does not have the messages that its successor stored.
+      await broker.store.raft.readIndex()
+      isLeaderConfirmed = true
+      continue
+    }
+    // A message that is not found may have been delivered and trimmed.
+    const recalled =
+      waiting.length === 0
+        ? !mayHaveBeenDue(broker.store.dates, handle.dueMs)
+        : await timers.recall(waiting, moves)
     if (recalled === false) return illegal(UNTIMELY)
     if (recalled) return response(ResponseCode.SUCCESS, null, { msgId: handle.uniqueKey })
   }

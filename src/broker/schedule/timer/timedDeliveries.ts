@@ -60,18 +60,17 @@ export class TimedDeliveries {
     return this.#work.exclusively(() => change(this))
   }
 
-  /** Cancels messages; call it within `exclusively`. Resolves to false if they became due first. */
+  /**
+   * Cancels messages; call it within `exclusively`. Resolves to false if they may have been
+   * delivered.
+   */
   async recall(timers: readonly TimerRef[]): Promise<boolean> {
     const waiting: TimerRef[] = []
     for (const timer of timers) if (await this.#waits(timer)) waiting.push(timer)
     this.#work.signal.throwIfAborted()
     // They were recalled before, or else delivered.
     const { dates } = this.#broker.store
-    if (waiting.length === 0) {
-      for (const timer of timers)
-        if (timer.dueMs <= dates.wallMs() || (await this.#misdated.isDue(timer))) return false
-      return true
-    }
+    if (waiting.length === 0) return !timers.some(({ dueMs }) => mayHaveBeenDue(dates, dueMs))
     await this.#change(this.#recalled, waiting)
     return true
   }
@@ -160,6 +159,14 @@ export class TimedDeliveries {
       return stored === null ? 'skip' : stillWaiting(stored, storeHost)
     }
   }
+}
+
+/**
+ * Returns whether a message with this due time may have been delivered. The wall clock cannot show
+ * that, because it may have been set back since the delivery; store times never decrease.
+ */
+export function mayHaveBeenDue(dates: Needs['store']['dates'], dueMs: number): boolean {
+  return dueMs <= dates.reachedMs()
 }
 
 /** Adds RocketMQ's properties for when a message was enqueued and dequeued, if they fit. */

@@ -35,9 +35,9 @@ export class TimerService {
   }
 
   /**
-   * Cancels messages. Resolves to true if none of them is pending any more, false if they became
-   * due first, and null if messages were relocated since `moves` was read; look them up again then.
-   * Rejects with NotLeaderError.
+   * Cancels messages. Resolves to true if none of them is pending any more, false if they may have
+   * been delivered, and null if messages were relocated since `moves` was read; look them up again
+   * then. Rejects with NotLeaderError.
    */
   recall(timers: readonly TimerRef[], moves = this.moves): Promise<boolean | null> {
     return this.#exclusively(async deliveries =>
