@@ -32,6 +32,10 @@ const TIMED_SEED = 6
 const OPERATED_SEED = 64
 /** All machines lose power under ASYNC_FLUSH, and no committed entry is lost. */
 const EPOCH_SEED = 4_002_008
+/** A timer message is delivered while the clock is ahead, and recalled under the next leader. */
+const RECALL_SEED = 4_100_321
+/** After a power loss, the route still names the former leader, which is replaying its log. */
+const STALE_STATS_SEED = 4_100_821
 /** With disks that the log outgrows. */
 const TIGHT_SEED = 4
 
@@ -165,6 +169,20 @@ t.test('the checkers of stored offsets hold when a power loss begins an epoch', 
   t.strictSame(violations, [])
   t.match(lines.join('\n'), /a new epoch begins/)
   t.ok(registerReads > 0)
+})
+
+t.test('a message delivered before a clock step cannot be recalled', thorough, async t => {
+  const cut = { untilMs: 4_500, faults: null, senders: new Set(['timed']) }
+  const { violations, faults } = await runSeed(RECALL_SEED, undefined, cut)
+  t.strictSame(violations, [])
+  t.ok(faults['timed delivered']! > 0)
+})
+
+t.test('statistics of a recovering member do not count as a fallen offset', thorough, async t => {
+  const cut = { untilMs: 5_500, faults: null, senders: null }
+  const { violations, faults } = await runSeed(STALE_STATS_SEED, undefined, cut)
+  t.strictSame(violations, [])
+  t.equal(faults['powerLossAll all'], 1)
 })
 
 t.test('messages lost to small disks are reported to the operator', async t => {

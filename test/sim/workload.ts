@@ -477,14 +477,29 @@ export class Workload {
     }
   }
 
+  /** Returns the term in which the broker at `address` leads the group now, or null. */
+  #termLedAt(address: string): number | null {
+    const leader = this.#cluster.leader()
+    if (leader === null || !address.startsWith(`${leader.ip}:`)) return null
+    return this.#cluster.running.get(leader)!.store.raft.status().term
+  }
+
+  /**
+   * Samples the group's offsets from the leader's statistics. Every member serves statistics from
+   * the entries that it has applied, and a route may still name one that has restarted, so a sample
+   * counts only if its broker led from the request to the response.
+   */
   async #sampleSender(admin: Admin): Promise<void> {
     while (this.#working) {
       try {
         const [address] = await admin.leaders(CLUSTER)
         if (address !== undefined) {
+          const term = this.#termLedAt(address)
           const stats = await admin.offsets.consumeStats(address, GROUP, TOPIC)
+          const isCurrent = term !== null && term === this.#termLedAt(address)
           for (const [{ queueId }, { consumerOffset }] of stats.offsetTable) {
-            if (consumerOffset >= 0) this.committed.push({ queueId, offset: consumerOffset })
+            if (isCurrent && consumerOffset >= 0)
+              this.committed.push({ queueId, offset: consumerOffset })
           }
         }
       } catch (error) {
