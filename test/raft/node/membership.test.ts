@@ -1,4 +1,4 @@
-import { rm } from 'node:fs/promises'
+import { cp, rm } from 'node:fs/promises'
 import t, { type Test } from 'tap'
 import type { ChangeResult, MembershipChange } from '../../../src/raft/index.ts'
 import { Cluster, type ClusterOptions, type TestNode, until } from './cluster.ts'
@@ -228,4 +228,33 @@ t.test('invalid changes are rejected with a reason', async t => {
   t.match(await ask({ op: 'remove', id: follower.id }), { refusal: 'majorityLost' })
   t.match(await ask({ op: 'remove', id: other.id }), { refusal: null }, 'a dead one may go')
   await haveMembers([leader, follower], [leader.id, follower.id].toSorted(byName))
+})
+
+t.test('a forced recovery may exclude a voter that only a lost configuration lists', async t => {
+  const cluster = await running(t, 3)
+  const original = [...cluster.nodes]
+  await haveMembers(original, ['n0', 'n1', 'n2'])
+  await Promise.all(original.map(node => node.kill()))
+  for (const { directory } of original) await cp(directory, `${directory}.old`, { recursive: true })
+  await Promise.all(original.map(node => node.start({ appliedIndex: 0 })))
+  await (await cluster.further()).start()
+  await change(cluster, add('n3'))
+  await haveMembers(cluster.nodes, ['n0', 'n1', 'n2', 'n3'])
+  await Promise.all(cluster.nodes.map(node => node.kill()))
+
+  // A power loss takes the entries that added n3, but not the membership file, which is synced first.
+  for (const node of original) {
+    const { directory } = node
+    await cp(`${directory}/membership`, `${directory}.old/membership`)
+    await rm(directory, { recursive: true })
+    await cp(`${directory}.old`, directory, { recursive: true })
+    node.bootId = 'second'
+    await node.start({ appliedIndex: 0 })
+  }
+  for (const node of original) {
+    t.same([node.raft.status().trouble, membersOf(node)], ['recovering', ['n0', 'n1', 'n2']])
+    t.match(node.raft.forceRecover(['n9']), { refusal: 'unknownMember', text: /n0, n1, n2, n3$/ })
+  }
+  for (const node of original) t.match(node.raft.forceRecover(['n3']), { refusal: null })
+  t.ok(await cluster.leader(), 'the group elects a leader without n3')
 })
