@@ -242,7 +242,7 @@ t.test('a forced recovery may exclude a voter that only a lost configuration lis
   await haveMembers(cluster.nodes, ['n0', 'n1', 'n2', 'n3'])
   await Promise.all(cluster.nodes.map(node => node.kill()))
 
-  // A power loss takes the entries that added n3, but not the membership file, which is synced first.
+  // A power loss takes the entries that added n3. The membership file was synced before them.
   for (const node of original) {
     const { directory } = node
     await cp(`${directory}/membership`, `${directory}.old/membership`)
