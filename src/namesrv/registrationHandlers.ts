@@ -30,7 +30,9 @@ const FILTER_SERVERS_MAX = 64
 /** Handles registrations of brokers. */
 export function registrationHandlers(context: NameServerContext): [number, RequestHandler][] {
   const { table, claims, config, log } = context
-  /** A rejection repeats with every registration, so each is logged once until another one occurs. */
+  /**
+   * A rejection repeats with every registration, so each is logged once until another one occurs.
+   */
   const rejections = new LogOnce(REJECTIONS_MAX)
   const lastTables = new LastTables()
   const holders = new NameHolders()

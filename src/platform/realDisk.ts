@@ -91,7 +91,8 @@ class RealFile implements DiskFile {
     try {
       this.#directDescriptor = await openDescriptor(this.path, O_WRONLY | O_DSYNC | O_DIRECT)
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === 'EINVAL') return null // The file system does not support it.
+      // The file system does not support it.
+      if ((error as NodeJS.ErrnoException).code === 'EINVAL') return null
       this.#direct = null
       throw error
     }

@@ -1,7 +1,7 @@
 /**
  * Messages between a broker and its supervisor, the parent process that owns the ports of the
- * broker's clients, so that they outlive the broker (docs/operating/failover.md). The supervisor starts with
- * every broker and imports few modules.
+ * broker's clients, so that they outlive the broker (docs/operating/failover.md). The supervisor
+ * starts with every broker and imports few modules.
  */
 import type net from 'node:net'
 import { systemFunction } from './systemFunction.ts'

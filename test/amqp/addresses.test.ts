@@ -3,7 +3,7 @@ import { addressOf, queueGroup } from '../../src/amqp/addresses.ts'
 
 function topicOf(text: string): string {
   const address = addressOf(text, null)
-  return typeof address === 'string' ? `refused: ${address}` : address.rocketTopic
+  return typeof address === 'string' ? `rejected: ${address}` : address.rocketTopic
 }
 
 t.test('every name has a topic of its own', async t => {

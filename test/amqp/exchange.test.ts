@@ -28,7 +28,7 @@ function start(t: Pick<Test, 'teardown'>) {
   }))
   const feed = {
     consumers: new Set([{ selector: '' }]),
-    room: 2,
+    capacity: 2,
     get hasUnmatched() {
       return waiting.length > 0
     },
@@ -76,10 +76,10 @@ t.test('a gateway gets no more messages than its capacity', async t => {
 
 t.test('a full gateway responds once it has capacity', async t => {
   const { exchange, feed, told } = start(t)
-  feed.room = 0
+  feed.capacity = 0
   await exchange.onNotice(you.sign({ kind: 'ask', group: 'g' }))
   t.strictSame(told, [])
-  feed.room = 2
+  feed.capacity = 2
   exchange.capacityFreed('g')
   exchange.capacityFreed('g')
   t.match(told, [{ kind: 'tell', selectors: [''], room: 2 }])

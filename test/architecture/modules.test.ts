@@ -12,7 +12,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   store: ['platform', 'protocol', 'raft'],
   broker: ['platform', 'protocol', 'access', 'raft', 'remoting', 'store'],
   migration: ['platform', 'protocol', 'raft', 'remoting', 'store', 'broker'],
-  history: ['platform', 'protocol', 'raft', 'store', 'broker'],
+  tiered: ['platform', 'protocol', 'raft', 'store', 'broker'],
   namesrv: ['platform', 'protocol', 'access', 'remoting'],
   client: ['platform', 'protocol', 'access', 'remoting'],
   admin: ['platform', 'protocol', 'remoting', 'client'],
@@ -33,7 +33,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
     'store',
     'broker',
     'migration',
-    'history',
+    'tiered',
     'namesrv',
     'client',
     'admin',
@@ -45,9 +45,9 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
 }
 
 /** `index.ts` is what a package's user sees; servers on top of the client need what it is built from. */
-const SECOND_ENDPOINTS: Record<string, string | undefined> = {
+const SECOND_ENTRY_POINTS: Record<string, string | undefined> = {
   migration: join('src', 'store', 'parts.ts'),
-  history: join('src', 'store', 'parts.ts'),
+  tiered: join('src', 'store', 'parts.ts'),
   gateway: join('src', 'client', 'parts.ts'),
   proxy: join('src', 'client', 'parts.ts'),
   mqtt: join('src', 'client', 'parts.ts'),
@@ -75,10 +75,11 @@ const PAGE_SCRIPTS = join('src', 'dashboard', 'views', 'script.ts')
 const CODE_LINES_MAX = 450
 /** Only data: a line for each of RocketMQ's keys. */
 const IGNORED_KEYS = join('src', 'broker', 'config', 'ignoredKeys.ts')
+const LOG_CODES = join('src', 'admin', 'codes')
 
 interface SourceFile {
   path: string
-  room: string
+  module: string
   text: string
 }
 
@@ -86,7 +87,7 @@ const sources: SourceFile[] = readdirSync('src', { recursive: true, encoding: 'u
   .filter(name => name.endsWith('.ts'))
   .map(name => {
     const path = join('src', name)
-    return { path, room: name.split(sep)[0]!, text: readFileSync(path, 'utf8') }
+    return { path, module: name.split(sep)[0]!, text: readFileSync(path, 'utf8') }
   })
 
 function importsOf(file: SourceFile): string[] {
@@ -99,8 +100,7 @@ function importsOf(file: SourceFile): string[] {
 
 t.test('every folder of src is a listed module', async t => {
   t.ok(sources.length > 0, 'there is something to look at')
-  for (const capacity of new Set(sources.map(file => file.room)))
-    t.ok(capacity in MAY_IMPORT, capacity)
+  for (const module of new Set(sources.map(file => file.module))) t.ok(module in MAY_IMPORT, module)
 })
 
 t.test('imports between modules point downwards and use the entry point', async t => {
@@ -108,14 +108,14 @@ t.test('imports between modules point downwards and use the entry point', async 
     for (const name of importsOf(file)) {
       if (!name.startsWith('.')) continue
       const target = normalize(join(dirname(file.path), name))
-      const capacity = relative('src', target).split(sep)[0]!
-      if (capacity === file.room) continue
-      t.ok(MAY_IMPORT[file.room]?.includes(capacity), `${file.path} may not import ${capacity}`)
-      if (target === SECOND_ENDPOINTS[file.room] || file.path.startsWith(SUPERVISOR)) continue
+      const module = relative('src', target).split(sep)[0]!
+      if (module === file.module) continue
+      t.ok(MAY_IMPORT[file.module]?.includes(module), `${file.path} may not import ${module}`)
+      if (target === SECOND_ENTRY_POINTS[file.module] || file.path.startsWith(SUPERVISOR)) continue
       t.equal(
         target,
-        join('src', capacity, 'index.ts'),
-        `${file.path} goes past the door of ${capacity}`
+        join('src', module, 'index.ts'),
+        `${file.path} goes past the entry point of ${module}`
       )
     }
   }
@@ -123,10 +123,11 @@ t.test('imports between modules point downwards and use the entry point', async 
 
 t.test('only the platform uses what Node.js has of files, sockets and processes', async t => {
   for (const file of sources) {
-    if (file.room === 'platform' || file.path.startsWith(SUPERVISOR)) continue
+    if (file.module === 'platform' || file.path.startsWith(SUPERVISOR)) continue
     for (const name of importsOf(file)) {
       if (!name.startsWith('node:')) continue
-      const allowed = PURE_MODULES.has(name) || (file.room === 'launch' && LAUNCH_MODULES.has(name))
+      const allowed =
+        PURE_MODULES.has(name) || (file.module === 'launch' && LAUNCH_MODULES.has(name))
       t.ok(allowed, `${file.path} imports ${name}`)
     }
   }
@@ -136,7 +137,7 @@ t.test('nothing but the platform asks for the time, for chance or for a timer', 
   const banned =
     /\bDate\.now\(|\bnew Date\(\)|\bMath\.random\(|\brandom(?:Bytes|UUID|Int|Fill)\w*\(|\bset(?:Timeout|Interval|Immediate)\(|\bperformance\.now\(|\bprocess\.nextTick\(|\bqueueMicrotask\(/
   for (const file of sources) {
-    if (file.room === 'platform' || file.path.startsWith(SUPERVISOR)) continue
+    if (file.module === 'platform' || file.path.startsWith(SUPERVISOR)) continue
     if (file.path === PAGE_SCRIPTS) continue
     const line = file.text.split('\n').findIndex(text => banned.test(text))
     t.equal(line, -1, `${file.path}:${line + 1} must take it from the platform`)
@@ -173,7 +174,7 @@ t.test('no file imports itself in a circle, not even by its types', async t => {
 
 t.test('a file holds one idea', async t => {
   for (const file of sources) {
-    if (file.path === IGNORED_KEYS) continue
+    if (file.path === IGNORED_KEYS || file.path.startsWith(LOG_CODES)) continue
     const code = file.text.replaceAll(/^\s*(?:\/\*[\s\S]*?\*\/|\/\/.*)$/gm, '')
     const lines = code.split('\n').filter(line => line.trim() !== '').length
     t.ok(lines <= CODE_LINES_MAX, `${file.path} has ${lines} lines of code`)

@@ -11,13 +11,13 @@ const COMMAND_NUMBERS = `
   delayProgress=8 lockQueues=9 unlockQueues=10 putBrokerConfig=11 putValue=12 trimPrefix=13
   beginQueues=14 checkTransactions=20 closeTransaction=21 timersDone=30 popTake=40 popAcks=41
   popChange=42 popOrderTake=43 popOrderAck=44 popOrderChange=45 keyedChange=46 beginLight=50
-  lightSubscribe=51 lightDrop=52 forgetKeys=60 history=70 beginEpoch=80`
+  lightSubscribe=51 lightDrop=52 forgetKeys=60 tiered=70 beginEpoch=80`
 const TRANSACTION_FILES_MAX = 19
 
 /** Code without comments and without sentences in strings, by path below src. */
 const sources = new Map(
   readdirSync('src', { recursive: true, encoding: 'utf8' })
-    .filter(path => /^(?:store|broker|migration|history)\/.*\.ts$/.test(path))
+    .filter(path => /^(?:store|broker|migration|tiered)\/.*\.ts$/.test(path))
     .map(path => [
       path,
       readFileSync(`src/${path}`, 'utf8')
@@ -47,10 +47,10 @@ t.test('no two tables share a command, a type number or a kind of record', async
 
 t.test('the code that all tables share names no feature', async t => {
   const shared =
-    /\/(?:state\/(?:table|tables|commands|commandCodec|trims)|tablesCodec|retention|carryService)\.ts$/
+    /\/(?:state\/(?:table|tables|commands|commandCodec|trims)|tablesCodec|retention|relocationService)\.ts$/
   t.equal(filesWith(/./, shared).length, 8)
   const feature =
-    /transaction|inDoubt|\bpop|keyed|\btimers|\bdelay|SCHEDULE|\blocks?\b|\blight|\bcompacted\b[^/]|lastMessages/i
+    /transaction|unresolved|\bpop|keyed|\btimers|\bdelay|SCHEDULE|\blocks?\b|\blight|\bcompacted\b[^/]|lastMessages/i
   t.strictSame(filesWith(feature, shared), [])
 })
 
@@ -69,8 +69,8 @@ t.test('a feature stays in its folders', async t => {
   // The sysFlag and the prepared offset are fields of every stored message. Gateways have
   // transactions of another kind, and ignored keys belong to no feature.
   const files = filesWith(
-    /(?<!prepared|sysFlag\.|const |return |&& )transaction|isHalf|TRANS_HALF|tables\.inDoubt/i,
-    /^(?:store\/(?!transactions\/|state\/carried)|broker\/(?!produce\/transaction\/|consume\/gateways\/|config\/ignored))/
+    /(?<!prepared|sysFlag\.|const |return |&& )transaction|isHalf|TRANS_HALF|tables\.unresolved/i,
+    /^(?:store\/(?!transactions\/|state\/relocated)|broker\/(?!produce\/transaction\/|consume\/gateways\/|config\/ignored))/
   )
   t.ok(files.length <= TRANSACTION_FILES_MAX, files.join(' '))
 })

@@ -147,7 +147,7 @@ t.test('a damaged LZ4 frame is an error, whatever the damage', async t => {
       t.type(error, RangeError, `byte ${at}`)
     }
   }
-  t.throws(() => decodeLz4Frame(whole, 100), { message: /over 100 bytes/ })
+  t.throws(() => decodeLz4Frame(whole, 100), { message: /exceeds 100 bytes/ })
   t.strictSame(unpackBody(whole.subarray(0, 50), 0x101).undecoded, 'LZ4')
 })
 

@@ -65,7 +65,7 @@ t.test('a consumer whose broker stays down calls onError once', async t => {
     logger,
     onError: ({ message }) => errors.push(message)
   })
-  const pulls = (): number => logger.messages('debug').filter(line => /^A pull/.test(line)).length
+  const pulls = (): number => logger.messages('debug').filter(line => /A pull/.test(line)).length
   const consumer = await mq.consume('Gone', { group: 'left' }, () => {})
   await consumer.commit()
   await cluster.kill(broker)

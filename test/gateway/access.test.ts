@@ -21,7 +21,7 @@ async function scene(updates: AccessUpdates | null, demands = {}) {
       broker.changes === null ? null : AccessUpdates.encode(broker.changes)
     )
   }
-  const check = new AccessCheck({ ask } as unknown as AnyBroker, clock, demands)
+  const check = new AccessCheck({ request: ask } as unknown as AnyBroker, clock, demands)
   const lost: string[] = []
   const first = await new AccessPass(check, claimant, reason => lost.push(reason)).rejection(SEND)
   const pass = async (ms: number): Promise<void> => {

@@ -24,7 +24,12 @@ function brokers() {
     new Promise(resolve =>
       asked.push({ code, body: options.body, answer: () => resolve({ extFields: {} }) })
     )
-  const backend = { platform, logger: silentLogger, caller: { ask }, leader: async () => 'leader' }
+  const backend = {
+    platform,
+    logger: silentLogger,
+    caller: { request: ask },
+    leader: async () => 'leader'
+  }
   return { asked, pops: new GatewayPops(backend as unknown as ClientInstance) }
 }
 
@@ -66,7 +71,7 @@ t.test('after a leader has fallen silent, the next one hears that the gateway li
     },
     caller: {
       call: async () => ({ code: ResponseCode.PULL_NOT_FOUND }),
-      ask: async (address: string) => {
+      request: async (address: string) => {
         asked.push(address)
         if (address === 'silent') throw new ClientError('TIMEOUT', 'did not answer')
       }

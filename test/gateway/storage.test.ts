@@ -15,7 +15,12 @@ t.test('messages that waited while requests failed may be stored already', async
     leader: async () => 'leader',
     routes: { refresh: async () => null },
     caller: {
-      ask: async (_address: string, _code: number, _fields: object, { body }: { body: Buffer }) => {
+      request: async (
+        _address: string,
+        _code: number,
+        _fields: object,
+        { body }: { body: Buffer }
+      ) => {
         const { head, messages } = decodeGatewayStore(body)
         asked.push(`${messages.map(message => message.body)} repeated ${head.repeated}`)
         // It arrives during the failure.

@@ -30,7 +30,7 @@ export class LeaseBroker {
     routes: { refresh: async () => null },
     leader: async () => 'broker:1',
     caller: {
-      ask: async (
+      request: async (
         _: string,
         code: number,
         fields: LeaseRequest['fields'],

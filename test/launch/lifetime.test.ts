@@ -32,7 +32,7 @@ function logOf(t: Test): string {
 t.test(
   'SIGHUP does not end a server without a terminal, as nohup and logrotate have it',
   async t => {
-    const program = server(t, `return { says: 'it serves', stop: stopped }`)
+    const program = server(t, `return { startupLine: 'it serves', stop: stopped }`)
     await program.says(/it serves pid/)
     program.child.kill('SIGHUP')
     await new Promise(resolve => setTimeout(resolve, 200))
@@ -51,7 +51,7 @@ t.test('a signal ends a start that takes long', async t => {
 })
 
 t.test('a stop that never ends is cut short', async t => {
-  const stop = `{ says: 'it serves', stopLimitMs: 100, stop: () => new Promise(() => {}) }`
+  const stop = `{ startupLine: 'it serves', stopLimitMs: 100, stop: () => new Promise(() => {}) }`
   const program = server(t, `return ${stop}`)
   await program.says(/it serves pid/)
   program.child.kill('SIGTERM')
@@ -66,7 +66,7 @@ t.test('a server that cannot go on ends, though a disk hangs', async t => {
      spawnSync('mkfifo', [pipe])
      open(pipe, 'r', () => {})
      setTimeout(() => fail('no disk', 255))
-     return { says: 'it serves', stop: stopped }`
+     return { startupLine: 'it serves', stop: stopped }`
   )
   t.match(await program.ended, { signal: 'SIGKILL', stderr: 'no disk\n' })
 })
@@ -77,7 +77,7 @@ t.test('the log states why a process exited: a failed start, or a bug', async t 
   t.match(logOf(t), /ERROR server - LMQ7008: Start failed reason="unknown setting"/)
   const faulty = server(
     t,
-    `setTimeout(() => { throw new Error('a fault') }); return { says: 'it serves', stop: stopped }`
+    `setTimeout(() => { throw new Error('a fault') }); return { startupLine: 'it serves', stop: stopped }`
   )
   t.match(await faulty.ended, { status: 1, stderr: /a fault/ })
   t.match(

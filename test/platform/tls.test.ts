@@ -277,7 +277,7 @@ t.test('files that change are used by the next connection, once they fit togethe
   const kept = 'LMQ7034: New TLS files invalid: the previous certificate stays in use'
   const fault = `the certificate ${server.certPath} does not match the key ${server.keyPath}`
   t.match(logger.lines, [{ level: 'error', message: kept, fields: { side: 'server' } }])
-  t.ok(String(logger.lines[0]?.fields['trouble']).startsWith(fault), 'which file, and why')
+  t.ok(String(logger.lines[0]?.fields['problem']).startsWith(fault), 'which file, and why')
   await checkUntilLines(1)
   t.same(await ask(trusts(old), port, hello), hello)
   t.equal(logger.lines.length, 1, 'said once')

@@ -84,6 +84,6 @@ t.test('the store of a newer version is left to that one', async t => {
     writeFileSync(path, bytes)
   }
   const state = contents(join(directory, 'state'))
-  await t.rejects(start(directory), { message: /newer version.*start that one/ })
+  await t.rejects(start(directory), { message: /newer version.*start the newer version/ })
   t.strictSame(contents(join(directory, 'state')), state)
 })

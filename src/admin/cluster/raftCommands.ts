@@ -21,8 +21,8 @@ import { inRounds } from '../cli/rounds.ts'
 import { format } from '../text/format.ts'
 
 /**
- * Commands that show and change the members of a broker's Raft group (docs/operating/raft.md). RocketMQ has
- * no equivalent.
+ * Commands that show and change the members of a broker's Raft group (docs/operating/raft.md).
+ * RocketMQ has no equivalent.
  */
 
 const MEMBER_LINE = '%-6s  %-8s  %-13s  %-22s  %-22s  %12s  %10s  %-5s  %-8s%n'

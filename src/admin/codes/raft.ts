@@ -322,5 +322,12 @@ export const raftCodes: LogCodes = {
     level: 'warn',
     summary: 'The state file of an old snapshot could not be deleted.',
     remedy: 'Check `cause`, and delete the file at `path`.'
+  },
+  LMQ1059: {
+    level: 'error',
+    summary:
+      'After a power loss, only a learner has the most up-to-date log, so no leader is elected.',
+    remedy:
+      'If this lasts, stop that learner, keep its directory, and run `mqadmin raftForceRecover`.'
   }
 }

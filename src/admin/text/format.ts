@@ -1,7 +1,7 @@
 /**
  * Formats like the part of Java's printf that RocketMQ's tools use: `%s %d %f` with minus, zero,
- * width and precision, `%n` for a line break, `%%`. Texts longer than their column are not truncated, but
- * `%-32<32s` shows only the last 32 characters.
+ * width and precision, `%n` for a line break, `%%`. Texts longer than their column are not
+ * truncated, but `%-32<32s` shows only the last 32 characters.
  */
 export function format(pattern: string, ...values: readonly (string | number | boolean)[]): string {
   let next = 0

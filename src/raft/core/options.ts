@@ -1,5 +1,6 @@
 /**
- * Everything that the consensus core starts from. docs/internals/raft-design.md explains the rules named R-….
+ * Everything that the consensus core starts from. docs/internals/raft-design.md explains the rules
+ * named R-….
  */
 import type { LogIndex } from './logIndex.ts'
 import type { Configuration, Member, NodeId, Uid } from './messages.ts'

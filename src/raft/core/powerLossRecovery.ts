@@ -110,7 +110,7 @@ function reportWaitForLearner(s: RaftState): void {
   const ids = holders.map(({ id }) => id).join(',')
   s.report(
     'error',
-    `no leader yet: only ${ids} has the greatest log (last ${greatest.index} of term ${greatest.term}), which may hold acknowledged messages, and is no voter. If this lasts, stop it, keep its directory, and run mqadmin raftForceRecover -i ${ids} on the recovering members`
+    `LMQ1059: no leader yet: only ${ids} has the greatest log (last ${greatest.index} of term ${greatest.term}), which may hold acknowledged messages, and is not a voter. If this lasts, stop it, keep its directory, and run mqadmin raftForceRecover -i ${ids} on the recovering members`
   )
 }
 

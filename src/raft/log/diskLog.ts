@@ -258,7 +258,8 @@ export class DiskLog extends ReadableLog implements RaftLog {
       this.#options.logger.error('LMQ1026: Unclean stop: the disk failed', {
         error: (error as Error).message
       })
-      await this.files.hardState.update({ bootId: '' }).catch(() => {}) // It may be on the same failed disk.
+      // It may be on the same failed disk.
+      await this.files.hardState.update({ bootId: '' }).catch(() => {})
     } finally {
       await closeFiles(this.files)
     }
@@ -357,7 +358,8 @@ export class DiskLog extends ReadableLog implements RaftLog {
       operation,
       error: error.message
     })
-    this.files.hardState.update({ bootId: '' }).catch(() => {}) // It may be on the same failed disk.
+    // It may be on the same failed disk.
+    this.files.hardState.update({ bootId: '' }).catch(() => {})
     this.#listener?.failed(operation, error)
   }
 

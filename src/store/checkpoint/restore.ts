@@ -99,7 +99,7 @@ export async function restore(
   }
   if (![1, 2, 3, 4].includes(meta.version)) {
     throw new StateOpenError(
-      `the state database was written by a newer version (layout ${String(meta.version)}): start that one`
+      `the state database was written by a newer version (layout ${String(meta.version)}): start the newer version`
     )
   }
   Object.assign(tables.topicsVersion, meta.topicsVersion)

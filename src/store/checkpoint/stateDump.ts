@@ -224,7 +224,7 @@ async function* recordsOf(file: DiskFile): AsyncGenerator<{ key: Buffer; value: 
   const version = head.readUInt32BE(4)
   if (version < PLAIN_VERSION || version > GAPS_VERSION)
     throw new Error(
-      `the snapshot was written by a newer version (layout ${version}, this one knows 1 to ${GAPS_VERSION}): start that one`
+      `the snapshot was written by a newer version (layout ${version}, this one knows 1 to ${GAPS_VERSION}): start the newer version`
     )
   for (let records = 0; ; records++) {
     const first = (await input.take(4)).readUInt32BE(0)

@@ -284,8 +284,8 @@ t.test('lite topics expire when nobody needs them', async t => {
   t.match(await left(16), /^(read unread|unread read)$/)
   const segments = [{ firstPosition: -1, lastStoreMs: clock.wallMs() }]
   const { light, trim, topics, groups } = store.tables
-  stage.store.tables = { light, trim, topics, groups, history: { segments } } as never
-  t.equal(await left(2), 'unread', 'a history does not keep those that were read')
+  stage.store.tables = { light, trim, topics, groups, tiered: { segments } } as never
+  t.equal(await left(2), 'unread', 'tiered storage does not keep those that were read')
   term.end()
 })
 

@@ -164,11 +164,13 @@ t.test('compacted topics', async t => {
     )
     t.match(await client.send('Filler', '', { props }), { code: 13 }, 'others need a body')
     t.match(await client.create('Filler'), { remark: /unchangeable attribute/ })
-    t.match(await client.create('K', '+order.by=KEY'), { remark: /not for a topic with order.by/ })
+    t.match(await client.create('K', '+order.by=KEY'), {
+      remark: /not supported for a topic with order.by/
+    })
     t.match(await client.create('L', '+message.type=LITE'), {
       remark: /not supported for a lite parent/
     })
-    t.match(await client.create('%DLQ%X'), { remark: /not for retry/ })
+    t.match(await client.create('%DLQ%X'), { remark: /not supported for retry/ })
   })
 
   await t.test('share their quota, and accept deletions when it is exhausted', async t => {
@@ -202,7 +204,7 @@ t.test('compacted topics', async t => {
     const props = { KEYS: 'c', TRAN_MSG: 'true', PGROUP: 'PG', UNIQ_KEY: 'h' }
     const half = (await client.send('Later', big, { props })).extFields!
     for (const more of [{}, { DELAY: '17' }])
-      await t.rejects(client.put('Later', `d=${big}`, more), /no room/)
+      await t.rejects(client.put('Later', `d=${big}`, more), /exhausted its quota/)
     await client.put('Later', 'never=', { DELAY: '17' })
     const { bytes } = waitingValues
     for (let i = 0; i < 4; i++) await client.send('Filler', Buffer.alloc(32_768))

@@ -91,7 +91,7 @@ t.test('with one broker', async t => {
     const Dated = topic('Dated', z.object({ at: z.date() }))
     await t.rejects(mq.send(Dated, { at: new Date(0) }), {
       code: 'BAD_ARGUMENT',
-      message: /after JSON: at: .*z\.coerce\.date\(\)/
+      message: /after JSON encoding: at: .*z\.coerce\.date\(\)/
     })
     const Repaired = topic('Dated', z.object({ at: z.coerce.date(), note: z.string().optional() }))
     const got = new Collector<unknown>()
@@ -190,7 +190,7 @@ t.test('with one broker', async t => {
     t.strictSame(await mq.request(PriceAsked, { id: 2 }, null, { signal }), { price: 4 })
     await t.rejects(mq.request(PriceAsked, { id: 13 }, Price, { signal }), {
       code: 'ANSWER_FAILED',
-      message: /PriceAsked failed, .*: no such article$/
+      message: /PriceAsked failed to handle .*: no such article$/
     })
     await t.rejects(mq.request(PriceAsked, { id: 14 }, Price, { signal }), {
       code: 'ANSWER_FAILED',

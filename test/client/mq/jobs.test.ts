@@ -85,7 +85,7 @@ t.test('jobs in the cluster for tests', async t => {
       message: /not a cron expression/
     })
     await t.rejects(mq.every('@daily', 'Bad', 1, { timeZone: 'Nowhere' }), /not a time zone/)
-    await t.rejects(mq.every('@daily', 'Bad', 'x'.repeat(65_536)), /takes 65536/)
+    await t.rejects(mq.every('@daily', 'Bad', 'x'.repeat(65_536)), /recurring job is 65536/)
     await t.rejects(mq.every('*/3 0 0 1 1 *', 'Greedy', 1), /too many/, 'each tick a minute counts')
     await mq.every('*/6 0 0 1 1 *', 'Greedy', 1, { key: 'a' })
     await t.rejects(mq.every('@yearly', 'Greedy', 1), /Greedy has too many recurring jobs/)

@@ -847,10 +847,13 @@ t.test('entries that do not continue the log are rejected', async t => {
   await a.written()
   a.cut(2)
   a.append(100, { fill: 7 })
-  t.throws(() => a.log.append([{ ...other, index: 3 }], 9), /belongs to/)
+  t.throws(() => a.log.append([{ ...other, index: 3 }], 9), /is at position .*expected/)
   t.throws(() => a.log.commitTo(3), /beyond the last entry/)
   t.throws(() => a.log.release(1), /committed is 0/)
-  t.throws(() => a.make(SEGMENT_BYTES) && a.log.append([a.make(SEGMENT_BYTES)], 9), /belongs to/)
+  t.throws(
+    () => a.make(SEGMENT_BYTES) && a.log.append([a.make(SEGMENT_BYTES)], 9),
+    /is at position .*expected/
+  )
   await a.stop()
 })
 

@@ -151,7 +151,10 @@ t.test('peers that may connect to a node', async t => {
       outsider.hello({ group })
       await outsider.end()
     }
-    t.equal(node.lines.filter(line => /^Rejected .*group (One|Two)/.test(line.message)).length, 2)
+    t.equal(
+      node.lines.filter(line => /^LMQ1045: Rejected .*group (One|Two)/.test(line.message)).length,
+      2
+    )
   })
 
   t.test('nobody who does not begin with a Hello', async t => {

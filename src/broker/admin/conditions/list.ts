@@ -20,7 +20,9 @@ import { bucketProblem, indexingLeft, uploadLag } from './tieredStorage.ts'
  * requires a row with its remedy in docs/operating/monitoring.md.
  */
 export interface Condition {
-  /** Stable code that begins the log line and the finding; listed in src/admin/codes/conditions.ts. */
+  /**
+   * Stable code that begins the log line and the finding; listed in src/admin/codes/conditions.ts.
+   */
   readonly code: `LMQ${number}`
   /** Label value of the metric, in camel case. */
   readonly name: string

@@ -14,8 +14,8 @@ import { recordBackup } from '../conditions/index.ts'
 import { invalidParameter, success, systemError } from './rejections.ts'
 
 /**
- * Handlers for an operator's requests about the Raft group (docs/operating/raft.md). Codes and fields are in
- * protocol/raftCodes.ts.
+ * Handlers for an operator's requests about the Raft group (docs/operating/raft.md). Codes and
+ * fields are in protocol/raftCodes.ts.
  */
 
 const ID = /^[a-zA-Z0-9_]{1,32}$/
