@@ -17,7 +17,7 @@ t.test('a subscription that ends while its broker is away can begin again', asyn
     logger,
     home: home as unknown as GatewayStorage,
     id: 'gateway',
-    group: (_group, _topic, _subscribed, ended) => ({ release: ended }) as unknown as Joined,
+    group: (_group, _topic, _subscribed, ended) => ({ leave: ended }) as unknown as Joined,
     deleteGroup: async () => {
       forgotten += 1
     }

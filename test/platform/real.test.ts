@@ -210,7 +210,7 @@ t.test('connections are reset when the process that listens is killed', async t 
     const { createRealPlatform } = await import(${JSON.stringify(new URL('../../src/platform/index.js', import.meta.url).href)})
     const listener = await createRealPlatform().network.listen(
       { host: '127.0.0.1', port: 0, resetOnDeath: true },
-      socket => { socket.onClose(() => {}); socket.onData({ room: () => Buffer.alloc(100), received: () => {} }); socket.write([Buffer.of(1)]) }
+      socket => { socket.onClose(() => {}); socket.onData({ nextSpace: () => Buffer.alloc(100), received: () => {} }); socket.write([Buffer.of(1)]) }
     )
     process.stdout.write(String(listener.port))
   `
