@@ -2,7 +2,7 @@ import { fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { coreCommand, usualCore } from './coreRun.ts'
 import { clusterCommand } from './minimize.ts'
-import type { Expected } from './plan.ts'
+import type { RunOptions } from './plan.ts'
 import { nameOf, RULES } from './rules.ts'
 import { type RunResult, WHOLE_RUN } from './run.ts'
 import type { Response, Task } from './worker.ts'
@@ -32,7 +32,7 @@ export interface CampaignOptions {
   /** Names that must have been counted in a long campaign. */
   readonly expected: readonly string[]
   /** Asked of every run of the whole cluster. */
-  readonly wanted: Expected
+  readonly wanted: RunOptions
   readonly print: (text: string) => void
   /** Program that plays the seeds; worker.ts by default. */
   readonly worker?: URL

@@ -8,7 +8,7 @@
  * decisive, and the replay command for each failing seed. For one seed, it prints the plan, the log
  * and the result; the trace hash is deterministic. `--minimize` removes what is not needed for the
  * failure and prints the command for the rest (--steps, --only-steps; --until, --only-faults,
- * --only-lanes). Exits with status 1 if a check fails, or a long campaign has incomplete coverage.
+ * --only-senders). Exits with status 1 if a check fails, or a long campaign has incomplete coverage.
  */
 import process from 'node:process'
 import { Command, InvalidArgumentError, Option } from 'commander'
@@ -16,7 +16,7 @@ import { Campaign, type Depth } from './campaign.ts'
 import { replayCore, usualCore } from './coreRun.ts'
 import { CLUSTER_EXPECTED, CORE_EXPECTED } from './expected.ts'
 import { replayCluster } from './minimize.ts'
-import { type Expected, type FaultKind, isFaultKind } from './plan.ts'
+import { type FaultKind, isFaultKind, type RunOptions } from './plan.ts'
 import type { RunCut } from './run.ts'
 import { parseRanges } from './shrink.ts'
 
@@ -63,11 +63,11 @@ const values = new Command('sim')
   .option('--only-steps <ranges>', 'core: these alone', parseRanges)
   .option('--until <ms>', 'cluster: disturbed no longer', wholeNumber)
   .option('--only-faults <names>', 'cluster: these of its faults', names)
-  .option('--only-lanes <names>', 'cluster: these of its clients', names)
+  .option('--only-senders <names>', 'cluster: these of its clients', names)
   .parse()
   .opts<Options>()
 const { depth } = values
-const expected: Expected = { faults: values.with ?? [], flush: values.flush ?? null }
+const expected: RunOptions = { faults: values.with ?? [], flush: values.flush ?? null }
 const print = (text: string): void => console.log(text)
 
 function wholeNumber(text: string): number {

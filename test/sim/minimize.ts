@@ -1,5 +1,5 @@
 import { kindOf } from './coreRun.ts'
-import type { Expected } from './plan.ts'
+import type { RunOptions } from './plan.ts'
 import { type RunCut, type RunResult, runSeed, WHOLE_RUN } from './run.ts'
 import { shrinkCount, shrinkList } from './shrink.ts'
 
@@ -8,11 +8,11 @@ import { shrinkCount, shrinkList } from './shrink.ts'
 export function clusterCommand(
   seed: number,
   { untilMs, faults, senders }: RunCut,
-  expected: Expected
+  expected: RunOptions
 ): string {
   const until = untilMs === null ? '' : ` --until ${untilMs}`
   const kept = faults === null ? '' : ` --only-faults '${[...faults].join()}'`
-  const working = senders === null ? '' : ` --only-lanes '${[...senders].join()}'`
+  const working = senders === null ? '' : ` --only-senders '${[...senders].join()}'`
   const asked = expected.faults.length === 0 ? '' : ` --with ${expected.faults.join()}`
   const flush = expected.flush === null ? '' : ` --flush ${expected.flush}`
   return `npm run sim -- --seed ${seed}${asked}${flush}${until}${kept}${working}`
@@ -25,7 +25,7 @@ export function clusterCommand(
 export async function minimizeCluster(
   seed: number,
   failed: RunResult,
-  expected: Expected,
+  expected: RunOptions,
   print: (text: string) => void
 ): Promise<RunCut> {
   const broken = kindOf(failed.violations[0]!)
@@ -55,7 +55,7 @@ export async function minimizeCluster(
 export async function replayCluster(
   seed: number,
   cut: RunCut,
-  expected: Expected,
+  expected: RunOptions,
   minimize: boolean,
   lines: number,
   print: (text: string) => void

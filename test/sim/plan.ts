@@ -122,7 +122,7 @@ const STORM_TIMINGS = {
   voteRetryMaxMs: 100
 }
 
-export function drawPlan(seed: number, dice: Dice, expected: Expected = NOTHING_EXPECTED): Plan {
+export function drawPlan(seed: number, dice: Dice, expected: RunOptions = NOTHING_EXPECTED): Plan {
   const drawnSync = dice.chance(0.6)
   const syncFlush = expected.flush === null ? drawnSync : expected.flush === 'sync'
   const storm = dice.chance(STORM_SHARE)
@@ -223,12 +223,12 @@ function trimmed(dice: Dice): Partial<Plan> {
 }
 
 /** Faults and flush mode that a hunt needs in every run. */
-export interface Expected {
+export interface RunOptions {
   readonly faults: readonly FaultKind[]
   readonly flush: 'sync' | 'async' | null
 }
 
-export const NOTHING_EXPECTED: Expected = { faults: [], flush: null }
+export const NOTHING_EXPECTED: RunOptions = { faults: [], flush: null }
 
 export function isFaultKind(name: string): name is FaultKind {
   return (FAULTS as readonly string[]).includes(name)

@@ -4,7 +4,7 @@ import { Faults } from './faults.ts'
 import { guardGlobals } from './guard.ts'
 import { KeyClients } from './keys.ts'
 import { LightWork } from './lightQueues.ts'
-import { describePlan, drawPlan, type Expected, NOTHING_EXPECTED, type Plan } from './plan.ts'
+import { describePlan, drawPlan, NOTHING_EXPECTED, type Plan, type RunOptions } from './plan.ts'
 import { PopClients } from './pops.ts'
 import { Steps } from './steps.ts'
 import { Story } from './story.ts'
@@ -68,7 +68,7 @@ export async function runSeed(
   seed: number,
   change: (plan: Plan) => Plan = p => p,
   cut: RunCut = WHOLE_RUN,
-  expected: Expected = NOTHING_EXPECTED
+  expected: RunOptions = NOTHING_EXPECTED
 ): Promise<RunResult> {
   const dice = new Dice(seed)
   const drawn = change(drawPlan(seed, dice.fork('plan'), expected))

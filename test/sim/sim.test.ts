@@ -41,7 +41,7 @@ const TIGHT_SEED = 4
 
 async function traceInOtherProcess(seed: number): Promise<string> {
   const command =
-    `build/test/sim/main.js --seed ${seed} --until ${TRACED_MS} --only-lanes send0 --lines 0`.split(
+    `build/test/sim/main.js --seed ${seed} --until ${TRACED_MS} --only-senders send0 --lines 0`.split(
       ' '
     )
   const { stdout } = await promisify(execFile)(process.execPath, command)

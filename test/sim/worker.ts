@@ -3,12 +3,12 @@
  * last, because counting the rules must begin before.
  */
 import process from 'node:process'
-import type { Expected } from './plan.ts'
+import type { RunOptions } from './plan.ts'
 import { RuleCounter } from './rules.ts'
 import type { RunResult } from './run.ts'
 
 export type Task =
-  | { readonly depth: 'cluster'; readonly seed: number; readonly wanted: Expected }
+  | { readonly depth: 'cluster'; readonly seed: number; readonly wanted: RunOptions }
   | { readonly depth: 'core'; readonly seed: number; readonly count: number }
   /** Counts since the previous request of this kind. */
   | { readonly depth: 'rules' }
