@@ -28,6 +28,7 @@ import {
 import { encodeConfiguration, type FileRange } from '../wire/index.ts'
 import { Driver } from './driver.ts'
 import type { DriverHost, DriverParts, TransferEnd } from './driverHost.ts'
+import { forceRecoveryRejection } from './forceRecovery.ts'
 import { impairmentOf, whyLeaderless, whyNotBootstrapped } from './leaderless.ts'
 import { replicationOf, termPositionsOf } from './replication.ts'
 import { memberStatuses, peerStatuses } from './statuses.ts'
@@ -274,40 +275,11 @@ export class Node implements RaftNode {
   }
 
   forceRecover(withoutIds: readonly string[]): ChangeResult {
-    const { core } = this.#driver
-    const { leaderId } = this
-    // A node that lost its whole log knows the members from its stored configurations.
-    const members = core.configuration?.members ?? core.possibleMembers
-    const voters = members.filter(({ role }) => role === 'voter')
-    // A recovering node also waits for the voters of older and lost configurations (R-D6w).
-    const ids = [...new Set(core.possibleMembers.flatMap(m => (m.role === 'voter' ? [m.id] : [])))]
-    const unknown = withoutIds.find(id => !ids.includes(id))
-    const rejected = (rejection: string, text: string): ChangeResult => ({
-      refusal: rejection,
-      text,
-      leaderId
-    })
     if (this.#phase !== 'running') return STOPPING
-    if (unknown !== undefined)
-      return rejected('unknownMember', `${unknown} is not a voter; voters are ${ids.join(', ')}`)
-    if (withoutIds.length === 0 || withoutIds.includes(this.#options.selfId))
-      return rejected(
-        'unknownMember',
-        'specify the voters that are permanently lost, not including this node'
-      )
-    if (leaderId !== null)
-      return rejected('notNeeded', `${leaderId} leads the group: there is nothing to force`)
-    if (!core.recovering && !core.damaged)
-      return rejected(
-        'notNeeded',
-        'this node is intact and votes anyway: send it to those that mqadmin raftStatus shows as recovering or damaged'
-      )
-    const left = voters.filter(({ id }) => !withoutIds.includes(id)).length
-    if (left < (voters.length >> 1) + 1)
-      return rejected(
-        'majorityLost',
-        `${left} of ${voters.length} voters are left, which is not a majority: that cannot be forced, see "Disaster" in docs/operating/raft.md`
-      )
+    const { leaderId } = this
+    const { selfId } = this.#options
+    const rejection = forceRecoveryRejection(this.#driver.core, { selfId, leaderId }, withoutIds)
+    if (rejection !== null) return rejection
     this.#driver.deliver({ kind: 'forceRecover', without: withoutIds })
     return {
       refusal: null,
