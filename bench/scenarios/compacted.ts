@@ -26,8 +26,8 @@ import { RemotingClient } from '../../src/remoting/index.ts'
 import { Brokers } from '../clusters/brokers.ts'
 import { anonymousMb, cpuSeconds, peakMb, residentMb, rested } from '../harness/processes.ts'
 import { Children, freePorts, makeDirectory, until } from '../harness/system.ts'
-import { pause } from '../loads/rateLimitedSends.ts'
 import { sendFields, untilServed } from '../loads/probe.ts'
+import { pause } from '../loads/rateLimitedSends.ts'
 
 const { values: options } = parseArgs({
   options: {

@@ -21,8 +21,8 @@ import { RemotingClient } from '../../src/remoting/index.ts'
 import { Brokers } from '../clusters/brokers.ts'
 import { cpuSeconds, peakMb, residentMb } from '../harness/processes.ts'
 import { Consumer, Deliveries, numbered, readQueue } from '../loads/deliveries.ts'
-import { pause, RateLimitedSends } from '../loads/rateLimitedSends.ts'
 import { sendFields } from '../loads/probe.ts'
+import { pause, RateLimitedSends } from '../loads/rateLimitedSends.ts'
 
 const { values: options } = parseArgs({
   options: {

@@ -33,8 +33,8 @@ import {
 import { RemotingClient } from '../../src/remoting/index.ts'
 import { Brokers } from '../clusters/brokers.ts'
 import { runLoad } from '../harness/system.ts'
-import { pause } from '../loads/rateLimitedSends.ts'
 import { untilServed } from '../loads/probe.ts'
+import { pause } from '../loads/rateLimitedSends.ts'
 import { median } from '../report/figures.ts'
 
 const { values: options } = parseArgs({
