@@ -279,5 +279,6 @@ export {
   storeTimestampAt
 } from './storedMessageBytes.ts'
 export { MessageSysFlag, TopicPerm, TopicSysFlag } from './sysFlags.ts'
+export { featureProblem, hasPriorities, kindConflict, topicKindOf } from './topicKinds.ts'
 export { Version, versionName } from './versions.ts'
 export { loadYaml, type Yaml, YamlError } from './yaml.ts'

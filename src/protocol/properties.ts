@@ -229,9 +229,17 @@ export function javaHash(text: string): number {
 /** Property with the MQTT topic, named as by apache/rocketmq-mqtt (`Constants`). */
 export const ORIGIN_MQTT_TOPIC = 'originMqttTopic'
 
+/** Property in which RocketMQ's Go client stores the key of `WithShardingKey`. */
+const GO_SHARDING_KEY = 'SHARDING_KEY'
+
 /**
  * Returns the key that orders a message: its message group, else its MQTT topic, else undefined.
  */
 export function orderKeyOf(property: (name: string) => string | undefined): string | undefined {
-  return property(MessageProperty.SHARDING_KEY) || property(ORIGIN_MQTT_TOPIC) || undefined
+  return (
+    property(MessageProperty.SHARDING_KEY) ||
+    property(GO_SHARDING_KEY) ||
+    property(ORIGIN_MQTT_TOPIC) ||
+    undefined
+  )
 }

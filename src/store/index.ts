@@ -71,6 +71,7 @@ export {
   REPAIR_TIMEOUT_MS
 } from './read/pull.ts'
 export { NOT_INDEXED } from './read/readableQueues.ts'
+export { queryByTag } from './read/tagQuery.ts'
 export { NO_BUCKET } from './read/wholeLog.ts'
 export { holdCommand, holdsOf, type LogHold } from './retention/holds.ts'
 export { LOSS_CAUSES, type Loss, type LossCause } from './retention/losses.ts'

@@ -8,6 +8,7 @@ import { COMMANDS } from '../../src/admin/index.ts'
 import { STORE_COMMANDS } from '../../src/launch/storeCommands.ts'
 import { code, page, table, text } from './markdown.ts'
 import { settingsPage } from './settingsPage.ts'
+import { topicKindsPage } from './topicKindsPage.ts'
 
 const byName = (a: { name: string }, b: { name: string }): number =>
   a.name.toLowerCase() < b.name.toLowerCase() ? -1 : 1
@@ -144,5 +145,6 @@ export const referencePages: Readonly<Record<string, () => string>> = {
   'docs/reference/settings.md': settingsPage,
   'docs/reference/commands.md': commandsPage,
   'docs/reference/metrics.md': metricsPage,
-  'docs/reference/codes.md': codesPage
+  'docs/reference/codes.md': codesPage,
+  'docs/reference/topic-kinds.md': topicKindsPage
 }

@@ -1,5 +1,8 @@
-import { type Command, type CommandContext, CommandError, required } from '../cli/command.ts'
+import { ClientError } from '../../client/index.ts'
+import { JobRequestCode, RepeatingJobList } from '../../protocol/index.ts'
+import { type Command, type CommandContext, CommandError, flag, required } from '../cli/command.ts'
 import { brokersNamed } from './brokerNames.ts'
+import { atAny } from './leaders.ts'
 
 const namespace = required('s', 'namespace', 'namespace of the entry')
 const key = required('k', 'key', 'name of the entry')
@@ -32,10 +35,32 @@ export const deleteKvConfig: Command = {
 export const wipeWritePerm: Command = {
   name: 'wipeWritePerm',
   description: "Revoke a broker group's write permission in the name servers",
-  options: [brokerName],
+  options: [brokerName, flag('f', 'force', 'proceed even if the group has recurring jobs')],
   async run(context) {
+    if (!context.args.has('f')) await checkNoRecurringJobs(context, context.args.required('b'))
     await changeWritePerm(context, 'wipe')
   }
+}
+
+/**
+ * Rejects if the group has recurring jobs. They keep writing to it, and would end unnoticed when it
+ * is stopped.
+ */
+async function checkNoRecurringJobs(context: CommandContext, name: string): Promise<void> {
+  await brokersNamed(context, name)
+  const response = await atAny(context, name, address =>
+    context.admin.ask(address, JobRequestCode.LIST_REPEATING_JOBS)
+  ).catch((error: unknown) => {
+    // RocketMQ's brokers have no jobs, and a failing group must not prevent its own isolation.
+    if (error instanceof ClientError) return null
+    throw error
+  })
+  const [job] = response?.body ? RepeatingJobList.decode(response.body).jobs : []
+  if (job !== undefined)
+    throw new CommandError(
+      `${name} has recurring jobs, such as ${job.key} of ${job.topic} (see listRepeatingJobs). They end if you stop the group. ` +
+        'To move them, repeat this command with --force, and then let their applications define them again'
+    )
 }
 
 export const addWritePerm: Command = {

@@ -1,8 +1,7 @@
 import { isRejection } from '../../client/index.ts'
 import {
   ConsumerOffsetSerializeWrapper,
-  isCompacted,
-  isOrderedByKey,
+  featureProblem,
   RequestCode,
   ResponseCode,
   type TopicConfig,
@@ -151,7 +150,6 @@ async function rebalanceStaticQueues(
 /** Returns whether the topic declares that a key's messages stay in one queue. */
 function keepsOrder(config: TopicConfig): boolean {
   const attributes = Object.fromEntries(config.attributes)
-  const type = topicTypeOf({ attributes })
-  const isByKey = isOrderedByKey(attributes) || isCompacted(attributes)
-  return config.order || isByKey || type === 'FIFO' || type === 'LITE'
+  const topic = { topicName: config.topicName, attributes }
+  return config.order || topicTypeOf(topic) === 'FIFO' || featureProblem(topic, 'spread') !== null
 }

@@ -14,6 +14,7 @@ import {
   checkConsistent,
   isConsistent,
   leadingSegments,
+  missingAttributes,
   type Plan,
   planMoves,
   planQueues,
@@ -248,7 +249,11 @@ async function executePlan(context: CommandContext, plan: Plan, force: boolean):
   const { topic, configs, mapIn, mapOut } = plan
   const put = (brokerName: string): Promise<boolean> =>
     atLeader(context, brokerName, address =>
-      context.admin.topics.putStatic(address, configs.get(brokerName)!, force)
+      context.admin.topics.putStatic(
+        address,
+        { ...configs.get(brokerName)!, attributes: missingAttributes(configs, brokerName) },
+        force
+      )
     )
   for (const brokerName of mapIn) await put(brokerName)
   const led = leadingSegments(configs)

@@ -1,6 +1,7 @@
 import { compareText, type StaticTopicConfig } from '../../client/index.ts'
 import {
   hasLogicalOffset,
+  kindConflict,
   type Segment,
   TopicConfig,
   TopicQueueMappingDetail
@@ -54,6 +55,26 @@ export function checkConsistent(topic: string, configs: Configs): void {
     )
 }
 
+/** Returns the attributes that other broker groups have for the topic, and this one lacks. */
+export function missingAttributes(configs: Configs, brokerName: string): Map<string, string> {
+  const own = configs.get(brokerName)!.attributes
+  const all = [...configs.values()].flatMap(({ attributes }) => [...attributes])
+  return new Map(all.filter(([name]) => !own.has(name)))
+}
+
+/** Throws CommandError if the topic has an attribute that older brokers accepted by mistake. */
+function checkKind(topicName: string, configs: Configs): void {
+  for (const { attributes, mappingDetail: mapping } of configs.values()) {
+    const conflict = kindConflict({
+      topicName,
+      mapping,
+      attributes: Object.fromEntries(attributes)
+    })
+    if (conflict !== null)
+      throw new CommandError(`remove an attribute of ${topicName} first. ${conflict}`)
+  }
+}
+
 /** Plans a new topic, or more queues for one. Existing queues stay where they are. */
 export function planQueues(
   topic: string,
@@ -61,6 +82,7 @@ export function planQueues(
   { targets, queues, nowMs }: { targets: ReadonlySet<string>; queues: number; nowMs: number }
 ): Plan {
   checkConsistent(topic, configs)
+  checkKind(topic, configs)
   const led = leadingSegments(configs)
   if (queues < led.size)
     throw new CommandError(
@@ -131,6 +153,7 @@ export function planMoves(
   { targets, nowMs }: { targets: ReadonlySet<string>; nowMs: number }
 ): Plan {
   checkConsistent(topic, configs)
+  checkKind(topic, configs)
   const led = leadingSegments(configs)
   const load = loadOf([...targets], led)
   // If the queues do not divide evenly, the brokers that have the most keep the extra ones.

@@ -39,13 +39,11 @@ export class TopicAdmin {
     settings: Partial<Responses.TopicConfig> & { topicName: string }
   ): Promise<Responses.TopicConfig> {
     const config = TopicConfig.of(settings)
-    const attributes = [...config.attributes].map(([name, value]) =>
-      /^[+-]/.test(name) ? (name.startsWith('+') ? `${name}=${value}` : name) : `+${name}=${value}`
+    await this.#instance.caller.request(
+      broker,
+      RequestCode.UPDATE_AND_CREATE_TOPIC,
+      headerOf(config)
     )
-    await this.#instance.caller.request(broker, RequestCode.UPDATE_AND_CREATE_TOPIC, {
-      ...headerOf(config),
-      attributes: attributes.length === 0 ? null : attributes.join(',')
-    })
     return config
   }
 
@@ -235,6 +233,9 @@ export class TopicAdmin {
 
 /** Returns the settings as header fields, without attributes. */
 function headerOf(config: Responses.TopicConfig): Fields {
+  const attributes = [...config.attributes].map(([name, value]) =>
+    /^[+-]/.test(name) ? (name.startsWith('+') ? `${name}=${value}` : name) : `+${name}=${value}`
+  )
   return {
     topic: config.topicName,
     defaultTopic: TEMPLATE_TOPIC,
@@ -243,6 +244,7 @@ function headerOf(config: Responses.TopicConfig): Fields {
     perm: config.perm,
     topicFilterType: config.topicFilterType,
     topicSysFlag: config.topicSysFlag,
-    order: config.order
+    order: config.order,
+    attributes: attributes.length === 0 ? null : attributes.join(',')
   }
 }

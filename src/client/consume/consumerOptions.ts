@@ -40,7 +40,10 @@ export interface PushConsumerOptions extends ClientOptions {
    * clustering.
    */
   messageModel?: 'clustering' | 'broadcasting'
-  /** Start position without a committed offset. Default last. */
+  /**
+   * Start position without a committed offset. By default, the group starts at the first message of
+   * a queue that still has it, and otherwise as with `last`.
+   */
   consumeFrom?: ConsumeFrom
   /**
    * Assignment of queues to members; must be the same for all of them. Default averageAllocation.
@@ -114,6 +117,8 @@ export interface ResolvedConsumerOptions {
   readonly liteTopics: readonly string[] | null
   readonly clustering: boolean
   readonly consumeFrom: ConsumeFrom
+  /** True if `consumeFrom` was not specified. */
+  readonly prefersFirst: boolean
   readonly allocation: AllocationStrategy
   readonly concurrency: number
   /** null for no limit. */
@@ -159,6 +164,7 @@ export function resolveConsumerOptions(options: PushConsumerOptions): ResolvedCo
     liteTopics,
     clustering,
     consumeFrom: options.consumeFrom ?? 'last',
+    prefersFirst: options.consumeFrom === undefined,
     allocation: options.allocation ?? averageAllocation,
     concurrency: integer('concurrency', options.concurrency, 20, 1),
     ...ratesOf(options),

@@ -9,8 +9,9 @@ import type { Message } from '../message/outgoing.ts'
 import { integer } from '../options.ts'
 import type { Producer } from '../send/producer.ts'
 import type { ProducerParts, SendOptions } from '../send/producerParts.ts'
-import type { SendResult } from '../send/sendRequest.ts'
+import type { FindEarlier, SendResult } from '../send/sendRequest.ts'
 import type { EveryOptions, JobOptions } from './clientOptions.ts'
+import { duplicateElsewhere } from './duplicates.ts'
 
 /** Default deduplication window, ms. */
 const DEDUPLICATION_MS = 3_600_000
@@ -39,6 +40,7 @@ export class Jobs {
     const fields: Record<string, string> = {}
     if (options.priority !== undefined) fields['priority'] = String(options.priority)
     let sending: SendOptions = options
+    let findEarlier: FindEarlier | undefined
     if (key !== undefined) {
       if (typeof key !== 'string' || key === '')
         throw badArgument('deduplicationKey must be a non-empty string')
@@ -51,9 +53,13 @@ export class Jobs {
         return near[this.#nextQueue++ % near.length]!
       }
       sending = hasQueue ? others : { ...others, selectQueue }
+      if (hasQueue)
+        findEarlier = (target, id) => duplicateElsewhere(this.#parts.instance, target, id, fields)
     }
     const marks = { sysFlag: 0, properties, request: { code: JobRequestCode.SEND_JOB, fields } }
-    const result = await this.#parts.sendMarked(message, sending, marks).catch(explainUnsupported)
+    const result = await this.#parts
+      .sendMarked(message, sending, marks, findEarlier)
+      .catch(explainUnsupported)
     return key === undefined ? result : { isDuplicate: false, ...result }
   }
 

@@ -104,6 +104,7 @@ export class PopLoop {
       ...call,
       retriesFirst: !orderly,
       fromNext: !orderly,
+      prefersFirst: options.prefersFirst,
       subscription,
       clientId
     })

@@ -21,9 +21,9 @@ const OFFSET_CALL_TIMEOUT_MS = 5_000
 export interface OffsetStore {
   /**
    * Returns the stored offset; null if the group has none for this queue. Rejects if it is unknown
-   * at present.
+   * at present. With `prefersFirst`, brokers return the first offset of a queue that is still whole.
    */
-  read(queue: MessageQueue): Promise<number | null>
+  read(queue: MessageQueue, prefersFirst?: boolean): Promise<number | null>
   update(queue: MessageQueue, offset: number): void
   /** Returns the latest updated offset, else null. */
   current(queue: MessageQueue): number | null
@@ -53,8 +53,9 @@ export class RemoteOffsetStore implements OffsetStore {
     this.#group = group
   }
 
-  async read(queue: MessageQueue): Promise<number | null> {
-    return queryOffset(this.#instance, this.#group, queue)
+  async read(queue: MessageQueue, prefersFirst = false): Promise<number | null> {
+    const fields = { prefersFirst: prefersFirst || null }
+    return (await requestProgress(this.#instance, this.#group, queue, fields))?.offset ?? null
   }
 
   update(queue: MessageQueue, offset: number): void {

@@ -70,6 +70,8 @@ export interface PopCall {
   readonly retriesFirst?: boolean
   /** For priorities: whether a new group that starts at the end also skips the last message. */
   readonly fromNext?: boolean
+  /** Whether such a group starts at the first message instead, if the queue still has it. */
+  readonly prefersFirst?: boolean
 }
 
 /**
@@ -104,6 +106,7 @@ export async function pop(
       maxKeys: call.maxKeys,
       retriesFirst: call.retriesFirst || null,
       fromNext: call.fromNext || null,
+      prefersFirst: call.prefersFirst || null,
       bname: target.brokerName
     },
     { timeoutMs: call.waitMs + RESPONSE_MARGIN_MS }

@@ -33,7 +33,7 @@ import { recallMessage } from './recall.ts'
 import { type RequestOptions, sendAndAwaitReply } from './requesting.ts'
 import { failedReply, isExpired, Requests, replyTo } from './requests.ts'
 import { fixedQueue, type QueueChoice, roundRobin, Sender, selectedQueue } from './sender.ts'
-import { type SendParts, type SendResult, singleParts } from './sendRequest.ts'
+import { type FindEarlier, type SendParts, type SendResult, singleParts } from './sendRequest.ts'
 
 /** Maximum number of topics that are batched. Messages of further topics are sent individually. */
 const BATCHED_TOPICS_MAX = 1_000
@@ -436,7 +436,8 @@ export class Producer {
   protected async sendMarked(
     message: Message,
     options: SendOptions,
-    marks: MessageMarks | null = null
+    marks: MessageMarks | null = null,
+    findEarlier?: FindEarlier
   ): Promise<SendResult> {
     this.#checkStarted()
     checkMessage(message)
@@ -444,7 +445,7 @@ export class Producer {
     checkSignal(options.signal)
     return this.#traced([message], ([traced]) => {
       const prepared = this.#prepare(traced!, false, marks)
-      const own = marks?.request === undefined ? {} : { request: marks.request }
+      const own = marks?.request === undefined ? {} : { request: marks.request, findEarlier }
       return this.#track(1, prepared.body.length, options, () =>
         this.#deliver({ ...this.#single(prepared), ...own }, message, options)
       )

@@ -3,7 +3,7 @@ import type { MessageQueue } from '../cluster/queue.ts'
 import type { Message, MessageMarks, PreparedMessage } from '../message/outgoing.ts'
 import type { ResolvedProducerOptions } from './producerOptions.ts'
 import type { Sender } from './sender.ts'
-import type { SendResult } from './sendRequest.ts'
+import type { FindEarlier, SendResult } from './sendRequest.ts'
 
 /** Options for sending one message or batch. */
 export interface SendOptions {
@@ -35,5 +35,10 @@ export interface ProducerParts {
   newId(): string
   /** Does not compress. */
   prepare(message: Message, marks: MessageMarks): PreparedMessage
-  sendMarked(message: Message, options: SendOptions, marks: MessageMarks): Promise<SendResult>
+  sendMarked(
+    message: Message,
+    options: SendOptions,
+    marks: MessageMarks,
+    findEarlier?: FindEarlier
+  ): Promise<SendResult>
 }

@@ -67,7 +67,11 @@ export interface SendParts {
   readonly reconsumeTimes: number
   readonly maxReconsumeTimes: number | null
   readonly request?: OwnRequest
+  readonly findEarlier?: FindEarlier | undefined
 }
+
+/** Runs before each attempt. If it resolves to a result, the send ends with that instead. */
+export type FindEarlier = (target: MessageQueue, uniqueKeys: string) => Promise<SendResult | null>
 
 export function singleParts(message: PreparedMessage, bornTimestamp: number): SendParts {
   return {
@@ -121,7 +125,7 @@ export function sendCommand(
 export function readSendResponse(
   address: string,
   response: RemotingCommand,
-  parts: SendParts,
+  parts: Pick<SendParts, 'uniqueKeys'>,
   queue: MessageQueue
 ): SendResult {
   const status = STATUS.get(response.code)

@@ -108,6 +108,10 @@ export class Sender {
           }
         }
         avoidBroker = queue.brokerName
+        if (parts.findEarlier !== undefined) {
+          const earlier = await parts.findEarlier(queue, parts.uniqueKeys)
+          if (earlier !== null) return earlier
+        }
         const timeoutMs = Math.min(this.#options.sendTimeoutMs, leftMs)
         return await this.#attempt(parts, queue, address, timeoutMs)
       } catch (thrown) {

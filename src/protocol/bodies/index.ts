@@ -115,9 +115,11 @@ export {
   CHANGE_KEY,
   GET_KEY_PROGRESS,
   isOrderedByKey,
+  KEYLESS_ORDER,
   KeyInfo,
   KeyProgress,
-  ORDER_BY
+  ORDER_BY,
+  ordersKeylessByQueue
 } from './keyed.ts'
 export {
   BrokerLiteInfo,

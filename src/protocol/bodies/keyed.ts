@@ -21,8 +21,21 @@ export function isOrderedByKey(attributes: Readonly<Record<string, string>> | un
   return attributes?.[ORDER_BY] === 'KEY'
 }
 
+/**
+ * Attribute of topics that are ordered by key. `QUEUE`, the default, keeps messages without a key
+ * in the order of their queue; `NONE` leaves them unordered.
+ */
+export const KEYLESS_ORDER = 'order.keyless'
+
+/** Returns whether the queue is the key of a message that has none. */
+export function ordersKeylessByQueue(
+  attributes: Readonly<Record<string, string>> | undefined
+): boolean {
+  return attributes?.[KEYLESS_ORDER] !== 'NONE'
+}
+
 const keyInfoFields = {
-  /** The message group; `@` and the message's position in the log if it has none. */
+  /** The message group. Without one, `@queue-` and the queue id, or `@` and the log position. */
   key: text(),
   /**
    * HELD: its retries are exhausted. RETRYING: a delivery failed. SLOW: a delivery has taken longer

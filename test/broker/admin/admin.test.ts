@@ -143,7 +143,7 @@ t.test('topics', async t => {
       ['Q', '+message.type=A,+message.type=B', 'key duplication: +message.type'],
       ['Q', '+message+type=A', 'kv string format wrong.'],
       ['Q', '+cleanup.policy=NEVER', 'value is not in set: [DELETE, COMPACTION]'],
-      ['Q', '+queue.type=BatchCQ', 'value is not in set: [SimpleCQ]'],
+      ['Q', '+queue.type=Other', 'value is not in set: [BatchCQ, SimpleCQ]'],
       ['Q', '+reserve.time=-2', `value is not in range(-1, ${Number.MAX_SAFE_INTEGER})`],
       ['Q', '+reserve.time=x', 'For input string: "x"'],
       ['A', '-reserve.time', 'attempt to delete a nonexistent key: reserve.time'],

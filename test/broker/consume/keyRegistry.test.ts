@@ -40,3 +40,14 @@ t.test('keys whose messages were deleted end in commands of bounded size', async
   t.strictSame(sizes, [2, 2, 1])
   t.equal(registry.stored, 0)
 })
+
+t.test(
+  'a message that was recorded under its own key is found after its key has changed',
+  async t => {
+    const keys = new Map([['@40', { next: 40, waiting: 1 }]])
+    const progress = { topic: 'T', group: 'G', serial: 1, cursor: 100, timeMs: 0, keys }
+    const registry = new KeyRegistry(progress, limits, 0)
+    registry.refill(40, { messages: [{ position: 40, key: '@queue-0' }], end: 100 })
+    t.strictSame(registry.find('@40')?.list, [40])
+  }
+)

@@ -172,6 +172,30 @@ t.test('order by key at one broker', async t => {
     t.strictSame([...tables.offsets.get('Plain@Plain')!.values()], [4, 3])
   })
 
+  await t.test('messages without a key keep the order of their queue, one at a time', async t => {
+    await client.use('Keyless', { 'key.max.inflight': '4' })
+    await client.put('-1 -2 a1', 0)
+    await client.put('-3', 1)
+    for (const queueId of [0, 1])
+      await client.send('Keyless', `go${queueId}`, { queueId, props: { SHARDING_KEY: 'a' } })
+    const first = await client.take()
+    t.strictSame(new Set(bodies(first)), new Set(['-1', '-3', 'a1', 'go0', 'go1']))
+    t.strictSame(await client.take(), [])
+    t.match(await client.progress(), { keys: 3 }, "Go's SHARDING_KEY is a key like any other")
+    await t.rejects(client.topic('+order.keyless=NONE'), /cannot change while/)
+    await client.done(...first)
+    t.strictSame(await client.all(), ['-2'])
+  })
+
+  await t.test('with order.keyless=NONE, messages without a key are unordered', async t => {
+    client.name = 'Unordered'
+    await client.topic('+order.by=KEY,+order.keyless=NONE')
+    await client.put('-1 -2', 0)
+    const batch = await client.take()
+    t.strictSame(bodies(batch), ['-1', '-2'])
+    await client.done(...batch)
+  })
+
   await t.test('a key with a backlog of thousands of messages blocks no other key', async t => {
     await client.use('Stuck')
     await client.put(Array.from({ length: 1_100 }, (_, i) => `a${i}`).join(' '), 0)

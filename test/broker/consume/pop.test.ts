@@ -602,6 +602,25 @@ t.test('keys of other ways to keep what is in flight change nothing', async t =>
   t.strictSame(bodies(again), ['1'], 'before the interval of a minute is over')
 })
 
+t.test('a suspended message returns without a counted retry', async t => {
+  const { client } = await start(t)
+  await topic(client, 'Later')
+  await sendAll(client, 'Later', ['a'])
+  const counts: number[] = []
+  for (const suspend of [true, false, true]) {
+    const [popped] = await client.popped('Later', { pollMs: 20_000 })
+    const { realTopic, queueId, offset, handle, message } = popped!
+    counts.push(message.reconsumeTimes)
+    const names = { consumerGroup: 'G', topic: realTopic, queueId, offset, extraInfo: handle }
+    await client.ask(RequestCode.CHANGE_MESSAGE_INVISIBLETIME, {
+      ...names,
+      invisibleTime: 0,
+      suspend
+    })
+  }
+  t.strictSame(counts, [0, 0, 1])
+})
+
 t.test('a restart keeps messages in flight, and expired ones are redelivered', async t => {
   const directory = newDirectory()
   const { broker, client } = await start(t, { storePathRootDir: directory })

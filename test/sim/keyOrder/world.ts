@@ -203,6 +203,7 @@ export class World {
         count: (queueId, from) => queues[queueId]!.length - from,
         resolve: (_queueId, offset) => offset,
         endPosition: () => this.endPosition,
+        ordersKeyless: () => false,
         units: (queueId, offset, max) =>
           this.#read(() =>
             queues[queueId]! // The store returns fewer at the end of a block.

@@ -3,7 +3,9 @@ import {
   type ConsumeQueueData,
   FRAME_BYTES_MAX,
   optionalBoolean,
+  optionalText,
   QueryConsumeQueueResponseBody,
+  type RemotingCommand,
   RequestCode,
   ResponseCode,
   requiredInt,
@@ -11,13 +13,14 @@ import {
   requiredText,
   response
 } from '../../../protocol/index.ts'
+import { queryByTag } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Handler } from '../../core/handler.ts'
 import { isTagType, type Subscription } from '../../metadata/clients/index.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
 import { messageRejection } from '../../security/auth/index.ts'
 import { subscriptionDataOf } from './clients.ts'
-import { success, systemError } from './rejections.ts'
+import { invalidParameter, success, systemError } from './rejections.ts'
 
 /**
  * VIEW_MESSAGE_BY_ID (33): sent to the address in the message id, which may be a follower by now,
@@ -41,7 +44,12 @@ const viewMessage: Handler<MetadataContext> = {
 /** Bytes of a frame reserved for the response header. */
 const HEADER_RESERVE_BYTES = 65_536
 
-/** QUERY_MESSAGE (12): by key, or by unique key with `_UNIQUE_KEY_QUERY`. */
+const NOT_FOUND = 'can not find message, maybe time range not correct'
+
+/**
+ * QUERY_MESSAGE (12): by key, or by unique key with `_UNIQUE_KEY_QUERY`. `indexType` (5.5) is K for
+ * a key, U for a unique key, or T for a tag.
+ */
 const queryMessage: Handler<MetadataContext> = {
   code: RequestCode.QUERY_MESSAGE,
   needsLeader: false,
@@ -52,14 +60,19 @@ const queryMessage: Handler<MetadataContext> = {
       optionalBoolean(fields, '_UNIQUE_KEY_QUERY') === true
         ? defaultQueryMaxNum
         : requiredInt(fields, 'maxNum')
-    const found = await broker.store.lookups.query({
+    const indexType = optionalText(fields, 'indexType') || 'K'
+    if (!['K', 'U', 'T'].includes(indexType))
+      return invalidParameter(request, `indexType is ${indexType}, allowed are K, U and T`)
+    const query = {
       topic: requiredText(fields, 'topic'),
       key: requiredText(fields, 'key'),
       maxMessages: Math.max(1, Math.min(requested, maxMsgsNumBatch)),
       beginTimestamp: requiredLong(fields, 'beginTimestamp'),
-      endTimestamp: requiredLong(fields, 'endTimestamp'),
-      includeTiered: true
-    })
+      endTimestamp: requiredLong(fields, 'endTimestamp')
+    }
+    if (indexType === 'T')
+      return tagResponse(await queryByTag(broker.store, { ...query, tag: query.key }))
+    const found = await broker.store.lookups.query({ ...query, includeTiered: true })
     const position = {
       indexLastUpdateTimestamp: String(found.lastUpdateTimestamp),
       indexLastUpdatePhyoffset: String(found.lastUpdatePhysicalOffset)
@@ -69,14 +82,28 @@ const queryMessage: Handler<MetadataContext> = {
     if (found.messages.length === 0 && incompleteRemark !== null)
       return systemError(incompleteRemark)
     if (found.messages.length === 0)
-      return response(
-        ResponseCode.QUERY_NOT_FOUND,
-        'can not find message, maybe time range not correct',
-        position
-      )
+      return response(ResponseCode.QUERY_NOT_FOUND, NOT_FOUND, position)
     const body = Buffer.concat(newestThatFit(found.messages))
     return response(ResponseCode.SUCCESS, incompleteRemark, position, body)
   }
+}
+
+function tagResponse(found: { messages: Buffer[]; isComplete: boolean }): RemotingCommand {
+  const remark = found.isComplete
+    ? null
+    : 'only the newest messages were searched: narrow the time range'
+  // Clients require these fields, although no index is involved.
+  const position = { indexLastUpdateTimestamp: '0', indexLastUpdatePhyoffset: '0' }
+  if (found.messages.length > 0)
+    return response(
+      ResponseCode.SUCCESS,
+      remark,
+      position,
+      Buffer.concat(newestThatFit(found.messages))
+    )
+  return remark === null
+    ? response(ResponseCode.QUERY_NOT_FOUND, NOT_FOUND, position)
+    : systemError(remark)
 }
 
 /** Drops the oldest messages if all together exceed a frame. */

@@ -39,7 +39,7 @@ export const updateStaticTopic: Handler<AdminContext> = {
       const mapping = mergedMapping(detail, present?.mapping)
       const rejection = topicRejection(request, requested, broker, mapping)
       if (rejection !== null) return rejection
-      const settings = { ...topicSettingsOf(requested, present), mapping }
+      const settings = topicSettingsOf(requested, broker, mapping)
       await putTopic(settings, caller, broker)
       // Sends that were accepted under the old mapping precede this command in the log.
       await broker.store.execute({ type: 'putTopic', topic: settings, ifAbsent: true })

@@ -4,10 +4,9 @@ import {
   compareText,
   type ExtFields,
   isCompacted,
-  isGroupTopic,
   isLightQueue,
   isOrderedByKey,
-  isSystemTopic,
+  KEYLESS_ORDER,
   ORDER_BY,
   optionalBoolean,
   optionalInt,
@@ -42,6 +41,7 @@ import {
   parseAttributeChanges,
   wholeNumber
 } from './attributes.ts'
+import { kindProblem } from './kindChange.ts'
 import { invalidParameter, type Ranges, rangeProblem, systemTopicText } from './rejections.ts'
 
 const RANGES: Ranges<TopicConfig> = [
@@ -50,12 +50,15 @@ const RANGES: Ranges<TopicConfig> = [
 ]
 const OFFSETS_PER_COMMAND = 1_000
 
-/** Attributes of topics (RocketMQ `TopicAttributes`). Unsupported kinds of queues are rejected. */
+/** Attributes of topics (RocketMQ `TopicAttributes`). */
 const attributeRules: AttributeRules = {
-  'queue.type': oneOf(['SimpleCQ'], false),
+  // BatchCQ selects a layout of RocketMQ's queue files. Its clients receive the same messages at the
+  // same offsets from ours.
+  'queue.type': oneOf(['BatchCQ', 'SimpleCQ'], false),
   [CLEANUP_POLICY]: oneOf(['DELETE', 'COMPACTION'], false),
   [TYPE_ATTRIBUTE]: oneOf(TOPIC_TYPES, true),
   [ORDER_BY]: oneOf(['QUEUE', 'KEY'], true),
+  [KEYLESS_ORDER]: oneOf(['QUEUE', 'NONE'], true),
   'reserve.time': wholeNumber(-1, Number.MAX_SAFE_INTEGER),
   'lite.topic.expiration': wholeNumber(-1, 43_200)
 }
@@ -120,29 +123,31 @@ export function topicRejection(
 
 /**
  * Returns the topic's new settings. `requested` contains attribute changes, such as
- * `+message.type`. Throws AttributeError.
+ * `+message.type`. `mapping` is as for `topicRejection`. Throws AttributeError, also for settings
+ * that the topic's kind forbids.
  */
 export function topicSettingsOf(
   requested: TopicConfig,
-  present: TopicSettings | undefined
+  broker: ConsumeContext,
+  mapping: QueueMapping | undefined = broker.topics.find(requested.topicName)?.mapping
 ): TopicSettings {
-  const { attributes: changes, ...settings } = requested
+  const { attributes: changes, ...others } = requested
+  const present = broker.topics.find(requested.topicName)
   const before = present === undefined ? undefined : (present.attributes ?? {})
   const attributes = alterAttributes(before, changes, attributeRules)
-  if (isOrderedByKey(attributes) && attributes[TYPE_ATTRIBUTE] === 'LITE')
-    throw new AttributeError(
-      `${ORDER_BY}=KEY is not supported for a lite parent: its lite topics are ordered`
-    )
-  return {
-    ...settings,
+  const settings = {
+    ...others,
     ...(Object.keys(attributes).length === 0 ? {} : { attributes }),
-    ...(present?.mapping === undefined ? {} : { mapping: present.mapping })
+    ...(mapping === undefined ? {} : { mapping })
   }
+  const problem = kindProblem(settings, present, broker.store)
+  if (problem !== null) throw new AttributeError(problem)
+  return settings
 }
 
 /**
- * Writes the topic to the log unless nothing changes (as 5.3). Rejects with AttributeError,
- * LimitReachedError, NotLeaderError, StoreError.
+ * Writes the topic to the log unless nothing changes (as 5.3). Rejects with LimitReachedError,
+ * NotLeaderError, StoreError.
  */
 export async function putTopic(
   settings: TopicSettings,
@@ -150,9 +155,6 @@ export async function putTopic(
   broker: ConsumeContext
 ): Promise<void> {
   const present = broker.topics.find(settings.topicName)
-  const mismatch = isCompacted(settings.attributes) ? compactionMismatch(settings) : null
-  if (mismatch !== null)
-    throw new AttributeError(`${CLEANUP_POLICY}=COMPACTION is not supported for ${mismatch}`)
   if (present === undefined) {
     if (broker.topics.isFull)
       throw new LimitReachedError(
@@ -174,16 +176,6 @@ export async function putTopic(
     perm: settings.perm,
     by: caller.address
   })
-}
-
-/** Returns the kind of the topic if its readers would miss relocated values, or null. */
-function compactionMismatch(settings: TopicSettings): string | null {
-  const { topicName, attributes, mapping } = settings
-  if (isGroupTopic(topicName) || isSystemTopic(topicName))
-    return 'retry, dead-letter and system topics'
-  if (isOrderedByKey(attributes)) return `a topic with ${ORDER_BY}=KEY`
-  if (isLiteParent(settings)) return 'a lite parent'
-  return mapping === undefined ? null : 'a static topic'
 }
 
 /**

@@ -54,11 +54,7 @@ const updateTopic: Handler<AdminContext> = {
       const requested = requestedTopic(request.extFields)
       const rejection = topicRejection(request, requested, broker)
       if (rejection !== null) return rejection
-      await putTopic(
-        topicSettingsOf(requested, broker.topics.find(requested.topicName)),
-        caller,
-        broker
-      )
+      await putTopic(topicSettingsOf(requested, broker), caller, broker)
       await broker.registration.topicsChanged([requested.topicName])
       return success()
     } catch (error) {
@@ -91,7 +87,7 @@ const updateTopicList: Handler<AdminContext> = {
       for (const requested of list) {
         const rejection = topicRejection(request, requested, broker)
         if (rejection !== null) return rejection
-        topics.push(topicSettingsOf(requested, broker.topics.find(requested.topicName)))
+        topics.push(topicSettingsOf(requested, broker))
       }
       await Promise.all(topics.map(topic => putTopic(topic, caller, broker)))
       await broker.registration.topicsChanged(topics.map(topic => topic.topicName))

@@ -26,6 +26,8 @@ const FAILURES_MAX = 10_000
  * NO_MESSAGE if the message is no longer in flight. Proxies renew messages this way: their
  * consumers acknowledge with the first handle, at any proxy.
  *
+ * With `suspend=true` (5.5), the redelivery does not count as a retry.
+ *
  * The extension `failures` is the number of failed deliveries to count at redelivery instead of
  * one: gateways requeue messages that no client has seen. `gateway` names the gateway that holds
  * the message, as in POP_MESSAGE. An ordering key records the `reason` and `stack` of its failure.

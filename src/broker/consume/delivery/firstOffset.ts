@@ -3,11 +3,17 @@ import type { PopQueueRef } from '../../../store/index.ts'
 import { isYoungQueue, precedesTopic, recentForkOffset } from '../../metadata/groups/index.ts'
 import type { ConsumeContext } from '../context.ts'
 
+/**
+ * Whether a group without an offset begins at the end. With `ifTrimmed`, it does so only in a queue
+ * that has lost its first message.
+ */
+export type FromMax = boolean | 'ifTrimmed'
+
 /** Returns where a group without an offset begins in a queue. See `PopRequest` for the flags. */
 export async function firstOffset(
   { store, config }: Pick<ConsumeContext, 'config' | 'store'>,
   { group, topic, queueId }: PopQueueRef,
-  fromMax: boolean,
+  fromMax: FromMax,
   fromNext = false
 ): Promise<number> {
   const minOffset = store.queues.minOffset(topic, queueId)
@@ -15,6 +21,7 @@ export async function firstOffset(
     return minOffset
   // gRPC clients cannot request the earliest offset, and would receive only part of the table.
   if (store.tables.compacted.has(topic)) return minOffset
+  if (fromMax === 'ifTrimmed' && store.queues.isUntrimmed(topic, queueId)) return minOffset
   const queue = { topic, queueId }
   if (config.values.initPopOffsetByCheckMsgInMem && (await isYoungQueue(store, queue)))
     return minOffset

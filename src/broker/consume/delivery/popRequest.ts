@@ -11,6 +11,7 @@ import {
 import type { Connection, RequestHead } from '../../../remoting/index.ts'
 import type { MessageFilter } from '../../../store/index.ts'
 import type { Caller } from '../../core/handler.ts'
+import type { FromMax } from './firstOffset.ts'
 
 /** One POP_MESSAGE or NOTIFICATION while it is handled or held, with the fields of its header. */
 export class PopRequest implements RequestHead {
@@ -30,7 +31,7 @@ export class PopRequest implements RequestHead {
   /** The client's wall clock, ms. */
   readonly bornMs: number
   /** Makes a group without an offset begin at the end of the queue. */
-  readonly fromMax: boolean
+  readonly fromMax: FromMax
   /**
    * With `fromMax`, starts after the last message of a queue. RocketMQ starts with that message.
    */
@@ -78,7 +79,8 @@ export class PopRequest implements RequestHead {
     this.invisibleMs = optionalLong(fields, 'invisibleTime') ?? 0
     this.pollMs = requiredLong(fields, 'pollTime')
     this.bornMs = (optionalLong(fields, 'bornTime') ?? 0) || wallMs
-    this.fromMax = (optionalInt(fields, 'initMode') ?? 0) !== 0
+    const fromMax = (optionalInt(fields, 'initMode') ?? 0) !== 0
+    this.fromMax = fromMax && (optionalText(fields, 'prefersFirst') === 'true' ? 'ifTrimmed' : true)
     this.fromNext = optionalText(fields, 'fromNext') === 'true'
     this.subscription = optionalText(fields, 'exp') || null
     this.expressionType = optionalText(fields, 'expType')

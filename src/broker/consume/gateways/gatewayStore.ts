@@ -12,6 +12,7 @@ import {
   type GatewayHead,
   type GatewayMessage,
   GatewayStored,
+  hasPriorities,
   MessageProperty,
   queueOfPriority,
   type RemotingCommand,
@@ -19,7 +20,6 @@ import {
   response,
   SystemTopic,
   TopicPerm,
-  topicTypeOf,
   Version
 } from '../../../protocol/index.ts'
 import {
@@ -357,9 +357,7 @@ class GatewayRequest {
     // MQTT bodies may be empty.
     if (!intake.scan(properties, 0, properties.length, body.length, true)) return ILLEGAL
     const { priority } = intake.properties
-    const isByPriority =
-      topicTypeOf(topic) === 'PRIORITY' && topic.mapping === undefined && priority >= 0
-    const queueId = isByPriority
+    const queueId = hasPriorities(topic)
       ? queueOfPriority(priority, topic.writeQueueNums)
       : this.#broker.topics.queueFor(topic, message.spread)
     if (queueId === null) return MOVED

@@ -1,6 +1,7 @@
 import type { Clock } from '../../../platform/index.ts'
 import { type Failure, retriesOf } from '../../../protocol/index.ts'
 import type { GroupSettings, KeyedChange, StoreTables } from '../../../store/index.ts'
+import type { FromMax } from '../delivery/firstOffset.ts'
 import type { RegistryLimits } from './keyRegistry.ts'
 import type { TopicLog } from './topicLog.ts'
 
@@ -36,7 +37,7 @@ export interface KeyedHost {
   /** Returns the wall clock time in ms. */
   wallMs(): number
   /** Returns where a group without an offset begins in a queue. */
-  firstOffset(queueId: number, fromMax: boolean): Promise<number>
+  firstOffset(queueId: number, fromMax: FromMax): Promise<number>
   /** Returns whether the group must first finish deliveries of another mode. */
   isChangingOver(): boolean
   /** Returns whether the group may have records of more keys. */

@@ -7,7 +7,7 @@ import {
 import { DueQueue } from '../../core/due/index.ts'
 import { Key, type Worker } from './key.ts'
 import { ReadyKeys } from './readyKeys.ts'
-import type { Slice } from './topicLog.ts'
+import { type Slice, soleKey } from './topicLog.ts'
 
 /** Bounds on the leader's memory for one group and topic. */
 export interface RegistryLimits {
@@ -129,7 +129,8 @@ export class KeyRegistry {
       if (key.resume >= from && key.resume <= end) resuming.add(key)
     const full = new Set<Key>()
     for (const { position, key: name } of messages) {
-      const key = this.#keys.get(name)
+      // Older versions recorded a message under its own key unless it had `__SHARDINGKEY`.
+      const key = this.#keys.get(soleKey(position)) ?? this.#keys.get(name)
       if (key === undefined || !resuming.has(key) || full.has(key) || position < key.resume)
         continue
       if (this.#list(key, position)) continue

@@ -14,6 +14,7 @@ import type { Handler } from '../../core/handler.ts'
 import { Yielder } from '../../core/largeResponses.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
+import { shortName } from '../../core/shortName.ts'
 import type { ConsumeContext } from '../context.ts'
 import { checkPop } from '../delivery/checks.ts'
 import type {
@@ -37,7 +38,6 @@ import { policyOf } from './host.ts'
 import { messageState } from './messageState.ts'
 import { acknowledge, hold, pause, renew } from './operations.ts'
 import { keyLag, keyMetrics, keyProgress } from './progress.ts'
-import { keyNamed } from './topicLog.ts'
 
 /**
  * Maximum number of keys with open messages across all groups. A new leader loads a group's keys in
@@ -249,7 +249,7 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
   }
 
   blockersOf(key: string): number[] {
-    const name = keyNamed(() => key, 0)
+    const name = shortName(key)
     return [...this.#table.all()].flatMap(
       ({ keys }) => keys.get(name)?.out?.messages[0]?.position ?? []
     )

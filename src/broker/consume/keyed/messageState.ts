@@ -1,8 +1,9 @@
+import { ordersKeylessByQueue } from '../../../protocol/index.ts'
 import { firstOpen, type KeyedProgress } from '../../../store/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { MessageState, QueuePosition, Tracked } from '../delivery/mode.ts'
 import { isPassed, messageIdAt, wallMsOf } from '../delivery/queueProgress.ts'
-import { keyNamed } from './topicLog.ts'
+import { keylessName, keyNamed, soleKey } from './topicLog.ts'
 
 /** Returns the state of a message from the record of its key. */
 export function messageState(
@@ -12,7 +13,11 @@ export function messageState(
   broker: Pick<ConsumeContext, 'store' | 'storeHost'>
 ): MessageState {
   const position = message.physicalOffset
-  const key = keyNamed(name => message.properties.get(name), position)
+  const isByQueue = ordersKeylessByQueue(broker.store.tables.topics.get(at.topic)?.attributes)
+  const key = keys.has(soleKey(position))
+    ? soleKey(position)
+    : (keyNamed(name => message.properties.get(name)) ??
+      keylessName(isByQueue, at.queueId, position))
   const record = keys.get(key)
   const out = record?.out?.isVoid === true ? undefined : record?.out
   const index = out?.messages.findIndex(each => each.position === position) ?? -1

@@ -1,9 +1,11 @@
 import { getQueueId, getQueueOffset } from '../../../protocol/index.ts'
 import type { KeyMessage } from '../../../store/index.ts'
+import type { FromMax } from '../delivery/firstOffset.ts'
 import type { KeyedHost, KeyPolicy } from './host.ts'
 import type { Key, Worker } from './key.ts'
 import { RETRY_MS } from './keyReader.ts'
 import type { KeyRegistry } from './keyRegistry.ts'
+import { QUEUE_KEY_PREFIX } from './topicLog.ts'
 
 /**
  * Byte limits: a response accepts no further message beyond the first, and a round no further pop
@@ -20,7 +22,7 @@ export interface KeyedPop {
   readonly invisibleMs: number
   readonly attempt: string | undefined
   readonly gateway: number | undefined
-  readonly fromMax: boolean
+  readonly fromMax: FromMax
   readonly mayWait: boolean
   /** Returns whether a message passes the pop's filter. Others count as done. */
   accepts(stored: Buffer): boolean
@@ -139,8 +141,10 @@ export class RoundSelector {
   async #next(key: Key, request: KeyedPop, capacity: number, bytesMax: number): Promise<Buffer[]> {
     const registry = this.#registry
     const stored: Buffer[] = []
-    // A gateway divides a response among its clients.
-    const most = request.gateway === undefined ? Math.min(capacity, this.#policy.inFlight) : 1
+    // A gateway divides a response among its clients, and a client cannot tell that messages without
+    // a key belong together.
+    const isSingle = request.gateway !== undefined || key.name.startsWith(QUEUE_KEY_PREFIX)
+    const most = isSingle ? 1 : Math.min(capacity, this.#policy.inFlight)
     while (stored.length < most && this.#bytes < bytesMax && !this.isFull) {
       const i = stored.length
       const position = registry.positionOf(key, i)

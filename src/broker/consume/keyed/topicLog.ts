@@ -1,4 +1,10 @@
-import { ByteRange, findProperty, getPropertiesRange, orderKeyOf } from '../../../protocol/index.ts'
+import {
+  ByteRange,
+  findProperty,
+  getPropertiesRange,
+  orderKeyOf,
+  ordersKeylessByQueue
+} from '../../../protocol/index.ts'
 import type { QueueUnit, Store } from '../../../store/index.ts'
 import { shortName } from '../../core/shortName.ts'
 
@@ -24,6 +30,8 @@ export interface TopicLog {
    * the message. Rejects if it cannot be read now.
    */
   message(position: number): Promise<Buffer | null>
+  /** Returns whether the queue is the key of a message that has none. */
+  ordersKeyless(): boolean
   /** Renews the time that `message` may wait for tiered storage. */
   beginRound?(): void
 }
@@ -44,6 +52,7 @@ export function topicLog(store: Store, topic: string): TopicLog {
     beginRound() {
       wait = store.lookups.bucketWait()
     },
+    ordersKeyless: () => ordersKeylessByQueue(store.tables.topics.get(topic)?.attributes),
     queueIds: () => store.queues.queueIds(topic),
     minOffset: queueId => store.queues.minOffset(topic, queueId),
     maxOffset: queueId => store.queues.maxOffset(topic, queueId),
@@ -128,13 +137,16 @@ export async function readSlice(
   }
   units.sort((a, b) => a.position - b.position)
   const messages: { position: number; key: string }[] = []
+  const ordersKeyless = log.ordersKeyless()
   let bytes = 0
   for (const { position, size, queueId, offset } of units) {
     if (position >= end) break
     if (bytes >= SLICE_BYTES) return { messages, end: position }
     try {
       const stored = await log.message(position)
-      if (stored !== null) messages.push({ position, key: keyOf(stored, position) })
+      const fallback = keylessName(ordersKeyless, queueId, position)
+      if (stored !== null)
+        messages.push({ position, key: keyNamed(propertyOf(stored)) ?? fallback })
     } catch (error) {
       if (bytes === 0) throw error
       return { messages, end: position }
@@ -147,20 +159,30 @@ export async function readSlice(
 
 const range = new ByteRange()
 
-function keyOf(stored: Buffer, position: number): string {
+function propertyOf(stored: Buffer): (name: string) => string | undefined {
   getPropertiesRange(stored, 0, range)
   const { start, end } = range
-  return keyNamed(
-    name =>
-      findProperty(stored, start, end, Buffer.from(name), range)
-        ? stored.toString('utf8', range.start, range.end)
-        : undefined,
-    position
-  )
+  return name =>
+    findProperty(stored, start, end, Buffer.from(name), range)
+      ? stored.toString('utf8', range.start, range.end)
+      : undefined
 }
 
-/** Returns a message's key from its properties. One without any gets a key of its own. */
-export function keyNamed(property: (name: string) => string | undefined, position: number): string {
+/** Returns a message's key from its properties; undefined if it has none. */
+export function keyNamed(property: (name: string) => string | undefined): string | undefined {
   const key = orderKeyOf(property)
-  return key === undefined ? `@${position}` : shortName(key)
+  return key === undefined ? undefined : shortName(key)
+}
+
+/** Prefix of the key that the messages without a key share in one queue. */
+export const QUEUE_KEY_PREFIX = '@queue-'
+
+/** Returns the key that the broker gives to a message without one. */
+export function keylessName(isByQueue: boolean, queueId: number, position: number): string {
+  return isByQueue ? `${QUEUE_KEY_PREFIX}${queueId}` : soleKey(position)
+}
+
+/** Returns the key that only the message at this position has. */
+export function soleKey(position: number): string {
+  return `@${position}`
 }

@@ -132,7 +132,8 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
   }
 
   async extend(change: InvisibleChange): Promise<RemotingCommand> {
-    const { queue, offset, handle, invisibleMs, keepsHandle, failures, gateway } = change
+    const { queue, offset, handle, invisibleMs, keepsHandle, gateway } = change
+    const failures = change.suspends ? 0 : change.failures
     const { broker } = this
     const inFlight = broker.term.get(InFlight)
     const wallMs = broker.store.dates.wallMs()

@@ -182,7 +182,9 @@ export class PopReader {
       if (this.#positions.next(queue) >= 0) continue
       await this.#positions.exclusively(queue, async () => {
         // A damaged queue must not block the others.
-        const first = await firstOffset(this.#broker, queue, true, pop.fromNext).catch(() => null)
+        const first = await firstOffset(this.#broker, queue, pop.fromMax, pop.fromNext).catch(
+          () => null
+        )
         if (first === null || this.#positions.next(queue) >= 0) return
         const command = this.#moveCommand(pop, taken, queue, -1, first)
         this.#propose(taken, queue, first, command)?.catch(() => {})

@@ -1,4 +1,5 @@
 import {
+  hasPriorities,
   MessageRequestModeSerializeWrapper,
   ORDER_BY,
   QueryAssignmentRequestBody,
@@ -7,8 +8,7 @@ import {
   RequestCode,
   ResponseCode,
   response,
-  SetMessageRequestModeRequestBody,
-  topicTypeOf
+  SetMessageRequestModeRequestBody
 } from '../../../protocol/index.ts'
 import { REQUEST_MODES, type RequestMode } from '../../../store/index.ts'
 import type { Handler } from '../../core/handler.ts'
@@ -44,8 +44,7 @@ function queryAssignment(routes: SubscribeRoutes): Handler<MetadataContext> {
       if (request.extFields?.['orderOnly'] === 'true') {
         const topic = broker.topics.find(body.topic)
         const orderBy = topic?.attributes?.[ORDER_BY] ?? 'QUEUE'
-        const hasPriorities = topicTypeOf(topic) === 'PRIORITY' && topic?.mapping === undefined
-        const more = hasPriorities ? { priorities: 'true' } : {}
+        const more = hasPriorities(topic) ? { priorities: 'true' } : {}
         return response(ResponseCode.SUCCESS, null, { orderBy, ...more })
       }
       const { mode, popShareQueueNum } = modeOf(broker, body.topic, body.consumerGroup)

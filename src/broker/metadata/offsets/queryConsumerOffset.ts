@@ -18,7 +18,8 @@ import { isYoungQueue, precedesTopic, recentForkOffset } from '../groups/index.t
  * error as "no offset" and skip to the end of the queue.
  *
  * With the extension `inFlight=true`, the response body lists the offsets that were popped but not
- * acknowledged (`OffsetsInFlight`).
+ * acknowledged (`OffsetsInFlight`). With `prefersFirst=true`, a new group starts at the first message
+ * of a queue that still has it, however old it is.
  */
 export const queryConsumerOffset: Handler<MetadataContext> = {
   code: RequestCode.QUERY_CONSUMER_OFFSET,
@@ -31,12 +32,18 @@ export const queryConsumerOffset: Handler<MetadataContext> = {
     const queueId = requiredInt(request.extFields, 'queueId')
     const reportsNotFound = optionalBoolean(request.extFields, 'setZeroIfNotFound') === false
     let offset: number
-    let isYoung: boolean
+    let startsAtFirst: boolean
     let afterFork: number | null = null
     try {
       offset = await broker.offsets.query(group, topic, queueId)
-      isYoung =
-        offset < 0 && !reportsNotFound && (await isYoungQueue(broker.store, { topic, queueId }))
+      const { store } = broker
+      const prefersFirst = optionalBoolean(request.extFields, 'prefersFirst') === true
+      startsAtFirst =
+        offset < 0 &&
+        !reportsNotFound &&
+        (store.tables.compacted.has(topic) ||
+          (prefersFirst && store.queues.isUntrimmed(topic, queueId)) ||
+          (await isYoungQueue(store, { topic, queueId })))
       const from = broker.consumers.find(group)?.consumeFromWhere
       if (offset < 0 && !reportsNotFound && from === 'CONSUME_FROM_LAST_OFFSET')
         afterFork = await recentForkOffset(broker.store, { topic, queueId })
@@ -68,8 +75,8 @@ export const queryConsumerOffset: Handler<MetadataContext> = {
         'Not found, do not set to zero, maybe this group boot first'
       )
     // A new group on a recently created queue starts at its beginning, regardless of what the
-    // consumer requested.
-    if (isYoung || precedesTopic(broker.store, group, topic)) {
+    // consumer requested. So it does on a compacted one, or it would get only part of the table.
+    if (startsAtFirst || precedesTopic(broker.store, group, topic)) {
       const first = Math.max(0, broker.store.queues.minOffset(topic, queueId))
       return response(ResponseCode.SUCCESS, null, { offset: String(first) })
     }

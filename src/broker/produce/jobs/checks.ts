@@ -1,4 +1,4 @@
-import { isGroupTopic, ResponseCode, topicTypeOf } from '../../../protocol/index.ts'
+import { featureProblem, ResponseCode } from '../../../protocol/index.ts'
 import type { TopicSettings } from '../../../store/index.ts'
 import type { SendRejection } from '../intake/index.ts'
 
@@ -16,22 +16,23 @@ export function keyRejection(option: string, key: string): SendRejection | null 
 }
 
 /**
- * Returns why a topic accepts no jobs with this priority, or null. `topic` is undefined if it does
- * not exist yet; `priority` is null for none.
+ * Returns why a topic does not support the feature or the priority, or null. `topic` is undefined
+ * if it does not exist yet; `feature` and `priority` are null for none.
  */
 export function topicRejection(
   name: string,
   topic: TopicSettings | undefined,
+  feature: 'deduplication' | 'recurringJob' | null,
   priority: number | null
 ): SendRejection | null {
-  if (isGroupTopic(name) || topic?.mapping !== undefined)
-    return illegal(
-      `${name} is a static, retry or dead-letter topic: these have no priorities, deduplication or recurring jobs`
-    )
+  const kinded = topic ?? { topicName: name }
+  const problem = feature === null ? null : featureProblem(kinded, feature)
+  if (problem !== null) return illegal(problem)
   if (priority === null) return null
-  if (topic === undefined || topicTypeOf(topic) !== 'PRIORITY')
+  const noPriorities = featureProblem(kinded, 'priority')
+  if (topic === undefined || noPriorities !== null)
     return illegal(
-      `the topic ${name} has no priorities: create one with a queue for each, as by mqadmin updateTopic -t ${name} -r 10 -w 10 -a +message.type=PRIORITY`
+      `the topic ${name} has no priorities: create one with a queue for each, as by mqadmin updateTopic -t ${name} -r 10 -w 10 -a +message.type=PRIORITY. ${noPriorities}`
     )
   const highest = Math.min(topic.readQueueNums, topic.writeQueueNums) - 1
   if (priority >= 0 && priority <= highest) return null

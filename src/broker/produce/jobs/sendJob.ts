@@ -10,7 +10,8 @@ import {
   type RemotingCommand,
   ResponseCode,
   requiredLong,
-  requiredText
+  requiredText,
+  response
 } from '../../../protocol/index.ts'
 import type { Store } from '../../../store/index.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
@@ -28,7 +29,7 @@ const REPEATED_WITHIN_MS = 120_000
 /** Interval for polling an entry whose outcome is unknown, in ms. */
 const OUTCOME_POLL_MS = 100
 
-/** Creates the handler of SEND_JOB. */
+/** Creates the handler of SEND_JOB. With `lookUpOnly`, it reports a duplicate and stores nothing. */
 export function sendJob(path: SendPath): Handler<ProduceContext> {
   /** A send must see what earlier sends with the same key have stored. */
   const mutex = new KeyedMutex()
@@ -41,8 +42,9 @@ export function sendJob(path: SendPath): Handler<ProduceContext> {
       const priority = optionalInt(fields, 'priority')
       const key = optionalText(fields, 'deduplicationKey')
       const withinMs = key === null ? 0 : requiredLong(fields, 'withinMs')
+      const feature = key === null ? null : 'deduplication'
       const rejection =
-        topicRejection(topic, broker.topics.find(topic), priority) ??
+        topicRejection(topic, broker.topics.find(topic), feature, priority) ??
         (key === null ? null : (keyRejection('deduplicationKey', key) ?? tooLong(withinMs, broker)))
       if (rejection !== null) return path.responses.rejection(rejection, original.version)
       // A delayed message loses its priority, but keeps the queue.
@@ -50,6 +52,13 @@ export function sendJob(path: SendPath): Handler<ProduceContext> {
       const request = { ...original, extFields: { ...fields, ...queue, m: 'false' } }
       if (key === null) return sendWith(path, request, caller, broker, null)
       const name = markerName('sent', topic, key)
+      if (optionalText(fields, 'lookUpOnly') === 'true')
+        return mutex.run(name, async () => {
+          const first = await duplicateOf(broker.store, { name, withinMs }, null)
+          return first === null
+            ? response(ResponseCode.QUERY_NOT_FOUND)
+            : responseOf(first, path, broker)
+        })
       return mutex.run(name, () => sendOnce(path, request, caller, broker, { name, withinMs }))
     }
   }
@@ -71,6 +80,26 @@ export async function firstOf(store: Store, name: string, sinceMs = 0): Promise<
   return storedSend(message, 0)
 }
 
+function searchStartMs(store: Store, withinMs: number): number {
+  return Math.max(0, store.dates.storeMs() - Math.max(withinMs, REPEATED_WITHIN_MS))
+}
+
+/** Resolves to the earlier send that makes the one with the id `ownId` a duplicate, or null. */
+async function duplicateOf(
+  store: Store,
+  { name, withinMs }: { name: string; withinMs: number },
+  ownId: string | null
+): Promise<StoredSend | null> {
+  const nowMs = store.dates.storeMs()
+  const first = await firstOf(store, name, searchStartMs(store, withinMs))
+  // Markers remain when their topic is deleted.
+  if (first === null || store.tables.topicEpochs.isDeleted(first.topic, first.physicalOffset))
+    return null
+  if (first.key === ownId) return first
+  const isRecent = first.storeTimestamp > nowMs - withinMs
+  return isRecent && !(await wasCancelled(store, { ...first, messageId: first.key })) ? first : null
+}
+
 /**
  * Stores the message after its marker, unless the marker exists. Resolves when the outcome is
  * known.
@@ -88,26 +117,19 @@ async function sendOnce(
   const ownId = properties.get(MessageProperty.UNIQ_KEY)
   if (ownId === undefined)
     return path.responses.rejection(illegal('the message has no UNIQ_KEY'), request.version)
-  const nowMs = store.dates.storeMs()
-  const sinceMs = Math.max(0, nowMs - Math.max(withinMs, REPEATED_WITHIN_MS))
-  const first = await firstOf(store, name, sinceMs)
-  // Markers remain when their topic is deleted.
-  if (first !== null && !store.tables.topicEpochs.isDeleted(first.topic, first.physicalOffset)) {
-    const isRecent = first.storeTimestamp > nowMs - withinMs
-    const copy = { ...first, messageId: first.key }
-    if (first.key === ownId || (isRecent && !(await wasCancelled(store, copy))))
-      return responseOf(first, path, broker)
-  }
+  const first = await duplicateOf(store, { name, withinMs }, ownId)
+  if (first !== null) return responseOf(first, path, broker)
+  const sinceMs = searchStartMs(store, withinMs)
   await holdLog(store, store.lookups.endPosition, Math.max(withinMs, REPEATED_WITHIN_MS))
   const accepted: [Parameters<Append>[1], Promise<AppendResult>][] = []
-  const response = await sendWith(path, request, caller, broker, (message, waiter) => {
+  const immediate = await sendWith(path, request, caller, broker, (message, waiter) => {
     // Only in the term of the search: another leader may have stored the key since.
     const result = term.tryAppend([markerRecord(name, storeHost), message], { commands: [] })
     if (typeof result === 'string') return result
     accepted.push([waiter, result])
     return null
   })
-  if (accepted[0] === undefined) return response
+  if (accepted[0] === undefined) return immediate
   const [waiter, result] = accepted[0]
   const outcome = await result
   if (outcome.stored) {

@@ -27,8 +27,8 @@ import {
   type LightNames,
   type SendRejection
 } from '../intake/index.ts'
-import { hasLowestPriority } from './lowestPriority.ts'
 import type { OpenSends } from './openSends.ts'
+import { hasLowestPriority, liteTopicRejection } from './ownClient.ts'
 import type { SendResponses } from './responses.ts'
 import { BatchSendWaiter, type SendOutcome, type SendWaiter } from './waiters.ts'
 
@@ -154,6 +154,7 @@ function readBatch(
     if (messages.length === 0 && hasLowestPriority(header, topic, properties)) queueId = 0
     const rejection =
       intake.senderRejection(topic, target) ??
+      liteTopicRejection(header, topic, properties) ??
       intake.typeRejection(topic) ??
       intake.check(topic, queueId, false, IN_BATCH)
     if (rejection !== null) return rejection

@@ -21,8 +21,8 @@ import { AT_ONCE, Intake, LIGHT_OFF, LightNames, SENT } from '../intake/index.ts
 import { recallHandle } from '../intake/recallHandle.ts'
 import { isHalf } from '../transaction/half.ts'
 import { type BatchSender, type NotPut, putBatch, type SendTarget } from './batch.ts'
-import { hasLowestPriority } from './lowestPriority.ts'
 import { OpenSends } from './openSends.ts'
+import { hasLowestPriority, liteTopicRejection } from './ownClient.ts'
 import { keptRemark, SendResponses } from './responses.ts'
 import type { StoredSend } from './storedSend.ts'
 import { SendWaiter } from './waiters.ts'
@@ -146,6 +146,7 @@ export class SendPath implements BatchSender {
     const queueId = hasLowestPriority(header, topic, properties) ? 0 : target.queueId
     const rejection =
       intake.senderRejection(topic, target) ??
+      liteTopicRejection(header, topic, properties) ??
       intake.check(topic, queueId, isHalf(header, properties), rules)
     if (rejection !== null) return this.responses.rejection(rejection, header.version)
     const lightAt = this.light.name(properties, topic)

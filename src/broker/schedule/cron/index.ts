@@ -1,1 +1,2 @@
+export { jobNames } from './jobTable.ts'
 export { RecurringJobs } from './recurringJobs.ts'

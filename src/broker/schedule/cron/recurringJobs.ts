@@ -2,6 +2,7 @@ import { GET, PUB, SUB, topicNeed } from '../../../access/index.ts'
 import {
   compareText,
   decodeProperties,
+  hasPriorities,
   JobRequestCode,
   MessageProperty,
   optionalInt,
@@ -16,7 +17,6 @@ import {
   SCHEDULED_AT_MS,
   SystemTopic,
   TopicPerm,
-  topicTypeOf,
   UniqueKeyGenerator
 } from '../../../protocol/index.ts'
 import { type MessageInput, QuotaUsage } from '../../../store/index.ts'
@@ -146,7 +146,12 @@ export class RecurringJobs implements Feature<ScheduleContext> {
     const priority = requestedProperties.get(MessageProperty.PRIORITY)
     const rejection =
       keyRejection('key', key) ??
-      topicRejection(topic, topics.find(topic), priority === undefined ? null : Number(priority))
+      topicRejection(
+        topic,
+        topics.find(topic),
+        'recurringJob',
+        priority === undefined ? null : Number(priority)
+      )
     if (rejection !== null) return rejection
     if (body.length > BODY_BYTES_MAX)
       return illegal(
@@ -226,8 +231,9 @@ export class RecurringJobs implements Feature<ScheduleContext> {
       return illegal(
         'a recurring job cannot have a delay, transaction, lite topic or light message queue'
       )
-    const anyQueue = topicTypeOf(topic) === 'PRIORITY' ? 0 : platform.random.below(1_024)
-    const queueId = topics.queueFor(topic, job.queueId < 0 ? anyQueue : job.queueId)
+    const chosen = job.queueId < 0 ? platform.random.below(1_024) : job.queueId
+    // Only the job's priority may select a higher queue there, not its sharding key.
+    const queueId = topics.queueFor(topic, hasPriorities(topic) ? 0 : chosen)
     if (queueId === null || (topic.perm & TopicPerm.write) === 0) return forbidden(job.topic)
     const head = { flag: 0, sysFlag: 0, bornTimestamp: atMs, reconsumeTimes: 0 }
     return (

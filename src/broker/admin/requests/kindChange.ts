@@ -1,0 +1,60 @@
+import {
+  featureProblem,
+  isOrderedByKey,
+  KEYLESS_ORDER,
+  kindConflict,
+  ORDER_BY,
+  ordersKeylessByQueue,
+  topicKindOf
+} from '../../../protocol/index.ts'
+import type { Store, TopicSettings } from '../../../store/index.ts'
+import { isStatic } from '../../metadata/staticTopics/index.ts'
+import { jobNames } from '../../schedule/cron/index.ts'
+
+/** Returns why the topic's kind forbids these settings, or null. `present` is what it has now. */
+export function kindProblem(
+  settings: TopicSettings,
+  present: TopicSettings | undefined,
+  store: Store
+): string | null {
+  const conflict = kindConflict(settings, present)
+  if (conflict !== null || present === undefined) return conflict
+  return (
+    queuesProblem(settings, present, store) ??
+    jobsProblem(settings, present, store) ??
+    keylessProblem(settings, present)
+  )
+}
+
+function queuesProblem(
+  settings: TopicSettings,
+  present: TopicSettings,
+  { queues }: Store
+): string | null {
+  // These counts are physical queues, which come and go as the logical ones move.
+  if (isStatic(settings)) return null
+  const { topicName, readQueueNums, writeQueueNums } = settings
+  const isFewer = readQueueNums < present.readQueueNums || writeQueueNums < present.writeQueueNums
+  if (!isFewer && writeQueueNums === present.writeQueueNums) return null
+  const problem = featureProblem(settings, isFewer ? 'fewerQueues' : 'moreQueues')
+  if (problem === null) return null
+  const isUsed = queues.queueIds(topicName).some(id => queues.maxOffset(topicName, id) > 0)
+  return isUsed
+    ? `${problem}. For other changes, pass its ${present.readQueueNums} read and ${present.writeQueueNums} write queues`
+    : null
+}
+
+function jobsProblem(settings: TopicSettings, present: TopicSettings, store: Store): string | null {
+  if (topicKindOf(settings) === topicKindOf(present)) return null
+  const problem = featureProblem(settings, 'recurringJob')
+  if (problem === null || jobNames(store.tables, settings.topicName).length === 0) return null
+  return `remove the topic's recurring jobs first. With this change, ${problem}`
+}
+
+/** The groups' records name the keys, and would no longer match their waiting messages. */
+function keylessProblem({ attributes }: TopicSettings, present: TopicSettings): string | null {
+  const staysByKey = isOrderedByKey(attributes) && isOrderedByKey(present.attributes)
+  return staysByKey && ordersKeylessByQueue(attributes) !== ordersKeylessByQueue(present.attributes)
+    ? `${KEYLESS_ORDER} cannot change while the topic has ${ORDER_BY}=KEY: remove ${ORDER_BY}, then set both`
+    : null
+}

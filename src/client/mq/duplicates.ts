@@ -1,0 +1,49 @@
+import { JobRequestCode, ResponseCode } from '../../protocol/index.ts'
+import { withFailoverRetries } from '../cluster/failoverRetries.ts'
+import type { ClientInstance } from '../cluster/instance.ts'
+import type { MessageQueue } from '../cluster/queue.ts'
+import { subscribeQueues } from '../cluster/route.ts'
+import { ClientError } from '../errors.ts'
+import { readSendResponse, type SendResult } from '../send/sendRequest.ts'
+
+/** How long a send waits for another broker group, ms. It covers an election. */
+const LOOKUP_WITHIN_MS = 3_000
+
+/**
+ * Resolves to the result of an earlier send with this deduplication key at a broker group other
+ * than that of `target`, or to null. A sharding key leads to another group when the topic's queues
+ * change. A group that does not respond is skipped, so that it cannot block the others.
+ */
+export async function duplicateElsewhere(
+  instance: ClientInstance,
+  target: MessageQueue,
+  uniqueKeys: string,
+  fields: Readonly<Record<string, string>>
+): Promise<SendResult | null> {
+  const { topic } = target
+  const route = await instance.routes.get(topic)
+  const others = new Map<string, MessageQueue>()
+  for (const queue of route === null ? [] : subscribeQueues(route))
+    if (queue.brokerName !== target.brokerName) others.set(queue.brokerName, queue)
+  const lookUp = async (queue: MessageQueue): Promise<SendResult | null> => {
+    const address = await instance.leaderOf(queue)
+    const response = await instance.caller.call(
+      address,
+      JobRequestCode.SEND_JOB,
+      // Without properties, a broker that does not know `lookUpOnly` rejects it and stores nothing.
+      { ...fields, b: topic, n: queue.brokerName, lookUpOnly: true },
+      { timeoutMs: LOOKUP_WITHIN_MS }
+    )
+    if (response.code === ResponseCode.QUERY_NOT_FOUND) return null
+    return readSendResponse(address, response, { uniqueKeys }, queue)
+  }
+  const found = await Promise.all(
+    Array.from(others.values(), queue =>
+      withFailoverRetries(instance, topic, LOOKUP_WITHIN_MS, () => lookUp(queue)).catch(error => {
+        if (error instanceof ClientError) return null
+        throw error
+      })
+    )
+  )
+  return found.find(result => result !== null) ?? null
+}

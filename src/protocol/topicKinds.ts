@@ -1,0 +1,241 @@
+/**
+ * The kinds of topics, and what each kind combines with. Brokers and tools take their rejections
+ * from these tables, and docs/reference/topic-kinds.md is generated from them.
+ */
+import { isOrderedByKey, ORDER_BY } from './bodies/keyed.ts'
+import { CLEANUP_POLICY, isCompacted } from './compaction.ts'
+import { TYPE_ATTRIBUTE, topicTypeOf } from './messageTypes.ts'
+import { isGroupTopic, isSystemTopic } from './names.ts'
+
+/** The settings that determine a topic's kind. */
+export interface KindedTopic {
+  readonly topicName: string
+  readonly attributes?: Readonly<Record<string, string>> | undefined
+  /** The logical queues of a static topic. */
+  readonly mapping?: unknown
+}
+
+/** All kinds except `ordinary`. If a stored topic has the marks of several, the first one wins. */
+const MARKED_KINDS = ['internal', 'static', 'lite', 'priority', 'byKey', 'compacted'] as const
+
+type MarkedKind = (typeof MARKED_KINDS)[number]
+export type TopicKind = 'ordinary' | MarkedKind
+
+/** What can be requested of a topic, with its title in the docs and in rejections. */
+export const TOPIC_FEATURES = {
+  priority: 'priorities',
+  liteTopic: 'lite topics',
+  deduplication: 'deduplication',
+  recurringJob: 'recurring jobs',
+  moreQueues: 'more queues',
+  fewerQueues: 'fewer queues',
+  spread: 'spreading to a new broker group'
+} as const
+
+export type TopicFeature = keyof typeof TOPIC_FEATURES
+
+/** A combination works, possibly with a note, or is rejected for a reason. */
+export type KindCell =
+  | { readonly works: true; readonly note?: string }
+  | { readonly works: false; readonly reason: string }
+
+interface KindRow {
+  /** With its article. */
+  readonly title: string
+  /** What makes a topic this kind. */
+  readonly mark: string
+  readonly features: Readonly<Record<TopicFeature, KindCell>>
+}
+
+const WORKS: KindCell = { works: true }
+const works = (note: string): KindCell => ({ works: true, note })
+const rejected = (reason: string): KindCell => ({ works: false, reason })
+
+const NO_PRIORITIES = rejected('its queues are not priority levels')
+const NO_LITE_TOPICS = rejected('no subscriber would receive the message')
+const KEYS_MOVE = works('keys may move to other queues, so drain an ordered topic first')
+const DRAIN_FIRST = works(
+  'reduce the write queues first, and the read queues once they are drained'
+)
+const BREAKS_ORDER = rejected('more queues would break its order')
+const BROKERS_OWN = rejected('the brokers manage its messages')
+
+export const TOPIC_KINDS: Readonly<Record<TopicKind, KindRow>> = {
+  ordinary: {
+    title: 'an ordinary topic',
+    mark: 'none of the other marks',
+    features: {
+      priority: NO_PRIORITIES,
+      liteTopic: NO_LITE_TOPICS,
+      deduplication: WORKS,
+      recurringJob: WORKS,
+      moreQueues: KEYS_MOVE,
+      fewerQueues: DRAIN_FIRST,
+      spread: works('a FIFO topic, or one created with `-o true`, stays where it is')
+    }
+  },
+  internal: {
+    title: 'a retry, dead-letter or system topic',
+    mark: 'its name',
+    features: {
+      priority: BROKERS_OWN,
+      liteTopic: works('a failed message keeps the name of its lite topic'),
+      deduplication: BROKERS_OWN,
+      recurringJob: BROKERS_OWN,
+      moreQueues: WORKS,
+      fewerQueues: DRAIN_FIRST,
+      spread: works('each broker group creates its own')
+    }
+  },
+  static: {
+    title: 'a static topic',
+    mark: 'a queue mapping',
+    features: {
+      priority: NO_PRIORITIES,
+      liteTopic: NO_LITE_TOPICS,
+      deduplication: rejected('the used keys would not move with a queue'),
+      recurringJob: rejected('the jobs would not move with a queue'),
+      moreQueues: works('use `updateStaticTopic`'),
+      fewerQueues: rejected('its logical queues are permanent'),
+      spread: works('queues move with their offsets, their order and the attributes')
+    }
+  },
+  lite: {
+    title: 'a lite parent',
+    mark: `${TYPE_ATTRIBUTE}=LITE`,
+    features: {
+      priority: NO_PRIORITIES,
+      liteTopic: WORKS,
+      deduplication: WORKS,
+      recurringJob: rejected('a tick has no lite topic, so no subscriber would receive it'),
+      moreQueues: WORKS,
+      fewerQueues: WORKS,
+      spread: BREAKS_ORDER
+    }
+  },
+  priority: {
+    title: 'a priority topic',
+    mark: `${TYPE_ATTRIBUTE}=PRIORITY`,
+    features: {
+      priority: works('a message without one has priority 0, whatever its sharding key'),
+      liteTopic: NO_LITE_TOPICS,
+      deduplication: WORKS,
+      recurringJob: WORKS,
+      moreQueues: works('each new queue is a higher priority'),
+      fewerQueues: DRAIN_FIRST,
+      spread: works('each broker group orders only its own messages')
+    }
+  },
+  byKey: {
+    title: 'a topic ordered by key',
+    mark: `${ORDER_BY}=KEY`,
+    features: {
+      priority: NO_PRIORITIES,
+      liteTopic: NO_LITE_TOPICS,
+      deduplication: WORKS,
+      recurringJob: WORKS,
+      moreQueues: works('keys keep their order; drain the messages without a key first'),
+      fewerQueues: works('keys keep their order; drain the messages without a key first'),
+      spread: BREAKS_ORDER
+    }
+  },
+  compacted: {
+    title: 'a compacted topic',
+    mark: `${CLEANUP_POLICY}=COMPACTION`,
+    features: {
+      priority: NO_PRIORITIES,
+      liteTopic: NO_LITE_TOPICS,
+      deduplication: WORKS,
+      recurringJob: works('the job needs `keys`'),
+      moreQueues: rejected(
+        'keys would move to other queues, and their old values would never be replaced. Copy the values to a new topic'
+      ),
+      fewerQueues: rejected(
+        'the values in the removed queues could be neither read nor replaced. Copy the values to a new topic'
+      ),
+      spread: BREAKS_ORDER
+    }
+  }
+}
+
+/** The kinds that follow `K` in `List`. */
+type KindsAfter<K, List = typeof MARKED_KINDS> = List extends readonly [infer First, ...infer Rest]
+  ? First extends K
+    ? Extract<Rest[number], MarkedKind>
+    : KindsAfter<K, Rest>
+  : never
+
+const FIXED_USE = 'the brokers decide how it is written and read'
+
+/** Why a topic cannot be of two kinds, for each pair. */
+export const KIND_CONFLICTS: { readonly [K in MarkedKind]: Record<KindsAfter<K>, string> } = {
+  internal: {
+    static: FIXED_USE,
+    lite: FIXED_USE,
+    priority: FIXED_USE,
+    byKey: FIXED_USE,
+    compacted: FIXED_USE
+  },
+  static: {
+    lite: 'lite topics would not move with a queue',
+    priority: 'its queues are spread over broker groups, and cannot be priority levels',
+    byKey: "after a queue has moved, a key's new messages would overtake its old ones",
+    compacted: 'the latest values would not move with a queue'
+  },
+  lite: {
+    priority: 'a topic has one message type',
+    byKey: 'its lite topics are ordered',
+    compacted: 'subscribers would miss the retained values'
+  },
+  priority: {
+    byKey: 'a message cannot both overtake others and keep its order',
+    compacted: 'a value would replace only the values of the same priority'
+  },
+  byKey: { compacted: 'consumers would miss the retained values' },
+  compacted: {}
+}
+
+const HAS_MARK: Readonly<Record<MarkedKind, (topic: KindedTopic) => boolean>> = {
+  internal: ({ topicName }) => isGroupTopic(topicName) || isSystemTopic(topicName),
+  static: ({ mapping }) => mapping !== undefined,
+  lite: topic => topicTypeOf(topic) === 'LITE',
+  priority: topic => topicTypeOf(topic) === 'PRIORITY',
+  byKey: ({ attributes }) => isOrderedByKey(attributes),
+  compacted: ({ attributes }) => isCompacted(attributes)
+}
+
+/** Returns the kind of a topic. Allocates nothing. */
+export function topicKindOf(topic: KindedTopic): TopicKind {
+  for (const kind of MARKED_KINDS) if (HAS_MARK[kind](topic)) return kind
+  return 'ordinary'
+}
+
+/** Returns whether the topic exists, and its queues are priority levels. */
+export function hasPriorities(topic: KindedTopic | undefined): boolean {
+  // Every send asks, and the first comparison settles it for nearly all of them.
+  return topic !== undefined && HAS_MARK.priority(topic) && topicKindOf(topic) === 'priority'
+}
+
+/**
+ * Returns why the topic cannot have the marks that it has, or null. Pairs that it already had as
+ * `before` are tolerated, so that a topic from an older store can still be changed.
+ */
+export function kindConflict(topic: KindedTopic, before?: KindedTopic): string | null {
+  const kinds = MARKED_KINDS.filter(kind => HAS_MARK[kind](topic))
+  const isNew = (kind: MarkedKind): boolean => before === undefined || !HAS_MARK[kind](before)
+  for (const [at, first] of kinds.entries()) {
+    const second = kinds.slice(at + 1).find(kind => isNew(first) || isNew(kind))
+    if (second === undefined) continue
+    const reasons: Partial<Record<MarkedKind, string>> = KIND_CONFLICTS[first]
+    return `${TOPIC_KINDS[second].mark} is not supported for ${TOPIC_KINDS[first].title}: ${reasons[second]}`
+  }
+  return null
+}
+
+/** Returns why the topic's kind rejects the feature, or null if it works. */
+export function featureProblem(topic: KindedTopic, feature: TopicFeature): string | null {
+  const { title, features } = TOPIC_KINDS[topicKindOf(topic)]
+  const cell = features[feature]
+  if (cell.works) return null
+  return `${topic.topicName} is ${title}, which does not support ${TOPIC_FEATURES[feature]}: ${cell.reason}`
+}
