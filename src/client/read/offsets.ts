@@ -21,7 +21,7 @@ const OFFSET_CALL_TIMEOUT_MS = 5_000
 export interface OffsetStore {
   /**
    * Returns the stored offset; null if the group has none for this queue. Rejects if it is unknown
-   * at present. With `prefersFirst`, brokers return the first offset of a queue that is still whole.
+   * at present. With `prefersFirst`, brokers return the first offset of an untrimmed queue.
    */
   read(queue: MessageQueue, prefersFirst?: boolean): Promise<number | null>
   update(queue: MessageQueue, offset: number): void

@@ -74,7 +74,9 @@ t.test('compacted topics', async t => {
     t.match(await client.ask(RequestCode.CONSUMER_SEND_MSG_BACK, back), { code: 0 })
     t.equal(await client.table('%DLQ%G'), '0:b=1')
     const fresh = { topic: 'Prices', queueId: 0, consumerGroup: 'New' }
-    t.match(await client.ask(RequestCode.QUERY_CONSUMER_OFFSET, fresh), { code: 22 })
+    t.match(await client.ask(RequestCode.QUERY_CONSUMER_OFFSET, fresh), {
+      extFields: { offset: '0' }
+    })
     await client.put('Prices', 'b=2')
     await client.nextTick(broker)
     t.equal(await client.table('Prices'), '3:c=1 4:a=3 5:b=2')
@@ -165,12 +167,12 @@ t.test('compacted topics', async t => {
     t.match(await client.send('Filler', '', { props }), { code: 13 }, 'others need a body')
     t.match(await client.create('Filler'), { remark: /unchangeable attribute/ })
     t.match(await client.create('K', '+order.by=KEY'), {
-      remark: /not supported for a topic with order.by/
+      remark: /not supported for a topic ordered by key/
     })
     t.match(await client.create('L', '+message.type=LITE'), {
       remark: /not supported for a lite parent/
     })
-    t.match(await client.create('%DLQ%X'), { remark: /not supported for retry/ })
+    t.match(await client.create('%DLQ%X'), { remark: /not supported for a retry/ })
   })
 
   await t.test('share their quota, and accept deletions when it is exhausted', async t => {

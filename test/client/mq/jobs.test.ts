@@ -327,7 +327,7 @@ t.test('a new group starts with the next message in every priority', async t => 
   await mq.send('T', 'old', { priority: 1 })
   const got = new Collector<unknown>()
   const release = new Collector<true>()
-  await mq.consume('T', { group: 'new', concurrency: 1 }, async value => {
+  await mq.consume('T', { group: 'new', concurrency: 1, consumeFrom: 'last' }, async value => {
     got.add(value)
     await release.reach(1)
   })

@@ -52,8 +52,8 @@ const OFFSETS_PER_COMMAND = 1_000
 
 /** Attributes of topics (RocketMQ `TopicAttributes`). */
 const attributeRules: AttributeRules = {
-  // BatchCQ selects a layout of RocketMQ's queue files. Its clients receive the same messages at the
-  // same offsets from ours.
+  // BatchCQ selects a layout of RocketMQ's queue files. Its clients receive the same messages at
+  // the same offsets from ours.
   'queue.type': oneOf(['BatchCQ', 'SimpleCQ'], false),
   [CLEANUP_POLICY]: oneOf(['DELETE', 'COMPACTION'], false),
   [TYPE_ATTRIBUTE]: oneOf(TOPIC_TYPES, true),

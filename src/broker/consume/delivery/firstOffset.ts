@@ -2,12 +2,7 @@ import { RETRY_PREFIX } from '../../../protocol/index.ts'
 import type { PopQueueRef } from '../../../store/index.ts'
 import { isYoungQueue, precedesTopic, recentForkOffset } from '../../metadata/groups/index.ts'
 import type { ConsumeContext } from '../context.ts'
-
-/**
- * Whether a group without an offset begins at the end. With `ifTrimmed`, it does so only in a queue
- * that has lost its first message.
- */
-export type FromMax = boolean | 'ifTrimmed'
+import type { FromMax } from './fromMax.ts'
 
 /** Returns where a group without an offset begins in a queue. See `PopRequest` for the flags. */
 export async function firstOffset(

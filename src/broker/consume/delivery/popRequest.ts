@@ -11,7 +11,7 @@ import {
 import type { Connection, RequestHead } from '../../../remoting/index.ts'
 import type { MessageFilter } from '../../../store/index.ts'
 import type { Caller } from '../../core/handler.ts'
-import type { FromMax } from './firstOffset.ts'
+import type { FromMax } from './fromMax.ts'
 
 /** One POP_MESSAGE or NOTIFICATION while it is handled or held, with the fields of its header. */
 export class PopRequest implements RequestHead {

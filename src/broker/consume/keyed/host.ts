@@ -1,7 +1,7 @@
 import type { Clock } from '../../../platform/index.ts'
 import { type Failure, retriesOf } from '../../../protocol/index.ts'
 import type { GroupSettings, KeyedChange, StoreTables } from '../../../store/index.ts'
-import type { FromMax } from '../delivery/firstOffset.ts'
+import type { FromMax } from '../delivery/fromMax.ts'
 import type { RegistryLimits } from './keyRegistry.ts'
 import type { TopicLog } from './topicLog.ts'
 

@@ -1,6 +1,6 @@
 import { isOrderedByKey } from '../../../protocol/index.ts'
 import { type KeyedChange, orderFreeMs } from '../../../store/index.ts'
-import type { FromMax } from '../delivery/firstOffset.ts'
+import type { FromMax } from '../delivery/fromMax.ts'
 import type { KeyedHost } from './host.ts'
 import { KeyRegistry } from './keyRegistry.ts'
 import { countFrom, type Offsets, offsetsAt, readSlice } from './topicLog.ts'

@@ -1,6 +1,6 @@
 import { getQueueId, getQueueOffset } from '../../../protocol/index.ts'
 import type { KeyMessage } from '../../../store/index.ts'
-import type { FromMax } from '../delivery/firstOffset.ts'
+import type { FromMax } from '../delivery/fromMax.ts'
 import type { KeyedHost, KeyPolicy } from './host.ts'
 import type { Key, Worker } from './key.ts'
 import { RETRY_MS } from './keyReader.ts'
@@ -141,8 +141,8 @@ export class RoundSelector {
   async #next(key: Key, request: KeyedPop, capacity: number, bytesMax: number): Promise<Buffer[]> {
     const registry = this.#registry
     const stored: Buffer[] = []
-    // A gateway divides a response among its clients, and a client cannot tell that messages without
-    // a key belong together.
+    // A gateway divides a response among its clients, and a client cannot tell that messages
+    // without a key belong together.
     const isSingle = request.gateway !== undefined || key.name.startsWith(QUEUE_KEY_PREFIX)
     const most = isSingle ? 1 : Math.min(capacity, this.#policy.inFlight)
     while (stored.length < most && this.#bytes < bytesMax && !this.isFull) {

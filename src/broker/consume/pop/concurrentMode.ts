@@ -1,10 +1,10 @@
 import {
   type BatchAck,
+  hasPriorities,
   type PopHandle,
   type RemotingCommand,
   ResponseCode,
-  response,
-  topicTypeOf
+  response
 } from '../../../protocol/index.ts'
 import type { PopAck, PopQueueRef, TopicSettings } from '../../../store/index.ts'
 import type { Feature } from '../../core/feature.ts'
@@ -70,7 +70,7 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
     return (
       this.polls.polledUntil(group) !== undefined ||
       broker.store.tables.pops.usage.of(group) > 0 ||
-      topicTypeOf(broker.topics.find(topic)) === 'PRIORITY' ||
+      hasPriorities(broker.topics.find(topic)) ||
       readsByPop(broker, topic, group)
     )
   }

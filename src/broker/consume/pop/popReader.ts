@@ -2,10 +2,10 @@ import {
   getPhysicalOffset,
   getQueueOffset,
   getTotalSize,
+  hasPriorities,
   isLightQueue,
   POP_ORDER_REVIVE_QUEUE,
-  retryMarkOf,
-  topicTypeOf
+  retryMarkOf
 } from '../../../protocol/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
 import {
@@ -135,7 +135,7 @@ export class PopReader {
     const { store, topics } = this.#broker
     if (!pop.order) this.#pullRetries.check(pop.group)
     const taken = new PopResult(store.dates.wallMs(), reviveQueueId)
-    if (pop.fromMax && pop.queueId < 0 && !pop.order && topicTypeOf(topic) === 'PRIORITY')
+    if (pop.fromMax && pop.queueId < 0 && !pop.order && hasPriorities(topic))
       await this.#initOffsets(pop, taken, topic)
     const { isRetryFirst, firstQueue, isReversed, isOldRetry } = this.#choose(pop, topic)
     const [newer, older = newer] = retryTopicsOfPop(pop.topic, pop.group, this.#broker)
@@ -211,7 +211,7 @@ export class PopReader {
 
   /** Returns whether the pop reads its queues by their number, which is a priority (5.5). */
   #goesByPriority({ group, order }: PopRequest, topic: TopicSettings, chance: number): boolean {
-    if (order || topicTypeOf(topic) !== 'PRIORITY') return false
+    if (order || !hasPriorities(topic)) return false
     const attributes = this.#broker.groups.find(group)?.['attributes'] as
       | Record<string, string>
       | undefined

@@ -18,8 +18,8 @@ import { isYoungQueue, precedesTopic, recentForkOffset } from '../groups/index.t
  * error as "no offset" and skip to the end of the queue.
  *
  * With the extension `inFlight=true`, the response body lists the offsets that were popped but not
- * acknowledged (`OffsetsInFlight`). With `prefersFirst=true`, a new group starts at the first message
- * of a queue that still has it, however old it is.
+ * acknowledged (`OffsetsInFlight`). With `prefersFirst=true`, a new group starts at the first
+ * message of a queue that still has it, however old it is.
  */
 export const queryConsumerOffset: Handler<MetadataContext> = {
   code: RequestCode.QUERY_CONSUMER_OFFSET,

@@ -29,7 +29,7 @@ const REPEATED_WITHIN_MS = 120_000
 /** Interval for polling an entry whose outcome is unknown, in ms. */
 const OUTCOME_POLL_MS = 100
 
-/** Creates the handler of SEND_JOB. With `lookUpOnly`, it reports a duplicate and stores nothing. */
+/** Creates the handler of SEND_JOB. With `lookUpOnly`, it only looks for a duplicate. */
 export function sendJob(path: SendPath): Handler<ProduceContext> {
   /** A send must see what earlier sends with the same key have stored. */
   const mutex = new KeyedMutex()
