@@ -162,6 +162,7 @@ export const brokerRules: Rules = new Map<number, Rule>([
     }
   ],
   [JobRequestCode.CHANGE_RETRY, { actions: ['Sub', 'Update'], topic: 'topic', group: 'group' }],
+  [JobRequestCode.RESEND_MESSAGE, { actions: ['Sub', 'Update'], topic: 'topic', group: 'group' }],
   [JobRequestCode.GET_READ_OFFSETS, operators],
 
   // Offsets.

@@ -15,7 +15,7 @@ import { KeyedMode } from './consume/keyed/index.ts'
 import { LiteService } from './consume/lite/index.ts'
 import { ConcurrentMode, OrderedMode, pinnedPops } from './consume/pop/index.ts'
 import { PullMode, PullPath, pulling } from './consume/pull/index.ts'
-import { consumerSendBack } from './consume/retry/index.ts'
+import { consumerSendBack, resendMessage } from './consume/retry/index.ts'
 import { PermitService, ReportService } from './consume/workers/index.ts'
 import type { Feature } from './core/feature.ts'
 import type { Handler } from './core/handler.ts'
@@ -68,7 +68,7 @@ export function createFeatures(
   const lite = new LiteService(broker, polls)
   // The first mode that claims a request handles it.
   const modes = new DeliveryModes(
-    [lite.mode, keyed, new OrderedMode(broker, polls), concurrent],
+    [lite.mode, keyed, new OrderedMode(broker, polls, concurrent.takeRetries), concurrent],
     new PullMode(broker)
   )
   const all: Feature<AdminContext>[] = [
@@ -101,7 +101,7 @@ export function createFeatures(
     concurrent,
     keyed,
     lite,
-    requests(consumerSendBack(sends.intake)),
+    requests(consumerSendBack(sends.intake), resendMessage),
     { pinned: pinnedPops(broker) },
     new PermitService(broker),
     new ReportService(broker),

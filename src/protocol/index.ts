@@ -234,6 +234,7 @@ export {
   signRequest,
   withoutCredentials
 } from './signature.ts'
+export { keptProperties, type StoreReason } from './storedAgain.ts'
 export {
   bodyCrcOf,
   decodeStoredMessage,

@@ -194,5 +194,11 @@ export const clientCodes: LogCodes = {
     summary: 'Trace records could not be sent and are lost.',
     remedy:
       'Check that the trace topic exists (traceTopicEnable=true) and that the account may write to it.'
+  },
+  LMQ5041: {
+    level: 'warn',
+    summary:
+      'A consumer of a topic that is ordered by key asks for more retries than its group allows.',
+    remedy: 'Raise the limit with mqadmin updateSubGroup -r, or lower the option retries.'
   }
 }

@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { anyAddress, type Producer, type ReceivedMessage } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
-import { isLightQueue, MessageProperty } from '../../protocol/index.ts'
+import { isLightQueue } from '../../protocol/index.ts'
 import {
   type Command,
   type CommandContext,
@@ -14,6 +14,7 @@ import {
 import { messageLines, type QueueBounds } from '../text/messageText.ts'
 import { type MessageTrack, messageTracks } from './messageTrack.ts'
 import { bodyDecoder } from './printCommands.ts'
+import { sendCopy } from './sendCopy.ts'
 
 const topic = required('t', 'topic', 'topic of the message')
 const group = value('g', 'consumerGroup', 'have a member of this consumer group consume it now')
@@ -79,16 +80,7 @@ async function sendAgain(
 ): Promise<void> {
   const producer: Producer = await context.producer('ReSendMsgById')
   try {
-    const reserved = new Set<string>(Object.values(MessageProperty))
-    const result = await producer.send({
-      topic: message.topic,
-      body: message.body,
-      ...(message.tag === null ? {} : { tag: message.tag }),
-      keys: message.keys,
-      properties: Object.fromEntries(
-        [...message.properties].filter(([name]) => !reserved.has(name))
-      )
-    })
+    const result = await sendCopy(producer, message)
     context.print('prepare resend msg. originalMsgId=%s%s%n', id, sendResultText(result))
   } finally {
     await producer.close()

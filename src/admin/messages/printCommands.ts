@@ -131,17 +131,33 @@ export function printMessage(
 export async function readQueue(
   context: CommandContext,
   queue: MessageQueue,
-  range: { from: number; to: number },
+  range: QueueRange,
   take: (result: PullResult) => void | Promise<void>
 ): Promise<void> {
+  for await (const result of pullsOf(context, queue, range)) await take(result)
+}
+
+interface QueueRange {
+  readonly from: number
+  readonly to: number
+  readonly skipCancelled?: boolean
+}
+
+/** Like `readQueue`, but yields the pull results. */
+export async function* pullsOf(
+  context: CommandContext,
+  queue: MessageQueue,
+  range: QueueRange
+): AsyncGenerator<PullResult, void> {
   let offset = range.from
   while (offset < range.to) {
     const result = await context.admin.messages.pull(queue, offset, {
       maxMessages: Math.min(PULL_MESSAGES, range.to - offset),
-      expression: context.args.get('s') ?? '*'
+      expression: context.args.get('s') ?? '*',
+      skipCancelled: range.skipCancelled ?? false
     })
     const inRange = result.messages.filter(message => message.queueOffset < range.to)
-    if (result.status === 'found') await take({ ...result, messages: inRange })
+    if (result.status === 'found') yield { ...result, messages: inRange }
     else {
       const status = STATUS_NAME[result.status]
       const text = result.status === 'noMatchedMessage' ? 'no matched msg' : 'print msg finished'

@@ -68,7 +68,8 @@ export const resendMessage: Command = {
     // Skip first. Done after the resend, it could also drop a retry of the new copy.
     if (copy.state === 'DELAYED') assertChanged(await admin.jobs.skipRetry(topic, group, uniqueKey))
     try {
-      await admin.tracking.resend(group, { ...message, topic }, body ? Buffer.from(body) : null)
+      const corrected = body ? Buffer.from(body) : null
+      await admin.tracking.resend(copy.address, group, { ...message, topic }, corrected)
     } catch (error) {
       if (copy.state !== 'DELAYED') throw error
       const text = `its retry is dropped, so resend it again: ${reasonOf(error)}`

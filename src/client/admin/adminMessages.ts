@@ -180,7 +180,7 @@ export class MessageAdmin {
 
   /**
    * Pulls once, using the tools' consumer group. `expression` selects tags. `waitMs` is the long
-   * polling timeout, default 0.
+   * polling timeout, default 0. Cancelled messages are included unless `skipCancelled` is set.
    *
    * @throws {@link ClientError} `NO_NAME_SERVER` or `NO_LEADER` if no broker can be found;
    *   `REFUSED` if the broker rejects the request; `CONNECTION` or `TIMEOUT` if it does not
@@ -189,7 +189,12 @@ export class MessageAdmin {
   pull(
     queue: MessageQueue,
     offset: number,
-    options: { maxMessages?: number; expression?: string; waitMs?: number } = {}
+    options: {
+      maxMessages?: number
+      expression?: string
+      waitMs?: number
+      skipCancelled?: boolean
+    } = {}
   ): Promise<PullResult> {
     return pull(this.#instance, {
       group: TOOLS_GROUP,
@@ -201,7 +206,8 @@ export class MessageAdmin {
         options.expression ?? '*',
         Math.round(this.#instance.platform.clock.wallMs())
       ),
-      suspendMs: options.waitMs ?? 0
+      suspendMs: options.waitMs ?? 0,
+      skipCancelled: options.skipCancelled ?? false
     })
   }
 

@@ -11,8 +11,7 @@ import {
 import { readBody } from '../cluster/bodies.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import type { ReceivedMessage } from '../message/received.ts'
-import { resentCopy, senderOfCopies } from '../mq/deadLetters.ts'
-import { roundRobin } from '../send/sender.ts'
+import { resend, senderOfCopies } from '../mq/deadLetters.ts'
 
 /** Timeout of requests that search many topics, ms. */
 const SEARCH_TIMEOUT_MS = 15_000
@@ -66,10 +65,15 @@ export class TrackingAdmin {
   /**
    * Redelivers a message to one group with a fresh retry count. `body` replaces the original body.
    */
-  async resend(group: string, message: ReceivedMessage, body: Buffer | null): Promise<void> {
+  async resend(
+    broker: string,
+    group: string,
+    message: ReceivedMessage,
+    body: Buffer | null
+  ): Promise<void> {
     const sender = senderOfCopies(this.#instance, false)
     try {
-      await sender.send(resentCopy(group, message, body), roundRobin(0))
+      await resend(this.#instance, sender, { group, message, body, broker })
     } finally {
       sender.close()
     }

@@ -1,5 +1,5 @@
 import { LogOnce } from '../../platform/index.ts'
-import { boundedFailure } from '../../protocol/index.ts'
+import { boundedFailure, retryTopic } from '../../protocol/index.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 import type { Sender } from '../send/sender.ts'
 import { Sleeper } from '../sleeper.ts'
@@ -165,7 +165,10 @@ export class OrderlyService implements ConsumeService {
     batch: readonly ReceivedMessage[],
     { isDead, failure }: ListenerCall
   ): Promise<{ deadLettered: ReceivedMessage[]; left: ReceivedMessage[] }> {
-    const { maxReconsumeTimes } = this.#group.options
+    const { options } = this.#group
+    // Resent dead letters of all keys share the retry queue, so none may block it for ever.
+    const isResent = batch[0]!.queue.topic === retryTopic(options.group)
+    const maxReconsumeTimes = isResent ? options.keyRetries : options.maxReconsumeTimes
     const deadLettered: ReceivedMessage[] = []
     const left: ReceivedMessage[] = []
     for (const delivered of batch) {

@@ -4,12 +4,14 @@ import {
   compressBody,
   type Failure,
   isLogicalBrokerName,
+  keptProperties,
   MessageProperty,
   MessageSysFlag,
   propertiesText,
   RATE_LIMITED,
   RequestCode,
   retryTopic,
+  type StoreReason,
   setFailure,
   Version
 } from '../../protocol/index.ts'
@@ -28,20 +30,6 @@ const FIRST_RETRY_LEVEL = 3
 const LEVELS_S = [
   1, 5, 10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1_200, 1_800, 3_600
 ]
-
-/** Properties of one delivery only, which are not sent with the message. */
-const NOT_SENT: ReadonlySet<string> = new Set([
-  MessageProperty.MIN_OFFSET,
-  MessageProperty.MAX_OFFSET,
-  MessageProperty.CONSUME_START_TIME,
-  MessageProperty.REAL_TOPIC,
-  MessageProperty.REAL_QID,
-  MessageProperty.DELAY,
-  MessageProperty.TIMER_DELAY_SEC,
-  MessageProperty.TIMER_DELAY_MS,
-  MessageProperty.TIMER_DELIVER_MS,
-  MessageProperty.TIMER_OUT_MS
-])
 
 /** Specifies when a failed message is redelivered. A `ListenerCall` has this shape. */
 export interface Retry {
@@ -113,7 +101,7 @@ export function deferMessage(
   waitMs: number
 ): Promise<boolean> {
   const { reconsumeTimes } = message
-  const properties = copiedProperties(message)
+  const properties = copiedProperties(message, 'rateLimit')
   properties.set(MessageProperty.TIMER_DELAY_MS, String(waitMs)).set(RATE_LIMITED, 'true')
   const counts = { reconsumeTimes, maxReconsumeTimes: reconsumeTimes + 1 }
   return sendCopy(group, sender, message, properties, counts)
@@ -175,7 +163,7 @@ function sendRetryCopy(
   { delayLevel, retryAfterMs, failure }: Retry
 ): Promise<boolean> {
   const { options } = group
-  const properties = copiedProperties(message)
+  const properties = copiedProperties(message, 'clientRetry')
   const level = delayLevel === 0 ? FIRST_RETRY_LEVEL + message.reconsumeTimes : delayLevel
   if (retryAfterMs === null) properties.set(MessageProperty.DELAY, String(Math.max(level, 1)))
   else properties.set(MessageProperty.TIMER_DELAY_MS, String(Math.max(1, Math.round(retryAfterMs))))
@@ -187,8 +175,8 @@ function sendRetryCopy(
   return sendCopy(group, sender, message, properties, { reconsumeTimes, maxReconsumeTimes })
 }
 
-function copiedProperties(message: ReceivedMessage): Map<string, string> {
-  const properties = new Map([...message.properties].filter(([name]) => !NOT_SENT.has(name)))
+function copiedProperties(message: ReceivedMessage, reason: StoreReason): Map<string, string> {
+  const properties = keptProperties(message.properties, reason)
   const originId = properties.get(MessageProperty.ORIGIN_MESSAGE_ID) ?? message.offsetMessageId
   properties.set(MessageProperty.RETRY_TOPIC, message.topic)
   properties.set(MessageProperty.ORIGIN_MESSAGE_ID, originId)

@@ -3,9 +3,12 @@ import {
   DEAD_LETTER_REASON,
   dlqTopic,
   FAILURE_STACK,
+  JobRequestCode,
+  keptProperties,
   MessageProperty,
   poppedTopicOf,
   RequestCode,
+  ResponseCode,
   retryTopic
 } from '../../protocol/index.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
@@ -13,8 +16,7 @@ import { ClientInstance } from '../cluster/instance.ts'
 import { type MessageQueue, queueKey } from '../cluster/queue.ts'
 import { subscribeQueues } from '../cluster/route.ts'
 import { retryCopy } from '../consume/sendBack.ts'
-import { badArgument } from '../errors.ts'
-import { userProperties } from '../message/outgoing.ts'
+import { badArgument, isRejection } from '../errors.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 import type { ResolvedOptions } from '../options.ts'
 import { commitOffset, queryOffset, queueEdge } from '../read/offsets.ts'
@@ -31,13 +33,8 @@ const RETRY_WITHIN_MS = 10_000
 /** Time until the name servers know a group that has just started, ms. */
 const NEW_GROUP_MS = 500
 const NEW_GROUP_PAUSE_MS = 100
-/** System properties that a resent message keeps, in addition to its user properties. */
-const KEPT = [
-  MessageProperty.KEYS,
-  MessageProperty.TAGS,
-  MessageProperty.UNIQ_KEY,
-  MessageProperty.SHARDING_KEY
-]
+/** How RocketMQ and older brokers reject a request that they do not know, without and with ACL. */
+const UNKNOWN_REQUEST = [ResponseCode.REQUEST_CODE_NOT_SUPPORTED, ResponseCode.NO_PERMISSION]
 
 /** Options of `deadLetters`. */
 export interface DeadLetterOptions {
@@ -95,7 +92,7 @@ export async function* valuesOf<T extends AnyTopic>(
   }
 }
 
-/** Creates a sender for `resentCopy`. */
+/** Creates a sender for `resend`. */
 export function senderOfCopies(instance: ClientInstance, binaryHeaders: boolean): Sender {
   return new Sender(instance, {
     group: 'CLIENT_INNER_PRODUCER',
@@ -107,18 +104,46 @@ export function senderOfCopies(instance: ClientInstance, binaryHeaders: boolean)
   })
 }
 
+interface Resend {
+  readonly group: string
+  readonly message: ReceivedMessage
+  readonly body: Buffer | null
+  /** Address of the broker that stores the message. Default: the leader of the message's queue. */
+  readonly broker?: string
+}
+
 /**
- * Returns a copy for the group's retry topic, without the failure properties. `body` replaces the
- * original body.
+ * Redelivers a message to one group: in its key's order if the broker can do so, otherwise through
+ * the retry topic. `body` replaces the original body. Rejects with a ClientError, `REFUSED` if the
+ * group would not receive it.
  */
-export function resentCopy(
-  group: string,
-  message: ReceivedMessage,
-  body: Buffer | null
-): SendParts {
-  const { properties } = message
-  const kept = new Map(userProperties(properties))
-  for (const name of KEPT) kept.set(name, properties.get(name) ?? '')
+export async function resend(
+  instance: ClientInstance,
+  sender: Sender,
+  { group, message, body, broker }: Resend
+): Promise<void> {
+  const { queue, messageId, properties } = message
+  const isOriginal = body === null && !properties.has(BODY_CORRECTED)
+  const fields = {
+    topic: poppedTopicOf(message.topic, group),
+    group,
+    messageId,
+    originId: isOriginal ? properties.get(MessageProperty.ORIGIN_MESSAGE_ID) : undefined
+  }
+  const isResent = await withFailoverRetries(instance, queue.topic, RETRY_WITHIN_MS, async () => {
+    const address = broker ?? (await instance.leader(queue.topic, queue.brokerName))
+    const response = await instance.caller.request(address, JobRequestCode.RESEND_MESSAGE, fields)
+    return response.extFields?.['resent'] === 'true'
+  }).catch((error: unknown) => {
+    if (UNKNOWN_REQUEST.some(code => isRejection(error, code))) return false
+    throw error
+  })
+  if (!isResent) await sender.send(resentCopy(group, message, body), roundRobin(0))
+}
+
+/** Returns a copy for the group's retry topic, without the failure properties. */
+function resentCopy(group: string, message: ReceivedMessage, body: Buffer | null): SendParts {
+  const kept = keptProperties(message.properties, 'resend')
   kept.set(MessageProperty.RETRY_TOPIC, poppedTopicOf(message.topic, group))
   kept.set(MessageProperty.WAIT, 'true')
   if (body === null) return retryCopy(group, message, kept)
@@ -213,7 +238,7 @@ export class DeadLetters {
   }
 
   async #sendAgain(group: string, message: ReceivedMessage): Promise<void> {
-    await this.#sender.send(resentCopy(group, message, null), roundRobin(0))
+    await resend(this.#instance, this.#sender, { group, message, body: null })
     await this.#settle(group, message)
   }
 

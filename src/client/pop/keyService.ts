@@ -49,6 +49,8 @@ export class KeyService {
    */
   readonly throttled = new Set<string>()
   #onCapacity: (() => void)[] = []
+  /** Retries of a message before it is dead-lettered. */
+  #retries: number
   #isPaused: boolean = false
   #isStopped: boolean = false
 
@@ -56,12 +58,28 @@ export class KeyService {
     this.#sender = sender
     this.#group = group
     this.#slots = slots
+    this.#retries = group.options.keyRetries
     this.#leases = new PopLeases(group.instance, {
       checkMs: RENEWAL_MS,
       // The next message of a key waits for the acknowledgement.
       ackDelayMs: 0,
       ackRetryMs: SETTLE_WITHIN_MS
     })
+  }
+
+  /**
+   * Applies the group's retry limit. Beyond it the broker would dead-letter a message itself, and
+   * the application would not be told.
+   */
+  limitRetries(groupRetries: number): void {
+    const { instance, options } = this.#group
+    const retries = Math.min(options.keyRetries, groupRetries)
+    if (retries !== this.#retries && retries < options.keyRetries && options.orderly)
+      instance.logger.warn(
+        "LMQ5041: The group's retryMaxTimes is lower than this consumer's retries, and applies instead",
+        { group: options.group, retries: options.keyRetries, retryMaxTimes: groupRetries }
+      )
+    this.#retries = retries
   }
 
   /** Resolves to the number of further keys that can be handled now; 0 after `close`. */
@@ -190,7 +208,7 @@ export class KeyService {
     // A message popped by priority is the only one in its batch, and is retried like any other
     // message.
     if (!this.#group.options.orderly) return sendBack(this.#group, this.#sender, messages[0]!, call)
-    if (!call.isDead && messages[0]!.reconsumeTimes < this.#group.options.keyRetries) return false
+    if (!call.isDead && messages[0]!.reconsumeTimes < this.#retries) return false
     for (const message of messages)
       if (!(await deadLetter(this.#group, message, call.failure))) return false
     return true

@@ -82,9 +82,9 @@ export class KeyedTopics {
     const { instance, options } = this.#group
     if (!this.#mayQuery || brokerNames.length === 0) return false
     for (const brokerName of brokerNames) {
-      const order = await topicOrder(instance, options.group, { topic, brokerName }).catch(
-        () => null
-      )
+      const order = await topicOrder(instance, options.group, { topic, brokerName }, retries =>
+        this.#service.limitRetries(retries)
+      ).catch(() => null)
       if (order === null) continue
       if (order === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) this.#mayQuery = false
       if (typeof order === 'number') return this.#isKeyed.get(topic) ?? false

@@ -33,6 +33,8 @@ export interface PullOptions {
   readonly commitOffset?: number | null
   /** Broker id that the last response suggested. Defaults to the leader's, 0. */
   readonly brokerId?: number
+  /** Whether the tools' group skips cancelled messages, as all others do. Default false. */
+  readonly skipCancelled?: boolean
 }
 
 /** Result of one pull. */
@@ -108,6 +110,7 @@ async function pullOnce<Message>(
       maxMsgNums: Math.min(options.maxMessages, INT_MAX),
       sysFlag:
         PullSysFlag.subscription |
+        (options.skipCancelled === true ? PullSysFlag.skipCancelled : 0) |
         (commits ? PullSysFlag.commitOffset : 0) |
         (suspendMs > 0 ? PullSysFlag.suspend : 0),
       commitOffset: commits ? commitOffset : 0,

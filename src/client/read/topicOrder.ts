@@ -8,12 +8,14 @@ const TRANSIENT: readonly number[] = [ResponseCode.SYSTEM_BUSY, ResponseCode.SER
 /**
  * Queries the pop order of a topic with QUERY_ASSIGNMENT (400) and `orderOnly`. Unlike reading the
  * topic's settings, this only needs the `Sub` permission. Resolves to the response code if the
- * broker rejects the query. Rejects with a ClientError on a transient failure.
+ * broker rejects the query. Rejects with a ClientError on a transient failure. For order by key,
+ * `onRetryLimit` receives the number of retries after which the broker gives up on a message.
  */
 export async function topicOrder(
   instance: ClientInstance,
   consumerGroup: string,
-  { topic, brokerName }: PopTarget
+  { topic, brokerName }: PopTarget,
+  onRetryLimit?: (retries: number) => void
 ): Promise<'KEY' | 'PRIORITY' | 'QUEUE' | number> {
   const { clientId, caller } = instance
   const body = QueryAssignmentRequestBody.encode(
@@ -25,6 +27,8 @@ export async function topicOrder(
   if (TRANSIENT.includes(response.code))
     throw rejectionError(address, response.code, response.remark)
   if (response.code !== ResponseCode.SUCCESS) return response.code
+  const limit = response.extFields?.['retryMaxTimes']
+  if (limit !== undefined) onRetryLimit?.(Number(limit))
   if (response.extFields?.['orderBy'] === 'KEY') return 'KEY'
   return response.extFields?.['priorities'] === 'true' ? 'PRIORITY' : 'QUEUE'
 }

@@ -33,7 +33,12 @@ export const JobRequestCode = {
    * Sent between members. Fields: `topic`, and the space-separated `positions` of cancelled
    * messages. Response: ReadOffsets, once the member hides these messages.
    */
-  GET_READ_OFFSETS: 710_057
+  GET_READ_OFFSETS: 710_057,
+  /**
+   * Fields: `topic`, `group`, `messageId`, and optionally `originId`, the offset message id of the
+   * original. Unless `resent` is true in the response, the client sends a copy to the retry topic.
+   */
+  RESEND_MESSAGE: 710_059
 } as const
 
 /** Property of a tick: the key of its job. */

@@ -19,7 +19,9 @@ export const PullSysFlag = {
   suspend: 2,
   subscription: 4,
   classFilter: 8,
-  litePull: 16
+  litePull: 16,
+  /** A LedgerMQ extension: the tools' group skips cancelled messages, as all others do. */
+  skipCancelled: 1 << 20
 } as const
 
 /**

@@ -32,7 +32,7 @@ export interface KeyMessage {
 
 /** The messages of a key that were delivered but not acknowledged. */
 export interface KeyOut {
-  /** In log order, at least one. */
+  /** At least one. In log order, except for resent dead letters, which are appended. */
   readonly messages: KeyMessage[]
   /** Number of leading messages that are still in flight in the last delivery. */
   given: number

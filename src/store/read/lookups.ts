@@ -128,6 +128,14 @@ export class Lookups {
     }
   }
 
+  /** Like `messageAt` on the local disk, for a guessed position: reads no more than `bytes`. */
+  async messageOfSize(position: number, bytes: number): Promise<Buffer | null> {
+    const found = await this.#localMessage(position, REPAIR_TIMEOUT_MS, () => bytes).catch(
+      () => null
+    )
+    return found !== null && messageSize(found) === bytes ? found : null
+  }
+
   /** Whether retention has deleted the position from both the disk and tiered storage. */
   isDeleted(position: number): boolean {
     return this.#host.whole.keptFrom(position) > position
@@ -161,7 +169,11 @@ export class Lookups {
     return unit?.physicalOffset === view.physicalOffset
   }
 
-  async #localMessage(position: number, timeoutMs: number): Promise<Buffer | null> {
+  async #localMessage(
+    position: number,
+    timeoutMs: number,
+    sizeOf = messageSize
+  ): Promise<Buffer | null> {
     const log = this.#host.log()
     const end = this.#host.appliedPosition()
     if (!Number.isSafeInteger(position)) return null
@@ -170,10 +182,10 @@ export class Lookups {
     const message =
       head === null
         ? await log.awaitingRepair(
-            () => log.readSized(position, MESSAGE_HEAD_BYTES, messageSize),
+            () => log.readSized(position, MESSAGE_HEAD_BYTES, sizeOf),
             timeoutMs
           )
-        : log.peek(position, messageSize(head))
+        : log.peek(position, sizeOf(head))
     if (message === null || position + message.length > end) return null
     return isMessageAt(message, 0, position) ? message : null
   }

@@ -38,6 +38,7 @@ class Stage {
             size: 100,
             tagsCode: 0
           })),
+        messageOfSize: async () => null,
         messageAt: async (at: number) =>
           this.damaged.has(at) ? null : waitingMessage('SCHEDULE_TOPIC_XXXX', `m${at - 1_000}`)
       },

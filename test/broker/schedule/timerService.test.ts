@@ -69,6 +69,7 @@ class Stage {
             })
             .slice(0, max)
         },
+        messageOfSize: async () => null,
         messageAt: async (position: number) =>
           this.unreadable || this.damaged.has(position) || position < this.logStartPosition
             ? null

@@ -25,6 +25,11 @@ export interface GroupProgress {
   /** Handles a message whose retries are exhausted. `store` writes it to the dead letter queue. */
   deadLetter(letter: DeadLetter, store: () => Promise<RemotingCommand>): Promise<RemotingCommand>
   /**
+   * Redelivers a message to the group. Resolves to a rejection, to true if it is done, or to false
+   * if the client must send a copy to the retry topic, as it does for modes without this method.
+   */
+  resend?(resend: Resend): Promise<RemotingCommand | boolean>
+  /**
    * Resets the group's position, even while it runs. Resolves to a rejection, or to null. Leader
    * only.
    */
@@ -104,6 +109,13 @@ export interface DeadLetter {
   /** The encoded handle of its delivery; null if the request has none. */
   readonly handle: string | null
   readonly failure: Failure | null
+}
+
+export interface Resend {
+  readonly topic: string
+  readonly group: string
+  /** Resolves to the message in its own topic; null if it is gone or must not be used. */
+  original(): Promise<StoredMessage | null>
 }
 
 export interface Reset {

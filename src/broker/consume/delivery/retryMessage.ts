@@ -7,12 +7,14 @@ import {
   type Failure,
   FIRST_POSITION,
   isGroupTopic,
+  keptProperties,
   MessageProperty,
   offsetIdOf,
   type PopHandle,
   PROPERTIES_BYTES_MAX,
   putPhysicalOffset,
   type StoredMessage,
+  type StoreReason,
   setFailure,
   storedMessageSize,
   writeStoredMessage
@@ -30,7 +32,7 @@ export function revivedMessage(
   storeHost: Buffer
 ): MessageInput {
   const message = decodeStoredMessage(stored)
-  const properties = propertiesOf(message)
+  const properties = propertiesOf(message, 'retry')
   if (message.reconsumeTimes === 0 || !properties.has(MessageProperty.FIRST_POP_TIME))
     properties.set(MessageProperty.FIRST_POP_TIME, String(checkpoint.popTime))
   if (checkpoint.gateway !== undefined && !properties.has(FIRST_POSITION))
@@ -49,7 +51,7 @@ export function deadMessage(
   failure: Failure | null = null
 ): MessageInput {
   const message = decodeStoredMessage(stored)
-  const properties = propertiesOf(message)
+  const properties = propertiesOf(message, 'deadLetter')
   if (!properties.has(MessageProperty.RETRY_TOPIC))
     properties.set(MessageProperty.RETRY_TOPIC, topic)
   if (!properties.has(MessageProperty.ORIGIN_MESSAGE_ID))
@@ -58,9 +60,11 @@ export function deadMessage(
   return retried(stored, dlqTopic(group), properties, failures, storeHost)
 }
 
-function propertiesOf({ topic, properties }: StoredMessage): Map<string, string> {
-  const kept = new Map(properties)
-  kept.delete(MessageProperty.POP_CK)
+function propertiesOf(
+  { topic, properties }: StoredMessage,
+  reason: StoreReason
+): Map<string, string> {
+  const kept = keptProperties(properties, reason)
   // Any producer can set this property, and a dead letter is resent to the topic that it names.
   if (!isGroupTopic(topic)) kept.delete(MessageProperty.RETRY_TOPIC)
   return kept

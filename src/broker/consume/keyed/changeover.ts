@@ -1,8 +1,8 @@
 /** Handles state that is left over from before a group consumed a topic in key order. */
 
-import type { PopQueueRef, TopicSettings } from '../../../store/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import type { ConsumeContext } from '../context.ts'
+import { queuesOf, remainingRetryTopic } from '../delivery/remainingRetries.ts'
 
 type Needs = Pick<ConsumeContext, 'store' | 'config' | 'gate'>
 
@@ -13,21 +13,6 @@ export const CHANGEOVER_POLL_MS = 100
  * indefinitely.
  */
 const UNORDERED_MS_MAX = 300_000
-
-/** Returns a retry topic in which unordered pops have left messages; undefined if none has any. */
-export function remainingRetryTopic(
-  broker: Needs,
-  topic: string,
-  group: string
-): TopicSettings | undefined {
-  const { tables, queues } = broker.store
-  const left = queuesOf(broker, retryTopicsOfPop(topic, group, broker), group).find(
-    ({ topic, queueId }) =>
-      queues.maxOffset(topic, queueId) >
-      Math.max(tables.consumerOffset(group, topic, queueId), queues.minOffset(topic, queueId))
-  )
-  return left && tables.topics.get(left.topic)
-}
 
 /** Returns why a group cannot start consuming by key yet; null if it can, or has started. */
 export function blockerOf(broker: Needs, topic: string, group: string): string | null {
@@ -44,11 +29,4 @@ export function blockerOf(broker: Needs, topic: string, group: string): string |
       if (popTime > sinceMs) return 'messages of unordered pops are in flight'
   }
   return null
-}
-
-function queuesOf({ store }: Needs, topics: readonly string[], group: string): PopQueueRef[] {
-  return topics.flatMap(topic => {
-    const length = store.tables.topics.get(topic)?.readQueueNums ?? 0
-    return Array.from({ length }, (_, queueId) => ({ group, topic, queueId }))
-  })
 }

@@ -2,6 +2,7 @@ import {
   firstOpen,
   type KeyedChange,
   type KeyedProgress,
+  type KeyMessage,
   type KeyOut
 } from '../../../store/index.ts'
 import { DueQueue } from '../../core/due/index.ts'
@@ -30,6 +31,9 @@ export interface Delivered {
   readonly offset: number
   readonly popTime: number
 }
+
+/** A message in the log and in its queue. */
+export type MessageRef = Pick<KeyMessage, 'position' | 'queueId' | 'offset'>
 
 /** The lease of a delivery. */
 export type Lease = Pick<KeyOut, 'popTime' | 'visibleMs' | 'attempt' | 'gateway'>
@@ -169,7 +173,17 @@ export class KeyRegistry {
 
   /** Makes a key's first waiting message outstanding. */
   checkOut(key: Key, queueId: number, offset: number): void {
-    const message = { position: this.#shift(key), queueId, offset, deliveries: 0 }
+    this.#addOut(key, { position: this.#shift(key), queueId, offset, deliveries: 0 })
+  }
+
+  /** Makes a message that was done outstanding again, ahead of its key's waiting ones. */
+  reopen(name: string, message: MessageRef): void {
+    const key = this.#obtain(name)
+    this.#addOut(key, { ...message, deliveries: 0 })
+    this.#changed(key)
+  }
+
+  #addOut(key: Key, message: KeyMessage): void {
     if (key.out === undefined) {
       const times = { popTime: 0, sinceMs: 0, visibleMs: 0 }
       key.out = { messages: [message], given: 0, state: 'given', ...times, worker: '' }

@@ -1,6 +1,7 @@
 import {
   decodePopHandle,
   isOrderedByKey,
+  ordersKeylessByQueue,
   POP_ORDER_REVIVE_QUEUE,
   type RemotingCommand,
   RequestCode,
@@ -24,29 +25,29 @@ import type {
   Lag,
   MessageState,
   QueuePosition,
+  Resend,
   Reset,
   Tracked
 } from '../delivery/mode.ts'
 import type { PopPolls } from '../delivery/polls.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { storeOffsets } from '../delivery/queueProgress.ts'
+import { remainingRetryTopic, type TakeRetries } from '../delivery/remainingRetries.ts'
 import { changedResponse, notInFlightResponse } from '../delivery/responses.ts'
 import { keyHandlers } from './admin.ts'
-import { blockerOf, CHANGEOVER_POLL_MS, remainingRetryTopic } from './changeover.ts'
+import { blockerOf, CHANGEOVER_POLL_MS } from './changeover.ts'
 import { Dispatchers } from './dispatchers.ts'
 import { policyOf } from './host.ts'
 import { messageState } from './messageState.ts'
-import { acknowledge, hold, pause, renew } from './operations.ts'
+import { acknowledge, hold, pause, redeliver, renew } from './operations.ts'
 import { keyLag, keyMetrics, keyProgress } from './progress.ts'
+import { keylessName, keyNamed } from './topicLog.ts'
 
 /**
  * Maximum number of keys with open messages across all groups. A new leader loads a group's keys in
  * one event loop tick.
  */
 const KEYS_MAX = 500_000
-
-/** Delivers from a retry topic, unordered. Resolves to null if the topic has no messages. */
-type TakeRetries = (pop: PopRequest, retry: TopicSettings) => Promise<RemotingCommand | null>
 
 /** Order by key (docs/guides/order-by-key.md): a message blocks its key, not its queue. */
 export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
@@ -120,13 +121,11 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
     return checkPop(pop, this.#broker)
   }
 
-  /** First delivers the messages that unordered pops have left in a retry topic. */
+  /** First delivers the messages of the group's retry topic. */
   async take(pop: PopRequest): Promise<RemotingCommand | null> {
     if (!pop.order && pop.gateway !== undefined)
       return response(ResponseCode.INVALID_PARAMETER, `${pop.topic} orders by key: pop it in order`)
-    const retry = remainingRetryTopic(this.#broker, pop.topic, pop.group)
-    const retried = retry === undefined ? null : await this.#takeRetries(pop, retry)
-    return retried ?? (await this.#dispatchers.pop(pop))
+    return (await this.#takeRetries(pop)) ?? (await this.#dispatchers.pop(pop))
   }
 
   notify(notification: PopRequest): RemotingCommand | null {
@@ -207,6 +206,16 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
     const delivered = { queueId, offset, popTime }
     await this.#dispatchers.runWith(topic, group, failure, kept => hold(delivered, kept))
     return true
+  }
+
+  /** Returns the original to its key: a copy in the retry topic would run beside that key. */
+  async resend({ topic, group, original }: Resend): Promise<boolean> {
+    const message = await original()
+    if (message === null) return false
+    const { physicalOffset: position, queueId, queueOffset: offset, properties } = message
+    const isByQueue = ordersKeylessByQueue(this.#broker.store.tables.topics.get(topic)?.attributes)
+    const key = keyNamed(name => properties.get(name)) ?? keylessName(isByQueue, queueId, position)
+    return await this.#dispatchers.run(topic, group, redeliver(key, { position, queueId, offset }))
   }
 
   /**

@@ -2,11 +2,13 @@
 import type { Failure } from '../../../protocol/index.ts'
 import type { KeyedHost } from './host.ts'
 import type { KeyReader } from './keyReader.ts'
-import type { Delivered } from './keyRegistry.ts'
+import type { Delivered, MessageRef } from './keyRegistry.ts'
 import { deadLetter } from './serving.ts'
 
 /** Maximum number of slices that a skip reads to find a key's first message. */
 const SKIP_SLICES_MAX = 64
+/** Maximum number of outstanding messages of a key to which a resent one is added. */
+const OUTSTANDING_MAX = 256
 
 /** Returns whether it changed anything. It may throw only before a change of its own. */
 export type Operation = (reading: KeyReader, host: KeyedHost) => boolean | Promise<boolean>
@@ -126,4 +128,23 @@ export function skip(name: string): Operation {
 /** Redelivers a key's messages from a log position on. */
 export function rewind(name: string, position: number): Operation {
   return reading => reading.rewind(name, position)
+}
+
+/**
+ * Redelivers one message that is done, after those of its key that are outstanding. Returns false
+ * if it is not done yet, or was deleted or cancelled.
+ */
+export function redeliver(name: string, message: MessageRef): Operation {
+  return async ({ registry }, host) => {
+    const { position } = message
+    if ((await host.log.message(position)) === null) return false
+    const state = registry.find(name)?.state ?? null
+    const waits = state !== null && (state.waiting > 0 || state.isRewound === true)
+    if (position >= (waits ? state.next : registry.cursor)) return false
+    if (registry.ofMessage(message) !== undefined || state?.out?.isVoid === true) return false
+    if (state === null ? !host.admitsKeys() : (state.out?.messages.length ?? 0) >= OUTSTANDING_MAX)
+      throw new Error('too many messages wait for the group: resend it when some are consumed')
+    registry.reopen(name, message)
+    return true
+  }
 }

@@ -5,7 +5,7 @@ import {
   orderKeyOf,
   ordersKeylessByQueue
 } from '../../../protocol/index.ts'
-import type { QueueUnit, Store } from '../../../store/index.ts'
+import { isCancelled, type QueueUnit, type Store } from '../../../store/index.ts'
 import { shortName } from '../../core/shortName.ts'
 
 /** Maximum bytes of messages in a slice. */
@@ -26,8 +26,8 @@ export interface TopicLog {
   /** As `Lookups.units`. */
   units(queueId: number, offset: number, max: number): Promise<readonly QueueUnit[]>
   /**
-   * Resolves to a view that is valid in this event loop tick, or to null if retention has deleted
-   * the message. Rejects if it cannot be read now.
+   * Resolves to a view that is valid in this event loop tick, or to null if the message was deleted
+   * or cancelled. Rejects if it cannot be read now.
    */
   message(position: number): Promise<Buffer | null>
   /** Returns whether the queue is the key of a message that has none. */
@@ -63,6 +63,7 @@ export function topicLog(store: Store, topic: string): TopicLog {
     async message(position) {
       const stored = await store.lookups.messageAt(position, wait)
       if (position < store.tables.keptFrom(position)) return null
+      if (isCancelled(store.tables, topic, position)) return null
       if (stored !== null) return stored
       throw new Error(`no message can be read at ${position}`)
     }

@@ -5,7 +5,8 @@ import {
   type RemotingCommand,
   RequestCode,
   ResponseCode,
-  response
+  response,
+  retryTopic
 } from '../../../protocol/index.ts'
 import type { LightQueue, PopQueueRef, TopicSettings } from '../../../store/index.ts'
 import type { Caller } from '../../core/handler.ts'
@@ -18,6 +19,7 @@ import type {
   Lag,
   MessageState,
   QueuePosition,
+  Resend,
   Reset,
   Tracked
 } from '../delivery/mode.ts'
@@ -167,6 +169,18 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
       )
     await resetLite(reset, this.broker)
     return null
+  }
+
+  /** Lite pops never read a retry topic, but the Node.js client also pulls that of its group. */
+  async resend({ group }: Resend): Promise<RemotingCommand | false> {
+    const { consumers, store } = this.broker
+    const retry = retryTopic(group)
+    if (consumers.find(group)?.subscriptions.has(retry) === true) return false
+    if (store.tables.offsets.has(`${retry}@${group}`)) return false
+    return response(
+      ResponseCode.ILLEGAL_OPERATION,
+      `group ${group} reads only lite topics, so a resent message would not reach it: send the message to its lite topic again`
+    )
   }
 
   override lag(topic: string, group: string, yielder: Yielder): Promise<Lag> {

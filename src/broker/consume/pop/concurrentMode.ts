@@ -16,12 +16,14 @@ import { ackOf } from '../delivery/acks.ts'
 import type { DeliveryMode, InvisibleChange } from '../delivery/mode.ts'
 import type { PopPolls } from '../delivery/polls.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
+import { remainingRetryTopic, type TakeRetries } from '../delivery/remainingRetries.ts'
 import { changedResponse, notInFlightResponse } from '../delivery/responses.ts'
 import { FormerPops } from './formerPops.ts'
 import { InFlight } from './inFlight.ts'
 import { PopMode } from './popMode.ts'
 import { PopReader } from './popReader.ts'
 import { PopPositions } from './positions.ts'
+import { PullRetries } from './pullRetries.ts'
 import { Revival } from './revival.ts'
 
 /**
@@ -37,10 +39,12 @@ const CHANGES_FACTOR = 2
 export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<ConsumeContext> {
   /** Limits the batches in flight. */
   readonly #limit: FairLimit
+  readonly #pullRetries: PullRetries
   #reviveCounter = 0
 
   constructor(broker: ConsumeContext, polls: PopPolls) {
     super(broker, polls)
+    this.#pullRetries = new PullRetries(broker)
     this.#limit = broker.limits.add({
       name: 'popCkMaxBufferSize',
       ownedBy: 'group',
@@ -80,17 +84,24 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
   }
 
   async take(pop: PopRequest, topic: TopicSettings): Promise<RemotingCommand | null> {
+    this.#pullRetries.check(pop.group)
     const reviveQueueId = this.#nextReviveQueue()
     const again = await this.broker.term.get(FormerPops).replay(pop, reviveQueueId)
     if (again !== null) return this.found(pop, again, again.queues)
     return await this.takeFromQueues(pop, topic, reviveQueueId)
   }
 
-  /** Reads only a retry topic, and never holds the pop. Resolves to null if it is empty. */
-  readonly takeRetries = async (
-    pop: PopRequest,
-    retry: TopicSettings
-  ): Promise<RemotingCommand | null> => {
+  /**
+   * Serves an ordered pop from the group's retry topic, which has resent dead letters and what
+   * unordered consumers have left. Never holds the pop; returns null if there is nothing.
+   */
+  readonly takeRetries: TakeRetries = pop => {
+    this.#pullRetries.check(pop.group)
+    const retry = remainingRetryTopic(this.broker, pop.topic, pop.group)
+    return retry === undefined ? null : this.#takeRetries(pop, retry)
+  }
+
+  async #takeRetries(pop: PopRequest, retry: TopicSettings): Promise<RemotingCommand | null> {
     const reader = this.broker.term.get(PopReader)
     const taken = await reader.takeRetries(pop, retry, this.#nextReviveQueue())
     const delivered = await this.polls.commits.wait(taken)

@@ -10,8 +10,11 @@ import {
   type PopQueueRef,
   type TopicSettings
 } from '../../../store/index.ts'
+import type { ConsumeContext } from '../context.ts'
 import type { DeliveryMode, InvisibleChange } from '../delivery/mode.ts'
+import type { PopPolls } from '../delivery/polls.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
+import type { TakeRetries } from '../delivery/remainingRetries.ts'
 import { changedResponse, notInFlightResponse } from '../delivery/responses.ts'
 import { PopMode } from './popMode.ts'
 
@@ -26,6 +29,13 @@ export interface Suspension {
  * expires. The consumer offset stays at its first open message.
  */
 export class OrderedMode extends PopMode implements DeliveryMode {
+  readonly #takeRetries: TakeRetries
+
+  constructor(broker: ConsumeContext, polls: PopPolls, takeRetries: TakeRetries = () => null) {
+    super(broker, polls)
+    this.#takeRetries = takeRetries
+  }
+
   serves(topic: string, group: string): boolean {
     const { store, topics } = this.broker
     const count = topics.find(topic)?.readQueueNums ?? 0
@@ -38,8 +48,10 @@ export class OrderedMode extends PopMode implements DeliveryMode {
     return pop.order
   }
 
+  /** First delivers the messages of the group's retry topic, such as resent dead letters. */
   take(pop: PopRequest, topic: TopicSettings): Promise<RemotingCommand | null> {
-    return this.takeFromQueues(pop, topic, POP_ORDER_REVIVE_QUEUE)
+    const inOrder = () => this.takeFromQueues(pop, topic, POP_ORDER_REVIVE_QUEUE)
+    return this.#takeRetries(pop)?.then(retried => retried ?? inOrder()) ?? inOrder()
   }
 
   owns(_queue: PopQueueRef, isOrdered: boolean): boolean {

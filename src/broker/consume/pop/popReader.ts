@@ -26,7 +26,6 @@ import { firstOffset } from '../delivery/firstOffset.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { underOwnTopic } from '../delivery/retryMessage.ts'
 import type { PopPositions } from './positions.ts'
-import { PullRetries } from './pullRetries.ts'
 
 /** How long a pop waits for tiered storage, across all of its queues, in ms. */
 const BUCKET_WAIT_MS = 2_500
@@ -118,13 +117,11 @@ export class PopReader {
   readonly #broker: Needs
   readonly #positions: PopPositions
   readonly #inFlight: FairLimit
-  readonly #pullRetries: PullRetries
 
   constructor(broker: Needs, positions: PopPositions, inFlight: FairLimit) {
     this.#broker = broker
     this.#inFlight = inFlight
     this.#positions = positions
-    this.#pullRetries = new PullRetries(broker)
   }
 
   /**
@@ -133,7 +130,6 @@ export class PopReader {
    */
   async take(pop: PopRequest, topic: TopicSettings, reviveQueueId: number): Promise<PopResult> {
     const { store, topics } = this.#broker
-    if (!pop.order) this.#pullRetries.check(pop.group)
     const taken = new PopResult(store.dates.wallMs(), reviveQueueId)
     if (pop.fromMax && pop.queueId < 0 && !pop.order && hasPriorities(topic))
       await this.#initOffsets(pop, taken, topic)

@@ -23,7 +23,7 @@ type Needs = Pick<
 /**
  * Migrates the retries of a group that switched from PULL to POP, as when a service upgrades from a
  * 4.x client to 5.x. They are in %RETRY%group, which no consumer pops; RocketMQ never redelivers
- * them. Each is moved to the POP retry topic exactly once.
+ * them. Resent dead letters are there too. Each is moved to the POP retry topic exactly once.
  */
 export class PullRetries {
   readonly #broker: Needs

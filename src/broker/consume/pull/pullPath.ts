@@ -219,7 +219,9 @@ export class PullPath {
       offset: pull.offset,
       maxMessages: pull.maxMessages,
       isBulk: pull.group === GATEWAY_GROUP,
-      isPeek: pull.group === TOOLS_GROUP || pull.group === COPYING_GROUP,
+      isPeek:
+        (pull.group === TOOLS_GROUP || pull.group === COPYING_GROUP) &&
+        (pull.sysFlag & PullSysFlag.skipCancelled) === 0,
       tagHashes: pull.tagHashes,
       filter: pull.filter,
       repairTimeoutMs: REPAIR_TIMEOUT_MS,

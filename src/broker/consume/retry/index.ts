@@ -1,1 +1,2 @@
+export { resendMessage } from './resend.ts'
 export { consumerSendBack } from './sendBack.ts'

@@ -7,6 +7,7 @@ import {
   type Failure,
   failureIn,
   isGroupTopic,
+  keptProperties,
   MessageProperty,
   offsetIdOf,
   optionalBoolean,
@@ -22,6 +23,7 @@ import {
   response,
   retriesOf,
   type StoredMessage,
+  type StoreReason,
   setFailure,
   TopicPerm,
   Version
@@ -170,6 +172,7 @@ async function putBack(
   setFailure(message.properties, back.failure, dead)
   const properties = propertiesOf(
     message,
+    dead ? 'deadLetter' : 'retry',
     Math.min(level, broker.config.settings.delayLevelsMs.length)
   )
   // The properties already include those that the broker adds.
@@ -201,8 +204,8 @@ async function putBack(
 }
 
 /** Returns the message's properties for its next delivery. Level 0 delivers at once. */
-function propertiesOf(message: StoredMessage, level: number): Buffer {
-  const properties = new Map(message.properties)
+function propertiesOf(message: StoredMessage, reason: StoreReason, level: number): Buffer {
+  const properties = keptProperties(message.properties, reason)
   if (!properties.has(MessageProperty.RETRY_TOPIC))
     properties.set(MessageProperty.RETRY_TOPIC, message.topic)
   if (!properties.has(MessageProperty.ORIGIN_MESSAGE_ID))

@@ -26,6 +26,8 @@ export interface DueJob<T> {
    * the item unchanged; `stop` also leaves all later ones.
    */
   messageOf(item: T): Promise<MessageInput | null | 'skip' | 'stop'>
+  /** Resolves to a marker record that is stored directly before a message, or to null. */
+  markerOf?(message: MessageInput): Promise<MessageInput | null>
   /** Marks items; `messages` has one for each, null included. */
   markOf(items: readonly T[], messages: readonly (MessageInput | null)[]): Mark
   /** Whether the messages are only relocated within the log. */
@@ -135,14 +137,15 @@ export class DueWork<T> {
    */
   async deliver(job: DueJob<T>, items: readonly T[]): Promise<number | AppendRejection> {
     const { taken, done, messages } = await this.#pack(job, items)
+    const present = messages.filter(message => message !== null)
+    const records = job.markerOf === undefined ? present : await withMarkers(job, present)
     this.signal.throwIfAborted()
     // An earlier entry has failed or become uncertain since this round began: nothing may overtake
     // it.
     if (this.#outcome !== 'known') return 0
     if (done.length === 0) return taken
     const mark = job.markOf(done, messages)
-    const present = messages.filter(message => message !== null)
-    const rejected = this.#send(job, present, mark, done)
+    const rejected = this.#send(job, records, mark, done)
     if (rejected !== 'tooLarge' && rejected !== 'illegal') return rejected ?? taken
     if (taken > 1) return await this.deliver(job, items.slice(0, 1))
     if (job.moves === true) return rejected
@@ -306,4 +309,14 @@ export class DueWork<T> {
       reason: reasonOf(error)
     })
   }
+}
+
+async function withMarkers<T>(job: DueJob<T>, messages: MessageInput[]): Promise<MessageInput[]> {
+  const records: MessageInput[] = []
+  for (const message of messages) {
+    const marker = await job.markerOf?.(message)
+    if (marker) records.push(marker)
+    records.push(message)
+  }
+  return records
 }

@@ -8,6 +8,7 @@ import {
   RequestCode,
   ResponseCode,
   response,
+  retriesOf,
   SetMessageRequestModeRequestBody
 } from '../../../protocol/index.ts'
 import { REQUEST_MODES, type RequestMode } from '../../../store/index.ts'
@@ -33,7 +34,7 @@ export function assignmentHandlers(broker: MetadataContext): Handler<MetadataCon
 /**
  * QUERY_ASSIGNMENT (400): any member can respond. Without a list the client keeps its queues. With
  * `orderOnly`, which RocketMQ ignores, the response only states whether the topic is ordered by key
- * or has priorities.
+ * or has priorities, and for order by key the group's retry limit.
  */
 function queryAssignment(routes: SubscribeRoutes): Handler<MetadataContext> {
   return {
@@ -45,7 +46,10 @@ function queryAssignment(routes: SubscribeRoutes): Handler<MetadataContext> {
         const topic = broker.topics.find(body.topic)
         const orderBy = topic?.attributes?.[ORDER_BY] ?? 'QUEUE'
         const more = hasPriorities(topic) ? { priorities: 'true' } : {}
-        return response(ResponseCode.SUCCESS, null, { orderBy, ...more })
+        const group =
+          orderBy === 'KEY' ? broker.groups.findOrDefault(body.consumerGroup) : undefined
+        const limit = group === undefined ? {} : { retryMaxTimes: String(retriesOf(group)) }
+        return response(ResponseCode.SUCCESS, null, { orderBy, ...more, ...limit })
       }
       const { mode, popShareQueueNum } = modeOf(broker, body.topic, body.consumerGroup)
       const share = mode === 'POP' ? popShareQueueNum : null

@@ -1,6 +1,7 @@
 import { reasonOf } from '../../../platform/index.ts'
 import {
   decodeProperties,
+  keptProperties,
   MessageProperty,
   propertiesText,
   type RemotingCommand,
@@ -25,14 +26,6 @@ const STORED: readonly number[] = [
   ResponseCode.FLUSH_DISK_TIMEOUT,
   ResponseCode.SLAVE_NOT_AVAILABLE,
   ResponseCode.FLUSH_SLAVE_TIMEOUT
-]
-/** Properties that would make the other group delay the message again. */
-const DELAY_PROPERTIES: readonly string[] = [
-  MessageProperty.DELAY,
-  MessageProperty.TIMER_DELAY_SEC,
-  MessageProperty.TIMER_DELAY_MS,
-  MessageProperty.TIMER_DELIVER_MS,
-  MessageProperty.TRAN_MSG
 ]
 
 /**
@@ -72,8 +65,7 @@ export async function storedElsewhere(
 }
 
 function sendOf(message: MessageInput, queueId: number, sentOn: string): RemotingCommand {
-  const properties = decodeProperties(message.properties)
-  for (const name of DELAY_PROPERTIES) properties.delete(name)
+  const properties = keptProperties(decodeProperties(message.properties), 'relocation')
   properties.set(FORWARDED_FROM, sentOn)
   if (!properties.has(MessageProperty.UNIQ_KEY)) properties.set(MessageProperty.UNIQ_KEY, sentOn)
   const fields = sendExtFields({

@@ -5,14 +5,27 @@
  * store them.
  */
 import { createHash } from 'node:crypto'
-import { getPhysicalOffset, MessageProperty, MessageSysFlag } from '../../../protocol/index.ts'
+import {
+  decodeStoredMessage,
+  encodeHost,
+  getPhysicalOffset,
+  getSysFlag,
+  MessageProperty,
+  MessageSysFlag,
+  storedMessageSize
+} from '../../../protocol/index.ts'
 import type { MessageInput, Store } from '../../../store/index.ts'
+import { deletedTopicOf } from '../../core/deletedTopics.ts'
+import type { ProduceContext } from '../context.ts'
 import { hostBits } from '../intake/delivery.ts'
 import { encodePair } from '../intake/index.ts'
 
 /** The colon keeps clients from sending to it. */
 const MARKERS_TOPIC = 'ledgermq:notes'
 const BODY = Buffer.from('-')
+/** Sizes of a stored marker, from a broker with an IPv4 and with an IPv6 address. */
+const MARKER_BYTES = markerBytes('127.0.0.1')
+const MARKER_BYTES_V6 = markerBytes('::1')
 
 /**
  * `sent`: the next message of the entry has this deduplication key. `cancelled`: the message with
@@ -57,6 +70,59 @@ export async function findMarker(store: Store, name: string, sinceMs = 0): Promi
   })
   if (unreadable > 0) throw unreadableError()
   return messages[0] ?? null
+}
+
+/** Resolves to all markers of a name, newest first, or to null if there are more than `max`. */
+export async function findMarkers(
+  store: Store,
+  name: string,
+  max: number
+): Promise<Buffer[] | null> {
+  const { messages, unreadable } = await store.lookups.query({
+    topic: MARKERS_TOPIC,
+    key: name,
+    maxMessages: max + 1,
+    beginTimestamp: 0,
+    endTimestamp: Number.MAX_SAFE_INTEGER
+  })
+  if (unreadable > 0) throw unreadableError()
+  if (messages.length > max) return null
+  return [...messages].sort((a, b) => getPhysicalOffset(b, 0) - getPhysicalOffset(a, 0))
+}
+
+/**
+ * Returns the name that a `sent` marker has after a relocation. It differs, or the relocation would
+ * restart the deduplication window.
+ */
+export function movedName(name: string): string {
+  return `${name.slice(0, -1)}~`
+}
+
+/**
+ * Resolves to the marker that must precede the relocated copy of a message, so that its
+ * deduplication key still finds it; null if it has no such key.
+ */
+export async function movedMarker(
+  { store, storeHost }: Pick<ProduceContext, 'store' | 'storeHost'>,
+  { original: stored }: MessageInput
+): Promise<MessageInput | null> {
+  if (stored === undefined) return null
+  // The broker that stored the message has also stored its marker, whose size depends on the host.
+  const isV6 = (getSysFlag(stored, 0) & MessageSysFlag.storeHostV6) !== 0
+  const bytes = isV6 ? MARKER_BYTES_V6 : MARKER_BYTES
+  const before = await store.lookups.messageOfSize(getPhysicalOffset(stored, 0) - bytes, bytes)
+  if (before === null || deletedTopicOf(store.tables, stored) !== null) return null
+  const { topic, properties } = decodeStoredMessage(before)
+  const name = properties.get(MessageProperty.KEYS)
+  if (topic !== MARKERS_TOPIC || name === undefined) return null
+  // With `original`, it is dropped whenever the message is.
+  return { ...markerRecord(movedName(name), storeHost), original: stored }
+}
+
+function markerBytes(host: string): number {
+  const marker = markerRecord(markerName('sent', '', ''), encodeHost(host, 0))
+  const topicBytes = Buffer.from(marker.topic)
+  return storedMessageSize({ ...marker, topicBytes, queueOffset: 0, storeTimestamp: 0 })
 }
 
 export function unreadableError(): Error {

@@ -72,10 +72,14 @@ function tooLong(withinMs: number, { config }: ProduceContext): ReturnType<typeo
 }
 
 /** Resolves to the last message with a deduplication key's marker, or null. */
-export async function firstOf(store: Store, name: string, sinceMs = 0): Promise<StoredSend | null> {
+async function firstOf(store: Store, name: string, sinceMs = 0): Promise<StoredSend | null> {
   const found = await findMarker(store, name, sinceMs)
-  if (found === null) return null
-  const message = await store.lookups.messageAt(getPhysicalOffset(found, 0) + found.length)
+  return found === null ? null : await sentAfter(store, found)
+}
+
+/** Resolves to the message that a deduplication key's marker belongs to. */
+export async function sentAfter(store: Store, marker: Buffer): Promise<StoredSend | null> {
+  const message = await store.lookups.messageAt(getPhysicalOffset(marker, 0) + marker.length)
   if (message === null) throw unreadableError()
   return storedSend(message, 0)
 }

@@ -139,6 +139,18 @@ export class CancelMarks {
     })
   }
 
+  /**
+   * Marks copies in one topic's queues that were delivered before, so that a group whose offset is
+   * still before them does not receive them again.
+   */
+  async hide(copies: readonly Copy[]): Promise<void> {
+    const { store, term } = this.#broker
+    const fresh = copies.filter(copy => !isCancelled(store.tables, copy.topic, copy.physicalOffset))
+    if (fresh.length === 0) return
+    await this.admit(fresh)
+    await this.#store([markerName('change', fresh[0]!.topic, '')], this.markOf(fresh), term)
+  }
+
   /** Stores marker records and a mark as one entry. */
   async #store(names: readonly string[], mark: Mark, term: LeaderTerm): Promise<void> {
     const broker = this.#broker
@@ -174,7 +186,8 @@ export class CancelMarks {
   #mayCancel(copy: Copy, groups: readonly string[]): boolean {
     const { store, topics } = this.#broker
     const { topic, queueId, queueOffset, properties } = copy.stored
-    // Keyed, compacted and light message queues are read in other ways, which do not check marks.
+    // Reads by key do not advance the delivered offset. Compacted and light message queues are read
+    // in other ways, which do not check marks.
     const attributes = topics.find(topic)?.attributes
     if (isOrderedByKey(attributes) || isCompacted(attributes)) return false
     if (properties.has(MessageProperty.INNER_MULTI_QUEUE_OFFSET)) return false

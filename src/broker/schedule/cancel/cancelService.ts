@@ -8,8 +8,8 @@ import {
   ResponseCode,
   requiredText,
   response,
+  retryTopic,
   SystemTopic,
-  TOOLS_GROUP,
   WaitingList
 } from '../../../protocol/index.ts'
 import type { MessageInput } from '../../../store/index.ts'
@@ -25,15 +25,19 @@ import {
   unreadableError,
   wasCancelled
 } from '../../produce/jobs/markers.ts'
-import { firstOf } from '../../produce/jobs/sendJob.ts'
 import type { ScheduleContext } from '../context.ts'
 import { DelayLevels } from '../delay/index.ts'
 import type { TimerService } from '../timer/index.ts'
 import { CancelMarks, getReadOffsets, type Outcome, TooManyMarksError } from './cancelMarks.ts'
 import {
   type Copy,
+  consumersOf,
+  findAll,
   findCopies,
+  isPassed,
+  isPending,
   type Selection,
+  sentWith,
   TooManyCopiesError,
   timerOf,
   waits
@@ -86,25 +90,29 @@ export class CancelService implements Feature<ScheduleContext> {
     ]
   }
 
-  /** Resolves to null if no message has the deduplication key. */
-  async #selection({ extFields: fields }: RemotingCommand): Promise<Selection | null> {
+  /** Resolves to several selections for a deduplication key that was reused, newest first. */
+  async #selections({ extFields: fields }: RemotingCommand): Promise<Selection[]> {
+    const { store } = this.#broker
     const topic = requiredText(fields, 'topic')
     const key = optionalText(fields, 'key')
-    if (key !== null) return { topic, key, isId: false }
+    if (key !== null) return [{ topic, key, isId: false }]
     const once = optionalText(fields, 'deduplicationKey')
-    if (once === null) return { topic, key: requiredText(fields, 'messageId'), isId: true }
-    const first = await firstOf(this.#broker.store, markerName('sent', topic, once))
-    return first?.topic === topic ? { topic, key: first.key, isId: true } : null
+    if (once === null) return [{ topic, key: requiredText(fields, 'messageId'), isId: true }]
+    const selections: Selection[] = []
+    // Earlier uses of the key that are done would make every cancellation too late.
+    for (const selection of await sentWith(store, topic, once))
+      if (selections.length === 0 || (await isPending(store, selection))) selections.push(selection)
+    return selections
   }
 
   async #list(request: RemotingCommand, caller: Caller): Promise<RemotingCommand> {
     const { store, gate } = this.#broker
     const sender = clientOf(request, caller)
-    const selection = await this.#selection(request)
+    const selections = await this.#selections(request)
     /** The last copy of each message and group. */
     const last = new Map<string, Copy>()
     for (const where of [SystemTopic.SCHEDULE, SystemTopic.TIMER])
-      for (const copy of selection === null ? [] : await findCopies(store, where, selection)) {
+      for (const copy of await findAll(store, where, selections)) {
         if (copy.group !== '' && !gate.allows(sender, groupNeed(copy.group, [...SUB, ...GET])))
           continue
         const name = nameOf(copy)
@@ -135,8 +143,9 @@ export class CancelService implements Feature<ScheduleContext> {
     const sender = clientOf(request, caller)
     const mayEnd = ({ group }: Copy): boolean =>
       group === '' || gate.allows(sender, groupNeed(group, [...SUB, ...UPDATE]))
-    const selection = await this.#selection(request)
-    const messages = selection === null ? [] : await this.#cancelAll(selection, mayEnd)
+    const messages: CancelList['messages'] = []
+    for (const selection of await this.#selections(request))
+      messages.push(...(await this.#cancelAll(selection, mayEnd)))
     return response(ResponseCode.SUCCESS, null, null, CancelList.encode({ messages }))
   }
 
@@ -162,7 +171,8 @@ export class CancelService implements Feature<ScheduleContext> {
       if (await wasCancelled(store, copy)) add(copy, 'cancelled')
       else if (copy.group === '' && !queued.some(({ messageId }) => messageId === copy.messageId))
         add(copy, 'tooLate')
-    const groups = store.tables.groupsOf(selection.topic).filter(group => group !== TOOLS_GROUP)
+    const groups = consumersOf(store, selection.topic)
+    const open: Copy[] = []
     for (const [at, copy] of queued.entries()) {
       const stopped = [...results.values()]
         .filter(({ messageId, group }) => messageId === copy.messageId && group !== '')
@@ -170,6 +180,17 @@ export class CancelService implements Feature<ScheduleContext> {
       // Its first delivery does not count if it failed in all groups, and all retries are stopped.
       const isStopped = stopped.length > 0 && groups.every(group => stopped.includes(group))
       if (!isStopped) add(copy, outcomes[at]!)
+      else if (!stopped.every(group => isPassed(store, copy, group))) open.push(copy)
+    }
+    // A consumer that restarts at its group's offset would receive the failed deliveries again.
+    if (!store.tables.compacted.has(selection.topic)) await this.#marks.hide(open)
+    else for (const copy of open) add(copy, 'uncertain')
+    for (const group of new Set([...results.values()].map(({ group }) => group))) {
+      if (group === '') continue
+      const failed = await findCopies(store, retryTopic(group), selection)
+      await this.#marks.hide(
+        failed.filter(copy => results.has(nameOf(copy)) && !isPassed(store, copy, group))
+      )
     }
     return [...results.values()]
   }

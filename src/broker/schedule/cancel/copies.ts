@@ -1,14 +1,17 @@
 import {
   decodeStoredMessage,
+  getPhysicalOffset,
   MessageProperty,
   offsetIdOf,
   RETRY_PREFIX,
   type StoredMessage,
-  SystemTopic
+  SystemTopic,
+  TOOLS_GROUP
 } from '../../../protocol/index.ts'
 import { isCancelled, type Store, type TimerRef } from '../../../store/index.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
-import { unreadableError } from '../../produce/jobs/markers.ts'
+import { findMarkers, markerName, movedName, unreadableError } from '../../produce/jobs/markers.ts'
+import { sentAfter } from '../../produce/jobs/sendJob.ts'
 
 /** Maximum number of a topic's messages with one key that a request inspects. */
 const COPIES_MAX = 1_000
@@ -57,8 +60,8 @@ export async function findCopies(
     const stored = { ...decodeStoredMessage(bytes), body: NO_BODY }
     const { properties, physicalOffset, storeTimestamp } = stored
     const topic = isWaiting ? (properties.get(MessageProperty.REAL_TOPIC) ?? '') : where
-    const group =
-      isWaiting && topic.startsWith(RETRY_PREFIX) ? topic.slice(RETRY_PREFIX.length) : ''
+    const isRetry = topic.startsWith(RETRY_PREFIX) && (isWaiting || where !== selection.topic)
+    const group = isRetry ? topic.slice(RETRY_PREFIX.length) : ''
     const origin = group === '' ? topic : properties.get(MessageProperty.RETRY_TOPIC)
     const messageId = properties.get(MessageProperty.UNIQ_KEY) ?? offsetIdOf(stored)
     if (origin === selection.topic && (messageId === selection.key) === selection.isId)
@@ -82,6 +85,17 @@ export async function findCopies(
   return copies.reverse()
 }
 
+/** Like `findCopies`, for several selections. */
+export async function findAll(
+  store: Store,
+  where: string,
+  selections: readonly Selection[]
+): Promise<Copy[]> {
+  const copies: Copy[] = []
+  for (const selection of selections) copies.push(...(await findCopies(store, where, selection)))
+  return copies
+}
+
 /** Returns the timer of a copy among timer messages. */
 export function timerOf({ stored, physicalOffset }: Copy): TimerRef {
   const dueMs = Number(stored.properties.get(MessageProperty.TIMER_DELIVER_MS))
@@ -99,4 +113,48 @@ export async function waits({ tables, lookups }: Store, copy: Copy): Promise<boo
   const timer = timerOf(copy)
   const [found] = await lookups.timers(timer, timer.dueMs, 1)
   return found?.position === timer.position
+}
+
+/** Returns whether a group's offset is after a copy in a queue. */
+export function isPassed({ tables }: Store, { stored }: Copy, group: string): boolean {
+  return tables.consumerOffset(group, stored.topic, stored.queueId) > stored.queueOffset
+}
+
+/** Returns the groups that consume a topic. */
+export function consumersOf({ tables }: Store, topic: string): string[] {
+  return tables.groupsOf(topic).filter(group => group !== TOOLS_GROUP)
+}
+
+/** Resolves to whether a selected message waits, or is in its queue and not consumed by all. */
+export async function isPending(store: Store, selection: Selection): Promise<boolean> {
+  // In the order in which a message moves, so that it cannot slip through.
+  for (const where of [SystemTopic.SCHEDULE, SystemTopic.TIMER])
+    for (const copy of await findCopies(store, where, selection))
+      if (await waits(store, copy)) return true
+  const groups = consumersOf(store, selection.topic)
+  return (await findCopies(store, selection.topic, selection)).some(
+    copy => groups.length === 0 || !groups.every(group => isPassed(store, copy, group))
+  )
+}
+
+/** Resolves to the messages that were sent with a deduplication key, newest first. */
+export async function sentWith(store: Store, topic: string, key: string): Promise<Selection[]> {
+  const name = markerName('sent', topic, key)
+  const markers = []
+  for (const each of [name, movedName(name)]) {
+    const found = await findMarkers(store, each, COPIES_MAX)
+    if (found === null)
+      throw new TooManyCopiesError(`too many messages have the key ${key}: use their ids`)
+    markers.push(...found)
+  }
+  const ids = new Set<string>()
+  for (const marker of markers) {
+    const sent = await sentAfter(store, marker).catch((error: unknown) => {
+      // A message that was still waiting when it left the disk has a newer marker.
+      if (getPhysicalOffset(marker, 0) < store.runtime().logStartPosition) return null
+      throw error
+    })
+    if (sent?.topic === topic) ids.add(sent.key)
+  }
+  return [...ids].map(id => ({ topic, key: id, isId: true }))
 }

@@ -8,6 +8,7 @@ import {
   readWaiting,
   waitingByTime
 } from '../../produce/intake/delivery.ts'
+import { movedMarker } from '../../produce/jobs/markers.ts'
 import type { ScheduleContext } from '../context.ts'
 import type { PostponedDelays } from './postponed.ts'
 
@@ -160,6 +161,7 @@ export class DelayLevel {
 
   readonly #move: DueJob<Delayed> = {
     moves: true,
+    markerOf: message => movedMarker(this.#broker, message),
     markOf: delayed => this.#markOf(delayed),
     messageOf: async ({ physicalOffset, tagsCode }) => {
       const { store, storeHost } = this.#broker

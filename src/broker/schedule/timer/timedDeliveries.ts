@@ -8,6 +8,7 @@ import { AT_ONCE, type DueJob, DueWork, RETRY_MS } from '../../core/due/index.ts
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { deliveryAt, stillWaiting, withoutLevelTime } from '../../produce/intake/delivery.ts'
 import { encodePair } from '../../produce/intake/propertyScan.ts'
+import { movedMarker } from '../../produce/jobs/markers.ts'
 import type { ScheduleContext } from '../context.ts'
 import { MisdatedTimers } from './misdatedTimers.ts'
 import { TimerCursor } from './timerCursor.ts'
@@ -148,6 +149,7 @@ export class TimedDeliveries {
 
   readonly #relocated: DueJob<TimerRef> = {
     moves: true,
+    markerOf: message => movedMarker(this.#broker, message),
     readsMax: READS_MAX,
     markOf: this.#markOf,
     messageOf: async timer => {

@@ -1,0 +1,133 @@
+/** The one table of which properties a message keeps when it is stored again. */
+import { DEAD_LETTER_REASON, FAILURE_STACK, RATE_LIMITED, RETRY_REASON } from './failure.ts'
+import { MessageProperty } from './properties.ts'
+
+/**
+ * Why a message is stored again:
+ *
+ *   retry        a broker stores it in a retry topic
+ *   deadLetter   a broker stores it in a dead letter queue
+ *   clientRetry  a consumer sends it to its retry topic, which may dead-letter it
+ *   rateLimit    a consumer sends it there to wait for the rate limit of its key
+ *   resend       it is delivered to one group again, with a fresh retry count
+ *   copy         it is sent as a new message, possibly to another cluster
+ *   relocation   it became due after its logical queue moved, and follows that queue
+ *
+ * Moves that stay in one log and change no topic, as for retention, copy the bytes unchanged.
+ */
+export type StoreReason =
+  | 'retry'
+  | 'deadLetter'
+  | 'clientRetry'
+  | 'rateLimit'
+  | 'resend'
+  | 'copy'
+  | 'relocation'
+
+type Row = Readonly<Record<StoreReason, 'keep' | 'drop'>>
+
+/** What the producer says about the message. Also the row of all user properties. */
+const CONTENT: Row = {
+  retry: 'keep',
+  deadLetter: 'keep',
+  clientRetry: 'keep',
+  rateLimit: 'keep',
+  resend: 'keep',
+  copy: 'keep',
+  relocation: 'keep'
+}
+/** Its identity: only a copy is a new message. */
+const IDENTITY: Row = { ...CONTENT, copy: 'drop' }
+/** Facts about its first send and its failures so far, which end when it starts afresh. */
+const HISTORY: Row = { ...IDENTITY, resend: 'drop' }
+/**
+ * Traces of how it was stored. Brokers keep them, as RocketMQ does; in a client's send they would
+ * be stale or be taken for instructions.
+ */
+const STORAGE: Row = { ...HISTORY, clientRetry: 'drop', rateLimit: 'drop' }
+/** Makes a broker hold back a message that is sent to it. This one has already waited. */
+const DEFERRAL: Row = { ...STORAGE, relocation: 'drop' }
+/** Valid for one delivery only. */
+const RECEIPT: Row = { ...DEFERRAL, retry: 'drop', deadLetter: 'drop' }
+
+const P = MessageProperty
+const FAILURE = { DEAD_LETTER_REASON, RETRY_REASON, FAILURE_STACK, RATE_LIMITED } as const
+type Name = (typeof P)[keyof typeof P] | keyof typeof FAILURE
+
+/** A reserved property without a row does not compile, and neither does a reason without a cell. */
+const ROWS: Readonly<Record<Name, Row>> = {
+  [P.KEYS]: CONTENT,
+  [P.TAGS]: CONTENT,
+  [P.SHARDING_KEY]: CONTENT,
+  [P.LITE_TOPIC]: CONTENT,
+  [P.PRIORITY]: CONTENT,
+  [P.BUYER_ID]: CONTENT,
+  [P.UNIQ_KEY]: IDENTITY,
+  // A copy belongs in the same light message queues. Topics of groups ignore their names.
+  [P.INNER_MULTI_DISPATCH]: { ...HISTORY, copy: 'keep' },
+
+  [P.WAIT]: HISTORY,
+  [P.PGROUP]: HISTORY,
+  [P.TRANSACTION_ID]: HISTORY,
+  [P.CHECK_IMMUNITY_TIME_IN_SECONDS]: HISTORY,
+  [P.TRANSACTION_CHECK_TIMES]: HISTORY,
+  [P.TRAN_PREPARED_QUEUE_OFFSET]: HISTORY,
+  [P.RETRY_TOPIC]: HISTORY,
+  [P.ORIGIN_MESSAGE_ID]: HISTORY,
+  [P.RECONSUME_TIME]: HISTORY,
+  [P.MAX_RECONSUME_TIMES]: HISTORY,
+  [P.FIRST_POP_TIME]: HISTORY,
+  [P.CLUSTER]: HISTORY,
+  [P.MSG_REGION]: HISTORY,
+  [P.TRACE_ON]: HISTORY,
+  [P.INSTANCE_ID]: HISTORY,
+  [P.MSG_TYPE]: HISTORY,
+  [P.CORRELATION_ID]: HISTORY,
+  [P.REPLY_TO_CLIENT]: HISTORY,
+  [P.TTL]: HISTORY,
+  [P.PUSH_REPLY_TIME]: HISTORY,
+  [P.ARRIVE_TIME]: HISTORY,
+  [P.TRANSFER_FLAG]: HISTORY,
+  [P.CORRECTION_FLAG]: HISTORY,
+  [P.MQ2_FLAG]: HISTORY,
+  [FAILURE.DEAD_LETTER_REASON]: HISTORY,
+  [FAILURE.RETRY_REASON]: HISTORY,
+  [FAILURE.FAILURE_STACK]: HISTORY,
+  [FAILURE.RATE_LIMITED]: HISTORY,
+
+  [P.REAL_TOPIC]: STORAGE,
+  [P.REAL_QID]: STORAGE,
+  [P.TIMER_OUT_MS]: STORAGE,
+  [P.TIMER_ENQUEUE_MS]: STORAGE,
+  [P.TIMER_DEQUEUE_MS]: STORAGE,
+  [P.TIMER_ROLL_TIMES]: STORAGE,
+  [P.TIMER_DEL_UNIQKEY]: STORAGE,
+  [P.INNER_MULTI_QUEUE_OFFSET]: STORAGE,
+  [P.INNER_NUM]: STORAGE,
+  [P.INNER_BASE]: STORAGE,
+  [P.CRC32]: STORAGE,
+  [P.MIN_OFFSET]: STORAGE,
+  [P.MAX_OFFSET]: STORAGE,
+  [P.CONSUME_START_TIME]: STORAGE,
+
+  [P.DELAY]: DEFERRAL,
+  [P.TIMER_DELAY_SEC]: DEFERRAL,
+  [P.TIMER_DELAY_MS]: DEFERRAL,
+  [P.TIMER_DELIVER_MS]: DEFERRAL,
+  [P.TRAN_MSG]: DEFERRAL,
+
+  [P.POP_CK]: RECEIPT
+}
+
+const ROW_BY_NAME: ReadonlyMap<string, Row> = new Map(Object.entries(ROWS))
+
+/** Returns the properties that a message keeps when it is stored again, in their order. */
+export function keptProperties(
+  properties: ReadonlyMap<string, string>,
+  reason: StoreReason
+): Map<string, string> {
+  const kept = new Map<string, string>()
+  for (const [name, value] of properties)
+    if ((ROW_BY_NAME.get(name) ?? CONTENT)[reason] === 'keep') kept.set(name, value)
+  return kept
+}

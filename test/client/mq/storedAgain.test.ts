@@ -1,0 +1,274 @@
+import t from 'tap'
+import { Admin, connect, DeadLetter, RetryLater } from '../../../src/client/index.ts'
+import { decodeStoredMessages, RequestCode } from '../../../src/protocol/index.ts'
+import { startCluster } from '../../../src/testing/index.ts'
+import { eventually } from '../../broker/helpers.ts'
+import { mqadmin } from '../../launch/programs.ts'
+import { Collector, TIMEOUT_MS } from '../cluster.ts'
+
+const HOUR_MS = 3_600_000
+const BY_KEY = { 'order.by': 'KEY' }
+const LITE = { 'message.type': 'LITE' }
+const consumeFrom = 'first'
+
+async function start(test: Pick<typeof t, 'teardown'>, settings: Record<string, string> = {}) {
+  const messageDelayLevel = Array(18).fill('10h').join(' ')
+  const cluster = await startCluster({ settings: { messageDelayLevel, ...settings } })
+  const warnings: string[] = []
+  const none = (): void => {}
+  const mq = await connect(cluster.address, {
+    callTimeoutMs: TIMEOUT_MS,
+    sendTimeoutMs: TIMEOUT_MS,
+    compressFromBytes: Number.POSITIVE_INFINITY,
+    logger: { debug: none, info: none, error: none, warn: text => void warnings.push(text) }
+  })
+  const admin = new Admin({ nameServers: cluster.address, callTimeoutMs: TIMEOUT_MS })
+  test.teardown(async () => {
+    await Promise.all([mq.close(), admin.close()])
+    await cluster.close()
+  })
+  const broker = (await admin.leaders('TestCluster'))[0]!
+  const tool = (...argv: string[]) => mqadmin(...argv, '-n', cluster.address)
+  const create = (topic: string, attributes = {}, queues = 1) =>
+    admin.createTopic('TestCluster', topic, { queues, attributes })
+  const collect = async (topic: string, orderly = false): Promise<Collector<unknown>> => {
+    const got = new Collector<unknown>()
+    await mq.consume(topic, { group: topic, orderly, consumeFrom }, value => got.add(value))
+    return got
+  }
+  const bindLite = (groupName: string, topic: string) =>
+    admin.topics.putGroup(broker, { groupName, attributes: new Map([['+lite.bind.topic', topic]]) })
+  return { cluster, mq, admin, broker, warnings, tool, create, collect, bindLite }
+}
+
+t.test('messages that are stored again', async t => {
+  const { cluster, mq, admin, broker, warnings, tool, create, collect, bindLite } = await start(t)
+  const letterOf = (group: string) =>
+    eventually(async () => {
+      for await (const letter of mq.deadLetters(group)) return letter
+      return false
+    })
+  const deadLetterFirst = async (topic: string, group: string): Promise<void> => {
+    const queue = {
+      topic,
+      brokerName: (await admin.route(topic)).brokers[0]!.brokerName,
+      queueId: 0
+    }
+    const [message] = (await admin.messages.pull(queue, 0)).messages
+    const fields = { group, offset: message!.commitLogOffset, delayLevel: -1 }
+    await admin.ask(broker, RequestCode.CONSUMER_SEND_MSG_BACK, fields)
+  }
+
+  t.test('a resent dead letter takes its turn in its key, and blocks no other', async t => {
+    await create('Turns', BY_KEY)
+    const calls = new Collector<unknown>()
+    const busy = new Collector<'released'>()
+    let isMended = false
+    await mq.consume('Turns', { group: 'turns', orderly: true, consumeFrom }, async value => {
+      if (value === 'a1' && !isMended) throw new DeadLetter('not now')
+      calls.add(value)
+      if (value === 'a2') await busy.reach(1)
+    })
+    for (const value of ['a1', 'a2', 'a3']) await mq.send('Turns', value, { shardingKey: 'a' })
+    await calls.reach(1)
+    isMended = true
+    await (await letterOf('turns')).sendAgain()
+    await mq.send('Turns', 'b1', { shardingKey: 'b' })
+    await calls.reach(2)
+    busy.add('released')
+    t.strictSame(await calls.reach(4), ['a2', 'b1', 'a1', 'a3'])
+  })
+
+  t.test('a resent dead letter that fails again ends as a dead letter', async t => {
+    await create('Again', BY_KEY)
+    const dead = new Collector<string>()
+    t.teardown(mq.on('deadLetter', ({ group }) => dead.add(group)))
+    let calls = 0
+    await mq.consume('Again', { group: 'again', orderly: true, retries: 1, consumeFrom }, () => {
+      calls += 1
+      throw new RetryLater({ afterMs: 1 })
+    })
+    await mq.send('Again', 'fails', { shardingKey: 'a' })
+    await dead.reach(1)
+    await (await letterOf('again')).sendAgain()
+    await dead.reach(2)
+    t.equal(calls, 4)
+  })
+
+  t.test('a group that pops by queue receives a resent dead letter', async t => {
+    await create('Fifo')
+    await mq.send('Fifo', 'letter')
+    const pop = async (): Promise<string[]> => {
+      const fields = {
+        consumerGroup: 'fifo',
+        topic: 'Fifo',
+        queueId: -1,
+        maxMsgNums: 8,
+        order: true
+      }
+      const times = { invisibleTime: HOUR_MS, pollTime: 0, bornTime: 0, initMode: 0 }
+      const popped = await admin
+        .ask(broker, RequestCode.POP_MESSAGE, { ...fields, ...times })
+        .catch(() => null)
+      return popped?.body ? decodeStoredMessages(popped.body).map(({ body }) => String(body)) : []
+    }
+    await admin.topics.putGroup(broker, { groupName: 'fifo' })
+    const first = await pop()
+    await deadLetterFirst('Fifo', 'fifo')
+    await (await letterOf('fifo')).sendAgain()
+    t.strictSame(await eventually(() => pop().then(found => found.length > 0 && found)), first)
+  })
+
+  t.test('a dead letter keeps its lite topic, or is rejected if nobody would read it', async t => {
+    await create('Chats', LITE)
+    await bindLite('screens', 'Chats')
+    await mq.send('Chats', 'hello', { liteTopic: 'chat-1' })
+    await deadLetterFirst('Chats', 'screens')
+    const letter = await letterOf('screens')
+    await t.rejects(letter.sendAgain(), /reads only lite topics/)
+    const got = new Collector<string | null>()
+    const options = { group: 'screens', liteTopics: ['chat-1'] }
+    await mq.consume('Chats', options, (_, { liteTopic }) => got.add(liteTopic))
+    await letter.sendAgain()
+    t.strictSame(await got.reach(2), ['chat-1', 'chat-1'])
+  })
+
+  t.test("the group's lower retry limit is reported, and so is the dead letter", async t => {
+    await create('Limited', BY_KEY)
+    await admin.topics.putGroup(broker, { groupName: 'limited', retryMaxTimes: 1 })
+    const dead = new Collector<string>()
+    t.teardown(mq.on('deadLetter', ({ group }) => dead.add(group)))
+    await mq.consume(
+      'Limited',
+      { group: 'limited', orderly: true, retries: 20, consumeFrom },
+      () => {
+        throw new RetryLater({ afterMs: 1 })
+      }
+    )
+    await mq.send('Limited', 'fails', { shardingKey: 'a' })
+    t.strictSame(await dead.reach(1), ['limited'])
+    t.equal(warnings.filter(text => text.startsWith('LMQ5041')).length, 1)
+  })
+
+  t.test('a transactional message waits for its rate limit in the broker', async t => {
+    await create('Booked')
+    const send = mq.transactional('Booked', () => true, { group: 'shop' })
+    await send(1, () => {}, { shardingKey: 'a' })
+    await send(2, () => {}, { shardingKey: 'a', keys: 'second' })
+    await mq.consume('Booked', { group: 'booked', consumeFrom, rateByKey: 1 / 60 }, () => {})
+    const waiting = () => admin.jobs.waiting('Booked', { key: 'second' })
+    t.match(await eventually(async () => (await waiting())[0] ?? false), { group: 'booked' })
+  })
+
+  t.test(
+    'copies keep their key, lite topic and order, and cancelled ones are left out',
+    async t => {
+      const to = await start(t)
+      for (const each of [create, to.create]) {
+        await each('Keys', BY_KEY, 2)
+        await each('Rooms', LITE)
+        await each('Mails')
+      }
+      for (const value of [1, 2, 3])
+        await mq.send('Keys', value, { shardingKey: 'a', selectQueue: all => all[value % 2]! })
+      await mq.send('Rooms', 'hello', { liteTopic: 'room-1' })
+      await mq.cancel('Mails', { messageId: (await mq.send('Mails', 'cancelled')).messageId })
+      await mq.send('Mails', 'wanted')
+      const copy = (topic: string) => tool('copyMessages', '-d', to.cluster.address, '-t', topic)
+      const [, , mails] = await Promise.all(['Keys', 'Rooms', 'Mails'].map(copy))
+      t.match(mails!.text, /copied: 1\b/)
+      const got = new Collector<string>()
+      await to.mq.consume(
+        'Keys',
+        { group: 'keys', orderly: true, consumeFrom },
+        (value, { message }) => got.add(`${message.properties.get('__SHARDINGKEY')}${value}`)
+      )
+      await got.reach(3)
+      await to.bindLite('rooms', 'Rooms')
+      await to.mq.consume('Rooms', { group: 'rooms', liteTopics: ['room-1'] }, v => got.add(`${v}`))
+      t.strictSame(await got.reach(4), ['a1', 'a2', 'a3', 'hello'])
+    }
+  )
+
+  t.test('a cancelled message stays cancelled when its topic becomes ordered by key', async t => {
+    await create('Later')
+    const { messageId } = await mq.send('Later', 'cancelled', { shardingKey: 'a' })
+    await mq.send('Later', 'wanted', { shardingKey: 'a' })
+    t.ok((await mq.cancel('Later', { messageId })).inTime)
+    await create('Later', BY_KEY)
+    t.strictSame(await (await collect('Later', true)).reach(1), ['wanted'])
+  })
+
+  t.test('a cancelled retry does not return with a consumer that starts before it', async t => {
+    await create('Restart')
+    await mq.send('Restart', 'slow')
+    const { messageId } = await mq.send('Restart', 'failing')
+    await mq.send('Restart', 'last')
+    const options = { group: 'Restart', consumeFrom, closeTimeoutMs: 1 } as const
+    const old = await mq.consume('Restart', options, value => {
+      if (value === 'failing') throw new Error('later')
+      return new Promise<void>(() => {})
+    })
+    await eventually(async () => (await admin.jobs.waiting('Restart', { messageId })).length > 0)
+    t.ok((await mq.cancel('Restart', { messageId })).inTime)
+    await old.close()
+    t.strictSame(await (await collect('Restart')).reach(2), ['slow', 'last'])
+  })
+
+  t.test('a reused deduplication key cancels all its messages that are pending', async t => {
+    await create('Carts')
+    const got = new Collector<unknown>()
+    const consumer = await mq.consume('Carts', { group: 'carts', consumeFrom }, v => got.add(v))
+    const once = { deduplicationKey: 'cart', withinMs: 1_000 }
+    await mq.send('Carts', 'consumed', once)
+    await got.reach(1)
+    await consumer.close()
+    for (const value of ['first', 'second']) {
+      cluster.advance(10_000)
+      await mq.send('Carts', value, { ...once, delayMs: HOUR_MS })
+    }
+    const { inTime, messages } = await mq.cancel('Carts', { deduplicationKey: 'cart' })
+    t.strictSame([inTime, messages.length], [true, 2])
+  })
+})
+
+t.test('relocated messages keep their deduplication key and their order', async t => {
+  const { cluster, mq, admin, broker, create, collect } = await start(t, {
+    fileReservedTime: '1',
+    mappedFileSizeCommitLog: '1048576',
+    maxMessageSize: '262144'
+  })
+  const fill = async (): Promise<void> => {
+    for (let i = 0; i < 12; i++) await mq.send('Other', 'x'.repeat(200_000))
+  }
+  const expire = async (
+    afterMs: number,
+    { queueOffset }: { queueOffset: number }
+  ): Promise<void> => {
+    cluster.advance(afterMs)
+    await eventually(async () => {
+      await admin.brokers.deleteExpiredCommitLog(broker)
+      const { offsetTable } = await admin.topics.stats(broker, 'Other')
+      return offsetTable.some(([, { minOffset }]) => minOffset > queueOffset)
+    })
+  }
+  await Promise.all([create('Lamps'), create('Other')])
+  const deliverAtMs = cluster.nowMs + 24 * HOUR_MS
+  await mq.send('Lamps', 'timed', { deliverAtMs, deduplicationKey: 'timed' })
+  await mq.send('Lamps', 'delayed', { delayLevel: 1, deduplicationKey: 'delayed' })
+  await mq.send('Lamps', 'on', { deliverAtMs })
+  const first = await mq.send('Other', 'first')
+  await fill()
+  cluster.advance(3_000_000)
+  await fill()
+  await mq.send('Lamps', 'off', { deliverAtMs })
+  await expire(1_300_000, first)
+  const second = await mq.send('Other', 'second')
+  await fill()
+  await expire(2 * HOUR_MS, second)
+  for (const deduplicationKey of ['timed', 'delayed'])
+    t.ok((await mq.cancel('Lamps', { deduplicationKey })).inTime, deduplicationKey)
+  const got = await collect('Lamps', true)
+  cluster.advance(24 * HOUR_MS)
+  t.strictSame(await got.reach(2), ['on', 'off'])
+})
