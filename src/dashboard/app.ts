@@ -33,7 +33,7 @@ const LOGIN_BYTES_MAX = 16 * 1024
 /** Maximum number of running or waiting searches per viewer. */
 const SEARCHES_MAX = 16
 const YEAR_S = 365 * 24 * 3600
-/** Time for which browsers keep style sheets and scripts, s. */
+/** How long browsers keep style sheets and scripts, s. */
 const ASSET_S = 3600
 
 export const LOOPBACK = /^(localhost|127(\.\d+){3}|\[?::1\]?)$/

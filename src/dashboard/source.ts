@@ -18,7 +18,7 @@ import type { TimeSeriesSource } from './history/history.ts'
 import type { Schemas } from './schemas/schemas.ts'
 
 /**
- * Time for which responses are cached, ms, so that many viewers cost the brokers no more than one.
+ * How long responses are cached, ms, so that many viewers cost the brokers no more than one.
  */
 const LIFE_MS = 2_000
 /** The same for whole tables, which are cached longer if they take long. */

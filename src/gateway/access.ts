@@ -4,7 +4,7 @@ import { type Clock, PeriodicTask, type Timer } from '../platform/index.ts'
 import { AccessQuery, AccessUpdates, CHECK_ACCESS } from '../protocol/index.ts'
 
 /**
- * Time for which a permission is cached, ms. Brokers of 0.1.0 report no changes, so it applies
+ * How long a permission is cached, ms. Brokers of 0.1.0 report no changes, so it applies
  * until then.
  */
 const LIFE_MS = 20_000

@@ -36,7 +36,7 @@ export const MESSAGES_PER_POP = 32
  */
 const WAIT_MS = 2_000
 /**
- * Time for which acknowledgements are batched, ms. Each request is a log entry, which costs the
+ * How long acknowledgements are batched, ms. Each request is a log entry, which costs the
  * brokers as much as dozens of messages.
  */
 const ACK_BATCH_MS = 10

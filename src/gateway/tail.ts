@@ -88,7 +88,7 @@ export class Tail<Message extends { readonly queueOffset: number }> {
     return this.#isClosed || this.#backend.closed
   }
 
-  /** Time for which all reads have failed, ms. */
+  /** How long all reads have failed, ms. */
   get failedForMs(): number {
     if (this.#failingMs === null) return 0
     return this.#backend.platform.clock.monotonicMs() - this.#failingMs

@@ -53,7 +53,7 @@ export class MqttSession {
   account: Account | null = null
   /** Version of the stored session; empty if there is none. */
   version = ''
-  /** Time for which it lives without a connection. */
+  /** How long it lives without a connection. */
   expirySeconds = 0
   link: SessionLink | null = null
   /** Time of the last connection's end, ms since 1970; null while connected. */

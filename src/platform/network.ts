@@ -42,7 +42,7 @@ export interface ListenOptions {
   host?: string
   port: number
   /**
-   * Time for which an occupied port is retried, ms. Default 0. A broker's usual port is in the
+   * How long an occupied port is retried, ms. Default 0. A broker's usual port is in the
    * range for outgoing connections, so any program's connection may use it for a moment.
    */
   bindRetryMs?: number

@@ -10,7 +10,7 @@ export class Stalls {
   readonly #listeners: (() => void)[] = []
   #timer: Timer | null = null
   #checkedMs = 0
-  /** Time for which the process has run since the last stall, ms. */
+  /** How long the process has run since the last stall, ms. */
   #awakeMs = Number.POSITIVE_INFINITY
 
   constructor(clock: Clock) {

@@ -110,7 +110,7 @@ export class ByteRange {
 
 /**
  * Finds a property in raw bytes without decoding the others; `name` is UTF-8. Returns false if it
- * is missing. The last of several equal names counts, as in `decodeProperties`.
+ * is missing. The last of duplicate names wins, as in `decodeProperties`.
  */
 export function findProperty(
   bytes: Uint8Array,

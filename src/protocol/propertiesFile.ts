@@ -37,7 +37,7 @@ export function writePropertiesFile(entries: Iterable<readonly [string, string]>
 
 /**
  * Changes the values of some keys in a file's text. Comments, order and separators stay; new keys
- * are appended. If several lines have the key, the last one, which counts, is changed.
+ * are appended. If several lines have the key, the last one, which wins, is changed.
  */
 export function changePropertiesFile(
   text: string,

@@ -17,7 +17,7 @@ export interface Yaml {
 export async function loadYaml(): Promise<Yaml> {
   const { parseDocument } = await import('yaml')
   const document = (text: string): Document => {
-    // The last of two equal keys counts, as in RocketMQ.
+    // The last of duplicate keys wins, as in RocketMQ.
     const parsed = parseDocument(text, { schema: 'failsafe', uniqueKeys: false })
     const [error] = parsed.errors
     if (error !== undefined) throw new YamlError(firstLine(error))

@@ -206,7 +206,7 @@ export interface RaftStatus {
    */
   readonly ready: boolean
   readonly leaderId: string | null
-  /** Address from the leader's Hello, or the own one if this node leads; null if unknown. */
+  /** Address from the leader's Hello, or this node's if it is the leader; null if unknown. */
   readonly leaderBrokerAddress: string | null
   /** Why there is no leader, in words; null if there is one, or if this node knows no group. */
   readonly leaderless: string | null

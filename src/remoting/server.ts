@@ -18,7 +18,7 @@ import type {
   RequestHandler
 } from './types.ts'
 
-/** Time for which listening on an occupied port is retried, ms. */
+/** How long listening on an occupied port is retried, ms. */
 const BIND_RETRY_MS = 3_000
 
 /** Interval at which listening on an occupied second port is retried, ms. */

@@ -63,7 +63,7 @@ export interface StoreOptions {
    * maxFilterMessageSize / 20]
    */
   pullLimits?: Partial<PullLimits>
-  /** Time for which consumer offsets are collected before they are proposed (R-A2). Default 100. */
+  /** How long consumer offsets are collected before they are proposed (R-A2). Default 100. */
   offsetCommitIntervalMs?: number
   /** Opens the state database. Default: LevelDB in `state`. */
   openState?: ((directory: string) => Promise<KeyValueStore>) | undefined

@@ -32,13 +32,13 @@ const NAME_END = 0x01
 /** Follows each property. */
 export const PAIR_END = 0x02
 
-/** Bytes from the start of a message that include its store time. */
+/** Length of the message prefix that contains the store time. */
 export const STORE_TIME_REACH_BYTES = 76
 export function readStoreTime(bytes: Uint8Array, at: number): number {
   return getInt64(bytes, at + storeTimestampAt(getSysFlag(bytes, at)))
 }
 
-/** Half and rolled back messages are in the log only, in no consume queue. */
+/** Half messages and rolled-back messages are in the log, but not in any consume queue. */
 export function belongsToQueue(sysFlag: number): boolean {
   const transaction = sysFlag & ROLLBACK
   return transaction !== PREPARED && transaction !== ROLLBACK
@@ -61,7 +61,7 @@ export function stampMessage(
 
 /**
  * Fills in the positions of `count` messages copied from another log, which keep their store times.
- * `position`: that of the first, at `at`. Returns the last store time.
+ * `position` is the log position of the first, which starts at `at`. Returns the last store time.
  */
 export function stampCopies(
   bytes: Uint8Array,
@@ -181,7 +181,7 @@ export class StoredMessageView {
 
   /**
    * Finds TAGS, KEYS, UNIQ_KEY, and the names and offsets of light message queues in one pass. The
-   * last of several equal names counts. An empty KEYS counts as missing, as in `findProperty`.
+   * last of duplicate names wins. An empty KEYS is treated as missing, as in `findProperty`.
    */
   scanProperties(): void {
     const { bytes, propertiesEnd: end } = this
@@ -256,7 +256,7 @@ function isUniqueKey(view: DataView, at: number, end: number): boolean {
   return at + 9 <= end && view.getInt32(at + 4) === _KEY && view.getUint8(at + 8) === NAME_END
 }
 
-/** Returns the value of a property, null if the message has none of this name. */
+/** Returns the value of a property, or null if the message does not have it. */
 export function propertyOf(
   { bytes, propertiesStart, propertiesEnd }: StoredMessageView,
   name: Buffer,

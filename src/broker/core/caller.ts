@@ -15,7 +15,7 @@ export interface Caller {
   readonly hostBytes: Buffer
   /** Whether another member forwarded the request. It is not forwarded again. */
   readonly forwarded: boolean
-  /** Time for which that member held the request, ms; 0 if it came directly. */
+  /** How long that member held the request, ms; 0 if it came directly. */
   readonly heldMs: number
 }
 

@@ -5,7 +5,7 @@ export const RELOCATION_PAUSE_MS = 20
 /** Number of messages sampled to estimate the mean size. */
 export const SIZE_SAMPLES = 16
 
-/** Appends copies that may be stored twice. Resolves to their number. */
+/** Appends copies of messages, possibly more than once. Resolves to the number appended. */
 export type AppendCopies = (copies: AsyncIterable<MessageInput>) => Promise<number>
 
 /**
@@ -13,13 +13,13 @@ export type AppendCopies = (copies: AsyncIterable<MessageInput>) => Promise<numb
  * and the leader relocates those that block retention.
  */
 export interface PinnedMessages {
-  /** Names them in log lines. */
+  /** The name used in log lines. */
   readonly name: string
   /** Brings their table up to date. Called before and after a relocation. */
   settle?(): Promise<void>
   /** Estimates the size of all of them. */
   bytes(): Promise<number>
-  /** Copies those before a log position to the end of the log. Resolves to their number. */
+  /** Copies the messages before a log position to the end of the log. Resolves to the count. */
   relocate(before: number, append: AppendCopies): Promise<number>
 }
 

@@ -36,7 +36,7 @@ const ELECTION_POLL_MS = 200
 export class Admin {
   /** Routes, clusters and settings of name servers. */
   readonly nameServers: NameServerAdmin
-  /** Settings, statistics and housekeeping of single brokers. */
+  /** Settings, statistics and housekeeping of individual brokers. */
   readonly brokers: BrokerAdmin
   /** Topics, consumer groups and connected clients. */
   readonly topics: TopicAdmin
@@ -71,7 +71,7 @@ export class Admin {
   }
 
   /**
-   * Returns the topic's current route, excluding brokers that a group has replaced.
+   * Returns the topic's current route, excluding brokers that were replaced in a migration.
    *
    * @throws {@link ClientError} `REFUSED` with response code 17 if the topic does not exist;
    *   `NO_NAME_SERVER` if no name server responds.

@@ -22,7 +22,7 @@ import type * as Responses from './adminResponses.ts'
 /** Options for slow requests, such as starting a broker, which replays its log. */
 const START = { timeoutMs: 120_000 }
 
-/** Requests to single brokers. */
+/** Requests to individual brokers. */
 export class BrokerAdmin {
   readonly #instance: ClientInstance
 

@@ -21,7 +21,7 @@ import { ClientError } from '../errors.ts'
 import { TEMPLATE_TOPIC } from '../send/sendRequest.ts'
 import type * as Responses from './adminResponses.ts'
 
-/** Topics, consumer groups and connections at single brokers. */
+/** Topics, consumer groups and connections on individual brokers. */
 export class TopicAdmin {
   readonly #instance: ClientInstance
 

@@ -5,10 +5,10 @@ import { TtlCache } from '../ttlCache.ts'
 import type { CallOptions, Fields } from './caller.ts'
 import type { ClientInstance } from './instance.ts'
 
-/** Time for which the list of brokers is cached, ms. */
+/** How long the list of brokers is cached, ms. */
 const LIFE_MS = 20_000
 
-/** Queries any broker for data that all of them have: groups and accounts. */
+/** Queries any broker for data that all of them have: consumer groups and accounts. */
 export class AnyBroker {
   readonly #backend: ClientInstance
   readonly #addresses: TtlCache<readonly string[]>

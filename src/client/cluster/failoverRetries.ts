@@ -4,7 +4,7 @@ import { pause } from '../sleeper.ts'
 import type { ClientInstance } from './instance.ts'
 
 const RETRY_PAUSE_MS = 100
-/** Time for which sends and other calls wait for a leader by default, ms. */
+/** How long sends and other calls wait for a leader by default, ms. */
 export const LEADER_WITHIN_MS = 10_000
 
 /**

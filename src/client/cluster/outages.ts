@@ -2,7 +2,7 @@ import type { Clock, LogFields, Logger } from '../../platform/index.ts'
 import { ResponseCode } from '../../protocol/index.ts'
 import { asError, ClientError } from '../errors.ts'
 
-/** Time for which work may fail without a warning, ms: longer than an election. */
+/** How long work may fail without a warning, ms: longer than an election. */
 const QUIET_MS = 10_000
 /** Minimum time between two warnings about an outage, ms. */
 const REMINDER_MS = 60_000

@@ -72,7 +72,7 @@ export interface PushConsumerOptions extends ClientOptions {
    * by queue. When ordered by key, the group's `retryMaxTimes` also applies. Default -1.
    */
   maxReconsumeTimes?: number
-  /** Time for which `start` waits for a name server or a leader, ms. Default 10000. */
+  /** How long `start` waits for a name server or a leader, ms. Default 10000. */
   retryWithinMs?: number
   /**
    * Time after which a message that a listener still holds is sent back, ms. Concurrent clustering

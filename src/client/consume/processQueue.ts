@@ -1,7 +1,7 @@
 import type { MessageQueue } from '../cluster/queue.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 
-/** Time for which a granted lock is trusted, ms (`ProcessQueue.REBALANCE_LOCK_MAX_LIVE_TIME`). */
+/** How long a granted lock is trusted, ms (`ProcessQueue.REBALANCE_LOCK_MAX_LIVE_TIME`). */
 export const LOCK_TRUST_MS = 30_000
 
 const STATE_WAITING = 0

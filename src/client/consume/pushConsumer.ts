@@ -41,7 +41,7 @@ import { Slots } from './slots.ts'
 
 /** How long `close` retries the last commit, ms. Must exceed ELECTION_TIMEOUT_MS. */
 const CLOSE_COMMIT_WITHIN_MS = 3_000
-/** Time for which `start` waits for the start positions of its queues, ms. */
+/** How long `start` waits for the start positions of its queues, ms. */
 const POSITIONED_WITHIN_MS = 5_000
 
 /**

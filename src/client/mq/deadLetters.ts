@@ -28,7 +28,7 @@ import { pause } from '../sleeper.ts'
 import { type AnyTopic, decodeFrom, nameOf, type OutputOf } from './topic.ts'
 
 const MESSAGES_PER_PULL = 32
-/** Time for which calls are repeated while a broker group has no leader, ms. */
+/** How long calls are repeated while a broker group has no leader, ms. */
 const RETRY_WITHIN_MS = 10_000
 /** Time until the name servers know a group that has just started, ms. */
 const NEW_GROUP_MS = 500

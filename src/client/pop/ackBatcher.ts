@@ -11,9 +11,9 @@ export interface PopDelivery extends Finished {
 }
 
 export interface AckOptions {
-  /** Time for which acknowledgements are collected, ms; 0 means one event loop tick. */
+  /** How long acknowledgements are collected, ms; 0 means one event loop tick. */
   readonly ackDelayMs: number
-  /** Time for which an acknowledgement is retried while there is no leader, ms. */
+  /** How long an acknowledgement is retried while there is no leader, ms. */
   readonly ackRetryMs: number
   /** Topic whose route names the leaders. Default: a message's own, which may have been deleted. */
   readonly routeTopic?: string

@@ -19,7 +19,7 @@ import { type LeaseHolder, PopLeases } from './popLeases.ts'
 export const HOLD_MS = 30_000
 /** Interval at which leases are renewed, ms. */
 const RENEWAL_MS = 5_000
-/** Time for which an acknowledgement waits for a new leader, ms. */
+/** How long an acknowledgement waits for a new leader, ms. */
 const SETTLE_WITHIN_MS = 10_000
 /** Time that `close` waits for the brokers after the listeners, ms: longer than an election. */
 const CLOSE_WITHIN_MS = 3_000

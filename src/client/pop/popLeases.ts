@@ -59,7 +59,7 @@ export interface PopLeasesOptions extends AckOptions {
   readonly checkMs: number
   /** Maximum number of concurrent renewals. Unlimited by default. */
   readonly renewalsMax?: number
-  /** Time for which a renewal is retried while there is no leader, ms. Default 0. */
+  /** How long a renewal is retried while there is no leader, ms. Default 0. */
   readonly renewalRetryMs?: number
   /** Whether an expired lease is renewed, not lost, until the broker rejects that. */
   readonly renewsExpired?: boolean
@@ -75,7 +75,7 @@ export interface ReleaseOptions {
   readonly failure?: Failure | null
   /** Whether its whole lite topic waits. */
   readonly suspends?: boolean
-  /** Time for which the request is retried while there is no leader, ms. Default 0. */
+  /** How long the request is retried while there is no leader, ms. Default 0. */
   readonly retryMs?: number
 }
 

@@ -4,7 +4,7 @@ import type { MessageQueue } from '../cluster/queue.ts'
 import type { ConsumeFrom } from '../consume/consumerOptions.ts'
 import { offsetByTime, queueEdge } from './offsets.ts'
 
-/** Returns the start position of a group in a queue without a committed offset. */
+/** Returns the offset at which a group starts in a queue where it has no committed offset. */
 export async function startOffset(
   instance: ClientInstance,
   queue: MessageQueue,

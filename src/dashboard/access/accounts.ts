@@ -15,9 +15,9 @@ export interface Account {
   readonly secret: string
 }
 
-/** Time for which the file is cached, ms. */
+/** How long the file is cached, ms. */
 const FILE_LIFE_MS = 2_000
-/** Time for which a wrong password delays the next login from its address, ms. */
+/** How long a wrong password delays the next login from its address, ms. */
 const WRONG_MS = 1_000
 /** Maximum number of running or waiting logins per address. */
 const LOGINS_MAX = 16
@@ -34,7 +34,7 @@ const IS_HASH = /^\$2[aby]\$/
 /**
  * The accounts in RocketMQ's `users.properties`: lines of `name=password`, with `,1` after the
  * password of an administrator. Passwords may be bcrypt hashes, as printed by `htpasswd -nB`. With
- * `*`, only a proxy can log the user in. Changes take effect without a restart.
+ * `*`, only a reverse proxy can log the user in. Changes take effect without a restart.
  */
 export class ConsoleAccounts {
   readonly #clock: Clock
@@ -53,7 +53,7 @@ export class ConsoleAccounts {
     )
   }
 
-  /** Rejects with one sentence if there is no account to log in with. */
+  /** Rejects with a user-facing error if there is no account to log in with. */
   async check(): Promise<void> {
     const example = 'a line such as "admin=<password>,1"'
     const accounts = await this.#file.get('').catch((error: unknown) => {
@@ -110,7 +110,7 @@ function readAccounts(text: string): ReadonlyMap<string, Account> {
   const accounts = new Map<string, Account>()
   for (const [name, value] of parsePropertiesFile(text).entries) {
     const [, secret = '', kind] = /^(.*?)(?:,([01]))?$/s.exec(value.trim()) ?? []
-    // An empty password is a line that is not filled in.
+    // Skips lines whose password has not been filled in.
     if (secret !== '') accounts.set(name, { name, secret, role: kind === '1' ? 'admin' : 'reader' })
   }
   return accounts

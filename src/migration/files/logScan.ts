@@ -92,7 +92,7 @@ class Scanner {
   readonly #transactions = new LoggedTransactions()
   /**
    * Keyed by real topic and UNIQ_KEY, as in tombstones. If a message was rolled in the wheel, its
-   * last copy counts.
+   * last copy wins.
    */
   readonly #timers = new Map<string, { byte: number; dueMs: number }>()
   readonly #pops = new PopsInFlight()

@@ -3,7 +3,7 @@ import { type ClientInstance, onlyCluster, TtlCache } from '../../client/parts.t
 import { LockBatchRequestBody, type RemotingCommand, RequestCode } from '../../protocol/index.ts'
 import type { Connection, RemotingClient } from '../../remoting/index.ts'
 
-/** Time for which the leaders are cached, ms. */
+/** How long the leaders are cached, ms. */
 const LIFE_MS = 1_000
 
 /** Requests that any broker can serve, because heartbeats go to all of them. */

@@ -50,7 +50,7 @@ export interface MissingPart {
  *    copy/state         the derived state
  *
  * An interrupted copy is resumed, also under another manifest, as far as that names the same
- * segments. Nothing in here counts until a hard state names it (switchLog.ts).
+ * segments. None of it takes effect until the hard state refers to it (switchLog.ts).
  */
 export class LogCopy {
   readonly manifest: Manifest

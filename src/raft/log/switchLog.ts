@@ -7,8 +7,9 @@ import type { Manifest } from './manifest.ts'
 import { fileName, joinPath } from './names.ts'
 
 /**
- * Replaces the log by a complete copy of a snapshot (R-S). The old log counts until a hard state
- * names the copy. From then on the copy counts, and every start continues with the remaining steps:
+ * Replaces the log with a complete copy of a snapshot (R-S in docs/internals/raft-design.md). The
+ * old log is authoritative until the hard state refers to the copy. From then on the copy is, and
+ * a restart resumes with the remaining steps:
  *
  *    copy/ complete and synced → hard state: `install`, log start, commit, watermark
  *        (switchToCopy, with the log closed)
@@ -37,8 +38,8 @@ export interface OldTail {
 
 /**
  * Makes the copy authoritative. The log must have been closed cleanly; afterwards it may only be
- * reopened. With `mayLose`, entries after the snapshot's last one are lost that may have been
- * acknowledged, so the node recovers first (R-D6).
+ * reopened. With `mayLose`, possibly acknowledged entries after the snapshot's last one are lost,
+ * so the node recovers first (R-D6).
  */
 export async function switchToCopy(
   options: SwitchOptions,
@@ -70,7 +71,7 @@ export async function switchToCopy(
 
 /**
  * Adds the snapshot's configuration to the known ones, because the old log stays in effect until
- * the hard state names the copy.
+ * the hard state refers to the copy.
  */
 async function takeConfiguration(options: SwitchOptions, manifest: Manifest): Promise<void> {
   const file = await ConfigurationFile.open(options.disk, options.directory)
@@ -86,8 +87,8 @@ async function takeConfiguration(options: SwitchOptions, manifest: Manifest): Pr
 }
 
 /**
- * Copies the entries after the snapshot's last one, and their units, byte by byte: positions are
- * the same in every log.
+ * Copies the entries after the snapshot's last one, and their index records (units), byte for byte:
+ * positions are the same in every log.
  */
 async function keepTail(options: SwitchOptions, manifest: Manifest, tail: OldTail): Promise<void> {
   const { disk, directory } = options

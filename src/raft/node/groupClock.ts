@@ -2,12 +2,12 @@ import type { Clock } from '../../platform/index.ts'
 
 /** Interval between comparisons with the other clocks. */
 const PERIOD_MS = 500
-/** Differences up to this count as none: monotonic clocks drift between two replies of a peer. */
+/** Differences up to this are ignored: monotonic clocks drift between two replies of a peer. */
 const SLACK_MS = 100
 
 /**
- * Distance of a peer's wall clock from this node's monotonic clock, in ms. The true value lies
- * between the two.
+ * Offset of a peer's wall clock from this node's monotonic clock, in ms. The true value lies
+ * between the two bounds.
  */
 export interface ClockReading {
   readonly leastMs: number
@@ -21,13 +21,13 @@ export interface ClockReading {
  *
  * A voter without a reading votes for "no change", and so does one extra vote if the number is
  * even: of two clocks that disagree, the one that did not jump wins. Until a majority has responded
- * for the first time, "no change" is the log's time, or in an empty log the earlier clock.
+ * for the first time, "no change" is log time, or the earlier clock if the log is empty.
  */
 export class GroupClock {
   readonly #clock: Clock
   /** One for each other voter; null if it has not responded recently. */
   readonly #readings: () => readonly (ClockReading | null)[]
-  /** Bounds for the distance of the own wall clock from the monotonic one. */
+  /** Bounds for the offset of this node's wall clock from its monotonic clock. */
   #leastMs = Number.NEGATIVE_INFINITY
   #mostMs = Number.POSITIVE_INFINITY
   #comparedMs = Number.NEGATIVE_INFINITY
@@ -38,7 +38,7 @@ export class GroupClock {
     this.#readings = readings
   }
 
-  /** Returns ms since 1970. `logMs` is the log's time, minus infinity if the log is empty. */
+  /** Returns ms since 1970. `logMs` is the log time, minus infinity if the log is empty. */
   now(logMs: number): number {
     const nowMs = this.#clock.monotonicMs()
     const wallMs = this.#clock.wallMs()
@@ -58,7 +58,7 @@ export class GroupClock {
     return Math.round((leastMs > distanceMs ? leastMs : mostMs) - distanceMs)
   }
 
-  /** Returns the median of the own clock and the others'. */
+  /** Returns the median of this node's clock and its peers' clocks. */
   #median(ownMs: number): number {
     return Math.min(Math.max(ownMs, this.#leastMs), this.#mostMs)
   }

@@ -16,7 +16,7 @@ import type { EntryClock } from './entryClock.ts'
 /** Bytes taken from the source in one round; the rest waits for the write. */
 const PULL_BYTES = 4 * 1024 * 1024
 
-/** Position of an own entry, as the core decided. */
+/** Position that the core assigned to an entry proposed by this node. */
 export interface Placement {
   index: number
   term: number

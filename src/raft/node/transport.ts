@@ -138,7 +138,7 @@ export class Transport {
     this.#streams.get(peerId)?.reconnectNow()
   }
 
-  /** Sends requests on the own stream and replies on the peer's. Discarded without a connection. */
+  /** Sends requests on our stream and replies on the peer's. Discarded without a connection. */
   send(to: string, message: Message, entries: readonly Bytes[]): void {
     const isReply =
       message.type === 'appendReply' ||

@@ -27,7 +27,7 @@ import { rangeOfTime, roughStoreTime } from './tieredTimes.ts'
 import type { WholeLog } from './wholeLog.ts'
 
 const MESSAGE_HEAD_BYTES = 40
-/** Time for which a round of work for many consumers waits for the bucket, ms. */
+/** How long a round of work for many consumers waits for the bucket, ms. */
 const ROUND_WAIT_MS = 500
 /** Limit of the search for an entry with messages. */
 const NEAR_BYTES = 65_536

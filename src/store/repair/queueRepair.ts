@@ -189,7 +189,7 @@ export class QueueRepair {
       if (view.physicalOffset < tables.tiered.bornAt(queue.topic)) return
       view.scanProperties()
       // If a topic was deleted and recreated, the log contains several messages with this offset.
-      // The last one counts.
+      // The last one wins.
       const at = unit * UNIT_BYTES
       putInt64(job.bytes, at, view.physicalOffset)
       putInt32(job.bytes, at + 8, view.size)

@@ -317,7 +317,7 @@ function putTimerKey(target: Buffer, at: number, { dueMs, position }: TimerRef):
 
 /**
  * Returns the due time. The broker that accepted the message appended it to the client's
- * properties, so the last one counts.
+ * properties, so the last one wins.
  */
 function dueOf(message: StoredMessageView): number {
   const value = new ByteRange()

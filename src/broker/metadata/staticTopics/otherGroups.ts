@@ -22,7 +22,7 @@ const RETRY_MS = 50
 const REQUESTS_MAX = 10_000
 
 export interface InvokeOptions {
-  /** Time for which the other group may hold the request, ms. */
+  /** How long the other group may hold the request, ms. */
   readonly holdMs?: number
   /** Whether the request is idempotent. */
   readonly repeatable?: boolean

@@ -28,7 +28,7 @@ export type Timing =
 
 /**
  * Returns the due time that the properties request, or null if it is not a number. The first of
- * TIMER_DELAY_SEC, TIMER_DELAY_MS and TIMER_DELIVER_MS counts, as in RocketMQ's `HookUtils`.
+ * TIMER_DELAY_SEC, TIMER_DELAY_MS and TIMER_DELIVER_MS wins, as in RocketMQ's `HookUtils`.
  */
 export function dueTime(
   timerProperties: ReadonlyMap<string, string>,

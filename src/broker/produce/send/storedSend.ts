@@ -91,7 +91,7 @@ export function storedSend(bytes: Uint8Array, at: number): StoredSend | null {
 
 /**
  * Returns the delivery time. The broker wrote it after the client's properties, so the last value
- * counts.
+ * wins.
  */
 function dueTime(bytes: Buffer, properties: ByteRange): number | null {
   const value = new ByteRange()

@@ -124,7 +124,7 @@ export class AccessControl implements Accounts {
   }
 
   /**
-   * Returns the files to change. An account to delete may be in several files, of which one counts.
+   * Returns the files to change. An account to delete may be in several files, of which one wins.
    */
   #pathsOf(change: AclChange): string[] {
     const all = [...this.#files.all]

@@ -45,7 +45,7 @@ export interface AclFilesOptions {
 export class AclFiles {
   readonly yaml: Yaml
   readonly #options: AclFilesOptions
-  /** Files by path. If two have the same account, the first one counts. */
+  /** Files by path. If two have the same account, the first one wins. */
   #known = new Map<string, KnownFile>()
   /** Texts of the log that were already examined. */
   readonly #examined = new Map<string, string>()

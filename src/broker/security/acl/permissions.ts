@@ -39,7 +39,7 @@ function allowedBy(word: string): readonly string[] {
  * what it does not allow.
  */
 export function policiesOf({ isAdmin, topics, groups, allTopics, allGroups }: Granted): Policies {
-  // The last word for a name counts. 4.x has no wildcards, and no topic or group has a `*`.
+  // The last rule for a name wins. 4.x has no wildcards, and no topic or group has a `*`.
   const words = new Map(
     [
       ...groups.map(([name, word]) => [`Group:${name}`, word] as const),
