@@ -20,9 +20,9 @@ import type { Schemas } from './schemas/schemas.ts'
 /**
  * How long responses are cached, ms, so that many viewers cost the brokers no more than one.
  */
-const LIFE_MS = 2_000
+const TTL_MS = 2_000
 /** The same for whole tables, which are cached longer if they take long. */
-const LIFE_MS_MAX = 10_000
+const TTL_MS_MAX = 10_000
 /** Fraction of the time that an open page may spend waiting for a table. */
 const DUTY_CYCLE = 0.01
 /** Time after which a member that does not respond is skipped, ms. */
@@ -221,9 +221,9 @@ interface Cached {
 
 function cachedOf(admin: Admin, clock: Clock): Cached {
   const lifeOf = (tookMs: number): number =>
-    Math.min(LIFE_MS_MAX, Math.max(LIFE_MS, tookMs / DUTY_CYCLE))
+    Math.min(TTL_MS_MAX, Math.max(TTL_MS, tookMs / DUTY_CYCLE))
   const cached = <T>(find: (key: string) => Promise<T>): TtlCache<T> =>
-    new TtlCache(clock, LIFE_MS, find)
+    new TtlCache(clock, TTL_MS, find)
   const table = <T>(find: (key: string) => Promise<T>): TtlCache<T> =>
     new TtlCache(clock, lifeOf, find)
   return {

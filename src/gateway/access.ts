@@ -7,7 +7,7 @@ import { AccessQuery, AccessUpdates, CHECK_ACCESS } from '../protocol/index.ts'
  * How long a permission is cached, ms. Brokers of 0.1.0 report no changes, so it applies
  * until then.
  */
-const LIFE_MS = 20_000
+const TTL_MS = 20_000
 /** Interval at which a broker is polled for changed users, ms. */
 const POLL_MS = 250
 /** Number of clients whose permissions are rechecked concurrently. */
@@ -67,7 +67,7 @@ export class AccessCheck {
       await this.#request(null).catch(() => null)
     })
     this.#reviews = new PeriodicTask(clock, () => this.#review())
-    this.#responses = new TtlCache(clock, LIFE_MS, query => this.#decide(query))
+    this.#responses = new TtlCache(clock, TTL_MS, query => this.#decide(query))
     this.#invalidatedMs = clock.monotonicMs()
   }
 
@@ -171,7 +171,7 @@ export class AccessCheck {
   #onPollTimer(): void {
     if (this.#due.size > 0) void this.#reviews.run()
     if (this.#known === null) {
-      if (this.#clock.monotonicMs() - this.#invalidatedMs > LIFE_MS) this.#invalidate(null)
+      if (this.#clock.monotonicMs() - this.#invalidatedMs > TTL_MS) this.#invalidate(null)
     } else void this.#poll.run()
   }
 

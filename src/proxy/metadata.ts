@@ -20,7 +20,7 @@ import { CallRejection } from './status.ts'
 import { Code } from './wire/index.ts'
 
 /** How long broker responses are cached, ms. */
-const LIFE_MS = 20_000
+const TTL_MS = 20_000
 
 interface TopicKind {
   readonly type: TopicType
@@ -38,10 +38,10 @@ export class Metadata {
     this.#backend = backend
     this.#brokers = brokers
     const { clock } = backend.platform
-    this.#topics = new TtlCache(clock, LIFE_MS, topic =>
+    this.#topics = new TtlCache(clock, TTL_MS, topic =>
       withFailoverRetries(backend, topic, LEADER_WITHIN_MS, () => this.#fetchTopic(topic))
     )
-    this.#groups = new TtlCache(clock, LIFE_MS, group =>
+    this.#groups = new TtlCache(clock, TTL_MS, group =>
       withFailoverRetries(backend, SystemTopic.SELF_TEST, LEADER_WITHIN_MS, () =>
         this.#fetchGroup(group)
       )

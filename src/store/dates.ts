@@ -5,7 +5,7 @@
 const SLEW_RATE = 0.9
 
 /** A smaller lead of the store time does not indicate a wrong clock, ms. */
-const WRONG_MS = 60_000
+const LOGIN_DELAY_MS = 60_000
 
 /** Times of the last applied message. */
 export interface StoredAt {
@@ -56,8 +56,8 @@ export class Dates {
   correction(): { wallMs: number; logMs: number; aheadMs: number } | null {
     const wallMs = this.wallMs()
     const aheadMs = this.storeMs() - wallMs
-    if (aheadMs <= WRONG_MS) this.#noticed = null
-    else if (this.#noticed === null || aheadMs > this.#noticed.aheadMs + WRONG_MS)
+    if (aheadMs <= LOGIN_DELAY_MS) this.#noticed = null
+    else if (this.#noticed === null || aheadMs > this.#noticed.aheadMs + LOGIN_DELAY_MS)
       this.#noticed = { wallMs, logMs: this.#node().timeMs(), aheadMs }
     else this.#noticed.aheadMs = aheadMs
     return this.#noticed

@@ -4,12 +4,12 @@ import t from 'tap'
 
 /** Retired in every sense. Words such as "history" or "look" also have a standard one. */
 const RETIRED =
-  /^((un)?answer(s|ed|ing|er)?|refus(e|es|ed|ing|al|als)|place[sd]?|give[ns]?|rooms?|says?|said|tells?|told|turns?|(un)?want(s|ed)?|wish(es)?|patien(ce|t|tly)|audiences?|fates?|carr(y|ies|ied|ying)|paced?|aside|alone|reception|withdrawn?|bur(y|ied)|doors?|heirs?|landed|whereabouts|division|things?|chores?|books?|lanes?|found(er|ed|ing)|strangers?|misfits?|mend(ed)?|forg(et|otten))$/
+  /^((un)?answer(s|ed|ing|er)?|refus(e|es|ed|ing|al|als)|place[sd]?|give[ns]?|rooms?|says?|said|tells?|told|turns?|(un)?want(s|ed)?|wish(es)?|patien(ce|t|tly)|audiences?|fates?|carr(y|ies|ied|ying)|paced?|aside|alone|reception|withdrawn?|bur(y|ied)|doors?|heirs?|landed|whereabouts|division|things?|chores?|books?|lanes?|found(ers?|ed|ing)|strangers?|misfits?|mend(ed)?|forg(et|otten))$/
 
 /** Identifiers that keep a retired word, by the reason. */
 const KEPT = {
   'the public client': 'answer answers Answerer BuriedMessage BuriedValue',
-  'stored formats': 'forgetKeys given place room WITHDRAWN',
+  'stored formats': 'forgetKeys founders given place room WITHDRAWN',
   'wire names': 'aside heir refusal refuseCode refused retriesAlone setAside strangers',
   "the console's API and the metrics": 'answerMs places says',
   "RocketMQ's machine rooms":

@@ -97,7 +97,7 @@ export interface MachineRooms {
  * @example
  * ```ts
  * const allocation = nearbyAllocation({
- *   ofQueue: queue => queue.brokerName.split('@')[0],
+ *   ofQueue: queue => queue.brokerName.split('@')[0] ?? '',
  *   ofClient: id => (id.startsWith('10.1.') ? 'east' : 'west')
  * })
  * ```

@@ -6,7 +6,7 @@ import type { CallOptions, Fields } from './caller.ts'
 import type { ClientInstance } from './instance.ts'
 
 /** How long the list of brokers is cached, ms. */
-const LIFE_MS = 20_000
+const TTL_MS = 20_000
 
 /** Queries any broker for data that all of them have: consumer groups and accounts. */
 export class AnyBroker {
@@ -18,7 +18,7 @@ export class AnyBroker {
   constructor(backend: ClientInstance, cluster?: string) {
     this.#cluster = cluster
     this.#backend = backend
-    this.#addresses = new TtlCache(backend.platform.clock, LIFE_MS, () => this.#find())
+    this.#addresses = new TtlCache(backend.platform.clock, TTL_MS, () => this.#find())
   }
 
   /**

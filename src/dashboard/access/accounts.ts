@@ -18,7 +18,7 @@ export interface Account {
 /** How long the file is cached, ms. */
 const FILE_LIFE_MS = 2_000
 /** How long a wrong password delays the next login from its address, ms. */
-const WRONG_MS = 1_000
+const LOGIN_DELAY_MS = 1_000
 /** Maximum number of running or waiting logins per address. */
 const LOGINS_MAX = 16
 /**
@@ -81,7 +81,7 @@ export class ConsoleAccounts {
       const account = await this.find(name)
       const secret = account?.secret ?? DUMMY_HASH
       if (await this.#checks.run(() => isRight(password, secret))) return account
-      await pause(this.#clock, WRONG_MS)
+      await pause(this.#clock, LOGIN_DELAY_MS)
       return null
     })
   }

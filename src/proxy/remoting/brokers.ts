@@ -4,7 +4,7 @@ import { LockBatchRequestBody, type RemotingCommand, RequestCode } from '../../p
 import type { Connection, RemotingClient } from '../../remoting/index.ts'
 
 /** How long the leaders are cached, ms. */
-const LIFE_MS = 1_000
+const TTL_MS = 1_000
 
 /** Requests that any broker can serve, because heartbeats go to all of them. */
 const FOR_ANY: ReadonlySet<number> = new Set([
@@ -24,7 +24,7 @@ export class Brokers {
     this.#backend = backend
     this.#client = client
     const admin = new NameServerAdmin(backend)
-    this.#clusters = new TtlCache(backend.platform.clock, LIFE_MS, async () =>
+    this.#clusters = new TtlCache(backend.platform.clock, TTL_MS, async () =>
       onlyCluster(await admin.clusters(), cluster)
     )
   }

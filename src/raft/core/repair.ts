@@ -15,7 +15,7 @@ import {
 /** Repair of damaged entries: fetched from peers and written back in place. */
 
 /** Entries requested in one round. */
-const REPAIRS_A_ROUND = 8
+const REPAIRS_PER_ROUND = 8
 
 export function repairTick(s: RaftState, count: number): void {
   if (!s.damaged) return
@@ -36,9 +36,9 @@ export function repairTick(s: RaftState, count: number): void {
  */
 function openFaults({ log }: RaftState): Fault[] {
   const faults = log.faults.values()
-  const requested = faults.slice(0, REPAIRS_A_ROUND)
+  const requested = faults.slice(0, REPAIRS_PER_ROUND)
   if (requested.at(-1)?.headerCrc === null) {
-    const named = faults.slice(REPAIRS_A_ROUND).find(({ headerCrc }) => headerCrc !== null)
+    const named = faults.slice(REPAIRS_PER_ROUND).find(({ headerCrc }) => headerCrc !== null)
     if (named !== undefined) requested.push(named)
   }
   return requested.filter(({ index }) => !log.isBeingRewritten(index))
@@ -124,7 +124,7 @@ export function recordDamage(s: RaftState, faults: readonly Fault[]): void {
     if (!s.log.index.addFault(fault)) continue
     s.report('error', `LMQ1014: entry ${fault.index} is damaged on this disk`)
     // A reader is waiting for it.
-    if (s.log.faults.size <= REPAIRS_A_ROUND) requestRepair(s, fault)
+    if (s.log.faults.size <= REPAIRS_PER_ROUND) requestRepair(s, fault)
   }
   const { role } = s
   const campaigns = role.kind === 'preCandidate' || role.kind === 'candidate'

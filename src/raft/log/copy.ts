@@ -31,7 +31,7 @@ const MANIFEST_NAME = 'manifest'
 const VERIFIED_NAME = 'verified'
 /** Bytes per read when a segment is verified. */
 const READ_BYTES = 1024 * 1024
-const UNITS_A_WRITE = 4096
+const UNITS_PER_WRITE = 4096
 
 /** The next missing chunk: its file, its first byte, and its maximum length. */
 export interface MissingPart {
@@ -239,7 +239,7 @@ export class LogCopy {
     let term = 0
     let window = Buffer.alloc(0)
     let windowAt = 0
-    const units = Buffer.alloc(UNITS_A_WRITE * UNIT_BYTES)
+    const units = Buffer.alloc(UNITS_PER_WRITE * UNIT_BYTES)
     let unitsFirst = index
     const view = async (length: number): Promise<Buffer> => {
       if (at < windowAt || at + length > windowAt + window.length) {
@@ -269,7 +269,7 @@ export class LogCopy {
       const unit = { position, term, sizeBytes, headerCrc: prevCrc, bodyCrc: entryBodyCrc(header) }
       if (!isBodyValid(await view(sizeBytes))) return `entry ${index} at ${position} is damaged`
       putUnit(units, (index - unitsFirst) * UNIT_BYTES, index, unit)
-      if (index - unitsFirst + 1 === UNITS_A_WRITE) {
+      if (index - unitsFirst + 1 === UNITS_PER_WRITE) {
         await this.#index.writeRaw(unitsFirst, units)
         unitsFirst = index + 1
       }

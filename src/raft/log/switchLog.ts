@@ -19,7 +19,7 @@ import { fileName, joinPath } from './names.ts'
  */
 
 const CHUNK_BYTES = 1024 * 1024
-const UNITS_A_CHUNK = CHUNK_BYTES / UNIT_BYTES
+const UNITS_PER_CHUNK = CHUNK_BYTES / UNIT_BYTES
 
 export interface SwitchOptions {
   readonly disk: Disk
@@ -121,8 +121,8 @@ async function keepTail(options: SwitchOptions, manifest: Manifest, tail: OldTai
   const old = indexIn(options, directory)
   const index = indexIn(options, joinPath(directory, COPY_NAME))
   try {
-    for (let at = manifest.index + 1; at <= tail.lastIndex; at += UNITS_A_CHUNK) {
-      const count = Math.min(UNITS_A_CHUNK, tail.lastIndex - at + 1)
+    for (let at = manifest.index + 1; at <= tail.lastIndex; at += UNITS_PER_CHUNK) {
+      const count = Math.min(UNITS_PER_CHUNK, tail.lastIndex - at + 1)
       await index.writeRaw(at, await old.readRaw(at, count))
     }
     await index.sync()
