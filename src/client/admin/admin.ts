@@ -30,7 +30,7 @@ const ELECTION_POLL_MS = 200
  * await using admin = new Admin({ nameServers: '127.0.0.1:9876' })
  * await admin.createTopic('DefaultCluster', 'Orders', { queues: 4 })
  * const [leader] = await admin.leaders('DefaultCluster')
- * const stats = await admin.topics.stats(leader, 'Orders')
+ * const stats = await admin.topics.stats(leader!, 'Orders')
  * ```
  */
 export class Admin {
