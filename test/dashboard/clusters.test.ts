@@ -1,4 +1,6 @@
+import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
+import { connect as connectTls } from 'node:tls'
 import t from 'tap'
 import { startCluster } from '../client/cluster.ts'
 import { confirm, inBrowser, openPage } from './browser.ts'
@@ -57,12 +59,18 @@ t.test('an administrator switches TLS, as on the OPS page of the original', inBr
   const cluster = await startCluster(t, 1)
   await cluster.settled()
   await cluster.topic('First', 1)
+  // The first handshake creates the test certificate, which can outlast the console's connect
+  // timeout on a busy machine.
+  const nameServerPort = Number(cluster.nameServer.split(':')[1])
+  const first = connectTls({ port: nameServerPort, host: '127.0.0.1', rejectUnauthorized: false })
+  await once(first, 'secureConnect')
+  first.destroy()
   // Proxies between the console and the name server, and inspects the first bytes of each
   // connection.
   const begun: boolean[] = []
   const sockets: Socket[] = []
   const relay = createServer(socket => {
-    const server = connect(Number(cluster.nameServer.split(':')[1]), '127.0.0.1')
+    const server = connect(nameServerPort, '127.0.0.1')
     sockets.push(socket, server)
     for (const each of [socket, server]) each.on('error', () => {})
     socket.once('data', data => begun.push(data[0] === HANDSHAKE))

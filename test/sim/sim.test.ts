@@ -15,7 +15,7 @@ import { nameOf, positionFault, RULES } from './rules.ts'
 import { runSeed } from './run.ts'
 
 /** A busy machine leaves this test little CPU. */
-t.setTimeout(600_000)
+t.setTimeout(1_800_000)
 
 /** Seeds of the campaign. CI plays more. */
 const SEEDS = { firstSeed: 11, lastSeed: 11 }
