@@ -6,7 +6,7 @@ import { tieredStoreIn } from '../../src/tiered/index.ts'
 import { Archive } from './archive.ts'
 import { SimBucket } from './bucket.ts'
 import type { Dice } from './dice.ts'
-import { Evaluate } from './invariants.ts'
+import { Checker } from './invariants.ts'
 import { Machine, type SimProcess } from './machine.ts'
 import { SimNetwork } from './network.ts'
 import { mayTrim, type Plan } from './plan.ts'
@@ -27,7 +27,7 @@ export class SimCluster {
   readonly plan: Plan
   readonly scheduler = new Scheduler()
   readonly network: SimNetwork
-  readonly checker: Evaluate
+  readonly checker: Checker
   /** null: nothing goes from the log. */
   readonly archive: Archive | null
   /** null if the group has no tiered storage. */
@@ -77,7 +77,7 @@ export class SimCluster {
     this.spares = plan.faults.has('members')
       ? [3, 4].map(i => machine(`n${i}`, `10.0.0.${10 + i}`))
       : []
-    this.checker = new Evaluate({
+    this.checker = new Checker({
       archive: this.archive,
       syncFlush: plan.syncFlush,
       membersChange: plan.faults.has('members'),

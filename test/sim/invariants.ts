@@ -63,7 +63,7 @@ export interface EvaluateOptions {
  * Watches the brokers' logs and state: what is applied anywhere is one sequence for ever, on a majority of
  * disks when it is first applied, and leads to the same state on all of them.
  */
-export class Evaluate {
+export class Checker {
   readonly #o: EvaluateOptions
   readonly #members = new Map<string, Member>()
   readonly #committed: Committed[] = []

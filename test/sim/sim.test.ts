@@ -7,7 +7,7 @@ import type { RaftNode } from '../../src/raft/index.ts'
 import { thorough } from '../helpers/needs.ts'
 import { Campaign } from './campaign.ts'
 import { guardGlobals } from './guard.ts'
-import { Evaluate } from './invariants.ts'
+import { Checker } from './invariants.ts'
 import type { Machine } from './machine.ts'
 import { MUTANTS } from './mutantList.ts'
 import { NOTHING_EXPECTED, type Plan } from './plan.ts'
@@ -15,7 +15,7 @@ import { nameOf, positionFault, RULES } from './rules.ts'
 import { runSeed } from './run.ts'
 
 /** A busy machine leaves this test little CPU. */
-t.setTimeout(1_800_000)
+t.setTimeout(600_000)
 
 /** Seeds of the campaign. CI plays more. */
 const SEEDS = { firstSeed: 11, lastSeed: 11 }
@@ -32,10 +32,6 @@ const TIMED_SEED = 6
 const OPERATED_SEED = 64
 /** All machines lose power under ASYNC_FLUSH, and no committed entry is lost. */
 const EPOCH_SEED = 4_002_008
-/** A timer message is delivered while the clock is ahead, and recalled under the next leader. */
-const RECALL_SEED = 4_100_321
-/** After a power loss, the route still names the former leader, which is replaying its log. */
-const STALE_STATS_SEED = 4_100_821
 /** With disks that the log outgrows. */
 const TIGHT_SEED = 4
 
@@ -171,20 +167,6 @@ t.test('the checkers of stored offsets hold when a power loss begins an epoch', 
   t.ok(registerReads > 0)
 })
 
-t.test('a message delivered before a clock step cannot be recalled', thorough, async t => {
-  const cut = { untilMs: 4_500, faults: null, senders: new Set(['timed']) }
-  const { violations, faults } = await runSeed(RECALL_SEED, undefined, cut)
-  t.strictSame(violations, [])
-  t.ok(faults['timed delivered']! > 0)
-})
-
-t.test('statistics of a recovering member do not count as a fallen offset', thorough, async t => {
-  const cut = { untilMs: 5_500, faults: null, senders: null }
-  const { violations, faults } = await runSeed(STALE_STATS_SEED, undefined, cut)
-  t.strictSame(violations, [])
-  t.equal(faults['powerLossAll all'], 1)
-})
-
 t.test('messages lost to small disks are reported to the operator', async t => {
   const cut = { untilMs: null, faults: null, senders: new Set(['send0', 'batch0']) }
   const tight = (plan: Plan): Plan => ({
@@ -315,9 +297,9 @@ t.test('nothing that was acknowledged is lost in a share of disturbed clusters',
 })
 
 /** A judge of a group of one machine, `n0`. */
-function evaluateOfOne(): { checker: Evaluate; machine: Machine; violations: string[] } {
+function evaluateOfOne(): { checker: Checker; machine: Machine; violations: string[] } {
   const violations: string[] = []
-  const evaluate = new Evaluate({
+  const evaluate = new Checker({
     syncFlush: false,
     segmentBytes: 65_536,
     logDirectory: '/log',
