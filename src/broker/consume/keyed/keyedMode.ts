@@ -41,7 +41,7 @@ import { policyOf } from './host.ts'
 import { messageState } from './messageState.ts'
 import { acknowledge, hold, pause, redeliver, renew } from './operations.ts'
 import { keyLag, keyMetrics, keyProgress } from './progress.ts'
-import { keylessName, keyNamed } from './topicLog.ts'
+import { keyOf } from './topicLog.ts'
 
 /**
  * Maximum number of keys with open messages across all groups. A new leader loads a group's keys in
@@ -214,7 +214,7 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
     if (message === null) return false
     const { physicalOffset: position, queueId, queueOffset: offset, properties } = message
     const isByQueue = ordersKeylessByQueue(this.#broker.store.tables.topics.get(topic)?.attributes)
-    const key = keyNamed(name => properties.get(name)) ?? keylessName(isByQueue, queueId, position)
+    const key = keyOf(name => properties.get(name), isByQueue, queueId, position)
     return await this.#dispatchers.run(topic, group, redeliver(key, { position, queueId, offset }))
   }
 

@@ -3,7 +3,7 @@ import { firstOpen, type KeyedProgress } from '../../../store/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { MessageState, QueuePosition, Tracked } from '../delivery/mode.ts'
 import { isPassed, messageIdAt, wallMsOf } from '../delivery/queueProgress.ts'
-import { keylessName, keyNamed, soleKey } from './topicLog.ts'
+import { keyOf, soleKey } from './topicLog.ts'
 
 /** Returns the state of a message from the record of its key. */
 export function messageState(
@@ -16,8 +16,7 @@ export function messageState(
   const isByQueue = ordersKeylessByQueue(broker.store.tables.topics.get(at.topic)?.attributes)
   const key = keys.has(soleKey(position))
     ? soleKey(position)
-    : (keyNamed(name => message.properties.get(name)) ??
-      keylessName(isByQueue, at.queueId, position))
+    : keyOf(name => message.properties.get(name), isByQueue, at.queueId, position)
   const record = keys.get(key)
   const out = record?.out?.isVoid === true ? undefined : record?.out
   const index = out?.messages.findIndex(each => each.position === position) ?? -1

@@ -145,9 +145,11 @@ export async function readSlice(
     if (bytes >= SLICE_BYTES) return { messages, end: position }
     try {
       const stored = await log.message(position)
-      const fallback = keylessName(ordersKeyless, queueId, position)
       if (stored !== null)
-        messages.push({ position, key: keyNamed(propertyOf(stored)) ?? fallback })
+        messages.push({
+          position,
+          key: keyOf(propertyOf(stored), ordersKeyless, queueId, position)
+        })
     } catch (error) {
       if (bytes === 0) throw error
       return { messages, end: position }
@@ -169,17 +171,21 @@ function propertyOf(stored: Buffer): (name: string) => string | undefined {
       : undefined
 }
 
-/** Returns a message's key from its properties; undefined if it has none. */
-export function keyNamed(property: (name: string) => string | undefined): string | undefined {
-  const key = orderKeyOf(property)
-  return key === undefined ? undefined : shortName(key)
-}
-
 /** Prefix of the key that the messages without a key share in one queue. */
 export const QUEUE_KEY_PREFIX = '@queue-'
 
-/** Returns the key that the broker gives to a message without one. */
-export function keylessName(isByQueue: boolean, queueId: number, position: number): string {
+/**
+ * Returns a message's key from its properties. One without any gets its queue's key if `isByQueue`,
+ * and otherwise a key of its own.
+ */
+export function keyOf(
+  property: (name: string) => string | undefined,
+  isByQueue: boolean,
+  queueId: number,
+  position: number
+): string {
+  const key = orderKeyOf(property)
+  if (key !== undefined) return shortName(key)
   return isByQueue ? `${QUEUE_KEY_PREFIX}${queueId}` : soleKey(position)
 }
 
