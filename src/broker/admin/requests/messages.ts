@@ -70,40 +70,38 @@ const queryMessage: Handler<MetadataContext> = {
       beginTimestamp: requiredLong(fields, 'beginTimestamp'),
       endTimestamp: requiredLong(fields, 'endTimestamp')
     }
-    if (indexType === 'T')
-      return tagResponse(await queryByTag(broker.store, { ...query, tag: query.key }))
-    const found = await broker.store.lookups.query({ ...query, includeTiered: true })
-    const position = {
-      indexLastUpdateTimestamp: String(found.lastUpdateTimestamp),
-      indexLastUpdatePhyoffset: String(found.lastUpdatePhysicalOffset)
+    if (indexType === 'T') {
+      const { messages, isComplete } = await queryByTag(broker.store, { ...query, tag: query.key })
+      const remark = isComplete
+        ? null
+        : 'only the newest messages were searched: narrow the time range'
+      // Clients require the index's position, although no index is involved.
+      return queryResponse(messages, remark, {
+        lastUpdateTimestamp: 0,
+        lastUpdatePhysicalOffset: 0
+      })
     }
-    const incompleteRemark =
+    const found = await broker.store.lookups.query({ ...query, includeTiered: true })
+    const remark =
       found.incomplete === undefined ? null : `tiered storage was not searched: ${found.incomplete}`
-    if (found.messages.length === 0 && incompleteRemark !== null)
-      return systemError(incompleteRemark)
-    if (found.messages.length === 0)
-      return response(ResponseCode.QUERY_NOT_FOUND, NOT_FOUND, position)
-    const body = Buffer.concat(newestThatFit(found.messages))
-    return response(ResponseCode.SUCCESS, incompleteRemark, position, body)
+    return queryResponse(found.messages, remark, found)
   }
 }
 
-function tagResponse(found: { messages: Buffer[]; isComplete: boolean }): RemotingCommand {
-  const remark = found.isComplete
-    ? null
-    : 'only the newest messages were searched: narrow the time range'
-  // Clients require these fields, although no index is involved.
-  const position = { indexLastUpdateTimestamp: '0', indexLastUpdatePhyoffset: '0' }
-  if (found.messages.length > 0)
-    return response(
-      ResponseCode.SUCCESS,
-      remark,
-      position,
-      Buffer.concat(newestThatFit(found.messages))
-    )
-  return remark === null
-    ? response(ResponseCode.QUERY_NOT_FOUND, NOT_FOUND, position)
-    : systemError(remark)
+/** Builds the response to a query. `incompleteRemark` is null if everything was searched. */
+function queryResponse(
+  messages: readonly Buffer[],
+  incompleteRemark: string | null,
+  index: { lastUpdateTimestamp: number; lastUpdatePhysicalOffset: number }
+): RemotingCommand {
+  const position = {
+    indexLastUpdateTimestamp: String(index.lastUpdateTimestamp),
+    indexLastUpdatePhyoffset: String(index.lastUpdatePhysicalOffset)
+  }
+  if (messages.length === 0 && incompleteRemark !== null) return systemError(incompleteRemark)
+  if (messages.length === 0) return response(ResponseCode.QUERY_NOT_FOUND, NOT_FOUND, position)
+  const body = Buffer.concat(newestThatFit(messages))
+  return response(ResponseCode.SUCCESS, incompleteRemark, position, body)
 }
 
 /** Drops the oldest messages if all together exceed a frame. */
