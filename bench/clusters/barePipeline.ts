@@ -12,7 +12,7 @@
  * sends it to both followers. A follower writes it and responds with the number of blocks written.
  * Each process has one write in flight, followed by fdatasync; data that arrives meanwhile forms
  * the next write. Once two of the three have a block, the leader responds to each frame in it.
- * There is no header parsing, validation, queue or index.
+ * The pipeline parses no headers, validates nothing, and keeps no queue or index.
  */
 import {
   closeSync,

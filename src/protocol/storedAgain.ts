@@ -26,7 +26,7 @@ export type StoreReason =
 
 type Row = Readonly<Record<StoreReason, 'keep' | 'drop'>>
 
-/** What the producer says about the message. Also the row of all user properties. */
+/** Properties that the producer sets, including all user properties. */
 const CONTENT: Row = {
   retry: 'keep',
   deadLetter: 'keep',

@@ -21,7 +21,7 @@ const MARKED_KINDS = ['internal', 'static', 'lite', 'priority', 'byKey', 'compac
 type MarkedKind = (typeof MARKED_KINDS)[number]
 export type TopicKind = 'ordinary' | MarkedKind
 
-/** What can be requested of a topic, with its title in the docs and in rejections. */
+/** Features that a topic may support, with their titles in the docs and in rejections. */
 export const TOPIC_FEATURES = {
   priority: 'priorities',
   liteTopic: 'lite topics',
@@ -42,7 +42,7 @@ export type KindCell =
 interface KindRow {
   /** With its article. */
   readonly title: string
-  /** What makes a topic this kind. */
+  /** The setting that selects this kind. */
   readonly mark: string
   readonly features: Readonly<Record<TopicFeature, KindCell>>
 }

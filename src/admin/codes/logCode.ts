@@ -1,9 +1,9 @@
 /** Describes one kind of WARN or ERROR line. Its code never changes and is never reused. */
 export interface LogCode {
   readonly level: 'warn' | 'error'
-  /** What happened. The wording of the log line itself may change between releases. */
+  /** Describes the event. The wording of the log line itself may change between releases. */
   readonly summary: string
-  /** What the operator should do. */
+  /** Recommended action for the operator. */
   readonly remedy: string
 }
 

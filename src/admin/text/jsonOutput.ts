@@ -25,7 +25,7 @@ export class JsonOutput {
   readonly #sink: TextSink
   #titles: readonly string[] = []
   #properties: Record<string, unknown> | null = null
-  /** What the properties describe, for commands that print them for several brokers. */
+  /** Subject of the properties, for commands that print them for several brokers. */
   #about = ''
   #rest = ''
   #count = 0

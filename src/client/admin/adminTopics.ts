@@ -231,7 +231,7 @@ export class TopicAdmin {
   }
 }
 
-/** Returns the settings as header fields, without attributes. */
+/** Returns the settings as header fields, with attributes as changes (`+name=value`). */
 function headerOf(config: Responses.TopicConfig): Fields {
   const attributes = [...config.attributes].map(([name, value]) =>
     /^[+-]/.test(name) ? (name.startsWith('+') ? `${name}=${value}` : name) : `+${name}=${value}`

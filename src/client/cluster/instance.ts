@@ -204,7 +204,7 @@ export class ClientInstance {
     await Promise.all(
       [...this.#registered.keys()].flatMap(address =>
         unregistrations.map(fields =>
-          // There is no need to unregister from a broker that is down.
+          // A broker that is down has already dropped this client.
           this.caller.call(address, RequestCode.UNREGISTER_CLIENT, fields).catch(() => {})
         )
       )

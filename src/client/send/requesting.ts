@@ -67,7 +67,7 @@ async function exchange(
   )
   const cancel = (): void => requests.cancel(correlationId)
   const unsubscribe = onAbort(signal, cancel)
-  // Nothing awaits this promise until the message was sent.
+  // This promise is only awaited after the send.
   replied.then(unsubscribe, unsubscribe)
   try {
     const marks = requests.marks(correlationId, timeoutMs)
