@@ -8,8 +8,12 @@ import { MemoryState } from './helpers.ts'
 const { disk } = createRealPlatform()
 const CHUNK = 64
 
-async function openIndex(directory: string, state: MemoryState): Promise<KeyIndex> {
-  const index = new KeyIndex(disk, directory, state, silentLogger, CHUNK)
+async function openIndex(
+  directory: string,
+  state: MemoryState,
+  summaryBytesMax?: number
+): Promise<KeyIndex> {
+  const index = new KeyIndex(disk, directory, state, silentLogger, CHUNK, summaryBytesMax)
   const runs = [...state.pairs].map(([, value]) => JSON.parse(value.toString()) as RunRecord)
   await index.open(runs)
   return index
@@ -235,5 +239,56 @@ t.test('a merge of a rotten run waits until it is put back', async t => {
   for (const i of [0, CHUNK * 4, CHUNK * 5, CHUNK * 16]) {
     t.strictSame(await index.search(i, 0, 1e9, 9, 1e9), [i])
   }
+  await index.close()
+})
+
+const spread = (i: number): number => Math.imul(i, 2_654_435_761) >>> 0
+
+/** Returns how many of the keys `from` to `to` would need a search. */
+function suspects(index: KeyIndex, from: number, to: number): number {
+  let count = 0
+  for (let i = from; i < to; i++) if (index.mayContain(spread(i), 0, 0)) count++
+  return count
+}
+
+t.test('filters rule out new keys and never a stored one, also after a restart', async t => {
+  const directory = join(t.testdir(), 'index')
+  const state = new MemoryState()
+  const index = await openIndex(directory, state)
+  const count = CHUNK * 4 * 21 + 5
+  t.notOk(index.mayContain(1, 0, 0))
+  for (let i = 0; i < count; i++) index.add(spread(i), i, i, i + 1)
+  await settle(index, state, 1e9)
+  t.equal(suspects(index, 0, count), count)
+  t.ok(suspects(index, count, count + 10_000) < 150)
+  t.ok(index.summaryBytes < 2.1 * count, `${index.summaryBytes} bytes`)
+  await index.flush()
+  await index.close()
+  const again = await openIndex(directory, state)
+  t.equal(again.summaryBytes, 0, 'nothing is built before it is searched')
+  t.equal(suspects(again, count, count + 100), 100)
+  t.notOk(again.mayContain(spread(0), count, 0), 'older runs do not count')
+  for (let i = 0; i < 2; i++) await again.search(1, 0, 1e9, 9, 1e9)
+  await again.idle()
+  t.equal(suspects(again, 0, count), count)
+  t.ok(suspects(again, count, count + 10_000) < 150)
+  for (let i = 0; i < count; i += 97)
+    t.strictSame(await again.search(spread(i), 0, 1e9, 9, 1e9), [i])
+  await again.close()
+})
+
+t.test('beyond the memory limit the oldest runs lose their filters, but no key', async t => {
+  const state = new MemoryState()
+  const index = await openIndex(join(t.testdir(), 'index'), state, 1_200)
+  index.mayContain(1, 0, 0)
+  const count = CHUNK * 4 * 7 + 1
+  for (let i = 0; i < count; i++) index.add(spread(i), i, i, i + 1)
+  await settle(index, state, 1e9)
+  for (let i = 0; i < count; i += 97)
+    t.strictSame(await index.search(spread(i), 0, 1e9, 9, 1e9), [i])
+  await index.idle()
+  t.ok(index.summaryBytes > 1_000 && index.summaryBytes <= 1_200, `${index.summaryBytes} bytes`)
+  t.notOk(index.mayContain(spread(count), CHUNK * 4 * 5, 0), 'the newest two have filters')
+  t.ok(index.mayContain(spread(count), 0, 0))
   await index.close()
 })

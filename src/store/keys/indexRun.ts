@@ -14,8 +14,8 @@ import {
   recordTime,
   searchSorted
 } from './indexChunk.ts'
+import { PAGE_RECORDS, type RunSummary } from './runSummary.ts'
 
-const PAGE_RECORDS = 256
 const PAGE_BYTES = PAGE_RECORDS * RECORD_BYTES
 const CRC_BYTES = 4
 /** A multiple of a page. */
@@ -86,19 +86,18 @@ async function readPages(
 }
 
 /**
- * Reads and verifies the whole run, 64 KiB at a time, awaiting `paused` after each. Rejects with
- * RunDamagedError.
+ * Reads and verifies the whole run, and awaits `visit` for each block of `blockPages` pages.
+ * Rejects with RunDamagedError.
  */
-export async function verifyRun(
+export async function scanRun(
   file: DiskFile,
   run: RunRecord,
-  paused: (bytes: number) => Promise<void>
+  visit: (records: Buffer) => void | Promise<void>,
+  blockPages = STREAM_BYTES / PAGE_BYTES
 ): Promise<void> {
-  const target = Buffer.allocUnsafe(STREAM_BYTES)
-  const pages = Math.ceil(run.records / PAGE_RECORDS)
-  for (let page = 0; page < pages; page += STREAM_BYTES / PAGE_BYTES) {
-    await paused(await readPages(file, run, page, STREAM_BYTES / PAGE_BYTES, target))
-  }
+  const target = Buffer.allocUnsafe(blockPages * PAGE_BYTES)
+  for (let page = 0; page * PAGE_RECORDS < run.records; page += blockPages)
+    await visit(target.subarray(0, await readPages(file, run, page, blockPages, target)))
 }
 
 export function runFileName(sequence: number): string {
@@ -109,16 +108,16 @@ export function runFileName(sequence: number): string {
 export async function searchRun(
   file: DiskFile,
   run: RunRecord,
+  summary: RunSummary | undefined,
   hash: number,
   beginTime: number,
   endTime: number,
   max: number,
   into: number[]
 ): Promise<void> {
-  const pages = Math.ceil(run.records / PAGE_RECORDS)
   const page = Buffer.allocUnsafe(PAGE_BYTES)
-  let low = 0
-  let high = pages
+  let low = summary?.pagesUpTo(hash) ?? 0
+  let high = summary === undefined ? Math.ceil(run.records / PAGE_RECORDS) : low
   while (low < high) {
     const middle = (low + high) >>> 1
     await readPages(file, run, middle, 1, page)
@@ -161,6 +160,11 @@ export class RecordStream {
     return new RecordStream(Buffer.allocUnsafe(STREAM_BYTES), 0, { file, run })
   }
 
+  /** Number of all its records. */
+  get records(): number {
+    return this.#source?.run.records ?? this.bytes.length / RECORD_BYTES
+  }
+
   /** Returns false at the end. */
   async fill(): Promise<boolean> {
     const source = this.#source
@@ -180,14 +184,15 @@ export interface MergedRun {
 
 /**
  * Merges the streams into the file of a new run, without records below `startPosition`. Yields
- * after each 64 KiB.
+ * after each 64 KiB. Fills `summary`, if there is one.
  */
 export async function mergeRuns(
   disk: Disk,
   streams: RecordStream[],
   path: string,
   sequence: number,
-  startPosition: number
+  startPosition: number,
+  summary: RunSummary | null
 ): Promise<MergedRun> {
   const file = await disk.open(path, { create: true })
   const range = new RecordRange()
@@ -207,6 +212,7 @@ export async function mergeRuns(
       if (outAt === STREAM_BYTES || full) {
         await file.write([out], written)
         crcs.push(crcsOf(sequence, written / PAGE_BYTES, out))
+        summary?.add(out)
         written += outAt
         out = Buffer.allocUnsafe(STREAM_BYTES)
         outAt = 0
@@ -218,6 +224,7 @@ export async function mergeRuns(
     }
     const rest = out.subarray(0, outAt)
     crcs.push(crcsOf(sequence, written / PAGE_BYTES, rest))
+    summary?.add(rest)
     const trailer = Buffer.concat(crcs)
     if (outAt > 0) await file.write([rest], written)
     written += outAt
@@ -266,9 +273,10 @@ function drain(
     // Skip a duplicate: a restart indexed the message again.
     const repeated = hash === last.hash && position === last.position
     if (position >= startPosition && !repeated) {
-      out.set(least.bytes.subarray(least.at, least.at + RECORD_BYTES), outAt)
-      outAt += RECORD_BYTES
-      range.add(position, recordTime(least.bytes, least.at))
+      // A view for `set` would cost more than this loop.
+      const { bytes, at } = least
+      for (let i = 0; i < RECORD_BYTES; i++) out[outAt++] = bytes[at + i]!
+      range.add(position, recordTime(bytes, at))
       last.hash = hash
       last.position = position
     }

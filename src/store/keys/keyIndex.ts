@@ -5,6 +5,7 @@
  *   apply → chunk (memory, unsorted) → sorted chunks → run on disk → merged runs of higher levels
  *                                    ^ four at a time, when their entries are durable here (R-D5)
  *
+ * Summaries in memory (runSummaries.ts) let a search skip the runs that lack its key.
  * After a restart, everything after the last run is reindexed from the log.
  */
 import { join } from 'node:path'
@@ -21,10 +22,11 @@ import {
   type RunRecord,
   runBytes,
   runFileName,
-  searchRun,
-  verifyRun
+  scanRun,
+  searchRun
 } from './indexRun.ts'
 import type { KeySink } from './keySink.ts'
+import { RunSummaries, SUMMARY_BYTES_MAX } from './runSummaries.ts'
 
 const RUN_CHUNKS = 4
 /** Number of runs of a level that are merged into one of the next. */
@@ -42,6 +44,8 @@ const RUN_LOG_BYTES = 256 * 1024 * 1024
 /** Above this limit the disk is too slow, and sends are rejected. */
 const SORTED_CHUNKS_MAX = 64
 const OPEN_RUNS_MAX = 32
+/** Pages that are read at once to build a summary: 1 MiB, or 2 ms of work. */
+const SUMMARY_READ_PAGES = 256
 
 type FillKeys = (sink: KeySink, awaitCapacity: () => Promise<void>) => Promise<void>
 
@@ -53,6 +57,7 @@ export class KeyIndex implements KeySink {
   readonly #state: KeyValueStore
   readonly #logger: Logger
   readonly #files: FileCache
+  readonly #summaries: RunSummaries
   readonly #chunkRecords: number
   #chunk: IndexChunk
   #sorted: SortedChunk[] = []
@@ -73,7 +78,8 @@ export class KeyIndex implements KeySink {
     directory: string,
     state: KeyValueStore,
     logger: Logger,
-    chunkRecords = CHUNK_RECORDS
+    chunkRecords = CHUNK_RECORDS,
+    summaryBytesMax = SUMMARY_BYTES_MAX
   ) {
     this.#disk = disk
     this.#directory = directory
@@ -82,6 +88,13 @@ export class KeyIndex implements KeySink {
     this.#chunkRecords = chunkRecords
     this.#chunk = new IndexChunk(chunkRecords)
     this.#files = new FileCache(disk, OPEN_RUNS_MAX)
+    this.#summaries = new RunSummaries(
+      {
+        runs: () => this.#runs,
+        scan: (run, visit) => this.#use(run, file => scanRun(file, run, visit, SUMMARY_READ_PAGES))
+      },
+      summaryBytesMax
+    )
   }
 
   /**
@@ -123,6 +136,11 @@ export class KeyIndex implements KeySink {
     return this.#runs.length
   }
 
+  /** Memory that the filters and fences of the runs take, in bytes. */
+  get summaryBytes(): number {
+    return this.#summaries.bytes
+  }
+
   /** Whether the backlog of unwritten chunks exceeds its limit. */
   get isBehind(): boolean {
     return this.#sorted.length >= SORTED_CHUNKS_MAX
@@ -162,9 +180,10 @@ export class KeyIndex implements KeySink {
       })
   }
 
-  /** Resolves when the work that `maintain` started is done. */
-  idle(): Promise<void> {
-    return this.#mutex.settled()
+  /** Resolves when the work that `maintain` and searches started is done. */
+  async idle(): Promise<void> {
+    await this.#mutex.settled()
+    await this.#summaries.idle()
   }
 
   /** Writes all keys in memory to the disk. Call it only if their entries are durable. */
@@ -211,6 +230,30 @@ export class KeyIndex implements KeySink {
   }
 
   /**
+   * Returns false if `search` would find nothing at or after this time and position. Reads nothing
+   * from the disk, so true only means that a search is needed.
+   */
+  mayContain(hash: number, beginTime: number, fromPosition: number): boolean {
+    this.#summaries.isInUse = true
+    if (this.#searchMemory(hash, beginTime, Number.MAX_SAFE_INTEGER, 1).length > 0) return true
+    for (const run of this.#runs) if (this.#mayBeIn(run, hash, beginTime, fromPosition)) return true
+    return false
+  }
+
+  #mayBeIn(run: RunRecord, hash: number, beginTime: number, fromPosition: number): boolean {
+    if (run.endTime < beginTime || run.lastPosition < fromPosition) return false
+    return this.#summaries.of(run)?.mayContain(hash) ?? true
+  }
+
+  #searchMemory(hash: number, beginTime: number, endTime: number, max: number): number[] {
+    const found: number[] = []
+    this.#chunk.search(hash, beginTime, endTime, max, found)
+    for (const { bytes, records } of this.#sorted)
+      searchSorted(bytes, records, hash, beginTime, endTime, max, found)
+    return found
+  }
+
+  /**
    * Returns positions that may have the key, newest in the log first, without duplicates. Those
    * before `fromPosition` may be left out.
    */
@@ -222,18 +265,13 @@ export class KeyIndex implements KeySink {
     belowPosition: number,
     fromPosition = 0
   ): Promise<number[]> {
-    const found: number[] = []
-    this.#chunk.search(hash, beginTime, endTime, max, found)
-    for (const chunk of this.#sorted) {
-      searchSorted(chunk.bytes, chunk.records, hash, beginTime, endTime, max, found)
-    }
+    const found = this.#searchMemory(hash, beginTime, endTime, max)
     for (const run of [...this.#runs].reverse()) {
-      if (run.endTime < beginTime || run.beginTime > endTime || run.lastPosition < fromPosition)
-        continue
-      const path = join(this.#directory, runFileName(run.sequence))
+      if (run.beginTime > endTime || !this.#mayBeIn(run, hash, beginTime, fromPosition)) continue
+      this.#summaries.searched(run)
       try {
-        await this.#files.use(path, false, file =>
-          searchRun(file, run, hash, beginTime, endTime, max, found)
+        await this.#use(run, file =>
+          searchRun(file, run, this.#summaries.of(run), hash, beginTime, endTime, max, found)
         )
       } catch (error) {
         // A run that was merged meanwhile has its records in another. Report any other error.
@@ -250,9 +288,8 @@ export class KeyIndex implements KeySink {
    * was removed meanwhile.
    */
   async verify(run: RunRecord, paused: (bytes: number) => Promise<void>): Promise<boolean> {
-    const path = join(this.#directory, runFileName(run.sequence))
     try {
-      await this.#files.use(path, false, file => verifyRun(file, run, paused))
+      await this.#use(run, file => scanRun(file, run, records => paused(records.length)))
       return true
     } catch (error) {
       if (!this.#runs.includes(run)) return true
@@ -328,6 +365,7 @@ export class KeyIndex implements KeySink {
     this.#runs = [...this.#runs.filter(run => run !== damaged), ...runs].sort(
       (a, b) => a.firstPosition - b.firstPosition
     )
+    this.#summaries.shrink()
     if (damaged === null) return
     this.#lost.delete(damaged)
     await this.#removeFiles([damaged])
@@ -358,6 +396,7 @@ export class KeyIndex implements KeySink {
 
   async close(): Promise<void> {
     await this.#mutex.settled()
+    await this.#summaries.close()
     await this.#files.closeAll()
   }
 
@@ -392,6 +431,7 @@ export class KeyIndex implements KeySink {
     await this.#state.write([runChange(run)], { sync: false })
     this.#sorted = this.#sorted.slice(count)
     this.#runs.push(run)
+    this.#summaries.shrink()
   }
 
   async #merge(runs: readonly RunRecord[], level: number): Promise<void> {
@@ -421,7 +461,12 @@ export class KeyIndex implements KeySink {
     const at = this.#runs.indexOf(runs[0]!)
     this.#runs = this.#runs.filter(run => !runs.includes(run))
     this.#runs.splice(Math.max(at, 0), 0, merged)
+    this.#summaries.shrink()
     await this.#removeFiles(runs)
+  }
+
+  #use(run: RunRecord, task: (file: DiskFile) => Promise<void>): Promise<void> {
+    return this.#files.use(join(this.#directory, runFileName(run.sequence)), false, task)
   }
 
   async #openRun(run: RunRecord): Promise<DiskFile> {
@@ -433,20 +478,15 @@ export class KeyIndex implements KeySink {
   async #write(streams: RecordStream[], level: number, completeIndex: number): Promise<RunRecord> {
     const sequence = this.#nextSequence++
     const path = join(this.#directory, runFileName(sequence))
-    const merged = await mergeRuns(this.#disk, streams, path, sequence, this.#startPosition)
+    const recordsMax = streams.reduce((sum, stream) => sum + stream.records, 0)
+    const summary = this.#summaries.create(recordsMax, Number.POSITIVE_INFINITY)
+    const start = this.#startPosition
+    const merged = await mergeRuns(this.#disk, streams, path, sequence, start, summary)
     await this.#disk.syncDirectory(this.#directory)
-    const { firstPosition, lastPosition, beginTime, endTime } = merged.range
-    return {
-      sequence,
-      level,
-      records: merged.records,
-      completeIndex,
-      firstPosition,
-      lastPosition,
-      beginTime,
-      endTime,
-      checked: true
-    }
+    const { records, range } = merged
+    const run = { sequence, level, records, completeIndex, ...range, checked: true }
+    if (summary !== null) this.#summaries.set(run, summary)
+    return run
   }
 
   async #removeFiles(runs: readonly RunRecord[]): Promise<void> {

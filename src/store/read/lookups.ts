@@ -391,6 +391,16 @@ export class Lookups {
     return found?.filter(position => position >= from) ?? null
   }
 
+  /**
+   * Returns false if the local log has no message with this key from `sinceMs` on. Reads nothing
+   * from the disk; after true, `query` decides.
+   */
+  mayHaveKey(topic: Uint8Array, key: string, sinceMs: number): boolean {
+    const bytes = Buffer.from(key)
+    const hash = keyHash(topicSeed(topic), bytes, 0, bytes.length)
+    return this.#host.index?.mayContain(hash, sinceMs, this.#host.log().startPosition) ?? false
+  }
+
   /** Finds messages by key, the newest first if there are too many. */
   async query(query: KeyQuery): Promise<KeyQueryResult> {
     const { index, whole, tables } = this.#host
