@@ -24,7 +24,7 @@ import { clientHandlers } from './metadata/clients/index.ts'
 import { lockHandlers } from './metadata/locks/index.ts'
 import { offsetHandlers } from './metadata/offsets/index.ts'
 import { overLogicalQueues } from './metadata/staticTopics/index.ts'
-import { sendJob } from './produce/jobs/sendJob.ts'
+import { JobSends } from './produce/jobs/sendJob.ts'
 import { requestReplyHandlers } from './produce/reply/index.ts'
 import { SendPath, sending } from './produce/send/index.ts'
 import { transactions } from './produce/transaction/index.ts'
@@ -59,6 +59,7 @@ export function createFeatures(
 ): Features {
   const { store, access, offsets } = broker
   const sends = new SendPath(broker, member.acceptsNewWrites, member.stalls)
+  const jobs = new JobSends(broker, sends)
   const pulls = new PullPath(broker)
   const timers = new TimerService(broker)
   const pops = new PopService(broker)
@@ -87,7 +88,7 @@ export function createFeatures(
     requests(...broker.sites.handlers()),
     // produce
     sending(sends),
-    requests(sendJob(sends)),
+    requests(jobs.handler),
     requests(...requestReplyHandlers(sends)),
     transactions(broker),
     // schedule
@@ -120,7 +121,7 @@ export function createFeatures(
   ]
   return {
     all,
-    fastPaths: { send: sends.takeFrame, pull: pulls.takeFrame },
+    fastPaths: { send: sends.takeFrame, job: jobs.takeFrame, pull: pulls.takeFrame },
     lite,
     modes,
     isPopping: group => pops.isServing(group),

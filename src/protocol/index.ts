@@ -90,6 +90,7 @@ export {
   parseHostText
 } from './hosts.ts'
 export { readLong } from './hot/decimal.ts'
+export { JobHeader } from './hot/jobHeader.ts'
 export { PullHeader, PullSysFlag, pullHeaderFromCommand, scanPullHeader } from './hot/pullHeader.ts'
 export { PULL_RESPONSE_HEAD_BYTES_MAX, PullResponseWriter } from './hot/pullResponse.ts'
 export { scanSendHeader } from './hot/scanSend.ts'

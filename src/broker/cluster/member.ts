@@ -1,5 +1,5 @@
 import { endOfTick, Stalls } from '../../platform/index.ts'
-import { isSlave, RequestCode } from '../../protocol/index.ts'
+import { isSlave, JobRequestCode, RequestCode } from '../../protocol/index.ts'
 import type { Membership, RaftStatus } from '../../raft/index.ts'
 import type { FrameHandler } from '../../remoting/index.ts'
 import { freeBrokerId } from '../config/index.ts'
@@ -19,11 +19,12 @@ import { type BufferedOffsets, MasterLink } from './slaves/index.ts'
 /** Sends and pulls that are read in place, without the dispatcher. */
 export interface FastPaths {
   readonly send: FrameHandler
+  readonly job: FrameHandler
   readonly pull: FrameHandler
 }
 
 const notHandled = (): boolean => false
-const NO_FAST_PATHS: FastPaths = { send: notHandled, pull: notHandled }
+const NO_FAST_PATHS: FastPaths = { send: notHandled, job: notHandled, pull: notHandled }
 
 /**
  * This broker as a member of its group. It follows the Raft node's role, begins and ends the leader
@@ -176,10 +177,11 @@ export class Member {
     const { rejectionReason, forwardToMaster } = this.#dispatcher
     // Only the dispatcher reads the fields with which a proxy requests access checks.
     const isFast = rejectionReason === null && forwardToMaster === null && !gate.hasDemands
-    const { send, pull } = isFast ? this.#fastPaths : NO_FAST_PATHS
+    const { send, job, pull } = isFast ? this.#fastPaths : NO_FAST_PATHS
     server.handleFrame(RequestCode.SEND_MESSAGE, send)
     server.handleFrame(RequestCode.SEND_MESSAGE_V2, send)
     server.handleFrame(RequestCode.SEND_BATCH_MESSAGE, send)
+    server.handleFrame(JobRequestCode.SEND_JOB, job)
     server.handleFrame(RequestCode.PULL_MESSAGE, pull)
     server.handleFrame(RequestCode.LITE_PULL_MESSAGE, pull)
   }

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { createHash, hash } from 'node:crypto'
 import { JobRequestCode, javaHash, MessageProperty } from '../../protocol/index.ts'
 import { explainUnsupported, JobAdmin, type RepeatingJob } from '../admin/adminJobs.ts'
 import { numberField } from '../cluster/caller.ts'
@@ -35,11 +35,11 @@ export class Jobs {
 
   /** `options` already select the queue for a `shardingKey`. */
   async send(message: Message, options: JobOptions): Promise<SendResult> {
-    const { deduplicationKey: key, withinMs, ...others } = options
+    const { deduplicationKey: key, withinMs } = options
     const properties = priorityProperty(options)
     const fields: Record<string, string> = {}
     if (options.priority !== undefined) fields['priority'] = String(options.priority)
-    let sending: SendOptions = options
+    let sending: Writable<SendOptions> = options
     let findEarlier: FindEarlier | undefined
     if (key !== undefined) {
       if (typeof key !== 'string' || key === '')
@@ -47,12 +47,9 @@ export class Jobs {
       fields['deduplicationKey'] = key
       fields['withinMs'] = String(integer('withinMs', withinMs, DEDUPLICATION_MS, 1))
       const hasQueue = (options.queue ?? options.selectQueue ?? options.liteTopic) !== undefined
-      const selectQueue = (queues: readonly MessageQueue[]): MessageQueue => {
-        const brokerName = groupOfKey(queues, key)
-        const near = queues.filter(queue => queue.brokerName === brokerName)
-        return near[this.#nextQueue++ % near.length]!
-      }
-      sending = hasQueue ? others : { ...others, selectQueue }
+      // `withinMs` is the deduplication window here, not the time for retries.
+      sending = sendOptionsOf(options)
+      if (!hasQueue) sending.selectQueue = queues => this.#queueOfKey(queues, key)
       if (hasQueue)
         findEarlier = (target, id) => duplicateElsewhere(this.#parts.instance, target, id, fields)
     }
@@ -61,6 +58,12 @@ export class Jobs {
       .sendMarked(message, sending, marks, findEarlier)
       .catch(explainUnsupported)
     return key === undefined ? result : { isDuplicate: false, ...result }
+  }
+
+  #queueOfKey(queues: readonly MessageQueue[], key: string): MessageQueue {
+    const brokerName = groupOfKey(queues, key)
+    const near = queues.filter(queue => queue.brokerName === brokerName)
+    return near[this.#nextQueue++ % near.length]!
   }
 
   /**
@@ -108,6 +111,16 @@ export class Jobs {
   }
 }
 
+type Writable<T> = { -readonly [Key in keyof T]: T[Key] }
+
+function sendOptionsOf({ queue, selectQueue, signal }: SendOptions): Writable<SendOptions> {
+  const options: Writable<SendOptions> = {}
+  if (queue !== undefined) options.queue = queue
+  if (selectQueue !== undefined) options.selectQueue = selectQueue
+  if (signal !== undefined) options.signal = signal
+  return options
+}
+
 /** Throws BAD_ARGUMENT if the priority is invalid, or another option would override it. */
 function priorityProperty(options: JobOptions): Record<string, string> {
   if (options.priority === undefined) return {}
@@ -121,12 +134,19 @@ function priorityProperty(options: JobOptions): Record<string, string> {
 
 /** Uses rendezvous hashing, so adding a broker group only moves the keys that it takes over. */
 function groupOfKey(queues: readonly MessageQueue[], key: string): string {
-  const names = [...new Set(queues.map(({ brokerName }) => brokerName))]
-  return names.reduce((best, name) => (digest(name, key) > digest(best, key) ? name : best))
+  let best = queues[0]!.brokerName
+  if (queues.every(({ brokerName }) => brokerName === best)) return best
+  let bestScore = ''
+  for (const name of new Set(queues.map(({ brokerName }) => brokerName))) {
+    // All clients must agree on this function, or they would store a key in different groups.
+    const score = hash('sha256', `${name}\0${key}\0`)
+    if (score > bestScore) [best, bestScore] = [name, score]
+  }
+  return best
 }
 
 function digest(...parts: readonly (string | Buffer)[]): string {
-  const hash = createHash('sha256')
-  for (const part of parts) hash.update(part).update('\0')
-  return hash.digest('hex')
+  const sum = createHash('sha256')
+  for (const part of parts) sum.update(part).update('\0')
+  return sum.digest('hex')
 }

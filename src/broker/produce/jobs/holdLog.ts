@@ -6,21 +6,26 @@ const STEP_MS = 600_000
 /** The last hold that was used, by tables. It saves most sends a search among hundreds. */
 const lastUsed = new WeakMap<object, LogHold>()
 
+/** Returns whether a hold retains the log from `position` on for at least `forMs`. */
+export function isLogHeld(store: Store, position: number, forMs: number): boolean {
+  const { tables } = store
+  const untilMs = store.raft.timeMs() + forMs
+  const covers = (hold: LogHold): boolean => hold.untilMs >= untilMs && hold.position <= position
+  const last = lastUsed.get(tables)
+  if (last !== undefined && covers(last)) return true
+  const found = holdsOf(tables).find(covers)
+  if (found !== undefined) lastUsed.set(tables, found)
+  return found !== undefined
+}
+
 /**
  * Retains the log from `position` on for at least `forMs`. Writes only if no hold covers that yet,
  * and then removes expired holds. Leader only. Rejects like `Store.execute`.
  */
 export async function holdLog(store: Store, position: number, forMs: number): Promise<void> {
+  if (isLogHeld(store, position, forMs)) return
   const { tables } = store
   const nowMs = store.raft.timeMs()
-  const covers = (hold: LogHold): boolean =>
-    hold.untilMs >= nowMs + forMs && hold.position <= position
-  const last = lastUsed.get(tables)
-  const found = last !== undefined && covers(last) ? last : holdsOf(tables).find(covers)
-  if (found !== undefined) {
-    lastUsed.set(tables, found)
-    return
-  }
   const untilMs = Math.ceil((nowMs + forMs) / STEP_MS) * STEP_MS
   // Segments expire whole, so their starts are precise enough.
   const start = position - (position % store.segmentBytes)

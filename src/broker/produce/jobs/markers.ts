@@ -4,7 +4,7 @@
  * they use no memory and expire with their segment, so they need no limit. Members of all versions
  * store them.
  */
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import {
   decodeStoredMessage,
   encodeHost,
@@ -22,6 +22,7 @@ import { encodePair } from '../intake/index.ts'
 
 /** The colon keeps clients from sending to it. */
 const MARKERS_TOPIC = 'ledgermq:notes'
+const MARKERS_TOPIC_BYTES = Buffer.from(MARKERS_TOPIC)
 const BODY = Buffer.from('-')
 /** Sizes of a stored marker, from a broker with an IPv4 and with an IPv6 address. */
 const MARKER_BYTES = markerBytes('127.0.0.1')
@@ -33,10 +34,13 @@ const MARKER_BYTES_V6 = markerBytes('::1')
  */
 export type MarkerKind = 'sent' | 'cancelled' | 'change'
 
-/** Returns the index key of a marker. `key` may have any length and characters. */
+/**
+ * Returns the index key of a marker. `key` may have any length and characters. A marker does not
+ * contain its key, so the hash must resist collisions: one would drop a message as a duplicate.
+ */
 export function markerName(kind: MarkerKind, topic: string, key: string): string {
   const text = JSON.stringify([kind, topic, key])
-  return createHash('sha256').update(text).digest('base64url').slice(0, 24)
+  return hash('sha256', text, 'base64url').slice(0, 24)
 }
 
 export function markerRecord(name: string, storeHost: Buffer): MessageInput {
@@ -54,6 +58,11 @@ export function markerRecord(name: string, storeHost: Buffer): MessageInput {
     body: BODY,
     properties: encodePair(MessageProperty.KEYS, name)
   }
+}
+
+/** Returns false if `findMarker` would find none. It takes no disk read. */
+export function mayHaveMarker(store: Store, name: string, sinceMs: number): boolean {
+  return store.lookups.mayHaveKey(MARKERS_TOPIC_BYTES, name, sinceMs)
 }
 
 /**

@@ -1,7 +1,10 @@
-import { KeyedMutex, pause } from '../../../platform/index.ts'
+import { KeyedMutex } from '../../../platform/index.ts'
 import {
+  ByteRange,
   decodeProperties,
-  getPhysicalOffset,
+  type Frame,
+  findProperty,
+  JobHeader,
   JobRequestCode,
   MessageProperty,
   offsetMessageId,
@@ -13,144 +16,131 @@ import {
   requiredText,
   response
 } from '../../../protocol/index.ts'
-import type { Store } from '../../../store/index.ts'
-import type { Caller, Handler } from '../../core/handler.ts'
-import type { AppendResult } from '../../core/leaderTerm.ts'
+import type { Connection } from '../../../remoting/index.ts'
+import type { Caller, Handler, HandlerResult } from '../../core/handler.ts'
 import type { ProduceContext } from '../context.ts'
+import type { SendRejection } from '../intake/index.ts'
 import { recallHandle } from '../intake/recallHandle.ts'
-import { type Append, type SendPath, type StoredSend, sendWith, storedSend } from '../send/index.ts'
+import { type SendPath, type StoredSend, sendWith } from '../send/index.ts'
 import { illegal, keyRejection, topicRejection } from './checks.ts'
-import { holdLog } from './holdLog.ts'
-import { findMarker, markerName, markerRecord, unreadableError, wasCancelled } from './markers.ts'
+import { type DeduplicationKey, duplicateOf, markerLifeMs, searchStartMs } from './duplicates.ts'
+import { holdLog, isLogHeld } from './holdLog.ts'
+import { MarkedSends } from './markedSends.ts'
+import { markerName, mayHaveMarker } from './markers.ts'
 
 const MS_PER_HOUR = 3_600_000
-/** How long a client may retry its own send, however short its `withinMs` is, in ms. */
-const REPEATED_WITHIN_MS = 120_000
-/** Interval for polling an entry whose outcome is unknown, in ms. */
-const OUTCOME_POLL_MS = 100
+const UNIQUE_KEY_NAME = Buffer.from(MessageProperty.UNIQ_KEY)
 
-/** Creates the handler of SEND_JOB. With `lookUpOnly`, it only looks for a duplicate. */
-export function sendJob(path: SendPath): Handler<ProduceContext> {
+type JobOptions = Pick<JobHeader, 'topic' | 'priority' | 'deduplicationKey' | 'withinMs'>
+
+/** Serves SEND_JOB: sends with a priority or a deduplication key. */
+export class JobSends {
+  readonly #path: SendPath
+  readonly #broker: ProduceContext
+  readonly #marked: MarkedSends
   /** A send must see what earlier sends with the same key have stored. */
-  const mutex = new KeyedMutex()
-  return {
+  readonly #mutex = new KeyedMutex()
+  readonly #header = new JobHeader()
+  readonly #range = new ByteRange()
+
+  constructor(broker: ProduceContext, path: SendPath) {
+    this.#broker = broker
+    this.#path = path
+    this.#marked = new MarkedSends(broker)
+  }
+
+  /** The general path. With `lookUpOnly`, it only looks for a duplicate. */
+  readonly handler: Handler<ProduceContext> = {
     code: JobRequestCode.SEND_JOB,
     needsLeader: true,
-    handle(original, caller, broker) {
-      const fields = original.extFields
-      const topic = requiredText(fields, 'b')
-      const priority = optionalInt(fields, 'priority')
-      const key = optionalText(fields, 'deduplicationKey')
-      const withinMs = key === null ? 0 : requiredLong(fields, 'withinMs')
-      const feature = key === null ? null : 'deduplication'
-      const rejection =
-        topicRejection(topic, broker.topics.find(topic), feature, priority) ??
-        (key === null ? null : (keyRejection('deduplicationKey', key) ?? tooLong(withinMs, broker)))
-      if (rejection !== null) return path.responses.rejection(rejection, original.version)
-      // A delayed message loses its priority, but keeps the queue.
-      const queue = priority === null ? {} : { e: String(priority) }
-      const request = { ...original, extFields: { ...fields, ...queue, m: 'false' } }
-      if (key === null) return sendWith(path, request, caller, broker, null)
-      const name = markerName('sent', topic, key)
-      if (optionalText(fields, 'lookUpOnly') === 'true')
-        return mutex.run(name, async () => {
-          const first = await duplicateOf(broker.store, { name, withinMs }, null)
-          return first === null
-            ? response(ResponseCode.QUERY_NOT_FOUND)
-            : responseOf(first, path, broker)
-        })
-      return mutex.run(name, () => sendOnce(path, request, caller, broker, { name, withinMs }))
-    }
+    handle: (request, caller) => this.#handle(request, caller)
+  }
+
+  /**
+   * The hot path, for a valid send whose key is certainly new. Returns false, having done nothing,
+   * if the request needs the general path.
+   */
+  readonly takeFrame = (frame: Frame, connection: Connection): boolean => {
+    const header = this.#header
+    const path = this.#path
+    if (!path.scan(frame, header) || header.batch || this.#rejection(header) !== null) return false
+    header.queueId = header.priority ?? header.queueId
+    if (header.deduplicationKey === null) return path.takeScanned(header, frame, connection, null)
+    const { propertiesSource: source, propertiesAt: at, propertiesBytes: bytes } = header
+    if (!findProperty(source, at, at + bytes, UNIQUE_KEY_NAME, this.#range)) return false
+    const { store, term } = this.#broker
+    const withinMs = header.withinMs!
+    const name = markerName('sent', header.topic, header.deduplicationKey)
+    if (this.#mutex.pending(name) > 0 || this.#marked.isPending(name)) return false
+    if (mayHaveMarker(store, name, searchStartMs(store, withinMs))) return false
+    if (!isLogHeld(store, store.lookups.endPosition, markerLifeMs(withinMs))) return false
+    return path.takeScanned(header, frame, connection, (message, waiter) =>
+      this.#marked.append(term, name, message, waiter)
+    )
+  }
+
+  #rejection({ topic, priority, deduplicationKey, withinMs }: JobOptions): SendRejection | null {
+    const { topics, config } = this.#broker
+    const feature = deduplicationKey === null ? null : 'deduplication'
+    const rejection = topicRejection(topic, topics.find(topic), feature, priority)
+    if (rejection !== null || deduplicationKey === null) return rejection
+    return keyRejection('deduplicationKey', deduplicationKey) ?? tooLong(withinMs ?? 0, config)
+  }
+
+  #handle(original: RemotingCommand, caller: Caller): HandlerResult {
+    const path = this.#path
+    const fields = original.extFields
+    const topic = requiredText(fields, 'b')
+    const priority = optionalInt(fields, 'priority')
+    const deduplicationKey = optionalText(fields, 'deduplicationKey')
+    const withinMs = deduplicationKey === null ? 0 : requiredLong(fields, 'withinMs')
+    const rejection = this.#rejection({ topic, priority, deduplicationKey, withinMs })
+    if (rejection !== null) return path.responses.rejection(rejection, original.version)
+    // A delayed message loses its priority, but keeps the queue.
+    const queue = priority === null ? {} : { e: String(priority) }
+    const request = { ...original, extFields: { ...fields, ...queue, m: 'false' } }
+    if (deduplicationKey === null) return sendWith(path, request, caller, this.#broker, null)
+    const key = { name: markerName('sent', topic, deduplicationKey), withinMs }
+    return this.#mutex.run(key.name, async () => {
+      await this.#marked.settled(key.name)
+      const isLookup = optionalText(fields, 'lookUpOnly') === 'true'
+      return await (isLookup ? this.#lookUp(key) : this.#sendOnce(request, caller, key))
+    })
+  }
+
+  async #lookUp(key: DeduplicationKey): Promise<RemotingCommand> {
+    const first = await duplicateOf(this.#broker.store, key, null)
+    if (first === null) return response(ResponseCode.QUERY_NOT_FOUND)
+    return responseOf(first, this.#path, this.#broker)
+  }
+
+  /** Stores the message after its marker, unless the marker exists. */
+  async #sendOnce(
+    request: RemotingCommand,
+    caller: Caller,
+    key: DeduplicationKey
+  ): Promise<RemotingCommand | null> {
+    const path = this.#path
+    const { store, term } = this.#broker
+    term.throwIfEnded()
+    const properties = decodeProperties(Buffer.from(optionalText(request.extFields, 'i') ?? ''))
+    const ownId = properties.get(MessageProperty.UNIQ_KEY)
+    if (ownId === undefined)
+      return path.responses.rejection(illegal('the message has no UNIQ_KEY'), request.version)
+    const first = await duplicateOf(store, key, ownId)
+    if (first !== null) return responseOf(first, path, this.#broker)
+    await holdLog(store, store.lookups.endPosition, markerLifeMs(key.withinMs))
+    return await sendWith(path, request, caller, this.#broker, (message, waiter) =>
+      this.#marked.append(term, key.name, message, waiter)
+    )
   }
 }
 
-function tooLong(withinMs: number, { config }: ProduceContext): ReturnType<typeof keyRejection> {
+function tooLong(withinMs: number, config: ProduceContext['config']): SendRejection | null {
   const { deduplicationReservedTime, fileReservedTime } = config.values
   const maxMs = Math.max(deduplicationReservedTime, fileReservedTime) * MS_PER_HOUR
   if (withinMs >= 1 && withinMs <= maxMs) return null
   return illegal(`withinMs must be 1 to ${maxMs}: see the brokers' deduplicationReservedTime`)
-}
-
-/** Resolves to the last message with a deduplication key's marker, or null. */
-async function firstOf(store: Store, name: string, sinceMs = 0): Promise<StoredSend | null> {
-  const found = await findMarker(store, name, sinceMs)
-  return found === null ? null : await sentAfter(store, found)
-}
-
-/** Resolves to the message that a deduplication key's marker belongs to. */
-export async function sentAfter(store: Store, marker: Buffer): Promise<StoredSend | null> {
-  const message = await store.lookups.messageAt(getPhysicalOffset(marker, 0) + marker.length)
-  if (message === null) throw unreadableError()
-  return storedSend(message, 0)
-}
-
-function searchStartMs(store: Store, withinMs: number): number {
-  return Math.max(0, store.dates.storeMs() - Math.max(withinMs, REPEATED_WITHIN_MS))
-}
-
-/** Resolves to the earlier send that makes the one with the id `ownId` a duplicate, or null. */
-async function duplicateOf(
-  store: Store,
-  { name, withinMs }: { name: string; withinMs: number },
-  ownId: string | null
-): Promise<StoredSend | null> {
-  const nowMs = store.dates.storeMs()
-  const first = await firstOf(store, name, searchStartMs(store, withinMs))
-  // Markers remain when their topic is deleted.
-  if (first === null || store.tables.topicEpochs.isDeleted(first.topic, first.physicalOffset))
-    return null
-  if (first.key === ownId) return first
-  const isRecent = first.storeTimestamp > nowMs - withinMs
-  return isRecent && !(await wasCancelled(store, { ...first, messageId: first.key })) ? first : null
-}
-
-/**
- * Stores the message after its marker, unless the marker exists. Resolves when the outcome is
- * known.
- */
-async function sendOnce(
-  path: SendPath,
-  request: RemotingCommand,
-  caller: Caller,
-  broker: ProduceContext,
-  { name, withinMs }: { name: string; withinMs: number }
-): Promise<RemotingCommand | null> {
-  const { store, term, storeHost, platform } = broker
-  term.throwIfEnded()
-  const properties = decodeProperties(Buffer.from(optionalText(request.extFields, 'i') ?? ''))
-  const ownId = properties.get(MessageProperty.UNIQ_KEY)
-  if (ownId === undefined)
-    return path.responses.rejection(illegal('the message has no UNIQ_KEY'), request.version)
-  const first = await duplicateOf(store, { name, withinMs }, ownId)
-  if (first !== null) return responseOf(first, path, broker)
-  const sinceMs = searchStartMs(store, withinMs)
-  await holdLog(store, store.lookups.endPosition, Math.max(withinMs, REPEATED_WITHIN_MS))
-  const accepted: [Parameters<Append>[1], Promise<AppendResult>][] = []
-  const immediate = await sendWith(path, request, caller, broker, (message, waiter) => {
-    // Only in the term of the search: another leader may have stored the key since.
-    const result = term.tryAppend([markerRecord(name, storeHost), message], { commands: [] })
-    if (typeof result === 'string') return result
-    accepted.push([waiter, result])
-    return null
-  })
-  if (accepted[0] === undefined) return immediate
-  const [waiter, result] = accepted[0]
-  const outcome = await result
-  if (outcome.stored) {
-    const both = outcome.positions
-    waiter.queueOffset = both.queueOffsets[1]!
-    waiter.physicalOffset = both.physicalOffsets[1]!
-    waiter.storeTimestamp = both.storeTimestamp
-    waiter.stored()
-    return null
-  }
-  waiter.failed(outcome.reason)
-  // The entry will be committed if this node stays leader, so the next send must wait for it.
-  const isStored = async (): Promise<boolean> =>
-    (await firstOf(store, name, sinceMs).catch(() => null))?.key === ownId
-  while (outcome.reason === 'timeout' && term.isActive && !(await isStored()))
-    await pause(platform.clock, OUTCOME_POLL_MS)
-  return null
 }
 
 function responseOf(first: StoredSend, path: SendPath, broker: ProduceContext): RemotingCommand {

@@ -20,7 +20,7 @@ import type { ProduceContext } from '../context.ts'
 import { AT_ONCE, Intake, LIGHT_OFF, LightNames, SENT } from '../intake/index.ts'
 import { recallHandle } from '../intake/recallHandle.ts'
 import { isHalf } from '../transaction/half.ts'
-import { type BatchSender, type NotPut, putBatch, type SendTarget } from './batch.ts'
+import { type Append, type BatchSender, type NotPut, putBatch, type SendTarget } from './batch.ts'
 import { OpenSends } from './openSends.ts'
 import { hasLowestPriority, liteTopicRejection } from './ownClient.ts'
 import { keptRemark, SendResponses } from './responses.ts'
@@ -87,10 +87,22 @@ export class SendPath implements BatchSender {
    * Hot path of 10, 310 and 320. Returns false, having done nothing, if the request needs the
    * general path.
    */
-  readonly takeFrame = (frame: Frame, connection: Connection): boolean => {
-    const header = this.#header
+  readonly takeFrame = (frame: Frame, connection: Connection): boolean =>
+    this.scan(frame, this.#header) && this.takeScanned(this.#header, frame, connection, null)
+
+  /** Reads a header for `takeScanned`. Returns false if the request needs the general path. */
+  scan(frame: Frame, into: SendHeader): boolean {
+    return this.#acceptsWrites() && scanSendHeader(frame, into, this.#signed)
+  }
+
+  /** Like `takeFrame`, for the frame that was scanned last. */
+  takeScanned(
+    header: SendHeader,
+    frame: Frame,
+    connection: Connection,
+    append: Append | null
+  ): boolean {
     const signed = this.#signed
-    if (!this.#acceptsWrites() || !scanSendHeader(frame, header, signed)) return false
     if ((header.commandFlag & CommandFlag.response) !== 0) return false
     // Retry and dead-letter topics have checks of their own.
     if (header.topic.charCodeAt(0) === PERCENT) return false
@@ -114,7 +126,7 @@ export class SendPath implements BatchSender {
       queueId: header.queueId,
       atOnce: false,
       logical: null,
-      append: null
+      append
     }
     const rejected = header.batch
       ? putBatch(this, this.#broker, header, body, target)

@@ -10,8 +10,8 @@ import {
 } from '../../../protocol/index.ts'
 import { isCancelled, type Store, type TimerRef } from '../../../store/index.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
+import { sentAfter } from '../../produce/jobs/duplicates.ts'
 import { findMarkers, markerName, movedName, unreadableError } from '../../produce/jobs/markers.ts'
-import { sentAfter } from '../../produce/jobs/sendJob.ts'
 
 /** Maximum number of a topic's messages with one key that a request inspects. */
 const COPIES_MAX = 1_000

@@ -1,0 +1,48 @@
+/** Finds the earlier send with a deduplication key, through its marker. */
+import { getPhysicalOffset } from '../../../protocol/index.ts'
+import type { Store } from '../../../store/index.ts'
+import { type StoredSend, storedSend } from '../send/index.ts'
+import { findMarker, unreadableError, wasCancelled } from './markers.ts'
+
+/** How long a client may retry its own send, however short its `withinMs` is, in ms. */
+const REPEATED_WITHIN_MS = 120_000
+
+/** A deduplication key of a topic. */
+export interface DeduplicationKey {
+  /** Name of its markers. */
+  readonly name: string
+  readonly withinMs: number
+}
+
+/** Returns how long the marker of a send is needed, in ms. */
+export function markerLifeMs(withinMs: number): number {
+  return Math.max(withinMs, REPEATED_WITHIN_MS)
+}
+
+export function searchStartMs(store: Store, withinMs: number): number {
+  return Math.max(0, store.dates.storeMs() - markerLifeMs(withinMs))
+}
+
+/** Resolves to the message that a deduplication key's marker belongs to. */
+export async function sentAfter(store: Store, marker: Buffer): Promise<StoredSend | null> {
+  const message = await store.lookups.messageAt(getPhysicalOffset(marker, 0) + marker.length)
+  if (message === null) throw unreadableError()
+  return storedSend(message, 0)
+}
+
+/** Resolves to the earlier send that makes the one with the id `ownId` a duplicate, or null. */
+export async function duplicateOf(
+  store: Store,
+  { name, withinMs }: DeduplicationKey,
+  ownId: string | null
+): Promise<StoredSend | null> {
+  const nowMs = store.dates.storeMs()
+  const marker = await findMarker(store, name, searchStartMs(store, withinMs))
+  const first = marker === null ? null : await sentAfter(store, marker)
+  // Markers remain when their topic is deleted.
+  if (first === null || store.tables.topicEpochs.isDeleted(first.topic, first.physicalOffset))
+    return null
+  if (first.key === ownId) return first
+  const isRecent = first.storeTimestamp > nowMs - withinMs
+  return isRecent && !(await wasCancelled(store, { ...first, messageId: first.key })) ? first : null
+}
