@@ -33,6 +33,8 @@ export interface BrokersPlan {
   settings: Readonly<Record<string, string>>
   /** Offset of the ports, in addition to PORT_OFFSET, for a second cluster beside the first. */
   offset?: number
+  /** An existing directory for data and logs, which is kept. Default: a temporary one. */
+  directory?: string
   /** Starts the first member instead of `bin/mqbroker`, with these arguments and variables. */
   startFirst?: (args: string[], env: NodeJS.ProcessEnv) => ChildProcess
 }
@@ -46,6 +48,7 @@ export class Brokers {
   /** Addresses of the members, in their order. */
   readonly addresses: readonly string[]
   readonly #directory: string
+  #isKept: boolean = false
   readonly #children = new Children()
   readonly #programs = new Map<string, ChildProcess>()
 
@@ -65,9 +68,11 @@ export class Brokers {
     members,
     settings,
     offset = 0,
+    directory,
     startFirst
   }: BrokersPlan): Promise<Brokers> {
-    const brokers = new Brokers(await makeDirectory(name), members, offset)
+    const brokers = new Brokers(directory ?? (await makeDirectory(name)), members, offset)
+    brokers.#isKept = directory !== undefined
     if (running.size === 0) process.once('SIGINT', interrupted).once('SIGTERM', interrupted)
     running.add(brokers)
     try {
@@ -183,14 +188,14 @@ export class Brokers {
     }
   }
 
-  /** Ends all and removes their data. */
+  /** Ends all and removes their data, unless the plan named its directory. */
   async end(): Promise<void> {
     const programs = [...this.#programs.values()]
     const ended = Promise.all(programs.map(exit))
     for (const child of programs) child.kill('SIGKILL')
     await ended
     await this.#children.stop()
-    await rm(this.#directory, { recursive: true, force: true })
+    if (!this.#isKept) await rm(this.#directory, { recursive: true, force: true })
     running.delete(this)
   }
 }

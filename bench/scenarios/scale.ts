@@ -14,19 +14,12 @@ import { readdir } from 'node:fs/promises'
 import process from 'node:process'
 import { parseArgs } from 'node:util'
 import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
-import {
-  CreateTopicListRequestBody,
-  encodeBatch,
-  encodeProperties,
-  type RemotingCommand,
-  RequestCode,
-  ResponseCode,
-  request
-} from '../../src/protocol/index.ts'
+import { type RemotingCommand, RequestCode, request } from '../../src/protocol/index.ts'
 import { RemotingClient } from '../../src/remoting/index.ts'
 import { Brokers } from '../clusters/brokers.ts'
 import { cpuSeconds, residentMb, rested } from '../harness/processes.ts'
 import { Crowd } from '../loads/crowd.ts'
+import { Filler, QUEUES, topicName } from '../loads/fill.ts'
 import { sendFields, untilServed } from '../loads/probe.ts'
 import { median } from '../report/figures.ts'
 
@@ -44,13 +37,8 @@ const groups = Number(options.groups)
 const clients = Number(options.clients)
 const backlog = Number(options.backlog)
 const seconds = Number(options.seconds)
-const QUEUES = 4
-const BATCH = 100
-const SMALL_BYTES = 64
 const BODY_BYTES = 1_024
 const IN_FLIGHT = 64
-const LIST_MAX = 500
-const BUSY_PAUSE_MS = 100
 const TIMEOUT_MS = 60_000
 const START_TIMEOUT_MS = 600_000
 const IDLE_SECONDS = 20
@@ -67,6 +55,7 @@ const crowds: Crowd[] = []
 
 const { clock, network } = platform
 const tool = new RemotingClient({ clock, network, logger: silentLogger })
+const filler = new Filler(tool, address, topics)
 
 async function ask(
   code: number,
@@ -78,8 +67,6 @@ async function ask(
   if (response.code !== 0) throw new Error(`code ${code}: ${response.code} ${response.remark}`)
   return response
 }
-
-const topicName = (i: number): string => `topic-${String(i).padStart(6, '0')}`
 
 const UNIQ_KEY = 'UNIQ_KEY\u00017F000001000018B4AAC2000000000001\u0002'
 
@@ -123,61 +110,11 @@ async function sends(pid: string, to: string, seconds: number): Promise<Figures>
   }
 }
 
-async function makeTopics(): Promise<void> {
-  for (let from = 0; from < topics; from += LIST_MAX) {
-    const count = Math.min(LIST_MAX, topics - from)
-    const list = Array.from({ length: count }, (_, i) => ({
-      topicName: topicName(from + i),
-      readQueueNums: QUEUES,
-      writeQueueNums: QUEUES,
-      perm: 6,
-      topicFilterType: 'SINGLE_TAG' as const,
-      topicSysFlag: 0,
-      order: false,
-      attributes: new Map<string, string>()
-    }))
-    const body = CreateTopicListRequestBody.encode({ topicConfigList: list })
-    await ask(RequestCode.UPDATE_AND_CREATE_TOPIC_LIST, null, body)
-  }
-}
-
 async function makeGroups(): Promise<void> {
   for (let i = 0; i < groups; i++) {
     const body = Buffer.from(JSON.stringify({ groupName: `group-${i}` }))
     await ask(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, body)
   }
-}
-
-/** Retries while the broker reports that its disk cannot keep up. */
-async function store(fields: Record<string, string>, batch: Buffer): Promise<void> {
-  for (;;) {
-    const command = request(RequestCode.SEND_BATCH_MESSAGE, fields, batch)
-    const { code, remark } = await tool.invoke(address, command, TIMEOUT_MS)
-    if (code === 0) return
-    if (code !== ResponseCode.SYSTEM_BUSY) throw new Error(`a batch: ${code} ${remark}`)
-    await new Promise(resolve => setTimeout(resolve, BUSY_PAUSE_MS))
-  }
-}
-
-async function fill(): Promise<void> {
-  const batch = encodeBatch(
-    Array.from({ length: BATCH }, (_, i) => ({
-      flag: 0,
-      body: Buffer.alloc(SMALL_BYTES, 'x'),
-      properties: encodeProperties([['TAGS', `t${i % 4}`]])
-    }))
-  )
-  let next = 0
-  const batches = Math.ceil(backlog / BATCH)
-  const sender = async (): Promise<void> => {
-    while (next < batches) {
-      const at = next++
-      const topic = topics === 0 ? 'BenchmarkTest' : topicName(at % topics)
-      const queueId = Math.floor(at / Math.max(1, topics)) % QUEUES
-      await store(sendFields(topic, queueId, true), batch)
-    }
-  }
-  await Promise.all(Array.from({ length: 16 }, sender))
 }
 
 function print(name: string, figure: string | number): void {
@@ -226,13 +163,13 @@ async function main(): Promise<void> {
     await sends(of, to, seconds)
   print('memory of the broker, nothing in it, MiB', residentMb(pid))
 
-  print(`make ${topics} topics × ${QUEUES} queues, ms`, await timed(makeTopics))
+  print(`make ${topics} topics × ${QUEUES} queues, ms`, await timed(() => filler.createTopics()))
   print(`make ${groups} groups, ms`, await timed(makeGroups))
   const table = await ask(RequestCode.GET_ALL_TOPIC_CONFIG, null)
   print('table of topics, as registered, KiB', Math.round((table.body?.length ?? 0) / 1_024))
   print('memory of the broker, MiB', residentMb(pid))
   print('memory of the name server, MiB', residentMb(full.namesrvPid))
-  const fillMs = await timed(fill)
+  const fillMs = await timed(() => filler.sendMessages(backlog))
   print(`backlog of ${backlog} messages, ms`, fillMs)
   print('memory of the broker, MiB', residentMb(pid))
   print('open files of the broker', await files(pid))
