@@ -1,7 +1,7 @@
 import { type Logger, reasonOf } from '../platform/index.ts'
 import {
   AccessField,
-  Demand,
+  Enforcement,
   isSameSecret,
   isSignedWith,
   type RemotingCommand,
@@ -29,7 +29,7 @@ export interface Sender {
   /** Request code. */
   readonly code: number
   /** Whether the sender's proxy demands that its policies are enforced. */
-  readonly isDemanded?: boolean
+  readonly isRequired?: boolean
 }
 
 /** Replaces the name of a resource in a rejection that must not reveal it. */
@@ -40,7 +40,7 @@ export function senderOf(request: RemotingCommand, origin: Origin): Sender {
     user: nameIn(request),
     origin,
     code: request.code,
-    isDemanded: has(request, Demand.AUTHORIZATION)
+    isRequired: has(request, Enforcement.AUTHORIZATION)
   }
 }
 
@@ -69,7 +69,7 @@ export interface GateOptions {
   /** Codes that need no signature; null if no request needs one. */
   readonly unsigned: ReadonlySet<number> | null
   /** Codes that need no policy; null if no request needs one. */
-  readonly unruled: ReadonlySet<number> | null
+  readonly exemptCodes: ReadonlySet<number> | null
   /** Called for each permission that a request from this address used. */
   readonly used?: (origin: Origin, decision: Decision) => void
   /**
@@ -87,7 +87,7 @@ export class AccessGate {
   readonly operating: readonly Need[]
   /** Whether a proxy has demanded checks for its clients, see `Demand`. */
   #hasDemands: boolean = false
-  #demanded: () => void = () => {}
+  #onRequired: () => void = () => {}
 
   constructor(options: GateOptions) {
     this.#o = options
@@ -96,7 +96,7 @@ export class AccessGate {
 
   /** Whether requests are checked at all. */
   get isOn(): boolean {
-    return this.#o.unsigned !== null || this.#o.unruled !== null || this.#hasDemands
+    return this.#o.unsigned !== null || this.#o.exemptCodes !== null || this.#hasDemands
   }
 
   /** Whether a proxy demands checks that this server does not perform on its own. */
@@ -105,20 +105,21 @@ export class AccessGate {
   }
 
   /** Inspects every request from now on, because a proxy will demand checks for some of them. */
-  expectDemands(): void {
-    if (this.#hasDemands || (this.#o.unsigned?.size === 0 && this.#o.unruled?.size === 0)) return
+  expectEnforcement(): void {
+    if (this.#hasDemands || (this.#o.unsigned?.size === 0 && this.#o.exemptCodes?.size === 0))
+      return
     this.#hasDemands = true
-    this.#demanded()
+    this.#onRequired()
   }
 
   /** Sets the listener that is called when `hasDemands` becomes true. */
   onDemands(listener: () => void): void {
-    this.#demanded = listener
+    this.#onRequired = listener
   }
 
   /** Returns whether the sender of this request was authenticated. */
   authenticates(request: RemotingCommand): boolean {
-    return this.knowsUsers || has(request, Demand.AUTHENTICATION)
+    return this.knowsUsers || has(request, Enforcement.AUTHENTICATION)
   }
 
   /** Whether clients are authenticated. */
@@ -138,9 +139,9 @@ export class AccessGate {
   ): RemotingCommand | null {
     const { code } = request
     const { cluster, unsigned, accounts } = this.#o
-    const isDemanded = has(request, Demand.AUTHORIZATION)
-    const mustSign = has(request, Demand.AUTHENTICATION)
-    if (isDemanded || mustSign) this.expectDemands()
+    const isRequired = has(request, Enforcement.AUTHORIZATION)
+    const mustSign = has(request, Enforcement.AUTHENTICATION)
+    if (isRequired || mustSign) this.expectEnforcement()
     if (!this.isOn || rules.get(code)?.open === true) return null
     if (this.#trusts(origin)) return null
     try {
@@ -152,7 +153,7 @@ export class AccessGate {
         this.#o.trusted?.(origin, account.name)
         return null
       }
-      if (isDemanded || this.#isRuled(code)) {
+      if (isRequired || this.#isRuled(code)) {
         // Handlers give better error messages for missing fields.
         const needs = account?.isSuper === true ? this.operating : needsOf(request, rules, cluster)
         if (needs.length > 0) return this.checkPermissions(senderOf(request, origin), needs)
@@ -269,21 +270,21 @@ export class AccessGate {
   }
 
   /** Returns null if the sender needs no permissions, undefined if its account does not exist. */
-  #accountOf({ user, origin, code, isDemanded }: Sender): Account | null | undefined {
+  #accountOf({ user, origin, code, isRequired }: Sender): Account | null | undefined {
     const { accounts } = this.#o
-    if (!(isDemanded || this.#isRuled(code)) || accounts.trusts(origin.remoteHostBytes)) return null
+    if (!(isRequired || this.#isRuled(code)) || accounts.trusts(origin.remoteHostBytes)) return null
     const account = accounts.find(user)
     return account?.isTrustedFrom(origin.remoteHostBytes) === true ? null : account
   }
 
   #isRuled(code: number): boolean {
-    return this.#o.unruled?.has(code) === false
+    return this.#o.exemptCodes?.has(code) === false
   }
 
   #authenticationFailure(request: RemotingCommand, origin: Origin, proof: Proof): string | null {
     const { accounts, words } = this.#o
     const name = nameIn(request)
-    if (name === '') return words.nameless
+    if (name === '') return words.missingUser
     const account = accounts.find(name)
     if (account === undefined) return words.unknown(name)
     if (account.isTrustedFrom(origin.remoteHostBytes)) return null

@@ -1,5 +1,13 @@
 import { RequestCode } from '../protocol/index.ts'
-import { anyAccount, anybody, clusterGet, LIST, operators, type Rule, type Rules } from './rules.ts'
+import {
+  anyAccount,
+  clusterGet,
+  LIST,
+  operators,
+  type Rule,
+  type Rules,
+  unrestricted
+} from './rules.ts'
 
 /** Codes that only read routes and names, which clients request before they know a broker. */
 const ROUTE_CODES: readonly number[] = [
@@ -18,7 +26,7 @@ const ROUTE_CODES: readonly number[] = [
 
 /** Permissions required for name server requests. Without accounts none are checked. */
 export const nameServerRules: Rules = new Map<number, Rule>([
-  ...ROUTE_CODES.map((code): [number, Rule] => [code, anybody]),
+  ...ROUTE_CODES.map((code): [number, Rule] => [code, unrestricted]),
   [RequestCode.REGISTER_BROKER, operators],
   [RequestCode.UNREGISTER_BROKER, operators],
   [RequestCode.BROKER_HEARTBEAT, operators],

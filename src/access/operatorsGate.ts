@@ -28,6 +28,6 @@ export function operatorsGate(
     words: rejectionTexts5,
     logger,
     unsigned: exempt,
-    unruled: exempt
+    exemptCodes: exempt
   })
 }

@@ -6,7 +6,7 @@ export interface RejectionTexts {
   /** The response code and the prefix of its remark. */
   readonly code: number
   readonly prefix: string
-  readonly nameless: string
+  readonly missingUser: string
   unknown(name: string): string
   disabled(name: string): string
   badSignature(name: string): string
@@ -20,7 +20,7 @@ export interface RejectionTexts {
 export const rejectionTexts5: RejectionTexts = {
   code: ResponseCode.NO_PERMISSION,
   prefix: '',
-  nameless: 'username cannot be null.',
+  missingUser: 'username cannot be null.',
   unknown: name => `User:${name} is not found.`,
   disabled: name => `User:${name} is disabled.`,
   badSignature: () => 'check signature failed.',
@@ -36,7 +36,7 @@ export const rejectionTexts5: RejectionTexts = {
 export const rejectionTexts4: RejectionTexts = {
   code: ResponseCode.SYSTEM_ERROR,
   prefix: 'org.apache.rocketmq.acl.common.AclException: ',
-  nameless: 'No accessKey is configured',
+  missingUser: 'No accessKey is configured',
   unknown: name => `No acl config for ${name}`,
   disabled: name => `No acl config for ${name}`,
   badSignature: name => `Check signature failed for accessKey=${name}`,

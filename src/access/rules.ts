@@ -41,7 +41,7 @@ export const UPDATE: readonly Action[] = ['Update']
 export const DELETE: readonly Action[] = ['Delete']
 export const READ: readonly Action[] = ['Sub', 'Get']
 
-export const anybody: Rule = { actions: [], open: true }
+export const unrestricted: Rule = { actions: [], open: true }
 export const anyAccount: Rule = { actions: [] }
 export const clusterGet: Rule = { actions: GET, all: 'Cluster' }
 /**

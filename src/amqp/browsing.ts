@@ -3,8 +3,8 @@ import {
   type ClientInstance,
   LEADER_WITHIN_MS,
   pull,
+  queryBoundaryOffset,
   queryProgress,
-  queueEdge,
   type Subscription,
   subscribeQueues,
   withFailoverRetries
@@ -55,14 +55,18 @@ export class BrowsingOrigin implements Origin {
   }
 
   /** Resolves to null if the group has no offset in the queue, unless `beginsAnyway` is set. */
-  async #part(queue: MessageQueue, beginsAnyway: boolean): Promise<OriginPart | null> {
+  async #part(queue: MessageQueue, startsWithoutOffset: boolean): Promise<OriginPart | null> {
     const progress = await this.#withRetries(() => queryProgress(this.#backend, this.#group, queue))
-    if (progress === null && !beginsAnyway) return null
-    const offset = progress?.offset ?? (await this.#edge(queue, RequestCode.GET_MIN_OFFSET))
+    if (progress === null && !startsWithoutOffset) return null
+    const offset =
+      progress?.offset ?? (await this.#boundaryOffset(queue, RequestCode.GET_MIN_OFFSET))
     const ranges = (progress?.inFlight ?? [])
       .filter(([first]) => first! < offset)
       .map(([first, end]) => ({ first: first!, end: Math.min(end!, offset) }))
-    ranges.push({ first: offset, end: await this.#edge(queue, RequestCode.GET_MAX_OFFSET) })
+    ranges.push({
+      first: offset,
+      end: await this.#boundaryOffset(queue, RequestCode.GET_MAX_OFFSET)
+    })
     return { read: () => this.#read(queue, ranges) }
   }
 
@@ -87,8 +91,11 @@ export class BrowsingOrigin implements Origin {
     return messages.filter(({ queueOffset }) => queueOffset < end)
   }
 
-  #edge(queue: MessageQueue, code: Parameters<typeof queueEdge>[1]): Promise<number> {
-    return this.#withRetries(() => queueEdge(this.#backend, code, queue))
+  #boundaryOffset(
+    queue: MessageQueue,
+    code: Parameters<typeof queryBoundaryOffset>[1]
+  ): Promise<number> {
+    return this.#withRetries(() => queryBoundaryOffset(this.#backend, code, queue))
   }
 
   #withRetries<T>(call: () => Promise<T>): Promise<T> {

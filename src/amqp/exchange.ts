@@ -6,15 +6,15 @@ import { lookupOf } from './message.ts'
 import { parseSelector } from './selector.ts'
 
 /** Interval at which a gateway repeats its query while it has unmatched messages, ms. */
-const ASK_MS = 20_000
+const QUERY_INTERVAL_MS = 20_000
 /** How long after a query new consumers are announced, ms. */
-const ASKED_WITHIN_MS = 2 * ASK_MS
+const QUERY_TTL_MS = 2 * QUERY_INTERVAL_MS
 /** How long a query lingers for more such messages, ms. */
 const GATHER_MS = 20
 /** Maximum number of messages that a gateway hands over at once. */
 const PASSED_MAX = 100
 /** Maximum number of groups for which other gateways' queries are remembered. */
-const ASKED_MAX = 10_000
+const QUERIED_GROUPS_MAX = 10_000
 
 /**
  * Tag of notices between gateways in the topic of temporary destinations. No client's address has
@@ -73,7 +73,7 @@ export class Exchange {
    * has joined.
    */
   readonly #pendingResponses = new Set<string>()
-  readonly #asking = new Map<string, Timer>()
+  readonly #queryTimers = new Map<string, Timer>()
   /** Groups whose next query is due immediately. */
   readonly #gathering = new Set<string>()
 
@@ -82,36 +82,35 @@ export class Exchange {
   }
 
   close(): void {
-    for (const timer of this.#asking.values()) timer.cancel()
-    this.#asking.clear()
+    for (const timer of this.#queryTimers.values()) timer.cancel()
+    this.#queryTimers.clear()
   }
 
   /** Called when the group's feed has new messages that none of its consumers selects. */
   unmatched(group: string): void {
     if (this.#gathering.has(group)) return
     this.#gathering.add(group)
-    this.#asking.get(group)?.cancel()
-    this.#askAfter(GATHER_MS, group)
+    this.#queryTimers.get(group)?.cancel()
+    this.#scheduleQuery(GATHER_MS, group)
   }
 
-  #askAfter(delayMs: number, group: string): void {
+  #scheduleQuery(delayMs: number, group: string): void {
     const { clock, feedOf } = this.#host
-    const ask = (): void => {
-      this.#asking.delete(group)
+    const query = (): void => {
+      this.#queryTimers.delete(group)
       this.#gathering.delete(group)
       if (feedOf(group)?.hasUnmatched !== true) return
       this.#host.notices.send({ kind: 'ask', group })
-      this.#askAfter(ASK_MS, group)
+      this.#scheduleQuery(QUERY_INTERVAL_MS, group)
     }
-    this.#asking.set(group, clock.after(delayMs, ask))
+    this.#queryTimers.set(group, clock.after(delayMs, query))
   }
 
   /** Called when a consumer of the group has joined. */
   joined(group: string): void {
-    const askedMs = this.#queriedMs.get(group)
-    if (askedMs === undefined) return
-    if (this.#host.clock.monotonicMs() - askedMs < ASKED_WITHIN_MS)
-      this.#pendingResponses.add(group)
+    const queriedMs = this.#queriedMs.get(group)
+    if (queriedMs === undefined) return
+    if (this.#host.clock.monotonicMs() - queriedMs < QUERY_TTL_MS) this.#pendingResponses.add(group)
     else this.#queriedMs.delete(group)
   }
 
@@ -142,7 +141,7 @@ export class Exchange {
         if (notice.to === id) await this.#take(notice.group, notice.messages)
       } else if (notice.kind === 'tell') this.#pass(notice.from, notice)
       else {
-        if (this.#queriedMs.size >= ASKED_MAX) {
+        if (this.#queriedMs.size >= QUERIED_GROUPS_MAX) {
           this.#queriedMs.clear()
           this.#pendingResponses.clear()
         }

@@ -25,7 +25,7 @@ const OTHERS: readonly (readonly [begin: string, protocol: string])[] = [
 const BACKPRESSURE_BYTES = 1024 * 1024
 const OUTPUT_BYTES_MAX = 64 * 1024 * 1024
 /** Time that a disconnected client gets to read the reason, ms. */
-const DISMISS_MS = 250
+const LINGER_MS = 250
 
 /** The receive buffer that all connections share. */
 const sharedBuffer = Buffer.allocUnsafeSlow(RECEIVE_BUFFER_BYTES)
@@ -148,9 +148,9 @@ export class FrameSocket extends EventEmitter implements ReceiveBuffer {
   /**
    * Stops reading frames, and closes the connection once the last output has had time to be sent.
    */
-  dismiss(): void {
+  closeAfterLinger(): void {
     this.#ignoresInput = true
-    const timer = this.#clock.after(DISMISS_MS, () => this.destroy())
+    const timer = this.#clock.after(LINGER_MS, () => this.destroy())
     this.once('gone', () => timer.cancel())
   }
 

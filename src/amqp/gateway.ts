@@ -336,7 +336,7 @@ export class AmqpGateway {
       Reflect.deleteProperty(connection, 'output')
       connection.close({ condition: UNAUTHORIZED, description })
       // The client may ignore that.
-      frames.dismiss()
+      frames.closeAfterLinger()
       closed()
     })
     const container = createContainer({

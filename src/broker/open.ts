@@ -136,7 +136,7 @@ function storeSettings({ settings, values }: LiveConfig, options: BrokerOptions)
       memoryCount: values.maxTransferCountOnMessageInMemory,
       diskBytes: values.maxTransferBytesOnMessageInDisk,
       diskCount: values.maxTransferCountOnMessageInDisk,
-      memoryReachBytes: settings.memoryReachBytes,
+      hotDataBytes: settings.hotDataBytes,
       filterUnits: Math.max(1, Math.floor(values.maxFilterMessageSize / 20))
     }
   }

@@ -6,7 +6,7 @@
  * | `BAD_ARGUMENT` | an argument is invalid; nothing was sent |
  * | `NOT_STARTED`, `CLOSED` | the client has not been started, or was closed |
  * | `NO_NAME_SERVER` | no name server responded |
- * | `NO_ROUTE` | no name server knows the topic |
+ * | `NO_ROUTE` | no route exists for the topic |
  * | `NO_LEADER` | the broker group currently has no leader |
  * | `CONNECTION` | a server is unreachable or the connection broke; the request may have arrived |
  * | `TIMEOUT` | no response arrived in time; the request may have arrived |

@@ -204,11 +204,11 @@ export function integer(
   name: string,
   value: number | undefined,
   fallback: number,
-  least: number
+  min: number
 ): number {
   if (value === undefined) return fallback
-  if (!Number.isSafeInteger(value) || value < least) {
-    throw badArgument(`${name} must be an integer of at least ${least}, not ${value}`)
+  if (!Number.isSafeInteger(value) || value < min) {
+    throw badArgument(`${name} must be an integer of at least ${min}, not ${value}`)
   }
   return value
 }

@@ -24,9 +24,9 @@ export { changeLiteSubscription } from './read/lite.ts'
 export {
   commitOffset,
   offsetByTime,
+  queryBoundaryOffset,
   queryOffset,
-  queryProgress,
-  queueEdge
+  queryProgress
 } from './read/offsets.ts'
 export {
   batchAckBody,
@@ -49,6 +49,6 @@ export { queueOfGroup } from './send/queueOfGroup.ts'
 export { recallMessage } from './send/recall.ts'
 export { type QueueChoice, roundRobin, Sender } from './send/sender.ts'
 export type { SendParts } from './send/sendRequest.ts'
-export { atMost, pause } from './sleeper.ts'
+export { pause, withTimeout } from './sleeper.ts'
 export { readTraceRecords, type TraceRecord } from './trace/traceRecords.ts'
 export { TtlCache } from './ttlCache.ts'

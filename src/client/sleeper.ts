@@ -37,7 +37,11 @@ export class Sleeper {
 }
 
 /** Resolves with the work, or after `limitMs`. The timer is cleared if the work ends first. */
-export async function atMost(clock: Clock, limitMs: number, work: Promise<unknown>): Promise<void> {
+export async function withTimeout(
+  clock: Clock,
+  limitMs: number,
+  work: Promise<unknown>
+): Promise<void> {
   const sleeper = new Sleeper(clock)
   await Promise.race([work, sleeper.sleep(limitMs)]).finally(() => sleeper.stop())
 }

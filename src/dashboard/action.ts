@@ -93,8 +93,8 @@ export function nameField(title: Text, hint?: Text): z.ZodString {
   return labelled(z.string().trim().min(1).max(NAME_MAX), title, hint)
 }
 
-export function countField(title: Text, least: number, most: number, hint?: Text): z.ZodInt {
-  return labelled(z.int().min(least).max(most), title, hint)
+export function countField(title: Text, min: number, max: number, hint?: Text): z.ZodInt {
+  return labelled(z.int().min(min).max(max), title, hint)
 }
 
 /** Field for a cluster, or for one of its broker groups as `cluster/broker`. */

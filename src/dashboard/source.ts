@@ -10,7 +10,7 @@ import {
   type TopicConfig
 } from '../client/index.ts'
 import { TtlCache } from '../client/parts.ts'
-import { atMostAwake, type Clock } from '../platform/index.ts'
+import { type Clock, withUptimeTimeout } from '../platform/index.ts'
 import type { OpenMessages } from '../protocol/index.ts'
 import type { Audit } from './audit.ts'
 import { TextError } from './errors.ts'
@@ -201,7 +201,7 @@ export class ClusterSource {
   }
 
   #responses(address: string): Promise<boolean> {
-    return atMostAwake(this.clock, SILENT_MS, this.figures(address)).catch(() => false)
+    return withUptimeTimeout(this.clock, SILENT_MS, this.figures(address)).catch(() => false)
   }
 }
 

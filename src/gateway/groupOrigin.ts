@@ -13,7 +13,7 @@ import {
 import type { FollowedTopic, Routes } from './routes.ts'
 
 /** Delay until a message that was not consumed here is redelivered to another gateway, ms. */
-const AGAIN_MS = 1
+const REDELIVERY_DELAY_MS = 1
 /**
  * Maximum number of redelivered messages that are read together, to restore their original order.
  */
@@ -180,7 +180,7 @@ export class GroupOrigin implements Origin, LeaseHolder {
 
   released(item: Item): void {
     const failures = item.failures - item.message.reconsumeTimes
-    this.#pops.release(this.#group, this.forwarded(item), AGAIN_MS, failures)
+    this.#pops.release(this.#group, this.forwarded(item), REDELIVERY_DELAY_MS, failures)
   }
 
   dead(item: Item): void {

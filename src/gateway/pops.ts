@@ -1,6 +1,5 @@
 import type { MessageQueue } from '../client/index.ts'
 import {
-  atMost,
   type ClientInstance,
   commitOffset,
   isFailoverError,
@@ -13,7 +12,8 @@ import {
   queryOffset,
   tagSubscription,
   topicOrder,
-  withFailoverRetries
+  withFailoverRetries,
+  withTimeout
 } from '../client/parts.ts'
 import { type Clock, endOfTick, reasonOf, type Timer } from '../platform/index.ts'
 import {
@@ -175,7 +175,7 @@ export class GatewayPops {
   /** Makes other gateways wait for the messages that this one is about to release. */
   async announceStop(): Promise<void> {
     this.#isStopping = true
-    if (this.#holders.size > 0) await atMost(this.clock, ANNOUNCE_WITHIN_MS, this.#send())
+    if (this.#holders.size > 0) await withTimeout(this.clock, ANNOUNCE_WITHIN_MS, this.#send())
   }
 
   #send(): Promise<unknown> {

@@ -48,15 +48,22 @@ export class Routes {
   }
 
   /**
-   * Calls `found` for the topic's queues, and for all that appear later. `madeMs` is a wall-clock
-   * time at which the topic was still missing, if the reader needs all messages since then.
+   * Calls `found` for the topic's queues, and for all that appear later. `createdMs` is a
+   * wall-clock time at which the topic was still missing, if the reader needs all messages since
+   * then.
    */
-  follow(topic: string, found: Found, madeMs: number | null = null): FollowedTopic {
+  follow(topic: string, found: Found, createdMs: number | null = null): FollowedTopic {
     const others = this.#followed.get(topic) ?? new Set()
-    const followed: FollowedTopic = new FollowedTopic(this.#backend, topic, found, madeMs, () => {
-      if (others.delete(followed) && others.size === 0) this.#followed.delete(topic)
-      if (this.#followed.size === 0) this.#poll.cancel()
-    })
+    const followed: FollowedTopic = new FollowedTopic(
+      this.#backend,
+      topic,
+      found,
+      createdMs,
+      () => {
+        if (others.delete(followed) && others.size === 0) this.#followed.delete(topic)
+        if (this.#followed.size === 0) this.#poll.cancel()
+      }
+    )
     this.#followed.set(topic, others.add(followed))
     if (!this.#poll.isScheduled) this.#poll.every(POLL_MS)
     return followed
@@ -107,21 +114,21 @@ export class FollowedTopic {
     backend: ClientInstance,
     topic: string,
     found: Found,
-    madeMs: number | null,
+    createdMs: number | null,
     unregister: () => void
   ) {
     this.#backend = backend
     this.#topic = topic
     this.#found = found
     this.#unregister = unregister
-    this.#sinceMs = madeMs ?? backend.platform.clock.wallMs()
+    this.#sinceMs = createdMs ?? backend.platform.clock.wallMs()
     const searched = this.#route()
     this.#searched = searched.catch(() => {})
     this.opened = searched.then(
       async route => {
         if (this.#state === 'closed') return
         this.#state = 'missing'
-        if (route !== null) await this.#adopt(route, madeMs)
+        if (route !== null) await this.#adopt(route, createdMs)
       },
       (error: unknown) => {
         if (this.#state === 'closed') return
@@ -165,8 +172,8 @@ export class FollowedTopic {
   }
 
   /**
-   * Resolves to null if the topic is missing. Rejects if no name server responds and no route is
-   * cached.
+   * Resolves to null if the topic is missing. Rejects if no name server is reachable and no route
+   * is cached.
    */
   #route(): Promise<TopicRoute | null> {
     const { routes } = this.#backend

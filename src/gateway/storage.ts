@@ -126,14 +126,14 @@ export class GatewayStorage {
   /** Free space for sessions and subscriptions as of the last change, characters. */
   freeLength = Number.POSITIVE_INFINITY
   /** Called whenever messages were stored. */
-  readonly #relieved: () => void
+  readonly #onStored: () => void
 
-  constructor(backend: ClientInstance, brokerName: string, gateway: string, relieved: () => void) {
+  constructor(backend: ClientInstance, brokerName: string, gateway: string, onStored: () => void) {
     this.#backend = backend
     this.brokerName = brokerName
     this.#warnings = new LogThrottle(backend.platform.clock, LOG_INTERVAL_MS)
     this.#gateway = gateway
-    this.#relieved = relieved
+    this.#onStored = onStored
   }
 
   /**
@@ -287,7 +287,7 @@ export class GatewayStorage {
         await this.#transact(first)
         this.#pendingBytes -= sizeOf(first)
       } else await this.#sendPart(this.#takePart())
-      this.#relieved()
+      this.#onStored()
     }
     this.#isSending = false
   }

@@ -6,7 +6,13 @@ import {
   TopicAdmin,
   type TopicRoute
 } from '../client/index.ts'
-import { atMost, type ClientInstance, LEADER_ID, pause, publishGroups } from '../client/parts.ts'
+import {
+  type ClientInstance,
+  LEADER_ID,
+  pause,
+  publishGroups,
+  withTimeout
+} from '../client/parts.ts'
 import type { Timer } from '../platform/index.ts'
 import { ResponseCode, SystemTopic } from '../protocol/index.ts'
 import { GatewayStorage } from './storage.ts'
@@ -24,7 +30,7 @@ const PROBE_WITHIN_MS = 1_000
 /**
  * Interval at which RocketMQ brokers are probed again, because LedgerMQ brokers may replace them.
  */
-const PROBE_AGAIN_MS = 10_000
+const PROBE_INTERVAL_MS = 10_000
 
 /** Connection of a gateway's client. */
 export interface Readable {
@@ -49,7 +55,7 @@ export class GatewayStorages {
   private constructor(backend: ClientInstance, home: string) {
     this.#backend = backend
     this.home = this.of(home)
-    this.#probing = backend.platform.clock.every(PROBE_AGAIN_MS, () => {
+    this.#probing = backend.platform.clock.every(PROBE_INTERVAL_MS, () => {
       for (const storage of this.#used.values()) if (storage.isForeign) void this.#probe(storage)
     })
   }
@@ -61,7 +67,7 @@ export class GatewayStorages {
     routes.watch(EVERYWHERE)
     await routes.refresh(EVERYWHERE)
     const probed = Promise.all([...storages.all()].map(storage => storages.#probe(storage)))
-    await atMost(backend.platform.clock, PROBE_WITHIN_MS, probed)
+    await withTimeout(backend.platform.clock, PROBE_WITHIN_MS, probed)
     return storages
   }
 
@@ -75,7 +81,7 @@ export class GatewayStorages {
     let storage = this.#used.get(brokerName)
     if (storage === undefined) {
       const { clientId } = this.#backend
-      storage = new GatewayStorage(this.#backend, brokerName, clientId, () => this.#relieved())
+      storage = new GatewayStorage(this.#backend, brokerName, clientId, () => this.#onStored())
       this.#used.set(brokerName, storage)
     }
     return storage
@@ -110,7 +116,7 @@ export class GatewayStorages {
   }
 
   /** Returns the storages of the broker groups that host the topic. */
-  having(topic: string): readonly GatewayStorage[] {
+  hosting(topic: string): readonly GatewayStorage[] {
     const { brokers = [] } = this.#backend.routes.known(topic) ?? {}
     return brokers.map(({ brokerName }) => this.of(brokerName))
   }
@@ -135,7 +141,7 @@ export class GatewayStorages {
     this.#held.delete(connection)
   }
 
-  #relieved(): void {
+  #onStored(): void {
     if (this.#held.size === 0 || [...this.#used.values()].some(({ isFull }) => isFull)) return
     for (const connection of this.#held) connection.resume()
     this.#held.clear()
@@ -230,7 +236,7 @@ async function firstGroup(
   const led = [...brokers].filter(([, { addresses }]) => addresses.has(LEADER_ID))
   for (const [name] of led.sort(([a], [b]) => compareText(a, b))) {
     const storage = new GatewayStorage(backend, name, backend.clientId, () => {})
-    await atMost(backend.platform.clock, PROBE_WITHIN_MS, storage.probe())
+    await withTimeout(backend.platform.clock, PROBE_WITHIN_MS, storage.probe())
     storage.close()
     if (!storage.isForeign) return name
   }

@@ -6,7 +6,7 @@ import {
   type PulledReader,
   type PullResult,
   pullAs,
-  queueEdge,
+  queryBoundaryOffset,
   type Subscription,
   tagSubscription,
   withFailoverRetries
@@ -40,7 +40,7 @@ export function beginOf(
 ): Promise<number> {
   return withFailoverRetries(backend, queue.topic, withinMs, () =>
     sinceMs === null
-      ? queueEdge(backend, RequestCode.GET_MAX_OFFSET, queue)
+      ? queryBoundaryOffset(backend, RequestCode.GET_MAX_OFFSET, queue)
       : offsetByTime(backend, queue, sinceMs - CLOCK_SLACK_MS)
   )
 }

@@ -123,12 +123,12 @@ async function backUp(
   const { takeBackup } = await loadStore()
   const { brokers } = context.admin
   const { group } = await brokers.raftStatus(broker)
-  let madeMs = 0
+  let createdMs = 0
   const source: BackupSource = {
     async make() {
-      const made = await brokers.makeBackup(broker)
-      madeMs = made.timeMs
-      return made
+      const backup = await brokers.makeBackup(broker)
+      createdMs = backup.timeMs
+      return backup
     },
     read: (snapshotId, name, offset, length) =>
       brokers.readBackup(broker, { snapshotId, name, offset, length })
@@ -144,7 +144,7 @@ async function backUp(
     context.warn(
       `${group}: damaged parts of earlier runs were copied again: ${repaired.length}. ${repaired[0]}`
     )
-  await brokers.backupDone(broker, madeMs).catch((error: unknown) => {
+  await brokers.backupDone(broker, createdMs).catch((error: unknown) => {
     // 0.1.0 brokers do not monitor backups.
     if (isRejection(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)) return
     context.warn(
@@ -275,7 +275,7 @@ async function reasonToSkip(
   const known = responses.filter(response => response.status === 'fulfilled')
   if (known.length === 0)
     throw new CommandError(
-      `no name server responds (${nameServers.join(', ')}), so ${brokerName} may be running: try again`
+      `no name server is reachable (${nameServers.join(', ')}), so ${brokerName} may be running: try again`
     )
   const own = hostText({ address: publicHost, port: listenPort })
   const other = known

@@ -87,7 +87,7 @@ function describeLog(log: LogInspection, lines: string[]): void {
       `  ${log.badUnits} units of the index are damaged: a start rewrites them from the log`
     )
   }
-  for (const name of log.strange)
+  for (const name of log.unexpectedFiles)
     lines.push(`  raft/${name} does not belong there; a start ignores it`)
 }
 
@@ -156,8 +156,8 @@ function describeState({ log, state, derived }: StoreReport, lines: string[]): v
 }
 
 /** Describes what an import would copy. */
-export function importPlanText({ settings, survey, missingBytes }: ImportPlan): string {
-  const { messages, unknown, halves, timers, popped, firstTimeMs, lastTimeMs } = survey
+export function importPlanText({ settings, scan, missingBytes }: ImportPlan): string {
+  const { messages, unknown, halves, timers, popped, firstTimeMs, lastTimeMs } = scan
   const dates = [firstTimeMs, lastTimeMs].map(ms => new Date(ms).toISOString()).join(' to ')
   const found: [what: string, count: number][] = [
     ['topics', settings.topics.size],

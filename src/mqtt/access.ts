@@ -13,7 +13,7 @@ const rules = protocolRules.mqtt
 /** Maximum number of cached decisions per client, for reading and for publishing each. */
 const DECISIONS_MAX = 10_000
 /** Pause before retrying a query that no broker responded to, ms. */
-const AGAIN_MS = 500
+const RETRY_PAUSE_MS = 500
 /** Base64 of an HmacSHA1. */
 const SIGNATURE = /^[A-Za-z0-9+/]{27}=$/
 
@@ -128,7 +128,7 @@ export class Access implements ReadAccess {
       if (account === null || this.#isClosed) return true
       const may = await this.mayRead(account, rocketTopic).catch(() => null)
       if (may !== null) return may
-      await pause(this.#clock, AGAIN_MS)
+      await pause(this.#clock, RETRY_PAUSE_MS)
     }
   }
 

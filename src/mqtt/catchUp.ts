@@ -8,7 +8,7 @@ import type { PulledMessage } from './pulled.ts'
 const BURST_READERS = 16
 const GATHER_MS = 50
 /** Longest lull within a burst, ms. TCP retransmits a dropped SYN after a second. */
-const LULL_MAX_MS = 1_200
+const BURST_GAP_MAX_MS = 1_200
 /** Longest wait for the rest of a burst, in addition to two lulls, ms. */
 const GATHER_MAX_MS = 2_000
 /** Rough speed of a pass. */
@@ -140,13 +140,13 @@ export class CatchUp<Reader> {
     let messages = 0
     if (newcomers.length >= BURST_READERS)
       for (const [source, offset] of this.#earliest(newcomers)) messages += source.position - offset
-    const lullMs = Math.min(messages / MESSAGES_PER_MS, LULL_MAX_MS)
+    const gapMs = Math.min(messages / MESSAGES_PER_MS, BURST_GAP_MAX_MS)
     let quietMs = 0
-    for (let ms = 0; ms < GATHER_MAX_MS + 2 * lullMs; ms += GATHER_MS) {
+    for (let ms = 0; ms < GATHER_MAX_MS + 2 * gapMs; ms += GATHER_MS) {
       this.#arrivals = 0
       await pause(this.#clock, GATHER_MS)
       quietMs = this.#arrivals >= BURST_READERS ? 0 : quietMs + GATHER_MS
-      if (quietMs > lullMs) return
+      if (quietMs > gapMs) return
     }
   }
 

@@ -49,9 +49,9 @@ export async function connect(
     return null
   }
   if (properties.authenticationMethod !== undefined) return reject(Reason.BAD_AUTHENTICATION_METHOD)
-  const isNameless = isAssigned && packet.protocolVersion !== 5 && packet.clean === false
+  const lacksClientId = isAssigned && packet.protocolVersion !== 5 && packet.clean === false
   const isName = isStorable(clientId) && !clientId.includes(NOT_UTF8)
-  if (isNameless || !isName || Buffer.byteLength(clientId) > CLIENT_ID_BYTES_MAX)
+  if (lacksClientId || !isName || Buffer.byteLength(clientId) > CLIENT_ID_BYTES_MAX)
     return reject(Reason.CLIENT_ID_INVALID)
   if (properties.receiveMaximum === 0 || properties.maximumPacketSize === 0)
     return reject(Reason.PROTOCOL_ERROR)

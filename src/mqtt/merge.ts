@@ -3,7 +3,7 @@
  * queues but in one log. The publisher's gateway records where predecessors may be, and the
  * subscribers' gateways deliver those queues in log order.
  */
-import { atMostAwake, type Clock } from '../platform/index.ts'
+import { type Clock, withUptimeTimeout } from '../platform/index.ts'
 import { rocketTopicOf } from './names.ts'
 import type { PulledMessage } from './pulled.ts'
 
@@ -125,7 +125,7 @@ export class Merge {
 
   /** Resolves when the work ends, or when `progress` has stopped changing. Never rejects. */
   #whileMoving(work: Promise<void>, progress: () => number): Promise<unknown> {
-    return atMostAwake(this.#clock, ORDER_WITHIN_MS, work, progress).catch(() => {})
+    return withUptimeTimeout(this.#clock, ORDER_WITHIN_MS, work, progress).catch(() => {})
   }
 
   /** Returns the batch whose next message is first in the log; null if none waits. */

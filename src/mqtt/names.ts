@@ -123,11 +123,11 @@ export const LOGGED_LENGTH = 200
 
 /** Whether clients may publish to this topic, or subscribe to this filter. */
 export function isSupported(text: string): boolean {
-  return whyUnsupported(text) === null
+  return unsupportedReason(text) === null
 }
 
 /** Returns why clients may not use this topic or filter; null if they may. */
-export function whyUnsupported(text: string): string | null {
+export function unsupportedReason(text: string): string | null {
   if (text === NOTICE_TOPIC) return 'the topic is reserved for gateways'
   if (CONTROL.test(text) || text.includes(NOT_UTF8))
     return 'the topic has a control character or is not UTF-8'

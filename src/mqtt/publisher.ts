@@ -106,7 +106,7 @@ export class Publisher {
     if (!publication.retain) return
     // The previous retained message may be on another broker group, from before the topic's groups
     // changed.
-    for (const other of this.#host.storages.having(rocketTopic))
+    for (const other of this.#host.storages.hosting(rocketTopic))
       if (other !== storage) other.remove(retainedSpace(rocketTopic), topic)
   }
 

@@ -7,7 +7,7 @@ import type { MqttConnection } from './connection.ts'
 import type { GatewayContext } from './context.ts'
 import { Trail } from './merge.ts'
 import { areStorable } from './message.ts'
-import { isTopicName, LOGGED_LENGTH, whyUnsupported } from './names.ts'
+import { isTopicName, LOGGED_LENGTH, unsupportedReason } from './names.ts'
 import { idsText } from './packetIds.ts'
 import { type Destination, destinationOf, type Origin, RECEIVED_SPACE } from './publisher.ts'
 import { Reason, reasonOfRejection } from './reasons.ts'
@@ -45,7 +45,7 @@ export class Publishing {
       this.#connection.close(problem)
       return undefined
     }
-    const unsupported = whyUnsupported(packet.topic)
+    const unsupported = unsupportedReason(packet.topic)
     if (unsupported !== null) {
       this.#logRejection(Reason.TOPIC_INVALID, packet.topic, unsupported)
       // QoS 0 has no acknowledgement that could contain the reason.

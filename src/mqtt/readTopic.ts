@@ -35,18 +35,18 @@ export class ReadTopic<Reader> {
   readonly #catchingUp = new Mutex()
   #nextCatchUp: Promise<void> | null = null
 
-  /** `madeMs`: see `Routes.follow`. */
+  /** `createdMs`: see `Routes.follow`. */
   constructor(
     topic: string,
     host: ReadTopicHost<Reader>,
-    madeMs: number | null,
+    createdMs: number | null,
     groupLogOf: (brokerName: string) => GroupLog<Reader>
   ) {
     this.#groupLogOf = groupLogOf
     this.topic = topic
     this.retained = new Retained(topic)
     this.#host = host
-    this.followed = host.routes.follow(topic, added => this.#read(added), madeMs)
+    this.followed = host.routes.follow(topic, added => this.#read(added), createdMs)
   }
 
   /** Resolves to the queues of one broker group, even if the topic was just created. */

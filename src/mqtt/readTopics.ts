@@ -131,13 +131,13 @@ export class ReadTopics<Reader> {
   }
 
   /** Returns null if too many topics are read. */
-  #open(topic: string, madeMs: number | null): ReadTopic<Reader> | null {
+  #open(topic: string, createdMs: number | null): ReadTopic<Reader> | null {
     if (this.#byName.size >= TOPICS_MAX) this.#closeUnused()
     if (this.#byName.size >= TOPICS_MAX) {
       this.#host.backend.logger.error('LMQ6204: Too many topics: one is not read', { topic })
       return null
     }
-    const read = new ReadTopic(topic, this.#host, madeMs, name => this.#groupLogOf(name))
+    const read = new ReadTopic(topic, this.#host, createdMs, name => this.#groupLogOf(name))
     this.#byName.set(topic, read)
     return read
   }
@@ -168,7 +168,7 @@ export class ReadTopics<Reader> {
     const nowMs = backend.platform.clock.wallMs()
     for (const { topic, retained } of this.#byName.values())
       for (const { topic: key, bornMs } of retained.takeExpired(nowMs))
-        for (const storage of storages.having(topic))
+        for (const storage of storages.hosting(topic))
           storage.remove(retainedSpace(topic), key, String(bornMs))
   }
 
@@ -183,7 +183,7 @@ export class ReadTopics<Reader> {
   }
 
   /** Reads all topics that a filter with a wildcard at its beginning includes. */
-  #addAll(topics: readonly string[], madeMs: number | null): void {
+  #addAll(topics: readonly string[], createdMs: number | null): void {
     const ofSystem = new Set(
       this.#host.backend.routes
         .brokers()
@@ -191,7 +191,7 @@ export class ReadTopics<Reader> {
     )
     const shouldRead = (topic: string): boolean =>
       !this.#byName.has(topic) && !ofSystem.has(topic) && rocketTopicOf(topic) === topic
-    for (const topic of topics) if (shouldRead(topic)) this.#open(topic, madeMs)
+    for (const topic of topics) if (shouldRead(topic)) this.#open(topic, createdMs)
   }
 
   #topics(): Promise<readonly string[]> {

@@ -1,6 +1,6 @@
 import type { ClientInstance } from '../client/parts.ts'
 import { beginOf, Tail } from '../gateway/index.ts'
-import { atMostAwake } from '../platform/index.ts'
+import { withUptimeTimeout } from '../platform/index.ts'
 import type { MessageQueue } from '../protocol/index.ts'
 import type { CatchUp, Part } from './catchUp.ts'
 import { type Merge, ORDER_WITHIN_MS } from './merge.ts'
@@ -8,7 +8,7 @@ import type { MqttMessage } from './message.ts'
 import { type PulledMessage, readPulled } from './pulled.ts'
 
 /** Longest wait of a new subscriber for a stalled source, ms. */
-const STANDSTILL_MAX_MS = 2_000
+const STALL_WAIT_MAX_MS = 2_000
 /**
  * Longest wait for a source that is advancing, ms. The subscriber's other packets, including pings,
  * wait meanwhile.
@@ -222,8 +222,8 @@ export class Source<Reader> extends Tail<PulledMessage> {
       awaited.reached = resolve
     })
     this.#awaited.add(awaited)
-    const moving = atMostAwake(clock, STANDSTILL_MAX_MS, reached, () => this.position)
-    await atMostAwake(clock, CATCH_UP_MAX_MS, moving)
+    const moving = withUptimeTimeout(clock, STALL_WAIT_MAX_MS, reached, () => this.position)
+    await withUptimeTimeout(clock, CATCH_UP_MAX_MS, moving)
     this.#awaited.delete(awaited)
     // Cancels the inner timer if the outer one fired.
     awaited.reached()

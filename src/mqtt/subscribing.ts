@@ -9,7 +9,7 @@ import {
   LOGGED_LENGTH,
   rocketTopicOf,
   splitShare,
-  whyUnsupported
+  unsupportedReason
 } from './names.ts'
 import { beginsWithWildcard } from './readTopics.ts'
 import { Reason } from './reasons.ts'
@@ -54,7 +54,7 @@ export async function subscribe(
           clientId: session.clientId,
           filter: requested.topic.slice(0, LOGGED_LENGTH),
           reason: `0x${subscription.toString(16)}`,
-          why: whyUnsupported(requested.topic) ?? undefined
+          why: unsupportedReason(requested.topic) ?? undefined
         })
       granted.push(connection.version === 5 ? subscription : Reason.UNSPECIFIED)
       continue

@@ -19,7 +19,7 @@ interface Claim {
   last: number
   seenMs: number
   /** The conflicting address last reported to the broker. */
-  reportedRival: string | null
+  reportedConflict: string | null
 }
 
 /**
@@ -56,20 +56,20 @@ export class LogClaims {
     const others = [...this.#byName.get(brokerName)!.values()].filter(
       other => other.logId !== logId && nowMs - other.seenMs <= CLAIM_TIMEOUT_MS
     )
-    const rivals = others.filter(other => other.last > claim.first)
-    const rival = rivals[0]?.address ?? null
-    if (rival !== null && claim.reportedRival === null)
+    const conflicts = others.filter(other => other.last > claim.first)
+    const conflict = conflicts[0]?.address ?? null
+    if (conflict !== null && claim.reportedConflict === null)
       this.#log.error('LMQ7021: Two logs have the same broker name', {
         brokerName,
         brokerAddr,
-        rival
+        conflict
       })
-    claim.reportedRival = rival
+    claim.reportedConflict = conflict
     for (const other of isKnown
-      ? rivals.filter(({ reportedRival }) => reportedRival === null)
+      ? conflicts.filter(({ reportedConflict }) => reportedConflict === null)
       : others)
       requestRegistration(other)
-    return rival
+    return conflict
   }
 
   unregister(brokerName: string, brokerAddr: string): void {
@@ -80,7 +80,7 @@ export class LogClaims {
     if (claims.size === 0) this.#byName.delete(brokerName)
     this.#byConnection.get(claim.connection)?.delete(claim)
     for (const other of claims.values())
-      if (other.reportedRival === brokerAddr) requestRegistration(other)
+      if (other.reportedConflict === brokerAddr) requestRegistration(other)
   }
 
   connectionLost(connection: Connection): void {
@@ -106,7 +106,7 @@ export class LogClaims {
       first,
       last: 0,
       seenMs: 0,
-      reportedRival: null
+      reportedConflict: null
     }
     this.#byName.set(brokerName, claims.set(address, claim))
     this.#byConnection.set(

@@ -116,9 +116,9 @@ export function registrationHandlers(context: NameServerContext): [number, Reque
 
   const queryDataVersion: RequestHandler = request => {
     const { brokerName, brokerAddr } = readIdentity(request)
-    const asked = request.body === null ? NO_VERSION : DataVersion.decode(request.body)
+    const requested = request.body === null ? NO_VERSION : DataVersion.decode(request.body)
     const known = table.touch(brokerName, brokerAddr, context.nowMs())
-    const changed = known === null || !sameDataVersion(known, asked)
+    const changed = known === null || !sameDataVersion(known, requested)
     const body = known === null ? null : DataVersion.encode(known)
     return response(ResponseCode.SUCCESS, null, { changed: String(changed) }, body)
   }
@@ -157,12 +157,12 @@ function readIdentity({ extFields }: RemotingCommand): { brokerName: string; bro
 
 function readRegistration(request: RemotingCommand, lastTables: LastTables): Registration {
   const { extFields } = request
-  const name = (field: string, least = 1): string => {
+  const name = (field: string, min = 1): string => {
     const value = requiredText(extFields, field)
-    if (value.length < least || value.length > NAME_CHARACTERS_MAX) {
+    if (value.length < min || value.length > NAME_CHARACTERS_MAX) {
       throw new ProtocolError(
         'LMQ_BAD_HEADER',
-        `${field} has ${value.length} characters: use ${least} to ${NAME_CHARACTERS_MAX}`
+        `${field} has ${value.length} characters: use ${min} to ${NAME_CHARACTERS_MAX}`
       )
     }
     return value

@@ -8,7 +8,7 @@ const STEP_MS = 100
  * after a stall, before a response that arrived in the meantime is read. The delay restarts
  * whenever the result of `progress` changes.
  */
-export function afterAwake(
+export function afterUptime(
   clock: Clock,
   delayMs: number,
   callback: () => void,
@@ -28,17 +28,17 @@ export function afterAwake(
 }
 
 /**
- * Resolves to true when the work is done, or to false after `limitMs` as `afterAwake` counts them.
+ * Resolves to true when the work is done, or to false after `limitMs` as `afterUptime` counts them.
  * Rejects if the work does so in time. Leaves no timer behind.
  */
-export function atMostAwake(
+export function withUptimeTimeout(
   clock: Clock,
   limitMs: number,
   work: Promise<unknown>,
   progress?: () => number
 ): Promise<boolean> {
   return new Promise((resolve, reject) => {
-    const timer = afterAwake(clock, limitMs, () => resolve(false), progress)
+    const timer = afterUptime(clock, limitMs, () => resolve(false), progress)
     work.finally(() => timer.cancel()).then(() => resolve(true), reject)
   })
 }

@@ -30,7 +30,7 @@ export class Encryption {
     this.settings = settings
     this.#protocols = protocols
     this.#server = settings.testMode
-      ? SelfSignedIdentity.insteadOf(settings.server)
+      ? SelfSignedIdentity.fallbackFor(settings.server)
       : new FileIdentity(settings.server, 'server', logger)
     this.#client = new FileIdentity(settings.client, 'client', logger)
   }

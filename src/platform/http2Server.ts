@@ -91,7 +91,7 @@ class Connections {
     this.#bytes.set(connection, before + bytes)
     this.#totalBytes += bytes
     if (this.#totalBytes <= this.#bytesMax) return true
-    const [largest] = [...this.#bytes].reduce((most, each) => (each[1] > most[1] ? each : most))
+    const [largest] = [...this.#bytes].reduce((max, each) => (each[1] > max[1] ? each : max))
     this.delete(largest)
     largest.destroy()
     return largest !== connection

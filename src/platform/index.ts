@@ -1,4 +1,4 @@
-export { afterAwake, atMostAwake } from './awake.ts'
+export { afterUptime, withUptimeTimeout } from './awake.ts'
 export { type Blocks, collectedBlocks, ReusedBlocks } from './blocks.ts'
 export { BoundedLogger } from './boundedLogger.ts'
 export { BoundedMap } from './boundedMap.ts'

@@ -49,10 +49,10 @@ export async function writeMemberCertificates(
     const before = exists ? ((await disk.readFile(certPath)).toString().match(PEM) ?? []) : []
     // Each one needs a name of its own, or the wrong one is tried for a certificate.
     const name = `LedgerMQ members ${new Date().toISOString()}`
-    const made = await makeCertificate({ name, days: AUTHORITY_DAYS, isAuthority: true })
-    const trusted = [made.cert, ...before].slice(0, AUTHORITIES_MAX)
+    const created = await makeCertificate({ name, days: AUTHORITY_DAYS, isAuthority: true })
+    const trusted = [created.cert, ...before].slice(0, AUTHORITIES_MAX)
     await disk.writeFileAtomic(certPath, Buffer.from(trusted.join('')))
-    await disk.writeFileAtomic(keyPath, Buffer.from(made.key), SECRET_MODE)
+    await disk.writeFileAtomic(keyPath, Buffer.from(created.key), SECRET_MODE)
   }
   const [authority] = (await disk.readFile(certPath)).toString().match(PEM) ?? []
   if (authority === undefined) throw new Error(`${certPath} has no certificate`)

@@ -52,12 +52,12 @@ export async function serveMetrics(options: MetricsServerOptions): Promise<Liste
   }
   const mutex = new Mutex()
   const collectExclusively = (): Promise<string> => {
-    const made = mutex.run(text)
-    made.catch((error: unknown) => {
+    const created = mutex.run(text)
+    created.catch((error: unknown) => {
       const reason = reasonOf(error)
       options.logger.warn('LMQ7032: Collecting metrics failed', { reason })
     })
-    return made
+    return created
   }
   return serveText({
     host: options.host,

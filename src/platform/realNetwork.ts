@@ -2,7 +2,7 @@ import { lookup } from 'node:dns/promises'
 import { existsSync } from 'node:fs'
 import net from 'node:net'
 import os from 'node:os'
-import { afterAwake } from './awake.ts'
+import { afterUptime } from './awake.ts'
 import type { Timer } from './clock.ts'
 import { ConnectionsByAddress } from './connectionsByAddress.ts'
 import { Encryption } from './encryption.ts'
@@ -120,7 +120,7 @@ export function createRealNetwork(
       let isEncrypting = false
       const socket = new RealSocket(raw, null, undefined, encrypts)
       const limit = (timeoutMs: number): Timer =>
-        afterAwake(realClock, timeoutMs, () =>
+        afterUptime(realClock, timeoutMs, () =>
           socket.destroy(connectTimeout({ ...options, timeoutMs }))
         )
       let deadline = limit(options.timeoutMs)

@@ -15,18 +15,18 @@ export interface TlsIdentity {
 /** Certificate for test mode, created for the first handshake: most servers never get one. */
 export class SelfSignedIdentity implements TlsIdentity {
   static readonly #all = new WeakMap<TlsFiles, SelfSignedIdentity>()
-  #made: Promise<SecureContextOptions> | null = null
+  #created: Promise<SecureContextOptions> | null = null
 
   /** Returns the one for all ports with these settings: each key costs up to a second of CPU. */
-  static insteadOf(files: TlsFiles): SelfSignedIdentity {
+  static fallbackFor(files: TlsFiles): SelfSignedIdentity {
     const identity = SelfSignedIdentity.#all.get(files) ?? new SelfSignedIdentity()
     SelfSignedIdentity.#all.set(files, identity)
     return identity
   }
 
   current(): Promise<SecureContextOptions> {
-    this.#made ??= import('./certificate.ts').then(({ makeCertificate }) => makeCertificate())
-    return this.#made
+    this.#created ??= import('./certificate.ts').then(({ makeCertificate }) => makeCertificate())
+    return this.#created
   }
 }
 
@@ -35,7 +35,7 @@ export class FileIdentity implements TlsIdentity {
   readonly #files: TlsFiles
   readonly #side: 'server' | 'client'
   readonly #logger: Logger
-  #good: SecureContextOptions | null = null
+  #lastValid: SecureContextOptions | null = null
   #checkedMs = Number.NEGATIVE_INFINITY
   /** Start time of the check whose result applies. An earlier check may finish after it. */
   #knownMs = Number.NEGATIVE_INFINITY
@@ -50,19 +50,19 @@ export class FileIdentity implements TlsIdentity {
 
   async current(): Promise<SecureContextOptions> {
     const nowMs = performance.now()
-    if (this.#good !== null && nowMs - this.#checkedMs < RECHECK_MS) return this.#good
+    if (this.#lastValid !== null && nowMs - this.#checkedMs < RECHECK_MS) return this.#lastValid
     this.#checkedMs = nowMs
     try {
       const read = await this.#read()
       await this.#check(read)
-      if (this.#good === null || nowMs >= this.#knownMs) this.#good = read
+      if (this.#lastValid === null || nowMs >= this.#knownMs) this.#lastValid = read
       this.#report('', nowMs)
     } catch (error) {
       this.#report(reasonOf(error), nowMs)
       // Files are replaced one after another. Until they match, the previous ones stay in use.
-      if (this.#good === null) throw error
+      if (this.#lastValid === null) throw error
     }
-    return this.#good
+    return this.#lastValid
   }
 
   /** Logs a problem once, and again when it is resolved. */
@@ -73,7 +73,7 @@ export class FileIdentity implements TlsIdentity {
     this.#problem = problem
     const side = this.#side
     if (problem === '') this.#logger.info('TLS files valid again', { side })
-    else if (this.#good === null)
+    else if (this.#lastValid === null)
       this.#logger.error('LMQ7033: TLS files invalid: connections fail until they are repaired', {
         side,
         problem

@@ -33,6 +33,6 @@ export function within<T>(cpuMs: number, work: () => T): T {
 /** Work was aborted because it exceeded its limit. */
 export class TooMuchWorkError extends Error {
   constructor() {
-    super('it takes too much work')
+    super('it exceeds the work limit')
   }
 }

@@ -32,6 +32,6 @@ function optionNamed(name: string, options: readonly DeclaredOption[]): Declared
   const bare = (text: string | undefined): string => text?.replace(/^-+/, '') ?? ''
   const exact = options.find(({ short, long }) => bare(short) === name || bare(long) === name)
   if (exact !== undefined) return exact
-  const alike = options.filter(({ long }) => bare(long).startsWith(name))
-  return alike.length === 1 ? alike[0] : undefined
+  const candidates = options.filter(({ long }) => bare(long).startsWith(name))
+  return candidates.length === 1 ? candidates[0] : undefined
 }

@@ -64,7 +64,7 @@ export class Metadata {
     const { routes, caller } = this.#backend
     const broker = (await routes.get(topic))?.brokers[0]
     if (broker === undefined)
-      throw new CallRejection(Code.TOPIC_NOT_FOUND, `no name server knows the topic ${topic}`)
+      throw new CallRejection(Code.TOPIC_NOT_FOUND, `no route exists for the topic ${topic}`)
     const address = await this.#backend.replica(topic, broker.brokerName)
     const response = await caller.request(address, RequestCode.GET_TOPIC_CONFIG, { topic })
     const { attributes } = readBody(TopicConfigAndQueueMapping, response.body, address)

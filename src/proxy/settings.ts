@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { reasonOf } from '../platform/index.ts'
-import { Demand, parseLenientJson } from '../protocol/index.ts'
+import { Enforcement, parseLenientJson } from '../protocol/index.ts'
 
 /** Also accepts a string, as RocketMQ does. */
 const port = z.preprocess(
@@ -84,8 +84,8 @@ export type ProxySettings = z.output<typeof form>
 /** Returns the fields of `Demand` for the checks that the settings require. */
 export function demandsOf(settings: ProxySettings): Readonly<Record<string, string>> {
   return {
-    ...(settings.authenticationEnabled ? { [Demand.AUTHENTICATION]: '' } : {}),
-    ...(settings.authorizationEnabled ? { [Demand.AUTHORIZATION]: '' } : {})
+    ...(settings.authenticationEnabled ? { [Enforcement.AUTHENTICATION]: '' } : {}),
+    ...(settings.authorizationEnabled ? { [Enforcement.AUTHORIZATION]: '' } : {})
   }
 }
 

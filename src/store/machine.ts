@@ -106,7 +106,7 @@ export class Machine {
     this.appliedIndex = Math.min(restored.tables, restored.queues, restored.keys)
     this.appliedPosition = appliedPosition
     this.#ends = restored.ends
-    if (!this.isReplaying) this.#settleEnds()
+    if (!this.isReplaying) this.#finalizeEnds()
   }
 
   /**
@@ -177,7 +177,7 @@ export class Machine {
       this.#rebuildQueues(entry, ENTRY_HEADER_BYTES, entry.bytes.length)
     } else if (fresh && (entry.flags & FLAG_FORK) !== 0) tables.epochs.forked()
     this.appliedIndex = entry.index
-    if (this.#ends.length > 0 && entry.index >= this.#restored.tables) this.#settleEnds()
+    if (this.#ends.length > 0 && entry.index >= this.#restored.tables) this.#finalizeEnds()
     if (fresh) {
       this.appliedPosition = entry.position + entry.bytes.length
     }
@@ -200,8 +200,9 @@ export class Machine {
     const inherited = entry.index > this.#inheritsAfter && entry.term < this.#term
     let at = ENTRY_HEADER_BYTES
     for (let i = 0; i < entry.count; i++) {
-      const wrong = message.read(bytes, at, end)
-      if (wrong !== null) throw new Error(`entry ${entry.index}, byte ${at}: no message: ${wrong}`)
+      const problem = message.read(bytes, at, end)
+      if (problem !== null)
+        throw new Error(`entry ${entry.index}, byte ${at}: no message: ${problem}`)
       if (message.physicalOffset !== entry.position + at) {
         throw new Error(
           `entry ${entry.index}: a message at ${entry.position + at} has the physical offset ${message.physicalOffset}`
@@ -287,12 +288,12 @@ export class Machine {
   #dispatch({ topic }: ConsumeQueue): void {
     if (!feedsLightQueues(topic)) return
     const message = this.#message
-    const { bytes, lightStart, lightEnd, lightOffsetsStart, lightOffsetsEnd } = message
+    const { bytes, lightNamesStart, lightNamesEnd, lightOffsetsStart, lightOffsetsEnd } = message
     const tags = tagsHash(message)
-    let at = lightStart
+    let at = lightNamesStart
     let offsetAt = lightOffsetsStart
-    while (offsetAt < lightOffsetsEnd && at < lightEnd) {
-      const end = indexOf(bytes, COMMA, at, lightEnd)
+    while (offsetAt < lightOffsetsEnd && at < lightNamesEnd) {
+      const end = indexOf(bytes, COMMA, at, lightNamesEnd)
       const offsetEnd = indexOf(bytes, COMMA, offsetAt, lightOffsetsEnd)
       if (offsetEnd > offsetAt)
         this.#appendLight(at, end, numberOf(bytes, offsetAt, offsetEnd), tags)
@@ -339,7 +340,7 @@ export class Machine {
   }
 
   /** The rebuild is complete: queues that got no message have none in the log. */
-  #settleEnds(): void {
+  #finalizeEnds(): void {
     for (const { queue, maxOffset } of this.#ends)
       if (queue.maxOffset === 0 && !queue.removed) queue.beginAt(maxOffset)
     this.#ends = []

@@ -359,7 +359,7 @@ export class OpenedStore implements StateMachine {
    */
   async repairDerived(): Promise<void> {
     await this.#scrubber.verifyDerived()
-    await this.#repair.settle()
+    await this.#repair.idle()
   }
 
   stop(options: StopOptions = {}): Promise<void> {

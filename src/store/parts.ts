@@ -27,7 +27,13 @@ export {
   readManifest,
   readPoints
 } from './backup/backupPoints.ts'
-export { damageOf, differenceFrom, isMissing, readIfThere, writeVerified } from './backup/verify.ts'
+export {
+  damageOf,
+  differenceFrom,
+  isMissing,
+  readIfExists,
+  writeVerified
+} from './backup/verify.ts'
 export { encodeNumber } from './checkpoint/tablesCodec.ts'
 export { isEpochOffset } from './epochs/epochs.ts'
 export { topicSeed } from './keys/keyHash.ts'

@@ -36,9 +36,9 @@ export const OWN_NAMES: ReadonlySet<string> = new Set([
 export async function mustNotBeForeign(disk: Disk, directory: string): Promise<void> {
   if (await isOwn(disk, directory)) return
   const entries = await disk.list(directory)
-  const find = async (isMeant: (name: string) => boolean): Promise<string | null> => {
+  const find = async (matches: (name: string) => boolean): Promise<string | null> => {
     for (const { name, isDirectory } of entries)
-      if (isMeant(name) && (!isDirectory || (await hasFiles(disk, join(directory, name)))))
+      if (matches(name) && (!isDirectory || (await hasFiles(disk, join(directory, name)))))
         return name
     return null
   }

@@ -33,7 +33,7 @@ const NAME_END = 0x01
 export const PAIR_END = 0x02
 
 /** Length of the message prefix that contains the store time. */
-export const STORE_TIME_REACH_BYTES = 76
+export const STORE_TIME_PREFIX_BYTES = 76
 export function readStoreTime(bytes: Uint8Array, at: number): number {
   return getInt64(bytes, at + storeTimestampAt(getSysFlag(bytes, at)))
 }
@@ -133,8 +133,8 @@ export class StoredMessageView {
   keysEnd = 0
   uniqueKeyStart = 0
   uniqueKeyEnd = 0
-  lightStart = 0
-  lightEnd = 0
+  lightNamesStart = 0
+  lightNamesEnd = 0
   lightOffsetsStart = 0
   lightOffsetsEnd = 0
 
@@ -188,7 +188,7 @@ export class StoredMessageView {
     this.tagsStart = this.tagsEnd = 0
     this.keysStart = this.keysEnd = 0
     this.uniqueKeyStart = this.uniqueKeyEnd = 0
-    this.lightStart = this.lightEnd = 0
+    this.lightNamesStart = this.lightNamesEnd = 0
     this.lightOffsetsStart = this.lightOffsetsEnd = 0
     const view = entries.of(bytes)
     for (let at = this.propertiesStart; at < end; at++) {
@@ -212,8 +212,8 @@ export class StoredMessageView {
 
   #inner(view: DataView, start: number, end: number): void {
     if (isNamed(view, start, end, DISPATCH)) {
-      this.lightStart = start + 4 * DISPATCH.length + 1
-      this.lightEnd = end
+      this.lightNamesStart = start + 4 * DISPATCH.length + 1
+      this.lightNamesEnd = end
     } else if (isNamed(view, start, end, DISPATCH_OFFSETS)) {
       this.lightOffsetsStart = start + 4 * DISPATCH_OFFSETS.length + 1
       this.lightOffsetsEnd = end

@@ -4,12 +4,12 @@
  * the background. The uploader replaces lost objects that are still on disk.
  */
 import { crc32 } from 'node:zlib'
-import { atMostAwake, reasonOf } from '../platform/index.ts'
+import { reasonOf, withUptimeTimeout } from '../platform/index.ts'
 import {
   damageOf,
   readCatalog,
+  readIfExists,
   readIfIntact,
-  readIfThere,
   readLatest,
   type StoredPart,
   type StoredSegment,
@@ -115,7 +115,7 @@ export class Auditor implements TrimVerifier {
     if (run === null || run.position < from || this.#nowMs - run.reachedMs > STALE_MS) {
       run = { position: from, reachedMs: this.#nowMs, isDone: false }
       this.#run = run
-      await atMostAwake(this.#host.platform.clock, TRIM_WAIT_MS, this.#readBack(run, until))
+      await withUptimeTimeout(this.#host.platform.clock, TRIM_WAIT_MS, this.#readBack(run, until))
     }
     if (run.isDone) this.#run = null
     const lostFrom = this.#lostFrom(from)
@@ -162,7 +162,7 @@ export class Auditor implements TrimVerifier {
       return false
     }
     if (this.#nowMs >= this.#dueMs.parts) await this.#checkNextPart()
-    if (this.#nowMs >= this.#dueMs.lost) await this.#checkLostAgain()
+    if (this.#nowMs >= this.#dueMs.lost) await this.#recheckLost()
     if (this.#nowMs >= this.#dueMs.point && head.point !== null)
       await this.#checkPoint(head.folder, head.point)
     return false
@@ -186,7 +186,7 @@ export class Auditor implements TrimVerifier {
   }
 
   /** Detects objects that the operator has restored. */
-  async #checkLostAgain(): Promise<void> {
+  async #recheckLost(): Promise<void> {
     this.#stillLost()
     const [oldest] = this.#lost
     if (oldest === undefined) return
@@ -209,7 +209,7 @@ export class Auditor implements TrimVerifier {
         (await readIfIntact(target, latest)) !== null
       const catalog = isWhole ? await readCatalog(target, latest) : null
       if (catalog === null) reason = 'its name, manifest or catalog is missing or damaged'
-      else if ((await readIfThere(this.#bucket, markerName(folder))) === null)
+      else if ((await readIfExists(this.#bucket, markerName(folder))) === null)
         reason = `${markerName(folder)} is missing`
       const pieces = catalog?.log.filter(({ first }) => first >= tables.tiered.head!.stored) ?? []
       this.#pointParts = { point, parts: [...pieces, ...(catalog?.state ?? [])] }
@@ -263,10 +263,10 @@ export class Auditor implements TrimVerifier {
     const part = sliceAt(whole, first, PART_BYTES)
     const attempt = attemptAt(segment, first)
     const name = sumsName(segment.folder, first, attempt)
-    const found = await readIfThere(this.#bucket, name)
+    const found = await readIfExists(this.#bucket, name)
     const sums = found === null ? null : decodeSums(name, found)
     if (sums === null) return `${name} is ${found === null ? 'missing' : 'damaged'}`
-    const isRight = (chunk: Buffer, at: number): boolean => {
+    const isValid = (chunk: Buffer, at: number): boolean => {
       for (let i = 0; i < chunk.length; i += BLOCK_BYTES)
         if (crc32(chunk.subarray(i, i + BLOCK_BYTES)) !== sums.crcs[(at + i) / BLOCK_BYTES])
           return false
@@ -275,7 +275,7 @@ export class Auditor implements TrimVerifier {
     const object = partName(segment.folder, part, attempt)
     const size = part.end - first
     try {
-      return await damageOf(this.#bucket, object, size, isDeep ? isRight : undefined)
+      return await damageOf(this.#bucket, object, size, isDeep ? isValid : undefined)
     } catch (error) {
       if ([429, 503].includes((error as BucketError).status)) throw error
       // A store that keeps serving the checksums, and never a byte of the part, has lost it.

@@ -1,5 +1,5 @@
 import type { BackupTarget } from '../store/index.ts'
-import { readIfThere, readManifest, readPoints } from '../store/parts.ts'
+import { readIfExists, readManifest, readPoints } from '../store/parts.ts'
 import { LATEST_FOLDER, MARKERS } from './layout.ts'
 
 /**
@@ -16,16 +16,16 @@ export async function folderToRestore(
   if (backup !== undefined && untilMs !== null && untilMs <= backup.timeMs) return group
   const found: { folder: string; text: string; logId: () => Promise<string> }[] = []
   // R-H10: the listing may omit the newest folder.
-  const newest = String((await readIfThere(target, LATEST_FOLDER)) ?? '').match(/^\w+$/m) ?? []
+  const newest = String((await readIfExists(target, LATEST_FOLDER)) ?? '').match(/^\w+$/m) ?? []
   for (const id of new Set([...(await target.list(MARKERS)), ...newest])) {
     const folder = `${group}/${id}`
     const tiered = await open(folder)
     const last = (await readPoints(tiered)).at(-1)
     if (last === undefined || last.timeMs <= (backup?.timeMs ?? 0)) continue
-    const whose = String((await readIfThere(target, `${MARKERS}/${id}`)) ?? 'no marker').trim()
+    const owner = String((await readIfExists(target, `${MARKERS}/${id}`)) ?? 'no marker').trim()
     found.push({
       folder,
-      text: `${folder} (${whose}, until ${new Date(last.timeMs).toISOString()})`,
+      text: `${folder} (${owner}, until ${new Date(last.timeMs).toISOString()})`,
       logId: async () => (await readManifest(tiered, last)).configuration.clusterId
     })
   }

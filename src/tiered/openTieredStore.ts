@@ -35,7 +35,7 @@ export function tieredStoreIn(options: TieredStoreOptions): OpenTieredStore {
       options.cacheBytes
     )
     const probe = new Probe(host, bucket, options.group)
-    const auditor: Auditor = new Auditor(host, bucket, () => upload.lastingProblem !== null)
+    const auditor: Auditor = new Auditor(host, bucket, () => upload.persistentProblem !== null)
     const uploader = new Uploader(host, bucket, options, { probe, auditor })
     const remover = new Remover(host, bucket)
     const backfill = new Backfill(host)
@@ -67,7 +67,7 @@ export function tieredStoreIn(options: TieredStoreOptions): OpenTieredStore {
           removalProblem: removal.problem,
           indexProblem: indexing.problem,
           readProblem: reader.problem ?? auditor.problem,
-          probeProblem: probing.lastingProblem,
+          probeProblem: probing.persistentProblem,
           lostObjects: auditor.lostObjects,
           requests
         }

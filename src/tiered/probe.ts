@@ -3,7 +3,7 @@
  * (docs/operating/object-stores.md).
  */
 import { type Random, reasonOf } from '../platform/index.ts'
-import { readIfThere, type TieredHost, writeVerified } from '../store/parts.ts'
+import { readIfExists, type TieredHost, writeVerified } from '../store/parts.ts'
 import type { Bucket } from './bucket.ts'
 
 const OBJECT_BYTES = 1_024
@@ -36,7 +36,7 @@ const CHECKS: readonly Check[] = [
   {
     title: 'A missing object is reported as missing',
     async run({ bucket, names }) {
-      if ((await readIfThere(bucket, names[1])) !== null)
+      if ((await readIfExists(bucket, names[1])) !== null)
         throw new Error('the endpoint returns an object that was never written: is it an S3 store?')
     }
   },
@@ -77,7 +77,7 @@ const CHECKS: readonly Check[] = [
     consequence: 'expired objects stay in the bucket',
     async run({ bucket, names }) {
       await bucket.remove(names[1])
-      if ((await readIfThere(bucket, names[1])) !== null) throw new Error('it can still be read')
+      if ((await readIfExists(bucket, names[1])) !== null) throw new Error('it can still be read')
     }
   }
 ]

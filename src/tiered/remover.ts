@@ -6,8 +6,8 @@ import { decodeManifest } from '../raft/index.ts'
 import {
   type BackupPoint,
   numbersOf,
+  readIfExists,
   readIfIntact,
-  readIfThere,
   type TieredHost
 } from '../store/parts.ts'
 import { type Bucket, inFolder } from './bucket.ts'
@@ -53,7 +53,7 @@ export class Remover {
   async #removePoints(folder: string, start: number): Promise<number | null> {
     let removed = 0
     for (const name of await this.#bucket.list(`${folder}/points`, { max: PAGE })) {
-      const bytes = await readIfThere(this.#bucket, `${folder}/points/${name}`)
+      const bytes = await readIfExists(this.#bucket, `${folder}/points/${name}`)
       const manifest = bytes === null ? null : decodeManifest(bytes)
       if (manifest === null) continue
       if (manifest.start.position >= start) return await this.#oldestFrom(folder, name, start)

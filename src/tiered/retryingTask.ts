@@ -33,7 +33,7 @@ export class RetryingTask {
   }
 
   /** As `problem`, once a step has failed twice in a row. */
-  get lastingProblem(): string | null {
+  get persistentProblem(): string | null {
     return this.#failures > 1 ? this.problem : null
   }
 

@@ -11,7 +11,7 @@ import {
   differenceFrom,
   nameOf,
   numbersOf,
-  readIfThere,
+  readIfExists,
   readStoreTime,
   StoredMessageView,
   type StoredSegment,
@@ -117,7 +117,7 @@ async function uploadPart(
 ): Promise<void> {
   const hasSums = async (attempt: number): Promise<boolean> => {
     const name = sumsName(folder, part.first, attempt)
-    const found = await readIfThere(bucket, name)
+    const found = await readIfExists(bucket, name)
     if (found === null || decodeSums(name, found) === null) return false
     if (found.equals(encodeSums(name, part))) return true
     throw new ForeignPartError(`${name} was written for another log`)
@@ -161,7 +161,7 @@ export async function removeChunks(
     const part = sliceAt(segment, first, PART_BYTES)
     if (part.first !== first || part.end - first !== bytes) return true
     if (attempt === 0 || attempt === attemptAt(stored, first) || attempt > lastAttempt) return false
-    return (await readIfThere(bucket, sumsName(folder, first, attempt))) === null
+    return (await readIfExists(bucket, sumsName(folder, first, attempt))) === null
   }
   for (let after = nameOf(segment.first); ; ) {
     const names = await bucket.list(`${folder}/log`, { after, max: PAGE })

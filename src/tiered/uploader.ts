@@ -6,7 +6,7 @@
  * determine them, and the log accepts no more records from it.
  */
 import {
-  readIfThere,
+  readIfExists,
   readLatest,
   type StoredSegment,
   type TieredChange,
@@ -145,7 +145,7 @@ export class Uploader {
     const { folder } = head
     const { group, description } = this.#settings
     const marker = Buffer.from(`${description}\n`)
-    if ((await readIfThere(this.#bucket, markerName(folder)))?.equals(marker) !== true) {
+    if ((await readIfExists(this.#bucket, markerName(folder)))?.equals(marker) !== true) {
       const id = Buffer.from(`${folder.slice(folder.lastIndexOf('/') + 1)}\n`)
       await this.#bucket.write(`${group}/${LATEST_FOLDER}`, id)
       await writeVerified(this.#bucket, markerName(folder), marker)
@@ -159,7 +159,7 @@ export class Uploader {
     // Whatever the bucket lacks can still be uploaded from the disk.
     if (last === undefined || own[0]!.firstPosition >= this.#host.log().startPosition) return
     const name = sumsName(folder, last.firstPosition, attemptAt(last, last.firstPosition))
-    if ((await readIfThere(this.#bucket, name)) !== null) return
+    if ((await readIfExists(this.#bucket, name)) !== null) return
     // The right bucket may have lost that one object.
     const latest = await readLatest(inFolder(this.#bucket, folder))
     if (latest === null || point === null || latest.index < point.index)

@@ -52,7 +52,8 @@ export async function writePoint(
     await checkpoints.sync()
     const described = await node().manifestOf(`point-${at.index}`, { ...saved, index: at.index })
     // The restored group would not know where its log starts.
-    if (described.start.position > trim.position) throw new Error('the log was trimmed meanwhile')
+    if (described.start.position > trim.position)
+      throw new Error('the log was trimmed concurrently')
     const manifest = { ...described, stateIndex: saved.index }
     await steps.storeBefore(manifest.segments.at(-1)!.firstPosition)
     const previous = (await readLatest(target)) ?? undefined
@@ -77,7 +78,7 @@ function storedParts(
   { firstPosition }: CopiedSegment
 ): StoredPart[] {
   const stored = tables.tiered.segmentAt(firstPosition)
-  if (stored?.folder !== folder) throw new Error('the log was trimmed meanwhile')
+  if (stored?.folder !== folder) throw new Error('the log was trimmed concurrently')
   const end = firstPosition + segmentBytes
   const parts: StoredPart[] = []
   for (let at = firstPosition; at < end; at += PART_BYTES)

@@ -433,7 +433,7 @@ t.test('mqadmin and the quick start against a real cluster (1 broker)', async t 
     const nowhere = { ...wrong, env: { NAMESRV_ADDR: '127.0.0.1:1' } }
     for (const program of ['Producer', 'Consumer']) {
       t.equal(await runQuickstart(`${prefix}${program}`, [], nowhere), 1)
-      t.match(errors.pop(), new RegExp(`^${program}: no name server responds`))
+      t.match(errors.pop(), new RegExp(`^${program}: no name server is reachable`))
     }
     t.equal(await runQuickstart('org.example.Nothing', [], wrong), 1)
     t.match(errors.join(''), /unknown program org\.example\.Nothing/)

@@ -173,7 +173,7 @@ t.test('mqadmin for every day (1 broker)', async t => {
     t.match(out, /^OK: b is led by n0, 1 of 1 members are up\n$/)
     const gone = await run(['check', '-n', '127.0.0.1:1'])
     t.equal(gone.status, 2)
-    t.match(gone.out, /^CRITICAL: no name server responds/)
+    t.match(gone.out, /^CRITICAL: no name server is reachable/)
     t.equal((await run(['check', '-z'])).status, 3)
   })
 

@@ -282,7 +282,10 @@ t.test('an unreachable name server is named, and a missing one is reported', asy
   await server.stop()
   const unreachable = await run(server, ['topicList', '-n', '127.0.0.1:1'])
   t.equal(unreachable.status, 1)
-  t.match(unreachable.err, /^mqadmin topicList: no name server responds \(127\.0\.0\.1:1\): .*\n$/)
+  t.match(
+    unreachable.err,
+    /^mqadmin topicList: no name server is reachable \(127\.0\.0\.1:1\): .*\n$/
+  )
   t.equal(unreachable.err.split('\n').length, 2)
   const none = await run(server, ['topicList'])
   t.equal(none.status, 1)

@@ -89,7 +89,7 @@ export const scenes: Record<string, (stage: Stage) => Promise<void>> = {
   async 'one name server dies, then the other'({ cluster, leader, fire, condition }) {
     await fire([condition('nameServerFails', leader)], () => cluster.kill('ns1'))
     await fire([['Condition', { condition: 'leaderUnlisted' }]], () => cluster.kill('ns0'))
-    assert.match(await cluster.mqadmin('check'), /^CRITICAL: no name server responds/)
+    assert.match(await cluster.mqadmin('check'), /^CRITICAL: no name server is reachable/)
     cluster.run('ns0')
     cluster.run('ns1')
   },

@@ -31,7 +31,7 @@ async function fill(raw: PopClient, cluster: Cluster): Promise<string[]> {
   }
   const commit = { consumerGroup: 'G', topic: 'Orders', queueId: 0, commitOffset: 2 }
   await raw.ask(RequestCode.UPDATE_CONSUMER_OFFSET, commit)
-  await cluster.leader().store.offsets.settle()
+  await cluster.leader().store.offsets.awaitApplied()
   await Promise.all(['%DLQ%G', '%RETRY%G'].map(topic => cluster.topic(topic, 1)))
   return ids
 }

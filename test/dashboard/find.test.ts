@@ -132,7 +132,7 @@ t.test("a group's pages count what its lag leaves out, and escape it", async t =
   await broker.groups.ensure('jms')
   const start = { consumerGroup: 'jms', topic: 'Orders', queueId: 0, commitOffset: 0 }
   await raw.ask(RequestCode.UPDATE_CONSUMER_OFFSET, start)
-  await broker.store.offsets.settle()
+  await broker.store.offsets.awaitApplied()
   t.match(await text(`/messages/${msgId}`), 'No members connected')
   await raw.ask(RequestCode.NOTIFICATION, { ...start, pollTime: 40_000, bornTime: 0 })
   t.notMatch(await text(`/messages/${msgId}`), 'No members connected')

@@ -110,7 +110,7 @@ t.test('the work for a body and for a request is counted', async t => {
   const problemOf = (body: Buffer): string => schemas.reader().read(messageOf(body)).problem
   const set = (format: Schema['format'], text: string, type = ''): Promise<void> =>
     schemas.set('Orders', { format, text, type, skip: 0 })
-  const tooMuch = 'it takes too much work'
+  const tooMuch = 'it exceeds the work limit'
 
   const fields = Array.from({ length: 800 }, (_, i) => `int32 f${i} = ${i + 1};`).join(' ')
   const wide = `syntax = "proto3"; message List { repeated Row rows = 1; } message Row { ${fields} }`

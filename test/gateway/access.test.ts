@@ -1,7 +1,7 @@
 import t from 'tap'
 import type { AnyBroker } from '../../src/client/parts.ts'
 import { AccessCheck, AccessPass } from '../../src/gateway/index.ts'
-import { AccessUpdates, Demand, response } from '../../src/protocol/index.ts'
+import { AccessUpdates, Enforcement, response } from '../../src/protocol/index.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 
 const claimant = { accessKey: 'shop', address: '10.0.0.1', signature: 's', signedText: 't' }
@@ -72,5 +72,5 @@ t.test('a broker of 0.1.0 is asked again after 20 s, and fulfils no demands', as
   broker.refusal = 'denied'
   await pass(20_500)
   t.strictSame(lost, ['denied'])
-  t.match((await scene(null, { [Demand.AUTHENTICATION]: '' })).first, /upgrade/)
+  t.match((await scene(null, { [Enforcement.AUTHENTICATION]: '' })).first, /upgrade/)
 })

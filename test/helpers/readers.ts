@@ -6,7 +6,7 @@ import { compareQueues, type MessageQueue } from '../../src/client/cluster/queue
 import { subscribeGroups, subscribeQueues } from '../../src/client/cluster/route.ts'
 import { ClientError } from '../../src/client/errors.ts'
 import { type ClientOptions, resolveOptions } from '../../src/client/options.ts'
-import { commitOffset, queryOffset, queueEdge } from '../../src/client/read/offsets.ts'
+import { commitOffset, queryBoundaryOffset, queryOffset } from '../../src/client/read/offsets.ts'
 import {
   batchAckBody,
   changeInvisibleTime,
@@ -70,7 +70,7 @@ export class QueueReader extends Reader {
   async queues(topic: string): Promise<readonly MessageQueue[]> {
     this.instance.routes.watch(topic)
     const route = await this.instance.routes.refresh(topic)
-    if (route === null) throw new ClientError('NO_ROUTE', `no name server knows the topic ${topic}`)
+    if (route === null) throw new ClientError('NO_ROUTE', `no route exists for the topic ${topic}`)
     return [...subscribeQueues(route)].sort(compareQueues)
   }
 
@@ -101,13 +101,13 @@ export class QueueReader extends Reader {
 
   minOffset(queue: MessageQueue): Promise<number> {
     return this.patiently(queue.topic, () =>
-      queueEdge(this.instance, RequestCode.GET_MIN_OFFSET, queue)
+      queryBoundaryOffset(this.instance, RequestCode.GET_MIN_OFFSET, queue)
     )
   }
 
   maxOffset(queue: MessageQueue): Promise<number> {
     return this.patiently(queue.topic, () =>
-      queueEdge(this.instance, RequestCode.GET_MAX_OFFSET, queue)
+      queryBoundaryOffset(this.instance, RequestCode.GET_MAX_OFFSET, queue)
     )
   }
 }

@@ -182,7 +182,7 @@ t.test('groups get their users and topics, and a new one its share', async t => 
     })
     await serving(broker)
     // Each message is at once too old to be the start of a group without an offset.
-    broker.store.configure({ pullLimits: { ...DEFAULT_PULL_LIMITS, memoryReachBytes: 0 } })
+    broker.store.configure({ pullLimits: { ...DEFAULT_PULL_LIMITS, hotDataBytes: 0 } })
     return { name, members: 1, address: broker.address, spreads: name !== 'a' }
   }
   const admin = new Admin({ nameServers, ...account, callTimeoutMs: TIMEOUT_MS })

@@ -262,7 +262,7 @@ t.test('a running group is backed up, and restored as it was, to the last messag
       const file = await configFile(root, name, 'brokerName=b', `namesrvAddr=${nameServers}`)
       return await mqadmin('restore', '-d', position, '-c', file, '--ifNeeded', '-y')
     }
-    t.match(await start('pod', '127.0.0.1:1'), { status: 1, err: /no name server responds/ })
+    t.match(await start('pod', '127.0.0.1:1'), { status: 1, err: /no name server is reachable/ })
     t.match(await start('pod', namesrvAddr), { status: 0, out: /Restored into/ })
     t.match(await start('pod', '127.0.0.1:1'), { status: 0, out: /^Nothing .* has a store/ })
     await serving(await startBroker(t, { namesrvAddr }))

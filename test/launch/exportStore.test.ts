@@ -105,9 +105,9 @@ t.test('exportStore continues the queues of the old broker', thorough, async t =
   t.ok(getInt64(checkpoint, 0) < firstMs && getInt64(checkpoint, 8) < firstMs)
   t.ok(getInt64(checkpoint, 16) >= firstMs, 'RocketMQ keeps its key index')
 
-  const { survey, settings: found } = await planImport(source)
+  const { scan, settings: found } = await planImport(source)
   t.strictSame(
-    [0, 1, 2, 3].map(queueId => survey.queues.get('Fill0')?.get(queueId)?.next),
+    [0, 1, 2, 3].map(queueId => scan.queues.get('Fill0')?.get(queueId)?.next),
     ends,
     'no gap, over several files of the log'
   )
@@ -141,8 +141,8 @@ t.test('offsets that leapt at a fork are renumbered', async t => {
   t.match(await mqadmin('exportStore', '-s', root, '-b', broker.address), { status: 0 })
   await halt(broker)
   const source = { platform, root, logDirectory: join(root, 'commitlog'), progress: () => {} }
-  const { survey, settings } = await planImport(source)
-  t.equal(survey.queues.get('Parent')?.get(0)?.next, end + 4)
+  const { scan, settings } = await planImport(source)
+  t.equal(scan.queues.get('Parent')?.get(0)?.next, end + 4)
   t.strictSame(
     Object.keys(commits).map(name => settings.offsets.find(({ group }) => group === name)?.offset),
     [end, end + 1, end + 3]

@@ -91,12 +91,12 @@ t.test('without any node on the PATH', async t => {
   t.match(stderr, /^Node\.js 20\.15 or later is needed, and no node is on the PATH/)
 })
 
-t.test('a command that sends exits when no name server responds', async t => {
+t.test('a command that sends exits when no name server is reachable', async t => {
   const options = { env: { ...process.env, NAMESRV_ADDR: '127.0.0.1:1' } }
   const argv = ['sendMessage', '-t', 'T', '-p', 'x']
   const { status, stdout, stderr } = await runProgram(t, bin('mqadmin'), argv, options)
   t.strictSame([status, stdout], [1, ''])
-  t.match(stderr, /^mqadmin sendMessage: no name server responds/)
+  t.match(stderr, /^mqadmin sendMessage: no name server is reachable/)
 })
 
 t.test('a reader that goes away ends a command without a word', thorough, async t => {

@@ -34,7 +34,7 @@ t.test('no other user of the machine can read what servers write', async t => {
   const first = await startBroker(t, conf)
   const producer = new Producer({ nameServers: `127.0.0.1:${nameServer}`, group: 'P' })
   await producer.start()
-  // Until the broker has registered, no name server knows the topic.
+  // Until the broker has registered, no route exists for the topic.
   const sent = (): Promise<boolean> =>
     producer.send({ topic: 'Private', body: Buffer.from('x') }).then(
       () => true,

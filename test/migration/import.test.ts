@@ -65,7 +65,7 @@ t.test('a master of 5.3.3: timers, pops, deleted topics', async t => {
     'made anew after its deletion: nothing of before'
   )
   t.notOk(store.queues.topics().includes('Gone'))
-  t.equal(plan.survey.unknown, 10)
+  t.equal(plan.scan.unknown, 10)
   // The recalled one is not among them.
   const timers = await store.lookups.timers({ dueMs: 0, position: 0 }, Number.MAX_SAFE_INTEGER, 10)
   const waiting = await Promise.all(
@@ -173,8 +173,8 @@ t.test('a damaged log', async t => {
     'in the middle: it is not taken'
   )
   for (const name of more) rmSync(join(log, name))
-  const { survey } = await planImport(source)
-  t.ok(survey.messages > 50 && survey.messages < 120, 'at the end: it ends there, as for RocketMQ')
+  const { scan } = await planImport(source)
+  t.ok(scan.messages > 50 && scan.messages < 120, 'at the end: it ends there, as for RocketMQ')
 })
 
 t.test('rejections, and an import that was interrupted', async t => {

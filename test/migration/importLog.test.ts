@@ -31,12 +31,12 @@ function ledgerNode(t: Test, data: string): string {
 
 t.test('the log of a DLedger node lies beside commitlog', async t => {
   const { store, plan } = await imported(t, ledgerNode(t, 'dledger-n0/data'))
-  t.ok(plan.survey.messages > 100, `${plan.survey.messages} messages`)
+  t.ok(plan.scan.messages > 100, `${plan.scan.messages} messages`)
   let held = 0
   for (const topic of store.queues.topics())
     for (const queueId of store.queues.queueIds(topic))
       held += store.queues.maxOffset(topic, queueId) - store.queues.minOffset(topic, queueId)
-  t.equal(held, plan.survey.messages + plan.survey.halves.size)
+  t.equal(held, plan.scan.messages + plan.scan.halves.size)
 })
 
 t.test('or in storePathDLedgerCommitLog', async t => {
@@ -46,22 +46,22 @@ t.test('or in storePathDLedgerCommitLog', async t => {
     name: 'SourceError',
     message: /contain no CommitLog: specify /
   })
-  const { survey } = await planImport({ ...source, logDirectory: join(root, 'elsewhere') })
-  t.ok(survey.messages > 100, `${survey.messages} messages`)
+  const { scan } = await planImport({ ...source, logDirectory: join(root, 'elsewhere') })
+  t.ok(scan.messages > 100, `${scan.messages} messages`)
 })
 
 t.test('a log on two disks', async t => {
   const root = recorded(t, 'master-4.9.7.tgz')
   rmSync(join(root, 'abort'))
   const source = { platform, root, progress }
-  const { survey } = await planImport(source)
+  const { scan } = await planImport(source)
   const disks = ['a', 'b'].map(name => join(t.testdirName, name))
   for (const disk of disks) mkdirSync(disk)
   const files = readdirSync(join(root, 'commitlog')).sort()
   for (const [at, name] of files.entries())
     renameSync(join(root, 'commitlog', name), join(disks[at % 2]!, name))
   const both = await planImport({ ...source, logDirectory: disks.join(',') })
-  t.strictSame(both.survey.queues, survey.queues)
+  t.strictSame(both.scan.queues, scan.queues)
   await t.rejects(planImport({ ...source, logDirectory: disks[0]! }), {
     name: 'SourceError',
     message: /has no file for byte 65536, .+ on several disks/

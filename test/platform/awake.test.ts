@@ -1,12 +1,12 @@
 import t from 'tap'
-import { afterAwake, atMostAwake } from '../../src/platform/index.ts'
+import { afterUptime, withUptimeTimeout } from '../../src/platform/index.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 
 t.test('a stall counts as one step, and progress begins the delay anew', async t => {
   const clock = new FakeClock()
   let calls = 0
   let progress = 0
-  afterAwake(
+  afterUptime(
     clock,
     1_000,
     () => calls++,
@@ -23,7 +23,7 @@ t.test('a stall counts as one step, and progress begins the delay anew', async t
 
 t.test('a cancelled timer is gone, whichever step it is in', async t => {
   const clock = new FakeClock()
-  const timer = afterAwake(clock, 1_000, () => t.fail('called'))
+  const timer = afterUptime(clock, 1_000, () => t.fail('called'))
   clock.advance(300)
   timer.cancel()
   t.equal(clock.timers, 0)
@@ -31,10 +31,10 @@ t.test('a cancelled timer is gone, whichever step it is in', async t => {
 
 t.test('work with a limit leaves no timer, however it ends', async t => {
   const clock = new FakeClock()
-  t.equal(await atMostAwake(clock, 1_000, Promise.resolve()), true)
-  await t.rejects(atMostAwake(clock, 1_000, Promise.reject(new Error('failed'))), /failed/)
+  t.equal(await withUptimeTimeout(clock, 1_000, Promise.resolve()), true)
+  await t.rejects(withUptimeTimeout(clock, 1_000, Promise.reject(new Error('failed'))), /failed/)
   t.equal(clock.timers, 0)
-  const endless = atMostAwake(clock, 1_000, new Promise(() => {}))
+  const endless = withUptimeTimeout(clock, 1_000, new Promise(() => {}))
   clock.advance(1_000)
   t.strictSame([await endless, clock.timers], [false, 0])
 })

@@ -484,7 +484,7 @@ export const MUTANTS: readonly Mutant[] = [
   ),
   one(
     'M36',
-    'a snapshot that is not needed any more takes the log’s place',
+    'a snapshot that is no longer needed takes the log’s place',
     'core',
     `${CORE}/snapshots.js`,
     'if (!isNeeded(s, snapshot)) {',
@@ -893,7 +893,7 @@ export const MUTANTS: readonly Mutant[] = [
     'forks',
     'store/epochs/epochs.js',
     'export function nextEpoch(timeMs, highest) {',
-    'export function nextEpoch(timeMs, highest) { return { firstOffset: Math.max(highest, EPOCH_OFFSET_MIN) + BLIND_LEAP_MIN, timeMs };',
+    'export function nextEpoch(timeMs, highest) { return { firstOffset: Math.max(highest, EPOCH_OFFSET_MIN) + RANDOM_LEAP_MIN, timeMs };',
     { with: ['restore'] }
   ),
   one(

@@ -230,7 +230,7 @@ t.test('an offset query waits for earlier commits, not for later ones', async t 
   node.lead()
   store.offsets.commit(offset(0, 1))
   let settled = false
-  const before = store.offsets.settle().then(() => {
+  const before = store.offsets.awaitApplied().then(() => {
     settled = true
   })
   node.propose()
@@ -257,7 +257,7 @@ t.test('an offset query waits for a commit that timed out and is retried', async
   node.lead()
   store.offsets.commit(offset(0, 10), { mayGoBack: true })
   let settled = false
-  const asked = store.offsets.settle().then(() => {
+  const asked = store.offsets.awaitApplied().then(() => {
     settled = true
   })
   const proposed = node.propose()
@@ -271,7 +271,7 @@ t.test('an offset query waits for a commit that timed out and is retried', async
   await asked
   t.strictSame(offsetsIn(store, 1), [10])
   store.offsets.commit(offset(0, 20), { mayGoBack: true })
-  const lost = store.offsets.settle()
+  const lost = store.offsets.awaitApplied()
   node.propose()
   clock.advance(3_000)
   node.follow()
@@ -351,7 +351,7 @@ t.test(
     await store.offsets.commitAndWait(offset(0, 10))
     t.equal(done, 3)
     const flushed = store.offsets.commitAndWait(offset(0, 11))
-    const settled = store.offsets.settle()
+    const settled = store.offsets.awaitApplied()
     node.commit()
     await Promise.all([flushed, settled])
     t.strictSame(offsetsIn(store, 1), [11])
@@ -362,7 +362,7 @@ t.test(
     await Promise.all(lost)
     node.lead()
     t.strictSame(offsetsIn(store, 2), [11, -1])
-    await store.offsets.settle()
+    await store.offsets.awaitApplied()
     await store.stop()
   }
 )

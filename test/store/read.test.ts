@@ -84,7 +84,7 @@ t.test("the response ends at the count, the byte limit and the store's limits", 
   t.equal((await pull(store, { maxMessages: 5 })).nextBeginOffset, 5)
   await store.stop()
   const far = await openLeader(join(directory, 'far'), {
-    pullLimits: { ...limits, memoryReachBytes: 0 }
+    pullLimits: { ...limits, hotDataBytes: 0 }
   })
   await fill(far.store, 40)
   t.equal((await pull(far.store, {})).messageCount, 2, 'old data in smaller pieces')

@@ -69,7 +69,7 @@ t.test(
         found(view.tagsStart, view.tagsEnd),
         found(view.keysStart, view.keysEnd),
         found(view.uniqueKeyStart, view.uniqueKeyEnd),
-        found(view.lightStart, view.lightEnd),
+        found(view.lightNamesStart, view.lightNamesEnd),
         found(view.lightOffsetsStart, view.lightOffsetsEnd)
       ]
       const all = [

@@ -20,8 +20,8 @@ export const raftCertificates: Command = {
       .required('i')
       .split(',')
       .map(id => id.trim())
-    const wrong = ids.find(id => !ID.test(id))
-    if (wrong !== undefined) throw new CommandError(`-i ${wrong}: use names such as n0,n1,n2`)
+    const problem = ids.find(id => !ID.test(id))
+    if (problem !== undefined) throw new CommandError(`-i ${problem}: use names such as n0,n1,n2`)
     const { isNewAuthority, expiresMs } = await writeMemberCertificates(
       platform.disk,
       directory,

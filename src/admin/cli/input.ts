@@ -15,10 +15,10 @@ async function* chunksOf(io: CommandIo, path: string): AsyncGenerator<Buffer> {
   try {
     for (let at = 0; ; ) {
       const chunk = Buffer.allocUnsafe(CHUNK_BYTES)
-      const got = await file.read(chunk, 0, CHUNK_BYTES, at)
-      if (got === 0) return
-      at += got
-      yield chunk.subarray(0, got)
+      const bytesRead = await file.read(chunk, 0, CHUNK_BYTES, at)
+      if (bytesRead === 0) return
+      at += bytesRead
+      yield chunk.subarray(0, bytesRead)
     }
   } finally {
     await file.close()

@@ -93,17 +93,15 @@ function printRates(
   bytes: number
 ): void {
   const perSecond = (count * 1_000) / tookMs
-  const [median, most, nearlyAll] = [0.5, 0.99, 0.999].map(quantile =>
-    latencies.at(quantile).toFixed(2)
-  )
+  const [median, p99, p999] = [0.5, 0.99, 0.999].map(quantile => latencies.at(quantile).toFixed(2))
   context.print(
     line,
     what,
     Math.round(perSecond),
     ((perSecond * bytes) / MIB).toFixed(1),
     median!,
-    most!,
-    nearlyAll!,
+    p99!,
+    p999!,
     latencies.longestMs.toFixed(2)
   )
 }

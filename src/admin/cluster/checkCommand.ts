@@ -83,7 +83,7 @@ async function queryNameServers(context: CommandContext, findings: Finding[]): P
   if (listings.size === 0 && unknown !== null) throw unknown
   if (listings.size === 0) {
     const reasons = findings.splice(0).map(({ text }) => text.replace('the name server ', ''))
-    findings.push({ level: 2, text: `no name server responds: ${reasons.join('; ')}` })
+    findings.push({ level: 2, text: `no name server is reachable: ${reasons.join('; ')}` })
   }
   return listings
 }

@@ -140,8 +140,8 @@ function printGroup(context: CommandContext, status: RaftStatus): void {
     )
   }
   for (const member of members)
-    for (const trouble of memberProblems(member))
-      context.print('#Trouble       %s %s%n', member.id, trouble)
+    for (const problem of memberProblems(member))
+      context.print('#Trouble       %s %s%n', member.id, problem)
 }
 
 /** Clock skew below this value is not reported, ms. */
@@ -175,14 +175,14 @@ export function memberState(member: Member, { role, selfId }: RaftStatus): strin
   return member.diskFull ? 'up, disk full' : 'up'
 }
 
-function selfText({ membership, role, trouble, members, selfId }: RaftStatus): string {
+function selfText({ membership, role, trouble: problem, members, selfId }: RaftStatus): string {
   const parts = [role]
   if (membership === 'removed') parts.push('removed from the group, serves no clients')
   else if (membership === 'waiting')
     parts.push('not a member yet: add it with mqadmin raftAddMember')
   else if (members.some(member => member.id === selfId && isSlave(member))) parts.push('slave')
   else if (membership === 'learner') parts.push('learner, catching up')
-  if (trouble !== '') parts.push(trouble)
+  if (problem !== '') parts.push(problem)
   return parts.join(', ')
 }
 

@@ -36,8 +36,8 @@ export async function keysOf(
 ): Promise<KeyProgress | null> {
   if (isGroupTopic(topic)) return null
   const query = { group, topic, limit: KEYS_LISTED, ...(key === null ? {} : { key }) }
-  const unless = <T>(error: unknown, instead: T): T => {
-    if (WITHOUT_KEYS.some(code => isRejection(error, code))) return instead
+  const unless = <T>(error: unknown, fallback: T): T => {
+    if (WITHOUT_KEYS.some(code => isRejection(error, code))) return fallback
     throw error
   }
   const route = await admin.route(topic).catch(error => unless(error, null))

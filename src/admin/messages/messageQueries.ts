@@ -43,7 +43,7 @@ export const queryMsgById: Command = {
       const message = await messageOf(context, id)
       if (args.has('g') && args.has('d')) await consumeDirectly(context, message)
       else if (args.has('s')) {
-        if (args.boolean('s', false)) await sendAgain(context, message, id)
+        if (args.boolean('s', false)) await resend(context, message, id)
       } else await showMessage(context, message, { withId: true, bounds: null, suffix: '' })
     }
   }
@@ -73,7 +73,7 @@ async function messageOf(context: CommandContext, id: string): Promise<ReceivedM
   }
 }
 
-async function sendAgain(
+async function resend(
   context: CommandContext,
   message: ReceivedMessage,
   id: string

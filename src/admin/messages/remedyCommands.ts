@@ -75,7 +75,7 @@ export const resendMessage: Command = {
       const text = `its retry is dropped, so resend it again: ${reasonOf(error)}`
       throw new CommandError(text, { cause: error })
     }
-    if (copy.state === 'DEAD') await settle(admin, copy)
+    if (copy.state === 'DEAD') await commitResent(admin, copy)
     context.print('Message %s is resent to %s%n', uniqueKey, group)
   }
 }
@@ -142,7 +142,7 @@ async function isAtConsumer(admin: Admin, copy: LocatedCopy): Promise<boolean> {
 }
 
 /** Marks a dead letter as resent if all earlier ones have been. */
-async function settle(admin: Admin, copy: LocatedCopy): Promise<void> {
+async function commitResent(admin: Admin, copy: LocatedCopy): Promise<void> {
   const { address, group, topic, brokerName, queueId, queueOffset } = copy
   const queue = { topic, brokerName, queueId }
   const first = (await admin.offsets.get(group, queue)) ?? 0

@@ -12,7 +12,7 @@ export function format(pattern: string, ...values: readonly (string | number | b
       left: string,
       zero: string,
       width: string,
-      most: string | undefined,
+      max: string | undefined,
       precision: string | undefined,
       kind: string
     ) => {
@@ -22,7 +22,7 @@ export function format(pattern: string, ...values: readonly (string | number | b
       const columns = Number(width === '' ? 0 : width)
       const whole =
         precision === undefined ? String(value) : Number(value).toFixed(Number(precision))
-      const text = most === undefined ? whole : whole.slice(-Number(most))
+      const text = max === undefined ? whole : whole.slice(-Number(max))
       if (left === '-') return text.padEnd(columns)
       return text.padStart(columns, zero === '0' ? '0' : ' ')
     }

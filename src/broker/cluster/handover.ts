@@ -29,22 +29,22 @@ export type HandoverOutcome = 'moved' | 'alone' | 'hurried'
 export class Handover {
   readonly #broker: Needs
   readonly #forwarder: Forwarder
-  readonly #expedition: Promise<void>
-  #resolveExpedition: () => void = () => {}
+  readonly #expedited: Promise<void>
+  #resolveExpedited: () => void = () => {}
   #isExpedited: boolean = false
 
   constructor(broker: Needs, forwarder: Forwarder) {
     this.#broker = broker
     this.#forwarder = forwarder
-    this.#expedition = new Promise(resolve => {
-      this.#resolveExpedition = resolve
+    this.#expedited = new Promise(resolve => {
+      this.#resolveExpedited = resolve
     })
   }
 
   /** Ends all waits: stop() was called twice. */
   expedite(): void {
     this.#isExpedited = true
-    this.#resolveExpedition()
+    this.#resolveExpedited()
   }
 
   async run(): Promise<HandoverOutcome> {
@@ -67,7 +67,7 @@ export class Handover {
   async #drain(): Promise<void> {
     const { store } = this.#broker
     await this.#waitWhile(() => store.ready && store.runtime().pendingSends > 0, DRAIN_MS)
-    if (store.ready) await store.offsets.settle()
+    if (store.ready) await store.offsets.awaitApplied()
   }
 
   /**
@@ -90,7 +90,7 @@ export class Handover {
         if (clock.monotonicMs() >= untilMs || !this.#hasClients()) resolve()
       })
     })
-    await Promise.race([this.#expedition, gone])
+    await Promise.race([this.#expedited, gone])
     ;(pollTimer as Timer | null)?.cancel()
   }
 
@@ -98,7 +98,7 @@ export class Handover {
    * Waits for the responses to forwarded requests before connections are closed, up to
    * forwardTimeoutMillis.
    */
-  async settle(): Promise<void> {
+  async drain(): Promise<void> {
     await this.#waitWhile(
       () => this.#hasForwarded(),
       this.#broker.config.values.forwardTimeoutMillis

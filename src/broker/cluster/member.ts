@@ -76,7 +76,7 @@ export class Member {
       limits,
       stalls: this.stalls,
       acceptsWrites: () => this.#acceptsHeldWrites(),
-      runHere: (handler, request, caller) => this.#dispatcher.run(handler, request, caller)
+      runLocally: (handler, request, caller) => this.#dispatcher.run(handler, request, caller)
     })
     this.#actingLocks = new ActingLocks(store)
     this.#masterLink = new MasterLink(broker, () => void keptOffsets?.handBack())
@@ -281,7 +281,7 @@ export class Member {
     await registration.stop()
     if (outcome === 'moved') await handover.forwardDuringGrace(this.roleChangedMs)
     server.quiesce()
-    await handover.settle()
+    await handover.drain()
     if ((await leaves?.()) === true) await this.#masterLink.leave()
     this.#isClosed = true
     this.term.end()

@@ -62,7 +62,7 @@ export interface Settings {
   readonly segmentBytes: number
   readonly consumeQueueFileBytes: number
   /** Distance from the log's end beyond which a message counts as old, bytes. */
-  readonly memoryReachBytes: number
+  readonly hotDataBytes: number
   readonly syncFlush: boolean
   readonly flushIntervalMs: number
   /** Hours of the day, 0 to 23. */
@@ -320,7 +320,7 @@ export function compileSettings(values: ConfigValues, platform: Platform): Setti
         : `${values.storePathRootDir}/commitlog`,
     segmentBytes: values.mappedFileSizeCommitLog,
     consumeQueueFileBytes: Math.ceil(values.mappedFileSizeConsumeQueue / 20) * 20,
-    memoryReachBytes: Math.floor(
+    hotDataBytes: Math.floor(
       (platform.host.memoryBytes() * values.accessMessageInMemoryMaxRatio) / 100
     ),
     syncFlush: values.flushDiskType === 'SYNC_FLUSH',

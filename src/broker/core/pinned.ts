@@ -16,7 +16,7 @@ export interface PinnedMessages {
   /** The name used in log lines. */
   readonly name: string
   /** Brings their table up to date. Called before and after a relocation. */
-  settle?(): Promise<void>
+  sync?(): Promise<void>
   /** Estimates the size of all of them. */
   bytes(): Promise<number>
   /** Copies the messages before a log position to the end of the log. Resolves to the count. */

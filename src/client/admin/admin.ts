@@ -74,7 +74,7 @@ export class Admin {
    * Returns the topic's current route, excluding brokers that were replaced in a migration.
    *
    * @throws {@link ClientError} `REFUSED` with response code 17 if the topic does not exist;
-   *   `NO_NAME_SERVER` if no name server responds.
+   *   `NO_NAME_SERVER` if no name server is reachable.
    */
   async route(topic: string): Promise<TopicRoute> {
     const { brokers, queues, ...route } = await this.nameServers.route(topic)
@@ -86,7 +86,7 @@ export class Admin {
    * leader are omitted.
    *
    * @throws {@link ClientError} `BAD_ARGUMENT` if the cluster is unknown; `NO_NAME_SERVER` if no
-   *   name server responds.
+   *   name server is reachable.
    */
   async leaders(cluster: string): Promise<string[]> {
     const groups = await this.nameServers.clusterBrokers(cluster)
@@ -99,7 +99,7 @@ export class Admin {
    *
    * @throws {@link ClientError} `NO_LEADER`, after all other groups were yielded, if a group has no
    *   leader for `timeoutMs` (default 15 s); `BAD_ARGUMENT` if the cluster is unknown;
-   *   `NO_NAME_SERVER` if no name server responds.
+   *   `NO_NAME_SERVER` if no name server is reachable.
    *
    * @example
    * ```ts
@@ -139,7 +139,7 @@ export class Admin {
   /**
    * Returns the addresses of all brokers of a cluster.
    * @throws {@link ClientError} `BAD_ARGUMENT` if the cluster is unknown; `NO_NAME_SERVER` if no
-   *   name server responds.
+   *   name server is reachable.
    */
   async addresses(cluster: string): Promise<string[]> {
     const groups = await this.nameServers.clusterBrokers(cluster)
@@ -149,7 +149,7 @@ export class Admin {
   /**
    * Returns the leader of each broker group of a topic, or any replica of a group without a leader.
    * @throws {@link ClientError} `REFUSED` with response code 17 if the topic does not exist;
-   *   `NO_NAME_SERVER` if no name server responds.
+   *   `NO_NAME_SERVER` if no name server is reachable.
    */
   async topicBrokers(topic: string): Promise<string[]> {
     const route = await this.route(topic)
@@ -197,7 +197,7 @@ export class Admin {
     const deadlineMs = clock.monotonicMs() + ADMIN_TIMEOUT_MS
     while ((await this.#instance.routes.refresh(topic)) === null) {
       if (clock.monotonicMs() >= deadlineMs) {
-        throw new ClientError('NO_ROUTE', `no name server knows the new topic ${topic} yet`)
+        throw new ClientError('NO_ROUTE', `no route exists for the new topic ${topic} yet`)
       }
       await pause(clock, KNOWN_POLL_MS)
     }

@@ -11,7 +11,7 @@ import type { MessageQueue } from '../cluster/queue.ts'
 import { anyAddress, type BrokerData, type TopicRoute } from '../cluster/route.ts'
 import { badArgument, ClientError } from '../errors.ts'
 import { type ReceivedMessage, readMessages } from '../message/received.ts'
-import { offsetByTime, queueEdge, queueFields } from '../read/offsets.ts'
+import { offsetByTime, queryBoundaryOffset, queueFields } from '../read/offsets.ts'
 import { type PullResult, pull } from '../read/pull.ts'
 import { getReports } from '../read/reports.ts'
 import { tagSubscription } from '../read/subscription.ts'
@@ -79,7 +79,7 @@ export class MessageAdmin {
    * Finds the message with an offset message id on registered brokers only, ignoring the address in
    * the id. Returns null if none has it.
    *
-   * @throws {@link ClientError} `NO_NAME_SERVER` if no name server responds; `REFUSED` if it
+   * @throws {@link ClientError} `NO_NAME_SERVER` if no name server is reachable; `REFUSED` if it
    *   rejects the request.
    */
   async atRegisteredBrokers(offsetMessageId: string): Promise<ReceivedMessage | null> {
@@ -91,7 +91,7 @@ export class MessageAdmin {
    * Returns the broker group that stores a message, or undefined if its store host belongs to no
    * registered group.
    *
-   * @throws {@link ClientError} `NO_NAME_SERVER` if no name server responds; `REFUSED` if it
+   * @throws {@link ClientError} `NO_NAME_SERVER` if no name server is reachable; `REFUSED` if it
    *   rejects the request.
    */
   async keeper({ queue, storeHost }: ReceivedMessage): Promise<BrokerData | undefined> {
@@ -218,7 +218,7 @@ export class MessageAdmin {
    *   respond.
    */
   minOffset(queue: MessageQueue): Promise<number> {
-    return queueEdge(this.#instance, RequestCode.GET_MIN_OFFSET, queue)
+    return queryBoundaryOffset(this.#instance, RequestCode.GET_MIN_OFFSET, queue)
   }
 
   /**
@@ -229,7 +229,7 @@ export class MessageAdmin {
    *   respond.
    */
   maxOffset(queue: MessageQueue): Promise<number> {
-    return queueEdge(this.#instance, RequestCode.GET_MAX_OFFSET, queue)
+    return queryBoundaryOffset(this.#instance, RequestCode.GET_MAX_OFFSET, queue)
   }
 
   /**
@@ -295,12 +295,12 @@ export class MessageAdmin {
    * those of topics without a route.
    *
    * @throws {@link ClientError} `NO_ROUTE` with response code 17 if the topic does not exist;
-   *   `NO_NAME_SERVER` if no name server responds.
+   *   `NO_NAME_SERVER` if no name server is reachable.
    */
   async route(topic: string): Promise<TopicRoute> {
     const route = await this.#instance.routes.refresh(topic)
     if (route !== null) return route
-    throw new ClientError('NO_ROUTE', `no name server knows the topic ${topic}`, {
+    throw new ClientError('NO_ROUTE', `no route exists for the topic ${topic}`, {
       responseCode: ResponseCode.TOPIC_NOT_EXIST
     })
   }

@@ -49,7 +49,7 @@ export class NameServerAdmin {
 
   /**
    * GET_ROUTEINFO_BY_TOPIC (105).
-   * @throws {@link ClientError} `NO_NAME_SERVER` if no name server responds; `REFUSED` if it
+   * @throws {@link ClientError} `NO_NAME_SERVER` if no name server is reachable; `REFUSED` if it
    *   rejects the request.
    */
   async route(topic: string): Promise<TopicRoute> {
@@ -62,7 +62,7 @@ export class NameServerAdmin {
 
   /**
    * GET_BROKER_CLUSTER_INFO (106) of this name server, or of any one.
-   * @throws {@link ClientError} `NO_NAME_SERVER` if no name server responds, or `CONNECTION` or
+   * @throws {@link ClientError} `NO_NAME_SERVER` if no name server is reachable, or `CONNECTION` or
    *   `TIMEOUT` if the specified one does not; `REFUSED` if it rejects the request.
    */
   async clusters(nameServer: string | null = null): Promise<Clusters> {
@@ -103,7 +103,7 @@ export class NameServerAdmin {
 
   /**
    * GET_ALL_TOPIC_LIST_FROM_NAMESERVER (206).
-   * @throws {@link ClientError} `NO_NAME_SERVER` if no name server responds; `REFUSED` if it
+   * @throws {@link ClientError} `NO_NAME_SERVER` if no name server is reachable; `REFUSED` if it
    *   rejects the request.
    */
   async topics(): Promise<readonly string[]> {
@@ -112,7 +112,7 @@ export class NameServerAdmin {
 
   /**
    * GET_TOPICS_BY_CLUSTER (224).
-   * @throws {@link ClientError} `NO_NAME_SERVER` if no name server responds; `REFUSED` if it
+   * @throws {@link ClientError} `NO_NAME_SERVER` if no name server is reachable; `REFUSED` if it
    *   rejects the request.
    */
   async topicsOfCluster(cluster: string): Promise<readonly string[]> {
@@ -121,7 +121,7 @@ export class NameServerAdmin {
 
   /**
    * GET_KV_CONFIG (101). Resolves to null if there is no such entry.
-   * @throws {@link ClientError} `NO_NAME_SERVER` if no name server responds; `REFUSED` if it
+   * @throws {@link ClientError} `NO_NAME_SERVER` if no name server is reachable; `REFUSED` if it
    *   rejects the request.
    */
   async kv(namespace: string, key: string): Promise<string | null> {
@@ -139,7 +139,7 @@ export class NameServerAdmin {
 
   /**
    * GET_KVLIST_BY_NAMESPACE (219).
-   * @throws {@link ClientError} `NO_NAME_SERVER` if no name server responds; `REFUSED` if it
+   * @throws {@link ClientError} `NO_NAME_SERVER` if no name server is reachable; `REFUSED` if it
    *   rejects the request.
    */
   async kvList(namespace: string): Promise<ReadonlyMap<string, string>> {

@@ -32,7 +32,7 @@ export class Rebalancer {
   readonly #every: Timer
   readonly #subscriptionCheck: SubscriptionCheck
   #running: Promise<void> | null = null
-  #again: boolean = false
+  #isPending: boolean = false
   #retry: Timer | null = null
   /** Number of consecutive rounds that left a topic unassigned. */
   #unfinished = 0
@@ -49,7 +49,7 @@ export class Rebalancer {
   run(): Promise<void> {
     if (this.#stopped) return Promise.resolve()
     if (this.#running !== null) {
-      this.#again = true
+      this.#isPending = true
       return this.#running
     }
     this.#running = this.#round()
@@ -61,8 +61,8 @@ export class Rebalancer {
       )
       .finally(() => {
         this.#running = null
-        if (!this.#again) return
-        this.#again = false
+        if (!this.#isPending) return
+        this.#isPending = false
         void this.run()
       })
     return this.#running

@@ -53,7 +53,7 @@ export class NameServers {
     const hint = isReset && !this.#hasResponded ? ': does it require TLS?' : ''
     throw new ClientError(
       'NO_NAME_SERVER',
-      `no name server responds (${where}): ${reason}${hint}`,
+      `no name server is reachable (${where}): ${reason}${hint}`,
       {
         cause: last
       }

@@ -73,7 +73,7 @@ export class RouteCache {
 
   /**
    * Returns the cached route, else queries a name server. Resolves to null if the topic does not
-   * exist. Rejects if no name server responds.
+   * exist. Rejects if no name server is reachable.
    */
   async get(topic: string): Promise<TopicRoute | null> {
     return this.known(topic) ?? (await this.refresh(topic))

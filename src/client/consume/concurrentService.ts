@@ -140,7 +140,7 @@ export class ConcurrentService implements ConsumeService {
     this.#enter(queue)
     void deferMessage(this.#group, this.#sender, message, waitMs).then(isKept => {
       if (isKept) this.#finish(queue, [message])
-      else this.#again(queue, [message])
+      else this.#consumeLater(queue, [message])
       this.#deferring--
       this.#leave(queue)
     })
@@ -185,7 +185,7 @@ export class ConcurrentService implements ConsumeService {
     if (!this.#group.options.clustering) finished.push(...failed)
     else if (failed.length > 0) {
       const kept = await this.#sendBack(failed, call, finished)
-      if (kept.length > 0) this.#again(queue, kept)
+      if (kept.length > 0) this.#consumeLater(queue, kept)
     }
     this.#finish(queue, finished)
   }
@@ -206,7 +206,7 @@ export class ConcurrentService implements ConsumeService {
     return kept
   }
 
-  #again(queue: ProcessQueue, messages: readonly ReceivedMessage[]): void {
+  #consumeLater(queue: ProcessQueue, messages: readonly ReceivedMessage[]): void {
     this.#group.instance.platform.clock.after(LOCAL_RETRY_MS, () => this.#putBack(queue, messages))
   }
 

@@ -21,7 +21,7 @@ import { checkFilter } from '../read/checkFilter.ts'
 import { LocalOffsetStore, RemoteOffsetStore } from '../read/offsets.ts'
 import { type Subscription, sqlSubscription, tagSubscription } from '../read/subscription.ts'
 import { Sender } from '../send/sender.ts'
-import { atMost } from '../sleeper.ts'
+import { withTimeout } from '../sleeper.ts'
 import { Tracer } from '../trace/tracer.ts'
 import { serveBrokerRequests } from './callbacks.ts'
 import { ConcurrentService } from './concurrentService.ts'
@@ -292,7 +292,7 @@ export class PushConsumer {
     const positioned = [...this.#loops.values()]
       .map(loop => loop.positioned)
       .concat(this.#keyed.positioned)
-    await atMost(clock, POSITIONED_WITHIN_MS, Promise.all(positioned))
+    await withTimeout(clock, POSITIONED_WITHIN_MS, Promise.all(positioned))
   }
 
   /**
@@ -369,7 +369,7 @@ export class PushConsumer {
     rateLimit?.interrupt()
     for (const loop of this.#loops.values()) loop.end()
     const idle = [...queues.values()].map(process => this.#service.idle(process))
-    await atMost(
+    await withTimeout(
       instance.platform.clock,
       options.closeTimeoutMs,
       Promise.all([...idle, ...this.#releasing.values()])
@@ -507,7 +507,11 @@ export class PushConsumer {
     const leaving = (async () => {
       // Commit early, so that members that do not wait for the lock start near the right offset.
       await offsets.persist()
-      await atMost(instance.platform.clock, options.closeTimeoutMs, this.#service.idle(process))
+      await withTimeout(
+        instance.platform.clock,
+        options.closeTimeoutMs,
+        this.#service.idle(process)
+      )
       process.drop()
       await offsets.persist(HANDOVER_WITHIN_MS)
       offsets.remove(process.queue)

@@ -12,7 +12,7 @@ import { asError, badArgument, isRejection } from '../errors.ts'
 import { encodeJson } from '../message/json.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 import { putReports } from '../read/reports.ts'
-import { atMost } from '../sleeper.ts'
+import { withTimeout } from '../sleeper.ts'
 
 /** Shortest time between two rounds of requests, ms. */
 const GAP_MS = 200
@@ -103,7 +103,7 @@ export class Reporter {
     this.#timer?.cancel()
     if (this.#timer === null) return
     const sent = this.#round.then(() => this.#send())
-    await atMost(this.#instance.platform.clock, CLOSE_WITHIN_MS, sent)
+    await withTimeout(this.#instance.platform.clock, CLOSE_WITHIN_MS, sent)
   }
 
   #add(call: Call, state: CallReport['state'], pauseMs: number): void {

@@ -29,9 +29,9 @@ export interface Compressor {
  * levels, and for zstd if Node.js lacks it.
  */
 export function compressorOf(kind: 'zlib' | 'zstd', level: number): Compressor {
-  const [least, most] = kind === 'zlib' ? [0, 9] : [1, 22]
-  if (!Number.isInteger(level) || level < least || level > most) {
-    throw badArgument(`compressLevel of ${kind} must be ${least} to ${most}, not ${level}`)
+  const [min, max] = kind === 'zlib' ? [0, 9] : [1, 22]
+  if (!Number.isInteger(level) || level < min || level > max) {
+    throw badArgument(`compressLevel of ${kind} must be ${min} to ${max}, not ${level}`)
   }
   if (kind === 'zlib') {
     return {

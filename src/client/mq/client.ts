@@ -352,7 +352,7 @@ export class Client {
     const { group } = options
     if (this.#transactionGroups.has(group))
       throw badArgument(
-        `the group ${group} has a check already: call transactional() once for each topic when the program starts, with a group for each`
+        `the group ${group} already has a check: call transactional() once for each topic when the program starts, with a group for each`
       )
     const sender = new TransactionalSender(this.#producer, this.#options, topic, check, options)
     this.#transactionGroups.add(group)

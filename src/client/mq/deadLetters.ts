@@ -19,7 +19,7 @@ import { retryCopy } from '../consume/sendBack.ts'
 import { badArgument, isRejection } from '../errors.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 import type { ResolvedOptions } from '../options.ts'
-import { commitOffset, queryOffset, queueEdge } from '../read/offsets.ts'
+import { commitOffset, queryBoundaryOffset, queryOffset } from '../read/offsets.ts'
 import { pull } from '../read/pull.ts'
 import { tagSubscription } from '../read/subscription.ts'
 import { roundRobin, Sender } from '../send/sender.ts'
@@ -180,10 +180,10 @@ export class DeadLetters {
     if (route === null) await this.#checkExists(group)
     const subscription = tagSubscription(topic, '*', 0)
     for (const queue of route === null ? [] : subscribeQueues(route)) {
-      const oldest = await this.#edge(RequestCode.GET_MIN_OFFSET, queue)
+      const oldest = await this.#boundaryOffset(RequestCode.GET_MIN_OFFSET, queue)
       const settled = await this.#settledOf(group, queue, oldest)
       let offset = all ? oldest : settled.before
-      const end = await this.#edge(RequestCode.GET_MAX_OFFSET, queue)
+      const end = await this.#boundaryOffset(RequestCode.GET_MAX_OFFSET, queue)
       while (offset < end) {
         const result = await this.#withRetries(queue, () =>
           pull(this.#instance, {
@@ -232,18 +232,18 @@ export class DeadLetters {
       message: plain!,
       reason: message.properties.get(DEAD_LETTER_REASON) ?? null,
       stack: message.properties.get(FAILURE_STACK) ?? null,
-      sendAgain: () => this.#sendAgain(group, message),
-      discard: () => this.#settle(group, message)
+      sendAgain: () => this.#resend(group, message),
+      discard: () => this.#commitResent(group, message)
     }
   }
 
-  async #sendAgain(group: string, message: ReceivedMessage): Promise<void> {
+  async #resend(group: string, message: ReceivedMessage): Promise<void> {
     await resend(this.#instance, this.#sender, { group, message, body: null })
-    await this.#settle(group, message)
+    await this.#commitResent(group, message)
   }
 
   /** Commits the offset up to which all of the group's dead letters are resolved. */
-  async #settle(group: string, { queue, queueOffset }: ReceivedMessage): Promise<void> {
+  async #commitResent(group: string, { queue, queueOffset }: ReceivedMessage): Promise<void> {
     const settled = this.#settled.get(queueKey(queue))!
     if (queueOffset < settled.before) return
     settled.ahead.add(queueOffset)
@@ -262,11 +262,11 @@ export class DeadLetters {
     return known
   }
 
-  #edge(
+  #boundaryOffset(
     code: typeof RequestCode.GET_MAX_OFFSET | typeof RequestCode.GET_MIN_OFFSET,
     queue: MessageQueue
   ): Promise<number> {
-    return this.#withRetries(queue, () => queueEdge(this.#instance, code, queue))
+    return this.#withRetries(queue, () => queryBoundaryOffset(this.#instance, code, queue))
   }
 
   #withRetries<T>(queue: MessageQueue, run: () => Promise<T>): Promise<T> {

@@ -7,7 +7,7 @@ import type { Slots } from '../consume/slots.ts'
 import type { PoppedMessage } from '../read/pop.ts'
 import { accepts } from '../read/subscription.ts'
 import type { Sender } from '../send/sender.ts'
-import { atMost } from '../sleeper.ts'
+import { withTimeout } from '../sleeper.ts'
 import type { PopDelivery } from './ackBatcher.ts'
 import { type KeyBatch, keyBatchesOf } from './keyBatch.ts'
 import { type LeaseHolder, PopLeases } from './popLeases.ts'
@@ -142,14 +142,14 @@ export class KeyService {
     const { clock } = instance.platform
     this.#isStopped = true
     this.#wake()
-    await atMost(clock, options.closeTimeoutMs, Promise.all(this.#keyBatches.values()))
+    await withTimeout(clock, options.closeTimeoutMs, Promise.all(this.#keyBatches.values()))
     this.#leases.close()
     for (const keyBatch of this.#keyBatches.keys()) {
       if (!keyBatch.isLost) this.#release(keyBatch, 0)
       keyBatch.lose()
     }
     const settled = popsEnded.then(() => this.#leases.flush())
-    await atMost(clock, CLOSE_WITHIN_MS, settled)
+    await withTimeout(clock, CLOSE_WITHIN_MS, settled)
   }
 
   async #work(keyBatch: KeyBatch): Promise<void> {

@@ -68,9 +68,9 @@ export class PopLoop {
       if (isThrottled && permits === 0) continue
       // An idle member would waste permits. It polls for a single message instead, which it may
       // have to release.
-      const most = hasRate ? Math.max(1, permits) : desired
+      const max = hasRate ? Math.max(1, permits) : desired
       // For the same attempt id, the broker resends a lost response, up to the requested size.
-      size = attemptId === null ? most : Math.max(size, most)
+      size = attemptId === null ? max : Math.max(size, max)
       attemptId ??= random.bytes(12).toString('hex')
       try {
         if (!this.#isPositioned) await this.#positionByTime()

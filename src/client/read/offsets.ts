@@ -304,16 +304,16 @@ export async function commitOffset(
  * Time limit of requests for minimum, maximum and by-time offsets, ms. All three go to the leader,
  * and to a slave only while its master is down.
  */
-const EDGE_CALL_TIMEOUT_MS = 6_000
+const OFFSET_QUERY_TIMEOUT_MS = 6_000
 
-export async function queueEdge(
+export async function queryBoundaryOffset(
   instance: ClientInstance,
   code: typeof RequestCode.GET_MAX_OFFSET | typeof RequestCode.GET_MIN_OFFSET,
   queue: MessageQueue
 ): Promise<number> {
   const address = await instance.replica(queue.topic, queue.brokerName, queue.queueId)
   const response = await instance.caller.request(address, code, queueFields(queue), {
-    timeoutMs: EDGE_CALL_TIMEOUT_MS
+    timeoutMs: OFFSET_QUERY_TIMEOUT_MS
   })
   return numberField(address, response, 'offset')
 }
@@ -329,7 +329,7 @@ export async function offsetByTime(
     address,
     RequestCode.SEARCH_OFFSET_BY_TIMESTAMP,
     { ...queueFields(queue), timestamp: timestampMs },
-    { timeoutMs: EDGE_CALL_TIMEOUT_MS }
+    { timeoutMs: OFFSET_QUERY_TIMEOUT_MS }
   )
   return numberField(address, response, 'offset')
 }

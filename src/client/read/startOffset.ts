@@ -2,7 +2,7 @@ import { RETRY_PREFIX, RequestCode } from '../../protocol/index.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import type { ConsumeFrom } from '../consume/consumerOptions.ts'
-import { offsetByTime, queueEdge } from './offsets.ts'
+import { offsetByTime, queryBoundaryOffset } from './offsets.ts'
 
 /** Returns the offset at which a group starts in a queue where it has no committed offset. */
 export async function startOffset(
@@ -12,6 +12,7 @@ export async function startOffset(
 ): Promise<number> {
   const isRetry = queue.topic.startsWith(RETRY_PREFIX)
   if (from === 'first' || (from === 'last' && isRetry)) return 0
-  if (from === 'last' || isRetry) return queueEdge(instance, RequestCode.GET_MAX_OFFSET, queue)
+  if (from === 'last' || isRetry)
+    return queryBoundaryOffset(instance, RequestCode.GET_MAX_OFFSET, queue)
   return offsetByTime(instance, queue, from.timestampMs)
 }

@@ -12,7 +12,8 @@ export function checkBatch(messages: readonly PreparedMessage[], bytesMax: numbe
   for (const message of messages) {
     if (message.topic !== first.topic) throw badArgument('a batch has messages of one topic only')
     if (message.delayed) throw badArgument('a batch cannot have delayed messages')
-    if (message.topic.startsWith('%RETRY%')) throw badArgument('a retry topic takes no batches')
+    if (message.topic.startsWith('%RETRY%'))
+      throw badArgument('a retry topic does not accept batches')
   }
   const bytes = batchBytes(messages)
   if (bytes > bytesMax)
@@ -90,7 +91,7 @@ export function* splitBatch(
   let batch: Message[] = []
   let bytes = 0
   for (const message of messages) {
-    const more = entryBytesAtMost(message)
+    const more = maxEntryBytes(message)
     const fits = bytes + more <= limit && batch[0]?.topic === message.topic
     if (batch.length > 0 && !fits) {
       yield batch
@@ -103,7 +104,7 @@ export function* splitBatch(
   if (batch.length > 0) yield batch
 }
 
-function entryBytesAtMost(message: Message): number {
+function maxEntryBytes(message: Message): number {
   const { body, keys = [], tag, shardingKey = '', properties = {} } = message
   const bodyBytes = encodeBody(body).length
   const texts = [...(typeof keys === 'string' ? [keys] : keys), tag ?? '', shardingKey]

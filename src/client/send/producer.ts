@@ -63,8 +63,8 @@ export class Producer {
   /** Groups of this producer and its guests, for heartbeats. */
   readonly #groups: string[]
   /** Producers that use this one's connections. */
-  readonly #guests: Producer[] = []
-  readonly #isGuest: boolean
+  readonly #attached: Producer[] = []
+  readonly #isAttached: boolean
   #state: 'new' | 'started' | 'closed' = 'new'
 
   /**
@@ -77,7 +77,7 @@ export class Producer {
     this.#options = resolveProducerOptions(options)
     this.#inFlight = new SendsInFlight(this.#options)
     const resolved = resolveOptions(options)
-    this.#isGuest = host !== undefined
+    this.#isAttached = host !== undefined
     if (host === undefined) {
       this.#groups = [this.#options.group]
       const membership = { producerGroups: this.#groups, consumer: null }
@@ -87,7 +87,7 @@ export class Producer {
       this.#groups = host.#groups
       this.#instance = host.#instance
       this.#requests = host.#requests
-      host.#addGuest(this)
+      host.#attach(this)
     }
     const { trace, binaryHeaders } = resolved
     this.#tracer =
@@ -392,10 +392,10 @@ export class Producer {
     if (this.#state === 'closed') return
     this.#state = 'closed'
     for (const batcher of this.#batchers.values()) batcher.flush()
-    await Promise.all([this.#inFlight.idle(), ...this.#guests.map(guest => guest.close())])
+    await Promise.all([this.#inFlight.idle(), ...this.#attached.map(attached => attached.close())])
     await this.#tracer?.close()
     this.#sender.close()
-    if (this.#isGuest) return
+    if (this.#isAttached) return
     this.#requests.close()
     await this.#instance.close()
   }
@@ -452,9 +452,9 @@ export class Producer {
     })
   }
 
-  #addGuest(guest: Producer): void {
-    const { group } = guest.#options
-    this.#guests.push(guest)
+  #attach(attached: Producer): void {
+    const { group } = attached.#options
+    this.#attached.push(attached)
     if (!this.#groups.includes(group)) this.#groups.push(group)
     this.#instance.heartbeatAll()
   }

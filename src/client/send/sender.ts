@@ -54,7 +54,7 @@ export class Sender {
     new WeakMap<TopicRoute, readonly MessageQueue[]>()
   ] as const
   readonly #watch: Timer
-  readonly #surroundings: AttemptContext
+  readonly #context: AttemptContext
   /**
    * Number of sends waiting for a route. Later sends take the same path, so that they do not
    * overtake them.
@@ -64,7 +64,7 @@ export class Sender {
   constructor(instance: ClientInstance, options: SenderOptions) {
     this.#instance = instance
     this.#options = options
-    this.#surroundings = { ...options, instance, flights: this.#flights }
+    this.#context = { ...options, instance, flights: this.#flights }
     this.#watch = instance.platform.clock.every(WATCH_INTERVAL_MS, () => this.#watchSlow())
     instance.routes.onChange(route => this.#leaveOldLeaders(route))
   }
@@ -150,7 +150,7 @@ export class Sender {
       route = await routes.refresh(topic)
     if (route === null) route = await this.#templateRoute(topic)
     if (route === null) {
-      throw new ClientError('NO_ROUTE', `no name server knows the topic ${topic}`, {
+      throw new ClientError('NO_ROUTE', `no route exists for the topic ${topic}`, {
         responseCode: ResponseCode.TOPIC_NOT_EXIST
       })
     }
@@ -172,7 +172,7 @@ export class Sender {
     return queues
   }
 
-  /** Refreshes the route. If no name server responds, the cached one is kept. */
+  /** Refreshes the route. If no name server is reachable, the cached one is kept. */
   async #refresh(topic: string): Promise<void> {
     const { routes } = this.#instance
     const route = await routes.refresh(topic).catch(() => routes.known(topic))
@@ -210,7 +210,7 @@ export class Sender {
     timeoutMs: number
   ): Promise<SendResult> {
     return new Promise((resolve, reject) => {
-      const flight = new SendAttempt(this.#surroundings, parts, queue, address, resolve, reject)
+      const flight = new SendAttempt(this.#context, parts, queue, address, resolve, reject)
       const command = sendCommand(parts, this.#options, queue)
       this.#flights.add(flight)
       try {
@@ -266,11 +266,11 @@ export function roundRobin(start: number, faults: LatencyFaults | null = null): 
   let next = start
   const oneOf = (
     queues: readonly MessageQueue[],
-    isGood: (brokerName: string) => boolean
+    isAvailable: (brokerName: string) => boolean
   ): MessageQueue | null => {
     for (let tried = 0; tried < queues.length; tried++) {
       const queue = queues[next++ % queues.length]!
-      if (isGood(queue.brokerName)) return queue
+      if (isAvailable(queue.brokerName)) return queue
     }
     return null
   }

@@ -27,7 +27,7 @@ const END_TIMEOUT_MS = 3_000
 /** Remark of `EndTransactionProcessor` for a half message that no longer exists. */
 const NOT_FOUND = /^Find prepared transaction message failed/
 /** Pause between attempts to start, ms. */
-const ATTEND_PAUSE_MS = 1_000
+const START_RETRY_MS = 1_000
 /** Maximum number of concurrent check-backs. The broker repeats any that are dropped. */
 const CHECKS_MAX = 1_000
 
@@ -151,7 +151,7 @@ export class TransactionProducer extends Producer {
       } catch (error) {
         if (this.closed) return
         if (!(error instanceof ClientError) || !error.retryable) throw error
-        await pause(this.instance.platform.clock, ATTEND_PAUSE_MS)
+        await pause(this.instance.platform.clock, START_RETRY_MS)
       }
     }
   }

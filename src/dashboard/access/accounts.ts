@@ -80,7 +80,7 @@ export class ConsoleAccounts {
     return this.#logins.run(network, async () => {
       const account = await this.find(name)
       const secret = account?.secret ?? DUMMY_HASH
-      if (await this.#checks.run(() => isRight(password, secret))) return account
+      if (await this.#checks.run(() => verifyPassword(password, secret))) return account
       await pause(this.#clock, LOGIN_DELAY_MS)
       return null
     })
@@ -97,7 +97,7 @@ function networkOf(input: string): string {
   return [...head, ...zeros, ...tail].slice(0, NETWORK_GROUPS).join(':')
 }
 
-function isRight(password: string, secret: string): Promise<boolean> {
+function verifyPassword(password: string, secret: string): Promise<boolean> {
   if (IS_HASH.test(secret)) return compare(password, secret)
   if (secret === NO_PASSWORD) return Promise.resolve(false)
   const [input, expected] = [password, secret].map(text =>

@@ -89,7 +89,7 @@ export const addMember = action({
   effect: async ({ broker, node }, { source, translate }) => {
     const status = await raftOf(source, broker)
     if (status.members.some(({ id, role }) => id === node && role === 'voter'))
-      throw new TextError('{0} is a member already', [node])
+      throw new TextError('{0} is already a member', [node])
     const voters = status.members.filter(({ role }) => role === 'voter').length + 1
     return [translate('{0} replicates the log, then becomes a voter.', node), majorityText(voters)]
 

@@ -1,5 +1,5 @@
 import { type ClientConnection, type MessageQueue, queueKey } from '../../client/index.ts'
-import { atMostAwake } from '../../platform/index.ts'
+import { withUptimeTimeout } from '../../platform/index.ts'
 import { ConsumerRunningInfo } from '../../protocol/index.ts'
 import type { ClusterSource } from '../source.ts'
 
@@ -43,7 +43,7 @@ export async function ownersOf(
     for (const [queue] of info?.mqTable ?? []) owners.add(clientId, queue)
     for (const [queue] of info?.mqPopTable ?? []) owners.add(clientId, queue)
   })
-  await atMostAwake(source.clock, TIMEOUT_MS, Promise.all(requests))
+  await withUptimeTimeout(source.clock, TIMEOUT_MS, Promise.all(requests))
   return owners
 }
 

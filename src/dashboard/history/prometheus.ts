@@ -97,12 +97,13 @@ export class Prometheus implements TimeSeriesSource {
   ): Promise<Extract<z.output<typeof response>, { status: 'success' }>['data']['result']> {
     const url = new URL(`api/v1/${call}`, this.#url)
     for (const [name, value] of Object.entries(fields)) url.searchParams.set(name, String(value))
-    const got = await fetchJson(url, TIMEOUT_MS).then(
+    const fetched = await fetchJson(url, TIMEOUT_MS).then(
       json => response.parse(json),
       (error: unknown) => ({ status: 'error' as const, error: reasonOf(error) })
     )
-    if (got.status === 'error') throw new Error(`Prometheus at ${this.#url.host}: ${got.error}`)
-    return got.data.result
+    if (fetched.status === 'error')
+      throw new Error(`Prometheus at ${this.#url.host}: ${fetched.error}`)
+    return fetched.data.result
   }
 }
 

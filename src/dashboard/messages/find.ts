@@ -67,9 +67,9 @@ async function loadFound(source: ClusterSource, query: PageQuery): Promise<Found
   for (const id of ids) {
     const message = await messageOrNull(source, id)
     if (message === null) continue
-    const keeper = await source.admin.messages.keeper(message)
-    const { topic, groups } = await groupStatesOf(source, message, keeper)
-    rows.push({ ...rowOf(message, reader), broker: keeper?.brokerName ?? '', topic, groups })
+    const owningBroker = await source.admin.messages.keeper(message)
+    const { topic, groups } = await groupStatesOf(source, message, owningBroker)
+    rows.push({ ...rowOf(message, reader), broker: owningBroker?.brokerName ?? '', topic, groups })
   }
   return { rows, hasMore: hasMore || messages.length > ROWS_MAX, next, failures, nowMs }
 }

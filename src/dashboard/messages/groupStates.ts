@@ -115,23 +115,23 @@ const EMPTY_STATE = {
   remedies: []
 }
 
-/** `keeper` is the broker group that stores the message. */
+/** `owningBroker` is the broker group that stores the message. */
 export async function groupStatesOf(
   source: ClusterSource,
   message: ReceivedMessage,
-  keeper: BrokerData | undefined
+  owningBroker: BrokerData | undefined
 ): Promise<GroupStates> {
   const { admin } = source
-  if (keeper === undefined || leaderAddress(keeper) === null)
-    return await byOffsets(source, message, keeper)
+  if (owningBroker === undefined || leaderAddress(owningBroker) === null)
+    return await byOffsets(source, message, owningBroker)
   let found: ClusterTrack
   try {
-    const { brokerName } = keeper
+    const { brokerName } = owningBroker
     found = await trackMessage(admin, { brokerName, offset: message.commitLogOffset })
   } catch (error) {
     // The broker does not support the request, or has just lost its leader.
     if (!(error instanceof ClientError)) throw error
-    return await byOffsets(source, message, keeper)
+    return await byOffsets(source, message, owningBroker)
   }
   const { topic, uniqueKey, moreGroups, isComplete } = found
   // Reports only supplement the log.
@@ -264,10 +264,10 @@ function kindOf(copy: LocatedCopy): Event['kind'] {
 async function byOffsets(
   { admin }: ClusterSource,
   { topic, queue, queueOffset, storeTimestamp }: ReceivedMessage,
-  keeper: BrokerData | undefined
+  owningBroker: BrokerData | undefined
 ): Promise<GroupStates> {
   const none = { topic, groups: [], moreGroups: 0, events: [], isComplete: false }
-  const address = anyAddress(keeper)
+  const address = anyAddress(owningBroker)
   if (address === null) return none
   const groupStateOf = async (name: string): Promise<GroupState> => {
     if (queue.topic === dlqTopic(name))

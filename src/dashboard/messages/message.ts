@@ -47,11 +47,11 @@ export async function loadMessage(source: ClusterSource, query: PageQuery): Prom
   const { bytes, problem } = source.schemas.reader().read(message)
   const form = query.of('as')
   const isRaw = form === 'text' || form === 'hex'
-  const keeper = await source.admin.messages.keeper(message)
+  const owningBroker = await source.admin.messages.keeper(message)
   return {
     id: message.offsetMessageId,
     uniqueId: message.messageId,
-    queue: { ...message.queue, brokerName: keeper?.brokerName ?? '' },
+    queue: { ...message.queue, brokerName: owningBroker?.brokerName ?? '' },
     offset: message.queueOffset,
     properties: [...message.properties],
     bytes: message.body.length,
@@ -62,7 +62,7 @@ export async function loadMessage(source: ClusterSource, query: PageQuery): Prom
     storeMs: message.storeTimestamp,
     storeHost: message.storeHost,
     retries: message.reconsumeTimes,
-    ...(await groupStatesOf(source, message, keeper)),
+    ...(await groupStatesOf(source, message, owningBroker)),
     nowMs: source.clock.wallMs(),
     ...traced
   }

@@ -45,7 +45,7 @@ function tailLink({ isTopicKnown }: Messages, { translate, query, to }: View): H
 function messagesBody({ isTopicKnown, rows, olderMs, topics }: Messages, view: View): Html {
   const { translate, query } = view
   const topic = query.of('topic')
-  const isAsked = topic.trim() !== '' || query.of('key').trim() !== ''
+  const hasQuery = topic.trim() !== '' || query.of('key').trim() !== ''
   return html`<form class="search many" role="search">
 <input name="topic" list="topics" value="${topic}" placeholder="${translate('Topic')}" aria-label="${translate('Topic')}">
 <datalist id="topics">${topics.map(name => html`<option value="${name}"></option>`)}</datalist>
@@ -53,6 +53,6 @@ function messagesBody({ isTopicKnown, rows, olderMs, topics }: Messages, view: V
 <button>${translate('Search')}</button>
 ${moreFilters(view)}
 </form>
-${!isAsked ? '' : isTopicKnown ? table(view, messageColumns(view), rows, 'No messages found.') : html`<p class="empty">${translate('No topic {0}', topic)}</p>`}
+${!hasQuery ? '' : isTopicKnown ? table(view, messageColumns(view), rows, 'No messages found.') : html`<p class="empty">${translate('No topic {0}', topic)}</p>`}
 ${olderLink(view, olderMs, Object.keys(MESSAGES_FIELDS))}`
 }

@@ -22,8 +22,8 @@ interface Found {
 
 async function found(source: ClusterSource, id: string): Promise<Found> {
   const message = await messageById(source, id)
-  const keeper = await source.admin.messages.keeper(message)
-  return { ...(await groupStatesOf(source, message, keeper)), uniqueId: message.messageId }
+  const owningBroker = await source.admin.messages.keeper(message)
+  return { ...(await groupStatesOf(source, message, owningBroker)), uniqueId: message.messageId }
 }
 
 /** Rejects if the action does not apply to the group's state. */

@@ -145,11 +145,11 @@ async function pageOf(call: ReadCall): Promise<object> {
 export function roundRobinCounts(sizes: readonly number[], count: number): number[] {
   const taken = (rounds: number): number =>
     sizes.reduce((sum, size) => sum + Math.min(size, rounds), 0)
-  let [rounds, most] = [0, Math.max(0, ...sizes)]
-  while (rounds < most) {
-    const middle = Math.ceil((rounds + most) / 2)
+  let [rounds, max] = [0, Math.max(0, ...sizes)]
+  while (rounds < max) {
+    const middle = Math.ceil((rounds + max) / 2)
     if (taken(middle) <= count) rounds = middle
-    else most = middle - 1
+    else max = middle - 1
   }
   let left = count - taken(rounds)
   return sizes.map(size => {

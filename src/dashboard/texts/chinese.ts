@@ -116,7 +116,7 @@ export const CHINESE = {
   Priority: '优先级',
   'The member with the highest priority above 0 is the preferred leader':
     '大于 0 的最高优先级成员优先担任 Leader',
-  '{0} is a member already': '{0} 已经是成员',
+  '{0} is already a member': '{0} 已经是成员',
   '{0} is not a member': '{0} 不是成员',
   '{0} replicates the log, then becomes a voter.': '{0} 将先同步日志，然后参与投票。',
   'The group then has {0} voters and tolerates the loss of {1}.':

@@ -75,7 +75,7 @@ export const topicResponse = z.object({
 })
 export type Topic = z.output<typeof topicResponse>
 
-/** Rejects with NotFoundError if no name server knows the topic. */
+/** Rejects with NotFoundError if no route exists for the topic. */
 export async function loadTopic(source: ClusterSource, query: PageQuery): Promise<Topic> {
   const name = query.of('topic')
   const { admin } = source
@@ -118,7 +118,7 @@ export function topicPath({ topic }: { readonly topic: string }): string {
   return `/topics/${encodeURIComponent(topic)}`
 }
 
-/** Rejects with NotFoundError if no name server knows the topic. */
+/** Rejects with NotFoundError if no route exists for the topic. */
 export async function routeOf({ admin }: ClusterSource, topic: string): Promise<TopicRoute> {
   const route = await admin.route(topic).catch((error: unknown) => {
     if (isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) return null

@@ -40,7 +40,7 @@ export interface ImportSource {
 
 export interface ImportPlan {
   readonly settings: SourceSettings
-  readonly survey: LogScan
+  readonly scan: LogScan
   /** Bytes beyond the end of the log that the queues refer to. */
   readonly missingBytes: number
 }
@@ -66,17 +66,17 @@ export async function planImport(source: ImportSource): Promise<ImportPlan> {
   const { disk } = source.platform
   const settings = await readSettings(disk, source.root)
   const log = await SourceLog.open(disk, source.root, source.logDirectory)
-  const survey = await scanLog(log, settings, bytes =>
+  const scan = await scanLog(log, settings, bytes =>
     source.progress('reading', percentOf(bytes, log.bytes))
   )
-  const end = Math.max(survey.endPosition, log.lastPosition)
+  const end = Math.max(scan.endPosition, log.lastPosition)
   const missingBytes = Math.max(0, settings.queuedTo - end)
   // After a power loss, the end of the log may be missing.
   if (missingBytes > 0 && !settings.wasAborted)
     throw new SourceError(
       `the log ends at ${end}, but the queues have messages up to ${settings.queuedTo}: specify all directories of the log with -l`
     )
-  return { settings, survey, missingBytes }
+  return { settings, scan, missingBytes }
 }
 
 /**
@@ -89,7 +89,7 @@ export async function importStore(options: ImportOptions): Promise<void> {
   await mustBeNew(disk, directory)
   await disk.makeDirectory(directory)
   const { freeBytes } = await disk.space(directory)
-  const neededBytes = options.plan.survey.bytes * SPACE_FACTOR
+  const neededBytes = options.plan.scan.bytes * SPACE_FACTOR
   if (freeBytes < neededBytes)
     throw new SourceError(
       `${directory} needs ${Math.ceil(neededBytes / MIB)} MiB, but only ${Math.floor(freeBytes / MIB)} MiB are free`
@@ -120,12 +120,12 @@ export async function importStore(options: ImportOptions): Promise<void> {
 
 async function* entriesOf(options: ImportOptions): AsyncGenerator<DatedProposal> {
   const { segmentBytes, plan } = options
-  const { survey } = plan
+  const { scan } = plan
   const bytesMax = Math.min(BATCH_BYTES_TARGET, entryBytesMax(segmentBytes))
   const begins = queueBegins(plan)
-  yield* commandEntries(settingsCommands(plan, begins), survey.firstTimeMs, bytesMax)
+  yield* commandEntries(settingsCommands(plan, begins), scan.firstTimeMs, bytesMax)
   yield* messageEntries(options, bytesMax)
-  yield* commandEntries(progressCommands(plan, begins), survey.lastTimeMs, bytesMax)
+  yield* commandEntries(progressCommands(plan, begins), scan.lastTimeMs, bytesMax)
 }
 
 /** Start offsets above 0, by topic and queue id. */
@@ -135,7 +135,7 @@ type QueueBegins = ReadonlyMap<string, ReadonlyMap<number, number>>
  * Includes queues whose messages were all deleted: their next message must not get an offset that
  * consumers have passed.
  */
-function queueBegins({ settings, survey }: ImportPlan): QueueBegins {
+function queueBegins({ settings, scan }: ImportPlan): QueueBegins {
   const begins = new Map<string, Map<number, number>>()
   const consumed = new Map<string, Map<number, number>>()
   for (const { topic, queueId, offset } of settings.offsets) {
@@ -147,18 +147,15 @@ function queueBegins({ settings, survey }: ImportPlan): QueueBegins {
     if (isOwnTopic(topic)) continue
     const ends = new Map(consumed.get(topic))
     for (const [queueId, end] of settings.queueEnds.get(topic) ?? []) ends.set(queueId, end)
-    for (const [queueId, { first }] of survey.queues.get(topic) ?? []) ends.set(queueId, first)
+    for (const [queueId, { first }] of scan.queues.get(topic) ?? []) ends.set(queueId, first)
     for (const [queueId, offset] of ends) if (offset === 0) ends.delete(queueId)
     if (ends.size > 0) begins.set(topic, ends)
   }
   return begins
 }
 
-function* settingsCommands(
-  { settings, survey }: ImportPlan,
-  begins: QueueBegins
-): Iterable<Command> {
-  if (survey.hasLightQueues) yield { type: 'beginLight' }
+function* settingsCommands({ settings, scan }: ImportPlan, begins: QueueBegins): Iterable<Command> {
+  if (scan.hasLightQueues) yield { type: 'beginLight' }
   for (const topic of settings.topics.values())
     if (!isOwnTopic(topic.topicName)) yield { type: 'putTopic', topic }
   for (const group of settings.groups) yield { type: 'putGroup', group }
@@ -213,25 +210,25 @@ class MessageSelector {
   }
 
   takes(bytes: Buffer, message: StoredMessageView, byte: number): boolean {
-    const { survey } = this.#plan
+    const { scan } = this.#plan
     this.pair = NO_PAIR
     this.renewed = []
-    const dueMs = survey.timers.get(byte)
+    const dueMs = scan.timers.get(byte)
     if (dueMs !== undefined) {
       this.queueOffset = this.#timers++
       this.pair = propertyPair(MessageProperty.TIMER_DELIVER_MS, String(dueMs))
       return true
     }
-    if (survey.halves.has(byte)) {
+    if (scan.halves.has(byte)) {
       this.queueOffset = this.#halves++
       return true
     }
     const topic = bytes.toString('utf8', message.topicStart, message.topicEnd)
-    const queue = survey.queues.get(topic)?.get(message.queueId)
+    const queue = scan.queues.get(topic)?.get(message.queueId)
     this.queueOffset = message.queueOffset
     if (queue === undefined || byte < queue.sinceByte || message.queueOffset < queue.first)
       return false
-    if (survey.hasLightQueues) {
+    if (scan.hasLightQueues) {
       message.scanProperties()
       const placement = this.#light.assign(topic, message)
       this.pair = placement?.pair ?? NO_PAIR
@@ -241,11 +238,8 @@ class MessageSelector {
   }
 }
 
-function* progressCommands(
-  { settings, survey }: ImportPlan,
-  begins: QueueBegins
-): Iterable<Command> {
-  yield* offsetCommands(ownOffsets(settings.offsets, survey.popped))
+function* progressCommands({ settings, scan }: ImportPlan, begins: QueueBegins): Iterable<Command> {
+  yield* offsetCommands(ownOffsets(settings.offsets, scan.popped))
   const delayed = begins.get(SCHEDULE_TOPIC)
   for (const [level, offset] of settings.delays)
     yield {

@@ -48,11 +48,11 @@ export class LightPlacements {
 
   /** Returns null if the message is in no LMQ. Its properties must have been scanned. */
   assign(topic: string, message: StoredMessageView): LightPlacement | null {
-    const { bytes, lightStart, lightEnd, lightOffsetsStart, lightOffsetsEnd } = message
+    const { bytes, lightNamesStart, lightNamesEnd, lightOffsetsStart, lightOffsetsEnd } = message
     if (lightOffsetsEnd === 0 || !feedsLightQueues(topic)) return null
     const texts = (start: number, end: number): string[] =>
       Buffer.from(bytes.subarray(start, end)).toString().split(',')
-    const names = texts(lightStart, lightEnd)
+    const names = texts(lightNamesStart, lightNamesEnd)
     const queues: Named[] = []
     let isTwice = false
     for (const [at, text] of texts(lightOffsetsStart, lightOffsetsEnd).entries()) {

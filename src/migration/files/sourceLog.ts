@@ -182,9 +182,9 @@ class FileReader {
     let start = 0
     while (start < size) {
       const requested = Math.min(window.length, size - start)
-      const got = await this.#file.read(window, 0, requested, start)
-      const bytes = window.subarray(0, got)
-      const isLast = start + got >= size || got < requested
+      const bytesRead = await this.#file.read(window, 0, requested, start)
+      const bytes = window.subarray(0, bytesRead)
+      const isLast = start + bytesRead >= size || bytesRead < requested
       const starts: number[] = []
       let at = 0
       let step: RecordStep = null
@@ -195,7 +195,7 @@ class FileReader {
         at = step.next
       }
       if (starts.length > 0) yield { bytes, starts, firstByte: this.#firstByte + start }
-      const isFull = step === null ? isLast && at === got : step !== 'end'
+      const isFull = step === null ? isLast && at === bytesRead : step !== 'end'
       if (isFull) return
       if (step === 'end' || isLast) {
         this.endedAt = start + at

@@ -152,7 +152,7 @@ export class MasterLogCopy {
     const last = this.#builder.take()
     if (last !== null) await this.#append(last, this.#progress(position))
     else this.#execute(this.#progress(position))
-    await this.#settle()
+    await this.#awaitApplied()
     this.#light.stored()
     this.position = position
   }
@@ -185,9 +185,9 @@ export class MasterLogCopy {
     for (const command of settingsChanges(this.#store, { ...settings, offsets })) {
       this.#execute(command)
       if (command.type === 'deleteTopic') this.#ends.delete(command.topic)
-      if (this.#writes.length >= COMMANDS_AT_ONCE) await this.#settle()
+      if (this.#writes.length >= COMMANDS_AT_ONCE) await this.#awaitApplied()
     }
-    await this.#settle()
+    await this.#awaitApplied()
   }
 
   /** Returns the half messages that are neither committed nor rolled back. */
@@ -210,7 +210,7 @@ export class MasterLogCopy {
     }
     if (halves.length > 0) await this.#append(entry, command)
     else this.#execute(command)
-    await this.#settle()
+    await this.#awaitApplied()
   }
 
   /**
@@ -227,7 +227,7 @@ export class MasterLogCopy {
       ({ topic, queueId, offset }) => offset > queues.maxOffset(topic, queueId)
     )
     if (empty.length > 0) this.#execute({ type: 'beginQueues', queues: empty })
-    await this.#settle()
+    await this.#awaitApplied()
   }
 
   /** Processes the current message. Returns null if there are no writes to await. */
@@ -264,7 +264,7 @@ export class MasterLogCopy {
     if (next === 0 && queueOffset > 0) {
       await this.#flush()
       this.#execute({ type: 'beginQueues', queues: [{ topic, queueId, offset: queueOffset }] })
-      await this.#settle()
+      await this.#awaitApplied()
     } else if (queueOffset !== next)
       throw new SourceError(
         `${topic}, queue ${queueId}: the master's log has no messages ${next} to ${queueOffset - 1}`
@@ -278,7 +278,7 @@ export class MasterLogCopy {
     if (settings === undefined) return
     this.#execute({ type: 'deleteTopic', topic, endOffset: null })
     this.#execute({ type: 'putTopic', topic: settings })
-    await this.#settle()
+    await this.#awaitApplied()
     this.#ends.delete(topic)
   }
 
@@ -300,7 +300,7 @@ export class MasterLogCopy {
     await this.#store.featureLevel.require('lightQueues')
     const drops = renewed.map(name => ({ name, maxOffset: null }))
     if (drops.length > 0) this.#execute({ type: 'lightDrop', drops })
-    await this.#settle()
+    await this.#awaitApplied()
     await this.#add(topic, pair)
   }
 
@@ -341,7 +341,7 @@ export class MasterLogCopy {
       if (waiting?.position === timer.position) timers.push(timer)
     }
     if (timers.length > 0) this.#execute({ type: 'timersDone', timers })
-    await this.#settle()
+    await this.#awaitApplied()
   }
 
   /** Records that the master has delivered a timer message, if the current message is one. */
@@ -364,7 +364,7 @@ export class MasterLogCopy {
       const timers = await this.#store.lookups.timers(FIRST_TIMER, untilMs, TIMERS_PER_COMMAND)
       if (timers.length === 0) return
       this.#execute({ type: 'timersDone', timers })
-      await this.#settle()
+      await this.#awaitApplied()
     }
   }
 
@@ -391,7 +391,7 @@ export class MasterLogCopy {
       from = { dueMs: last.dueMs, position: last.position + 1 }
     }
     if (done.length > 0) this.#execute({ type: 'timersDone', timers: done })
-    await this.#settle()
+    await this.#awaitApplied()
   }
 
   /** Resolves when the messages before the current one are applied. */
@@ -399,7 +399,7 @@ export class MasterLogCopy {
     const gathered = this.#builder.take()
     if (gathered !== null)
       await this.#append(gathered, this.#progress(this.#message.physicalOffset))
-    await this.#settle()
+    await this.#awaitApplied()
   }
 
   async #append(copies: Copies, command: Command): Promise<void> {
@@ -413,7 +413,7 @@ export class MasterLogCopy {
           ? new Error('the disk is full')
           : failureOf(rejection, this.#store.raft.leaderId)
       }
-      await this.#settle()
+      await this.#awaitApplied()
       await pause(this.#clock, BUSY_MS)
     }
   }
@@ -455,7 +455,7 @@ export class MasterLogCopy {
   }
 
   /** Resolves when everything written is applied. */
-  async #settle(): Promise<void> {
+  async #awaitApplied(): Promise<void> {
     const writes = this.#writes
     this.#writes = []
     await Promise.all(writes)

@@ -28,7 +28,7 @@ const LONG_POLLS: ReadonlySet<number> = new Set([
  * Requests that are also handled locally: the group that replaces the master must know the clients
  * and locks.
  */
-const KNOWN_HERE: ReadonlySet<number> = new Set([
+const LOCAL_CODES: ReadonlySet<number> = new Set([
   RequestCode.UNREGISTER_CLIENT,
   RequestCode.LOCK_BATCH_MQ,
   RequestCode.UNLOCK_BATCH_MQ
@@ -82,7 +82,7 @@ export class MasterRelay {
       void this.#takeHeartbeat(handler, request, caller)
       return null
     }
-    if (KNOWN_HERE.has(request.code))
+    if (LOCAL_CODES.has(request.code))
       void Promise.resolve(handler.handle(request, caller, this.#broker)).catch(() => {})
     this.#pass(handler, request, caller)
     return null

@@ -46,4 +46,7 @@ export type AccessUpdates = Of<typeof AccessUpdates>
  * Fields with which a proxy requires brokers to check a client's request, even if they check no
  * others. Their values are empty, so that the client's signature stays valid.
  */
-export const Demand = { AUTHENTICATION: '__authenticate', AUTHORIZATION: '__authorize' } as const
+export const Enforcement = {
+  AUTHENTICATION: '__authenticate',
+  AUTHORIZATION: '__authorize'
+} as const

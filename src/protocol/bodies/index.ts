@@ -1,5 +1,5 @@
 /** All JSON bodies. Each name is both a type and a codec with `of`, `encode` and `decode`. */
-export { AccessQuery, AccessUpdates, CHECK_ACCESS, CLIENT_OWNER, Demand } from './access.ts'
+export { AccessQuery, AccessUpdates, CHECK_ACCESS, CLIENT_OWNER, Enforcement } from './access.ts'
 export {
   AclInfo,
   AclInfos,

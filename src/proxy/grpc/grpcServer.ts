@@ -73,8 +73,8 @@ export class GrpcServer implements CallOwner {
     else this.#held.set(connection, bytes)
     this.#heldBytes += byBytes
     if (byBytes < 0 || this.#heldBytes <= this.#heldBytesMax) return
-    const [most] = [...this.#held].sort(([, a], [, b]) => b - a)
-    most?.[0].destroy()
+    const [max] = [...this.#held].sort(([, a], [, b]) => b - a)
+    max?.[0].destroy()
   }
 
   #accept(stream: Http2Stream, peer: Http2Connection): void {

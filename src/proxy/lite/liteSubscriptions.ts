@@ -98,7 +98,7 @@ async function notifyBrokers(
   change: LiteSubscription
 ): Promise<void> {
   if (!(await changeLiteSubscription(instance, change, withinMs)))
-    throw new CallRejection(Code.TOPIC_NOT_FOUND, `no name server knows the topic ${topic}`)
+    throw new CallRejection(Code.TOPIC_NOT_FOUND, `no route exists for the topic ${topic}`)
 }
 
 function optionOf({ offsetOption }: Request): LiteSubscription['offsetOption'] {

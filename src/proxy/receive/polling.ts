@@ -50,11 +50,11 @@ export function invisibleMsOf({ autoRenew, invisibleDuration }: ReceiveRequest):
  * Throws ILLEGAL_INVISIBLE_TIME for a value out of range. Tests of clients check the first words of
  * the texts.
  */
-export function checkInvisible(ms: number, leastMs: number): number {
-  if (ms < leastMs)
+export function checkInvisible(ms: number, minMs: number): number {
+  if (ms < minMs)
     throw new CallRejection(
       Code.ILLEGAL_INVISIBLE_TIME,
-      `the invisibleTime is too small. min is ${leastMs}`
+      `the invisibleTime is too small. min is ${minMs}`
     )
   if (ms > INVISIBLE_MAX_MS)
     throw new CallRejection(

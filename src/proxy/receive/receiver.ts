@@ -290,7 +290,7 @@ async function readableBrokers(
 
 function readable(route: TopicRoute | null, topic: string): string[] {
   if (route === null)
-    throw new CallRejection(Code.TOPIC_NOT_FOUND, `no name server knows the topic ${topic}`)
+    throw new CallRejection(Code.TOPIC_NOT_FOUND, `no route exists for the topic ${topic}`)
   return subscribeGroups(route)
 }
 

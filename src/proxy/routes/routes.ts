@@ -80,7 +80,7 @@ export class Routes {
       route = await routes.refresh(topic)
     }
     if (route === null)
-      throw new CallRejection(Code.TOPIC_NOT_FOUND, `no name server knows the topic ${topic}`)
+      throw new CallRejection(Code.TOPIC_NOT_FOUND, `no route exists for the topic ${topic}`)
     if (!hasLeader(route))
       throw new CallRejection(
         Code.HA_NOT_AVAILABLE,

@@ -127,12 +127,12 @@ function checkText(text: string, what: string, code: Code): void {
 function checkDigest({ body, systemProperties }: Message): void {
   const { type, checksum = '' } = systemProperties?.bodyDigest ?? {}
   if (checksum === '') return
-  let isRight = true
-  if (type === DigestType.CRC32) isRight = Number.parseInt(checksum, 16) === crc32(body)
+  let isValid = true
+  if (type === DigestType.CRC32) isValid = Number.parseInt(checksum, 16) === crc32(body)
   const hash = type === DigestType.MD5 ? 'md5' : type === DigestType.SHA1 ? 'sha1' : null
   if (hash !== null)
-    isRight = createHash(hash).update(body).digest('hex') === checksum.toLowerCase()
-  if (!isRight)
+    isValid = createHash(hash).update(body).digest('hex') === checksum.toLowerCase()
+  if (!isValid)
     throw new CallRejection(Code.MESSAGE_CORRUPTED, 'the body does not match its checksum')
 }
 

@@ -334,7 +334,7 @@ function replyToAppend(s: RaftState, role: FollowerRole, m: AppendMessage): void
   if (m.count === 0 || durable || role.sinceReplyTicks >= s.ticks.heartbeat) {
     replyTo(s, role, s.diskLevel === 'full' ? AppendResult.diskFull : AppendResult.ok, m)
   }
-  role.replyOwed = !durable
+  role.replyPending = !durable
 }
 
 function replyTo(s: RaftState, role: FollowerRole, result: AppendResult, m: AppendMessage): void {
@@ -348,8 +348,8 @@ function replyTo(s: RaftState, role: FollowerRole, result: AppendResult, m: Appe
 /** Sends one reply for everything that a finished write or repair completed. */
 export function followerStorageDone(s: RaftState, role: FollowerRole): void {
   advanceFollowerCommit(s, role)
-  if (!role.replyOwed || role.leaderId === null) return
-  role.replyOwed = s.log.countedIndex < Math.min(s.provedIndex, s.log.validIndex)
+  if (!role.replyPending || role.leaderId === null) return
+  role.replyPending = s.log.countedIndex < Math.min(s.provedIndex, s.log.validIndex)
   role.sinceReplyTicks = 0
   s.reply(role.leaderId, appendReply(s, AppendResult.ok, 0, role.lastStreamSeq, role.lastReadSeq))
 }

@@ -19,7 +19,7 @@ export class Generator {
   }
 
   /** Returns a uniform integer in [least, most]. */
-  between(least: number, most: number): number {
-    return least + this.below(most - least + 1)
+  between(min: number, max: number): number {
+    return min + this.below(max - min + 1)
   }
 }

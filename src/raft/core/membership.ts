@@ -103,11 +103,11 @@ function evaluateAdd(
       refusal: 'notAsked',
       text: `no node ${id} asked the leader to join within the last ${Math.round(joinRequestSeconds(s))} s: start it first, with an empty directory and a configuration file whose dLegerPeers lists the leader ${s.selfId} and ${id} itself`
     }
-  const twin = s.configuration?.members.find(member => member.uid === joinRequest.uid)
-  if (twin !== undefined)
+  const sameUid = s.configuration?.members.find(member => member.uid === joinRequest.uid)
+  if (sameUid !== undefined)
     return {
       refusal: 'isMember',
-      text: `${id} runs on a copy of the directory of ${twin.id}: start it with an empty directory`
+      text: `${id} runs on a copy of the directory of ${sameUid.id}: start it with an empty directory`
     }
   if ((s.configuration?.members.length ?? 0) >= MEMBERS_MAX)
     return { refusal: 'tooMany', text: `a group has at most ${MEMBERS_MAX} members` }

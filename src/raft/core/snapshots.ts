@@ -49,7 +49,7 @@ function isNeeded(s: RaftState, { index, indexTerm }: SnapshotFacts): boolean {
 /** The copy is complete. The log advanced in the meantime, so check again whether it is needed. */
 export function snapshotCopied(s: RaftState, snapshot: SnapshotFacts): void {
   if (!isNeeded(s, snapshot)) {
-    s.report('info', `snapshot ${snapshot.snapshotId} is not needed any more`)
+    s.report('info', `snapshot ${snapshot.snapshotId} is no longer needed`)
     s.emit({ kind: 'dropSnapshot', snapshotId: snapshot.snapshotId })
     if (s.role.kind === 'follower' && s.role.leaderId !== null)
       sendDone(s, s.role.leaderId, snapshot.snapshotId, true, '')

@@ -43,7 +43,7 @@ export interface FollowerRole {
   lastStreamSeq: number
   lastReadSeq: number
   /** Entries were accepted and their write has not been acknowledged yet. */
-  replyOwed: boolean
+  replyPending: boolean
   sinceReplyTicks: number
 }
 
@@ -154,7 +154,7 @@ export function followerRole(leaderId: NodeId | null): FollowerRole {
     leaderUnlisted: false,
     lastStreamSeq: 0,
     lastReadSeq: 0,
-    replyOwed: false,
+    replyPending: false,
     sinceReplyTicks: 0
   }
 }

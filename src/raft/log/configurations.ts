@@ -50,16 +50,16 @@ export async function restoreConfigurations(
     }
   }
   const { firstIndex, lastIndex } = log
-  const isThere = ({ index, term }: StoredConfiguration): boolean => {
+  const exists = ({ index, term }: StoredConfiguration): boolean => {
     if (index > lastIndex) return false
     if (index < firstIndex || term === 0) return true
     const own = log.termAt(index)
     return own === null || own === term
   }
-  const known = file.items.filter(isThere)
+  const known = file.items.filter(exists)
   const base = known.findLastIndex(({ index }) => index < firstIndex)
   const inLog = base > 0 ? known.slice(base) : known
-  return { inLog, lost: file.items.filter(item => !isThere(item)) }
+  return { inLog, lost: file.items.filter(item => !exists(item)) }
 }
 
 async function searchLog(log: Source): Promise<StoredConfiguration[]> {

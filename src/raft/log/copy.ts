@@ -215,11 +215,11 @@ export class LogCopy {
     const name = fileName(segment.firstPosition)
     const file = await this.#file(name)
     await file.datasync()
-    const wrong = await this.#readThrough(segment, file)
-    if (wrong !== null) {
+    const problem = await this.#readThrough(segment, file)
+    if (problem !== null) {
       await file.truncate(0)
       this.#sizes.set(name, 0)
-      throw new CopyDamagedError(`segment ${name}: ${wrong}`)
+      throw new CopyDamagedError(`segment ${name}: ${problem}`)
     }
     await this.#index.sync()
     await this.#disk.syncDirectory(joinPath(this.directory, 'data'))
@@ -246,8 +246,8 @@ export class LogCopy {
         const expected = Math.max(length, Math.min(READ_BYTES, segment.bytes - at))
         window = Buffer.allocUnsafe(expected)
         windowAt = at
-        const got = await file.read(window, 0, expected, at)
-        window = window.subarray(0, got)
+        const bytesRead = await file.read(window, 0, expected, at)
+        window = window.subarray(0, bytesRead)
       }
       return window.subarray(at - windowAt, Math.min(at - windowAt + length, window.length))
     }
@@ -288,10 +288,10 @@ export class LogCopy {
     const chunk = Buffer.allocUnsafe(READ_BYTES)
     let crc = 0
     for (let at = 0; at < this.manifest.stateBytes; ) {
-      const got = await file.read(chunk, 0, chunk.length, at)
-      if (got === 0) break
-      crc = crc32(chunk.subarray(0, got), crc)
-      at += got
+      const bytesRead = await file.read(chunk, 0, chunk.length, at)
+      if (bytesRead === 0) break
+      crc = crc32(chunk.subarray(0, bytesRead), crc)
+      at += bytesRead
     }
     if (crc !== this.manifest.stateCrc) {
       await file.truncate(0)

@@ -84,7 +84,7 @@ export class DiskLog extends ReadableLog implements RaftLog {
     parts.units.onFailure = error => this.fail('write', error)
     parts.units.onWritten = () => this.#evict()
     parts.hardState.onFailure = error => this.fail('hardState', error)
-    this.#preparer.poke()
+    this.#preparer.wake()
   }
 
   get queuedBytes(): number {
@@ -249,8 +249,8 @@ export class DiskLog extends ReadableLog implements RaftLog {
     this.#queue.stop()
     this.#watermark.stop()
     this.waits.close()
-    await this.#queue.settle()
-    await Promise.all([this.#repairer.settle(), this.#trims, this.#preparer.stop()])
+    await this.#queue.idle()
+    await Promise.all([this.#repairer.idle(), this.#trims, this.#preparer.stop()])
     try {
       if (orderly && this.#failure === null) await this.#saveOrderly()
     } catch (error) {
@@ -306,7 +306,7 @@ export class DiskLog extends ReadableLog implements RaftLog {
 
   async #beforeTruncate(operation: TruncateOperation): Promise<void> {
     // A repair that began before the truncation must not restore its entry afterwards.
-    await this.#repairer.settle()
+    await this.#repairer.idle()
     await this.#watermark.beforeTruncate(operation.fromIndex, operation.forgets)
     await this.units.zeroFrom(operation.fromIndex)
   }
@@ -319,7 +319,7 @@ export class DiskLog extends ReadableLog implements RaftLog {
       this.units.sync().catch(error => this.units.onFailure(error as Error))
     }
     this.#evict()
-    this.#preparer.poke()
+    this.#preparer.wake()
   }
 
   #evict(): void {

@@ -40,8 +40,8 @@ export class TrimmedError extends LogError {
 
 /** The bytes offered for a repair are not the damaged entry. */
 export class RepairError extends LogError {
-  constructor(index: number, why: string) {
-    super('LMQ_LOG_REPAIR', `entry ${index} cannot be repaired with these bytes: ${why}`)
+  constructor(index: number, reason: string) {
+    super('LMQ_LOG_REPAIR', `entry ${index} cannot be repaired with these bytes: ${reason}`)
   }
 }
 

@@ -172,7 +172,7 @@ export class HardStateFile {
       if (file.payload !== null) return new HardStateFile(file, clock, decode(file.payload))
       if (file.damagedSlots > 0) {
         throw new UnusableLogError(
-          `${directory}/${HARD_STATE_NAME} and its copy are damaged in all of their slots: term and vote are lost, so this node must not vote. Move the whole directory away and let the node join as a new one`
+          `${directory}/${HARD_STATE_NAME} and its copy are damaged in all of their slots: term and vote are lost, so this node must not vote. Move the whole directory away and let the node rejoin as a new member`
         )
       }
       await file.clear()

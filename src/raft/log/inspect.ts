@@ -58,7 +58,7 @@ export interface LogInspection {
   /** Index units that contradict their entries; readers correct them. */
   readonly badUnits: number
   /** Files that do not belong here. */
-  readonly strange: readonly string[]
+  readonly unexpectedFiles: readonly string[]
 }
 
 /** Rejects like `openLog` if the log cannot be opened at all; the message says what to do. */
@@ -79,7 +79,7 @@ export async function inspectLog(options: InspectOptions): Promise<LogInspection
       lastTerm: log.lastTerm,
       endPosition: log.endPosition,
       badUnits,
-      strange: await unexpectedFiles(options.disk, directory)
+      unexpectedFiles: await unexpectedFiles(options.disk, directory)
     }
   } finally {
     await log.close({ orderly: false })
@@ -182,11 +182,12 @@ function count(report: SegmentReport | undefined, entry: Entry): void {
 }
 
 async function unexpectedFiles(disk: Disk, directory: string): Promise<string[]> {
-  const strange: string[] = []
+  const unexpected: string[] = []
   for (const folder of ['data', 'index']) {
     for (const { name } of await disk.list(`${directory}/${folder}`)) {
-      if (fileNumber(name) === null && !ORDINARY.includes(name)) strange.push(`${folder}/${name}`)
+      if (fileNumber(name) === null && !ORDINARY.includes(name))
+        unexpected.push(`${folder}/${name}`)
     }
   }
-  return strange
+  return unexpected
 }

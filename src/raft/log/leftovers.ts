@@ -66,14 +66,14 @@ async function rangesAfter(
   const buffer = Buffer.allocUnsafe(CHUNK_BYTES + ENTRY_HEADER_BYTES)
   const found: Range[] = []
   const scan = async (at: number, length: number, isLeft: (bytes: Buffer) => boolean) => {
-    let got = length
+    let bytesRead = length
     try {
-      got = await segments.read(segment, buffer, length, at)
-      if (!isLeft(buffer.subarray(0, got))) return
+      bytesRead = await segments.read(segment, buffer, length, at)
+      if (!isLeft(buffer.subarray(0, bytesRead))) return
     } catch (error) {
       ignoreUnreadable(error)
     }
-    found.push({ at, length: got })
+    found.push({ at, length: bytesRead })
   }
   const clearance = segments.clearance(from)
   await scan(from, clearance.length, bytes => !bytes.equals(clearance.subarray(0, bytes.length)))

@@ -29,8 +29,8 @@ export class LogBytes {
     if (position < this.#from || position + needed > this.#from + this.#length) {
       if (needed > WINDOW_BYTES) {
         const large = Buffer.allocUnsafe(needed)
-        const got = await this.#read(segment, large, needed, position)
-        return large.subarray(0, got)
+        const bytesRead = await this.#read(segment, large, needed, position)
+        return large.subarray(0, bytesRead)
       }
       this.#from = position
       this.#length = await this.#read(
@@ -54,9 +54,9 @@ export class LogBytes {
   async #read(segment: Segment, target: Buffer, length: number, position: number): Promise<number> {
     const inSegment = position - segment.firstPosition
     try {
-      const got = await this.#segments.read(segment, target, length, inSegment)
-      this.bytesRead += got
-      return got
+      const bytesRead = await this.#segments.read(segment, target, length, inSegment)
+      this.bytesRead += bytesRead
+      return bytesRead
     } catch (error) {
       ignoreUnreadable(error)
       return this.#readSectors(segment, target, length, inSegment)

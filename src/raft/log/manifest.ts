@@ -157,6 +157,6 @@ export async function logPart(
   const last = segments.at(-1)
   const indexTerm = log.termAt(index)
   if (last === undefined || segments[0]?.firstPosition !== start.position || indexTerm === null)
-    throw new Error('its log was trimmed meanwhile')
+    throw new Error('its log was trimmed concurrently')
   return { start, segments, endPosition, headerCrc: last.lastHeaderCrc, indexTerm }
 }

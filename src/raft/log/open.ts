@@ -20,7 +20,7 @@ import { fileName, fileNumber, joinPath } from './names.ts'
 import type { RaftLog } from './raftLog.ts'
 import { Scanner } from './scanner.ts'
 import { Segment, Segments, SPARE_NAME } from './segments.ts'
-import { putInPlace, removeLeftCopy } from './switchLog.ts'
+import { putInPlace, removeStaleCopy } from './switchLog.ts'
 import type { LogOptions, Recovery } from './types.ts'
 import { ignoreUnreadable } from './unreadable.ts'
 
@@ -44,7 +44,7 @@ export async function openLog(options: LogOptions): Promise<RaftLog> {
   const hardState = await HardStateFile.open(options.disk, options.clock, options.directory)
   try {
     const { install = '', commit = 0 } = hardState.state ?? {}
-    if (install === '') await removeLeftCopy(options.disk, options.directory, commit)
+    if (install === '') await removeStaleCopy(options.disk, options.directory, commit)
     else await putInPlace(options.disk, options.directory)
   } catch (error) {
     await hardState.close()
@@ -123,7 +123,7 @@ async function recover(options: LogOptions, files: LogFiles): Promise<RaftLog> {
   // The configuration file is written and synced before the first entry.
   const neverAppended = lastIndex === 0 && configurations.found === 'nothing'
   const endDamaged = !state.clean && scanner.faults.has(lastIndex)
-  const recovering = whyRecovering(
+  const recovering = recoveryReason(
     state,
     {
       isCopy,
@@ -239,7 +239,7 @@ async function loadSegments(segments: Segments, state: StoredState, fresh: boole
     if (header !== null) segment.firstIndex = entryIndex(header)
     if (fresh && header !== null) {
       throw new UnusableLogError(
-        `${segment.path} contains entries, but the hard state next to it is missing: term and vote are lost, so this node must not vote. Move the whole directory away and let the node join as a new one`
+        `${segment.path} contains entries, but the hard state next to it is missing: term and vote are lost, so this node must not vote. Move the whole directory away and let the node rejoin as a new member`
       )
     }
   }
@@ -299,8 +299,8 @@ async function rewrite(segments: Segments, from: number, end: number): Promise<v
     const length = Math.min(CHUNK_BYTES, segments.segmentBytes - at, end - position)
     const file = await segments.acquire(segment)
     try {
-      const got = await file.read(chunk, 0, length, at)
-      if (got > 0) await file.write([chunk.subarray(0, got)], at)
+      const bytesRead = await file.read(chunk, 0, length, at)
+      if (bytesRead > 0) await file.write([chunk.subarray(0, bytesRead)], at)
     } catch (error) {
       ignoreUnreadable(error)
     } finally {
@@ -336,7 +336,7 @@ async function fillLastTimes(segments: Segments, units: IndexFile): Promise<void
 }
 
 /** Returns why the node must recover (R-D6); null if it need not. */
-function whyRecovering(
+function recoveryReason(
   state: StoredState,
   found: {
     isCopy: boolean

@@ -106,7 +106,7 @@ export class Preallocator {
   }
 
   /** Must be called whenever the log has grown; cheap. */
-  poke(): void {
+  wake(): void {
     if (this.#running !== null || this.#stopped || this.#options.aheadBytes <= 0) return
     if (this.#bytesMax === 0 && this.#clock.monotonicMs() < this.#spaceDueMs) return
     if (!this.#needsZeros() && (this.#spareReady || !this.#options.spare)) return
@@ -165,7 +165,7 @@ export class Preallocator {
       throw error
     }
     this.#kept = 'there'
-    this.poke()
+    this.wake()
   }
 
   async #useKept(): Promise<void> {

@@ -150,7 +150,7 @@ export class EntryReader {
     const entry = entryIn(block, position)
     if (entry !== null) this.#lend(entry, hold)
     this.#release(block)
-    if (entry === null) throw this.#notThere(position)
+    if (entry === null) throw this.#notFound(position)
     return entry
   }
 
@@ -220,7 +220,7 @@ export class EntryReader {
     return unit === null ? this.#repairUnits(index) : { index, ...unit }
   }
 
-  #notThere(position: number): LogError {
+  #notFound(position: number): LogError {
     const { startPosition, firstIndex, endPosition } = this.#host
     if (position < startPosition) {
       return new TrimmedError(`position ${position}`, firstIndex, startPosition)
@@ -234,11 +234,11 @@ export class EntryReader {
   /** Resolves to the location of the entry at `position`. */
   async locateAt(position: number): Promise<EntryLocation> {
     const { segmentFiles: segments, tail, startPosition, endPosition, firstIndex } = this.#host
-    if (position < startPosition || position >= endPosition) throw this.#notThere(position)
+    if (position < startPosition || position >= endPosition) throw this.#notFound(position)
     let found = tail.indexAt(position)
     if (found === 0) {
       const segment = segments.at(position)
-      if (segment === null || segment.firstIndex === 0) throw this.#notThere(position)
+      if (segment === null || segment.firstIndex === 0) throw this.#notFound(position)
       let low = Math.max(segment.firstIndex, firstIndex)
       const next = segments.next(segment)
       let high = next !== null && next.firstIndex > 0 ? next.firstIndex - 1 : this.#host.lastIndex
@@ -253,7 +253,7 @@ export class EntryReader {
     }
     const location = await this.locate(found)
     if (position < location.position || position >= location.position + location.sizeBytes) {
-      throw this.#notThere(position)
+      throw this.#notFound(position)
     }
     return location
   }
@@ -316,9 +316,9 @@ export class EntryReader {
       const block = memory === null ? null : await this.#read(location, memory)
       if (block !== null && truncations === this.#host.truncations) return block
       if (memory !== null) this.#host.tail.blocks.release(memory)
-      if (location.position < this.#host.startPosition) throw this.#notThere(location.position)
+      if (location.position < this.#host.startPosition) throw this.#notFound(location.position)
       if (truncations !== this.#host.truncations) {
-        if (this.#isGone(location)) throw this.#notThere(location.position)
+        if (this.#isGone(location)) throw this.#notFound(location.position)
         continue
       }
       const fault = faultOf(location)
@@ -351,14 +351,14 @@ export class EntryReader {
     const segment = segments.at(location.position)
     if (segment === null) return null
     const at = location.position - segment.firstPosition
-    let got: number
+    let bytesRead: number
     try {
-      got = await segments.read(segment, buffer, buffer.length, at)
+      bytesRead = await segments.read(segment, buffer, buffer.length, at)
     } catch {
       // Possibly only a later part is unreadable.
-      got = await segments.read(segment, buffer, location.sizeBytes, at).catch(() => 0)
+      bytesRead = await segments.read(segment, buffer, location.sizeBytes, at).catch(() => 0)
     }
-    if (got < location.sizeBytes) return null
+    if (bytesRead < location.sizeBytes) return null
     const first = buffer.subarray(0, location.sizeBytes)
     if (!isEntryValid(first) || entryHeaderCrc(first) !== location.headerCrc) return null
     if (entryIndex(first) !== location.index || entryPosition(first) !== location.position)
@@ -366,11 +366,11 @@ export class EntryReader {
     const entries = [decodeEntry(first)]
     let end = location.sizeBytes
     let crc = location.headerCrc
-    for (let index = location.index + 1; end + ENTRY_HEADER_BYTES <= got; index++) {
+    for (let index = location.index + 1; end + ENTRY_HEADER_BYTES <= bytesRead; index++) {
       if (faults.has(index) || index > this.#host.lastIndex) break
       if (entryMagic(buffer, end) !== ENTRY_MAGIC) break
       const size = entrySize(buffer, end)
-      if (size < ENTRY_HEADER_BYTES || end + size > got) break
+      if (size < ENTRY_HEADER_BYTES || end + size > bytesRead) break
       const bytes = buffer.subarray(end, end + size)
       const follows =
         entryIndex(bytes) === index &&

@@ -8,7 +8,7 @@ const WAITING_MAX = 4096
 interface Waiter {
   readonly index: number
   readonly timer: Timer
-  resolve(again: boolean): void
+  resolve(shouldRetry: boolean): void
 }
 
 /** Lets readers of damaged entries wait for the repair, which normally takes milliseconds. */
@@ -71,9 +71,9 @@ export class RepairWaits {
     for (const waiter of this.#waiters) this.#end(waiter, false)
   }
 
-  #end(waiter: Waiter, again: boolean): void {
+  #end(waiter: Waiter, shouldRetry: boolean): void {
     this.#waiters.delete(waiter)
     waiter.timer.cancel()
-    waiter.resolve(again)
+    waiter.resolve(shouldRetry)
   }
 }

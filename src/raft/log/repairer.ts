@@ -51,7 +51,7 @@ export class Repairer {
     return repair
   }
 
-  async settle(): Promise<void> {
+  async idle(): Promise<void> {
     await this.#last
   }
 

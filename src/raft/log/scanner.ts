@@ -28,7 +28,7 @@ import type { Fault } from './types.ts'
  * Distance within which a valid record is searched after a bad one: more than the largest write.
  */
 export const SEARCH_BYTES = 32 * 1024 * 1024
-/** With more damaged entries the disk counts as lost, and the node must join as a new one. */
+/** With more damaged entries the disk counts as lost, and the node must rejoin as a new member. */
 const FAULTS_MAX = 65_536
 
 /** An entry as it was found. */
@@ -150,17 +150,17 @@ export class Scanner {
         record.kind === 'good' &&
         (!this.#distrust || unit?.headerCrc === record.meta?.headerCrc)
       ) {
-        await this.#takeGood(record, unit)
+        await this.#acceptValid(record, unit)
         continue
       }
-      if (record.kind === 'chainBroken' && (await this.#blamePrevious(record, unit))) continue
+      if (record.kind === 'chainBroken' && (await this.#markPreviousDamaged(record, unit))) continue
       if (!(await this.#mayBeAcknowledged(record, unit))) break
       if (!(await this.#markFault(record, unit))) break
     }
     await this.#units.flush()
     if (this.nextIndex >= untilIndex) {
       const next = { index: this.nextIndex, position: this.end }
-      if (this.#unknown.length > 0) await this.#settleUnknown(next)
+      if (this.#unknown.length > 0) await this.#resolveUnknown(next)
       return true
     }
     this.droppedUnknown ||= this.#unknown.length > 0
@@ -242,10 +242,10 @@ export class Scanner {
     return { kind: isBodyValid(whole) ? 'good' : 'bodyBad', position, meta, bodyCrc }
   }
 
-  async #takeGood(record: Record, unit: Unit | null): Promise<void> {
+  async #acceptValid(record: Record, unit: Unit | null): Promise<void> {
     const meta = record.meta as Found
     this.#distrust = false
-    if (this.#unknown.length > 0) await this.#settleUnknown(meta)
+    if (this.#unknown.length > 0) await this.#resolveUnknown(meta)
     this.#accept(meta)
     const segment = this.#o.segments.at(meta.position)
     if (segment !== null) segment.lastTimeMs = meta.timeMs
@@ -264,7 +264,7 @@ export class Scanner {
    * A valid entry follows the unidentified faults, so they belong to the log. The chain identifies
    * the last of them.
    */
-  async #settleUnknown(next: { index: number; position: number }): Promise<void> {
+  async #resolveUnknown(next: { index: number; position: number }): Promise<void> {
     const header = await this.bytes.view(next.position, ENTRY_HEADER_BYTES)
     const named = isHeaderValid(header) && entryIndex(header) === next.index
     const prevCrc = named && entryPosition(header) === next.position ? entryPrevCrc(header) : null
@@ -320,7 +320,7 @@ export class Scanner {
    * Marks the previous entry as damaged (stale) if both the chain and the unit of this entry
    * contradict it.
    */
-  async #blamePrevious(record: Record, unit: Unit | null): Promise<boolean> {
+  async #markPreviousDamaged(record: Record, unit: Unit | null): Promise<boolean> {
     const meta = record.meta as Found
     const last = this.#last
     if (unit === null || unit.headerCrc !== meta.headerCrc) return false
@@ -364,7 +364,7 @@ export class Scanner {
       // The last segments may be missing altogether; repaired entries need them.
       await this.#o.segments.growTo(identity.position)
       if (this.#unknown.length > 0)
-        await this.#settleUnknown({ index, position: identity.position })
+        await this.#resolveUnknown({ index, position: identity.position })
       this.#addFault({
         index,
         position: identity.position,
@@ -450,7 +450,7 @@ export class Scanner {
 
   #tooMany(): never {
     throw new UnusableLogError(
-      `more than ${FAULTS_MAX} entries of the log are damaged, beginning with entry ${this.faults.first?.index ?? this.nextIndex}: the disk has to be replaced, and this node joins as a new one`
+      `more than ${FAULTS_MAX} entries of the log are damaged, beginning with entry ${this.faults.first?.index ?? this.nextIndex}: the disk has to be replaced, and this node rejoins as a new member`
     )
   }
 

@@ -26,7 +26,7 @@ export class Shipping {
     if (segment === null || segment.retired) return null
     const target = Buffer.allocUnsafeSlow(length)
     const inSegment = position - segment.firstPosition
-    const got = await this.#segments.read(segment, target, length, inSegment)
-    return target.subarray(0, got)
+    const bytesRead = await this.#segments.read(segment, target, length, inSegment)
+    return target.subarray(0, bytesRead)
   }
 }

@@ -324,7 +324,7 @@ export class StorageQueue {
   }
 
   /** Resolves when the current operation has ended. Call it after `stop`. */
-  async settle(): Promise<void> {
+  async idle(): Promise<void> {
     await this.#runDone
     while (this.#syncDone !== null) await this.#syncDone
   }

@@ -49,7 +49,7 @@ export async function switchToCopy(
 ): Promise<void> {
   const { disk, clock, directory } = options
   if (tail !== null) await keepTail(options, manifest, tail)
-  await takeConfiguration(options, manifest)
+  await adoptConfiguration(options, manifest)
   const file = await HardStateFile.open(disk, clock, directory)
   try {
     const state = file.state as StoredState
@@ -73,7 +73,7 @@ export async function switchToCopy(
  * Adds the snapshot's configuration to the known ones, because the old log stays in effect until
  * the hard state refers to the copy.
  */
-async function takeConfiguration(options: SwitchOptions, manifest: Manifest): Promise<void> {
+async function adoptConfiguration(options: SwitchOptions, manifest: Manifest): Promise<void> {
   const file = await ConfigurationFile.open(options.disk, options.directory)
   try {
     const index = manifest.configurationIndex
@@ -105,10 +105,10 @@ async function keepTail(options: SwitchOptions, manifest: Manifest, tail: OldTai
     try {
       while (position < end) {
         const length = Math.min(chunk.length, end - position)
-        const got = await from.read(chunk, 0, length, position - first)
-        if (got === 0) break
-        await to.write([chunk.subarray(0, got)], position - first)
-        position += got
+        const bytesRead = await from.read(chunk, 0, length, position - first)
+        if (bytesRead === 0) break
+        await to.write([chunk.subarray(0, bytesRead)], position - first)
+        position += bytesRead
       }
       await to.datasync()
     } finally {
@@ -155,7 +155,11 @@ export async function putInPlace(disk: Disk, directory: string): Promise<void> {
 }
 
 /** Removes a copy that is not in effect, unless it can be resumed. */
-export async function removeLeftCopy(disk: Disk, directory: string, commit: number): Promise<void> {
+export async function removeStaleCopy(
+  disk: Disk,
+  directory: string,
+  commit: number
+): Promise<void> {
   const path = joinPath(directory, COPY_NAME)
   if (!(await disk.exists(path))) return
   const manifest = await readCopiedManifest(disk, directory)
@@ -195,7 +199,7 @@ export async function pendingInstall(
   const manifest = await readCopiedManifest(disk, directory)
   if (manifest?.snapshotId !== install) {
     throw new Error(
-      `${directory} was about to switch to snapshot ${install}, and the copy is not readable any more: move the directory away and let the node join as a new one`
+      `${directory} was about to switch to snapshot ${install}, and the copy is no longer readable: move the directory away and let the node rejoin as a new member`
     )
   }
   const { index, stateIndex, start } = manifest

@@ -4,7 +4,7 @@ import type { Entry } from './entry.ts'
 /** Charged for each entry beside its bytes, which bounds the number of small entries too. */
 export const ENTRY_OVERHEAD_BYTES = 256
 
-function liesIn({ position: from, bytes }: Entry, position: number): boolean {
+function containsPosition({ position: from, bytes }: Entry, position: number): boolean {
   return from <= position && position < from + bytes.length
 }
 
@@ -70,9 +70,9 @@ export class TailCache {
   /** Returns the entry at `position` if it is in memory. */
   entryAtPosition(position: number): Entry | null {
     const latest = this.entry(this.#latestFound)
-    if (latest !== null && liesIn(latest, position)) return latest
+    if (latest !== null && containsPosition(latest, position)) return latest
     const entry = this.entry(this.indexAt(position))
-    if (entry === null || !liesIn(entry, position)) return null
+    if (entry === null || !containsPosition(entry, position)) return null
     this.#latestFound = entry.index
     return entry
   }

@@ -10,8 +10,8 @@ const SLACK_MS = 100
  * between the two bounds.
  */
 export interface ClockReading {
-  readonly leastMs: number
-  readonly mostMs: number
+  readonly minMs: number
+  readonly maxMs: number
 }
 
 /**
@@ -28,8 +28,8 @@ export class GroupClock {
   /** One for each other voter; null if it has not responded recently. */
   readonly #readings: () => readonly (ClockReading | null)[]
   /** Bounds for the offset of this node's wall clock from its monotonic clock. */
-  #leastMs = Number.NEGATIVE_INFINITY
-  #mostMs = Number.POSITIVE_INFINITY
+  #minMs = Number.NEGATIVE_INFINITY
+  #maxMs = Number.POSITIVE_INFINITY
   #comparedMs = Number.NEGATIVE_INFINITY
   #isSettled = false
 
@@ -51,34 +51,34 @@ export class GroupClock {
   }
 
   /** Returns how far a clock is ahead of `now`, ms; null until a majority has responded. */
-  aheadMs({ leastMs, mostMs }: ClockReading, logMs: number): number | null {
+  aheadMs({ minMs, maxMs }: ClockReading, logMs: number): number | null {
     const distanceMs = this.now(logMs) - this.#clock.monotonicMs()
     if (!this.#isSettled) return null
-    if (leastMs <= distanceMs && distanceMs <= mostMs) return 0
-    return Math.round((leastMs > distanceMs ? leastMs : mostMs) - distanceMs)
+    if (minMs <= distanceMs && distanceMs <= maxMs) return 0
+    return Math.round((minMs > distanceMs ? minMs : maxMs) - distanceMs)
   }
 
   /** Returns the median of this node's clock and its peers' clocks. */
   #median(ownMs: number): number {
-    return Math.min(Math.max(ownMs, this.#leastMs), this.#mostMs)
+    return Math.min(Math.max(ownMs, this.#minMs), this.#maxMs)
   }
 
   #compare(nowMs: number, ownMs: number, logMs: number): void {
     const unchangedMs = this.#isSettled ? this.#median(ownMs) : logMs - nowMs
-    const unchanged = { leastMs: unchangedMs, mostMs: unchangedMs }
+    const unchanged = { minMs: unchangedMs, maxMs: unchangedMs }
     const readings = this.#readings()
     const votes = readings.map(reading =>
       reading === null
         ? unchanged
-        : { leastMs: reading.leastMs - SLACK_MS, mostMs: reading.mostMs + SLACK_MS }
+        : { minMs: reading.minMs - SLACK_MS, maxMs: reading.maxMs + SLACK_MS }
     )
     if (votes.length % 2 === 1) votes.push(unchanged)
     const half = votes.length / 2
     const ascending = (a: number, b: number): number => a - b
-    const least = votes.map(({ leastMs }) => leastMs).sort(ascending)
-    const most = votes.map(({ mostMs }) => mostMs).sort(ascending)
-    this.#leastMs = least[half - 1] ?? Number.NEGATIVE_INFINITY
-    this.#mostMs = most[half] ?? Number.POSITIVE_INFINITY
+    const min = votes.map(({ minMs }) => minMs).sort(ascending)
+    const max = votes.map(({ maxMs }) => maxMs).sort(ascending)
+    this.#minMs = min[half - 1] ?? Number.NEGATIVE_INFINITY
+    this.#maxMs = max[half] ?? Number.POSITIVE_INFINITY
     this.#comparedMs = nowMs
     const responded = 1 + readings.filter(reading => reading !== null).length
     if (2 * responded > 1 + readings.length) this.#isSettled = true

@@ -2,7 +2,7 @@ import type { RaftCore } from '../core/index.ts'
 import type { MemberStatus, PeerStatus } from '../types.ts'
 
 /** Returns why there is no leader, as far as a member can see; null if it knows no group. */
-export function whyLeaderless(members: readonly MemberStatus[]): string | null {
+export function leaderlessReason(members: readonly MemberStatus[]): string | null {
   const voters = members.filter(({ role }) => role === 'voter')
   if (voters.length === 0) return null
   const missing = voters.filter(({ connected }) => !connected)
@@ -17,7 +17,7 @@ export function whyLeaderless(members: readonly MemberStatus[]): string | null {
 }
 
 /** Returns the rejections that prevent a group from bootstrapping, or null if there are none. */
-export function whyNotBootstrapped(peers: readonly PeerStatus[]): string | null {
+export function bootstrapProblem(peers: readonly PeerStatus[]): string | null {
   const rejected = peers.filter(({ problem }) => problem !== null)
   return rejected.map(({ id, problem }) => `${id} is not connected (${problem})`).join('; ') || null
 }

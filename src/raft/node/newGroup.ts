@@ -86,7 +86,7 @@ export async function makeNewGroup(options: NewGroupOptions): Promise<NewGroup> 
     bootId: options.bootId,
     prepare: { aheadBytes: 0, spare: false }
   })
-  let made: NewGroup
+  let created: NewGroup
   try {
     const writes = new Writes(log)
     if (cutFrom !== null && cutFrom <= log.lastIndex) await writes.truncate(cutFrom)
@@ -96,7 +96,7 @@ export async function makeNewGroup(options: NewGroupOptions): Promise<NewGroup> 
       )
     }
     const term = Math.max(log.hardState.term, log.lastTerm) + TERMS_AHEAD
-    made = await writeConfiguration(log, writes, {
+    created = await writeConfiguration(log, writes, {
       ...options,
       uid,
       clusterId,
@@ -109,7 +109,7 @@ export async function makeNewGroup(options: NewGroupOptions): Promise<NewGroup> 
   const after = await HardStateFile.open(disk, clock, directory)
   try {
     await after.update({
-      term: made.term,
+      term: created.term,
       vote: '',
       uid,
       clusterId,
@@ -117,13 +117,13 @@ export async function makeNewGroup(options: NewGroupOptions): Promise<NewGroup> 
       bootId: options.bootId,
       clean: true,
       recovering: false,
-      watermark: made.lastIndex,
-      commit: made.lastIndex
+      watermark: created.lastIndex,
+      commit: created.lastIndex
     })
   } finally {
     await after.close()
   }
-  return made
+  return created
 }
 
 async function writeConfiguration(

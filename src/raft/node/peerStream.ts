@@ -403,7 +403,7 @@ export class PeerStream {
     if (this.#process !== null) this.#process.lastSeenMs = nowMs
     const { wallMs } = pongCodec.decode(header)
     if (wallMs === 0) return
-    this.#clockReading = { leastMs: wallMs - nowMs, mostMs: wallMs - this.#pingedMs }
+    this.#clockReading = { minMs: wallMs - nowMs, maxMs: wallMs - this.#pingedMs }
   }
 
   #closed(socket: Socket, error: Error | null): void {

@@ -29,7 +29,7 @@ import { encodeConfiguration, type FileRange } from '../wire/index.ts'
 import { Driver } from './driver.ts'
 import type { DriverHost, DriverParts, TransferEnd } from './driverHost.ts'
 import { forceRecoveryRejection } from './forceRecovery.ts'
-import { impairmentOf, whyLeaderless, whyNotBootstrapped } from './leaderless.ts'
+import { bootstrapProblem, impairmentOf, leaderlessReason } from './leaderless.ts'
 import { replicationOf, termPositionsOf } from './replication.ts'
 import { memberStatuses, peerStatuses } from './statuses.ts'
 
@@ -214,7 +214,7 @@ export class Node implements RaftNode {
       role: stopped ? 'stopped' : core.role,
       ready: this.ready,
       leaderId,
-      leaderless: leaderId === null ? (whyLeaderless(members) ?? whyNotBootstrapped(peers)) : null,
+      leaderless: leaderId === null ? (leaderlessReason(members) ?? bootstrapProblem(peers)) : null,
       leaderBrokerAddress: leaderId === null ? null : handshakes.addressOf(leaderId),
       commitIndex: core.commitIndex,
       behind: core.behind,

@@ -35,7 +35,7 @@ export class Reads {
 
   readIndex(): Promise<number> {
     if (this.#waiting >= WAITING_MAX) {
-      return Promise.reject(new Error(`${WAITING_MAX} reads are waiting already`))
+      return Promise.reject(new Error(`${WAITING_MAX} reads are already pending`))
     }
     this.#waiting += 1
     return new Promise((resolve, reject) => {

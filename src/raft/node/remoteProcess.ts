@@ -35,11 +35,11 @@ export function remoteProcessOf(hello: Hello, socket: Socket | null, nowMs: numb
  */
 export function areBothRunning(
   known: RemoteProcess,
-  newcomer: RemoteProcess,
+  incoming: RemoteProcess,
   nowMs: number
 ): boolean {
-  if (known.processId === '' || newcomer.processId === '') return false
-  return known.processId !== newcomer.processId && nowMs - known.lastSeenMs < SILENT_MS
+  if (known.processId === '' || incoming.processId === '') return false
+  return known.processId !== incoming.processId && nowMs - known.lastSeenMs < SILENT_MS
 }
 
 export function isOlder(a: RemoteProcess, b: RemoteProcess): boolean {

@@ -30,7 +30,7 @@ const ABANDONED = Symbol('abandoned')
 
 export interface ReceiverHost {
   /** Requests a chunk from the source. The request may be lost. */
-  ask(source: string, range: FileRange): void
+  requestChunk(source: string, range: FileRange): void
   copied(snapshot: SnapshotFacts): void
   abandoned(snapshotId: string, reason: string): void
 }
@@ -212,10 +212,11 @@ export class SnapshotReceiver {
   #pull(current: Fetch, part: MissingPart): Promise<Buffer | typeof ABANDONED> {
     const { snapshotId } = current.manifest
     const { file: name, offset, bytes: length } = part
-    const ask = (): void => this.#host.ask(current.source, { snapshotId, name, offset, length })
+    const requestChunk = (): void =>
+      this.#host.requestChunk(current.source, { snapshotId, name, offset, length })
     return new Promise(resolve => {
-      this.#awaited = { part, resolve, timer: this.#clock.every(CHUNK_TIMEOUT_MS, ask) }
-      ask()
+      this.#awaited = { part, resolve, timer: this.#clock.every(CHUNK_TIMEOUT_MS, requestChunk) }
+      requestChunk()
     })
   }
 
@@ -228,7 +229,7 @@ export class SnapshotReceiver {
     const { part } = awaited
     if (reply.name !== part.file || reply.offset !== part.offset) return
     if (reply.gone) {
-      this.#settle(ABANDONED)
+      this.#resolveChunk(ABANDONED)
       return
     }
     const isWhole = payload.length > 0 && payload.length <= part.bytes
@@ -241,10 +242,10 @@ export class SnapshotReceiver {
       return
     }
     // The payload is a view of the socket's buffer.
-    this.#settle(Buffer.from(payload))
+    this.#resolveChunk(Buffer.from(payload))
   }
 
-  #settle(bytes: Buffer | typeof ABANDONED): void {
+  #resolveChunk(bytes: Buffer | typeof ABANDONED): void {
     const awaited = this.#awaited
     this.#awaited = null
     awaited?.timer.cancel()
@@ -253,7 +254,7 @@ export class SnapshotReceiver {
 
   #cancel(): void {
     this.#current = null
-    this.#settle(ABANDONED)
+    this.#resolveChunk(ABANDONED)
   }
 
   /** Removes a copy that is no longer needed. */
@@ -280,7 +281,7 @@ export class SnapshotReceiver {
   /** Resolves when nothing is being written any more. */
   async stop(): Promise<void> {
     this.#stopped = true
-    this.#settle(ABANDONED)
+    this.#resolveChunk(ABANDONED)
     await this.#run
   }
 }

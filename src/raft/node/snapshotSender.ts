@@ -60,7 +60,7 @@ interface Offer {
   readonly bytes: Buffer
   readonly statePath: string
   readonly forBackup: boolean
-  readonly madeMs: number
+  readonly createdMs: number
   /** Time of the last request, or of the offer itself. */
   usedMs: number
   /**
@@ -92,7 +92,7 @@ export class SnapshotSender {
    * used.
    */
   #lastWasIdle = false
-  #making = false
+  #isCreating = false
   /** Backups whose state is being saved. */
   #backups = 0
   #sequence = 0
@@ -121,17 +121,17 @@ export class SnapshotSender {
 
   /** Prepares a snapshot for this peer, or reuses a recent one. */
   request(peer: string): void {
-    const offer = this.#offers.findLast(known => this.#isGood(known, peer))
+    const offer = this.#offers.findLast(known => this.#isUsable(known, peer))
     if (offer !== undefined) {
       this.#host.ready(peer, offer.manifest)
       return
     }
     this.#waitingPeers.add(peer)
-    if (this.#making) return
-    this.#making = true
+    if (this.#isCreating) return
+    this.#isCreating = true
     this.#make(false).then(
-      offer => this.#made(offer, null),
-      (error: Error) => this.#made(null, error)
+      offer => this.#onCreated(offer, null),
+      (error: Error) => this.#onCreated(null, error)
     )
   }
 
@@ -164,7 +164,7 @@ export class SnapshotSender {
       if (offer.manifest.start.position <= startPosition) return offer
       await this.#disk.remove(offer.statePath)
     }
-    throw new Error('its log was trimmed meanwhile')
+    throw new Error('its log was trimmed concurrently')
   }
 
   /** Resolves to a chunk for a backup, or null if the snapshot is no longer kept. */
@@ -174,12 +174,12 @@ export class SnapshotSender {
     return bytes
   }
 
-  #isGood(offer: Offer, peer: string): boolean {
+  #isUsable(offer: Offer, peer: string): boolean {
     if (offer.forBackup) return false
     const progress = offer.pullers.get(peer)
     const needed = progress?.position ?? offer.manifest.start.position
     if (needed < this.#log.startPosition) return false
-    return progress !== undefined || this.#clock.monotonicMs() - offer.madeMs < FRESH_MS
+    return progress !== undefined || this.#clock.monotonicMs() - offer.createdMs < FRESH_MS
   }
 
   async #make(forBackup: boolean): Promise<Offer> {
@@ -191,9 +191,17 @@ export class SnapshotSender {
     await this.#emptied
     await this.#disk.makeDirectory(this.#directory)
     const manifest = await this.describe(snapshotId, await this.#host.saveState(statePath))
-    const madeMs = this.#clock.monotonicMs()
+    const createdMs = this.#clock.monotonicMs()
     const bytes = encodeManifest(manifest)
-    return { manifest, bytes, statePath, forBackup, madeMs, usedMs: madeMs, pullers: new Map() }
+    return {
+      manifest,
+      bytes,
+      statePath,
+      forBackup,
+      createdMs,
+      usedMs: createdMs,
+      pullers: new Map()
+    }
   }
 
   /** Returns the manifest of this state and the log up to it. */
@@ -214,8 +222,8 @@ export class SnapshotSender {
     }
   }
 
-  #made(offer: Offer | null, error: Error | null): void {
-    this.#making = false
+  #onCreated(offer: Offer | null, error: Error | null): void {
+    this.#isCreating = false
     const peers = [...this.#waitingPeers]
     this.#waitingPeers.clear()
     if (this.#stopped) return
@@ -228,8 +236,8 @@ export class SnapshotSender {
   }
 
   #keep(offer: Offer, peers: readonly string[]): void {
-    const alike = this.#offers.filter(({ forBackup }) => forBackup === offer.forBackup)
-    if (alike.length >= (offer.forBackup ? 1 : OFFERS_MAX)) this.#drop(alike[0]!)
+    const sameKind = this.#offers.filter(({ forBackup }) => forBackup === offer.forBackup)
+    if (sameKind.length >= (offer.forBackup ? 1 : OFFERS_MAX)) this.#drop(sameKind[0]!)
     this.#offers.push(offer)
     this.#timer ??= this.#clock.every(SWEEP_MS, () => this.#sweep())
     const { snapshotId, index, start } = offer.manifest

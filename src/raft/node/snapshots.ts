@@ -18,7 +18,7 @@ const NOTHING = Buffer.alloc(0)
 
 export interface SnapshotsHost {
   deliver(event: Event): void
-  readonly transport: Pick<Transport, 'ask' | 'answer' | 'flush'>
+  readonly transport: Pick<Transport, 'sendRequest' | 'sendResponse' | 'flush'>
   commitsAreSlow(): boolean
   /** null if the state machine cannot provide its state. */
   readonly saveState: ((path: string) => Promise<SavedState>) | null
@@ -63,7 +63,7 @@ export class Snapshots {
         reply: (peer, { snapshotId, name: file, offset }, crc, bytes) => {
           const gone = bytes === null
           const header = fileRangeReplyCodec.encode({ snapshotId, name: file, offset, crc, gone })
-          transport.answer(peer, FrameType.fileRangeReply, header, bytes ?? NOTHING)
+          transport.sendResponse(peer, FrameType.fileRangeReply, header, bytes ?? NOTHING)
           transport.flush()
         },
         commitsAreSlow: () => host.commitsAreSlow()
@@ -74,8 +74,8 @@ export class Snapshots {
       logger,
       { directory, segmentBytes },
       {
-        ask: (source, range: FileRange) => {
-          transport.ask(source, FrameType.fileRange, fileRangeCodec.encode(range))
+        requestChunk: (source, range: FileRange) => {
+          transport.sendRequest(source, FrameType.fileRange, fileRangeCodec.encode(range))
           transport.flush()
         },
         copied: snapshot => host.deliver({ kind: 'snapshotCopied', snapshot }),

@@ -33,7 +33,7 @@ export function memberStatuses(driver: Driver, options: RaftOptions): MemberStat
   const isLeader = core.role === 'leader'
   const { clock } = options.platform
   const ownMs = clock.wallMs() - clock.monotonicMs()
-  const own = { leastMs: ownMs, mostMs: ownMs }
+  const own = { minMs: ownMs, maxMs: ownMs }
   return (core.configuration?.members ?? []).map(member => {
     const { id, uid, role, raftAddress, priority } = member
     const peer = peers.get(uid)

@@ -104,11 +104,11 @@ export class Transport {
   checkProcess(hello: Hello): HandshakeRejection | null {
     const { clock } = this.#options.platform
     const nowMs = clock.monotonicMs()
-    const newcomer = remoteProcessOf(hello, null, nowMs)
+    const incoming = remoteProcessOf(hello, null, nowMs)
     const id = hello.nodeId
     for (const other of [this.#inbound.connectionOf(id)?.process, this.#streams.get(id)?.process]) {
-      if (other == null || !areBothRunning(other, newcomer, nowMs)) continue
-      if (isOlder(other, newcomer)) return rejectionOfCopy(id, other)
+      if (other == null || !areBothRunning(other, incoming, nowMs)) continue
+      if (isOlder(other, incoming)) return rejectionOfCopy(id, other)
       other.socket?.destroy(new Error(`an older process runs as ${id}`))
     }
     return null
@@ -154,12 +154,12 @@ export class Transport {
   }
 
   /** Sends a request that the core is not involved in. */
-  ask(to: string, type: number, header: Uint8Array): void {
+  sendRequest(to: string, type: number, header: Uint8Array): void {
     this.#streams.get(to)?.send(encodeFrameHead(type, header, 0), [])
   }
 
   /** Sends such a reply, on the peer's own stream. */
-  answer(to: string, type: number, header: Uint8Array, bytes: Buffer): void {
+  sendResponse(to: string, type: number, header: Uint8Array, bytes: Buffer): void {
     this.#inbound.send(to, encodeFrameHead(type, header, bytes.length), [{ bytes }])
   }
 

@@ -48,8 +48,8 @@ export function decodeConfiguration(body: Buffer): Configuration {
   const members = parsed.members.map(decodeMember)
   const uids = new Set(members.map(member => member.uid))
   const voters = members.filter(member => member.role === 'voter').map(member => member.id)
-  const wrong = uids.size !== members.length || new Set(voters).size !== voters.length
-  if (voters.length === 0 || members.length > MEMBERS_MAX || wrong) {
+  const problem = uids.size !== members.length || new Set(voters).size !== voters.length
+  if (voters.length === 0 || members.length > MEMBERS_MAX || problem) {
     throw new WireError(
       `a configuration of ${members.length} members with ${uids.size} disks, voters ${voters.join()}`
     )

@@ -14,7 +14,7 @@ import { failureOf } from './failures.ts'
 
 const OFFSETS_PENDING_MAX = 50_000
 /** Limit of callers that wait in `settle`. */
-const SETTLING_MAX = 50_000
+const FLUSH_WAITERS_MAX = 50_000
 /** Offsets are proposed at once when this many are collected. */
 const OFFSETS_COMMAND_MAX = 5_000
 /** Forwarding brokers hold a request for at most 2 s. */
@@ -69,7 +69,7 @@ export class OffsetCommits {
   #timer: Timer | null = null
   #sentSeq = 0
   /** Each waits until nothing up to `seq` is in flight. */
-  #settling: { seq: number; resolve: () => void }[] = []
+  #flushWaiters: { seq: number; resolve: () => void }[] = []
   #prunedMs = 0
 
   constructor(host: OffsetCommitsHost, intervalMs: number) {
@@ -169,13 +169,13 @@ export class OffsetCommits {
    * Resolves when all offsets accepted so far are applied, including retries, or lost with the
    * leadership. Later ones are not waited for. Rejects if too many callers wait.
    */
-  async settle(): Promise<void> {
+  async awaitApplied(): Promise<void> {
     this.flush()
     const last = this.#inFlight.at(-1)
     if (last === undefined) return
-    if (this.#settling.length >= SETTLING_MAX)
-      throw new Error(`${SETTLING_MAX} offset queries are already waiting`)
-    await new Promise<void>(resolve => this.#settling.push({ seq: last.seq, resolve }))
+    if (this.#flushWaiters.length >= FLUSH_WAITERS_MAX)
+      throw new Error(`${FLUSH_WAITERS_MAX} offset queries are already waiting`)
+    await new Promise<void>(resolve => this.#flushWaiters.push({ seq: last.seq, resolve }))
   }
 
   /** Discards everything: the leadership is lost. */
@@ -187,8 +187,8 @@ export class OffsetCommits {
     const waiters = this.#waiters
     this.#waiters = []
     for (const waiter of waiters) waiter.failed(reason)
-    const settling = this.#settling
-    this.#settling = []
+    const settling = this.#flushWaiters
+    this.#flushWaiters = []
     for (const wait of settling) wait.resolve()
   }
 
@@ -200,15 +200,15 @@ export class OffsetCommits {
     }
     // These were accepted from a client but are not in the log, so retry while this node is the
     // leader.
-    if ((failure === 'busy' || failure === 'timeout') && this.#tryAgain(sent))
+    if ((failure === 'busy' || failure === 'timeout') && this.#retry(sent))
       // Callers that wait for these offsets now wait for the flush that retries them.
-      for (const wait of this.#settling)
+      for (const wait of this.#flushWaiters)
         if (wait.seq >= sent.seq) wait.seq = Math.max(wait.seq, this.#sentSeq + 1)
-    if (this.#settling.length === 0) return
+    if (this.#flushWaiters.length === 0) return
     const nextSeq = this.#waiting.size > 0 ? this.#sentSeq + 1 : Number.POSITIVE_INFINITY
     const oldestSeq = this.#inFlight[0]?.seq ?? nextSeq
-    const settled = this.#settling.filter(wait => wait.seq < oldestSeq)
-    this.#settling = this.#settling.filter(wait => wait.seq >= oldestSeq)
+    const settled = this.#flushWaiters.filter(wait => wait.seq < oldestSeq)
+    this.#flushWaiters = this.#flushWaiters.filter(wait => wait.seq >= oldestSeq)
     for (const wait of settled) wait.resolve()
   }
 
@@ -216,7 +216,7 @@ export class OffsetCommits {
    * Requeues offsets for the next flush, unless they would rewind a newer value. Returns whether
    * any were requeued.
    */
-  #tryAgain({ seq, entries }: Sent): boolean {
+  #retry({ seq, entries }: Sent): boolean {
     let any = false
     for (const [key, entry] of entries) {
       if (this.#waiting.has(key)) continue

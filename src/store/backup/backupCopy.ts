@@ -107,12 +107,12 @@ export class BackupCopy {
       if (leftBytes <= 0) return first
       leftBytes -= end - first
       let found = 0
-      const isRight = (chunk: Buffer, at: number): boolean => {
+      const isValid = (chunk: Buffer, at: number): boolean => {
         found = crc32(chunk, found)
         return first + at + chunk.length < end || found === crc
       }
       if (!this.damage.has(name))
-        this.#recordDamage(name, await damageOf(target, name, end - first, isRight))
+        this.#recordDamage(name, await damageOf(target, name, end - first, isValid))
     }
     return 0
   }

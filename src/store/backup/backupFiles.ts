@@ -12,7 +12,7 @@
  */
 import { crc32 } from 'node:zlib'
 import type { BackupTarget } from './backupTarget.ts'
-import { readIfThere } from './verify.ts'
+import { readIfExists } from './verify.ts'
 
 const DIGITS = 20
 /** Maximum size of a part. */
@@ -115,7 +115,7 @@ export async function readCatalog(
   target: Pick<BackupTarget, 'read'>,
   point: BackupPoint
 ): Promise<Catalog | null> {
-  const bytes = await readIfThere(target, catalogName(point))
+  const bytes = await readIfExists(target, catalogName(point))
   if (bytes === null || bytes.length <= 4 || crc32(bytes.subarray(4)) !== bytes.readUInt32BE(0))
     return null
   const found = JSON.parse(bytes.toString('utf8', 4)) as {

@@ -6,7 +6,7 @@ import { crc32 } from 'node:zlib'
 import { decodeManifest, encodeManifest, type Manifest } from '../../raft/index.ts'
 import { type BackupPoint, nameOf, numbersIn, numbersOf, pointName } from './backupFiles.ts'
 import type { BackupTarget } from './backupTarget.ts'
-import { readIfThere } from './verify.ts'
+import { readIfExists } from './verify.ts'
 
 const LATEST = 'latest/point'
 
@@ -21,7 +21,7 @@ export function isBefore(a: BackupPoint, b: BackupPoint): boolean {
 
 /** Resolves to the point that was last reported as complete; null if no file names one. */
 export async function readLatest(target: Pick<BackupTarget, 'read'>): Promise<BackupPoint | null> {
-  const [index, timeMs] = numbersOf(String(await readIfThere(target, LATEST)).trim())
+  const [index, timeMs] = numbersOf(String(await readIfExists(target, LATEST)).trim())
   return index === undefined || timeMs === undefined ? null : { index, timeMs }
 }
 
@@ -45,7 +45,7 @@ export async function readIfIntact(
   target: Pick<BackupTarget, 'read'>,
   point: BackupPoint
 ): Promise<PointManifest | null> {
-  const bytes = await readIfThere(target, pointName(point))
+  const bytes = await readIfExists(target, pointName(point))
   if (bytes === null || bytes.length <= 4 || crc32(bytes.subarray(4)) !== bytes.readUInt32BE(0))
     return null
   const manifest = decodeManifest(bytes)

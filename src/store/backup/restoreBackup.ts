@@ -22,7 +22,7 @@ import { openLevelStore } from '../database/levelStore.ts'
 import { DERIVED_DIRECTORIES, rebuildStore } from '../offline/rebuildStore.ts'
 import type { StoreOptions } from '../options.ts'
 import { percentOf } from '../repair/percent.ts'
-import { readStoreTime, STORE_TIME_REACH_BYTES } from '../storedMessageView.ts'
+import { readStoreTime, STORE_TIME_PREFIX_BYTES } from '../storedMessageView.ts'
 import { lockStore } from '../storeLock.ts'
 import { mustBeNew } from '../storeOwner.ts'
 import type { BackupPoint } from './backupFiles.ts'
@@ -177,7 +177,7 @@ async function truncateAfter(
       if (!isHeaderValid(header) || entry.index !== index)
         throw new Error(`the backup is damaged: no entry ${index} at ${position} of its log`)
       if (entry.kind === EntryKind.messages) {
-        const head = await log.readAll(position + ENTRY_HEADER_BYTES, STORE_TIME_REACH_BYTES)
+        const head = await log.readAll(position + ENTRY_HEADER_BYTES, STORE_TIME_PREFIX_BYTES)
         const storeMs = readStoreTime(head, 0)
         if (storeMs > untilMs) return cut ?? endingWith(whole, end, at)
         distanceMs = storeMs - entry.timeMs

@@ -12,7 +12,7 @@ import {
 } from './backupFiles.ts'
 import { readLatest } from './backupPoints.ts'
 import type { BackupTarget } from './backupTarget.ts'
-import { readIfThere } from './verify.ts'
+import { readIfExists } from './verify.ts'
 
 /**
  * Reads ranges of bytes that are stored in parts. If a part is missing or damaged, another one with
@@ -97,15 +97,15 @@ export class StoredBytes {
     const found = await this.#firstIntact(position)
     if (found !== null) return found
     const part = this.#parts.find(each => contains(each, position))
-    const why = part === undefined ? '' : `: ${part.name} ${this.#damage.get(part.name)}`
-    throw new Error(`the backup lacks the byte ${position}${why}`)
+    const reason = part === undefined ? '' : `: ${part.name} ${this.#damage.get(part.name)}`
+    throw new Error(`the backup lacks the byte ${position}${reason}`)
   }
 
   async #firstIntact(position: number): Promise<{ part: StoredPart; bytes: Buffer } | null> {
     for (const part of this.#parts) {
       const { name, first, end, crc } = part
       if (!contains(part, position) || this.#damage.has(name)) continue
-      const bytes = await readIfThere(this.#target, name)
+      const bytes = await readIfExists(this.#target, name)
       if (bytes?.length === end - first && (crc === null || crc32(bytes) === crc))
         return { part, bytes }
       this.#damage.set(name, bytes === null ? 'is missing' : 'is damaged')

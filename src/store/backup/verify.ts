@@ -11,7 +11,7 @@ export function isMissing(error: unknown): boolean {
 }
 
 /** Resolves to null if the file is missing. */
-export function readIfThere(
+export function readIfExists(
   target: Pick<BackupTarget, 'read'>,
   name: string
 ): Promise<Buffer | null> {
@@ -29,9 +29,9 @@ export async function damageOf(
   target: Pick<BackupTarget, 'readInto'>,
   name: string,
   size: number,
-  isRight?: (chunk: Buffer, at: number) => boolean
+  isValid?: (chunk: Buffer, at: number) => boolean
 ): Promise<string | null> {
-  const from = isRight === undefined ? size - 1 : 0
+  const from = isValid === undefined ? size - 1 : 0
   const buffer = Buffer.allocUnsafeSlow(Math.min(size - from, READ_BYTES) + 1)
   try {
     for (let at = from; at < size; at += READ_BYTES) {
@@ -40,7 +40,7 @@ export async function damageOf(
       const requested = buffer.subarray(0, at + length === size ? length + 1 : length)
       if ((await target.readInto(name, at, [requested])) !== length)
         return `${name} has another size`
-      if (isRight?.(buffer.subarray(0, length), at) === false) return `${name} has other bytes`
+      if (isValid?.(buffer.subarray(0, length), at) === false) return `${name} has other bytes`
     }
     return null
   } catch (error) {

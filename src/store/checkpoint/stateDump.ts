@@ -259,9 +259,9 @@ class Input {
       const window = Buffer.allocUnsafe(Math.max(length, BLOCK_BYTES))
       rest.copy(window)
       const requested = window.length - rest.length
-      const got = await this.#file.read(window, rest.length, requested, this.#position)
-      this.#position += got
-      this.#window = window.subarray(0, rest.length + got)
+      const bytesRead = await this.#file.read(window, rest.length, requested, this.#position)
+      this.#position += bytesRead
+      this.#window = window.subarray(0, rest.length + bytesRead)
       this.#at = 0
       if (this.#window.length < length) throw new Error(`${this.#file.path} ends too early`)
     }

@@ -190,9 +190,9 @@ export class CompactedTable implements CompactedView {
   relocated(copy: StoredMessageView): void {
     const original = this.#original
     getBodyRange(copy.bytes, copy.at, range)
-    const wrong = original.read(copy.bytes, range.start, range.end)
-    if (wrong !== null)
-      throw new Error(`the copy at ${copy.physicalOffset} contains no message: ${wrong}`)
+    const problem = original.read(copy.bytes, range.start, range.end)
+    if (problem !== null)
+      throw new Error(`the copy at ${copy.physicalOffset} contains no message: ${problem}`)
     original.scanProperties()
     const name = Buffer.from(copy.bytes.subarray(original.topicStart, original.topicEnd))
     const topic = this.#topics.get(name.toString())

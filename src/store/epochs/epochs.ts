@@ -20,8 +20,8 @@ const EPOCH_OFFSET_MAX = 2 ** 52
 /**
  * The jump if the clock lags behind the offsets: at least the first value, plus up to the second.
  */
-const BLIND_LEAP_MIN = 2 ** 36
-const BLIND_LEAP_SPREAD = 2 ** 40
+const RANDOM_LEAP_MIN = 2 ** 36
+const RANDOM_LEAP_SPREAD = 2 ** 40
 
 export interface Epoch {
   /** Offset of each queue's first message in the epoch. */
@@ -95,8 +95,8 @@ export function nextEpoch(timeMs: number, highest: number): Epoch {
   const byClock = Math.floor(timeMs - ORIGIN_MS) * OFFSETS_PER_MS
   const isPlausible = byClock > Math.max(highest, EPOCH_OFFSET_MIN) && byClock < EPOCH_OFFSET_MAX
   if (isPlausible) return { firstOffset: byClock, timeMs }
-  const spread = (Math.floor(timeMs) * OFFSETS_PER_MS) % BLIND_LEAP_SPREAD
-  return { firstOffset: Math.max(highest, EPOCH_OFFSET_MIN) + BLIND_LEAP_MIN + spread, timeMs }
+  const spread = (Math.floor(timeMs) * OFFSETS_PER_MS) % RANDOM_LEAP_SPREAD
+  return { firstOffset: Math.max(highest, EPOCH_OFFSET_MIN) + RANDOM_LEAP_MIN + spread, timeMs }
 }
 
 /** Returns whether only a log that has forked can have assigned this offset. */

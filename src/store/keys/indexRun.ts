@@ -257,16 +257,16 @@ function drain(
   range: RecordRange
 ): { outAt: number; exhausted: RecordStream | null } {
   while (outAt < out.length) {
-    let least = live[0]!
-    let hash = recordHash(least.bytes, least.at)
-    let position = recordPosition(least.bytes, least.at)
+    let min = live[0]!
+    let hash = recordHash(min.bytes, min.at)
+    let position = recordPosition(min.bytes, min.at)
     for (let i = 1; i < live.length; i++) {
       const stream = live[i]!
       const otherHash = recordHash(stream.bytes, stream.at)
       if (otherHash > hash) continue
       const otherPosition = recordPosition(stream.bytes, stream.at)
       if (otherHash === hash && otherPosition >= position) continue
-      least = stream
+      min = stream
       hash = otherHash
       position = otherPosition
     }
@@ -274,14 +274,14 @@ function drain(
     const repeated = hash === last.hash && position === last.position
     if (position >= startPosition && !repeated) {
       // A view for `set` would cost more than this loop.
-      const { bytes, at } = least
+      const { bytes, at } = min
       for (let i = 0; i < RECORD_BYTES; i++) out[outAt++] = bytes[at + i]!
       range.add(position, recordTime(bytes, at))
       last.hash = hash
       last.position = position
     }
-    least.at += RECORD_BYTES
-    if (least.at === least.end) return { outAt, exhausted: least }
+    min.at += RECORD_BYTES
+    if (min.at === min.end) return { outAt, exhausted: min }
   }
   return { outAt, exhausted: null }
 }

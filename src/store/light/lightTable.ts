@@ -79,7 +79,7 @@ export class LightTable implements LightView {
 
   find(name: string): LightQueue | undefined {
     const queue = this.#find(name)
-    if (queue !== undefined) this.settle(queue)
+    if (queue !== undefined) this.advanceStart(queue)
     return queue
   }
 
@@ -276,7 +276,7 @@ export class LightTable implements LightView {
   }
 
   /** Advances the queue's start if its first messages were trimmed from the log. */
-  settle(queue: LightQueue): void {
+  advanceStart(queue: LightQueue): void {
     const { units } = this.#records
     const start = this.startPosition
     if (queue.first === NO_UNIT || units.position(queue.first) >= start) return

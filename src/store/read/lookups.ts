@@ -16,7 +16,7 @@ import type { Tables } from '../state/tables.ts'
 import {
   isMessageAt,
   readStoreTime,
-  STORE_TIME_REACH_BYTES,
+  STORE_TIME_PREFIX_BYTES,
   StoredMessageView
 } from '../storedMessageView.ts'
 import { readTimers, readTimersBefore, type TimerRef } from '../timers/timers.ts'
@@ -242,14 +242,14 @@ export class Lookups {
     return units
   }
 
-  /** Whether the message is further back than `memoryReachBytes`, or only in the bucket. */
+  /** Whether the message is further back than `hotDataBytes`, or only in the bucket. */
   async isInDisk(topic: string, queueId: number, offset: number): Promise<boolean> {
     if (isUnbuilt(this.#host.readable.find(topic, queueId), offset)) return true
     const unit = await this.unit(topic, queueId, offset)
     if (unit === null) return false
     if (this.#host.whole.isRemote(unit.physicalOffset)) return true
     const behindBytes = this.#host.log().committedPosition - unit.physicalOffset
-    return behindBytes > this.#host.pullLimits.memoryReachBytes
+    return behindBytes > this.#host.pullLimits.hotDataBytes
   }
 
   /**
@@ -287,8 +287,8 @@ export class Lookups {
 
   async #storeTimeOf(position: number): Promise<number> {
     const { whole } = this.#host
-    const read = (): Promise<Buffer> => whole.lookUp(position, STORE_TIME_REACH_BYTES)
-    const head = whole.peek(position, STORE_TIME_REACH_BYTES)
+    const read = (): Promise<Buffer> => whole.lookUp(position, STORE_TIME_PREFIX_BYTES)
+    const head = whole.peek(position, STORE_TIME_PREFIX_BYTES)
     return readStoreTime(head ?? (await whole.awaitingRepair(read, REPAIR_TIMEOUT_MS)), 0)
   }
 

@@ -109,7 +109,7 @@ export interface PullLimits {
    * A message further than this behind the log's end counts as old. RocketMQ uses 40 % of the
    * machine's memory.
    */
-  memoryReachBytes: number
+  hotDataBytes: number
   /** Maximum number of units that one pull examines, or `maxMessages` if that is more. */
   filterUnits: number
 }

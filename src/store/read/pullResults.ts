@@ -5,7 +5,10 @@
 import { type PullResult, PullStatus } from './pull.ts'
 import type { ReadableQueue } from './readableQueues.ts'
 
-export function edgeStatus(queue: ReadableQueue | undefined, offset: number): PullStatus | null {
+export function boundaryStatus(
+  queue: ReadableQueue | undefined,
+  offset: number
+): PullStatus | null {
   if (queue === undefined || queue.maxOffset === 0) return PullStatus.NO_MESSAGE_IN_QUEUE
   if (!Number.isSafeInteger(offset) || offset < queue.minOffset) return PullStatus.OFFSET_TOO_SMALL
   if (offset === queue.maxOffset) return PullStatus.OFFSET_OVERFLOW_ONE
@@ -13,7 +16,7 @@ export function edgeStatus(queue: ReadableQueue | undefined, offset: number): Pu
   return null
 }
 
-export function edgeResult(
+export function boundaryResult(
   status: PullStatus,
   queue: ReadableQueue | undefined,
   offset: number

@@ -48,7 +48,7 @@ export abstract class QueuePositions {
    */
   count(topic: string, queueId: number, from: number, to = this.maxOffset(topic, queueId)): number {
     const gaps = this.#tables.gaps.of(topic, queueId)
-    const first = this.#lightStart(topic)
+    const first = this.#lightQueueMinOffset(topic)
     return gaps.count(Math.max(from, first), Math.max(to, first))
   }
 
@@ -68,7 +68,7 @@ export abstract class QueuePositions {
     if (!Number.isSafeInteger(offset) || offset < 0) return offset
     const end = this.maxOffset(topic, queueId)
     if (offset <= end)
-      return gaps.of(topic, queueId).resolve(Math.max(offset, this.#lightStart(topic)))
+      return gaps.of(topic, queueId).resolve(Math.max(offset, this.#lightQueueMinOffset(topic)))
     if (offset <= floor) return end
     const isForeign = offset - Math.max(end, floor) > FOREIGN_DISTANCE && isEpochOffset(offset)
     return isForeign ? this.epochStart(topic, queueId) : offset
@@ -119,7 +119,7 @@ export abstract class QueuePositions {
    * Returns the offset of the first message of a light message queue that began in an epoch,
    * otherwise 0.
    */
-  #lightStart(topic: string): number {
+  #lightQueueMinOffset(topic: string): number {
     const { epochs, light } = this.#tables
     // Such a queue has no record of its gap: there may be millions of them.
     if (epochs.current === null || !light.has(topic)) return 0

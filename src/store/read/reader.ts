@@ -22,7 +22,7 @@ import {
   type PullResult,
   PullStatus
 } from './pull.ts'
-import { edgeResult, edgeStatus, emptyResult } from './pullResults.ts'
+import { boundaryResult, boundaryStatus, emptyResult } from './pullResults.ts'
 import type { ReadableQueue } from './readableQueues.ts'
 import type { StoreReaderHost } from './readerHost.ts'
 import { Selection } from './selection.ts'
@@ -33,7 +33,7 @@ export const DEFAULT_PULL_LIMITS: PullLimits = {
   diskBytes: 65_536,
   diskCount: 8,
   /** For a machine with 4 GiB. The broker sets the value for its machine. */
-  memoryReachBytes: 1_717_986_918,
+  hotDataBytes: 1_717_986_918,
   filterUnits: 800
 }
 
@@ -90,12 +90,12 @@ export class Reader {
     const queue = this.#host.queues.find(request.topic, request.queueId)
     const offset = this.#host.queues.resolve(request.topic, request.queueId, request.offset)
     if (!Object.is(offset, request.offset)) return this.#pullUnused(request, queue, offset)
-    const edge = edgeStatus(queue, offset)
-    if (queue === undefined || edge !== null) {
+    const boundary = boundaryStatus(queue, offset)
+    if (queue === undefined || boundary !== null) {
       this.#host.counters.getMissed += 1
       if (offset === (queue?.maxOffset ?? 0) && this.#floorOf(request) > offset)
         return this.#atEnd(request, queue)
-      return edgeResult(edge ?? PullStatus.NO_MESSAGE_IN_QUEUE, queue, offset)
+      return boundaryResult(boundary ?? PullStatus.NO_MESSAGE_IN_QUEUE, queue, offset)
     }
     const selection = new Selection(offset)
     if (!this.#select(request, queue, selection)) return this.#pullCold(request, queue, selection)
@@ -190,8 +190,8 @@ export class Reader {
     }
     // The unit was trimmed during the read. The client pulls again from the first remaining
     // message.
-    const edge = edgeStatus(queue, selection.next) ?? PullStatus.OFFSET_TOO_SMALL
-    return edgeResult(edge, queue, selection.next)
+    const boundary = boundaryStatus(queue, selection.next) ?? PullStatus.OFFSET_TOO_SMALL
+    return boundaryResult(boundary, queue, selection.next)
   }
 
   /**
@@ -299,8 +299,7 @@ export class Reader {
       if (selection.messages > 0) {
         // Small pulls reduce the disk load. The bucket's messages are downloaded in whole blocks
         // either way.
-        const old =
-          logEnd - position > limits.memoryReachBytes && !this.#host.whole.isRemote(position)
+        const old = logEnd - position > limits.hotDataBytes && !this.#host.whole.isRemote(position)
         const { isBulk = false } = request
         const bytes = isBulk ? BULK_BYTES_MAX : old ? limits.diskBytes : limits.memoryBytes
         const count = isBulk ? request.maxMessages : old ? limits.diskCount : limits.memoryCount
@@ -404,8 +403,9 @@ export class Reader {
   #mustBelong(queue: ReadableQueue, selection: Selection, chunks: readonly Buffer[]): void {
     for (let i = 0; i < chunks.length; i++) {
       const count = selection.counts[i]! - (i === 0 ? 0 : selection.counts[i - 1]!)
-      const wrong = firstMismatch(chunks[i]!, queue, selection.nexts[i]! - count)
-      if (wrong !== -1) throw this.#host.queues.damaged(queue, wrong, 'point to the wrong messages')
+      const problem = firstMismatch(chunks[i]!, queue, selection.nexts[i]! - count)
+      if (problem !== -1)
+        throw this.#host.queues.damaged(queue, problem, 'point to the wrong messages')
     }
   }
 

@@ -163,7 +163,7 @@ export class DerivedRepair {
   }
 
   /** Resolves when everything is rebuilt, or a pass has failed. */
-  async settle(): Promise<void> {
+  async idle(): Promise<void> {
     while (this.#running !== null) await this.#running
   }
 

@@ -68,9 +68,9 @@ export async function scanMessages(
       const end = hasCommands ? trailerStart(entry.bytes, ENTRY_HEADER_BYTES) : entry.bytes.length
       let at = ENTRY_HEADER_BYTES
       for (let i = 0; i < entry.count && entry.position + at < endPosition; i++) {
-        const wrong = view.read(entry.bytes, at, end)
-        if (wrong !== null)
-          throw new Error(`entry ${entry.index}, byte ${at}: no message: ${wrong}`)
+        const problem = view.read(entry.bytes, at, end)
+        if (problem !== null)
+          throw new Error(`entry ${entry.index}, byte ${at}: no message: ${problem}`)
         visitor.message(view, entry.index)
         at += view.size
       }

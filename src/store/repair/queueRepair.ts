@@ -271,7 +271,7 @@ export class QueueRepair {
     const crc = checkedCrc(queue, first, bytes)
     const expected = isWhole ? await files.checks.expected(queue, first) : queue.flushedCrc
     const isAsBefore = crc === expected || end <= queue.checkedFrom
-    if (!isAsBefore && !appended.isCertain) throw new Error('the block has grown meanwhile')
+    if (!isAsBefore && !appended.isCertain) throw new Error('the block grew concurrently')
     await files.rewrite(queue, first, bytes)
     if (!isAsBefore) await this.#adopt(queue, first, bytes, isWhole)
     this.#host.done(queue, first, true)

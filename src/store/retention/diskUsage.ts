@@ -68,7 +68,7 @@ export class DiskUsage implements DiskUsageView {
   #measureMs = { may: 0, must: 0 }
   #totalBytes = 0
   /** Bytes of other files that count against the disk's capacity. */
-  #lasting = 0
+  #persistent = 0
   /** Content of OTHER_FILES while it cannot be written. */
   #unsavedBytes: number | null = null
 
@@ -79,7 +79,7 @@ export class DiskUsage implements DiskUsageView {
 
   get capacityBytes(): number {
     if (this.#totalBytes === 0) return Number.POSITIVE_INFINITY
-    return Math.max(0, (this.#totalBytes * this.#settings.diskFullPercent) / 100 - this.#lasting)
+    return Math.max(0, (this.#totalBytes * this.#settings.diskFullPercent) / 100 - this.#persistent)
   }
 
   get mustTrim(): boolean {
@@ -156,15 +156,15 @@ export class DiskUsage implements DiskUsageView {
     const usedBytes = Math.max(...[before, after].map(each => each.totalBytes - each.freeBytes))
     const otherBytes = Math.max(0, usedBytes - ownBytes)
     const noiseBytes = after.totalBytes * NOISE_FRACTION
-    this.#lasting = await this.#lastingBytes(otherBytes, noiseBytes)
-    const newBytes = otherBytes - this.#lasting
+    this.#persistent = await this.#persistentBytes(otherBytes, noiseBytes)
+    const newBytes = otherBytes - this.#persistent
     if (!this.#isLowOnSpace) return
     const limitBytes = (after.totalBytes * this.#settings.diskForcePercent) / 100
     const missingBytes = Math.ceil(usedBytes - newBytes - limitBytes)
     // The disk would be too full even without the log.
-    const isHopeless = missingBytes > node().log.committedPosition - startPosition
-    this.foreignBytes = isHopeless ? otherBytes : newBytes > noiseBytes ? newBytes : 0
-    const needsSpace = this.mustTrim && missingBytes > 0 && !isHopeless
+    const cannotFreeEnough = missingBytes > node().log.committedPosition - startPosition
+    this.foreignBytes = cannotFreeEnough ? otherBytes : newBytes > noiseBytes ? newBytes : 0
+    const needsSpace = this.mustTrim && missingBytes > 0 && !cannotFreeEnough
     this.trimTo = needsSpace ? startPosition + missingBytes : 0
   }
 
@@ -179,18 +179,18 @@ export class DiskUsage implements DiskUsageView {
    * not count a foreign file against the disk's capacity. Operators delete the saved file to accept
    * the current usage.
    */
-  async #lastingBytes(otherBytes: number, noiseBytes: number): Promise<number> {
+  async #persistentBytes(otherBytes: number, noiseBytes: number): Promise<number> {
     const { disk, directory } = this.#host
     const path = join(directory, OTHER_FILES)
     const text = (await disk.exists(path)) ? String(await disk.readFile(path)) : ''
     const saved = /^\d+\n?$/.test(text) ? Number(text) : Number.POSITIVE_INFINITY
-    const least = Math.min(saved, this.#unsavedBytes ?? saved, otherBytes)
-    if (least >= saved - noiseBytes) return least
-    this.#unsavedBytes = await disk.writeFileAtomic(path, Buffer.from(`${least}\n`)).then(
+    const min = Math.min(saved, this.#unsavedBytes ?? saved, otherBytes)
+    if (min >= saved - noiseBytes) return min
+    this.#unsavedBytes = await disk.writeFileAtomic(path, Buffer.from(`${min}\n`)).then(
       () => null,
-      () => least
+      () => min
     )
-    return least
+    return min
   }
 }
 

@@ -18,7 +18,7 @@ const GROUPS_MAX = 5
 /** Maximum number of reports that wait to be replicated. Further ones are only logged. */
 const WAITING_MAX = 10_000
 /** Losses that are further apart than this are not added up in `recent`, ms. */
-const APART_MS = 86_400_000
+const RECENT_WINDOW_MS = 86_400_000
 
 const LOG_MESSAGES = {
   /** Counts all messages, consumed or not. */
@@ -119,7 +119,7 @@ export class Losses {
     const lastMs = this.#host.timeMs()
     return byCause(losses).map(([cause, added]) => {
       const before = this.of(cause)
-      const continues = before !== null && lastMs - before.lastMs < APART_MS
+      const continues = before !== null && lastMs - before.lastMs < RECENT_WINDOW_MS
       const account: LossAccount = {
         total: (before?.total ?? 0) + messagesOf(added),
         lastMs,

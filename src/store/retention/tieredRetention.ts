@@ -166,8 +166,8 @@ export class TieredRetention {
       const lost = await lossesOfTrim(this.#host, { from, early: from, to: position })
       const unread = lost.find(({ cause }) => cause !== 'early')
       if (unread !== undefined && rule !== 'DELETE_ANY') {
-        const whose = unread.groups.length > 0 ? unread.groups.join(', ') : 'no group yet'
-        blocker = `they have unconsumed messages of ${unread.topic} (${whose})`
+        const groupNames = unread.groups.length > 0 ? unread.groups.join(', ') : 'no group yet'
+        blocker = `they have unconsumed messages of ${unread.topic} (${groupNames})`
       } else if (!this.#isUnpinned(position)) blocker = 'POP messages are in flight'
       else {
         this.blocker = null

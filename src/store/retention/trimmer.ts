@@ -110,7 +110,7 @@ export class Trimmer {
       if (!isCompacted && start === this.#tieredStart) continue
       if (await this.#moveMin(queue, isCompacted ? position : start)) moved.push(queue)
     }
-    if (start !== this.#tieredStart) await this.#settleLight()
+    if (start !== this.#tieredStart) await this.#advanceLightQueues()
     const durable = (): Promise<number> => checkpoints.sync().then(() => node().durableIndex)
     if (isDue && isTiered && index !== null) await index.saveBefore(firstIndex, position, durable)
     else await checkpoints.sync()
@@ -129,11 +129,11 @@ export class Trimmer {
    * Frees the units of trimmed messages in light message queues. Reads also do so for the queue
    * that they read.
    */
-  async #settleLight(): Promise<void> {
+  async #advanceLightQueues(): Promise<void> {
     const { tables, clock } = this.#host
     let checked = 0
     for (const queue of tables.light.all()) {
-      tables.light.settle(queue)
+      tables.light.advanceStart(queue)
       if (++checked % LIGHT_PER_TICK !== 0) continue
       await endOfTick(clock)
       if (this.#stopped) return

@@ -93,9 +93,9 @@ export function readRelocated(copy: StoredMessageView): Relocated {
   const body = new ByteRange()
   getBodyRange(bytes, at, body)
   const original = new StoredMessageView()
-  const wrong = original.read(bytes, body.start, body.end)
-  if (wrong !== null)
-    throw new Error(`the copy at ${copy.physicalOffset} contains no message: ${wrong}`)
+  const problem = original.read(bytes, body.start, body.end)
+  if (problem !== null)
+    throw new Error(`the copy at ${copy.physicalOffset} contains no message: ${problem}`)
   const { physicalOffset, queueOffset, queueId, topicStart, topicEnd } = original
   const owner = decodeProperties(bytes.subarray(propertiesStart, propertiesEnd))
   const group = owner.get('GROUP')

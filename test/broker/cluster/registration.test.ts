@@ -147,7 +147,7 @@ t.test(
     await new TestClient(t, second.address).send('Orders', 'm')
     second.config.update([['namesrvAddr', settings.namesrvAddr]])
     await until(() => logger.messages('warn').some(text => text.includes('the same brokerName')))
-    t.equal(second.registration.rival, first.address)
+    t.equal(second.registration.conflictingAddress, first.address)
     const route = await routes.wait('TBW102')
     t.strictSame([...route.brokerDatas[0]!.brokerAddrs.values()], [first.address])
   }
@@ -231,7 +231,7 @@ t.test('an unresponsive name server delays one new topic, not the next', async t
   const { clock } = platform
   let isWaiting = true
   const after: typeof clock.after = (delayMs, callback) => {
-    const isStopped = !isWaiting && /afterAwake/.test(new Error().stack!)
+    const isStopped = !isWaiting && /afterUptime/.test(new Error().stack!)
     return clock.after(delayMs, isStopped ? () => {} : callback)
   }
   const settings = {

@@ -30,7 +30,7 @@ t.test('items that are idle for a day are evicted', async t => {
   stats.start()
   const read = { messages: 1, bytes: 10, tookMs: 1, behindBytes: 0, lastStoreMs: 0 }
   stats.put('Idle', 0, 1, 10)
-  stats.got('job-1', 'Idle', 0, read)
+  stats.recordGet('job-1', 'Idle', 0, read)
   for (let hour = 0; hour < 27; hour++) {
     stats.put('Busy', 0, 1, 10)
     clock.advance(3_600_000)
@@ -39,7 +39,7 @@ t.test('items that are idle for a day are evicted', async t => {
   t.equal(stats.find('GROUP_GET_NUMS', 'Idle@job-1'), null)
   t.equal(stats.find('TOPIC_PUT_NUMS', 'Busy')?.value, 27)
   stats.put('Idle', 0, 1, 10)
-  stats.got('job-1', 'Idle', 0, read)
+  stats.recordGet('job-1', 'Idle', 0, read)
   t.equal(stats.find('QUEUE_PUT_NUMS', 'Idle@0')?.value, 1, 'it counts from anew')
   t.equal(stats.find('QUEUE_GET_NUMS', 'Idle@0@job-1')?.value, 1)
   t.equal(stats.find('BROKER_PUT_NUMS', 'C')?.value, 29)

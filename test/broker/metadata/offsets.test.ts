@@ -15,7 +15,7 @@ t.test('consumer offsets under failures', async t => {
     async t => {
       const { store } = broker
       const { readIndex } = store.raft
-      store.raft.readIndex = () => Promise.reject(new Error('10000 reads are waiting already'))
+      store.raft.readIndex = () => Promise.reject(new Error('10000 reads are already pending'))
       await t.rejects(client.ask(RequestCode.QUERY_CONSUMER_OFFSET, queue, null, 300), {
         code: 'LMQ_REQUEST_TIMEOUT'
       })

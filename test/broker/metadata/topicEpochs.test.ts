@@ -93,7 +93,7 @@ async function start(t: Test, settings: Settings = {}) {
 /** Every queue counts as old, so that new groups start at its end. */
 async function startWithoutYoungQueues(t: Test): Promise<Client> {
   const { broker, client } = await start(t)
-  broker.store.configure({ pullLimits: { memoryReachBytes: 0 } })
+  broker.store.configure({ pullLimits: { hotDataBytes: 0 } })
   return client
 }
 
@@ -255,7 +255,7 @@ t.test('groups read a restored queue from its start', async t => {
 
 t.test('a group whose first commit is still pending counts as a group of the topic', async t => {
   const { broker, client } = await start(t)
-  broker.store.configure({ pullLimits: { memoryReachBytes: 0 } })
+  broker.store.configure({ pullLimits: { hotDataBytes: 0 } })
   const commitOneWay = (group: string): void =>
     broker.offsets.update(
       { group, topic: 'T', queueId: 0, offset: 0 },

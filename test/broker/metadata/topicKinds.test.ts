@@ -142,7 +142,7 @@ t.test('a broker group with recurring jobs is not drained by accident', async t 
 t.test('a new group starts at the first message although it has left the memory', async t => {
   const cluster = await startCluster(t, 1)
   const broker = await cluster.settled()
-  broker.store.configure({ pullLimits: { memoryReachBytes: 0 } })
+  broker.store.configure({ pullLimits: { hotDataBytes: 0 } })
   const mq = await clientOf(t, cluster)
   const topics = { Plain: {}, Ranked: PRIORITY, Keyed: BY_KEY, Prices: COMPACTED }
   for (const [topic, attributes] of Object.entries(topics)) {

@@ -4,7 +4,7 @@ import t, { type Test } from 'tap'
 import { Gateways } from '../../../src/broker/consume/delivery/gateways.ts'
 import { newTopic } from '../../../src/broker/metadata/topics/index.ts'
 import {
-  Demand,
+  Enforcement,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
@@ -59,9 +59,9 @@ t.test('the code that chooses the handler also chooses the rule', async t => {
 
 t.test('properties are checked when only a proxy demands it', async t => {
   const { broker, shop } = await teams(t, withOperator)
-  broker.gate.expectDemands()
+  broker.gate.expectEnforcement()
   const props = { INNER_MULTI_DISPATCH: '%LMQ%$Payments$a' }
-  const fields = { ...shop.sendFields('Orders', { props }), [Demand.AUTHORIZATION]: '' }
+  const fields = { ...shop.sendFields('Orders', { props }), [Enforcement.AUTHORIZATION]: '' }
   const response = shop.ask(RequestCode.SEND_MESSAGE_V2, fields, Buffer.from('m'))
   t.equal(await codeOf(response), NO_PERMISSION)
 })

@@ -32,7 +32,7 @@ const positionOf = (address: string) => ({
 })
 
 function gateOf(accounts: Accounts): AccessGate {
-  const codes = { unsigned: new Set<number>(), unruled: new Set<number>() }
+  const codes = { unsigned: new Set<number>(), exemptCodes: new Set<number>() }
   const logger = new RecordingLogger()
   return new AccessGate({
     accounts,

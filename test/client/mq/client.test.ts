@@ -354,7 +354,7 @@ t.test('with one broker', async t => {
     for (const topic of ['Once', 'Twice'])
       t.throws(() => mq.transactional(topic, () => false, { group: 'once' }), {
         code: 'BAD_ARGUMENT',
-        message: /the group once has a check already/
+        message: /the group once already has a check/
       })
   })
 

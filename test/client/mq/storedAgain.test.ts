@@ -63,15 +63,15 @@ t.test('messages that are stored again', async t => {
     await create('Turns', BY_KEY)
     const calls = new Collector<unknown>()
     const busy = new Collector<'released'>()
-    let isMended = false
+    let isRepaired = false
     await mq.consume('Turns', { group: 'turns', orderly: true, consumeFrom }, async value => {
-      if (value === 'a1' && !isMended) throw new DeadLetter('not now')
+      if (value === 'a1' && !isRepaired) throw new DeadLetter('not now')
       calls.add(value)
       if (value === 'a2') await busy.reach(1)
     })
     for (const value of ['a1', 'a2', 'a3']) await mq.send('Turns', value, { shardingKey: 'a' })
     await calls.reach(1)
-    isMended = true
+    isRepaired = true
     await (await letterOf('turns')).sendAgain()
     await mq.send('Turns', 'b1', { shardingKey: 'b' })
     await calls.reach(2)

@@ -23,7 +23,7 @@ class Group {
   #read(aheadMs: number | null): ClockReading | null {
     if (aheadMs === null) return null
     const distanceMs = this.#startMs + aheadMs
-    return { leastMs: distanceMs - 2, mostMs: distanceMs + 2 }
+    return { minMs: distanceMs - 2, maxMs: distanceMs + 2 }
   }
 
   /** How far the group's time is ahead of the right one, ms. `logMs`: as far is the log's. */

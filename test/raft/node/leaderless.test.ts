@@ -1,5 +1,5 @@
 import t from 'tap'
-import { whyLeaderless } from '../../../src/raft/node/leaderless.ts'
+import { leaderlessReason } from '../../../src/raft/node/leaderless.ts'
 import type { MemberStatus } from '../../../src/raft/types.ts'
 import { Cluster, until } from './cluster.ts'
 
@@ -25,11 +25,11 @@ function member(id: string, changes: Partial<MemberStatus> = {}): MemberStatus {
 }
 
 t.test('why nobody leads', async t => {
-  t.equal(whyLeaderless([]), null)
-  t.equal(whyLeaderless(['n0', 'n1', 'n2'].map(id => member(id))), 'an election is in progress')
+  t.equal(leaderlessReason([]), null)
+  t.equal(leaderlessReason(['n0', 'n1', 'n2'].map(id => member(id))), 'an election is in progress')
   const gone = { connected: false, problem: 'certificate has expired' }
   t.equal(
-    whyLeaderless([
+    leaderlessReason([
       member('n0', gone),
       member('n1'),
       member('n2', gone),

@@ -3,7 +3,7 @@ import type { MemberStatus } from '../../../raft/index.ts'
 import type { LossCause } from '../../../store/index.ts'
 import type { ClusterContext } from '../../cluster/context.ts'
 import { topRetainedUsage, topSessionUsage } from '../../consume/gateways/index.ts'
-import { compactedBytesMax, compactedBytesSpare } from '../../produce/intake/index.ts'
+import { compactedBytesFree, compactedBytesMax } from '../../produce/intake/index.ts'
 import { backupAgeMs } from './backups.ts'
 import {
   clientCertificates,
@@ -200,7 +200,7 @@ export const conditions: readonly Condition[] = [
     find(broker) {
       const { usage } = broker.store.tables.compacted
       const { owner, count } = usage.largest() ?? { owner: '', count: 0 }
-      if (compactedBytesSpare(broker, owner) >= 0) return null
+      if (compactedBytesFree(broker, owner) >= 0) return null
       const max = compactedBytesMax(broker)
       return `${owner} keeps ${count} bytes, all together ${usage.total}, maxCompactedBytes is ${max}`
     }
@@ -241,7 +241,7 @@ export const conditions: readonly Condition[] = [
     name: 'nameHeldByOther',
     severity: 'critical',
     says: 'Another broker has the same brokerName, so clients do not find this one',
-    find: ({ registration }) => registration.rival
+    find: ({ registration }) => registration.conflictingAddress
   },
   {
     code: 'LMQ4024',
@@ -398,8 +398,8 @@ function recentLosses({ store, config }: ClusterContext, cause: LossCause): stri
   const ageMs = Math.max(0, store.raft.timeMs() - account.lastMs)
   if (ageMs >= config.values.lossWarningHours * HOUR_MS) return null
   const topics = account.topics.slice(0, TOPICS_NAMED).map(({ topic, groups, messages }) => {
-    const whose = groups.length > 0 ? ` (${groups.join(', ')})` : ''
-    return `${messages} of ${topic || 'unknown topics'}${whose}`
+    const groupNames = groups.length > 0 ? ` (${groups.join(', ')})` : ''
+    return `${messages} of ${topic || 'unknown topics'}${groupNames}`
   })
   return `${account.recent} messages, such as ${topics.join(', ')}`
 }

@@ -34,7 +34,7 @@ export async function lagMetrics(broker: ConsumeContext, families: Families): Pr
 }
 
 async function collect(broker: ConsumeContext): Promise<LabelledLag[]> {
-  await broker.store.offsets.settle()
+  await broker.store.offsets.awaitApplied()
   const yielder = new Yielder(broker.platform.clock)
   const lags: LabelledLag[] = []
   for (const key of consumed(broker)) {

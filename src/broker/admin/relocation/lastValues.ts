@@ -8,7 +8,7 @@ import {
 } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import type { PinnedMessages } from '../../core/pinned.ts'
-import { compactedBytesSpare } from '../../produce/intake/index.ts'
+import { compactedBytesFree } from '../../produce/intake/index.ts'
 
 type Needs = Pick<CoreContext, 'store' | 'storeHost'>
 
@@ -27,7 +27,7 @@ export function pinnedLastValues(broker: CoreContext): PinnedMessages {
   const { store } = broker
   return {
     name: 'ofCompactedTopics',
-    async settle() {
+    async sync() {
       // Only a checkpoint changes the table of keys.
       if (store.tables.compacted.topics().length > 0) await store.checkpoint()
     },
@@ -35,9 +35,7 @@ export function pinnedLastValues(broker: CoreContext): PinnedMessages {
     async relocate(before, append) {
       let copies = 0
       for (const topic of store.tables.compacted.topics())
-        copies += await append(
-          lastCopies(broker, topic, before, compactedBytesSpare(broker, topic))
-        )
+        copies += await append(lastCopies(broker, topic, before, compactedBytesFree(broker, topic)))
       return copies
     }
   }
@@ -46,7 +44,7 @@ export function pinnedLastValues(broker: CoreContext): PinnedMessages {
 /**
  * Yields copies of a compacted topic's latest messages that are stored before a log position.
  *
- * A tombstone is copied once if `spareBytes` allows it: until the trim, a consumer that is not
+ * A tombstone is copied once if `freeBytes` allows it: until the trim, a consumer that is not
  * known yet may read the deleted value. It is copied again only while a group has not consumed it.
  * Otherwise its key is removed.
  */
@@ -54,7 +52,7 @@ export async function* lastCopies(
   { store, storeHost }: Needs,
   topic: string,
   before: number,
-  spareBytes: number
+  freeBytes: number
 ): AsyncGenerator<MessageInput> {
   for (let from = store.tables.trim.position; from < before; ) {
     const positions = await store.lookups.lastMessages.positions(topic, from, before, POSITIONS_MAX)
@@ -75,8 +73,8 @@ export async function* lastCopies(
       const isYoung = store.dates.wallMs() - getStoreTimestamp(stored, 0) < TOMBSTONE_MS_MAX
       const isCopy = await isRelocated(store, topic, stored)
       const bytes = stored.length + COPY_BYTES
-      if (isCopy ? groups.length > 0 && isYoung : bytes <= spareBytes) {
-        if (!isCopy) spareBytes -= bytes
+      if (isCopy ? groups.length > 0 && isYoung : bytes <= freeBytes) {
+        if (!isCopy) freeBytes -= bytes
         yield lastCopy(stored, storeHost)
         continue
       }

@@ -51,10 +51,10 @@ export class RelocationService {
     try {
       for (let done = 0; this.#requestedPosition > done && store.ready; ) {
         done = this.#requestedPosition
-        await this.#settle()
+        await this.#syncTables()
         if (!(await this.#isWorthwhile())) return
         await this.#relocate(done)
-        await this.#settle()
+        await this.#syncTables()
         // Requests another relocation if later messages block retention.
         await store.cleanExpired()
       }
@@ -68,8 +68,8 @@ export class RelocationService {
     }
   }
 
-  async #settle(): Promise<void> {
-    for (const kind of this.#kinds()) await kind.settle?.()
+  async #syncTables(): Promise<void> {
+    for (const kind of this.#kinds()) await kind.sync?.()
   }
 
   async #relocate(before: number): Promise<void> {
@@ -116,10 +116,10 @@ export class RelocationService {
     const bytes = Object.values(sizes).reduce((sum, size) => sum + size, 0)
     const { logStartPosition, logEndPosition } = store.runtime()
     const logBytes = logEndPosition - logStartPosition
-    const wasCrowded = this.#hasTooManyPinned
+    const hadTooManyPinned = this.#hasTooManyPinned
     this.#hasTooManyPinned = bytes > PINNED_RATIO_MAX * logBytes
     if (!this.#hasTooManyPinned) return true
-    if (wasCrowded) return false
+    if (hadTooManyPinned) return false
     logger.warn(
       'LMQ3002: Old segments are retained: pinned messages occupy more than half of the log',
       {

@@ -36,7 +36,7 @@ import { success, systemError } from './rejections.ts'
  */
 const FAILED = { updateAccount: 209, deleteAccount: 210, updateWhiteAddresses: 211 } as const
 
-const NOT_THERE = 'this broker has no access control: aclEnable is false'
+const ACL_DISABLED = 'this broker has no access control: aclEnable is false'
 
 /**
  * Creates a handler that changes all members' files. `changeOf` may throw ProtocolError for a
@@ -51,7 +51,7 @@ function changing(
     code,
     needsLeader: true,
     async handle(request, caller, broker) {
-      if (broker.access === null) return response(failedCode, NOT_THERE)
+      if (broker.access === null) return response(failedCode, ACL_DISABLED)
       try {
         await broker.access.change(changeOf(request))
         broker.logger.info('Access control was changed', { code, by: caller.address })
@@ -112,7 +112,7 @@ const accessVersions: Handler<SecurityContext> = {
   code: RequestCode.GET_BROKER_CLUSTER_ACL_INFO,
   needsLeader: false,
   handle(_request, _caller, broker) {
-    if (broker.access === null) return systemError(NOT_THERE)
+    if (broker.access === null) return systemError(ACL_DISABLED)
     const versions = broker.access.versions()
     const [main] = versions.values()
     const { clusterName, brokerName } = broker.config.settings
@@ -152,7 +152,7 @@ export const checkAccess: Handler<SecurityContext> = {
       if (lack !== null) return lack
       connection.actFor(client.address, client.port, false)
     }
-    if (extFields?.['demands'] !== undefined) broker.gate.expectDemands()
+    if (extFields?.['demands'] !== undefined) broker.gate.expectEnforcement()
     const hasQuery = body !== null && body.length > 0
     const rejection = hasQuery ? rejectionOf(AccessQuery.decode(body), broker) : null
     const updates = broker.accountChanges.changesSince(optionalInt(extFields, 'since') ?? 0)

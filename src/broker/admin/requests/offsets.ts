@@ -55,7 +55,7 @@ const resetOffset: Handler<AdminContext> = {
       timestamp: requiredLong(fields, 'timestamp'),
       force: optionalBoolean(fields, 'isForce') ?? false
     }
-    await broker.store.offsets.settle()
+    await broker.store.offsets.awaitApplied()
     if (isStatic(topic)) return await resetStatic(topic, reset, caller, broker)
     const { group, timestamp } = reset
     const isAtBroker = broker.config.values.useServerSideResetOffset
@@ -192,7 +192,7 @@ const cloneOffset: Handler<AdminContext> = {
     if (broker.groups.findOrDefault(group) === undefined)
       return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} does not exist`)
     const { store } = broker
-    await store.offsets.settle()
+    await store.offsets.awaitApplied()
     const live = offline ? undefined : broker.consumers.find(from)?.subscriptions
     const all = (): string[] =>
       store.tables.topicsOf(from).filter(name => name !== retryTopic(from))

@@ -130,7 +130,7 @@ const transferLeader: Handler<ClusterContext> = {
     const { leaderId } = broker.store.raft.status()
     return raftResponse(
       ok
-        ? { refusal: null, text: `leadership went from ${selfId} to ${leaderId ?? id}`, leaderId }
+        ? { refusal: null, text: `leadership moved from ${selfId} to ${leaderId ?? id}`, leaderId }
         : { refusal: 'transferFailed', text: `${selfId} still leads: ${reason}`, leaderId }
     )
   }

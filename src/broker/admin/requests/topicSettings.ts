@@ -193,7 +193,7 @@ async function beginNewQueues(
   const queues = queueCount(settings)
   if (queues <= queueCount(present) && settings.readQueueNums <= present.readQueueNums) return
   // A group whose first commit is still pending is one of the topic's groups too.
-  await store.offsets.settle()
+  await store.offsets.awaitApplied()
   const offsets: ConsumerOffset[] = []
   for (const group of store.tables.groupsOf(topic))
     for (let queueId = present.readQueueNums; queueId < queues; queueId++)

@@ -65,7 +65,7 @@ export const trackMessage = (pops: Pops): Handler<ConsumeContext> => ({
       ...new Set([named?.group ?? '', ...requestedGroups, ...groupsOf(topic, broker)])
     ].filter(group => group !== '' && broker.gate.allows(sender, groupNeed(group, READ)))
     const groups = all.slice(0, GROUPS_MAX)
-    await broker.store.offsets.settle()
+    await broker.store.offsets.awaitApplied()
     let copies = await copiesOf(target, groups, reader, broker)
     let entries: MessageCopy[] = []
     // A copy's successor is stored before the copy counts as done. So the states are valid if no

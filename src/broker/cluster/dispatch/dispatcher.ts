@@ -168,8 +168,8 @@ export class Dispatcher {
       handler.needsLeader ||
       (handler.needsKnownConsumers === true && !caller.forwarded && !this.#broker.knowsConsumers())
     if (needsLeader && !this.#acceptsWrites() && !this.#confirmsRestore(handler)) {
-      const isHere = handler.servedWithoutMaster === true && this.#broker.lacksMaster()
-      if (!isHere) return this.#forwardToLeader(handler, request, caller)
+      const isLocal = handler.servedWithoutMaster === true && this.#broker.lacksMaster()
+      if (!isLocal) return this.#forwardToLeader(handler, request, caller)
     }
     const reply = this.#call(handler, request, caller)
     return reply instanceof Promise ? this.#caught(handler, request, caller, reply) : reply

@@ -16,7 +16,7 @@ const UNAVAILABLE_REMARK =
   'service not available now. This broker does not lead its group and knows no leader that accepts the request, try again.'
 
 /** Runs a request on this node; implemented by the dispatcher. */
-export type RunHere = (handler: Handler, request: RemotingCommand, caller: Caller) => void
+export type RunLocally = (handler: Handler, request: RemotingCommand, caller: Caller) => void
 
 /** A request for the leader, held or in flight. */
 class ForwardedRequest implements ResponseReceiver {
@@ -82,7 +82,7 @@ export class Forwarder {
   readonly #members: MemberLinks
   readonly #stalls: Stalls
   readonly #acceptsWrites: () => boolean
-  readonly #runHere: RunHere
+  readonly #runLocally: RunLocally
   #held: ForwardedRequest[] = []
   /** Number of each client host's requests in `#held`. */
   readonly #requests = new QuotaUsage()
@@ -103,7 +103,7 @@ export class Forwarder {
     stalls: Stalls
     /** Returns whether this node leads and is not handing over. */
     acceptsWrites: () => boolean
-    runHere: RunHere
+    runLocally: RunLocally
     limits: FairLimits
   }) {
     this.#platform = o.platform
@@ -114,7 +114,7 @@ export class Forwarder {
     this.#stalls = o.stalls
     this.#members.onOpen = () => this.roleChanged()
     this.#acceptsWrites = o.acceptsWrites
-    this.#runHere = o.runHere
+    this.#runLocally = o.runLocally
     this.#requestLimit = o.limits.add({
       name: 'forwardHoldMaxRequests',
       ownedBy: 'client',
@@ -176,7 +176,7 @@ export class Forwarder {
     if (this.#stopped) return false
     const heldMs = this.#platform.clock.monotonicMs() - item.arrivedMs + item.caller.heldMs
     if (this.#acceptsWrites()) {
-      this.#runHere(item.handler, item.request, { ...item.caller, heldMs })
+      this.#runLocally(item.handler, item.request, { ...item.caller, heldMs })
       return true
     }
     const status = this.#store.raft.status()

@@ -1,5 +1,5 @@
 import {
-  afterAwake,
+  afterUptime,
   type Clock,
   type Logger,
   reasonOf,
@@ -67,7 +67,7 @@ export class NameServerLink {
   /**
    * Address of the broker that the name server considers the leader instead of this one, or null.
    */
-  #rival: string | null = null
+  #conflictingAddress: string | null = null
   #retry: Timer | null = null
   /** Callbacks for when the next request that is sent completes or fails. */
   #waiting: (() => void)[] = []
@@ -77,8 +77,8 @@ export class NameServerLink {
     this.#host = host
   }
 
-  get rival(): string | null {
-    return this.#rival
+  get conflictingAddress(): string | null {
+    return this.#conflictingAddress
   }
 
   get failure(): string | null {
@@ -164,7 +164,7 @@ export class NameServerLink {
 
   #nextResponse(): Promise<void> {
     return new Promise(resolve => {
-      const timer = afterAwake(this.#host.clock, TOPIC_TIMEOUT_MS, () => {
+      const timer = afterUptime(this.#host.clock, TOPIC_TIMEOUT_MS, () => {
         this.#isLate = true
         resolve()
       })
@@ -203,20 +203,21 @@ export class NameServerLink {
     if (other !== undefined) this.#host.nameConflict(other, extFields?.['nameHeldBy'] === other)
     const isLeader = sent.brokerId === 0
     this.#compareLeader(command, isLeader ? extFields?.['masterAddr'] : undefined)
-    this.#tableTerm = isLeader && this.#rival === null ? sent.term : null
+    this.#tableTerm = isLeader && this.#conflictingAddress === null ? sent.term : null
     this.#host.logger.debug('Registered', { nameServer: this.address, ...sent })
     if (body !== null && body.length > 0) this.#host.onResponse(body)
   }
 
   /** Warns once if another broker is the leader for clients. `leader` is missing if this one is. */
   #compareLeader({ extFields }: RemotingCommand, leader: string | undefined): void {
-    const rival = leader === undefined || leader === extFields?.['brokerAddr'] ? null : leader
-    if (rival !== null && rival !== this.#rival)
+    const conflictingAddress =
+      leader === undefined || leader === extFields?.['brokerAddr'] ? null : leader
+    if (conflictingAddress !== null && conflictingAddress !== this.#conflictingAddress)
       this.#host.logger.warn(
-        `LMQ3012: Clients do not see this broker: ${rival} has the same brokerName. If it replaced this broker, start this one with an empty storePathRootDir, as its slave; if both are members of one group, ignore this; else set another brokerName`,
+        `LMQ3012: Clients do not see this broker: ${conflictingAddress} has the same brokerName. If it replaced this broker, start this one with an empty storePathRootDir, as its slave; if both are members of one group, ignore this; else set another brokerName`,
         { nameServer: this.address, brokerName: extFields?.['brokerName'] ?? '' }
       )
-    this.#rival = rival
+    this.#conflictingAddress = conflictingAddress
   }
 
   async #sendTopics(): Promise<void> {

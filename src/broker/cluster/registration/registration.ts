@@ -113,12 +113,14 @@ export class Registration {
   }
 
   /** Address of a broker outside this group that clients get for its name; null if none. */
-  get rival(): string | null {
+  get conflictingAddress(): string | null {
     const { members } = this.#store.raft.status()
     const isOutsideGroup = (address: string | null): boolean =>
       address !== null && members.every(({ brokerAddress }) => brokerAddress !== address)
     return (
-      this.#rejectedFor ?? this.#nameServers.map(({ rival }) => rival).find(isOutsideGroup) ?? null
+      this.#rejectedFor ??
+      this.#nameServers.map(({ conflictingAddress }) => conflictingAddress).find(isOutsideGroup) ??
+      null
     )
   }
 
@@ -153,11 +155,11 @@ export class Registration {
    */
   #checkListed(): void {
     const { raft } = this.#store
-    const isUnsure = raft.leaderUnlisted
-    if (isUnsure && this.#isMember())
+    const isLeaderUnlisted = raft.leaderUnlisted
+    if (isLeaderUnlisted && this.#isMember())
       for (const nameServer of this.#nameServers)
         if (nameServer.lists(REREGISTER_MS) === false) nameServer.register()
-    const freshMs = isUnsure ? LOST_MS : Number.POSITIVE_INFINITY
+    const freshMs = isLeaderUnlisted ? LOST_MS : Number.POSITIVE_INFINITY
     const listed = this.#nameServers.map(nameServer => nameServer.lists(freshMs))
     raft.listed(listed.includes(true) ? true : listed.includes(null) ? null : false)
   }

@@ -199,10 +199,12 @@ export class Sites {
     if (status.logId === logId) return !status.isTakingOver
     const fork = status.forks.find(known => known.logId === logId)
     if (fork === undefined) return false
-    const suspicion = this.#distrustReason(status, fork)
-    if (suspicion === null) await this.#yieldTo(address, fork, 'Another site has taken over')
-    else if (this.#ignoredTakeover.hasChanged(suspicion)) {
-      this.#broker.logger.warn(`LMQ3021: Ignoring a failover: the broker ${suspicion}`, { address })
+    const distrustReason = this.#distrustReason(status, fork)
+    if (distrustReason === null) await this.#yieldTo(address, fork, 'Another site has taken over')
+    else if (this.#ignoredTakeover.hasChanged(distrustReason)) {
+      this.#broker.logger.warn(`LMQ3021: Ignoring a failover: the broker ${distrustReason}`, {
+        address
+      })
     }
     return false
   }

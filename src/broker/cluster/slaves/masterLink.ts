@@ -90,7 +90,7 @@ export class MasterLink {
 
   async #check(): Promise<void> {
     try {
-      await this.#settle(this.#broker.store.raft.status())
+      await this.#reconcile(this.#broker.store.raft.status())
       this.#missingMaster.reset()
     } catch (error) {
       this.#logMissingMaster(reasonOf(error))
@@ -119,7 +119,7 @@ export class MasterLink {
     registration.registerNow()
   }
 
-  async #settle(status: RaftStatus): Promise<void> {
+  async #reconcile(status: RaftStatus): Promise<void> {
     const { part, joins } = this.#broker.config.settings
     const { membership } = status
     const isOut = membership === 'removed' && (this.#hasBelonged || !joins)

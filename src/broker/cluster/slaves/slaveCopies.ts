@@ -43,7 +43,7 @@ export class SlaveCopies<T extends ReplicatedSend> {
   #timer: Timer | null = null
   #pollTimer: Timer | null = null
   /** Whether a connected slave lags by less than `haSlaveFallbehindMax`; null if not known yet. */
-  #isInReach: boolean | null = null
+  #isInSync: boolean | null = null
 
   constructor(
     o: { platform: Platform; logger: Logger; config: LiveConfig; store: Store },
@@ -61,7 +61,7 @@ export class SlaveCopies<T extends ReplicatedSend> {
 
   /** Whether only the master has new messages. */
   get lacksSlave(): boolean {
-    return this.#isInReach === false && this.#store.raft.copies() !== null
+    return this.#isInSync === false && this.#store.raft.copies() !== null
   }
 
   start(): void {
@@ -85,7 +85,7 @@ export class SlaveCopies<T extends ReplicatedSend> {
     const matches = raft.copies()
     // Slaves that have become voters are counted before a message is stored.
     if (matches === null) return false
-    if (inSyncReplicas === 0 && (matches.length === 0 || this.#isInReach === false)) {
+    if (inSyncReplicas === 0 && (matches.length === 0 || this.#isInSync === false)) {
       send.code = ResponseCode.SLAVE_NOT_AVAILABLE
       return false
     }
@@ -130,19 +130,19 @@ export class SlaveCopies<T extends ReplicatedSend> {
     try {
       const { followers, endPosition } = await this.#store.raft.replication()
       const { haSlaveFallbehindMax } = this.#config.values
-      const isInReach = followers.some(
+      const isInSync = followers.some(
         ({ member, durablePosition }) =>
           member.active && endPosition - (durablePosition ?? 0) < haSlaveFallbehindMax
       )
-      if (isInReach === this.#isInReach) return
+      if (isInSync === this.#isInSync) return
       const { brokerName } = this.#config.settings
-      if (isInReach) this.#logger.info('SYNC_MASTER has a slave', { brokerName })
+      if (isInSync) this.#logger.info('SYNC_MASTER has a slave', { brokerName })
       else
         this.#logger.warn(
           'LMQ3031: SYNC_MASTER without a slave in sync: it has the only copy of new messages, and responds to sends with SLAVE_NOT_AVAILABLE',
           { brokerName }
         )
-      this.#isInReach = isInReach
+      this.#isInSync = isInSync
     } catch (error) {
       this.#logger.debug('Slaves not checked', { reason: reasonOf(error) })
     }

@@ -30,7 +30,7 @@ export class PopHolds {
   readonly #scanning = new Map<PopRequest, boolean>()
 
   /** `again` runs a pop that was woken. */
-  constructor(broker: Needs, quota: PollQuota, again: (pop: PopRequest) => void) {
+  constructor(broker: Needs, quota: PollQuota, rerun: (pop: PopRequest) => void) {
     const { platform, store } = broker
     this.#broker = broker
     this.#polls = new LongPolls(platform.clock, store, quota, {
@@ -39,7 +39,7 @@ export class PopHolds {
         pop.isOver(nowMs) ||
         (pop.freeMs !== Number.POSITIVE_INFINITY && pop.freeMs <= store.raft.timeMs()),
       onRemoved: pop => this.#prune(pop),
-      again
+      rerun
     })
     store.onApplied(({ arrivals }) => {
       if (this.#scanning.size > 0) this.#miss(arrivals)

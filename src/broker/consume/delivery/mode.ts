@@ -57,7 +57,7 @@ export interface DeliveryMode extends GroupProgress {
   /** Delivers messages to a checked pop. Resolves to null if the pop is held. */
   take(pop: PopRequest, topic: TopicSettings): Promise<RemotingCommand | null>
   /** Responds whether a pop would find something. Returns null if the request is held. */
-  notify(asked: PopRequest): RemotingCommand | null
+  notify(request: PopRequest): RemotingCommand | null
   /** Counts the pops that it holds itself, outside of `PopPolls`. */
   waitingOf?(topic: string, group: string): number
 

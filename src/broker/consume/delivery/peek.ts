@@ -89,7 +89,7 @@ async function peek(
   for (const chunk of result.chunks) peeked.chunks.push(Buffer.from(chunk))
   peeked.count += result.messageCount
   peeked.bytes += result.bytes
-  stats.got(group, topic, queueId, {
+  stats.recordGet(group, topic, queueId, {
     messages: result.messageCount,
     bytes: result.bytes,
     tookMs: platform.clock.monotonicMs() - startedMs,

@@ -104,7 +104,7 @@ export class Dispatchers {
       checkIntervalMs: POLL_CHECK_MS,
       isOver: (pop, nowMs) => pop.isOver(nowMs),
       onRemoved: pop => this.#cancels.get(pop)?.(),
-      again: () => {}
+      rerun: () => {}
     })
     term.onApplied(({ arrivals, offsetsBack, tables }) => {
       if (this.#topics.size === 0) return
@@ -258,7 +258,7 @@ export class Dispatchers {
     const { stats, platform, config, store } = this.#broker
     const tookMs = platform.clock.monotonicMs() - pop.arrivedMs
     for (const { queueId, position, stored } of delivery.messages)
-      stats.got(pop.group, pop.topic, queueId, {
+      stats.recordGet(pop.group, pop.topic, queueId, {
         messages: 1,
         bytes: stored.length,
         tookMs,

@@ -184,8 +184,7 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
     letter: DeadLetter,
     store: () => Promise<RemotingCommand>
   ): Promise<RemotingCommand> {
-    if (await this.#holdsInstead(letter))
-      return response(ResponseCode.SUCCESS, null, { held: 'true' })
+    if (await this.#blocksKey(letter)) return response(ResponseCode.SUCCESS, null, { held: 'true' })
     return await store()
   }
 
@@ -193,7 +192,7 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
    * Holds a message's key if its group is configured to do so instead of dead-lettering; otherwise
    * returns false. A receipt handle of an earlier delivery has neither effect.
    */
-  async #holdsInstead({ group, message, handle, failure }: DeadLetter): Promise<boolean> {
+  async #blocksKey({ group, message, handle, failure }: DeadLetter): Promise<boolean> {
     const { topic, queueId, queueOffset: offset } = message
     const settings = this.#broker.groups.find(group)
     if (settings === undefined || !policyOf(settings).holds) return false

@@ -144,8 +144,8 @@ export class RoundSelector {
     // A gateway divides a response among its clients, and a client cannot tell that messages
     // without a key belong together.
     const isSingle = request.gateway !== undefined || key.name.startsWith(QUEUE_KEY_PREFIX)
-    const most = isSingle ? 1 : Math.min(capacity, this.#policy.inFlight)
-    while (stored.length < most && this.#bytes < bytesMax && !this.isFull) {
+    const max = isSingle ? 1 : Math.min(capacity, this.#policy.inFlight)
+    while (stored.length < max && this.#bytes < bytesMax && !this.isFull) {
       const i = stored.length
       const position = registry.positionOf(key, i)
       const again = key.out?.messages[i]

@@ -287,16 +287,16 @@ async function topicLag(
   const name = lightQueueOf(body.parentTopic, liteTopic)
   const brokerOffset = store.queues.maxOffset(name, 0)
   const consumerOffset = store.tables.consumerOffset(body.group, name, 0)
-  const isThere = brokerOffset > 0
-  const isRead = isThere && consumerOffset >= 0
+  const exists = brokerOffset > 0
+  const isRead = exists && consumerOffset >= 0
   const before = isRead ? store.queues.advance(name, 0, consumerOffset, -1) : -1
   const lastMs = before < 0 ? 0 : await store.lookups.storeTimeAt(name, 0, before)
   return success(
     LiteGroupInfo.encode({
       ...body,
       liteTopic,
-      totalLagCount: isThere ? (isRead ? store.queues.count(name, 0, consumerOffset) : 0) : -1,
-      earliestUnconsumedTimestamp: isThere
+      totalLagCount: exists ? (isRead ? store.queues.count(name, 0, consumerOffset) : 0) : -1,
+      earliestUnconsumedTimestamp: exists
         ? isRead
           ? await store.lookups.storeTimeAt(name, 0, consumerOffset)
           : 0

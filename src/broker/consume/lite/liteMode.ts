@@ -55,7 +55,7 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
       checkIntervalMs: POLL_CHECK_MS,
       isOver: (pop, nowMs) => pop.isOver(nowMs),
       onRemoved: pop => subscribers().find(pop.group, pop.clientId)?.waiting.delete(pop),
-      again: polls.resume
+      rerun: polls.resume
     })
   }
 
@@ -206,8 +206,8 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
   /** Counts for the parent: statistics of a million lite topics would not fit. */
   protected override count(pop: PopRequest, queue: PoppedQueue, tookMs: number): void {
     const { offsets, bytes, behindBytes, lastStoreMs } = queue
-    const got = { messages: offsets.length, bytes, tookMs, behindBytes, lastStoreMs }
-    this.broker.stats.got(pop.group, pop.topic, 0, got)
+    const delivered = { messages: offsets.length, bytes, tookMs, behindBytes, lastStoreMs }
+    this.broker.stats.recordGet(pop.group, pop.topic, 0, delivered)
   }
 
   async #take(pop: LitePopRequest, subscriber: Subscriber, scanned: Map<string, LightQueue>) {

@@ -52,8 +52,8 @@ async function addAges(
   { store }: Needs
 ): Promise<void> {
   const storedMs = async (offset: number): Promise<number> => {
-    const isThere = offset < store.queues.maxOffset(topic, 0)
-    const timeMs = isThere ? await store.lookups.storeTimeAt(topic, 0, offset, true) : -1
+    const exists = offset < store.queues.maxOffset(topic, 0)
+    const timeMs = exists ? await store.lookups.storeTimeAt(topic, 0, offset, true) : -1
     return timeMs > 0 ? timeMs : Number.POSITIVE_INFINITY
   }
   const sinceMs = await storedMs(first)

@@ -70,10 +70,10 @@ export class Subscriber {
   ownerOf(clientId: string, nowMs: number): string | undefined {
     const owner = this.#owner
     if (owner?.clientId !== clientId) return undefined
-    const isThere = owner.forwarded
+    const exists = owner.forwarded
       ? nowMs - this.seenMs < FORWARDED_OWNER_MS
       : this.connection?.closed === false
-    return isThere ? owner.user : undefined
+    return exists ? owner.user : undefined
   }
 
   add(queue: LightQueue): void {

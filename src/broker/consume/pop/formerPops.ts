@@ -56,7 +56,7 @@ export class FormerPops {
     const last = own.filter(batch => batch.popTime === popTime)
     if (last.length === 0) return null
     // The client may have released the messages just before retrying the attempt.
-    await this.#inFlight.settle()
+    await this.#inFlight.awaitApplied()
     const dueMs = this.#broker.store.dates.wallMs() + pop.invisibleMs * LEFT_MIN
     if (!last.every(batch => batch.isWhole && batch.dueMs >= dueMs)) return null
     const taken = new PopResult(popTime, reviveQueueId)

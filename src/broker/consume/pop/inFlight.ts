@@ -34,7 +34,7 @@ export class InFlight {
   }
 
   /** Resolves when all earlier requests are applied. Rejects like `Store.execute`. */
-  async settle(): Promise<void> {
+  async awaitApplied(): Promise<void> {
     if (this.#pending === 0) return
     const { store, platform } = this.#broker
     await endOfTick(platform.clock)

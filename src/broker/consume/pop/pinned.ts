@@ -31,10 +31,10 @@ async function* copiesBefore(
   const { pops, tiered, trim } = store.tables
   // Messages in tiered storage block only its expiry, not local retention.
   const from = tiered.isOn && before > trim.position ? trim.position : 0
-  const inTheWay = [...pops.all()]
+  const blocking = [...pops.all()]
     .filter(({ oldestPosition }) => oldestPosition >= from && oldestPosition < before)
     .flatMap(checkpoint => checkpoint.remainingOffsets().map(offset => ({ checkpoint, offset })))
-  for (const { checkpoint, offset } of inTheWay) {
+  for (const { checkpoint, offset } of blocking) {
     const position = await positionOf(store, checkpoint, offset)
     const stored = position === null ? null : await store.lookups.messageAt(position)
     if (stored !== null) yield relocatedCopy(stored, checkpoint, storeHost)

@@ -89,7 +89,7 @@ export abstract class PopMode extends QueueProgress {
 
   protected count(pop: PopRequest, queue: PoppedQueue, tookMs: number): void {
     const { topic, queueId, offsets, bytes, behindBytes, lastStoreMs } = queue
-    this.broker.stats.got(pop.group, topic, queueId, {
+    this.broker.stats.recordGet(pop.group, topic, queueId, {
       messages: offsets.length,
       bytes,
       tookMs,

@@ -3,7 +3,7 @@ import { NotLeaderError } from '../../../raft/index.ts'
 import { type Command, type PopQueueRef, type Store, StoreError } from '../../../store/index.ts'
 
 /** Retry interval for resolving an entry whose outcome is unknown, in ms. */
-const SETTLE_MS = 100
+const RESOLVE_RETRY_MS = 100
 
 interface Position {
   next: number
@@ -74,7 +74,7 @@ export class PopPositions {
       return changed
     } catch (error) {
       if (error instanceof StoreError && error.reason === 'timeout')
-        void this.#settle(name, position)
+        void this.#resolveUnknown(name, position)
       else this.#completed(name, position)
       throw error
     }
@@ -89,7 +89,7 @@ export class PopPositions {
   /**
    * Waits until the outcome of a command that timed out is known, by committing a later command.
    */
-  async #settle(name: string, position: Position): Promise<void> {
+  async #resolveUnknown(name: string, position: Position): Promise<void> {
     while (!this.#ended) {
       try {
         await this.#store.execute({ type: 'popAcks', acks: [] })
@@ -98,7 +98,7 @@ export class PopPositions {
         if (error instanceof NotLeaderError) break
         if (error instanceof StoreError && error.reason === 'stopped') break
       }
-      await pause(this.#clock, SETTLE_MS)
+      await pause(this.#clock, RESOLVE_RETRY_MS)
     }
     this.#completed(name, position)
   }

@@ -109,7 +109,7 @@ export class Revival {
     if (due.length === 0) return queue.nextDueMs
     this.#inFlight.close(due)
     try {
-      await this.#inFlight.settle()
+      await this.#inFlight.awaitApplied()
       work.signal.throwIfAborted()
       await work.deliverAll(
         this.#delivery(),
@@ -194,8 +194,8 @@ export class Revival {
     const stored = position === null ? null : await store.lookups.messageAt(position, wait)
     if (stored === null) {
       // The message is damaged, or was just relocated.
-      const isThere = position !== null && !store.lookups.isDeleted(position)
-      if (isThere || position !== (await positionOf(store, checkpoint, offset)))
+      const exists = position !== null && !store.lookups.isDeleted(position)
+      if (exists || position !== (await positionOf(store, checkpoint, offset)))
         throw new Error(`no message can be read at ${position}`)
       logger.warn('LMQ3047: In-flight message dropped: it was deleted from the log', {
         group,

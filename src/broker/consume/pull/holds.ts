@@ -14,7 +14,7 @@ const CHECK_INTERVAL_MS = 500
 const HOLD_MS_MAX = 600_000
 
 /** Re-evaluates a pull that was held; it must not be held again. */
-export type PullAgain = (pull: Pull) => void
+export type RerunPull = (pull: Pull) => void
 
 /**
  * Long polling of pulls (RocketMQ's `PullRequestHoldService`): a pull that found nothing waits for
@@ -28,7 +28,7 @@ export class PullHolds {
   readonly #topics = new Map<string, Map<number, Set<Pull>>>()
   /** Number of light queues in `#topics`. */
   #lightQueues = 0
-  #again: PullAgain = () => {}
+  #rerun: RerunPull = () => {}
   #accepts: boolean = false
 
   constructor({ clock }: Platform, config: LiveConfig, store: Store, limits: FairLimits) {
@@ -45,7 +45,7 @@ export class PullHolds {
       checkIntervalMs: CHECK_INTERVAL_MS,
       isOver: (pull, nowMs) => pull.deadlineMs <= nowMs || pull.unchecked,
       onRemoved: pull => this.#remove(pull),
-      again: pull => this.#again(pull)
+      rerun: pull => this.#rerun(pull)
     })
   }
 
@@ -54,8 +54,8 @@ export class PullHolds {
     return this.#polls.size
   }
 
-  start(again: PullAgain): void {
-    this.#again = again
+  start(rerun: RerunPull): void {
+    this.#rerun = rerun
     this.#accepts = true
     this.#store.onApplied(({ arrivals, lightArrivals }) => {
       this.#polls.arrived(arrivals, this.#onArrival)

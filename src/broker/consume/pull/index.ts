@@ -14,7 +14,7 @@ export function pulling(
   return {
     handlers: () => path.handlers(),
     start() {
-      holds.start(path.again)
+      holds.start(path.rerun)
       store.onApplied(({ tables, offsetsBack }) => {
         // Pulls that wait beyond the deleted queue's end would miss the start of a recreated topic.
         for (const topic of tables.deletedTopics) holds.wake(topic)

@@ -170,7 +170,7 @@ export class PullPath {
   }
 
   /** Re-evaluates a pull that was held. It always gets a response. */
-  readonly again = (pull: Pull): void => this.#scheduler.submit(pull, false)
+  readonly rerun = (pull: Pull): void => this.#scheduler.submit(pull, false)
 
   /** Responds to all waiting pulls, and to later ones immediately. */
   end(): void {
@@ -341,7 +341,7 @@ export class PullPath {
     this.#write(pull, result.bytes)
     if (result.bytes === 0) return
     connection.writeChunks(result.chunks, this.#broker.platform.blocks)
-    this.#broker.stats.got(pull.group, pull.topic, pull.queueId, {
+    this.#broker.stats.recordGet(pull.group, pull.topic, pull.queueId, {
       messages: result.messageCount,
       bytes: result.bytes,
       tookMs: this.#broker.platform.clock.monotonicMs() - pull.arrivedMs,
@@ -379,7 +379,7 @@ export class PullPath {
     const group = pull.settings
     if (values.slaveReadEnable && group !== null)
       head.suggestWhichBrokerId =
-        result.behindBytes > settings.memoryReachBytes
+        result.behindBytes > settings.hotDataBytes
           ? group.whichBrokerWhenConsumeSlowly
           : group.brokerId
     if (!behind) return

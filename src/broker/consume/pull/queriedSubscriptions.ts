@@ -39,7 +39,7 @@ export class QueriedSubscriptions {
    * Queries the consumer, and calls `again` when it has responded or timed out. Returns false if
    * this pull has already queried, or too many pulls wait.
    */
-  query(pull: Pull, again: () => void): boolean {
+  query(pull: Pull, rerun: () => void): boolean {
     if (pull.wasQueried || this.#waiting >= WAITING_MAX) return false
     pull.wasQueried = true
     const key = keyOf(pull)
@@ -51,7 +51,7 @@ export class QueriedSubscriptions {
     this.#waiting += 1
     void pending.then(() => {
       this.#waiting -= 1
-      again()
+      rerun()
     })
     return true
   }

@@ -229,16 +229,16 @@ export class DueWork<T> {
     if (typeof stored === 'string') return stored
     this.flights.add(items)
     stored.then(
-      reachedLog => this.#settle(items, reachedLog),
+      reachedLog => this.#complete(items, reachedLog),
       (error: unknown) => {
         if (!this.signal.aborted) this.#warn(error)
-        this.#settle(items, false)
+        this.#complete(items, false)
       }
     )
     return null
   }
 
-  #settle(items: readonly T[], reachedLog: boolean): void {
+  #complete(items: readonly T[], reachedLog: boolean): void {
     this.flights.delete(items)
     if (!reachedLog) this.#outcome = 'failed'
     else if (this.flights.size === 0 && this.#outcome === 'inDoubt') this.#outcome = 'known'

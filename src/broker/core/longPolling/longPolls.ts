@@ -21,7 +21,7 @@ export interface LongPollsOptions<T> {
   /** Called when a poll stops waiting, before it is rerun. */
   readonly onRemoved: (poll: T) => void
   /** Reruns a poll. */
-  readonly again: (poll: T) => void
+  readonly rerun: (poll: T) => void
 }
 
 /**
@@ -124,6 +124,6 @@ export class LongPolls<T extends LongPoll> {
   readonly #runWoken = (): void => {
     const woken = this.#woken
     this.#woken = []
-    for (const poll of woken) if (!poll.connection.closed) this.#options.again(poll)
+    for (const poll of woken) if (!poll.connection.closed) this.#options.rerun(poll)
   }
 }

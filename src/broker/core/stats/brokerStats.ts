@@ -283,7 +283,7 @@ export class BrokerStats {
    * Counts delivered messages. `tookMs` is the response time. Messages that are viewed with tools
    * or a console do not count.
    */
-  got(
+  recordGet(
     group: string,
     topic: string,
     queueId: number,

@@ -122,7 +122,7 @@ const setMessageRequestMode: Handler<MetadataContext> = {
     const key = `${topic}@${consumerGroup}`
     const { tables } = broker.store
     if (REQUEST_MODES.size(tables) >= modesMax && !REQUEST_MODES.has(tables, key))
-      return response(ResponseCode.SYSTEM_ERROR, `${modesMax} modes are set already`)
+      return response(ResponseCode.SYSTEM_ERROR, `${modesMax} modes are already set`)
     await broker.store.execute(REQUEST_MODES.put(key, { mode, popShareQueueNum }))
     return response(ResponseCode.SUCCESS)
   }

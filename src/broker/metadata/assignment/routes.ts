@@ -67,7 +67,7 @@ export class SubscribeRoutes {
     known.refreshing = null
   }
 
-  /** Returns null if no name server responds. */
+  /** Returns null if no name server is reachable. */
   async #fromNameServers(topic: string): Promise<readonly MessageQueue[] | 'unknown' | null> {
     const { client, config } = this.#broker
     for (const address of config.settings.nameServers) {

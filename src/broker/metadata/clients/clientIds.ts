@@ -29,7 +29,7 @@ export function idRejection(
   broker: Pick<MetadataContext, 'producers' | 'consumers' | 'gate'>,
   owner: string | undefined = ownerOf(clientId, broker)
 ): RemotingCommand | null {
-  const knowsUser = broker.gate.knowsUsers || sender.isDemanded === true
+  const knowsUser = broker.gate.knowsUsers || sender.isRequired === true
   if (!knowsUser || owner === undefined || owner === sender.user) return null
   return broker.gate.reject(sender, `the client id ${clientId} belongs to another user`)
 }

@@ -184,11 +184,13 @@ export class Lexer {
   #error(from: number, at: number): TokenError {
     const text = this.#text
     const ended = at >= text.length
-    const wrong = ended ? '<EOF> ' : `"${escaped(text[at]!)}" (${text.charCodeAt(at)}), `
+    const problem = ended ? '<EOF> ' : `"${escaped(text[at]!)}" (${text.charCodeAt(at)}), `
     // The end counts as a character; a single character is not shown.
     const location = locationOf(ended ? `${text} ` : text, at)
     const after = ended && at - from <= 1 ? '' : escaped(text.slice(from, at))
-    return new TokenError(`Lexical error at ${location}.  Encountered: ${wrong}after : "${after}"`)
+    return new TokenError(
+      `Lexical error at ${location}.  Encountered: ${problem}after : "${after}"`
+    )
   }
 }
 

@@ -27,7 +27,7 @@ export class GroupService {
   /** Removal of unused groups in progress. */
   #clearing: Promise<void> | null = null
   /** Monotonic time of the next search for unused groups, ms. */
-  #clearAgainMs = 0
+  #nextCleanupMs = 0
   readonly #creating = new Map<string, Promise<GroupSettings>>()
   /** Number of groups that are being added to the table. */
   #reserved = 0
@@ -120,7 +120,7 @@ export class GroupService {
     while (this.#store.tables.groups.size + this.#reserved >= this.#config.values.maxGroups) {
       // The few built-in groups are exempt from the limit.
       if (BUILT_IN_GROUPS.includes(group)) break
-      if (this.#clearing === null && this.#clock.monotonicMs() < this.#clearAgainMs)
+      if (this.#clearing === null && this.#clock.monotonicMs() < this.#nextCleanupMs)
         throw new LimitReachedError(
           `subscription group [${group}] was not created: maxGroups is ${this.#config.values.maxGroups}, and all groups are in use or have offsets that may be needed`
         )
@@ -147,7 +147,7 @@ export class GroupService {
       await removeAwaited(this.#store, (_, group) => this.find(group) === undefined)
       if (unused.length > 0)
         this.#logger.info('Evicted unused groups to free capacity', { groups: unused.length })
-      else this.#clearAgainMs = this.#clock.monotonicMs() + RESCAN_MS
+      else this.#nextCleanupMs = this.#clock.monotonicMs() + RESCAN_MS
     } finally {
       this.#clearing = null
     }

@@ -96,7 +96,7 @@ export class OffsetService {
    */
   async query(group: string, topic: string, queueId: number): Promise<number> {
     if (this.#buffered?.lacksMaster === true) return this.#buffered.find(group, topic, queueId)
-    await this.#store.offsets.settle()
+    await this.#store.offsets.awaitApplied()
     await this.#store.raft.readIndex()
     const stored = this.#store.tables.consumerOffset(group, topic, queueId)
     return this.#store.queues.resolve(topic, queueId, stored)

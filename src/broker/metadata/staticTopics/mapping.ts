@@ -105,7 +105,7 @@ export function queuesUsed({ queues }: QueueMapping, brokerName: string): number
     .flat()
     .filter(({ bname }) => bname === brokerName)
     .map(({ queueId }) => queueId)
-  return 1 + ids.reduce((most, id) => Math.max(most, id), -1)
+  return 1 + ids.reduce((max, id) => Math.max(max, id), -1)
 }
 
 /** Returns the entry for name servers: the logical queues whose writes this group accepts. */

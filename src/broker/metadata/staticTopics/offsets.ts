@@ -32,11 +32,11 @@ interface LogicalRequest {
    * Sends the same request for the physical queue of a segment. Resolves to null if there is no
    * response.
    */
-  ask(segment: Segment, fields?: QueryFields): Promise<RemotingCommand | null>
+  query(segment: Segment, fields?: QueryFields): Promise<RemotingCommand | null>
 }
 
 /** Handles a request about a logical queue; resolves to null for no response. */
-type LogicalHandler = (asked: LogicalRequest) => Promise<RemotingCommand | null>
+type LogicalHandler = (request: LogicalRequest) => Promise<RemotingCommand | null>
 
 /**
  * Adds static topics to handlers of requests for offsets. The handlers themselves know physical
@@ -91,13 +91,13 @@ async function handleLogically(
   if (last === undefined) return unknownQueue(topic, queueId, brokerName)
   if (last.bname !== brokerName)
     return await forwardToOwner(request, last, broker, { repeatable: true })
-  const ask: LogicalRequest['ask'] = async (segment, fields = {}) => {
+  const query: LogicalRequest['query'] = async (segment, fields = {}) => {
     if (segment.bname !== brokerName) return await querySegment(request, segment, fields, broker)
     const changes = textsOf({ ...fields, queueId: segment.queueId, lo: false })
     const extFields = { ...request.extFields, ...changes }
     return await handler.handle({ ...request, extFields }, caller, broker)
   }
-  return await logicalHandler({ request, caller, broker, topic, segments, ask })
+  return await logicalHandler({ request, caller, broker, topic, segments, query })
 }
 
 /** Returns the response with the logical offset; responses without an offset are unchanged. */
@@ -112,19 +112,19 @@ function offsetResponse(offset: number): RemotingCommand {
 }
 
 /** While the queue moves, its end is that of the previous segment. */
-const maxOffset: LogicalHandler = async ({ segments, ask }) => {
+const maxOffset: LogicalHandler = async ({ segments, query }) => {
   const last = segments.findLast(hasLogicalOffset)!
-  return atOffset(await ask(last), last)
+  return atOffset(await query(last), last)
 }
 
-const minOffset: LogicalHandler = async ({ segments, ask }) => {
+const minOffset: LogicalHandler = async ({ segments, query }) => {
   const first = segments[0]!
-  return atOffset(await ask(first), first)
+  return atOffset(await query(first), first)
 }
 
-const earliestStoreTime: LogicalHandler = async ({ segments, ask }) => {
+const earliestStoreTime: LogicalHandler = async ({ segments, query }) => {
   for (const segment of segments) {
-    const response = await ask(segment)
+    const response = await query(segment)
     const isEmpty = optionalLong(response?.extFields ?? null, 'timestamp') === -1
     if (!isEmpty || segment === segments.at(-1)) return response
   }
@@ -132,12 +132,12 @@ const earliestStoreTime: LogicalHandler = async ({ segments, ask }) => {
 }
 
 /** Finds the first message at or after the time; with `upper`, the last one at or before it. */
-const searchOffset: LogicalHandler = async ({ request, broker, topic, segments, ask }) => {
+const searchOffset: LogicalHandler = async ({ request, broker, topic, segments, query }) => {
   const upper = optionalText(request.extFields, 'boundaryType')?.toLowerCase() === 'upper'
   const timestamp = requiredLong(request.extFields, 'timestamp') + (upper ? 1 : 0)
   const positioned = segments.filter(hasLogicalOffset)
   for (const segment of positioned) {
-    const response = await ask(segment, { timestamp, boundaryType: 'lower' })
+    const response = await query(segment, { timestamp, boundaryType: 'lower' })
     const offset = optionalLong(response?.extFields ?? null, 'offset')
     if (response?.code !== ResponseCode.SUCCESS || offset === null) return response
     const isPast =
@@ -160,21 +160,22 @@ function setBackTo({ gen }: Segment): number {
  * Consumer offsets are stored at the segment that they point to, so that tools and clients before
  * 5.0 find them there.
  */
-const queryConsumerOffset: LogicalHandler = async ({ request, broker, topic, segments, ask }) => {
+const queryConsumerOffset: LogicalHandler = async ({ request, broker, topic, segments, query }) => {
   const positioned = segments.filter(hasLogicalOffset)
   if (segments.length > 1) {
     const group = requiredText(request.extFields, 'consumerGroup')
     const { queueId } = segments.at(-1)!
     const known = await broker.offsets.query(group, topic.topicName, queueId)
     const named = positioned.find(segment => setBackTo(segment) === known)
-    if (named !== undefined) return atOffset(await ask(named, { setZeroIfNotFound: false }), named)
+    if (named !== undefined)
+      return atOffset(await query(named, { setZeroIfNotFound: false }), named)
   }
   for (const segment of positioned.slice(1).reverse()) {
-    const response = await ask(segment, { setZeroIfNotFound: false })
+    const response = await query(segment, { setZeroIfNotFound: false })
     if (response?.code !== ResponseCode.QUERY_NOT_FOUND) return atOffset(response, segment)
   }
   const first = positioned[0]!
-  return atOffset(await ask(first), first)
+  return atOffset(await query(first), first)
 }
 
 const updateConsumerOffset: LogicalHandler = async ({
@@ -183,7 +184,7 @@ const updateConsumerOffset: LogicalHandler = async ({
   broker,
   topic,
   segments,
-  ask
+  query
 }) => {
   const offset = requiredLong(request.extFields, 'commitOffset')
   const segment = segmentAt(segments, offset)!
@@ -197,7 +198,7 @@ const updateConsumerOffset: LogicalHandler = async ({
     if (known < 0)
       for (const before of segments.slice(0, -1))
         await endOf(before, topic.topicName, broker)
-          .then(commitOffset => ask(before, { commitOffset }))
+          .then(commitOffset => query(before, { commitOffset }))
           .catch(() => null)
   } else if (known !== -1 && known !== setBackTo(segment)) {
     const key = `${queue.topic}@${group}@${queue.queueId}`
@@ -206,7 +207,7 @@ const updateConsumerOffset: LogicalHandler = async ({
     const mark = { ...queue, offset: setBackTo(segment) }
     await broker.store.execute({ type: 'setOffsets', offsets: [mark] })
   }
-  return await ask(segment, { commitOffset: segmentOffset(segment, offset) })
+  return await query(segment, { commitOffset: segmentOffset(segment, offset) })
 }
 
 const handlersByCode = new Map<number, LogicalHandler>([

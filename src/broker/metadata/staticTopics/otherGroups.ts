@@ -13,7 +13,7 @@ import type { LiveConfig } from '../../config/index.ts'
 
 /** How long addresses are cached before the name servers are queried again, in ms. */
 const ADDRESSES_KEPT_MS = 30_000
-/** The same if no name server responds, in ms. */
+/** The same if no name server is reachable, in ms. */
 const FAILURE_KEPT_MS = 1_000
 const NAME_SERVER_TIMEOUT_MS = 3_000
 /** Pause before another attempt to reach a group, ms. */
@@ -115,7 +115,7 @@ export class OtherGroups {
     return this.#refreshing
   }
 
-  /** Keeps the known addresses if no name server responds. */
+  /** Keeps the known addresses if no name server is reachable. */
   async #queryNameServers(): Promise<void> {
     const { clock } = this.#platform
     for (const nameServer of this.#config.settings.nameServers) {

@@ -25,16 +25,16 @@ type Needs = Pick<MetadataContext, 'config' | 'store' | 'topics' | 'offsets' | '
 const HOLD_MS_MAX = 1_000
 
 /** Reads a part that is in this group, as if the client had named the physical queue. */
-type ReadHere = (header: PullHeader, connection: Connection, part: QueuePart) => void
+type ReadLocal = (header: PullHeader, connection: Connection, part: QueuePart) => void
 
 /** Pulls from logical queues: finds the segment, here or at another group. */
 export class StaticPulls {
   readonly #broker: Needs
-  readonly #readHere: ReadHere
+  readonly #readLocal: ReadLocal
 
-  constructor(broker: Needs, readHere: ReadHere) {
+  constructor(broker: Needs, readLocal: ReadLocal) {
     this.#broker = broker
-    this.#readHere = readHere
+    this.#readLocal = readLocal
   }
 
   /** Returns whether the topic's queues have changed since the part was found. */
@@ -62,16 +62,16 @@ export class StaticPulls {
     const offset = segmentOffset(segment, header.queueOffset)
     // A group's first offset in a segment also closes the earlier segments, which
     // UPDATE_CONSUMER_OFFSET does.
-    const isCommitHere =
+    const isLocalCommit =
       segmentAt(segments, header.commitOffset) === segment &&
       this.#broker.offsets.known(header.consumerGroup, header.topic, segment.queueId) >= 0
-    if (segment.bname !== brokerName) return this.#readThere(request, header, part, offset)
+    if (segment.bname !== brokerName) return this.#readRemote(request, header, part, offset)
     if (nextOffset !== null) header.sysFlag &= ~PullSysFlag.suspend
-    if (isCommitHere) header.commitOffset = segmentOffset(segment, header.commitOffset)
+    if (isLocalCommit) header.commitOffset = segmentOffset(segment, header.commitOffset)
     else header.sysFlag &= ~PullSysFlag.commitOffset
     header.queueId = segment.queueId
     header.queueOffset = offset
-    this.#readHere(header, connection, part)
+    this.#readLocal(header, connection, part)
     return null
   }
 
@@ -90,7 +90,7 @@ export class StaticPulls {
     }
   }
 
-  async #readThere(
+  async #readRemote(
     request: RemotingCommand,
     { sysFlag, suspendTimeoutMillis }: PullHeader,
     part: QueuePart,

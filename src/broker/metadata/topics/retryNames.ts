@@ -42,8 +42,8 @@ export function retryTopicsOfPop(
   if (enableRetryTopicV2 && !retrieveMessageFromPopRetryTopicV1) return [v2]
   if (!gate.isOn) return enableRetryTopicV2 ? [v2, v1] : [v1]
   const name = `${group}_${topic}`
-  const isContested =
+  const isAmbiguous =
     store.tables.groups.has(name) || poppersOf(name, store).some(other => other !== group)
-  if (isContested) return hasRead(group, v1, store) ? [v2, v1] : [v2]
+  if (isAmbiguous) return hasRead(group, v1, store) ? [v2, v1] : [v2]
   return enableRetryTopicV2 || store.tables.topics.has(v2) ? [v2, v1] : [v1]
 }

@@ -48,7 +48,7 @@ export function compactedBytesMax({ config, store }: Needs): number {
 }
 
 /** Returns the bytes by which a topic can grow before it is reported; negative once it is. */
-export function compactedBytesSpare(broker: Needs, topic: string): number {
+export function compactedBytesFree(broker: Needs, topic: string): number {
   const { usage } = broker.store.tables.compacted
   return (
     (COMPACTED_WARNING_FRACTION * compactedBytesMax(broker) - usage.of(topic) - usage.total) / 2

@@ -1,4 +1,4 @@
-export { compactedBytesMax, compactedBytesSpare } from './compaction.ts'
+export { compactedBytesFree, compactedBytesMax } from './compaction.ts'
 export {
   AT_ONCE,
   IN_BATCH,

@@ -81,7 +81,7 @@ export class LightNames {
     const { light } = this.#store.tables
     if (!light.isOn) return LIGHT_OFF
     const at = scan.length + DISPATCH_NAME.length
-    const isWritten = scan.append(this.#parentPair) && scan.appendAgain(lite)
+    const isWritten = scan.append(this.#parentPair) && scan.appendCopy(lite)
     if (!isWritten || scan.freeBytes < OFFSETS_BYTES + OFFSET_BYTES) return TOO_LONG
     if (scan.length - 1 - at > NAME_BYTES_MAX || light.count >= this.#countMax)
       return this.#rejection([bytes.toString('utf8', at, scan.length - 1)]) ?? at

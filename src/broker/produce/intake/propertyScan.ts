@@ -215,7 +215,7 @@ export class PropertyScan {
   }
 
   /** Appends a copy of stored bytes as the end of a pair. Returns false if they do not fit. */
-  appendAgain({ start, end }: ByteRange): boolean {
+  appendCopy({ start, end }: ByteRange): boolean {
     if (end - start + 1 > this.freeBytes) return false
     const { bytes } = this
     let to = this.length

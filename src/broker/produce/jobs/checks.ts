@@ -25,11 +25,11 @@ export function topicRejection(
   feature: 'deduplication' | 'recurringJob' | null,
   priority: number | null
 ): SendRejection | null {
-  const kinded = topic ?? { topicName: name }
-  const problem = feature === null ? null : featureProblem(kinded, feature)
+  const settings = topic ?? { topicName: name }
+  const problem = feature === null ? null : featureProblem(settings, feature)
   if (problem !== null) return illegal(problem)
   if (priority === null) return null
-  const noPriorities = featureProblem(kinded, 'priority')
+  const noPriorities = featureProblem(settings, 'priority')
   if (topic === undefined || noPriorities !== null)
     return illegal(
       `the topic ${name} has no priorities: create one with a queue for each, as by mqadmin updateTopic -t ${name} -r 10 -w 10 -a +message.type=PRIORITY. ${noPriorities}`

@@ -34,11 +34,11 @@ export interface Push {
  * leader until they poll their route.
  */
 export async function pushReply(broker: Needs, clientId: string, push: Push): Promise<PushOutcome> {
-  const here = await pushHere(broker, clientId, push)
+  const here = await pushLocally(broker, clientId, push)
   return here === 'absent' ? await pushElsewhere(broker, clientId, push) : here
 }
 
-async function pushHere(broker: Needs, clientId: string, push: Push): Promise<PushOutcome> {
+async function pushLocally(broker: Needs, clientId: string, push: Push): Promise<PushOutcome> {
   const client = broker.producers.findClient(clientId)
   if (client === undefined) return 'absent'
   const command = request(RequestCode.PUSH_REPLY_MESSAGE_TO_CLIENT, { ...push.fields }, push.body)
@@ -89,7 +89,7 @@ export const relayedPush: Handler<ProduceContext> = {
         ResponseCode.REQUEST_CODE_NOT_SUPPORTED,
         ` request type ${command.code} not supported`
       )
-    const outcome = await pushHere(broker, clientId, { fields, body: command.body })
+    const outcome = await pushLocally(broker, clientId, { fields, body: command.body })
     return response(ResponseCode.SUCCESS, null, { [outcomeField]: outcome })
   }
 }

@@ -152,14 +152,14 @@ class GeneralSend {
   }
 
   #put(topic: TopicSettings): HandlerResult {
-    if (!isStatic(topic)) return this.#putHere(topic)
+    if (!isStatic(topic)) return this.#putLocally(topic)
     const arrival = lateArrivalOf(this.#header)
     if (arrival === null) return this.#putStatic(topic)
     return this.#arrivals.once(arrival, this.#broker, () => {
       // Its queues may have moved while the log was searched.
       const present = this.#broker.topics.find(topic.topicName)
       if (present === undefined) return this.#rejected(noTopic(topic.topicName))
-      return isStatic(present) ? this.#putStatic(present) : this.#putHere(present)
+      return isStatic(present) ? this.#putStatic(present) : this.#putLocally(present)
     })
   }
 
@@ -174,10 +174,10 @@ class GeneralSend {
     if (!('logical' in sendTarget)) return sendTarget
     header.queueId = sendTarget.queueId
     this.#logical = sendTarget.logical
-    return this.#putHere(topic)
+    return this.#putLocally(topic)
   }
 
-  #putHere(topic: TopicSettings): HandlerResult {
+  #putLocally(topic: TopicSettings): HandlerResult {
     const { queueId } = this.#header
     const rejection = this.#path.intake.rejection(topic, queueId, this.#caller.address)
     return rejection === null ? this.#finish(topic, queueId, false) : this.#rejected(rejection)

@@ -5,10 +5,10 @@ import { meanSize, type PinnedMessages, SIZE_SAMPLES } from '../../core/pinned.t
 /** Pins unresolved half messages. After relocation the transaction refers to the copy. */
 export function pinnedHalves({ store, storeHost }: CoreContext): PinnedMessages {
   async function* copiesBefore(before: number): AsyncGenerator<MessageInput> {
-    const inTheWay = [...store.tables.transactions.values()].filter(
+    const blocking = [...store.tables.transactions.values()].filter(
       ({ physicalOffset, copyPosition = physicalOffset }) => copyPosition < before
     )
-    for (const { physicalOffset } of inTheWay) {
+    for (const { physicalOffset } of blocking) {
       const stored = await store.lookups.messageAt(physicalOffset)
       // A message that cannot be read now stays where it is.
       if (stored !== null) yield relocatedCopy(stored, null, storeHost)

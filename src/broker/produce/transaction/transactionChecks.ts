@@ -79,7 +79,7 @@ export class TransactionChecks {
     const { store, config } = broker
     this.#absent = new AbsentGroups(term, {
       timeMs: () => store.raft.timeMs(),
-      hasProducer: asked => this.#producers.hasProducer(asked),
+      hasProducer: half => this.#producers.hasProducer(half),
       release: physicalOffset => this.#due.add(store.raft.timeMs(), physicalOffset),
       released: () => this.#arm()
     })
@@ -245,21 +245,21 @@ export class TransactionChecks {
   /** Counts the checks, then sends those whose transactions are still unresolved. */
   async #sendChecks(due: readonly DueCheck[], signal: AbortSignal): Promise<void> {
     const { store, config } = this.#broker
-    const asked: (DueCheck & { producer: Connection })[] = []
+    const query: (DueCheck & { producer: Connection })[] = []
     for (const check of due) {
       const producer = this.#producers.choose(check.half)
-      if (producer !== null) asked.push({ ...check, producer })
+      if (producer !== null) query.push({ ...check, producer })
       else
         this.#due.add(this.#broker.store.raft.timeMs() + RETRY_MS, check.half.stored.physicalOffset)
     }
-    if (asked.length === 0) return
-    const checks = asked.map(({ half, times }) => ({
+    if (query.length === 0) return
+    const checks = query.map(({ half, times }) => ({
       physicalOffset: half.stored.physicalOffset,
       times
     }))
     await store.execute({ type: 'checkTransactions', checks })
     signal.throwIfAborted()
-    for (const { half, times, producer } of asked) {
+    for (const { half, times, producer } of query) {
       const { physicalOffset } = half.stored
       const transaction = store.tables.transactions.get(physicalOffset)
       if (transaction === undefined) continue

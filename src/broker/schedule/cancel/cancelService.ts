@@ -235,7 +235,8 @@ export class CancelService implements Feature<ScheduleContext> {
     let ended = 0
     const jobOf = (markOf: DueJob<Copy>['markOf']): DueJob<Copy> => ({
       moves: ending === 'cancel',
-      messageOf: async copy => ((await waits(store, copy)) ? this.#instead(copy, ending) : 'skip'),
+      messageOf: async copy =>
+        (await waits(store, copy)) ? this.#replacement(copy, ending) : 'skip',
       markOf: (copies, messages) => {
         ended += copies.length
         return markOf(copies, messages)
@@ -270,7 +271,7 @@ export class CancelService implements Feature<ScheduleContext> {
   }
 
   /** Resolves to the message of the entry that ends a copy's wait. */
-  async #instead(copy: Copy, ending: Ending): Promise<MessageInput | null> {
+  async #replacement(copy: Copy, ending: Ending): Promise<MessageInput | null> {
     const broker = this.#broker
     if (ending === 'cancel')
       return markerRecord(markerName('cancelled', copy.topic, copy.messageId), broker.storeHost)

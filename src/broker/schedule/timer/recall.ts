@@ -14,7 +14,7 @@ import { mayHaveBeenDue } from './timedDeliveries.ts'
 import type { TimerService } from './timerService.ts'
 
 const UNAVAILABLE = 'recall failed, broker service not available'
-const UNTIMELY = 'recall failed, timestamp invalid'
+const INVALID_TIMESTAMP = 'recall failed, timestamp invalid'
 
 /**
  * RECALL_MESSAGE (370): cancels a pending timer message. RocketMQ's `RecallMessageProcessor` stores
@@ -62,7 +62,7 @@ async function recall(
       waiting.length === 0
         ? !mayHaveBeenDue(broker.store.dates, handle.dueMs)
         : await timers.recall(waiting, moves)
-    if (recalled === false) return illegal(UNTIMELY)
+    if (recalled === false) return illegal(INVALID_TIMESTAMP)
     if (recalled) return response(ResponseCode.SUCCESS, null, { msgId: handle.uniqueKey })
   }
 }
@@ -88,7 +88,7 @@ function checked(
   if (handle.topic !== topic) return illegal('recall failed, topic not match')
   if (handle.brokerName !== settings.brokerName) return illegal(UNAVAILABLE)
   const leftMs = handle.dueMs - broker.store.dates.wallMs()
-  if (!(leftMs > 0 && leftMs <= values.timerMaxDelaySec * 1_000)) return illegal(UNTIMELY)
+  if (!(leftMs > 0 && leftMs <= values.timerMaxDelaySec * 1_000)) return illegal(INVALID_TIMESTAMP)
   return handle
 }
 

@@ -29,8 +29,8 @@ export function brokerGate(broker: {
     new Set(list === '' ? [] : list.split(',').map(Number))
   const isOf4 = access !== null
   const unsigned = values.authenticationEnabled ? codes(values.authenticationWhitelist) : null
-  const unruled = values.authorizationEnabled ? codes(values.authorizationWhitelist) : null
-  if (!isOf4 && unruled !== null && unsigned === null)
+  const exemptCodes = values.authorizationEnabled ? codes(values.authorizationWhitelist) : null
+  if (!isOf4 && exemptCodes !== null && unsigned === null)
     logger.warn(
       'LMQ3083: authorizationEnabled without authenticationEnabled: clients can claim to be any user'
     )
@@ -41,7 +41,7 @@ export function brokerGate(broker: {
     words: isOf4 ? rejectionTexts4 : rejectionTexts5,
     logger,
     unsigned: isOf4 ? new Set() : unsigned,
-    unruled: isOf4 ? new Set() : unruled,
+    exemptCodes: isOf4 ? new Set() : exemptCodes,
     used: (origin, decision) => used.add(origin, decision),
     trusted: (origin, user) => used.addTrusted(origin, user),
     ownerOfGroup: name => ownerOfGroupName(name, broker.store)
