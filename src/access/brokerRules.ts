@@ -55,6 +55,7 @@ const byHandle: Rule = {
     handleNeeds(requiredText(extFields, 'consumerGroup'), requiredText(extFields, 'topic'))
 }
 const ALL_TOPICS = { type: 'Topic', name: '*' } as const
+const OF_OTHERS = '`Update` on the topic for those of other accounts'
 const position: Rule = { actions: READ, topic: 'topic' }
 
 /** Returns the names in a list field. */
@@ -83,7 +84,7 @@ export const brokerRules: Rules = new Map<number, Rule>([
   [RequestCode.SEND_BATCH_MESSAGE, { actions: PUB, topic: 'b' }],
   [RequestCode.SEND_REPLY_MESSAGE, { actions: PUB, topic: 'topic', replies: true }],
   [RequestCode.SEND_REPLY_MESSAGE_V2, { actions: PUB, topic: 'b', replies: true }],
-  [RequestCode.RECALL_MESSAGE, { actions: PUB, topic: 'topic' }],
+  [RequestCode.RECALL_MESSAGE, { actions: PUB, topic: 'topic', text: OF_OTHERS }],
   [RequestCode.END_TRANSACTION, { actions: PUB, topic: 'topic?', text: 'topic of the message' }],
   [
     RequestCode.RESUME_CHECK_HALF_MESSAGE,
@@ -133,14 +134,17 @@ export const brokerRules: Rules = new Map<number, Rule>([
 
   // Jobs.
   [JobRequestCode.SEND_JOB, { actions: PUB, topic: 'b' }],
-  [JobRequestCode.PUT_REPEATING_JOB, { actions: PUB, topic: 'topic' }],
-  [JobRequestCode.REMOVE_REPEATING_JOB, { actions: ['Pub', 'Update'], topic: 'topic' }],
+  [JobRequestCode.PUT_REPEATING_JOB, { actions: PUB, topic: 'topic', text: OF_OTHERS }],
+  [
+    JobRequestCode.REMOVE_REPEATING_JOB,
+    { actions: ['Pub', 'Update'], topic: 'topic', text: OF_OTHERS }
+  ],
   [
     JobRequestCode.LIST_REPEATING_JOBS,
     {
       actions: ['Pub', 'Sub', 'Get'],
       topic: 'topic?',
-      text: 'without a topic, `List` on all topics; the topic of each job that is listed',
+      text: 'without a topic, `List` on all topics; the topic of each job that is listed, and `Sub` or `Get` for those of other accounts',
       more: ({ extFields }) =>
         optionalText(extFields, 'topic') ? [] : [{ resource: ALL_TOPICS, actions: LIST }]
     }
@@ -150,7 +154,7 @@ export const brokerRules: Rules = new Map<number, Rule>([
     {
       actions: ['Pub', 'Sub', 'Get'],
       topic: 'topic',
-      text: '`Sub` or `Get` on each group whose retry is listed'
+      text: '`Sub` or `Get` for messages of other accounts, and on each group whose retry is listed'
     }
   ],
   [
@@ -158,7 +162,7 @@ export const brokerRules: Rules = new Map<number, Rule>([
     {
       actions: ['Pub', 'Update'],
       topic: 'topic',
-      text: '`Sub` or `Update` on each group whose retry is cancelled'
+      text: `${OF_OTHERS}; \`Sub\` or \`Update\` on each group whose retry is cancelled`
     }
   ],
   [JobRequestCode.CHANGE_RETRY, { actions: ['Sub', 'Update'], topic: 'topic', group: 'group' }],

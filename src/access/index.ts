@@ -27,6 +27,7 @@ export {
 } from './model.ts'
 export { nameServerRules, proxyRules } from './nameServerRules.ts'
 export { operatorsGate } from './operatorsGate.ts'
+export { mayUseMessage, mayUseOwned } from './ownership.ts'
 export { compilePolicies, type Policies } from './policies.ts'
 export {
   accessQueryRules,

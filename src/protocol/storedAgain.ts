@@ -1,4 +1,5 @@
 /** The one table of which properties a message keeps when it is stored again. */
+import { SENT_BY, SENT_FOR } from './bodies/jobs.ts'
 import { DEAD_LETTER_REASON, FAILURE_STACK, RATE_LIMITED, RETRY_REASON } from './failure.ts'
 import { MessageProperty } from './properties.ts'
 
@@ -52,7 +53,7 @@ const RECEIPT: Row = { ...DEFERRAL, retry: 'drop', deadLetter: 'drop' }
 
 const P = MessageProperty
 const FAILURE = { DEAD_LETTER_REASON, RETRY_REASON, FAILURE_STACK, RATE_LIMITED } as const
-type Name = (typeof P)[keyof typeof P] | keyof typeof FAILURE
+type Name = (typeof P)[keyof typeof P] | keyof typeof FAILURE | typeof SENT_BY | typeof SENT_FOR
 
 /** A reserved property without a row does not compile, and neither does a reason without a cell. */
 const ROWS: Readonly<Record<Name, Row>> = {
@@ -63,6 +64,8 @@ const ROWS: Readonly<Record<Name, Row>> = {
   [P.PRIORITY]: CONTENT,
   [P.BUYER_ID]: CONTENT,
   [P.UNIQ_KEY]: IDENTITY,
+  [SENT_BY]: IDENTITY,
+  [SENT_FOR]: IDENTITY,
   // A copy belongs in the same light message queues. Topics of groups ignore their names.
   [P.INNER_MULTI_DISPATCH]: { ...HISTORY, copy: 'keep' },
 

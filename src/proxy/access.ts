@@ -98,7 +98,7 @@ const CREDENTIAL = /(?:^|[\s,])Credential=([^,\s/]*)/
 const SIGNATURE = /(?:^|[\s,])Signature=([^,\s]*)/
 
 /** Returns the name in `MQv2-HMAC-SHA1 Credential=name/…, SignedHeaders=…, Signature=hex`. */
-function userOf({ authorization }: Call): string {
+export function userOf({ authorization }: Call): string {
   return CREDENTIAL.exec(authorization)?.[1] ?? ''
 }
 

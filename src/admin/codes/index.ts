@@ -5,6 +5,7 @@ import { gatewaysCodes } from './gateways.ts'
 import type { LogCodes } from './logCode.ts'
 import { platformCodes } from './platform.ts'
 import { raftCodes } from './raft.ts'
+import { securityCodes } from './security.ts'
 import { storeCodes } from './store.ts'
 import { toolsCodes } from './tools.ts'
 
@@ -19,5 +20,6 @@ export const logCodes: LogCodes = {
   ...clientCodes,
   ...gatewaysCodes,
   ...platformCodes,
-  ...toolsCodes
+  ...toolsCodes,
+  ...securityCodes
 }

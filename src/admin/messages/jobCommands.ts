@@ -10,10 +10,30 @@ export const listRepeatingJobs: Command = {
   options: [value('t', 'topic', 'topic (default: all)')],
   async run(context) {
     const jobs = await context.admin.jobs.repeating(context.args.get('t') ?? undefined)
-    const line = '%-24s  %-24s  %-20s  %-20s  %-20s  %s%n'
-    context.print(line, '#Topic', '#Key', '#Cron', '#Time Zone', '#Next Tick', '#Broker Name')
-    for (const { topic, key, cron, timeZone, nextAtMs, brokerName } of jobs)
-      context.print(line, topic, printable(key), cron, timeZone, timeText(nextAtMs), brokerName)
+    const line = '%-24s  %-24s  %-20s  %-20s  %-20s  %-20s  %s%n'
+    context.print(
+      line,
+      '#Topic',
+      '#Key',
+      '#Cron',
+      '#Time Zone',
+      '#Next Tick',
+      '#Broker Name',
+      '#Account'
+    )
+    for (const { topic, key, cron, timeZone, nextAtMs, brokerName, account, isSuspended } of jobs) {
+      const next = isSuspended ? 'suspended' : timeText(nextAtMs)
+      context.print(
+        line,
+        topic,
+        printable(key),
+        cron,
+        timeZone,
+        next,
+        brokerName,
+        printable(account) || '-'
+      )
+    }
   }
 }
 

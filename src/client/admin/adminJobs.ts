@@ -32,6 +32,10 @@ export interface RepeatingJob {
   readonly nextAtMs: number
   /** Value of each tick, as JSON. */
   readonly body: string
+  /** The account that wrote the job; empty without access control. */
+  readonly account: string
+  /** Whether its ticks are skipped, because that account may no longer publish to the topic. */
+  readonly isSuspended: boolean
   /** Broker group that sends the ticks. */
   readonly brokerName: string
 }

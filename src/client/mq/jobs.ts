@@ -102,7 +102,18 @@ export class Jobs {
         .request(address, JobRequestCode.PUT_REPEATING_JOB, fields, { body })
         .catch(explainUnsupported)
       const nextAtMs = numberField(address, response, 'nextAtMs')
-      return { topic: message.topic, key, cron, timeZone, nextAtMs, body: `${body}`, brokerName }
+      const account = response.extFields?.['account'] ?? ''
+      return {
+        topic: message.topic,
+        key,
+        cron,
+        timeZone,
+        nextAtMs,
+        body: `${body}`,
+        account,
+        isSuspended: false,
+        brokerName
+      }
     })
     for (const brokerName of holders)
       if (brokerName !== job.brokerName)

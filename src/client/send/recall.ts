@@ -15,13 +15,15 @@ export async function recallMessage(
     readonly topic: string
     readonly recallHandle: string
     readonly withinMs: number
+    /** The client for which a proxy recalls. */
+    readonly account?: string | null
   }
 ): Promise<string> {
-  const { group, topic, recallHandle, withinMs } = recall
+  const { group, topic, recallHandle, withinMs, account = null } = recall
   const brokerName = brokerOf(recallHandle)
   return withFailoverRetries(instance, topic, withinMs, async () => {
     const address = await instance.leader(topic, brokerName)
-    const fields = { producerGroup: group, topic, recallHandle, bname: brokerName }
+    const fields = { producerGroup: group, topic, recallHandle, bname: brokerName, account }
     const response = await instance.caller.request(address, RequestCode.RECALL_MESSAGE, fields)
     return field(address, response, 'msgId')
   })

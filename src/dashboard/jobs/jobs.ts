@@ -14,6 +14,8 @@ const jobRow = z.object({
   cron: z.string(),
   timeZone: z.string(),
   nextAtMs: z.number().describe('next tick, ms since 1970'),
+  account: z.string().describe('the account that wrote it; empty without access control'),
+  isSuspended: z.boolean().describe('whether that account may no longer publish'),
   text: z.string().describe('beginning of the body')
 })
 
@@ -27,9 +29,20 @@ export const JOB_PAGES = [
       const all = await admin.jobs.repeating()
       const found = all.filter(({ topic, key }) => isFound(`${topic} ${key}`, query))
       const part = partOf(found, query)
-      const rows = part.rows.map(({ topic, key, cron, timeZone, nextAtMs, body }) => {
-        return { topic, key, cron, timeZone, nextAtMs, text: preview(Buffer.from(body)) }
-      })
+      const rows = part.rows.map(
+        ({ topic, key, cron, timeZone, nextAtMs, account, isSuspended, body }) => {
+          return {
+            topic,
+            key,
+            cron,
+            timeZone,
+            nextAtMs,
+            account,
+            isSuspended,
+            text: preview(Buffer.from(body))
+          }
+        }
+      )
       return { ...part, rows }
     },
     show: (part, view) => ({
@@ -48,7 +61,12 @@ ${table(
       title: 'Schedule',
       of: ({ cron, timeZone }) => html`<code>${whole(cron)}</code><small>${timeZone}</small>`
     },
-    { title: 'Next delivery', of: ({ nextAtMs }) => time(nextAtMs) },
+    { title: 'Account', of: ({ account }) => account },
+    {
+      title: 'Next delivery',
+      of: ({ nextAtMs, isSuspended }) =>
+        isSuspended ? view.translate('Suspended') : time(nextAtMs)
+    },
     { title: 'Body', of: ({ text }) => html`<span class="preview">${text}</span>` },
     {
       title: 'Actions',

@@ -12,6 +12,8 @@ export const CHINESE_KEYS = {
   'Complete key': '完整的消息组名称',
   'Retry now': '立即重试',
   'Skip message': '跳过消息',
+  Account: '账号',
+  Suspended: '已暂停',
   'Next delivery': '下次投递',
   'No pending messages.': '没有待处理的消息。',
   'Retries exhausted after delivery {0}: retry or skip it': '第 {0} 次投递后已暂停：请重试或跳过',

@@ -109,6 +109,8 @@ export {
   ReadOffsets,
   RepeatingJobList,
   SCHEDULED_AT_MS,
+  SENT_BY,
+  SENT_FOR,
   WaitingList
 } from './jobs.ts'
 export {

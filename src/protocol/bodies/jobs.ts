@@ -46,13 +46,22 @@ export const REPEATING_JOB = 'REPEATING_JOB'
 /** Property of a tick: its scheduled time, ms since 1970. */
 export const SCHEDULED_AT_MS = 'SCHEDULED_AT_MS'
 
+/** Property that a broker with access control adds to each message: the account that sent it. */
+export const SENT_BY = 'SENT_BY'
+/** Property that a proxy adds, whose own account is in SENT_BY: the account of its client. */
+export const SENT_FOR = 'SENT_FOR'
+
 const jobFields = {
   topic: text(),
   key: text(),
   cron: text(),
   timeZone: text(),
   nextAtMs: integer(),
-  body: text()
+  body: text(),
+  /** The account that wrote the job; empty without access control. */
+  account: text(),
+  /** Whether its ticks are skipped, because that account may no longer publish to the topic. */
+  isSuspended: boolean()
 }
 const jobListFields = {
   jobs: list(bean('RepeatingJob', jobFields)),

@@ -7,6 +7,7 @@ import {
   roundRobin,
   Sender
 } from '../../client/parts.ts'
+import { userOf } from '../access.ts'
 import { type Call, leaderTimeoutMs, typeFor } from '../call.ts'
 import type { ProxyContext } from '../context.ts'
 import type { UnaryHandler } from '../handlers.ts'
@@ -97,6 +98,7 @@ export class Sending {
       group: topic,
       topic,
       recallHandle: request.recallHandle,
+      account: userOf(call) || null,
       withinMs: leaderTimeoutMs(call, this.#context.backend.platform.clock)
     })
     return { status: OK, messageId }
@@ -112,7 +114,7 @@ export class Sending {
   ): Promise<Entry> {
     const messageId = message.systemProperties?.messageId ?? ''
     try {
-      const parts = await storedParts(message, topic, call.remoteAddress, nowMs)
+      const parts = await storedParts(message, topic, call.remoteAddress, nowMs, userOf(call))
       // A lite topic stays at one broker, like a message group in one queue.
       const { messageGroup, liteTopic, keys = [] } = message.systemProperties ?? {}
       const group = messageGroup || liteTopic || (byKeys ? keys.join(' ') : '')

@@ -6,7 +6,8 @@ import {
   compressBody,
   MessageProperty,
   MessageSysFlag,
-  propertiesText
+  propertiesText,
+  SENT_FOR
 } from '../../protocol/index.ts'
 import { rejectionOf } from '../status.ts'
 import { msOf } from '../times.ts'
@@ -18,25 +19,28 @@ const UNPACKED_BYTES_MAX = 64 * 1024 * 1024
 /** Clients declare GZIP, but the C++ client sends zlib format. */
 const unpack = promisify(unzip)
 
-/** Converts a checked message for the brokers. `remoteAddress` is the client's. */
+/** Converts a checked message for the brokers. `remoteAddress` and `account` are the client's. */
 export async function storedParts(
   message: Message,
   topic: string,
   remoteAddress: string,
-  nowMs: number
+  nowMs: number,
+  account = ''
 ): Promise<SendParts> {
   const { body, systemProperties: system } = message
   const isHalf = system?.messageType === MessageType.TRANSACTION
   const isPacked = system?.bodyEncoding === Encoding.GZIP
   const bornMs = msOf(system?.bornTimestamp, nowMs)
   const packedFlag = isPacked ? COMPRESSED_SYS_FLAG : 0
+  const properties = propertiesOf(message, topic, isHalf, bornMs, remoteAddress)
+  if (account !== '') properties.set(SENT_FOR, account)
   return {
     topic,
     uniqueKeys: system?.messageId ?? '',
     body: isPacked ? await repacked(body) : Buffer.from(body.buffer, body.byteOffset, body.length),
     sysFlag: packedFlag | (isHalf ? MessageSysFlag.transactionPrepared : 0),
     flag: 0,
-    propertiesText: propertiesText(propertiesOf(message, topic, isHalf, bornMs, remoteAddress)),
+    propertiesText: propertiesText(properties),
     batch: false,
     reply: false,
     bornTimestamp: bornMs,

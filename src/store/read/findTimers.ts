@@ -13,7 +13,7 @@ export async function findTimers(
   lookups: Lookups,
   topic: string,
   uniqueKey: string
-): Promise<TimerRef[] | null> {
+): Promise<(TimerRef & { properties: ReadonlyMap<string, string> })[] | null> {
   const { messages, unreadable } = await lookups.query({
     topic: TIMER_TOPIC,
     key: uniqueKey,
@@ -31,6 +31,7 @@ export async function findTimers(
     )
     .map(({ physicalOffset, properties }) => ({
       dueMs: Number(properties.get(MessageProperty.TIMER_DELIVER_MS)),
-      position: physicalOffset
+      position: physicalOffset,
+      properties
     }))
 }

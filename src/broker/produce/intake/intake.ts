@@ -7,6 +7,7 @@ import {
   MessageSysFlag,
   queueOfPriority,
   ResponseCode,
+  SENT_BY,
   SystemTopic,
   TopicPerm,
   topicProblem,
@@ -32,6 +33,7 @@ type Needs = Pick<
 const HOST_BITS_V6 = MessageSysFlag.bornHostV6 | MessageSysFlag.storeHostV6
 const IPV6_HOST_BYTES = 20
 const PERCENT = 0x25
+const SENT_BY_NAME = Buffer.from(`${SENT_BY}\u0001`)
 const EMPTY = Buffer.alloc(0)
 
 /** Settings that the producer of the first message requests for a new topic. */
@@ -247,11 +249,16 @@ export class Intake {
 
   /**
    * Returns why the sender, who may publish to the topic, may not send the scanned message; null if
-   * it may. Costs two comparisons for a message that stays in an ordinary topic.
+   * it may, and the message then names its account. Costs three comparisons without accounts.
    */
   senderRejection({ topicName }: TopicSettings, sender: Sender): SendRejection | null {
     const { properties } = this
-    if (properties.dispatch === '' && topicName.charCodeAt(0) !== PERCENT) return null
+    // A retry stays the message of its first sender.
+    if (topicName.charCodeAt(0) !== PERCENT) {
+      const hasAccount = sender.user !== '' && this.#broker.gate.isOn
+      if (hasAccount && !properties.appendText(SENT_BY_NAME, sender.user)) return ILLEGAL
+      if (properties.dispatch === '') return null
+    }
     return steeringRejection(properties, topicName, sender, this.#broker.gate)
   }
 

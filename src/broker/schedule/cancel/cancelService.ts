@@ -1,4 +1,4 @@
-import { GET, groupNeed, SUB, UPDATE } from '../../../access/index.ts'
+import { GET, groupNeed, mayUseMessage, SUB, UPDATE } from '../../../access/index.ts'
 import {
   CancelList,
   JobRequestCode,
@@ -113,8 +113,11 @@ export class CancelService implements Feature<ScheduleContext> {
     const last = new Map<string, Copy>()
     for (const where of [SystemTopic.SCHEDULE, SystemTopic.TIMER])
       for (const copy of await findAll(store, where, selections)) {
-        if (copy.group !== '' && !gate.allows(sender, groupNeed(copy.group, [...SUB, ...GET])))
-          continue
+        const maySee =
+          copy.group === ''
+            ? mayUseMessage(gate, sender, 'see', copy.topic, copy.stored.properties)
+            : gate.allows(sender, groupNeed(copy.group, [...SUB, ...GET]))
+        if (!maySee) continue
         const name = nameOf(copy)
         if (copy.physicalOffset > (last.get(name)?.physicalOffset ?? -1)) last.set(name, copy)
       }
@@ -141,8 +144,10 @@ export class CancelService implements Feature<ScheduleContext> {
   async #cancel(request: RemotingCommand, caller: Caller): Promise<RemotingCommand> {
     const { gate } = this.#broker
     const sender = clientOf(request, caller)
-    const mayEnd = ({ group }: Copy): boolean =>
-      group === '' || gate.allows(sender, groupNeed(group, [...SUB, ...UPDATE]))
+    const mayEnd = ({ group, topic, stored }: Copy): boolean =>
+      group === ''
+        ? mayUseMessage(gate, sender, 'change', topic, stored.properties)
+        : gate.allows(sender, groupNeed(group, [...SUB, ...UPDATE]))
     const messages: CancelList['messages'] = []
     for (const selection of await this.#selections(request))
       messages.push(...(await this.#cancelAll(selection, mayEnd)))
@@ -156,7 +161,7 @@ export class CancelService implements Feature<ScheduleContext> {
   ): Promise<CancelList['messages']> {
     const { store } = this.#broker
     const { copies } = await this.#end(selection, mayEnd, 'cancel')
-    const queued = await findCopies(store, selection.topic, selection)
+    const queued = (await findCopies(store, selection.topic, selection)).filter(mayEnd)
     await this.#keepRecords([...copies, ...queued])
     const outcomes = await this.#marks.cancel(selection.topic, queued)
     const results = new Map<string, CancelList['messages'][number]>()

@@ -28,6 +28,8 @@ export interface JobDefinition {
   readonly body: string
   /** The account that wrote it last, otherwise its topic. */
   readonly owner: string
+  /** The account that wrote it last, and its IP address. Absent without access control. */
+  readonly author?: { readonly account: string; readonly host: string }
   /** Its usage of `maxRepeatingJobs`. */
   readonly weight: number
   /** Start of its topic's epoch. Absent in jobs of older versions. */
@@ -39,6 +41,11 @@ export function isOrphan(tables: StoreTables, { topic, epoch }: JobDefinition): 
   return (
     !tables.topics.has(topic) || (epoch !== undefined && epoch < tables.topicEpochs.startOf(topic))
   )
+}
+
+/** Returns the account that wrote the job; undefined if it was written without one. */
+export function accountOf({ author, owner, topic }: JobDefinition): string | undefined {
+  return author?.account ?? (owner === topic ? undefined : owner)
 }
 
 export function jobName(topic: string, key: string): string {

@@ -1,4 +1,4 @@
-import { GET, PUB, SUB, topicNeed } from '../../../access/index.ts'
+import { AuthError, GET, mayUseOwned, PUB, SUB, topicNeed } from '../../../access/index.ts'
 import {
   compareText,
   decodeProperties,
@@ -15,6 +15,7 @@ import {
   requiredText,
   response,
   SCHEDULED_AT_MS,
+  SENT_BY,
   SystemTopic,
   TopicPerm,
   UniqueKeyGenerator
@@ -35,7 +36,15 @@ import {
 } from '../../produce/intake/index.ts'
 import { illegal, keyRejection, topicRejection } from '../../produce/jobs/checks.ts'
 import type { ScheduleContext } from '../context.ts'
-import { definitionOf, type JobDefinition, jobName, jobNames, tickMsOf } from './jobTable.ts'
+import { isSuspended } from './jobAccess.ts'
+import {
+  accountOf,
+  definitionOf,
+  type JobDefinition,
+  jobName,
+  jobNames,
+  tickMsOf
+} from './jobTable.ts'
 import { ScheduleError, scheduleOf } from './schedule.ts'
 import { Ticker } from './ticker.ts'
 
@@ -94,15 +103,18 @@ export class RecurringJobs implements Feature<ScheduleContext> {
       {
         ...common,
         code: JobRequestCode.PUT_REPEATING_JOB,
-        handle: async (request, caller) => {
+        handle: this.#denying(async (request, caller) => {
           const next = await this.#put(request, caller).catch((error: unknown) => {
             if (error instanceof ScheduleError) return illegal(error.message)
             throw error
           })
           return typeof next === 'number'
-            ? response(ResponseCode.SUCCESS, null, { nextAtMs: String(next) })
+            ? response(ResponseCode.SUCCESS, null, {
+                nextAtMs: String(next),
+                account: this.#broker.gate.isOn ? clientOf(request, caller).user : ''
+              })
             : response(next.code, next.remark)
-        }
+        })
       },
       {
         ...common,
@@ -115,18 +127,33 @@ export class RecurringJobs implements Feature<ScheduleContext> {
       {
         ...common,
         code: JobRequestCode.REMOVE_REPEATING_JOB,
-        handle: async ({ extFields: fields }, { address }, { logger }) => {
+        handle: this.#denying(async (request, caller) => {
+          const fields = request.extFields
           const topic = requiredText(fields, 'topic')
           const key = requiredText(fields, 'key')
           // A topic name with a space would address another topic's job.
           const changed =
             !topic.includes(' ') &&
-            (await this.#broker.term.get(Ticker).remove(jobName(topic, key)))
-          if (changed) logger.info('Recurring job removed', { topic, key, by: address })
+            (await this.#broker.term
+              .get(Ticker)
+              .remove(jobName(topic, key), clientOf(request, caller)))
+          if (changed)
+            this.#broker.logger.info('Recurring job removed', { topic, key, by: caller.address })
           return response(ResponseCode.SUCCESS, null, { changed: String(changed) })
-        }
+        })
       }
     ]
+  }
+
+  /** Wraps a handler so that its AuthError becomes a denial. */
+  #denying(
+    handle: (request: RemotingCommand, caller: Caller) => Promise<RemotingCommand>
+  ): Handler['handle'] {
+    return (request, caller) =>
+      handle(request, caller).catch((error: unknown) => {
+        if (!(error instanceof AuthError)) throw error
+        return this.#broker.gate.reject(clientOf(request, caller), error.message)
+      })
   }
 
   /** Resolves to the time of the next tick. Rejects as `Ticker.put`. */
@@ -160,6 +187,8 @@ export class RecurringJobs implements Feature<ScheduleContext> {
     const schedule = scheduleOf(cron, timeZone)
     const firstMs = schedule.next(store.dates.wallMs())
     const parts = Math.ceil((body.length + properties.length + key.length) / WEIGHT_BYTES)
+    const sender = clientOf(request, caller)
+    const account = gate.isOn ? sender.user : ''
     const job: JobDefinition = {
       topic,
       key,
@@ -168,7 +197,8 @@ export class RecurringJobs implements Feature<ScheduleContext> {
       queueId: optionalInt(fields, 'queueId') ?? -1,
       properties,
       body: body.toString('base64'),
-      owner: (gate.isOn && clientOf(request, caller).user) || topic,
+      owner: account || topic,
+      ...(account === '' ? {} : { author: { account, host: sender.origin.remoteHost } }),
       weight: parts * schedule.ticksPerMinute
     }
     const queues = optionalInt(fields, 'newTopicQueues') ?? 4
@@ -180,7 +210,7 @@ export class RecurringJobs implements Feature<ScheduleContext> {
     // Admitted as if its parts arrived one by one: the last one must fit alongside the others.
     const admits = (weight: number): boolean => this.#limit.admits(job.owner, 2 * weight - 1)
     const epoch = store.tables.topicEpochs.startOf(topic)
-    const nextMs = await this.#broker.term.get(Ticker).put({ ...job, epoch }, admits)
+    const nextMs = await this.#broker.term.get(Ticker).put({ ...job, epoch }, sender, admits)
     return (
       nextMs ??
       illegal(`${job.owner} has too many recurring jobs: remove some, or raise maxRepeatingJobs`)
@@ -204,8 +234,18 @@ export class RecurringJobs implements Feature<ScheduleContext> {
       const job = mayRead && name > after ? definitionOf(store.tables, name) : null
       if (job === null) continue
       const { topic, key, cron, timeZone } = job
+      if (!mayUseOwned(gate, sender, 'see', topic, accountOf(job))) continue
       const body = Buffer.from(job.body, 'base64').toString()
-      page.jobs.push({ topic, key, cron, timeZone, body, nextAtMs: tickMsOf(store.tables, name) })
+      page.jobs.push({
+        topic,
+        key,
+        cron,
+        timeZone,
+        body,
+        nextAtMs: tickMsOf(store.tables, name),
+        account: accountOf(job) ?? '',
+        isSuspended: isSuspended(gate, job)
+      })
       length += name.length + cron.length + body.length
       if (length > PAGE_LENGTH) return { ...page, next: name }
     }
@@ -222,7 +262,8 @@ export class RecurringJobs implements Feature<ScheduleContext> {
     const own = propertiesText([
       [MessageProperty.UNIQ_KEY, this.#ids.next(platform.clock.wallMs())],
       [REPEATING_JOB, job.key],
-      [SCHEDULED_AT_MS, String(atMs)]
+      [SCHEDULED_AT_MS, String(atMs)],
+      ...(job.author === undefined ? [] : [[SENT_BY, job.author.account] as [string, string]])
     ])
     const properties = Buffer.from(job.properties + own)
     if (!intake.scan(properties, 0, properties.length, body.length)) return ILLEGAL

@@ -1,3 +1,4 @@
+import type { Sender } from '../../../access/index.ts'
 import { reasonOf } from '../../../platform/index.ts'
 import { type MessageInput, QuotaUsage } from '../../../store/index.ts'
 import { AT_ONCE, type DueJob, DueQueue, DueWork, RETRY_MS } from '../../core/due/index.ts'
@@ -5,7 +6,9 @@ import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { SendRejection } from '../../produce/intake/index.ts'
 import { markerName, markerRecord } from '../../produce/jobs/markers.ts'
 import type { ScheduleContext } from '../context.ts'
+import { checkOwner, isSuspended } from './jobAccess.ts'
 import {
+  accountOf,
   areSet,
   definitionOf,
   isOrphan,
@@ -23,7 +26,7 @@ import { scheduleOf } from './schedule.ts'
 
 type Needs = Pick<
   ScheduleContext,
-  'platform' | 'logger' | 'store' | 'topics' | 'stats' | 'storeHost'
+  'platform' | 'logger' | 'store' | 'topics' | 'stats' | 'storeHost' | 'gate'
 >
 
 /**
@@ -63,6 +66,8 @@ export class Ticker {
   readonly #missed = new Map<string, number>()
   /** Jobs whose last tick was rejected. */
   readonly #rejected = new Set<string>()
+  /** Jobs whose last tick was skipped, because their account may not publish. */
+  readonly #suspended = new Set<string>()
   /** Latest wall clock time since the schedules were last reviewed, in ms. */
   #latestMs: number
   /** Jobs that may have been scheduled by a clock that was ahead. */
@@ -102,14 +107,19 @@ export class Ticker {
 
   /**
    * Adds or replaces a job. Resolves to the time of its next tick; null unless `admits` allows the
-   * weight that its owner gains. Rejects with NotLeaderError, ScheduleError, or Error if the log
-   * rejects it.
+   * weight that its owner gains. Rejects with NotLeaderError, ScheduleError, AuthError if it would
+   * replace a job that `sender` may not change, or Error if the log rejects it.
    */
-  put(job: JobDefinition, admits: (weight: number) => boolean): Promise<number | null> {
+  put(
+    job: JobDefinition,
+    sender: Sender,
+    admits: (weight: number) => boolean
+  ): Promise<number | null> {
     return this.#work.exclusively(async () => {
       const { tables, dates } = this.#broker.store
       const name = jobName(job.topic, job.key)
       const before = definitionOf(tables, name)
+      if (before !== null) checkOwner(this.#broker.gate, sender, before)
       const more = job.weight - (before?.owner === job.owner ? before.weight : 0)
       if (more > 0 && !admits(more)) return null
       const nowMs = dates.wallMs()
@@ -125,8 +135,12 @@ export class Ticker {
   }
 
   /** Resolves to false if there is no such job. Rejects as `put`. */
-  remove(name: string): Promise<boolean> {
-    return this.#work.exclusively(() => this.#change(name, null, null))
+  remove(name: string, sender: Sender): Promise<boolean> {
+    return this.#work.exclusively(async () => {
+      const job = definitionOf(this.#broker.store.tables, name)
+      if (job !== null) checkOwner(this.#broker.gate, sender, job)
+      return await this.#change(name, null, null)
+    })
   }
 
   /** Removes the jobs of a topic. */
@@ -153,6 +167,7 @@ export class Ticker {
     if (job !== null) this.usage.add(job.owner, job.weight)
     this.#missed.delete(name)
     this.#rejected.delete(name)
+    this.#suspended.delete(name)
     if (nextMs !== null) this.#due.add(nextMs, name)
     if (this.#due.size > jobCount(store.tables) + STALE_MAX) this.#fill()
     return true
@@ -181,7 +196,9 @@ export class Ticker {
     }
     if (times.size === 0) return this.#unreviewed.length > 0 ? nowMs + 1 : this.#due.nextDueMs
     try {
-      const ticks = [...times.keys()].map((name): Change => ({ name, commands: [] }))
+      const names = await this.#skipSuspended([...times.keys()], nowMs)
+      if (names.length === 0) return AT_ONCE
+      const ticks = names.map((name): Change => ({ name, commands: [] }))
       if (typeof (await this.#work.deliver(this.#ticking, ticks)) === 'string')
         return nowMs + RETRY_MS
       await this.#work.drained()
@@ -194,6 +211,32 @@ export class Ticker {
         this.#due.add(this.#rejected.has(name) ? nowMs + REJECTED_RETRY_MS : nextMs, name)
       }
     }
+  }
+
+  /**
+   * Skips the due ticks of jobs whose account may not publish, so that they are not caught up when
+   * it may again. Resolves to the other jobs.
+   */
+  async #skipSuspended(names: readonly string[], nowMs: number): Promise<string[]> {
+    const { store, gate, logger } = this.#broker
+    const skipped: Change[] = []
+    for (const name of gate.isOn ? names : []) {
+      const job = definitionOf(store.tables, name)!
+      if (!isSuspended(gate, job)) {
+        this.#suspended.delete(name)
+        continue
+      }
+      const fields = { topic: job.topic, key: job.key, account: accountOf(job) }
+      if (!this.#suspended.has(name))
+        logger.warn('LMQ3580: Recurring job suspended: its account may not publish', fields)
+      this.#suspended.add(name)
+      skipped.push({
+        name,
+        commands: [putTime(name, scheduleOf(job.cron, job.timeZone).next(nowMs))]
+      })
+    }
+    if (skipped.length > 0) await this.#work.deliverAll(this.#changing, skipped)
+    return names.filter(name => !this.#suspended.has(name))
   }
 
   /** Reschedules some jobs after the clocks went back. */

@@ -1,12 +1,16 @@
+import { mayUseMessage, type Sender } from '../../../access/index.ts'
 import {
+  optionalText,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
   requiredText,
   response,
+  SENT_BY,
   TopicPerm
 } from '../../../protocol/index.ts'
-import { findTimers, type TimerRef } from '../../../store/index.ts'
+import { findTimers } from '../../../store/index.ts'
+import { clientOf } from '../../core/caller.ts'
 import type { Handler } from '../../core/handler.ts'
 import { parseRecallHandle, type RecallHandle } from '../../produce/intake/recallHandle.ts'
 import type { ScheduleContext } from '../context.ts'
@@ -25,8 +29,8 @@ export function recallMessage(timers: TimerService): Handler<ScheduleContext> {
   return {
     code: RequestCode.RECALL_MESSAGE,
     needsLeader: true,
-    async handle(request, _caller, broker) {
-      const response = await recall(timers, request, broker)
+    async handle(request, caller, broker) {
+      const response = await recall(timers, request, clientOf(request, caller), broker)
       // Clients with tracing record only responses that have this field.
       const { regionId } = broker.config.settings
       return { ...response, extFields: { ...response.extFields, MSG_REGION: regionId } }
@@ -37,6 +41,7 @@ export function recallMessage(timers: TimerService): Handler<ScheduleContext> {
 async function recall(
   timers: TimerService,
   { extFields }: RemotingCommand,
+  sender: Sender,
   broker: ScheduleContext
 ): Promise<RemotingCommand> {
   const handle = checked(
@@ -45,12 +50,23 @@ async function recall(
     requiredText(extFields, 'recallHandle')
   )
   if ('code' in handle) return handle
+  // A proxy names its client, who must be allowed too.
+  const senders = [sender, { ...sender, user: optionalText(extFields, 'account') ?? sender.user }]
+  // Messages from before access control or this version have no account: their handle suffices.
+  const mayRecall = (properties: ReadonlyMap<string, string>): boolean =>
+    !properties.has(SENT_BY) ||
+    senders.every(each => mayUseMessage(broker.gate, each, 'change', handle.topic, properties))
   let isLeaderConfirmed = false
   for (;;) {
     const { moves } = timers
-    const waiting = await findWaiting(broker, handle)
-    if (waiting === null)
+    const found = await findWaiting(broker, handle)
+    if (found === null)
       return response(ResponseCode.SYSTEM_ERROR, 'recall failed, it cannot be read now, try again')
+    const waiting = found
+      .filter(({ properties }) => mayRecall(properties))
+      .map(({ dueMs, position }) => ({ dueMs, position }))
+    if (waiting.length === 0 && found.length > 0)
+      return broker.gate.reject(senders[1]!, 'recall failed, the message is of another account')
     if (waiting.length === 0 && !isLeaderConfirmed) {
       // A deposed leader does not have the messages that its successor stored.
       await broker.store.raft.readIndex()
@@ -103,7 +119,7 @@ function illegal(remark: string): RemotingCommand {
 async function findWaiting(
   { store }: ScheduleContext,
   { topic, uniqueKey, dueMs }: RecallHandle
-): Promise<TimerRef[] | null> {
+): ReturnType<typeof findTimers> {
   const found = await findTimers(store.lookups, topic, uniqueKey)
   return found?.filter(timer => timer.dueMs === dueMs) ?? null
 }

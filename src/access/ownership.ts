@@ -1,0 +1,41 @@
+/** `Pub` on a topic covers the account's own messages and jobs only. */
+import { SENT_BY, SENT_FOR } from '../protocol/index.ts'
+import type { AccessGate, Sender } from './gate.ts'
+import { topicNeed } from './resources.ts'
+import { READ, UPDATE } from './rules.ts'
+
+/** The permissions that extend to the messages and jobs of other accounts. */
+const FOR_OTHERS = { see: READ, change: UPDATE } as const
+
+export type OwnedUse = keyof typeof FOR_OTHERS
+
+/**
+ * Returns whether the sender may see or change something in a topic that belongs to `account`.
+ * Something without an account belongs to nobody.
+ */
+export function mayUseOwned(
+  gate: AccessGate,
+  sender: Sender,
+  use: OwnedUse,
+  topic: string,
+  account: string | undefined
+): boolean {
+  if (sender.user !== '' && sender.user === account) return true
+  return gate.allows(sender, topicNeed(topic, FOR_OTHERS[use]))
+}
+
+/**
+ * Like `mayUseOwned`, for the properties of a stored message. Clients cannot forge SENT_BY: the
+ * broker appends its own, and the last one counts. A forged SENT_FOR only shares the forger's own
+ * message.
+ */
+export function mayUseMessage(
+  gate: AccessGate,
+  sender: Sender,
+  use: OwnedUse,
+  topic: string,
+  properties: ReadonlyMap<string, string>
+): boolean {
+  const account = properties.get(SENT_FOR) === sender.user ? sender.user : properties.get(SENT_BY)
+  return mayUseOwned(gate, sender, use, topic, account)
+}

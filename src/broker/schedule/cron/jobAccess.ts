@@ -1,0 +1,31 @@
+import {
+  type AccessGate,
+  AuthError,
+  mayUseOwned,
+  PUB,
+  type Sender,
+  topicNeed
+} from '../../../access/index.ts'
+import { encodeHost, JobRequestCode } from '../../../protocol/index.ts'
+import { accountOf, type JobDefinition } from './jobTable.ts'
+
+/** Stands for the address in jobs of versions that did not record it. */
+const UNKNOWN_HOST = '0.0.0.0'
+
+/** Throws AuthError unless the sender may replace or remove the job. */
+export function checkOwner(gate: AccessGate, sender: Sender, job: JobDefinition): void {
+  if (mayUseOwned(gate, sender, 'change', job.topic, accountOf(job))) return
+  throw new AuthError(
+    `the job ${job.key} belongs to another account: changing it needs Update on Topic:${job.topic}`
+  )
+}
+
+/** Returns whether the account that wrote the job may no longer publish to its topic. */
+export function isSuspended(gate: AccessGate, job: JobDefinition): boolean {
+  const user = accountOf(job)
+  if (user === undefined) return false
+  const host = job.author?.host ?? UNKNOWN_HOST
+  const origin = { remoteHost: host, remoteHostBytes: encodeHost(host, 0), remoteAddress: host }
+  const sender = { user, origin, code: JobRequestCode.PUT_REPEATING_JOB }
+  return !gate.allows(sender, topicNeed(job.topic, PUB))
+}

@@ -1,0 +1,96 @@
+import t from 'tap'
+import { recallHandle } from '../../../src/broker/produce/intake/recallHandle.ts'
+import {
+  CancelList,
+  JobRequestCode,
+  RepeatingJobList,
+  RequestCode,
+  ResponseCode,
+  WaitingList
+} from '../../../src/protocol/index.ts'
+import { movedPlatform, startBroker, until } from '../helpers.ts'
+import { grant, makeTeams, UserClient, withUsers } from './teams.ts'
+
+const topic = 'Orders'
+const platform = movedPlatform()
+const broker = await startBroker(t, { ...withUsers, recallMessageEnable: 'true' }, { platform })
+await makeTeams(broker)
+await grant(broker, 'first', [`Topic:${topic}`], ['Pub'])
+await grant(broker, 'second', [`Topic:${topic}`], ['Pub'])
+await grant(broker, 'manager', [`Topic:${topic}`], ['Update', 'Get'])
+const [first, second, manager, operator] = ['first', 'second', 'manager', 'operator'].map(
+  user => new UserClient(t, broker.address, user)
+) as [UserClient, UserClient, UserClient, UserClient]
+
+const define = (by: UserClient, key: string, cron = '0 0 1 1 *') =>
+  by.ask(JobRequestCode.PUT_REPEATING_JOB, { topic, key, cron, timeZone: 'UTC' }, Buffer.from('1'))
+const jobsOf = async (by: UserClient) =>
+  RepeatingJobList.decode((await by.ask(JobRequestCode.LIST_REPEATING_JOBS, { topic })).body).jobs
+
+t.test('Pub lists and cancels only the messages of its own account', async t => {
+  const waiting = { TIMER_DELAY_SEC: '3600', KEYS: 'k' }
+  await first.put(topic, 'a', { ...waiting, UNIQ_KEY: 'A', SENT_BY: 'second' })
+  await first.put(topic, 'q', { KEYS: 'k', UNIQ_KEY: 'Q' })
+  await second.put(topic, 'b', { ...waiting, UNIQ_KEY: 'B' })
+  const ids = async (by: UserClient, code: number): Promise<string[]> => {
+    const { body } = await by.ask(code, { topic, key: 'k' })
+    const list = code === JobRequestCode.CANCEL_MESSAGES ? CancelList : WaitingList
+    return list
+      .decode(body)
+      .messages.map(({ messageId }) => messageId)
+      .sort()
+  }
+  t.same(await ids(second, JobRequestCode.LIST_WAITING_MESSAGES), ['B'])
+  t.same(await ids(manager, JobRequestCode.LIST_WAITING_MESSAGES), ['A', 'B'])
+  t.same(await ids(second, JobRequestCode.CANCEL_MESSAGES), ['B'])
+  t.same(await ids(manager, JobRequestCode.CANCEL_MESSAGES), ['A', 'B', 'Q'])
+})
+
+t.test(
+  "a recall handle does not recall another account's message, nor through a proxy",
+  async t => {
+    const dueMs = Math.round(platform.clock.wallMs()) + 3_600_000
+    await first.put(topic, 'a', { TIMER_DELIVER_MS: String(dueMs), UNIQ_KEY: 'R' })
+    const { brokerName } = broker.config.settings
+    const fields = {
+      topic,
+      recallHandle: recallHandle({ topic, brokerName, dueMs, uniqueKey: 'R' })
+    }
+    const recall = async (by: UserClient, more = {}): Promise<number> =>
+      (await by.ask(RequestCode.RECALL_MESSAGE, { ...fields, ...more })).code
+    t.equal(await recall(second), ResponseCode.NO_PERMISSION)
+    t.equal(await recall(second, { account: 'first' }), ResponseCode.NO_PERMISSION)
+    t.equal(await recall(operator, { account: 'second' }), ResponseCode.NO_PERMISSION)
+    t.equal(await recall(first), ResponseCode.SUCCESS)
+  }
+)
+
+t.test("Pub neither lists, replaces nor removes another account's job", async t => {
+  await define(first, 'fee')
+  const remove = (by: UserClient) =>
+    by.ask(JobRequestCode.REMOVE_REPEATING_JOB, { topic, key: 'fee' })
+  t.same(await jobsOf(second), [])
+  t.equal((await define(second, 'fee')).code, ResponseCode.NO_PERMISSION)
+  t.equal((await remove(second)).code, ResponseCode.NO_PERMISSION)
+  t.match(await jobsOf(manager), [{ key: 'fee', account: 'first', isSuspended: false }])
+  t.equal((await remove(manager)).extFields?.['changed'], 'true')
+})
+
+t.test('a job skips its ticks while its account may not publish', async t => {
+  const end = (): number => broker.store.queues.maxOffset(topic, 0)
+  const nextMs = async (): Promise<number> => (await jobsOf(manager))[0]!.nextAtMs
+  const passTick = async (): Promise<void> => {
+    const beforeMs = await nextMs()
+    platform.advance(Math.max(0, beforeMs - platform.clock.wallMs()))
+    while ((await nextMs()) === beforeMs) await until(() => true)
+  }
+  await define(first, 'tick', '* * * * *')
+  await broker.auth.deleteUser('first')
+  const before = end()
+  await passTick()
+  t.equal(end(), before)
+  t.match(await jobsOf(manager), [{ account: 'first', isSuspended: true }])
+  await grant(broker, 'first', [`Topic:${topic}`], ['Pub'])
+  await passTick()
+  t.equal(end(), before + 1)
+})
