@@ -5,7 +5,7 @@ t.test('endless work times out', async t => {
   const endless = (): void => {
     for (;;);
   }
-  t.throws(() => within(20, endless), /too much work/)
+  t.throws(() => within(20, endless), /exceeds the work limit/)
   t.throws(() => within(20, () => JSON.parse('{')), { name: 'SyntaxError' })
 })
 

@@ -157,7 +157,7 @@ export const RULES: readonly Rule[] = [
   ),
   rule('R-R2', 'a follower in trouble is paused', `${CORE}/replies.js`, 'p.result = m.result;'),
   rule('R-D1', 'the hard state has its own file', `${LOG}/hardState.js`, 'this.#file.save('),
-  rule('R-D2', 'what a failed fsync left is written again', `${LOG}/open.js`, 'if (got > 0)'),
+  rule('R-D2', 'what a failed fsync left is written again', `${LOG}/open.js`, 'if (bytesRead > 0)'),
   rule(
     'R-D3',
     'the watermark is saved',

@@ -381,7 +381,7 @@ function withoutMessage() {
   const recall = async (): Promise<RemotingCommand | null> =>
     await recallMessage(service).handle(
       request(RequestCode.RECALL_MESSAGE, { topic: 'T', recallHandle: handle }),
-      null as never,
+      { connection: {}, origin: {}, user: null } as never,
       broker as never
     )
   return { state, recall }
