@@ -70,7 +70,6 @@ t.test('broker.ts only wires the layers', async t => {
 t.test('messages are appended by the leader term, and by sends', async t => {
   t.strictSame(filesWith(/store\.append(?:Batch|Atomic|Copies)?\(/), [
     'core/leaderTerm.ts',
-    'produce/jobs/markedSends.ts',
     'produce/send/batch.ts',
     'produce/send/sendPath.ts'
   ])

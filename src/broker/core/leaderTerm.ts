@@ -150,16 +150,23 @@ export class LeaderTerm {
    */
   tryAppend(
     messages: readonly MessageInput[],
-    { commands, freesSpace }: AppendOptions = {}
+    options: AppendOptions = {}
   ): AppendRejection | Promise<AppendResult> {
-    if (!this.isActive) return 'notLeader'
     const waiter = new PromiseWaiter()
+    return this.submit(messages, options, waiter) ?? waiter.result
+  }
+
+  /** Like `tryAppend`, for hot paths: returns null, and reports the outcome to `waiter`. */
+  submit(
+    messages: readonly MessageInput[],
+    { commands, freesSpace }: AppendOptions,
+    waiter: BatchAppendWaiter
+  ): AppendRejection | null {
+    if (!this.isActive) return 'notLeader'
     // Unlike an atomic append, a batch is rejected if the deletion of its topic is pending.
-    const rejection =
-      commands === undefined && freesSpace !== true
-        ? this.#store.appendBatch(messages, waiter)
-        : this.#store.appendAtomic(messages, commands ?? [], waiter, freesSpace)
-    return rejection ?? waiter.result
+    return commands === undefined && freesSpace !== true
+      ? this.#store.appendBatch(messages, waiter)
+      : this.#store.appendAtomic(messages, commands ?? [], waiter, freesSpace)
   }
 
   /**

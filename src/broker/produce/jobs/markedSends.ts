@@ -5,10 +5,9 @@ import type {
   AppendRejection,
   AppendWaiter,
   BatchAppendWaiter,
-  Command,
   MessageInput
 } from '../../../store/index.ts'
-import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import type { AppendOptions, LeaderTerm } from '../../core/leaderTerm.ts'
 import type { ProduceContext } from '../context.ts'
 import { findMarker, markerRecord } from './markers.ts'
 
@@ -16,7 +15,7 @@ type Needs = Pick<ProduceContext, 'platform' | 'store' | 'storeHost'>
 
 /** Interval for polling an entry whose outcome is unknown, in ms. */
 const OUTCOME_POLL_MS = 100
-const NO_COMMANDS: readonly Command[] = []
+const ATOMIC: AppendOptions = { commands: [] }
 
 /**
  * Stores messages after the markers of their deduplication keys. It tracks each until its outcome
@@ -51,14 +50,9 @@ export class MarkedSends {
     message: MessageInput,
     waiter: AppendWaiter
   ): AppendRejection | null {
-    if (!term.isActive) return 'notLeader'
     const { store, storeHost } = this.#broker
     const send = new MarkedSend(this, term, name, waiter, store.lookups.endPosition)
-    const rejection = store.appendAtomic(
-      [markerRecord(name, storeHost), message],
-      NO_COMMANDS,
-      send
-    )
+    const rejection = term.submit([markerRecord(name, storeHost), message], ATOMIC, send)
     if (rejection === null) this.#pending.set(name, send)
     return rejection
   }
