@@ -1,4 +1,4 @@
-import { createHash, hash } from 'node:crypto'
+import { createHash } from 'node:crypto'
 import { JobRequestCode, javaHash, MessageProperty } from '../../protocol/index.ts'
 import { explainUnsupported, JobAdmin, type RepeatingJob } from '../admin/adminJobs.ts'
 import { numberField } from '../cluster/caller.ts'
@@ -150,7 +150,7 @@ function groupOfKey(queues: readonly MessageQueue[], key: string): string {
   let bestScore = ''
   for (const name of new Set(queues.map(({ brokerName }) => brokerName))) {
     // All clients must agree on this function, or they would store a key in different groups.
-    const score = hash('sha256', `${name}\0${key}\0`)
+    const score = digest(name, key)
     if (score > bestScore) [best, bestScore] = [name, score]
   }
   return best
