@@ -51,7 +51,8 @@ async function recall(
   )
   if ('code' in handle) return handle
   // A proxy names its client, who must be allowed too.
-  const senders = [sender, { ...sender, user: optionalText(extFields, 'account') ?? sender.user }]
+  const account = optionalText(extFields, 'account')
+  const senders = account === null ? [sender] : [sender, { ...sender, user: account }]
   // Messages from before access control or this version have no account: their handle suffices.
   const mayRecall = (properties: ReadonlyMap<string, string>): boolean =>
     !properties.has(SENT_BY) ||
@@ -66,7 +67,7 @@ async function recall(
       .filter(({ properties }) => mayRecall(properties))
       .map(({ dueMs, position }) => ({ dueMs, position }))
     if (waiting.length === 0 && found.length > 0)
-      return broker.gate.reject(senders[1]!, 'recall failed, the message is of another account')
+      return broker.gate.reject(senders.at(-1)!, 'recall failed, the message is of another account')
     if (waiting.length === 0 && !isLeaderConfirmed) {
       // A deposed leader does not have the messages that its successor stored.
       await broker.store.raft.readIndex()
