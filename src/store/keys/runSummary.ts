@@ -8,9 +8,9 @@ const BLOCK_WORDS = 8
 const SALTS = Int32Array.from({ length: BLOCK_WORDS }, (_, i) => mix(i + 1) | 1)
 
 /**
- * What a search needs in memory to avoid reading a run: the first hash of each page (its fence),
- * and a split block Bloom filter. The filter's blocks are in the order of the hashes, like the
- * records, so building it writes memory sequentially.
+ * A summary lets a search avoid reading a run. It holds the first hash of each page (its fence) and
+ * a split block Bloom filter. The filter's blocks are in the order of the hashes, like the records,
+ * so building it writes memory sequentially.
  */
 export class RunSummary {
   readonly #fences: Uint32Array
