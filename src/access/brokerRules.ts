@@ -4,10 +4,12 @@ import {
   CHECK_ACCESS,
   CLIENT_OWNER,
   CreateTopicListRequestBody,
+  DELIVER_NOW,
   DeleteSubscriptionGroupListRequestBody,
   FIND_MESSAGES,
   GATEWAY_READ,
   GATEWAY_STORE,
+  GET_JOB_SUMMARY,
   GET_KEY_PROGRESS,
   GET_OPEN_MESSAGES,
   GET_REPORTS,
@@ -163,6 +165,15 @@ export const brokerRules: Rules = new Map<number, Rule>([
       actions: ['Pub', 'Update'],
       topic: 'topic',
       text: `${OF_OTHERS}; \`Sub\` or \`Update\` on each group whose retry is cancelled`
+    }
+  ],
+  [GET_JOB_SUMMARY, { actions: READ, topic: 'topic', group: 'group?' }],
+  [
+    DELIVER_NOW,
+    {
+      actions: ['Pub', 'Update'],
+      topic: 'topic',
+      text: `${OF_OTHERS}; \`Sub\` or \`Update\` on each group whose retry is delivered`
     }
   ],
   [JobRequestCode.CHANGE_RETRY, { actions: ['Sub', 'Update'], topic: 'topic', group: 'group' }],

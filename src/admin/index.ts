@@ -1,3 +1,4 @@
+export { type ClusterTrack, currentCopy, type LocatedCopy } from '../protocol/index.ts'
 export {
   type Command,
   type CommandContext,
@@ -12,9 +13,6 @@ export { atLeader } from './cluster/leaders.ts'
 export { memberState } from './cluster/raftCommands.ts'
 export { keysOf } from './groups/keyCommands.ts'
 export {
-  type ClusterTrack,
-  currentCopy,
-  type LocatedCopy,
   remediesOf,
   trackMessage
 } from './messages/clusterTrack.ts'

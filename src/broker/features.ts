@@ -95,7 +95,12 @@ export function createFeatures(
     delayedMessages(broker),
     timedMessages(broker, timers),
     new RecurringJobs(broker, sends.intake),
-    new CancelService(broker, timers),
+    new CancelService(
+      broker,
+      timers,
+      async (topic, group, position) =>
+        (await modes.forGroup(topic, group).retryNow?.(topic, group, position)) ?? false
+    ),
     // consume
     pulling(broker, pulls),
     pops,

@@ -17,6 +17,14 @@ export { type Clusters, NameServerAdmin } from './admin/adminNameServer.ts'
 export { OffsetAdmin } from './admin/adminOffsets.ts'
 export type * from './admin/adminResponses.ts'
 export { TopicAdmin } from './admin/adminTopics.ts'
+export type {
+  GroupJobState,
+  JobCounts,
+  JobState,
+  MessageState,
+  PendingMessage,
+  PendingOptions
+} from './admin/jobStates.ts'
 export {
   type AllocationStrategy,
   allocateQueues,
@@ -73,6 +81,7 @@ export type {
 export { connect } from './mq/connect.ts'
 export type { ConsumeOptions, Delivery, Handler } from './mq/consuming.ts'
 export type { BuriedMessage, BuriedValue, DeadLetterOptions } from './mq/deadLetters.ts'
+export type { PendingValue } from './mq/pending.ts'
 export type { Answerer, ResponseOptions } from './mq/replying.ts'
 export type { SchemaIssue, SchemaResult, StandardSchema } from './mq/standardSchema.ts'
 export { type AnyTopic, type InputOf, type OutputOf, type Topic, topic } from './mq/topic.ts'

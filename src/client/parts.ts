@@ -4,6 +4,11 @@
  */
 
 export { onlyCluster } from './admin/adminNameServer.ts'
+export {
+  DETAILED_STATES,
+  type DetailedState,
+  trackedStateOf
+} from './admin/trackedStates.ts'
 export { AnyBroker } from './cluster/anyBroker.ts'
 export { readBody } from './cluster/bodies.ts'
 export {

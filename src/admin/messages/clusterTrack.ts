@@ -1,19 +1,9 @@
 /**
  * Tracks a message across all broker groups, because a client may store its retries on any of them.
  */
+
 import { type Admin, ClientError, leaderAddress } from '../../client/index.ts'
-import type { MessageCopy, TrackedGroup, TrackedMessage } from '../../protocol/index.ts'
-
-export interface LocatedCopy extends MessageCopy {
-  readonly brokerName: string
-  /** `host:port` of the leader that stores it. */
-  readonly address: string
-}
-
-export interface ClusterTrack extends Omit<TrackedMessage, 'copies'> {
-  /** Oldest first. */
-  readonly copies: LocatedCopy[]
-}
+import { type ClusterTrack, type MessageCopy, mergeTracks } from '../../protocol/index.ts'
 
 /** Identifies a message by one of its copies, or by its producer-assigned id. */
 export type TrackQuery =
@@ -45,7 +35,7 @@ export async function trackMessage(admin: Admin, query: TrackQuery): Promise<Clu
     const parts = responses.flatMap(each => (each.status === 'fulfilled' ? [each.value] : []))
     // If no copy was found, a failed request may be the reason.
     if (parts.every(({ copies }) => copies.length === 0)) await Promise.all(requests)
-    const all = merged(parts)
+    const all = mergeTracks(parts)
     return { ...all, isComplete: all.isComplete && parts.length === requests.length }
   }
   const others = [...brokers.keys()].filter(name => name !== query.brokerName)
@@ -57,50 +47,11 @@ export async function trackMessage(admin: Admin, query: TrackQuery): Promise<Clu
     const rest = (uniqueKey === '' ? [] : others).map(name =>
       trackAt(name, { topic, uniqueKey }, names).catch(() => failed)
     )
-    return { all: merged([first, ...(await Promise.all(rest))]), known: names.length }
+    return { all: mergeTracks([first, ...(await Promise.all(rest))]), known: names.length }
   }
   const { all, known } = await round([])
   // A broker group without the topic knows its groups only while they are connected.
   return all.groups.length === known ? all : (await round(all.groups.map(({ name }) => name))).all
-}
-
-function merged(parts: readonly ClusterTrack[]): ClusterTrack {
-  const { topic = '', uniqueKey = '' } = parts[0] ?? {}
-  const groups = new Map<string, TrackedGroup>()
-  for (const group of parts.flatMap(part => part.groups)) {
-    const known = groups.get(group.name)
-    const isPopping = group.isPopping || known?.isPopping === true
-    groups.set(group.name, { ...(known?.expression ? known : group), isPopping })
-  }
-  // A producer that retries a send may store the message on two broker groups.
-  const original = parts.flatMap(part => part.copies).find(({ state }) => state === 'STORED')
-  const isRepeated = ({ topic: copyTopic, brokerName }: LocatedCopy): boolean =>
-    copyTopic === topic && brokerName !== original?.brokerName
-  return {
-    topic,
-    uniqueKey,
-    groups: [...groups.values()],
-    moreGroups: Math.max(0, ...parts.map(part => part.moreGroups)),
-    copies: parts
-      .flatMap(part => part.copies.filter(copy => !isRepeated(copy)))
-      .sort((a, b) => a.storeTimestamp - b.storeTimestamp),
-    isComplete: parts.every(part => part.isComplete)
-  }
-}
-
-const FINISHED: readonly MessageCopy['state'][] = ['PASSED', 'ENDED', 'DEAD', 'SETTLED']
-const OPEN: readonly MessageCopy['state'][] = ['IN_FLIGHT', 'PAUSED', 'HELD']
-
-/**
- * Returns the copy that determines a group's state, or undefined if the group has none. An empty
- * group name refers to the message itself.
- */
-export function currentCopy({ copies }: ClusterTrack, group: string): LocatedCopy | undefined {
-  const own = copies.filter(copy => copy.group === group)
-  const newest = own.at(-1)
-  if (newest === undefined || !FINISHED.includes(newest.state)) return newest
-  // After a rewind, an older copy is in flight again.
-  return own.findLast(({ state }) => OPEN.includes(state)) ?? newest
 }
 
 /** Returns the actions that an operator can take on a group's current copy. */

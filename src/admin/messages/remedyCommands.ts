@@ -1,8 +1,9 @@
 /** Commands that retry, skip or resend one message for one group, in any consumption mode. */
 import type { Admin } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
+import { currentCopy, type LocatedCopy } from '../../protocol/index.ts'
 import { type Command, type CommandContext, CommandError, required, value } from '../cli/command.ts'
-import { currentCopy, type LocatedCopy, remediesOf, trackMessage } from './clusterTrack.ts'
+import { remediesOf, trackMessage } from './clusterTrack.ts'
 
 const SKIP_REASON = 'skipped by an operator'
 

@@ -1,11 +1,20 @@
 import {
   CancelList,
   compareText,
+  DELIVER_NOW,
+  GET_JOB_SUMMARY,
+  GET_REPORTS,
+  HandlerReports,
   JobRequestCode,
+  JobSummary,
+  mergeTracks,
+  PENDING_LIST_MAX,
   type RemotingCommand,
   RepeatingJobList,
   ResponseCode,
   SystemTopic,
+  TRACK_MESSAGE,
+  TrackedMessage,
   WaitingList
 } from '../../protocol/index.ts'
 import { readBody } from '../cluster/bodies.ts'
@@ -14,9 +23,21 @@ import { LEADER_WITHIN_MS, withFailoverRetries } from '../cluster/failoverRetrie
 import type { ClientInstance } from '../cluster/instance.ts'
 import { anyAddress, type BrokerData, withoutReplaced } from '../cluster/route.ts'
 import { badArgument, ClientError, isRejection } from '../errors.ts'
-import { checkTopic } from '../options.ts'
+import { checkGroup, checkTopic, integer } from '../options.ts'
 import { NameServerAdmin } from './adminNameServer.ts'
+import {
+  countsOf,
+  type JobCounts,
+  type MessageState,
+  messageStateOf,
+  type PendingMessage,
+  type PendingOptions,
+  pendingMessageOf
+} from './jobStates.ts'
 
+/** Options of requests that search the brokers' indexes. */
+const SEARCHING = { timeoutMs: 15_000 }
+const SEARCHES: readonly number[] = [TRACK_MESSAGE, GET_JOB_SUMMARY, JobRequestCode.CANCEL_MESSAGES]
 const SELECTORS = ['messageId', 'key', 'deduplicationKey']
 
 /** A recurring job: a message that brokers send on a cron schedule. */
@@ -180,6 +201,102 @@ export class JobAdmin {
   }
 
   /**
+   * Returns the state of a message, for `group` or for all groups; null if the brokers have no copy
+   * of it.
+   *
+   * @throws {@link ClientError} as for `waiting`.
+   */
+  async state(topic: string, messageId: string, group?: string): Promise<MessageState | null> {
+    if (typeof messageId !== 'string' || messageId === '')
+      throw badArgument('pass the messageId that send returned')
+    const groups = this.#fullGroup(group)
+    const parts = await this.#atAll(topic, async (send, brokerName) => {
+      const { response, address } = await send(TRACK_MESSAGE, { uniqueKey: messageId, groups })
+      const track = readBody(TrackedMessage, response.body, address)
+      const copies = track.copies.map(copy => ({ ...copy, brokerName, address }))
+      const reported = await send(GET_REPORTS, { messageId })
+      const { reports } = readBody(HandlerReports, reported.response.body, reported.address)
+      return { ...track, copies, reports }
+    })
+    const found = mergeTracks(parts)
+    const names = found.groups.map(({ name }) => name).filter(name => name === (groups ?? name))
+    if (groups !== null && names.length === 0)
+      throw new ClientError('REFUSED', `this account may not read the group ${group}`)
+    const reports = parts.flatMap(part => part.reports)
+    const plain = (name: string): string => this.#instance.namespace.plain(name)
+    return messageStateOf(found, names.length > 0 ? names : [''], reports, plain)
+  }
+
+  /**
+   * Counts the messages of a topic in each state, for one group.
+   *
+   * @throws {@link ClientError} as for `waiting`.
+   */
+  async counts(topic: string, group: string): Promise<JobCounts> {
+    checkGroup(group)
+    const fields = { group: this.#fullGroup(group) }
+    return countsOf(await this.#atAll(topic, send => summaryOf(send, fields)))
+  }
+
+  /**
+   * Lists the delayed messages of a topic, earliest due first.
+   *
+   * @throws {@link ClientError} as for `waiting`.
+   */
+  delayed(topic: string, options: PendingOptions = {}): Promise<PendingMessage[]> {
+    return this.#pending(topic, undefined, options)
+  }
+
+  /**
+   * Lists the messages of a topic that wait for a retry in a group, earliest due first.
+   *
+   * @throws {@link ClientError} as for `waiting`.
+   */
+  async retrying(
+    topic: string,
+    group: string,
+    options: PendingOptions = {}
+  ): Promise<PendingMessage[]> {
+    checkGroup(group)
+    return this.#pending(topic, group, options)
+  }
+
+  /**
+   * Delivers the selected delayed messages now, and their pending retries in all groups. Resolves
+   * to false if none was pending.
+   *
+   * @throws {@link ClientError} as for `waiting`.
+   */
+  async deliverNow(topic: string, selector: MessageSelector): Promise<boolean> {
+    return this.#change(topic, DELIVER_NOW, fieldsOf(selector))
+  }
+
+  async #pending(
+    topic: string,
+    group: string | undefined,
+    options: PendingOptions
+  ): Promise<PendingMessage[]> {
+    const limit = integer('limit', options.limit, 100, 1)
+    if (limit > PENDING_LIST_MAX) throw badArgument(`limit must be at most ${PENDING_LIST_MAX}`)
+    const dueFromMs = integer('dueFromMs', options.dueFromMs, 0, 0)
+    const fields = { group: this.#fullGroup(group), limit, dueFromMs }
+    const lists = await this.#atAll(topic, async (send, brokerName) => {
+      const { messages } = await summaryOf(send, fields)
+      return messages.map(entry => pendingMessageOf(entry, topic, brokerName))
+    })
+    return lists
+      .flat()
+      .sort((a, b) => a.dueAtMs - b.dueAtMs)
+      .slice(0, limit)
+  }
+
+  #fullGroup(group: string | undefined): string | null {
+    if (group === undefined) return null
+    checkGroup(group)
+    return this.#instance.namespace.full(group)
+  }
+
+  /**
    * Delivers a group's pending retry now. Resolves to false if the message has no pending retry.
    *
    * @throws {@link ClientError} `BAD_ARGUMENT` for an invalid topic name; `NO_NAME_SERVER` or
@@ -240,7 +357,7 @@ export class JobAdmin {
             throw new ClientError('NO_LEADER', `no broker of ${brokerName} is registered`)
           const all = { ...fields, topic, bname: brokerName }
           const response = await instance.caller
-            .request(address, code, all)
+            .request(address, code, all, SEARCHES.includes(code) ? SEARCHING : {})
             .catch(explainUnsupported)
           return { response, address }
         })
@@ -255,6 +372,16 @@ export class JobAdmin {
     const { brokers } = await new NameServerAdmin(this.#instance).clusters()
     if (brokers.size === 0) throw new ClientError('NO_LEADER', 'no broker is registered')
     return withoutReplaced([...brokers.values()])
+  }
+}
+
+/** Repeats the request while the broker makes progress in reading its pending messages. */
+async function summaryOf(send: Send, fields: Fields): Promise<JobSummary> {
+  for (let unread = Number.POSITIVE_INFINITY; ; ) {
+    const { response, address } = await send(GET_JOB_SUMMARY, fields)
+    const summary = readBody(JobSummary, response.body, address)
+    if (summary.unread === 0 || summary.unread >= unread) return summary
+    unread = summary.unread
   }
 }
 
@@ -273,7 +400,7 @@ export function explainUnsupported(error: unknown): never {
   if (!isRejection(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)) throw error
   throw new ClientError(
     'REFUSED',
-    `${error.address} does not support recurring jobs, deduplication, priorities or cancellation: they need LedgerMQ newer than 0.1.0`,
+    `${error.address} does not support job queue features, such as recurring jobs, deduplication, priorities or cancellation: they need LedgerMQ newer than 0.1.0`,
     { responseCode: ResponseCode.REQUEST_CODE_NOT_SUPPORTED, cause: error }
   )
 }

@@ -24,6 +24,8 @@ export interface Locked {
    * this, as with RocketMQ.
    */
   readonly heldByMember: boolean | null
+  /** End of the log if a previous owner did not unlock one of the queues; otherwise 0. */
+  readonly inheritedBefore: number
 }
 
 /**
@@ -45,7 +47,8 @@ export async function lockQueues(
   const held = response.extFields?.['heldByMember']
   return {
     granted: new Set(lockOKMQSet.map(queueKey)),
-    heldByMember: held === undefined ? null : held === 'true'
+    heldByMember: held === undefined ? null : held === 'true',
+    inheritedBefore: Number(response.extFields?.['inheritedBefore'] ?? 0)
   }
 }
 

@@ -39,7 +39,8 @@ export class QueueLocks {
     if (!options.orderly) return process.nextPullOffset !== null || this.#isReleased(process)
     const nowMs = instance.platform.clock.monotonicMs()
     if (process.isLocked(nowMs)) return true
-    const { granted } = await this.#lock(process.queue)
+    const { granted, inheritedBefore } = await this.#lock(process.queue)
+    process.inheritedBefore ||= inheritedBefore
     if (!granted.has(queueKey(process.queue))) return false
     // Another member may have worked on the queue meanwhile: continue at the committed offset.
     if (process.count > 0) {
@@ -77,7 +78,8 @@ export class QueueLocks {
     this.#waitingMs.set(process, sinceMs)
     const isOver = nowMs - sinceMs >= options.closeTimeoutMs
     try {
-      const { granted, heldByMember } = await this.#lock(process.queue)
+      const { granted, heldByMember, inheritedBefore } = await this.#lock(process.queue)
+      process.inheritedBefore ||= inheritedBefore
       if (granted.has(queueKey(process.queue))) return this.#isStillOurs(process)
       // RocketMQ brokers do not report this, and keep the locks of crashed members for a minute.
       return heldByMember === null ? isOver : !heldByMember

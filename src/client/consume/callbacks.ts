@@ -1,5 +1,7 @@
 import {
   ConsumeMessageDirectlyResult,
+  GET_PREFETCHED,
+  Prefetched,
   type RemotingCommand,
   RequestCode,
   ResetOffsetBody,
@@ -53,11 +55,44 @@ export function serveBrokerRequests(group: ConsumerGroup, hooks: BrokerRequestHo
     return response(ResponseCode.SUCCESS, null, null, body)
   })
 
+  remoting.onRequest(GET_PREFETCHED, command =>
+    ours(command, 'consumerGroup')
+      ? response(ResponseCode.SUCCESS, null, null, Prefetched.encode(prefetched(group, command)))
+      : unknownGroup(command, 'consumerGroup')
+  )
+
   remoting.onRequest(RequestCode.CONSUME_MESSAGE_DIRECTLY, command =>
     ours(command, 'consumerGroup')
       ? consumeDirectly(group, command)
       : unknownGroup(command, 'consumerGroup')
   )
+}
+
+/** GET_PREFETCHED: reports the states of messages, and drops cancelled ones. */
+function prefetched({ queues, offsets }: ConsumerGroup, command: RemotingCommand): Prefetched {
+  const { topic, bname, messages = '', revoke } = command.extFields ?? {}
+  const held = [...queues.values()].filter(
+    ({ queue, nextPullOffset }) =>
+      queue.topic === topic && queue.brokerName === bname && nextPullOffset !== null
+  )
+  const states = (messages === '' ? [] : messages.split(' ')).map(text => {
+    const [queueId, offset = 0] = text.split(':').map(Number)
+    const process = held.find(({ queue }) => queue.queueId === queueId)
+    if (process === undefined) return 'NONE'
+    const state = process.stateOf(offset)
+    const committable = revoke === 'true' && state === 'WAITING' ? process.revoke(offset) : null
+    if (committable !== null) offsets.update(process.queue, committable)
+    return state
+  })
+  return {
+    states,
+    queues: held.map(process => ({
+      queueId: process.queue.queueId,
+      offset: process.firstOffset ?? process.nextPullOffset!,
+      inheritedBefore: process.inheritedBefore,
+      ...process.counts()
+    }))
+  }
 }
 
 const resultOf = {

@@ -1,8 +1,12 @@
+import type { PrefetchedState } from '../../protocol/index.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 
 /** How long a granted lock is trusted, ms (`ProcessQueue.REBALANCE_LOCK_MAX_LIVE_TIME`). */
 export const LOCK_TRUST_MS = 30_000
+
+/** Maximum number of cancelled offsets that a queue remembers. */
+const REVOKED_MAX = 10_000
 
 const STATE_WAITING = 0
 const STATE_RUNNING = 1
@@ -32,6 +36,10 @@ export class ProcessQueue {
   lockedAtMs = Number.NEGATIVE_INFINITY
   lastPullMs = 0
   lastConsumeMs = 0
+  /** Messages below this log position may have run at the previous owner, which crashed. */
+  inheritedBefore = 0
+  /** Offsets of cancelled messages; null until there is one. */
+  #revoked: Set<number> | null = null
   readonly #slots: Slot[] = []
   #firstWaiting = 0
   #bytes = 0
@@ -108,6 +116,7 @@ export class ProcessQueue {
     for (const message of messages) {
       // A pull that was retried after a lost response may return a message twice.
       if (this.#endOffset !== null && message.queueOffset < this.#endOffset) continue
+      if (this.#revoked?.has(message.queueOffset) === true) continue
       this.#slots.push({ message, state: STATE_WAITING, startedMs: 0 })
       this.#bytes += message.body.length
       this.#endOffset = message.queueOffset + 1
@@ -161,6 +170,42 @@ export class ProcessQueue {
     }
     const first = this.#slots.findIndex(slot => slot.state === STATE_WAITING)
     this.#firstWaiting = first === -1 ? this.#slots.length : first
+  }
+
+  /** Returns what has become of the message at an offset, whether or not it was pulled. */
+  stateOf(offset: number): PrefetchedState {
+    // Until the queue is positioned, its previous owner may be running the message.
+    if (this.nextPullOffset === null) return 'NONE'
+    if (this.#revoked?.has(offset) === true) return 'WAITING'
+    const slot = this.#find(offset)
+    if (slot === undefined) return offset < this.nextPullOffset ? 'DONE' : 'WAITING'
+    if (slot.state !== STATE_WAITING) return slot.state === STATE_DONE ? 'DONE' : 'RUNNING'
+    const hasFailed = slot.message.reconsumeTimes > 0 && slot.message.topic === this.queue.topic
+    return hasFailed ? 'RETRYING' : 'WAITING'
+  }
+
+  /** Counts the messages in memory that have begun. */
+  counts(): { running: number; retrying: number; done: number } {
+    const states = this.#slots.map(slot => this.stateOf(slot.message.queueOffset))
+    const count = (state: PrefetchedState): number => states.filter(each => each === state).length
+    return { running: count('RUNNING'), retrying: count('RETRYING'), done: count('DONE') }
+  }
+
+  /**
+   * Drops a WAITING message, even if a pull returns it later. Returns the offset that may be
+   * committed now; null if it is unchanged.
+   */
+  revoke(offset: number): number | null {
+    this.#revoked ??= new Set()
+    // Brokers hide older ones themselves by now.
+    if (this.#revoked.size >= REVOKED_MAX)
+      this.#revoked.delete(this.#revoked.values().next().value!)
+    this.#revoked.add(offset)
+    const slot = this.#find(offset)
+    if (slot?.state !== STATE_WAITING) return null
+    const committable = this.finish([slot.message])
+    this.putBack([])
+    return committable
   }
 
   /** Returns the oldest message if a listener has held it for `limitMs` or longer. */

@@ -1,6 +1,7 @@
 import type { Logger } from '../../platform/index.ts'
 import { javaHash } from '../../protocol/index.ts'
 import type { CancelResult, MessageSelector, RepeatingJob } from '../admin/adminJobs.ts'
+import type { JobCounts, MessageState, PendingOptions } from '../admin/jobStates.ts'
 import type { MessageListener } from '../consume/listener.ts'
 import type { PushConsumer } from '../consume/pushConsumer.ts'
 import { badArgument, ClientError } from '../errors.ts'
@@ -30,6 +31,7 @@ import {
 import { deliveriesOf } from './iterating.ts'
 import { Jobs } from './jobs.ts'
 import { checkNames } from './optionNames.ts'
+import { type PendingValue, withValues } from './pending.ts'
 import { type Answerer, type ResponseOptions, replyingListener } from './replying.ts'
 import type { StandardSchema } from './standardSchema.ts'
 import {
@@ -185,6 +187,74 @@ export class Client {
    */
   async cancel(topic: AnyTopic, selector: MessageSelector): Promise<CancelResult> {
     return this.#jobs.admin.cancel(nameOf(topic), selector)
+  }
+
+  /**
+   * Delivers delayed messages and pending retries now. Resolves to false if none was pending.
+   *
+   * @throws {@link ClientError} as for `cancel`.
+   */
+  async deliverNow(topic: AnyTopic, selector: MessageSelector): Promise<boolean> {
+    return this.#jobs.admin.deliverNow(nameOf(topic), selector)
+  }
+
+  /**
+   * Resolves to the state of a message, or to null if the brokers have no copy of it.
+   *
+   * @throws {@link ClientError} as for `repeatingJobs`.
+   *
+   * @example
+   * ```ts
+   * const { messageId } = await mq.send('Reminders', { id: 17 }, { delayMs: 60_000 })
+   * const found = await mq.state('Reminders', messageId) // { state: 'delayed', dueAtMs, … }
+   * ```
+   */
+  async state(
+    topic: AnyTopic,
+    messageId: string,
+    options: ProgressOptions = {}
+  ): Promise<MessageState | null> {
+    checkOptions(options)
+    checkNames('state', options)
+    return this.#jobs.admin.state(nameOf(topic), messageId, options.group)
+  }
+
+  /**
+   * Counts a topic's waiting, delayed, running, retrying and dead messages for a group.
+   *
+   * @throws {@link ClientError} as for `repeatingJobs`.
+   */
+  async counts(topic: AnyTopic, group: string): Promise<JobCounts> {
+    return this.#jobs.admin.counts(nameOf(topic), group)
+  }
+
+  /**
+   * Lists a topic's delayed messages, earliest due first.
+   *
+   * @throws {@link ClientError} as for `repeatingJobs`.
+   */
+  async delayed<T extends AnyTopic>(
+    topic: T,
+    options: PendingOptions = {}
+  ): Promise<PendingValue<OutputOf<T>>[]> {
+    checkOptions(options)
+    checkNames('delayed', options)
+    return withValues(topic, await this.#jobs.admin.delayed(nameOf(topic), options))
+  }
+
+  /**
+   * Lists the messages that wait for a retry in a group, earliest due first.
+   *
+   * @throws {@link ClientError} as for `repeatingJobs`.
+   */
+  async retrying<T extends AnyTopic>(
+    topic: T,
+    group: string,
+    options: PendingOptions = {}
+  ): Promise<PendingValue<OutputOf<T>>[]> {
+    checkOptions(options)
+    checkNames('retrying', options)
+    return withValues(topic, await this.#jobs.admin.retrying(nameOf(topic), group, options))
   }
 
   /**

@@ -1,4 +1,5 @@
 import { nearestName } from '../../protocol/index.ts'
+import type { PendingOptions } from '../admin/jobStates.ts'
 import { badArgument } from '../errors.ts'
 import type { ProgressOptions } from '../read/reports.ts'
 import type {
@@ -106,6 +107,7 @@ const CONNECT: Names<ConnectOptions> = {
 const TRANSACTIONAL: Names<TransactionalOptions> = { group: true }
 const DEAD_LETTERS: Names<DeadLetterOptions> = { all: true }
 const PROGRESS: Names<ProgressOptions> = { group: true }
+const PENDING: Names<PendingOptions> = { limit: true, dueFromMs: true }
 
 const KNOWN = {
   connect: CONNECT,
@@ -117,7 +119,10 @@ const KNOWN = {
   transactional: TRANSACTIONAL,
   'a transaction': TRANSACTIONAL_VALUE,
   deadLetters: DEAD_LETTERS,
-  progress: PROGRESS
+  progress: PROGRESS,
+  state: PROGRESS,
+  delayed: PENDING,
+  retrying: PENDING
 }
 
 /** Option names of other libraries, and short forms. */

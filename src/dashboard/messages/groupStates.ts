@@ -1,12 +1,7 @@
 /** A message's state for each group, and the events that led there. */
+
 import { z } from 'zod'
-import {
-  type ClusterTrack,
-  currentCopy,
-  type LocatedCopy,
-  remediesOf,
-  trackMessage
-} from '../../admin/index.ts'
+import { type ClusterTrack, type LocatedCopy, remediesOf, trackMessage } from '../../admin/index.ts'
 import {
   anyAddress,
   type BrokerData,
@@ -17,43 +12,21 @@ import {
   leaderAddress,
   type ReceivedMessage
 } from '../../client/index.ts'
+import { DETAILED_STATES, type DetailedState, trackedStateOf } from '../../client/parts.ts'
 import {
   dlqTopic,
   isGroupTopic,
   ResponseCode,
   retryTopic,
-  SystemTopic,
   type TrackedGroup
 } from '../../protocol/index.ts'
 import type { ClusterSource } from '../source.ts'
 
-/** States that need an operator come first. */
-const STATES = [
-  'dead',
-  'held',
-  'retry',
-  'behind',
-  'inFlight',
-  'running',
-  'waiting',
-  'rateLimited',
-  'delayed',
-  'uncommitted',
-  'skipped',
-  'discarded',
-  'cancelled',
-  'rolledBack',
-  'passed',
-  'unknown',
-  'broadcast',
-  'consumed',
-  'filtered'
-] as const
-export type State = (typeof STATES)[number]
+export type State = DetailedState
 
 export const groupStateRow = z.object({
   name: z.string().describe('the consumer group; empty if the topic has none yet'),
-  state: z.enum(STATES).describe('see docs/operating/console.md'),
+  state: z.enum(DETAILED_STATES).describe('see docs/operating/console.md'),
   consumed: z.boolean().describe('whether the state is `consumed`'),
   retry: z.int().describe('number of the retry that the state is about; 0 for the first delivery'),
   atMs: z
@@ -142,7 +115,9 @@ export async function groupStatesOf(
     return groupStateOf(found, group, report) ?? []
   })
   groups.sort(
-    (a, b) => STATES.indexOf(a.state) - STATES.indexOf(b.state) || compareText(a.name, b.name)
+    (a, b) =>
+      DETAILED_STATES.indexOf(a.state) - DETAILED_STATES.indexOf(b.state) ||
+      compareText(a.name, b.name)
   )
   return { topic, groups, moreGroups, events: eventsOf(found.copies), isComplete }
 }
@@ -153,21 +128,15 @@ function groupStateOf(
   { name, expression, isPopping, mayConsume }: TrackedGroup,
   report: HandlerReport | undefined
 ): GroupState | null {
-  const copy = currentCopy(found, name) ?? currentCopy(found, '')
-  if (copy === undefined || copy.state === 'STORED') return null
+  const tracked = trackedStateOf(found, name, report)
+  if (tracked === null) return null
+  const { copy, ...known } = tracked
   const resent = found.copies.findLast(each => each.group === name && isResent(each))
-  const state = stateOf(copy, found.isComplete)
-  const groupState: GroupState = {
+  return {
     name,
-    state,
-    consumed: state === 'consumed',
-    retry: copy.retries,
-    atMs: state === 'dead' ? copy.storeTimestamp : copy.dueTimestamp,
+    ...known,
+    consumed: known.state === 'consumed',
     resentMs: resent?.storeTimestamp ?? 0,
-    reason: state === 'consumed' ? '' : copy.reason,
-    stack: state === 'consumed' ? '' : copy.stack,
-    progress: '',
-    client: copy.clientId,
     isBlocking: copy.isBlocking,
     blockerId: copy.blockerId,
     filter: expression,
@@ -176,57 +145,6 @@ function groupStateOf(
     copyId: copy.id,
     remedies: found.uniqueKey === '' ? [] : remediesOf(copy)
   }
-  // An older report refers to a previous copy.
-  const isCurrent = report !== undefined && report.updatedTimestamp >= copy.storeTimestamp
-  return isCurrent && (state === 'running' || state === 'inFlight')
-    ? withReport(groupState, report)
-    : groupState
-}
-
-function stateOf(copy: LocatedCopy, isComplete: boolean): State {
-  switch (copy.state) {
-    case 'DELAYED':
-      if (copy.group === '') return 'delayed'
-      return copy.isRateLimited ? 'rateLimited' : 'retry'
-    case 'ENDED':
-      if (!isComplete) return 'unknown'
-      if (copy.group !== '') return 'skipped'
-      return copy.topic === SystemTopic.SCHEDULE || copy.topic === SystemTopic.TIMER
-        ? 'cancelled'
-        : 'rolledBack'
-    case 'PASSED':
-      return isComplete ? 'consumed' : 'passed'
-    default:
-      return PLAIN[copy.state]
-  }
-}
-
-const PLAIN = {
-  STORED: 'unknown',
-  UNCOMMITTED: 'uncommitted',
-  QUEUED: 'waiting',
-  BEHIND: 'behind',
-  FETCHED: 'running',
-  IN_FLIGHT: 'inFlight',
-  PAUSED: 'retry',
-  HELD: 'held',
-  FILTERED: 'filtered',
-  WITHDRAWN: 'cancelled',
-  BROADCAST: 'broadcast',
-  DEAD: 'dead',
-  SETTLED: 'discarded',
-  UNKNOWN: 'unknown'
-} as const
-
-/** Adds what only the consumer knows, while it has the message. */
-function withReport(groupState: GroupState, report: HandlerReport): GroupState {
-  const { state, attempt, progress, clientId: client, nextDeliveryTimestamp: atMs } = report
-  // A key's delivery may have begun since the report.
-  if (attempt <= groupState.retry) return groupState
-  const failure = report.reason === '' ? {} : { reason: report.reason, stack: report.stack }
-  const known = { ...groupState, ...failure, progress, client }
-  if (state === 'RUNNING') return { ...known, state: 'running', retry: attempt - 1, atMs: 0 }
-  return state === 'FAILED' && atMs > 0 ? { ...known, state: 'retry', retry: attempt, atMs } : known
 }
 
 /** Retries count at least one failure, and wait before they reach the retry topic. */

@@ -44,6 +44,7 @@ export {
   QueryAssignmentResponseBody,
   SetMessageRequestModeRequestBody
 } from './clients.ts'
+export { type ClusterTrack, currentCopy, type LocatedCopy, mergeTracks } from './clusterTrack.ts'
 export {
   ConsumeMessageDirectlyResult,
   ConsumeQueueData,
@@ -102,6 +103,17 @@ export {
   SubscriptionGroupList,
   SubscriptionGroupWrapper
 } from './groups.ts'
+export {
+  DELIVER_NOW,
+  GET_JOB_SUMMARY,
+  GET_PREFETCHED,
+  JobSummary,
+  PENDING_LIST_MAX,
+  type PendingEntry,
+  Prefetched,
+  type PrefetchedQueue,
+  type PrefetchedState
+} from './jobStates.ts'
 export {
   CancelList,
   JobRequestCode,

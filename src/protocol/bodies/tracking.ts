@@ -74,7 +74,7 @@ const copyFields = {
    * | ENDED | is not pending. Without a later copy, it was cancelled, skipped or rolled back |
    * | QUEUED | has not been delivered to a consumer yet |
    * | BEHIND | is blocked by an earlier message of its queue or key, `blockerId` |
-   * | FETCHED | was pulled, and the group's offset has not passed it |
+   * | FETCHED | was pulled, and is not passed. If `clientId` is our own client, its handler runs |
    * | IN_FLIGHT | was popped, and is redelivered at `dueTimestamp` unless it is acknowledged |
    * | PAUSED | failed, and its key is paused until `dueTimestamp` |
    * | HELD | failed permanently, and its key waits for an operator |

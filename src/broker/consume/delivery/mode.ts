@@ -37,6 +37,10 @@ export interface GroupProgress {
   lag(topic: string, group: string, yielder: Yielder): Promise<Lag>
   /** Counts the unconsumed messages. Only for modes whose consumer offsets do not show that. */
   backlog?(topic: string, group: string, yielder: Yielder): Promise<number>
+  /** Returns the messages that have failed and wait in place. They count as lag. */
+  failed?(topic: string, group: string): BlockingFailure[]
+  /** Delivers the message at a log position now if it waits for a retry in place. */
+  retryNow?(topic: string, group: string, position: number): Promise<boolean>
   /** Resolves to the state of a message for the group. */
   stateOf(message: Tracked, at: QueuePosition): Promise<MessageState>
 }
@@ -101,6 +105,14 @@ export interface InvisibleChange {
   readonly failures: number | null
   readonly failure: Failure | null
   readonly gateway: number | undefined
+}
+
+export interface BlockingFailure {
+  readonly position: number
+  /** Next delivery, ms since 1970; null if the message waits for an operator. */
+  readonly dueMs: number | null
+  readonly failures: number
+  readonly reason: string
 }
 
 export interface DeadLetter {

@@ -1,5 +1,6 @@
 import { offsetMessageId, RETRY_PREFIX, type RemotingCommand } from '../../../protocol/index.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
+import { queryPrefetched } from '../../metadata/clients/prefetched.ts'
 import { isAwaited } from '../../metadata/groups/index.ts'
 import { isStatic } from '../../metadata/staticTopics/index.ts'
 import type { ConsumeContext } from '../context.ts'
@@ -76,6 +77,8 @@ export abstract class QueueProgress implements GroupProgress {
     if (settings !== undefined && isStatic(settings)) return { state: 'UNKNOWN' }
     if (consumers.find(group)?.messageModel === 'BROADCASTING') return { state: 'BROADCAST' }
     if (isPassed(at, this.broker)) return { state: 'PASSED' }
+    const [known] = (await queryPrefetched(this.broker, { ...at, messages: [at] }))?.messages ?? []
+    if (known?.state === 'DONE') return { state: 'PASSED' }
     const stored = store.tables.consumerOffset(group, topic, queueId)
     const consumed = store.queues.resolve(
       topic,
@@ -83,6 +86,8 @@ export abstract class QueueProgress implements GroupProgress {
       Math.max(stored, store.queues.minOffset(topic, queueId))
     )
     const clientId = store.tables.lockOwner(group, at, store.raft.timeMs())
+    if (known?.state === 'RUNNING' || known?.state === 'RETRYING')
+      return { state: 'FETCHED', clientId: known.clientId, isBlocking: clientId !== null }
     const isPopped = store.tables.popOrder(at)?.messages.some(each => !each.acknowledged) === true
     // Deliveries to a member that has since disconnected do not count.
     const pulled =
@@ -93,7 +98,7 @@ export abstract class QueueProgress implements GroupProgress {
       const first = await store.lookups.unit(topic, queueId, consumed)
       return { state: 'BEHIND', blockerId: messageIdAt(first?.physicalOffset, this.broker) }
     }
-    if (pulled <= offset) return { state: 'QUEUED' }
+    if (pulled <= offset || known?.state === 'WAITING') return { state: 'QUEUED' }
     return { state: 'FETCHED', clientId: clientId ?? '', isBlocking: clientId !== null }
   }
 }

@@ -19,6 +19,7 @@ import { shortName } from '../../core/shortName.ts'
 import type { ConsumeContext } from '../context.ts'
 import { checkPop } from '../delivery/checks.ts'
 import type {
+  BlockingFailure,
   DeadLetter,
   DeliveryMode,
   InvisibleChange,
@@ -31,7 +32,7 @@ import type {
 } from '../delivery/mode.ts'
 import type { PopPolls } from '../delivery/polls.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
-import { storeOffsets } from '../delivery/queueProgress.ts'
+import { storeOffsets, wallMsOf } from '../delivery/queueProgress.ts'
 import { remainingRetryTopic, type TakeRetries } from '../delivery/remainingRetries.ts'
 import { changedResponse, notInFlightResponse } from '../delivery/responses.ts'
 import { keyHandlers } from './admin.ts'
@@ -39,7 +40,7 @@ import { blockerOf, CHANGEOVER_POLL_MS } from './changeover.ts'
 import { Dispatchers } from './dispatchers.ts'
 import { policyOf } from './host.ts'
 import { messageState } from './messageState.ts'
-import { acknowledge, hold, pause, redeliver, renew } from './operations.ts'
+import { acknowledge, endPause, hold, pause, redeliver, renew } from './operations.ts'
 import { keyLag, keyMetrics, keyProgress } from './progress.ts'
 import { keyOf } from './topicLog.ts'
 
@@ -238,6 +239,28 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
   async backlog(topic: string, group: string, yielder: Yielder): Promise<number> {
     await yielder.step(this.#table.find(topic, group)?.keys.size ?? 0)
     return await keyLag(this.#broker.store, topic, group)
+  }
+
+  failed(topic: string, group: string): BlockingFailure[] {
+    const nowMs = this.#broker.store.raft.timeMs()
+    const failed: BlockingFailure[] = []
+    for (const { out } of this.#table.find(topic, group)?.keys.values() ?? []) {
+      const first = out?.isVoid === true ? undefined : out?.messages[0]
+      if (out === undefined || first === undefined) continue
+      const isPaused = out.state === 'paused' && out.visibleMs > nowMs && first.deliveries > 0
+      if (!isPaused && out.state !== 'held') continue
+      failed.push({
+        position: first.position,
+        dueMs: isPaused ? wallMsOf(out.visibleMs, this.#broker) : null,
+        failures: first.deliveries,
+        reason: first.failure?.reason ?? ''
+      })
+    }
+    return failed
+  }
+
+  retryNow(topic: string, group: string, position: number): Promise<boolean> {
+    return this.#dispatchers.run(topic, group, endPause(position))
   }
 
   async stateOf(message: Tracked, at: QueuePosition): Promise<MessageState> {

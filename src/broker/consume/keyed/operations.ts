@@ -107,6 +107,17 @@ export function retry(name: string): Operation {
   }
 }
 
+/** Ends the pause of the key whose first message is at a log position. Keeps its delivery count. */
+export function endPause(position: number): Operation {
+  return ({ registry }) => {
+    const key = [...registry.all()].find(
+      ({ out }) => out?.state === 'paused' && out.messages[0]?.position === position
+    )
+    if (key !== undefined) registry.update(key, { visibleMs: registry.nowMs })
+    return key !== undefined
+  }
+}
+
 /** Dead-letters a key's first open message. */
 export function skip(name: string): Operation {
   return async (reading, host) => {

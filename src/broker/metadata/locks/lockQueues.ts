@@ -75,6 +75,12 @@ export const lockQueues: Handler<MetadataContext> = {
       await broker.groups.ensure(group)
     }
     const onlyFromMembers = isHandover && broker.actingLocks === null
+    const isInherited = queuesOf(body, broker).some(queue => {
+      // At time 0, no lock has expired.
+      const owner = broker.store.tables.lockOwner(body.consumerGroup, queue, 0)
+      const isOther = owner !== null && owner !== body.clientId
+      return isOther && broker.consumers.findMember(group, owner) === undefined
+    })
     if (onlyFromMembers) await unlockDeparted(body, group, broker)
     const requested = requestedOf(body, broker)
     const granted = new Set((await lock(body, broker)).map(keyOf))
@@ -82,7 +88,11 @@ export const lockQueues: Handler<MetadataContext> = {
       .filter(({ queue }) => granted.has(keyOf(queue)))
       .map(({ named }) => named)
     const isHeld = lockOKMQSet.length < requested.length
-    const head = onlyFromMembers ? { heldByMember: String(isHeld) } : null
+    const fields = {
+      ...(onlyFromMembers ? { heldByMember: String(isHeld) } : {}),
+      ...(isInherited ? { inheritedBefore: String(broker.store.lookups.endPosition) } : {})
+    }
+    const head = onlyFromMembers || isInherited ? fields : null
     return response(ResponseCode.SUCCESS, null, head, LockBatchResponseBody.encode({ lockOKMQSet }))
   }
 }

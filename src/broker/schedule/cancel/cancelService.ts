@@ -1,6 +1,7 @@
 import { GET, groupNeed, mayUseMessage, SUB, UPDATE } from '../../../access/index.ts'
 import {
   CancelList,
+  DELIVER_NOW,
   JobRequestCode,
   offsetIdOf,
   optionalText,
@@ -50,6 +51,9 @@ const OUTCOMES: readonly Outcome[] = ['cancelled', 'uncertain', 'tooLate']
 /** Whether a pending message is cancelled, or delivered now. */
 type Ending = 'cancel' | 'deliver'
 
+/** As `GroupProgress.retryNow`. */
+type EndPause = (topic: string, group: string, position: number) => Promise<boolean>
+
 /**
  * Cancels pending messages, or delivers them early. Each such change is one entry, which no
  * delivery overlaps.
@@ -58,8 +62,10 @@ export class CancelService implements Feature<ScheduleContext> {
   readonly #broker: ScheduleContext
   readonly #timers: TimerService
   readonly #marks: CancelMarks
+  readonly #endPause: EndPause
 
-  constructor(broker: ScheduleContext, timers: TimerService) {
+  constructor(broker: ScheduleContext, timers: TimerService, endPause: EndPause) {
+    this.#endPause = endPause
     this.#broker = broker
     this.#timers = timers
     this.#marks = new CancelMarks(broker)
@@ -86,6 +92,7 @@ export class CancelService implements Feature<ScheduleContext> {
       handler(JobRequestCode.LIST_WAITING_MESSAGES, (...args) => this.#list(...args)),
       handler(JobRequestCode.CANCEL_MESSAGES, (...args) => this.#cancel(...args)),
       handler(JobRequestCode.CHANGE_RETRY, (...args) => this.#changeRetry(...args)),
+      handler(DELIVER_NOW, (...args) => this.#deliverNow(...args)),
       getReadOffsets
     ]
   }
@@ -141,13 +148,17 @@ export class CancelService implements Feature<ScheduleContext> {
     return response(ResponseCode.SUCCESS, null, null, WaitingList.encode(result))
   }
 
-  async #cancel(request: RemotingCommand, caller: Caller): Promise<RemotingCommand> {
+  #mayEnd(request: RemotingCommand, caller: Caller): (copy: Copy) => boolean {
     const { gate } = this.#broker
     const sender = clientOf(request, caller)
-    const mayEnd = ({ group, topic, stored }: Copy): boolean =>
+    return ({ group, topic, stored }) =>
       group === ''
         ? mayUseMessage(gate, sender, 'change', topic, stored.properties)
         : gate.allows(sender, groupNeed(group, [...SUB, ...UPDATE]))
+  }
+
+  async #cancel(request: RemotingCommand, caller: Caller): Promise<RemotingCommand> {
+    const mayEnd = this.#mayEnd(request, caller)
     const messages: CancelList['messages'] = []
     for (const selection of await this.#selections(request))
       messages.push(...(await this.#cancelAll(selection, mayEnd)))
@@ -208,6 +219,27 @@ export class CancelService implements Feature<ScheduleContext> {
     const forMs = config.values.cancelReservedTime * MS_PER_HOUR
     if (copies.length === 0 || forMs === 0) return
     await holdLog(store, Math.min(...copies.map(copy => copy.physicalOffset)), forMs)
+  }
+
+  async #deliverNow(request: RemotingCommand, caller: Caller): Promise<RemotingCommand> {
+    const { store, logger } = this.#broker
+    const mayEnd = this.#mayEnd(request, caller)
+    let ended = 0
+    for (const selection of await this.#selections(request)) {
+      const { topic } = selection
+      // Retries in place come first, or a message that is delivered here could be retried too.
+      for (const copy of await findCopies(store, topic, selection))
+        for (const group of consumersOf(store, topic))
+          if (
+            mayEnd({ ...copy, group }) &&
+            (await this.#endPause(topic, group, copy.physicalOffset))
+          )
+            ended += 1
+      ended += (await this.#end(selection, mayEnd, 'deliver')).ended
+    }
+    const topic = requiredText(request.extFields, 'topic')
+    if (ended > 0) logger.info('Messages delivered early', { topic, ended, by: caller.address })
+    return response(ResponseCode.SUCCESS, null, { changed: String(ended > 0) })
   }
 
   async #changeRetry(request: RemotingCommand, caller: Caller): Promise<RemotingCommand> {

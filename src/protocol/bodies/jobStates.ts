@@ -1,0 +1,83 @@
+/** Requests about the states of a topic's messages (docs/guides/node/jobs.md). */
+import { type Bean, type BeanOf, bean } from '../json/bean.ts'
+import { boolean, enumeration, integer, list, text } from '../json/schema.ts'
+
+/**
+ * Fields: `topic`, and optionally `group`, `limit` and `dueFromMs`. Counts the topic's messages by
+ * state, and lists up to `limit` retries of the group, or delayed messages if there is no group.
+ * Leader only. Responds with `JobSummary`.
+ */
+export const GET_JOB_SUMMARY = 710_093
+/**
+ * Delivers delayed messages and pending retries now. Fields: `topic` and a selector, as in
+ * CANCEL_MESSAGES. Leader only. The response contains `changed`.
+ */
+export const DELIVER_NOW = 710_094
+/**
+ * Sent by a leader to a consumer that pulls: only the consumer knows which of its prefetched
+ * messages have begun. Fields: `consumerGroup`, `topic`, `bname`, and `messages` as
+ * `queueId:offset`, separated by spaces. With `revoke=true`, the consumer drops those that have not
+ * begun. Responds with `Prefetched`.
+ */
+export const GET_PREFETCHED = 710_095
+
+/** Maximum `limit` of GET_JOB_SUMMARY. */
+export const PENDING_LIST_MAX = 1_000
+
+const pendingFields = {
+  messageId: text(),
+  offsetMessageId: text(),
+  dueAtMs: integer(),
+  /** Failed deliveries so far. */
+  failures: integer(),
+  reason: text(),
+  /** The stored message in Base64; empty if it does not fit into the response. */
+  stored: text()
+}
+/** @internal */
+export interface PendingEntry extends BeanOf<typeof pendingFields> {}
+
+const summaryFields = {
+  waiting: integer(),
+  delayed: integer(),
+  running: integer(),
+  retrying: integer(),
+  dead: integer(),
+  /** Earliest due first. */
+  messages: list(bean('PendingEntry', pendingFields)),
+  /** Number of pending messages that were not read yet. The next request continues with them. */
+  unread: integer(),
+  /** False if the broker has more pending messages than it inspects. */
+  isComplete: boolean()
+}
+/** @internal */
+export interface JobSummary extends BeanOf<typeof summaryFields> {}
+/** @internal */
+export const JobSummary: Bean<JobSummary> = bean('JobSummary', summaryFields)
+
+const queueFields = {
+  queueId: integer(),
+  /** The offset that the consumer would commit now. */
+  offset: integer(),
+  /** Numbers of messages from that offset on. RETRYING ones wait for a retry in place. */
+  running: integer(),
+  retrying: integer(),
+  done: integer(),
+  /** Messages below this log position may have run at a member that crashed. */
+  inheritedBefore: integer()
+}
+/** @internal */
+export interface PrefetchedQueue extends BeanOf<typeof queueFields> {}
+
+const prefetchedFields = {
+  /** The topic's queues that the consumer reads. */
+  queues: list(bean('PrefetchedQueue', queueFields)),
+  /** One for each requested message. NONE: the consumer does not read its queue. */
+  states: list(enumeration(['NONE', 'WAITING', 'RETRYING', 'RUNNING', 'DONE'], 'NONE'))
+}
+/** @internal */
+export interface Prefetched extends BeanOf<typeof prefetchedFields> {}
+/** @internal */
+export const Prefetched: Bean<Prefetched> = bean('Prefetched', prefetchedFields)
+/** @internal */
+export type PrefetchedState = Prefetched['states'][number]
