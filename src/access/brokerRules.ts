@@ -12,6 +12,7 @@ import {
   GET_JOB_SUMMARY,
   GET_KEY_PROGRESS,
   GET_OPEN_MESSAGES,
+  GET_QUOTAS,
   GET_REPORTS,
   groupOfLock,
   HeartbeatData,
@@ -19,6 +20,7 @@ import {
   LiteSubscriptionCtlRequestBody,
   LockBatchRequestBody,
   optionalText,
+  PUT_QUOTAS,
   PUT_REPORTS,
   QueryAssignmentRequestBody,
   RaftRequestCode,
@@ -390,6 +392,8 @@ export const brokerRules: Rules = new Map<number, Rule>([
   [RequestCode.DELETE_ACL_CONFIG, operators],
   [RequestCode.UPDATE_GLOBAL_WHITE_ADDRS_CONFIG, operators],
   [CHECK_ACCESS, clusterGet],
+  [GET_QUOTAS, clusterGet],
+  [PUT_QUOTAS, operators],
 
   // LedgerMQ's own: the Raft group, and gateways, which act for all their clients.
   [RaftRequestCode.RAFT_STATUS, clusterGet],

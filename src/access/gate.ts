@@ -4,6 +4,7 @@ import {
   Enforcement,
   isSameSecret,
   isSignedWith,
+  ON_BEHALF_OF,
   type RemotingCommand,
   RequestCode,
   response,
@@ -192,6 +193,41 @@ export class AccessGate {
       (group === null ||
         this.#use(origin, this.#decide(account, 'Group', group, rule.actions, origin)))
     )
+  }
+
+  /** Returns a user or 4.x account; undefined if there is none of this name. */
+  account(name: string): Account | undefined {
+    return this.#o.accounts.find(name)
+  }
+
+  /**
+   * Returns the account that signed a request which has passed the gate; '' if there is none, or if
+   * the request could have named any.
+   */
+  signerOf(request: RemotingCommand): string {
+    if (!this.isOn) return ''
+    const isUnchecked =
+      this.#o.unsigned?.has(request.code) === true && !has(request, Enforcement.AUTHENTICATION)
+    return isUnchecked ? '' : (this.account(nameIn(request))?.name ?? '')
+  }
+
+  /** Returns whether clients at this address need no account. */
+  isTrusted(origin: Origin): boolean {
+    return this.#o.accounts.trusts(origin.remoteHostBytes)
+  }
+
+  /** Returns the account whose quotas apply to a request that has passed the gate; '' if none. */
+  payerOf(request: RemotingCommand, origin: Origin): string {
+    if (!this.isOn) return ''
+    const client = request.extFields?.[ON_BEHALF_OF]
+    const signer = this.signerOf(request)
+    return client ? this.actingFor({ ...senderOf(request, origin), user: signer }, client) : signer
+  }
+
+  /** Returns the client's account if the sender may act for others, otherwise the sender's. */
+  actingFor(sender: Sender, client: string): string {
+    const account = this.allows(sender, this.operating[0]!) ? this.account(client) : undefined
+    return account?.name ?? sender.user
   }
 
   /** Returns whether the address needs no account, and records that if so. */

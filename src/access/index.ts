@@ -26,6 +26,7 @@ export {
   usernameOf
 } from './model.ts'
 export { nameServerRules, proxyRules } from './nameServerRules.ts'
+export { needsOf } from './needs.ts'
 export { operatorsGate } from './operatorsGate.ts'
 export { mayUseMessage, mayUseOwned } from './ownership.ts'
 export { compilePolicies, type Policies } from './policies.ts'

@@ -3,6 +3,7 @@ import { fileProblem, reasonOf } from '../platform/index.ts'
 import * as access from './access/accessCommands.ts'
 import * as auth from './access/authCommands.ts'
 import { raftCertificates } from './access/certificateCommand.ts'
+import * as quotas from './access/quotaCommands.ts'
 import {
   type Arguments,
   type Command,
@@ -139,6 +140,9 @@ export const COMMANDS: readonly Command[] = [
   auth.getAcl,
   auth.listAcl,
   auth.copyAcl,
+  quotas.updateQuota,
+  quotas.deleteQuota,
+  quotas.listQuota,
   lite.switchTimerEngine,
   lite.getBrokerLiteInfo,
   lite.getParentTopicInfo,

@@ -12,11 +12,11 @@ import { BufferedOffsets } from './cluster/slaves/index.ts'
 import type { LiveConfig } from './config/index.ts'
 import { PullHolds } from './consume/pull/index.ts'
 import { Families } from './core/families.ts'
-import { withContext } from './core/handler.ts'
 import { LargeResponses } from './core/largeResponses.ts'
 import type { LeaderTerm } from './core/leaderTerm.ts'
 import { FairLimits } from './core/limits/index.ts'
 import { MemberLinks } from './core/members/memberLinks.ts'
+import { Quotas } from './core/quotas/index.ts'
 import { BrokerStats, RuntimeRates } from './core/stats/index.ts'
 import { createFeatures, type Features } from './features.ts'
 import { type ConsumerTable, clientTables, type ProducerTable } from './metadata/clients/index.ts'
@@ -52,6 +52,7 @@ export class Broker implements AdminContext {
   readonly topics: TopicService
   readonly groups: GroupService
   readonly limits: FairLimits
+  readonly quotas: Quotas
   readonly forbidden: ForbiddenReads
   readonly offsets: OffsetService
   readonly resets: PendingResets
@@ -91,12 +92,20 @@ export class Broker implements AdminContext {
     this.sites = new Sites(parts, parts.siteFile, parts.restart, () => this.registration.otherLogs)
     this.startedMs = platform.clock.wallMs()
     this.#beganMs = platform.clock.monotonicMs()
-    this.limits = new FairLimits(platform.clock, logger)
+    this.access = parts.access
+    this.auth = new AuthService(store, config, logger)
+    this.gate = brokerGate(this)
+    this.limits = new FairLimits(platform.clock, logger, {
+      isOn: () => this.gate.isOn,
+      owners: kind => this.quotas.storage?.[kind] ?? null
+    })
+    this.quotas = new Quotas(this)
     this.topics = new TopicService({
       store,
       config,
       logger,
       limits: this.limits,
+      accountOf: topic => this.quotas.storage?.topics.of(topic),
       register: topic => this.registration.topicsChanged([topic])
     })
     this.groups = new GroupService({
@@ -136,20 +145,12 @@ export class Broker implements AdminContext {
     })
     this.largeResponses = new LargeResponses(platform.clock)
     this.otherGroups = new OtherGroups({ platform, config, client: this.client })
-    this.access = parts.access
-    this.auth = new AuthService(store, config, logger)
-    this.gate = brokerGate(this)
     this.accountChanges = new AccountChanges(this.access ?? this.auth, platform.random)
     this.member = new Member(this, this.sites, this.#keptOffsets)
     if (parts.openMigration !== undefined) this.member.migrateWith(parts.openMigration)
     this.#features = createFeatures(this, this.member, clients.feature)
-    const { all, fastPaths } = this.#features
-    const handlers = all.flatMap(feature => feature.handlers?.() ?? [])
-    this.member.install(
-      all,
-      handlers.map(handler => withContext(handler, this)),
-      fastPaths
-    )
+    const { all, handlers, fastPaths } = this.#features
+    this.member.install(all, handlers, fastPaths)
   }
 
   get term(): LeaderTerm {

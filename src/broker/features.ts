@@ -18,7 +18,8 @@ import { PullMode, PullPath, pulling } from './consume/pull/index.ts'
 import { consumerSendBack, resendMessage } from './consume/retry/index.ts'
 import { PermitService, ReportService } from './consume/workers/index.ts'
 import type { Feature } from './core/feature.ts'
-import type { Handler } from './core/handler.ts'
+import { type Handler, withContext } from './core/handler.ts'
+import { metered } from './core/quotas/index.ts'
 import { assignmentHandlers } from './metadata/assignment/index.ts'
 import { clientHandlers } from './metadata/clients/index.ts'
 import { lockHandlers } from './metadata/locks/index.ts'
@@ -37,6 +38,8 @@ import { TimerService, timedMessages } from './schedule/timer/index.ts'
 export interface Features {
   /** In the order in which they start, lead and stop. */
   readonly all: readonly Feature<AdminContext>[]
+  /** Those of all features, with the quotas of their requests. */
+  readonly handlers: readonly Handler[]
   readonly fastPaths: FastPaths
   readonly lite: LightUse
   readonly modes: DeliveryModes
@@ -76,6 +79,7 @@ export function createFeatures(
     // core
     broker.stats,
     broker.rates,
+    broker.quotas,
     // metadata
     { ...clientTracking, ...requests(...clientHandlers) },
     { ...requests(...overLogicalQueues(offsetHandlers)), lead: () => offsets.order.led() },
@@ -89,7 +93,7 @@ export function createFeatures(
     // produce
     sending(sends),
     requests(jobs.handler),
-    requests(...requestReplyHandlers(sends)),
+    requests(...requestReplyHandlers(sends, broker.limits)),
     transactions(broker),
     // schedule
     delayedMessages(broker),
@@ -126,6 +130,9 @@ export function createFeatures(
   ]
   return {
     all,
+    handlers: all
+      .flatMap(feature => feature.handlers?.() ?? [])
+      .map(handler => metered(withContext(handler, broker))),
     fastPaths: { send: sends.takeFrame, job: jobs.takeFrame, pull: pulls.takeFrame },
     lite,
     modes,

@@ -107,7 +107,18 @@ export async function openBroker(
       restart: reason => options.onRestart?.(reason),
       storeHost: encodeHost(await storeAddress(config, platform, logger), port)
     })
+    const limitAnonymous = (): void => {
+      if (!broker.gate.knowsUsers) return
+      const { maxAnonymousConnections, anonymousConnectionTimeoutMillis } = config.values
+      server.limits.anonymousMs = anonymousConnectionTimeoutMillis
+      server.limits.anonymousMax = Math.min(
+        maxAnonymousConnections,
+        server.limits.connectionsMax / 4
+      )
+    }
+    limitAnonymous()
     config.onChange(() => {
+      limitAnonymous()
       store.configure(storeSettings(config, options))
       server.limits.idleMs = config.settings.idleMs
     })

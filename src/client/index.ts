@@ -1,4 +1,11 @@
 export type { Logger, Platform, TlsFiles } from '../platform/index.ts'
+export type {
+  AccountQuotas,
+  QuotaKind,
+  QuotaLimits,
+  QuotaList,
+  QuotaValues
+} from '../protocol/index.ts'
 export { compareText, TOOLS_GROUP } from '../protocol/index.ts'
 export { Admin } from './admin/admin.ts'
 export { AccessAdmin } from './admin/adminAccess.ts'
@@ -15,6 +22,7 @@ export {
 export { type KeyQuery, MessageAdmin } from './admin/adminMessages.ts'
 export { type Clusters, NameServerAdmin } from './admin/adminNameServer.ts'
 export { OffsetAdmin } from './admin/adminOffsets.ts'
+export { QuotaAdmin } from './admin/adminQuotas.ts'
 export type * from './admin/adminResponses.ts'
 export { TopicAdmin } from './admin/adminTopics.ts'
 export type {

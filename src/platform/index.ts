@@ -1,3 +1,4 @@
+export { AnonymousConnections } from './anonymousConnections.ts'
 export { afterUptime, withUptimeTimeout } from './awake.ts'
 export { type Blocks, collectedBlocks, ReusedBlocks } from './blocks.ts'
 export { BoundedLogger } from './boundedLogger.ts'
@@ -51,6 +52,7 @@ export {
 } from './platform.ts'
 export { closeToOthers, keepFilesPrivate } from './privateFiles.ts'
 export type { Random } from './random.ts'
+export { Rate } from './rate.ts'
 export { readOnlyDisk } from './readOnlyDisk.ts'
 export { reasonOf } from './reasonOf.ts'
 export { fill, type ReceiveBuffer } from './receiveBuffer.ts'

@@ -43,6 +43,7 @@ export class SocketConnection implements OwnedConnection {
   localHost: string
   closed = false
   attachment: unknown = null
+  account: string | null = null
   accountedOutputBytes = 0
   accountedInputBytes = 0
   /** Tick of the last traffic in either direction. */

@@ -37,6 +37,8 @@ export class Endpoint {
   readonly connections = new Set<OwnedConnection>()
   readonly openListeners: ConnectionListener[] = []
   readonly closeListeners: CloseListener[] = []
+  /** Called once a second, after the connections were checked. */
+  swept: () => void = () => {}
 
   #nextConnectionId = 1
   #opaque = 0
@@ -137,6 +139,7 @@ export class Endpoint {
   readonly #ticked = (): void => {
     if (this.wheel.now % SWEEP_TICKS !== 0) return
     for (const connection of this.connections) connection.sweep()
+    this.swept()
   }
 
   #closeLargest(bytesOf: (connection: OwnedConnection) => number, reason: string): void {

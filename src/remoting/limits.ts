@@ -11,6 +11,13 @@ export interface RemotingLimits {
    * idle longest.
    */
   connectionsMax: number
+  /** Number of connections without an account above which the oldest ones are closed. */
+  anonymousMax: number
+  /**
+   * Time within which a connection must prove an account, ms; infinite if clients need none.
+   * Accurate to a second.
+   */
+  anonymousMs: number
   /** Time after which a connection without traffic is closed, ms. Accurate to a second. */
   idleMs: number
   /** Waiting output above which a connection is not read until all of it was written. */
@@ -40,6 +47,8 @@ const MIB = 1_048_576
 export const serverLimits: RemotingLimits = {
   frameBytesMax: 16 * MIB,
   connectionsMax: 20_000,
+  anonymousMax: Number.POSITIVE_INFINITY,
+  anonymousMs: Number.POSITIVE_INFINITY,
   idleMs: 120_000,
   outputPauseBytes: MIB,
   outputMaxBytes: 32 * MIB,

@@ -1,4 +1,5 @@
 import {
+  AnonymousConnections,
   type Clock,
   type Listener,
   type Logger,
@@ -15,6 +16,7 @@ import type {
   Connection,
   ConnectionListener,
   FrameHandler,
+  OwnedConnection,
   RequestHandler
 } from './types.ts'
 
@@ -26,6 +28,9 @@ const SECOND_PORT_RETRY_MS = 5_000
 
 /** Time that a stopping server waits for its output to be written, ms. */
 const STOP_GRACE_MS = 1_000
+
+/** Time in which a client can prove its account, even if many connect at once, ms. */
+const HANDSHAKE_MS = 1_000
 
 export interface RemotingServerOptions {
   clock: Clock
@@ -54,6 +59,7 @@ export interface RemotingServerOptions {
 export class RemotingServer {
   readonly #options: RemotingServerOptions
   readonly #endpoint: Endpoint
+  readonly #anonymous = new AnonymousConnections<OwnedConnection>()
   #listener: Listener | null = null
   #secondListener: Promise<Listener | null> = Promise.resolve(null)
   #secondRetry: Timer | null = null
@@ -66,7 +72,9 @@ export class RemotingServer {
       ...serverLimits,
       ...options.limits
     })
-    this.#endpoint.closeListeners.push(() => {
+    this.#endpoint.swept = () => this.#closeAnonymous()
+    this.#endpoint.closeListeners.push(connection => {
+      this.#anonymous.delete(connection as OwnedConnection)
       if (this.#endpoint.connections.size === 0) this.#allClosed?.()
     })
   }
@@ -84,6 +92,12 @@ export class RemotingServer {
 
   get connections(): ReadonlySet<Connection> {
     return this.#endpoint.connections
+  }
+
+  /** Records that a connection's client has proven an account, or needs none (''). */
+  identify(connection: Connection, account: string): void {
+    connection.account = account
+    this.#anonymous.delete(connection as OwnedConnection)
   }
 
   handle(code: number, handler: RequestHandler): void {
@@ -195,7 +209,7 @@ export class RemotingServer {
       socket.destroy()
       return
     }
-    if (this.#stopping || connections.size >= limits.connectionsMax) {
+    if (this.#stopping || (connections.size >= limits.connectionsMax && !this.#evictFor(socket))) {
       if (!this.#stopping) {
         noise.warn(clock.monotonicMs(), 'LMQ7041: Connection rejected: too many connections', {
           remote: `${socket.remoteAddress}:${socket.remotePort}`,
@@ -205,6 +219,35 @@ export class RemotingServer {
       socket.destroy()
       return
     }
-    this.#endpoint.opened(new SocketConnection(this.#endpoint, socket, null))
+    const connection = new SocketConnection(this.#endpoint, socket, null)
+    this.#anonymous.add(connection, connection.remoteHost, connection.openedMs)
+    this.#endpoint.opened(connection)
+  }
+
+  /**
+   * Closes a connection without an account, so that a new one fits. If clients need no account,
+   * only an address that has more connections than the new client's loses one.
+   */
+  #evictFor({ remoteAddress }: Socket): boolean {
+    const needsAccount = Number.isFinite(this.limits.anonymousMs)
+    const evicted = this.#anonymous.evict(
+      needsAccount ? 0 : this.#anonymous.countOf(remoteAddress) + 1
+    )
+    evicted?.drop(
+      'the server is full, and this address has the most connections without an account'
+    )
+    return evicted !== null
+  }
+
+  #closeAnonymous(): void {
+    const { anonymousMax, anonymousMs } = this.limits
+    const nowMs = this.#options.clock.monotonicMs()
+    for (const connection of this.#anonymous.expire(nowMs - anonymousMs))
+      connection.drop(`no request of an account within ${anonymousMs} ms`)
+    while (this.#anonymous.size > anonymousMax) {
+      const evicted = this.#anonymous.evict(0, nowMs - HANDSHAKE_MS)
+      if (evicted === null) return
+      evicted.drop(`more than ${anonymousMax} connections have no account`)
+    }
   }
 }

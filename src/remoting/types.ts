@@ -60,6 +60,11 @@ export interface Connection {
   readonly closed: boolean
   /** State that the owner of the handlers keeps for this connection. */
   attachment: unknown
+  /**
+   * The account for which it counts; '' if it needs none, and null while its client has proven
+   * nothing. `RemotingServer.identify` sets it.
+   */
+  account: string | null
 
   /** Whether it was opened for a client of another broker. */
   readonly isRelayed: boolean

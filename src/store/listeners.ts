@@ -1,5 +1,6 @@
 import type { Logger } from '../platform/index.ts'
 import type { RaftStatus } from '../raft/index.ts'
+import type { MessageInput } from './append/append.ts'
 import type { Applied } from './applied.ts'
 
 /**
@@ -40,6 +41,8 @@ export class StoreEvents {
   readonly roles: Listeners<RaftStatus>
   readonly pinned: Listeners<number>
   readonly replies: Listeners<void>
+  /** A single listener, because it is called for each message. */
+  appended: ((message: MessageInput, bytes: number) => void) | null = null
 
   constructor(logger: Logger) {
     this.applied = new Listeners(logger)

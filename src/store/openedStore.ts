@@ -105,6 +105,7 @@ export class OpenedStore implements StateMachine {
         light: tables.light,
         counters,
         dates: this.dates,
+        events,
         waiterFailed: error => logger.error('LMQ2021: Could not respond to a send', { error }),
         wake: enough => this.node.wake(enough),
         leaderId,

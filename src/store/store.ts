@@ -28,6 +28,7 @@ import type { ReadableQueues } from './read/readableQueues.ts'
 import type { Reader } from './read/reader.ts'
 import type { DiskUsageView } from './retention/diskUsage.ts'
 import type { Loss, Losses } from './retention/losses.ts'
+import type { ReaderOf } from './retention/unconsumed.ts'
 import type { Command } from './state/commands.ts'
 import type { StoreTables } from './state/tables.ts'
 import type { CommandResult } from './state/types.ts'
@@ -126,6 +127,23 @@ export class Store {
    */
   onPinned(listener: (position: number) => void): void {
     this.#host.events.pinned.add(listener)
+  }
+
+  /**
+   * Sets the listener for each message that is accepted for the log, with its size there. It runs
+   * within the append, and must not write. Returns a function that removes it.
+   */
+  onAppend(listener: (message: MessageInput, bytes: number) => void): () => void {
+    const { events } = this.#host
+    events.appended = listener
+    return () => {
+      if (events.appended === listener) events.appended = null
+    }
+  }
+
+  /** Bytes that were accepted for the log and are not applied yet. */
+  get pendingBytes(): number {
+    return this.#current.appender.pendingBytes
   }
 
   /**
@@ -294,6 +312,14 @@ export class Store {
   /** Returns the unconsumed messages that would be deleted with the topic, for `losses.execute`. */
   lossesOfTopic(topic: string): Loss[] {
     return this.#current.lossesOfTopic(topic)
+  }
+
+  /**
+   * Resolves to the position from which the log must be kept for each reader, so that it loses no
+   * unexpired message that it has not consumed.
+   */
+  firstUnconsumed(readerOf: ReaderOf): Promise<Map<string, number>> {
+    return this.#current.retention.firstUnconsumed(readerOf)
   }
 
   runtime(): StoreRuntime {

@@ -35,7 +35,7 @@ const SECTIONS: Readonly<Record<string, (name: string) => boolean>> = {
     /^storePath|^flush|Maped|^mapped|^file|^deleteWhen|^disk|^clean|^tail|^scrub|^loss|^backup/
   ),
   'Resource limits': named(
-    /^max(?:Topics|Groups|\w+PerGroup|Compacted|Repeating|Lite|Lmq)|Quota|PollingSize|Capacity$|MaxIdle/
+    /^max(?:Topics|Groups|\w+PerGroup|Compacted|Repeating|Lite|Lmq)|nonymous|^protect|Quota|PollingSize|Capacity$|MaxIdle/
   ),
   POP: name => name in popKeys,
   Consumers: named(

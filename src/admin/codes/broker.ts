@@ -466,5 +466,11 @@ export const brokerCodes: LogCodes = {
     summary:
       'Authorization is enabled without authentication, so clients can claim to be any user.',
     remedy: 'Set `authenticationEnabled=true`.'
+  },
+  LMQ3560: {
+    level: 'warn',
+    summary: 'An account has reached a quota, or its share of the disk; its requests are rejected.',
+    remedy:
+      'Compare its usage and limits with `mqadmin listQuota`. Raise the quota with `updateQuota`; for `disk`, let the lagging consumers catch up, or add disk space.'
   }
 }

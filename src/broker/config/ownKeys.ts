@@ -188,9 +188,28 @@ export const ownKeys = {
   maxTopics: intKey(
     50_000,
     'now',
-    'Maximum number of client topics. A host may auto-create no more than remain free; retry and dead-letter topics do not count.',
+    'Maximum number of client topics. An account, or else a host, may create no more than remain free; retry and dead-letter topics do not count.',
     16,
     10_000_000
+  ),
+  maxAnonymousConnections: intKey(
+    1_000,
+    'now',
+    'With authentication: maximum number of connections that have not signed a request for a second, and at most a quarter of all. The address with the most loses its oldest.',
+    1,
+    1_000_000
+  ),
+  anonymousConnectionTimeoutMillis: intKey(
+    10_000,
+    'now',
+    'With authentication: time after which a connection that has not signed a request is closed.',
+    1_000,
+    3_600_000
+  ),
+  protectUnconsumedMessages: booleanKey(
+    true,
+    'now',
+    'With access control: reject the sends of an account before they make a full disk delete unconsumed messages of another (docs/operating/quotas.md).'
   ),
   maxCompactedBytes: longKey(
     0,

@@ -1,6 +1,7 @@
 import { type Origin, type Sender, senderOf } from '../../access/index.ts'
 import type { RemotingCommand } from '../../protocol/index.ts'
 import type { Connection } from '../../remoting/index.ts'
+import { hostOf } from './limits/index.ts'
 
 /**
  * The sender of a request. A request forwarded by another member comes over that member's
@@ -17,6 +18,8 @@ export interface Caller {
   readonly forwarded: boolean
   /** How long that member held the request, ms; 0 if it came directly. */
   readonly heldMs: number
+  /** The account whose quotas apply: the signer, or the client of a proxy; '' if there is none. */
+  readonly account: string
 }
 
 /** Returns the address of the client itself, for `AccessGate`. */
@@ -24,6 +27,11 @@ export function originOf({ connection, address, hostBytes, forwarded }: Caller):
   if (!forwarded) return connection
   const remoteHost = address.slice(0, address.lastIndexOf(':')).replace(/^\[|\]$/g, '')
   return { remoteHost, remoteHostBytes: hostBytes, remoteAddress: address }
+}
+
+/** Returns the owner of what a caller uses of a shared limit: its account, or else its host. */
+export function shareOwnerOf({ account, address }: Pick<Caller, 'account' | 'address'>): string {
+  return account || hostOf(address)
 }
 
 /** Returns the client that sent a request, for `AccessGate`. */

@@ -6,6 +6,7 @@ import type { LiveConfig } from '../config/index.ts'
 import type { LeaderTerm } from './leaderTerm.ts'
 import type { FairLimits } from './limits/index.ts'
 import type { MemberLinks } from './members/memberLinks.ts'
+import type { Quotas } from './quotas/quotas.ts'
 import type { BrokerStats } from './stats/index.ts'
 
 /**
@@ -21,8 +22,10 @@ export interface CoreContext {
   readonly client: RemotingClient
   /** Connections to the other members. */
   readonly members: MemberLinks
-  /** Quotas shared by clients. */
+  /** Limits that clients share. */
   readonly limits: FairLimits
+  /** Quotas of accounts. */
+  readonly quotas: Quotas
   readonly stats: BrokerStats
   /** Decides what clients may do; everything if no access control is configured. */
   readonly gate: AccessGate

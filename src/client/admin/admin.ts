@@ -10,6 +10,7 @@ import { JobAdmin } from './adminJobs.ts'
 import { MessageAdmin } from './adminMessages.ts'
 import { NameServerAdmin } from './adminNameServer.ts'
 import { OffsetAdmin } from './adminOffsets.ts'
+import { QuotaAdmin } from './adminQuotas.ts'
 import { TopicAdmin } from './adminTopics.ts'
 import { TrackingAdmin } from './adminTracking.ts'
 
@@ -50,6 +51,8 @@ export class Admin {
   readonly access: AccessAdmin
   /** Users and policies of RocketMQ 5.3 access control. */
   readonly auth: AuthAdmin
+  /** Quotas of accounts, and their usage. */
+  readonly quotas: QuotaAdmin
   /** @internal */
   readonly tracking: TrackingAdmin
   readonly #instance: ClientInstance
@@ -68,6 +71,7 @@ export class Admin {
     this.access = new AccessAdmin(this.#instance)
     this.tracking = new TrackingAdmin(this.#instance)
     this.auth = new AuthAdmin(this.#instance)
+    this.quotas = new QuotaAdmin(this.#instance)
   }
 
   /**

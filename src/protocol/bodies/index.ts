@@ -151,6 +151,21 @@ export {
   queueTableOf
 } from './messageQueue.ts'
 export { BatchAck, BatchAckMessageRequestBody } from './pop.ts'
+export {
+  type AccountQuotas,
+  GET_QUOTAS,
+  ON_BEHALF_OF,
+  PUT_QUOTAS,
+  QUOTA_KINDS,
+  QuotaChange,
+  type QuotaKind,
+  type QuotaLimits,
+  type QuotaList,
+  QuotaListBean,
+  type QuotaValues,
+  quotaProblem,
+  UNLIMITED
+} from './quotas.ts'
 export { RaftMemberInfo, RaftResponseBody, RaftStatusBody } from './raft.ts'
 export {
   decodeRegisterBrokerBody,

@@ -72,6 +72,7 @@ interface KnownSend {
   readonly fragments: readonly Fragment[]
   readonly values: readonly Changing[]
   readonly accessKey: string
+  readonly onBehalfOf: string
   /** The four runs of constant signed values. */
   readonly runs: readonly Buffer[]
 }
@@ -124,9 +125,10 @@ export function matchKnownSend(
   return at + last.length === end && last.matchesAt(words, at)
 }
 
-function copyRuns({ accessKey, runs }: KnownSend, signed: SignedValues): void {
+function copyRuns({ accessKey, onBehalfOf, runs }: KnownSend, signed: SignedValues): void {
   signed.reset()
   signed.accessKey = accessKey
+  signed.onBehalfOf = onBehalfOf
   signed.count = runs.length * 2 - 1
   for (let i = 0; i < runs.length; i++) signed.fields[i * 2]!.set(runs[i]!, 0, runs[i]!.length)
 }
@@ -245,12 +247,13 @@ function knownSend(bytes: Buffer, header: SendHeader, signed: SignedValues): Kno
   if (values.length < (values.includes('signature') ? 5 : 4) || json.length - fragmentAt < 4)
     return null
   fragments.push(new Fragment(bytes.subarray(fragmentAt)))
-  const { accessKey } = signed
+  const { accessKey, onBehalfOf } = signed
   return {
     header: new SendHeader().copy(header),
     fragments,
     values,
     accessKey,
+    onBehalfOf,
     runs: runsOf(signed)
   }
 }

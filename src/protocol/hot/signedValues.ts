@@ -3,6 +3,7 @@
  * with the same result, in five times the time.
  */
 import { createHmac, hash } from 'node:crypto'
+import { ON_BEHALF_OF } from '../bodies/quotas.ts'
 import type { Frame } from '../frame.ts'
 import { AccessField } from '../signature.ts'
 import { HotHeader } from './hotHeader.ts'
@@ -64,6 +65,8 @@ class FieldRange {
 export class SignedValues extends HotHeader {
   /** Empty if the request names none. */
   accessKey = ''
+  /** The field ON_BEHALF_OF; empty if it is missing. */
+  onBehalfOf = ''
   readonly signature = new FieldRange()
   /** The first `count` are the signed fields, sorted by name. */
   readonly fields: FieldRange[] = Array.from({ length: FIELDS_MAX }, () => new FieldRange())
@@ -80,6 +83,7 @@ export class SignedValues extends HotHeader {
 
   override reset(): void {
     this.accessKey = ''
+    this.onBehalfOf = ''
     this.signature.length = 0
     this.count = 0
   }
@@ -94,6 +98,7 @@ export class SignedValues extends HotHeader {
   ): boolean {
     const name = names.text(keySource, keyAt, keyBytes)
     if (name === AccessField.ACCESS_KEY) this.accessKey = names.text(source, at, length)
+    else if (name === ON_BEHALF_OF) this.onBehalfOf = names.text(source, at, length)
     if (name !== AccessField.SIGNATURE) return this.#insert(name, source, at, length)
     this.signature.set(source, at, length)
     return true

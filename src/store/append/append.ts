@@ -28,6 +28,8 @@ export interface MessageInput {
   lightAt?: number | undefined
   /** The stored message of which this is a copy. The store ignores it. */
   original?: Uint8Array | undefined
+  /** The account that sent it, for `Store.onAppend`. It is not stored. */
+  account?: string | undefined
 }
 
 /** Messages from another log, laid out as an entry's body with space for the header before it. */

@@ -12,6 +12,7 @@ import type { Dates } from '../dates.ts'
 import { type Epoch, followsEpochs } from '../epochs/epochs.ts'
 import type { LightQueue } from '../light/lightQueue.ts'
 import type { LightTable } from '../light/lightTable.ts'
+import type { StoreEvents } from '../listeners.ts'
 import type { ReadableQueues } from '../read/readableQueues.ts'
 import { encodeCommand, TRAILER_LENGTH_BYTES } from '../state/commandCodec.ts'
 import type { Command } from '../state/commands.ts'
@@ -70,6 +71,7 @@ export interface AppenderHost {
   readonly light: LightTable
   readonly counters: StoreCounters
   readonly dates: Dates
+  readonly events: Pick<StoreEvents, 'appended'>
   /** Reports a waiter that threw. */
   waiterFailed(error: unknown): void
   /** Proposals are waiting, see `RaftNode.wake`. */
@@ -397,6 +399,7 @@ export class Appender implements ProposalSource {
     }
     this.#writer.write(this.#slab.bytes, at, queueOffset)
     this.#lastBodyOffset = batch.bodyOffset(at)
+    this.#host.events.appended?.(message, size)
     return queueOffset
   }
 

@@ -1,4 +1,6 @@
+import { lightQueueOf, liteTopicOf } from '../../protocol/index.ts'
 import { keyHash, topicSeed } from '../keys/keyHash.ts'
+import { QuotaUsage } from '../state/quotaUsage.ts'
 import { HashSlots } from './hashSlots.ts'
 import { NamePool } from './namePool.ts'
 import { NO_RECORD, Records } from './records.ts'
@@ -43,11 +45,13 @@ export class LightRecords<Client> {
   /** Groups and clients of the readers, by record. */
   readonly groupOf: string[] = []
   readonly clientsOf: (readonly Client[])[] = []
-  count = 0
+  /** Queues by the parent of their lite topic; the others count for ''. */
+  readonly usage = new QuotaUsage()
   /** Highest number that a queue ever had. */
   lastNumber = 0
   readonly #byName = new HashSlots()
   readonly #seed: number
+  #lastParent: { readonly name: string; readonly prefix: Buffer } | null = null
   readonly #noClients: readonly Client[] = []
 
   /** `secret` seeds the hash, so that an attacker cannot choose names that all collide. */
@@ -70,13 +74,13 @@ export class LightRecords<Client> {
   /** Adds a queue that does not exist yet. Returns its record. */
   add(bytes: Uint8Array, start: number, end: number, number = this.lastNumber + 1): number {
     this.lastNumber = Math.max(this.lastNumber, number)
-    this.count += 1
     const { queues } = this
     const record = queues.add()
     queues.set(record, Field.number, number)
     queues.setHalf(record, Half.name, this.names.add(bytes, start, end))
     queues.setHalf(record, Half.first, NO_UNIT)
     queues.setHalf(record, Half.readers, NO_RECORD)
+    this.usage.add(this.#parentOf(record))
     this.#byName.add(keyHash(this.#seed, bytes, start, end), record)
     return record
   }
@@ -85,9 +89,24 @@ export class LightRecords<Client> {
   remove(record: number): void {
     const position = this.#nameOf(record)
     this.#byName.remove(this.names.hashAt(position, this.#seed), record)
+    this.usage.remove(this.#parentOf(record))
     this.names.remove(position)
     this.queues.remove(record)
-    this.count -= 1
+  }
+
+  get count(): number {
+    return this.usage.total
+  }
+
+  #parentOf(record: number): string {
+    const position = this.#nameOf(record)
+    // Most queues have the parent of the one before, which needs no string.
+    if (this.#lastParent !== null && this.names.hasPrefix(position, this.#lastParent.prefix))
+      return this.#lastParent.name
+    const name = liteTopicOf(this.names.textAt(position))?.parent.split('$', 1)[0]
+    if (name === undefined || name === '') return ''
+    this.#lastParent = { name, prefix: Buffer.from(lightQueueOf(name, '')) }
+    return name
   }
 
   #nameOf(record: number): number {

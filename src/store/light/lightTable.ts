@@ -9,6 +9,7 @@ import { isLightQueue, lightQueueOf } from '../../protocol/index.ts'
 import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
 import { GapTable } from '../epochs/offsetGaps.ts'
 import { UNIT_BYTES, type UnitSpan } from '../queues/consumeQueue.ts'
+import { QuotaUsage, type QuotaUsageView } from '../state/quotaUsage.ts'
 import {
   LightArrival,
   type LightDrop,
@@ -35,6 +36,10 @@ export interface LightView {
   readonly count: number
   /** Number of pairs of client and queue. */
   readonly subscriptions: number
+  /** Those pairs by group. */
+  readonly subscriptionUsage: QuotaUsageView
+  /** Queues by the parent of their lite topic; the others count for ''. */
+  readonly queueUsage: QuotaUsageView
   /** Returns whether offsets of this topic are kept here. */
   has(topic: string): boolean
   find(name: string): LightQueue | undefined
@@ -49,7 +54,7 @@ export interface LightView {
 
 export class LightTable implements LightView {
   isOn = false
-  subscriptions = 0
+  readonly subscriptionUsage = new QuotaUsage()
   /** Start position of the log. Earlier messages were deleted. */
   startPosition = 0
   readonly #records: LightMemory
@@ -70,6 +75,14 @@ export class LightTable implements LightView {
 
   get count(): number {
     return this.#records.count
+  }
+
+  get subscriptions(): number {
+    return this.subscriptionUsage.total
+  }
+
+  get queueUsage(): QuotaUsageView {
+    return this.#records.usage
   }
 
   /** Queues that the next checkpoint writes. */
@@ -198,7 +211,7 @@ export class LightTable implements LightView {
       if (client.queues.has(queue)) continue
       client.queues.add(queue)
       reader.clients = reader.clients.length === 0 ? client.singleton : [...reader.clients, client]
-      this.subscriptions += 1
+      this.subscriptionUsage.add(group)
       this.#checkpoint.markDirty(queue)
       any = true
     }
@@ -219,7 +232,7 @@ export class LightTable implements LightView {
     if (reader === null || !client.queues.delete(queue)) return false
     const left = reader.clients.filter(each => each !== client)
     reader.clients = left.length === 1 ? left[0]!.singleton : left
-    this.subscriptions -= 1
+    this.subscriptionUsage.remove(client.group)
     if (client.queues.size === 0) this.#clients.delete(clientKey(client.group, client.id))
     if (prunes) this.#prune(queue)
     this.#checkpoint.markDirty(queue)
@@ -342,7 +355,7 @@ export class LightTable implements LightView {
       client = this.#newClient(group, id)
       this.#clients.set(key, client)
     }
-    this.subscriptions += 1
+    this.subscriptionUsage.add(group)
     return client
   }
 

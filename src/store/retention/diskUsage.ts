@@ -42,6 +42,11 @@ export interface DiskUsageHost {
 export interface DiskUsageView {
   /** Bytes that the store may use before sends are rejected; infinite if that is unknown. */
   readonly capacityBytes: number
+  /**
+   * Bytes that the log may have before messages are deleted early, on the disks of a majority;
+   * infinite if that is unknown.
+   */
+  readonly logCapacityBytes: number
   /** Disk usage in percent, rounded up as in RocketMQ. */
   readonly usedPercent: number
   /** Whether this node rejects sends. */
@@ -57,6 +62,7 @@ export interface DiskUsageView {
 }
 
 export class DiskUsage implements DiskUsageView {
+  logCapacityBytes = Number.POSITIVE_INFINITY
   usedPercent = 0
   isFull = false
   foreignBytes = 0
@@ -69,6 +75,10 @@ export class DiskUsage implements DiskUsageView {
   #totalBytes = 0
   /** Bytes of other files that count against the disk's capacity. */
   #persistent = 0
+  /** Bytes of other files that were added later. */
+  #added = 0
+  /** Size of the disks of a majority; 0 if it is unknown. */
+  #usualBytes = 0
   /** Content of OTHER_FILES while it cannot be written. */
   #unsavedBytes: number | null = null
 
@@ -106,9 +116,18 @@ export class DiskUsage implements DiskUsageView {
     this.#evaluateFull()
     if (thorough && totalBytes > 0) {
       this.#compareSize(totalBytes)
+      const { startPosition, committedPosition } = node().log
+      const isSettled = this.#isSettledAt(startPosition)
       await this.#evaluateLog(space)
+      if (isSettled) this.#measureCapacity(space, committedPosition - startPosition)
     }
     node().spaceSeen(space, this.trimTo)
+  }
+
+  #measureCapacity({ totalBytes, freeBytes }: DiskSpace, logBytes: number): void {
+    const smallestBytes = Math.min(totalBytes, this.#usualBytes || totalBytes)
+    const otherBytes = totalBytes - freeBytes - this.#added - logBytes
+    this.logCapacityBytes = (smallestBytes * this.#settings.diskForcePercent) / 100 - otherBytes
   }
 
   #evaluateFull(): void {
@@ -129,6 +148,7 @@ export class DiskUsage implements DiskUsageView {
   #compareSize(ownBytes: number): void {
     const status = this.#host.node().status()
     const usualBytes = ofMajority(status, ownBytes, ({ diskBytes }) => diskBytes)
+    this.#usualBytes = usualBytes
     const wasSmaller = this.smaller !== null
     const [own, usual] = [ownBytes, usualBytes].map(bytes => Math.round(bytes / MIB))
     const isSmaller = ownBytes < usualBytes * SMALLER_FRACTION
@@ -158,6 +178,7 @@ export class DiskUsage implements DiskUsageView {
     const noiseBytes = after.totalBytes * NOISE_FRACTION
     this.#persistent = await this.#persistentBytes(otherBytes, noiseBytes)
     const newBytes = otherBytes - this.#persistent
+    this.#added = newBytes
     if (!this.#isLowOnSpace) return
     const limitBytes = (after.totalBytes * this.#settings.diskForcePercent) / 100
     const missingBytes = Math.ceil(usedBytes - newBytes - limitBytes)

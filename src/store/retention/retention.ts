@@ -21,7 +21,7 @@ import {
   type TieredSettings
 } from './tieredRetention.ts'
 import type { Trimmer } from './trimmer.ts'
-import { lossesOfTrim } from './unconsumed.ts'
+import { firstUnconsumed, lossesOfTrim, type ReaderOf } from './unconsumed.ts'
 
 const SPACE_INTERVAL_MS = 1_000
 /** Maximum number of segments deleted in one pass, as in RocketMQ. */
@@ -108,6 +108,27 @@ export class Retention {
    */
   cleanExpired(): Promise<boolean> {
     return this.#clean(true)
+  }
+
+  /** See `Store.firstUnconsumed`. */
+  async firstUnconsumed(readerOf: ReaderOf): Promise<Map<string, number>> {
+    const { node, tables } = this.#host
+    const positions = await firstUnconsumed(this.#host, readerOf)
+    const segments = node().segments()
+    const expiredMs = node().timeMs() - this.#settings.fileReservedMs
+    // Deleting expired or uploaded segments loses nothing that retention promises.
+    const floor = Math.max(
+      (segments.find(({ lastTimeMs }) => lastTimeMs >= expiredMs) ?? segments.at(-1))
+        ?.firstPosition ?? 0,
+      tables.tiered.head?.stored ?? 0
+    )
+    // If nothing is deleted early, consumed messages keep their space too.
+    const isKept = !this.#settings.cleanFileForcibly && !tables.tiered.isOn
+    for (const [reader, position] of positions) {
+      const segment = segments.findLast(({ firstPosition }) => firstPosition <= position)
+      positions.set(reader, Math.max(floor, isKept ? 0 : (segment?.firstPosition ?? 0)))
+    }
+    return positions
   }
 
   #tick(): void {

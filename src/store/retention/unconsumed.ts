@@ -91,6 +91,40 @@ async function atCursors(
   return moved
 }
 
+/** Names the reader of a group's messages, or of a topic without groups; null to ignore them. */
+export type ReaderOf = (topic: string, group: string | null) => string | null
+
+/** Resolves to the position of each reader's oldest unconsumed message. */
+export async function firstUnconsumed(
+  host: CountingHost,
+  readerOf: ReaderOf
+): Promise<Map<string, number>> {
+  const { clock, lookups, readable, tables } = host
+  const positions = new Map<string, number>()
+  let checked = 0
+  for (const { topic, name, queueId, readers } of queuesOf(host, null)) {
+    if (++checked % QUEUES_PER_TICK === 0) await endOfTick(clock)
+    const queue = readable.find(name, queueId)
+    if (queue === undefined || readers === null || tables.compacted.has(topic)) continue
+    const lagging = readers.length === 0 ? [[null, 0] as const] : readers
+    for (const [group, offset] of lagging) {
+      const left = readable.count(
+        name,
+        queueId,
+        Math.max(0, offset),
+        readable.maxOffset(name, queueId)
+      )
+      const next = Math.max(queue.minOffset, queue.maxOffset - left)
+      const reader = next < queue.maxOffset ? readerOf(topic, group) : null
+      if (reader === null) continue
+      // A unit that is missing belongs to the oldest part of tiered storage.
+      const position = (await lookups.unitOf(queue, next))?.physicalOffset ?? 0
+      positions.set(reader, Math.min(position, positions.get(reader) ?? position))
+    }
+  }
+  return positions
+}
+
 /** Returns the losses if the topic is deleted now. */
 export function lossesOfTopic(host: Queues, topic: string): Loss[] {
   const losses: Loss[] = []

@@ -9,6 +9,7 @@ t.test("one client's pending requests leave capacity for other clients", async t
   const poll = (host: string, id: number) =>
     ({
       connection: { id, remoteAddress: `${host}:${id}` },
+      account: '',
       subscription: null,
       filter: null
     }) as never

@@ -6,6 +6,7 @@ import { conditionMetrics, lossMetrics } from './conditions.ts'
 import { lagMetrics } from './lag.ts'
 import { limitMetrics } from './limits.ts'
 import { messageMetrics } from './messages.ts'
+import { quotaMetrics } from './quotas.ts'
 import { raftMetrics } from './raft.ts'
 import { requestMetrics } from './requests.ts'
 import { stateMetrics } from './state.ts'
@@ -23,6 +24,7 @@ export function brokerMetrics(broker: ClusterContext & ConsumeContext): Feature 
       requestMetrics(broker, families)
       clientMetrics(broker, families)
       limitMetrics(broker, families)
+      quotaMetrics(broker, families)
       lossMetrics(broker, families)
       tieredMetrics(broker, families)
       await conditionMetrics(broker, families)

@@ -12,6 +12,7 @@ import {
   UserInfos
 } from '../../../protocol/index.ts'
 import type { Handler } from '../../core/handler.ts'
+import { DEFAULT_QUOTAS } from '../../core/quotas/index.ts'
 import type { SecurityContext } from '../../security/context.ts'
 import { invalidParameter, success } from './rejections.ts'
 
@@ -108,6 +109,7 @@ const deleteUser = handler(RequestCode.AUTH_DELETE_USER, true, async (request, b
   const username = field(request, 'username')
   if (broker.auth.user(username)?.isSuper === true) checkSuper(request, broker, 'update')
   await broker.auth.deleteUser(username)
+  if (username !== DEFAULT_QUOTAS) await broker.quotas.change(username, () => ({}))
   return success()
 })
 

@@ -10,6 +10,7 @@ import { deleteListHandlers } from './deleteLists.ts'
 import { groupAdminHandlers } from './groups.ts'
 import { messageAdminHandlers } from './messages.ts'
 import { offsetAdminHandlers } from './offsets.ts'
+import { quotaAdminHandlers } from './quotas.ts'
 import { raftAdminHandlers } from './raft.ts'
 import { replicationAdminHandlers } from './replication.ts'
 import { statsAdminHandlers } from './stats.ts'
@@ -34,5 +35,6 @@ export const adminHandlers: readonly Handler<AdminContext>[] = [
   ...replicationAdminHandlers,
   ...accessAdminHandlers,
   ...authAdminHandlers,
+  ...quotaAdminHandlers,
   checkAccess
 ]

@@ -23,6 +23,7 @@ import {
   markNotLeader,
   unwrapForwarded
 } from '../../core/members/mark.ts'
+import { quotaResponse, REJECTION_DELAY_MS } from '../../core/quotas/index.ts'
 import { LimitReachedError } from '../../metadata/topics/index.ts'
 import type { ClusterContext } from '../context.ts'
 import { type Forwarder, MemberHandshakes } from '../forward/index.ts'
@@ -62,7 +63,7 @@ export class Dispatcher {
   /** Registers the handlers with the server. Throws if a code has two. */
   install(handlers: readonly Handler[], forwarder: Forwarder): void {
     this.#forwarder = forwarder
-    const { server } = this.#broker
+    const { server, gate } = this.#broker
     for (const handler of handlers) {
       if (this.#handlers.has(handler.code))
         throw new Error(`request code ${handler.code} has two handlers`)
@@ -72,7 +73,11 @@ export class Dispatcher {
         this.#timed(
           handler.code,
           this.#checked((request, connection) =>
-            this.#dispatch(handler, request, directCaller(connection))
+            this.#dispatch(
+              handler,
+              request,
+              directCaller(connection, gate.payerOf(request, connection))
+            )
           )
         )
       )
@@ -87,7 +92,10 @@ export class Dispatcher {
     const client = this.#introductions.verify(request, connection)
     if (client === null)
       return response(ResponseCode.NO_PERMISSION, 'this is for members of the group only')
-    if (client === 'member') return response(ResponseCode.SUCCESS)
+    if (client === 'member') {
+      this.#broker.server.identify(connection, connection.account ?? '')
+      return response(ResponseCode.SUCCESS)
+    }
     if (this.rejectionReason !== null)
       return response(ResponseCode.SERVICE_NOT_AVAILABLE, this.rejectionReason)
     connection.actFor(client.host, client.port)
@@ -115,7 +123,21 @@ export class Dispatcher {
   #checked(handle: RequestHandler): RequestHandler {
     const { gate } = this.#broker
     return (request, connection) =>
-      gate.rejection(request, connection) ?? handle(request, connection)
+      gate.rejection(request, connection) ??
+      this.#connectionRejection(request, connection) ??
+      handle(request, connection)
+  }
+
+  /** Counts the connection for its account, or closes it if the account has too many. */
+  #connectionRejection(request: RemotingCommand, connection: Connection): RemotingCommand | null {
+    const { gate, quotas, platform } = this.#broker
+    if (connection.account || !gate.isOn) return null
+    const signer = gate.signerOf(request)
+    if (signer === '' && !gate.isTrusted(connection)) return null
+    const rejection = quotas.connect(connection, signer)
+    if (rejection === null) return null
+    platform.clock.after(REJECTION_DELAY_MS, () => connection.close(rejection.remark))
+    return quotaResponse(rejection)
   }
 
   /**
@@ -140,7 +162,10 @@ export class Dispatcher {
         ResponseCode.NO_PERMISSION,
         'only members of this group may forward requests to it'
       )
-    const { request, caller } = opened
+    const { gate, server } = this.#broker
+    const { request } = opened
+    if (connection.account === null) server.identify(connection, '')
+    const caller = { ...opened.caller, account: gate.payerOf(request, originOf(opened.caller)) }
     const rejection = this.#rejectionOfForwarded(request, caller)
     if (rejection !== null) return rejection
     this.#broker.store.raft.expediteCommitNotices()

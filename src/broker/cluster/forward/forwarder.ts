@@ -3,8 +3,9 @@ import { isOneway, type RemotingCommand, ResponseCode, response } from '../../..
 import { RemotingError, type ResponseReceiver } from '../../../remoting/index.ts'
 import { QuotaUsage, type Store } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
+import { shareOwnerOf } from '../../core/caller.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
-import { type FairLimit, type FairLimits, hostOf } from '../../core/limits/index.ts'
+import type { FairLimit, FairLimits } from '../../core/limits/index.ts'
 import { isNotLeaderResponse, wrapForwarded } from '../../core/members/mark.ts'
 import type { MemberLinks } from '../../core/members/memberLinks.ts'
 
@@ -25,8 +26,8 @@ class ForwardedRequest implements ResponseReceiver {
   readonly caller: Caller
   readonly arrivedMs: number
   readonly bytes: number
-  /** Host of the client. */
-  readonly host: string
+  /** Account or host of the client. */
+  readonly owner: string
   readonly #forwarder: Forwarder
 
   constructor(
@@ -43,7 +44,7 @@ class ForwardedRequest implements ResponseReceiver {
     this.caller = caller
     this.arrivedMs = arrivedMs
     this.bytes = bytes
-    this.host = hostOf(caller.address)
+    this.owner = shareOwnerOf(caller)
   }
 
   responded(response: RemotingCommand): void {
@@ -84,7 +85,7 @@ export class Forwarder {
   readonly #acceptsWrites: () => boolean
   readonly #runLocally: RunLocally
   #held: ForwardedRequest[] = []
-  /** Number of each client host's requests in `#held`. */
+  /** Number of each client's requests in `#held`. */
   readonly #requests = new QuotaUsage()
   readonly #bytes = new QuotaUsage()
   readonly #requestLimit: FairLimit
@@ -210,8 +211,8 @@ export class Forwarder {
     if (
       this.#stopped ||
       waitedMs >= forwardHoldMillis ||
-      !this.#requestLimit.admits(item.host) ||
-      !this.#byteLimit.admits(item.host, item.bytes)
+      !this.#requestLimit.admits(item.owner) ||
+      !this.#byteLimit.admits(item.owner, item.bytes)
     ) {
       this.#reject(item)
       return
@@ -222,16 +223,16 @@ export class Forwarder {
 
   #keep(item: ForwardedRequest): void {
     this.#held.push(item)
-    this.#requests.add(item.host)
-    this.#bytes.add(item.host, item.bytes)
+    this.#requests.add(item.owner)
+    this.#bytes.add(item.owner, item.bytes)
   }
 
   #takeHeld(): readonly ForwardedRequest[] {
     const held = this.#held
     this.#held = []
-    for (const { host, bytes } of held) {
-      this.#requests.remove(host)
-      this.#bytes.remove(host, bytes)
+    for (const { owner, bytes } of held) {
+      this.#requests.remove(owner)
+      this.#bytes.remove(owner, bytes)
     }
     return held
   }

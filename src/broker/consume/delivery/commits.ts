@@ -1,22 +1,38 @@
-import { StoreError } from '../../../store/index.ts'
+import { QuotaUsage, StoreError } from '../../../store/index.ts'
+import type { FairLimit, FairLimits } from '../../core/limits/index.ts'
 
 /** Maximum bytes of messages that wait for a commit before they are delivered. */
 const PENDING_BYTES_MAX = 67_108_864
 
 /** Tracks pops that wait for their commit. */
 export class PopCommits {
-  #pendingBytes = 0
+  /** By account. */
+  readonly #pendingBytes = new QuotaUsage()
+  readonly #limit: FairLimit
 
-  get isFull(): boolean {
-    return this.#pendingBytes >= PENDING_BYTES_MAX
+  constructor(limits: FairLimits) {
+    this.#limit = limits.add({
+      name: 'popped bytes that wait for the log',
+      ownedBy: 'client',
+      usage: () => this.#pendingBytes,
+      max: () => PENDING_BYTES_MAX,
+      isOnlyForAccounts: true
+    })
+  }
+
+  admits(account: string): boolean {
+    return this.#limit.admits(account)
   }
 
   /** Waits for the commit of each queue's command, and omits queues whose command did not apply. */
-  async wait<Queue extends { readonly done: Promise<boolean> }>(taken: {
-    readonly bytes: number
-    readonly queues: readonly Queue[]
-  }): Promise<Queue[]> {
-    this.#pendingBytes += taken.bytes
+  async wait<Queue extends { readonly done: Promise<boolean> }>(
+    account: string,
+    taken: {
+      readonly bytes: number
+      readonly queues: readonly Queue[]
+    }
+  ): Promise<Queue[]> {
+    this.#pendingBytes.add(account, taken.bytes)
     try {
       const done = await Promise.all(taken.queues.map(queue => queue.done))
       return taken.queues.filter((_, i) => done[i])
@@ -27,7 +43,7 @@ export class PopCommits {
         })
       throw error
     } finally {
-      this.#pendingBytes -= taken.bytes
+      this.#pendingBytes.remove(account, taken.bytes)
     }
   }
 }

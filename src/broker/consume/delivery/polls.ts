@@ -21,7 +21,7 @@ export class PopPolls {
   readonly quota: PollQuota
   readonly pops: PopHolds
   readonly notifications: PopHolds
-  readonly commits = new PopCommits()
+  readonly commits: PopCommits
   /** Runs a held request again, and sends its response. */
   readonly resume: (pop: PopRequest) => void
 
@@ -29,6 +29,7 @@ export class PopPolls {
     const { limits, config, store } = broker
     this.#broker = broker
     this.resume = resume
+    this.commits = new PopCommits(limits)
     this.quota = new PollQuota(limits, 'maxPopPollingSize', () => config.values.maxPopPollingSize)
     this.pops = new PopHolds(broker, this.quota, resume)
     this.notifications = new PopHolds(broker, this.quota, resume)

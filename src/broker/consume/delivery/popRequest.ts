@@ -16,6 +16,8 @@ import type { FromMax } from './fromMax.ts'
 /** One POP_MESSAGE or NOTIFICATION while it is handled or held, with the fields of its header. */
 export class PopRequest implements RequestHead {
   readonly connection: Connection
+  /** The account whose quotas apply; '' if there is none. */
+  readonly account: string
   readonly code: number
   readonly opaque: number
   readonly flag: number
@@ -68,6 +70,7 @@ export class PopRequest implements RequestHead {
   constructor(request: RemotingCommand, caller: Caller, nowMs: number, wallMs: number) {
     const fields = request.extFields
     this.connection = caller.connection
+    this.account = caller.account
     this.code = request.code
     this.opaque = request.opaque
     this.flag = request.flag

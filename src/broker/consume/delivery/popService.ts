@@ -11,6 +11,7 @@ import { type Caller, clientOf } from '../../core/caller.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { Handler } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import { untilReadable } from '../../core/quotas/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { ackHandlers } from './acks.ts'
 import { changeInvisibleTime } from './changeInvisible.ts'
@@ -110,10 +111,15 @@ export class PopService implements Feature<ConsumeContext> {
 
   /** POP_MESSAGE (200050) and POP_LITE_MESSAGE (200070). Resolves to null if the pop is held. */
   async #take(pop: PopRequest): Promise<RemotingCommand | null> {
+    const usage = this.#broker.quotas.of(pop.account)
+    if (usage !== null && usage.readDebtMs > 0) {
+      const rejection = await untilReadable(usage)
+      if (rejection !== null || pop.connection.closed) return rejection
+    }
     const mode = this.#broker.modes.forPop(pop)
     const topic = mode.check(pop)
     if ('code' in topic) return topic
-    if (this.polls.commits.isFull)
+    if (!this.polls.commits.admits(pop.account))
       return response(ResponseCode.SYSTEM_BUSY, 'too many pops wait for the log, try again')
     if (pop.gateway !== undefined && this.gateways.holdsBack(pop.group, topic))
       return response(ResponseCode.SYSTEM_BUSY, 'another gateway has earlier messages, try again')

@@ -48,6 +48,7 @@ type Needs = Pick<
   | 'groups'
   | 'limits'
   | 'stats'
+  | 'quotas'
   | 'gate'
   | 'storeHost'
 >
@@ -265,6 +266,8 @@ export class Dispatchers {
         behindBytes: store.lookups.endPosition - position - stored.length,
         lastStoreMs: getStoreTimestamp(stored, 0)
       })
+    const usage = this.#broker.quotas.of(pop.account)
+    for (const { stored } of delivery.messages) usage?.read(stored.length)
     return responseOf(pop, delivery, config.settings.brokerName)
   }
 

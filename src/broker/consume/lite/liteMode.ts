@@ -214,7 +214,7 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     try {
       const reader = this.broker.term.get(PopReader)
       const taken = await reader.takeLight(pop, this.#names(pop, subscriber, scanned))
-      return { taken, delivered: await this.polls.commits.wait(taken) }
+      return { taken, delivered: await this.polls.commits.wait(pop.account, taken) }
     } finally {
       // Also after an error: their commands may be in the log.
       for (const queue of scanned.values()) this.#subscribers().block(queue, pop.group)

@@ -14,6 +14,7 @@ import {
 import type { TakenOver } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
+import type { FairLimit } from '../../core/limits/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { liteIdRejection } from './checks.ts'
 import { type LiteGroup, liteGroupOf } from './liteGroup.ts'
@@ -21,7 +22,7 @@ import type { Subscribers } from './subscribers.ts'
 
 type Needs = Pick<
   ConsumeContext,
-  'platform' | 'config' | 'store' | 'producers' | 'consumers' | 'groups' | 'gate'
+  'platform' | 'config' | 'store' | 'producers' | 'consumers' | 'groups' | 'gate' | 'limits'
 >
 
 const POLICY_MIN = 1
@@ -34,10 +35,18 @@ const REMOVED_AT_ONCE = 10_000
 export class LiteSubscriptions {
   readonly #broker: Needs
   readonly #subscribers: () => Subscribers
+  readonly #limit: FairLimit
 
   constructor(broker: Needs, subscribers: () => Subscribers) {
     this.#broker = broker
     this.#subscribers = subscribers
+    this.#limit = broker.limits.add({
+      name: 'maxLiteSubscriptionCount',
+      ownedBy: 'group',
+      usage: () => broker.store.tables.light.subscriptionUsage,
+      max: () => broker.config.values.maxLiteSubscriptionCount,
+      isOnlyForAccounts: true
+    })
   }
 
   /**
@@ -128,7 +137,7 @@ export class LiteSubscriptions {
       add = add.filter(name => !lost.includes(name))
     }
     const { maxLiteSubscriptionCount } = this.#broker.config.values
-    if (add.length > 0 && light.subscriptions + add.length > maxLiteSubscriptionCount)
+    if (add.length > 0 && !this.#limit.admitsAll(group, add.length))
       return response(
         ResponseCode.LITE_SUBSCRIPTION_QUOTA_EXCEEDED,
         `lite subscription quota exceeded ${maxLiteSubscriptionCount}`

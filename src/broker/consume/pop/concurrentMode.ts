@@ -104,7 +104,7 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
   async #takeRetries(pop: PopRequest, retry: TopicSettings): Promise<RemotingCommand | null> {
     const reader = this.broker.term.get(PopReader)
     const taken = await reader.takeRetries(pop, retry, this.#nextReviveQueue())
-    const delivered = await this.polls.commits.wait(taken)
+    const delivered = await this.polls.commits.wait(pop.account, taken)
     return delivered.length === 0 ? null : this.found(pop, taken, delivered)
   }
 

@@ -62,7 +62,7 @@ export abstract class PopMode extends QueueProgress {
     )
     if (taken.queues.length === 0) return this.#holdOr(pop, taken, missed)
     if (taken.restNum > 0) pops.wakeOne(pop.topic, pop.group, Math.max(-1, pop.queueId))
-    const delivered = await commits.wait(taken)
+    const delivered = await commits.wait(pop.account, taken)
     if (delivered.length === 0) return this.#holdOr(pop, taken, missed)
     return this.found(pop, taken, delivered)
   }
@@ -75,6 +75,7 @@ export abstract class PopMode extends QueueProgress {
   ): RemotingCommand {
     const tookMs = this.broker.platform.clock.monotonicMs() - pop.arrivedMs
     for (const queue of queues) this.count(pop, queue, tookMs)
+    this.broker.quotas.of(pop.account)?.read(queues.reduce((sum, { bytes }) => sum + bytes, 0))
     if (!pop.order) this.broker.stats.popped(pop.group, pop.topic)
     const delivered = taken.isOrdered
       ? queues.map(queue => this.#withRetries(queue, taken))

@@ -17,7 +17,16 @@ import { type InFlight, positionOf } from './inFlight.ts'
 
 type Needs = Pick<
   ConsumeContext,
-  'platform' | 'logger' | 'config' | 'store' | 'topics' | 'groups' | 'stats' | 'gate' | 'storeHost'
+  | 'platform'
+  | 'logger'
+  | 'config'
+  | 'store'
+  | 'topics'
+  | 'groups'
+  | 'stats'
+  | 'gate'
+  | 'quotas'
+  | 'storeHost'
 >
 
 /** Maximum number of messages in one round, and in one entry. */
@@ -134,6 +143,9 @@ export class Revival {
     const wait = this.#broker.store.lookups.bucketWait()
     return {
       messageOf: async ({ checkpoint, offset }) => {
+        // Messages of an account that may store no more stay in flight until it may again.
+        if (this.#broker.quotas.retryRejection(checkpoint.group, checkpoint.topic, 0) !== null)
+          return 'skip'
         if (failed.has(checkpoint)) return 'skip'
         try {
           return await this.#messageOf(checkpoint, offset, wait)

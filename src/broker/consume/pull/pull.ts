@@ -6,6 +6,8 @@ import type { QueuePart } from '../../metadata/staticTopics/queuePart.ts'
 /** One pull while it is handled or held. It copies the fields of the header, which is reused. */
 export class Pull implements RequestHead {
   readonly connection: Connection
+  /** The account whose quotas apply; '' if there is none. */
+  readonly account: string
   readonly code: number
   readonly opaque: number
   readonly flag: number
@@ -45,13 +47,17 @@ export class Pull implements RequestHead {
   deadlineMs = 0
   /** Whether messages arrived during the hold that the filter has not evaluated. */
   unchecked: boolean = false
+  /** Whether it has just waited for its account's rate. */
+  wasSlowed: boolean = false
 
   constructor(
     header: PullHeader,
     connection: Connection,
     arrivedMs: number,
-    part: QueuePart | null = null
+    part: QueuePart | null = null,
+    account: string = ''
   ) {
+    this.account = account
     this.connection = connection
     this.code = header.code
     this.opaque = header.opaque

@@ -21,6 +21,7 @@ import {
 import type { Connection } from '../../../remoting/index.ts'
 import { type PullResult, PullStatus, REPAIR_TIMEOUT_MS } from '../../../store/index.ts'
 import type { Handler } from '../../core/handler.ts'
+import { quotaResponse } from '../../core/quotas/index.ts'
 import {
   isLogical,
   logicalResponse,
@@ -50,6 +51,8 @@ type Needs = Pick<
   | 'stats'
   | 'otherGroups'
   | 'gate'
+  | 'limits'
+  | 'quotas'
   | 'isLeader'
 >
 
@@ -103,7 +106,7 @@ function pullCode(status: PullStatus, offset: number): number {
  */
 export class PullPath {
   readonly #broker: Needs
-  readonly #queried = new QueriedSubscriptions()
+  readonly #queried: QueriedSubscriptions
   readonly #checks: PullChecks
   readonly #scheduler: PullScheduler
   readonly #header = new PullHeader()
@@ -124,10 +127,11 @@ export class PullPath {
 
   constructor(broker: Needs) {
     this.#broker = broker
+    this.#queried = new QueriedSubscriptions(broker.limits)
     this.#checks = new PullChecks(broker, this.#queried)
     this.#scheduler = new PullScheduler(broker.platform.clock, this.#evaluate)
-    this.#static = new StaticPulls(broker, (header, connection, part) =>
-      this.#scheduler.submit(this.#newPull(header, connection, part), true)
+    this.#static = new StaticPulls(broker, (header, caller, part) =>
+      this.#scheduler.submit(this.#newPull(header, caller.connection, caller.account, part), true)
     )
   }
 
@@ -141,15 +145,23 @@ export class PullPath {
       return false
     // Another group may have the messages, and gets the whole request.
     if (this.#broker.topics.find(header.topic)?.mapping !== undefined) return false
-    if (this.#broker.gate.isOn && !this.#isAdmitted(frame, header, connection)) return false
-    this.#scheduler.submit(this.#newPull(header, connection), true)
+    const account = this.#broker.gate.isOn ? this.#admit(frame, header, connection) : ''
+    if (account === null) return false
+    this.#scheduler.submit(this.#newPull(header, connection, account), true)
     return true
   }
 
-  #isAdmitted(frame: Frame, { code, topic, consumerGroup }: PullHeader, from: Connection): boolean {
+  /** Returns the account that pays for the pull; null if the general path must decide. */
+  #admit(
+    frame: Frame,
+    { code, topic, consumerGroup }: PullHeader,
+    from: Connection
+  ): string | null {
     const signed = this.#signed
-    if (!signed.scan(frame)) return false
-    return this.#broker.gate.admits(signed, code, frame.body, from, topic, consumerGroup)
+    const { gate, quotas } = this.#broker
+    const isAdmitted =
+      signed.scan(frame) && gate.admits(signed, code, frame.body, from, topic, consumerGroup)
+    return isAdmitted ? quotas.payerOf(signed, code, from) : null
   }
 
   /** Returns the general path, for static topics and headers that the scanner does not read. */
@@ -161,9 +173,8 @@ export class PullPath {
         const header = this.#header
         pullHeaderFromCommand(request, header)
         const topic = this.#broker.topics.find(header.topic)
-        if (isLogical(topic, request))
-          return this.#static.take(topic, request, header, caller.connection)
-        this.#scheduler.submit(this.#newPull(header, caller.connection), true)
+        if (isLogical(topic, request)) return this.#static.take(topic, request, header, caller)
+        this.#scheduler.submit(this.#newPull(header, caller.connection, caller.account), true)
         return null
       }
     }))
@@ -177,8 +188,13 @@ export class PullPath {
     this.#scheduler.end()
   }
 
-  #newPull(header: PullHeader, connection: Connection, part: QueuePart | null = null): Pull {
-    return new Pull(header, connection, this.#broker.platform.clock.monotonicMs(), part)
+  #newPull(
+    header: PullHeader,
+    connection: Connection,
+    account: string,
+    part: QueuePart | null = null
+  ): Pull {
+    return new Pull(header, connection, this.#broker.platform.clock.monotonicMs(), part, account)
   }
 
   readonly #evaluate = (pull: Pull, first: boolean): void => {
@@ -194,7 +210,10 @@ export class PullPath {
       this.#redirect(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, 'QUEUE_MOVED', pull.offset)
       return
     }
-    const rejected = this.#checks.check(pull)
+    const { quotas } = this.#broker
+    const usage = quotas.of(pull.account)
+    const overQuota = usage === null ? null : quotas.claim(usage, 'groups', pull.group)
+    const rejected = overQuota === null ? this.#checks.check(pull) : quotaResponse(overQuota)
     if (rejected !== null) {
       if (
         pull.lacksHeartbeat &&
@@ -206,11 +225,19 @@ export class PullPath {
     }
     const reset = this.#broker.resets.find(pull.group, pull.topic, pull.queueId)
     if (reset !== null && this.#isReset(pull, reset)) return
-    if (first) this.#commit(pull)
+    if (first && !pull.wasSlowed) this.#commit(pull)
     if (first && pull.group !== TOOLS_GROUP && this.#fallsBack(pull)) return
     if (pull.connection.closed) return
     if (pull.connection.bufferedBytes > UNREAD_BYTES_MAX) {
       this.#redirect(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, 'ANSWERS_NOT_READ', pull.offset)
+      return
+    }
+    if (usage !== null && !pull.wasSlowed && usage.readDebtMs > 0) {
+      pull.wasSlowed = true
+      usage.slowRead(rejection => {
+        if (rejection === null) this.#scheduler.submit(pull, first)
+        else pull.connection.respond(pull, quotaResponse(rejection))
+      })
       return
     }
     const result = this.#broker.store.reader.pull({
@@ -315,6 +342,7 @@ export class PullPath {
   }
 
   #finish(pull: Pull, result: PullResult, first: boolean): void {
+    pull.wasSlowed = false
     if (pull.connection.closed) return
     if (result.status === PullStatus.OFFSET_TOO_SMALL && this.#leavesDeletedTopic(pull)) {
       this.#evaluate(pull, first)
@@ -341,6 +369,7 @@ export class PullPath {
     this.#write(pull, result.bytes)
     if (result.bytes === 0) return
     connection.writeChunks(result.chunks, this.#broker.platform.blocks)
+    this.#broker.quotas.of(pull.account)?.read(result.bytes)
     this.#broker.stats.recordGet(pull.group, pull.topic, pull.queueId, {
       messages: result.messageCount,
       bytes: result.bytes,

@@ -5,6 +5,8 @@ import {
   request,
   type SubscriptionData
 } from '../../../protocol/index.ts'
+import { QuotaUsage } from '../../../store/index.ts'
+import type { FairLimit, FairLimits } from '../../core/limits/index.ts'
 import type { Pull } from './pull.ts'
 
 /** Timeout for a consumer's response, in ms. Its pulls wait meanwhile. */
@@ -27,7 +29,19 @@ export class QueriedSubscriptions {
   /** By connection, group and topic, the oldest first. */
   readonly #cache = new Map<string, SubscriptionData>()
   readonly #queries = new Map<string, Promise<void>>()
-  #waiting = 0
+  /** Pulls that wait, by account. */
+  readonly #waiting = new QuotaUsage()
+  readonly #limit: FairLimit
+
+  constructor(limits: FairLimits) {
+    this.#limit = limits.add({
+      name: 'pulls that wait for a subscription',
+      ownedBy: 'client',
+      usage: () => this.#waiting,
+      max: () => WAITING_MAX,
+      isOnlyForAccounts: true
+    })
+  }
 
   /** Returns the subscription of the pull's consumer; undefined if it must be queried. */
   find(pull: Pull): SubscriptionData | undefined {
@@ -40,7 +54,7 @@ export class QueriedSubscriptions {
    * this pull has already queried, or too many pulls wait.
    */
   query(pull: Pull, rerun: () => void): boolean {
-    if (pull.wasQueried || this.#waiting >= WAITING_MAX) return false
+    if (pull.wasQueried || !this.#limit.admits(pull.account)) return false
     pull.wasQueried = true
     const key = keyOf(pull)
     let pending = this.#queries.get(key)
@@ -48,9 +62,9 @@ export class QueriedSubscriptions {
       pending = this.#query(pull, key)
       this.#queries.set(key, pending)
     }
-    this.#waiting += 1
+    this.#waiting.add(pull.account)
     void pending.then(() => {
-      this.#waiting -= 1
+      this.#waiting.remove(pull.account)
       rerun()
     })
     return true

@@ -32,6 +32,7 @@ import type { GroupSettings } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import { awaitsDeletion, deletedTopicOf } from '../../core/deletedTopics.ts'
 import type { Handler } from '../../core/handler.ts'
+import { quotaResponse } from '../../core/quotas/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import { ILLEGAL, IN_BATCH, IN_CHOSEN_QUEUE, type Intake } from '../../produce/intake/index.ts'
@@ -147,6 +148,8 @@ async function putBack(
   back: SendBack
 ): Promise<RemotingCommand> {
   const { group, message } = back
+  const overQuota = broker.quotas.retryRejection(group.groupName, message.topic, back.bytes.length)
+  if (overQuota !== null) return quotaResponse(overQuota)
   const retry = await broker.topics.ensureRetry(
     group.groupName,
     Math.max(1, group.retryQueueNums),

@@ -122,7 +122,7 @@ export class PermitService {
     if (groups.find(group) === undefined)
       return response(ResponseCode.SYSTEM_BUSY, `Group ${group} is not stored yet, try again`)
     const intervalMs = 1_000 / rate
-    const limited = this.#obtain(group, teamOf(group, request, caller, this.#broker))
+    const limited = this.#obtain(group, teamOf(group, caller))
     if (keys === null)
       return this.#take(limited, count, intervalMs, optionalInt(fields, 'waitedMs'), caller)
     const isInLine = fields?.['inLine'] === 'true'

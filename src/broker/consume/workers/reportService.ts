@@ -107,7 +107,7 @@ export class ReportService {
       )
     if (this.#broker.groups.findOrDefault(group) === undefined)
       return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} does not exist`)
-    const team = teamOf(group, request, caller, this.#broker)
+    const team = teamOf(group, caller)
     for (const report of reports) this.#keep(team, { group, topic, clientId }, report)
     return response(ResponseCode.SUCCESS)
   }

@@ -8,12 +8,32 @@ const LOG_INTERVAL_MS = 60_000
 export interface FairLimitOptions {
   /** The configuration key, or the name of the counted resource. */
   readonly name: string
-  /** Kind of the owners: `group`, `client`. */
+  /**
+   * Kind of the owners. With access control, a `client` is an account, and each `topic` or `group`
+   * shares the quota of its account with the account's others.
+   */
   readonly ownedBy: string
   /** Returns the usage by owner. Called each time, like `max`, since both can change. */
   readonly usage: () => QuotaUsageView
   readonly max: () => number
+  /** Whether a single owner may use all of it without access control, as in RocketMQ. */
+  readonly isOnlyForAccounts?: true
 }
+
+/** The accounts to which the topics, or the groups, belong. */
+export interface OwnersView {
+  of(name: string): string | undefined
+  namesOf(account: string): Iterable<string>
+}
+
+export interface Accounting {
+  /** Returns whether clients have accounts. */
+  isOn(): boolean
+  /** Returns null if the owners are unknown, as on a follower. */
+  owners(kind: 'topics' | 'groups'): OwnersView | null
+}
+
+const NO_ACCOUNTS: Accounting = { isOn: () => false, owners: () => null }
 
 /**
  * A quota that is shared fairly: no owner may use more than remains free. A single owner gets half
@@ -23,10 +43,12 @@ export class FairLimit {
   readonly #options: FairLimitOptions
   readonly #throttle: LogThrottle
   readonly #logger: Logger
+  readonly #accounting: Accounting
   /** Rejections since the start. */
   rejections = 0
 
-  constructor(options: FairLimitOptions, clock: Clock, logger: Logger) {
+  constructor(options: FairLimitOptions, clock: Clock, logger: Logger, accounting = NO_ACCOUNTS) {
+    this.#accounting = accounting
     this.#options = options
     this.#throttle = new LogThrottle(clock, LOG_INTERVAL_MS)
     this.#logger = logger
@@ -37,7 +59,8 @@ export class FairLimit {
   }
 
   get ownedBy(): string {
-    return this.#options.ownedBy
+    const { ownedBy } = this.#options
+    return ownedBy === 'client' && this.#accounting.isOn() ? 'account' : ownedBy
   }
 
   get usage(): QuotaUsageView {
@@ -50,11 +73,39 @@ export class FairLimit {
 
   /** Returns whether the owner may use `count` more. `times` multiplies the limit. */
   admits(owner: string, count = 1, times = 1): boolean {
-    const { usage } = this
-    if (usage.of(owner) + usage.total + count <= times * this.max) return true
+    const { total } = this.usage
+    const free = times * this.max - total - count
+    // No owner has more than the total, so most calls need no sum.
+    if (total <= free) return true
+    if ((this.#isShared ? this.shareOf(owner) : 0) <= free) return true
     this.rejections += 1
     this.#logRejection(owner)
     return false
+  }
+
+  /**
+   * Like `admits`, as if the items arrived one by one, so that a large request cannot take all that
+   * is free.
+   */
+  admitsAll(owner: string, count: number): boolean {
+    return this.admits(owner, this.#isShared ? 2 * count - 1 : count)
+  }
+
+  get #isShared(): boolean {
+    return this.#options.isOnlyForAccounts !== true || this.#accounting.isOn()
+  }
+
+  /** Returns the usage of the owner; for a topic or group, that of all those of its account. */
+  shareOf(owner: string): number {
+    const { usage } = this
+    const { ownedBy } = this.#options
+    const isOwned = ownedBy === 'topic' || ownedBy === 'group'
+    const owners = isOwned ? this.#accounting.owners(`${ownedBy}s`) : null
+    const account = owners?.of(owner)
+    if (owners === null || account === undefined) return usage.of(owner)
+    let sum = 0
+    for (const name of owners.namesOf(account)) sum += usage.of(name)
+    return sum
   }
 
   #logRejection(rejected: string): void {
@@ -81,14 +132,16 @@ export class FairLimits {
   readonly all: FairLimit[] = []
   readonly #clock: Clock
   readonly #logger: Logger
+  readonly #accounting: Accounting
 
-  constructor(clock: Clock, logger: Logger) {
+  constructor(clock: Clock, logger: Logger, accounting = NO_ACCOUNTS) {
+    this.#accounting = accounting
     this.#clock = clock
     this.#logger = logger
   }
 
   add(options: FairLimitOptions): FairLimit {
-    const limit = new FairLimit(options, this.#clock, this.#logger)
+    const limit = new FairLimit(options, this.#clock, this.#logger, this.#accounting)
     this.all.push(limit)
     return limit
   }

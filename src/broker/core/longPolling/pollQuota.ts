@@ -2,64 +2,81 @@ import type { Connection } from '../../../remoting/index.ts'
 import { type MessageFilter, QuotaUsage } from '../../../store/index.ts'
 import { type FairLimit, type FairLimits, hostOf } from '../limits/index.ts'
 
-/** Maximum number of waiting polls per connection. */
+/** Maximum number of waiting polls per connection and account. */
 const OF_CONNECTION_MAX = 16_384
-/** Maximum total characters in the expressions of waiting polls. */
-const CHARACTERS_MAX = 16_777_216
+/** Maximum total characters in the expressions of waiting polls. One client may use half. */
+const CHARACTERS_MAX = 33_554_432
 /** A compiled filter takes this many times the memory of its text. */
 const FILTER_WEIGHT = 32
 
 /** The parts of a request that limits count. They must not change while it waits. */
 export interface PollCost {
   readonly connection: Connection
+  /** Empty without access control. */
+  readonly account: string
   readonly subscription: string | null
   readonly filter: MessageFilter | null
 }
 
+/** The polls of one account on one connection. Followers and proxies have many accounts on one. */
 interface Client {
-  readonly host: string
+  readonly owner: string
   polls: number
 }
 
-/** The quota for long polls. Client hosts get fair shares. */
+/** The quota for long polls. Accounts get fair shares; without access control, hosts do. */
 export class PollQuota {
-  readonly #hosts = new QuotaUsage()
-  readonly #clients = new Map<number, Client>()
-  readonly #limit: FairLimit
-  #characters = 0
+  readonly #polls = new QuotaUsage()
+  readonly #characters = new QuotaUsage()
+  readonly #clients = new Map<number | string, Client>()
+  readonly #pollLimit: FairLimit
+  readonly #characterLimit: FairLimit
 
   /** `name` is the configuration key of the limit. */
   constructor(limits: FairLimits, name: string, max: () => number) {
-    this.#limit = limits.add({ name, ownedBy: 'client', usage: () => this.#hosts, max })
+    this.#pollLimit = limits.add({ name, ownedBy: 'client', usage: () => this.#polls, max })
+    this.#characterLimit = limits.add({
+      name: `${name} (expressions)`,
+      ownedBy: 'client',
+      usage: () => this.#characters,
+      max: () => CHARACTERS_MAX
+    })
   }
 
   /** Acquires a slot; returns false if a limit is reached. */
   acquire(poll: PollCost): boolean {
-    const { id, remoteAddress } = poll.connection
-    const client = this.#clients.get(id) ?? { host: hostOf(remoteAddress), polls: 0 }
+    const key = keyOf(poll)
+    const client = this.#clients.get(key) ?? {
+      owner: poll.account || hostOf(poll.connection.remoteAddress),
+      polls: 0
+    }
     const weight = weightOf(poll)
     if (
       client.polls >= OF_CONNECTION_MAX ||
-      this.#characters + weight > CHARACTERS_MAX ||
-      !this.#limit.admits(client.host)
+      (weight > 0 && !this.#characterLimit.admitsAll(client.owner, weight)) ||
+      !this.#pollLimit.admits(client.owner)
     )
       return false
     client.polls += 1
-    this.#clients.set(id, client)
-    this.#hosts.add(client.host)
-    this.#characters += weight
+    this.#clients.set(key, client)
+    this.#polls.add(client.owner)
+    if (weight > 0) this.#characters.add(client.owner, weight)
     return true
   }
 
   release(poll: PollCost): void {
-    const { id } = poll.connection
-    const client = this.#clients.get(id)
+    const key = keyOf(poll)
+    const client = this.#clients.get(key)
     if (client === undefined) return
     client.polls -= 1
-    if (client.polls === 0) this.#clients.delete(id)
-    this.#hosts.remove(client.host)
-    this.#characters -= weightOf(poll)
+    if (client.polls === 0) this.#clients.delete(key)
+    this.#polls.remove(client.owner)
+    this.#characters.remove(client.owner, weightOf(poll))
   }
+}
+
+function keyOf({ connection, account }: PollCost): number | string {
+  return account === '' ? connection.id : `${connection.id} ${account}`
 }
 
 function weightOf({ subscription, filter }: PollCost): number {

@@ -36,13 +36,14 @@ export function wrapForwarded(
 }
 
 /** Returns the caller of a request that was not forwarded: the other end of the connection. */
-export function directCaller(connection: Connection): Caller {
+export function directCaller(connection: Connection, account: string): Caller {
   return {
     connection,
     address: connection.remoteAddress,
     hostBytes: connection.remoteHostBytes,
     forwarded: false,
-    heldMs: 0
+    heldMs: 0,
+    account
   }
 }
 
@@ -67,7 +68,7 @@ export function unwrapForwarded(
   if (hostBytes === null || !Number.isInteger(Number(code)) || !(heldMs >= 0)) return null
   return {
     request: { ...request, code: Number(code), extFields: rest },
-    caller: { connection, address, hostBytes, forwarded: true, heldMs },
+    caller: { connection, address, hostBytes, forwarded: true, heldMs, account: '' },
     oldKey
   }
 }

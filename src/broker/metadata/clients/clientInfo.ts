@@ -1,4 +1,5 @@
 import type { Connection } from '../../../remoting/index.ts'
+import { hostOf } from '../../core/limits/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
 
 /** Maximum number of producer groups, and of consumer groups, that one connection may register. */
@@ -11,6 +12,8 @@ export interface ClientInfo {
   readonly clientId: string
   /** Access key of its heartbeats. */
   readonly user?: string
+  /** The account whose quotas apply to it. */
+  readonly account?: string
   readonly connection: Connection
   /** Language code and version ordinal of the frame. */
   language: number
@@ -58,6 +61,7 @@ export function checkCapacity(
 export interface Registrant {
   clientId: string
   user?: string
+  account?: string
   language: number
   version: number
 }
@@ -89,4 +93,9 @@ export class ClientIndex {
         newest = client
     return newest
   }
+}
+
+/** Returns the owner of what a client uses of a shared limit: its account, or else its host. */
+export function ownerOf({ account }: Registrant, connection: Connection): string {
+  return account || hostOf(connection.remoteAddress)
 }

@@ -1,13 +1,14 @@
 import type { Clock } from '../../../platform/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import { QuotaUsage } from '../../../store/index.ts'
-import { type FairLimit, type FairLimits, hostOf } from '../../core/limits/index.ts'
+import type { FairLimit, FairLimits } from '../../core/limits/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
 import {
   ClientIndex,
   type ClientInfo,
   checkCapacity,
   clientsOf,
+  ownerOf,
   type Registrant
 } from './clientInfo.ts'
 import type { Subscription } from './subscription.ts'
@@ -26,8 +27,8 @@ const filterWeight = 32
  */
 export interface ConsumerGroup {
   readonly name: string
-  /** Host of its first member. */
-  readonly host: string
+  /** Account or host of its first member. */
+  readonly owner: string
   consumeType: string
   messageModel: string
   consumeFromWhere: string
@@ -64,13 +65,15 @@ export interface ConsumerLimits {
 export class ConsumerTable {
   readonly #groups = new Map<string, ConsumerGroup>()
   readonly #clients = new ClientIndex()
-  /** Groups by the host of their first member. */
+  /** Groups by the owner of their first member. */
   readonly #usage = new QuotaUsage()
   readonly #groupLimit: FairLimit
   readonly #clock: Clock
   readonly #limits: ConsumerLimits
   readonly #listener: GroupListener
-  #characters = 0
+  /** Characters of the subscriptions, by the same owners. */
+  readonly #characters = new QuotaUsage()
+  readonly #characterLimit: FairLimit
 
   constructor(clock: Clock, limits: ConsumerLimits, listener: GroupListener) {
     this.#clock = clock
@@ -81,6 +84,13 @@ export class ConsumerTable {
       ownedBy: 'client',
       usage: () => this.#usage,
       max: limits.groupsMax
+    })
+    this.#characterLimit = limits.fair.add({
+      name: 'subscriptions (expressions)',
+      ownedBy: 'client',
+      usage: () => this.#characters,
+      max: () => charactersMax,
+      isOnlyForAccounts: true
     })
   }
 
@@ -129,14 +139,19 @@ export class ConsumerTable {
    */
   register(registration: ConsumerRegistration, client: Registrant, connection: Connection): void {
     let group = this.#groups.get(registration.group)
-    this.#checkCapacity(registration, group, connection)
+    this.#checkCapacity(
+      registration,
+      group,
+      connection,
+      group?.owner ?? ownerOf(client, connection)
+    )
     if (group === undefined) {
-      const host = hostOf(connection.remoteAddress)
-      if (!this.#groupLimit.admits(host))
+      const owner = ownerOf(client, connection)
+      if (!this.#groupLimit.admits(owner))
         throw new LimitReachedError(`raise maxGroups (${this.#groupLimit.max}) for more groups`)
       group = {
         name: registration.group,
-        host,
+        owner,
         consumeType: registration.consumeType,
         messageModel: registration.messageModel,
         consumeFromWhere: registration.consumeFromWhere,
@@ -148,7 +163,7 @@ export class ConsumerTable {
     const isNew = this.#join(group, client, connection)
     if (!this.#groups.has(group.name)) {
       this.#groups.set(group.name, group)
-      this.#usage.add(group.host)
+      this.#usage.add(group.owner)
     }
     group.consumeType = registration.consumeType
     group.messageModel = registration.messageModel
@@ -160,7 +175,8 @@ export class ConsumerTable {
   #checkCapacity(
     { group: name, subscriptions }: ConsumerRegistration,
     group: ConsumerGroup | undefined,
-    connection: Connection
+    connection: Connection,
+    owner: string
   ): void {
     const membersMax = this.#limits.membersMax()
     checkCapacity(name, clientsOf(connection).consumerGroups, group?.members, {
@@ -172,10 +188,10 @@ export class ConsumerTable {
       throw new LimitReachedError(
         `${name} subscribes to ${subscriptions.length} topics; raise maxSubscriptionsPerGroup (${topicsMax}), or use several groups`
       )
-    const others = this.#characters - (group?.characters ?? 0)
-    if (others + charactersOf(subscriptions) > charactersMax)
+    const more = charactersOf(subscriptions) - (group?.characters ?? 0)
+    if (more > 0 && !this.#characterLimit.admitsAll(owner, more))
       throw new LimitReachedError(
-        `the subscriptions of all groups have ${charactersMax} characters already`
+        `the subscriptions of all groups may have ${charactersMax} characters, and this client has used up its share`
       )
   }
 
@@ -224,7 +240,8 @@ export class ConsumerTable {
   }
 
   #count(group: ConsumerGroup, characters: number): void {
-    this.#characters += characters - group.characters
+    if (group.characters > 0) this.#characters.remove(group.owner, group.characters)
+    if (characters > 0) this.#characters.add(group.owner, characters)
     group.characters = characters
   }
 
@@ -259,7 +276,7 @@ export class ConsumerTable {
     if (group.members.size > 0) this.#listener(group, reason)
     else {
       this.#groups.delete(groupName)
-      this.#usage.remove(group.host)
+      this.#usage.remove(group.owner)
       this.#count(group, 0)
     }
   }

@@ -60,7 +60,8 @@ export const heartbeat: Handler<MetadataContext> = {
     const isIdle = data.consumerDataSet.length === 0 && !broker.gate.isClient(sender)
     if (isIdle || caller.connection.closed) return response(ResponseCode.SUCCESS)
     const { language, version } = request
-    const client = { clientId, user: broker.gate.isOn ? sender.user : '', language, version }
+    const user = broker.gate.isOn ? sender.user : ''
+    const client = { clientId, user, account: caller.account, language, version }
     let rejected = 0
     let reason = ''
     /** Returns false if a limit forbids what `register` does. */
@@ -109,6 +110,9 @@ function registerConsumer(
   caller: Caller,
   broker: MetadataContext
 ): void {
+  const usage = broker.quotas.of(caller.account)
+  const overQuota = usage === null ? null : broker.quotas.claim(usage, 'groups', consumer.groupName)
+  if (overQuota !== null) throw new LimitReachedError(overQuota.remark)
   if (withoutSub && broker.consumers.touch(consumer.groupName, caller.connection)) return
   broker.consumers.register(
     {

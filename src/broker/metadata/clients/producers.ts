@@ -1,13 +1,14 @@
 import type { Clock } from '../../../platform/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import { QuotaUsage } from '../../../store/index.ts'
-import { type FairLimit, type FairLimits, hostOf } from '../../core/limits/index.ts'
+import type { FairLimit, FairLimits } from '../../core/limits/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
 import {
   ClientIndex,
   type ClientInfo,
   checkCapacity,
   clientsOf,
+  ownerOf,
   type Registrant
 } from './clientInfo.ts'
 
@@ -18,8 +19,8 @@ export class ProducerTable {
   readonly #groups = new Map<string, Map<number, ClientInfo>>()
   readonly #clients = new ClientIndex()
   readonly #clock: Clock
-  /** Hosts of the groups' first members, and how many groups each has. */
-  readonly #hosts = new Map<string, string>()
+  /** Owners of the groups' first members, and how many groups each has. */
+  readonly #owners = new Map<string, string>()
   readonly #usage = new QuotaUsage()
   readonly #groupLimit: FairLimit
   readonly #membersMax: () => number
@@ -51,12 +52,12 @@ export class ProducerTable {
         : new Map([...members].filter(([, { user }]) => user === client.user))
     checkCapacity(group, producerGroups, counted, { connection, membersMax })
     if (members === undefined) {
-      const host = hostOf(connection.remoteAddress)
-      if (!this.#groupLimit.admits(host))
+      const owner = ownerOf(client, connection)
+      if (!this.#groupLimit.admits(owner))
         throw new LimitReachedError(`raise maxGroups (${this.#groupLimit.max}) for more groups`)
       members = new Map()
       this.#groups.set(group, members)
-      this.#hosts.set(group, this.#usage.add(host))
+      this.#owners.set(group, this.#usage.add(owner))
     }
     const known = members.get(connection.id)
     if (known !== undefined && known.clientId === client.clientId) {
@@ -87,8 +88,8 @@ export class ProducerTable {
     clientsOf(connection).producerGroups.delete(group)
     if (members.size > 0) return
     this.#groups.delete(group)
-    this.#usage.remove(this.#hosts.get(group)!)
-    this.#hosts.delete(group)
+    this.#usage.remove(this.#owners.get(group)!)
+    this.#owners.delete(group)
   }
 
   closed(connection: Connection): void {

@@ -10,7 +10,7 @@ import type { GroupSettings, Store } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
 import { removeAwaited } from './awaitedTopics.ts'
-import { newGroup, UnusedGroups } from './unusedGroups.ts'
+import { isDefault, newGroup, UnusedGroups } from './unusedGroups.ts'
 
 /** Pause after a search that found no unused group, ms. */
 const RESCAN_MS = 5_000
@@ -82,6 +82,11 @@ export class GroupService {
     return this.find(group) ?? (this.mayBeCreated(group) ? newGroup(group) : undefined)
   }
 
+  /** Returns whether the group has the settings that a client's request would have given it. */
+  isAutoCreated(group: string): boolean {
+    return this.mayBeCreated(group) && isDefault(group, this.find(group))
+  }
+
   mayBeCreated(group: string): boolean {
     const { autoCreateSubscriptionGroup, enableCreateSysGroup } = this.#config.values
     return (
@@ -133,6 +138,14 @@ export class GroupService {
     } finally {
       this.#reserved -= 1
     }
+  }
+
+  /** Starts to remove unused groups, unless a search has just found none. */
+  evictUnused(): void {
+    if (this.#clearing !== null || this.#clock.monotonicMs() < this.#nextCleanupMs) return
+    this.#clearing = this.#clear()
+    // The next group that does not fit starts it again.
+    this.#clearing.catch(() => {})
   }
 
   async #clear(): Promise<void> {

@@ -26,6 +26,11 @@ export function newGroup(groupName: string): GroupSettings {
   }
 }
 
+/** Returns whether these are the settings of a new group. */
+export function isDefault(group: string, settings: GroupSettings | undefined): boolean {
+  return JSON.stringify(settings) === JSON.stringify(newGroup(group))
+}
+
 /**
  * Finds groups whose settings can be removed without loss: created automatically, never changed,
  * without members and messages in flight. They are created again when needed, and continue at their
@@ -99,7 +104,7 @@ export class UnusedGroups {
       !this.#hasClients(group) &&
       tables.pops.usage.of(group) === 0 &&
       !tables.hasLocks(group, this.#store.raft.timeMs()) &&
-      JSON.stringify(settings) === JSON.stringify(newGroup(group))
+      isDefault(group, settings)
     )
   }
 }

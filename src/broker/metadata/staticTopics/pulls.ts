@@ -10,7 +10,7 @@ import {
   segmentAt,
   segmentOffset
 } from '../../../protocol/index.ts'
-import type { Connection } from '../../../remoting/index.ts'
+import type { Caller } from '../../core/caller.ts'
 import type { MetadataContext } from '../context.ts'
 import { endOf, forwardToOwner, querySegment, textsOf, unknownQueue } from './forward.ts'
 import { type StaticTopic, segmentsOf } from './mapping.ts'
@@ -25,7 +25,7 @@ type Needs = Pick<MetadataContext, 'config' | 'store' | 'topics' | 'offsets' | '
 const HOLD_MS_MAX = 1_000
 
 /** Reads a part that is in this group, as if the client had named the physical queue. */
-type ReadLocal = (header: PullHeader, connection: Connection, part: QueuePart) => void
+type ReadLocal = (header: PullHeader, caller: Caller, part: QueuePart) => void
 
 /** Pulls from logical queues: finds the segment, here or at another group. */
 export class StaticPulls {
@@ -46,7 +46,7 @@ export class StaticPulls {
     topic: StaticTopic,
     request: RemotingCommand,
     header: PullHeader,
-    connection: Connection
+    caller: Caller
   ): RemotingCommand | null | Promise<RemotingCommand | null> {
     const { brokerName } = this.#broker.config.settings
     const segments = segmentsOf(topic, header.queueId)
@@ -71,7 +71,7 @@ export class StaticPulls {
     else header.sysFlag &= ~PullSysFlag.commitOffset
     header.queueId = segment.queueId
     header.queueOffset = offset
-    this.#readLocal(header, connection, part)
+    this.#readLocal(header, caller, part)
     return null
   }
 

@@ -1,14 +1,13 @@
 import { QuotaUsage, type QuotaUsageView, type Store } from '../../../store/index.ts'
-import { hostOf } from '../../core/limits/index.ts'
 
 /**
- * Tracks clients' usage of `maxTopics`: the host that auto-created each topic. It is known for
- * topics created at this node since its start; older ones count, but have no owner.
+ * Tracks clients' usage of `maxTopics`: the account or host that auto-created each topic. It is
+ * known for topics created at this node since its start; older ones count, but have no owner.
  */
 export class TopicCreators implements QuotaUsageView {
   readonly #store: Store
   readonly #usage = new QuotaUsage()
-  readonly #hosts = new Map<string, string>()
+  readonly #owners = new Map<string, string>()
   /** Topics that are being created. */
   readonly #pending = new Set<string>()
 
@@ -28,18 +27,18 @@ export class TopicCreators implements QuotaUsageView {
     return topics.size - groupTopics + this.#pending.size
   }
 
-  of(host: string): number {
-    return this.#usage.of(host)
+  of(owner: string): number {
+    return this.#usage.of(owner)
   }
 
   largest(): ReturnType<QuotaUsageView['largest']> {
     return this.#usage.largest()
   }
 
-  /** Adds a topic that a client is creating. `client` is ip:port. */
-  add(topic: string, client: string): void {
+  /** Adds a topic that a client is creating. */
+  add(topic: string, owner: string): void {
     this.#pending.add(topic)
-    this.#hosts.set(topic, this.#usage.add(hostOf(client)))
+    this.#owners.set(topic, this.#usage.add(owner))
   }
 
   /** Ends a creation, successful or not. */
@@ -49,10 +48,10 @@ export class TopicCreators implements QuotaUsageView {
   }
 
   #removeIfMissing(topic: string): void {
-    const host = this.#hosts.get(topic)
-    if (host === undefined || this.#pending.has(topic) || this.#store.tables.topics.has(topic))
+    const owner = this.#owners.get(topic)
+    if (owner === undefined || this.#pending.has(topic) || this.#store.tables.topics.has(topic))
       return
-    this.#hosts.delete(topic)
-    this.#usage.remove(host)
+    this.#owners.delete(topic)
+    this.#usage.remove(owner)
   }
 }

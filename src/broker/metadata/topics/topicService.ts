@@ -77,6 +77,7 @@ export class TopicService {
   readonly #config: LiveConfig
   readonly #logger: Logger
   readonly #register: (topic: string) => Promise<void>
+  readonly #accountOf: (topic: string) => string | undefined
   /** Creations in progress, so that a thousand senders to a new topic share one command. */
   readonly #creating = new Map<string, Promise<TopicSettings>>()
   readonly #creators: TopicCreators
@@ -87,6 +88,8 @@ export class TopicService {
     config: LiveConfig
     logger: Logger
     limits: FairLimits
+    /** Returns the account that has reserved the name of a new topic. */
+    accountOf: (topic: string) => string | undefined
     /** Resolves when the name servers know the topic or cannot be reached. */
     register: (topic: string) => Promise<void>
   }) {
@@ -94,6 +97,7 @@ export class TopicService {
     this.#config = o.config
     this.#logger = o.logger
     this.#register = o.register
+    this.#accountOf = o.accountOf
     this.#creators = new TopicCreators(o.store)
     this.#limit = o.limits.add({
       name: 'maxTopics',
@@ -192,20 +196,21 @@ export class TopicService {
           `topic[${name}] was not created: its name has ${bytes} bytes, use up to ${TOPIC_NAME_BYTES_MAX}`
         )
       )
-    const problem = this.#problem(name, client)
+    const owner = client === null ? null : (this.#accountOf(name) ?? hostOf(client))
+    const problem = this.#problem(name, owner)
     if (problem !== null)
       return Promise.reject(new LimitReachedError(`topic[${name}] was not created: ${problem}`))
-    if (client !== null) this.#creators.add(name, client)
+    if (owner !== null) this.#creators.add(name, owner)
     const created = this.#create(settings)
     this.#creating.set(name, created)
     return created
   }
 
   /** Returns the limit that forbids another topic; null if none does. */
-  #problem(name: string, client: string | null): string | null {
+  #problem(name: string, owner: string | null): string | null {
     const { maxTopics, maxGroups } = this.#config.values
-    if (client !== null)
-      return this.#limit.admits(hostOf(client))
+    if (owner !== null)
+      return this.#limit.admits(owner)
         ? null
         : `maxTopics is ${maxTopics}, and this client has used up its quota`
     // A retry and a dead-letter topic per group, and a POP retry topic per topic.

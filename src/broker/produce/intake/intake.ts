@@ -15,6 +15,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { MessageInput, TopicSettings } from '../../../store/index.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
+import type { AccountUsage } from '../../core/quotas/index.ts'
 import { LimitReachedError, queueCount } from '../../metadata/topics/index.ts'
 import type { ProduceContext } from '../context.ts'
 import { appendHalfPairs, groupOfHalf } from '../transaction/half.ts'
@@ -27,7 +28,7 @@ import { timeMessage } from './timedSend.ts'
 
 type Needs = Pick<
   ProduceContext,
-  'platform' | 'config' | 'store' | 'topics' | 'limits' | 'gate' | 'storeHost'
+  'platform' | 'config' | 'store' | 'topics' | 'limits' | 'quotas' | 'gate' | 'storeHost'
 >
 
 const HOST_BITS_V6 = MessageSysFlag.bornHostV6 | MessageSysFlag.storeHostV6
@@ -112,6 +113,8 @@ export class Intake {
   readonly #message: MessageInput
   /** Properties that the broker appends to every message. */
   #brokerPairs: Buffer
+  /** The account that sent the checked message. */
+  #account: string | undefined
 
   constructor(broker: Needs) {
     this.#broker = broker
@@ -264,23 +267,32 @@ export class Intake {
 
   /**
    * Checks the scanned message. Returns why it is rejected, or null; `destination` then specifies
-   * where it is stored. `isHalf` is whether it is a transaction's half message.
+   * where it is stored. `isHalf` is whether it is a transaction's half message. `usage` is that of
+   * the sender's account; the caller counts the message there once it is accepted.
    */
   check(
     topic: TopicSettings,
     requestedQueue: number,
     isHalf: boolean,
-    rules: Rules
+    rules: Rules,
+    usage: AccountUsage | null = null
   ): SendRejection | null {
     const { properties, target } = this
     const { delays } = rules
+    const waits = isHalf || (delays && (properties.delayLevel > 0 || properties.isTimer))
+    this.#account = usage?.name
+    if (usage !== null) {
+      // A waiting message is stored again when it is due.
+      const bytes = (waits ? 2 : 1) * (this.bodyBytes + properties.length)
+      const rejection = this.#broker.quotas.sendRejection(usage, topic, bytes)
+      if (rejection !== null) return rejection
+    }
     if (delays) {
       if (Number.isNaN(properties.delayLevel)) return this.#badDelay()
       const rejection = this.typeRejection(topic, rules)
       if (rejection !== null) return rejection
     }
     if (isCompacted(topic.attributes)) {
-      const waits = isHalf || (delays && (properties.delayLevel > 0 || properties.isTimer))
       const rejection = this.#compacted.rejection(
         topic.topicName,
         properties,
@@ -353,6 +365,7 @@ export class Intake {
     message.body = body
     message.properties = this.properties.stored
     message.lightAt = lightAt
+    message.account = this.#account
     return message
   }
 
@@ -461,7 +474,8 @@ function blank(storeHost: Buffer): MessageInput {
     preparedTransactionOffset: 0,
     body: EMPTY,
     properties: EMPTY,
-    lightAt: -1
+    lightAt: -1,
+    account: undefined
   }
 }
 

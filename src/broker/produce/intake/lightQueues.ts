@@ -3,11 +3,13 @@ import {
   isLightQueue,
   isLiteTopicNameAt,
   lightQueueOf,
+  liteTopicOf,
   MessageProperty,
   ResponseCode
 } from '../../../protocol/index.ts'
 import type { Store, TopicSettings } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
+import type { FairLimit, FairLimits } from '../../core/limits/index.ts'
 import { isLiteParent } from '../../metadata/topics/index.ts'
 import type { PropertyScan } from './propertyScan.ts'
 import type { SendRejection } from './rejection.ts'
@@ -39,11 +41,19 @@ export const LIGHT_OFF: SendRejection = {
 export class LightNames {
   readonly #store: Store
   readonly #config: LiveConfig
+  readonly #limit: FairLimit
   /** Parent of the last lite topic, and what the property of its lite topics begins with. */
   #parent = ''
   #parentPair: Buffer = DISPATCH_NAME
 
-  constructor(store: Store, config: LiveConfig) {
+  constructor(store: Store, config: LiveConfig, limits: FairLimits) {
+    this.#limit = limits.add({
+      name: 'light message queues',
+      ownedBy: 'topic',
+      usage: () => store.tables.light.queueUsage,
+      max: () => this.#countMax,
+      isOnlyForAccounts: true
+    })
     this.#store = store
     this.#config = config
   }
@@ -83,7 +93,7 @@ export class LightNames {
     const at = scan.length + DISPATCH_NAME.length
     const isWritten = scan.append(this.#parentPair) && scan.appendCopy(lite)
     if (!isWritten || scan.freeBytes < OFFSETS_BYTES + OFFSET_BYTES) return TOO_LONG
-    if (scan.length - 1 - at > NAME_BYTES_MAX || light.count >= this.#countMax)
+    if (scan.length - 1 - at > NAME_BYTES_MAX || 2 * light.count >= this.#countMax)
       return this.#rejection([bytes.toString('utf8', at, scan.length - 1)]) ?? at
     return at
   }
@@ -103,8 +113,10 @@ export class LightNames {
     for (const name of names)
       if (Buffer.byteLength(name) > NAME_BYTES_MAX || name.includes('\0'))
         return illegal(`a light queue's name has up to ${NAME_BYTES_MAX} bytes without 0: ${name}`)
-    if (light.count < this.#countMax) return null
-    if (names.every(name => light.find(name) !== undefined)) return null
+    // No owner is at its limit while half of it is free.
+    if (2 * light.count < this.#countMax) return null
+    const missing = names.find(name => light.find(name) === undefined)
+    if (missing === undefined || this.#limit.admits(liteTopicOf(missing)?.parent ?? '')) return null
     return {
       code: ResponseCode.LMQ_QUOTA_EXCEEDED,
       remark: '[LMQ_CONSUME_QUEUE_NUM_EXCEEDED]lmq consume queue num exceeded.'

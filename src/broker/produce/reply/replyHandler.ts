@@ -1,4 +1,5 @@
 import type { Sender } from '../../../access/index.ts'
+import { pause } from '../../../platform/index.ts'
 import {
   decodeProperties,
   hostText,
@@ -15,6 +16,7 @@ import {
 import { QuotaUsage, type TopicSettings } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
+import type { FairLimit, FairLimits } from '../../core/limits/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import type { ProduceContext } from '../context.ts'
 import { AT_ONCE, ILLEGAL, noTopic } from '../intake/index.ts'
@@ -32,6 +34,7 @@ type Needs = Pick<
   | 'producers'
   | 'topics'
   | 'stats'
+  | 'quotas'
   | 'address'
   | 'storeHost'
 >
@@ -45,19 +48,26 @@ const waitingMax = 4_096
 const waitingBytesMax = 64 * 1_048_576
 
 /** SEND_REPLY_MESSAGE (324) and its short form (325), as RocketMQ's `ReplyMessageProcessor`. */
-export function replyHandlers(path: SendPath): Handler<ProduceContext>[] {
+export function replyHandlers(path: SendPath, limits: FairLimits): Handler<ProduceContext>[] {
   const load = { replies: new QuotaUsage(), bytes: new QuotaUsage() }
+  const limitOf = (name: string, usage: QuotaUsage, max: number): FairLimit =>
+    limits.add({
+      name,
+      ownedBy: 'client',
+      usage: () => usage,
+      max: () => max,
+      isOnlyForAccounts: true
+    })
+  const replyLimit = limitOf('pending replies', load.replies, waitingMax)
+  const byteLimit = limitOf('pending replies (bytes)', load.bytes, waitingBytesMax)
   const codes = [RequestCode.SEND_REPLY_MESSAGE, RequestCode.SEND_REPLY_MESSAGE_V2]
   return codes.map(code => ({
     code,
     needsLeader: true,
     async handle(request, caller, broker) {
       const bytes = request.body?.length ?? 0
-      const { user } = clientOf(request, caller)
-      // As in `FairLimit`, no user may use more than remains free.
-      const used = (usage: QuotaUsage): number =>
-        usage.total + (broker.gate.isOn ? usage.of(user) : 0)
-      if (used(load.replies) >= waitingMax || used(load.bytes) + bytes > waitingBytesMax)
+      const { account: user } = caller
+      if (!replyLimit.admits(user) || !byteLimit.admits(user, bytes))
         return path.responses.rejected('busy', request.version)
       load.replies.add(user)
       if (bytes > 0) load.bytes.add(user, bytes)
@@ -107,6 +117,9 @@ class Reply {
     if (rejection !== null) return responses.rejection(rejection, header.version)
     if (header.batch || this.#body.length > this.#broker.config.values.maxMessageSize)
       return responses.illegal()
+    const usage = this.#broker.quotas.of(this.#caller.account)
+    const overRate = usage?.sendRejection() ?? null
+    if (overRate !== null) return responses.rejection(overRate, header.version)
     const queueId = intake.queueOf(topic as TopicSettings, header.queueId)
     const failure = await this.#push(queueId)
     const result =
@@ -118,6 +131,8 @@ class Reply {
           })
         : responses.error(ResponseCode.SYSTEM_ERROR, failure)
     if (this.#broker.config.values.storeReplyMessageEnable) await this.#store(queueId, result)
+    const delayMs = usage?.sent(1, this.#body.length + header.propertiesBytes) ?? 0
+    if (delayMs > 0) await pause(this.#broker.platform.clock, delayMs)
     return result
   }
 
@@ -167,7 +182,7 @@ class Reply {
    * logged.
    */
   async #store(queueId: number, pushResponse: RemotingCommand): Promise<void> {
-    const { term, stats, storeHost, logger, topics } = this.#broker
+    const { term, stats, storeHost, logger, topics, quotas } = this.#broker
     const { intake } = this.#path
     const header = this.#header
     const { propertiesSource: source, propertiesAt: at, propertiesBytes } = header
@@ -177,7 +192,7 @@ class Reply {
         ? noTopic(header.topic)
         : intake.scan(source, at, propertiesBytes, this.#body.length)
           ? (intake.senderRejection(settings, this.#sender) ??
-            intake.check(settings, queueId, false, AT_ONCE))
+            intake.check(settings, queueId, false, AT_ONCE, quotas.of(this.#caller.account)))
           : ILLEGAL
     if (rejection !== null) {
       const { topic } = header

@@ -17,6 +17,7 @@ import type {
   MessageInput,
   TopicSettings
 } from '../../../store/index.ts'
+import type { AccountUsage } from '../../core/quotas/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import type { SentTo } from '../../metadata/staticTopics/index.ts'
 import type { ProduceContext } from '../context.ts'
@@ -48,6 +49,8 @@ export type Append = (message: MessageInput, waiter: AppendWaiter) => AppendReje
 
 /** Sender and destination of a message that was checked. */
 export interface SendTarget extends Sender {
+  /** The account whose quotas apply; null if there is none. */
+  usage: AccountUsage | null
   /** Connection for the response. */
   connection: Connection
   /** Address of the client as a stored message's born host. */
@@ -84,7 +87,7 @@ export interface BatchSender extends SendOutcome {
  */
 export function putBatch(
   path: BatchSender,
-  broker: Pick<ProduceContext, 'config' | 'store'>,
+  broker: Pick<ProduceContext, 'config' | 'store' | 'quotas'>,
   header: SendHeader,
   body: Buffer,
   target: SendTarget
@@ -111,11 +114,15 @@ export function putBatch(
     { topic: topic.topicName, queueId, storedQueueId: queueId },
     messages.reduce((bytes, message) => bytes + storedBytes(message), 0)
   )
+  // Each message was checked as if it came alone.
+  const overQuota = target.usage && broker.quotas.sendRejection(target.usage, topic, waiter.bytes)
+  if (overQuota !== null) return path.responses.rejection(overQuota, header.version)
   waiter.waits = path.intake.properties.waits
   waiter.logical = target.logical
   path.arrived(waiter)
   const rejected = broker.store.appendBatch(messages, waiter)
   if (rejected === null) {
+    if (target.usage !== null) waiter.delayMs = target.usage.sent(messages.length, waiter.bytes)
     path.open.appended(header, body, waiter)
     return null
   }
@@ -156,7 +163,7 @@ function readBatch(
       intake.senderRejection(topic, target) ??
       liteTopicRejection(header, topic, properties) ??
       intake.typeRejection(topic) ??
-      intake.check(topic, queueId, false, IN_BATCH)
+      intake.check(topic, queueId, false, IN_BATCH, target.usage)
     if (rejection !== null) return rejection
     const lightAt = light.name(properties, topic)
     if (typeof lightAt !== 'number') return lightAt

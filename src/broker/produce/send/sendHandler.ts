@@ -28,7 +28,7 @@ import type { SendPath } from './sendPath.ts'
 
 type Needs = Pick<
   ProduceContext,
-  'platform' | 'config' | 'store' | 'term' | 'topics' | 'groups' | 'otherGroups'
+  'platform' | 'config' | 'store' | 'term' | 'topics' | 'groups' | 'otherGroups' | 'quotas'
 >
 
 const EMPTY = Buffer.alloc(0)
@@ -189,6 +189,7 @@ class GeneralSend {
     const { connection, hostBytes } = this.#caller
     const target: SendTarget = {
       ...clientOf(this.#request, this.#caller),
+      usage: this.#broker.quotas.of(this.#caller.account),
       connection,
       bornHost: hostBytes,
       topic,
@@ -201,7 +202,8 @@ class GeneralSend {
       ? putBatch(this.#path, this.#broker, header, body, target)
       : this.#path.put(header, body, target)
     if (rejected === 'notLeader') throw this.#broker.term.notLeader()
-    if (rejected !== 'lightOff') return rejected
+    if (rejected !== 'lightOff')
+      return rejected === null || this.#path.delays(header, target, rejected) ? null : rejected
     return this.#broker.store.featureLevel
       .require('lightQueues')
       .then(() => this.#finish(topic, queueId, atOnce))

@@ -6,14 +6,16 @@ import {
   offsetMessageId,
   type RemotingCommand,
   RequestCode,
+  ResponseCode,
   SendHeader,
   SignedValues,
   scanSendHeader,
   Version
 } from '../../../protocol/index.ts'
-import type { Connection } from '../../../remoting/index.ts'
+import type { Connection, RequestHead } from '../../../remoting/index.ts'
 import type { AppendFailure } from '../../../store/index.ts'
 import { SlaveCopies } from '../../cluster/slaves/index.ts'
+import { REJECTION_DELAY_MS } from '../../core/quotas/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { logicalQueueOf, offsetSentTo } from '../../metadata/staticTopics/index.ts'
 import type { ProduceContext } from '../context.ts'
@@ -29,7 +31,16 @@ import { SendWaiter } from './waiters.ts'
 
 type Needs = Pick<
   ProduceContext,
-  'platform' | 'logger' | 'config' | 'store' | 'topics' | 'limits' | 'stats' | 'gate' | 'storeHost'
+  | 'platform'
+  | 'logger'
+  | 'config'
+  | 'store'
+  | 'topics'
+  | 'limits'
+  | 'quotas'
+  | 'stats'
+  | 'gate'
+  | 'storeHost'
 >
 
 const PERCENT = 0x25
@@ -59,7 +70,7 @@ export class SendPath implements BatchSender {
     this.#broker = broker
     this.#signed = broker.gate.isOn ? new SignedValues() : null
     this.intake = new Intake(broker)
-    this.light = new LightNames(broker.store, broker.config)
+    this.light = new LightNames(broker.store, broker.config, broker.limits)
     this.#acceptsWrites = acceptsWrites
     const isSync =
       broker.config.settings.part === 'master' && broker.config.values.brokerRole === 'SYNC_MASTER'
@@ -106,7 +117,7 @@ export class SendPath implements BatchSender {
     if ((header.commandFlag & CommandFlag.response) !== 0) return false
     // Retry and dead-letter topics have checks of their own.
     if (header.topic.charCodeAt(0) === PERCENT) return false
-    const { topics, gate } = this.#broker
+    const { topics, gate, quotas } = this.#broker
     const topic = topics.find(header.topic)
     if (topic === undefined || topics.isBeingCreated(header.topic)) return false
     // Another group may lead the queue, and gets the whole request.
@@ -116,7 +127,10 @@ export class SendPath implements BatchSender {
     const { body } = frame
     if (signed !== null && !gate.admits(signed, header.code, body, connection, header.topic, null))
       return false
+    const account = signed === null ? '' : quotas.payerOf(signed, header.code, connection)
+    if (account === null) return false
     const target: SendTarget = {
+      usage: quotas.of(account),
       user: signed?.accessKey ?? '',
       origin: connection,
       code: header.code,
@@ -134,11 +148,19 @@ export class SendPath implements BatchSender {
     if (rejected === 'notLeader' || rejected === 'lightOff') return false
     if (rejected === null) return true
     this.#broker.stats.latencies?.add(header.code, rejected.code, 0)
-    connection.respond(
-      { opaque: header.opaque, flag: header.commandFlag, serializeType: header.serializeType },
-      rejected
-    )
+    if (!this.delays(header, target, rejected)) connection.respond(headOf(header), rejected)
     return true
+  }
+
+  /** Returns true if a quota has rejected the send, and the response is sent after a delay. */
+  delays(
+    header: SendHeader,
+    { usage, connection }: SendTarget,
+    rejected: RemotingCommand
+  ): boolean {
+    if (usage === null || rejected.code !== ResponseCode.FLOW_CONTROL) return false
+    const head = headOf(header)
+    return usage.defer(REJECTION_DELAY_MS, () => connection.respond(head, rejected))
   }
 
   /**
@@ -159,7 +181,7 @@ export class SendPath implements BatchSender {
     const rejection =
       intake.senderRejection(topic, target) ??
       liteTopicRejection(header, topic, properties) ??
-      intake.check(topic, queueId, isHalf(header, properties), rules)
+      intake.check(topic, queueId, isHalf(header, properties), rules, target.usage)
     if (rejection !== null) return this.responses.rejection(rejection, header.version)
     const lightAt = this.light.name(properties, topic)
     if (lightAt === LIGHT_OFF) return 'lightOff'
@@ -181,6 +203,7 @@ export class SendPath implements BatchSender {
     const rejected =
       append === null ? this.#broker.store.append(message, waiter) : append(message, waiter)
     if (rejected === null) {
+      if (target.usage !== null) waiter.delayMs = target.usage.sent(1, waiter.bytes)
       // Sends with their own `append` deduplicate their retries themselves.
       if (append === null) this.open.appended(header, body, waiter)
       return null
@@ -227,6 +250,10 @@ export class SendPath implements BatchSender {
   }
 
   #write(send: SendWaiter): void {
+    if (send.delayMs > 0) {
+      this.#delay(send)
+      return
+    }
     const { connection, logical } = send
     this.#responded(send, send.code)
     if (logical !== null) {
@@ -241,6 +268,11 @@ export class SendPath implements BatchSender {
     const { writer } = this.responses
     const reserved = connection.reserve(writer.bytesMax(send.messages))
     connection.commit(writer.write(reserved.buffer, reserved.offset, send))
+  }
+
+  #delay(send: SendWaiter): void {
+    this.#broker.platform.clock.after(send.delayMs, () => this.#copied(send))
+    send.delayMs = 0
   }
 
   #recallable(send: SendWaiter, recallHandle: string): RemotingCommand {
@@ -264,4 +296,8 @@ export class SendPath implements BatchSender {
     this.#responded(send, response.code)
     send.connection.respond(send, response)
   }
+}
+
+function headOf({ opaque, commandFlag, serializeType }: SendHeader): RequestHead {
+  return { opaque, flag: commandFlag, serializeType }
 }

@@ -35,6 +35,8 @@ export class SendWaiter implements AppendWaiter, SendResponse, RequestHead {
   open: OpenSend | null = null
   /** Monotonic time of arrival, ms; 0 if response times are not measured. */
   arrivedMs = 0
+  /** Delay of the response, which slows down a sender that exceeds its rate, ms. */
+  delayMs = 0
   readonly connection: Connection
   readonly opaque: number
   readonly flag: number

@@ -11,7 +11,7 @@ import {
   requiredText,
   response
 } from '../../../protocol/index.ts'
-import type { AppendRejection } from '../../../store/index.ts'
+import { type AppendRejection, QuotaUsage } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
 import type { Handler } from '../../core/handler.ts'
@@ -39,7 +39,18 @@ interface End {
  * `EndTransactionProcessor`. Clients send it one-way and never learn the result. Unlike in
  * RocketMQ, a transaction ends only once: a second request finds it closed.
  */
-export function endTransaction(endings: Endings): Handler<ProduceContext> {
+export function endTransaction(
+  endings: Endings,
+  { limits, config }: Pick<ProduceContext, 'limits' | 'config'>
+): Handler<ProduceContext> {
+  const running = new QuotaUsage()
+  const limit = limits.add({
+    name: 'endTransactionPoolQueueCapacity',
+    ownedBy: 'client',
+    usage: () => running,
+    max: () => config.values.endTransactionPoolQueueCapacity,
+    isOnlyForAccounts: true
+  })
   return {
     code: RequestCode.END_TRANSACTION,
     needsLeader: true,
@@ -60,9 +71,12 @@ export function endTransaction(endings: Endings): Handler<ProduceContext> {
       // wait.
       if (!end.commits && decision !== MessageSysFlag.transactionRollback)
         return caller.forwarded ? response(ResponseCode.SUCCESS) : null
-      if (endings.size >= broker.config.values.endTransactionPoolQueueCapacity)
+      if (!limit.admits(caller.account))
         return response(ResponseCode.SYSTEM_BUSY, 'too many transactions are being ended')
-      return endings.exclusively(end.physicalOffset, () => applyDecision(end, endings, broker))
+      running.add(caller.account)
+      return endings
+        .exclusively(end.physicalOffset, () => applyDecision(end, endings, broker))
+        .finally(() => running.remove(caller.account))
     }
   }
 }

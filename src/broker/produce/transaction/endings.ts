@@ -26,11 +26,6 @@ export class Endings {
     this.#broker = broker
   }
 
-  /** Counts the transactions that are being ended. */
-  get size(): number {
-    return this.#mutex.size
-  }
-
   isInProgress(physicalOffset: number): boolean {
     return this.#mutex.pending(physicalOffset) > 0
   }

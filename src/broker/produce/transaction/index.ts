@@ -15,7 +15,7 @@ export function transactions(broker: ProduceContext): Feature<ProduceContext> {
       broker.term.find(TransactionChecks)?.refill()
   })
   return {
-    handlers: () => [endTransaction(endings), resumeCheck],
+    handlers: () => [endTransaction(endings, broker), resumeCheck],
     lead: term => term.hold(new TransactionChecks(broker, term, endings)),
     pinned: pinnedHalves(broker),
     metrics: families => transactionMetrics(broker, families)

@@ -26,6 +26,7 @@ import type { Feature } from '../../core/feature.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
+import { storedBytes } from '../../core/stats/index.ts'
 import {
   forbidden,
   ILLEGAL,
@@ -57,6 +58,7 @@ type Needs = Pick<
   | 'term'
   | 'topics'
   | 'limits'
+  | 'quotas'
   | 'stats'
   | 'gate'
   | 'storeHost'
@@ -207,8 +209,7 @@ export class RecurringJobs implements Feature<ScheduleContext> {
       this.#intake.find(topic) ?? (await this.#intake.create(topic, requested, caller.address))
     const trial = 'remark' in found ? found : this.#tickOf(job, firstMs)
     if ('remark' in trial) return trial
-    // Admitted as if its parts arrived one by one: the last one must fit alongside the others.
-    const admits = (weight: number): boolean => this.#limit.admits(job.owner, 2 * weight - 1)
+    const admits = (weight: number): boolean => this.#limit.admitsAll(job.owner, weight)
     const epoch = store.tables.topicEpochs.startOf(topic)
     const nextMs = await this.#broker.term.get(Ticker).put({ ...job, epoch }, sender, admits)
     return (
@@ -254,7 +255,7 @@ export class RecurringJobs implements Feature<ScheduleContext> {
 
   /** Returns the message of a tick, or why its topic rejects it now. */
   #tickOf(job: JobDefinition, atMs: number): MessageInput | SendRejection {
-    const { topics, platform, storeHost, address } = this.#broker
+    const { topics, platform, storeHost, address, quotas } = this.#broker
     const intake = this.#intake
     const topic = topics.find(job.topic)
     if (topic === undefined) return noTopic(job.topic)
@@ -277,10 +278,12 @@ export class RecurringJobs implements Feature<ScheduleContext> {
     const queueId = topics.queueFor(topic, hasPriorities(topic) ? 0 : chosen)
     if (queueId === null || (topic.perm & TopicPerm.write) === 0) return forbidden(job.topic)
     const head = { flag: 0, sysFlag: 0, bornTimestamp: atMs, reconsumeTimes: 0 }
-    return (
+    const usage = quotas.of(job.owner)
+    const message =
       intake.rejection(topic, queueId, address) ??
-      intake.check(topic, queueId, false, SENT) ??
+      intake.check(topic, queueId, false, SENT, usage) ??
       intake.keptInput(topic, head, storeHost, body)
-    )
+    if (!('remark' in message)) usage?.sent(1, storedBytes(message))
+    return message
   }
 }

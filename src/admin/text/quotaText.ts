@@ -1,0 +1,18 @@
+import { type QuotaKind, quotaProblem, UNLIMITED } from '../../protocol/index.ts'
+
+const UNITS = ['', 'k', 'm', 'g', 't']
+
+/**
+ * Parses a limit such as `500`, `unlimited`, or for bytes `10M` and `1.5GiB`, in powers of 1024.
+ * Returns why it is invalid as a text.
+ */
+export function parseLimit(kind: QuotaKind, text: string): number | string {
+  if (/^(unlimited|-1)$/i.test(text)) return UNLIMITED
+  const isBytes = kind.includes('Bytes')
+  const form = isBytes ? /^(\d+(?:\.\d+)?) ?(?:([kmgt])i?)?b?$/i : /^(\d+)$/
+  const [, number, unit = ''] = form.exec(text) ?? []
+  if (number === undefined)
+    return `${kind} needs ${isBytes ? 'a size such as 10M' : 'a whole number'} or "unlimited", not "${text}"`
+  const limit = Math.round(Number(number) * 1_024 ** UNITS.indexOf(unit.toLowerCase()))
+  return quotaProblem(kind, limit) ?? limit
+}

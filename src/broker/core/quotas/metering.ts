@@ -1,0 +1,133 @@
+/** Applies quotas to the requests that need no code of their own for it. */
+import { brokerRules, needsOf } from '../../../access/index.ts'
+import {
+  FIND_MESSAGES,
+  JobRequestCode,
+  type RemotingCommand,
+  RequestCode,
+  response
+} from '../../../protocol/index.ts'
+import type { CoreContext } from '../context.ts'
+import type { Handler, HandlerResult } from '../handler.ts'
+import type { AccountUsage, QuotaRejection } from './accountUsage.ts'
+
+/** Requests whose response bodies count as read. Pulls and pops count theirs themselves. */
+const READING: ReadonlySet<number> = new Set([
+  RequestCode.PEEK_MESSAGE,
+  RequestCode.QUERY_MESSAGE,
+  RequestCode.VIEW_MESSAGE_BY_ID,
+  JobRequestCode.LIST_WAITING_MESSAGES,
+  FIND_MESSAGES
+])
+
+/** Requests that copy their content into the log, where it counts as stored. */
+const LOGGED: ReadonlySet<number> = new Set([
+  RequestCode.UPDATE_AND_CREATE_TOPIC,
+  RequestCode.UPDATE_AND_CREATE_TOPIC_LIST,
+  RequestCode.UPDATE_AND_CREATE_STATIC_TOPIC,
+  RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP,
+  RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST,
+  JobRequestCode.PUT_REPEATING_JOB
+])
+
+/** Requests that create nothing, or that claim their groups themselves. */
+const CLAIMING_NOTHING: ReadonlySet<number> = new Set([
+  RequestCode.HEART_BEAT,
+  RequestCode.UNREGISTER_CLIENT,
+  RequestCode.PULL_MESSAGE,
+  RequestCode.LITE_PULL_MESSAGE,
+  RequestCode.ACK_MESSAGE,
+  RequestCode.BATCH_ACK_MESSAGE,
+  RequestCode.CHANGE_MESSAGE_INVISIBLETIME
+])
+
+export function quotaResponse({ code, remark }: QuotaRejection): RemotingCommand {
+  return response(code, remark)
+}
+
+/** Resolves to null when the account may read, or to the response that rejects it. */
+export function untilReadable(usage: AccountUsage): Promise<RemotingCommand | null> {
+  return new Promise(resolve =>
+    usage.slowRead(rejection => resolve(rejection && quotaResponse(rejection)))
+  )
+}
+
+/**
+ * Returns the handler with the quotas of its request. The topics and groups that a request may
+ * create follow from its access rule, so that no request can be forgotten.
+ */
+export function metered(handler: Handler): Handler {
+  const { code } = handler
+  const actions = brokerRules.get(code)?.actions ?? []
+  const isOnly = (action: string): boolean => actions.length === 1 && actions[0] === action
+  const claims = {
+    topics: !CLAIMING_NOTHING.has(code) && (isOnly('Create') || isOnly('Pub')),
+    groups: !CLAIMING_NOTHING.has(code) && (isOnly('Create') || isOnly('Pub') || isSub(actions))
+  }
+  const reads = READING.has(code)
+  if (!claims.groups && !reads) return handler
+  return {
+    ...handler,
+    handle(request, caller, broker) {
+      const usage = broker.quotas.of(caller.account)
+      if (usage === null) return handler.handle(request, caller, broker)
+      const rejection =
+        (claims.groups ? claim(request, usage, claims.topics, broker) : null) ??
+        (LOGGED.has(code) ? store(request, usage, broker) : null)
+      if (rejection !== null) return quotaResponse(rejection)
+      const run = (): HandlerResult => handler.handle(request, caller, broker)
+      return reads ? read(usage, run) : run()
+    }
+  }
+}
+
+/** Returns whether a rule is that of a consumer, and not of one who only looks. */
+function isSub(actions: readonly string[]): boolean {
+  return actions.includes('Sub') && !actions.includes('Get')
+}
+
+function claim(
+  request: RemotingCommand,
+  usage: AccountUsage,
+  claimsTopics: boolean,
+  { quotas, config }: CoreContext
+): QuotaRejection | null {
+  if (quotas.storage === null) return null
+  for (const { resource } of needsIn(request, config.settings.clusterName)) {
+    const kind = resource.type === 'Group' ? 'groups' : claimsTopics ? 'topics' : null
+    const rejection = kind === null ? null : quotas.claim(usage, kind, resource.name)
+    if (rejection !== null) return rejection
+  }
+  return null
+}
+
+function needsIn(request: RemotingCommand, cluster: string): ReturnType<typeof needsOf> {
+  try {
+    return needsOf(request, brokerRules, cluster)
+  } catch {
+    // The handler rejects it with a better message.
+    return []
+  }
+}
+
+function store(
+  { body, extFields }: RemotingCommand,
+  usage: AccountUsage,
+  { quotas: { storage } }: CoreContext
+): QuotaRejection | null {
+  let bytes = body?.length ?? 0
+  for (const name in extFields) bytes += extFields[name]!.length
+  const rejection = storage?.rejection(usage, bytes, true) ?? null
+  if (rejection === null) storage?.add(usage, bytes)
+  return rejection
+}
+
+async function read(
+  usage: AccountUsage,
+  run: () => HandlerResult
+): Promise<RemotingCommand | null> {
+  const rejection = usage.readDebtMs > 0 ? await untilReadable(usage) : null
+  const result = rejection ?? (await run())
+  usage.read(result?.body?.length ?? 0)
+  return result
+}

@@ -1,0 +1,163 @@
+import type { Platform } from '../../../platform/index.ts'
+import {
+  ByteRange,
+  findProperty,
+  getPhysicalOffset,
+  getStoreTimestamp,
+  getTopicRange,
+  holdsWaitingMessages,
+  isGroupTopic,
+  MessageProperty,
+  SENT_BY,
+  SENT_FOR
+} from '../../../protocol/index.ts'
+import type { MessageInput, Store } from '../../../store/index.ts'
+import type { LiveConfig } from '../../config/index.ts'
+import type { LeaderTerm } from '../leaderTerm.ts'
+import type { AccountUsage, QuotaRejection } from './accountUsage.ts'
+import { DiskShare, SHARE_FACTOR } from './diskShare.ts'
+import { Ledger } from './ledger.ts'
+import { Owners, ownerOfTopic } from './owners.ts'
+
+export interface StorageHost {
+  readonly platform: Platform
+  readonly config: LiveConfig
+  readonly store: Store
+}
+
+const SENT_BY_NAME = Buffer.from(SENT_BY)
+const SENT_FOR_NAME = Buffer.from(SENT_FOR)
+const REAL_TOPIC = Buffer.from(MessageProperty.REAL_TOPIC)
+
+/** Consumers must go on when sends are rejected, so retries may exceed a quota by this factor. */
+const RETRY_QUOTA_FACTOR = 1.1
+const RETRY_SHARE_FACTOR = 4 * SHARE_FACTOR
+const REVIEW_MS = 1_000
+const MS_PER_HOUR = 3_600_000
+
+/** What accounts keep in the log, during one leader term. */
+export class AccountStorage {
+  readonly topics: Owners
+  readonly groups: Owners
+  readonly ledger: Ledger
+  readonly #disk: DiskShare
+  readonly #broker: StorageHost
+  readonly #usageOf: (account: string) => AccountUsage | null
+  readonly #range = new ByteRange()
+
+  constructor(
+    broker: StorageHost,
+    term: LeaderTerm,
+    usageOf: (account: string) => AccountUsage | null
+  ) {
+    const { store, config } = broker
+    const { clock } = broker.platform
+    this.#broker = broker
+    this.#usageOf = usageOf
+    this.topics = new Owners('topics', store, term, clock)
+    this.groups = new Owners('groups', store, term, clock)
+    this.ledger = new Ledger(store, term, clock)
+    this.#disk = new DiskShare({
+      store,
+      clock,
+      ledger: this.ledger,
+      readerOf: (topic, group) =>
+        group === null
+          ? (this.ownerOfTopic(topic) ?? null)
+          : (this.groups.of(group) ?? this.ownerOfTopic(topic) ?? ''),
+      quotaOf: account => usageOf(account)?.limits.storedBytes ?? Number.POSITIVE_INFINITY
+    })
+    term.onEnd(store.onAppend((message, bytes) => this.#appended(message, bytes)))
+    term.every(REVIEW_MS, () => {
+      this.topics.review()
+      this.groups.review()
+      this.ledger.review(config.values.fileReservedTime * MS_PER_HOUR)
+    })
+    // A search fails if its segment is deleted meanwhile. The last result stays in effect.
+    void term.periodic(REVIEW_MS, () => this.#disk.review().catch(() => {})).run()
+  }
+
+  /** Returns why the account may not store this many more bytes; null if it may. */
+  rejection(usage: AccountUsage, more: number, isRetry: boolean): QuotaRejection | null {
+    const bytes = this.ledger.of(usage.name) + more
+    if (bytes > usage.limits.storedBytes * (isRetry ? RETRY_QUOTA_FACTOR : 1)) {
+      // The next leader must reject it too.
+      this.ledger.save(usage.name)
+      return usage.reject('storedBytes')
+    }
+    if (
+      usage.isSuper ||
+      this.#disk.admits(usage, bytes, isRetry ? RETRY_SHARE_FACTOR : SHARE_FACTOR) ||
+      !this.#broker.config.values.protectUnconsumedMessages
+    )
+      return null
+    return usage.reject(
+      'disk',
+      'has used up its share of the disk: more would delete unconsumed messages of other accounts'
+    )
+  }
+
+  /** Counts bytes that the log has accepted for an account. */
+  add(usage: AccountUsage, bytes: number): void {
+    this.ledger.add(usage.name, bytes, usage.limits.storedBytes)
+    this.#disk.begins(usage.name)
+  }
+
+  ownerOfTopic(topic: string): string | undefined {
+    return ownerOfTopic(this, topic)
+  }
+
+  /**
+   * Counts a message. One that waits for its delivery counts twice, because its copy cannot be
+   * rejected any more. The copy then takes the place of the second half.
+   */
+  #appended(message: MessageInput, bytes: number): void {
+    const { topic, original } = message
+    const waits = holdsWaitingMessages(topic)
+    const hasWaited = original !== undefined && holdsWaitingMessages(this.#topicOf(original))
+    const usage = this.#usageOf(message.account || this.#payerOf(message, waits) || '')
+    if (usage === null) return
+    if (hasWaited && this.#isCounted(original))
+      this.ledger.refund(usage.name, getPhysicalOffset(original, 0), original.length)
+    this.add(usage, waits ? 2 * bytes : bytes)
+  }
+
+  #isCounted(stored: Uint8Array): boolean {
+    const { store, config } = this.#broker
+    const ageMs = store.dates.storeMs() - getStoreTimestamp(stored, 0)
+    return (
+      getPhysicalOffset(stored, 0) >= store.tables.trim.position &&
+      ageMs < config.values.fileReservedTime * MS_PER_HOUR
+    )
+  }
+
+  /**
+   * Returns the account that pays for a message that the broker stores by itself. Retries and dead
+   * letters are the consumer's doing, all other copies the sender's.
+   */
+  #payerOf({ topic, properties }: MessageInput, waits: boolean): string | undefined {
+    const realTopic = waits ? (this.#property(properties, REAL_TOPIC) ?? topic) : topic
+    const owner = this.ownerOfTopic(realTopic)
+    if (owner !== undefined && isGroupTopic(realTopic)) return owner
+    const sender = this.#property(properties, SENT_BY_NAME)
+    if (sender === undefined) return owner
+    // Only a proxy's word counts for who its client was.
+    const isProxy = this.#usageOf(sender)?.isSuper === true
+    return (isProxy ? this.#property(properties, SENT_FOR_NAME) : undefined) ?? sender
+  }
+
+  #topicOf(stored: Uint8Array): string {
+    getTopicRange(stored, 0, this.#range)
+    return this.#text(stored)
+  }
+
+  #property(properties: Uint8Array, name: Buffer): string | undefined {
+    const isThere = findProperty(properties, 0, properties.length, name, this.#range)
+    return isThere ? this.#text(properties) : undefined
+  }
+
+  #text({ buffer, byteOffset }: Uint8Array): string {
+    const { start, end } = this.#range
+    return Buffer.from(buffer, byteOffset + start, end - start).toString()
+  }
+}
