@@ -1,0 +1,80 @@
+/**
+ * Each kind of topic, with each operator's command, with a consumer in each state. The cells of one
+ * command share a cluster and run concurrently, each on its own topic.
+ */
+import t from 'tap'
+import { reasonOf } from '../../src/platform/index.ts'
+import { TOPIC_KINDS, type TopicKind } from '../../src/protocol/topicKinds.ts'
+import { sized } from '../helpers/needs.ts'
+import { Cell, KINDS, OLD, STATES } from './cell.ts'
+import { COMMANDS, type Command, type Outcome } from './commands.ts'
+import { KEYS } from './readers.ts'
+import { Cleanups, stageAt, startTestCluster } from './stage.ts'
+
+/** The usual suite runs one cell in this many. */
+const SAMPLE = sized(23, 1)
+/** Selects cells by kind, consumer and state, as in CELLS="lite gRPC". */
+const CHOSEN = new RegExp(process.env["CELLS"] ?? "")
+/** Each follows all other messages of its key, so nothing unexpected is still on its way. */
+const NEW = KEYS.map(key => `${key}-new`)
+const LAST = KEYS.map(key => `${key}-last`)
+
+const ROWS = (Object.keys(TOPIC_KINDS) as TopicKind[]).flatMap(kind =>
+  KINDS[kind].ways.flatMap(way => STATES.map(state => [kind, way, state] as const))
+)
+
+async function checkRejection(running: Promise<unknown>, { rejection }: Outcome): Promise<void> {
+  if (rejection === undefined) return void (await running)
+  const reason = await running.then(() => 'it succeeded', reasonOf)
+  if (!rejection.test(reason)) throw new Error(`expected ${rejection}, but ${reason}`)
+}
+
+async function checkDeliveries(cell: Cell, outcome: Outcome): Promise<void> {
+  await cell.proceed()
+  await cell.send(NEW)
+  await cell.receive([...outcome.delivered, ...NEW])
+  await cell.send(LAST)
+  await cell.receive(LAST)
+  const expected = [...outcome.delivered, ...NEW, ...LAST]
+  const found = [...cell.delivered]
+  const count = (values: string[], value: string) => values.filter(each => each === value).length
+  for (const value of outcome.fetched ?? [])
+    if (count(found, value) > count(expected, value)) found.splice(found.indexOf(value), 1)
+  const textOf = (values: string[]): string =>
+    String(cell.isOrdered ? values.sort((a, b) => a[0]!.localeCompare(b[0]!)) : values.sort())
+  if (textOf(found) !== textOf(expected)) throw new Error(`expected ${expected}, but got ${found}`)
+}
+
+/** Resolves to the faults of the command's cells. */
+async function faultsOf(command: Command, rows: typeof ROWS, cleanups: Cleanups) {
+  const cluster = await startTestCluster(cleanups, command.settings)
+  const stage = await stageAt(cleanups, cluster.address)
+  const cells = rows.map(row => new Cell(stage, ...row))
+  const faults = new Map<Cell, string>()
+  const step = (run: (cell: Cell) => Promise<void>) =>
+    Promise.all(
+      cells
+        .filter(cell => !faults.has(cell))
+        .map(cell => run(cell).catch(error => faults.set(cell, `${cell.name}: ${reasonOf(error)}`)))
+    )
+  const outcomeOf = (cell: Cell): Outcome => command.outcomes[cell.kind](cell)
+  try {
+    await step(cell => cell.prepare(command.first ?? OLD))
+    const run = await command.begin({ cleanups, cluster, cells })
+    await step(cell => checkRejection(run(cell), outcomeOf(cell)))
+    await step(cell => checkDeliveries(cell, outcomeOf(cell)))
+  } finally {
+    await Promise.all(cells.map(cell => cell.close()))
+  }
+  return [...faults.values()].sort()
+}
+
+t.jobs = 12
+for (const [column, [name, command]] of Object.entries(COMMANDS).entries())
+  t.test(`${name}: each cell delivers what it states`, async t => {
+    const cleanups = new Cleanups()
+    t.teardown(() => cleanups.run())
+    const rows = ROWS.filter((_, row) => (column * ROWS.length + row) % SAMPLE === 0).filter(row => CHOSEN.test(row.join(" ")))
+    for (const fault of await faultsOf(command, rows, cleanups)) t.fail(fault)
+    t.pass(`${rows.length} cells`)
+  })
