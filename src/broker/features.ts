@@ -68,11 +68,11 @@ export function createFeatures(
   const pops = new PopService(broker)
   const { polls, gateways } = pops
   const concurrent = new ConcurrentMode(broker, polls)
-  const keyed = new KeyedMode(broker, polls, concurrent.takeRetries)
+  const keyed = new KeyedMode(broker, polls, concurrent)
   const lite = new LiteService(broker, polls)
   // The first mode that claims a request handles it.
   const modes = new DeliveryModes(
-    [lite.mode, keyed, new OrderedMode(broker, polls, concurrent.takeRetries), concurrent],
+    [lite.mode, keyed, new OrderedMode(broker, polls, concurrent.checkPullRetries), concurrent],
     new PullMode(broker)
   )
   const all: Feature<AdminContext>[] = [

@@ -1,6 +1,6 @@
 /** One cell of the table: a topic of its own, with one consumer in one state. */
 import type { Admin, Client, JobOptions } from '../../src/client/index.ts'
-import type { TopicKind } from '../../src/protocol/index.ts'
+import type { TopicKind } from '../../src/protocol/topicKinds.ts'
 import { TIMEOUT_MS } from '../broker/helpers.ts'
 import { clientReader, GrpcReader, KEYS, type Reader } from './readers.ts'
 
@@ -27,8 +27,8 @@ export interface Kind {
   readonly attributes?: string
   readonly prefix?: string
   readonly ways: readonly Way[]
-  /** Returns the options of a message with this key and value. */
-  options(key: string, value: string): JobOptions
+  /** Returns the options of a message with this key. */
+  options(key: string, writeQueues: number): JobOptions
 }
 
 const inQueueOf = (key: string): JobOptions => ({
@@ -49,13 +49,13 @@ export const KINDS: Readonly<Record<TopicKind, Kind>> = {
   priority: {
     attributes: '+message.type=PRIORITY',
     ways: ['client', 'gRPC'],
-    options: key => ({ priority: key === KEYS[0] ? 0 : 1 })
+    options: (key, writeQueues) => ({ priority: key === KEYS[0] ? 0 : writeQueues - 1 })
   },
   byKey: { attributes: '+order.by=KEY', ways: ['orderly client', 'gRPC FIFO'], options: inQueueOf },
   compacted: {
     attributes: '+cleanup.policy=COMPACTION',
     ways: ['client', 'gRPC'],
-    options: key => inQueueOf(key)
+    options: inQueueOf
   }
 }
 
@@ -82,6 +82,7 @@ export class Cell {
   readonly ids = new Map<string, string>()
   /** Whether a cancellation came after the consumer had fetched the message. */
   isTooLate = false
+  #writeQueues = 0
   #reader: Reader | null = null
   #release = (): void => {}
   #onDelivery = (): void => {}
@@ -109,16 +110,18 @@ export class Cell {
     return this.stage.mqadmin(...argv)
   }
 
-  /** Creates the topic, or changes its number of queues. */
-  async put(queues: number): Promise<void> {
+  async create(): Promise<void> {
     const { attributes } = KINDS[this.kind]
-    const count = String(queues)
+    await this.setQueues(2, 2, ...(attributes === undefined ? [] : ['-a', attributes]))
+  }
+
+  async setQueues(read: number, write: number, ...more: string[]): Promise<void> {
     const argv =
       this.kind === 'static'
-        ? ['updateStaticTopic', '-b', FIRST_GROUP, '-qn', count]
-        : ['updateTopic', '-c', CLUSTER, '-r', count, '-w', count]
-    const more = attributes === undefined ? [] : ['-a', attributes]
+        ? ['updateStaticTopic', '-b', FIRST_GROUP, '-qn', `${write}`]
+        : ['updateTopic', '-c', CLUSTER, '-r', `${read}`, '-w', `${write}`]
     await this.tool(...argv, ...more, '-t', this.topic)
+    this.#writeQueues = write
   }
 
   async putGroup(admin: Admin = this.stage.admin): Promise<void> {
@@ -127,9 +130,9 @@ export class Cell {
     for (const leader of await admin.leaders(CLUSTER)) await admin.topics.putGroup(leader, settings)
   }
 
-  async send(values: readonly string[], more: JobOptions = {}): Promise<void> {
+  async send(values: readonly string[]): Promise<void> {
     for (const value of values) {
-      const options = { keys: value, ...KINDS[this.kind].options(value[0]!, value), ...more }
+      const options = { keys: value, ...KINDS[this.kind].options(value[0]!, this.#writeQueues) }
       const { messageId } = await this.stage.mq.send(this.topic, value, options)
       this.ids.set(value, messageId)
     }
@@ -137,7 +140,7 @@ export class Cell {
 
   /** Lets the consumer handle `first`, brings it into its state, and sends the backlog. */
   async prepare(first: readonly string[]): Promise<void> {
-    await Promise.all([this.put(2), this.putGroup()])
+    await Promise.all([this.create(), this.putGroup()])
     await this.start()
     await this.send(first)
     await this.receive(first)
@@ -155,8 +158,10 @@ export class Cell {
   async start(stage: Stage = this.stage): Promise<void> {
     const { topic, group, isOrdered } = this
     const subscription = { topic, group, isOrdered, isLite: this.kind === 'lite' }
+    const brokers = async () =>
+      (await stage.admin.route(topic)).brokers.map(each => each.brokerName)
     this.#reader = this.way.startsWith('gRPC')
-      ? await new GrpcReader(stage.proxyPort, subscription, this.#handle).start()
+      ? await new GrpcReader(stage.proxyPort, subscription, this.#handle, brokers).start()
       : await clientReader(stage.mq, subscription, this.#handle)
   }
 
@@ -164,17 +169,20 @@ export class Cell {
   async proceed(): Promise<void> {
     this.#release()
     if (this.#reader === null) await this.start()
-    else this.#reader.resume()
+    else await this.#reader.resume()
   }
 
   /** Resolves when all values were delivered. Rejects with the missing ones after a timeout. */
   receive(values: readonly string[]): Promise<void> {
     const missing = (): string[] => values.filter(value => !this.delivered.includes(value))
     return new Promise((resolve, reject) => {
-      const timer = setTimeout(() => {
-        const problem = this.#reader instanceof GrpcReader ? this.#reader.problem : ''
-        reject(new Error(`not delivered: ${missing()}; delivered: ${this.delivered} ${problem}`))
-      }, Number(process.env['WAIT'] ?? TIMEOUT_MS))
+      const timer = setTimeout(
+        () => {
+          const problem = this.#reader instanceof GrpcReader ? this.#reader.problem : ''
+          reject(new Error(`not delivered: ${missing()}; delivered: ${this.delivered} ${problem}`))
+        },
+        Number(process.env['WAIT'] ?? TIMEOUT_MS)
+      )
       this.#onDelivery = () => {
         if (missing().length > 0) return
         clearTimeout(timer)

@@ -1,5 +1,5 @@
 /** The operator's commands, and what each one does to each kind of topic. */
-import type { TopicKind } from '../../src/protocol/index.ts'
+import type { TopicKind } from '../../src/protocol/topicKinds.ts'
 import type { TestCluster } from '../../src/testing/index.ts'
 import { eventually } from '../broker/helpers.ts'
 import { BACKLOG, type Cell, CLUSTER, DEAD, HELD, OLD } from './cell.ts'
@@ -11,13 +11,15 @@ export interface Outcome {
   readonly delivered: readonly string[]
   /** Values that may arrive once more, because the consumer may have fetched them already. */
   readonly fetched?: readonly string[]
+  /** Values that are exempt from the order of their key. */
+  readonly unordered?: readonly string[]
   /** The reason with which the command fails. */
   readonly rejection?: RegExp
 }
 
 export interface Scene {
   readonly cleanups: Cleanups
-  readonly cluster: TestCluster
+  readonly cluster: Pick<TestCluster, 'address' | 'advance'>
   readonly cells: readonly Cell[]
 }
 
@@ -40,18 +42,31 @@ const prefetched = (cell: Cell): string[] =>
 
 const unchanged = (cell: Cell): Outcome => ({ delivered: cell.backlog })
 const rejected = (rejection: RegExp) => (cell: Cell) => ({ ...unchanged(cell), rejection })
+const keysMove = (cell: Cell): Outcome => ({ ...unchanged(cell), unordered: cell.backlog })
 const everything = (cell: Cell): Outcome => ({
   delivered: [...OLD, ...held(cell), ...cell.backlog]
 })
 const nothing = (): Outcome => ({ delivered: [] })
 const gone = (cell: Cell): Outcome => ({ delivered: [], fetched: prefetched(cell) })
-const copied = (cell: Cell): Outcome => everything(cell)
-const resent = (cell: Cell): Outcome => ({ delivered: [DEAD, ...cell.backlog] })
+/** The clock has also passed the invisible time of a message that is being handled. */
+const expired = (cell: Cell): Outcome => ({
+  delivered: [],
+  fetched: [...prefetched(cell), ...held(cell)]
+})
+const resent = (cell: Cell): Outcome => ({ delivered: [DEAD, ...cell.backlog], unordered: [DEAD] })
 const CORRECTED = 'a-corrected'
-const corrected = (cell: Cell): Outcome => ({ delivered: [CORRECTED, ...cell.backlog] })
-/** The message is cancelled in time, unless the consumer has fetched it. */
-const cancelled = (cell: Cell): Outcome =>
-  cell.isTooLate ? unchanged(cell) : { delivered: cell.backlog.slice(0, 1) }
+const corrected = (cell: Cell): Outcome => ({
+  delivered: [CORRECTED, ...cell.backlog],
+  unordered: [CORRECTED]
+})
+const TOO_LATE = /tooLate[\s\S]*not all messages were cancelled in time/
+/** In these kinds, only delayed messages can be cancelled. */
+const tooLate = rejected(TOO_LATE)
+/** The message is cancelled in time, unless the consumer has fetched or consumed it. */
+function cancelled(cell: Cell): Outcome {
+  if (cell.state === 'idle') return tooLate(cell)
+  return cell.isTooLate ? unchanged(cell) : { delivered: cell.backlog.slice(0, 1) }
+}
 
 async function reset(cell: Cell, ...argv: string[]): Promise<void> {
   const { topic, group, stage } = cell
@@ -99,7 +114,7 @@ export const COMMANDS = {
   'delete and create': {
     begin: forEach(async cell => {
       await cell.tool('deleteTopic', '-c', CLUSTER, '-t', cell.topic)
-      await cell.put(2)
+      await cell.create()
     }),
     outcomes: {
       ordinary: gone,
@@ -112,11 +127,11 @@ export const COMMANDS = {
     }
   },
   'more queues': {
-    begin: forEach(cell => cell.put(3)),
+    begin: forEach(cell => cell.setQueues(3, 3)),
     outcomes: {
-      ordinary: unchanged,
-      internal: unchanged,
-      static: unchanged,
+      ordinary: keysMove,
+      internal: keysMove,
+      static: keysMove,
       lite: unchanged,
       priority: unchanged,
       byKey: unchanged,
@@ -124,10 +139,11 @@ export const COMMANDS = {
     }
   },
   'fewer queues': {
-    begin: forEach(cell => cell.put(1)),
+    // The other kinds must drain their read queues first.
+    begin: forEach(cell => cell.setQueues(['lite', 'byKey'].includes(cell.kind) ? 1 : 2, 1)),
     outcomes: {
-      ordinary: unchanged,
-      internal: unchanged,
+      ordinary: keysMove,
+      internal: keysMove,
       static: rejected(/queues/),
       lite: unchanged,
       priority: unchanged,
@@ -142,7 +158,7 @@ export const COMMANDS = {
       return cell => cell.tool('remappingStaticTopic', '-t', cell.topic, '-b', 'second')
     },
     outcomes: {
-      ordinary: rejected(/static topic/),
+      ordinary: cell => ({ ...keysMove(cell), rejection: /static topic/ }),
       internal: rejected(/static topic/),
       static: unchanged,
       lite: rejected(/static topic/),
@@ -157,7 +173,7 @@ export const COMMANDS = {
       return async cell => {
         const source = cell.stage
         cell.stage = target
-        await Promise.all([cell.put(2), cell.putGroup()])
+        await Promise.all([cell.create(), cell.putGroup()])
         cell.stage = source
         await cell.tool('copyMessages', '-t', cell.topic, '-d', target.address)
         await cell.close()
@@ -166,13 +182,13 @@ export const COMMANDS = {
       }
     },
     outcomes: {
-      ordinary: copied,
-      internal: copied,
-      static: copied,
-      lite: copied,
-      priority: copied,
-      byKey: copied,
-      compacted: copied
+      ordinary: everything,
+      internal: everything,
+      static: everything,
+      lite: everything,
+      priority: everything,
+      byKey: everything,
+      compacted: everything
     }
   },
   resend: {
@@ -212,24 +228,27 @@ export const COMMANDS = {
     begin: forEach(async cell => {
       const id = cell.ids.get(cell.state === 'idle' ? OLD[1]! : BACKLOG[1]!)!
       await cell.tool('cancelMessage', '-t', cell.topic, '-i', id).catch((error: Error) => {
-        const mayBeLate = cell.state === 'idle' || (cell.state !== 'stopped' && pulls(cell))
-        if (!mayBeLate || !error.message.includes('not all messages were cancelled')) throw error
+        const mayHaveIt = prefetched(cell).length > 0 && cell.kind !== 'compacted'
+        if (!mayHaveIt || !TOO_LATE.test(error.message)) throw error
         cell.isTooLate = true
       })
-      if (cell.state === 'idle' && !cell.isTooLate) throw new Error('consumed, but "in time"')
     }),
     outcomes: {
       ordinary: cancelled,
       internal: cancelled,
       static: cancelled,
-      lite: cancelled,
+      lite: tooLate,
       priority: cancelled,
-      byKey: cancelled,
-      compacted: cancelled
+      byKey: tooLate,
+      compacted: tooLate
     }
   },
   trim: {
-    settings: { fileReservedTime: '1', mappedFileSizeCommitLog: '1048576', maxMessageSize: '262144' },
+    settings: {
+      fileReservedTime: '1',
+      mappedFileSizeCommitLog: '1048576',
+      maxMessageSize: '262144'
+    },
     async begin({ cluster, cells }) {
       const { admin, mq } = cells[0]!.stage
       await admin.createTopic(CLUSTER, 'Filler', { queues: 1 })
@@ -243,13 +262,13 @@ export const COMMANDS = {
       return async () => {}
     },
     outcomes: {
-      ordinary: gone,
-      internal: gone,
-      static: gone,
-      lite: gone,
-      priority: gone,
-      byKey: gone,
-      compacted: unchanged
+      ordinary: expired,
+      internal: expired,
+      static: expired,
+      lite: expired,
+      priority: expired,
+      byKey: expired,
+      compacted: cell => ({ ...unchanged(cell), fetched: held(cell) })
     }
   }
 } satisfies Record<string, Command>

@@ -19,7 +19,7 @@ export interface Subscription {
 /** A consumer that handles one message at a time. */
 export interface Reader {
   pause(): Promise<void>
-  resume(): void
+  resume(): Promise<void>
   /** Resolves when the brokers know what was consumed. */
   commit(): Promise<void>
   close(): Promise<void>
@@ -41,7 +41,7 @@ export async function clientReader(
   })
   return {
     pause: async () => consumer.pause(),
-    resume: () => consumer.resume(),
+    resume: async () => consumer.resume(),
     commit: () => consumer.commit(),
     close: () => consumer.close()
   }
@@ -58,11 +58,18 @@ export class GrpcReader implements Reader {
   readonly #subscription: Subscription
   readonly #handle: Handle
   readonly #names: { group: { name: string }; topic: { name: string } }
-  #running: Promise<void> | null = null
+  readonly #brokers: () => Promise<string[]>
+  readonly #loops = new Map<string, Promise<void>>()
   #isPaused = false
   #poll = new AbortController()
 
-  constructor(port: number, subscription: Subscription, handle: Handle) {
+  constructor(
+    port: number,
+    subscription: Subscription,
+    handle: Handle,
+    brokers: () => Promise<string[]>
+  ) {
+    this.#brokers = brokers
     this.#client = new RpcClient(port, subscription.group)
     this.#subscription = subscription
     this.#handle = handle
@@ -77,21 +84,24 @@ export class GrpcReader implements Reader {
       requestTimeout: seconds(30),
       subscription: { group, subscriptions: [{ topic, expression: { type: 1, expression: '*' } }] }
     })
-    await this.#subscribe()
-    this.resume()
+    await this.resume()
     return this
   }
 
   async pause(): Promise<void> {
     this.#isPaused = true
     this.#poll.abort()
-    await this.#running
-    this.#running = null
+    await Promise.all(this.#loops.values())
+    this.#loops.clear()
+    this.#poll = new AbortController()
   }
 
-  resume(): void {
+  /** Also looks for new broker groups and renews its lite topics, as clients do periodically. */
+  async resume(): Promise<void> {
     this.#isPaused = false
-    this.#running ??= this.#run()
+    await this.#subscribe()
+    for (const name of await this.#brokers())
+      if (!this.#loops.has(name)) this.#loops.set(name, this.#run(name))
   }
 
   async commit(): Promise<void> {}
@@ -101,46 +111,34 @@ export class GrpcReader implements Reader {
     this.#client.close()
   }
 
-  /** Real clients repeat this periodically. */
   async #subscribe(): Promise<void> {
     if (!this.#subscription.isLite) return
     const request = { ...this.#names, action: 0, liteTopicSet: [...KEYS] }
     await this.#client.call('SyncLiteSubscription', request)
   }
 
-  async #run(): Promise<void> {
+  async #run(broker: string): Promise<void> {
     while (!this.#isPaused)
-      await this.#round().catch(async (error: Error) => {
+      await this.#round(broker).catch(async (error: Error) => {
         if (this.#isPaused) return
         this.problem = error.message
         await new Promise(resolve => setTimeout(resolve, AFTER_ERROR_MS))
       })
   }
 
-  async #round(): Promise<void> {
+  async #round(name: string): Promise<void> {
     const { group, topic } = this.#names
-    const endpoints = { scheme: 1, addresses: [{ host: '127.0.0.1', port: 1 }] }
-    const route = await this.#client.call('QueryRoute', { topic, endpoints })
-    check(route.status)
-    for (const name of new Set(route.messageQueues.map(({ broker }) => broker!.name)))
-      while (!this.#isPaused) {
-        this.#poll = new AbortController()
-        const request = {
-          group,
-          messageQueue: { topic, broker: { name } },
-          batchSize: 1,
-          invisibleDuration: seconds(600),
-          longPollingTimeout: seconds(5)
-        }
-        const parts = await this.#client.receive(request, { gone: this.#poll.signal })
-        const message = parts.find(part => part.message !== undefined)?.message
-        if (message !== undefined) await this.#consume(message)
-        else {
-          check(parts[0]?.status)
-          break
-        }
-      }
-    await this.#subscribe()
+    const request = {
+      group,
+      messageQueue: { topic, broker: { name } },
+      batchSize: 1,
+      invisibleDuration: seconds(600),
+      longPollingTimeout: seconds(5)
+    }
+    const parts = await this.#client.receive(request, { gone: this.#poll.signal })
+    const message = parts.find(part => part.message !== undefined)?.message
+    if (message === undefined) check(parts[0]?.status)
+    else await this.#consume(message)
   }
 
   async #consume({ body, systemProperties }: NonNullable<Part['message']>): Promise<void> {

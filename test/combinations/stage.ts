@@ -1,13 +1,16 @@
 /** The clusters on which the cells run. */
 import type { Test } from 'tap'
 import { runMqadmin } from '../../src/admin/index.ts'
-import { commandIo } from '../../src/launch/environment.ts'
 import { Admin, connect } from '../../src/client/index.ts'
+import { commandIo } from '../../src/launch/environment.ts'
 import { silentLogger } from '../../src/platform/index.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
 import { newDirectory, TIMEOUT_MS } from '../broker/helpers.ts'
+import { startCluster as startMembers } from '../client/cluster.ts'
 import { startProxy } from '../proxy/rpcClient.ts'
-import type { Stage } from './cell.ts'
+import { CLUSTER, FIRST_GROUP, type Stage } from './cell.ts'
+
+const SETTINGS = { recallMessageEnable: 'true' }
 
 /** Runs cleanups in reverse order, so that clients close before their servers. */
 export class Cleanups {
@@ -26,9 +29,26 @@ export async function startTestCluster(
   cleanups: Cleanups,
   settings: Record<string, string> = {}
 ): Promise<TestCluster> {
-  const cluster = await startCluster({ settings: { autoCreateTopicEnable: 'false', ...settings } })
+  const cluster = await startCluster({ settings: { ...SETTINGS, ...settings } })
   cleanups.teardown(() => cluster.close())
   return cluster
+}
+
+/** Starts a group of three members. `failOver` kills its leader, and waits for the next one. */
+export async function startGroup(cleanups: Cleanups) {
+  const settings = { ...SETTINGS, brokerClusterName: CLUSTER, brokerName: FIRST_GROUP }
+  const group = await startMembers(cleanups as unknown as Test, 3, settings)
+  await group.settled()
+  return {
+    address: group.nameServer,
+    advance(): never {
+      throw new Error('the clocks of a group do not move')
+    },
+    async failOver(): Promise<void> {
+      await group.kill(group.leader())
+      await group.settled()
+    }
+  }
 }
 
 /** Starts the clients and the proxy of a cluster. */

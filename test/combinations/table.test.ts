@@ -2,19 +2,21 @@
  * Each kind of topic, with each operator's command, with a consumer in each state. The cells of one
  * command share a cluster and run concurrently, each on its own topic.
  */
-import t from 'tap'
+import t, { type Test } from 'tap'
 import { reasonOf } from '../../src/platform/index.ts'
 import { TOPIC_KINDS, type TopicKind } from '../../src/protocol/topicKinds.ts'
-import { sized } from '../helpers/needs.ts'
+import { sized, thorough } from '../helpers/needs.ts'
 import { Cell, KINDS, OLD, STATES } from './cell.ts'
 import { COMMANDS, type Command, type Outcome } from './commands.ts'
 import { KEYS } from './readers.ts'
-import { Cleanups, stageAt, startTestCluster } from './stage.ts'
+import { Cleanups, stageAt, startGroup, startTestCluster } from './stage.ts'
 
 /** The usual suite runs one cell in this many. */
 const SAMPLE = sized(23, 1)
 /** Selects cells by kind, consumer and state, as in CELLS="lite gRPC". */
-const CHOSEN = new RegExp(process.env["CELLS"] ?? "")
+const CHOSEN = process.env['CELLS']
+/** One cell in this many is repeated with a failover after its command. */
+const FAILOVER_SAMPLE = 7
 /** Each follows all other messages of its key, so nothing unexpected is still on its way. */
 const NEW = KEYS.map(key => `${key}-new`)
 const LAST = KEYS.map(key => `${key}-last`)
@@ -42,12 +44,22 @@ async function checkDeliveries(cell: Cell, outcome: Outcome): Promise<void> {
     if (count(found, value) > count(expected, value)) found.splice(found.indexOf(value), 1)
   const textOf = (values: string[]): string =>
     String(cell.isOrdered ? values.sort((a, b) => a[0]!.localeCompare(b[0]!)) : values.sort())
-  if (textOf(found) !== textOf(expected)) throw new Error(`expected ${expected}, but got ${found}`)
+  const inOrder = (values: string[]): string =>
+    textOf(values.filter(value => outcome.unordered?.includes(value) !== true))
+  const isSame = `${found.toSorted()}` === `${expected.toSorted()}`
+  if (!isSame || inOrder(found) !== inOrder(expected))
+    throw new Error(`expected ${expected}, but got ${cell.delivered}`)
 }
 
 /** Resolves to the faults of the command's cells. */
-async function faultsOf(command: Command, rows: typeof ROWS, cleanups: Cleanups) {
-  const cluster = await startTestCluster(cleanups, command.settings)
+async function faultsOf(
+  command: Command,
+  rows: typeof ROWS,
+  cleanups: Cleanups,
+  failsOver = false
+) {
+  const group = failsOver ? await startGroup(cleanups) : null
+  const cluster = group ?? (await startTestCluster(cleanups, command.settings))
   const stage = await stageAt(cleanups, cluster.address)
   const cells = rows.map(row => new Cell(stage, ...row))
   const faults = new Map<Cell, string>()
@@ -62,6 +74,7 @@ async function faultsOf(command: Command, rows: typeof ROWS, cleanups: Cleanups)
     await step(cell => cell.prepare(command.first ?? OLD))
     const run = await command.begin({ cleanups, cluster, cells })
     await step(cell => checkRejection(run(cell), outcomeOf(cell)))
+    await group?.failOver()
     await step(cell => checkDeliveries(cell, outcomeOf(cell)))
   } finally {
     await Promise.all(cells.map(cell => cell.close()))
@@ -69,12 +82,27 @@ async function faultsOf(command: Command, rows: typeof ROWS, cleanups: Cleanups)
   return [...faults.values()].sort()
 }
 
-t.jobs = 12
-for (const [column, [name, command]] of Object.entries(COMMANDS).entries())
-  t.test(`${name}: each cell delivers what it states`, async t => {
-    const cleanups = new Cleanups()
-    t.teardown(() => cleanups.run())
-    const rows = ROWS.filter((_, row) => (column * ROWS.length + row) % SAMPLE === 0).filter(row => CHOSEN.test(row.join(" ")))
-    for (const fault of await faultsOf(command, rows, cleanups)) t.fail(fault)
-    t.pass(`${rows.length} cells`)
-  })
+/** Returns one in `every` rows. Each column gets different ones. */
+function sampleOf(column: number, every: number): typeof ROWS {
+  const isChosen = CHOSEN === undefined ? null : new RegExp(CHOSEN)
+  return ROWS.filter((row, at) => isChosen?.test(row.join(' ')) ?? (at + 3 * column) % every === 0)
+}
+
+async function check(t: Test, command: Command, rows: typeof ROWS, failsOver = false) {
+  const cleanups = new Cleanups()
+  t.teardown(() => cleanups.run())
+  for (const fault of await faultsOf(command, rows, cleanups, failsOver)) t.fail(fault)
+  t.pass(`${rows.length} cells`)
+}
+
+t.jobs = 4
+const columns = Object.entries<Command>(COMMANDS)
+for (const [column, [name, command]] of columns.entries())
+  t.test(`${name}: each cell delivers what it states`, t =>
+    check(t, command, sampleOf(column, SAMPLE))
+  )
+for (const [column, [name, command]] of columns.entries())
+  if (!['copy', 'trim'].includes(name))
+    t.test(`after a failover, ${name} still has its effect`, thorough, t =>
+      check(t, command, sampleOf(column, FAILOVER_SAMPLE), true)
+    )

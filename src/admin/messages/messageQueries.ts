@@ -126,14 +126,20 @@ export const queryMsgByKey: Command = {
     value('b', 'beginTimestamp', 'stored at this time or later, ms since 1970'),
     value('e', 'endTimestamp', 'stored at this time or earlier, ms since 1970'),
     value('m', 'maxNum', 'maximum number of messages (default 64)'),
+    value('p', 'keyType', 'K: -k is a key (default); T: -k is a tag'),
     ROUTE
   ],
   async run(context) {
     const { args, admin } = context
+    const type = args.get('p')?.trim() ?? 'K'
+    if (type !== 'K' && type !== 'T')
+      throw new CommandError(`-p is ${type}: use K for a key, or T for a tag`)
+    const keyType = type === 'T' ? 'tag' : 'key'
     const reasons: string[] = []
     const messages = await admin.messages.byKey({
       topic: args.required('t'),
       key: args.required('k'),
+      keyType,
       route: args.get('c') ?? undefined,
       maxMessages: args.integer('m', 64),
       beginMs: args.integer('b', 0),
@@ -142,7 +148,7 @@ export const queryMsgByKey: Command = {
     })
     if (messages.length === 0 && reasons.length === 0) {
       throw new CommandError(
-        `no message of ${args.required('t')} has the key ${args.required('k')}`
+        `no message of ${args.required('t')} has the ${keyType} ${args.required('k')}`
       )
     }
     const line = '%-50s %4s %40s%n'

@@ -1,5 +1,5 @@
 import { type Admin, isRejection } from '../../client/index.ts'
-import { ResponseCode, retryTopic } from '../../protocol/index.ts'
+import { poppedTopicOf, popRetryTopics, ResponseCode, retryTopic } from '../../protocol/index.ts'
 import { type Command, CommandError, required, value } from '../cli/command.ts'
 
 export const resendDeadLetters: Command = {
@@ -23,7 +23,7 @@ export const resendDeadLetters: Command = {
       })) {
         if (isSingle && !requestedIds.delete(message.offsetMessageId)) continue
         const { messageId: uniqueId, bornTimestamp: bornMs, storeTimestamp: storeMs } = message
-        const deadLetter = { uniqueId, bornMs, storeMs }
+        const deadLetter = { topic: message.topic, uniqueId, bornMs, storeMs }
         // Brokers store a single offset, so resent dead letters that follow an unresolved one still
         // count as unresolved.
         if (!isSingle && (await resentMsOf(context.admin, group, deadLetter)) > 0) {
@@ -47,15 +47,27 @@ export const resendDeadLetters: Command = {
 
 /**
  * Returns when a dead letter was resent, in ms since 1970, or 0 if it was not. Searches the group's
- * retry topic for the copy, so it does not matter which tool resent it.
+ * retry topics for the copy, so it does not matter which tool resent it.
  */
 export async function resentMsOf(
   admin: Admin,
   group: string,
-  deadLetter: { readonly uniqueId: string; readonly bornMs: number; readonly storeMs: number }
+  deadLetter: {
+    readonly topic: string
+    readonly uniqueId: string
+    readonly bornMs: number
+    readonly storeMs: number
+  }
 ): Promise<number> {
-  try {
-    const copies = await admin.messages.byUniqueKey(retryTopic(group), deadLetter.uniqueId)
+  const topics = [
+    retryTopic(group),
+    ...popRetryTopics(poppedTopicOf(deadLetter.topic, group), group)
+  ]
+  for (const topic of topics) {
+    const copies = await admin.messages.byUniqueKey(topic, deadLetter.uniqueId).catch(error => {
+      if (isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) return []
+      throw error
+    })
     // A Java producer that sends the same message object twice produces two messages with the same
     // id.
     const resent = copies.find(
@@ -64,9 +76,7 @@ export async function resentMsOf(
         bornTimestamp === deadLetter.bornMs &&
         storeTimestamp > deadLetter.storeMs
     )
-    return resent?.storeTimestamp ?? 0
-  } catch (error) {
-    if (isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) return 0
-    throw error
+    if (resent !== undefined) return resent.storeTimestamp
   }
+  return 0
 }

@@ -28,6 +28,8 @@ export interface KeyQuery {
   readonly topic: string
   /** One of the message's keys; must match exactly. */
   readonly key: string
+  /** What `key` is. Default `key`. A search by tag reads the newest messages of the time range. */
+  readonly keyType?: 'key' | 'tag'
   /**
    * Topic or cluster whose brokers are queried. Defaults to the topic. Light message queues need it
    * because they have no route.
@@ -141,7 +143,9 @@ export class MessageAdmin {
   async byKey(query: KeyQuery): Promise<ReceivedMessage[]> {
     const found = await this.#query(query, false)
     // The index holds hashes only, so compare the keys themselves.
-    return found.filter(message => message.keys.includes(query.key))
+    return found.filter(message =>
+      query.keyType === 'tag' ? message.tag === query.key : message.keys.includes(query.key)
+    )
   }
 
   /**
@@ -269,7 +273,8 @@ export class MessageAdmin {
           maxNum: query.maxMessages ?? 64,
           beginTimestamp: query.beginMs ?? 0,
           endTimestamp: query.endMs ?? Number.MAX_SAFE_INTEGER,
-          _UNIQUE_KEY_QUERY: unique
+          _UNIQUE_KEY_QUERY: unique,
+          indexType: query.keyType === 'tag' ? 'T' : null
         },
         { timeoutMs: QUERY_TIMEOUT_MS }
       )

@@ -113,7 +113,7 @@ interface Resend {
 }
 
 /**
- * Redelivers a message to one group: in its key's order if the broker can do so, otherwise through
+ * Redelivers a message to one group: in its order if the group pops in order, otherwise through
  * the retry topic. `body` replaces the original body. Rejects with a ClientError, `REFUSED` if the
  * group would not receive it.
  */
@@ -122,23 +122,28 @@ export async function resend(
   sender: Sender,
   { group, message, body, broker }: Resend
 ): Promise<void> {
-  const { queue, messageId, properties } = message
-  const isOriginal = body === null && !properties.has(BODY_CORRECTED)
+  const { queue, properties } = message
+  const copy = resentCopy(group, message, body)
   const fields = {
     topic: poppedTopicOf(message.topic, group),
     group,
-    messageId,
-    originId: isOriginal ? properties.get(MessageProperty.ORIGIN_MESSAGE_ID) : undefined
+    properties: copy.propertiesText,
+    flag: copy.flag,
+    sysFlag: copy.sysFlag,
+    bornTimestamp: copy.bornTimestamp,
+    originId: properties.get(MessageProperty.ORIGIN_MESSAGE_ID)
   }
   const isResent = await withFailoverRetries(instance, queue.topic, RETRY_WITHIN_MS, async () => {
     const address = broker ?? (await instance.leader(queue.topic, queue.brokerName))
-    const response = await instance.caller.request(address, JobRequestCode.RESEND_MESSAGE, fields)
+    const response = await instance.caller.request(address, JobRequestCode.RESEND_MESSAGE, fields, {
+      body: copy.body
+    })
     return response.extFields?.['resent'] === 'true'
   }).catch((error: unknown) => {
     if (UNKNOWN_REQUEST.some(code => isRejection(error, code))) return false
     throw error
   })
-  if (!isResent) await sender.send(resentCopy(group, message, body), roundRobin(0))
+  if (!isResent) await sender.send(copy, roundRobin(0))
 }
 
 /** Returns a copy for the group's retry topic, without the failure properties. */

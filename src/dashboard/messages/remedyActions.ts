@@ -89,7 +89,7 @@ async function resendEffect(named: Named, { source, translate }: Scope): Promise
   const { groupState, topic, uniqueId } = await actionable(source, named, 'resend')
   return [
     translate(
-      '{0} receives the message {1} of {2} again, with a fresh retry count, outside the order of its queue or key. Other groups do not.',
+      '{0} receives the message {1} of {2} again, with a fresh retry count, after later messages of its queue or key. Other groups do not.',
       named.group,
       uniqueId,
       topic

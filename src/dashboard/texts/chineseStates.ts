@@ -83,8 +83,8 @@ export const CHINESE_STATES = {
   'The message {1} of {2} becomes a dead letter of {0}, which continues without it.':
     '主题 {2} 的消息 {1} 将成为消费组 {0} 的死信，该消费组继续消费后续消息。',
   'A consumer may still be working on it.': '消费者可能仍在处理该消息。',
-  '{0} receives the message {1} of {2} again, with a fresh retry count, outside the order of its queue or key. Other groups do not.':
-    '将向消费组 {0} 重新投递主题 {2} 的消息 {1}，重新计算重试次数，且不保证其在队列或消息组中的顺序；其他消费组不受影响。',
+  '{0} receives the message {1} of {2} again, with a fresh retry count, after later messages of its queue or key. Other groups do not.':
+    '将向消费组 {0} 重新投递主题 {2} 的消息 {1}，重新计算重试次数，且排在其队列或消息组中较新的消息之后；其他消费组不受影响。',
   'The pending retry is dropped.': '正在等待的重试将被丢弃。',
   'Only text of up to 1 MiB can be corrected here.': '此处只能修改不超过 1 MiB 的文本消息体。',
   'Careful: the old body is JSON, and the new one is not.': '注意：原消息体是 JSON，新消息体不是。',

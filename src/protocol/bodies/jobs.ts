@@ -35,8 +35,9 @@ export const JobRequestCode = {
    */
   GET_READ_OFFSETS: 710_057,
   /**
-   * Fields: `topic`, `group`, `messageId`, and optionally `originId`, the offset message id of the
-   * original. Unless `resent` is true in the response, the client sends a copy to the retry topic.
+   * Fields: `topic`, `group`, the copy's `properties`, `flag`, `sysFlag` and `bornTimestamp`, and
+   * optionally `originId`, the offset message id of the original. Body: that of the copy. Unless
+   * `resent` is true in the response, the client sends the copy to the retry topic.
    */
   RESEND_MESSAGE: 710_059
 } as const

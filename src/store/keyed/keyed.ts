@@ -235,8 +235,11 @@ export function failureBytes(failure: Failure): number {
 }
 
 /** Returns the position of a key's first unacknowledged message, or a lower bound for it. */
-export function firstOpen({ next, out }: KeyState): number {
-  return out === undefined || out.isVoid === true ? next : out.messages[0]!.position
+export function firstOpen({ next, waiting, out }: KeyState): number {
+  if (out === undefined || out.isVoid === true) return next
+  // A resent message is newer than the waiting ones, and precedes them.
+  const { position } = out.messages[0]!
+  return waiting > 0 ? Math.min(position, next) : position
 }
 
 /** Returns the number of a key's unacknowledged messages before the cursor. */

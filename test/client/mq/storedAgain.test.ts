@@ -1,6 +1,10 @@
 import t from 'tap'
+import { resentMsOf } from '../../../src/admin/index.ts'
 import { Admin, connect, DeadLetter, RetryLater } from '../../../src/client/index.ts'
-import { decodeStoredMessages, RequestCode } from '../../../src/protocol/index.ts'
+import { ClientInstance, resolveOptions } from '../../../src/client/parts.ts'
+import { acknowledge, type PoppedMessage, pop } from '../../../src/client/read/pop.ts'
+import { tagSubscription } from '../../../src/client/read/subscription.ts'
+import { RequestCode } from '../../../src/protocol/index.ts'
 import { startCluster } from '../../../src/testing/index.ts'
 import { eventually } from '../../broker/helpers.ts'
 import { mqadmin } from '../../launch/programs.ts'
@@ -95,42 +99,99 @@ t.test('messages that are stored again', async t => {
     t.equal(calls, 4)
   })
 
-  t.test('a group that pops by queue receives a resent dead letter', async t => {
-    await create('Fifo')
-    await mq.send('Fifo', 'letter')
-    const pop = async (): Promise<string[]> => {
-      const fields = {
-        consumerGroup: 'fifo',
-        topic: 'Fifo',
-        queueId: -1,
-        maxMsgNums: 8,
-        order: true
-      }
-      const times = { invisibleTime: HOUR_MS, pollTime: 0, bornTime: 0, initMode: 0 }
-      const popped = await admin
-        .ask(broker, RequestCode.POP_MESSAGE, { ...fields, ...times })
-        .catch(() => null)
-      return popped?.body ? decodeStoredMessages(popped.body).map(({ body }) => String(body)) : []
-    }
-    await admin.topics.putGroup(broker, { groupName: 'fifo' })
-    const first = await pop()
-    await deadLetterFirst('Fifo', 'fifo')
-    await (await letterOf('fifo')).sendAgain()
-    t.strictSame(await eventually(() => pop().then(found => found.length > 0 && found)), first)
+  t.test('a corrected dead letter takes its turn too, and counts as resent', async t => {
+    await create('Mended', BY_KEY)
+    const calls = new Collector<unknown>()
+    const busy = new Collector<'released'>()
+    await mq.consume('Mended', { group: 'mended', orderly: true, consumeFrom }, async value => {
+      if (value === 'a1') throw new DeadLetter('wrong')
+      calls.add(value)
+      if (value === 'a2') await busy.reach(1)
+    })
+    for (const value of ['a1', 'a2', 'a3']) await mq.send('Mended', value, { shardingKey: 'a' })
+    await calls.reach(1)
+    const { message } = await letterOf('mended')
+    const { messageId: uniqueId, bornTimestamp: bornMs, storeTimestamp: storeMs } = message
+    cluster.advance(10)
+    await tool('resendMessage', '-t', 'Mended', '-g', 'mended', '-i', uniqueId, '-p', '"mended"')
+    t.ok(await resentMsOf(admin, 'mended', { topic: 'Mended', uniqueId, bornMs, storeMs }))
+    await mq.send('Mended', 'b1', { shardingKey: 'b' })
+    await calls.reach(2)
+    busy.add('released')
+    t.strictSame(await calls.reach(4), ['a2', 'b1', 'mended', 'a3'])
   })
 
-  t.test('a dead letter keeps its lite topic, or is rejected if nobody would read it', async t => {
+  t.test('a resent dead letter takes its turn in a queue that is popped in order', async t => {
+    await create('Fifo', {}, 2)
+    const send = (value: string) => mq.send('Fifo', value, { selectQueue: all => all[1]! })
+    const names = { consumerGroup: 'fifo', topic: 'Fifo' }
+    const instance = new ClientInstance(resolveOptions({ nameServers: cluster.address }), {
+      producerGroups: [],
+      consumer: null
+    })
+    t.teardown(() => instance.close())
+    const next = async () => {
+      const subscription = tagSubscription('Fifo', '*', 0)
+      const call = { subscription, maxMessages: 1, invisibleMs: HOUR_MS, waitMs: 0, attemptId: '' }
+      const group = { group: 'fifo', popFrom: 'first', orderly: true } as const
+      return (await pop(instance, group, { topic: 'Fifo', brokerName: 'test' }, call))[0]
+    }
+    const done = (message: PoppedMessage | undefined) =>
+      acknowledge(instance, names.consumerGroup, { topic: names.topic, handle: message!.handle })
+    for (const value of ['letter', 'running', 'waiting']) await send(value)
+    const letter = await next()
+    const fields = { group: 'fifo', offset: letter!.commitLogOffset, delayLevel: -1 }
+    await admin.ask(broker, RequestCode.CONSUMER_SEND_MSG_BACK, fields)
+    await done(letter)
+    const running = await next()
+    await (await letterOf('fifo')).sendAgain()
+    t.equal(await next(), undefined, 'it waits for the message in flight')
+    await done(running)
+    const resent = await next()
+    t.equal(String(resent?.body), '"letter"')
+    t.equal(await next(), undefined, 'the queue waits for it')
+    await done(resent)
+    t.equal(String((await next())?.body), '"waiting"')
+  })
+
+  t.test('a resent dead letter reaches only the subscriber of its lite topic', async t => {
     await create('Chats', LITE)
-    await bindLite('screens', 'Chats')
+    await Promise.all([bindLite('screens', 'Chats'), bindLite('archive', 'Chats')])
     await mq.send('Chats', 'hello', { liteTopic: 'chat-1' })
     await deadLetterFirst('Chats', 'screens')
-    const letter = await letterOf('screens')
-    await t.rejects(letter.sendAgain(), /reads only lite topics/)
-    const got = new Collector<string | null>()
-    const options = { group: 'screens', liteTopics: ['chat-1'] }
-    await mq.consume('Chats', options, (_, { liteTopic }) => got.add(liteTopic))
-    await letter.sendAgain()
-    t.strictSame(await got.reach(2), ['chat-1', 'chat-1'])
+    await (await letterOf('screens')).sendAgain()
+    await mq.send('Chats', 'bye', { liteTopic: 'chat-1' })
+    const subscribe = async (group: string, liteTopic: string) => {
+      const got = new Collector<string>()
+      await mq.consume('Chats', { group, liteTopics: [liteTopic] }, (value, delivery) =>
+        got.add(`${delivery.message.topic} ${delivery.liteTopic} ${value}`)
+      )
+      return got
+    }
+    const other = await subscribe('screens', 'chat-2')
+    const [hello, bye] = ['Chats chat-1 hello', 'Chats chat-1 bye']
+    t.strictSame(await (await subscribe('screens', 'chat-1')).reach(3), [hello, hello, bye])
+    t.strictSame(await (await subscribe('archive', 'chat-1')).reach(2), [hello, bye])
+    t.strictSame(other.items, [])
+  })
+
+  t.test('a dead letter of a deleted topic is rejected if nobody would read it', async t => {
+    await create('Gone')
+    await mq.send('Gone', 'letter')
+    await deadLetterFirst('Gone', 'gone')
+    const letter = await letterOf('gone')
+    await tool('deleteTopic', '-c', 'TestCluster', '-t', 'Gone')
+    await t.rejects(letter.sendAgain(), /topic Gone no longer exists/)
+  })
+
+  t.test('queryMsgByKey finds messages by tag', async t => {
+    await create('Tagged')
+    const { messageId } = await mq.send('Tagged', 1, { tag: 'paid' })
+    const query = (...more: string[]) =>
+      tool('queryMsgByKey', '-t', 'Tagged', '-k', 'paid', ...more)
+    t.match((await query('--keyType', 'T')).text, messageId)
+    t.match((await query()).text, 'has the key paid')
+    t.match((await query('-p', 'X')).text, 'use K for a key, or T for a tag')
   })
 
   t.test("the group's lower retry limit is reported, and so is the dead letter", async t => {

@@ -5,6 +5,7 @@ import {
   encodeProperties,
   holdsWaitingMessages,
   MessageProperty,
+  poppedTopicOf,
   SystemTopic
 } from '../../../protocol/index.ts'
 import { isCancelled } from '../../../store/index.ts'
@@ -30,7 +31,11 @@ export async function stateOf(copy: Copy, group: string, broker: Needs): Promise
   const location = { group, topic: copy.topic, queueId: copy.queueId, offset: copy.queueOffset }
   if (copy.topic === dlqTopic(group))
     return { state: isPassed(location, broker) ? 'SETTLED' : 'DEAD' }
-  const found = await broker.modes.forGroup(copy.topic, group).stateOf(copy, location)
+  const own = await broker.modes.forGroup(copy.topic, group).stateOf(copy, location)
+  const mode = broker.modes.forGroup(copy.origin, group)
+  const hasMoved = own.state === 'PASSED' && poppedTopicOf(copy.topic, group) !== copy.topic
+  const at = { ...location, topic: copy.origin }
+  const found = (hasMoved ? await mode.stateOfResent?.(copy, at) : null) ?? own
   if (!UNLESS_LEFT_OUT.includes(found.state)) return found
   const unit = await broker.store.lookups.unit(copy.topic, copy.queueId, copy.queueOffset)
   // The index still contains the messages of a topic that was deleted and recreated.

@@ -103,7 +103,7 @@ export function checkOffset(
   const { topic, queueId } = queue
   const minOffset = store.queues.minOffset(topic, queueId)
   if (offset >= minOffset && offset < end) return null
-  if (offset < minOffset) {
+  if (offset < minOffset || modes.all.some(mode => mode.isVirtual?.(queueId))) {
     const handle = decodePopHandle(extraInfo)
     if (modes.forHandle(queue, handle).outlivesLog(queue, offset, handle)) return null
   }

@@ -25,10 +25,12 @@ export interface GroupProgress {
   /** Handles a message whose retries are exhausted. `store` writes it to the dead letter queue. */
   deadLetter(letter: DeadLetter, store: () => Promise<RemotingCommand>): Promise<RemotingCommand>
   /**
-   * Redelivers a message to the group. Resolves to a rejection, to true if it is done, or to false
-   * if the client must send a copy to the retry topic, as it does for modes without this method.
+   * Redelivers a message to the group in its order. Resolves to a rejection, or to null. For modes
+   * without this method, the client sends a copy to the retry topic.
    */
-  resend?(resend: Resend): Promise<RemotingCommand | boolean>
+  resend?(resend: Resend): Promise<RemotingCommand | null>
+  /** Returns the state of a message that has left its retry queue for its key or lite topic. */
+  stateOfResent?(message: Tracked, at: QueuePosition): Promise<MessageState | null>
   /**
    * Resets the group's position, even while it runs. Resolves to a rejection, or to null. Leader
    * only.
@@ -74,6 +76,8 @@ export interface DeliveryMode extends GroupProgress {
   owns(queue: PopQueueRef, isOrdered: boolean): boolean
   /** Returns whether a message can still be acknowledged after retention has removed it. */
   outlivesLog(queue: PopQueueRef, offset: number, handle: PopHandle): boolean
+  /** Returns whether the mode delivers under a queue id that no queue of the topic has. */
+  isVirtual?(queueId: number): boolean
   /** Returns those of the offsets that may be in flight. */
   inFlight(ack: PopAck): readonly number[]
   /** Acknowledges, and ignores what is no longer in flight. Resolves to a rejection, or to null. */
@@ -126,8 +130,12 @@ export interface DeadLetter {
 export interface Resend {
   readonly topic: string
   readonly group: string
-  /** Resolves to the message in its own topic; null if it is gone or must not be used. */
-  original(): Promise<StoredMessage | null>
+  readonly properties: ReadonlyMap<string, string>
+  /**
+   * Stores the copy in the group's POP retry topic, in the queue with the number of the original's.
+   * With `liteTopic`, it is also appended to that lite topic. Rejects unless it is stored.
+   */
+  store(liteTopic?: string): Promise<void>
 }
 
 export interface Reset {

@@ -10,19 +10,47 @@ type Needs = Pick<ConsumeContext, 'store' | 'config' | 'gate'>
 /** Delivers from a retry topic, unordered. Returns or resolves to null if it has no messages. */
 export type TakeRetries = (pop: PopRequest) => Promise<RemotingCommand | null> | null
 
+/** What the ordered modes need from the unordered one. */
+export interface UnorderedRetries {
+  readonly takeRetries: TakeRetries
+  /** Starts moving the group's pull retries to its POP retry topics, if no member pulls them. */
+  readonly checkPullRetries: (group: string) => void
+}
+
 /** Returns a retry topic with undelivered messages; undefined if none has any. */
 export function remainingRetryTopic(
   broker: Needs,
   topic: string,
   group: string
 ): TopicSettings | undefined {
-  const { tables, queues } = broker.store
+  const { store } = broker
   const left = queuesOf(broker, retryTopicsOfPop(topic, group, broker), group).find(
-    ({ topic, queueId }) =>
-      queues.maxOffset(topic, queueId) >
-      Math.max(tables.consumerOffset(group, topic, queueId), queues.minOffset(topic, queueId))
+    queue => nextOffsetOf(store, queue) !== null
   )
-  return left && tables.topics.get(left.topic)
+  return left && store.tables.topics.get(left.topic)
+}
+
+/** Returns the offset of the group's next message in a retry queue; null if there is none. */
+export function nextOffsetOf(
+  { tables, queues }: Needs['store'],
+  { group, topic, queueId }: PopQueueRef
+): number | null {
+  const consumed = tables.consumerOffset(group, topic, queueId)
+  const next = queues.resolve(topic, queueId, Math.max(consumed, queues.minOffset(topic, queueId)))
+  return next < queues.maxOffset(topic, queueId) ? next : null
+}
+
+/**
+ * Returns the retry queues with the number of a queue. For ordered pops they count as part of that
+ * queue: only one of them has a batch in flight, and the retry queues go first.
+ */
+export function retryQueuesOf(
+  broker: Needs,
+  { group, topic, queueId }: PopQueueRef
+): PopQueueRef[] {
+  return retryTopicsOfPop(topic, group, broker)
+    .filter(retry => queueId < (broker.store.tables.topics.get(retry)?.readQueueNums ?? 0))
+    .map(retry => ({ group, topic: retry, queueId }))
 }
 
 /** Returns all read queues of the topics. */

@@ -6,6 +6,7 @@ import {
   encodeProperties,
   type Failure,
   FIRST_POSITION,
+  getQueueOffset,
   isGroupTopic,
   keptProperties,
   MessageProperty,
@@ -97,16 +98,27 @@ function retried(
 export function underOwnTopic(
   stored: Buffer,
   topic: string,
-  handle: Omit<PopHandle, 'offset'>
+  handle: Omit<PopHandle, 'offset'>,
+  offset: number = getQueueOffset(stored, 0)
 ): Buffer {
   const message = decodeStoredMessage(stored)
   const properties = new Map(message.properties)
-  const popCk = encodePopHandle({ ...handle, offset: message.queueOffset })
+  const popCk = encodePopHandle({ ...handle, offset })
   let encoded = encodeProperties(properties.set(MessageProperty.POP_CK, popCk))
   // If the handle does not fit, the message can be read but not acknowledged.
   if (encoded.length > PROPERTIES_BYTES_MAX) encoded = encodeProperties(message.properties)
+  return rewritten({ ...message, topic, queueId: handle.queueId, queueOffset: offset }, encoded)
+}
+
+/** Returns a stored message under another topic. */
+export function underTopic(stored: Buffer, topic: string): Buffer {
+  const message = decodeStoredMessage(stored)
+  return rewritten({ ...message, topic }, encodeProperties(message.properties))
+}
+
+function rewritten(message: StoredMessage, properties: Buffer): Buffer {
   const fields = {
-    topicBytes: Buffer.from(topic),
+    topicBytes: Buffer.from(message.topic),
     queueId: message.queueId,
     flag: message.flag,
     queueOffset: message.queueOffset,
@@ -118,7 +130,7 @@ export function underOwnTopic(
     reconsumeTimes: message.reconsumeTimes,
     preparedTransactionOffset: message.preparedTransactionOffset,
     body: message.body,
-    properties: encoded
+    properties
   }
   const bytes = Buffer.allocUnsafe(storedMessageSize(fields))
   writeStoredMessage(bytes, 0, fields)

@@ -176,7 +176,7 @@ export class KeyRegistry {
     this.#addOut(key, { position: this.#shift(key), queueId, offset, deliveries: 0 })
   }
 
-  /** Makes a message that was done outstanding again, ahead of its key's waiting ones. */
+  /** Makes a message of a retry topic outstanding, ahead of its key's waiting ones. */
   reopen(name: string, message: MessageRef): void {
     const key = this.#obtain(name)
     this.#addOut(key, { ...message, deliveries: 0 })

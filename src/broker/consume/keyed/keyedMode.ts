@@ -1,8 +1,9 @@
+import { reasonOf } from '../../../platform/index.ts'
 import {
   decodePopHandle,
   isOrderedByKey,
-  ordersKeylessByQueue,
   POP_ORDER_REVIVE_QUEUE,
+  poppedTopicOf,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
@@ -33,16 +34,21 @@ import type {
 import type { PopPolls } from '../delivery/polls.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { storeOffsets, wallMsOf } from '../delivery/queueProgress.ts'
-import { remainingRetryTopic, type TakeRetries } from '../delivery/remainingRetries.ts'
+import {
+  remainingRetryTopic,
+  type TakeRetries,
+  type UnorderedRetries
+} from '../delivery/remainingRetries.ts'
 import { changedResponse, notInFlightResponse } from '../delivery/responses.ts'
 import { keyHandlers } from './admin.ts'
 import { blockerOf, CHANGEOVER_POLL_MS } from './changeover.ts'
 import { Dispatchers } from './dispatchers.ts'
 import { policyOf } from './host.ts'
-import { messageState } from './messageState.ts'
-import { acknowledge, endPause, hold, pause, redeliver, renew } from './operations.ts'
+import { messageState, resentState } from './messageState.ts'
+import { acknowledge, endPause, hold, pause, renew } from './operations.ts'
 import { keyLag, keyMetrics, keyProgress } from './progress.ts'
-import { keyOf } from './topicLog.ts'
+import { KeyedRetries } from './retries.ts'
+import { RETRY_QUEUE_ID, retryRef } from './topicLog.ts'
 
 /**
  * Maximum number of keys with open messages across all groups. A new leader loads a group's keys in
@@ -55,15 +61,19 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
   readonly #broker: ConsumeContext
   readonly #polls: PopPolls
   readonly #takeRetries: TakeRetries
+  readonly #checkPullRetries: (group: string) => void
+  readonly #retries: KeyedRetries
   readonly #limit: FairLimit
   readonly needsRetryQueues = false
   /** A key's next message may be in a queue that was closed. */
   readonly readsClosedQueues = true
 
-  constructor(broker: ConsumeContext, polls: PopPolls, takeRetries: TakeRetries) {
+  constructor(broker: ConsumeContext, polls: PopPolls, unordered: UnorderedRetries) {
     this.#broker = broker
     this.#polls = polls
-    this.#takeRetries = takeRetries
+    this.#takeRetries = unordered.takeRetries
+    this.#checkPullRetries = unordered.checkPullRetries
+    this.#retries = new KeyedRetries(broker)
     this.#limit = broker.limits.add({
       name: 'keys with open messages',
       ownedBy: 'group',
@@ -122,20 +132,35 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
     return checkPop(pop, this.#broker)
   }
 
-  /** First delivers the messages of the group's retry topic. */
+  /** Until the group consumes by key, it first receives the retries of its unordered pops. */
   async take(pop: PopRequest): Promise<RemotingCommand | null> {
     if (!pop.order && pop.gateway !== undefined)
       return response(ResponseCode.INVALID_PARAMETER, `${pop.topic} orders by key: pop it in order`)
-    return (await this.#takeRetries(pop)) ?? (await this.#dispatchers.pop(pop))
+    const retried = this.#startTransfer(pop) ? null : await this.#takeRetries(pop)
+    return retried ?? (await this.#dispatchers.pop(pop))
+  }
+
+  /** Starts moving the group's retries to their keys. Returns false if it has no keys yet. */
+  #startTransfer({ topic, group }: Pick<PopRequest, 'topic' | 'group'>): boolean {
+    if (!this.serves(topic, group)) return false
+    this.#checkPullRetries(group)
+    if (remainingRetryTopic(this.#broker, topic, group) === undefined) return true
+    this.#retries.transfer(topic, group).catch((error: unknown) => {
+      // The next pop tries again.
+      const fields = { topic, group, reason: reasonOf(error) }
+      this.#broker.logger.debug('Failed to move a retry to its key', fields)
+    })
+    return true
   }
 
   notify(notification: PopRequest): RemotingCommand | null {
     const { topic, group } = notification
     const { store, term } = this.#broker
     return this.#polls.notify(notification, () => {
+      if (this.#startTransfer(notification))
+        return term.find(Dispatchers)?.readyMs(topic, group) ?? 0
       if (remainingRetryTopic(this.#broker, topic, group) !== undefined) return 0
-      if (!this.serves(topic, group)) return store.raft.timeMs() + CHANGEOVER_POLL_MS
-      return term.find(Dispatchers)?.readyMs(topic, group) ?? 0
+      return store.raft.timeMs() + CHANGEOVER_POLL_MS
     })
   }
 
@@ -150,6 +175,10 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
   /** The key still waits for the acknowledgement. */
   outlivesLog(): boolean {
     return true
+  }
+
+  isVirtual(queueId: number): boolean {
+    return queueId === RETRY_QUEUE_ID
   }
 
   /** Only a dispatcher round can determine which are in flight. */
@@ -194,7 +223,11 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
    * returns false. A receipt handle of an earlier delivery has neither effect.
    */
   async #blocksKey({ group, message, handle, failure }: DeadLetter): Promise<boolean> {
-    const { topic, queueId, queueOffset: offset } = message
+    const topic = poppedTopicOf(message.topic, group)
+    const { queueId, offset } =
+      topic === message.topic
+        ? { queueId: message.queueId, offset: message.queueOffset }
+        : retryRef(message.physicalOffset)
     const settings = this.#broker.groups.find(group)
     if (settings === undefined || !policyOf(settings).holds) return false
     if (handle === null)
@@ -208,14 +241,16 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
     return true
   }
 
-  /** Returns the original to its key: a copy in the retry topic would run beside that key. */
-  async resend({ topic, group, original }: Resend): Promise<boolean> {
-    const message = await original()
-    if (message === null) return false
-    const { physicalOffset: position, queueId, queueOffset: offset, properties } = message
-    const isByQueue = ordersKeylessByQueue(this.#broker.store.tables.topics.get(topic)?.attributes)
-    const key = keyOf(name => properties.get(name), isByQueue, queueId, position)
-    return await this.#dispatchers.run(topic, group, redeliver(key, { position, queueId, offset }))
+  /** The copy comes after its key's messages in flight, and before the waiting ones. */
+  async resend({ topic, group, store }: Resend): Promise<null> {
+    await store()
+    await this.#retries.transfer(topic, group).catch(() => this.#startTransfer({ topic, group }))
+    return null
+  }
+
+  async stateOfResent(message: Tracked, at: QueuePosition): Promise<MessageState | null> {
+    const progress = this.#table.find(at.topic, at.group)
+    return progress === undefined ? null : resentState(message, at, progress, this.#broker)
   }
 
   /**

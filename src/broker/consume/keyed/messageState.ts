@@ -1,9 +1,21 @@
 import { ordersKeylessByQueue } from '../../../protocol/index.ts'
-import { firstOpen, type KeyedProgress } from '../../../store/index.ts'
+import type { KeyedProgress } from '../../../store/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { MessageState, QueuePosition, Tracked } from '../delivery/mode.ts'
 import { isPassed, messageIdAt, wallMsOf } from '../delivery/queueProgress.ts'
 import { keyOf, soleKey } from './topicLog.ts'
+
+/** Returns the state of a message of a retry topic; null unless its key has it. */
+export function resentState(
+  message: Tracked,
+  at: QueuePosition,
+  progress: KeyedProgress,
+  broker: Pick<ConsumeContext, 'store' | 'storeHost'>
+): MessageState | null {
+  const state = messageState(message, at, progress, broker)
+  const out = progress.keys.get(state.key ?? '')?.out
+  return out?.messages.some(({ position }) => position === message.physicalOffset) ? state : null
+}
 
 /** Returns the state of a message from the record of its key. */
 export function messageState(
@@ -27,7 +39,7 @@ export function messageState(
   if (index < 0 && !waits) return { state: 'PASSED', key }
   if (record === undefined || out === undefined) return { state: 'QUEUED', key }
   if (index !== 0)
-    return { state: 'BEHIND', key, blockerId: messageIdAt(firstOpen(record), broker) }
+    return { state: 'BEHIND', key, blockerId: messageIdAt(out.messages[0]!.position, broker) }
   const { deliveries, failure } = out.messages[0]!
   const first = { key, isBlocking: true, retries: deliveries, clientId: out.worker, ...failure }
   if (out.state === 'held') return { ...first, state: 'HELD' }

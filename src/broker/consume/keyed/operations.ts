@@ -142,19 +142,15 @@ export function rewind(name: string, position: number): Operation {
 }
 
 /**
- * Redelivers one message that is done, after those of its key that are outstanding. Returns false
- * if it is not done yet, or was deleted or cancelled.
+ * Adds a message of a retry topic to its key, after those that are outstanding. Returns false if
+ * the key has it already, or cannot accept it now.
  */
 export function redeliver(name: string, message: MessageRef): Operation {
-  return async ({ registry }, host) => {
-    const { position } = message
-    if ((await host.log.message(position)) === null) return false
+  return ({ registry }, host) => {
     const state = registry.find(name)?.state ?? null
-    const waits = state !== null && (state.waiting > 0 || state.isRewound === true)
-    if (position >= (waits ? state.next : registry.cursor)) return false
     if (registry.ofMessage(message) !== undefined || state?.out?.isVoid === true) return false
     if (state === null ? !host.admitsKeys() : (state.out?.messages.length ?? 0) >= OUTSTANDING_MAX)
-      throw new Error('too many messages wait for the group: resend it when some are consumed')
+      return false
     registry.reopen(name, message)
     return true
   }

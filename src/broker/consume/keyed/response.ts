@@ -3,6 +3,7 @@ import type { PopRequest } from '../delivery/popRequest.ts'
 import { type DeliveredQueue, foundResponse, orderedHead } from '../delivery/responses.ts'
 import { underOwnTopic } from '../delivery/retryMessage.ts'
 import type { KeyedDelivery } from './serving.ts'
+import { RETRY_QUEUE_ID } from './topicLog.ts'
 
 /**
  * Maximum distance of a message from its queue's first one in the response. Clients acknowledge
@@ -31,10 +32,10 @@ export function responseOf(
     queues.set(queueId, queue)
     queue.offsets.push(offset)
     queue.retries.push(deliveries - 1)
-    if (offset - queue.startOffset <= SPREAD_MAX) return stored
+    if (queueId !== RETRY_QUEUE_ID && offset - queue.startOffset <= SPREAD_MAX) return stored
     const reviveQueueId = POP_ORDER_REVIVE_QUEUE
     const handle = { popTime, invisibleMs, reviveQueueId, mark, brokerName, queueId }
-    return underOwnTopic(stored, pop.topic, { ...handle, startOffset: offset })
+    return underOwnTopic(stored, pop.topic, { ...handle, startOffset: offset }, offset)
   })
   return foundResponse(pop, orderedHead(popTime), [...queues.values()], messages)
 }

@@ -162,13 +162,21 @@ export async function readSlice(
 
 const range = new ByteRange()
 
-function propertyOf(stored: Buffer): (name: string) => string | undefined {
+export function propertyOf(stored: Buffer): (name: string) => string | undefined {
   getPropertiesRange(stored, 0, range)
   const { start, end } = range
   return name =>
     findProperty(stored, start, end, Buffer.from(name), range)
       ? stored.toString('utf8', range.start, range.end)
       : undefined
+}
+
+/** The queue id under which messages of retry topics are delivered. No topic has such a queue. */
+export const RETRY_QUEUE_ID = 65_535
+
+/** Returns the reference to a message of a retry topic. Its position serves as its offset. */
+export function retryRef(position: number): { position: number; queueId: number; offset: number } {
+  return { position, queueId: RETRY_QUEUE_ID, offset: position }
 }
 
 /** Prefix of the key that the messages without a key share in one queue. */

@@ -1,12 +1,12 @@
 import {
   isLightQueue,
+  isLiteTopicNameAt,
   lightQueueOf,
   MessageProperty,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
-  response,
-  retryTopic
+  response
 } from '../../../protocol/index.ts'
 import type { LightQueue, PopQueueRef, TopicSettings } from '../../../store/index.ts'
 import type { Caller } from '../../core/handler.ts'
@@ -171,16 +171,21 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     return null
   }
 
-  /** Lite pops never read a retry topic, but the Node.js client also pulls that of its group. */
-  async resend({ group }: Resend): Promise<RemotingCommand | false> {
-    const { consumers, store } = this.broker
-    const retry = retryTopic(group)
-    if (consumers.find(group)?.subscriptions.has(retry) === true) return false
-    if (store.tables.offsets.has(`${retry}@${group}`)) return false
-    return response(
-      ResponseCode.ILLEGAL_OPERATION,
-      `group ${group} reads only lite topics, so a resent message would not reach it: send the message to its lite topic again`
-    )
+  /** The copy joins the end of its lite topic, where other groups skip it. */
+  override async resend({ group, properties, store }: Resend): Promise<RemotingCommand | null> {
+    const liteTopic = properties.get(MessageProperty.LITE_TOPIC) ?? ''
+    const name = Buffer.from(liteTopic)
+    if (!isLiteTopicNameAt(name, 0, name.length))
+      return response(
+        ResponseCode.ILLEGAL_OPERATION,
+        `group ${group} reads only lite topics, and the message has none`
+      )
+    await store(liteTopic)
+    return null
+  }
+
+  stateOfResent(message: Tracked, at: QueuePosition): Promise<MessageState> {
+    return this.stateOf(message, at)
   }
 
   override lag(topic: string, group: string, yielder: Yielder): Promise<Lag> {

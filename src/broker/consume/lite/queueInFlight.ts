@@ -3,6 +3,7 @@ import {
   lightQueueOf,
   MessageProperty,
   optionalText,
+  poppedTopicOf,
   type RemotingCommand,
   requiredText
 } from '../../../protocol/index.ts'
@@ -33,6 +34,8 @@ export async function queueInFlight(
   const message = bytes === null ? null : decodeStoredMessage(bytes)
   // The client chose the position, and rejections name the queue.
   const named =
-    message?.topic === topic ? message.properties.get(MessageProperty.LITE_TOPIC) : undefined
+    message !== null && poppedTopicOf(message.topic, group) === topic
+      ? message.properties.get(MessageProperty.LITE_TOPIC)
+      : undefined
   return named === undefined ? null : { group, topic: lightQueueOf(topic, named), queueId: 0 }
 }

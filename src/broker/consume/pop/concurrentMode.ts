@@ -91,9 +91,11 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
     return await this.takeFromQueues(pop, topic, reviveQueueId)
   }
 
+  readonly checkPullRetries = (group: string): void => this.#pullRetries.check(group)
+
   /**
-   * Serves an ordered pop from the group's retry topic, which has resent dead letters and what
-   * unordered consumers have left. Never holds the pop; returns null if there is nothing.
+   * Serves a pop by key from the group's retry topic, with what unordered consumers have left.
+   * Never holds the pop; returns null if there is nothing.
    */
   readonly takeRetries: TakeRetries = pop => {
     this.#pullRetries.check(pop.group)

@@ -3,7 +3,8 @@ import type { PopCheckpoint } from '../../../store/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { type InFlight, positionOf } from './inFlight.ts'
-import { asDelivered, PopResult } from './popReader.ts'
+import { asDelivered } from './poppedMessages.ts'
+import { PopResult } from './popReader.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'config' | 'store'>
 

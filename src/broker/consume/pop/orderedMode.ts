@@ -1,5 +1,6 @@
 import {
   POP_ORDER_REVIVE_QUEUE,
+  poppedTopicOf,
   type RemotingCommand,
   ResponseCode,
   response
@@ -11,10 +12,9 @@ import {
   type TopicSettings
 } from '../../../store/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import type { DeliveryMode, InvisibleChange } from '../delivery/mode.ts'
+import type { DeliveryMode, InvisibleChange, Resend } from '../delivery/mode.ts'
 import type { PopPolls } from '../delivery/polls.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
-import type { TakeRetries } from '../delivery/remainingRetries.ts'
 import { changedResponse, notInFlightResponse } from '../delivery/responses.ts'
 import { PopMode } from './popMode.ts'
 
@@ -29,11 +29,15 @@ export interface Suspension {
  * expires. The consumer offset stays at its first open message.
  */
 export class OrderedMode extends PopMode implements DeliveryMode {
-  readonly #takeRetries: TakeRetries
+  readonly #checkPullRetries: (group: string) => void
 
-  constructor(broker: ConsumeContext, polls: PopPolls, takeRetries: TakeRetries = () => null) {
+  constructor(
+    broker: ConsumeContext,
+    polls: PopPolls,
+    checkPullRetries = (_group: string): void => {}
+  ) {
     super(broker, polls)
-    this.#takeRetries = takeRetries
+    this.#checkPullRetries = checkPullRetries
   }
 
   serves(topic: string, group: string): boolean {
@@ -48,10 +52,17 @@ export class OrderedMode extends PopMode implements DeliveryMode {
     return pop.order
   }
 
-  /** First delivers the messages of the group's retry topic, such as resent dead letters. */
   take(pop: PopRequest, topic: TopicSettings): Promise<RemotingCommand | null> {
-    const inOrder = () => this.takeFromQueues(pop, topic, POP_ORDER_REVIVE_QUEUE)
-    return this.#takeRetries(pop)?.then(retried => retried ?? inOrder()) ?? inOrder()
+    this.#checkPullRetries(pop.group)
+    return this.takeFromQueues(pop, topic, POP_ORDER_REVIVE_QUEUE)
+  }
+
+  /** The copy comes after the batch in flight of its queue, and before the waiting messages. */
+  async resend({ topic, group, store }: Resend): Promise<RemotingCommand | null> {
+    await store()
+    // An arrival in the retry topic wakes only one pop, which may be for another queue.
+    this.polls.pops.wakeAll(topic, group)
+    return null
   }
 
   owns(_queue: PopQueueRef, isOrdered: boolean): boolean {
@@ -128,7 +139,7 @@ export class OrderedMode extends PopMode implements DeliveryMode {
 
   /** Wakes pops that wait for a queue that became free, or whose unblock time changed. */
   protected freed({ topic, group, queueId }: PopQueueRef): void {
-    this.polls.pops.wakeQueue(topic, group, queueId)
+    this.polls.pops.wakeQueue(poppedTopicOf(topic, group), group, queueId)
   }
 
   #isInFlight({ queue, offset, handle }: InvisibleChange): boolean {

@@ -1,7 +1,6 @@
 import {
   getPhysicalOffset,
   getQueueOffset,
-  getTotalSize,
   hasPriorities,
   isLightQueue,
   POP_ORDER_REVIVE_QUEUE,
@@ -24,7 +23,8 @@ import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { firstOffset } from '../delivery/firstOffset.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
-import { underOwnTopic } from '../delivery/retryMessage.ts'
+import { nextOffsetOf, retryQueuesOf } from '../delivery/remainingRetries.ts'
+import { asDelivered, leadingOwn, messagesIn } from './poppedMessages.ts'
 import type { PopPositions } from './positions.ts'
 
 /** How long a pop waits for tiered storage, across all of its queues, in ms. */
@@ -251,13 +251,33 @@ export class PopReader {
     }
     await this.#positions.exclusively(queue, async () => {
       if (this.#positions.ended || !this.#broker.store.ready) throw this.#broker.term.notLeader()
-      if (this.#isBlocked(pop, taken, queue)) return
+      const retries =
+        taken.isOrdered && !isLightQueue(topic) ? retryQueuesOf(this.#broker, queue) : []
+      if ([queue, ...retries].some(each => this.#isBlocked(pop, taken, each))) return
       if (this.#isLimited(queue)) {
         taken.limited = true
         return
       }
+      if (retries.length > 0 && (await this.#readRetries(pop, taken, queue, retries))) return
       await this.#read(pop, taken, queue)
     })
+  }
+
+  /** Reads a retry queue in place of its ordered queue. Resolves to whether it found messages. */
+  async #readRetries(
+    pop: PopRequest,
+    taken: PopResult,
+    queue: PopQueueRef,
+    retries: readonly PopQueueRef[]
+  ): Promise<boolean> {
+    const { store } = this.#broker
+    // The pop repeats one whose response was lost.
+    if (orderFreeMs(store.tables.popOrder(queue)) > store.raft.timeMs()) return false
+    const retry = retries.find(each => nextOffsetOf(store, each) !== null)
+    const { count } = taken
+    if (retry !== undefined)
+      await this.#positions.exclusively(retry, () => this.#read(pop, taken, retry))
+    return taken.count > count
   }
 
   /**
@@ -366,12 +386,14 @@ export class PopReader {
     read: { known: number; offset: number; result: PullResult }
   ): void {
     const { known, offset, result } = read
-    const stored: Buffer[] = []
-    for (const chunk of result.chunks) {
-      // The chunk is a view of the log's memory and valid only in this event loop tick.
-      const bytes = Buffer.from(chunk)
-      for (let at = 0; at < bytes.length; at += getTotalSize(bytes, at))
-        stored.push(bytes.subarray(at, at + getTotalSize(bytes, at)))
+    const all = messagesIn(result)
+    const stored = isLightQueue(queue.topic) ? leadingOwn(all, pop) : all
+    if (stored.length === 0) {
+      const next = offset + 1
+      const command = this.#moveCommand(pop, taken, queue, known, next)
+      this.#propose(taken, queue, next, command)?.catch(() => {})
+      taken.moved = true
+      return
     }
     // A message in a light queue has the offset of its other queue.
     const offsets = isLightQueue(queue.topic)
@@ -465,24 +487,6 @@ export class PopReader {
     }
     return this.#positions.move(queue, next, command)
   }
-}
-
-/**
- * Returns messages of one queue as a pop delivers them: retried ones under their original topic.
- */
-export function asDelivered(
-  { config }: Pick<ConsumeContext, 'config'>,
-  pop: PopRequest,
-  { popTime, reviveQueueId }: PopResult,
-  { topic, queueId, startOffset }: PopQueueRef & { readonly startOffset: number },
-  stored: readonly Buffer[]
-): readonly Buffer[] {
-  const mark = retryMarkOf(topic)
-  if (mark === '0' || config.values.popResponseReturnActualRetryTopic) return stored
-  const { invisibleMs } = pop
-  const { brokerName } = config.settings
-  const handle = { startOffset, popTime, invisibleMs, reviveQueueId, mark, brokerName, queueId }
-  return stored.map(message => underOwnTopic(message, pop.topic, handle))
 }
 
 /** Returns whether the log was too busy, so that the client may retry the request. */

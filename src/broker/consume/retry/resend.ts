@@ -1,48 +1,134 @@
 import {
+  decodeProperties,
   decodeStoredMessage,
+  type ExtFields,
+  encodeProperties,
   JobRequestCode,
+  keptProperties,
+  lightQueueOf,
   MessageProperty,
+  MessageSysFlag,
   offsetIdOf,
   optionalText,
+  PROPERTIES_BYTES_MAX,
   parseOffsetMessageId,
   ResponseCode,
+  requiredInt,
+  requiredLong,
   requiredText,
   response,
-  type StoredMessage
+  retryTopic
 } from '../../../protocol/index.ts'
-import { deletedTopicOf } from '../../core/deletedTopics.ts'
+import type { MessageInput, TopicSettings } from '../../../store/index.ts'
 import type { Handler } from '../../core/handler.ts'
+import { storedBytes } from '../../core/stats/index.ts'
+import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
+import { hostBits } from '../../produce/intake/delivery.ts'
 import type { ConsumeContext } from '../context.ts'
 
-/** RESEND_MESSAGE: lets the group's delivery mode decide how it receives a message again. */
+/** Space for what is added to the properties later: light queue, offset and receipt handle. */
+const ADDED_BYTES = 1_024
+const DISPATCH_NAME = `${MessageProperty.INNER_MULTI_DISPATCH}\u0001`
+
+/**
+ * RESEND_MESSAGE: stores a copy for a group that pops in order. The copy goes to the group's POP
+ * retry topic, from where the group's delivery mode gives it its turn.
+ */
 export const resendMessage: Handler<ConsumeContext> = {
   code: JobRequestCode.RESEND_MESSAGE,
   needsLeader: true,
-  async handle({ extFields: fields }, _caller, broker) {
-    const topic = requiredText(fields, 'topic')
+  async handle({ extFields: fields, body }, _caller, broker) {
+    const name = requiredText(fields, 'topic')
     const group = requiredText(fields, 'group')
-    const messageId = requiredText(fields, 'messageId')
-    const originId = optionalText(fields, 'originId') ?? ''
-    const original = () => originalOf({ topic, messageId, originId }, broker)
-    const mode = broker.modes.forGroup(topic, group)
-    const outcome = (await mode.resend?.({ topic, group, original })) ?? false
-    if (typeof outcome !== 'boolean') return outcome
-    return response(ResponseCode.SUCCESS, null, { resent: String(outcome) })
+    const topic = broker.topics.find(name)
+    const done = (isResent: boolean) =>
+      response(ResponseCode.SUCCESS, null, { resent: String(isResent) })
+    if (topic === undefined)
+      // Only members that pull the retry topic receive messages of a topic that does not exist.
+      return broker.consumers.find(group)?.subscriptions.has(retryTopic(group)) === true
+        ? done(false)
+        : response(ResponseCode.TOPIC_NOT_EXIST, `topic ${name} no longer exists: create it first`)
+    const mode = broker.modes.forGroup(name, group)
+    if (mode.resend === undefined) return done(false)
+    const text = Buffer.from(requiredText(fields, 'properties'))
+    const properties = keptProperties(decodeProperties(text), 'resend')
+    const { maxMessageSize } = broker.config.values
+    if (body === null || body.length > maxMessageSize)
+      return response(ResponseCode.MESSAGE_ILLEGAL, `the body needs 1 to ${maxMessageSize} bytes`)
+    if (text.length > PROPERTIES_BYTES_MAX - ADDED_BYTES)
+      return response(ResponseCode.MESSAGE_ILLEGAL, 'the properties are too long')
+    const store = (liteTopic?: string) =>
+      storeCopy({ topic, group, fields, body, properties, liteTopic }, broker)
+    return (await mode.resend({ topic: name, group, properties, store })) ?? done(true)
   }
 }
 
-async function originalOf(
-  { topic, messageId, originId }: Record<'topic' | 'messageId' | 'originId', string>,
-  { store }: ConsumeContext
-): Promise<StoredMessage | null> {
+interface Copy {
+  readonly topic: TopicSettings
+  readonly group: string
+  readonly fields: ExtFields
+  readonly body: Buffer
+  readonly properties: Map<string, string>
+  readonly liteTopic: string | undefined
+}
+
+async function storeCopy(copy: Copy, broker: ConsumeContext): Promise<void> {
+  const { topic, group, fields, liteTopic } = copy
+  const { term, storeHost, stats, store } = broker
+  const { topicName } = topic
+  const queueId = liteTopic === undefined ? await originalQueueOf(copy, broker) : 0
+  const [retry] = retryTopicsOfPop(topicName, group, broker)
+  await ensureQueues(retry, queueId === 0 ? 1 : topic.readQueueNums, broker)
+  copy.properties.set(MessageProperty.RETRY_TOPIC, topicName)
+  if (liteTopic !== undefined)
+    copy.properties.set(MessageProperty.INNER_MULTI_DISPATCH, lightQueueOf(topicName, liteTopic))
+  const properties = encodeProperties(copy.properties)
+  const { compressed, compressionMask } = MessageSysFlag
+  const sysFlag = requiredInt(fields, 'sysFlag') & (compressed | compressionMask)
+  const message: MessageInput = {
+    topic: retry,
+    queueId,
+    flag: requiredInt(fields, 'flag'),
+    sysFlag: hostBits(sysFlag, storeHost, storeHost),
+    bornTimestamp: requiredLong(fields, 'bornTimestamp'),
+    bornHost: storeHost,
+    storeHost,
+    reconsumeTimes: 0,
+    preparedTransactionOffset: 0,
+    body: copy.body,
+    properties,
+    lightAt:
+      liteTopic === undefined ? -1 : properties.lastIndexOf(DISPATCH_NAME) + DISPATCH_NAME.length
+  }
+  const outcome = await term.append([message])
+  if (!outcome.stored) throw new Error(`the copy was not stored: ${outcome.reason}`)
+  stats.put(retry, queueId, 1, storedBytes(message))
+  if (liteTopic === undefined) return
+  // The group reads the copy from its lite topic. In the retry topic it would count as lag.
+  const offsets = [{ group, topic: retry, queueId, offset: store.queues.maxOffset(retry, queueId) }]
+  await term.execute({ type: 'commitOffsets', offsets })
+}
+
+/** Resolves to the queue of the original message; 0 if that message or queue no longer exists. */
+async function originalQueueOf(
+  { topic, group, fields }: Copy,
+  broker: ConsumeContext
+): Promise<number> {
+  const originId = optionalText(fields, 'originId') ?? ''
   const position = parseOffsetMessageId(originId)?.physicalOffset
-  const bytes = position === undefined ? null : await store.lookups.namedMessage(position)
-  if (bytes === null || deletedTopicOf(store.tables, bytes) !== null) return null
+  const bytes = position === undefined ? null : await broker.store.lookups.namedMessage(position)
+  if (bytes === null) return 0
   const found = decodeStoredMessage(bytes)
+  // The origin of a copy that failed again is that copy.
+  const topics = [topic.topicName, ...retryTopicsOfPop(topic.topicName, group, broker)]
   // The id may be that of another broker group, where the position means something else.
-  const isSame =
-    found.topic === topic &&
-    offsetIdOf(found) === originId &&
-    (found.properties.get(MessageProperty.UNIQ_KEY) ?? messageId) === messageId
-  return isSame ? found : null
+  const isSame = topics.includes(found.topic) && offsetIdOf(found) === originId
+  return isSame && found.queueId < topic.readQueueNums ? found.queueId : 0
+}
+
+async function ensureQueues(name: string, queues: number, broker: ConsumeContext): Promise<void> {
+  const present = await broker.topics.ensure(newTopic(name, queues))
+  if (queues <= present.readQueueNums) return
+  const topic = { ...present, readQueueNums: queues, writeQueueNums: queues }
+  await broker.term.execute({ type: 'putTopic', topic })
 }

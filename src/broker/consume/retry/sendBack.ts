@@ -14,6 +14,7 @@ import {
   optionalInt,
   optionalText,
   parseOffsetMessageId,
+  poppedTopicOf,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
@@ -83,7 +84,9 @@ export function consumerSendBack(intake: Intake): Handler<ConsumeContext> {
       const bytes = await broker.store.lookups.namedMessage(offset)
       const message = bytes === null ? null : decodeStoredMessage(bytes)
       const isAbandoned = delayLevel < 0 && message !== null
-      const mode = isAbandoned ? broker.modes.forGroup(message.topic, groupName) : null
+      const mode = isAbandoned
+        ? broker.modes.forGroup(poppedTopicOf(message.topic, groupName), groupName)
+        : null
       if (group.retryQueueNums <= 0 && mode?.needsRetryQueues !== false)
         return response(ResponseCode.SUCCESS)
       if (bytes === null || message === null || isOfLostTail(fields, message, broker))

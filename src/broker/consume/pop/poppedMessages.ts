@@ -1,0 +1,64 @@
+/** Turns what a pop has read into the messages that it delivers. */
+import {
+  ByteRange,
+  getTopicRange,
+  getTotalSize,
+  isLightQueue,
+  popRetryTopics,
+  RETRY_PREFIX,
+  retryMarkOf
+} from '../../../protocol/index.ts'
+import type { PopQueueRef, PullResult } from '../../../store/index.ts'
+import type { ConsumeContext } from '../context.ts'
+import type { PopRequest } from '../delivery/popRequest.ts'
+import { underOwnTopic, underTopic } from '../delivery/retryMessage.ts'
+
+const range = new ByteRange()
+
+export function messagesIn({ chunks }: PullResult): Buffer[] {
+  const stored: Buffer[] = []
+  for (const chunk of chunks) {
+    // The chunk is a view of the log's memory and valid only in this event loop tick.
+    const bytes = Buffer.from(chunk)
+    for (let at = 0; at < bytes.length; at += getTotalSize(bytes, at))
+      stored.push(bytes.subarray(at, at + getTotalSize(bytes, at)))
+  }
+  return stored
+}
+
+/** Returns the retry topic of a resent message in a light queue; null for any other message. */
+function retryTopicOf(stored: Buffer): string | null {
+  getTopicRange(stored, 0, range)
+  if (stored[range.start] !== RETRY_PREFIX.charCodeAt(0)) return null
+  const topic = stored.toString('latin1', range.start, range.end)
+  return topic.startsWith(RETRY_PREFIX) ? topic : null
+}
+
+/** Returns the messages of a light queue up to the first that was resent to another group. */
+export function leadingOwn(stored: Buffer[], { topic, group }: PopRequest): Buffer[] {
+  const end = stored.findIndex(message => {
+    const retry = retryTopicOf(message)
+    return retry !== null && !popRetryTopics(topic, group).includes(retry)
+  })
+  return end < 0 ? stored : stored.slice(0, end)
+}
+
+/**
+ * Returns messages of one queue as a pop delivers them: retried ones under their original topic.
+ */
+export function asDelivered(
+  { config }: Pick<ConsumeContext, 'config'>,
+  pop: PopRequest,
+  { popTime, reviveQueueId }: { readonly popTime: number; readonly reviveQueueId: number },
+  { topic, queueId, startOffset }: PopQueueRef & { readonly startOffset: number },
+  stored: readonly Buffer[]
+): readonly Buffer[] {
+  if (isLightQueue(topic))
+    return stored.map(each => (retryTopicOf(each) === null ? each : underTopic(each, pop.topic)))
+  const mark = retryMarkOf(topic)
+  if (mark === '0' || config.values.popResponseReturnActualRetryTopic) return stored
+  const { invisibleMs } = pop
+  const { brokerName } = config.settings
+  const handle = { startOffset, popTime, invisibleMs, reviveQueueId, mark, brokerName, queueId }
+  return stored.map(message => underOwnTopic(message, pop.topic, handle))
+}
