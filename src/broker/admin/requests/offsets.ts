@@ -86,7 +86,10 @@ const resetOffset: Handler<AdminContext> = {
   }
 }
 
-/** Resets a group in the logical queues of a static topic, at its members or in the log. */
+/**
+ * Resets a group in the logical queues of a static topic, at its members or in the log. A group
+ * that pops reads the physical queues, and is reset in those.
+ */
 async function resetStatic(
   topic: StaticTopic,
   reset: Target,
@@ -98,8 +101,16 @@ async function resetStatic(
     return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} does not exist`)
   const table = await logicalOffsetsByTime(topic, timestamp, caller, broker)
   const members = [...(broker.consumers.find(group)?.members.values() ?? [])]
+  const popMode = broker.modes.all.find(mode => mode.serves(topic.topicName, group))
+  if (popMode !== undefined) {
+    const offsets = await byTime(reset, -1, Version.V5_0_0, broker)
+    if (!Array.isArray(offsets)) return offsets
+    const how = { isOfOneQueue: false, isAtBroker: false, toolSetsOffsets: false }
+    const rejection = await popMode.reset({ ...reset, ...how, offsets })
+    if (rejection !== null) return rejection
+  }
   if (members.length > 0) notifyMembers({ ...reset, offsets: table }, members, broker)
-  else await storeLogicalOffsets(group, table, caller, broker)
+  else if (popMode === undefined) await storeLogicalOffsets(group, table, caller, broker)
   return success(ResetOffsetBody.encode({ offsetTable: table }))
 }
 
