@@ -74,6 +74,31 @@ t.test('an MQTT session waits for the bucket, and holds up no other', async t =>
   t.strictSame(await texts(old, count), names('old', 0, count))
 })
 
+t.test('a new group with default options starts at the first message, in the bucket', async t => {
+  const mq = await connect(cluster.nameServer, { logger: silentLogger })
+  t.teardown(() => mq.close())
+  const topics = {
+    Pulled: [],
+    Ranked: [['+message.type', 'PRIORITY']],
+    Keyed: [['+order.by', 'KEY']],
+    Prices: [['+cleanup.policy', 'COMPACTION']]
+  } as const
+  for (const [topicName, attributes] of Object.entries(topics)) {
+    const queues = { readQueueNums: 1, writeQueueNums: 1 }
+    const settings = { topicName, ...queues, attributes: new Map<string, string>(attributes) }
+    await cluster.admin.topics.put(cluster.leader().address, settings)
+    for (const value of [1, 2]) await mq.send(topicName, value, { keys: `k${value}` })
+  }
+  await toBucket(cluster.leader())
+  const reads = Object.keys(topics).map(async topic => {
+    const got = new Collector<unknown>()
+    const options = { group: `new-${topic}`, orderly: topic === 'Keyed', concurrency: 1 }
+    await mq.consume(topic, options, value => got.add(value))
+    t.strictSame(await got.reach(2), [1, 2], topic)
+  })
+  await Promise.all(reads)
+})
+
 t.test('filters and retries of POP wait for the bucket', async t => {
   await cluster.topic('Pop', 1)
   const client = new TestClient(t, cluster.leader().address)
