@@ -26,6 +26,7 @@ export interface Stage {
 export interface Kind {
   readonly attributes?: string
   readonly prefix?: string
+  /** At least one through our client, and one through the gRPC proxy. */
   readonly ways: readonly Way[]
   /** Returns the options of a message with this key. */
   options(key: string, writeQueues: number): JobOptions
@@ -39,8 +40,8 @@ const inQueueOf = (key: string): JobOptions => ({
 /** Each key has a queue of its own, so that the first and the last queue are both in use. */
 export const KINDS: Readonly<Record<TopicKind, Kind>> = {
   ordinary: { ways: WAYS, options: inQueueOf },
-  internal: { prefix: '%DLQ%', ways: ['client'], options: inQueueOf },
-  static: { ways: ['client', 'orderly client'], options: inQueueOf },
+  internal: { prefix: '%DLQ%', ways: ['client', 'gRPC'], options: inQueueOf },
+  static: { ways: WAYS, options: inQueueOf },
   lite: {
     attributes: '+message.type=LITE',
     ways: ['orderly client', 'gRPC FIFO'],
@@ -176,13 +177,10 @@ export class Cell {
   receive(values: readonly string[]): Promise<void> {
     const missing = (): string[] => values.filter(value => !this.delivered.includes(value))
     return new Promise((resolve, reject) => {
-      const timer = setTimeout(
-        () => {
-          const problem = this.#reader instanceof GrpcReader ? this.#reader.problem : ''
-          reject(new Error(`not delivered: ${missing()}; delivered: ${this.delivered} ${problem}`))
-        },
-        Number(process.env['WAIT'] ?? TIMEOUT_MS)
-      )
+      const timer = setTimeout(() => {
+        const problem = this.#reader instanceof GrpcReader ? this.#reader.problem : ''
+        reject(new Error(`not delivered: ${missing()}; delivered: ${this.delivered} ${problem}`))
+      }, TIMEOUT_MS)
       this.#onDelivery = () => {
         if (missing().length > 0) return
         clearTimeout(timer)

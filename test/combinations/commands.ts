@@ -24,6 +24,8 @@ export interface Scene {
 }
 
 export interface Command {
+  /** The `mqadmin` commands that the column covers. */
+  readonly covers: readonly string[]
   readonly settings?: Record<string, string>
   /** What the consumer handles before it reaches its state. Default: OLD. */
   readonly first?: readonly string[]
@@ -88,6 +90,7 @@ function deadLettered({ stage, group }: Cell): Promise<boolean> {
 
 export const COMMANDS = {
   reset: {
+    covers: ['resetOffsetByTime'],
     begin: forEach(cell => reset(cell, 'resetOffsetByTime', '-s', '0')),
     outcomes: {
       ordinary: everything,
@@ -100,6 +103,7 @@ export const COMMANDS = {
     }
   },
   skip: {
+    covers: ['skipAccumulatedMessage'],
     begin: forEach(cell => reset(cell, 'skipAccumulatedMessage')),
     outcomes: {
       ordinary: nothing,
@@ -112,6 +116,7 @@ export const COMMANDS = {
     }
   },
   'delete and create': {
+    covers: ['deleteTopic'],
     begin: forEach(async cell => {
       await cell.tool('deleteTopic', '-c', CLUSTER, '-t', cell.topic)
       await cell.create()
@@ -127,6 +132,7 @@ export const COMMANDS = {
     }
   },
   'more queues': {
+    covers: ['updateTopic', 'updateStaticTopic'],
     begin: forEach(cell => cell.setQueues(3, 3)),
     outcomes: {
       ordinary: keysMove,
@@ -139,6 +145,7 @@ export const COMMANDS = {
     }
   },
   'fewer queues': {
+    covers: ['updateTopic', 'updateStaticTopic'],
     // The other kinds must drain their read queues first.
     begin: forEach(cell => cell.setQueues(['lite', 'byKey'].includes(cell.kind) ? 1 : 2, 1)),
     outcomes: {
@@ -152,6 +159,7 @@ export const COMMANDS = {
     }
   },
   move: {
+    covers: ['spreadTopics', 'remappingStaticTopic'],
     async begin({ cleanups, cluster, cells }) {
       await startTestCluster(cleanups, { namesrvAddr: cluster.address, brokerName: 'second' })
       await cells[0]!.tool('spreadTopics', '-b', 'second')
@@ -168,6 +176,7 @@ export const COMMANDS = {
     }
   },
   copy: {
+    covers: ['copyMessages'],
     async begin({ cleanups }) {
       const target = await stageAt(cleanups, (await startTestCluster(cleanups)).address)
       return async cell => {
@@ -192,6 +201,7 @@ export const COMMANDS = {
     }
   },
   resend: {
+    covers: ['resendDeadLetters'],
     first: [DEAD, ...OLD],
     begin: forEach(async cell => {
       await deadLettered(cell)
@@ -208,6 +218,7 @@ export const COMMANDS = {
     }
   },
   'correct and resend': {
+    covers: ['resendMessage'],
     first: [DEAD, ...OLD],
     begin: forEach(async cell => {
       const named = ['-t', cell.topic, '-g', cell.group, '-i', cell.ids.get(DEAD)!]
@@ -225,6 +236,7 @@ export const COMMANDS = {
     }
   },
   cancel: {
+    covers: ['cancelMessage'],
     begin: forEach(async cell => {
       const id = cell.ids.get(cell.state === 'idle' ? OLD[1]! : BACKLOG[1]!)!
       await cell.tool('cancelMessage', '-t', cell.topic, '-i', id).catch((error: Error) => {
@@ -244,6 +256,7 @@ export const COMMANDS = {
     }
   },
   trim: {
+    covers: ['deleteExpiredCommitLog'],
     settings: {
       fileReservedTime: '1',
       mappedFileSizeCommitLog: '1048576',

@@ -11,12 +11,14 @@ import { COMMANDS, type Command, type Outcome } from './commands.ts'
 import { KEYS } from './readers.ts'
 import { Cleanups, stageAt, startGroup, startTestCluster } from './stage.ts'
 
-/** The usual suite runs one cell in this many. */
-const SAMPLE = sized(23, 1)
-/** Selects cells by kind, consumer and state, as in CELLS="lite gRPC". */
+/** Selects cells by kind, consumer and state, as in CELLS="lite gRPC". `.ci/run` selects all. */
 const CHOSEN = process.env['CELLS']
+/** Without a selection, one cell in this many runs. */
+const SAMPLE = sized(37, 11)
 /** One cell in this many is repeated with a failover after its command. */
-const FAILOVER_SAMPLE = 7
+const FAILOVER_SAMPLE = CHOSEN === undefined ? 37 : 7
+/** Cells that share a cluster. More of them overload a small machine, and requests time out. */
+const BATCH = 24
 /** Each follows all other messages of its key, so nothing unexpected is still on its way. */
 const NEW = KEYS.map(key => `${key}-new`)
 const LAST = KEYS.map(key => `${key}-last`)
@@ -84,22 +86,24 @@ async function faultsOf(
 
 /** Returns one in `every` rows. Each column gets different ones. */
 function sampleOf(column: number, every: number): typeof ROWS {
-  const isChosen = CHOSEN === undefined ? null : new RegExp(CHOSEN)
-  return ROWS.filter((row, at) => isChosen?.test(row.join(' ')) ?? (at + 3 * column) % every === 0)
+  const chosen = ROWS.filter(row => new RegExp(CHOSEN ?? '').test(row.join(' ')))
+  return chosen.filter((_, at) => (at + 7 * column) % every === 0)
 }
 
 async function check(t: Test, command: Command, rows: typeof ROWS, failsOver = false) {
-  const cleanups = new Cleanups()
-  t.teardown(() => cleanups.run())
-  for (const fault of await faultsOf(command, rows, cleanups, failsOver)) t.fail(fault)
+  for (let at = 0; at < rows.length; at += BATCH) {
+    const cleanups = new Cleanups()
+    const faults = faultsOf(command, rows.slice(at, at + BATCH), cleanups, failsOver)
+    for (const fault of await faults.finally(() => cleanups.run())) t.fail(fault)
+  }
   t.pass(`${rows.length} cells`)
 }
 
-t.jobs = 4
+t.jobs = 2
 const columns = Object.entries<Command>(COMMANDS)
 for (const [column, [name, command]] of columns.entries())
   t.test(`${name}: each cell delivers what it states`, t =>
-    check(t, command, sampleOf(column, SAMPLE))
+    check(t, command, sampleOf(column, CHOSEN === undefined ? SAMPLE : 1))
   )
 for (const [column, [name, command]] of columns.entries())
   if (!['copy', 'trim'].includes(name))

@@ -1,0 +1,46 @@
+/** Keeps the table of test/combinations complete when a kind of topic or a command is added. */
+import t from 'tap'
+import { COMMANDS as TOOL_COMMANDS } from '../../src/admin/index.ts'
+import { TOPIC_KINDS } from '../../src/protocol/topicKinds.ts'
+import { KINDS } from '../combinations/cell.ts'
+import { COMMANDS } from '../combinations/commands.ts'
+
+/** Commands that take a topic and need no column, by the reason. */
+const WITHOUT_COLUMN = {
+  'only reads':
+    'topicRoute topicStatus topicClusterList queryMsgById queryMsgByKey queryMsgByUniqueKey queryMsgByOffset queryMsgTraceById printMsg printMsgByQueue producerConnection consumerProgress listRepeatingJobs statsAll allocateMQ queryCq consumeMessage exportMetadata getParentTopicInfo getLiteTopicInfo getLiteClientInfo getLiteGroupInfo',
+  'sends as a producer does': 'sendMessage checkMsgSendRT bench',
+  'applies to one kind only, and is tested with it':
+    'retryKey skipKey rewindKey triggerLiteDispatch',
+  'acts on a pending retry or job, and is tested with it':
+    'retryMessage skipMessage removeRepeatingJob',
+  'changes a setting, and neither messages nor the position of a running group':
+    'updateTopicPerm updateOrderConf updateAclConfig setConsumeMode cloneGroupOffset'
+}
+
+t.test('each kind of topic has a row for our client and for gRPC, with all its cells', async t => {
+  const kinds = Object.keys(TOPIC_KINDS).sort()
+  t.strictSame(Object.keys(KINDS).sort(), kinds)
+  for (const [kind, { ways }] of Object.entries(KINDS)) t.match(String(ways), /client.*gRPC/, kind)
+  for (const [name, { outcomes }] of Object.entries(COMMANDS))
+    t.strictSame(Object.keys(outcomes).sort(), kinds, name)
+})
+
+t.test('each mqadmin command that takes a topic has a column, or a reason for none', async t => {
+  const listed = [
+    ...Object.values(COMMANDS).flatMap(({ covers }) => covers),
+    ...Object.values(WITHOUT_COLUMN).flatMap(names => names.split(' '))
+  ]
+  const takeTopic = TOOL_COMMANDS.filter(({ options }) =>
+    options.some(({ long }) => /topic/i.test(long))
+  )
+  t.strictSame(
+    takeTopic.map(({ name }) => name).filter(name => !listed.includes(name)),
+    [],
+    'add a column to test/combinations/commands.ts, or the command to WITHOUT_COLUMN'
+  )
+  t.strictSame(
+    listed.filter(name => !TOOL_COMMANDS.some(command => command.name === name)),
+    []
+  )
+})
