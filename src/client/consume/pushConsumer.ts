@@ -471,8 +471,10 @@ export class PushConsumer {
     }
   }
 
-  #take(queue: MessageQueue, startOffset: number | null): void {
+  #take(queue: MessageQueue, startOffset: number | null, lockedAtMs?: number): void {
     const process = new ProcessQueue(queue)
+    // Without its lock, an orderly queue would continue at the broker's offset instead.
+    if (lockedAtMs !== undefined) process.lockedAtMs = lockedAtMs
     process.nextPullOffset = startOffset
     const key = queueKey(queue)
     this.#group.queues.set(key, process)
@@ -531,9 +533,7 @@ export class PushConsumer {
     this.#loops.get(key)?.stop()
     this.#group.offsets.update(process.queue, offset)
     void this.#group.offsets.persist()
-    const lockedAtMs = process.lockedAtMs
-    this.#take(process.queue, offset)
-    this.#group.queues.get(key)!.lockedAtMs = lockedAtMs
+    this.#take(process.queue, offset, process.lockedAtMs)
   }
 
   #resetOffsets(offsetsByQueue: ReadonlyMap<string, number>): void {
