@@ -32,9 +32,10 @@ export interface Kind {
   options(key: string, writeQueues: number): JobOptions
 }
 
-const inQueueOf = (key: string): JobOptions => ({
+/** The producer's route may still have more queues than the topic. */
+const inQueueOf = (key: string, writeQueues: number): JobOptions => ({
   shardingKey: key,
-  selectQueue: all => all[key === KEYS[0] ? 0 : all.length - 1]!
+  selectQueue: all => all[key === KEYS[0] ? 0 : Math.min(all.length, writeQueues) - 1]!
 })
 
 /** Each key has a queue of its own, so that the first and the last queue are both in use. */

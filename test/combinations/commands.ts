@@ -168,7 +168,8 @@ export const COMMANDS = {
     outcomes: {
       ordinary: cell => ({ ...keysMove(cell), rejection: /static topic/ }),
       internal: rejected(/static topic/),
-      static: unchanged,
+      // gRPC consumers read the physical queues.
+      static: cell => (pulls(cell) ? unchanged(cell) : keysMove(cell)),
       lite: rejected(/static topic/),
       priority: rejected(/static topic/),
       byKey: rejected(/static topic/),
