@@ -263,6 +263,7 @@ export {
   getSysFlag,
   getTopicRange,
   getTotalSize,
+  isBornAtStoreHost,
   isStoredMessage,
   MAGIC_AT,
   MAGIC_BLANK,

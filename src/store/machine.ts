@@ -4,7 +4,7 @@
  * from any earlier entry produces the same state.
  */
 
-import { isLightQueueAt, NO_GAPS } from '../protocol/index.ts'
+import { isBornAtStoreHost, isLightQueueAt, NO_GAPS } from '../protocol/index.ts'
 import {
   ENTRY_HEADER_BYTES,
   type Entry,
@@ -286,8 +286,11 @@ export class Machine {
 
   /** Adds the message to the light message queues that it names. */
   #dispatch({ topic }: ConsumeQueue): void {
-    if (!feedsLightQueues(topic)) return
     const message = this.#message
+    const feeds =
+      feedsLightQueues(topic) ||
+      feedsLightQueues(topic, isBornAtStoreHost(message.bytes, message.at, message.sysFlag))
+    if (!feeds) return
     const { bytes, lightNamesStart, lightNamesEnd, lightOffsetsStart, lightOffsetsEnd } = message
     const tags = tagsHash(message)
     let at = lightNamesStart

@@ -46,9 +46,11 @@ export class LightOffsets {
    * Returns the property to append to the message's own, or an empty array. It is valid until the
    * next call. Must be followed by `accepted` or `rejected`.
    */
-  assign({ topic, properties, lightAt }: MessageInput): Uint8Array {
+  assign({ topic, properties, lightAt, bornHost, storeHost }: MessageInput): Uint8Array {
     if (lightAt === undefined || lightAt < 0) return NO_OFFSETS
-    if (!this.#table.isOn || !feedsLightQueues(topic)) return NO_OFFSETS
+    if (!this.#table.isOn) return NO_OFFSETS
+    // Only a message of the broker's own has the same buffer as both hosts.
+    if (!feedsLightQueues(topic, bornHost === storeHost)) return NO_OFFSETS
     let to = NAME.length
     let end = lightAt - 1
     do {

@@ -1,4 +1,4 @@
-import { isGroupTopic, isSystemTopic } from '../../protocol/index.ts'
+import { isGroupTopic, isSystemTopic, RETRY_PREFIX } from '../../protocol/index.ts'
 import { Field, Half, type LightRecords, ReaderField } from './lightRecords.ts'
 import { NO_RECORD } from './records.ts'
 import { NO_UNIT } from './unitPool.ts'
@@ -6,9 +6,11 @@ import { NO_UNIT } from './unitPool.ts'
 /**
  * Returns whether messages of this topic are added to the light message queues that they name.
  * Delayed and failed messages are not: they name the queues from which they came, or to which they
- * will be delivered.
+ * will be delivered. The exception is a dead letter that the broker itself has resent. It is
+ * recognized by its born host, which no client can choose, unlike a property.
  */
-export function feedsLightQueues(topic: string): boolean {
+export function feedsLightQueues(topic: string, isBornAtBroker = false): boolean {
+  if (isBornAtBroker && topic.startsWith(RETRY_PREFIX)) return true
   return !isSystemTopic(topic) && !isGroupTopic(topic)
 }
 

@@ -91,6 +91,7 @@ async function storeCopy(copy: Copy, broker: ConsumeContext): Promise<void> {
     flag: requiredInt(fields, 'flag'),
     sysFlag: hostBits(sysFlag, storeHost, storeHost),
     bornTimestamp: requiredLong(fields, 'bornTimestamp'),
+    // This lets the copy into a light queue: see `feedsLightQueues`.
     bornHost: storeHost,
     storeHost,
     reconsumeTimes: 0,
