@@ -133,9 +133,9 @@ export interface Resend {
   readonly properties: ReadonlyMap<string, string>
   /**
    * Stores the copy in the group's POP retry topic, in the queue with the number of the original's.
-   * With `liteTopic`, it is also appended to that lite topic. Rejects unless it is stored.
+   * With `lightQueue`, it is also appended to that light queue. Rejects unless it is stored.
    */
-  store(liteTopic?: string): Promise<void>
+  store(lightQueue?: string): Promise<void>
 }
 
 export interface Reset {

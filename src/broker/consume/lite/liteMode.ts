@@ -172,7 +172,8 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
   }
 
   /** The copy joins the end of its lite topic, where other groups skip it. */
-  override async resend({ group, properties, store }: Resend): Promise<RemotingCommand | null> {
+  override async resend(resend: Resend): Promise<RemotingCommand | null> {
+    const { topic, group, properties, store } = resend
     const liteTopic = properties.get(MessageProperty.LITE_TOPIC) ?? ''
     const name = Buffer.from(liteTopic)
     if (!isLiteTopicNameAt(name, 0, name.length))
@@ -180,7 +181,7 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
         ResponseCode.ILLEGAL_OPERATION,
         `group ${group} reads only lite topics, and the message has none`
       )
-    await store(liteTopic)
+    await store(lightQueueOf(topic, liteTopic))
     return null
   }
 

@@ -5,7 +5,6 @@ import {
   encodeProperties,
   JobRequestCode,
   keptProperties,
-  lightQueueOf,
   MessageProperty,
   MessageSysFlag,
   offsetIdOf,
@@ -57,8 +56,8 @@ export const resendMessage: Handler<ConsumeContext> = {
       return response(ResponseCode.MESSAGE_ILLEGAL, `the body needs 1 to ${maxMessageSize} bytes`)
     if (text.length > PROPERTIES_BYTES_MAX - ADDED_BYTES)
       return response(ResponseCode.MESSAGE_ILLEGAL, 'the properties are too long')
-    const store = (liteTopic?: string) =>
-      storeCopy({ topic, group, fields, body, properties, liteTopic }, broker)
+    const store = (lightQueue?: string) =>
+      storeCopy({ topic, group, fields, body, properties, lightQueue }, broker)
     return (await mode.resend({ topic: name, group, properties, store })) ?? done(true)
   }
 }
@@ -69,19 +68,19 @@ interface Copy {
   readonly fields: ExtFields
   readonly body: Buffer
   readonly properties: Map<string, string>
-  readonly liteTopic: string | undefined
+  readonly lightQueue: string | undefined
 }
 
 async function storeCopy(copy: Copy, broker: ConsumeContext): Promise<void> {
-  const { topic, group, fields, liteTopic } = copy
+  const { topic, group, fields, lightQueue } = copy
   const { term, storeHost, stats, store } = broker
   const { topicName } = topic
-  const queueId = liteTopic === undefined ? await originalQueueOf(copy, broker) : 0
+  const queueId = lightQueue === undefined ? await originalQueueOf(copy, broker) : 0
   const [retry] = retryTopicsOfPop(topicName, group, broker)
   await ensureQueues(retry, queueId === 0 ? 1 : topic.readQueueNums, broker)
   copy.properties.set(MessageProperty.RETRY_TOPIC, topicName)
-  if (liteTopic !== undefined)
-    copy.properties.set(MessageProperty.INNER_MULTI_DISPATCH, lightQueueOf(topicName, liteTopic))
+  if (lightQueue !== undefined)
+    copy.properties.set(MessageProperty.INNER_MULTI_DISPATCH, lightQueue)
   const properties = encodeProperties(copy.properties)
   const { compressed, compressionMask } = MessageSysFlag
   const sysFlag = requiredInt(fields, 'sysFlag') & (compressed | compressionMask)
@@ -99,12 +98,12 @@ async function storeCopy(copy: Copy, broker: ConsumeContext): Promise<void> {
     body: copy.body,
     properties,
     lightAt:
-      liteTopic === undefined ? -1 : properties.lastIndexOf(DISPATCH_NAME) + DISPATCH_NAME.length
+      lightQueue === undefined ? -1 : properties.lastIndexOf(DISPATCH_NAME) + DISPATCH_NAME.length
   }
   const outcome = await term.append([message])
   if (!outcome.stored) throw new Error(`the copy was not stored: ${outcome.reason}`)
   stats.put(retry, queueId, 1, storedBytes(message))
-  if (liteTopic === undefined) return
+  if (lightQueue === undefined) return
   // The group reads the copy from its lite topic. In the retry topic it would count as lag.
   const offsets = [{ group, topic: retry, queueId, offset: store.queues.maxOffset(retry, queueId) }]
   await term.execute({ type: 'commitOffsets', offsets })
