@@ -42,7 +42,7 @@ export { feedsLightQueues } from './light/lightQueue.ts'
 export { type ConsumeQueue, UNIT_BYTES } from './queues/consumeQueue.ts'
 export { QUEUE_FILE_NAME } from './queues/queueFiles.ts'
 export type { BucketReader } from './read/wholeLog.ts'
-export { scanMessages } from './repair/logScan.ts'
+export { scanMessages, visitMessages } from './repair/logScan.ts'
 export { percentOf } from './repair/percent.ts'
 export type { TrimVerdict, TrimVerifier } from './retention/tieredRetention.ts'
 export { decodeCommands, encodeCommand } from './state/commandCodec.ts'
@@ -56,7 +56,7 @@ export {
 } from './storedMessageView.ts'
 export { lockStore } from './storeLock.ts'
 export { POINT_STATE } from './storeOwner.ts'
-export { SCHEDULE_TOPIC, tagsCodeOf } from './tagsCode.ts'
+export { levelDelayMs, SCHEDULE_TOPIC, tagsCodeOf, tagsHash } from './tagsCode.ts'
 export type { RequestCounts, TieredHost, TieredStore } from './tiered/service.ts'
 export type {
   StoredSegment,

@@ -13,11 +13,13 @@ export function tagsCodeOf(
   queue: { readonly topic: string; readonly queueId: number },
   delayLevelsMs: readonly number[]
 ): number {
-  if (queue.topic === SCHEDULE_TOPIC) {
-    const level = Math.min(queue.queueId + 1, delayLevelsMs.length)
-    return message.storeTimestamp + (delayLevelsMs[level - 1] ?? 0)
-  }
-  return tagsHash(message)
+  if (queue.topic !== SCHEDULE_TOPIC) return tagsHash(message)
+  return message.storeTimestamp + levelDelayMs(queue.queueId, delayLevelsMs)
+}
+
+/** Returns the delay of the messages in a queue of the schedule topic. */
+export function levelDelayMs(queueId: number, delayLevelsMs: readonly number[]): number {
+  return delayLevelsMs[Math.min(queueId, delayLevelsMs.length - 1)] ?? 0
 }
 
 /** Returns the hash of the message's tag; 0 without one. */

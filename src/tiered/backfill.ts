@@ -1,30 +1,35 @@
 /**
  * Builds the consume queues and the key index for tiered storage on a member whose log came from a
- * snapshot or a restore. It reads the bucket once, newest part first, and prepends the units to the
- * queues. Until then, reads of those units fail with a retriable error (R-H7).
+ * snapshot or a restore. It reads the bucket's indexes, newest first, and prepends the units to the
+ * queues. Where an index is missing, it reads the log instead (R-H13).
+ * Until then, reads of those units fail with a retriable error (R-H7).
  *
  *    start ────────── unindexed.before ──────────────────────────▶ log
  *          to be read      ◀── moves      in queues and key index
  */
+import { endOfTick } from '../platform/index.ts'
 import { putInt32, putInt64 } from '../protocol/index.ts'
 import type { KeyValueChange } from '../store/index.ts'
 import {
-  addKeys,
-  belongsToQueue,
   type ConsumeQueue,
   encodeNumber,
   type KeySink,
+  levelDelayMs,
+  SCHEDULE_TOPIC,
   type StoredMessageView,
+  type StoredSegment,
   scanMessages,
   type TieredHost,
-  tagsCodeOf,
   UNIT_BYTES
 } from '../store/parts.ts'
-import { PART_BYTES, type Range, sliceAt } from './layout.ts'
+import type { Bucket } from './bucket.ts'
+import { blocksOf, IndexReader, IndexWriter } from './indexBlocks.ts'
+import { INDEXED_BYTES, readIndex } from './indexObjects.ts'
+import { type Range, sliceAt } from './layout.ts'
 import { prependUnits } from './prependUnits.ts'
 
-/** Log that one step reads. Its units are in memory: about 25 MB for the smallest messages. */
-const STEP_BYTES = 8 * PART_BYTES
+/** Failed reads of an index after which the log is tried instead. */
+const INDEX_FAILURES_MAX = 3
 /** Units of a gap that are written at once. */
 const GAP_UNITS_MAX = 500_000
 const NO_KEYS: KeySink = { add: () => {} }
@@ -56,11 +61,14 @@ class Units {
 
 export class Backfill {
   readonly #host: TieredHost
+  readonly #bucket: Bucket
+  #indexFailures = 0
   #hasBegun = false
   #isStopped = false
 
-  constructor(host: TieredHost) {
+  constructor(host: TieredHost, bucket: Bucket) {
     this.#host = host
+    this.#bucket = bucket
   }
 
   stop(): void {
@@ -78,11 +86,25 @@ export class Backfill {
       logger.info('Indexing tiered storage', { bytes: before - tables.keptFrom(0) })
     this.#hasBegun = true
     const stored = { first: segment.firstPosition, end: tables.tiered.endOf(segment) }
-    const range = sliceAt(stored, Math.min(before, stored.end) - 1, STEP_BYTES)
+    const range = sliceAt(stored, Math.min(before, stored.end) - 1, INDEXED_BYTES)
     const found = new Map<ConsumeQueue, Units>()
-    if (index === null) await this.#scan(range, found, NO_KEYS, async () => {})
-    else
-      await index.addOlder((sink, awaitCapacity) => this.#scan(range, found, sink, awaitCapacity))
+    const blocks = await this.#readIndex(segment, range)
+    const collect = async (keys: KeySink, awaitCapacity: () => Promise<void>): Promise<void> => {
+      const reader = new IndexReader()
+      const take = (block: Buffer): void =>
+        reader.read(block, message => this.#add(message, found, keys))
+      const rest = async (): Promise<void> => {
+        this.#throwIfStopped()
+        await awaitCapacity()
+      }
+      if (blocks === null) return await this.#scan(range, new IndexWriter(take), rest)
+      for (const block of blocksOf(blocks)) {
+        take(block)
+        await endOfTick(this.#host.platform.clock)
+        await rest()
+      }
+    }
+    await (index === null ? collect(NO_KEYS, async () => {}) : index.addOlder(collect))
     await checkpoints.amend(async changes => {
       for (const [queue, units] of found) {
         this.#throwIfStopped()
@@ -96,39 +118,52 @@ export class Backfill {
     return range.first > tables.keptFrom(0) || (await this.#finish())
   }
 
-  #scan(
-    { first, end }: Range,
-    found: Map<ConsumeQueue, Units>,
-    keys: KeySink,
-    awaitCapacity: () => Promise<void>
-  ): Promise<void> {
-    const { queues, tables, delayLevelsMs, log, whole } = this.#host
-    const message = (view: StoredMessageView, entryIndex: number): void => {
-      const { bytes, physicalOffset } = view
-      if (physicalOffset < first || !belongsToQueue(view.sysFlag)) return
-      const queue = queues.findByBytes(bytes, view.topicStart, view.topicEnd, view.queueId)
-      if (queue === null || queue.lacksFrom < 0) return
-      if (physicalOffset < tables.tiered.bornAt(queue.topic)) return
-      view.scanProperties()
-      addKeys(keys, view, queue.keySeed, entryIndex)
-      const unit = tables.gaps.of(queue.topic, queue.queueId).unitOf(view.queueOffset)
-      // An interrupted step may have written the units already.
-      if (unit >= queue.minOffset) return
-      const units = found.get(queue) ?? new Units(unit)
-      if (units.end !== unit)
-        throw new Error(
-          `queue ${queue.topic}/${queue.queueId}: tiered storage lacks unit ${units.end}`
-        )
-      found.set(queue, units)
-      units.add(physicalOffset, view.size, tagsCodeOf(view, queue, delayLevelsMs))
+  /** Resolves to null if the log must be read instead. A short outage is no reason for that. */
+  async #readIndex(segment: StoredSegment, { first }: Range): Promise<Buffer | null> {
+    try {
+      const blocks = await readIndex(this.#bucket, segment, first)
+      this.#indexFailures = 0
+      return blocks
+    } catch (error) {
+      if (++this.#indexFailures < INDEX_FAILURES_MAX) throw error
+      this.#indexFailures = 0
+      return null
     }
-    const chunkDone = async (): Promise<boolean> => {
-      this.#throwIfStopped()
-      await awaitCapacity()
-      return true
+  }
+
+  /** Builds the index of a range from the log. */
+  async #scan({ first, end }: Range, into: IndexWriter, rest: () => Promise<void>): Promise<void> {
+    const { log, whole } = this.#host
+    const visitor = {
+      message(view: StoredMessageView): void {
+        if (view.physicalOffset >= first) into.add(view)
+      },
+      chunkDone: () => rest().then(() => true),
+      readFailed: (error: unknown) => Promise.reject(error)
     }
-    const visitor = { message, chunkDone, readFailed: (error: unknown) => Promise.reject(error) }
-    return scanMessages(log(), whole, { fromPosition: first, endPosition: end }, visitor)
+    await scanMessages(log(), whole, { fromPosition: first, endPosition: end }, visitor)
+    into.flush()
+  }
+
+  #add(message: IndexReader, found: Map<ConsumeQueue, Units>, keys: KeySink): void {
+    const { queues, tables, delayLevelsMs } = this.#host
+    const { topic, queueId, physicalOffset } = message
+    const queue = queues.findByBytes(topic, 0, topic.length, queueId)
+    if (queue === null || queue.lacksFrom < 0) return
+    if (physicalOffset < tables.tiered.bornAt(queue.topic)) return
+    message.addKeys(keys)
+    const unit = tables.gaps.of(queue.topic, queueId).unitOf(message.queueOffset)
+    // An interrupted step may have written the units already.
+    if (unit >= queue.minOffset) return
+    const units = found.get(queue) ?? new Units(unit)
+    if (units.end !== unit)
+      throw new Error(`queue ${queue.topic}/${queueId}: tiered storage lacks unit ${units.end}`)
+    found.set(queue, units)
+    const tagsCode =
+      queue.topic === SCHEDULE_TOPIC
+        ? message.storeTimestamp + levelDelayMs(queueId, delayLevelsMs)
+        : message.tagsHash
+    units.add(physicalOffset, message.size, tagsCode)
   }
 
   async #prepend(

@@ -1,12 +1,13 @@
 /**
  * Layout of a tiered storage folder, `<group>/<id>`. It is a backup target
- * (store/backup/backupFiles.ts) with two additions:
+ * (store/backup/backupFiles.ts) with three additions:
  *
  *    log/<position>-<bytes>    sealed segments are split every 16 MiB and padded with zeros, so
  *                              the bytes of a part follow from the log alone (R-H3)
  *    sums/<position>           checksums of such a part; written after it
+ *    index/<position>          queues and keys of the messages in 128 MiB (indexObjects.ts)
  *
- * Both names end with `-<attempt>` unless that is 0 (R-H9). `<group>/histories/<id>` marks each
+ * The first two end with `-<attempt>` unless that is 0 (R-H9). `<group>/histories/<id>` marks each
  * folder, and `<group>/latest/history` contains the id of the newest one. Checksums, big-endian:
  *
  *    0  u32  crc      over the rest, continued from that of the object's name
@@ -47,6 +48,10 @@ export function partName(folder: string, { first, end }: Range, attempt: number)
 
 export function sumsName(folder: string, first: number, attempt: number): string {
   return withAttempt(`${folder}/sums/${nameOf(first)}`, attempt)
+}
+
+export function indexName(folder: string, first: number): string {
+  return `${folder}/index/${nameOf(first)}`
 }
 
 /** Returns the attempt that has stored the part with this position. */

@@ -38,7 +38,7 @@ export function tieredStoreIn(options: TieredStoreOptions): OpenTieredStore {
     const auditor: Auditor = new Auditor(host, bucket, () => upload.persistentProblem !== null)
     const uploader = new Uploader(host, bucket, options, { probe, auditor })
     const remover = new Remover(host, bucket)
-    const backfill = new Backfill(host)
+    const backfill = new Backfill(host, bucket)
     const upload = new RetryingTask({ clock, logger }, 'Upload to tiered storage', () =>
       uploader.step()
     )

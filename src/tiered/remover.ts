@@ -40,6 +40,7 @@ export class Remover {
       oldestIndex === null ||
       (await this.#removeBefore(`${folder}/state`, oldestIndex)) ||
       (await this.#removeBefore(`${folder}/catalogs`, oldestIndex)) ||
+      (await this.#removeBefore(`${folder}/index`, start)) ||
       (await this.#removeBefore(`${folder}/sums`, start)) ||
       (await this.#removeBefore(`${folder}/log`, start))
     if (!hasMore) this.#cleared = start

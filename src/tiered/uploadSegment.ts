@@ -1,4 +1,4 @@
-/** Copies one sealed segment to the bucket. */
+/** Copies one sealed segment to the bucket, with its indexes. */
 import {
   BLANK_HEADER_BYTES,
   ENTRY_HEADER_BYTES,
@@ -22,6 +22,7 @@ import {
 } from '../store/parts.ts'
 import type { SegmentAttempts } from './attempts.ts'
 import type { Bucket } from './bucket.ts'
+import { SegmentIndexer } from './indexObjects.ts'
 import {
   attemptAt,
   decodeSums,
@@ -55,14 +56,17 @@ export async function uploadSegment(
   attempts: SegmentAttempts
 ): Promise<Extract<TieredChange, { kind: 'stored' }>> {
   const deleted: [string, number][] = []
-  const seen: { last: Entry | null; messages: Entry | null; firstStoreMs: number | null } = {
-    last: null,
+  const [last] = await host.log().readEntries(range.lastIndex, 1)
+  if (last === undefined) throw new Error(`the log has no entry ${range.lastIndex}`)
+  const lastHeaderCrc = entryHeaderCrc(last.bytes)
+  const indexer = new SegmentIndexer(bucket, { folder, lastHeaderCrc }, range)
+  const seen: { messages: Entry | null; firstStoreMs: number | null } = {
     messages: null,
     firstStoreMs: null
   }
   const visit = (entry: Entry): void => {
     const { kind, bytes, position } = entry
-    seen.last = entry
+    indexer.add(entry)
     if (kind === EntryKind.messages) {
       seen.messages = entry
       seen.firstStoreMs ??= readStoreTime(bytes, ENTRY_HEADER_BYTES)
@@ -81,14 +85,15 @@ export async function uploadSegment(
       const upload = uploadPart(bucket, folder, part, attempts)
       upload.catch(() => {})
       if (uploads.push(upload) >= PARTS_AT_ONCE) await uploads.shift()
+      await indexer.upload()
       if (!host.node().ready) throw new Error('this member no longer leads')
     }
     await Promise.all(uploads)
+    await indexer.finish()
   } finally {
     // The next attempt must not add its parts to these.
     await Promise.allSettled(uploads)
   }
-  const last = seen.last!
   const before = host.tables.tiered.segments.findLast(each => each.firstPosition < range.first)
   const ownMs = seen.messages === null ? 0 : lastStoreTime(seen.messages)
   const lastStoreMs = Math.max(before?.lastStoreMs ?? 0, ownMs)
@@ -98,7 +103,7 @@ export async function uploadSegment(
     firstPosition: range.first,
     firstIndex: range.firstIndex,
     lastIndex: range.lastIndex,
-    lastHeaderCrc: entryHeaderCrc(last.bytes),
+    lastHeaderCrc,
     bytes: last.position + last.bytes.length + BLANK_HEADER_BYTES - range.first,
     lastTimeMs: last.timeMs,
     firstStoreMs: seen.firstStoreMs ?? lastStoreMs,

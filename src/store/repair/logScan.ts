@@ -64,18 +64,26 @@ export async function scanMessages(
       index = entry.index + 1
       position = entry.position + entry.bytes.length
       if (entry.kind !== EntryKind.messages) continue
-      const hasCommands = (entry.flags & FLAG_COMMANDS_TRAILER) !== 0
-      const end = hasCommands ? trailerStart(entry.bytes, ENTRY_HEADER_BYTES) : entry.bytes.length
-      let at = ENTRY_HEADER_BYTES
-      for (let i = 0; i < entry.count && entry.position + at < endPosition; i++) {
-        const problem = view.read(entry.bytes, at, end)
-        if (problem !== null)
-          throw new Error(`entry ${entry.index}, byte ${at}: no message: ${problem}`)
-        visitor.message(view, entry.index)
-        at += view.size
-      }
+      visitMessages(entry, view, message => {
+        if (entry.position + message.at < endPosition) visitor.message(message, entry.index)
+      })
     }
     if (entries.length === 0) return
     if (!(await visitor.chunkDone(bytes))) return
+  }
+}
+
+/** Refills `view` with each message of an entry of messages, and calls `visit`. */
+export function visitMessages(
+  { flags, bytes, count, index }: Entry,
+  view: StoredMessageView,
+  visit: (message: StoredMessageView) => void
+): void {
+  const hasCommands = (flags & FLAG_COMMANDS_TRAILER) !== 0
+  const end = hasCommands ? trailerStart(bytes, ENTRY_HEADER_BYTES) : bytes.length
+  for (let i = 0, at = ENTRY_HEADER_BYTES; i < count; i++, at += view.size) {
+    const problem = view.read(bytes, at, end)
+    if (problem !== null) throw new Error(`entry ${index}, byte ${at}: no message: ${problem}`)
+    visit(view)
   }
 }
