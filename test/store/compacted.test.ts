@@ -322,6 +322,35 @@ t.test('a checkpoint writes the keys that changed, and no others', async t => {
   t.ok(records < 10, `${records} records`)
 })
 
+t.test('new keys cost no reads, and stored ones are still found after a restart', async t => {
+  const directory = t.testdir()
+  const first = await openLeader(directory, OPTIONS)
+  const { log, state } = first
+  const getMany = state.getMany.bind(state)
+  let reads = 0
+  state.getMany = keys => {
+    reads += keys.length
+    return getMany(keys)
+  }
+  /** Writes 100 keys. Resolves to the number of records that were read. */
+  const write = async (store: Store, prefix: string): Promise<number> => {
+    reads = 0
+    await Promise.all(Array.from({ length: 100 }, (_, i) => put(store, `${prefix}${i}`, 'v')))
+    await store.checkpoint()
+    return reads
+  }
+  await first.store.execute({ type: 'putTopic', topic: T })
+  t.strictSame([await write(first.store, 'a'), await write(first.store, 'c')], [0, 0])
+  await first.store.stop()
+  const { store } = await openLeader(directory, { ...OPTIONS, log, state })
+  t.equal(await write(store, 'a'), 100, 'while only a few names are loaded')
+  t.equal(await write(store, 'b'), 100)
+  t.equal(await write(store, 'd'), 0, 'the misses have loaded the rest')
+  t.equal(await write(store, 'c'), 100)
+  t.equal(store.tables.compacted.keysOf('T'), 400)
+  await store.stop()
+})
+
 t.test('no record of a key or a timer is empty: LevelDB’s binding would leak for it', async t => {
   const { store, state } = await opened(t)
   await put(store, 'a', '1')

@@ -9,6 +9,7 @@ import { PackedChanges } from '../database/packedChanges.ts'
 import { QuotaUsage, type QuotaUsageView } from '../state/quotaUsage.ts'
 import { StoredMessageView } from '../storedMessageView.ts'
 import { tagsHash } from '../tagsCode.ts'
+import { KnownNames, NameFilter } from './knownNames.ts'
 import { type KeyChange, KeyChanges, type Totals } from './merge.ts'
 import { firstKey, idOf, keyName, topicKey } from './records.ts'
 
@@ -55,6 +56,7 @@ export interface CompactedView {
 
 interface Topic extends Totals {
   readonly id: number
+  readonly known: KnownNames
   /** null if the topic was deleted. */
   name: string | null
   /** Key up to which the records of a deleted topic have been removed. */
@@ -72,7 +74,7 @@ class Changes {
   of(topic: Topic): KeyChanges {
     let changes = this.byTopic.get(topic)
     if (changes === undefined) {
-      changes = new KeyChanges(topic.id)
+      changes = new KeyChanges(topic)
       this.byTopic.set(topic, changes)
     }
     return changes
@@ -92,6 +94,7 @@ export class CompactedTable implements CompactedView {
   readonly #topics = new Map<string, Topic>()
   /** Deleted topics that still have records. */
   readonly #deleted = new Set<Topic>()
+  readonly #names = new NameFilter()
   readonly #original = new StoredMessageView()
   #recent = new Changes()
   /** Changes that are being written to the state database. */
@@ -149,7 +152,7 @@ export class CompactedTable implements CompactedView {
 
   /** Adds a new topic. No topic may have had this `id` before. */
   create(name: string, id: number): void {
-    const topic = { id, name, keys: 0, bytes: 0, clearedTo: firstKey(id) }
+    const topic = this.#newTopic(id, name, { keys: 0, bytes: 0 })
     this.#topics.set(name, topic)
     this.#recent.of(topic)
   }
@@ -161,20 +164,25 @@ export class CompactedTable implements CompactedView {
     this.usage.remove(name, topic.bytes)
     topic.name = null
     this.#deleted.add(topic)
-    this.#recent.byTopic.set(topic, new KeyChanges(topic.id))
+    this.#recent.byTopic.set(topic, new KeyChanges(topic))
   }
 
   /** Loads a topic's own record at startup. */
   load(key: Buffer, value: Buffer): void {
     const id = idOf(key)
     const record = JSON.parse(value.toString('utf8')) as Totals & { topic: string | null }
-    const { topic: name, keys, bytes } = record
-    const topic = { id, name, keys, bytes, clearedTo: firstKey(id) }
+    const { topic: name, bytes } = record
+    const topic = this.#newTopic(id, name, record)
     if (name === null) this.#deleted.add(topic)
     else {
       this.#topics.set(name, topic)
       this.usage.add(name, bytes)
     }
+  }
+
+  #newTopic(id: number, name: string | null, { keys, bytes }: Totals): Topic {
+    const known = new KnownNames(id, this.#names)
+    return { id, name, keys, bytes, known, clearedTo: firstKey(id) }
   }
 
   /** Called when a message of any topic was applied. Its properties must have been scanned. */

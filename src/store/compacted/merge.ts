@@ -6,6 +6,7 @@ import { getInt64, putInt64 } from '../../protocol/index.ts'
 import { type KeyValueStore, NO_VALUE } from '../database/keyValueStore.ts'
 import { PackedChanges } from '../database/packedChanges.ts'
 import { COPY_BYTES } from '../state/relocated.ts'
+import type { KnownNames } from './knownNames.ts'
 import {
   decodeLast,
   encodeLast,
@@ -19,6 +20,8 @@ import {
 
 /** Changes that are merged per event loop tick, at a few microseconds each. */
 const CHANGES_PER_TICK = 500
+/** The same for lookups in the filter. */
+const HASHES_PER_TICK = 8_192
 const KINDS = ['value', 'tombstone', 'copy', 'forget'] as const
 const encodedLast = Buffer.alloc(LAST_BYTES)
 /** Last message · u8 kind · i64 from. */
@@ -39,11 +42,15 @@ export interface KeyChange extends LastMessage {
 /** Changes of one topic's keys. */
 export class KeyChanges {
   readonly #id: number
+  readonly #known: KnownNames
   readonly #byName = new PackedChanges()
+  /** The hash of each change's name. */
+  readonly #hashes: number[] = []
 
   /** `id`: as in the topic's records. */
-  constructor(id: number) {
+  constructor({ id, known }: { readonly id: number; readonly known: KnownNames }) {
     this.#id = id
+    this.#known = known
   }
 
   /** `name`: see `keyName`. */
@@ -52,6 +59,7 @@ export class KeyChanges {
     encodedChange[LAST_BYTES] = KINDS.indexOf(change.kind)
     putInt64(encodedChange, LAST_BYTES + 1, change.from)
     this.#byName.push(name, encodedChange)
+    this.#hashes.push(this.#known.hashOf(name))
   }
 
   /** Adds the records for these changes to `into`, and their effect to `totals`. */
@@ -61,15 +69,48 @@ export class KeyChanges {
     totals: Totals,
     into: PackedChanges
   ): Promise<void> {
-    // Sorted, the reads open each table of the database once.
-    await this.#byName.sort(yieldTick)
-    let open: { name: Buffer; old: LastMessage | null; last: LastMessage | null } | null = null
+    await this.#known.load(state)
+    const seen = await this.#register(yieldTick)
+    const others = new PackedChanges()
+    let at = 0
     for (const some of inParts(this.#byName)) {
+      for (const { key: name, value: change } of some) {
+        // The only change of a new key needs neither a sort nor a read.
+        if (seen.has(this.#hashes[at++]!) || !this.#known.covers(name)) others.push(name, change)
+        else this.#replace(name, null, next(null, change!), totals, into)
+      }
+      if (some.length === CHANGES_PER_TICK) await yieldTick()
+    }
+    // Sorted, the reads open each table of the database once.
+    await others.sort(yieldTick)
+    await this.#mergeSorted(others, state, totals, into)
+  }
+
+  /** Registers all names. Returns the hashes of those that may be stored or repeated. */
+  async #register(yieldTick: () => Promise<void>): Promise<Set<number>> {
+    const seen = new Set<number>()
+    let count = 0
+    for (const hash of this.#hashes) {
+      if (this.#known.add(hash)) seen.add(hash)
+      if (++count % HASHES_PER_TICK === 0) await yieldTick()
+    }
+    return seen
+  }
+
+  async #mergeSorted(
+    changes: PackedChanges,
+    state: KeyValueStore,
+    totals: Totals,
+    into: PackedChanges
+  ): Promise<void> {
+    let open: { name: Buffer; old: LastMessage | null; last: LastMessage | null } | null = null
+    for (const some of inParts(changes)) {
       const values = await state.getMany(some.map(({ key }) => nameKey(this.#id, key)))
       for (const [i, { key: name, value: change }] of some.entries()) {
         if (open === null || !name.equals(open.name)) {
           if (open !== null) this.#replace(open.name, open.old, open.last, totals, into)
           const old = values[i] === undefined ? null : decodeLast(values[i])
+          if (old === null) this.#known.missed()
           open = { name, old, last: old }
         }
         open.last = next(open.last, change!)

@@ -11,12 +11,14 @@
  * tombstone that is not a copy.
  */
 import { hash } from 'node:crypto'
-import { getInt32, getInt64, putInt32, putInt64 } from '../../protocol/index.ts'
+import { getInt32, getInt64, putInt32, putInt64, putUint48 } from '../../protocol/index.ts'
 
 export const COMPACTED_TOPIC_RECORD = 'c'
 export const COMPACTED_KEY_RECORD = 'k'
 
 const ID_BYTES = 6
+/** Start of the name in a `nameKey`. */
+export const NAME_AT = 1 + ID_BYTES + 1
 export const LAST_BYTES = 25
 /** Longer keys are stored as their SHA-256, so that the record size is bounded. */
 const PLAIN_KEY_BYTES_MAX = 64
@@ -36,13 +38,14 @@ export interface LastMessage {
 
 /** Returns the name of a key in its queue. The key is in `bytes`. */
 export function keyName(queueId: number, bytes: Uint8Array, start: number, end: number): Buffer {
-  const key = bytes.subarray(start, end)
-  const isLong = key.length > PLAIN_KEY_BYTES_MAX
-  const text = isLong ? Buffer.from(hash('sha256', key, 'base64')) : key
-  const name = Buffer.allocUnsafe(3 + text.length)
-  name.writeUInt16BE(queueId & 0xffff)
+  const isLong = end - start > PLAIN_KEY_BYTES_MAX
+  const digest = isLong ? hash('sha256', bytes.subarray(start, end), 'base64') : null
+  const name = Buffer.allocUnsafe(3 + (digest?.length ?? end - start))
+  name[0] = queueId >>> 8
+  name[1] = queueId
   name[2] = isLong ? 1 : 0
-  name.set(text, 3)
+  if (digest !== null) name.write(digest, 3)
+  else for (let at = start; at < end; at++) name[3 + at - start] = bytes[at]!
   return name
 }
 
@@ -117,6 +120,6 @@ function partKey(id: number, part: string, restBytes: number): Buffer {
 function keyOf(kind: string, id: number, restBytes: number): Buffer {
   const key = Buffer.allocUnsafe(1 + ID_BYTES + restBytes)
   key[0] = kind.charCodeAt(0)
-  key.writeUIntBE(id, 1, ID_BYTES)
+  putUint48(key, 1, id)
   return key
 }

@@ -1,4 +1,5 @@
 import { Mutex } from '../../platform/index.ts'
+import { BloomFilter } from './bloomFilter.ts'
 import type { RunRecord } from './indexRun.ts'
 import { RunSummary } from './runSummary.ts'
 
@@ -51,7 +52,7 @@ export class RunSummaries {
   create(records: number, lastPosition: number): RunSummary | null {
     const free = this.#bytesMax - this.#bytesAfter(lastPosition) - RunSummary.fenceBytes(records)
     if (!this.isInUse || free < 0) return null
-    return new RunSummary(records, free >= RunSummary.filterBytes(records))
+    return new RunSummary(records, free >= BloomFilter.bytesFor(records))
   }
 
   set(run: RunRecord, summary: RunSummary): void {
