@@ -344,7 +344,8 @@ t.test('consecutive send responses contain their own numbers', async t => {
           ...response,
           physicalOffset,
           batchPhysicalOffsets: null,
-          transactionId: i === 5 ? 'T' : null
+          transactionId: i === 5 ? 'T' : null,
+          recallHandle: i % 3 === 1 ? `djE-_${i}==` : null
         })
         t.equal(target[written], 0xee, 'nothing is written behind the frame')
         const command = decodeCommand(frameOf(target.subarray(0, written)))
@@ -355,6 +356,7 @@ t.test('consecutive send responses contain their own numbers', async t => {
           msgId: offsetMessageId(storeHost, physicalOffset)
         })
         t.equal(command.extFields?.['transactionId'], i === 5 ? 'T' : undefined)
+        t.equal(command.extFields?.['recallHandle'], i % 3 === 1 ? `djE-_${i}==` : undefined)
       }
 })
 

@@ -1,4 +1,5 @@
 import t from 'tap'
+import { TimerCursor } from '../../src/broker/schedule/timer/timerCursor.ts'
 import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
 import type { KeyValueChange } from '../../src/store/database/keyValueStore.ts'
 import { openLevelStore } from '../../src/store/database/levelStore.ts'
@@ -223,5 +224,30 @@ t.test('the log keeps what waits, even when the disk is full', async t => {
   await store.execute({ type: 'timersDone', timers: [waiting!] })
   t.equal(await store.cleanExpired(), true, 'and goes when nothing waits')
   t.ok(store.tables.trim.position > before)
+  await store.stop()
+})
+
+t.test('a distant timer does not make each arrival cost a read', async t => {
+  const { store } = await openLeader(t.testdir())
+  const cursor = new TimerCursor(store, new AbortController().signal, new Set())
+  const timers = store.lookups.timers.bind(store.lookups)
+  let reads = 0
+  store.lookups.timers = (...args) => {
+    reads += 1
+    return timers(...args)
+  }
+  /** Resolves to the next due time after this arrival. */
+  const arrive = async (dueMs: number): Promise<number> => {
+    await waits(store, dueMs)
+    cursor.arrived(dueMs)
+    await cursor.due()
+    return cursor.nextMs
+  }
+  const soon = far / 10
+  for (const dueMs of [far, soon, soon + 2, soon + 1]) await arrive(dueMs)
+  t.equal(reads, 2)
+  cursor.pass(1)
+  t.equal(await arrive(soon + 3), soon + 1)
+  t.equal(await arrive(soon - 1), soon - 1)
   await store.stop()
 })

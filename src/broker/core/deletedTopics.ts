@@ -22,8 +22,9 @@ const range = new ByteRange()
  * for a retry also its original topic.
  */
 function topicsOf(bytes: Uint8Array, at: number): string[] {
-  const text = (): string =>
-    Buffer.from(bytes.buffer, bytes.byteOffset + range.start, range.end - range.start).toString()
+  const buffer =
+    bytes instanceof Buffer ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+  const text = (): string => buffer.toString('utf8', range.start, range.end)
   const property = (name: Buffer): string | null => {
     getPropertiesRange(bytes, at, range)
     return findProperty(bytes, range.start, range.end, name, range) ? text() : null

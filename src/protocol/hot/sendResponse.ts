@@ -22,6 +22,8 @@ export interface SendResponse {
   batchPhysicalOffsets: readonly number[] | null
   /** UNIQ_KEY, which 5.3 returns; null omits it, as 4.9 does. Limited to 255 characters. */
   transactionId: string | null
+  /** Recall handle of a timer message, in Base64. Its length is not part of `bytesMax`. */
+  recallHandle?: string | null
 }
 
 export interface SendResponseOptions {
@@ -101,7 +103,8 @@ export class SendResponseWriter {
   }
 
   #json(target: Uint8Array, from: number, response: SendResponse): number {
-    const isPlain = response.batchPhysicalOffsets === null && !hasTransactionId(response)
+    const { recallHandle, batchPhysicalOffsets } = response
+    const isPlain = batchPhysicalOffsets === null && !hasTransactionId(response) && !recallHandle
     const last = this.#last
     if (isPlain && last !== null && isLike(last, response))
       return writeLike(last, target, from, response)
@@ -119,6 +122,10 @@ export class SendResponseWriter {
       at = putBytes(target, at, JSON_TRANSACTION_ID)
       at += Buffer.from(JSON.stringify(response.transactionId)).copy(target, at)
       target[at++] = 0x2c
+    }
+    if (recallHandle) {
+      at = putAscii(target, putBytes(target, at, JSON_RECALL_HANDLE), recallHandle)
+      at = putBytes(target, at, JSON_FIELD_END)
     }
     const opaqueAt = putBytes(target, at, this.#jsonEnd)
     const opaqueEnd = writeDecimal(target, opaqueAt, response.opaque)
@@ -156,6 +163,11 @@ export class SendResponseWriter {
       at = valueAt + Buffer.from(response.transactionId!).copy(target, valueAt)
       putInt32(target, valueAt - 4, at - valueAt)
     }
+    if (response.recallHandle) {
+      const valueAt = putBytes(target, at, BINARY_RECALL_HANDLE)
+      at = putAscii(target, valueAt, response.recallHandle)
+      putInt32(target, valueAt - 4, at - valueAt)
+    }
     at = putBytes(target, at, this.#binaryEnd)
     putInt32(target, mapAt - 4, at - mapAt)
     return at
@@ -182,10 +194,17 @@ const JSON_QUEUE_OFFSET = Buffer.from('","queueOffset":"')
 const JSON_MSG_ID = Buffer.from('","msgId":"')
 const JSON_FIELD_END = Buffer.from('",')
 const JSON_TRANSACTION_ID = Buffer.from('"transactionId":')
+const JSON_RECALL_HANDLE = Buffer.from('"recallHandle":"')
 const BINARY_QUEUE_ID = binaryKey('queueId')
 const BINARY_QUEUE_OFFSET = binaryKey('queueOffset')
 const BINARY_MSG_ID = binaryKey('msgId')
 const BINARY_TRANSACTION_ID = binaryKey('transactionId')
+const BINARY_RECALL_HANDLE = binaryKey('recallHandle')
+
+function putAscii(target: Uint8Array, at: number, text: string): number {
+  for (let i = 0; i < text.length; i++) target[at + i] = text.charCodeAt(i)
+  return at + text.length
+}
 
 function isLike(last: Written, response: SendResponse): boolean {
   return (

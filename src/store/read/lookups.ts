@@ -107,7 +107,23 @@ export class Lookups {
    * ids come from clients.
    */
   messageAt(position: number, wait?: BucketWait): Promise<Buffer | null> {
+    const recent = this.#peekMessage(position)
+    if (recent !== null) return Promise.resolve(recent)
     return this.namedMessage(position, wait).catch(() => null)
+  }
+
+  /** Returns null if the message is not in memory. Saves most deliveries five promises. */
+  #peekMessage(position: number): Buffer | null {
+    const [current = position] = this.#host.tables.collect('copyOf', position)
+    const log = this.#host.log()
+    try {
+      const head = this.#isLocal(current) ? log.peek(current, MESSAGE_HEAD_BYTES) : null
+      const message = head && this.#checked(log.peek(current, messageSize(head)), current)
+      return message && originalOf(message)
+    } catch {
+      // No message starts at this position.
+      return null
+    }
   }
 
   /**
@@ -175,9 +191,7 @@ export class Lookups {
     sizeOf = messageSize
   ): Promise<Buffer | null> {
     const log = this.#host.log()
-    const end = this.#host.appliedPosition()
-    if (!Number.isSafeInteger(position)) return null
-    if (position < log.startPosition || position + MESSAGE_HEAD_BYTES > end) return null
+    if (!this.#isLocal(position)) return null
     const head = log.peek(position, MESSAGE_HEAD_BYTES)
     const message =
       head === null
@@ -186,7 +200,17 @@ export class Lookups {
             timeoutMs
           )
         : log.peek(position, sizeOf(head))
-    if (message === null || position + message.length > end) return null
+    return this.#checked(message, position)
+  }
+
+  /** Whether the head of a message at this position would be in the applied part of the log. */
+  #isLocal(position: number): boolean {
+    if (!Number.isSafeInteger(position) || position < this.#host.log().startPosition) return false
+    return position + MESSAGE_HEAD_BYTES <= this.#host.appliedPosition()
+  }
+
+  #checked(message: Buffer | null, position: number): Buffer | null {
+    if (message === null || position + message.length > this.#host.appliedPosition()) return null
     return isMessageAt(message, 0, position) ? message : null
   }
 

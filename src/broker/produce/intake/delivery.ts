@@ -121,9 +121,10 @@ export function waitingByTime(
 
 /** Returns the original properties of a message that left its delay level; null for all others. */
 export function withoutLevelTime(properties: Uint8Array): Uint8Array | null {
-  const at = properties.lastIndexOf(PAIR_END, properties.length - 2) + 1
-  const isTime = TIME_NAME.equals(properties.subarray(at, at + TIME_NAME.length))
-  return isTime ? properties.subarray(0, at) : null
+  let at = properties.length - 1
+  while (at > 0 && properties[at - 1] !== PAIR_END) at--
+  for (let i = 0; i < TIME_NAME.length; i++) if (properties[at + i] !== TIME_NAME[i]) return null
+  return properties.subarray(0, at)
 }
 
 export function storedAgain(

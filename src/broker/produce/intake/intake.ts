@@ -21,7 +21,7 @@ import type { ProduceContext } from '../context.ts'
 import { appendHalfPairs, groupOfHalf } from '../transaction/half.ts'
 import { CompactedIntake } from './compaction.ts'
 import { typeOf, typeProblem } from './messageType.ts'
-import { encodePair, PropertyScan } from './propertyScan.ts'
+import { encodePair, PropertyScan, pairText } from './propertyScan.ts'
 import { BUSY, forbidden, ILLEGAL, type SendRejection } from './rejection.ts'
 import { steeringRejection } from './steering.ts'
 import { timeMessage } from './timedSend.ts'
@@ -423,7 +423,7 @@ export class Intake {
     const { target, properties } = this
     const levels = this.#broker.config.settings.delayLevelsMs.length
     if (levels === 0) return null
-    const isWritten = properties.append(realTargetPairs(target.topic, target.queueId))
+    const isWritten = properties.appendPairs(realTargetPairs(target.topic, target.queueId))
     target.topic = SystemTopic.SCHEDULE
     target.storedQueueId = Math.min(level, levels) - 1
     return isWritten ? null : ILLEGAL
@@ -500,9 +500,6 @@ function brokerPairs(broker: Pick<ProduceContext, 'config'>): Buffer {
 }
 
 /** Returns the properties that name the destination of a delayed message. */
-function realTargetPairs(topic: string, queueId: number): Buffer {
-  return Buffer.concat([
-    encodePair(MessageProperty.REAL_TOPIC, topic),
-    encodePair(MessageProperty.REAL_QID, String(queueId))
-  ])
+function realTargetPairs(topic: string, queueId: number): string {
+  return pairText(MessageProperty.REAL_TOPIC, topic) + pairText(MessageProperty.REAL_QID, queueId)
 }

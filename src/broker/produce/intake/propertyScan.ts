@@ -204,6 +204,15 @@ export class PropertyScan {
     return true
   }
 
+  /** Like `append`, for the result of `pairText`, or several of them. */
+  appendPairs(text: string): boolean {
+    // The buffer has space beyond the limit, so a text that is cut off exceeds the limit too.
+    const bytes = this.bytes.write(text, this.length)
+    if (bytes > this.freeBytes) return false
+    this.length += bytes
+    return true
+  }
+
   /** Like `append`, for one pair. `name` ends with its separator. */
   appendText(name: Uint8Array, value: string): boolean {
     if (name.length + Buffer.byteLength(value) + 1 > this.freeBytes) return false
@@ -250,5 +259,10 @@ export class PropertyScan {
 
 /** Encodes a pair with its end mark. */
 export function encodePair(name: string, value: string): Buffer {
-  return Buffer.from(`${name}\u0001${value}\u0002`)
+  return Buffer.from(pairText(name, value))
+}
+
+/** Returns a pair with its end mark. Several are cheaper to join as text than as buffers. */
+export function pairText(name: string, value: string | number): string {
+  return `${name}\u0001${value}\u0002`
 }

@@ -6,7 +6,7 @@ import {
   ResponseCode
 } from '../../../protocol/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
-import { encodePair, type PropertyScan } from './propertyScan.ts'
+import { type PropertyScan, pairText } from './propertyScan.ts'
 import { recallHandle } from './recallHandle.ts'
 
 const MS_PER_SECOND = 1_000
@@ -59,7 +59,7 @@ export function slotTime(dueMs: number, precisionMs: number): number {
  */
 export function timeMessage(
   scan: PropertyScan,
-  target: { topic: string; realTargetPairs: Buffer },
+  target: { topic: string; realTargetPairs: string },
   config: LiveConfig,
   nowMs: number
 ): Timing {
@@ -86,18 +86,15 @@ export function timeMessage(
       setting: 'timerMaxDelaySec'
     }
   if (dueMs <= nowMs) return { kind: 'now' }
-  const { stored } = scan
+  const { bytes, length } = scan
   const value = new ByteRange()
-  const key = findProperty(stored, 0, stored.length, UNIQUE_KEY_NAME, value)
-    ? stored.toString('utf8', value.start, value.end)
+  const key = findProperty(bytes, 0, length, UNIQUE_KEY_NAME, value)
+    ? bytes.toString('utf8', value.start, value.end)
     : null
-  const outText = String(slotTime(dueMs, values.timerPrecisionMs))
-  const pairs = Buffer.concat([
-    encodePair(MessageProperty.TIMER_DELIVER_MS, String(dueMs)),
-    encodePair(MessageProperty.TIMER_OUT_MS, outText),
-    target.realTargetPairs
-  ])
-  if (!scan.append(pairs)) return { kind: 'tooLong' }
+  const times =
+    pairText(MessageProperty.TIMER_DELIVER_MS, dueMs) +
+    pairText(MessageProperty.TIMER_OUT_MS, slotTime(dueMs, values.timerPrecisionMs))
+  if (!scan.appendPairs(times + target.realTargetPairs)) return { kind: 'tooLong' }
   const { topic } = target
   if (key === null || topic.startsWith(RETRY_PREFIX)) return { kind: 'later', handle: null }
   const handle = recallHandle({ topic, brokerName: settings.brokerName, dueMs, uniqueKey: key })

@@ -3,7 +3,6 @@ import {
   CommandFlag,
   type Frame,
   isCompacted,
-  offsetMessageId,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
@@ -261,27 +260,15 @@ export class SendPath implements BatchSender {
       // Producers end a transaction with the half message's own offset.
       if (send.transactionId === null) send.queueOffset = offsetSentTo(logical, send.queueOffset)
     }
-    if (send.recallHandle !== null) {
-      connection.respond(send, this.#recallable(send, send.recallHandle))
-      return
-    }
     const { writer } = this.responses
-    const reserved = connection.reserve(writer.bytesMax(send.messages))
+    const handleBytes = send.recallHandle === null ? 0 : send.recallHandle.length
+    const reserved = connection.reserve(writer.bytesMax(send.messages) + handleBytes)
     connection.commit(writer.write(reserved.buffer, reserved.offset, send))
   }
 
   #delay(send: SendWaiter): void {
     this.#broker.platform.clock.after(send.delayMs, () => this.#copied(send))
     send.delayMs = 0
-  }
-
-  #recallable(send: SendWaiter, recallHandle: string): RemotingCommand {
-    return this.responses.withFields(send.code, null, {
-      msgId: offsetMessageId(this.#broker.storeHost, send.physicalOffset),
-      queueId: String(send.queueId),
-      queueOffset: String(send.queueOffset),
-      recallHandle
-    })
   }
 
   /** Returns the recall handle of the first response. */

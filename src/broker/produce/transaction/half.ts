@@ -27,9 +27,9 @@ export function isHalf(header: SendHeader, properties: PropertyScan): boolean {
  * Adds the destination and the transaction id to a half message's properties. As in 5.3 the id is
  * the UNIQ_KEY. Returns it, '' if there is none, or null if the properties get too long.
  */
-export function appendHalfPairs(properties: PropertyScan, realTargetPairs: Buffer): string | null {
+export function appendHalfPairs(properties: PropertyScan, realTargetPairs: string): string | null {
   const id = textOf(properties, UNIQUE_KEY_NAME)
-  if (!properties.append(realTargetPairs)) return null
+  if (!properties.appendPairs(realTargetPairs)) return null
   if (id !== '' && !properties.append(encodePair(MessageProperty.TRANSACTION_ID, id))) return null
   return properties.length + CHECK_TIMES_BYTES <= PROPERTIES_BYTES_MAX ? id : null
 }

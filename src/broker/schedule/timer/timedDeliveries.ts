@@ -7,7 +7,7 @@ import type { MessageInput, TimerRef } from '../../../store/index.ts'
 import { AT_ONCE, type DueJob, DueWork, RETRY_MS } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { deliveryAt, stillWaiting, withoutLevelTime } from '../../produce/intake/delivery.ts'
-import { encodePair } from '../../produce/intake/propertyScan.ts'
+import { pairText } from '../../produce/intake/propertyScan.ts'
 import { movedMarker } from '../../produce/jobs/markers.ts'
 import type { ScheduleContext } from '../context.ts'
 import { MisdatedTimers } from './misdatedTimers.ts'
@@ -175,10 +175,13 @@ export function mayHaveBeenDue(dates: Needs['store']['dates'], dueMs: number): b
 function withTimerStamps(message: MessageInput, stored: Buffer, nowMs: number): MessageInput {
   const plain = withoutLevelTime(message.properties)
   if (plain !== null) return { ...message, properties: plain }
-  const properties = Buffer.concat([
-    message.properties,
-    encodePair(MessageProperty.TIMER_ENQUEUE_MS, String(getStoreTimestamp(stored, 0))),
-    encodePair(MessageProperty.TIMER_DEQUEUE_MS, String(nowMs))
-  ])
-  return properties.length <= PROPERTIES_BYTES_MAX ? { ...message, properties } : message
+  const stamps =
+    pairText(MessageProperty.TIMER_ENQUEUE_MS, getStoreTimestamp(stored, 0)) +
+    pairText(MessageProperty.TIMER_DEQUEUE_MS, nowMs)
+  const { length } = message.properties
+  if (length + stamps.length > PROPERTIES_BYTES_MAX) return message
+  const properties = Buffer.allocUnsafe(length + stamps.length)
+  properties.set(message.properties)
+  properties.write(stamps, length, 'latin1')
+  return { ...message, properties }
 }

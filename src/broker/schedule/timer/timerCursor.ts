@@ -3,8 +3,8 @@ import { compareTimers, type Store, type TimerRef } from '../../../store/index.t
 /** Timers handled together. */
 const TIMERS_MAX = 1_024
 /**
- * Initial read-ahead, also after an earlier due time arrived. It is small because the timers may go
- * unused.
+ * Initial read-ahead, also after the earliest due time so far arrived. It is small because the
+ * timers may go unused.
  */
 const AHEAD_MIN = 64
 /** Backoff for an unreadable message, in ms. */
@@ -102,8 +102,9 @@ export class TimerCursor {
     this.#arrivedMs = Number.POSITIVE_INFINITY
     const last = this.#ahead.at(-1)
     if (last !== undefined && arrivedMs <= last.dueMs) {
-      this.reread()
-      this.#aheadMax = AHEAD_MIN
+      // The earlier ones stay. Otherwise one distant timer would make each arrival cost a read.
+      this.#ahead = this.#ahead.filter(({ dueMs }) => dueMs < arrivedMs)
+      this.#aheadMax = Math.min(TIMERS_MAX, Math.max(AHEAD_MIN, 2 * this.#ahead.length))
     }
     if (arrivedMs < this.#from.dueMs) this.#goTo({ dueMs: arrivedMs, position: 0 })
   }
