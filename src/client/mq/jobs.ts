@@ -33,8 +33,8 @@ export class Jobs {
     return this.#admin
   }
 
-  /** `options` already select the queue for a `shardingKey`. */
-  async send(message: Message, options: JobOptions): Promise<SendResult> {
+  /** `options` already select the queue for a `shardingKey`. Throws BAD_ARGUMENT synchronously. */
+  send(message: Message, options: JobOptions): Promise<SendResult> {
     const { deduplicationKey: key, withinMs } = options
     const properties = priorityProperty(options)
     const fields: Record<string, string> = {}
@@ -54,15 +54,15 @@ export class Jobs {
         findEarlier = (target, id) => duplicateElsewhere(this.#parts.instance, target, id, fields)
     }
     const marks = { sysFlag: 0, properties, request: { code: JobRequestCode.SEND_JOB, fields } }
-    const result = await this.#parts
+    return this.#parts
       .sendMarked(message, sending, marks, findEarlier)
-      .catch(explainUnsupported)
-    return key === undefined ? result : { isDuplicate: false, ...result }
+      .then(key === undefined ? undefined : withIsDuplicate, explainUnsupported)
   }
 
   #queueOfKey(queues: readonly MessageQueue[], key: string): MessageQueue {
-    const brokerName = groupOfKey(queues, key)
-    const near = queues.filter(queue => queue.brokerName === brokerName)
+    const brokerName = isOneGroup(queues) ? null : groupOfKey(queues, key)
+    const near =
+      brokerName === null ? queues : queues.filter(each => each.brokerName === brokerName)
     return near[this.#nextQueue++ % near.length]!
   }
 
@@ -124,6 +124,16 @@ export class Jobs {
 
 type Writable<T> = { -readonly [Key in keyof T]: T[Key] }
 
+/** Changes the result, which belongs to one send, because a copy costs more. */
+function withIsDuplicate(result: Writable<SendResult>): SendResult {
+  result.isDuplicate ??= false
+  return result
+}
+
+function isOneGroup(queues: readonly MessageQueue[]): boolean {
+  return queues.every(({ brokerName }) => brokerName === queues[0]!.brokerName)
+}
+
 function sendOptionsOf({ queue, selectQueue, signal }: SendOptions): Writable<SendOptions> {
   const options: Writable<SendOptions> = {}
   if (queue !== undefined) options.queue = queue
@@ -146,7 +156,6 @@ function priorityProperty(options: JobOptions): Record<string, string> {
 /** Uses rendezvous hashing, so adding a broker group only moves the keys that it takes over. */
 function groupOfKey(queues: readonly MessageQueue[], key: string): string {
   let best = queues[0]!.brokerName
-  if (queues.every(({ brokerName }) => brokerName === best)) return best
   let bestScore = ''
   for (const name of new Set(queues.map(({ brokerName }) => brokerName))) {
     // All clients must agree on this function, or they would store a key in different groups.

@@ -111,11 +111,9 @@ export function sendCommand(
     n: queue.brokerName
   }
   if (parts.maxReconsumeTimes !== null) fields['l'] = String(parts.maxReconsumeTimes)
-  // Its request code does not fit into a binary header.
-  if (parts.request !== undefined)
-    return request(parts.request.code, { ...fields, ...parts.request.fields }, parts.body)
+  if (parts.request !== undefined) Object.assign(fields, parts.request.fields)
   const single = parts.reply ? RequestCode.SEND_REPLY_MESSAGE_V2 : RequestCode.SEND_MESSAGE_V2
-  const code = parts.batch ? RequestCode.SEND_BATCH_MESSAGE : single
+  const code = parts.request?.code ?? (parts.batch ? RequestCode.SEND_BATCH_MESSAGE : single)
   const command = request(code, fields, parts.body)
   command.serializeType = sender.binaryHeaders ? SerializeType.ROCKETMQ : SerializeType.JSON
   return command

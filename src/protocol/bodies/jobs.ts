@@ -9,9 +9,10 @@ import { boolean, enumeration, integer, list, text } from '../json/schema.ts'
 export const JobRequestCode = {
   /**
    * Like SEND_MESSAGE_V2, with `priority`, or `deduplicationKey` and `withinMs`, or all three. For
-   * a duplicate, the response contains the original's UNIQ_KEY in `firstId`.
+   * a duplicate, the response contains the original's UNIQ_KEY in `firstId`. Unlike the others,
+   * this code fits into the 16 bits of a binary header, which costs both sides less than JSON.
    */
-  SEND_JOB: 710_050,
+  SEND_JOB: 31_050,
   /**
    * Fields: `topic`, `key`, `cron`, `timeZone`, `properties`, `queueId` (-1: any) and
    * `newTopicQueues`. The body is that of each tick. The response contains `nextAtMs`.
