@@ -9,6 +9,7 @@ import {
   FIND_MESSAGES,
   GATEWAY_READ,
   GATEWAY_STORE,
+  GET_AUDIT_TRAIL,
   GET_JOB_SUMMARY,
   GET_KEY_PROGRESS,
   GET_OPEN_MESSAGES,
@@ -24,6 +25,7 @@ import {
   PUT_REPORTS,
   QueryAssignmentRequestBody,
   RaftRequestCode,
+  REPORT_AUDIT_EVENTS,
   type RemotingCommand,
   RequestCode,
   requiredText,
@@ -31,7 +33,8 @@ import {
   SubscriptionGroupList,
   TAKE_PERMITS,
   TopicList,
-  TRACK_MESSAGE
+  TRACK_MESSAGE,
+  WITH_PASSWORDS
 } from '../protocol/index.ts'
 import type { Need } from './model.ts'
 import { consumerNeeds, groupNeed, handleNeeds, topicNeed } from './resources.ts'
@@ -48,9 +51,12 @@ import {
   type Rule,
   type Rules,
   SUB,
+  servers,
   UPDATE
 } from './rules.ts'
 
+/** Each message names its sender in SENT_BY. */
+const sending: Rule = { actions: PUB, audit: 'never' }
 const consuming: Rule = { actions: SUB, topic: 'topic', group: 'consumerGroup' }
 const byHandle: Rule = {
   actions: SUB,
@@ -83,13 +89,13 @@ function lockNeeds({ body }: RemotingCommand): Need[] {
  */
 export const brokerRules: Rules = new Map<number, Rule>([
   // Messages.
-  [RequestCode.SEND_MESSAGE, { actions: PUB, topic: 'topic' }],
-  [RequestCode.SEND_MESSAGE_V2, { actions: PUB, topic: 'b' }],
-  [RequestCode.SEND_BATCH_MESSAGE, { actions: PUB, topic: 'b' }],
-  [RequestCode.SEND_REPLY_MESSAGE, { actions: PUB, topic: 'topic', replies: true }],
-  [RequestCode.SEND_REPLY_MESSAGE_V2, { actions: PUB, topic: 'b', replies: true }],
+  [RequestCode.SEND_MESSAGE, { ...sending, topic: 'topic' }],
+  [RequestCode.SEND_MESSAGE_V2, { ...sending, topic: 'b' }],
+  [RequestCode.SEND_BATCH_MESSAGE, { ...sending, topic: 'b' }],
+  [RequestCode.SEND_REPLY_MESSAGE, { ...sending, topic: 'topic', replies: true }],
+  [RequestCode.SEND_REPLY_MESSAGE_V2, { ...sending, topic: 'b', replies: true }],
   [RequestCode.RECALL_MESSAGE, { actions: PUB, topic: 'topic', text: OF_OTHERS }],
-  [RequestCode.END_TRANSACTION, { actions: PUB, topic: 'topic?', text: 'topic of the message' }],
+  [RequestCode.END_TRANSACTION, { ...sending, topic: 'topic?', text: 'topic of the message' }],
   [
     RequestCode.RESUME_CHECK_HALF_MESSAGE,
     { actions: UPDATE, topic: 'topic?', text: 'topic of the message, and `Pub` on it' }
@@ -132,12 +138,18 @@ export const brokerRules: Rules = new Map<number, Rule>([
   ],
   [
     RequestCode.CONSUME_MESSAGE_DIRECTLY,
-    { actions: SUB, topic: 'topic?', group: 'consumerGroup', text: 'topic of the message' }
+    {
+      actions: SUB,
+      topic: 'topic?',
+      group: 'consumerGroup',
+      text: 'topic of the message',
+      audit: 'always'
+    }
   ],
   [RequestCode.QUERY_CONSUME_QUEUE, { actions: GET, topic: 'topic', group: 'consumerGroup?' }],
 
   // Jobs.
-  [JobRequestCode.SEND_JOB, { actions: PUB, topic: 'b' }],
+  [JobRequestCode.SEND_JOB, { ...sending, topic: 'b' }],
   [JobRequestCode.PUT_REPEATING_JOB, { actions: PUB, topic: 'topic', text: OF_OTHERS }],
   [
     JobRequestCode.REMOVE_REPEATING_JOB,
@@ -180,11 +192,11 @@ export const brokerRules: Rules = new Map<number, Rule>([
   ],
   [JobRequestCode.CHANGE_RETRY, { actions: ['Sub', 'Update'], topic: 'topic', group: 'group' }],
   [JobRequestCode.RESEND_MESSAGE, { actions: ['Sub', 'Update'], topic: 'topic', group: 'group' }],
-  [JobRequestCode.GET_READ_OFFSETS, operators],
+  [JobRequestCode.GET_READ_OFFSETS, servers],
 
   // Offsets.
   [RequestCode.QUERY_CONSUMER_OFFSET, { ...consuming, actions: READ }],
-  [RequestCode.UPDATE_CONSUMER_OFFSET, { ...consuming, actions: ['Sub', 'Update'] }],
+  [RequestCode.UPDATE_CONSUMER_OFFSET, { ...consuming, actions: ['Sub', 'Update'], audit: 'once' }],
   [RequestCode.SEARCH_OFFSET_BY_TIMESTAMP, position],
   [RequestCode.GET_MAX_OFFSET, position],
   [RequestCode.GET_MIN_OFFSET, position],
@@ -272,8 +284,8 @@ export const brokerRules: Rules = new Map<number, Rule>([
   [RequestCode.GET_PRODUCER_CONNECTION_LIST, clusterGet],
   [RequestCode.GET_ALL_PRODUCER_INFO, clusterGet],
   // Between members, which authenticate in another way.
-  [RequestCode.PUSH_REPLY_MESSAGE_TO_CLIENT, operators],
-  [CLIENT_OWNER, operators],
+  [RequestCode.PUSH_REPLY_MESSAGE_TO_CLIENT, servers],
+  [CLIENT_OWNER, servers],
 
   // Topics and groups.
   [RequestCode.UPDATE_AND_CREATE_TOPIC, { actions: CREATE, topic: 'topic' }],
@@ -377,8 +389,11 @@ export const brokerRules: Rules = new Map<number, Rule>([
   [RequestCode.SWITCH_TIMER_ENGINE, operators],
 
   // Users and accounts.
-  [RequestCode.AUTH_GET_USER, clusterGet],
-  [RequestCode.AUTH_LIST_USER, clusterGet],
+  [RequestCode.AUTH_GET_USER, { ...clusterGet, audit: 'always' }],
+  [
+    RequestCode.AUTH_LIST_USER,
+    { ...clusterGet, audit: ({ extFields }) => extFields?.[WITH_PASSWORDS] !== 'false' }
+  ],
   [RequestCode.AUTH_GET_ACL, clusterGet],
   [RequestCode.AUTH_LIST_ACL, clusterGet],
   [RequestCode.AUTH_CREATE_USER, operators],
@@ -391,6 +406,8 @@ export const brokerRules: Rules = new Map<number, Rule>([
   [RequestCode.UPDATE_AND_CREATE_ACL_CONFIG, operators],
   [RequestCode.DELETE_ACL_CONFIG, operators],
   [RequestCode.UPDATE_GLOBAL_WHITE_ADDRS_CONFIG, operators],
+  [GET_AUDIT_TRAIL, clusterGet],
+  [REPORT_AUDIT_EVENTS, servers],
   [CHECK_ACCESS, clusterGet],
   [GET_QUOTAS, clusterGet],
   [PUT_QUOTAS, operators],
@@ -400,12 +417,12 @@ export const brokerRules: Rules = new Map<number, Rule>([
   [RaftRequestCode.RAFT_CHANGE_MEMBER, operators],
   [RaftRequestCode.RAFT_TRANSFER_LEADER, operators],
   [RaftRequestCode.RAFT_FORCE_RECOVER, operators],
-  [RaftRequestCode.RAFT_MAKE_BACKUP, operators],
-  [RaftRequestCode.RAFT_READ_BACKUP, operators],
-  [RaftRequestCode.RAFT_BACKUP_DONE, operators],
+  [RaftRequestCode.RAFT_MAKE_BACKUP, { ...operators, audit: 'always' }],
+  [RaftRequestCode.RAFT_READ_BACKUP, { ...operators, audit: 'once' }],
+  [RaftRequestCode.RAFT_BACKUP_DONE, { ...operators, audit: 'always' }],
   [RaftRequestCode.RAFT_TAKE_OVER, operators],
   [RaftRequestCode.SITE_STATUS, clusterGet],
   [RaftRequestCode.SITE_TAKE_OVER, operators],
-  [GATEWAY_STORE, operators],
-  [GATEWAY_READ, operators]
+  [GATEWAY_STORE, servers],
+  [GATEWAY_READ, servers]
 ])

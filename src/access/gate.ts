@@ -7,12 +7,13 @@ import {
   ON_BEHALF_OF,
   type RemotingCommand,
   RequestCode,
+  request as requestOf,
   response,
   type SignedValues,
   UserInfo
 } from '../protocol/index.ts'
 import type { Account, Decision, Host } from './account.ts'
-import type { Action, Need, ResourceType } from './model.ts'
+import type { Action, Need, Resource, ResourceType } from './model.ts'
 import { needsOf } from './needs.ts'
 import type { RejectionTexts } from './rejectionTexts.ts'
 import { type Rules, UPDATE } from './rules.ts'
@@ -61,6 +62,19 @@ export interface Accounts {
   onChange(listener: () => void): void
 }
 
+/** A request that the gate has rejected. */
+export interface Denial {
+  /** Has only its code and its account if a handler checked the permission. */
+  readonly request: RemotingCommand
+  readonly origin: Origin
+  /** The topic or group for which a permission is missing, such as `Topic:Orders`. */
+  readonly resource: string | null
+  /** May say more than the response. */
+  readonly reason: string
+  readonly isAuthenticated: boolean
+  readonly response: RemotingCommand
+}
+
 export interface GateOptions {
   readonly accounts: Accounts
   readonly rules: Rules
@@ -77,6 +91,8 @@ export interface GateOptions {
    * Called for each request admitted by its address only. `user` is null for the global whitelist.
    */
   readonly trusted?: (origin: Origin, user: string | null) => void
+  /** Called for each rejection. */
+  readonly denied?: (denial: Denial) => void
   /** Returns the group whose policy applies to a group name; by default that group itself. */
   readonly ownerOfGroup?: (name: string) => string
 }
@@ -148,7 +164,8 @@ export class AccessGate {
     try {
       const mustAuthenticate = mustSign || unsigned?.has(code) === false
       const reason = mustAuthenticate ? this.#authenticationFailure(request, origin, proof) : null
-      if (reason !== null) return this.#rejected(request, origin, reason)
+      if (reason !== null)
+        return this.#rejected(request, origin, reason, { isAuthenticated: false })
       const account = accounts.find(nameIn(request))
       if (account?.isTrustedFrom(origin.remoteHostBytes) === true) {
         this.#o.trusted?.(origin, account.name)
@@ -157,7 +174,8 @@ export class AccessGate {
       if (isRequired || this.#isRuled(code)) {
         // Handlers give better error messages for missing fields.
         const needs = account?.isSuper === true ? this.operating : needsOf(request, rules, cluster)
-        if (needs.length > 0) return this.checkPermissions(senderOf(request, origin), needs)
+        if (needs.length > 0)
+          return this.#missingPermission(senderOf(request, origin), needs, false, request)
       }
       if (account !== undefined) this.#o.used?.(origin, account.baseline(origin))
       return null
@@ -265,20 +283,30 @@ export class AccessGate {
     needs: readonly Need[],
     isSecret: boolean = false
   ): RemotingCommand | null {
+    return this.#missingPermission(sender, needs, isSecret, sender)
+  }
+
+  #missingPermission(
+    sender: Sender,
+    needs: readonly Need[],
+    isSecret: boolean,
+    subject: Sender | RemotingCommand
+  ): RemotingCommand | null {
     const { words } = this.#o
     const { user, origin, code } = sender
     const account = this.#accountOf(sender)
     if (account === null) return null
-    if (account === undefined) return this.#rejected(sender, origin, words.unknownSubject(user))
-    if (!account.enabled) return this.#rejected(sender, origin, words.disabled(user))
+    if (account === undefined)
+      return this.#rejected(subject, origin, words.unknownSubject(user), { isAuthenticated: false })
+    if (!account.enabled) return this.#rejected(subject, origin, words.disabled(user))
     for (const { resource, actions } of needs) {
       const decision = this.#decide(account, resource.type, resource.name, actions, origin)
       if (this.#use(origin, decision)) continue
       const reason = words.noPermission(decision, origin.remoteHost, code)
-      if (!isSecret) return this.#rejected(sender, origin, reason)
+      if (!isSecret) return this.#rejected(subject, origin, reason, { resource })
       const need = { resource: { type: resource.type, name: SECRET_NAME }, actions }
       const remark = words.noPermission({ ...decision, need }, origin.remoteHost, code)
-      return this.#rejected(sender, origin, reason, remark)
+      return this.#rejected(subject, origin, reason, { resource, remark })
     }
     return null
   }
@@ -330,15 +358,34 @@ export class AccessGate {
   }
 
   #rejected(
-    { code }: { code: number },
+    subject: Sender | RemotingCommand,
     origin: Origin,
     reason: string,
-    remark: string = reason
+    { remark = reason, resource, isAuthenticated = true }: RejectionDetails = {}
   ): RemotingCommand {
     const { logger, words } = this.#o
+    const { code } = subject
     logger.warn('LMQ7001: Access denied', { reason, code, address: origin.remoteAddress })
-    return response(words.code, words.prefix + remark)
+    const rejection = response(words.code, words.prefix + remark)
+    const isNamed = resource !== undefined && resource.type !== 'Cluster'
+    this.#o.denied?.({
+      request:
+        'user' in subject ? requestOf(code, { [AccessField.ACCESS_KEY]: subject.user }) : subject,
+      origin,
+      resource: isNamed ? `${resource.type}:${resource.name}` : null,
+      reason,
+      isAuthenticated,
+      response: rejection
+    })
+    return rejection
   }
+}
+
+interface RejectionDetails {
+  /** Replaces the reason in the response. */
+  readonly remark?: string
+  readonly resource?: Resource
+  readonly isAuthenticated?: boolean
 }
 
 function has({ extFields }: RemotingCommand, field: string): boolean {

@@ -1,4 +1,12 @@
 export { Account, type Decision } from './account.ts'
+export { type Attempt, actionOf, auditingOf, shortened } from './audit/describe.ts'
+export {
+  AUDIT_STREAMS,
+  type AuditCopies,
+  type AuditFiles,
+  type AuditStream,
+  AuditTrail
+} from './audit/trail.ts'
 export { brokerRules } from './brokerRules.ts'
 export { AuthError } from './error.ts'
 export {
@@ -27,7 +35,7 @@ export {
 } from './model.ts'
 export { nameServerRules, proxyRules } from './nameServerRules.ts'
 export { needsOf } from './needs.ts'
-export { operatorsGate } from './operatorsGate.ts'
+export { OperatorsGate } from './operatorsGate.ts'
 export { mayUseMessage, mayUseOwned } from './ownership.ts'
 export { compilePolicies, type Policies } from './policies.ts'
 export {

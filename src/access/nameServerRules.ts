@@ -6,6 +6,7 @@ import {
   operators,
   type Rule,
   type Rules,
+  servers,
   unrestricted
 } from './rules.ts'
 
@@ -27,10 +28,10 @@ const ROUTE_CODES: readonly number[] = [
 /** Permissions required for name server requests. Without accounts none are checked. */
 export const nameServerRules: Rules = new Map<number, Rule>([
   ...ROUTE_CODES.map((code): [number, Rule] => [code, unrestricted]),
-  [RequestCode.REGISTER_BROKER, operators],
+  [RequestCode.REGISTER_BROKER, { ...operators, audit: 'once' }],
   [RequestCode.UNREGISTER_BROKER, operators],
-  [RequestCode.BROKER_HEARTBEAT, operators],
-  [RequestCode.QUERY_DATA_VERSION, operators],
+  [RequestCode.BROKER_HEARTBEAT, servers],
+  [RequestCode.QUERY_DATA_VERSION, servers],
   [RequestCode.WIPE_WRITE_PERM_OF_BROKER, operators],
   [RequestCode.ADD_WRITE_PERM_OF_BROKER, operators],
   [RequestCode.DELETE_TOPIC_IN_NAMESRV, operators],

@@ -1,33 +1,60 @@
-import type { Logger } from '../platform/index.ts'
+import type { Logger, Platform } from '../platform/index.ts'
+import type { RemotingCommand } from '../protocol/index.ts'
 import { Account } from './account.ts'
-import { AccessGate } from './gate.ts'
+import { type AuditFiles, AuditTrail, type HandlerResult } from './audit/trail.ts'
+import { AccessGate, type Origin } from './gate.ts'
 import type { InitialUser } from './initialUsers.ts'
 import { rejectionTexts5 } from './rejectionTexts.ts'
 import type { Rules } from './rules.ts'
 
+export interface OperatorsGateOptions {
+  readonly users: readonly InitialUser[]
+  readonly rules: Rules
+  readonly platform: Platform
+  readonly logger: Logger
+  /** Name of the server in its audit events. */
+  readonly server: string
+  readonly auditFiles?: AuditFiles | undefined
+}
+
 /**
- * Creates the access control of a server that knows only the super users in its configuration, such
- * as a name server. Without users it allows everything.
+ * Access control and audit trail of a server that knows only the super users in its configuration,
+ * such as a name server. Without users it allows everything.
  */
-export function operatorsGate(
-  users: readonly InitialUser[],
-  rules: Rules,
-  logger: Logger
-): AccessGate {
-  const accounts = new Map(
-    users.map(({ username: name, password: secretKey }) => [
-      name,
-      new Account({ name, secretKey, isSuper: true, enabled: true, policies: null })
-    ])
-  )
-  const exempt = accounts.size === 0 ? null : new Set<number>()
-  return new AccessGate({
-    accounts: { find: name => accounts.get(name), trusts: () => false, onChange: () => {} },
-    rules,
-    cluster: '',
-    words: rejectionTexts5,
-    logger,
-    unsigned: exempt,
-    exemptCodes: exempt
-  })
+export class OperatorsGate {
+  readonly #gate: AccessGate
+  readonly #audit: AuditTrail
+
+  constructor({ users, auditFiles: files, ...options }: OperatorsGateOptions) {
+    const accounts = new Map(
+      users.map(({ username: name, password: secretKey }) => [
+        name,
+        new Account({ name, secretKey, isSuper: true, enabled: true, policies: null })
+      ])
+    )
+    const exempt = accounts.size === 0 ? null : new Set<number>()
+    this.#audit = new AuditTrail({ ...options, cluster: '', files })
+    this.#gate = new AccessGate({
+      accounts: { find: name => accounts.get(name), trusts: () => false, onChange: () => {} },
+      rules: options.rules,
+      cluster: '',
+      words: rejectionTexts5,
+      logger: options.logger,
+      unsigned: exempt,
+      exemptCodes: exempt,
+      denied: this.#audit.denied
+    })
+  }
+
+  /** Handles a request if it is allowed. Returns its response or rejection. */
+  pass(request: RemotingCommand, origin: Origin, handle: () => HandlerResult): HandlerResult {
+    return (
+      this.#gate.rejection(request, origin) ??
+      this.#audit.watch(request, origin.remoteAddress, handle)
+    )
+  }
+
+  stop(): void {
+    this.#audit.stop()
+  }
 }

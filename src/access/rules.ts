@@ -25,6 +25,11 @@ export interface Rule {
   readonly replies?: true
   /** Whether not even an account is needed. */
   readonly open?: true
+  /**
+   * When the audit trail records an admitted request. By default it records all that do more than
+   * read or consume. `once`: once an hour for each connection and resource.
+   */
+  readonly audit?: 'always' | 'never' | 'once' | ((request: RemotingCommand) => boolean)
 }
 
 /** Rules of a server by request code. */
@@ -49,3 +54,5 @@ export const clusterGet: Rule = { actions: GET, all: 'Cluster' }
  * closed.
  */
 export const operators: Rule = { actions: UPDATE, all: 'Cluster' }
+/** For the routine requests of servers to each other. */
+export const servers: Rule = { ...operators, audit: 'never' }

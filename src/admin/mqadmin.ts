@@ -1,6 +1,7 @@
 import { ClientError } from '../client/index.ts'
 import { fileProblem, reasonOf } from '../platform/index.ts'
 import * as access from './access/accessCommands.ts'
+import { auditTrail } from './access/auditCommand.ts'
 import * as auth from './access/authCommands.ts'
 import { raftCertificates } from './access/certificateCommand.ts'
 import * as quotas from './access/quotaCommands.ts'
@@ -143,6 +144,7 @@ export const COMMANDS: readonly Command[] = [
   quotas.updateQuota,
   quotas.deleteQuota,
   quotas.listQuota,
+  auditTrail,
   lite.switchTimerEngine,
   lite.getBrokerLiteInfo,
   lite.getParentTopicInfo,

@@ -28,6 +28,7 @@ import { OtherGroups } from './metadata/staticTopics/index.ts'
 import { TopicService } from './metadata/topics/index.ts'
 import type { BrokerParts } from './parts.ts'
 import type { AccessControl } from './security/acl/index.ts'
+import { BrokerAudit } from './security/audit/index.ts'
 import { AccountChanges, AuthService, brokerGate } from './security/auth/index.ts'
 
 /** The clients' heartbeat interval of 30 s plus a margin, in ms. */
@@ -67,6 +68,7 @@ export class Broker implements AdminContext {
   readonly access: AccessControl | null
   readonly auth: AuthService
   readonly gate: AccessGate
+  readonly audit: BrokerAudit
   readonly accountChanges: AccountChanges
   readonly members: MemberLinks
   readonly address: string
@@ -92,6 +94,7 @@ export class Broker implements AdminContext {
     this.sites = new Sites(parts, parts.siteFile, parts.restart, () => this.registration.otherLogs)
     this.startedMs = platform.clock.wallMs()
     this.#beganMs = platform.clock.monotonicMs()
+    this.audit = new BrokerAudit(this, parts.auditFiles)
     this.access = parts.access
     this.auth = new AuthService(store, config, logger)
     this.gate = brokerGate(this)

@@ -33,6 +33,7 @@ import { CancelService } from './schedule/cancel/index.ts'
 import { RecurringJobs } from './schedule/cron/index.ts'
 import { delayedMessages } from './schedule/delay/index.ts'
 import { TimerService, timedMessages } from './schedule/timer/index.ts'
+import type { BrokerAudit } from './security/audit/index.ts'
 
 /** The features of one broker, and the parts of them that its shared services need. */
 export interface Features {
@@ -56,7 +57,7 @@ function requests<Context>(...handlers: Handler<Context>[]): Feature<Context> {
 
 /** Creates all features. A new one takes one line in `all`. */
 export function createFeatures(
-  broker: AdminContext & { readonly sites: Sites },
+  broker: AdminContext & { readonly sites: Sites; readonly audit: BrokerAudit },
   member: Member,
   clientTracking: Feature
 ): Features {
@@ -87,6 +88,7 @@ export function createFeatures(
     requests(...assignmentHandlers(broker)),
     // security
     { start: () => access?.start(store), stop: () => access?.stop() },
+    broker.audit.feature,
     // cluster
     routeUpdates(broker),
     requests(...broker.sites.handlers()),

@@ -1,3 +1,4 @@
+import type { AuditFiles } from '../access/index.ts'
 import {
   checkTls,
   type Logger,
@@ -24,6 +25,8 @@ export interface BrokerOptions {
   fileReservedMs?: number
   /** Replaces historyReservedTime in the same way. */
   tieredReservedMs?: number
+  /** Receives the lines of the audit trail. */
+  auditFiles?: AuditFiles
   /** Called with the reason when the broker has stopped itself permanently. */
   onFatal?: (reason: string) => void
   /** Called with the reason when a failover requires the broker to be stopped and reopened. */
@@ -104,6 +107,7 @@ export async function openBroker(
       address,
       openMigration: migrates ? options.openMigration : undefined,
       siteFile,
+      auditFiles: options.auditFiles,
       restart: reason => options.onRestart?.(reason),
       storeHost: encodeHost(await storeAddress(config, platform, logger), port)
     })

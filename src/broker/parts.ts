@@ -1,3 +1,4 @@
+import type { AuditFiles } from '../access/index.ts'
 import type { AdminContext } from './admin/context.ts'
 import type { OpenMigration } from './cluster/migration.ts'
 import type { SiteFile } from './cluster/sites/index.ts'
@@ -7,6 +8,7 @@ type Opened = 'store' | 'server' | 'client' | 'access' | 'address' | 'storeHost'
 /** Everything that `openBroker` prepares for a broker. */
 export interface BrokerParts extends Pick<AdminContext, 'platform' | 'logger' | 'config' | Opened> {
   readonly openMigration: OpenMigration | undefined
+  readonly auditFiles: AuditFiles | undefined
   readonly siteFile: SiteFile
   /** Stops the broker and opens it again. */
   readonly restart: (reason: string) => void

@@ -40,6 +40,8 @@ export interface ClientOptions {
   secretKey?: string
   /** Token of a temporary account, in addition to its keys. Default none. */
   securityToken?: string
+  /** The person or service for whom this account acts; the audit trail shows it. Default none. */
+  onBehalfOf?: string
   /**
    * Default: warnings and errors go to the console, unless `onError` or `platform` is given.
    */
@@ -134,7 +136,7 @@ function resolveCredentials(options: ClientOptions): Credentials | null {
     throw badArgument(
       'requests are signed with both accessKey and secretKey, one of them is missing'
     )
-  return { accessKey, secretKey, securityToken }
+  return { accessKey, secretKey, securityToken, onBehalfOf: options.onBehalfOf }
 }
 
 function resolveNamespace(namespace = ''): string {

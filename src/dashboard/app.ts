@@ -7,7 +7,7 @@ import { languageDetector } from 'hono/language'
 import { matchedRoutes } from 'hono/route'
 import type { ContentfulStatusCode } from 'hono/utils/http-status'
 import { KeyedMutex, type Logger, reasonOf } from '../platform/index.ts'
-import { apiPathOf, roleFor } from './access/rules.ts'
+import { apiPathOf, DOWNLOAD_ROUTES, roleFor } from './access/rules.ts'
 import type { Env, Viewers } from './access/viewers.ts'
 import { ActionPages } from './actionPages.ts'
 import type { Assets } from './assets.ts'
@@ -20,7 +20,7 @@ import type { Runner } from './runner.ts'
 import { sendFile } from './sendFile.ts'
 import type { ClusterSource, Sources } from './source.ts'
 import { LANGUAGES, translator } from './texts/texts.ts'
-import { contentOf, fileOf } from './transfer/transfer.ts'
+import { contentOf, fileOf, fileWithPasswords } from './transfer/transfer.ts'
 import { document } from './views/frame.ts'
 import { loginForm } from './views/login.ts'
 
@@ -159,8 +159,8 @@ export function appOf(options: AppOptions): Hono<Env> {
     logger.warn('LMQ8101: Login failed', { name })
     return showLogin(context, 401)
   })
-  app.post('/logout', context => {
-    viewers.logout(context)
+  app.post('/logout', async context => {
+    await viewers.logout(context)
     return context.redirect(`${basePath}/login`, 303)
   })
   const showLogin = (
@@ -221,6 +221,7 @@ export function appOf(options: AppOptions): Hono<Env> {
     const ofUnknown = isRead ? 'reader' : 'admin'
     const role = route === undefined ? ofUnknown : roleFor(route.path.slice(basePath.length) || '/')
     if (role === 'reader' || context.get('viewer').role === 'admin') return next()
+    viewers.recordDenial(context)
     if (context.req.path.endsWith('.do')) return context.json(NO_PERMISSION)
     return reject(
       context,
@@ -228,6 +229,12 @@ export function appOf(options: AppOptions): Hono<Env> {
       viewOf(context, emptyQuery).translate('Only administrators may do this')
     )
   })
+  for (const path of DOWNLOAD_ROUTES)
+    app.use(path, async (context, next) => {
+      await next()
+      const { search } = new URL(context.req.url)
+      if (context.res.ok) viewers.record(context, context.get('viewer').name, 'DOWNLOAD', search)
+    })
   serveReads(app, logger)
   serveChanges(app, runner, logger)
 
@@ -250,9 +257,15 @@ export function appOf(options: AppOptions): Hono<Env> {
   app.get('/api/export', async context => {
     const { place = '', passwords = '' } = context.req.query()
     const view = viewOf(context, queryOf(context))
-    if (passwords !== '' && !view.mayChange)
+    if (passwords !== '' && !view.mayChange) {
+      viewers.recordDenial(context)
       return reject(context, 403, view.translate('Only administrators may do this'))
-    const file = fileOf(await contentOf(context.get('source'), place), passwords !== '')
+    }
+    const source = context.get('source')
+    const file =
+      passwords === ''
+        ? fileOf(await contentOf(source, place), false)
+        : await fileWithPasswords(source, place, context.get('viewer').name)
     return context.body(file, 200, {
       'content-type': 'application/json',
       'content-disposition': 'attachment; filename="cluster.json"'

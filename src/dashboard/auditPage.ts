@@ -1,9 +1,39 @@
 import { html } from 'hono/html'
+import { z } from 'zod'
+import { compareText } from '../protocol/index.ts'
 import { type AuditEntry, auditEntry } from './audit.ts'
-import { isFound, PART_FIELDS, page, partOf, partSchema } from './page.ts'
+import {
+  type Html,
+  isFound,
+  PART_FIELDS,
+  type Page,
+  page,
+  partOf,
+  partSchema,
+  type View
+} from './page.ts'
+import type { ClusterSource } from './source.ts'
 import { pager, search, table, time } from './views/html.ts'
 
+const auditEvent = z.object({
+  time: z.string().describe('ISO 8601'),
+  account: z.string(),
+  onBehalfOf: z.string().optional().describe('user of a console or proxy'),
+  address: z.string(),
+  action: z.string(),
+  resource: z.string(),
+  outcome: z.string().describe('done, failed, unknown, denied or unauthenticated'),
+  reason: z.string().optional(),
+  details: z.string().optional(),
+  count: z.int().optional().describe('number of denials, if more than one'),
+  server: z.string(),
+  id: z.string()
+})
+type AuditEvent = z.output<typeof auditEvent>
+
 export const AUDIT_PAGES = [
+  trailPage('/audit/changes', 'Changes at brokers', false),
+  trailPage('/audit/denials', 'Denials at brokers', true),
   page({
     path: '/audit',
     summary: 'Changes made through the console, newest first',
@@ -17,6 +47,7 @@ export const AUDIT_PAGES = [
     },
     show: (part, view) => ({
       title: view.translate('Audit log'),
+      links: linksOf(view),
       body: html`${search(view, 'Search by user or command')}
 ${table(
   view,
@@ -33,6 +64,73 @@ ${table(
     })
   })
 ]
+
+function linksOf({ to, translate }: View): Html {
+  return html`<a href="${to('/audit')}">${translate('Changes in the console')}</a>
+<a href="${to('/audit/changes')}">${translate('Changes at brokers')}</a>
+<a href="${to('/audit/denials')}">${translate('Denials at brokers')}</a>`
+}
+
+function trailPage(
+  path: string,
+  title: 'Changes at brokers' | 'Denials at brokers',
+  denials: boolean
+): Page {
+  return page({
+    path,
+    summary: `${title}, from their audit trail, newest first`,
+    fields: PART_FIELDS,
+    response: partSchema(auditEvent),
+    load: async (source, query) => partOf(await eventsOf(source, denials, query.of('q')), query),
+    show: (part, view) => ({
+      title: view.translate(title),
+      links: linksOf(view),
+      body: html`${search(view, 'Search by user or resource')}
+${table<AuditEvent>(
+  view,
+  [
+    { title: 'Time', of: event => time(Date.parse(event.time)) },
+    {
+      title: 'User',
+      of: ({ account, onBehalfOf: user }) => (user ? `${account} (${user})` : account)
+    },
+    { title: 'Address', of: ({ address }) => address },
+    { title: 'Command', of: ({ action, details = '' }) => html`${action} <code>${details}</code>` },
+    { title: 'Resource', of: ({ resource }) => resource },
+    { title: 'Outcome', of: outcomeText },
+    { title: 'Broker', of: ({ server }) => server }
+  ],
+  part.rows,
+  'No events.'
+)}${pager(view, part)}`
+    })
+  })
+}
+
+function outcomeText({ outcome, count, reason }: AuditEvent): string {
+  return `${outcome}${count === undefined ? '' : ` × ${count}`}${reason ? `: ${reason}` : ''}`
+}
+
+/** Changes are replicated within a group, but each member has its own denials. */
+async function eventsOf(
+  source: ClusterSource,
+  denials: boolean,
+  text: string
+): Promise<AuditEvent[]> {
+  const responding = await source.brokers()
+  const { brokers } = await source.clusters()
+  const members = [...brokers.values()].flatMap(({ addresses }) => [...addresses.values()])
+  const lists = await Promise.all(
+    (denials ? members : responding).map(address =>
+      source.admin.auth.auditTrail(address, { denials, filter: text.trim() }).catch(error => {
+        // A follower may be down.
+        if (responding.includes(address)) throw error
+        return []
+      })
+    )
+  )
+  return lists.flat().sort((a, b) => compareText(b.time, a.time))
+}
 
 /** Omits the start entries of changes that have ended. Entries are sorted newest first. */
 function withOutcomes(entries: readonly AuditEntry[]): AuditEntry[] {

@@ -71,7 +71,7 @@ export class Runner {
     await record('started')
     let output = ''
     try {
-      for (const words of lines) output += await this.#run([...words, ...nameServers(scope)])
+      for (const words of lines) output += await this.#run([...words, ...nameServers(scope)], user)
       await action.change?.(input, scope.source)
     } catch (error) {
       await record(reasonOf(error))
@@ -83,7 +83,7 @@ export class Runner {
     return { commands, output }
   }
 
-  async #run(words: CommandWords): Promise<string> {
+  async #run(words: CommandWords, user: string): Promise<string> {
     let output = ''
     let problem = ''
     const argv: string[] = []
@@ -97,7 +97,7 @@ export class Runner {
       },
       env: {},
       platform: this.#platform,
-      credentials: this.#credentials
+      credentials: { ...this.#credentials, onBehalfOf: user }
     })
     if (status === 0) return output
     throw new CommandFailedError(problem.trim().replace(/^mqadmin \w+: /, ''))

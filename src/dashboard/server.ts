@@ -1,3 +1,4 @@
+import { type AuditFiles, AuditTrail } from '../access/index.ts'
 import type { ClientOptions } from '../client/index.ts'
 import {
   type Listener,
@@ -26,6 +27,8 @@ export interface DashboardOptions {
   readonly nameServers: readonly string[]
   readonly platform: Platform
   readonly logger: Logger
+  /** Receives logins, downloads and denials. */
+  readonly auditFiles?: AuditFiles
   /** IP address or host name; undefined for all. */
   readonly host: string | undefined
   /** Port; 0 for any free one. */
@@ -89,6 +92,14 @@ export async function openDashboard(options: DashboardOptions): Promise<Listener
     prometheus: options.prometheus ?? null
   })
   const { accessKey = '', secretKey = '' } = client
+  const trail = new AuditTrail({
+    platform,
+    logger,
+    rules: new Map(),
+    cluster: '',
+    server: 'console',
+    files: options.auditFiles
+  })
   const app = appOf({
     sources,
     runner: new Runner(
@@ -101,6 +112,7 @@ export async function openDashboard(options: DashboardOptions): Promise<Listener
       clock,
       random,
       accounts,
+      trail,
       role: isPrivate ? 'admin' : 'reader',
       userHeader: options.userHeader ?? null,
       addressHeader: options.addressHeader ?? null,
@@ -114,6 +126,7 @@ export async function openDashboard(options: DashboardOptions): Promise<Listener
   const close = async (): Promise<void> => {
     await sources.close()
     await audit.close()
+    trail.stop()
   }
   try {
     const server = await serveHttp({

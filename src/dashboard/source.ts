@@ -95,6 +95,16 @@ export class ClusterSource {
     return this.#admin
   }
 
+  /** Runs work with a client that names a user of the console in the brokers' audit trail. */
+  async actingFor<T>(user: string, work: (admin: Admin) => Promise<T>): Promise<T> {
+    const admin = new Admin({ ...this.#options, onBehalfOf: user })
+    try {
+      return await work(admin)
+    } finally {
+      await admin.close()
+    }
+  }
+
   /** Closes all connections and opens new ones. Requests in flight fail. */
   async reconnect(): Promise<void> {
     const before = this.#admin

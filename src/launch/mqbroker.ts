@@ -119,6 +119,7 @@ await main(async () => {
     const broker = await openBroker(config, platform, logger, {
       openMigration: migrates ? (await import('../migration/index.ts')).openMigration : undefined,
       openTieredStore: tiered?.brokerTieredStore(config, clock),
+      auditFiles: logging.lineFiles('audit'),
       onFatal: reason => fail(reason, ENDED_BY_ITSELF),
       onRestart: reason => {
         // The second call skips the grace period for clients to move.

@@ -1,5 +1,5 @@
 import { Command } from 'commander'
-import { initialUsers, operatorsGate } from '../access/index.ts'
+import { initialUsers, OperatorsGate } from '../access/index.ts'
 import { reasonOf } from '../platform/index.ts'
 import {
   ConfigError,
@@ -76,7 +76,14 @@ await main(async () => {
     innerClientAuthenticationCredentials: configured('innerClientAuthenticationCredentials') ?? ''
   }
   // Without rules, every request requires one of these accounts.
-  const gate = operatorsGate(initialUsers(accounts, problems), new Map(), logger)
+  const gate = new OperatorsGate({
+    users: initialUsers(accounts, problems),
+    rules: new Map(),
+    platform,
+    logger,
+    server: 'container',
+    auditFiles: logging.lineFiles('audit-container')
+  })
   if (problems.length > 0) throw new ConfigError(problems)
 
   await serve({ clock, logging, logger, failureStatus: START_FAILED }, async () => {
@@ -97,24 +104,22 @@ await main(async () => {
       secondPort: undefined,
       limits: serverLimitsOn(platform.host)
     })
-    server.handle(
-      RequestCode.ADD_BROKER,
-      (request, connection) =>
-        gate.rejection(request, connection) ??
+    server.handle(RequestCode.ADD_BROKER, (request, connection) =>
+      gate.pass(request, connection, () =>
         respondWith(
           async () => void (await container.add(requiredText(request.extFields, 'configPath')))
         )
+      )
     )
-    server.handle(
-      RequestCode.REMOVE_BROKER,
-      (request, connection) =>
-        gate.rejection(request, connection) ??
+    server.handle(RequestCode.REMOVE_BROKER, (request, connection) =>
+      gate.pass(request, connection, () =>
         respondWith(async () => {
           const names = ['brokerClusterName', 'brokerName', 'brokerId']
           const identity = names.map(name => requiredText(request.extFields, name)).join(':')
           if (await container.remove(identity)) return
           return response(ResponseCode.BROKER_NOT_EXIST, `Broker not exist: ${identity}`)
         })
+      )
     )
     await server.start()
     try {

@@ -94,6 +94,7 @@ await main(async () => {
       platform,
       tls: { ...tls, connects: tls.connects || entries.get('rocketmq.config.useTLS') === 'true' },
       logger,
+      auditFiles: logging.lineFiles('audit-console'),
       host,
       port,
       directory: entries.get('rocketmq.config.dataPath') || `${environment.userHome}/${DATA}`,

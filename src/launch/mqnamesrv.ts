@@ -44,7 +44,7 @@ await main(async () => {
   }
   const { clock } = platform
   await serve({ clock, logging, logger, failureStatus: START_FAILED }, async () => {
-    const server = new NameServer(config, platform, logger)
+    const server = new NameServer(config, platform, logger, logging.lineFiles('audit-namesrv'))
     chosenBy('listenPort', config.values.listenPort)
     await server.start()
     return {

@@ -1,5 +1,5 @@
 import { dirname } from 'node:path'
-import { nameServerRules, operatorsGate } from '../access/index.ts'
+import { type AuditFiles, nameServerRules, OperatorsGate } from '../access/index.ts'
 import { type Logger, Mutex, type Platform, replaceFile, type Timer } from '../platform/index.ts'
 import { writePropertiesFile } from '../protocol/index.ts'
 import { RemotingServer, serverLimitsOn } from '../remoting/index.ts'
@@ -22,6 +22,7 @@ export class NameServer {
   readonly #platform: Platform
   readonly #log: Logger
   readonly #table: RouteTable
+  readonly #gate: OperatorsGate
   #server: RemotingServer | null = null
   #kv: KvTable | null = null
   #scan: Timer | null = null
@@ -31,7 +32,15 @@ export class NameServer {
   /** A save that has not begun; it includes all changes until then. */
   #nextSave: Promise<void> | null = null
 
-  constructor(config: NamesrvConfig, platform: Platform, logger: Logger) {
+  constructor(config: NamesrvConfig, platform: Platform, logger: Logger, auditFiles?: AuditFiles) {
+    this.#gate = new OperatorsGate({
+      users: config.users,
+      rules: nameServerRules,
+      platform,
+      logger,
+      server: 'namesrv',
+      auditFiles
+    })
     this.#config = config
     this.#platform = platform
     this.#log = logger
@@ -71,11 +80,9 @@ export class NameServer {
     })
     const context = this.#context(this.#kv)
     const handlers = [registrationHandlers, routeHandlers, kvHandlers, configHandlers]
-    const gate = operatorsGate(config.users, nameServerRules, this.#log)
     for (const [code, handler] of handlers.flatMap(make => make(context)))
-      server.handle(
-        code,
-        (request, connection) => gate.rejection(request, connection) ?? handler(request, connection)
+      server.handle(code, (request, connection) =>
+        this.#gate.pass(request, connection, () => handler(request, connection))
       )
     server.onClose((connection, reason) => {
       context.claims.connectionLost(connection)
@@ -104,6 +111,7 @@ export class NameServer {
     const server = this.#server
     this.#server = null
     await server?.stop()
+    this.#gate.stop()
     await this.#kv?.settled()
     await this.#saving.settled()
   }

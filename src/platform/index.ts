@@ -40,6 +40,7 @@ export {
   type Socket,
   withTls
 } from './network.ts'
+export { networkOf } from './networkOf.ts'
 export { OwnPorts } from './ownPorts.ts'
 export { ownVersion } from './ownVersion.ts'
 export { endOfTick, pause } from './pause.ts'

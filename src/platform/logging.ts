@@ -67,6 +67,18 @@ export class Logging {
     return logger
   }
 
+  /**
+   * Returns a function that appends a line to `<name><suffix>.log`, whatever the log level. The
+   * lines are JSON. Without files, they go to the console.
+   */
+  lineFiles(name: string): (suffix: string, line: string) => void {
+    return (suffix, line) => {
+      const file = this.#files.get(name + suffix) ?? this.#open(name + suffix, jsonLineOf)
+      const writer = file ?? this.#console
+      writer?.write(line)
+    }
+  }
+
   /** Resolves when everything is written, after 2 s at the latest. */
   async close(): Promise<void> {
     const writers = [...this.#files.values(), ...(this.#console === null ? [] : [this.#console])]
@@ -91,12 +103,13 @@ export class Logging {
     }
   }
 
-  #create(name: string): Logger {
+  #open(name: string, format: LineOf): LogWriter | null {
     const { directory, fileBytesMax, filesMax } = this.#options
+    if (directory === devNull) return null
     const path = join(directory, `${name}.log`)
     const limits = { bytesMax: fileBytesMax ?? FILE_BYTES_MAX, filesMax: filesMax ?? FILES_MAX }
     const options: LogWriterOptions = {
-      ...this.#leftOutOf(name),
+      ...this.#leftOutOf(name, format),
       onError: error =>
         this.#console?.write(
           error === null
@@ -107,8 +120,13 @@ export class Logging {
               })
         )
     }
-    const file = directory === devNull ? null : new LogWriter(new LogFile(path, limits), options)
-    if (file !== null) this.#files.set(name, file)
+    const file = new LogWriter(new LogFile(path, limits), options)
+    this.#files.set(name, file)
+    return file
+  }
+
+  #create(name: string): Logger {
+    const file = this.#open(name, this.#line)
     const leastUrgent = LOG_LEVELS.indexOf(this.#options.level)
     const at = (level: LogLevel): Logger[LogLevel] => {
       if (LOG_LEVELS.indexOf(level) > leastUrgent) return () => {}
@@ -121,10 +139,10 @@ export class Logging {
     return { error: at('error'), warn: at('warn'), info: at('info'), debug: at('debug') }
   }
 
-  #leftOutOf(name: string): Pick<LogWriterOptions, 'droppedLine'> {
+  #leftOutOf(name: string, format: LineOf = this.#line): Pick<LogWriterOptions, 'droppedLine'> {
     return {
       droppedLine: count =>
-        this.#line(name, 'warn', 'LMQ7031: Log lines dropped: they could not be written', { count })
+        format(name, 'warn', 'LMQ7031: Log lines dropped: they could not be written', { count })
     }
   }
 }

@@ -24,6 +24,8 @@ export const OWN_NAMES: ReadonlySet<string> = new Set([
   `${OTHER_FILES}.tmp`,
   POINT_STATE,
   'aclChanges.json',
+  'auditPosition.json',
+  'auditPosition.json.tmp',
   'slaveOffsets.json',
   'sites.json'
 ])

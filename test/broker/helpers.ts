@@ -69,7 +69,10 @@ export function newDirectory(): string {
 }
 
 export interface StartOptions
-  extends Pick<BrokerOptions, 'adapters' | 'onRestart' | 'openTieredStore'> {
+  extends Pick<
+    BrokerOptions,
+    'adapters' | 'auditFiles' | 'onFatal' | 'onRestart' | 'openTieredStore'
+  > {
   readonly logger?: Logger
   readonly platform?: Platform
   /** Allows `kill`. */

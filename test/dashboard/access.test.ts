@@ -60,6 +60,43 @@ t.test('accounts and changes', async t => {
     t.equal(await console.statusAs('console.example.org'), 302, 'any host name, for a proxy')
   })
 
+  t.test('a logout ends its session, and an export of passwords names the user', async t => {
+    const lines: string[] = []
+    const console = await openConsole(t, cluster.nameServer, {
+      users: USERS,
+      client: { accessKey: 'console', secretKey: 'unchecked' },
+      auditFiles: (_, line) => lines.push(line)
+    })
+    const sessionOf = async (name: string, password: string): Promise<RequestInit> => {
+      const { headers } = await login(console, name, password)
+      return { headers: { cookie: headers.get('set-cookie')!.split(';')[0]! } }
+    }
+    const statusOf = async (session: RequestInit): Promise<number> =>
+      (await console.fetch('/api/export?place=C&passwords=1', session)).status
+    const [ended, other] = [await sessionOf('admin', 'secret'), await sessionOf('admin', 'secret')]
+    await console.fetch('/logout', { ...ended, method: 'POST' })
+    t.equal(await statusOf(ended), 401)
+    t.equal(await statusOf(other), 200)
+    t.equal(await statusOf(await sessionOf('reader', 'readonly')), 403)
+    t.match(
+      readFileSync(`${console.directory}/audit.log`, 'utf8'),
+      '"admin","action":"exportPasswords"'
+    )
+    t.match(
+      lines.map(line => JSON.parse(line)),
+      [
+        { action: 'LOGIN' },
+        { action: 'LOGIN' },
+        { action: 'LOGOUT', account: 'admin' },
+        { action: 'DOWNLOAD', details: /passwords=1/ },
+        { action: 'LOGIN' },
+        { account: 'reader', resource: '/api/export', outcome: 'denied' }
+      ]
+    )
+    for (const page of ['changes', 'denials'])
+      t.equal((await console.fetch(`/audit/${page}`, other)).status, 200)
+  })
+
   t.test('password guessing does not lock out other users', async t => {
     const accounts = new ConsoleAccounts(
       stoppedClock,

@@ -4,6 +4,7 @@ import type { Platform } from '../../platform/index.ts'
 export interface ToolCredentials {
   accessKey?: string
   secretKey?: string
+  onBehalfOf?: string
 }
 
 /** Receives text for output. */

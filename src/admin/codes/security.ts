@@ -8,5 +8,23 @@ export const securityCodes: LogCodes = {
       'The account that wrote a recurring job is deleted or disabled, or may no longer publish to its topic. Its ticks are skipped.',
     remedy:
       'Remove the job with `mqadmin removeRepeatingJob`, write it again with another account, or restore the permission.'
+  },
+  LMQ3581: {
+    level: 'warn',
+    summary:
+      'This member has had no leader for so long that it no longer queues audit events for the other members. They are only in its own files.',
+    remedy: 'Restore the majority of the group. Keep this member’s `audit*.log` files.'
+  },
+  LMQ3582: {
+    level: 'warn',
+    summary:
+      'The file `auditPosition.json` in the store cannot be written. After a restart, the audit files repeat some events.',
+    remedy: 'Check the free space and the permissions of the store’s directory.'
+  },
+  LMQ3583: {
+    level: 'warn',
+    summary:
+      'This member was down or behind for more audit events than the group keeps, so its audit files have a gap.',
+    remedy: 'Read that period in the files of another member.'
   }
 }

@@ -113,7 +113,7 @@ async function startAtZero(
 
 async function copyAccounts(context: CommandContext, from: string, to: string): Promise<void> {
   const { auth } = context.admin
-  const known = new Set((await auth.users(to)).map(({ username }) => username))
+  const known = new Set((await auth.users(to, '', false)).map(({ username }) => username))
   for (const user of await auth.users(from)) {
     if (known.has(user.username)) continue
     await auth.createUser(to, user)

@@ -1,4 +1,4 @@
-import type { AccessGate } from '../../access/index.ts'
+import type { AccessGate, AuditTrail } from '../../access/index.ts'
 import type { Logger, Platform } from '../../platform/index.ts'
 import type { RemotingClient } from '../../remoting/index.ts'
 import type { Store } from '../../store/index.ts'
@@ -29,6 +29,7 @@ export interface CoreContext {
   readonly stats: BrokerStats
   /** Decides what clients may do; everything if no access control is configured. */
   readonly gate: AccessGate
+  readonly audit: AuditTrail
   /** `brokerIP1:port`, as clients and name servers know it. */
   readonly address: string
   /** `address` as 8 or 20 bytes: the store host of messages. */

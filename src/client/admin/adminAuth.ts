@@ -1,4 +1,13 @@
-import { AclInfo, AclInfos, RequestCode, UserInfo, UserInfos } from '../../protocol/index.ts'
+import {
+  AclInfo,
+  AclInfos,
+  AuditEvents,
+  GET_AUDIT_TRAIL,
+  RequestCode,
+  UserInfo,
+  UserInfos,
+  WITH_PASSWORDS
+} from '../../protocol/index.ts'
 import { type Decoder, readBody } from '../cluster/bodies.ts'
 import type { Fields } from '../cluster/caller.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
@@ -54,12 +63,18 @@ export class AuthAdmin {
   }
 
   /**
-   * AUTH_LIST_USER (3005): users whose names contain `filter`.
+   * AUTH_LIST_USER (3005): users whose names contain `filter`. A super user gets their passwords
+   * unless `withPasswords` is false, which the audit trail records.
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
-  async users(broker: string, filter = ''): Promise<readonly Responses.AuthUser[]> {
-    return (await this.#query(broker, RequestCode.AUTH_LIST_USER, { filter }, UserInfos)) ?? []
+  async users(
+    broker: string,
+    filter = '',
+    withPasswords = true
+  ): Promise<readonly Responses.AuthUser[]> {
+    const fields = { filter, [WITH_PASSWORDS]: withPasswords ? null : false }
+    return (await this.#query(broker, RequestCode.AUTH_LIST_USER, fields, UserInfos)) ?? []
   }
 
   /**
@@ -113,6 +128,20 @@ export class AuthAdmin {
   ): Promise<readonly Responses.AuthAcl[]> {
     const fields = { subjectFilter, resourceFilter }
     return (await this.#query(broker, RequestCode.AUTH_LIST_ACL, fields, AclInfos)) ?? []
+  }
+
+  /**
+   * Returns the latest events of the audit trail, newest first: the changes in the broker's group,
+   * or with `denials` those at this broker. `filter` is a text that they must contain; `limit` is 1
+   * to 1000, by default 1000. LedgerMQ only.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
+   */
+  async auditTrail(
+    broker: string,
+    query: { denials?: boolean; filter?: string; limit?: number } = {}
+  ): Promise<readonly Responses.AuditEvent[]> {
+    return (await this.#query(broker, GET_AUDIT_TRAIL, query, AuditEvents))?.events ?? []
   }
 
   async #change(broker: string, code: number, fields: Fields, body?: Buffer): Promise<void> {

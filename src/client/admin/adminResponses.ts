@@ -3,6 +3,7 @@ import type { TopicConfigAndQueueMapping } from '../../protocol/index.ts'
 /** Response types of `Admin`. Most are protocol bodies, re-exported unchanged. */
 export type {
   AclInfo as AuthAcl,
+  AuditEvent,
   BrokerStatsData,
   BrokerStatsItem,
   ClientConnection,

@@ -79,6 +79,7 @@ const CONNECT: Names<ConnectOptions> = {
   accessKey: true,
   secretKey: true,
   securityToken: true,
+  onBehalfOf: true,
   logger: true,
   onError: true,
   instanceName: true,

@@ -1,7 +1,7 @@
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { compare } from 'bcryptjs'
 import { TtlCache } from '../../client/parts.ts'
-import { type Clock, type Disk, KeyedMutex, Mutex, pause } from '../../platform/index.ts'
+import { type Clock, type Disk, KeyedMutex, Mutex, networkOf, pause } from '../../platform/index.ts'
 import { parsePropertiesFile } from '../../protocol/index.ts'
 import { BusyError } from '../errors.ts'
 
@@ -21,11 +21,6 @@ const FILE_LIFE_MS = 2_000
 const LOGIN_DELAY_MS = 1_000
 /** Maximum number of running or waiting logins per address. */
 const LOGINS_MAX = 16
-/**
- * An IPv6 address is reduced to its network prefix of this many groups, because each host has a
- * whole network.
- */
-const NETWORK_GROUPS = 4
 /** A hash with no known password, so that an unknown name takes as long as a wrong password. */
 const DUMMY_HASH = '$2b$10$abcdefghijklmnopqrstuuRjVlDbHeWmSUJWtiUPF7rWJ2Pq5eHdC'
 const NO_PASSWORD = '*'
@@ -85,16 +80,6 @@ export class ConsoleAccounts {
       return null
     })
   }
-}
-
-/** Returns an IPv4 address unchanged, or the first half of an IPv6 address. */
-function networkOf(input: string): string {
-  // Dual-stack sockets report IPv4 addresses as IPv4-mapped IPv6 addresses.
-  const address = input.replace(/^::ffff:(?=\d+\.)/i, '')
-  if (!address.includes(':')) return address
-  const [head = [], tail = []] = address.split('::').map(part => part.split(':'))
-  const zeros = new Array<string>(Math.max(0, 8 - head.length - tail.length)).fill('0')
-  return [...head, ...zeros, ...tail].slice(0, NETWORK_GROUPS).join(':')
 }
 
 function verifyPassword(password: string, secret: string): Promise<boolean> {

@@ -12,6 +12,13 @@ const READER_ROUTES: ReadonlySet<string> = new Set([
   '/api/openapi.json'
 ])
 
+/** Routes that return files, which the audit trail records. */
+export const DOWNLOAD_ROUTES: readonly string[] = [
+  ...DOWNLOADS.map(({ path }) => apiPathOf(path)),
+  ...EXPORTS.map(path => `/${path}`),
+  '/api/export'
+]
+
 /** Returns the route of a page's data. */
 export function apiPathOf(path: string): string {
   return `/api${path === '/' ? '/cluster' : path}`

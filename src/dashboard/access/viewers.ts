@@ -3,6 +3,7 @@ import type { Context } from 'hono'
 import { deleteCookie, getCookie, setCookie } from 'hono/cookie'
 import { decode, sign, verify } from 'hono/jwt'
 import { auth } from 'hono/utils/basic-auth'
+import { type Attempt, type AuditTrail, shortened } from '../../access/index.ts'
 import type { Clock, Random } from '../../platform/index.ts'
 import type { ClusterSource } from '../source.ts'
 import type { Language } from '../texts/texts.ts'
@@ -12,6 +13,8 @@ const COOKIE = 'ledgermq'
 /** Time after which a login ends, s. */
 const SESSION_S = 12 * 3600
 const KEY_BYTES = 32
+/** Maximum number of sessions per account. A further login ends the oldest. */
+const SESSIONS_MAX = 100
 
 /** A person, or a script, that uses the console. */
 export interface Viewer {
@@ -31,6 +34,7 @@ export interface ViewersOptions {
   readonly random: Random
   /** null if the console has no accounts. */
   readonly accounts: ConsoleAccounts | null
+  readonly trail: AuditTrail
   /** Role of all viewers if there are no accounts. */
   readonly role: Role
   /** Header in which a proxy names the user it has authenticated; null if there is none. */
@@ -46,6 +50,8 @@ export class Viewers {
   readonly #options: ViewersOptions
   /** Sessions end with the process. */
   readonly #key: Buffer
+  /** Ids of the open sessions by account, oldest first. */
+  readonly #sessions = new Map<string, string[]>()
 
   constructor(options: ViewersOptions) {
     this.#options = options
@@ -64,18 +70,19 @@ export class Viewers {
     if (named) return { name: named, role: (await accounts.find(named))?.role ?? 'reader' }
     const credentials = auth(context.req.raw)
     if (credentials !== undefined)
-      return accounts.login(credentials.username, credentials.password, this.#addressOf(context))
+      return this.#authenticate(context, credentials.username, credentials.password)
     return this.#session(accounts, getCookie(context, COOKIE))
   }
 
   /** Starts a session. Returns false if name or password is wrong. */
   async login(context: Context<Env>, name: string, password: string): Promise<boolean> {
-    const { accounts } = this.#options
-    const address = this.#addressOf(context)
-    const account = (await accounts?.login(name, password, address)) ?? null
+    const account = await this.#authenticate(context, name, password)
     if (account === null) return false
+    this.record(context, name, 'LOGIN')
+    const jti = this.#options.random.bytes(KEY_BYTES).toString('hex')
+    this.#sessions.set(name, [...(this.#sessions.get(name) ?? []), jti].slice(-SESSIONS_MAX))
     const exp = Math.floor(this.#options.clock.wallMs() / 1000) + SESSION_S
-    const token = await sign({ sub: account.name, exp }, this.#keyOf(account), 'HS256')
+    const token = await sign({ sub: account.name, exp, jti }, this.#keyOf(account), 'HS256')
     setCookie(context, COOKIE, token, {
       path: this.#options.path,
       httpOnly: true,
@@ -86,8 +93,46 @@ export class Viewers {
     return true
   }
 
-  logout(context: Context): void {
-    deleteCookie(context, COOKIE, { path: this.#options.path })
+  /** Ends the session, also for copies of its cookie. */
+  async logout(context: Context<Env>): Promise<void> {
+    const { accounts, path } = this.#options
+    const token = getCookie(context, COOKIE)
+    deleteCookie(context, COOKIE, { path })
+    const viewer = accounts === null ? null : await this.#session(accounts, token)
+    if (viewer === null) return
+    const { jti } = decode(token!).payload
+    const others = this.#sessions.get(viewer.name)!.filter(id => id !== jti)
+    this.#sessions.set(viewer.name, others)
+    this.record(context, viewer.name, 'LOGOUT')
+  }
+
+  /** Records in the audit trail what a user has done. */
+  record(context: Context<Env>, user: string, action: string, details?: string): void {
+    const attempt = this.#attemptOf(context, user, action)
+    this.#options.trail.record({ ...attempt, details: details && shortened(details) })
+  }
+
+  /** Records that the viewer's role does not allow the request. */
+  recordDenial(context: Context<Env>): void {
+    const attempt = this.#attemptOf(context, context.get('viewer').name, context.req.method)
+    this.#options.trail.deny(attempt, 'only administrators may do this', true)
+  }
+
+  #attemptOf(context: Context<Env>, user: string, action: string): Attempt {
+    const address = shortened(this.#addressOf(context))
+    return { account: shortened(user), address, action, resource: shortened(context.req.path) }
+  }
+
+  async #authenticate(
+    context: Context<Env>,
+    name: string,
+    password: string
+  ): Promise<Account | null> {
+    const { accounts, trail } = this.#options
+    const account = (await accounts?.login(name, password, this.#addressOf(context))) ?? null
+    if (account === null)
+      trail.deny(this.#attemptOf(context, name, 'LOGIN'), 'wrong name or password', false)
+    return account
   }
 
   #addressOf({ req, env }: Context<Env>): string {
@@ -102,8 +147,8 @@ export class Viewers {
     try {
       const account = await accounts.find(String(decode(token).payload['sub']))
       if (account === null) return null
-      await verify(token, this.#keyOf(account), 'HS256')
-      return account
+      const { jti } = await verify(token, this.#keyOf(account), 'HS256')
+      return this.#sessions.get(account.name)?.includes(String(jti)) === true ? account : null
     } catch {
       // Expired, forged, or from before a restart.
       return null

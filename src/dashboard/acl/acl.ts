@@ -44,7 +44,7 @@ export async function loadAcl(source: ClusterSource, query: PageQuery): Promise<
   for (const location of await source.locations()) {
     const { auth, brokers } = source.admin
     const [found, acls, config] = await Promise.all([
-      auth.users(location.address),
+      auth.users(location.address, '', false),
       auth.acls(location.address),
       brokers.config(location.address)
     ])

@@ -65,6 +65,10 @@ export const CHINESE = {
   User: '用户',
   Outcome: '结果',
   Command: '命令',
+  'Changes in the console': '控制台中的变更',
+  'Changes at brokers': 'Broker 上的变更',
+  'Denials at brokers': 'Broker 上被拒绝的请求',
+  'No events.': '暂无事件。',
   'No changes yet.': '暂无操作记录。',
 
   // Cluster

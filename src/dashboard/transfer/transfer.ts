@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import type { AuthAcl, AuthUser } from '../../client/index.ts'
+import type { Admin, AuthAcl, AuthUser } from '../../client/index.ts'
 import {
   AclInfo,
   isSystemGroup,
@@ -23,7 +23,12 @@ export interface Content {
  * Reads the content of a cluster, or of one of its broker groups as `cluster/broker`. Numbers of
  * queues are those of one broker group.
  */
-export async function contentOf(source: ClusterSource, location: string): Promise<Content> {
+export async function contentOf(
+  source: ClusterSource,
+  location: string,
+  withPasswords = false,
+  { auth }: Admin = source.admin
+): Promise<Content> {
   const topics = new Map<string, TopicConfig>()
   const groups = new Map<string, SubscriptionGroupConfig>()
   const users = new Map<string, AuthUser>()
@@ -31,12 +36,11 @@ export async function contentOf(source: ClusterSource, location: string): Promis
   const own = ownTopics(await source.clusters())
   for (const { cluster, broker, address } of await source.locations()) {
     if (!isIn(location, cluster, broker)) continue
-    const { auth } = source.admin
     for (const [name, topic] of await source.topics(address))
       if (isUserTopic(topic, own)) topics.set(name, topic)
     for (const [name, group] of await source.groups(address))
       if (!isSystemGroup(name)) groups.set(name, group)
-    for (const user of await auth.users(address)) users.set(user.username, user)
+    for (const user of await auth.users(address, '', withPasswords)) users.set(user.username, user)
     for (const acl of await auth.acls(address)) acls.set(acl.subject ?? '', acl)
   }
   return {
@@ -97,4 +101,22 @@ export function readFile(text: string): Content {
     users: users.map(value => decode(UserInfo, value)),
     acls: acls.map(value => decode(AclInfo, value))
   }
+}
+
+/** Formats the file with passwords. Rejects if the audit log cannot record that first. */
+export async function fileWithPasswords(
+  source: ClusterSource,
+  location: string,
+  user: string
+): Promise<string> {
+  const content = await source.actingFor(user, admin => contentOf(source, location, true, admin))
+  await source.audit.write({
+    atMs: source.clock.wallMs(),
+    user,
+    action: 'exportPasswords',
+    effect: [`The passwords of ${content.users.length} users are exported.`],
+    commands: [],
+    outcome: 'done'
+  })
+  return fileOf(content, true)
 }

@@ -1,6 +1,14 @@
 /** All JSON bodies. Each name is both a type and a codec with `of`, `encode` and `decode`. */
 export { AccessQuery, AccessUpdates, CHECK_ACCESS, CLIENT_OWNER, Enforcement } from './access.ts'
 export {
+  ACTOR,
+  type AuditEvent,
+  AuditEvents,
+  GET_AUDIT_TRAIL,
+  REPORT_AUDIT_EVENTS,
+  WITH_PASSWORDS
+} from './audit.ts'
+export {
   AclInfo,
   AclInfos,
   PolicyEntryInfo,

@@ -1,6 +1,13 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import t, { type Test } from 'tap'
-import { brokerRules, nameServerRules, type Rule, type Rules } from '../../../src/access/index.ts'
+import {
+  actionOf,
+  auditingOf,
+  brokerRules,
+  nameServerRules,
+  type Rule,
+  type Rules
+} from '../../../src/access/index.ts'
 import { CHALLENGE, INTRODUCTION, RequestCode, ResponseCode } from '../../../src/protocol/index.ts'
 import { RemotingServer } from '../../../src/remoting/index.ts'
 import { RecordingLogger } from '../../helpers/recordingLogger.ts'
@@ -63,6 +70,11 @@ function rowsOf(t: Test, codes: number[], rules: Rules, expected: typeof AT_BROK
     [...rules.keys()].sort(byNumber),
     'a rule for each handler'
   )
+  t.strictSame(
+    codes.filter(code => CODES[actionOf(code)] !== code),
+    [],
+    'a name in the audit trail'
+  )
   const listed = expected.flatMap(([level, touches, names]) =>
     names.split(/\s+/).map(name => ({ name, code: CODES[name]!, level, touches }))
   )
@@ -91,6 +103,12 @@ function needsText({ actions, all, topic, group, text, replies, open }: Rule): s
   return `${actions.map(action => `\`${action}\``).join(' or ')}: ${resources.join('; ')}`
 }
 
+function auditText(rule: Rule): string {
+  const auditing = auditingOf(rule)
+  if (typeof auditing === 'function') return 'with secrets'
+  return { always: 'yes', never: 'no', once: 'hourly' }[auditing]
+}
+
 /** Compares a table with the one between its marks in the page. `REWRITE=1` writes it there. */
 function checkPage(
   t: Test,
@@ -101,8 +119,8 @@ function checkPage(
 ): void {
   const line = (cells: readonly (string | number)[]): string => `| ${cells.join(' | ')} |`
   const table = [
-    line(['code', 'request', 'needs', ...columns.map(([, title]) => title)]),
-    `|${'---|'.repeat(3 + columns.length)}`,
+    line(['code', 'request', 'needs', ...columns.map(([, title]) => title), 'audited']),
+    `|${'---|'.repeat(4 + columns.length)}`,
     ...rows
       .toSorted((a, b) => a.code - b.code)
       .map(({ name, code, level: least, touches }) => {
@@ -116,7 +134,8 @@ function checkPage(
           code,
           name,
           needsText(rules.get(code)!),
-          ...columns.map(([level]) => cell(level))
+          ...columns.map(([level]) => cell(level)),
+          auditText(rules.get(code)!)
         ])
       })
   ].join('\n')

@@ -9,7 +9,8 @@ import {
   ResponseCode,
   response,
   UserInfo,
-  UserInfos
+  UserInfos,
+  WITH_PASSWORDS
 } from '../../../protocol/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import { DEFAULT_QUOTAS } from '../../core/quotas/index.ts'
@@ -123,7 +124,7 @@ const getUser = handler(RequestCode.AUTH_GET_USER, false, (request, broker) => {
 })
 
 const listUsers = handler(RequestCode.AUTH_LIST_USER, false, (request, broker) => {
-  const isForSuper = isBySuper(request, broker)
+  const isForSuper = request.extFields?.[WITH_PASSWORDS] !== 'false' && isBySuper(request, broker)
   const shown = broker.auth.users(field(request, 'filter')).map(user => shownUser(user, isForSuper))
   return success(shown.length === 0 ? null : UserInfos.encode(shown))
 })

@@ -6,6 +6,7 @@ import {
   INTRODUCTION,
   isOneway,
   RaftRequestCode,
+  REPORT_AUDIT_EVENTS,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
@@ -34,6 +35,7 @@ import { type Forwarder, MemberHandshakes } from '../forward/index.ts'
  */
 const OWN_CODES: ReadonlySet<number> = new Set([
   CLIENT_OWNER,
+  REPORT_AUDIT_EVENTS,
   RequestCode.PUSH_REPLY_MESSAGE_TO_CLIENT,
   RequestCode.GET_CONSUMER_LIST_BY_GROUP,
   RequestCode.UPDATE_CONSUMER_OFFSET
@@ -91,7 +93,11 @@ export class Dispatcher {
   #introduced(request: RemotingCommand, connection: Connection): RemotingCommand {
     const client = this.#introductions.verify(request, connection)
     if (client === null)
-      return response(ResponseCode.NO_PERMISSION, 'this is for members of the group only')
+      return this.#denyNonMember(
+        'INTRODUCTION',
+        connection,
+        'this is for members of the group only'
+      )
     if (client === 'member') {
       this.#broker.server.identify(connection, connection.account ?? '')
       return response(ResponseCode.SUCCESS)
@@ -100,6 +106,13 @@ export class Dispatcher {
       return response(ResponseCode.SERVICE_NOT_AVAILABLE, this.rejectionReason)
     connection.actFor(client.host, client.port)
     return response(ResponseCode.SUCCESS)
+  }
+
+  #denyNonMember(action: string, { remoteAddress }: Connection, reason: string): RemotingCommand {
+    const { audit, config } = this.#broker
+    const resource = `Cluster:${config.settings.clusterName}`
+    audit.deny({ account: '', address: remoteAddress, action, resource }, reason, false)
+    return response(ResponseCode.NO_PERMISSION, reason)
   }
 
   /** Measures response times if metrics are on; else returns `handle` itself. */
@@ -158,8 +171,9 @@ export class Dispatcher {
     const isOfMember =
       this.#introductions.isMember(connection) || isOldKey(this.#broker.store, opened?.oldKey)
     if (opened === null || !isOfMember)
-      return response(
-        ResponseCode.NO_PERMISSION,
+      return this.#denyNonMember(
+        'FORWARDED_REQUEST',
+        connection,
         'only members of this group may forward requests to it'
       )
     const { gate, server } = this.#broker
@@ -221,7 +235,11 @@ export class Dispatcher {
     caller: Caller
   ): RemotingCommand | null | Promise<RemotingCommand | null> {
     try {
-      return handler.handle(request, caller, this.#broker)
+      const broker = this.#broker
+      if (!isAudited(request, broker)) return handler.handle(request, caller, broker)
+      return broker.audit.watch(request, caller.address, () =>
+        handler.handle(request, caller, broker)
+      )
     } catch (error) {
       return this.#afterError(handler, request, caller, error)
     }
@@ -290,4 +308,10 @@ export class Dispatcher {
       broker.isLeader()
     )
   }
+}
+
+/** Offset commits are changes only for a group without consumers, which tools reset that way. */
+function isAudited({ code, extFields }: RemotingCommand, broker: ClusterContext): boolean {
+  if (code !== RequestCode.UPDATE_CONSUMER_OFFSET) return broker.audit.covers(code)
+  return broker.consumers.find(extFields?.['consumerGroup'] ?? '') === undefined
 }

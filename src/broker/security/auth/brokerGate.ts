@@ -1,4 +1,10 @@
-import { AccessGate, brokerRules, rejectionTexts4, rejectionTexts5 } from '../../../access/index.ts'
+import {
+  AccessGate,
+  type AuditTrail,
+  brokerRules,
+  rejectionTexts4,
+  rejectionTexts5
+} from '../../../access/index.ts'
 import type { Logger, Platform } from '../../../platform/index.ts'
 import type { RemotingServer } from '../../../remoting/index.ts'
 import type { Store } from '../../../store/index.ts'
@@ -19,6 +25,7 @@ export function brokerGate(broker: {
   readonly server: RemotingServer
   readonly store: Store
   readonly auth: AuthService
+  readonly audit: AuditTrail
   readonly access: AccessControl | null
 }): AccessGate {
   const { logger, access } = broker
@@ -44,6 +51,7 @@ export function brokerGate(broker: {
     exemptCodes: isOf4 ? new Set() : exemptCodes,
     used: (origin, decision) => used.add(origin, decision),
     trusted: (origin, user) => used.addTrusted(origin, user),
+    denied: broker.audit.denied,
     ownerOfGroup: name => ownerOfGroupName(name, broker.store)
   })
 }

@@ -1,0 +1,99 @@
+import { AUDIT_STREAMS, type AuditFiles, AuditTrail, brokerRules } from '../../../access/index.ts'
+import {
+  type AuditEvent,
+  AuditEvents,
+  compareText,
+  GET_AUDIT_TRAIL,
+  optionalInt,
+  optionalText,
+  REPORT_AUDIT_EVENTS,
+  ResponseCode,
+  response
+} from '../../../protocol/index.ts'
+import type { Store } from '../../../store/index.ts'
+import type { CoreContext } from '../../core/context.ts'
+import type { Feature } from '../../core/feature.ts'
+import type { Handler } from '../../core/handler.ts'
+import { AuditCopier } from './auditCopier.ts'
+import { eventAt, headOf, RING_EVENTS } from './auditLog.ts'
+import { AuditReplication } from './auditReplication.ts'
+
+/** Maximum number of events in a response. */
+const LIMIT_MAX = 1_000
+
+/** The audit trail of a member, which shares its changes with the group. */
+export class BrokerAudit extends AuditTrail {
+  /** Serves the trail, and keeps this member's files complete if it has any. */
+  readonly feature: Feature
+
+  constructor(broker: CoreContext, files: AuditFiles | undefined) {
+    const { platform, logger, config } = broker
+    const { clusterName: cluster, brokerName, selfId } = config.settings
+    const copies = new AuditReplication(broker)
+    const server = `${brokerName}/${selfId}`
+    super({ platform, logger, rules: brokerRules, cluster, server, files, copies })
+    const copier = files === undefined ? null : new AuditCopier(broker)
+    this.feature = {
+      handlers: () => [getAuditTrail, reportAuditEvents(copies)],
+      start: () => copier?.start(),
+      lead: term => copies.lead(term),
+      stop: () => {
+        copier?.stop()
+        copies.stop()
+        this.stop()
+      }
+    }
+  }
+}
+
+const getAuditTrail: Handler = {
+  code: GET_AUDIT_TRAIL,
+  needsLeader: false,
+  handle({ extFields }, _caller, { audit, store }) {
+    const filter = (optionalText(extFields, 'filter') ?? '').toLowerCase()
+    const limit = Math.min(LIMIT_MAX, Math.max(1, optionalInt(extFields, 'limit') ?? LIMIT_MAX))
+    const matches = (event: AuditEvent): boolean =>
+      filter === '' || Object.values(event).join('\n').toLowerCase().includes(filter)
+    const found =
+      optionalText(extFields, 'denials') === 'true'
+        ? audit.recentDenials.filter(matches).reverse()
+        : changesIn(store, matches, limit)
+    const events = found.sort((a, b) => compareText(b.time, a.time)).slice(0, limit)
+    return response(ResponseCode.SUCCESS, null, null, AuditEvents.encode({ events }))
+  }
+}
+
+/** Returns the latest matching events of each stream, each in its last version. */
+function changesIn(
+  { tables }: Store,
+  matches: (event: AuditEvent) => boolean,
+  limit: number
+): AuditEvent[] {
+  const found = new Map<string, AuditEvent>()
+  for (const stream of AUDIT_STREAMS) {
+    const head = headOf(tables, stream)
+    const enough = found.size + limit
+    for (let at = head; at > Math.max(0, head - RING_EVENTS) && found.size < enough; at--) {
+      const event = eventAt(tables, stream, at)
+      if (event !== undefined && !found.has(event.id) && matches(event)) found.set(event.id, event)
+    }
+  }
+  return [...found.values()]
+}
+
+function reportAuditEvents(replication: AuditReplication): Handler {
+  return {
+    code: REPORT_AUDIT_EVENTS,
+    // Members never forward it for a client, so not even a super user can forge events.
+    needsLeader: false,
+    async handle({ extFields, body }, caller, broker) {
+      const stream = AUDIT_STREAMS.find(name => name === optionalText(extFields, 'stream'))
+      if (!caller.forwarded || stream === undefined)
+        return response(ResponseCode.NO_PERMISSION, 'this is for members of the group only')
+      if (!broker.term.isActive)
+        return response(ResponseCode.SERVICE_NOT_AVAILABLE, 'this broker does not lead its group')
+      await replication.append(stream, AuditEvents.decode(body).events)
+      return response(ResponseCode.SUCCESS)
+    }
+  }
+}
