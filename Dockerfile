@@ -3,18 +3,24 @@
 ARG NODE=node:24-trixie-slim
 ARG SYSTEM=debian:trixie-slim
 
-FROM ${NODE} AS build
+# Only this stage runs commands, so images for other platforms need no emulator.
+FROM --platform=${BUILDPLATFORM} ${NODE} AS build
 COPY . /source
-RUN /source/scripts/release.sh --node /usr/local /ledgermq
+WORKDIR /files/rocketmq
+RUN /source/scripts/release.sh ledgermq
+# Volumes inherit these permissions: the container may run as any user.
+RUN install -d -m 1777 . store logs namesrv rocketmq-console
+
+FROM ${NODE} AS node
 
 FROM ${SYSTEM}
-# Places and user of RocketMQ's image, for files and volumes that were made for it.
+# Paths and user of RocketMQ's image, for files and volumes that were made for it.
 ENV HOME=/home/rocketmq \
     ROCKETMQ_HOME=/home/rocketmq/ledgermq \
     PATH=/home/rocketmq/ledgermq/bin:/usr/local/bin:/usr/bin:/bin
-COPY --from=build /ledgermq ${ROCKETMQ_HOME}
-# Volumes begin with these permissions: the container may run as any user.
-RUN install -d -m 1777 ${HOME} ${HOME}/store ${HOME}/logs ${HOME}/namesrv ${HOME}/rocketmq-console
+COPY --from=build /files /home
+COPY --from=node /usr/local/bin/node ${ROCKETMQ_HOME}/node/bin/
+COPY --from=node /usr/local/LICENSE ${ROCKETMQ_HOME}/node/
 USER 3000:3000
 WORKDIR ${ROCKETMQ_HOME}/bin
 EXPOSE 1883 5672 8080 8081 8082 8083 8883 9876 10909 10911 10912

@@ -101,7 +101,7 @@ async function inFolder(name, manifest, write) {
   writeFileSync(`${next}/package.json`, `${JSON.stringify(manifest, null, 2)}\n`)
   if (existsSync(`packages/${name}/README.md`)) {
     copyFileSync(`packages/${name}/README.md`, `${next}/README.md`)
-    copyFileSync('LICENSE', `${next}/LICENSE`)
+    for (const file of ['LICENSE', 'NOTICE']) copyFileSync(file, `${next}/${file}`)
   }
   rmSync(folder, { recursive: true, force: true })
   renameSync(next, folder)

@@ -36,6 +36,7 @@ if [ -d "$root/src" ]; then
     sed -n "s,^$root/\(node_modules/.*\),\1,p" | grep -v '/node_modules/' >"$work/packages"
   tar -cf "$work/packages.tar" -C "$root" -T "$work/packages"
   tar -xf "$work/packages.tar" -C "$files"
+  node "$root/scripts/release/dependencies.js" "$files"
 else
   # This is an unpacked archive.
   mkdir "$files"
@@ -52,6 +53,13 @@ if [ -n "$target" ]; then
   cp -R "$files/." "$target"
 else
   mkdir -p "$root/build"
-  tar -czf "$root/build/$name.tar.gz" --owner=0 --group=0 -C "$work" "$name"
+  set -- --owner=0 --group=0
+  # With GNU tar, the same commit always gives the same bytes.
+  if tar --version | grep -q GNU; then
+    time="${SOURCE_DATE_EPOCH:-$(git -C "$root" log -1 --format=%ct 2>/dev/null || date +%s)}"
+    set -- "$@" --numeric-owner --format=gnu --sort=name --mtime="@$time" --mode=u=rwX,go=rX --hard-dereference
+  fi
+  tar -cf "$work/archive.tar" "$@" -C "$work" "$name"
+  gzip -n <"$work/archive.tar" >"$root/build/$name.tar.gz"
   echo "$root/build/$name.tar.gz"
 fi

@@ -3,6 +3,7 @@ on:
   push:
     branches: [main]
   pull_request:
+  workflow_call:
 permissions:
   contents: read
 jobs:
@@ -15,7 +16,7 @@ jobs:
           fetch-depth: 0 # a test builds the last release
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 24
           cache: npm
       - uses: actions/setup-java@v4
         with:
@@ -25,3 +26,18 @@ jobs:
           cache-dependency-path: test/interop/**/pom.xml
       # Some fault injections need network namespaces and mounts, hence root.
       - run: sudo -E env "PATH=$PATH" bash .ci/run
+  # The README's test command on the other supported versions of Node.js.
+  node:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    strategy:
+      fail-fast: false
+      matrix:
+        node: [20, 22, 26]
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: ${{ matrix.node }}
+          cache: npm
+      - run: scripts/test.sh

@@ -1,0 +1,62 @@
+# Builds, signs and publishes the release of a tag such as v0.2.0. See "Release" in CONTRIBUTING.md.
+name: Release
+on:
+  push:
+    tags: ['v*']
+permissions:
+  contents: read
+jobs:
+  test:
+    uses: ./.github/workflows/ci.yml
+  release:
+    needs: test
+    runs-on: ubuntu-24.04 # includes buildah, skopeo and helm
+    timeout-minutes: 30
+    permissions:
+      contents: write
+      packages: write
+      id-token: write
+      attestations: write
+    env:
+      # A host and a path, such as registry.example.com/team. Without it, image and chart are only attached.
+      OCI_REPOSITORY: ${{ vars.OCI_REPOSITORY }}
+      # The URL of an npm registry. Without it, the packages are only attached.
+      NPM_REGISTRY: ${{ vars.NPM_REGISTRY }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 24
+          registry-url: ${{ vars.NPM_REGISTRY }}
+      - run: npm run release
+      - uses: actions/attest-build-provenance@v2
+        with:
+          subject-checksums: dist/SHA256SUMS
+      - name: Create the release
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          awk -v version="${GITHUB_REF_NAME#v}" '/^## / { on = $2 == version; next } on' CHANGELOG.md >"$RUNNER_TEMP/notes.md"
+          gh release create "$GITHUB_REF_NAME" dist/* --repo "$GITHUB_REPOSITORY" --verify-tag --notes-file "$RUNNER_TEMP/notes.md"
+      - name: Push the image and the chart
+        if: env.OCI_REPOSITORY != ''
+        env:
+          OCI_USER: ${{ vars.OCI_USER || github.actor }}
+          OCI_PASSWORD: ${{ secrets.OCI_PASSWORD || github.token }}
+        run: |
+          version="${GITHUB_REF_NAME#v}"
+          for program in skopeo "helm registry"; do
+            $program login "${OCI_REPOSITORY%%/*}" --username "$OCI_USER" --password-stdin <<<"$OCI_PASSWORD"
+          done
+          skopeo copy --all "oci-archive:dist/ledgermq-image-$version.tar" "docker://$OCI_REPOSITORY/ledgermq:$version"
+          helm push "dist/ledgermq-chart-$version.tgz" "oci://$OCI_REPOSITORY/charts"
+      - name: Publish the npm packages
+        if: env.NPM_REGISTRY != ''
+        env:
+          NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}
+        run: |
+          for name in ledgermq-client ledgermq-nestjs ledgermq-fastify ledgermq; do
+            npm publish "./dist/$name-${GITHUB_REF_NAME#v}.tgz"
+          done

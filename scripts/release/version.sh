@@ -1,0 +1,10 @@
+#!/bin/sh
+# Copies the version of package.json to the files that Helm and kubectl read. `npm version` runs it.
+set -eu
+cd "$(dirname "$0")/../.."
+version="$(node -p 'require("./package.json").version')"
+chart=conf/kubernetes/ledgermq/Chart.yaml
+sed -E "s/^(version|appVersion): .*/\1: $version/" "$chart" >"$chart.new"
+mv "$chart.new" "$chart"
+scripts/check-chart.sh
+git add conf/kubernetes
