@@ -1,6 +1,7 @@
 # Alert rules for brokers with metricsExporterType=PROM. Load them with `rule_files` in prometheus.yml.
 # Tested by ledgermq.test.yml: promtool test rules ledgermq.test.yml
 # "Alerts" in docs/operating/monitoring.md has the remedies; `npm run alerts` fires each on a real cluster.
+# Aggregations keep `namespace`: releases in different namespaces of Kubernetes can have the same names.
 groups:
   - name: ledgermq
     rules:
@@ -17,11 +18,11 @@ groups:
       # if Prometheus has never seen the group, the job name is used instead.
       - alert: LedgerMQGroupDown
         expr: |
-          group by (cluster, node_id) (present_over_time(ledgermq_raft_term[1d]))
-            unless group by (cluster, node_id) (ledgermq_raft_term)
+          group by (namespace, cluster, node_id) (present_over_time(ledgermq_raft_term[1d]))
+            unless group by (namespace, cluster, node_id) (ledgermq_raft_term)
           or
-          max by (job) (up{job=~".*ledgermq.*"}) == 0
-            unless on (job) present_over_time(ledgermq_raft_term[1d])
+          max by (namespace, job) (up{job=~".*ledgermq.*"}) == 0
+            unless on (namespace, job) present_over_time(ledgermq_raft_term[1d])
         for: 30s
         labels: { severity: critical }
         annotations:
@@ -40,7 +41,7 @@ groups:
       # Members compare their clocks with each other (the condition clockOff). This alert detects a wrong
       # clock on a standalone broker, or on a majority of members.
       - alert: LedgerMQClockOff
-        expr: max by (cluster, node_id) (abs(ledgermq_time_seconds - timestamp(ledgermq_time_seconds))) > 30
+        expr: max by (namespace, cluster, node_id) (abs(ledgermq_time_seconds - timestamp(ledgermq_time_seconds))) > 30
         for: 2m
         labels: { severity: warning }
         annotations:
@@ -48,7 +49,7 @@ groups:
           action: 'Repair NTP on the brokers, or on the machine of Prometheus.'
 
       - alert: LedgerMQNoLeader
-        expr: max by (cluster, node_id) (ledgermq_raft_leads) == 0
+        expr: max by (namespace, cluster, node_id) (ledgermq_raft_leads) == 0
         for: 15s
         labels: { severity: critical }
         annotations:
@@ -57,9 +58,9 @@ groups:
 
       - alert: LedgerMQOneFailureFromStop
         expr: |
-          1 + sum by (cluster, node_id) (ledgermq_raft_member_up)
-            <= floor(max by (cluster, node_id) (ledgermq_raft_voters) / 2) + 1
-          and max by (cluster, node_id) (ledgermq_raft_voters) > 1
+          1 + sum by (namespace, cluster, node_id) (ledgermq_raft_member_up)
+            <= floor(max by (namespace, cluster, node_id) (ledgermq_raft_voters) / 2) + 1
+          and max by (namespace, cluster, node_id) (ledgermq_raft_voters) > 1
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -90,7 +91,7 @@ groups:
           action: 'Its log says what it waits for. Usually another member has to be started.'
 
       - alert: LedgerMQManyElections
-        expr: sum by (cluster, node_id) (increase(ledgermq_raft_elections_total[15m])) > 5
+        expr: sum by (namespace, cluster, node_id) (increase(ledgermq_raft_elections_total[15m])) > 5
         labels: { severity: warning }
         annotations:
           summary: 'Group {{ $labels.node_id }} changes its leader repeatedly'
@@ -123,8 +124,8 @@ groups:
 
       - alert: LedgerMQSendsFail
         expr: |
-          sum by (cluster, node_id) (rate(rocketmq_rpc_latency_milliseconds_count{request_code=~"send_.*", response_code!="success"}[5m]))
-            > 0.01 * sum by (cluster, node_id) (rate(rocketmq_rpc_latency_milliseconds_count{request_code=~"send_.*"}[5m]))
+          sum by (namespace, cluster, node_id) (rate(rocketmq_rpc_latency_milliseconds_count{request_code=~"send_.*", response_code!="success"}[5m]))
+            > 0.01 * sum by (namespace, cluster, node_id) (rate(rocketmq_rpc_latency_milliseconds_count{request_code=~"send_.*"}[5m]))
         for: 5m
         labels: { severity: critical }
         annotations:
@@ -134,7 +135,7 @@ groups:
       # Only leaders report lag. The range spans an election, which would otherwise resolve the alert.
       - alert: LedgerMQConsumersBehind
         expr: |
-          max by (cluster, consumer_group, topic) (max_over_time(rocketmq_consumer_lag_latency_milliseconds[2m]))
+          max by (namespace, cluster, consumer_group, topic) (max_over_time(rocketmq_consumer_lag_latency_milliseconds[2m]))
             > 10 * 60 * 1000
         for: 5m
         labels: { severity: warning }
@@ -145,7 +146,7 @@ groups:
       # A group's counter first appears with its first dead letter, which increase() misses.
       - alert: LedgerMQDeadLetters
         expr: |
-          sum by (cluster, consumer_group) (
+          sum by (namespace, cluster, consumer_group) (
             increase(rocketmq_send_to_dlq_messages_total[15m]) > 0
             or (rocketmq_send_to_dlq_messages_total unless rocketmq_send_to_dlq_messages_total offset 15m)
           ) > 0

@@ -305,3 +305,23 @@ tests:
       - { eval_time: 36m, alertname: LedgerMQSlowDisk, exp_alerts: [] }
       - { eval_time: 36m, alertname: LedgerMQSlowCommits, exp_alerts: [] }
       - { eval_time: 36m, alertname: LedgerMQManyElections, exp_alerts: [] }
+
+  - name: a healthy release in another namespace hides no alert
+    interval: 1m
+    input_series:
+      - { series: 'ledgermq_raft_term{namespace="staging", cluster="C", node_id="b", instance="s0"}', values: '1x20' }
+      - { series: 'ledgermq_raft_leads{namespace="staging", cluster="C", node_id="b", instance="s0"}', values: '1x20' }
+      - { series: 'ledgermq_raft_voters{namespace="staging", cluster="C", node_id="b", instance="s0"}', values: '3x20' }
+      - { series: 'ledgermq_raft_member_up{namespace="staging", cluster="C", node_id="b", instance="s0", member="n1"}', values: '1x20' }
+      - { series: 'ledgermq_raft_member_up{namespace="staging", cluster="C", node_id="b", instance="s0", member="n2"}', values: '1x20' }
+      - { series: 'ledgermq_raft_leads{namespace="leaderless", cluster="C", node_id="b", instance="l0"}', values: '0x20' }
+      - { series: 'ledgermq_raft_term{namespace="down", cluster="C", node_id="b", instance="d0"}', values: '1 1 stale' }
+      - { series: 'ledgermq_raft_voters{namespace="fragile", cluster="C", node_id="b", instance="f0"}', values: '3x20' }
+      - { series: 'ledgermq_raft_member_up{namespace="fragile", cluster="C", node_id="b", instance="f0", member="n1"}', values: '1x20' }
+    promql_expr_test:
+      - eval_time: 15m
+        expr: count by (alertname, namespace) (ALERTS{alertstate="firing", severity="critical"})
+        exp_samples:
+          - { labels: '{alertname="LedgerMQNoLeader", namespace="leaderless"}', value: 1 }
+          - { labels: '{alertname="LedgerMQGroupDown", namespace="down"}', value: 1 }
+          - { labels: '{alertname="LedgerMQOneFailureFromStop", namespace="fragile"}', value: 1 }
