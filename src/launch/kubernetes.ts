@@ -1,7 +1,7 @@
 import { hostname } from 'node:os'
 import { type Broker, handleProbe } from '../broker/index.ts'
-import { type Logger, LogOnce, PeriodicTask, reasonOf } from '../platform/index.ts'
-import { apiOfPod } from './kubernetes/api.ts'
+import { type Clock, type Logger, LogOnce, PeriodicTask, reasonOf } from '../platform/index.ts'
+import { apiOfPod, type KubernetesApi } from './kubernetes/api.ts'
 
 /**
  * Label of the leader's pod, with the name of its StatefulSet. A Service selects the leader by it.
@@ -13,6 +13,8 @@ const POLL_MS = 250
 const REPEAT_MS = 10_000
 /** Delay after a failed call, ms. */
 const RETRY_MS = 1_000
+/** Time after which a new leader without the label advertises its own address, ms. */
+const LABEL_WAIT_MS = 1_500
 const CALL_TIMEOUT_MS = 3_000
 
 /** The pod of a StatefulSet, identified by its Kubernetes names. */
@@ -25,24 +27,34 @@ interface Pod {
 /**
  * Reconciles a group with its StatefulSet through the Kubernetes API. The leader labels its pod and
  * removes members whose pods were permanently deleted. A pod that is being scaled away leaves the
- * group itself (`isDesired`).
+ * group itself (`isDesired`). A leader that cannot label its pod registers its own address instead
+ * of the Service's, so a failover does not depend on the API server.
  */
 export class Kubernetes {
   readonly #broker: Broker
+  readonly #clock: Clock
   readonly #logger: Logger
   readonly #pod: Pod
-  readonly #api = apiOfPod(CALL_TIMEOUT_MS)
+  readonly #api: KubernetesApi
   readonly #poll: PeriodicTask
   /** Monotonic time at which the leader's duties are due again, ms. */
   #dueMs = 0
+  /** Whether this pod has had the label since it became the leader. */
+  #isLabelled: boolean = false
   readonly #failure = new LogOnce()
 
   /** @throws Error if this host is not a pod of a StatefulSet. */
-  constructor(broker: Broker, logger: Logger) {
+  constructor(
+    broker: Broker,
+    logger: Logger,
+    { api = apiOfPod(CALL_TIMEOUT_MS), podName = hostname(), clock = broker.platform.clock } = {}
+  ) {
+    this.#clock = clock
+    this.#api = api
     this.#broker = broker
-    this.#poll = new PeriodicTask(broker.platform.clock, () => this.#reconcile())
+    this.#poll = new PeriodicTask(clock, () => this.#reconcile())
     this.#logger = logger
-    this.#pod = podOf(hostname())
+    this.#pod = podOf(podName)
   }
 
   start(): void {
@@ -66,9 +78,12 @@ export class Kubernetes {
   }
 
   async #reconcile(): Promise<void> {
-    const { clock } = this.#broker.platform
-    if (!this.#broker.member.acceptsWrites()) this.#dueMs = 0
-    else if (clock.monotonicMs() >= this.#dueMs) {
+    const clock = this.#clock
+    if (!this.#broker.member.acceptsWrites()) {
+      this.#dueMs = 0
+      this.#isLabelled = false
+      this.#broker.registration.advertiseLeaderAddress(true)
+    } else if (clock.monotonicMs() >= this.#dueMs) {
       try {
         await this.#lead()
         this.#failure.reset()
@@ -88,8 +103,24 @@ export class Kubernetes {
     const response = await handleProbe(this.#broker, '/leader')
     // A leader that was partitioned or paused may not know yet that it was replaced.
     if (response?.status !== 200) throw new Error('a majority has not confirmed this leader yet')
-    await this.#moveLabel()
-    await this.#removeGone(await this.#replicas())
+    const clock = this.#clock
+    const withdraw = (): void => {
+      if (!this.#isLabelled) this.#broker.registration.advertiseLeaderAddress(false)
+    }
+    // An API server that is cut off does not reject the call: it lets it time out.
+    const timer = clock.after(LABEL_WAIT_MS, withdraw)
+    try {
+      await this.#moveLabel()
+    } catch (error) {
+      withdraw()
+      throw error
+    } finally {
+      timer.cancel()
+    }
+    // In the round after the label has moved, the Service has had time to follow it.
+    if (this.#isLabelled) this.#broker.registration.advertiseLeaderAddress(true)
+    this.#isLabelled = true
+    await this.#removeDeleted(await this.#replicas())
   }
 
   async #moveLabel(): Promise<void> {
@@ -112,16 +143,19 @@ export class Kubernetes {
    * Removes a member whose pod terminated without leaving the group, for example because its
    * machine died.
    */
-  async #removeGone(replicas: number): Promise<void> {
+  async #removeDeleted(replicas: number): Promise<void> {
     const { raft } = this.#broker.store
-    const gone = raft.status().members.find(({ id, active }) => {
+    const deleted = raft.status().members.find(({ id, active }) => {
       const ordinal = /^n(\d+)$/.exec(id)?.[1]
       return !active && ordinal !== undefined && !isDesired(Number(ordinal), replicas)
     })
-    if (gone === undefined) return
-    const { refusal, text } = await raft.changeMembership({ op: 'remove', id: gone.id })
+    if (deleted === undefined) return
+    const { refusal, text } = await raft.changeMembership({ op: 'remove', id: deleted.id })
     if (refusal !== null) throw new Error(text)
-    this.#logger.info('Member removed: its StatefulSet has fewer pods', { id: gone.id, replicas })
+    this.#logger.info('Member removed: its StatefulSet has fewer pods', {
+      id: deleted.id,
+      replicas
+    })
   }
 
   /** Returns 0, as for a paused set, while the set is being replaced or after it was deleted. */

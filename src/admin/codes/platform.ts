@@ -28,7 +28,7 @@ export const platformCodes: LogCodes = {
     level: 'warn',
     summary: 'The leader could not label its pod or remove a member whose pod was deleted.',
     remedy:
-      "It retries every second. If this persists, read `reason` and check the service account's permissions."
+      "It retries every second; until it has the label, routes name its own address. If this persists, read `reason` and check the service account's permissions."
   },
   LMQ7006: {
     level: 'error',

@@ -179,6 +179,16 @@ export class Registration {
     this.registerNow()
   }
 
+  /**
+   * Chooses what routes name for this broker as leader: `leaderAddress` (the default), or its own
+   * address while that load balancer is known to route elsewhere.
+   */
+  advertiseLeaderAddress(advertises: boolean): void {
+    if (this.#requests.advertisesLeaderAddress === advertises) return
+    this.#requests.advertisesLeaderAddress = advertises
+    this.registerNow()
+  }
+
   /** Registers the whole table soon: topics were deleted, or permissions changed. */
   tableChanged(): void {
     if (!this.#running || this.#requests.leaderTerm === null) return

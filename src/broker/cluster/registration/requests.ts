@@ -49,6 +49,8 @@ export class RegistrationRequests {
   readonly #brokerId: () => number
   readonly #texts = new WeakMap<TopicSettings, { perm: number; text: string }>()
   readonly #isProvisional: () => boolean
+  /** See `Registration.advertiseLeaderAddress`. */
+  advertisesLeaderAddress: boolean = true
   #lastTable: Table | null = null
   #increments = 0
 
@@ -140,7 +142,7 @@ export class RegistrationRequests {
       ...this.#identity(brokerId),
       // RocketMQ's name servers do not read these fields.
       ...this.#logFields(),
-      ...(leaderAddress === null ? {} : { leaderAddress }),
+      ...(leaderAddress === null || !this.advertisesLeaderAddress ? {} : { leaderAddress }),
       haServerAddr: `${self.host}:${self.port}`,
       compressed: String(compressed),
       bodyCrc32: String(crc32(body) & 0x7fffffff)
