@@ -126,6 +126,8 @@ const group = named(
     storage,
     config: text,
     secretConfig,
+    onePerNode: yesOrNo,
+    // Renamed. templates/checks.yaml rejects it with the new name.
     oneEachNode: yesOrNo,
     spreadTopics: yesOrNo,
     service: object(metadata)
@@ -149,7 +151,7 @@ const policy = object(
   { resources: texts.min(1), actions: z.array(action).min(1) }
 )
 /** Names of other parts, and those that would collide with the first group's pods and Services. */
-const RESERVED = 'namesrv proxy mqtt amqp console members backup hooks test ext'.split(' ')
+const RESERVED = 'namesrv proxy mqtt amqp console members backup hooks prepare test ext'.split(' ')
 
 const values = object({
   ...allPods,
@@ -283,7 +285,8 @@ const values = object({
     serviceAccountName: text,
     enabled: yesOrNo,
     healthySeconds: whole(),
-    timeoutSeconds: whole(1)
+    timeoutSeconds: whole(1),
+    deadlineSeconds: whole(1)
   }),
   clusterName: text.regex(/^[\w-]+$/),
   fullnameOverride: text.regex(/^$|^[a-z][a-z0-9-]*$/),

@@ -21,7 +21,7 @@ spec:
       app.kubernetes.io/component: broker
 
 ---
-# Source: ledgermq/templates/doors.yaml
+# Source: ledgermq/templates/deployments.yaml
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -153,7 +153,9 @@ stringData:
       cat "/etc/ledgermq/$1"
       echo
       number=0
-      for key in ${secret_keys:-}; do
+      # A pod that restarts during an upgrade has its old variables and the new files. Only pods of an
+      # earlier chart lack SETTING_KEYS.
+      for key in ${SETTING_KEYS-${secret_keys:-}}; do
         value="$(secret "SETTING_$number")"
         property "$key" "$value"
         number=$((number + 1))
@@ -233,7 +235,9 @@ stringData:
           ln -sf /etc/ledgermq-accounts/users.properties "$data/"
         fi
         settings console.conf >/tmp/console.conf
-        exec mqdashboard --host 0.0.0.0 -c /tmp/console.conf
+        # :: accepts IPv4 too, but cannot be bound on a kernel without IPv6.
+        if [ -e /proc/net/if_inet6 ]; then host=::; else host=0.0.0.0; fi
+        exec mqdashboard --host "$host" -c /tmp/console.conf
         ;;
     esac
   variables.sh: |
@@ -245,7 +249,7 @@ stringData:
     join=true
     secret_keys=''
 ---
-# Source: ledgermq/templates/doors.yaml
+# Source: ledgermq/templates/deployments.yaml
 apiVersion: v1
 kind: Secret
 metadata:
@@ -259,7 +263,7 @@ metadata:
     app.kubernetes.io/version: 0.1.0
     helm.sh/chart: ledgermq-0.1.0
 stringData:
-  rmq-proxy.json: '{"proxyMode":"cluster"}'
+  rmq-proxy.json: '{"proxyMode":"cluster","remotingAccessAddr":"ledgermq-proxy.default.svc"}'
   start.sh: |
     # Starts a server: start.sh PART. Passwords are copied from the environment into its settings here, so
     # that no manifest contains them.
@@ -309,7 +313,9 @@ stringData:
       cat "/etc/ledgermq/$1"
       echo
       number=0
-      for key in ${secret_keys:-}; do
+      # A pod that restarts during an upgrade has its old variables and the new files. Only pods of an
+      # earlier chart lack SETTING_KEYS.
+      for key in ${SETTING_KEYS-${secret_keys:-}}; do
         value="$(secret "SETTING_$number")"
         property "$key" "$value"
         number=$((number + 1))
@@ -389,7 +395,9 @@ stringData:
           ln -sf /etc/ledgermq-accounts/users.properties "$data/"
         fi
         settings console.conf >/tmp/console.conf
-        exec mqdashboard --host 0.0.0.0 -c /tmp/console.conf
+        # :: accepts IPv4 too, but cannot be bound on a kernel without IPv6.
+        if [ -e /proc/net/if_inet6 ]; then host=::; else host=0.0.0.0; fi
+        exec mqdashboard --host "$host" -c /tmp/console.conf
         ;;
     esac
   variables.sh: |
@@ -459,7 +467,9 @@ stringData:
       cat "/etc/ledgermq/$1"
       echo
       number=0
-      for key in ${secret_keys:-}; do
+      # A pod that restarts during an upgrade has its old variables and the new files. Only pods of an
+      # earlier chart lack SETTING_KEYS.
+      for key in ${SETTING_KEYS-${secret_keys:-}}; do
         value="$(secret "SETTING_$number")"
         property "$key" "$value"
         number=$((number + 1))
@@ -539,7 +549,9 @@ stringData:
           ln -sf /etc/ledgermq-accounts/users.properties "$data/"
         fi
         settings console.conf >/tmp/console.conf
-        exec mqdashboard --host 0.0.0.0 -c /tmp/console.conf
+        # :: accepts IPv4 too, but cannot be bound on a kernel without IPv6.
+        if [ -e /proc/net/if_inet6 ]; then host=::; else host=0.0.0.0; fi
+        exec mqdashboard --host "$host" -c /tmp/console.conf
         ;;
     esac
   variables.sh: |
@@ -638,7 +650,7 @@ spec:
     - {"name":"broker","port":10911}
     - {"name":"metrics","port":5557}
 ---
-# Source: ledgermq/templates/doors.yaml
+# Source: ledgermq/templates/deployments.yaml
 apiVersion: v1
 kind: Service
 metadata:
@@ -706,7 +718,7 @@ spec:
   ports:
     - {"name":"namesrv","port":9876}
 ---
-# Source: ledgermq/templates/doors.yaml
+# Source: ledgermq/templates/deployments.yaml
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -733,7 +745,7 @@ spec:
         app.kubernetes.io/instance: ledgermq
         app.kubernetes.io/name: ledgermq
       annotations:
-        checksum/config: 3da3f9a2d9df77b04e4cb03d849583c3a0c671b7d181163eb890b8feef7540e3
+        checksum/config: de55bfc70d510ff6135b47916da777f89a35c50cea6ad4e3382996f3e91e4a4b
     spec:
       enableServiceLinks: false
       automountServiceAccountToken: false
@@ -807,6 +819,7 @@ spec:
             - {"name":"LEDGERMQ_LOG_DIR","value":"/dev/null"}
             - {"name":"LEDGERMQ_LOG_LEVEL","value":"info"}
             - {"name":"LEDGERMQ_LOG_FORMAT","value":"text"}
+            - {"name":"SETTING_KEYS","value":""}
           volumeMounts:
             - {"mountPath":"/tmp","name":"tmp"}
             - {"mountPath":"/etc/ledgermq","name":"config","readOnly":true}
@@ -852,7 +865,7 @@ spec:
         app.kubernetes.io/instance: ledgermq
         app.kubernetes.io/name: ledgermq
       annotations:
-        checksum/config: 78efeec4c868e3060b72c867d85d81a3f83f17789d9a0590e9a636efe87ac5ca
+        checksum/config: d0509a3701827a64b08afbafe47e4c370e578a9d5f7fd2e15f28daf3cd6e0b64
         kubectl.kubernetes.io/default-container: broker
         prometheus.io/port: "5557"
         prometheus.io/scrape: "true"
@@ -936,6 +949,7 @@ spec:
             - {"name":"LEDGERMQ_LOG_LEVEL","value":"info"}
             - {"name":"LEDGERMQ_LOG_FORMAT","value":"text"}
             - {"name":"NODE_EXTRA_CA_CERTS","value":"/var/run/secrets/kubernetes.io/serviceaccount/ca.crt"}
+            - {"name":"SETTING_KEYS","value":""}
             - {"name":"POD_IP","valueFrom":{"fieldRef":{"fieldPath":"status.podIP"}}}
           volumeMounts:
             - {"mountPath":"/tmp","name":"tmp"}
@@ -988,7 +1002,7 @@ spec:
         app.kubernetes.io/instance: ledgermq
         app.kubernetes.io/name: ledgermq
       annotations:
-        checksum/config: 3767eda4447256a2e6285f00effab463494101aaacfa78d5c1d2a25cab9fdbeb
+        checksum/config: aa65b01beabdcbe25e4f9687114737a122a6351b6ff1c025074ed10f87a0c702
     spec:
       enableServiceLinks: false
       automountServiceAccountToken: false
@@ -1048,6 +1062,7 @@ spec:
             - {"name":"LEDGERMQ_LOG_DIR","value":"/dev/null"}
             - {"name":"LEDGERMQ_LOG_LEVEL","value":"info"}
             - {"name":"LEDGERMQ_LOG_FORMAT","value":"text"}
+            - {"name":"SETTING_KEYS","value":""}
           volumeMounts:
             - {"mountPath":"/tmp","name":"tmp"}
             - {"mountPath":"/home/rocketmq/namesrv","name":"data"}

@@ -106,7 +106,7 @@ await main(async () => {
       basePath: options.basePath ?? entries.get('server.servlet.context-path')
     })
     return {
-      startupLine: `The dashboard is at http://${host}:${dashboard.port}`,
+      startupLine: `The dashboard is at http://${host.includes(':') ? `[${host}]` : host}:${dashboard.port}`,
       stop: () => dashboard.close()
     }
   })

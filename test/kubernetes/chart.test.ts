@@ -4,6 +4,9 @@ import { readFileSync } from 'node:fs'
 import process from 'node:process'
 import t from 'tap'
 import { parse, parseAllDocuments } from 'yaml'
+import type { CommandContext } from '../../src/admin/index.ts'
+import { validateConfigs } from '../../src/launch/kubernetes/configs.ts'
+import { platform } from '../broker/helpers.ts'
 import { needs } from '../helpers/needs.ts'
 import type { Manifest } from './controlPlane.ts'
 import { EFFECTS, type Rendered } from './effects.ts'
@@ -100,6 +103,52 @@ t.test('a backup that hangs is ended, so that later ones run', HELM, async t => 
   t.strictSame([deadlineOf({}), deadlineOf({ timeoutSeconds: 2_000_000 })], [21_600, 2_000_000])
 })
 
+t.test('every hook has a deadline', HELM, async t => {
+  const { all } = render({ hooks: { deadlineSeconds: 900_000 } })
+  const hooks = all.filter(({ kind }) => kind === 'Job' || kind === 'Pod')
+  t.strictSame(
+    hooks.map(({ spec }) => spec.activeDeadlineSeconds),
+    Array(4).fill(900_000)
+  )
+})
+
+t.test('proxies advertise their Service, unless the values name another address', HELM, async t => {
+  const addressOf = (config: Manifest): string => {
+    const { stringData } = render({ proxies: { config } }).get('Secret', '-proxy')
+    return JSON.parse(stringData['rmq-proxy.json']).remotingAccessAddr
+  }
+  t.equal(addressOf({}), 'ledgermq-proxy.default.svc')
+  t.equal(addressOf({ remotingAccessAddr: 'mq.example.com' }), 'mq.example.com')
+})
+
+t.test('the prepare hook rejects invalid settings of each part', HELM, async t => {
+  const validate = async (values: Manifest): Promise<string> => {
+    const secret = render(merged(EVERY_PART, values)).get('Secret', '-prepare')
+    const env = { LEDGERMQ_CONFIGS: secret['stringData'].configs }
+    const printed: unknown[] = []
+    const print = (...line: unknown[]) => printed.push(...line.slice(1))
+    await validateConfigs({ io: { env }, platform, print } as unknown as CommandContext)
+    return printed.join(' ')
+  }
+  for (const name of ['kind', 'company', 'cloud'])
+    t.equal(
+      await validate(parse(read(`conf/kubernetes/examples/${name}.yaml`), { merge: true })),
+      '',
+      name
+    )
+  t.match(await validate({ brokers: { config: 'fileReservdTime=1' } }), /fileReservdTime has no/)
+  const error = await validate({
+    brokers: { config: 'flushDiskType=SYNC' },
+    nameServers: { config: 'listenPort=none' },
+    proxies: { config: { grpcServerPort: 'none' } },
+    mqtt: { config: 'mqttPort=none' }
+  }).catch(String)
+  for (const value of ['brokers', 'extraGroups.b', 'nameServers', 'proxies', 'mqtt'])
+    t.match(error, `${value}.config: `)
+  await t.rejects(validate({ brokers: { config: 'listenPort=20911' } }), /must be 10911/)
+  await t.rejects(validate({ brokers: { config: 'storePathRootDir=/tmp' } }), /on the volume/)
+})
+
 t.test('the same values render the same text, without a cluster', HELM, async t => {
   const values = parse(read('conf/kubernetes/examples/company.yaml'))
   const first = template(values)
@@ -139,8 +188,8 @@ t.test('more members, larger disks and another group restart no pod', HELM, asyn
 
 t.test("a group's own values override those for all groups", HELM, async t => {
   const { get } = render({
-    brokers: { config: 'brokerName=first\nfileReservedTime=1', oneEachNode: true },
-    extraGroups: { b: { config: 'fileReservedTime=2', oneEachNode: false, replicas: 0 } }
+    brokers: { config: 'brokerName=first\nfileReservedTime=1', onePerNode: true },
+    extraGroups: { b: { config: 'fileReservedTime=2', onePerNode: false, replicas: 0 } }
   })
   const settings = (suffix: string): Manifest => {
     const lines: string[] = get('Secret', suffix)['stringData']['broker.conf'].split('\n')
@@ -185,6 +234,7 @@ t.test('mistakes in values are rejected, and the message names them', HELM, asyn
     [{ brokers: { storage: { size: '100GB' } } }, /size/],
     [{ extraGroups: { proxy: {} } }, /extraGroups/],
     [{ proxies: { ingress: { enabled: true } } }, /needs a host/],
+    [{ brokers: { oneEachNode: true } }, /use onePerNode/],
     [{ tls: { existingSecret: 'mine' } }, /tls.enabled=true/],
     [{ auth: { enabled: true }, hooks: { enabled: false } }, /A hook makes the passwords/],
     [{ monitoring: { prometheusRule: { enabled: true, without: ['X'] } } }, /no alert X/]

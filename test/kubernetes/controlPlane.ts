@@ -1,4 +1,4 @@
-import { execFile, spawn } from 'node:child_process'
+import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { generateKeyPairSync } from 'node:crypto'
 import { mkdirSync, openSync, writeFileSync } from 'node:fs'
 import type { IncomingMessage } from 'node:http'
@@ -28,6 +28,7 @@ export type Manifest = Record<string, any>
 /** The real etcd, API server, controller manager and scheduler, with kubectl and helm. */
 export class ControlPlane {
   readonly directory: string
+  readonly #daemons = new Map<string, ChildProcess>()
   readonly #agent = new Agent({ keepAlive: true, rejectUnauthorized: false })
 
   constructor(directory: string) {
@@ -79,11 +80,16 @@ export class ControlPlane {
   /** Starts a program, which ends with the run's namespaces. */
   daemon(program: string, ...args: string[]): void {
     const log = openSync(join(this.directory, 'logs', `${program}.log`), 'a')
-    spawn(program, args, {
+    const child = spawn(program, args, {
       detached: true,
       stdio: ['ignore', log, log],
       env: { ...process.env, GOGC: '400' }
     })
+    this.#daemons.set(program, child)
+  }
+
+  signal(program: string, signal: NodeJS.Signals): void {
+    this.#daemons.get(program)!.kill(signal)
   }
 
   /** Calls the API. The body of a PATCH is a merge patch. Rejects unless it succeeds. */

@@ -83,13 +83,17 @@ export class Kubelets {
     return this.#runs.get(this.#pods.get(`${namespace}/${pod}`)!['metadata'].uid)!.exec(command)
   }
 
-  /** Cuts the power of a namespace's servers in one zone. They count as ready for `unnoticedMs`. */
-  async loseZone(namespace: string, zone: string, unnoticedMs: number): Promise<void> {
+  /** Cuts the power of some of a namespace's servers. They count as ready for `unnoticedMs`. */
+  async lose(
+    namespace: string,
+    isLost: (pod: Manifest) => boolean,
+    unnoticedMs: number
+  ): Promise<void> {
     const lost = [...this.#runs].filter(
       ([, { pod }]) =>
         pod['metadata'].namespace === namespace &&
         pod['spec'].restartPolicy === 'Always' &&
-        zoneOf(pod) === zone
+        isLost(pod)
     )
     for (const [uid] of lost) this.#lost.add(uid)
     await Promise.all(lost.map(([, run]) => run.vanish()))
@@ -100,7 +104,7 @@ export class Kubelets {
     }
   }
 
-  restoreZone(): void {
+  restoreLost(): void {
     this.#lost.clear()
     for (const pod of this.#pods.values()) this.#changed(pod, false)
   }

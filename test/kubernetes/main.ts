@@ -2,7 +2,7 @@
  * Installs the chart's examples on a real control plane, with processes for containers, and changes
  * them under load. Exits 1 if a step or a send fails, or an acknowledged message is missing.
  *
- *   npm run kubernetes -- [kind] [company] [cloud] [secured]
+ *   npm run kubernetes -- [kind] [company] [cloud] [secured] [outage]
  *     [--earlier CLONE] [--definitions FOLDER]
  *
  * Needs root, iproute2, and these on the PATH: etcd, kube-apiserver, kube-controller-manager,
@@ -60,7 +60,7 @@ async function run(definitions: string[]): Promise<void> {
   const programs = { [ownVersion()]: process.cwd(), next: process.cwd(), ...earlier }
   const stage = await Stage.open(directory, definitions, programs)
   const usual = positionals.length === 0 && values.earlier === undefined
-  const names = usual ? ['kind', 'company', 'cloud', 'secured'] : positionals
+  const names = usual ? ['kind', 'company', 'cloud', 'secured', 'outage'] : positionals
   const play = async (name: string): Promise<boolean> => {
     try {
       await SCENES[name as keyof typeof SCENES](stage, values.earlier ?? '')
@@ -70,8 +70,9 @@ async function run(definitions: string[]): Promise<void> {
       return false
     }
   }
-  const all = [...names, ...Object.keys(earlier)]
+  const all = [...names, ...Object.keys(earlier)].filter(name => name !== 'outage')
   const results = await Promise.all(all.map(name => scene.run(name, play, name)))
+  if (names.includes('outage')) results.push(await scene.run('outage', play, 'outage'))
   const { crashes } = stage.kubelets
   for (const crash of crashes) console.log(crash)
   if (results.includes(false) || crashes.length > 0) process.exit(1)

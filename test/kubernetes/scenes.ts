@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { Admin, type ClientOptions } from '../../src/client/index.ts'
-import { exec, type Manifest, pathOf, until } from './controlPlane.ts'
+import { exec, type Manifest, pathOf, pause, until } from './controlPlane.ts'
 import { zoneOf } from './kubelet.ts'
 import { Load } from './load.ts'
 import { CHART, S3_KEYS, type Stage } from './stage.ts'
@@ -11,6 +11,7 @@ import { volumeOf } from './volumes.ts'
 const ODD_PASSWORD = 'a "b" \\c $d \'e\' `f` #g=h&'
 /** Default time after which Kubernetes notices a dead node, ms. */
 const UNNOTICED_MS = 50_000
+const OUTAGE_MS = 30_000
 
 const example = (name: string): string[] => [CHART, '-f', `conf/kubernetes/examples/${name}.yaml`]
 const set = (...values: string[]): string[] => values.flatMap(value => ['--set', value])
@@ -61,7 +62,7 @@ async function kind(stage: Stage): Promise<void> {
   await stage.step('install', null, () => stage.helm('install', at, ...example(at), '--wait'))
   await stage.step('helm test', null, () => stage.helm('test', at))
   await stage.step('MQTT, console, KV table', null, async () => {
-    await stage.settled(at)
+    await stage.rolledOut(at)
     await visitMqtt('ledgermq-mqtt.kind.svc', 'Orders/1')
     const secretKey = stage.secret(at, 'ledgermq-credentials')['admin-password']!
     await visitConsole('ledgermq-console.kind.svc', 'Orders', { accessKey: 'admin', secretKey })
@@ -83,7 +84,7 @@ async function kind(stage: Stage): Promise<void> {
     await restart(stage, at, name)
     await stage.helm('test', at)
   })
-  await stage.checker(load)
+  await stage.verify(load)
   await stage.helm('uninstall', at)
 }
 
@@ -107,7 +108,7 @@ async function company(stage: Stage): Promise<void> {
   const tls = { trustCertPath: await stage.trust('company') }
   const nameServers = 'ledgermq-namesrv.company.svc:9876'
   await stage.step('gateways, console, metrics, rejections', null, async () => {
-    await stage.settled(at)
+    await stage.rolledOut(at)
     await visitMqtt('ledgermq-mqtt.company.svc', 'Orders/1', shop)
     await visitAmqp('ledgermq-amqp.company.svc', 'Orders', shop)
     await visitConsole('ledgermq-console.company.svc', 'Orders', admin)
@@ -162,14 +163,14 @@ async function company(stage: Stage): Promise<void> {
   await stage.step('five members to three', load, () => upgrade('brokers.replicas=3'))
   await stage.step('another version', load, async () => {
     await upgrade('image.tag=next')
-    await stage.settled(at)
+    await stage.rolledOut(at)
     assert.ok(brokerIds(stage, at).every(uid => !pods.includes(uid)))
   })
   assert.deepEqual(stage.secret(at, 'ledgermq-credentials'), passwords)
   await stage.startStore()
   const stored = load.acknowledged.length
   await stage.step('backup', load, () => stage.backUp(at, 'first'))
-  await stage.checker(load)
+  await stage.verify(load)
   await stage.helm('uninstall', at)
   await stage.step('restore in another namespace', null, () => restore(stage, passwords, stored))
 }
@@ -222,7 +223,8 @@ async function cloud(stage: Stage): Promise<void> {
     assert.match(address, /^ledgermq(-\d)?\.mq\.example\.com:10911$/)
   const load = await new Load('Orders', [outside]).start()
   await stage.step("the leader's zone is lost", load, async () => {
-    await stage.kubelets.loseZone(at, zoneOf(await leaderOf(stage, at)), UNNOTICED_MS)
+    const zone = zoneOf(await leaderOf(stage, at))
+    await stage.kubelets.lose(at, pod => zoneOf(pod) === zone, UNNOTICED_MS)
   })
   await stage.step('an upgrade is rejected meanwhile', load, async () => {
     const change = set('image.tag=next', 'hooks.healthySeconds=3')
@@ -230,7 +232,7 @@ async function cloud(stage: Stage): Promise<void> {
     assert.match(await stage.output(at, 'ledgermq-prepare'), /not ready: .*Nothing was changed/)
   })
   await stage.step('the zone is back', load, async () => {
-    stage.kubelets.restoreZone()
+    stage.kubelets.restoreLost()
     await stage.helm('upgrade', at, ...values)
   })
   await stage.step('a second group takes half of the queues', load, async () => {
@@ -252,7 +254,7 @@ async function cloud(stage: Stage): Promise<void> {
     const { addresses } = brokers.find(({ brokerName }) => brokerName === 'other-ledgermq')!
     assert.match(addresses.get(0)!, /^10\.97\./, 'the address of its load balancer')
   })
-  await stage.checker(load)
+  await stage.verify(load)
   await stage.helm('uninstall', `${at}/other`)
   await stage.helm('uninstall', at)
 }
@@ -273,11 +275,11 @@ async function secured(stage: Stage): Promise<void> {
     upgrade('tls.enforce=false,tls.internal=false,memberTls.enforce=false')
   )
   await stage.step('servers use it', plain, () => upgrade('tls.enforce=false'))
-  await stage.checker(plain)
+  await stage.verify(plain)
   const tls = { trustCertPath: await stage.trust('company') }
   const encrypted = await new Load('T', [{ nameServers, tls }]).start()
   await stage.step('TLS is enforced', encrypted, () => upgrade())
-  await stage.checker(encrypted)
+  await stage.verify(encrypted)
   await stage.step('accounts', null, () =>
     upgrade('auth.enabled=true,auth.requireRaftSecret=false')
   )
@@ -291,6 +293,61 @@ async function secured(stage: Stage): Promise<void> {
     await upgrade('auth.enabled=true,podAnnotations.passwords=second')
     await stage.helm('test', at)
   })
+  await stage.helm('uninstall', at)
+}
+
+/** Makes an operator's mistakes, then stops the API server. No other scene can run meanwhile. */
+async function outage(stage: Stage): Promise<void> {
+  const at = 'outage'
+  await stage.namespace(at)
+  const values = set('proxies.replicas=1,topics[0].name=T,brokers.storage.className=fixed')
+  const upgrade = (...more: string[]) =>
+    stage.helm('upgrade', at, CHART, ...values, ...set(...more))
+  const kubectl = (line: string) => exec('kubectl', ['-n', at, ...line.split(' ')])
+  await stage.step('install', null, () => stage.helm('install', at, CHART, ...values))
+  const load = await new Load('T', [{ nameServers: 'ledgermq-namesrv.outage.svc:9876' }]).start()
+  await stage.step('a mistake in the settings changes nothing', load, async () => {
+    await assert.rejects(upgrade('brokers.config=flushDiskType=SYNC'))
+    assert.match(await stage.output(at, 'ledgermq-prepare'), /brokers.config: flushDiskType/)
+    assert.doesNotMatch(stage.secret(at, 'ledgermq')['broker.conf']!, /flushDiskType/)
+  })
+  await stage.step('an upgrade after kubectl scale', load, async () => {
+    await kubectl('scale statefulset ledgermq --replicas 4')
+    await kubectl('scale deployment ledgermq-proxy --replicas 0')
+    await kubectl('rollout status statefulset ledgermq')
+    await upgrade()
+    assert.equal(brokerIds(stage, at).length, 3)
+  })
+  values.push(...set('brokers.storage.size=150Gi'))
+  await stage.step('larger disks of a class that cannot expand', load, async () => {
+    await upgrade()
+    for (const pod of ['ledgermq-0', 'ledgermq-1', 'ledgermq-2'])
+      assert.match(await stage.kubelets.exec(at, pod, 'df', '-h', '/home/rocketmq/store'), /150G/)
+  })
+  await stage.step('the API server is down, and the leader is lost', load, async () => {
+    const { uid } = (await leaderOf(stage, at))['metadata']
+    stage.plane.signal('kube-apiserver', 'SIGSTOP')
+    const lost = stage.kubelets.lose(at, pod => pod['metadata'].uid === uid, 0)
+    try {
+      await pause(OUTAGE_MS / 2)
+      const before = load.acknowledged.length
+      await pause(OUTAGE_MS / 2)
+      assert.ok(load.acknowledged.length > before, 'sends succeed without the API server')
+    } finally {
+      stage.plane.signal('kube-apiserver', 'SIGCONT')
+    }
+    await lost
+  })
+  await stage.step('the API server is back', load, async () => {
+    stage.kubelets.restoreLost()
+    await upgrade()
+    await until('the Service in the route', async () => {
+      const way = { nameServers: 'ledgermq-namesrv.outage.svc:9876' }
+      const { brokers } = await withAdmin(way, admin => admin.route('T'))
+      return brokers[0]!.addresses.get(0) === 'ledgermq.outage.svc:10911'
+    })
+  })
+  await stage.verify(load)
   await stage.helm('uninstall', at)
 }
 
@@ -313,8 +370,8 @@ async function earlier(stage: Stage, clone: string): Promise<void> {
     await keepsTable(stage, at)
     await stage.helm('test', at)
   })
-  await stage.checker(load)
+  await stage.verify(load)
   await stage.helm('uninstall', at)
 }
 
-export const SCENES = { kind, company, cloud, secured, earlier }
+export const SCENES = { kind, company, cloud, secured, outage, earlier }

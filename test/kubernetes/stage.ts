@@ -13,7 +13,7 @@ import { Volumes } from './volumes.ts'
 
 export const CHART = 'conf/kubernetes/ledgermq'
 export const S3_KEYS = { AWS_ACCESS_KEY_ID: 'key', AWS_SECRET_ACCESS_KEY: 'secret-of-the-store' }
-const SETTLE_MS = 3_000
+const PROPAGATION_MS = 3_000
 
 interface Authority {
   readonly name: string
@@ -168,7 +168,7 @@ export class Stage {
   }
 
   /** Waits until all Deployments of a namespace have their new pods, and no others. */
-  async settled(namespace: string): Promise<void> {
+  async rolledOut(namespace: string): Promise<void> {
     await until('the Deployments', async () => {
       const path = `/apis/apps/v1/namespaces/${namespace}/deployments`
       const { items } = await this.plane.call('GET', path)
@@ -179,7 +179,7 @@ export class Stage {
       )
     })
     // kube-proxy follows.
-    await pause(SETTLE_MS)
+    await pause(PROPAGATION_MS)
   }
 
   /** Returns what the pods of this name have written, whose names may go on. */
@@ -195,12 +195,12 @@ export class Stage {
     const beganMs = performance.now()
     await run()
     const seconds = Math.round((performance.now() - beganMs) / 1000)
-    if (load !== null) await pause(SETTLE_MS)
+    if (load !== null) await pause(PROPAGATION_MS)
     print(`${what}: ${seconds} s${load === null ? '' : `, ${load.take()}`}`)
   }
 
   /** Ends a load. Rejects if a send has failed or a message is missing. */
-  async checker(load: Load): Promise<void> {
+  async verify(load: Load): Promise<void> {
     const lost = await load.end()
     const { acknowledged, failed } = load
     print(`${acknowledged.length} acknowledged, ${lost} lost, ${failed} sends failed`)

@@ -56,6 +56,14 @@ t.test('a value that would not arrive as it is ends the start', async t => {
     t.match(start('broker', { SETTING_1: value }), { status: 1, stderr: /SETTING_1 must hold/ })
 })
 
+t.test(
+  'a pod that restarts during an upgrade keeps the secret keys of its own revision',
+  async t => {
+    const { entries } = parsePropertiesFile(start('broker', { SETTING_KEYS: 'two' }).stdout)
+    t.strictSame([entries.get('one'), entries.get('two')], ['plain', ODD])
+  }
+)
+
 t.test('a pod beyond the founders names only itself', async t => {
   const { entries } = parsePropertiesFile(start('broker', { HOSTNAME: 'mq-11' }).stdout)
   t.equal(entries.get('dLegerPeers'), 'n11-mq-11.mq-members:40911')

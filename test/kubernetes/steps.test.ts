@@ -1,4 +1,7 @@
 /** The steps of the chart's hooks, with real brokers and Kubernetes' objects in memory. */
+import { once } from 'node:events'
+import { type AddressInfo, connect, createServer } from 'node:net'
+import { pipeline } from 'node:stream'
 import t from 'tap'
 import { runMqadmin } from '../../src/admin/index.ts'
 import {
@@ -11,12 +14,13 @@ import { Admin, Producer } from '../../src/client/index.ts'
 import type { KubernetesApi } from '../../src/launch/kubernetes/api.ts'
 import type { DesiredSet, Plan } from '../../src/launch/kubernetes/hook.ts'
 import { chartSteps } from '../../src/launch/kubernetes/steps.ts'
+import { Kubernetes } from '../../src/launch/kubernetes.ts'
 import type { Platform } from '../../src/platform/index.ts'
 import { DEFAULT_PULL_LIMITS } from '../../src/store/read/reader.ts'
 import { platform, serving, startBroker } from '../broker/helpers.ts'
 import { TIMEOUT_MS } from '../client/cluster.ts'
 import { startNameServer } from '../namesrv/helpers.ts'
-import type { Manifest } from './controlPlane.ts'
+import { type Manifest, until } from './controlPlane.ts'
 
 /** Shortens a step's polling interval, but no timeout. */
 const eager: Platform = {
@@ -32,7 +36,7 @@ const claimOf = (storage: string) => ({
   spec: { resources: { requests: { storage } } }
 })
 const expected = (storage: string, replicas = 3): DesiredSet[] => [
-  { name: 'mq', replicas, claim: claimOf(storage) }
+  { name: 'mq', replicas, isReplicated: true, claim: claimOf(storage) }
 ]
 const podOf = (isReady: boolean, volume = 'store', uid = 'old') => ({
   metadata: { uid },
@@ -44,6 +48,7 @@ const podOf = (isReady: boolean, volume = 'store', uid = 'old') => ({
 class Objects implements KubernetesApi {
   readonly all = new Map<string, Manifest>()
   readonly changes: string[] = []
+  canExpand: boolean = true
   readonly #growing = new Map<string, () => void>()
 
   constructor(storage: string | null) {
@@ -72,8 +77,12 @@ class Objects implements KubernetesApi {
   }
 
   async patch(resource: string, change: unknown): Promise<void> {
+    const isClaim = resource.startsWith('persistentvolumeclaims/')
+    if (isClaim && !this.canExpand)
+      throw new Error('403 the storageclass that provisions the pvc must support resize')
     this.changes.push(`patch ${resource}`)
     const claim = Object.assign(this.all.get(resource)!, change)
+    if (!isClaim) return
     this.#growing.set(resource, () => {
       claim['status'].capacity = claim['spec'].resources.requests
       this.changes.push('grown')
@@ -94,7 +103,7 @@ class Objects implements KubernetesApi {
 
 /** Runs a step or a command of mqadmin. Resolves to its output, or rejects with its error. */
 async function run(line: string, api: Objects, given: Partial<Plan>, env = {}): Promise<string> {
-  const empty = { credentials: '', sets: [], groups: [], topics: [], users: [] }
+  const empty = { credentials: '', sets: [], deployments: [], groups: [], topics: [], users: [] }
   const plan: Plan = { ...empty, healthySeconds: 1e-6, timeoutSeconds: 600, ...given }
   let out = ''
   const write = (text: string): void => {
@@ -130,6 +139,95 @@ t.test('an upgrade rejects smaller volumes; a rollback leaves the claims as they
   api.all.set('pods/mq-0', podOf(false))
   await run('revert', api, { sets: expected('1G') })
   t.strictSame(api.changes, ['remove statefulsets/mq', 'apply statefulsets/mq as installer'])
+})
+
+t.test('claims that cannot expand are replaced, one member at a time', async t => {
+  const fixed = () => Object.assign(new Objects('1Gi'), { canExpand: false })
+  const api = fixed()
+  await run('prepare', api, { sets: expected('2Gi') })
+  t.strictSame(api.changes, [
+    'remove statefulsets/mq',
+    'apply statefulsets/mq as installer',
+    ...[0, 1, 2].flatMap(n => [
+      `remove persistentvolumeclaims/store-mq-${n}`,
+      `remove pods/mq-${n}`
+    ])
+  ])
+
+  const degraded = fixed()
+  degraded.all.set('pods/mq-2', podOf(false))
+  const hurried = { sets: expected('2Gi'), healthySeconds: 0, timeoutSeconds: 0 }
+  await t.rejects(run('prepare', degraded, hurried), /mq-2 is not ready/)
+  t.notMatch(degraded.changes.join(), /remove (pods|persistent)/)
+
+  const pair = fixed()
+  pair.all.get('statefulsets/mq')!['spec'].replicas = 2
+  await t.rejects(run('prepare', pair, { sets: expected('2Gi') }), /Scale mq to 3 members first/)
+  const nameServers = [{ ...expected('2Gi')[0]!, isReplicated: false }]
+  await t.rejects(run('prepare', pair, { sets: nameServers }), /cannot replicate/)
+  t.strictSame(pair.changes, [])
+})
+
+t.test('an upgrade takes the number of pods back from kubectl scale', async t => {
+  const api = new Objects('1Gi')
+  const managersOf = () =>
+    api.all
+      .get('statefulsets/mq')!
+      ['metadata'].managedFields.map((each: Manifest) => each['manager'])
+  const scale = { manager: 'kubectl', subresource: 'scale' }
+  api.all.get('statefulsets/mq')!['metadata'].managedFields.push(scale)
+  t.match(await run('prepare', api, { sets: expected('1Gi', 5) }), /scaled to 3 pods; .* to 5/)
+  t.strictSame(managersOf(), ['controller', 'installer'])
+})
+
+t.test('a hook finds the leader after its Service has moved', async t => {
+  const { server } = await startNameServer(t)
+  const namesrvAddr = `127.0.0.1:${server.port}`
+  const broker = await startBroker(t, { brokerName: 'a', namesrvAddr })
+  await serving(broker)
+  // The first connection reaches a server that is not the leader, and stays open.
+  const ports = [server.port]
+  const service = createServer(client => {
+    const socket = connect(ports.pop() ?? Number(broker.address.split(':')[1]), '127.0.0.1')
+    pipeline(client, socket, client, () => {})
+  }).listen(0, '127.0.0.1')
+  t.teardown(() => void service.close())
+  await once(service, 'listening')
+  const address = `127.0.0.1:${(service.address() as AddressInfo).port}`
+  const groups = [{ name: 'a', members: 1, address, spreads: false }]
+  const plan = { groups, timeoutSeconds: 30 }
+  t.match(
+    await run('finish', new Objects('1Gi'), plan, { NAMESRV_ADDR: namesrvAddr }),
+    /is healthy/
+  )
+})
+
+t.test('a leader that cannot label its pod advertises its own address meanwhile', async t => {
+  const { server } = await startNameServer(t)
+  const namesrvAddr = `127.0.0.1:${server.port}`
+  const leaderAddress = '127.0.0.9:10911'
+  const clock: Platform['clock'] = {
+    ...platform.clock,
+    monotonicMs: () => platform.clock.monotonicMs() * 50
+  }
+  const broker = await startBroker(t, { brokerName: 'a', namesrvAddr, leaderAddress })
+  await serving(broker)
+  const admin = new Admin({ nameServers: namesrvAddr, callTimeoutMs: TIMEOUT_MS })
+  t.teardown(() => admin.close())
+  const routesTo = (address: string) =>
+    until(
+      'the route',
+      async () => (await admin.route('TBW102')).brokers[0]?.addresses.get(0) === address
+    )
+  await routesTo(leaderAddress)
+  const api = new Objects('1Gi')
+  api.all.delete('pods/mq-0')
+  const kubernetes = new Kubernetes(broker, broker.logger, { api, podName: 'mq-0', clock })
+  t.teardown(() => kubernetes.stop())
+  kubernetes.start()
+  await t.resolves(routesTo(broker.address))
+  api.all.set('pods/mq-0', podOf(true))
+  await t.resolves(routesTo(leaderAddress))
 })
 
 t.test('pods without a volume are restarted, the lowest first', async t => {

@@ -17,7 +17,7 @@ users:
       - { resources: ['Topic:Orders', 'Group:shop-*'], actions: [Pub, Sub] }
 
 brokers:
-  oneEachNode: true
+  onePerNode: true
   config: |
     autoCreateTopicEnable=false
 proxies:

@@ -52,10 +52,10 @@ users: []
 
 brokers:
   # Members of the group. Change it at any time: pods join and leave by themselves. Three survive
-  # the loss of one, five the loss of two.
+  # the loss of one, five the loss of two. Two survive none.
   replicas: 3
   storage:
-    # Can be increased later, if the storage class allows it.
+    # Can be increased later. If the class cannot expand volumes, the members' claims are replaced.
     size: 100Gi
     # Default: the cluster's default class. Local SSDs are fastest, and safe because each member has a replica.
     className: ''
@@ -72,7 +72,7 @@ brokers:
   # Keys of broker.conf with values from Secrets, such as { raftSecret: { name: mq, key: raft } }.
   secretConfig: {}
   # true: never schedule two members on one node, even if a pod then stays pending.
-  oneEachNode: false
+  onePerNode: false
   # A new group copies the users and topics of the cluster's other groups, and gets queues of static topics.
   spreadTopics: true
 
@@ -96,8 +96,8 @@ nameServers:
 proxies:
   # 0 disables it.
   replicas: 2
-  # Settings for rmq-proxy.json: docs/reference/settings.md. Clients outside the cluster that do not
-  # use gRPC need the address of the load balancer: { remotingAccessAddr: mq.example.com }.
+  # Settings for rmq-proxy.json: docs/reference/settings.md. Routes name the proxies' Service.
+  # Remoting clients outside the cluster need the load balancer: { remotingAccessAddr: mq.example.com }.
   config: {}
   resources:
     requests: { cpu: 100m, memory: 256Mi }
@@ -285,6 +285,8 @@ hooks:
   healthySeconds: 120
   # Timeout for each other step. Helm's --timeout must cover all of them.
   timeoutSeconds: 900
+  # Kubernetes ends a Job after this time. Raise both timeouts before large volumes are replaced.
+  deadlineSeconds: 3600
   resources:
     requests: { cpu: 50m, memory: 128Mi }
     limits: { memory: 512Mi }

@@ -30,6 +30,11 @@ export class BrokerAdmin {
     this.#instance = instance
   }
 
+  /** @internal Closes the connection to an address, so that the next request opens a new one. */
+  disconnect(broker: string): void {
+    this.#instance.caller.remoting.disconnect(broker, 'a new connection was requested')
+  }
+
   /**
    * SET_MESSAGE_REQUEST_MODE (401): sets how clients of 5.x read a topic for a group.
    * `popShareQueueNum` members share a queue; 0 means all.

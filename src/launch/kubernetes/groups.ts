@@ -39,6 +39,8 @@ export async function healthyGroups(hook: Hook, seconds: number): Promise<Runnin
   for (const group of hook.plan.groups.filter(({ members }) => members > 0)) {
     const { name, address } = group
     await waitFor(hook, seconds, async () => {
+      // A Service moves only new connections to a new leader.
+      brokers.disconnect(address)
       const status = await brokers.raftStatus(address)
       if (status.role !== 'leader') return `the Service ${name} does not point to a leader`
       for (const member of status.members) {
@@ -60,6 +62,8 @@ export async function healthyGroups(hook: Hook, seconds: number): Promise<Runnin
       return null
     })
     hook.context.print('%s is healthy, with %d members%n', name, group.members)
+    if (group.members === 2)
+      hook.context.print('WARNING: with two members, %s stops while either is down%n', name)
   }
   return running
 }

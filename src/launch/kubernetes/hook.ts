@@ -17,10 +17,16 @@ export interface ClaimTemplate {
   }
 }
 
-/** The desired state of a StatefulSet. */
-export interface DesiredSet {
+/** A StatefulSet or Deployment whose number of pods the chart sets. */
+export interface DesiredWorkload {
   readonly name: string
   readonly replicas: number
+}
+
+/** The desired state of a StatefulSet. */
+export interface DesiredSet extends DesiredWorkload {
+  /** Whether a pod with an empty volume replicates its data from the other pods. */
+  readonly isReplicated?: boolean
   readonly claim: ClaimTemplate
 }
 
@@ -61,6 +67,8 @@ export interface Plan {
   /** Longest wait for any other step, s. */
   readonly timeoutSeconds: number
   readonly sets: readonly DesiredSet[]
+  /** Those without an autoscaler. */
+  readonly deployments: readonly DesiredWorkload[]
   readonly groups: readonly DesiredGroup[]
   readonly topics: readonly DesiredTopic[]
   /** Their passwords are in the variables PASSWORD_0, PASSWORD_1 … */

@@ -1,19 +1,35 @@
 /** Changes of StatefulSets that Kubernetes does not make by itself. */
 import { isDeepStrictEqual } from 'node:util'
-import { type ClaimTemplate, type DesiredSet, type Hook, waitFor } from './hook.ts'
+import { reasonOf } from '../../platform/index.ts'
+import {
+  type ClaimTemplate,
+  type DesiredSet,
+  type DesiredWorkload,
+  type Hook,
+  waitFor
+} from './hook.ts'
 
 /** A group has at most 16 members. Claims stay when their set shrinks. */
 const ORDINALS = 16
 const UNITS = 'kmgtpe'
+/** The API server's rejection of a larger claim whose class lacks `allowVolumeExpansion`. */
+const NOT_EXPANDABLE = /must support resize/
+/** Smallest group that keeps its majority while one member replicates to an empty volume. */
+const MIN_MEMBERS_TO_REPLACE = 3
 
 interface Metadata {
   readonly name: string
   readonly uid: string
   readonly generation?: number
+  readonly resourceVersion?: string
   readonly deletionTimestamp?: string
   readonly labels?: Readonly<Record<string, string>>
   readonly annotations?: Readonly<Record<string, string>>
-  readonly managedFields?: readonly { manager: string; fieldsV1?: Record<string, object> }[]
+  readonly managedFields?: readonly {
+    manager: string
+    subresource?: string
+    fieldsV1?: Record<string, object>
+  }[]
 }
 
 interface StatefulSet {
@@ -46,6 +62,7 @@ interface Pod {
 }
 
 interface Claim extends ClaimTemplate {
+  readonly metadata: Metadata
   readonly status?: {
     readonly capacity?: { readonly storage: string }
     readonly conditions?: readonly Condition[]
@@ -89,7 +106,7 @@ export async function rolloutBlocker({ api }: Hook, name: string): Promise<strin
 }
 
 /** @throws Error if the desired volumes are smaller, because Kubernetes cannot shrink them. */
-export async function mustNotShrink({ api }: Hook, { name, claim }: DesiredSet): Promise<void> {
+export async function assertNoShrink({ api }: Hook, { name, claim }: DesiredSet): Promise<void> {
   const set = await api.find<StatefulSet>(`statefulsets/${name}`)
   const present = set?.spec.volumeClaimTemplates?.[0]
   if (present !== undefined && bytesOf(sizeOf(claim)) < bytesOf(sizeOf(present)))
@@ -99,15 +116,44 @@ export async function mustNotShrink({ api }: Hook, { name, claim }: DesiredSet):
 }
 
 /**
+ * Takes `spec.replicas` back from `kubectl scale`. Helm 4 applies on the server, which rejects a
+ * change to a field that has another manager.
+ */
+export async function reclaimReplicas(
+  { api, context }: Hook,
+  kind: 'statefulsets' | 'deployments',
+  { name, replicas }: DesiredWorkload
+): Promise<void> {
+  const resource = `${kind}/${name}`
+  const workload = await api.find<Pick<StatefulSet, 'metadata' | 'spec'>>(resource)
+  if (workload === null) return
+  const { managedFields = [], resourceVersion } = workload.metadata
+  const kept = managedFields.filter(({ subresource }) => subresource !== 'scale')
+  if (kept.length === managedFields.length) return
+  await api.patch(resource, { metadata: { managedFields: kept, resourceVersion } })
+  const present = workload.spec.replicas
+  if (present !== replicas)
+    context.print('%s was scaled to %d pods; the values set it to %d%n', name, present, replicas)
+}
+
+/**
  * Applies the desired claim template to a set, although the API does not allow changing it. Expands
- * the claims one at a time, then replaces the set while its pods keep running. Safe to repeat after
- * an interruption.
+ * the claims one at a time, then replaces the set while its pods keep running, then replaces the
+ * claims that cannot expand. Safe to repeat after an interruption.
  */
 export async function alignClaims(hook: Hook, desired: DesiredSet): Promise<void> {
   const resource = `statefulsets/${desired.name}`
   const before = await hook.api.find<StatefulSet>(resource)
-  for (let ordinal = 0; ordinal < ORDINALS; ordinal += 1)
-    await growClaim(hook, desired, ordinal, ordinal < (before?.spec.replicas ?? 0))
+  const running = before?.spec.replicas ?? 0
+  const toReplace: number[] = []
+  for (let ordinal = 0; ordinal < ORDINALS; ordinal += 1) {
+    if (await growClaim(hook, desired, ordinal, ordinal < running)) continue
+    const name = claimName(desired, ordinal)
+    if (ordinal < running) {
+      assertReplaceable(desired, name, running)
+      toReplace.push(ordinal)
+    } else hook.context.print('%s is unused, and its class cannot expand it%n', name)
+  }
   // Expansion takes minutes, during which the set may have changed.
   const set = await hook.api.find<StatefulSet>(resource)
   if (set === null) return
@@ -116,33 +162,79 @@ export async function alignClaims(hook: Hook, desired: DesiredSet): Promise<void
     await replaceSet(hook, set, desired.claim)
   for (let ordinal = 0; ordinal < set.spec.replicas; ordinal += 1)
     await attachClaim(hook, desired, ordinal)
+  for (const ordinal of toReplace) await replaceClaim(hook, desired, ordinal, running)
 }
 
+function claimName({ name, claim }: DesiredSet, ordinal: number): string {
+  return `${claim.metadata.name}-${name}-${ordinal}`
+}
+
+/** Expands a claim that is too small. Resolves to false if its storage class forbids that. */
 async function growClaim(
   hook: Hook,
-  { name: set, claim: desired }: DesiredSet,
+  desired: DesiredSet,
   ordinal: number,
   isInUse: boolean
-): Promise<void> {
-  const name = `${desired.metadata.name}-${set}-${ordinal}`
+): Promise<boolean> {
+  const name = claimName(desired, ordinal)
   const resource = `persistentvolumeclaims/${name}`
   const claim = await hook.api.find<Claim>(resource)
   // The API resizes bound claims only.
-  if (claim?.status?.capacity === undefined) return
-  const storage = sizeOf(desired)
-  if (bytesOf(claim.status.capacity.storage) >= bytesOf(storage)) return
+  if (claim?.status?.capacity === undefined) return true
+  const storage = sizeOf(desired.claim)
+  if (bytesOf(claim.status.capacity.storage) >= bytesOf(storage)) return true
   if (bytesOf(sizeOf(claim)) < bytesOf(storage)) {
-    await hook.api.patch(resource, { spec: { resources: { requests: { storage } } } })
+    try {
+      await hook.api.patch(resource, { spec: { resources: { requests: { storage } } } })
+    } catch (error) {
+      if (NOT_EXPANDABLE.test(reasonOf(error))) return false
+      throw new Error(`${name} cannot grow to ${storage}: ${reasonOf(error)}`, { cause: error })
+    }
     hook.context.print('%s grows from %s to %s%n', name, sizeOf(claim), storage)
   }
   // The file system of an unused volume grows when it is mounted.
-  if (!isInUse) return
+  if (!isInUse) return true
   await waitFor(hook, hook.plan.timeoutSeconds, async () => {
     const { capacity, conditions = [] } = (await hook.api.find<Claim>(resource))?.status ?? {}
     if (bytesOf(capacity?.storage ?? '0') >= bytesOf(storage)) return null
     const details = conditions.map(({ type, message }) => `; ${message ?? type}`).join('')
     return `${name} has ${capacity?.storage} of ${storage}${details}`
   })
+  return true
+}
+
+/** @throws Error if replacing the claim would lose data or stop the group. */
+function assertReplaceable(desired: DesiredSet, claim: string, running: number): void {
+  if (desired.isReplicated === true && running >= MIN_MEMBERS_TO_REPLACE) return
+  const remedy =
+    desired.isReplicated === true
+      ? `Scale ${desired.name} to ${MIN_MEMBERS_TO_REPLACE} members first: their claims can then be replaced one at a time`
+      : 'A name server cannot replicate its data to a new claim: keep the size'
+  throw new Error(`the storage class of ${claim} cannot expand volumes. ${remedy}`)
+}
+
+/** Gives a member a new, empty claim, and waits until it has replicated the group's log. */
+async function replaceClaim(
+  hook: Hook,
+  desired: DesiredSet,
+  ordinal: number,
+  running: number
+): Promise<void> {
+  const { api, context, plan } = hook
+  // The data that is deleted must be on all other members, whatever `healthySeconds` allows.
+  await waitFor(hook, plan.timeoutSeconds, async () => {
+    for (let other = 0; other < running; other += 1) {
+      const pod = `${desired.name}-${other}`
+      if (other !== ordinal && !isReady(await api.find<Pod>(`pods/${pod}`)))
+        return `${pod} is not ready`
+    }
+    return null
+  })
+  const name = claimName(desired, ordinal)
+  context.print('%s is replaced by a claim of %s%n', name, sizeOf(desired.claim))
+  // Kubernetes keeps the claim until its pod has ended, then creates a new one for the next pod.
+  await api.remove(`persistentvolumeclaims/${name}`)
+  await restartPod(hook, desired, ordinal)
 }
 
 async function replaceSet(hook: Hook, set: StatefulSet, claim: ClaimTemplate): Promise<void> {
@@ -174,24 +266,31 @@ async function replaceSet(hook: Hook, set: StatefulSet, claim: ClaimTemplate): P
  * volume to the running pod, is rejected, and then never proceeds to higher ordinals.
  */
 async function attachClaim(hook: Hook, desired: DesiredSet, ordinal: number): Promise<void> {
+  const name = `${desired.name}-${ordinal}`
+  const pod = await hook.api.find<Pod>(`pods/${name}`)
+  if (pod === null || pod.spec.volumes?.some(({ name }) => name === desired.claim.metadata.name))
+    return
+  hook.context.print('%s restarts with a volume%n', name)
+  await restartPod(hook, desired, ordinal)
+}
+
+/** Deletes a pod, and waits until its successor has been ready for `minReadySeconds`. */
+async function restartPod(hook: Hook, desired: DesiredSet, ordinal: number): Promise<void> {
   const { api, context, plan } = hook
   const name = `${desired.name}-${ordinal}`
   const old = await api.find<Pod>(`pods/${name}`)
-  if (old === null || old.spec.volumes?.some(({ name }) => name === desired.claim.metadata.name))
-    return
   await api.remove(`pods/${name}`)
-  context.print('%s restarts with a volume%n', name)
   const set = await api.find<StatefulSet>(`statefulsets/${desired.name}`)
   const { clock } = context.platform
   let unreadyMs = clock.monotonicMs()
   await waitFor(hook, plan.timeoutSeconds, async () => {
     const pod = await api.find<Pod>(`pods/${name}`)
-    if (pod?.metadata.uid === old.metadata.uid || !isReady(pod)) {
+    if (pod?.metadata.uid === old?.metadata.uid || !isReady(pod)) {
       unreadyMs = clock.monotonicMs()
       return `${name} is not ready`
     }
-    const isSettled = clock.monotonicMs() - unreadyMs >= (set?.spec.minReadySeconds ?? 0) * 1000
-    return isSettled ? null : `${name} has just become ready`
+    const isAvailable = clock.monotonicMs() - unreadyMs >= (set?.spec.minReadySeconds ?? 0) * 1000
+    return isAvailable ? null : `${name} has just become ready`
   })
 }
 

@@ -2,9 +2,16 @@
 import { atLeader, type Command, type CommandContext, required } from '../../admin/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import type { KubernetesApi } from './api.ts'
+import { validateConfigs } from './configs.ts'
 import { ensureTopic, ensureUser, healthyGroups, roundTrips, spreadOnce } from './groups.ts'
 import { type Hook, type Plan, waitFor } from './hook.ts'
-import { alignClaims, mustNotShrink, rolloutBlocker, updateBlocker } from './statefulSets.ts'
+import {
+  alignClaims,
+  assertNoShrink,
+  reclaimReplicas,
+  rolloutBlocker,
+  updateBlocker
+} from './statefulSets.ts'
 
 const SECRET_KEYS = ['admin-password', 'inner-password', 'raft-secret']
 const SECRET_BYTES = 24
@@ -30,8 +37,8 @@ export function chartSteps(api: KubernetesApi): Command[] {
     }
   })
   return [
-    step('prepare', 'Generate passwords, wait for ready pods, and grow their volumes', prepare),
-    step('revert', 'Let the StatefulSets accept an older release, ready or not', revert),
+    step('prepare', 'Validate settings, generate passwords, and expand volumes', prepare),
+    step('revert', 'Let the StatefulSets accept an older release, ready or not', alignWorkloads),
     step('finish', 'Wait for healthy groups, then create their users and topics', finish),
     step('test', 'Send a message to each group, and read it back', test),
     {
@@ -45,18 +52,27 @@ export function chartSteps(api: KubernetesApi): Command[] {
 
 async function prepare(hook: Hook): Promise<void> {
   const { sets, healthySeconds } = hook.plan
-  for (const set of sets) await mustNotShrink(hook, set)
+  await validateConfigs(hook.context)
+  for (const set of sets) await assertNoShrink(hook, set)
   await ensureCredentials(hook)
   for (const set of healthySeconds === 0 ? [] : sets)
     await waitFor(hook, healthySeconds, () => updateBlocker(hook, set)).catch(error => {
       const advice = 'Nothing was changed. To upgrade nevertheless, set hooks.healthySeconds=0'
       throw new Error(`${reasonOf(error)}. ${advice}`, { cause: error })
     })
-  for (const set of sets) await alignClaims(hook, set)
+  await alignWorkloads(hook)
 }
 
-async function revert(hook: Hook): Promise<void> {
-  for (const set of hook.plan.sets) await alignClaims(hook, set)
+/** Makes the existing StatefulSets and Deployments accept the release's manifests. */
+async function alignWorkloads(hook: Hook): Promise<void> {
+  const { sets, deployments, timeoutSeconds } = hook.plan
+  for (const set of sets) await alignClaims(hook, set)
+  // The patch fails if a controller has updated the object's status in the meantime.
+  await waitFor(hook, timeoutSeconds, async () => {
+    for (const set of sets) await reclaimReplicas(hook, 'statefulsets', set)
+    for (const each of deployments) await reclaimReplicas(hook, 'deployments', each)
+    return null
+  })
 }
 
 /**

@@ -46,7 +46,9 @@ settings() {
   cat "/etc/ledgermq/$1"
   echo
   number=0
-  for key in ${secret_keys:-}; do
+  # A pod that restarts during an upgrade has its old variables and the new files. Only pods of an
+  # earlier chart lack SETTING_KEYS.
+  for key in ${SETTING_KEYS-${secret_keys:-}}; do
     value="$(secret "SETTING_$number")"
     property "$key" "$value"
     number=$((number + 1))
@@ -126,6 +128,8 @@ case "$part" in
       ln -sf /etc/ledgermq-accounts/users.properties "$data/"
     fi
     settings console.conf >/tmp/console.conf
-    exec mqdashboard --host 0.0.0.0 -c /tmp/console.conf
+    # :: accepts IPv4 too, but cannot be bound on a kernel without IPv6.
+    if [ -e /proc/net/if_inet6 ]; then host=::; else host=0.0.0.0; fi
+    exec mqdashboard --host "$host" -c /tmp/console.conf
     ;;
 esac

@@ -45,28 +45,34 @@ metadata:
 {{- end }}
 
 {{- /* The parts that are Deployments and switched on, as a JSON array. `web` is the port for ingress and route. */}}
-{{- define "ledgermq.doors" -}}
+{{- define "ledgermq.deployments" -}}
 {{- $values := .Values -}}
 {{- $isTls := and $values.tls.enabled $values.tls.enforce -}}
-{{- $doors := list -}}
+{{- $deployments := list -}}
 {{- if gt (int $values.proxies.replicas) 0 -}}
 {{- $grpc := dict "name" "grpc" "port" 8081 -}}
 {{- if and ($values.proxies.route).enabled (not $isTls) }}{{ $_ := set $grpc "appProtocol" "kubernetes.io/h2c" }}{{ end -}}
-{{- $doors = append $doors (dict "component" "proxy" "values" $values.proxies "web" $grpc "ports" (list (dict "name" "remoting" "port" 8080) $grpc)) -}}
+{{- $deployments = append $deployments (dict "component" "proxy" "values" $values.proxies "web" $grpc "ports" (list (dict "name" "remoting" "port" 8080) $grpc)) -}}
 {{- end -}}
 {{- if $values.mqtt.enabled -}}
 {{- $socket := dict "name" "websocket" "port" 8083 -}}
 {{- if ($values.mqtt.route).enabled }}{{ $_ := set $socket "appProtocol" (ternary "kubernetes.io/wss" "kubernetes.io/ws" $isTls) }}{{ end -}}
-{{- $doors = append $doors (dict "component" "mqtt" "values" $values.mqtt "web" $socket "ports" (list (dict "name" "mqtt" "port" 1883) (dict "name" "mqtts" "port" 8883) $socket)) -}}
+{{- $deployments = append $deployments (dict "component" "mqtt" "values" $values.mqtt "web" $socket "ports" (list (dict "name" "mqtt" "port" 1883) (dict "name" "mqtts" "port" 8883) $socket)) -}}
 {{- end -}}
 {{- if $values.amqp.enabled -}}
-{{- $doors = append $doors (dict "component" "amqp" "values" $values.amqp "ports" (list (dict "name" "amqp" "port" 5672))) -}}
+{{- $deployments = append $deployments (dict "component" "amqp" "values" $values.amqp "ports" (list (dict "name" "amqp" "port" 5672))) -}}
 {{- end -}}
 {{- if $values.console.enabled -}}
 {{- $http := dict "name" "http" "port" 8082 -}}
-{{- $doors = append $doors (dict "component" "console" "values" $values.console "web" $http "ports" (list $http)) -}}
+{{- $deployments = append $deployments (dict "component" "console" "values" $values.console "web" $http "ports" (list $http)) -}}
 {{- end -}}
-{{- toJson $doors }}
+{{- toJson $deployments }}
+{{- end }}
+
+{{- /* rmq-proxy.json. Routes name the Service, because a pod's address is gone after a rollout. */}}
+{{- define "ledgermq.proxyConf" -}}
+{{- $service := printf "%s-proxy.%s.svc" (include "ledgermq.name" .) .Release.Namespace -}}
+{{- merge dict .Values.proxies.config (dict "proxyMode" "cluster" "remotingAccessAddr" $service) | toJson }}
 {{- end }}
 
 {{- /* Each name server by itself, because brokers register with all of them. */}}

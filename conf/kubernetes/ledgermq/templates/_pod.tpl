@@ -67,6 +67,9 @@ A pod template. The argument is a dict:
 {{- if .account -}}
 {{- $env = append $env (dict "name" "NODE_EXTRA_CA_CERTS" "value" "/var/run/secrets/kubernetes.io/serviceaccount/ca.crt") -}}
 {{- end -}}
+{{- if .config -}}
+{{- $env = append $env (dict "name" "SETTING_KEYS" "value" (keys ($part.secretConfig | default dict) | sortAlpha | join " ")) -}}
+{{- end -}}
 {{- range $i, $key := keys ($part.secretConfig | default dict) | sortAlpha -}}
 {{- $env = append $env (dict "name" (printf "SETTING_%d" $i) "valueFrom" (dict "secretKeyRef" (get $part.secretConfig $key))) -}}
 {{- end -}}
@@ -92,7 +95,7 @@ spec:
   {{- $spread := $part.topologySpreadConstraints }}
   {{- if not $isJob }}
   {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" $selector) }}
-  {{- if $part.oneEachNode }}
+  {{- if $part.onePerNode }}
   {{- $anti := $affinity.podAntiAffinity | default dict }}
   {{- $key := "requiredDuringSchedulingIgnoredDuringExecution" }}
   {{- $_ := set $affinity "podAntiAffinity" (set $anti $key (append (get $anti $key | default list) $term)) }}

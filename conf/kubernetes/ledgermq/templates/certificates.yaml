@@ -6,7 +6,7 @@
 {{- $services := list (printf "%s-namesrv" $name) }}
 {{- $hosts := list }}
 {{- range $groups }}{{ $services = append $services .name }}{{ end }}
-{{- range include "ledgermq.doors" . | fromJsonArray }}
+{{- range include "ledgermq.deployments" . | fromJsonArray }}
 {{- if ne .component "console" }}
 {{- $services = append $services (printf "%s-%s" $name .component) }}
 {{- range list .values.ingress .values.route }}{{ if and . .enabled }}{{ $hosts = append $hosts .host }}{{ end }}{{ end }}

@@ -1,4 +1,4 @@
-{{- /* Combinations that values.schema.json cannot refuse with a useful sentence. */}}
+{{- /* Combinations that values.schema.json cannot reject with a useful sentence. */}}
 {{- $values := .Values }}
 {{- if not $values.hooks }}
 {{- fail "The values lack this chart's defaults: use --reset-then-reuse-values instead of --reuse-values" }}
@@ -8,7 +8,7 @@
 {{- range list
   (list (and (not $tls.enabled) (or $tls.existingSecret $tls.certManager.issuerRef)) "tls has a certificate: set tls.enabled=true too")
   (list (and $tls.existingSecret $tls.certManager.issuerRef) "Set either tls.existingSecret or tls.certManager.issuerRef")
-  (list (and $tls.enabled $tls.enforce (not $tls.internal)) "tls.internal=false needs tls.enforce=false: the servers would refuse each other")
+  (list (and $tls.enabled $tls.enforce (not $tls.internal)) "tls.internal=false needs tls.enforce=false: the servers would reject each other")
   (list (and $values.memberTls.existingSecret $values.memberTls.certManager) "Set either memberTls.existingSecret or memberTls.certManager")
   (list (and $values.users (not $values.auth.enabled)) "users needs auth.enabled=true")
   (list (and $values.auth.existingSecret (not (include "ledgermq.credentials" .))) "auth has a Secret: set auth.enabled=true too")
@@ -21,6 +21,9 @@
   (list (and $values.monitoring.serviceMonitor.enabled $values.monitoring.podMonitor.enabled) "Enable either monitoring.serviceMonitor or monitoring.podMonitor: both would count each metric twice")
 }}
 {{- if first . }}{{ fail (last .) }}{{ end }}
+{{- end }}
+{{- range concat (list $values.brokers $values.nameServers $values.proxies $values.mqtt $values.amqp $values.console) (values $values.extraGroups) }}
+{{- if hasKey (. | default dict) "oneEachNode" }}{{ fail "oneEachNode was renamed: use onePerNode" }}{{ end }}
 {{- end }}
 {{- range $values.users }}
 {{- if has .name (list $values.auth.adminUser $values.auth.innerUser) }}

@@ -7,12 +7,40 @@
 {{- $sets = list (dict "name" (printf "%s-namesrv" (include "ledgermq.name" .)) "replicas" $values.nameServers.replicas "claim" (include "ledgermq.claim" (list "data" $values.nameServers.storage) | fromYaml)) -}}
 {{- end -}}
 {{- range include "ledgermq.groups" . | fromJsonArray -}}
-{{- $sets = append $sets (dict "name" .name "replicas" .replicas "claim" (include "ledgermq.claim" (list "store" .storage) | fromYaml)) -}}
+{{- $sets = append $sets (dict "name" .name "replicas" .replicas "isReplicated" true "claim" (include "ledgermq.claim" (list "store" .storage) | fromYaml)) -}}
 {{- $spreads := and .spreadTopics (not (empty (or .suffix $values.nameServers.external))) (not $values.restore.enabled) -}}
 {{- $groups = append $groups (dict "name" .name "members" .replicas "address" (printf "%s.%s.svc:10911" .name $.Release.Namespace) "spreads" $spreads) -}}
 {{- end -}}
+{{- $deployments := list -}}
+{{- range include "ledgermq.deployments" . | fromJsonArray -}}
+{{- if not (.values.autoscaling).enabled -}}
+{{- $deployments = append $deployments (dict "name" (printf "%s-%s" (include "ledgermq.name" $) .component) "replicas" (dig "replicas" 1 .values)) -}}
+{{- end -}}
+{{- end -}}
 {{- $credentials := ternary (include "ledgermq.credentials" .) "" (empty $values.auth.existingSecret) -}}
-{{- merge (dict "credentials" $credentials "sets" $sets "groups" $groups "topics" $values.topics "users" $values.users) (pick $values.hooks "healthySeconds" "timeoutSeconds") | toJson }}
+{{- merge (dict "credentials" $credentials "sets" $sets "deployments" $deployments "groups" $groups "topics" $values.topics "users" $values.users) (pick $values.hooks "healthySeconds" "timeoutSeconds") | toJson }}
+{{- end }}
+
+{{- /* The configuration files that `prepare` validates, as JSON: src/launch/kubernetes/configs.ts. */}}
+{{- define "ledgermq.configs" -}}
+{{- $values := .Values -}}
+{{- $accountKeys := ternary (list "initAuthenticationUser" "innerClientAuthenticationCredentials" "raftSecret") list $values.auth.enabled -}}
+{{- $configs := list -}}
+{{- range $group := include "ledgermq.groups" . | fromJsonArray -}}
+{{- $value := ternary (printf "extraGroups.%s" (trimPrefix "-" .suffix)) "brokers" (not (empty .suffix)) -}}
+{{- $configs = append $configs (dict "part" "broker" "value" $value "text" (include "ledgermq.brokerConf" (list $ $group)) "secretKeys" (concat $accountKeys (keys (.secretConfig | default dict) | sortAlpha))) -}}
+{{- end -}}
+{{- if not $values.nameServers.external -}}
+{{- $configs = append $configs (dict "part" "namesrv" "value" "nameServers" "text" $values.nameServers.config "secretKeys" (concat $accountKeys (keys ($values.nameServers.secretConfig | default dict) | sortAlpha))) -}}
+{{- end -}}
+{{- range include "ledgermq.deployments" . | fromJsonArray -}}
+{{- if eq .component "proxy" -}}
+{{- $configs = append $configs (dict "part" "proxy" "value" "proxies" "text" (include "ledgermq.proxyConf" $) "secretKeys" list) -}}
+{{- else if ne .component "console" -}}
+{{- $configs = append $configs (dict "part" .component "value" .component "text" .values.config "secretKeys" (keys (.values.secretConfig | default dict) | sortAlpha)) -}}
+{{- end -}}
+{{- end -}}
+{{- toJson $configs }}
 {{- end }}
 
 {{- /* (list $ NAME COMPONENT EVENTS WEIGHT) */}}
@@ -65,21 +93,21 @@ rules:
   - apiGroups: ['']
     resources: [persistentvolumeclaims]
     resourceNames: {{ toJson $claims }}
-    verbs: [get, patch]
+    verbs: [get, patch, delete]
   - apiGroups: ['']
     resources: [pods]
     resourceNames: {{ toJson $pods }}
-    verbs: [get]
+    verbs: [get, delete]
+  {{- with $plan.deployments }}
+  - apiGroups: [apps]
+    resources: [deployments]
+    resourceNames: [{{ range $i, $each := . }}{{ if $i }}, {{ end }}{{ $each.name }}{{ end }}]
+    verbs: [get, patch]
+  {{- end }}
   - apiGroups: ['']
     resources: [services]
     resourceNames: {{ toJson $sets }}
     verbs: [get]
-  {{- if not .Values.nameServers.external }}
-  - apiGroups: ['']
-    resources: [pods]
-    resourceNames: [{{ range until 16 }}{{ if . }}, {{ end }}{{ $name }}-namesrv-{{ . }}{{ end }}]
-    verbs: [delete]
-  {{- end }}
   {{- with $plan.credentials }}
   - apiGroups: ['']
     resources: [secrets]
@@ -104,6 +132,14 @@ spec:
     matchLabels: {{- include "ledgermq.selector" (list . "hook") | nindent 6 }}
   {{- include "ledgermq.egress" . | nindent 2 }}
 {{- end }}
+---
+{{- /* A Secret, because users may have put a password into a part's config. */}}
+apiVersion: v1
+kind: Secret
+{{ include "ledgermq.hookMetadata" (list . (printf "%s-prepare" $name) "hook" "pre-install,pre-upgrade" "-1") }}
+stringData:
+  configs: {{ include "ledgermq.configs" . | quote }}
+{{- $configs := dict "name" "LEDGERMQ_CONFIGS" "valueFrom" (dict "secretKeyRef" (dict "name" (printf "%s-prepare" $name) "key" "configs")) }}
 {{- $finish := $signed }}
 {{- range $i, $user := .Values.users }}
 {{- $finish = append $finish (dict "name" (printf "PASSWORD_%d" $i) "valueFrom" (dict "secretKeyRef" $user.passwordSecret)) }}
@@ -120,17 +156,20 @@ spec:
   backoffLimit: 0
   podFailurePolicy:
     rules: [{ action: Ignore, onPodConditions: [{ type: DisruptionTarget, status: 'True' }] }]
+  # Also ends a Job whose pod never starts, for example because its image cannot be pulled.
+  activeDeadlineSeconds: {{ int64 $own.deadlineSeconds }}
   ttlSecondsAfterFinished: 86400
   template:
     {{- include "ledgermq.pod" (dict
       "root" $ "component" "hook" "values" $own "account" $account "offline" $isBefore "spec" $never
       "containers" (list (dict "name" $step "command" (list "runserver.sh" "mqchart" $step)))
-      "env" (ternary $env $finish $isBefore)
+      "env" (get (dict "prepare" (append $env $configs) "revert" $env "finish" $finish) $step)
     ) | nindent 4 }}
 {{- end }}
 {{- end }}
 {{- $pod := include "ledgermq.pod" (dict
-  "root" . "component" "test" "values" $own "spec" $never "env" $signed
+  "root" . "component" "test" "values" $own "env" $signed
+  "spec" (merge (dict "activeDeadlineSeconds" (int64 $own.deadlineSeconds)) $never)
   "containers" (list (dict "name" "test" "command" (list "runserver.sh" "mqchart" "test")))
 ) | fromYaml }}
 {{- $head := include "ledgermq.hookMetadata" (list . (printf "%s-test" $name) "test" "test" "0") | fromYaml }}

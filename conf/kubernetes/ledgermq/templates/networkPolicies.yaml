@@ -49,7 +49,7 @@ spec:
 ---
 {{ include "ledgermq.networkPolicy" (list $ (printf "%s-namesrv" $name) "namesrv" (list (list $clients 9876))) }}
 {{- end }}
-{{- range include "ledgermq.doors" . | fromJsonArray }}
+{{- range include "ledgermq.deployments" . | fromJsonArray }}
 {{- $rule := list (ternary list $clients (eq .component "console")) }}
 {{- range .ports }}{{ $rule = append $rule .port }}{{ end }}
 {{- $rules := list $rule }}

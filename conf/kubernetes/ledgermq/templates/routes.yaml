@@ -1,6 +1,6 @@
 {{- /* Ingresses and routes of the Gateway API, for console, gRPC and MQTT over WebSocket. */}}
 {{- $root := . }}
-{{- range include "ledgermq.doors" . | fromJsonArray }}
+{{- range include "ledgermq.deployments" . | fromJsonArray }}
 {{- $component := .component }}
 {{- $name := printf "%s-%s" (include "ledgermq.name" $root) $component }}
 {{- $port := .web }}

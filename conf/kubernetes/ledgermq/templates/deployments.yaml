@@ -1,7 +1,7 @@
 {{- /* Proxies, gateways and the console. */}}
 {{- $root := . }}
 {{- $auth := .Values.auth }}
-{{- range include "ledgermq.doors" . | fromJsonArray }}
+{{- range include "ledgermq.deployments" . | fromJsonArray }}
 {{- $component := .component }}
 {{- $own := .values }}
 {{- $name := printf "%s-%s" (include "ledgermq.name" $root) $component }}
@@ -15,7 +15,7 @@
 {{- $service := $own.service | default dict }}
 {{- if eq $component "proxy" }}
 {{- /* start.sh puts the account before the first key. */}}
-{{- $files = dict "rmq-proxy.json" (merge dict $own.config (dict "proxyMode" "cluster") | toJson) }}
+{{- $files = dict "rmq-proxy.json" (include "ledgermq.proxyConf" $root) }}
 {{- with $own.serviceType }}{{ $service = merge $service (dict "type" .) }}{{ end }}
 {{- else if $isConsole }}
 {{- $files = dict "console.conf" (printf "rocketmq.config.loginRequired=%t\n%s" $own.login $own.config) }}
