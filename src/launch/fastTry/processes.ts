@@ -4,15 +4,15 @@ import { dirname, join } from 'node:path'
 import process from 'node:process'
 import { type Platform, pause } from '../../platform/index.ts'
 import { brokerOf } from '../processList.ts'
+import { isListening } from '../settingOrigins.ts'
 import { writeCopy } from './configCopy.ts'
 import type { Member } from './layout.ts'
 
 const POLL_MS = 50
 /** Timeout for a start, ms: a broker replays its log before it opens its port. */
-const START_TIMEOUT_MS = 60_000
+const START_TIMEOUT_MS = 120_000
 /** Timeout for a stop, ms; `shutdownGraceSeconds` of a leader is 35. */
 const STOP_TIMEOUT_MS = 50_000
-const CONNECT_TIMEOUT_MS = 1000
 
 /** Starts, finds and stops the cluster's processes by their pid files. */
 export class Processes {
@@ -88,18 +88,7 @@ export class Processes {
 
   /** Whether anything on this host accepts connections on the port. */
   isListening(port: number): Promise<boolean> {
-    return new Promise(resolve => {
-      const socket = this.#platform.network.connect({
-        host: '127.0.0.1',
-        port,
-        timeoutMs: CONNECT_TIMEOUT_MS
-      })
-      socket.onConnect(() => {
-        resolve(true)
-        socket.destroy()
-      })
-      socket.onClose(() => resolve(false))
-    })
+    return isListening(this.#platform.network, '127.0.0.1', port)
   }
 
   async #anyResponses(ports: readonly number[]): Promise<boolean> {
