@@ -3,5 +3,5 @@
 set -eu
 here="$(cd "$(dirname "$0")" && pwd)"
 "$here/build.sh"
-if [ "$*" = "start history" ]; then "$here/object-store.sh" install seaweedfs >/dev/null; fi
+if [ "$*" = "start s3" ]; then "$here/object-store.sh" install seaweedfs >/dev/null; fi
 exec "$here/../bin/runserver.sh" fastTry "$@"

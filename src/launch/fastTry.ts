@@ -6,7 +6,7 @@ import { CONFS, GROUPS_CONF, parsePortOffset, readLayout } from './fastTry/layou
 import { Processes } from './fastTry/processes.ts'
 import { main } from './lifetime.ts'
 
-const USAGE = `Usage: scripts/fast-try.sh [${VERBS.join('|')}] [namesrv|n0|n1|n2|n3|n4|proxy|mqtt|amqp|dashboard|history|leader]
+const USAGE = `Usage: scripts/fast-try.sh [${VERBS.join('|')}] [namesrv|n0|n1|n2|n3|n4|proxy|mqtt|amqp|dashboard|s3|leader]
        scripts/fast-try.sh --conf ${CONFS.join('|')}
        scripts/fast-try.sh --groups 3
 
@@ -21,7 +21,7 @@ Runs a name server and three brokers on this machine. Default: start, for all of
 
 "start proxy" also runs the proxy for gRPC clients (RocketMQ 5), "start mqtt" and "start amqp" the
 gateways for MQTT and JMS clients, "start dashboard" the web console.
-"start history" runs SeaweedFS, uses it as tiered storage, and reads a message from there.
+"start s3" runs SeaweedFS, uses it as tiered storage, and reads a message from there.
 n3 and n4 are spare brokers: "start n3" starts one and prints the command that adds it to the group.
 After that, all of them belong to the cluster like the others.
 
@@ -58,7 +58,7 @@ await main(async () => {
     offset,
     platform.disk,
     conf,
-    verb === 'start' && target === 'history'
+    verb === 'start' && target === 's3'
   )
   await run(
     {

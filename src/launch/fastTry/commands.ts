@@ -33,7 +33,7 @@ export async function run(
 ): Promise<void> {
   switch (verb) {
     case 'start':
-      if (target === 'history') return startTieredStorage(session)
+      if (target === 's3') return startTieredStorage(session)
       return target === null ? startAll(session) : startMember(session, await pick(session, target))
     case 'stop':
       return target === null ? stopAll(session) : stopOne(session, await pick(session, target))
@@ -79,6 +79,7 @@ async function usualMembers({ layout, platform }: FastTrySession): Promise<Membe
 /** Returns the member for a name, `leader`, or a broker's `host:port`. */
 async function pick(session: FastTrySession, target: string): Promise<Member> {
   const { layout } = session
+  if (target === 'history') throw new Error('history was renamed: use s3')
   if (target === 'leader') {
     const { leader } = await readCluster(session)
     if (leader === null) throw new Error('The cluster has no leader: try again in a few seconds.')
@@ -312,7 +313,7 @@ function hints({ layout, print }: FastTrySession): void {
   print(`  ${self} start amqp       for JMS and AMQP 1.0 clients, on port ${amqp.port}`)
   print(`  ${self} start dashboard  web console at http://127.0.0.1:${dashboard.port}`)
   if (layout.conf === RAFT_CONF)
-    print(`  ${self} start history    old messages go to an S3 bucket (fetches SeaweedFS)`)
+    print(`  ${self} start s3         old messages go to an S3 bucket (fetches SeaweedFS)`)
   print(
     `  NAMESRV_ADDR=${layout.namesrvAddress} bin/tools.sh org.apache.rocketmq.example.quickstart.Producer`
   )

@@ -105,7 +105,7 @@ export async function readLayout(
     outputFile: join(stateDirectory, 'logs', `${name}.out`),
     pidFile: join(stateDirectory, 'run', `${name}.pid`)
   })
-  const objectStoreMember = { ...objectStore(stateDirectory, portOffset), ...member('history') }
+  const objectStoreMember = { ...objectStore(stateDirectory, portOffset), ...member('s3') }
   const hasTieredStorage =
     enablesTieredStorage || (await disk.exists(objectStoreMember.config.file))
   const broker = async (id: string): Promise<Member> => {
@@ -252,9 +252,9 @@ function objectStore(
   const port = OBJECT_STORE_PORT + portOffset
   const actions = ['Admin', 'Read', 'Write', 'List']
   const identities = [{ name: 'fast-try', credentials: [OBJECT_STORE_KEYS], actions }]
-  const file = join(stateDirectory, 'history', 'keys.json')
+  const file = join(stateDirectory, 's3', 'keys.json')
   return {
-    name: 'history',
+    name: 's3',
     port,
     ports: Array.from({ length: 8 }, (_, at) => port + at),
     config: { file, sampleText: `${JSON.stringify({ identities })}\n` },
