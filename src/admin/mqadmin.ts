@@ -13,7 +13,7 @@ import {
   UsageError
 } from './cli/command.ts'
 import { completionCommand } from './cli/completion.ts'
-import { context as contextCommand, currentCluster } from './cli/contexts.ts'
+import { accountFor, context as contextCommand, currentCluster } from './cli/contexts.ts'
 import { readToolCredentials } from './cli/credentials.ts'
 import type { CommandIo } from './cli/io.ts'
 import { parseArguments } from './cli/parse.ts'
@@ -197,7 +197,7 @@ export async function runMqadmin(
       io.stdout(usageText(command))
       return 0
     }
-    context = new CommandContext(args, io, await accessOf(args, io))
+    context = new CommandContext(args, io, await accessOf(command, args, io))
     await command.run(context)
     context.end()
     return context.status
@@ -212,18 +212,26 @@ export async function runMqadmin(
 }
 
 /**
- * Returns the caller's account, else the named cluster with its account, else the account of
- * conf/tools.yml. With `-n`, only `--context` names a cluster.
+ * Returns the caller's account, else the named cluster with its account, else the account of the
+ * context with the same name servers, else that of the environment or conf/tools.yml. With `-n`,
+ * only `--context` names a cluster.
  */
-async function accessOf(args: Arguments, io: CommandIo): Promise<ToolAccess> {
+async function accessOf(command: Command, args: Arguments, io: CommandIo): Promise<ToolAccess> {
   if (io.credentials !== undefined) return { nameServers: null, credentials: io.credentials }
   const named = args.get('context')
   const isNamed = args.get('n') === null || named !== null
   const cluster = isNamed ? await currentCluster(io, named) : null
   const { nameServers = null, accessKey, secretKey } = cluster ?? {}
   const hasKeys = accessKey !== undefined && secretKey !== undefined
-  const credentials = hasKeys ? { accessKey, secretKey } : await readToolCredentials(io)
-  return { nameServers, credentials }
+  if (hasKeys) return { nameServers, credentials: { accessKey, secretKey } }
+  const specified = args.get('n') ?? nameServers ?? io.env['NAMESRV_ADDR'] ?? ''
+  // A restored backup has no context, and the accounts of the cluster that it is copied to.
+  const destination = command === copyMessages ? args.required('d') : ''
+  const isImplied = cluster === null && io.env['LEDGERMQ_ACCESS_KEY'] === undefined
+  const implied = isImplied
+    ? ((await accountFor(io, specified)) ?? (await accountFor(io, destination)))
+    : null
+  return { nameServers, credentials: implied ?? (await readToolCredentials(io)) }
 }
 
 function help(commands: readonly Command[], name: string | undefined, io: CommandIo): number {

@@ -7,8 +7,10 @@ import {
   flag,
   parseTime,
   required,
+  TIME_FORMATS,
   timeText,
-  value
+  value,
+  zonedTimeText
 } from '../admin/index.ts'
 import type { LiveConfig, Settings } from '../broker/index.ts'
 import { Admin, isRejection } from '../client/index.ts'
@@ -170,11 +172,7 @@ const restore: Command = {
       'Configuration file of the new broker, which must be stopped and have no store yet.'
     ),
     value('g', 'group', 'group to restore (default: dLegerGroup of the configuration file)'),
-    value(
-      't',
-      'time',
-      'point in time to restore to: ms since 1970, or yyyy-MM-dd#HH:mm:ss:SSS (default: the last backup)'
-    ),
+    value('t', 'time', `point in time to restore to: ${TIME_FORMATS} (default: the last backup)`),
     flag(
       'i',
       'ifNeeded',
@@ -203,9 +201,7 @@ const restore: Command = {
     const time = args.get('t')
     const untilMs = time === null ? null : parseTime(time)
     if (time !== null && untilMs === null)
-      throw new CommandError(
-        `"${time}" is not a valid time: use ms since 1970, or yyyy-MM-dd#HH:mm:ss:SSS`
-      )
+      throw new CommandError(`"${time}" is not a valid time: use ${TIME_FORMATS}`)
     const skipReason = args.has('i') ? await reasonToSkip(context, settings) : null
     if (skipReason !== null) {
       context.write(`Nothing was restored: ${skipReason}.\n`)
@@ -315,9 +311,9 @@ async function mustNotRun(
 
 function planText({ manifest, timeMs }: BackupPlan, group: string, untilMs: number | null): string {
   const { start, index } = manifest
-  const text = `${group} as of ${timeText(timeMs)}: entries ${start.index + 1} to ${index}\n`
+  const text = `${group} as of ${zonedTimeText(timeMs)}: entries ${start.index + 1} to ${index}\n`
   if (untilMs === null || untilMs === timeMs) return text
-  return `${text}Entries between this backup and the next one were deleted before they were copied: nothing closer to ${timeText(untilMs)} can be restored.\n`
+  return `${text}Entries between this backup and the next one were deleted before they were copied: nothing closer to ${zonedTimeText(untilMs)} can be restored.\n`
 }
 
 export const BACKUP_COMMANDS: readonly Command[] = [backup, restore]

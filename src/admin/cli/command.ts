@@ -257,19 +257,23 @@ export class CommandContext {
   }
 
   /**
-   * Returns a started producer, which the caller closes. `nameServers` defaults to those of
-   * `admin`.
+   * Returns a started producer, which the caller closes. `nameServers` and `credentials` default
+   * to those of `admin`.
    */
   async producer(
     group: string,
-    { trace = false, nameServers }: { trace?: boolean; nameServers?: string } = {}
+    {
+      trace = false,
+      nameServers,
+      credentials
+    }: { trace?: boolean; nameServers?: string; credentials?: ToolCredentials | null } = {}
   ): Promise<Producer> {
     const producer = new Producer({
       group,
       trace,
       nameServers: nameServers ?? [...this.nameServers],
       platform: this.platform,
-      ...this.#access.credentials
+      ...(credentials ?? this.#access.credentials)
     })
     try {
       await producer.start()

@@ -48,6 +48,25 @@ export async function currentCluster(io: CommandIo, named: string | null): Promi
   return clusters[name || selected] ?? null
 }
 
+/**
+ * Returns the account of the context that has one of these name servers, preferring the selected
+ * context; null if there is none.
+ */
+export async function accountFor(
+  io: CommandIo,
+  nameServers: string
+): Promise<ToolCredentials | null> {
+  const split = (list: string): string[] => list.split(/[;,]/).map(address => address.trim())
+  const addresses = split(nameServers).filter(address => address !== '')
+  const { selected, clusters } = await readContexts(io)
+  for (const cluster of [clusters[selected], ...Object.values(clusters)]) {
+    const { nameServers: own = '', accessKey, secretKey } = cluster ?? {}
+    if (accessKey === undefined || secretKey === undefined) continue
+    if (split(own).some(address => addresses.includes(address))) return { accessKey, secretKey }
+  }
+  return null
+}
+
 export const context: Command = {
   name: 'context',
   description: 'List named clusters, select one for the next commands, or create one with -n',

@@ -1,8 +1,9 @@
 import { type BrokerData, ClientError, isRejection, type RaftStatus } from '../../client/index.ts'
 import { pause, reasonOf } from '../../platform/index.ts'
-import { ResponseCode } from '../../protocol/index.ts'
+import { isSlave, ResponseCode } from '../../protocol/index.ts'
 import { type Command, type CommandContext, value } from '../cli/command.ts'
 import { memberState, NoStatusError, statusOfGroup } from './raftCommands.ts'
+import { siteStatus } from './siteCommands.ts'
 
 /** Disk usage in percent. RocketMQ deletes old messages at 85 and rejects sends at 90. */
 const DISK_WARNING = 85
@@ -83,7 +84,9 @@ async function queryNameServers(context: CommandContext, findings: Finding[]): P
   if (listings.size === 0 && unknown !== null) throw unknown
   if (listings.size === 0) {
     const reasons = findings.splice(0).map(({ text }) => text.replace('the name server ', ''))
-    findings.push({ level: 2, text: `no name server is reachable: ${reasons.join('; ')}` })
+    const isReset = reasons.every(reason => /ECONNRESET|closed by the peer/.test(reason))
+    const hint = isReset ? ': does it require TLS?' : ''
+    findings.push({ level: 2, text: `no name server is reachable: ${reasons.join('; ')}${hint}` })
   }
   return listings
 }
@@ -110,8 +113,15 @@ async function checkGroup(
   const findings = await checkBrokers(context, [...group.addresses.values(), ...reached])
   if (leaderId === '') {
     const reason = leaderless === '' ? '' : `: ${leaderless}`
+    const slave = members.find(
+      member => isSlave(member) && (member.connected || member.id === selfId)
+    )
+    const failover =
+      slave === undefined
+        ? ''
+        : `. If the voters' site is lost, fail over: mqadmin siteTakeOver -b ${slave.brokerAddr}`
     // The reason names the members that are missing.
-    return [...findings, { level: 2, text: `${brokerName} has no leader${reason}` }]
+    return [...findings, { level: 2, text: `${brokerName} has no leader${reason}${failover}` }]
   }
   if (trouble !== '') findings.push({ level: 1, text: `${brokerName}: ${selfId} ${trouble}` })
   for (const member of members) {
@@ -119,7 +129,7 @@ async function checkGroup(
     if (state !== 'up') findings.push({ level: 1, text: `${brokerName}: ${member.id} is ${state}` })
   }
   findings.push(...(await findLeader(context, status, brokerName, listings)))
-  findings.push(...findNonMembers(group, status))
+  findings.push(...(await findNonMembers(context, group, status)))
   if (findings.length > 0) return findings
   const text = `${brokerName} is led by ${leaderId}, ${members.length} of ${members.length} members are up`
   return [{ level: 0, text }]
@@ -145,12 +155,21 @@ async function findLeader(
 }
 
 /** Finds brokers that register under the group's name without being members. */
-function findNonMembers({ brokerName, addresses }: BrokerData, status: RaftStatus): Finding[] {
+async function findNonMembers(
+  context: CommandContext,
+  { brokerName, addresses }: BrokerData,
+  status: RaftStatus
+): Promise<Finding[]> {
   if (status.copiedMaster !== undefined) return []
   const own = new Set(status.members.map(({ brokerAddr }) => brokerAddr))
   const others = [...new Set(addresses.values())].filter(address => !own.has(address))
-  const text = `${others.join(', ')} registers as ${brokerName} too, but has another store: give it another brokerName, or make it a member`
-  return others.length === 0 ? [] : [{ level: 2, text }]
+  if (others.length === 0) return []
+  const site = await siteStatus(context, status.leaderAddr).catch(() => null)
+  const remedy =
+    site !== null && site.forks.length > 0
+      ? `is not a member since the failover to ${status.leaderId}. Keep its brokerName: it rejoins when it reaches this site. Then fail back: mqadmin siteLeadBack`
+      : 'has another store: give it another brokerName, or make it a member'
+  return [{ level: 2, text: `${others.join(', ')} registers as ${brokerName} too, but ${remedy}` }]
 }
 
 /** Evaluates a group in which no broker reports a Raft status. */

@@ -23,7 +23,7 @@ import {
   UsageError,
   value
 } from '../cli/command.ts'
-import { timeText } from '../text/format.ts'
+import { zonedTimeText } from '../text/format.ts'
 
 /** A command times out after this long without progress, ms. */
 const TIMEOUT_MS = 60_000
@@ -60,7 +60,13 @@ export const siteTakeOver: Command = {
   oneOf: ['b', 'c'],
   run: context =>
     inEachGroup(context, async target => {
-      const status = await context.admin.brokers.raftStatus(target.address)
+      const status = await withRetries(context, async () => {
+        const { brokers } = context.admin
+        const status = await brokers.raftStatus(target.address)
+        // A slave names a dead leader until its election timeout has passed.
+        if (status.leaderId !== '') await brokers.raftStatus(status.leaderAddr)
+        return status
+      })
       if (status.leaderId === '') await force(context, target, status)
       else await moveTo(context, target)
     })
@@ -85,8 +91,13 @@ async function inEachGroup(
   const runAt = async (find: () => Promise<string>): Promise<void> => {
     const { address, site, group, selfId } = await withRetries(context, async () => {
       const address = await find()
-      const site = await siteStatus(context, address)
-      return { ...(await admin.brokers.raftStatus(address)), address, site }
+      try {
+        const site = await siteStatus(context, address)
+        return { ...(await admin.brokers.raftStatus(address)), address, site }
+      } catch (error) {
+        // `find` has proven the account. A member with an empty store has no users yet.
+        throw args.has('b') ? error : new Error(`${address}: ${reasonOf(error)}`, { cause: error })
+      }
     })
     // The first site may have grown beyond this broker's dLegerPeers.
     const ids = (members: readonly Member[]): string[] => {
@@ -140,12 +151,17 @@ function addressIn({ admin }: CommandContext, group: BrokerData, id: string): Pr
     const { members } = await admin.brokers.raftStatus(address)
     return members.findLast(member => member.id === id && member.brokerAddr !== '')!.brokerAddr
   })
-  return Promise.any(queries).catch(() => {
+  return Promise.any(queries).catch(({ errors }: AggregateError) => {
+    const isDenied = (error: unknown): boolean => isRejection(error, ResponseCode.NO_PERMISSION)
+    if (errors.length > 0 && errors.every(isDenied)) throw errors[0]
     throw new CommandError(`no responding broker knows a member ${id}: start it, see raftStatus`)
   })
 }
 
-async function siteStatus({ admin }: CommandContext, address: string): Promise<SiteStatusBody> {
+export async function siteStatus(
+  { admin }: CommandContext,
+  address: string
+): Promise<SiteStatusBody> {
   return SiteStatusBody.decode((await admin.ask(address, RaftRequestCode.SITE_STATUS)).body)
 }
 
@@ -156,7 +172,7 @@ async function force(context: CommandContext, target: Target, status: RaftStatus
   const { selfId } = status
   await assertOtherSiteIsDown(context, status)
   const newest =
-    site.newestMs === 0 ? '' : ` Its newest message is from ${timeText(site.newestMs)}.`
+    site.newestMs === 0 ? '' : ` Its newest message is from ${zonedTimeText(site.newestMs)}.`
   report(
     `${selfId} has no leader.${newest} Later ones will be missing, until the other site recovers and quarantines them.`
   )
@@ -311,7 +327,7 @@ async function reportQuarantined(
       const when =
         firstMs === 0
           ? ''
-          : `, stored from ${timeText(firstMs)} (${firstMs}) to ${timeText(lastMs)}`
+          : `, stored from ${zonedTimeText(firstMs)} (${firstMs}) to ${zonedTimeText(lastMs)}`
       report(
         `${id} has quarantined ${quarantinedText(quarantined)} that the group lacks${when}: ${directory}`
       )

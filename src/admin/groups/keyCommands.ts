@@ -8,7 +8,7 @@ import {
 } from '../../client/index.ts'
 import { isGroupTopic, ResponseCode } from '../../protocol/index.ts'
 import { type Command, type CommandContext, CommandError, required } from '../cli/command.ts'
-import { parseTime, printable, timeText } from '../text/format.ts'
+import { parseTime, printable, TIME_FORMATS, timeText } from '../text/format.ts'
 
 /** Maximum number of keys listed: stuck keys first, then the oldest. */
 const KEYS_LISTED = 100
@@ -142,17 +142,11 @@ export const retryKey: Command = {
 export const rewindKey: Command = {
   name: 'rewindKey',
   description: 'Redeliver the messages of a key, starting at a timestamp',
-  options: [
-    ...KEY_OPTIONS,
-    required('s', 'timestamp', 'ms since 1970, or yyyy-MM-dd#HH:mm:ss:SSS')
-  ],
+  options: [...KEY_OPTIONS, required('s', 'timestamp', TIME_FORMATS)],
   async run(context) {
     const text = context.args.required('s')
     const timestamp = parseTime(text)
-    if (timestamp === null)
-      throw new CommandError(
-        `"${text}" is not a time: use ms since 1970, or yyyy-MM-dd#HH:mm:ss:SSS`
-      )
+    if (timestamp === null) throw new CommandError(`"${text}" is not a time: use ${TIME_FORMATS}`)
     const done = `its messages since ${timeText(timestamp)} are delivered again`
     await changeKey(context, 'REWIND', done, { timestamp })
   }

@@ -10,7 +10,7 @@ import {
   UsageError,
   value
 } from '../cli/command.ts'
-import { parseTime } from '../text/format.ts'
+import { parseTime, TIME_FORMATS } from '../text/format.ts'
 import { javaQueueOrder } from '../text/javaOrder.ts'
 import { groupBrokers } from './groupCommands.ts'
 
@@ -34,7 +34,7 @@ export const resetOffsetByTime: Command = {
   options: [
     group,
     topic,
-    required('s', 'timestamp', 'now, ms since 1970, or yyyy-MM-dd#HH:mm:ss:SSS'),
+    required('s', 'timestamp', `now, ${TIME_FORMATS}`),
     force,
     value('b', 'broker', 'only the queues of this broker, host:port'),
     value('q', 'queue', 'with -b: only this queue'),
@@ -48,9 +48,7 @@ export const resetOffsetByTime: Command = {
     const text = args.required('s')
     const timestamp = text === 'now' ? NOW : parseTime(text)
     if (timestamp === null) {
-      throw new CommandError(
-        `"${text}" is not a time: use now, ms since 1970, or yyyy-MM-dd#HH:mm:ss:SSS`
-      )
+      throw new CommandError(`"${text}" is not a time: use now, ${TIME_FORMATS}`)
     }
     const reset = resetOf(context, timestamp)
     if (args.has('o') && !args.has('q')) throw new UsageError('-o needs -q')

@@ -13,7 +13,7 @@ import {
   required,
   value
 } from '../cli/command.ts'
-import { timeWithMillis } from '../text/format.ts'
+import { TIME_FORMATS, timeWithMillis } from '../text/format.ts'
 import { messageValue } from '../text/messageText.ts'
 import { offsetRange, printMessage, STATUS_NAME, timeOption } from './printCommands.ts'
 
@@ -32,7 +32,7 @@ export const consumeMessage: Command = {
     value('i', 'queueId', 'only from this queue, needs -b'),
     value('o', 'offset', 'from this offset on, needs -i'),
     value('g', 'consumerGroup', 'ignored: offsets are neither read nor stored'),
-    value('s', 'beginTimestamp', 'from this time: ms since 1970, or yyyy-MM-dd#HH:mm:ss:SSS'),
+    value('s', 'beginTimestamp', `from this time: ${TIME_FORMATS}`),
     value('e', 'endTimestamp', 'up to this time, likewise'),
     value('c', 'MessageNumber', 'messages of each queue (default 128)'),
     flag('', 'follow', 'wait for new messages until Ctrl-C, from now on or from -s or -o')

@@ -1,5 +1,6 @@
 import { type MessageQueue, type ReceivedMessage, subscribeQueues } from '../../client/index.ts'
 import { type Command, type CommandContext, required } from '../cli/command.ts'
+import { accountFor } from '../cli/contexts.ts'
 import { BEGIN, END, offsetRange, pullsOf, TAGS } from './printCommands.ts'
 import { sendEach } from './sendCommand.ts'
 import { sendCopy } from './sendCopy.ts'
@@ -10,7 +11,11 @@ export const copyMessages: Command = {
     'Send the messages of a topic to another cluster, such as those of a restored backup: body, keys, tag and properties',
   options: [
     required('t', 'topic', 'name of the topic, which both clusters have'),
-    required('d', 'destination', 'name servers of the other cluster'),
+    required(
+      'd',
+      'destination',
+      'name servers of the other cluster; the context that has them provides the account'
+    ),
     TAGS,
     BEGIN,
     END
@@ -18,7 +23,9 @@ export const copyMessages: Command = {
   async run(context) {
     const { args, admin } = context
     const queues = subscribeQueues(await admin.route(args.required('t')))
-    const producer = await context.producer('PID_COPYMESSAGES', { nameServers: args.required('d') })
+    const nameServers = args.required('d')
+    const credentials = await accountFor(context.io, nameServers)
+    const producer = await context.producer('PID_COPYMESSAGES', { nameServers, credentials })
     // Messages of one queue stay together, in their order.
     const send = (message: ReceivedMessage): Promise<unknown> =>
       sendCopy(producer, message, { selectQueue: all => all[message.queue.queueId % all.length]! })

@@ -8,7 +8,7 @@ import {
   subscribeQueues
 } from '../../client/index.ts'
 import { type Command, type CommandContext, CommandError, required, value } from '../cli/command.ts'
-import { parseTime } from '../text/format.ts'
+import { parseTime, TIME_FORMATS } from '../text/format.ts'
 import { javaQueueOrder } from '../text/javaOrder.ts'
 import { messageText, messageValue, type QueueBounds } from '../text/messageText.ts'
 
@@ -28,11 +28,7 @@ export const TAGS = value(
   'subExpression',
   'only messages with these tags, e.g. "TagA || TagB"'
 )
-export const BEGIN = value(
-  'b',
-  'beginTimestamp',
-  'from this time: ms since 1970, or yyyy-MM-dd#HH:mm:ss:SSS'
-)
+export const BEGIN = value('b', 'beginTimestamp', `from this time: ${TIME_FORMATS}`)
 export const END = value('e', 'endTimestamp', 'up to this time, likewise')
 
 /** Parses an option's time. Throws UsageError if it is invalid. */
@@ -41,7 +37,7 @@ export function timeOption(context: CommandContext, short: string): number | nul
   if (text === null) return null
   const wallMs = parseTime(text)
   if (wallMs === null) {
-    throw new CommandError(`"${text}" is not a time: use ms since 1970, or yyyy-MM-dd#HH:mm:ss:SSS`)
+    throw new CommandError(`"${text}" is not a time: use ${TIME_FORMATS}`)
   }
   return wallMs
 }

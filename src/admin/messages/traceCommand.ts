@@ -1,7 +1,7 @@
 import type { MessageTrace } from '../../client/index.ts'
 import { SystemTopic } from '../../protocol/index.ts'
 import { type Command, CommandError, required, value } from '../cli/command.ts'
-import { timeText } from '../text/format.ts'
+import { TIME_FORMATS, timeText } from '../text/format.ts'
 import { timeOption } from './printCommands.ts'
 
 const MESSAGES_MAX = 64
@@ -12,11 +12,7 @@ export const queryMsgTraceById: Command = {
   options: [
     required('i', 'msgId', 'id that the producer assigned to the message'),
     value('t', 'traceTopic', 'topic of the traces (default RMQ_SYS_TRACE_TOPIC)'),
-    value(
-      'b',
-      'beginTimestamp',
-      'traces from this time: ms since 1970, or yyyy-MM-dd#HH:mm:ss:SSS'
-    ),
+    value('b', 'beginTimestamp', `traces from this time: ${TIME_FORMATS}`),
     value('e', 'endTimestamp', 'up to this time, likewise'),
     value('c', 'maxNum', 'maximum number of trace messages (default 64)')
   ],

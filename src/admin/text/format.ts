@@ -41,16 +41,28 @@ export function timeText(wallMs: number): string {
   return `${day} ${pad(at.getHours(), 2)}:${pad(at.getMinutes(), 2)}:${pad(at.getSeconds(), 2)}`
 }
 
-/**
- * Parses milliseconds since 1970, or `yyyy-MM-dd#HH:mm:ss:SSS` in local time. Returns null for
- * anything else.
- */
+/** Formats a time as `yyyy-MM-dd HH:mm:ss UTC+08:00` in local time. */
+export function zonedTimeText(wallMs: number): string {
+  const minutes = -new Date(wallMs).getTimezoneOffset()
+  const offset = `${pad(Math.floor(Math.abs(minutes) / 60), 2)}:${pad(Math.abs(minutes) % 60, 2)}`
+  return `${timeText(wallMs)} UTC${minutes < 0 ? '-' : '+'}${offset}`
+}
+
+/** The formats of `parseTime`, for help and error texts. */
+export const TIME_FORMATS =
+  'ms since 1970, yyyy-MM-dd#HH:mm:ss:SSS in local time, or ISO 8601 such as 2026-12-24T18:30:00Z'
+
+/** Parses one of `TIME_FORMATS`. Returns null for anything else, such as February 30. */
 export function parseTime(text: string): number | null {
   if (/^-?\d+$/.test(text)) return Number(text)
-  const parts = /^(\d{4})-(\d{2})-(\d{2})#(\d{2}):(\d{2}):(\d{2}):(\d{3})$/.exec(text)
-  if (parts === null) return null
-  const [year, month, day, hour, minute, second, millis] = parts.slice(1).map(Number)
-  return new Date(year!, month! - 1, day!, hour!, minute!, second!, millis!).getTime()
+  const [, day, time, zone] =
+    /^(\d{4}-\d\d-\d\d)#(\d\d:\d\d:\d\d:\d{3})$/.exec(text) ??
+    /^(\d{4}-\d\d-\d\d)T(\d\d:\d\d(?::\d\d(?:\.\d+)?)?)(Z|[+-]\d\d:\d\d)$/.exec(text) ??
+    []
+  // Date turns February 30 into a day of March.
+  if (time === undefined || new Date(day!).getUTCDate() !== Number(day!.slice(-2))) return null
+  const wallMs = Date.parse(`${day}T${time.replace(/:(\d{3})$/, '.$1')}${zone ?? ''}`)
+  return Number.isNaN(wallMs) ? null : wallMs
 }
 
 /** Formats a permission, such as `RW-`; X means "inherit". */

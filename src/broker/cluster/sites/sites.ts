@@ -231,8 +231,8 @@ export class Sites {
     const quarantinedStore = { ...(await this.#countedWhenQuiet(fork)), directory }
     const quarantined = [...this.#file.content.setAside, quarantinedStore].slice(-REMEMBERED_MAX)
     logger.warn(`LMQ3022: ${reason}. Quarantining this store and copying that site`, {
-      heir: newPrimary,
-      onlyHere: quarantinedText(quarantinedStore),
+      newPrimary,
+      unreplicated: quarantinedText(quarantinedStore),
       oldStore: directory
     })
     await this.#file.change({ step: 'setAside', setAside: quarantined, restoredIndex: 0 })
