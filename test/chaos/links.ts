@@ -16,17 +16,23 @@ export class Links {
   readonly #addresses = new Map<string, string>()
   readonly #cuts = new Set<string>()
   readonly #slow = new Set<string>()
+  readonly #prefix: string
+
+  /** The harness has the address `prefix`.1, and the nodes have .11, .12 and so on. */
+  constructor(prefix = PREFIX) {
+    this.#prefix = prefix
+  }
 
   async open(): Promise<void> {
     await exec('mount', ['-t', 'tmpfs', 'tmpfs', '/run'])
     await ip('link', 'add', 'hub', 'type', 'bridge')
-    await ip('addr', 'add', `${HARNESS_ADDRESS}/24`, 'dev', 'hub')
+    await ip('addr', 'add', `${this.address(HARNESS)}/24`, 'dev', 'hub')
     await ip('link', 'set', 'hub', 'up')
   }
 
   /** Makes the node's namespace and resolves to its address. */
   async addNode(name: string): Promise<string> {
-    const address = `${PREFIX}.${11 + this.#addresses.size}`
+    const address = `${this.#prefix}.${11 + this.#addresses.size}`
     this.#addresses.set(name, address)
     await ip('netns', 'add', name)
     await ip('link', 'add', `v-${name}`, 'type', 'veth', 'peer', 'name', 'eth0', 'netns', name)
@@ -38,7 +44,7 @@ export class Links {
   }
 
   address(name: string): string {
-    return this.#addresses.get(name) ?? HARNESS_ADDRESS
+    return this.#addresses.get(name) ?? `${this.#prefix}.1`
   }
 
   /** From now on, traffic from `from` to `to` is dropped; the reverse direction still works. */
