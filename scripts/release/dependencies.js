@@ -46,7 +46,9 @@ function notice(path) {
   if (!PERMISSIVE.test(license)) throw new Error(`${name} has an unreviewed licence: ${license}`)
   const texts = licenceTexts(path)
   if (texts.length === 0)
-    texts.push(`The package has no licence file. Its author is ${author?.name ?? author ?? name}.\n`)
+    texts.push(
+      `The package has no licence file. Its author is ${author?.name ?? author ?? name}.\n`
+    )
   return [`${'='.repeat(100)}\n${name} ${version} (${license})\n`, ...texts].join('\n')
 }
 

@@ -3,7 +3,15 @@
 // NODE_IMAGE and SYSTEM_IMAGE replace the base images of the Dockerfile.
 import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -120,7 +128,15 @@ function release(work) {
   if (sha256(archive) !== sha256(buildArchive(join(work, 'second'), commit)))
     throw new Error('two builds of the archive differ')
   cpSync(archive, join(dist, `ledgermq-${version}.tar.gz`))
-  run(source, 'npm', 'pack', '--ignore-scripts', '--loglevel=error', `--pack-destination=${dist}`, ...PACKAGES)
+  run(
+    source,
+    'npm',
+    'pack',
+    '--ignore-scripts',
+    '--loglevel=error',
+    `--pack-destination=${dist}`,
+    ...PACKAGES
+  )
   // Helm gives the chart the name of the server's npm package.
   run(source, 'helm', 'package', 'conf/kubernetes/ledgermq', `--destination=${work}`)
   cpSync(join(work, `ledgermq-${version}.tgz`), join(dist, `ledgermq-chart-${version}.tgz`))
