@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: ledgermq-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: ledgermq-0.2.0
 spec:
   maxUnavailable: 1
   selector:
@@ -32,8 +32,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: ledgermq-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: ledgermq-0.2.0
 spec:
   maxUnavailable: 1
   selector:
@@ -54,8 +54,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: ledgermq-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: ledgermq-0.2.0
 spec:
   maxUnavailable: 1
   selector:
@@ -75,8 +75,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: ledgermq-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: ledgermq-0.2.0
 ---
 # Source: ledgermq/templates/brokers.yaml
 apiVersion: v1
@@ -89,8 +89,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: ledgermq-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: ledgermq-0.2.0
 stringData:
   broker.conf: |
     brokerClusterName=DefaultCluster
@@ -260,8 +260,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: ledgermq-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: ledgermq-0.2.0
 stringData:
   rmq-proxy.json: '{"proxyMode":"cluster","remotingAccessAddr":"ledgermq-proxy.default.svc"}'
   start.sh: |
@@ -414,8 +414,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: ledgermq-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: ledgermq-0.2.0
 stringData:
   namesrv.conf: ""
   start.sh: |
@@ -567,8 +567,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: ledgermq-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: ledgermq-0.2.0
 rules:
   - apiGroups: [apps]
     resources: [statefulsets]
@@ -592,8 +592,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: ledgermq-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: ledgermq-0.2.0
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: ledgermq }
 subjects:
   - { kind: ServiceAccount, name: ledgermq, namespace: "default" }
@@ -610,8 +610,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: ledgermq-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: ledgermq-0.2.0
 spec:
   type: ClusterIP
   publishNotReadyAddresses: true
@@ -634,8 +634,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: ledgermq-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: ledgermq-0.2.0
     ledgermq/metrics: "true"
 spec:
   type: ClusterIP
@@ -661,8 +661,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: ledgermq-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: ledgermq-0.2.0
 spec:
   type: ClusterIP
   selector:
@@ -684,8 +684,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: ledgermq-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: ledgermq-0.2.0
 spec:
   type: ClusterIP
   selector:
@@ -706,8 +706,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: ledgermq-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: ledgermq-0.2.0
 spec:
   type: ClusterIP
   clusterIP: None
@@ -729,8 +729,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: ledgermq-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: ledgermq-0.2.0
 spec:
   replicas: 2
   selector:
@@ -780,7 +780,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       containers:
         - name: proxy
-          image: "ledgermq:0.1.0"
+          image: "ledgermq:0.2.0"
           imagePullPolicy: IfNotPresent
           command:
           - sh
@@ -841,8 +841,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: ledgermq-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: ledgermq-0.2.0
 spec:
   replicas: 3
   serviceName: ledgermq-members
@@ -904,7 +904,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       containers:
         - name: broker
-          image: "ledgermq:0.1.0"
+          image: "ledgermq:0.2.0"
           imagePullPolicy: IfNotPresent
           command:
           - sh
@@ -979,8 +979,8 @@ metadata:
     app.kubernetes.io/instance: ledgermq
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ledgermq
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: ledgermq-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: ledgermq-0.2.0
 spec:
   replicas: 2
   serviceName: ledgermq-namesrv-pods
@@ -1036,7 +1036,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       containers:
         - name: namesrv
-          image: "ledgermq:0.1.0"
+          image: "ledgermq:0.2.0"
           imagePullPolicy: IfNotPresent
           command:
           - sh
