@@ -15,7 +15,7 @@ const WITHOUT_COLUMN = {
   'acts on a pending retry or job, and is tested with it':
     'retryMessage skipMessage removeRepeatingJob',
   'changes a setting, and neither messages nor the position of a running group':
-    'updateTopicPerm updateOrderConf updateAclConfig setConsumeMode cloneGroupOffset'
+    'updateTopicPerm updateOrderConf updateAclConfig updateQuota setConsumeMode cloneGroupOffset'
 }
 
 t.test('each kind of topic has a row for our client and for gRPC, with all its cells', async t => {
