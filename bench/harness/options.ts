@@ -48,7 +48,8 @@ const FURTHER_ROWS = [
   'queues',
   'clients',
   'backlog',
-  'start'
+  'start',
+  'kinds'
 ] as const
 export const ROWS = [...USUAL_ROWS, ...FURTHER_ROWS] as const
 export type RowName = (typeof ROWS)[number]
@@ -123,6 +124,8 @@ export interface Sizes {
   queues: number
   clients: number
   groups: number
+  /** `kinds`: messages of one measurement. */
+  messages: number
 }
 
 export interface Options {
@@ -158,7 +161,8 @@ const FULL_SIZES: Sizes = {
   backlog: 1_000_000,
   queues: 10_000,
   clients: 2_000,
-  groups: 16
+  groups: 16,
+  messages: 50_000
 }
 const QUICK_SIZES: Sizes = {
   readMib: 256,
@@ -166,7 +170,8 @@ const QUICK_SIZES: Sizes = {
   backlog: 200_000,
   queues: 2_000,
   clients: 500,
-  groups: 16
+  groups: 16,
+  messages: 20_000
 }
 const SECONDS_MAX = 3600
 const ROUNDS_MAX = 100
@@ -200,6 +205,7 @@ export function parseOptions(argv: readonly string[]): Options {
       queues: { type: 'string' },
       clients: { type: 'string' },
       groups: { type: 'string' },
+      messages: { type: 'string' },
       json: { type: 'string' }
     }
   })
@@ -240,7 +246,8 @@ export function parseOptions(argv: readonly string[]): Options {
       backlog: whole('backlog', values.backlog, sizes.backlog, BACKLOG_MAX),
       queues: whole('queues', values.queues, sizes.queues, QUEUES_MAX),
       clients: whole('clients', values.clients, sizes.clients, CLIENTS_MAX),
-      groups: whole('groups', values.groups, sizes.groups, GROUPS_MAX)
+      groups: whole('groups', values.groups, sizes.groups, GROUPS_MAX),
+      messages: whole('messages', values.messages, sizes.messages, BACKLOG_MAX)
     },
     jsonFile: values.json ?? null
   }

@@ -5,6 +5,7 @@ import type { Report } from '../loads/window.ts'
 import type { Start } from '../rows/start.ts'
 import type { Case } from './cases.ts'
 import { medianOf, type Series } from './figures.ts'
+import type { KindSeries } from './kindFigures.ts'
 
 /** All systems under one load. */
 export interface Row {
@@ -21,6 +22,7 @@ export interface Result {
   rows: Row[]
   cases: Case[]
   starts: Start[]
+  kinds?: KindSeries[]
   warmUps: (WarmUp & { load: string; system: string })[]
 }
 

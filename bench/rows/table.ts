@@ -25,6 +25,7 @@ import {
 import { type Result, type Row, save } from '../report/results.ts'
 import { fillBacklog, readBacklog, readDuring, sendToGroups } from './consume.ts'
 import { longBacklog, manyClients, manyQueues } from './flat.ts'
+import { ledgerMqSide, measureKinds, printKinds, rocketMqSide } from './kinds.ts'
 import { openLoop } from './openLoop.ts'
 import { STARTS_HEAD, startLine, startTimes } from './start.ts'
 
@@ -45,7 +46,7 @@ const PEERS: Readonly<Record<PeerName, (options: Options) => System[]>> = {
 
 /** Rows that have clusters of their own. */
 const FLAT_ROWS = ['queues', 'clients', 'backlog'] as const
-const OWN_ROWS: readonly RowName[] = [...FLAT_ROWS, 'start']
+const OWN_ROWS: readonly RowName[] = [...FLAT_ROWS, 'start', 'kinds']
 
 export function machine(): string {
   const cpus = os.cpus()
@@ -82,6 +83,7 @@ export async function table(options: Options): Promise<void> {
   else if (options.rows.some(row => !OWN_ROWS.includes(row))) await besidePeers(options, result)
   if (FLAT_ROWS.some(row => options.rows.includes(row))) await flatness(options, result)
   if (options.rows.includes('start')) await starting(options, result)
+  if (options.rows.includes('kinds')) await everyKind(options, result)
   printPairs(result.rows)
   printMemory(result)
   printWarmUps(result)
@@ -240,6 +242,23 @@ async function starting(options: Options, result: Result): Promise<void> {
   console.log('')
   for (const line of STARTS_HEAD) console.log(line)
   for (const each of result.starts) console.log(startLine(each))
+}
+
+async function everyKind(options: Options, result: Result): Promise<void> {
+  const { spaces, settings, against, peers, sizes, rounds } = options
+  const [space = 'fresh'] = spaces
+  const sides = [await ledgerMqSide(new LedgerMq(space, space, settings))]
+  for (const [i, checkout] of against.entries()) {
+    const other = new LedgerMq(space, POSITIONS.others + i, settings, { checkout })
+    sides.push(await ledgerMqSide(other, checkout))
+  }
+  for (const { system } of sides) await start(system)
+  if (peers.includes('rocketmq5'))
+    sides.push(...(await startPeers(PEERS.rocketmq5(options))).map(rocketMqSide))
+  result.kinds = await measureKinds(sides, sizes.messages, rounds)
+  await stop(sides.map(({ system }) => system))
+  await save(result)
+  printKinds(result.kinds)
 }
 
 /** Each system is compared with the floor and with ours in the same space. */
