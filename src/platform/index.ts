@@ -16,6 +16,7 @@ export {
 export { checkTls } from './encryption.ts'
 export { endProcess } from './endProcess.ts'
 export { environment, setEnvironmentDefault } from './environment.ts'
+export { extended } from './extended.ts'
 export { fetchJson } from './fetchJson.ts'
 export { chownAdvice, keepingOwner } from './fileOwner.ts'
 export { fileProblem } from './fileProblem.ts'

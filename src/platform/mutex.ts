@@ -26,34 +26,36 @@ export class Mutex {
 
 /** A `Mutex` for each key. A key without tasks takes no memory. */
 export class KeyedMutex<Key = string> {
-  readonly #mutexes = new Map<Key, Mutex>()
+  /** For each key with a running task, what starts the tasks that wait. */
+  readonly #waiting = new Map<Key, (() => void)[]>()
 
   /** Number of keys that have tasks. */
   get size(): number {
-    return this.#mutexes.size
+    return this.#waiting.size
   }
 
   /** Returns the number of a key's tasks that run or wait. */
   pending(key: Key): number {
-    return this.#mutexes.get(key)?.pending ?? 0
+    return (this.#waiting.get(key)?.length ?? -1) + 1
   }
 
   /** As `Mutex.run`, among the tasks of `key`. */
-  run<T>(key: Key, task: () => T | Promise<T>): Promise<T> {
-    const mutex = this.#mutexes.get(key) ?? new Mutex()
-    this.#mutexes.set(key, mutex)
-    return mutex.run(async () => {
-      try {
-        return await task()
-      } finally {
-        if (mutex.pending === 1) this.#mutexes.delete(key)
-      }
-    })
+  async run<T>(key: Key, task: () => T | Promise<T>): Promise<T> {
+    const known = this.#waiting.get(key)
+    const waiting = known ?? []
+    if (known === undefined) this.#waiting.set(key, waiting)
+    await (known && new Promise<void>(resolve => known.push(resolve)))
+    try {
+      return await task()
+    } finally {
+      if (waiting.length === 0) this.#waiting.delete(key)
+      else waiting.shift()!()
+    }
   }
 
   /** Resolves when all tasks have ended that run or wait now. */
   async settled(): Promise<void> {
-    await Promise.all(Array.from(this.#mutexes.values(), mutex => mutex.settled()))
+    await Promise.all([...this.#waiting.keys()].map(key => this.run(key, ignore)))
   }
 }
 

@@ -1,6 +1,8 @@
+import { ByteBlocks, UTF8_BYTES_PER_UNIT } from './byteBlocks.ts'
 import { getInt16, getInt32, putInt16, putInt32 } from './bytes.ts'
 import type { RemotingCommand } from './command.ts'
 import { ProtocolError } from './errors.ts'
+import { names } from './hot/names.ts'
 
 /**
  * The ROCKETMQ binary header(`RocketMQSerializable`), big-endian:
@@ -48,39 +50,49 @@ function readEntries(header: Buffer, from: number, end: number): Record<string, 
     const valueAt = valueLengthAt + 4
     if (valueBytes < 0 || valueAt + valueBytes > end)
       throw bad('a value of extFields runs past its end')
-    const key = header.toString('utf8', at + 2, valueLengthAt)
+    const key = names.text(header, at + 2, valueLengthAt - at - 2)
     // A later entry wins, and an empty one removes an earlier one, as in RocketMQ.
-    if (valueBytes > 0) fields[key] = header.toString('utf8', valueAt, valueAt + valueBytes)
+    if (valueBytes > 0) fields[key] = textAt(header, valueAt, valueBytes)
     else delete fields[key]
     at = valueAt + valueBytes
   }
   return fields
 }
 
-const SHORT_CHARACTERS_MAX = 24
+/** Most fields have a few ASCII characters, for which a loop costs less than a native call. */
+const SHORT_READ_BYTES_MAX = 8
+const SHORT_WRITE_CHARACTERS_MAX = 24
+
+function textAt(bytes: Buffer, at: number, length: number): string {
+  if (length > SHORT_READ_BYTES_MAX) return bytes.toString(undefined, at, at + length)
+  let text = ''
+  for (let i = at; i < at + length; i++) {
+    if (bytes[i]! > 0x7f) return bytes.toString(undefined, at, at + length)
+    text += String.fromCharCode(bytes[i]!)
+  }
+  return text
+}
+
+const blocks = new ByteBlocks()
 
 /** Writes the header, leaving `prefixBytes` free in front of it for the frame's prefix. */
 export function writeBinaryHeader(command: RemotingCommand, prefixBytes: number): Buffer {
-  const fields = command.extFields ?? {}
-  const keys = Object.keys(fields)
-  const remarkBytes = command.remark === null ? 0 : Buffer.byteLength(command.remark)
-  let mapBytes = 0
-  for (const key of keys) mapBytes += 6 + bytesOf(key) + bytesOf(fields[key]!)
-  const target = Buffer.allocUnsafe(
-    prefixBytes + BINARY_HEADER_FIXED_BYTES + remarkBytes + mapBytes
-  )
-  let at = prefixBytes
+  const { extFields: fields, remark } = command
+  let units = remark?.length ?? 0
+  for (const key in fields) units += 2 + key.length + fields[key]!.length
+  blocks.reserve(prefixBytes + BINARY_HEADER_FIXED_BYTES + units * UTF8_BYTES_PER_UNIT)
+  const target = blocks.bytes
+  let at = blocks.at + prefixBytes
   putInt16(target, at, command.code)
   target[at + 2] = command.language
   putInt16(target, at + 3, command.version)
   putInt32(target, at + 5, command.opaque)
   putInt32(target, at + 9, command.flag)
+  const remarkBytes = remark === null ? 0 : putText(target, at + 17, remark)
   putInt32(target, at + 13, remarkBytes)
-  at += 17
-  if (command.remark !== null) at += target.write(command.remark, at)
-  putInt32(target, at, mapBytes)
-  at += 4
-  for (const key of keys) {
+  at += BINARY_HEADER_FIXED_BYTES + remarkBytes
+  const mapAt = at
+  for (const key in fields) {
     const keyBytes = putText(target, at + 2, key)
     if (keyBytes > 32_767) throw new RangeError(`header key of ${keyBytes} bytes, limit 32767`)
     putInt16(target, at, keyBytes)
@@ -89,25 +101,20 @@ export function writeBinaryHeader(command: RemotingCommand, prefixBytes: number)
     putInt32(target, at, valueBytes)
     at += 4 + valueBytes
   }
-  return target
-}
-
-/** Most fields have a few ASCII characters, for which a loop costs less than a native call. */
-function isShortAscii(text: string): boolean {
-  if (text.length > SHORT_CHARACTERS_MAX) return false
-  for (let i = 0; i < text.length; i++) if (text.charCodeAt(i) > 0x7f) return false
-  return true
-}
-
-function bytesOf(text: string): number {
-  return isShortAscii(text) ? text.length : Buffer.byteLength(text)
+  putInt32(target, mapAt - 4, at - mapAt)
+  return blocks.take(at)
 }
 
 /** Returns the number of bytes written. */
 function putText(target: Buffer, at: number, text: string): number {
-  if (!isShortAscii(text)) return target.write(text, at)
-  for (let i = 0; i < text.length; i++) target[at + i] = text.charCodeAt(i)
-  return text.length
+  const { length } = text
+  if (length > SHORT_WRITE_CHARACTERS_MAX) return target.write(text, at)
+  for (let i = 0; i < length; i++) {
+    const unit = text.charCodeAt(i)
+    if (unit > 0x7f) return target.write(text, at)
+    target[at + i] = unit
+  }
+  return length
 }
 
 function bad(what: string): ProtocolError {

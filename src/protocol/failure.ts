@@ -63,6 +63,7 @@ export function setFailure(
 }
 
 function truncate(text: string, charactersMax: number): string {
+  if (text === '') return text
   // biome-ignore lint/suspicious/noControlCharactersInRegex: these two are what must not occur
   const start = text.slice(0, charactersMax).replace(/[\u0001\u0002]/g, ' ')
   // The copy repairs a split surrogate pair, and lets the long text be garbage-collected.

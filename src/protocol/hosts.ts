@@ -95,9 +95,21 @@ function groups(text: string): number[] | null {
   return values
 }
 
+/** The last addresses, by their last bits. Most messages come from a few hosts. */
+const lastV4 = Array.from({ length: 16 }, () => ({ ip: 0, text: '0.0.0.0' }))
+
+function decodeV4(ip: number): string {
+  const last = lastV4[ip & 15]!
+  if (last.ip !== ip) {
+    last.ip = ip
+    last.text = [ip >>> 24, (ip >> 16) & 255, (ip >> 8) & 255, ip & 255].join('.')
+  }
+  return last.text
+}
+
 /** IPv6 as eight groups with the longest run of zeros shortened. */
 function decodeAddress(bytes: Uint8Array, at: number, length: number): string {
-  if (length === 4) return `${bytes[at]}.${bytes[at + 1]}.${bytes[at + 2]}.${bytes[at + 3]}`
+  if (length === 4) return decodeV4(getInt32(bytes, at))
   const parts: string[] = []
   for (let i = 0; i < 16; i += 2)
     parts.push(((bytes[at + i]! << 8) | bytes[at + i + 1]!).toString(16))

@@ -1,4 +1,5 @@
 export * from './bodies/index.ts'
+export { ByteBlocks, UTF8_BYTES_PER_UNIT } from './byteBlocks.ts'
 export {
   getInt32,
   getInt64,
@@ -182,8 +183,13 @@ export { nearestName } from './nearestName.ts'
 export { nettyKeys } from './nettyKeys.ts'
 export { withLongNames } from './optionNames.ts'
 export {
+  ACK_LITE_MESSAGES,
+  BULK_POP_MESSAGES_MAX,
+  decodeLiteAcks,
   decodePopHandle,
+  encodeLiteAcks,
   encodePopHandle,
+  type LiteAck,
   markedTopic,
   msgOffsetInfo,
   POP_ORDER_REVIVE_QUEUE,

@@ -30,18 +30,10 @@ export function readJsonHeader(header: Buffer): HeaderFields {
  */
 export function writeJsonHeader(command: RemotingCommand): string {
   let text = `{"code":${command.code}`
-  if (command.extFields !== null) text += `,"extFields":${writeExtFields(command.extFields)}`
+  if (command.extFields !== null) text += `,"extFields":${JSON.stringify(command.extFields)}`
   text += `,"flag":${command.flag},"language":"${languageName(command.language)}","opaque":${command.opaque}`
   if (command.remark !== null) text += `,"remark":${JSON.stringify(command.remark)}`
   return `${text},"serializeTypeCurrentRPC":"JSON","version":${command.version}}`
-}
-
-function writeExtFields(fields: Record<string, string>): string {
-  let text = ''
-  for (const key of Object.keys(fields)) {
-    text += `${text === '' ? '' : ','}${JSON.stringify(key)}:${JSON.stringify(fields[key])}`
-  }
-  return `{${text}}`
 }
 
 function parseHeader(text: string): Record<string, unknown> {
@@ -74,12 +66,18 @@ function extFields(value: unknown): Record<string, string> | null {
   if (value === undefined || value === null) return null
   if (typeof value !== 'object' || Array.isArray(value))
     throw new ProtocolError('LMQ_BAD_FRAME', 'extFields is not an object')
+  if (hasOnlyTexts(value as Record<string, unknown>)) return value as Record<string, string>
   const fields: Record<string, string> = {}
   for (const [key, field] of Object.entries(value)) {
     if (field === null || field === undefined) continue
     fields[key] = textOf(field)
   }
   return fields
+}
+
+function hasOnlyTexts(fields: Record<string, unknown>): boolean {
+  for (const key in fields) if (typeof fields[key] !== 'string' || key === '__proto__') return false
+  return true
 }
 
 function textOf(value: unknown): string {

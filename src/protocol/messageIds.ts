@@ -2,14 +2,15 @@ import { getInt64, putInt16, putInt32 } from './bytes.ts'
 import { decodeHost, encodeAddress, encodeHost, type Host } from './hosts.ts'
 import { writeHex, writeHexLong } from './hot/decimal.ts'
 
+const idBytes = Buffer.alloc(56)
+
 /**
  * Returns the server's message id: store host (8 or 20 bytes) and physical offset in hexadecimal,
  * 32 or 56 characters.
  */
 export function offsetMessageId(storeHost: Uint8Array, physicalOffset: number): string {
-  const id = Buffer.allocUnsafe(storeHost.length * 2 + 16)
-  writeHexLong(id, writeHex(id, 0, storeHost), physicalOffset)
-  return id.toString('latin1')
+  const end = writeHexLong(idBytes, writeHex(idBytes, 0, storeHost), physicalOffset)
+  return idBytes.toString('latin1', 0, end)
 }
 
 /** Returns the `offsetMessageId` of a stored message. */
@@ -77,7 +78,8 @@ export interface UniqueKeyOptions {
  * and a counter (2); 32 or 56 characters.
  */
 export class UniqueKeyGenerator {
-  readonly #prefix: string
+  /** The last key. */
+  readonly #key: Buffer
   readonly #utcOffsetMs: number
   readonly #tail = Buffer.alloc(6)
   #monthStartMs = 0
@@ -90,7 +92,8 @@ export class UniqueKeyGenerator {
     prefix.set(ip)
     putInt16(prefix, ip.length, options.processId)
     prefix.set(options.random.subarray(0, 4), ip.length + 2)
-    this.#prefix = prefix.toString('hex').toUpperCase()
+    this.#key = Buffer.alloc(2 * (prefix.length + this.#tail.length))
+    writeHex(this.#key, 0, prefix)
     this.#utcOffsetMs = options.utcOffsetMs ?? 0
   }
 
@@ -103,6 +106,7 @@ export class UniqueKeyGenerator {
     putInt32(this.#tail, 0, wallMs - this.#monthStartMs)
     putInt16(this.#tail, 4, this.#counter)
     this.#counter = (this.#counter + 1) & 0xffff
-    return this.#prefix + this.#tail.toString('hex').toUpperCase()
+    writeHex(this.#key, this.#key.length - 2 * this.#tail.length, this.#tail)
+    return this.#key.toString('latin1')
   }
 }

@@ -6,6 +6,8 @@
 import { ProtocolError } from './errors.ts'
 import { RETRY_PREFIX } from './names.ts'
 
+const WHOLE = /^-?\d{1,16}$/
+
 /** Revive queue id in the handles of ordered pops. */
 export const POP_ORDER_REVIVE_QUEUE = 999
 
@@ -115,13 +117,15 @@ export function msgOffsetInfo(queues: readonly PopQueueInfo[]): string {
     .join(';')
 }
 
-/** Parses both texts of a response. Throws ProtocolError LMQ_BAD_HEADER. */
+/**
+ * Parses both texts of a response. A bulk pop may list a queue several times, at the same index in
+ * both. Throws ProtocolError LMQ_BAD_HEADER.
+ */
 export function parsePopInfo(startOffsets: string, msgOffsets: string): PopQueueInfo[] {
-  const starts = new Map(
-    records(startOffsets).map(([mark, queueId, start]) => [`${mark} ${queueId}`, start])
-  )
-  return records(msgOffsets).map(([mark, queueId, list]) => {
-    const start = starts.get(`${mark} ${queueId}`)
+  const starts = records(startOffsets)
+  return records(msgOffsets).map(([mark, queueId, list], i) => {
+    const isOfQueue = (record?: string[]) => record?.[0] === mark && record?.[1] === queueId
+    const start = (isOfQueue(starts[i]) ? starts[i] : starts.find(isOfQueue))?.[2]
     const info = {
       mark: mark!,
       queueId: whole(queueId),
@@ -138,10 +142,42 @@ export function parseOrderCounts(text: string): Map<string, number> {
   return new Map(records(text).map(([mark, key, count]) => [`${mark} ${key}`, whole(count)]))
 }
 
+/**
+ * LedgerMQ's request that acknowledges messages of many lite topics, which BATCH_ACK_MESSAGE cannot
+ * name. Fields: `consumerGroup` and `topic`, the parent. The body is that of `encodeLiteAcks`.
+ */
+export const ACK_LITE_MESSAGES = 710_100
+
+/** Maximum number of messages in a bulk pop (field `bulkMsgNums`), which RocketMQ does not know. */
+export const BULK_POP_MESSAGES_MAX = 256
+
+/** A message of a lite topic that was popped at `popTime`. */
+export interface LiteAck {
+  readonly liteTopic: string
+  readonly popTime: number
+  readonly offset: number
+}
+
+export function encodeLiteAcks(acks: readonly LiteAck[]): Buffer {
+  return Buffer.from(acks.map(ack => `${ack.liteTopic} ${ack.popTime} ${ack.offset}`).join(';'))
+}
+
+/** Throws ProtocolError LMQ_BAD_BODY if the body is malformed or has more than `max` records. */
+export function decodeLiteAcks(body: Buffer | null, max: number): LiteAck[] {
+  const texts = body === null ? [] : body.toString().split(';', max + 1)
+  if (texts.length > max) throw new ProtocolError('LMQ_BAD_BODY', `more than ${max} messages`)
+  return texts.map(text => {
+    const [liteTopic = '', popTime, offset] = text.split(' ', 3)
+    const ack = { liteTopic, popTime: whole(popTime), offset: whole(offset) }
+    if (Number.isSafeInteger(ack.popTime) && Number.isSafeInteger(ack.offset)) return ack
+    throw new ProtocolError('LMQ_BAD_BODY', `'${text.slice(0, 100)}' names no message`)
+  })
+}
+
 function records(text: string): string[][] {
   return text === '' ? [] : text.split(';').map(record => record.split(' '))
 }
 
 function whole(text: string | undefined): number {
-  return text !== undefined && /^-?\d{1,16}$/.test(text) ? Number(text) : Number.NaN
+  return text !== undefined && WHOLE.test(text) ? Number(text) : Number.NaN
 }

@@ -74,7 +74,8 @@ export function decodeProperties(
 ): Map<string, string> {
   const properties = new Map<string, string>()
   if (start === end) return properties
-  const text = Buffer.from(bytes.buffer, bytes.byteOffset + start, end - start).toString('utf8')
+  const buffer = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, end)
+  const text = buffer.toString(undefined, start, end)
   // Avoiding `split` saves an array and a string for each pair.
   for (let at = 0, nameEnd = -1; at < text.length; ) {
     const found = text.indexOf('\u0002', at)

@@ -2,6 +2,7 @@ import { crc32 } from 'node:zlib'
 import { getInt32, getInt64, setInt64, Viewer } from './bytes.ts'
 import { ProtocolError } from './errors.ts'
 import { decodeHost, type Host } from './hosts.ts'
+import { names } from './hot/names.ts'
 import { ByteRange, decodeProperties, PROPERTIES_BYTES_MAX } from './properties.ts'
 import {
   BORN_HOST_AT,
@@ -54,15 +55,14 @@ export interface StoredMessage {
   properties: Map<string, string>
 }
 
+const [body, topic, properties] = [new ByteRange(), new ByteRange(), new ByteRange()]
+
 /** Decodes the message at `at`. Throws ProtocolError LMQ_BAD_BODY if there is none. */
 export function decodeStoredMessage(bytes: Buffer, at = 0, end = bytes.length): StoredMessage {
   if (!isStoredMessage(bytes, at, end))
     throw new ProtocolError('LMQ_BAD_BODY', `incomplete stored message at byte ${at} of ${end}`)
   const sysFlag = getSysFlag(bytes, at)
   const reconsumeAt = at + reconsumeTimesAt(sysFlag)
-  const body = new ByteRange()
-  const topic = new ByteRange()
-  const properties = new ByteRange()
   getBodyRange(bytes, at, body)
   getTopicRange(bytes, at, topic)
   getPropertiesRange(bytes, at, properties)
@@ -82,7 +82,7 @@ export function decodeStoredMessage(bytes: Buffer, at = 0, end = bytes.length): 
     reconsumeTimes: getInt32(bytes, reconsumeAt),
     preparedTransactionOffset: getInt64(bytes, reconsumeAt + 4),
     body: bytes.subarray(body.start, body.end),
-    topic: bytes.toString('utf8', topic.start, topic.end),
+    topic: names.text(bytes, topic.start, topic.end - topic.start),
     properties: decodeProperties(bytes, properties.start, properties.end)
   }
 }
