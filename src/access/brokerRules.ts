@@ -1,4 +1,5 @@
 import {
+  ACK_LITE_MESSAGES,
   BatchAckMessageRequestBody,
   CHANGE_KEY,
   CHECK_ACCESS,
@@ -107,6 +108,7 @@ export const brokerRules: Rules = new Map<number, Rule>([
   [RequestCode.PEEK_MESSAGE, consuming],
   [RequestCode.NOTIFICATION, consuming],
   [RequestCode.ACK_MESSAGE, byHandle],
+  [ACK_LITE_MESSAGES, consuming],
   [RequestCode.CHANGE_MESSAGE_INVISIBLETIME, byHandle],
   [
     RequestCode.BATCH_ACK_MESSAGE,

@@ -25,6 +25,7 @@ export { type ReceivedMessage, readMessages } from './message/received.ts'
 export { type ResolvedOptions, resolveOptions } from './options.ts'
 export type { PopDelivery } from './pop/ackBatcher.ts'
 export { isNotInFlight, type Lease, type LeaseHolder, PopLeases } from './pop/popLeases.ts'
+export { batchAckBody } from './read/acks.ts'
 export { changeLiteSubscription } from './read/lite.ts'
 export {
   commitOffset,
@@ -34,7 +35,6 @@ export {
   queryProgress
 } from './read/offsets.ts'
 export {
-  batchAckBody,
   changeInvisibleTime,
   type PoppedMessage,
   type PopTarget,

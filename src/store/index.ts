@@ -50,7 +50,7 @@ export {
 export { openStore } from './openStore.ts'
 export type { StoreOptions, StoreSettings } from './options.ts'
 export type { PopCheckpoint } from './pop/pop.ts'
-export { orderFreeMs, type PopOrder } from './pop/popOrders.ts'
+export { type LightTakes, orderFreeMs, type PopOrder } from './pop/popOrders.ts'
 export {
   POP_MESSAGES_MAX,
   type PopAck,
@@ -58,6 +58,7 @@ export {
   type PopCheckpointRef,
   type PopQueueRef
 } from './pop/popTypes.ts'
+export { popQueueName } from './pop/queueName.ts'
 export type { Arrival } from './queues/arrival.ts'
 export type { QueueUnit } from './queues/consumeQueue.ts'
 export type { BucketWait } from './read/bucketWait.ts'

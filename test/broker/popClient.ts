@@ -42,6 +42,7 @@ export interface PopDelivery {
   gateway?: string
   clientId?: string
   maxKeys?: number
+  bulk?: number
 }
 
 /** POP requests of a 5.x client. */
@@ -64,6 +65,7 @@ export class PopClient extends TestClient {
         ...(given.attemptId === undefined ? {} : { attemptId: given.attemptId }),
         ...(given.gateway === undefined ? {} : { gateway: given.gateway }),
         ...(given.clientId === undefined ? {} : { clientId: given.clientId }),
+        ...(given.bulk === undefined ? {} : { bulkMsgNums: given.bulk }),
         ...(given.maxKeys === undefined ? {} : { maxKeys: given.maxKeys })
       },
       null,

@@ -3,7 +3,7 @@ import { rejectionError } from '../../src/client/errors.ts'
 import { ClientError } from '../../src/client/index.ts'
 import { type Lease, type PopDelivery, PopLeases } from '../../src/client/parts.ts'
 import type { PopLeasesOptions } from '../../src/client/pop/popLeases.ts'
-import { RequestCode, ResponseCode } from '../../src/protocol/index.ts'
+import { ACK_LITE_MESSAGES, RequestCode, ResponseCode } from '../../src/protocol/index.ts'
 import { handleAt, LeaseBroker } from '../helpers/leaseBroker.ts'
 
 const { ACK_MESSAGE, BATCH_ACK_MESSAGE, CHANGE_MESSAGE_INVISIBLETIME } = RequestCode
@@ -100,6 +100,36 @@ t.test('a renewal is not retried after the release of its message', async t => {
   t.equal(broker.requests.length, 2)
 })
 
+t.test('acknowledgements linger while a batch awaits its response, for a limited time', async t => {
+  const { broker, leases, groups } = start({ ackLingerMs: 10 })
+  const acknowledge = async (...names: string[]): Promise<void> => {
+    for (const name of names) {
+      leases.acknowledge(message(name))
+      await broker.pass(1, 1)
+    }
+  }
+  const resume = broker.stall()
+  await acknowledge('a', 'b', 'c')
+  t.strictSame(groups(), [['a']])
+  await broker.pass(10, 10)
+  await acknowledge('d', 'e')
+  t.strictSame(groups(), [['a'], ['b', 'c']])
+  resume()
+  await turn()
+  t.strictSame(groups().at(-1), ['d', 'e'], 'a response ends the wait')
+})
+
+t.test('lite topics are acknowledged one by one if the broker knows no batches', async t => {
+  const { broker, leases } = start()
+  const acknowledged = (liteTopic: string) => leases.acknowledged({ ...message('G'), liteTopic })
+  await Promise.all(['a', 'b'].map(acknowledged))
+  await acknowledged('c')
+  t.strictSame(
+    broker.requests.map(({ code }) => code),
+    [ACK_LITE_MESSAGES, ACK_MESSAGE, ACK_MESSAGE, ACK_MESSAGE]
+  )
+})
+
 t.test('acknowledgements of one event loop tick form one request per broker group', async t => {
   const { leases, groups } = start()
   const sent = [message('one'), message('two'), message('x', 1, 'c')]
@@ -109,21 +139,16 @@ t.test('acknowledgements of one event loop tick form one request per broker grou
   t.equal(groups().length, 3)
 })
 
-t.test(
-  'acknowledgements are collected for the delay, but those of lite topics are not',
-  async t => {
-    const { broker, leases, groups } = start({ ackDelayMs: 10 })
-    leases.acknowledge(message('one'))
-    leases.acknowledge({ ...message('lite'), liteTopic: 'L' })
-    await broker.pass(5, 5)
-    leases.acknowledge(message('two'))
-    t.notOk(leases.isFlushed)
-    await broker.pass(5, 5)
-    t.match(broker.requests[0], { code: ACK_MESSAGE, fields: { liteTopic: 'L' } })
-    t.strictSame(groups(), [[], ['one', 'two']])
-    t.ok(leases.isFlushed)
-  }
-)
+t.test('acknowledgements are collected for the delay', async t => {
+  const { broker, leases, groups } = start({ ackDelayMs: 10 })
+  leases.acknowledge(message('one'))
+  await broker.pass(5, 5)
+  leases.acknowledge(message('two'))
+  t.notOk(leases.isFlushed)
+  await broker.pass(5, 5)
+  t.strictSame(groups(), [['one', 'two']])
+  t.ok(leases.isFlushed)
+})
 
 t.test('a release does not overtake an acknowledgement', async t => {
   const { broker, leases } = start({ ackDelayMs: 10 })

@@ -1,5 +1,10 @@
 import type { ClientInstance } from '../../src/client/parts.ts'
-import { type BatchAck, BatchAckMessageRequestBody, RequestCode } from '../../src/protocol/index.ts'
+import {
+  type BatchAck,
+  BatchAckMessageRequestBody,
+  RequestCode,
+  ResponseCode
+} from '../../src/protocol/index.ts'
 import { FakeClock } from './fakeClock.ts'
 import { RecordingLogger } from './recordingLogger.ts'
 
@@ -30,6 +35,11 @@ export class LeaseBroker {
     routes: { refresh: async () => null },
     leader: async () => 'broker:1',
     caller: {
+      /** Like RocketMQ, it does not know LedgerMQ's own requests. */
+      call: async (_: string, code: number, fields: LeaseRequest['fields']) => {
+        this.requests.push({ code, fields, acks: [], atMs: this.clock.monotonicMs() })
+        return { code: ResponseCode.REQUEST_CODE_NOT_SUPPORTED }
+      },
       request: async (
         _: string,
         code: number,

@@ -1,9 +1,15 @@
 import type { Timer } from '../../platform/index.ts'
-import { RequestCode } from '../../protocol/index.ts'
+import { ACK_LITE_MESSAGES, RequestCode, ResponseCode } from '../../protocol/index.ts'
 import { isFailoverError, withFailoverRetries } from '../cluster/failoverRetries.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
-import { asError, ClientError } from '../errors.ts'
-import { acknowledge, batchAckBody, type Finished } from '../read/pop.ts'
+import { asError, ClientError, rejectionError } from '../errors.ts'
+import { acknowledge, batchAckBody, type Finished, liteAckBody } from '../read/acks.ts'
+
+/** Responses to an unknown request code. RocketMQ's access control may reject it first. */
+const UNKNOWN_REQUEST: readonly number[] = [
+  ResponseCode.REQUEST_CODE_NOT_SUPPORTED,
+  ResponseCode.NO_PERMISSION
+]
 
 /** A popped message with the consumer group and broker group that it belongs to. */
 export interface PopDelivery extends Finished {
@@ -13,6 +19,11 @@ export interface PopDelivery extends Finished {
 export interface AckOptions {
   /** How long acknowledgements are collected, ms; 0 means one event loop tick. */
   readonly ackDelayMs: number
+  /**
+   * Replaces `ackDelayMs` while an earlier batch awaits its response, which ends the wait, ms. Each
+   * batch costs a log entry, however small it is.
+   */
+  readonly ackLingerMs?: number
   /** How long an acknowledgement is retried while there is no leader, ms. */
   readonly ackRetryMs: number
   /** Topic whose route names the leaders. Default: a message's own, which may have been deleted. */
@@ -35,9 +46,13 @@ export class AckBatcher {
   readonly #instance: ClientInstance
   readonly #options: AckOptions
   readonly #track: (request: Promise<void>) => void
-  /** By broker name. */
+  /** By broker name; for lite topics also by group and parent. */
   readonly #batches = new Map<string, Ack[]>()
+  /** Broker groups that accept no batches for lite topics, such as RocketMQ's. */
+  readonly #withoutLiteBatches = new Set<string>()
   #timer: Timer | null = null
+  /** Number of batches that await their response. */
+  #sending = 0
 
   /** `track` gets each request, which never rejects. */
   constructor(
@@ -57,14 +72,15 @@ export class AckBatcher {
   /** Queues an acknowledgement. A failure is logged unless `waiter` takes it. */
   add(delivery: PopDelivery, waiter: AckWaiter | null): void {
     const ack = { delivery, waiter }
-    // Brokers accept no batches for lite topics.
-    if (isLite(delivery)) {
+    const { brokerName, group, topic } = delivery
+    if (isLite(delivery) && this.#withoutLiteBatches.has(brokerName)) {
       this.#track(this.#send([ack]))
       return
     }
     if (this.isEmpty) this.#schedule()
-    const batch = this.#batches.get(delivery.brokerName)
-    if (batch === undefined) this.#batches.set(delivery.brokerName, [ack])
+    const key = isLite(delivery) ? `${brokerName} ${group} ${topic}` : brokerName
+    const batch = this.#batches.get(key)
+    if (batch === undefined) this.#batches.set(key, [ack])
     else batch.push(ack)
   }
 
@@ -72,15 +88,23 @@ export class AckBatcher {
   flush(): void {
     this.#timer?.cancel()
     this.#timer = null
-    for (const batch of this.#batches.values()) this.#track(this.#send(batch))
+    for (const batch of this.#batches.values()) this.#track(this.#sendBatch(batch))
     this.#batches.clear()
   }
 
   #schedule(): void {
     const { clock } = this.#instance.platform
-    const { ackDelayMs } = this.#options
-    if (ackDelayMs === 0) clock.atTickEnd(() => this.flush())
-    else this.#timer = clock.after(ackDelayMs, () => this.flush())
+    const { ackDelayMs, ackLingerMs = ackDelayMs } = this.#options
+    const delayMs = this.#sending > 0 ? ackLingerMs : ackDelayMs
+    if (delayMs === 0) clock.atTickEnd(() => this.flush())
+    else this.#timer = clock.after(delayMs, () => this.flush())
+  }
+
+  async #sendBatch(batch: readonly Ack[]): Promise<void> {
+    this.#sending++
+    await this.#send(batch)
+    this.#sending--
+    if (this.#options.ackLingerMs !== undefined) this.flush()
   }
 
   async #send(batch: readonly Ack[]): Promise<void> {
@@ -112,10 +136,27 @@ export class AckBatcher {
 
   async #request(routeTopic: string, deliveries: readonly PopDelivery[]): Promise<void> {
     const first = deliveries[0]!
-    if (isLite(first)) return acknowledge(this.#instance, first.group, first)
+    if (isLite(first)) return this.#requestLite(routeTopic, deliveries)
     const address = await this.#instance.leader(routeTopic, first.brokerName)
     const body = batchAckBody(first.group, first.brokerName, deliveries)
     await this.#instance.caller.request(address, RequestCode.BATCH_ACK_MESSAGE, {}, { body })
+  }
+
+  async #requestLite(routeTopic: string, deliveries: readonly PopDelivery[]): Promise<void> {
+    const instance = this.#instance
+    const { brokerName, group, topic } = deliveries[0]!
+    if (!this.#withoutLiteBatches.has(brokerName)) {
+      const address = await instance.leader(routeTopic, brokerName)
+      const fields = { consumerGroup: group, topic, bname: brokerName }
+      const body = liteAckBody(deliveries)
+      const { code, remark } = await instance.caller.call(address, ACK_LITE_MESSAGES, fields, {
+        body
+      })
+      if (code === ResponseCode.SUCCESS) return
+      if (!UNKNOWN_REQUEST.includes(code)) throw rejectionError(address, code, remark)
+    }
+    await Promise.all(deliveries.map(delivery => acknowledge(instance, group, delivery)))
+    this.#withoutLiteBatches.add(brokerName)
   }
 }
 

@@ -48,7 +48,8 @@ export function keyBatchesOf(
     const keyBatch =
       keyBatches.get(key ?? message) ?? new KeyBatch(message.queue, isLite ? (key ?? null) : null)
     keyBatches.set(key ?? message, keyBatch)
-    keyBatch.messages.push(Object.assign(message, { reconsumeTimes: message.deliveryAttempt - 1 }))
+    ;(message as { reconsumeTimes: number }).reconsumeTimes = message.deliveryAttempt - 1
+    keyBatch.messages.push(message)
   }
   return keyBatches.values()
 }

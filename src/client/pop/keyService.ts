@@ -1,3 +1,4 @@
+import { endOfTick } from '../../platform/index.ts'
 import type { Failure } from '../../protocol/index.ts'
 import type { ConsumerGroup } from '../consume/group.ts'
 import { callListener, type ListenerCall, SUSPEND_DEFAULT_MS } from '../consume/listenerCall.ts'
@@ -85,6 +86,10 @@ export class KeyService {
   /** Resolves to the number of further keys that can be handled now; 0 after `close`. */
   async capacity(): Promise<number> {
     while (!this.#isStopped) {
+      // Handlers that end in this tick add to the pop, and their acknowledgements share its socket
+      // write and its log entry.
+      await endOfTick(this.#group.instance.platform.clock)
+      if (this.#isStopped) break
       const capacity = this.#group.options.concurrency - this.#keyBatches.size
       if (capacity > 0 && !this.#isPaused) return capacity
       await new Promise<void>(resolve => this.#onCapacity.push(resolve))

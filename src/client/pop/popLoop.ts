@@ -1,3 +1,4 @@
+import { BULK_POP_MESSAGES_MAX } from '../../protocol/index.ts'
 import { subscribeQueues } from '../cluster/route.ts'
 import type { ConsumerGroup } from '../consume/group.ts'
 import { ClientError } from '../errors.ts'
@@ -7,8 +8,10 @@ import { startOffset } from '../read/startOffset.ts'
 import { Sleeper } from '../sleeper.ts'
 import { HOLD_MS, type KeyService } from './keyService.ts'
 
-/** Maximum number of messages that brokers return per pop. */
+/** Maximum number of messages in a pop that is not a bulk pop. */
 const MESSAGES_MAX = 32
+/** Average number of messages for each key that an ordered pop has space for. */
+const MESSAGES_PER_KEY = 4
 /**
  * Long polling timeout, ms. `close` waits for the response, because keys delivered to a closed
  * connection would stall for HOLD_MS.
@@ -61,7 +64,7 @@ export class PopLoop {
     for (;;) {
       const capacity = await this.#service.capacity()
       if (this.#isEnded || capacity === 0) return
-      const desired = Math.min(capacity, MESSAGES_MAX)
+      const desired = Math.min(capacity, rateLimit === null ? BULK_POP_MESSAGES_MAX : MESSAGES_MAX)
       const isThrottled = throttled.has(brokerName)
       const needsPermits = isThrottled || (hasRate && isBusy)
       const permits: number = needsPermits ? await rateLimit!.permits(desired, isThrottled) : 0
@@ -89,12 +92,21 @@ export class PopLoop {
     }
   }
 
-  async #pop(maxMessages: number, attemptId: string, waits: boolean): Promise<PoppedMessage[]> {
-    const { instance, options, subscriptions } = this.#group
+  /** `size` counts keys if there is an order and no rate limit, otherwise messages. */
+  async #pop(size: number, attemptId: string, waits: boolean): Promise<PoppedMessage[]> {
+    const { instance, options, subscriptions, rateLimit } = this.#group
     const { group, consumeFrom, liteTopics } = options
     const { clientId } = instance
     const waitMs = this.#isPositioned && waits ? WAIT_MS : 0
-    const call = { maxMessages, invisibleMs: HOLD_MS, waitMs, attemptId }
+    const isByKeys = options.orderly && rateLimit === null
+    const call = {
+      maxMessages: Math.min(size, MESSAGES_MAX),
+      bulkMessages: isByKeys ? Math.min(size * MESSAGES_PER_KEY, BULK_POP_MESSAGES_MAX) : size,
+      maxKeys: size,
+      invisibleMs: HOLD_MS,
+      waitMs,
+      attemptId
+    }
     if (liteTopics !== null)
       return popLite(instance, { group, clientId }, this.#target, { ...call, retriesAlone: true })
     const subscription = subscriptions.get(this.#target.topic)!

@@ -36,6 +36,14 @@ export interface OffsetStore {
   remove(queue: MessageQueue): void
 }
 
+/** Offsets are updated for each message, and a lookup with a new string would hash it each time. */
+const keys = new WeakMap<MessageQueue, string>()
+
+function cachedKey(queue: MessageQueue): string {
+  if (!keys.has(queue)) keys.set(queue, queueKey(queue))
+  return keys.get(queue)!
+}
+
 interface Progress {
   readonly queue: MessageQueue
   offset: number
@@ -59,7 +67,7 @@ export class RemoteOffsetStore implements OffsetStore {
   }
 
   update(queue: MessageQueue, offset: number): void {
-    const known = this.#progress.get(queueKey(queue))
+    const known = this.#progress.get(cachedKey(queue))
     if (known !== undefined) known.offset = offset
     else this.#progress.set(queueKey(queue), { queue, offset, storedOffset: null })
   }

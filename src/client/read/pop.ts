@@ -1,6 +1,4 @@
 import {
-  type BatchAck,
-  BatchAckMessageRequestBody,
   decodePopHandle,
   encodePopHandle,
   type Failure,
@@ -50,6 +48,8 @@ export interface PopTarget {
 export interface PopCall {
   readonly subscription: Subscription
   readonly maxMessages: number
+  /** Replaces `maxMessages`, which is limited to 32, on brokers that know it. Others ignore it. */
+  readonly bulkMessages?: number
   readonly invisibleMs: number
   readonly waitMs: number
   /** Identifies the attempt, so that repeating it returns the same messages; '' for none. */
@@ -64,7 +64,7 @@ export interface PopCall {
    * connection.
    */
   readonly clientId?: string
-  /** For ordering by key: maximum number of keys in the response. Defaults to `maxMessages`. */
+  /** Maximum number of keys or lite topics in the response. Default: as many as messages. */
   readonly maxKeys?: number
   /** Whether redelivered messages come first, even before higher priorities. */
   readonly retriesFirst?: boolean
@@ -92,6 +92,7 @@ export async function pop(
       topic: target.topic,
       queueId: -1,
       maxMsgNums: call.maxMessages,
+      bulkMsgNums: call.bulkMessages,
       invisibleTime: call.invisibleMs,
       pollTime: call.waitMs,
       // 0 makes the broker use its own time, because clocks differ.
@@ -146,6 +147,8 @@ export async function popLite(
       clientId,
       topic: target.topic,
       maxMsgNum: call.maxMessages,
+      bulkMsgNums: call.bulkMessages,
+      maxKeys: call.maxKeys,
       invisibleTime: call.invisibleMs,
       pollTime: call.waitMs,
       bornTime: 0,
@@ -174,7 +177,7 @@ export async function popLite(
         queueId: 0,
         offset
       })
-      return { ...message, handle, deliveryAttempt: Number(counts[i] ?? 0) + 1 }
+      return asPopped(message, handle, Number(counts[i] ?? 0) + 1)
     })
   } catch (error) {
     throw malformedResponse(address, error)
@@ -190,25 +193,35 @@ function readPopped(
   const invisibleMs = numberField(address, response, 'invisibleTime')
   const reviveQueueId = numberField(address, response, 'reviveQid')
   const counts = parseOrderCounts(response.extFields?.['orderCountInfo'] ?? '')
+  const hasRetries = [...counts.values()].some(count => count > 0)
   const queues = parsePopInfo(
     field(address, response, 'startOffsetInfo'),
     field(address, response, 'msgOffsetInfo')
-  ).map(info => ({
-    ...info,
-    handle: encodePopHandle({ ...info, popTime, invisibleMs, reviveQueueId, brokerName })
-  }))
+  ).map(({ mark, queueId, startOffset, offsets }) => {
+    const named = { mark, queueId, startOffset, popTime, invisibleMs, reviveQueueId, brokerName }
+    return { mark, queueId, startOffset, offsets, handle: encodePopHandle(named) }
+  })
   return readMessages(response.body, brokerName).map(message => {
     const { properties, queueOffset } = message
     const handle =
       properties.get(MessageProperty.POP_CK) ?? `${queueOf(message, queues).handle} ${queueOffset}`
     let before = message.reconsumeTimes
-    if (reviveQueueId === POP_ORDER_REVIVE_QUEUE) {
-      const { mark } = decodePopHandle(handle)
-      before = counts.get(`${mark} qo${message.queue.queueId}%${queueOffset}`) ?? 0
-    }
-    // Mutate the message, because copying so many fields would dominate the cost.
-    return Object.assign(message, { handle, deliveryAttempt: before + 1 })
+    if (reviveQueueId === POP_ORDER_REVIVE_QUEUE)
+      before = hasRetries ? (counts.get(countKeyOf(message, handle)) ?? 0) : 0
+    return asPopped(message, handle, before + 1)
   })
+}
+
+function countKeyOf({ queue, queueOffset }: ReceivedMessage, handle: string): string {
+  return `${decodePopHandle(handle).mark} qo${queue.queueId}%${queueOffset}`
+}
+
+/** Mutates the message, because copying so many fields would dominate the cost. */
+function asPopped(message: ReceivedMessage, handle: string, attempt: number): PoppedMessage {
+  const popped = message as ReceivedMessage & { handle: string; deliveryAttempt: number }
+  popped.handle = handle
+  popped.deliveryAttempt = attempt
+  return popped
 }
 
 /** Returns the popped queue that the message is from. */
@@ -266,72 +279,6 @@ export interface Handled {
   readonly handle: string
   /** The lite topic below `topic` that it is from. */
   readonly liteTopic?: string | null
-}
-
-/** ACK_MESSAGE (200051). */
-export async function acknowledge(
-  instance: ClientInstance,
-  group: string,
-  { topic, handle, liteTopic = null }: Handled
-): Promise<void> {
-  const { brokerName, queueId, mark, offset, startOffset } = decodePopHandle(handle)
-  const address = await instance.leader(topic, brokerName)
-  await instance.caller.request(address, RequestCode.ACK_MESSAGE, {
-    consumerGroup: group,
-    topic: markedTopic(topic, group, mark),
-    queueId,
-    offset: offset ?? startOffset,
-    extraInfo: handle,
-    liteTopic,
-    bname: brokerName
-  })
-}
-
-/** A message that its consumer group has finished. */
-export interface Finished extends Handled {
-  readonly group: string
-}
-
-/**
- * Encodes messages of one broker group for BATCH_ACK_MESSAGE (200151): one record for each pop and
- * queue. `group` is the consumer group of messages that name none.
- */
-export function batchAckBody(
-  group: string,
-  brokerName: string,
-  messages: readonly (Handled | Finished)[]
-): Buffer {
-  const acks = new Map<string, BatchAck>()
-  for (const message of messages) {
-    const { topic, handle } = message
-    const consumerGroup = 'group' in message ? message.group : group
-    const named = decodePopHandle(handle)
-    const key = `${consumerGroup} ${topic} ${handle.slice(0, handle.lastIndexOf(' '))}`
-    const ack = acks.get(key) ?? {
-      consumerGroup,
-      topic,
-      retry: named.mark,
-      startOffset: named.startOffset,
-      queueId: named.queueId,
-      reviveQueueId: named.reviveQueueId,
-      popTime: named.popTime,
-      invisibleTime: named.invisibleMs,
-      bits: Buffer.alloc(0)
-    }
-    ack.bits = withBit(ack.bits, (named.offset ?? named.startOffset) - named.startOffset)
-    acks.set(key, ack)
-  }
-  return BatchAckMessageRequestBody.encode({ brokerName, acks: [...acks.values()] })
-}
-
-function withBit(bits: Buffer, i: number): Buffer {
-  let all = bits
-  if (i >> 3 >= bits.length) {
-    all = Buffer.alloc((i >> 3) + 1)
-    bits.copy(all)
-  }
-  all[i >> 3]! |= 1 << (i & 7)
-  return all
 }
 
 /**

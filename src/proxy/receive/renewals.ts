@@ -32,6 +32,7 @@ export const LEASE_OPTIONS = {
   renewalRetryMs: LEFT_MS,
   // Clients acknowledge each message with a call of its own, and wait for the response.
   ackDelayMs: 0,
+  ackLingerMs: 10,
   // Each call retries until its own deadline.
   ackRetryMs: 0
 } as const

@@ -185,11 +185,13 @@ export function decodeBlock(value: Buffer): { first: number; bytes: Uint8Array }
 
 /** Returns up to `max` units from `unit` on in the form of consume queues. */
 export function unitsFrom(unit: number, max: number, units: UnitPool): Uint8Array {
-  const bytes = new Uint8Array(max * UNIT_BYTES)
+  // Most queues have few units, and V8 allocates a short array much faster.
   let count = 0
-  for (let each = unit; each !== NO_UNIT && count < max; each = units.next(each))
-    putUnit(bytes, count++, units.position(each), units.size(each), units.tags(each))
-  return bytes.subarray(0, count * UNIT_BYTES)
+  for (let each = unit; each !== NO_UNIT && count < max; each = units.next(each)) count++
+  const bytes = new Uint8Array(count * UNIT_BYTES)
+  for (let each = unit, i = 0; i < count; each = units.next(each))
+    putUnit(bytes, i++, units.position(each), units.size(each), units.tags(each))
+  return bytes
 }
 
 function putUnit(bytes: Uint8Array, i: number, position: number, size: number, tags: number): void {

@@ -5,6 +5,7 @@
  * of the replicated tables: it is derived from the log up to the same entry, and stored in full in
  * the state database and in snapshots.
  */
+import { BoundedMap } from '../../platform/index.ts'
 import { isLightQueue, lightQueueOf } from '../../protocol/index.ts'
 import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
 import { GapTable } from '../epochs/offsetGaps.ts'
@@ -25,6 +26,8 @@ import { NO_UNIT } from './unitPool.ts'
 
 /** Maximum number of units that one read takes from memory. */
 const SPAN_UNITS = 1_024
+/** Number of queues that are cached by name: a delivery looks its queue up a dozen times. */
+const RECENT_MAX = 1_024
 
 /** Read-only view of the light message queues. Do not keep it beyond one event loop tick. */
 export interface LightView {
@@ -62,6 +65,7 @@ export class LightTable implements LightView {
   /** Names of groups, which many queues share. */
   readonly #groups = new Map<string, string>()
   readonly #checkpoint: LightCheckpoint
+  readonly #recent = new BoundedMap<string, LightQueue>(RECENT_MAX)
   #takenOver: TakenOver[] = []
 
   readonly #gaps: GapTable
@@ -97,9 +101,14 @@ export class LightTable implements LightView {
   }
 
   #find(name: string): LightQueue | undefined {
+    const recent = this.#recent.get(name)
+    if (recent?.isRemoved === false) return recent
     const bytes = Buffer.from(name)
     const record = this.#records.find(bytes, 0, bytes.length)
-    return record === NO_RECORD ? undefined : new LightQueue(this.#records, record)
+    if (record === NO_RECORD) return undefined
+    const queue = new LightQueue(this.#records, record)
+    this.#recent.set(name, queue)
+    return queue
   }
 
   client(group: string, id: string): LightClient | undefined {

@@ -3,6 +3,8 @@ import { moveOffset, type OffsetTables, offsetOf } from '../metadata/offsets.ts'
 import type { TopicsView } from '../metadata/topics.ts'
 import { command, type Table } from '../state/table.ts'
 import {
+  type LightAcks,
+  type LightTakes,
   POP_ORDER_RECORD,
   type PopOrder,
   type PopOrderAck,
@@ -40,6 +42,37 @@ function acknowledge(tables: Needs, { ack }: { ack: PopOrderAck }): boolean {
   return true
 }
 
+/** Returns whether every take applied. */
+function takeLight(tables: Needs, { takes }: { takes: LightTakes }): boolean {
+  const { group, popTime, invisibleMs, attemptId } = takes
+  let all = true
+  for (const [topic, expectedOffset, startOffset, count] of takes.queues) {
+    const offsets: number[] = []
+    while (offsets.length < count) offsets.push(startOffset + offsets.length)
+    const one = {
+      group,
+      topic,
+      queueId: 0,
+      popTime,
+      invisibleMs,
+      attemptId,
+      expectedOffset,
+      startOffset,
+      offsets
+    }
+    all = take(tables, { take: one }) && all
+  }
+  return all
+}
+
+function acknowledgeLight(tables: Needs, { acks }: { acks: LightAcks }): boolean {
+  const { group } = acks
+  let any = false
+  for (const [topic, popTime, offsets] of acks.queues)
+    any = acknowledge(tables, { ack: { group, topic, queueId: 0, popTime, offsets } }) || any
+  return any
+}
+
 function change({ orders }: Needs, { change }: { change: PopOrderChange }): boolean {
   return orders.change(change)
 }
@@ -50,7 +83,10 @@ export const popOrderTable = {
   commands: {
     popOrderTake: command({ number: 43, apply: take }),
     popOrderAck: command({ number: 44, apply: acknowledge }),
-    popOrderChange: command({ number: 45, apply: change })
+    popOrderChange: command({ number: 45, apply: change }),
+    /** These two need no gate: a light message queue exists only from its feature level on. */
+    lightTakes: command({ number: 47, apply: takeLight }),
+    lightAcks: command({ number: 48, apply: acknowledgeLight })
   },
   records: {
     [POP_ORDER_RECORD]: {

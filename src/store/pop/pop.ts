@@ -21,6 +21,7 @@ import type {
   PopTake
 } from './popTypes.ts'
 import { POP_MESSAGES_MAX } from './popTypes.ts'
+import { popQueueName } from './queueName.ts'
 
 /** Maximum number of messages that `PopView.ranges` reports for one queue. */
 const RANGED_MAX = 100_000
@@ -236,7 +237,7 @@ export class PopTable implements PopView {
   }
 
   find(ref: PopCheckpointRef): PopCheckpoint | undefined {
-    return this.#queues.get(queueName(ref))?.checkpoints.get(checkpointName(ref))
+    return this.#queues.get(popQueueName(ref))?.checkpoints.get(checkpointName(ref))
   }
 
   holding(ref: PopCheckpointRef, offset: number): PopCheckpoint | undefined {
@@ -248,12 +249,12 @@ export class PopTable implements PopView {
   }
 
   inFlight(queue: PopQueueRef): number {
-    return this.#queues.get(queueName(queue))?.inFlight ?? 0
+    return this.#queues.get(popQueueName(queue))?.inFlight ?? 0
   }
 
   ranges(queue: PopQueueRef): [first: number, end: number][] {
     const offsets: number[] = []
-    for (const checkpoint of this.#queues.get(queueName(queue))?.checkpoints.values() ?? []) {
+    for (const checkpoint of this.#queues.get(popQueueName(queue))?.checkpoints.values() ?? []) {
       offsets.push(...checkpoint.remainingOffsets())
       if (offsets.length >= RANGED_MAX) break
     }
@@ -267,7 +268,7 @@ export class PopTable implements PopView {
   }
 
   of(queue: PopQueueRef): Iterable<PopCheckpoint> {
-    return this.#queues.get(queueName(queue))?.checkpoints.values() ?? []
+    return this.#queues.get(popQueueName(queue))?.checkpoints.values() ?? []
   }
 
   *all(): Iterable<PopCheckpoint> {
@@ -372,7 +373,7 @@ export class PopTable implements PopView {
   }
 
   #put(record: PopCheckpointRecord): PopCheckpoint {
-    const name = queueName(record)
+    const name = popQueueName(record)
     let queue = this.#queues.get(name)
     queue ??= new PopQueue(record)
     const checkpoint = new PopCheckpoint(queue, this.#merged(queue, record))
@@ -415,7 +416,7 @@ export class PopTable implements PopView {
     if (checkpoint.remaining > 0) return true
     queue.checkpoints.delete(checkpointName(checkpoint))
     this.#removed(checkpoint)
-    if (queue.checkpoints.size === 0) this.#queues.delete(queueName(queue))
+    if (queue.checkpoints.size === 0) this.#queues.delete(popQueueName(queue))
     return true
   }
 
@@ -429,10 +430,6 @@ export class PopTable implements PopView {
 
 function leftOf({ offsets, left }: PopCheckpointRecord): number[] {
   return offsets.filter((_, i) => (left & (1 << i)) !== 0)
-}
-
-function queueName({ group, topic, queueId }: PopQueueRef): string {
-  return `${topic}@${group}@${queueId}`
 }
 
 function checkpointName({ startOffset, popTime }: PopCheckpointRef): string {

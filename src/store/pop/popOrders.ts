@@ -8,6 +8,7 @@
 import { isLightQueue, lightQueueOf } from '../../protocol/index.ts'
 import { jsonRecords, RecordMap } from '../state/recordMap.ts'
 import type { PopQueueRef } from './popTypes.ts'
+import { popQueueName } from './queueName.ts'
 
 /** Record in the state database: key `topic@group@queueId`, value JSON. */
 export const POP_ORDER_RECORD = 'S'
@@ -34,6 +35,24 @@ export interface PopOrderTake extends PopQueueRef {
 export interface PopOrderAck extends PopQueueRef {
   readonly popTime: number
   readonly offsets: readonly number[]
+}
+
+/** The `PopOrderTake` of each light message queue of one pop. */
+export interface LightTakes
+  extends Pick<PopOrderTake, 'group' | 'popTime' | 'invisibleMs' | 'attemptId'> {
+  /** Each has `count` consecutive messages. */
+  readonly queues: (readonly [
+    topic: string,
+    expectedOffset: number,
+    startOffset: number,
+    count: number
+  ])[]
+}
+
+/** The `PopOrderAck` of several light message queues. */
+export interface LightAcks {
+  readonly group: string
+  readonly queues: (readonly [topic: string, popTime: number, offsets: readonly number[]])[]
 }
 
 /** Changes the invisible time of a message of the batch popped at `popTime`. */
@@ -84,7 +103,7 @@ export class PopOrderTable {
   readonly #orders = this.records.entries
 
   find(queue: PopQueueRef): PopOrder | undefined {
-    return this.#orders.get(orderName(queue))
+    return this.#orders.get(popQueueName(queue))
   }
 
   groups(): Set<string> {
@@ -93,13 +112,12 @@ export class PopOrderTable {
 
   take(take: PopOrderTake): void {
     if (take.offsets.length === 0) return
-    const name = orderName(take)
+    const name = popQueueName(take)
     const before = this.#orders.get(name)
     const isRepeated =
       before !== undefined && before.attemptId !== null && before.attemptId === take.attemptId
-    const earlier = new Map(before?.messages.map(message => [message.offset, message]))
     const messages = take.offsets.map(offset => {
-      const last = earlier.get(offset)
+      const last = before?.messages.find(message => message.offset === offset)
       const next = last === undefined ? 0 : last.consumed + (isRepeated || last.isUntried ? 0 : 1)
       return { offset, consumed: next, acknowledged: false, visibleMs: null }
     })
@@ -109,7 +127,7 @@ export class PopOrderTable {
 
   /** Returns the group's new offset, or -1 if the batch is unknown. */
   acknowledge(ack: PopOrderAck): number {
-    const name = orderName(ack)
+    const name = popQueueName(ack)
     const order = this.#orders.get(name)
     // The offset was set meanwhile. An acknowledgement from before must not move it.
     if (order === undefined || order.popTime !== ack.popTime) return -1
@@ -125,7 +143,7 @@ export class PopOrderTable {
 
   /** Returns false if the message is not in the current batch. */
   change(change: PopOrderChange): boolean {
-    const name = orderName(change)
+    const name = popQueueName(change)
     const order = this.#orders.get(name)
     const message = order?.messages.find(({ offset }) => offset === change.offset)
     if (order === undefined || message === undefined || order.popTime !== change.popTime)
@@ -143,7 +161,7 @@ export class PopOrderTable {
 
   /** Removes the batch, because the group's offset was set. Returns false if there was none. */
   clear(queue: PopQueueRef): boolean {
-    return this.records.delete(orderName(queue))
+    return this.records.delete(popQueueName(queue))
   }
 
   /**
@@ -167,8 +185,4 @@ export class PopOrderTable {
       this.records.delete(name)
     }
   }
-}
-
-function orderName({ topic, group, queueId }: PopQueueRef): string {
-  return `${topic}@${group}@${queueId}`
 }

@@ -54,6 +54,18 @@ t.test('priorities', async t => {
     t.equal(message?.message.properties.has('_SYS_MSG_PRIORITY_'), false)
   })
 
+  t.test('keep their order in a bulk pop, whose batches are acknowledged one by one', async t => {
+    await topic('Bulk', '+message.type=PRIORITY')
+    await Promise.all([...`${'3'.repeat(70)}${'1'.repeat(40)}`].map(each => send('Bulk', each)))
+    const popped = await client.popped('Bulk', { group: 'Bulky', bulk: 100 })
+    t.equal(popped.map(({ body }) => body).join(''), `${'3'.repeat(70)}${'1'.repeat(30)}`)
+    const inFlight = () => broker.store.tables.pops.usage.of('Bulky')
+    t.equal(inFlight(), 4, 'batches have at most 32 messages, which older members can store')
+    await Promise.all(popped.map(each => client.ack(each, 'Bulky')))
+    t.equal(inFlight(), 0)
+    t.equal(await receive('Bulk', 'Bulky'), '1'.repeat(10))
+  })
+
   t.test('are delivered first, highest priority first', async t => {
     await topic('Urgent', '+message.type=PRIORITY')
     for (const priority of '031203120312') await send('Urgent', priority)

@@ -1,5 +1,6 @@
-import { batchAckBody } from '../../../src/client/read/pop.ts'
+import { batchAckBody } from '../../../src/client/read/acks.ts'
 import {
+  ACK_LITE_MESSAGES,
   CHANGE_KEY,
   CHECK_ACCESS,
   CLIENT_OWNER,
@@ -55,6 +56,7 @@ export const CODES: Readonly<Record<string, number>> = {
   PUT_QUOTAS,
   PUT_REPORTS,
   GET_REPORTS,
+  ACK_LITE_MESSAGES,
   CHANGE_KEY,
   GET_JOB_SUMMARY,
   DELIVER_NOW
@@ -95,6 +97,7 @@ export const AT_BROKER: readonly Expected[] = [
     'client',
     ['topic', 'group'],
     `PULL_MESSAGE LITE_PULL_MESSAGE POP_MESSAGE PEEK_MESSAGE NOTIFICATION ACK_MESSAGE
+    ACK_LITE_MESSAGES
     BATCH_ACK_MESSAGE CHANGE_MESSAGE_INVISIBLETIME QUERY_CONSUMER_OFFSET UPDATE_CONSUMER_OFFSET
     QUERY_ASSIGNMENT POLLING_INFO PUT_REPORTS CHANGE_RETRY RESEND_MESSAGE GET_JOB_SUMMARY`
   ],

@@ -4,7 +4,7 @@ import { isInRange, parseRange, type Resource } from '../../../src/access/model.
 import { needsOf } from '../../../src/access/needs.ts'
 import { compilePolicies, decide } from '../../../src/access/policies.ts'
 import { Admin, type AuthAcl, type AuthPolicyEntry } from '../../../src/client/index.ts'
-import { batchAckBody } from '../../../src/client/read/pop.ts'
+import { batchAckBody } from '../../../src/client/read/acks.ts'
 import {
   encodeHost,
   type RemotingCommand,

@@ -1,5 +1,6 @@
 import t from 'tap'
 import { type Client, type ClientEvents, connect, RetryLater } from '../../../src/client/index.ts'
+import { lightQueueOf } from '../../../src/protocol/index.ts'
 import { type Cluster, Collector, startCluster, TIMEOUT_MS, until } from '../cluster.ts'
 
 const LITE = { attributes: { 'message.type': 'LITE' }, queues: 1 }
@@ -41,6 +42,23 @@ t.test('lite topics', async t => {
     t.strictSame(consumer.liteTopics, ['b'])
     await consumer.subscribeLite('a')
     t.strictSame(await got.reach(4), ['a:1', 'a:2', 'b:3', 'a:3'])
+  })
+
+  t.test('share their pops and acknowledgements, and each keeps its own offset', async t => {
+    await bind(cluster, 'many', [['+lite.sub.wildcard', 'true']])
+    const got = new Collector<string>()
+    const names = Array.from({ length: 80 }, (_, i) => `many${i}`)
+    const options = { group: 'many', liteTopics: [], concurrency: 100 }
+    const consumer = await mq.consume('Chats', options, (line, { liteTopic }) => {
+      if (names.includes(liteTopic!)) got.add(`${liteTopic}:${line}`)
+    })
+    await Promise.all(names.map(name => print(mq, name, '1', '2')))
+    await got.reach(160)
+    await consumer.close()
+    for (const line of '12') t.ok(names.every(name => got.items.includes(`${name}:${line}`)))
+    const { tables } = cluster.leader().store
+    const offsetOf = (name: string) => tables.consumerOffset('many', lightQueueOf('Chats', name), 0)
+    t.strictSame([...new Set(names.map(offsetOf))], [2])
   })
 
   t.test('wait alone for a failing message, whose count is its own', async t => {

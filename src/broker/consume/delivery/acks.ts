@@ -1,6 +1,8 @@
+import { extended } from '../../../platform/index.ts'
 import {
   type BatchAck,
   BatchAckMessageRequestBody,
+  BULK_POP_MESSAGES_MAX,
   decodePopHandle,
   markedTopic,
   type RemotingCommand,
@@ -10,7 +12,7 @@ import {
   requiredText,
   response
 } from '../../../protocol/index.ts'
-import { POP_MESSAGES_MAX, type PopAck, type PopQueueRef } from '../../../store/index.ts'
+import type { PopAck, PopQueueRef } from '../../../store/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import type { ConsumeContext } from '../context.ts'
 
@@ -38,7 +40,7 @@ export const ackHandlers: readonly Handler<ConsumeContext>[] = [
       const handle = decodePopHandle(extraInfo)
       const { startOffset, popTime } = handle
       broker.stats.acknowledged(queue.group, queue.topic, 1)
-      const ack = { ...queue, startOffset, popTime, offsets: [offset] }
+      const ack = extended(queue, { startOffset, popTime, offsets: [offset] })
       return (
         (await broker.modes.forHandle(queue, handle).ack(ack)) ?? response(ResponseCode.SUCCESS)
       )
@@ -119,7 +121,7 @@ function offsetsOf({ bits, startOffset }: BatchAck): number[] {
   for (let at = 0; at < bits.length; at++)
     for (let byte = bits[at]!, i = at * 8; byte !== 0; byte >>= 1, i++) {
       if ((byte & 1) === 0) continue
-      if (offsets.length === POP_MESSAGES_MAX) return offsets
+      if (offsets.length === BULK_POP_MESSAGES_MAX) return offsets
       offsets.push(startOffset + i)
     }
   return offsets

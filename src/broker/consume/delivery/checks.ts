@@ -86,7 +86,7 @@ export function checkPop(pop: PopRequest, broker: Needs): RemotingCommand | Topi
       ResponseCode.POLLING_TIMEOUT,
       `the broker[${host}] pop message is timeout too much`
     )
-  if (pop.maxMessages > POP_MESSAGES_MAX)
+  if (pop.maxMsgNums > POP_MESSAGES_MAX)
     return response(
       ResponseCode.INVALID_PARAMETER,
       `the broker[${host}] pop message's num is greater than ${POP_MESSAGES_MAX}`

@@ -34,8 +34,11 @@ export class PopCommits {
   ): Promise<Queue[]> {
     this.#pendingBytes.add(account, taken.bytes)
     try {
-      const done = await Promise.all(taken.queues.map(queue => queue.done))
-      return taken.queues.filter((_, i) => done[i])
+      // Queues may share a command.
+      const commands = [...new Set(taken.queues.map(queue => queue.done))]
+      const results = await Promise.all(commands)
+      const failed = new Set(commands.filter((_, i) => !results[i]))
+      return taken.queues.filter(queue => !failed.has(queue.done))
     } catch (error) {
       if (error instanceof StoreError)
         throw new Error(`the pop was not committed in time, try again: ${error.message}`, {

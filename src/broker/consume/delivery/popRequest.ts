@@ -1,5 +1,6 @@
 import { crc32 } from 'node:zlib'
 import {
+  BULK_POP_MESSAGES_MAX,
   optionalInt,
   optionalLong,
   optionalText,
@@ -26,6 +27,10 @@ export class PopRequest implements RequestHead {
   readonly topic: string
   /** Negative for all queues. */
   readonly queueId: number
+  /** RocketMQ's field `maxMsgNums`, which has RocketMQ's limit. */
+  readonly maxMsgNums: number
+  /** Whether the client has `bulkMsgNums`, which replaces it. RocketMQ does not know this field. */
+  readonly isBulk: boolean
   readonly maxMessages: number
   readonly invisibleMs: number
   /** Maximum long-polling time in ms; 0 or less if the request must not be held. */
@@ -47,7 +52,8 @@ export class PopRequest implements RequestHead {
   /** Identifies the consumer, for sticky key assignment. RocketMQ does not know this field. */
   readonly worker: string | null
   /**
-   * Maximum number of keys in the response, for order by key. RocketMQ does not know this field.
+   * Maximum number of keys in the response, for order by key, or of lite topics. RocketMQ does not
+   * know this field.
    */
   readonly maxKeys: number
   /**
@@ -78,7 +84,10 @@ export class PopRequest implements RequestHead {
     this.group = requiredText(fields, 'consumerGroup')
     this.topic = requiredText(fields, 'topic')
     this.queueId = requiredInt(fields, 'queueId')
-    this.maxMessages = optionalInt(fields, 'maxMsgNums') ?? 0
+    this.maxMsgNums = optionalInt(fields, 'maxMsgNums') ?? 0
+    const bulk = optionalInt(fields, 'bulkMsgNums')
+    this.isBulk = bulk !== null
+    this.maxMessages = bulk === null ? this.maxMsgNums : Math.min(bulk, BULK_POP_MESSAGES_MAX)
     this.invisibleMs = optionalLong(fields, 'invisibleTime') ?? 0
     this.pollMs = requiredLong(fields, 'pollTime')
     this.bornMs = (optionalLong(fields, 'bornTime') ?? 0) || wallMs

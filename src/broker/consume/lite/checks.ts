@@ -30,7 +30,7 @@ export function checkLitePop(
     )
   if ((config.settings.permission & TopicPerm.read) === 0)
     return response(ResponseCode.NO_PERMISSION, `the broker[${host}] pop message is forbidden`)
-  if (pop.maxMessages > POP_MESSAGES_MAX)
+  if (pop.maxMsgNums > POP_MESSAGES_MAX)
     return response(
       ResponseCode.INVALID_PARAMETER,
       `the broker[${host}] pop message's num is greater than ${POP_MESSAGES_MAX}`

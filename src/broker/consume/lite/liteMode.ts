@@ -32,7 +32,8 @@ import {
   orderedHead
 } from '../delivery/responses.ts'
 import { OrderedMode, type Suspension } from '../pop/orderedMode.ts'
-import { type PoppedQueue, PopReader } from '../pop/popReader.ts'
+import { PopReader } from '../pop/popReader.ts'
+import type { PoppedQueue } from '../pop/popResult.ts'
 import { checkLitePop, liteIdRejection } from './checks.ts'
 import { liteGroupOf } from './liteGroup.ts'
 import { LitePopRequest } from './litePopRequest.ts'
@@ -210,9 +211,13 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
   }
 
   /** Counts for the parent: statistics of a million lite topics would not fit. */
-  protected override count(pop: PopRequest, queue: PoppedQueue, tookMs: number): void {
-    const { offsets, bytes, behindBytes, lastStoreMs } = queue
-    const delivered = { messages: offsets.length, bytes, tookMs, behindBytes, lastStoreMs }
+  protected override count(pop: PopRequest, queues: readonly PoppedQueue[], tookMs: number): void {
+    const { behindBytes, lastStoreMs } = queues.at(-1)!
+    const delivered = { messages: 0, bytes: 0, tookMs, behindBytes, lastStoreMs }
+    for (const { offsets, bytes } of queues) {
+      delivered.messages += offsets.length
+      delivered.bytes += bytes
+    }
     this.broker.stats.recordGet(pop.group, pop.topic, 0, delivered)
   }
 
@@ -220,7 +225,8 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     try {
       const reader = this.broker.term.get(PopReader)
       const taken = await reader.takeLight(pop, this.#names(pop, subscriber, scanned))
-      return { taken, delivered: await this.polls.commits.wait(pop.account, taken) }
+      const committed = await this.polls.commits.wait(pop.account, taken)
+      return { taken, delivered: committed.filter(queue => taken.light!.isTaken(queue)) }
     } finally {
       // Also after an error: their commands may be in the log.
       for (const queue of scanned.values()) this.#subscribers().block(queue, pop.group)

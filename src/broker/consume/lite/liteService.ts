@@ -3,6 +3,7 @@ import type { Handler } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { ConsumeContext, LightUse } from '../context.ts'
 import type { PopPolls } from '../delivery/polls.ts'
+import { ackLiteMessages } from './acks.ts'
 import { LiteExpiry } from './expiry.ts'
 import { liteInfoHandlers } from './info.ts'
 import { liteGroupOf } from './liteGroup.ts'
@@ -33,7 +34,11 @@ export class LiteService implements LightUse {
   }
 
   handlers(): Handler<ConsumeContext>[] {
-    return [this.#subscriptions.handler, ...liteInfoHandlers(() => this.#subscribers)]
+    return [
+      this.#subscriptions.handler,
+      ackLiteMessages(this.mode),
+      ...liteInfoHandlers(() => this.#subscribers)
+    ]
   }
 
   get waiting(): number {

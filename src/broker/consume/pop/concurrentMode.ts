@@ -121,7 +121,10 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
 
   inFlight(ack: PopAck): number[] {
     const { pops } = this.broker.store.tables
-    return ack.offsets.filter(offset => pops.holding(ack, offset) !== undefined)
+    const named = pops.find(ack)
+    return ack.offsets.filter(
+      offset => named?.has(offset) === true || pops.holding(ack, offset) !== undefined
+    )
   }
 
   async ack(ack: PopAck): Promise<null> {

@@ -4,7 +4,7 @@ import type { ConsumeContext } from '../context.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { type InFlight, positionOf } from './inFlight.ts'
 import { asDelivered } from './poppedMessages.ts'
-import { PopResult } from './popReader.ts'
+import { PopResult } from './popResult.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'config' | 'store'>
 

@@ -79,9 +79,11 @@ export class InFlight {
    */
   located({ offsets, ...ref }: PopAck): PopAck[] {
     const byBatch = new Map<PopCheckpoint, number[]>()
+    const { pops } = this.#broker.store.tables
+    const named = pops.find(ref)
     for (const offset of offsets) {
-      const batch = this.holding(ref, offset)
-      if (batch === undefined) continue
+      const batch = named?.has(offset) === true ? named : pops.holding(ref, offset)
+      if (batch === undefined || this.#reviving.has(batch)) continue
       const others = byBatch.get(batch)
       if (others === undefined) byBatch.set(batch, [offset])
       else others.push(offset)

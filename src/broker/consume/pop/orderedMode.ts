@@ -97,8 +97,13 @@ export class OrderedMode extends PopMode implements DeliveryMode {
       )
     const ackCommand = { group, topic, queueId, popTime, offsets }
     await store.execute({ type: 'popOrderAck', ack: ackCommand })
-    if (this.isFree(ack)) this.freed(ack)
+    this.acknowledged(ack)
     return null
+  }
+
+  /** Wakes waiting pops if an applied acknowledgement has unblocked the queue. */
+  acknowledged(queue: PopQueueRef): void {
+    if (this.isFree(queue)) this.freed(queue)
   }
 
   async extend(requested: InvisibleChange): Promise<RemotingCommand> {

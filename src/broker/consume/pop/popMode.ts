@@ -17,7 +17,8 @@ import {
   foundResponse,
   logBusyResponse
 } from '../delivery/responses.ts'
-import { type PoppedQueue, PopReader, type PopResult } from './popReader.ts'
+import { PopReader } from './popReader.ts'
+import type { PoppedQueue, PopResult } from './popResult.ts'
 import { readyMs } from './readiness.ts'
 
 /** Retry interval of a pop that a limit kept from reading queues, in ms. */
@@ -74,7 +75,7 @@ export abstract class PopMode extends QueueProgress {
     queues: readonly PoppedQueue[]
   ): RemotingCommand {
     const tookMs = this.broker.platform.clock.monotonicMs() - pop.arrivedMs
-    for (const queue of queues) this.count(pop, queue, tookMs)
+    this.count(pop, queues, tookMs)
     this.broker.quotas.of(pop.account)?.read(queues.reduce((sum, { bytes }) => sum + bytes, 0))
     if (!pop.order) this.broker.stats.popped(pop.group, pop.topic)
     const delivered = taken.isOrdered
@@ -88,16 +89,16 @@ export abstract class PopMode extends QueueProgress {
     )
   }
 
-  protected count(pop: PopRequest, queue: PoppedQueue, tookMs: number): void {
-    const { topic, queueId, offsets, bytes, behindBytes, lastStoreMs } = queue
-    this.broker.stats.recordGet(pop.group, topic, queueId, {
-      messages: offsets.length,
-      bytes,
-      tookMs,
-      behindBytes,
-      lastStoreMs,
-      nextOffset: offsets.at(-1)! + 1
-    })
+  protected count(pop: PopRequest, queues: readonly PoppedQueue[], tookMs: number): void {
+    for (const { topic, queueId, offsets, bytes, behindBytes, lastStoreMs } of queues)
+      this.broker.stats.recordGet(pop.group, topic, queueId, {
+        messages: offsets.length,
+        bytes,
+        tookMs,
+        behindBytes,
+        lastStoreMs,
+        nextOffset: offsets.at(-1)! + 1
+      })
   }
 
   #withRetries(queue: PoppedQueue, { popTime }: PopResult): DeliveredQueue {
@@ -106,7 +107,8 @@ export abstract class PopMode extends QueueProgress {
     const retries = queue.offsets.map(
       offset => order.messages.find(each => each.offset === offset)?.consumed ?? 0
     )
-    return { ...queue, retries }
+    const { mark, queueId, startOffset, offsets } = queue
+    return { mark, queueId, startOffset, offsets, retries }
   }
 
   async #read(pop: PopRequest, topic: TopicSettings, reviveQueueId: number): Promise<PopResult> {

@@ -8,9 +8,9 @@ import {
 } from '../../../protocol/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
 import {
-  type BucketWait,
   type Command,
   orderFreeMs,
+  POP_MESSAGES_MAX,
   type PopQueueRef,
   type PullResult,
   PullStatus,
@@ -24,8 +24,11 @@ import type { ConsumeContext } from '../context.ts'
 import { firstOffset } from '../delivery/firstOffset.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { nextOffsetOf, retryQueuesOf } from '../delivery/remainingRetries.ts'
+import { LightBatch } from './lightBatch.ts'
 import { asDelivered, leadingOwn, messagesIn } from './poppedMessages.ts'
+import { PopResult } from './popResult.ts'
 import type { PopPositions } from './positions.ts'
+import { queueOrderOf } from './queueOrder.ts'
 
 /** How long a pop waits for tiered storage, across all of its queues, in ms. */
 const BUCKET_WAIT_MS = 2_500
@@ -49,50 +52,11 @@ type Needs = Pick<
 /** Offsets that a pop may span in a compacted queue. A batch acknowledgement has a bit each. */
 const SPAN_MAX = 65_536
 
-/** Messages that one pop read from one queue. Deliver them only after `done` has resolved. */
-export interface PoppedQueue extends PopQueueRef {
-  readonly mark: string
-  readonly startOffset: number
-  readonly offsets: readonly number[]
-  readonly messages: readonly Buffer[]
-  readonly bytes: number
-  readonly behindBytes: number
-  readonly lastStoreMs: number
-  /** Resolves to whether the command applied as proposed. */
-  readonly done: Promise<boolean>
-}
-
-/** The result of one pass over the queues of a pop. */
-export class PopResult {
-  /** Wall clock time in ms: clients compare it with theirs. */
-  readonly popTime: number
-  readonly reviveQueueId: number
-  readonly queues: PoppedQueue[] = []
-  count = 0
-  bytes = 0
-  /** Messages that remain in all queues together. */
-  restNum = 0
-  /** Whether the log is applying backpressure. */
-  busy = false
-  /** Whether an in-flight limit kept the pop from a queue. */
-  limited = false
-  /** Whether an offset skipped messages that did not match. */
-  moved = false
-  /** Why the first unreadable queue cannot be read: its files are damaged and being repaired. */
-  unreadable: unknown = null
-  /** Shared by the queues of the pop; null before its first read. */
-  bucketWait: BucketWait | null = null
-  /** Log time at which the first blocked queue becomes free, in ms. */
-  freeMs = Number.POSITIVE_INFINITY
-
-  constructor(popTime: number, reviveQueueId: number) {
-    this.popTime = popTime
-    this.reviveQueueId = reviveQueueId
-  }
-
-  get isOrdered(): boolean {
-    return this.reviveQueueId === POP_ORDER_REVIVE_QUEUE
-  }
+/** A read at `offset`. `known` is the group's offset as the leader knew it, or -1. */
+interface QueueRead {
+  readonly known: number
+  readonly offset: number
+  readonly result: PullResult
 }
 
 /** Read results after which a group's offset advances although nothing is delivered. */
@@ -133,7 +97,11 @@ export class PopReader {
     const taken = new PopResult(store.dates.wallMs(), reviveQueueId)
     if (pop.fromMax && pop.queueId < 0 && !pop.order && hasPriorities(topic))
       await this.#initOffsets(pop, taken, topic)
-    const { isRetryFirst, firstQueue, isReversed, isOldRetry } = this.#choose(pop, topic)
+    const { isRetryFirst, firstQueue, isReversed, isOldRetry } = queueOrderOf(
+      this.#broker,
+      pop,
+      topic
+    )
     const [newer, older = newer] = retryTopicsOfPop(pop.topic, pop.group, this.#broker)
     const retryName = isOldRetry ? older : newer
     const retry = pop.order ? undefined : topics.find(retryName)
@@ -156,14 +124,20 @@ export class PopReader {
     return taken
   }
 
-  /** Reads light message queues in this order until the pop is full. */
+  /** Reads light message queues in this order until the pop is full, and proposes one command. */
   async takeLight(pop: PopRequest, names: Iterable<string>): Promise<PopResult> {
     const taken = new PopResult(this.#broker.store.dates.wallMs(), POP_ORDER_REVIVE_QUEUE)
-    if (pop.maxMessages > 0)
-      for (const name of names) {
-        await this.#takeQueue(pop, taken, name, 0)
-        if (taken.busy || taken.count >= pop.maxMessages) break
+    const batch = new LightBatch(this.#broker, this.#positions, pop, taken.popTime)
+    taken.light = batch
+    try {
+      for (const name of pop.maxMessages > 0 ? names : []) {
+        const reading = this.#takeQueue(pop, taken, name, 0)
+        if (reading !== null) await reading
+        if (taken.isFull(pop) || taken.queues.length >= pop.maxKeys) break
       }
+    } finally {
+      batch.propose()
+    }
     if (taken.count === 0 && taken.unreadable !== null) throw taken.unreadable
     return taken
   }
@@ -182,36 +156,9 @@ export class PopReader {
           () => null
         )
         if (first === null || this.#positions.next(queue) >= 0) return
-        const command = this.#moveCommand(pop, taken, queue, -1, first)
-        this.#propose(taken, queue, first, command)?.catch(() => {})
+        this.#move(pop, taken, queue, -1, first)
       })
     }
-  }
-
-  /** Chooses the order of a pop's queues. One random number decides it all, as in RocketMQ. */
-  #choose(pop: PopRequest, topic: TopicSettings) {
-    const { values } = this.#broker.config
-    const chance = this.#broker.platform.random.below(100)
-    const byPriority = this.#goesByPriority(pop, topic, chance)
-    const retryPercent = byPriority
-      ? values.popFromRetryProbabilityForPriority
-      : values.popFromRetryProbability
-    return {
-      // Gateways restore the order of redelivered messages.
-      isRetryFirst: pop.gateway !== undefined || pop.retriesFirst || chance < retryPercent,
-      firstQueue: byPriority ? 0 : chance,
-      isReversed: byPriority && values.priorityOrderAsc,
-      isOldRetry: chance % 2 === 0
-    }
-  }
-
-  /** Returns whether the pop reads its queues by their number, which is a priority (5.5). */
-  #goesByPriority({ group, order }: PopRequest, topic: TopicSettings, chance: number): boolean {
-    if (order || !hasPriorities(topic)) return false
-    const attributes = this.#broker.groups.find(group)?.['attributes'] as
-      | Record<string, string>
-      | undefined
-    return chance < Number(attributes?.['priority.factor'] ?? 100)
   }
 
   async #takeTopic(
@@ -224,7 +171,14 @@ export class PopReader {
     for (let i = 0; i < readQueueNums; i++) {
       const at = (from + i) % readQueueNums
       const queueId = isReversed ? readQueueNums - 1 - at : at
-      await this.#takeQueue(pop, taken, topicName, queueId)
+      // A batch has at most 32 messages, so a bulk pop may take several from one queue.
+      for (let before = -1; taken.count > before; ) {
+        const { count, restNum } = taken
+        await this.#takeQueue(pop, taken, topicName, queueId)
+        if (!pop.isBulk || taken.isOrdered || taken.isFull(pop) || taken.restNum === restNum) break
+        before = count
+        if (taken.count > before) taken.restNum = restNum
+      }
     }
   }
 
@@ -238,29 +192,38 @@ export class PopReader {
     taken.restNum += Math.max(0, store.queues.count(queue.topic, queue.queueId, next))
   }
 
-  async #takeQueue(
+  /** Returns null if it is done already, which is usual for messages in memory. */
+  #takeQueue(
     pop: PopRequest,
     taken: PopResult,
     topic: string,
     queueId: number
-  ): Promise<void> {
+  ): Promise<void> | null {
     const queue = { group: pop.group, topic, queueId }
-    if (taken.busy || taken.count >= pop.maxMessages) {
+    if (taken.isFull(pop)) {
       this.#skip(taken, queue)
-      return
+      return null
     }
-    await this.#positions.exclusively(queue, async () => {
-      if (this.#positions.ended || !this.#broker.store.ready) throw this.#broker.term.notLeader()
-      const retries =
-        taken.isOrdered && !isLightQueue(topic) ? retryQueuesOf(this.#broker, queue) : []
-      if ([queue, ...retries].some(each => this.#isBlocked(pop, taken, each))) return
-      if (this.#isLimited(queue)) {
-        taken.limited = true
-        return
-      }
-      if (retries.length > 0 && (await this.#readRetries(pop, taken, queue, retries))) return
-      await this.#read(pop, taken, queue)
-    })
+    const positions = this.#positions
+    const mayHaveRetries = taken.isOrdered && !isLightQueue(topic)
+    const known = mayHaveRetries || positions.isBeingRead(queue) ? -1 : positions.next(queue)
+    if (known < 0)
+      return positions.exclusively(queue, async () => {
+        const retries = mayHaveRetries ? retryQueuesOf(this.#broker, queue) : []
+        if (retries.some(each => this.#isBlocked(pop, taken, each))) return
+        if (!this.#begin(pop, taken, queue)) return
+        if (retries.length > 0 && (await this.#readRetries(pop, taken, queue, retries))) return
+        await this.#read(pop, taken, queue, positions.next(queue))
+      })
+    if (!this.#begin(pop, taken, queue)) return null
+    const result = this.#pull(pop, taken, queue, known)
+    if (result instanceof Promise || wrongOffset.includes(result.status)) {
+      // `#read` handles a rejection, but begins later.
+      if (result instanceof Promise) result.catch(() => {})
+      return positions.exclusively(queue, () => this.#read(pop, taken, queue, known, result))
+    }
+    this.#took(pop, taken, queue, { known, offset: known, result })
+    return null
   }
 
   /** Reads a retry queue in place of its ordered queue. Resolves to whether it found messages. */
@@ -276,8 +239,25 @@ export class PopReader {
     const retry = retries.find(each => nextOffsetOf(store, each) !== null)
     const { count } = taken
     if (retry !== undefined)
-      await this.#positions.exclusively(retry, () => this.#read(pop, taken, retry))
+      await this.#positions.exclusively(retry, () =>
+        this.#read(pop, taken, retry, this.#positions.next(retry))
+      )
     return taken.count > count
+  }
+
+  /** Returns whether the queue may be read now. Throws NotLeaderError. */
+  #begin(pop: PopRequest, taken: PopResult, queue: PopQueueRef): boolean {
+    const { store, term, resets } = this.#broker
+    if (this.#positions.ended || !store.ready) throw term.notLeader()
+    if (this.#isBlocked(pop, taken, queue)) return false
+    if (this.#isLimited(queue)) {
+      taken.limited = true
+      return false
+    }
+    // The group's offset was reset already.
+    if (resets.find(queue.group, queue.topic, queue.queueId) !== null)
+      resets.complete(queue.group, queue.topic, queue.queueId)
+    return true
   }
 
   /**
@@ -305,59 +285,54 @@ export class PopReader {
     )
   }
 
-  async #read(pop: PopRequest, taken: PopResult, queue: PopQueueRef): Promise<void> {
-    const known = this.#positions.next(queue)
-    const { resets } = this.#broker
-    // The group's offset was reset already.
-    if (resets.find(queue.group, queue.topic, queue.queueId) !== null)
-      resets.complete(queue.group, queue.topic, queue.queueId)
-    const read = await this.#tryRead(pop, taken, queue, known)
-    if (read === null) return
-    const { offset, result } = read
+  /**
+   * Skips a queue that cannot be read. Messages from other queues are already invisible and must be
+   * delivered: pops that fail each time would use up their retries. `begun` is a read at `known`.
+   */
+  async #read(
+    pop: PopRequest,
+    taken: PopResult,
+    queue: PopQueueRef,
+    known: number,
+    begun?: PullResult | Promise<PullResult>
+  ): Promise<void> {
+    let offset = known
+    let result: PullResult
+    try {
+      if (known < 0) offset = await firstOffset(this.#broker, queue, pop.fromMax)
+      result = await (begun ?? this.#pull(pop, taken, queue, offset))
+      if (wrongOffset.includes(result.status)) {
+        offset = result.nextBeginOffset
+        result = await this.#pull(pop, taken, queue, offset)
+      }
+    } catch (error) {
+      if (error instanceof NotLeaderError) throw error
+      taken.unreadable ??= error
+      this.#skip(taken, queue)
+      return
+    }
+    this.#took(pop, taken, queue, { known, offset, result })
+  }
+
+  #took(pop: PopRequest, taken: PopResult, queue: PopQueueRef, read: QueueRead): void {
+    const { known, offset, result } = read
     const next = passing.includes(result.status) ? Math.max(offset, result.nextBeginOffset) : offset
-    if (result.messageCount > 0) this.#found(pop, taken, queue, { known, offset, result })
+    if (result.messageCount > 0) this.#found(pop, taken, queue, read)
     else if (next !== known) {
       taken.moved ||= next > offset
-      this.#propose(taken, queue, next, this.#moveCommand(pop, taken, queue, known, next))?.catch(
-        () => {}
-      )
+      this.#move(pop, taken, queue, known, next)
     }
     const seen = result.messageCount > 0 ? result.nextBeginOffset : next
     const { queues } = this.#broker.store
     taken.restNum += Math.max(0, queues.count(queue.topic, queue.queueId, seen, result.maxOffset))
   }
 
-  /**
-   * Resolves to null if the queue cannot be read. Messages from other queues are already invisible
-   * and must be delivered: pops that fail each time would use up their retries.
-   */
-  async #tryRead(
-    pop: PopRequest,
-    taken: PopResult,
-    queue: PopQueueRef,
-    known: number
-  ): Promise<{ offset: number; result: PullResult } | null> {
-    try {
-      const offset = known >= 0 ? known : await firstOffset(this.#broker, queue, pop.fromMax)
-      const result = await this.#pull(pop, taken, queue, offset)
-      if (!wrongOffset.includes(result.status)) return { offset, result }
-      const next = result.nextBeginOffset
-      const again = await this.#pull(pop, taken, queue, next)
-      return { offset: next, result: again }
-    } catch (error) {
-      if (error instanceof NotLeaderError) throw error
-      taken.unreadable ??= error
-      this.#skip(taken, queue)
-      return null
-    }
-  }
-
-  async #pull(
+  #pull(
     pop: PopRequest,
     taken: PopResult,
     queue: PopQueueRef,
     offset: number
-  ): Promise<PullResult> {
+  ): PullResult | Promise<PullResult> {
     const { topic, queueId } = queue
     const { tagHashes, filter } = pop
     const isSingle =
@@ -366,11 +341,11 @@ export class PopReader {
     const repairWaitMs = taken.count === 0 && taken.unreadable === null ? REPAIR_TIMEOUT_MS : 0
     taken.bucketWait ??= this.#broker.store.lookups.bucketWait(BUCKET_WAIT_MS)
     // Followers' queues may be read at any time; a pop reads only the leader's.
-    return await this.#broker.store.reader.pull({
+    return this.#broker.store.reader.pull({
       topic,
       queueId,
       offset,
-      maxMessages: isSingle ? 1 : pop.maxMessages - taken.count,
+      maxMessages: isSingle ? 1 : Math.min(POP_MESSAGES_MAX, pop.maxMessages - taken.count),
       maxSpan: SPAN_MAX,
       tagHashes,
       filter,
@@ -379,52 +354,37 @@ export class PopReader {
     })
   }
 
-  #found(
-    pop: PopRequest,
-    taken: PopResult,
-    queue: PopQueueRef,
-    read: { known: number; offset: number; result: PullResult }
-  ): void {
-    const { known, offset, result } = read
+  #found(pop: PopRequest, taken: PopResult, queue: PopQueueRef, read: QueueRead): void {
+    const { offset: startOffset, result } = read
+    const { group, topic, queueId } = queue
     const all = messagesIn(result)
-    const stored = isLightQueue(queue.topic) ? leadingOwn(all, pop) : all
+    const stored = isLightQueue(topic) ? leadingOwn(all, pop) : all
     if (stored.length === 0) {
-      const next = offset + 1
-      const command = this.#moveCommand(pop, taken, queue, known, next)
-      this.#propose(taken, queue, next, command)?.catch(() => {})
       taken.moved = true
+      this.#move(pop, taken, queue, read.known, startOffset + 1)
       return
     }
     // A message in a light queue has the offset of its other queue.
-    const offsets = isLightQueue(queue.topic)
-      ? stored.map((_, i) => offset + i)
+    const offsets = isLightQueue(topic)
+      ? stored.map((_, i) => startOffset + i)
       : stored.map(message => getQueueOffset(message, 0))
-    const command = this.#takeCommand(pop, taken, queue, {
-      known,
-      offset,
-      next: result.nextBeginOffset,
-      offsets,
-      position: Math.min(...stored.map(message => getPhysicalOffset(message, 0)))
-    })
-    const next = taken.isOrdered ? offset : result.nextBeginOffset
-    const done = this.#propose(taken, queue, next, command)
+    const done = this.#proposeTake(pop, taken, queue, read, stored, offsets)
     if (done === null) return
-    // It is awaited after all queues were read.
-    done.catch(() => {})
-    const mark = retryMarkOf(queue.topic)
     const messages = asDelivered(
       this.#broker,
       pop,
       taken,
-      { ...queue, startOffset: offset },
+      { group, topic, queueId, startOffset },
       stored
     )
     taken.count += messages.length
     taken.bytes += result.bytes
     taken.queues.push({
-      ...queue,
-      mark,
-      startOffset: offset,
+      group,
+      topic,
+      queueId,
+      mark: retryMarkOf(topic),
+      startOffset,
       offsets,
       messages,
       bytes: result.bytes,
@@ -434,15 +394,29 @@ export class PopReader {
     })
   }
 
-  #moveCommand(
+  /** Returns null like `#propose`. The result is awaited only after all queues were read. */
+  #proposeTake(
     pop: PopRequest,
     taken: PopResult,
     queue: PopQueueRef,
-    known: number,
-    next: number
-  ): Command {
+    { known, offset, result }: QueueRead,
+    stored: readonly Buffer[],
+    offsets: readonly number[]
+  ): Promise<boolean> | null {
+    if (taken.light !== null)
+      return this.#mayPropose(taken) ? taken.light.add(queue, known, offset, offsets.length) : null
+    const next = result.nextBeginOffset
+    const position = Math.min(...stored.map(message => getPhysicalOffset(message, 0)))
+    const command = this.#takeCommand(pop, taken, queue, { known, offset, next, offsets, position })
+    const done = this.#propose(taken, queue, taken.isOrdered ? offset : next, command)
+    done?.catch(() => {})
+    return done
+  }
+
+  /** Moves the group's offset without delivering anything. */
+  #move(pop: PopRequest, taken: PopResult, queue: PopQueueRef, known: number, next: number): void {
     const read = { known, offset: next, next, offsets: [], position: 0 }
-    return this.#takeCommand(pop, taken, queue, read)
+    this.#propose(taken, queue, next, this.#takeCommand(pop, taken, queue, read))?.catch(() => {})
   }
 
   #takeCommand(
@@ -458,7 +432,9 @@ export class PopReader {
     }
   ): Command {
     const common = {
-      ...queue,
+      group: queue.group,
+      topic: queue.topic,
+      queueId: queue.queueId,
       startOffset: read.offset,
       popTime: taken.popTime,
       invisibleMs: this.#broker.store.raft.timeMs() + pop.invisibleMs - taken.popTime,
@@ -466,10 +442,13 @@ export class PopReader {
       offsets: read.offsets
     }
     if (taken.isOrdered)
-      return { type: 'popOrderTake', take: { ...common, attemptId: pop.attemptId } }
+      return { type: 'popOrderTake', take: Object.assign(common, { attemptId: pop.attemptId }) }
     const { attempt, gateway } = pop
     const { next: nextOffset, position } = read
-    return { type: 'popTake', take: { ...common, nextOffset, position, attempt, gateway } }
+    return {
+      type: 'popTake',
+      take: Object.assign(common, { nextOffset, position, attempt, gateway })
+    }
   }
 
   /** Returns null if the log is applying backpressure; nothing is popped then. */
@@ -479,13 +458,15 @@ export class PopReader {
     next: number,
     command: Command
   ): Promise<boolean> | null {
-    const { store } = this.#broker
-    if (this.#positions.ended || !store.ready) throw this.#broker.term.notLeader()
-    if (store.isFullOfCommands) {
-      taken.busy = true
-      return null
-    }
-    return this.#positions.move(queue, next, command)
+    if (!this.#mayPropose(taken)) return null
+    return this.#positions.propose([this.#positions.reserve(queue, next)], command)
+  }
+
+  #mayPropose(taken: PopResult): boolean {
+    const { store, term } = this.#broker
+    if (this.#positions.ended || !store.ready) throw term.notLeader()
+    taken.busy ||= store.isFullOfCommands
+    return !taken.busy
   }
 }
 

@@ -20,8 +20,11 @@ export function messagesIn({ chunks }: PullResult): Buffer[] {
   for (const chunk of chunks) {
     // The chunk is a view of the log's memory and valid only in this event loop tick.
     const bytes = Buffer.from(chunk)
-    for (let at = 0; at < bytes.length; at += getTotalSize(bytes, at))
-      stored.push(bytes.subarray(at, at + getTotalSize(bytes, at)))
+    for (let at = 0; at < bytes.length; ) {
+      const end = at + getTotalSize(bytes, at)
+      stored.push(end - at === bytes.length ? bytes : bytes.subarray(at, end))
+      at = end
+    }
   }
   return stored
 }

@@ -1,11 +1,18 @@
 import { type Clock, KeyedMutex, pause } from '../../../platform/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
-import { type Command, type PopQueueRef, type Store, StoreError } from '../../../store/index.ts'
+import {
+  type Command,
+  type PopQueueRef,
+  popQueueName,
+  type Store,
+  StoreError
+} from '../../../store/index.ts'
 
 /** Retry interval for resolving an entry whose outcome is unknown, in ms. */
 const RESOLVE_RETRY_MS = 100
 
-interface Position {
+export interface Position {
+  readonly name: string
   next: number
   /** Number of pending commands that move the group's offset. */
   pending: number
@@ -41,7 +48,7 @@ export class PopPositions {
 
   /** Returns the offset at which the group continues; -1 if it has none. */
   next(queue: PopQueueRef): number {
-    return this.#positions.get(nameOf(queue))?.next ?? this.committed(queue)
+    return this.#positions.get(popQueueName(queue))?.next ?? this.committed(queue)
   }
 
   committed({ group, topic, queueId }: PopQueueRef): number {
@@ -50,46 +57,59 @@ export class PopPositions {
 
   /** Returns whether a pending command determines the next offset. */
   isPending(queue: PopQueueRef): boolean {
-    return this.#positions.has(nameOf(queue))
+    return this.#positions.has(popQueueName(queue))
   }
 
   /** Runs `read` while no other pop of the group reads the queue. */
   exclusively(queue: PopQueueRef, read: () => Promise<void>): Promise<void> {
-    return this.#reading.run(nameOf(queue), read)
+    return this.#reading.run(popQueueName(queue), read)
   }
 
-  /**
-   * Proposes a command that moves the group's offset to `next`. Resolves to whether it applied as
-   * proposed. Rejects like `Store.execute`; until its outcome is known, pops continue from `next`.
-   */
-  async move(queue: PopQueueRef, next: number, command: Command): Promise<boolean> {
-    const name = nameOf(queue)
-    const position = this.#positions.get(name) ?? { next, pending: 0 }
+  /** Returns whether a pop is reading the queue from the disk, or waits to do so. */
+  isBeingRead(queue: PopQueueRef): boolean {
+    return this.#reading.size > 0 && this.#reading.pending(popQueueName(queue)) > 0
+  }
+
+  /** Makes pops continue from `next`. The caller must pass the result to `propose`. */
+  reserve(queue: PopQueueRef, next: number): Position {
+    const name = popQueueName(queue)
+    const position = this.#positions.get(name) ?? { name, next, pending: 0 }
     position.next = next
     position.pending += 1
     this.#positions.set(name, position)
+    return position
+  }
+
+  /**
+   * Proposes the command that moves the group's offsets to these positions. Resolves to whether it
+   * applied as proposed. Rejects like `Store.execute`; until its outcome is known, pops continue
+   * from the positions.
+   */
+  async propose(positions: readonly Position[], command: Command): Promise<boolean> {
     try {
       const { changed } = await this.#store.execute(command)
-      this.#completed(name, position)
+      this.#completed(positions)
       return changed
     } catch (error) {
       if (error instanceof StoreError && error.reason === 'timeout')
-        void this.#resolveUnknown(name, position)
-      else this.#completed(name, position)
+        void this.#resolveUnknown(positions)
+      else this.#completed(positions)
       throw error
     }
   }
 
-  #completed(name: string, position: Position): void {
-    position.pending -= 1
-    if (position.pending === 0 && this.#positions.get(name) === position)
-      this.#positions.delete(name)
+  #completed(positions: readonly Position[]): void {
+    for (const position of positions) {
+      position.pending -= 1
+      if (position.pending === 0 && this.#positions.get(position.name) === position)
+        this.#positions.delete(position.name)
+    }
   }
 
   /**
    * Waits until the outcome of a command that timed out is known, by committing a later command.
    */
-  async #resolveUnknown(name: string, position: Position): Promise<void> {
+  async #resolveUnknown(positions: readonly Position[]): Promise<void> {
     while (!this.#ended) {
       try {
         await this.#store.execute({ type: 'popAcks', acks: [] })
@@ -100,10 +120,6 @@ export class PopPositions {
       }
       await pause(this.#clock, RESOLVE_RETRY_MS)
     }
-    this.#completed(name, position)
+    this.#completed(positions)
   }
-}
-
-function nameOf({ topic, group, queueId }: PopQueueRef): string {
-  return `${topic}@${group}@${queueId}`
 }

@@ -1,0 +1,60 @@
+import { POP_ORDER_REVIVE_QUEUE } from '../../../protocol/index.ts'
+import type { BucketWait, PopQueueRef } from '../../../store/index.ts'
+import type { PopRequest } from '../delivery/popRequest.ts'
+import type { LightBatch } from './lightBatch.ts'
+
+/** Size from which the response to a bulk pop takes no further queue, bytes. */
+const BULK_BYTES = 1_048_576
+
+/** Messages that one pop read from one queue. Deliver them only after `done` has resolved. */
+export interface PoppedQueue extends PopQueueRef {
+  readonly mark: string
+  readonly startOffset: number
+  readonly offsets: readonly number[]
+  readonly messages: readonly Buffer[]
+  readonly bytes: number
+  readonly behindBytes: number
+  readonly lastStoreMs: number
+  /** Resolves to whether the command applied as proposed. */
+  readonly done: Promise<boolean>
+}
+
+/** The result of one pass over the queues of a pop. */
+export class PopResult {
+  /** Wall clock time in ms: clients compare it with theirs. */
+  readonly popTime: number
+  readonly reviveQueueId: number
+  readonly queues: PoppedQueue[] = []
+  count = 0
+  bytes = 0
+  /** Messages that remain in all queues together. */
+  restNum = 0
+  /** Whether the log is applying backpressure. */
+  busy = false
+  /** Whether an in-flight limit kept the pop from a queue. */
+  limited = false
+  /** Whether an offset skipped messages that did not match. */
+  moved = false
+  /** Why the first unreadable queue cannot be read: its files are damaged and being repaired. */
+  unreadable: unknown = null
+  /** Shared by the queues of the pop; null before its first read. */
+  bucketWait: BucketWait | null = null
+  /** Collects the takes of a pop of lite topics; null for other pops. */
+  light: LightBatch | null = null
+  /** Log time at which the first blocked queue becomes free, in ms. */
+  freeMs = Number.POSITIVE_INFINITY
+
+  constructor(popTime: number, reviveQueueId: number) {
+    this.popTime = popTime
+    this.reviveQueueId = reviveQueueId
+  }
+
+  get isOrdered(): boolean {
+    return this.reviveQueueId === POP_ORDER_REVIVE_QUEUE
+  }
+
+  /** Returns whether the pop must not read further queues. */
+  isFull(pop: PopRequest): boolean {
+    return this.busy || this.count >= pop.maxMessages || (pop.isBulk && this.bytes >= BULK_BYTES)
+  }
+}

@@ -1,0 +1,97 @@
+import {
+  type BatchAck,
+  BatchAckMessageRequestBody,
+  decodePopHandle,
+  encodeLiteAcks,
+  markedTopic,
+  RequestCode
+} from '../../protocol/index.ts'
+import type { ClientInstance } from '../cluster/instance.ts'
+import type { Handled } from './pop.ts'
+
+/** Number of fields of a handle that ends with its message's offset. */
+const HANDLE_FIELDS = 8
+
+/** ACK_MESSAGE (200051). */
+export async function acknowledge(
+  instance: ClientInstance,
+  group: string,
+  { topic, handle, liteTopic = null }: Handled
+): Promise<void> {
+  const { brokerName, queueId, mark, offset, startOffset } = decodePopHandle(handle)
+  const address = await instance.leader(topic, brokerName)
+  await instance.caller.request(address, RequestCode.ACK_MESSAGE, {
+    consumerGroup: group,
+    topic: markedTopic(topic, group, mark),
+    queueId,
+    offset: offset ?? startOffset,
+    extraInfo: handle,
+    liteTopic,
+    bname: brokerName
+  })
+}
+
+/** A message that its consumer group has finished. */
+export interface Finished extends Handled {
+  readonly group: string
+}
+
+/**
+ * Encodes messages of one broker group for BATCH_ACK_MESSAGE (200151): one record for each pop and
+ * queue. `group` is the consumer group of messages that name none.
+ */
+export function batchAckBody(
+  group: string,
+  brokerName: string,
+  messages: readonly (Handled | Finished)[]
+): Buffer {
+  const acks = new Map<string, BatchAck & { readonly endsWithOffset: boolean }>()
+  for (const message of messages) {
+    const { topic, handle } = message
+    const consumerGroup = 'group' in message ? message.group : group
+    // The handles of a pop and queue differ only in their last field, so one is decoded.
+    const lastAt = handle.lastIndexOf(' ') + 1
+    const key = `${consumerGroup} ${topic} ${handle.slice(0, lastAt)}`
+    let ack = acks.get(key)
+    let offset = Number(handle.slice(lastAt))
+    if (ack?.endsWithOffset !== true || !Number.isSafeInteger(offset)) {
+      const named = decodePopHandle(handle)
+      offset = named.offset ?? named.startOffset
+      ack ??= {
+        consumerGroup,
+        topic,
+        retry: named.mark,
+        startOffset: named.startOffset,
+        queueId: named.queueId,
+        reviveQueueId: named.reviveQueueId,
+        popTime: named.popTime,
+        invisibleTime: named.invisibleMs,
+        bits: Buffer.alloc(0),
+        endsWithOffset: handle.split(' ').length === HANDLE_FIELDS
+      }
+      acks.set(key, ack)
+    }
+    ack.bits = withBit(ack.bits, offset - ack.startOffset)
+  }
+  return BatchAckMessageRequestBody.encode({ brokerName, acks: [...acks.values()] })
+}
+
+function withBit(bits: Buffer, i: number): Buffer {
+  let all = bits
+  if (i >> 3 >= bits.length) {
+    all = Buffer.alloc((i >> 3) + 1)
+    bits.copy(all)
+  }
+  all[i >> 3]! |= 1 << (i & 7)
+  return all
+}
+
+/** Encodes messages of the lite topics of one parent for ACK_LITE_MESSAGES. */
+export function liteAckBody(messages: readonly Handled[]): Buffer {
+  return encodeLiteAcks(
+    messages.map(({ handle, liteTopic }) => {
+      const { popTime, offset, startOffset } = decodePopHandle(handle)
+      return { liteTopic: liteTopic!, popTime, offset: offset ?? startOffset }
+    })
+  )
+}
