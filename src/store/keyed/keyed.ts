@@ -196,8 +196,9 @@ export class KeyedTable implements KeyedView {
   }
 
   #put({ topic, group, keys }: Progress, key: string, state: KeyState | null): void {
-    const existed = keys.has(key)
-    this.#countFailures(group, keys.get(key), -1)
+    const before = keys.get(key)
+    const existed = before !== undefined
+    this.#countFailures(group, before, -1)
     this.#countFailures(group, state, 1)
     if (state === null) keys.delete(key)
     else keys.set(key, state)
@@ -207,7 +208,8 @@ export class KeyedTable implements KeyedView {
   }
 
   #countFailures(group: string, state: KeyState | null | undefined, sign: 1 | -1): void {
-    for (const { failure } of state?.out?.messages ?? []) {
+    if (state?.out === undefined) return
+    for (const { failure } of state.out.messages) {
       if (failure === undefined) continue
       if (sign > 0) this.failureUsage.add(group, failureBytes(failure))
       else this.failureUsage.remove(group, failureBytes(failure))

@@ -5,14 +5,8 @@ import { type OffsetTables, offsetOf, putOffset } from '../metadata/offsets.ts'
 import type { TopicsView } from '../metadata/topics.ts'
 import { orderFreeMs, type PopOrderTable } from '../pop/popOrders.ts'
 import { type Backlog, command, type EntryInfo, type Table } from '../state/table.ts'
-import {
-  firstOpen,
-  KEYED_RECORD,
-  type KeyedChange,
-  type KeyedProgress,
-  KeyedTable,
-  type KeyedView
-} from './keyed.ts'
+import { type Change, decodeChange, encodeChange } from './changeCodec.ts'
+import { firstOpen, KEYED_RECORD, type KeyedProgress, KeyedTable, type KeyedView } from './keyed.ts'
 
 export interface Own {
   readonly keyed: KeyedTable
@@ -36,7 +30,7 @@ function ordersTopic({ topics }: Needs, topic: string): boolean {
   return isOrderedByKey(topics.get(topic)?.attributes)
 }
 
-function apply(tables: Needs, { change }: { change: KeyedChange }, { timeMs }: EntryInfo): boolean {
+function apply(tables: Needs, { change }: Change, { timeMs }: EntryInfo): boolean {
   const { topic, group } = change
   if (!ordersTopic(tables, topic) || !tables.groups.has(group)) return false
   for (const [queueId, offset] of change.expected) {
@@ -79,7 +73,11 @@ export const keyedTable = {
   }),
   commands: {
     /** Changes a group's progress in a topic that is ordered by key, and its consumer offsets. */
-    keyedChange: command({ number: 46, apply })
+    keyedChange: command({
+      number: 46,
+      codec: { encode: encodeChange, decode: decodeChange },
+      apply
+    })
   },
   records: {
     [KEYED_RECORD]: {

@@ -8,7 +8,7 @@
  * has changed in another way, the in-memory state is rebuilt from the log's records.
  */
 
-import { endOfTick } from '../../../platform/index.ts'
+import { endOfTick, extended } from '../../../platform/index.ts'
 import { DueAlarm } from '../../core/due/index.ts'
 import { CHANGEOVER_POLL_MS } from './changeover.ts'
 import { type KeyedHost, policyOf } from './host.ts'
@@ -191,7 +191,8 @@ export class Dispatcher {
         return
       }
       try {
-        deferred.operations.push({ ...each, changed: await each.operation(reading, this.#host) })
+        const changed = await each.operation(reading, this.#host)
+        deferred.operations.push(extended(each, { changed }))
       } catch (error) {
         each.reject(error)
       }

@@ -185,8 +185,17 @@ export class KeyRegistry {
 
   #addOut(key: Key, message: KeyMessage): void {
     if (key.out === undefined) {
-      const times = { popTime: 0, sinceMs: 0, visibleMs: 0 }
-      key.out = { messages: [message], given: 0, state: 'given', ...times, worker: '' }
+      key.out = {
+        messages: [message],
+        given: 0,
+        state: 'given',
+        popTime: 0,
+        sinceMs: 0,
+        visibleMs: 0,
+        worker: '',
+        attempt: undefined,
+        gateway: undefined
+      }
     } else key.out.messages.push(message)
     this.#byMessage.set(nameOf(message), key)
   }
@@ -215,7 +224,12 @@ export class KeyRegistry {
     const out = key.out!
     this.#setLoad(key, false)
     this.#setAttempt(key, lease.attempt)
-    Object.assign(out, lease, { given: count, state: 'given', sinceMs: this.nowMs })
+    out.given = count
+    out.state = 'given'
+    out.popTime = lease.popTime
+    out.sinceMs = this.nowMs
+    out.visibleMs = lease.visibleMs
+    out.gateway = lease.gateway
     out.worker = worker.id
     for (const message of counts ? out.messages.slice(0, count) : []) {
       message.deliveries += 1
@@ -243,7 +257,9 @@ export class KeyRegistry {
     const key = this.ofMessage(message)
     const out = key?.out
     if (key === undefined || out === undefined || out.popTime !== message.popTime) return null
-    const i = out.messages.findIndex(each => nameOf(each) === nameOf(message))
+    const i = out.messages.findIndex(
+      ({ queueId, offset }) => offset === message.offset && queueId === message.queueId
+    )
     return i < out.given ? { key, out, i } : null
   }
 
@@ -315,7 +331,7 @@ export class KeyRegistry {
 
   /** Returns the records that changed since the last call. Encode them before the next change. */
   takeChanges(): KeyedChange['keys'] {
-    const changes = Array.from(this.#dirty, key => {
+    const changes = [...this.#dirty].map(key => {
       const { name, state } = key
       this.stored += Number(state !== null) - Number(key.isStored)
       key.isStored = state !== null

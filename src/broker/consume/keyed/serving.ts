@@ -38,7 +38,12 @@ export interface KeyedPop {
 /** Messages for one pop, in log order. */
 export interface KeyedDelivery {
   readonly popTime: number
-  readonly messages: readonly (KeyMessage & { readonly stored: Buffer })[]
+  readonly messages: readonly DeliveredMessage[]
+}
+
+interface DeliveredMessage
+  extends Pick<KeyMessage, 'position' | 'queueId' | 'offset' | 'deliveries'> {
+  readonly stored: Buffer
 }
 
 interface Picked {
@@ -187,20 +192,25 @@ export class RoundSelector {
     const { attempt, gateway } = request
     // Handles of a key's earlier deliveries must differ, also within one millisecond.
     const popTime = Math.max(this.#host.wallMs(), ...picks.map(({ key }) => key.popTime + 1))
-    const lease = {
-      popTime,
-      visibleMs: this.#host.timeMs() + request.invisibleMs,
-      attempt,
-      gateway
-    }
-    const messages = picks.flatMap(({ key, stored }) => {
+    const untilMs = this.#host.timeMs() + request.invisibleMs
+    const messages: DeliveredMessage[] = []
+    for (const { key, stored } of picks) {
       const out = key.out!
       // The supposedly lost response may have arrived, so a retry never shortens the invisible
       // time.
-      const visibleMs = counts ? lease.visibleMs : Math.max(lease.visibleMs, out.visibleMs)
-      this.#registry.deliver(key, stored.length, worker, { ...lease, visibleMs }, counts)
-      return stored.map((bytes, i) => ({ ...out.messages[i]!, stored: bytes }))
-    })
+      const visibleMs = counts ? untilMs : Math.max(untilMs, out.visibleMs)
+      this.#registry.deliver(
+        key,
+        stored.length,
+        worker,
+        { popTime, visibleMs, attempt, gateway },
+        counts
+      )
+      for (let i = 0; i < stored.length; i++) {
+        const { position, queueId, offset, deliveries } = out.messages[i]!
+        messages.push({ position, queueId, offset, deliveries, stored: stored[i]! })
+      }
+    }
     return { popTime, messages: messages.sort((a, b) => a.position - b.position) }
   }
 

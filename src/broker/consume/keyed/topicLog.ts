@@ -161,12 +161,18 @@ export async function readSlice(
 }
 
 const range = new ByteRange()
+const encodedNames = new Map<string, Buffer>()
+
+function encoded(name: string): Buffer {
+  if (!encodedNames.has(name)) encodedNames.set(name, Buffer.from(name))
+  return encodedNames.get(name)!
+}
 
 export function propertyOf(stored: Buffer): (name: string) => string | undefined {
   getPropertiesRange(stored, 0, range)
   const { start, end } = range
   return name =>
-    findProperty(stored, start, end, Buffer.from(name), range)
+    findProperty(stored, start, end, encoded(name), range)
       ? stored.toString('utf8', range.start, range.end)
       : undefined
 }
