@@ -91,7 +91,8 @@ export class Caller {
 
   command(code: number, fields: Fields, body: Buffer | null): RemotingCommand {
     const texts: Record<string, string> = {}
-    for (const [name, value] of Object.entries(fields)) {
+    for (const name in fields) {
+      const value = fields[name]
       if (value !== null && value !== undefined) texts[name] = String(value)
     }
     const command = request(code, texts, body)

@@ -3,7 +3,7 @@ import { boundedFailure, RETRY_PREFIX, WORKER_BATCH_MAX } from '../../protocol/i
 import type { ReceivedMessage } from '../message/received.ts'
 import type { Sender } from '../send/sender.ts'
 import type { ConsumerGroup, ConsumeService } from './group.ts'
-import { callListener } from './listenerCall.ts'
+import { callListener, type ListenerCall } from './listenerCall.ts'
 import type { ProcessQueue } from './processQueue.ts'
 import type { RateLimit } from './rateLimit.ts'
 import { deferMessage, type Retry, sendBack } from './sendBack.ts'
@@ -149,10 +149,7 @@ export class ConcurrentService implements ConsumeService {
   #begin(queue: ProcessQueue, batch: readonly ReceivedMessage[]): void {
     this.#running++
     this.#enter(queue)
-    void this.#consume(queue, batch).finally(() => {
-      this.#running--
-      this.#leave(queue)
-    })
+    void this.#consume(queue, batch)
   }
 
   #enter(queue: ProcessQueue): void {
@@ -171,13 +168,27 @@ export class ConcurrentService implements ConsumeService {
   }
 
   async #consume(queue: ProcessQueue, batch: readonly ReceivedMessage[]): Promise<void> {
-    // Retries share the concurrency with messages that are popped by priority.
-    const call = await (queue.queue.topic.startsWith(RETRY_PREFIX)
-      ? this.#slots.run(async () =>
-          queue.dropped ? null : callListener(this.#group, queue, batch)
-        )
-      : callListener(this.#group, queue, batch))
-    if (call === null || queue.dropped) return
+    try {
+      // Retries share the concurrency with messages that are popped by priority.
+      const call = await (queue.queue.topic.startsWith(RETRY_PREFIX)
+        ? this.#slots.run(async () =>
+            queue.dropped ? null : await callListener(this.#group, queue, batch)
+          )
+        : callListener(this.#group, queue, batch))
+      if (call === null || queue.dropped) return
+      if (call.verdict === 'done' && call.consumedCount >= batch.length) this.#finish(queue, batch)
+      else await this.#finishFailed(queue, batch, call)
+    } finally {
+      this.#running--
+      this.#leave(queue)
+    }
+  }
+
+  async #finishFailed(
+    queue: ProcessQueue,
+    batch: readonly ReceivedMessage[],
+    call: ListenerCall
+  ): Promise<void> {
     const consumed = call.verdict === 'done' ? Math.max(0, call.consumedCount) : 0
     const finished = batch.slice(0, consumed)
     const failed = batch.slice(consumed)

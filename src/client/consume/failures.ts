@@ -11,7 +11,8 @@ const HEADLINE_MAX = 200
 /**
  * Thrown by a listener to have the message redelivered `afterMs` from now. Without a delay, the
  * backoff grows with each delivery: 10 s, 30 s, 1 min … Like every failure, it counts as a delivery
- * attempt. The `cause` is logged, and stored as the reason with the retry or dead letter.
+ * attempt. The `cause` is logged, and stored as the reason with the retry or dead letter. Only the
+ * cause has a stack.
  *
  * @example
  * ```ts
@@ -24,7 +25,12 @@ export class RetryLater extends Error {
   readonly afterMs: number | null
 
   constructor({ afterMs, cause }: { afterMs?: number; cause?: unknown } = {}) {
-    super(afterMs === undefined ? 'try again later' : `try again in ${afterMs} ms`, { cause })
+    // Capturing and formatting a stack would cost as much as the retry itself.
+    const { stackTraceLimit } = Error
+    const text = afterMs === undefined ? 'try again later' : `try again in ${afterMs} ms`
+    Reflect.set(Error, 'stackTraceLimit', 0)
+    super(text, { cause })
+    Reflect.set(Error, 'stackTraceLimit', stackTraceLimit)
     this.afterMs = afterMs ?? null
   }
 }
@@ -68,6 +74,7 @@ export function isPermanentFailure(error: unknown): error is Error {
 
 /** Returns the text of what a listener threw, and its stack with those of its causes. */
 export function failureOf(thrown: unknown): Failure {
+  if (thrown instanceof RetryLater) return boundedFailure(thrown.message)
   const stacks: string[] = []
   // Avoid `instanceof`, because test runners have their own Error classes.
   let error = thrown as Partial<Error> | null | undefined

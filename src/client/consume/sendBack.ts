@@ -196,7 +196,7 @@ async function sendCopy(
     ? { body: compressBody(message.body), sysFlag: COMPRESSED_SYS_FLAG }
     : undefined
   try {
-    await sender.send({ ...copy, ...packed, ...counts }, roundRobin(0))
+    await sender.send(Object.assign(copy, packed, counts), roundRobin(0))
     return true
   } catch (error) {
     instance.logger.info('The copy of a message for its retry topic could not be sent', {

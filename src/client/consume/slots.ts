@@ -19,8 +19,9 @@ export class Slots {
     }
   }
 
-  async #take(): Promise<void> {
-    if (this.#free > 0) this.#free--
-    else await new Promise<void>(resolve => this.#waiting.push(resolve))
+  #take(): Promise<void> | null {
+    if (this.#free === 0) return new Promise<void>(resolve => this.#waiting.push(resolve))
+    this.#free--
+    return null
   }
 }

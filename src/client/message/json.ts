@@ -1,19 +1,12 @@
+import { ByteBlocks, UTF8_BYTES_PER_UNIT } from '../../protocol/index.ts'
 import { badArgument, ClientError, wrapError } from '../errors.ts'
 
 /** Body of a message to send: text as UTF-8, bytes as they are, everything else as JSON. */
 export type Body = string | Uint8Array | object | number | boolean | null
 
-/**
- * Size of the pooled blocks that short strings are encoded into, bytes. Node's own pool holds only
- * a few messages, and allocating a block costs more than the encoding.
- */
-const BLOCK_BYTES = 65_536
 const SHORT_CHARACTERS_MAX = 4_096
-/** Maximum number of UTF-8 bytes per UTF-16 code unit. */
-const BYTES_PER_UNIT = 3
 
-let block = Buffer.alloc(0)
-let blockAt = 0
+const blocks = new ByteBlocks()
 
 /** Returns the bytes of a body. Throws BAD_ARGUMENT if it cannot be written as JSON. */
 export function encodeBody(body: Body): Buffer {
@@ -83,13 +76,8 @@ function checkConvertible(value: object, name: string): void {
 
 function encodeText(text: string): Buffer {
   if (text.length > SHORT_CHARACTERS_MAX) return Buffer.from(text, 'utf8')
-  if (blockAt + text.length * BYTES_PER_UNIT > block.length) {
-    block = Buffer.allocUnsafeSlow(BLOCK_BYTES)
-    blockAt = 0
-  }
-  const from = blockAt
-  blockAt += block.write(text, from, 'utf8')
-  return block.subarray(from, blockAt)
+  blocks.reserve(text.length * UTF8_BYTES_PER_UNIT)
+  return blocks.take(blocks.at + blocks.bytes.write(text, blocks.at))
 }
 
 function describe(value: unknown): string {
@@ -102,7 +90,7 @@ function describe(value: unknown): string {
  */
 export function jsonOf(this: { readonly body: Buffer; readonly messageId: string }): unknown {
   try {
-    return JSON.parse(this.body.toString('utf8'))
+    return JSON.parse(this.body.toString())
   } catch (error) {
     throw wrapError('INVALID_MESSAGE', `the message ${this.messageId} is not JSON`, error)
   }

@@ -1,8 +1,8 @@
 import {
+  decodeProperties,
   FAILURE_PROPERTIES,
   MessageProperty,
   PROPERTIES_BYTES_MAX,
-  propertiesText,
   TOMBSTONE
 } from '../../protocol/index.ts'
 import { badArgument } from '../errors.ts'
@@ -82,6 +82,10 @@ export interface PrepareLimits {
 }
 
 const RESERVED: ReadonlySet<string> = new Set(Object.values(MessageProperty))
+// biome-ignore lint/suspicious/noControlCharactersInRegex: these two are what must not occur
+const SEPARATOR = /[\u0001\u0002]/
+/** Follows the unique key. */
+const WAIT_PAIR = `\u0002${MessageProperty.WAIT}\u0001true\u0002`
 
 /** Throws BAD_ARGUMENT for anything but an object. */
 export function checkMessage(message: Message): void {
@@ -110,11 +114,9 @@ export function prepareMessage(
   if (body.length > limits.messageBytesMax) {
     throw badArgument(`the body has ${body.length} bytes, the maximum is ${limits.messageBytesMax}`)
   }
-  const properties = propertiesOf(message, uniqueKey)
-  for (const [name, value] of Object.entries(marks?.properties ?? {})) properties.set(name, value)
-  if (body.length === 0 && properties.get(TOMBSTONE) !== 'true')
+  const text = propertiesOf(message, uniqueKey, marks)
+  if (body.length === 0 && decodeProperties(Buffer.from(text)).get(TOMBSTONE) !== 'true')
     throw badArgument('the message has no body')
-  const text = propertiesText(properties)
   const propertiesBytes = Buffer.byteLength(text)
   if (propertiesBytes > PROPERTIES_BYTES_MAX) {
     throw badArgument(
@@ -145,9 +147,29 @@ export function isDelayed(message: Message): boolean {
   )
 }
 
-function propertiesOf(message: Message, uniqueKey: string): Map<string, string> {
-  const properties = new Map<string, string>()
-  const provided = message.properties ?? {}
+/** Returns the header field `properties`, as `propertiesText` formats it. */
+function propertiesOf(message: Message, uniqueKey: string, marks: MessageMarks | null): string {
+  const { properties, keys, tag, shardingKey, liteTopic } = message
+  let text = properties ? userPairs(properties, marks) : ''
+  if (keys)
+    text += checkedPair(MessageProperty.KEYS, typeof keys === 'string' ? keys : keys.join(' '))
+  text += `${MessageProperty.UNIQ_KEY}\u0001${uniqueKey}${WAIT_PAIR}`
+  if (tag !== undefined && tag !== null) text += checkedPair(MessageProperty.TAGS, tag)
+  if (shardingKey !== undefined) text += checkedPair(MessageProperty.SHARDING_KEY, shardingKey)
+  if (liteTopic !== undefined) {
+    checkLiteTopic(liteTopic)
+    text += pair(MessageProperty.LITE_TOPIC, liteTopic)
+  }
+  text += delayPair(message)
+  for (const name in marks?.properties) text += pair(name, marks.properties[name]!)
+  return text
+}
+
+function userPairs(
+  provided: NonNullable<Message['properties']>,
+  marks: MessageMarks | null
+): string {
+  let text = ''
   for (const [name, value] of provided instanceof Map
     ? userProperties(provided)
     : Object.entries(provided)) {
@@ -157,56 +179,39 @@ function propertiesOf(message: Message, uniqueKey: string): Map<string, string> 
       )
     if (name === '' || value === '')
       throw badArgument('property names and values must not be empty')
-    set(properties, name, value)
+    if (marks === null || !Object.hasOwn(marks.properties, name)) text += checkedPair(name, value)
   }
-  const keys = typeof message.keys === 'string' ? [message.keys] : (message.keys ?? [])
-  if (keys.length > 0) set(properties, MessageProperty.KEYS, keys.join(' '))
-  set(properties, MessageProperty.UNIQ_KEY, uniqueKey)
-  set(properties, MessageProperty.WAIT, 'true')
-  if (message.tag !== undefined && message.tag !== null && message.tag !== '') {
-    set(properties, MessageProperty.TAGS, message.tag)
-  }
-  if (message.shardingKey !== undefined) {
-    set(properties, MessageProperty.SHARDING_KEY, message.shardingKey)
-  }
-  if (message.liteTopic !== undefined) {
-    checkLiteTopic(message.liteTopic)
-    properties.set(MessageProperty.LITE_TOPIC, message.liteTopic)
-  }
-  const level = message.delayLevel ?? 0
+  return text
+}
+
+function delayPair({ delayLevel, deliverAtMs, delayMs }: Message): string {
+  const level = delayLevel ?? 0
   if (!Number.isInteger(level) || level < 0) {
     throw badArgument(`the delay level must be a non-negative integer, not ${level}`)
   }
-  if (level > 0) set(properties, MessageProperty.DELAY, String(level))
-  setTime(properties, message, level)
-  return properties
-}
-
-function setTime(properties: Map<string, string>, message: Message, level: number): void {
-  const { deliverAtMs, delayMs } = message
-  const provided = [level > 0 ? level : undefined, deliverAtMs, delayMs]
-  if (provided.filter(each => each !== undefined).length > 1) {
+  if (Number(level > 0) + Number(deliverAtMs !== undefined) + Number(delayMs !== undefined) > 1) {
     throw badArgument('a message can have only one of delayLevel, deliverAtMs and delayMs')
   }
-  for (const [name, key, ms] of [
-    ['deliverAtMs', MessageProperty.TIMER_DELIVER_MS, deliverAtMs],
-    ['delayMs', MessageProperty.TIMER_DELAY_MS, delayMs]
-  ] as const) {
-    if (ms === undefined) continue
-    if (!Number.isSafeInteger(ms) || ms < 1) {
-      throw badArgument(`${name} must be a positive integer (ms), not ${ms}`)
-    }
-    set(properties, key, String(ms))
-  }
+  if (deliverAtMs !== undefined)
+    return timePair('deliverAtMs', MessageProperty.TIMER_DELIVER_MS, deliverAtMs)
+  if (delayMs !== undefined) return timePair('delayMs', MessageProperty.TIMER_DELAY_MS, delayMs)
+  return level > 0 ? pair(MessageProperty.DELAY, String(level)) : ''
 }
 
-/** Sets a property. Names and values cannot contain the two separators. */
-function set(properties: Map<string, string>, name: string, value: string): void {
+function timePair(option: string, name: string, ms: number): string {
+  if (Number.isSafeInteger(ms) && ms >= 1) return pair(name, String(ms))
+  throw badArgument(`${option} must be a positive integer (ms), not ${ms}`)
+}
+
+/** Names and values cannot contain the two separators. */
+function checkedPair(name: string, value: string): string {
   if (typeof value !== 'string')
     throw badArgument(`the property ${name} must be a string, not ${typeof value}`)
-  // biome-ignore lint/suspicious/noControlCharactersInRegex: these two are what must not occur
-  if (/[\u0001\u0002]/.test(name) || /[\u0001\u0002]/.test(value)) {
+  if (SEPARATOR.test(name) || SEPARATOR.test(value))
     throw badArgument(`the property ${name} contains the control character 1 or 2`)
-  }
-  properties.set(name, value)
+  return pair(name, value)
+}
+
+function pair(name: string, value: string): string {
+  return value === '' ? '' : `${name}\u0001${value}\u0002`
 }

@@ -69,19 +69,35 @@ export function readMessages(body: Buffer | null, brokerName: string): ReceivedM
   return decodeStoredMessages(body).map(stored => received(stored, brokerName))
 }
 
-/** Caches the encoded address of the last message's broker, which most messages share. */
-let lastHost: Host & { encoded: Buffer } = { address: '', port: 0, encoded: Buffer.alloc(0) }
+/** Caches the forms of a host, which consecutive messages usually share. */
+class LastHost implements Host {
+  address = ''
+  port = 0
+  text = ''
+  #encoded: Buffer | null = null
 
-function encodedHost({ address, port }: Host): Buffer {
-  if (address !== lastHost.address || port !== lastHost.port)
-    lastHost = { address, port, encoded: encodeHost(address, port) }
-  return lastHost.encoded
+  of(host: Host): this {
+    if (host.address === this.address && host.port === this.port) return this
+    this.address = host.address
+    this.port = host.port
+    this.text = hostText(host)
+    this.#encoded = null
+    return this
+  }
+
+  get encoded(): Buffer {
+    this.#encoded ??= encodeHost(this.address, this.port)
+    return this.#encoded
+  }
 }
+
+const [lastBornHost, lastStoreHost] = [new LastHost(), new LastHost()]
 
 /** Converts a stored message. A retry shows the topic that it was sent to first. */
 function received(stored: StoredMessage, brokerName: string): ReceivedMessage {
   const { properties } = stored
-  const offsetId = offsetMessageId(encodedHost(stored.storeHost), stored.physicalOffset)
+  const storeHost = lastStoreHost.of(stored.storeHost)
+  const offsetId = offsetMessageId(storeHost.encoded, stored.physicalOffset)
   const { body, undecoded } = unpackBody(stored.body, stored.sysFlag)
   const keys = properties.get(MessageProperty.KEYS)
   return {
@@ -99,9 +115,9 @@ function received(stored: StoredMessage, brokerName: string): ReceivedMessage {
     commitLogOffset: stored.physicalOffset,
     reconsumeTimes: stored.reconsumeTimes,
     bornTimestamp: stored.bornTimestamp,
-    bornHost: hostText(stored.bornHost),
+    bornHost: lastBornHost.of(stored.bornHost).text,
     storeTimestamp: stored.storeTimestamp,
-    storeHost: hostText(stored.storeHost),
+    storeHost: storeHost.text,
     storeSizeBytes: stored.totalSize,
     bodyCrc: stored.bodyCrc,
     flag: stored.flag,

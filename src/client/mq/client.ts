@@ -1,4 +1,4 @@
-import type { Logger } from '../../platform/index.ts'
+import { extended, type Logger } from '../../platform/index.ts'
 import { javaHash } from '../../protocol/index.ts'
 import type { CancelResult, MessageSelector, RepeatingJob } from '../admin/adminJobs.ts'
 import type { JobCounts, MessageState, PendingOptions } from '../admin/jobStates.ts'
@@ -115,7 +115,7 @@ export class Client {
       const send = (body: Buffer): Promise<SendResult> =>
         options === NO_OPTIONS
           ? this.#producer.send({ topic: name, body })
-          : sender.send({ ...options, topic: name, body }, withQueueSelector(options))
+          : sender.send(extended(options, { topic: name, body }), withQueueSelector(options))
       const encoded = encodeFor(topic, value)
       return encoded instanceof Promise ? encoded.then(send) : send(encoded)
     } catch (error) {
@@ -563,7 +563,8 @@ function withQueueSelector(options: ValueOptions): SendOptions {
   const { shardingKey, queue, selectQueue, liteTopic } = options
   if (shardingKey === undefined || (queue ?? selectQueue ?? liteTopic) !== undefined) return options
   const hash = javaHash(shardingKey)
-  return { ...options, selectQueue: queues => queues[Math.abs(hash % queues.length)]! }
+  const selector: SendOptions = { selectQueue: queues => queues[Math.abs(hash % queues.length)]! }
+  return extended(options, selector)
 }
 
 /**

@@ -1,3 +1,4 @@
+import { extended } from '../../platform/index.ts'
 import { javaHash } from '../../protocol/index.ts'
 import { badArgument, ClientError } from '../errors.ts'
 import type { Message } from '../message/outgoing.ts'
@@ -80,7 +81,7 @@ export class TransactionalSender<T extends AnyTopic> {
   readonly #producer: TransactionProducer
   readonly #started: Promise<void>
   /** Work of the messages that are being stored. */
-  readonly #works = new WeakMap<Message, (stored: SendResult) => Promise<TransactionVerdict>>()
+  readonly #works = new Map<Message, (stored: SendResult) => Promise<TransactionVerdict>>()
   /** Brokers may check back on these before their work is done. */
   readonly #open = new Set<Open>()
 
@@ -134,8 +135,8 @@ export class TransactionalSender<T extends AnyTopic> {
     const marked =
       properties instanceof Map
         ? new Map([...properties, [CHECKED_BY, this.#checkId]])
-        : { ...properties, [CHECKED_BY]: this.#checkId }
-    const message = { ...options, properties: marked, topic: nameOf(this.#topic), body }
+        : extended(properties as Record<string, string>, { [CHECKED_BY]: this.#checkId })
+    const message = extended(options, { properties: marked, topic: nameOf(this.#topic), body })
     const open: Open = { body, messageId: null }
     let outcome: { readonly result: Result } | { readonly error: unknown } | null = null
     this.#works.set(message, async stored => {
@@ -157,6 +158,7 @@ export class TransactionalSender<T extends AnyTopic> {
       return resultOf<Result>(outcome, status)
     } finally {
       this.#open.delete(open)
+      this.#works.delete(message)
     }
   }
 

@@ -37,6 +37,7 @@ import { type FindEarlier, type SendParts, type SendResult, singleParts } from '
 
 /** Maximum number of topics that are batched. Messages of further topics are sent individually. */
 const BATCHED_TOPICS_MAX = 1_000
+const NO_OPTIONS: SendOptions = {}
 
 /**
  * Sends messages. `send` resolves when the message is stored, and rejects with a `ClientError` when
@@ -164,30 +165,34 @@ export class Producer {
    *   the message; `NO_NAME_SERVER`, `NO_LEADER`, `MOVED`, `CONNECTION` or `TIMEOUT` once retries
    *   are exhausted; `TOO_MANY_IN_FLIGHT`; `ABORTED`; `NOT_STARTED` or `CLOSED`.
    */
-  async send(message: Message, options: SendOptions = {}): Promise<SendResult> {
-    this.#checkStarted()
-    checkMessage(message)
-    checkOptions(options)
-    checkSignal(options.signal)
-    return this.#traced([message], ([traced]) => this.#send(traced!, options))
+  send(message: Message, options: SendOptions = NO_OPTIONS): Promise<SendResult> {
+    return this.sendMarked(message, options)
   }
 
-  #send(message: Message, options: SendOptions): Promise<SendResult> {
+  #send(
+    message: Message,
+    options: SendOptions,
+    marks: MessageMarks | null,
+    findEarlier: FindEarlier | undefined
+  ): Promise<SendResult> {
     // A body that is worth compressing is sent individually, because batches are never compressed.
     const batching =
+      marks === null &&
       this.#batching(options) &&
       message.liteTopic === undefined &&
       encodeBody(message.body).length < this.#options.compressFromBytes
-    const prepared = this.#prepare(message, batching)
+    const prepared = this.#prepare(message, batching, marks)
     if (batching && !prepared.delayed && !message.topic.startsWith('%')) {
       const batcher = this.#batcher(prepared.topic)
       if (batcher !== null) {
         return this.#track(1, prepared.body.length, options, () => batcher.add(prepared))
       }
     }
-    return this.#track(1, prepared.body.length, options, () =>
-      this.#deliver(this.#single(prepared), message, options)
-    )
+    return this.#track(1, prepared.body.length, options, () => {
+      const nowMs = this.#instance.platform.clock.wallMs()
+      const parts = singleParts(prepared, nowMs, marks?.request, findEarlier)
+      return this.#deliver(parts, message, options)
+    })
   }
 
   /**
@@ -432,24 +437,27 @@ export class Producer {
     return this.#tracer
   }
 
-  /** Sends one message unbatched, with the reserved properties of its producer type. */
-  protected async sendMarked(
+  /**
+   * Sends one message. With `marks`, the reserved properties of its producer type, it is never
+   * batched. Not `async`, because the extra promise would add a tenth to the cost of a send.
+   */
+  protected sendMarked(
     message: Message,
     options: SendOptions,
     marks: MessageMarks | null = null,
     findEarlier?: FindEarlier
   ): Promise<SendResult> {
-    this.#checkStarted()
-    checkMessage(message)
-    checkOptions(options)
-    checkSignal(options.signal)
-    return this.#traced([message], ([traced]) => {
-      const prepared = this.#prepare(traced!, false, marks)
-      const own = marks?.request === undefined ? {} : { request: marks.request, findEarlier }
-      return this.#track(1, prepared.body.length, options, () =>
-        this.#deliver({ ...this.#single(prepared), ...own }, message, options)
-      )
-    })
+    try {
+      this.#checkStarted()
+      checkMessage(message)
+      checkOptions(options)
+      checkSignal(options.signal)
+      return sendsAreTraced()
+        ? this.#traced([message], ([traced]) => this.#send(traced!, options, marks, findEarlier))
+        : this.#send(message, options, marks, findEarlier)
+    } catch (error) {
+      return Promise.reject(error)
+    }
   }
 
   #attach(attached: Producer): void {

@@ -66,14 +66,19 @@ export interface SendParts {
   /** Number of earlier deliveries, if a consumer sends a message to its group's retry topic. */
   readonly reconsumeTimes: number
   readonly maxReconsumeTimes: number | null
-  readonly request?: OwnRequest
+  readonly request?: OwnRequest | undefined
   readonly findEarlier?: FindEarlier | undefined
 }
 
 /** Runs before each attempt. If it resolves to a result, the send ends with that instead. */
 export type FindEarlier = (target: MessageQueue, uniqueKeys: string) => Promise<SendResult | null>
 
-export function singleParts(message: PreparedMessage, bornTimestamp: number): SendParts {
+export function singleParts(
+  message: PreparedMessage,
+  bornTimestamp: number,
+  request?: OwnRequest,
+  findEarlier?: FindEarlier
+): SendParts {
   return {
     topic: message.topic,
     uniqueKeys: message.uniqueKey,
@@ -85,7 +90,9 @@ export function singleParts(message: PreparedMessage, bornTimestamp: number): Se
     reply: false,
     bornTimestamp,
     reconsumeTimes: 0,
-    maxReconsumeTimes: null
+    maxReconsumeTimes: null,
+    request,
+    findEarlier
   }
 }
 
@@ -128,11 +135,12 @@ export function readSendResponse(
 ): SendResult {
   const status = STATUS.get(response.code)
   if (status === undefined) throw rejectionError(address, response.code, response.remark)
+  const queueId = numberField(address, response, 'queueId')
   const result = {
     status,
     messageId: parts.uniqueKeys,
     offsetMessageId: response.extFields?.['msgId'] ?? '',
-    queue: { ...queue, queueId: numberField(address, response, 'queueId') },
+    queue: { topic: queue.topic, brokerName: queue.brokerName, queueId },
     queueOffset: numberField(address, response, 'queueOffset'),
     recallHandle: response.extFields?.['recallHandle'] ?? null
   }

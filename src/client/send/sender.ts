@@ -1,7 +1,7 @@
 import type { Timer } from '../../platform/index.ts'
 import { ResponseCode } from '../../protocol/index.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
-import { type MessageQueue, queueKey } from '../cluster/queue.ts'
+import type { MessageQueue } from '../cluster/queue.ts'
 import { leaderAddress, publishQueues, type TopicRoute } from '../cluster/route.ts'
 import { badArgument, ClientError, closedError } from '../errors.ts'
 import type { Namespace } from '../namespace.ts'
@@ -36,7 +36,7 @@ export interface QueueChoice {
    * Whether `queues` includes those of broker groups that are electing a leader, so that a key
    * keeps its queue. The send then waits for the leader.
    */
-  readonly isFromAll?: boolean
+  isFromAll?: boolean
 }
 
 /**
@@ -287,9 +287,11 @@ export function roundRobin(start: number, faults: LatencyFaults | null = null): 
 
 /** Always chooses this queue, wherever its leader is. Rejects while the topic has no such queue. */
 export function fixedQueue(target: MessageQueue): QueueChoice {
-  const key = queueKey(target)
+  const { topic, brokerName, queueId } = target
   return queues => {
-    const queue = queues.find(q => queueKey(q) === key)
+    const queue = queues.find(
+      q => q.queueId === queueId && q.brokerName === brokerName && q.topic === topic
+    )
     if (queue === undefined && queues.some(q => q.brokerName === target.brokerName)) {
       throw badArgument(
         `${target.topic} has no queue ${target.queueId} at ${target.brokerName} that can be written to`
@@ -317,7 +319,8 @@ export function selectedQueue(
     )
     return chosen(queues, avoidBroker)
   }
-  return Object.assign(choose, { isFromAll: true })
+  choose.isFromAll = true
+  return choose
 }
 
 /**

@@ -1,3 +1,4 @@
+import { extended } from '../../platform/index.ts'
 import {
   MessageProperty,
   MessageSysFlag,
@@ -191,7 +192,7 @@ export class TransactionProducer extends Producer {
         transactionId: stored.messageId,
         fromCheck: false
       })
-    return { ...stored, verdict, discarded }
+    return extended(stored, { verdict, discarded })
   }
 
   async #callListener(

@@ -187,8 +187,7 @@ class GeneralSend {
     const header = this.#header
     const body = this.#request.body ?? EMPTY
     const { connection, hostBytes } = this.#caller
-    const target: SendTarget = {
-      ...clientOf(this.#request, this.#caller),
+    const target: SendTarget = Object.assign(clientOf(this.#request, this.#caller), {
       usage: this.#broker.quotas.of(this.#caller.account),
       connection,
       bornHost: hostBytes,
@@ -197,7 +196,7 @@ class GeneralSend {
       atOnce,
       logical: this.#logical,
       append: this.#append
-    }
+    })
     const rejected = header.batch
       ? putBatch(this.#path, this.#broker, header, body, target)
       : this.#path.put(header, body, target)

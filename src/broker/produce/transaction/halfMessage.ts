@@ -49,11 +49,10 @@ export function committedMessage(half: HalfMessage, broker: ProduceContext): Mes
   const queueId = broker.topics.presentQueue(realTopic, realQueueId)
   const message = storedAgain(bytes, realTopic, queueId, broker.storeHost)
   const plain = message.sysFlag & ~MessageSysFlag.transactionMask
-  return {
-    ...message,
+  return Object.assign(message, {
     sysFlag: plain | MessageSysFlag.transactionCommit,
     preparedTransactionOffset: stored.physicalOffset
-  }
+  })
 }
 
 /** Returns the copy for TRANS_CHECK_MAX_TIME_TOPIC of a message that was not resolved in time. */
