@@ -35,6 +35,8 @@ export interface BrokersPlan {
   offset?: number
   /** An existing directory for data and logs, which is kept. Default: a temporary one. */
   directory?: string
+  /** Another built checkout, whose programs run instead. */
+  checkout?: string | undefined
   /** Starts the first member instead of `bin/mqbroker`, with these arguments and variables. */
   startFirst?: (args: string[], env: NodeJS.ProcessEnv) => ChildProcess
 }
@@ -49,6 +51,7 @@ export class Brokers {
   readonly addresses: readonly string[]
   readonly #directory: string
   #isKept: boolean = false
+  #root = root
   readonly #children = new Children()
   readonly #programs = new Map<string, ChildProcess>()
 
@@ -69,10 +72,12 @@ export class Brokers {
     settings,
     offset = 0,
     directory,
+    checkout = root,
     startFirst
   }: BrokersPlan): Promise<Brokers> {
     const brokers = new Brokers(directory ?? (await makeDirectory(name)), members, offset)
     brokers.#isKept = directory !== undefined
+    brokers.#root = checkout
     if (running.size === 0) process.once('SIGINT', interrupted).once('SIGTERM', interrupted)
     running.add(brokers)
     try {
@@ -127,7 +132,7 @@ export class Brokers {
     const env = { ...process.env, LEDGERMQ_LOG_DIR: join(this.#directory, `logs-${name}`) }
     const child =
       start?.(args, env) ??
-      spawn(join(root, 'bin', program), args, { stdio: ['ignore', 'ignore', 'inherit'], env })
+      spawn(join(this.#root, 'bin', program), args, { stdio: ['ignore', 'ignore', 'inherit'], env })
     this.#children.add(child)
     this.#programs.set(name, child)
   }

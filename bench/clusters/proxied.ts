@@ -22,15 +22,16 @@ export interface Cluster {
   stop(): Promise<void>
 }
 
-export async function ours(): Promise<Cluster> {
+/** `checkout` is another built one. */
+export async function ours(checkout?: string): Promise<Cluster> {
   const settings = { flushDiskType: 'SYNC_FLUSH' }
-  const brokers = await Brokers.start({ name: 'grpc', members: 3, settings })
+  const brokers = await Brokers.start({ name: 'grpc', members: 3, settings, checkout })
   return {
-    name: 'LedgerMQ',
+    name: checkout ?? 'LedgerMQ',
     cluster: CLUSTER,
     nameServer: brokers.namesrv,
     address: brokers.addresses[await brokers.leader()]!,
-    proxy: ['bin/mqproxy'],
+    proxy: [join(checkout ?? '.', 'bin/mqproxy')],
     stop: () => brokers.end()
   }
 }

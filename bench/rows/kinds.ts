@@ -42,7 +42,9 @@ export async function measureKinds(
   for (let round = 0; round < rounds; round++)
     for (const i of orderOf(round, sides.length))
       for (const measured of await measureRound(sides[i]!, messages)) {
-        const known = all.find(each => each.system === measured.system && each.kind === measured.kind)
+        const known = all.find(
+          each => each.system === measured.system && each.kind === measured.kind
+        )
         if (known === undefined) all.push(measured)
         else known.reports.push(...measured.reports)
       }
@@ -84,6 +86,8 @@ export async function guardKinds(system: System, tries: number): Promise<boolean
     open = open.filter(({ name }) => names.includes(name))
   }
   const failed = open.map(({ name }) => name).join(', ')
-  console.log(`kinds that cost more than twice their goal: ${failed ? `${failed}: FAILED` : 'none'}`)
+  console.log(
+    `kinds that cost more than twice their goal: ${failed ? `${failed}: FAILED` : 'none'}`
+  )
   return open.length === 0
 }

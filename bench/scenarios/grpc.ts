@@ -2,11 +2,12 @@
  * RocketMQ's Java client for gRPC in front of a proxy and three brokers, ours, then RocketMQ's:
  *
  *   node build/bench/scenarios/grpc.js [--rocketmq 5.5.0] [--size 1024] [--threads 64] [--seconds 5] [--rounds 5]
+ *     [--against CHECKOUT] [--only receive] [--warm-up 40]
  *
  * Measures sends, and receptions whose messages are acknowledged one by one, by all threads; then one
  * send at a time, also by the remoting client, without the proxy; at last sends by a client that leaves the CPU to the
  * proxy (`proxyLoad.ts`). Prints medians. Only one side runs at a time: beside an idle RocketMQ, our proxy had but a third
- * of its rate. Needs a JDK 17, Maven, and 3 GB of memory.
+ * of its rate. `--against` replaces RocketMQ by another built checkout. Needs a JDK 17, Maven, and 3 GB of memory.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -25,6 +26,10 @@ import { median } from '../report/figures.ts'
 const { values: options } = parseArgs({
   options: {
     rocketmq: { type: 'string', default: '5.5.0' },
+    against: { type: 'string' },
+    only: { type: 'string' },
+    /** Time of the first calls, in which Java compiles, s. RocketMQ has half of its rate after a quarter of it. */
+    'warm-up': { type: 'string', default: '40' },
     size: { type: 'string', default: '1024' },
     threads: { type: 'string', default: '64' },
     seconds: { type: 'string', default: '5' },
@@ -35,8 +40,8 @@ const TOPIC = 'GrpcLoad'
 const QUEUES = 8
 /** Receptions may be faster than the sends before them. */
 const BACKLOG = 50_000
-/** Time of the first calls, in which Java compiles, s. RocketMQ has half of its rate after a quarter of it. */
-const FIRST_SECONDS = 40
+/** More than the client receives in a second. */
+const RECEIVED_MAX = 10_000
 /** Part of each call that `Load` does not count, s. */
 const WARMUP_SECONDS = 2
 const JAVA_SOURCES = 'test/interop/grpc/java'
@@ -44,12 +49,13 @@ const JAVA_SOURCES = 'test/interop/grpc/java'
 const directory = await makeDirectory('grpc')
 
 /** Calls of the Java program, and the number of threads. */
-const TASKS = [
+const ALL_TASKS = [
   ['send', options.threads],
   ['receive', options.threads],
   ['send', '1'],
   ['remoting', '1']
 ] as const
+const TASKS = ALL_TASKS.filter(([call]) => call === (options.only ?? call))
 
 interface Result {
   readonly perSecond: number
@@ -92,7 +98,11 @@ class Side {
     // The group starts with the messages sent after its first call.
     await side.measure('receive', '1', 1)
     const fill = ['--address', address, '--topic', TOPIC, '--size', options.size]
-    await runLoad('loads/sendLoad.js', [...fill, '--messages', String(BACKLOG)])
+    const seconds =
+      Number(options['warm-up']) +
+      Number(options.rounds) * (Number(options.seconds) + WARMUP_SECONDS)
+    const backlog = BACKLOG + (options.only === 'receive' ? seconds * RECEIVED_MAX : 0)
+    await runLoad('loads/sendLoad.js', [...fill, '--messages', String(backlog)])
     return side
   }
 
@@ -140,7 +150,7 @@ async function measureAll(start: () => Promise<Cluster>): Promise<number[]> {
     side = await Side.start(cluster, children)
     console.log(cluster.name)
     for (const [call, threads] of TASKS.slice(0, 2))
-      await side.measure(call, threads, FIRST_SECONDS)
+      await side.measure(call, threads, Number(options['warm-up']))
     const rates: number[] = []
     for (const [call, threads] of TASKS) {
       const results: Result[] = []
@@ -154,7 +164,7 @@ async function measureAll(start: () => Promise<Cluster>): Promise<number[]> {
       )
       rates.push(of('perSecond'))
     }
-    await side.loadProxy(cluster)
+    if (options.only === undefined) await side.loadProxy(cluster)
     return rates
   } finally {
     await side?.stop()
@@ -166,7 +176,9 @@ async function measureAll(start: () => Promise<Cluster>): Promise<number[]> {
 try {
   await buildJava(JAVA_SOURCES, interopFolder('grpc/java'))
   const our = await measureAll(ours)
-  const their = await measureAll(() => theirs(options.rocketmq, directory))
+  const their = await measureAll(() =>
+    options.against === undefined ? theirs(options.rocketmq, directory) : ours(options.against)
+  )
   for (const [i, [call, threads]] of TASKS.entries())
     console.log(`${call}, threads: ${threads}: × ${(our[i]! / their[i]!).toFixed(1)}`)
 } finally {
