@@ -1,6 +1,7 @@
 /** Applies quotas to the requests that need no code of their own for it. */
 import { brokerRules, needsOf } from '../../../access/index.ts'
 import {
+  ACK_LITE_MESSAGES,
   FIND_MESSAGES,
   JobRequestCode,
   type RemotingCommand,
@@ -38,6 +39,7 @@ const CLAIMING_NOTHING: ReadonlySet<number> = new Set([
   RequestCode.LITE_PULL_MESSAGE,
   RequestCode.ACK_MESSAGE,
   RequestCode.BATCH_ACK_MESSAGE,
+  ACK_LITE_MESSAGES,
   RequestCode.CHANGE_MESSAGE_INVISIBLETIME
 ])
 
