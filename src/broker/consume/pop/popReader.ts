@@ -29,6 +29,7 @@ import { asDelivered, leadingOwn, messagesIn } from './poppedMessages.ts'
 import { PopResult } from './popResult.ts'
 import type { PopPositions } from './positions.ts'
 import { queueOrderOf } from './queueOrder.ts'
+import { takeCommand } from './takeCommand.ts'
 
 /** How long a pop waits for tiered storage, across all of its queues, in ms. */
 const BUCKET_WAIT_MS = 2_500
@@ -407,7 +408,13 @@ export class PopReader {
       return this.#mayPropose(taken) ? taken.light.add(queue, known, offset, offsets.length) : null
     const next = result.nextBeginOffset
     const position = Math.min(...stored.map(message => getPhysicalOffset(message, 0)))
-    const command = this.#takeCommand(pop, taken, queue, { known, offset, next, offsets, position })
+    const command = takeCommand(this.#broker.store, pop, taken, queue, {
+      known,
+      offset,
+      next,
+      offsets,
+      position
+    })
     const done = this.#propose(taken, queue, taken.isOrdered ? offset : next, command)
     done?.catch(() => {})
     return done
@@ -416,39 +423,12 @@ export class PopReader {
   /** Moves the group's offset without delivering anything. */
   #move(pop: PopRequest, taken: PopResult, queue: PopQueueRef, known: number, next: number): void {
     const read = { known, offset: next, next, offsets: [], position: 0 }
-    this.#propose(taken, queue, next, this.#takeCommand(pop, taken, queue, read))?.catch(() => {})
-  }
-
-  #takeCommand(
-    pop: PopRequest,
-    taken: PopResult,
-    queue: PopQueueRef,
-    read: {
-      known: number
-      offset: number
-      next: number
-      offsets: readonly number[]
-      position: number
-    }
-  ): Command {
-    const common = {
-      group: queue.group,
-      topic: queue.topic,
-      queueId: queue.queueId,
-      startOffset: read.offset,
-      popTime: taken.popTime,
-      invisibleMs: this.#broker.store.raft.timeMs() + pop.invisibleMs - taken.popTime,
-      expectedOffset: read.known,
-      offsets: read.offsets
-    }
-    if (taken.isOrdered)
-      return { type: 'popOrderTake', take: Object.assign(common, { attemptId: pop.attemptId }) }
-    const { attempt, gateway } = pop
-    const { next: nextOffset, position } = read
-    return {
-      type: 'popTake',
-      take: Object.assign(common, { nextOffset, position, attempt, gateway })
-    }
+    this.#propose(
+      taken,
+      queue,
+      next,
+      takeCommand(this.#broker.store, pop, taken, queue, read)
+    )?.catch(() => {})
   }
 
   /** Returns null if the log is applying backpressure; nothing is popped then. */
