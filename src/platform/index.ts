@@ -27,6 +27,7 @@ export { type Http2Listener, type Http2ListenOptions, listenForHttp2 } from './h
 export type { Http2Stream, Http2StreamListener } from './http2Stream.ts'
 export { HttpClient, type HttpRequest, type HttpResponse, streamOf } from './httpClient.ts'
 export { serveHttp } from './httpServer.ts'
+export { Link, LinkedSet } from './linkedSet.ts'
 export { type LogFields, type Logger, silentLogger } from './logger.ts'
 export { LOG_FORMATS, LOG_LEVELS, type LogFormat, Logging, type LogLevel } from './logging.ts'
 export { LogOnce, LogThrottle } from './logOnce.ts'

@@ -1,3 +1,4 @@
+import { Link } from '../../platform/index.ts'
 import { type Failure, RETRY_PREFIX } from '../../protocol/index.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import { ClientError } from '../errors.ts'
@@ -16,7 +17,7 @@ const DEAD_LETTER_LEVEL = -1
 type Verdict = 'done' | 'later' | 'hold' | 'rollback'
 
 /** One call of the user's listener, and its outcome. */
-export class ListenerCall implements ConsumeContext {
+export class ListenerCall extends Link implements ConsumeContext {
   readonly queue: MessageQueue
   /** The messages, with names that include the namespace. */
   readonly messages: readonly ReceivedMessage[]
@@ -37,6 +38,7 @@ export class ListenerCall implements ConsumeContext {
   #aborted: boolean = false
 
   constructor(queue: MessageQueue, messages: readonly ReceivedMessage[], reporter: Reporter) {
+    super()
     this.queue = queue
     this.messages = messages
     this.consumedCount = messages.length

@@ -1,3 +1,4 @@
+import { type Link, LinkedSet } from '../../platform/index.ts'
 import type { PrefetchedState } from '../../protocol/index.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import type { ReceivedMessage } from '../message/received.ts'
@@ -29,7 +30,7 @@ interface Slot {
 export class ProcessQueue {
   readonly queue: MessageQueue
   /** Running listener calls. */
-  readonly calls = new Set<{ abort(): void }>()
+  readonly calls = new LinkedSet<Link & { abort(): void }>()
   /** Next offset to pull; null if unknown. */
   nextPullOffset: number | null = null
   suggestedBrokerId = 0

@@ -1,4 +1,4 @@
-import { extended } from '../../platform/index.ts'
+import { extended, Link, LinkedSet } from '../../platform/index.ts'
 import { javaHash } from '../../protocol/index.ts'
 import { badArgument, ClientError } from '../errors.ts'
 import type { Message } from '../message/outgoing.ts'
@@ -66,10 +66,20 @@ export type TransactionalSend<Value> = <Result>(
 ) => Promise<Result>
 
 /** A message whose `send` has not ended. */
-interface Open {
+class Open extends Link {
   readonly body: Buffer
   /** Null until the broker has confirmed that the message is stored. */
-  messageId: string | null
+  messageId: string | null = null
+
+  constructor(body: Buffer) {
+    super()
+    this.body = body
+  }
+}
+
+/** A message with the local work of its transaction. */
+interface WithWork extends Message {
+  execute(stored: SendResult): Promise<TransactionVerdict>
 }
 
 /** A producer of transactions for one topic. */
@@ -80,10 +90,8 @@ export class TransactionalSender<T extends AnyTopic> {
   readonly #checkId: string
   readonly #producer: TransactionProducer
   readonly #started: Promise<void>
-  /** Work of the messages that are being stored. */
-  readonly #works = new Map<Message, (stored: SendResult) => Promise<TransactionVerdict>>()
   /** Brokers may check back on these before their work is done. */
-  readonly #open = new Set<Open>()
+  readonly #open = new LinkedSet<Open>()
 
   /** Uses the connections of `host`, which closes it. */
   constructor(
@@ -104,7 +112,7 @@ export class TransactionalSender<T extends AnyTopic> {
       group,
       awaitsEnd: true,
       listener: {
-        executeLocal: (message, stored) => this.#works.get(message)!(stored),
+        executeLocal: (message, stored) => (message as WithWork).execute(stored),
         checkLocal: async message => {
           if (this.#isOpen(message)) return 'unknown'
           if (message.topic !== name) throw this.#foreignTransactionError()
@@ -136,10 +144,9 @@ export class TransactionalSender<T extends AnyTopic> {
       properties instanceof Map
         ? new Map([...properties, [CHECKED_BY, this.#checkId]])
         : extended(properties as Record<string, string>, { [CHECKED_BY]: this.#checkId })
-    const message = extended(options, { properties: marked, topic: nameOf(this.#topic), body })
-    const open: Open = { body, messageId: null }
+    const open = new Open(body)
     let outcome: { readonly result: Result } | { readonly error: unknown } | null = null
-    this.#works.set(message, async stored => {
+    const execute: WithWork['execute'] = async stored => {
       open.messageId = stored.messageId
       try {
         outcome = { result: await work(stored) }
@@ -150,7 +157,9 @@ export class TransactionalSender<T extends AnyTopic> {
         // broker checks back later.
         return 'unknown'
       }
-    })
+    }
+    const topic = nameOf(this.#topic)
+    const message: WithWork = extended(options, { properties: marked, topic, body, execute })
     this.#open.add(open)
     try {
       const { status, discarded } = await this.#producer.sendInTransaction(message, options)
@@ -158,7 +167,6 @@ export class TransactionalSender<T extends AnyTopic> {
       return resultOf<Result>(outcome, status)
     } finally {
       this.#open.delete(open)
-      this.#works.delete(message)
     }
   }
 

@@ -1,3 +1,4 @@
+import { type Link, LinkedSet } from '../../platform/index.ts'
 import { MessageProperty, orderKeyOf } from '../../protocol/index.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import type { PoppedMessage } from '../read/pop.ts'
@@ -11,7 +12,7 @@ export class KeyBatch {
   /** Messages that are not settled. The first ones may be in the listener. */
   readonly messages: PoppedMessage[] = []
   /** The running listener call. */
-  readonly calls = new Set<{ abort(): void }>()
+  readonly calls = new LinkedSet<Link & { abort(): void }>()
   /** The lease of each message in `messages`. */
   readonly leases = new Map<PoppedMessage, Lease>()
   /** If set, no further listener call starts and the remaining messages are released. */

@@ -1,4 +1,4 @@
-import { LogThrottle, type Timer } from '../../platform/index.ts'
+import { Link, LinkedSet, LogThrottle, type Timer } from '../../platform/index.ts'
 import { type Failure, ResponseCode } from '../../protocol/index.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
@@ -29,7 +29,7 @@ export interface LeaseHolder {
 /**
  * The period during which a popped message is invisible to other consumers. Times are monotonic ms.
  */
-export class Lease {
+export class Lease extends Link {
   readonly delivery: PopDelivery
   readonly holder: LeaseHolder
   readonly sinceMs: number
@@ -45,6 +45,7 @@ export class Lease {
   isPaused = false
 
   constructor(delivery: PopDelivery, holder: LeaseHolder, nowMs: number, invisibleMs: number) {
+    super()
     this.delivery = delivery
     this.holder = holder
     this.sinceMs = nowMs
@@ -89,7 +90,7 @@ export interface ReleaseOptions {
 export class PopLeases {
   readonly #instance: ClientInstance
   readonly #options: PopLeasesOptions
-  readonly #leases = new Set<Lease>()
+  readonly #leases = new LinkedSet<Lease>()
   readonly #acks: AckBatcher
   readonly #requests = new Set<Promise<void>>()
   /** Renewals that wait for `renewalsMax`, the next one last. Each check replaces them. */

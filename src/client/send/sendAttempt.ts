@@ -1,3 +1,4 @@
+import { Link, type LinkedSet } from '../../platform/index.ts'
 import type { RemotingCommand } from '../../protocol/index.ts'
 import type { ResponseReceiver } from '../../remoting/index.ts'
 import { toClientError } from '../cluster/caller.ts'
@@ -28,13 +29,13 @@ export interface SendWatcher {
 export interface AttemptContext {
   readonly instance: ClientInstance
   /** The attempts in flight. */
-  readonly flights: Set<SendAttempt>
+  readonly flights: LinkedSet<SendAttempt>
   readonly watcher?: SendWatcher | null
   readonly faults?: LatencyFaults | null
 }
 
 /** One attempt of a send, from its request to its first outcome. */
-export class SendAttempt implements ResponseReceiver {
+export class SendAttempt extends Link implements ResponseReceiver {
   readonly brokerName: string
   readonly address: string
   /** Monotonic time, ms. */
@@ -53,6 +54,7 @@ export class SendAttempt implements ResponseReceiver {
     resolve: (result: SendResult) => void,
     reject: (error: Error) => void
   ) {
+    super()
     const { routes, platform } = context.instance
     this.brokerName = routes.groupOf(queue)
     this.address = address

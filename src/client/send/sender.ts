@@ -1,4 +1,4 @@
-import type { Timer } from '../../platform/index.ts'
+import { LinkedSet, type Timer } from '../../platform/index.ts'
 import { ResponseCode } from '../../protocol/index.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
@@ -47,7 +47,7 @@ export interface QueueChoice {
 export class Sender {
   readonly #instance: ClientInstance
   readonly #options: SenderOptions
-  readonly #flights = new Set<SendAttempt>()
+  readonly #flights = new LinkedSet<SendAttempt>()
   /** Queues of groups with a leader, and of all groups. */
   readonly #queuesByRoute = [
     new WeakMap<TopicRoute, readonly MessageQueue[]>(),
@@ -72,7 +72,7 @@ export class Sender {
   close(): void {
     this.#watch.cancel()
     const error = closedError()
-    for (const flight of [...this.#flights]) flight.failed(error)
+    for (const flight of this.#flights) flight.failed(error)
   }
 
   /**
