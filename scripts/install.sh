@@ -56,7 +56,7 @@ PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 [ -x "$here/node/bin/node" ] || . "$here/bin/need-node.sh"
 
 # Running servers keep using the folder of their version.
-version="ledgermq-$(sed -n 's/^ *"version": "\(.*\)",*$/\1/p' "$here/package.json")"
+version="ledgermq-$(sed -n 's/^  "version": "\(.*\)",*$/\1/p' "$here/package.json")"
 mkdir -p "$to/opt"
 if [ "$here" != "$to/opt/$version" ]; then
   rm -rf "$to/opt/$version.new"

@@ -18,7 +18,7 @@ if [ "${1:-}" = --node ]; then
   shift 2
 fi
 target="${1:-}"
-version="$(sed -n 's/^ *"version": "\(.*\)",*$/\1/p' "$root/package.json")"
+version="$(sed -n 's/^  "version": "\(.*\)",*$/\1/p' "$root/package.json")"
 name="ledgermq-$version"
 [ -z "$node" ] || name="$name-$("$node/bin/node" -p 'process.platform + "-" + process.arch')"
 
