@@ -324,7 +324,8 @@ t.test('relocated messages keep their deduplication key and their order', async 
   cluster.advance(3_000_000)
   await fill()
   await mq.send('Lamps', 'off', { deliverAtMs })
-  await expire(1_300_000, first)
+  // A minute after the deduplication window, its keys no longer hold the log.
+  await expire(660_000, first)
   const second = await mq.send('Other', 'second')
   await fill()
   await expire(2 * HOUR_MS, second)

@@ -1,7 +1,12 @@
 import { holdCommand, holdsOf, type LogHold, type Store } from '../../../store/index.ts'
 
-/** Retention holds end at multiples of this time, so that one covers many records. In ms. */
-const STEP_MS = 600_000
+/**
+ * Holds end at multiples of a step, so that one covers many records. The step delays retention, so
+ * it is about this fraction of the hold's duration, within these limits in ms.
+ */
+const STEP_RATIO = 1 / 64
+const STEP_MS_MIN = 8_192
+const STEP_MS_MAX = 600_000
 
 /** The last hold that was used, by tables. It saves most sends a search among hundreds. */
 const lastUsed = new WeakMap<object, LogHold>()
@@ -26,7 +31,10 @@ export async function holdLog(store: Store, position: number, forMs: number): Pr
   if (isLogHeld(store, position, forMs)) return
   const { tables } = store
   const nowMs = store.raft.timeMs()
-  const untilMs = Math.ceil((nowMs + forMs) / STEP_MS) * STEP_MS
+  // A power of two, so that similar durations share their holds.
+  const roundMs = 2 ** Math.floor(Math.log2(forMs * STEP_RATIO))
+  const stepMs = Math.min(STEP_MS_MAX, Math.max(STEP_MS_MIN, roundMs))
+  const untilMs = Math.ceil((nowMs + forMs) / stepMs) * stepMs
   // Segments expire whole, so their starts are precise enough.
   const start = position - (position % store.segmentBytes)
   await store.execute(holdCommand({ untilMs, position: start }, 'add'))
