@@ -20,6 +20,8 @@ import { RouteCache } from './routeCache.ts'
 
 /** Delay before a heartbeat to a broker that closed our connection, ms. */
 const REREGISTER_MS = 1_000
+/** After that many attempts, only the periodic heartbeats continue. */
+const REREGISTER_ATTEMPTS = 300
 
 /** Heartbeat data of one consumer group. */
 export interface ConsumerMembership {
@@ -291,11 +293,16 @@ export class ClientInstance {
     if (this.#closed) return
     this.events.emit('lost', { address, reason })
     this.routes.refreshAt(address)
-    if (!this.#registered.delete(address)) return
-    this.platform.clock.after(REREGISTER_MS, () => {
-      if (this.#addresses().includes(address) && !this.#registered.has(address)) {
-        void this.#register(address)
-      }
+    if (this.#registered.delete(address)) this.#reregister(address, REREGISTER_ATTEMPTS)
+  }
+
+  /** Retries, because a broker that does not know a running consumer cannot reset its offsets. */
+  #reregister(address: string, attempts: number): void {
+    const isMissing = (): boolean =>
+      !this.#closed && this.#addresses().includes(address) && !this.#registered.has(address)
+    this.platform.clock.after(REREGISTER_MS, async () => {
+      if (isMissing()) await this.#register(address)
+      if (attempts > 1 && isMissing()) this.#reregister(address, attempts - 1)
     })
   }
 
