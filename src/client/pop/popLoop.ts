@@ -1,4 +1,4 @@
-import { BULK_POP_MESSAGES_MAX } from '../../protocol/index.ts'
+import { BULK_POP_MESSAGES_MAX, retryTopic } from '../../protocol/index.ts'
 import { subscribeQueues } from '../cluster/route.ts'
 import type { ConsumerGroup } from '../consume/group.ts'
 import { ClientError } from '../errors.ts'
@@ -115,6 +115,7 @@ export class PopLoop {
     return pop(instance, { group, popFrom, orderly }, this.#target, {
       ...call,
       retriesFirst: !orderly,
+      pullsRetries: subscriptions.has(retryTopic(group)),
       fromNext: !orderly,
       prefersFirst: options.prefersFirst,
       subscription,

@@ -68,6 +68,8 @@ export interface PopCall {
   readonly maxKeys?: number
   /** Whether redelivered messages come first, even before higher priorities. */
   readonly retriesFirst?: boolean
+  /** Whether the consumer also pulls its group's retry topic, so that the broker leaves it. */
+  readonly pullsRetries?: boolean
   /** For priorities: whether a new group that starts at the end also skips the last message. */
   readonly fromNext?: boolean
   /** Whether such a group starts at the first message instead, if the queue still has it. */
@@ -106,6 +108,7 @@ export async function pop(
       clientId: call.clientId,
       maxKeys: call.maxKeys,
       retriesFirst: call.retriesFirst || null,
+      pullsRetries: call.pullsRetries || null,
       fromNext: call.fromNext || null,
       prefersFirst: call.prefersFirst || null,
       bname: target.brokerName

@@ -36,6 +36,20 @@ t.test('a group that changes from PULL to POP gets what it had sent back', async
 
   await before.remoting.close()
   await until(() => broker.consumers.find('G') === undefined)
+  const pop = { consumerGroup: 'G', topic: 'A', queueId: -1, maxMsgNums: 1, invisibleTime: 60_000 }
+  await client.ask(RequestCode.POP_MESSAGE, {
+    ...pop,
+    pollTime: 0,
+    bornTime: 0,
+    initMode: 0,
+    pullsRetries: true
+  })
+  await client.send('B', 'committed after any move')
+  t.equal(
+    broker.store.tables.consumerOffset('G', '%RETRY%G', 0),
+    -1,
+    'a consumer that pulls them need not have sent a heartbeat yet'
+  )
   await client.pop('A')
   await until(() => broker.store.tables.consumerOffset('G', '%RETRY%G', 0) === 2)
   t.strictSame(await popped('A'), [['one of A', 1]])

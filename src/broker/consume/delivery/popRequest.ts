@@ -63,6 +63,8 @@ export class PopRequest implements RequestHead {
   readonly retriesSeparately: boolean
   /** Whether redeliveries take precedence over all other messages. */
   readonly retriesFirst: boolean
+  /** Whether the client also pulls %RETRY%group. A new leader has no heartbeat that says so. */
+  readonly pullsRetries: boolean
   /** Monotonic, ms. */
   readonly arrivedMs: number
   /** The tags and filter to match, set by the last check. */
@@ -102,6 +104,7 @@ export class PopRequest implements RequestHead {
     this.worker = optionalText(fields, 'clientId')
     this.maxKeys = Math.max(1, optionalInt(fields, 'maxKeys') ?? this.maxMessages)
     this.retriesSeparately = optionalText(fields, 'retriesAlone') === 'true'
+    this.pullsRetries = optionalText(fields, 'pullsRetries') === 'true'
     this.retriesFirst = optionalText(fields, 'retriesFirst') === 'true'
     this.arrivedMs = nowMs
     const ageMs = Math.max(0, wallMs - this.bornMs)

@@ -141,9 +141,10 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
   }
 
   /** Starts moving the group's retries to their keys. Returns false if it has no keys yet. */
-  #startTransfer({ topic, group }: Pick<PopRequest, 'topic' | 'group'>): boolean {
+  #startTransfer(pop: { topic: string; group: string; pullsRetries?: boolean }): boolean {
+    const { topic, group } = pop
     if (!this.serves(topic, group)) return false
-    this.#checkPullRetries(group)
+    if (pop.pullsRetries !== true) this.#checkPullRetries(group)
     if (remainingRetryTopic(this.#broker, topic, group) === undefined) return true
     this.#retries.transfer(topic, group).catch((error: unknown) => {
       // The next pop tries again.

@@ -84,7 +84,7 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
   }
 
   async take(pop: PopRequest, topic: TopicSettings): Promise<RemotingCommand | null> {
-    this.#pullRetries.check(pop.group)
+    if (!pop.pullsRetries) this.#pullRetries.check(pop.group)
     const reviveQueueId = this.#nextReviveQueue()
     const again = await this.broker.term.get(FormerPops).replay(pop, reviveQueueId)
     if (again !== null) return this.found(pop, again, again.queues)
@@ -98,7 +98,7 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
    * Never holds the pop; returns null if there is nothing.
    */
   readonly takeRetries: TakeRetries = pop => {
-    this.#pullRetries.check(pop.group)
+    if (!pop.pullsRetries) this.#pullRetries.check(pop.group)
     const retry = remainingRetryTopic(this.broker, pop.topic, pop.group)
     return retry === undefined ? null : this.#takeRetries(pop, retry)
   }
