@@ -79,7 +79,7 @@ const ALL_ONLY = [
   'client/mq/jobsInGroups.'
 ]
 /** Files that change the process that they run in, and need one of their own. */
-const ALONE = /^(ha\/|client\/telemetry|platform\/lazyCertificate|sim\/sim\.)/
+const ALONE = /^(ha\/|model\/|client\/telemetry|platform\/lazyCertificate|sim\/sim\.)/
 /** Files that take longest, in the order of their start: a late one would leave cores idle. */
 const LONG = [
   'launch/disks',

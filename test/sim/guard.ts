@@ -32,6 +32,8 @@ export function guardGlobals(reached: (what: string) => void): () => void {
   const RealDate = Date
   globalThis.Date = new Proxy(RealDate, {
     construct(target, values, newTarget) {
+      // croner reads the clock even when it is given a time, and then ignores what it has read.
+      if (values.length === 0 && isCalledByCroner()) return new RealDate(0)
       if (values.length === 0) {
         const error = new Error('new Date() was reached')
         reached(error.stack ?? error.message)
@@ -46,4 +48,12 @@ export function guardGlobals(reached: (what: string) => void): () => void {
   return () => {
     for (const restore of undo.reverse()) restore()
   }
+}
+
+function isCalledByCroner(): boolean {
+  const limit = Error.stackTraceLimit
+  Error.stackTraceLimit = 3
+  const { stack = '' } = new Error('a probe of the stack')
+  Error.stackTraceLimit = limit
+  return stack.includes('/croner/')
 }

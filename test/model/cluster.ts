@@ -1,0 +1,152 @@
+import { type Broker, LiveConfig, openBroker } from '../../src/broker/index.ts'
+import { NameServer, NamesrvConfig } from '../../src/namesrv/index.ts'
+import type { Clock, Platform } from '../../src/platform/index.ts'
+import { openRaft } from '../../src/raft/index.ts'
+import type { Dice } from '../sim/dice.ts'
+import { Machine, type SimProcess } from '../sim/machine.ts'
+import { SimNetwork } from '../sim/network.ts'
+import { Scheduler } from '../sim/scheduler.ts'
+import { LogRecorder } from '../sim/simLogger.ts'
+
+export const CLUSTER = 'C'
+export const NAME_SERVER = '10.0.0.20:9876'
+export const SEGMENT_BYTES = 65_536
+/** How long a killed broker stays down, ms. Its group elects another leader meanwhile. */
+const DOWN_MS = 2_500
+const POLL_MS = 50
+
+/** A name server, a broker group and clients, on the simulation's time, disks and network. */
+export class ModelCluster {
+  readonly scheduler = new Scheduler()
+  readonly log = new LogRecorder(() => this.scheduler.nowMs)
+  /** The platform of producers and operators. */
+  readonly platform: Platform
+  readonly #network: SimNetwork
+  readonly #machines: Machine[] = []
+  readonly #nameServer: Machine
+  readonly #members: Machine[]
+  readonly #workers: Machine
+  readonly #running = new Map<Machine, Broker>()
+  readonly #fail: (text: string) => void
+  #skippedMs = 0
+
+  constructor(members: number, dice: Dice, fail: (text: string) => void) {
+    this.#fail = fail
+    this.#network = new SimNetwork(this.scheduler, dice.fork('network'), {
+      latencyMs: dice.skewed(0.1, 3),
+      windowBytes: 262_144,
+      violation: fail
+    })
+    const settings = { clockRate: 1, diskMs: 0.1, syncMs: dice.skewed(0.2, 5) }
+    const machine = (name: string, host: number): Machine => {
+      const made = new Machine(name, `10.0.0.${host}`, this.scheduler, dice.fork(name), settings)
+      this.#network.add(made)
+      this.#machines.push(made)
+      return made
+    }
+    this.#members = Array.from({ length: members }, (_, at) => machine(`n${at}`, 10 + at))
+    this.#nameServer = machine('ns', 20)
+    this.#workers = machine('workers', 31)
+    this.platform = this.#spawn(machine('client', 30)).platform
+  }
+
+  /** Wall-clock time of all machines, ms. */
+  get nowMs(): number {
+    return this.platform.clock.wallMs()
+  }
+
+  /** Resolves when the group has a leader. */
+  async start(): Promise<void> {
+    const process = this.#spawn(this.#nameServer)
+    const config = NamesrvConfig.parse(new Map(), { userHome: '/ns', rocketmqHome: '/ns' })
+    await new NameServer(config, process.platform, this.#logger(process)).start()
+    await Promise.all(this.#members.map(machine => this.#startBroker(machine)))
+    await this.#elected()
+  }
+
+  /** Stops or kills the leader, and resolves when it is back and the group has a leader. */
+  async restartLeader(how: 'stop' | 'kill'): Promise<void> {
+    const [machine, broker] = await this.#elected()
+    this.log.add('FAULT', machine.name, how)
+    this.#running.delete(machine)
+    if (how === 'stop') await broker.stop()
+    machine.kill()
+    await this.scheduler.delay(DOWN_MS)
+    await this.#startBroker(machine)
+    await this.#elected()
+  }
+
+  /** Kills the consumers' process if there is one, and returns the platform of a new one. */
+  respawnWorkers(): Platform {
+    this.#workers.kill()
+    return this.#spawn(this.#workers).platform
+  }
+
+  /** Advances the wall clocks and the log time at once, as `advance` of a test cluster does. */
+  jump(ms: number): void {
+    this.#skippedMs += ms
+    for (const machine of this.#machines) machine.wallOffsetMs += ms
+  }
+
+  async #elected(): Promise<[Machine, Broker]> {
+    for (;;) {
+      const found = [...this.#running].find(([, broker]) => broker.isLeader())
+      if (found !== undefined) return found
+      await this.scheduler.delay(POLL_MS)
+    }
+  }
+
+  async #startBroker(machine: Machine): Promise<void> {
+    const process = this.#spawn(machine)
+    const entries = Object.entries({
+      brokerClusterName: CLUSTER,
+      brokerName: 'b',
+      brokerIP1: machine.ip,
+      listenPort: '10911',
+      namesrvAddr: NAME_SERVER,
+      enableDLegerCommitLog: 'true',
+      dLegerGroup: 'g',
+      dLegerPeers: this.#members.map(({ name, ip }) => `${name}-${ip}:40911`).join(';'),
+      dLegerSelfId: machine.name,
+      storePathRootDir: '/store',
+      mappedFileSizeCommitLog: String(SEGMENT_BYTES),
+      mappedFileSizeConsumeQueue: '2000',
+      autoCreateTopicEnable: 'false',
+      transactionTimeOut: '1000',
+      transactionCheckInterval: '2000',
+      transactionCheckMax: '1000',
+      shutdownGraceSeconds: '1',
+      cancelReservedTime: '0',
+      // Every sealed segment has expired, but only an operator's command deletes any.
+      deleteWhen: '20'
+    })
+    const { platform } = process
+    const logClock: Clock = {
+      wallMs: () => machine.wallMs(),
+      monotonicMs: () => machine.monotonicMs() + this.#skippedMs,
+      after: (delayMs, callback) => platform.clock.after(delayMs, callback),
+      every: (periodMs, callback) => platform.clock.every(periodMs, callback),
+      atTickEnd: callback => platform.clock.atTickEnd(callback)
+    }
+    const config = new LiveConfig(entries, {}, platform)
+    const broker = await openBroker(config, platform, this.#logger(process), {
+      fileReservedMs: 1,
+      onFatal: reason => this.#fail(`${process.name} ended: ${reason}`),
+      adapters: {
+        openState: directory => machine.state.open(directory),
+        openNode: (options, ...rest) =>
+          openRaft({ ...options, platform: { ...platform, clock: logClock } }, ...rest)
+      }
+    })
+    await broker.start()
+    this.#running.set(machine, broker)
+  }
+
+  #spawn(machine: Machine): SimProcess {
+    return machine.spawn(process => this.#network.of(process))
+  }
+
+  #logger(process: SimProcess): ReturnType<LogRecorder['of']> {
+    return this.log.of(process.name, () => !process.alive)
+  }
+}

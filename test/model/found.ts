@@ -1,0 +1,16 @@
+/** Shrunk scenarios that have found a bug. Seeds would change whenever a command is added. */
+import type { Scenario, Step } from './run.ts'
+
+function send(fields: Partial<Extract<Step, ['send', unknown]>[1]> = {}): Step {
+  const plain = { topic: 0, key: 'k0', priority: 0, failures: 0, delay: 'none' } as const
+  return ['send', { ...plain, deduplication: null, withinMs: 60_000, ...fields }]
+}
+
+export const FOUND: Readonly<Record<string, Scenario>> = {
+  'a reset reaches a running consumer soon after its broker has restarted': {
+    kinds: ['ordinary'],
+    members: 1,
+    timing: 1,
+    steps: [send(), ['restart', { how: 'kill', afterMs: 20 }], ['reset', { group: 0, time: 0 }]]
+  }
+}
