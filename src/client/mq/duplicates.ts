@@ -1,17 +1,48 @@
+import { BoundedMap } from '../../platform/index.ts'
 import { JobRequestCode, ResponseCode } from '../../protocol/index.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
-import { subscribeQueues } from '../cluster/route.ts'
+import { publishGroups, subscribeQueues } from '../cluster/route.ts'
 import { ClientError } from '../errors.ts'
 import { readSendResponse, type SendResult } from '../send/sendRequest.ts'
 
 /** How long a send waits for another broker group, ms. It covers an election. */
 const LOOKUP_WITHIN_MS = 3_000
 
+/** Maximum number of topics whose broker groups are tracked. */
+const TOPICS_MAX = 10_000
+
+/** Tracks for how long each topic has had the same writable broker groups. */
+export class GroupChanges {
+  readonly #instance: ClientInstance
+  readonly #seen = new BoundedMap<string, { groups: string; sinceMs: number }>(TOPICS_MAX)
+
+  constructor(instance: ClientInstance) {
+    this.#instance = instance
+  }
+
+  /** Returns whether a key may have selected another broker group within the last `withinMs`. */
+  mayHaveMoved(topic: string, withinMs: number): boolean {
+    const { routes, platform, namespace } = this.#instance
+    const route = routes.known(namespace.full(topic))
+    if (route === null) return true
+    if (route.brokers.length < 2) {
+      this.#seen.delete(topic)
+      return false
+    }
+    const groups = publishGroups(route).sort().join()
+    const nowMs = platform.clock.monotonicMs()
+    const seen = this.#seen.get(topic)
+    if (seen?.groups === groups) return nowMs - seen.sinceMs < withinMs
+    this.#seen.set(topic, { groups, sinceMs: nowMs })
+    return true
+  }
+}
+
 /**
  * Resolves to the result of an earlier send with this deduplication key at a broker group other
- * than that of `target`, or to null. A sharding key leads to another group when the topic's queues
+ * than that of `target`, or to null. A key leads to another group when the topic's queues or groups
  * change. A group that does not respond is skipped, so that it cannot block the others.
  */
 export async function duplicateElsewhere(

@@ -11,7 +11,7 @@ import type { Producer } from '../send/producer.ts'
 import type { ProducerParts, SendOptions } from '../send/producerParts.ts'
 import type { FindEarlier, SendResult } from '../send/sendRequest.ts'
 import type { EveryOptions, JobOptions } from './clientOptions.ts'
-import { duplicateElsewhere } from './duplicates.ts'
+import { duplicateElsewhere, GroupChanges } from './duplicates.ts'
 
 /** Default deduplication window, ms. */
 const DEDUPLICATION_MS = 3_600_000
@@ -20,11 +20,13 @@ const DEDUPLICATION_MS = 3_600_000
 export class Jobs {
   readonly #parts: ProducerParts
   readonly #admin: JobAdmin
+  readonly #groupChanges: GroupChanges
   #nextQueue = 0
 
   constructor(producer: Producer) {
     this.#parts = producer.parts
     this.#admin = new JobAdmin(this.#parts.instance)
+    this.#groupChanges = new GroupChanges(this.#parts.instance)
   }
 
   /** Throws CLOSED if the client was closed. */
@@ -45,12 +47,13 @@ export class Jobs {
       if (typeof key !== 'string' || key === '')
         throw badArgument('deduplicationKey must be a non-empty string')
       fields['deduplicationKey'] = key
-      fields['withinMs'] = String(integer('withinMs', withinMs, DEDUPLICATION_MS, 1))
+      const windowMs = integer('withinMs', withinMs, DEDUPLICATION_MS, 1)
+      fields['withinMs'] = String(windowMs)
       const hasQueue = (options.queue ?? options.selectQueue ?? options.liteTopic) !== undefined
       // `withinMs` is the deduplication window here, not the time for retries.
       sending = sendOptionsOf(options)
       if (!hasQueue) sending.selectQueue = queues => this.#queueOfKey(queues, key)
-      if (hasQueue)
+      if (hasQueue || this.#groupChanges.mayHaveMoved(message.topic, windowMs))
         findEarlier = (target, id) => duplicateElsewhere(this.#parts.instance, target, id, fields)
     }
     const marks = { sysFlag: 0, properties, request: { code: JobRequestCode.SEND_JOB, fields } }

@@ -117,11 +117,15 @@ t.test('a key belongs to one of several broker groups', async t => {
   }
   const early = await connected()
   for (const key of keys) await early.every('@yearly', 'T', 1, { key })
+  const once = (mq: typeof early, key: string) =>
+    mq.send('T', key, { deduplicationKey: `early ${key}` })
+  for (const key of keys) await once(early, key)
   await b.topic('T', 2)
   const [one, two] = [await connected(), await connected()]
   for (const key of keys) await one.every('@yearly', 'T', 2, { key })
   const positions = async () => (await two.repeatingJobs('T')).map(job => job.brokerName).join('')
   t.equal(await positions(), 'aaaaaaaa', 'jobs stay when a group is added')
+  for (const key of keys) t.ok((await once(two, key)).isDuplicate, 'and so do deduplication keys')
   // Its hash is 98: the third of four queues.
   await one.every('@yearly', 'T', 2, { key: 'k0', shardingKey: 'b' })
   t.equal(await positions(), 'baaaaaaa', 'unless their sharding key leads elsewhere')
