@@ -9,7 +9,7 @@ import type { FastPaths, Member } from './cluster/member.ts'
 import { routeUpdates } from './cluster/registration/routeUpdates.ts'
 import type { Sites } from './cluster/sites/index.ts'
 import type { LightUse } from './consume/context.ts'
-import { DeliveryModes, PopService } from './consume/delivery/index.ts'
+import { DeliveryModes, EarlierDeadLetters, PopService } from './consume/delivery/index.ts'
 import { gatewayHandlers } from './consume/gateways/index.ts'
 import { KeyedMode } from './consume/keyed/index.ts'
 import { LiteService } from './consume/lite/index.ts'
@@ -114,6 +114,7 @@ export function createFeatures(
     keyed,
     lite,
     requests(consumerSendBack(sends.intake), resendMessage),
+    { lead: term => void term.hold(new EarlierDeadLetters(broker.store)) },
     { pinned: pinnedPops(broker) },
     new PermitService(broker),
     new ReportService(broker),

@@ -69,6 +69,13 @@ export class Reader {
     return this.#host.queues.find(topic, queueId)?.deliveredOffset ?? 0
   }
 
+  /** Records the delivery of a message that was read without `pull`. */
+  markDelivered(topic: string, queueId: number, offset: number): void {
+    const queue = this.#host.queues.find(topic, queueId)
+    if (queue?.deliveredOffset !== undefined)
+      queue.deliveredOffset = Math.max(queue.deliveredOffset, offset + 1)
+  }
+
   pull(request: PullRequest): PullResult | Promise<PullResult> {
     try {
       const result = this.#pull(request)

@@ -84,6 +84,35 @@ t.test('messages that are stored again', async t => {
     t.strictSame(await calls.reach(4), ['a2', 'b1', 'a1', 'a3'])
   })
 
+  t.test('a message that was delivered by key is not cancelled once the order is gone', async t => {
+    await create('Unordered', BY_KEY)
+    const calls = new Collector<unknown>()
+    const options = { group: 'unordered', orderly: true, consumeFrom } as const
+    const consumer = await mq.consume('Unordered', options, value => {
+      calls.add(value)
+      // The group's offset stays before this message.
+      if (value === 'a') throw new RetryLater({ afterMs: 30_000 })
+    })
+    await mq.send('Unordered', 'a', { shardingKey: 'a' })
+    const { messageId } = await mq.send('Unordered', 'b', { shardingKey: 'b' })
+    await calls.reach(2)
+    await consumer.close()
+    await tool(
+      'updateTopic',
+      '-b',
+      broker,
+      '-t',
+      'Unordered',
+      '-r',
+      '1',
+      '-w',
+      '1',
+      '-a',
+      '-order.by'
+    )
+    t.match((await mq.cancel('Unordered', { messageId })).messages, [{ outcome: 'tooLate' }])
+  })
+
   t.test('a resent dead letter that fails again ends as a dead letter', async t => {
     await create('Again', BY_KEY)
     const dead = new Collector<string>()

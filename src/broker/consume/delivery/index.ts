@@ -1,3 +1,4 @@
+export { EarlierDeadLetters } from './earlierDeadLetters.ts'
 export { type Lag, type MessageState, noLag, type QueuePosition, type Reset } from './mode.ts'
 export { DeliveryModes } from './modes.ts'
 export { PopService } from './popService.ts'

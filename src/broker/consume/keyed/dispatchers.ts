@@ -1,7 +1,9 @@
 import { LogThrottle, reasonOf } from '../../../platform/index.ts'
 import {
   boundedFailure,
+  decodeStoredMessage,
   type Failure,
+  getQueueOffset,
   getStoreTimestamp,
   isOrderedByKey,
   type RemotingCommand,
@@ -23,6 +25,7 @@ import { shortName } from '../../core/shortName.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { checkRead } from '../delivery/checks.ts'
+import { EarlierDeadLetters } from '../delivery/earlierDeadLetters.ts'
 import { firstOffset } from '../delivery/firstOffset.ts'
 import type { PopHolds } from '../delivery/holds.ts'
 import type { PopPolls } from '../delivery/polls.ts'
@@ -258,7 +261,9 @@ export class Dispatchers {
   #found(pop: PopRequest, delivery: KeyedDelivery): RemotingCommand {
     const { stats, platform, config, store } = this.#broker
     const tookMs = platform.clock.monotonicMs() - pop.arrivedMs
-    for (const { queueId, position, stored } of delivery.messages)
+    for (const { queueId, position, stored } of delivery.messages) {
+      // A cancellation must know it, should the topic lose its order by key.
+      store.reader.markDelivered(pop.topic, queueId, getQueueOffset(stored, 0))
       stats.recordGet(pop.group, pop.topic, queueId, {
         messages: 1,
         bytes: stored.length,
@@ -266,6 +271,7 @@ export class Dispatchers {
         behindBytes: store.lookups.endPosition - position - stored.length,
         lastStoreMs: getStoreTimestamp(stored, 0)
       })
+    }
     const usage = this.#broker.quotas.of(pop.account)
     for (const { stored } of delivery.messages) usage?.read(stored.length)
     return responseOf(pop, delivery, config.settings.brokerName)
@@ -358,6 +364,8 @@ export class Dispatchers {
     failure: Failure | null
   ): Promise<void> {
     const { topics, stats, storeHost } = this.#broker
+    const earlier = this.#term.find(EarlierDeadLetters)
+    if (await earlier?.has(from.group, decodeStoredMessage(stored))) return
     await topics.ensureDeadLetter(from.group)
     const message = deadMessage(stored, from, storeHost, failure)
     const outcome = await this.#term.append([message])

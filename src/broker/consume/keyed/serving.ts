@@ -226,8 +226,8 @@ export class RoundSelector {
 }
 
 /**
- * Dead-letters a key's first message, and frees the key. The copy is stored first: a failover in
- * between leaves two copies, never none.
+ * Dead-letters a key's first message, and frees the key. The copy is stored first: after a failover
+ * in between, the next leader finds it (`EarlierDeadLetters`).
  */
 export async function deadLetter(host: KeyedHost, registry: KeyRegistry, key: Key): Promise<void> {
   const stored = await host.log.message(registry.positionOf(key, 0)!)

@@ -24,6 +24,7 @@ import { storedBytes } from '../../core/stats/index.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import { hostBits } from '../../produce/intake/delivery.ts'
 import type { ConsumeContext } from '../context.ts'
+import { EarlierDeadLetters } from '../delivery/earlierDeadLetters.ts'
 
 /** Space for what is added to the properties later: light queue, offset and receipt handle. */
 const ADDED_BYTES = 1_024
@@ -47,6 +48,7 @@ export const resendMessage: Handler<ConsumeContext> = {
       return broker.consumers.find(group)?.subscriptions.has(retryTopic(group)) === true
         ? done(false)
         : response(ResponseCode.TOPIC_NOT_EXIST, `topic ${name} no longer exists: create it first`)
+    broker.term.find(EarlierDeadLetters)?.resent()
     const mode = broker.modes.forGroup(name, group)
     if (mode.resend === undefined) return done(false)
     const text = Buffer.from(requiredText(fields, 'properties'))

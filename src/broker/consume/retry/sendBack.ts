@@ -39,6 +39,7 @@ import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import { ILLEGAL, IN_BATCH, IN_CHOSEN_QUEUE, type Intake } from '../../produce/intake/index.ts'
 import { messageRejection } from '../../security/auth/index.ts'
 import type { ConsumeContext } from '../context.ts'
+import { EarlierDeadLetters } from '../delivery/earlierDeadLetters.ts'
 
 /** The delay level of the first retry, 10 s (RocketMQ's `AbstractSendMessageProcessor`). */
 const FIRST_RETRY_LEVEL = 3
@@ -164,6 +165,8 @@ async function putBack(
       `the topic[${retry.topicName}] sending message is forbidden`
     )
   const dead = message.reconsumeTimes >= back.maxReconsumeTimes || back.delayLevel < 0
+  if (dead && (await broker.term.find(EarlierDeadLetters)?.has(group.groupName, message)))
+    return response(ResponseCode.SUCCESS)
   const target = dead ? await broker.topics.ensureDeadLetter(group.groupName) : retry
   // The message was deleted with its topic. After an error, clients would resend it themselves.
   if (

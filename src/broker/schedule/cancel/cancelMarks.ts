@@ -186,8 +186,7 @@ export class CancelMarks {
   #mayCancel(copy: Copy, groups: readonly string[]): boolean {
     const { store, topics } = this.#broker
     const { topic, queueId, queueOffset, properties } = copy.stored
-    // Reads by key do not advance the delivered offset. Compacted and light message queues are read
-    // in other ways, which do not check marks.
+    // Reads by key, and those of compacted and light message queues, do not check marks.
     const attributes = topics.find(topic)?.attributes
     if (isOrderedByKey(attributes) || isCompacted(attributes)) return false
     if (properties.has(MessageProperty.INNER_MULTI_QUEUE_OFFSET)) return false
