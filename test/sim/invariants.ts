@@ -397,7 +397,12 @@ export function stateText(store: Store): string {
       const ends = store.queues.queueIds(topic).map(id => [id, store.queues.maxOffset(topic, id)])
       return [topic, ends]
     })
-  return JSON.stringify([queues, plain(tables, true), inFlight(store), lightQueues(store)])
+  // The totals of compacted topics are those of each member's own last checkpoint.
+  const state = plain(
+    { ...tables, compacted: [...tables.compacted.topics()].sort(compareText) },
+    true
+  )
+  return JSON.stringify([queues, state, inFlight(store), lightQueues(store)])
 }
 
 /** A node that led has queues without anything, of messages that were cut off. */

@@ -2,6 +2,7 @@ import { describe, SimCluster } from './cluster.ts'
 import { Dice } from './dice.ts'
 import { Faults } from './faults.ts'
 import { guardGlobals } from './guard.ts'
+import { JOB_SEEDS_FROM, JobClient } from './jobs.ts'
 import { KeyClients } from './keys.ts'
 import { LightWork } from './lightQueues.ts'
 import { describePlan, drawPlan, NOTHING_EXPECTED, type Plan, type RunOptions } from './plan.ts'
@@ -91,7 +92,10 @@ export async function runSeed(
   const keyDice = dice.fork('keys')
   const hasKeys = keyDice.chance(KEYS_SHARE) && cut.senders?.has('keys') !== false
   const keys = hasKeys ? new KeyClients(cluster, keyDice, workload.consumerProcess) : null
+  const hasJobs = seed >= JOB_SEEDS_FROM && cut.senders?.has('jobs') !== false
+  const jobs = hasJobs ? new JobClient(cluster, dice.fork('jobs'), workload.consumerProcess) : null
   const others = [
+    hasJobs ? 'jobs' : '',
     hasPops ? 'pops' : '',
     hasSteps ? 'steps' : '',
     hasTimed ? 'timed' : '',
@@ -114,7 +118,13 @@ export async function runSeed(
   const mayStayDown = !plan.faults.has('members') && !plan.faults.has('wipe')
   const offline =
     offlineDice.chance(OFFLINE_SHARE) && mayStayDown ? offlineDice.pick(cluster.brokers) : null
-  const story = new Story(cluster, faults, workload, { pops, steps, timed, light, keys }, offline)
+  const story = new Story(
+    cluster,
+    faults,
+    workload,
+    { pops, steps, timed, light, keys, jobs },
+    offline
+  )
   scheduler.after(0, null, 'sim', () => {
     story.tell().then(
       () => scheduler.stop(),
@@ -141,6 +151,7 @@ export async function runSeed(
       ...faults.counts,
       ...(steps?.counts ?? []),
       ...(light?.counts ?? []),
+      ...(jobs?.counts ?? []),
       ...story.counts
     ]),
     happened: faults.happened,

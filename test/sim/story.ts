@@ -13,6 +13,7 @@ import {
 import type { SimCluster } from './cluster.ts'
 import type { Faults } from './faults.ts'
 import { stateText } from './invariants.ts'
+import type { JobClient } from './jobs.ts'
 import { KEY_TOPIC, type KeyClients } from './keys.ts'
 import type { LightWork } from './lightQueues.ts'
 import type { Machine } from './machine.ts'
@@ -64,6 +65,7 @@ interface Others {
   readonly timed: TimedClient | null
   readonly light: LightWork | null
   readonly keys: KeyClients | null
+  readonly jobs: JobClient | null
 }
 
 interface Position {
@@ -87,6 +89,7 @@ export class Story {
   readonly #timed: TimedClient | null
   readonly #light: LightWork | null
   readonly #keys: KeyClients | null
+  readonly #jobs: JobClient | null
   readonly #offline: Machine | null
 
   /** `aside` is the member that stays down for a while after the faults end. */
@@ -106,6 +109,7 @@ export class Story {
     this.#timed = others.timed
     this.#light = others.light
     this.#keys = others.keys
+    this.#jobs = others.jobs
   }
 
   async tell(): Promise<void> {
@@ -119,6 +123,8 @@ export class Story {
       await this.#within(START_MS, 'the client of timed messages starts', this.#timed.start())
     if (this.#keys !== null)
       await this.#within(START_MS, 'clients of keys start', this.#keys.start())
+    if (this.#jobs !== null)
+      await this.#within(START_MS, 'the job client starts', this.#jobs.start())
     this.#steps?.start()
     this.#light?.start()
     // Topics that a power loss of all takes before they are on any disk would be missed by all clients.
@@ -138,6 +144,8 @@ export class Story {
     if (this.#steps !== null) await this.#within(CALM_MS, 'every commit ends', this.#steps.finish())
     if (this.#keys !== null)
       await this.#within(CALM_MS, 'every call for keys ends', this.#keys.finish())
+    if (this.#jobs !== null)
+      await this.#within(CALM_MS, 'every call for jobs ends', this.#jobs.finish())
     await this.#light?.finish()
     if (history !== null) await this.#indexed()
     // A request that timed out at the client may still be in flight through a stalled member.
@@ -186,6 +194,7 @@ export class Story {
     }
     await this.#pops?.close()
     await this.#keys?.close()
+    if (this.#jobs !== null) await this.#checkJobs(this.#jobs, lossless)
     if (this.#steps !== null)
       await this.#within(CALM_MS, 'the offset can be read', this.#steps.settle())
     if (this.#timed !== null) await this.#timedMessages(this.#timed, lossless)
@@ -204,6 +213,13 @@ export class Story {
     await this.#faults.disks.checker(this.gone)
     await this.#compareUnits()
     if (history !== null) await this.#checkTieredStorage(history)
+  }
+
+  async #checkJobs(jobs: JobClient, lossless: boolean): Promise<void> {
+    if (lossless)
+      for (const found of await this.#within(CALM_MS, 'jobs and ticks arrive', jobs.check()))
+        this.#cluster.violation(found)
+    await this.#within(CALM_MS, 'the recurring job is removed', jobs.close())
   }
 
   /** Waits until all members have the group's state, and have indexed its tiered storage. */
