@@ -12,5 +12,15 @@ export const FOUND: Readonly<Record<string, Scenario>> = {
     members: 1,
     timing: 1,
     steps: [send(), ['restart', { how: 'kill', afterMs: 20 }], ['reset', { group: 0, time: 0 }]]
+  },
+  'a reset of an orderly consumer does not race with the commit of its new offset': {
+    kinds: ['ordinary', 'compacted'],
+    members: 1,
+    timing: 2_856,
+    steps: [
+      send({ topic: 1, key: 'k2' }),
+      send({ key: 'k1' }),
+      ...[1, 3, 1, 3, 1, 3].map((group): Step => ['reset', { group, time: 0 }])
+    ]
   }
 }
