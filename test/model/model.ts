@@ -65,6 +65,7 @@ export class Group {
   readonly keys = new Set<string>()
   /** When its consumer started; null while it is stopped. */
   startedMs: number | null = null
+  hasSeenRestart = false
 
   constructor(name: string, topic: Topic, isOrderly: boolean) {
     this.name = name
@@ -155,7 +156,8 @@ export class Group {
     const fails = !isResent && attempt <= message.failures
     if (fails && attempt > RETRIES) {
       const count = this.deadLetters.get(name) ?? { min: 0, max: 0 }
-      if (delivery !== 'forbidden') count.min += 1
+      // A new leader does not repeat a dead letter that is still unresolved.
+      if (delivery !== 'forbidden') count.min = this.hasSeenRestart ? 1 : count.min + 1
       count.max += expectation.mayRepeat ? Number.POSITIVE_INFINITY : 1
       this.deadLetters.set(name, count)
     }

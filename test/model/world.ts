@@ -215,9 +215,11 @@ export class World {
   /** Restarts the leader after `afterMs`, while the next commands run. */
   async beginRestart(how: 'stop' | 'kill', afterMs: number): Promise<void> {
     await this.#restart
-    for (const group of this.groups)
+    for (const group of this.groups) {
+      group.hasSeenRestart = true
       for (const each of group.expected.values())
         if (each.lastDeliveryMs > this.nowMs - QUIET_BEFORE_MS) each.mayRepeat = true
+    }
     this.#restart = (async () => {
       await this.pause(afterMs)
       await this.cluster.restartLeader(how)
