@@ -172,13 +172,14 @@ export class Group {
   #overtaken(message: Message): Message | undefined {
     const { kind } = this.topic
     return this.required().find(other => {
-      const { isResent, attempt, mayRepeat } = this.expected.get(other)!
+      const { isResent, attempt, mayRepeat, mayBeReturned } = this.expected.get(other)!
       if (other === message || isResent || other.mayBeTwice) return false
       if (kind === 'priority') {
         const own = this.expected.get(message)!
         // Retries ignore priorities, and a running consumer may have fetched the lower one before.
         const areFirst = attempt === 1 && own.attempt === 1 && !mayRepeat && !own.mayRepeat
-        return areFirst && other.priority > message.priority && other.byMs < this.startedMs!
+        const isOvertaken = areFirst && !own.mayBeReturned && !mayBeReturned
+        return isOvertaken && other.priority > message.priority && other.byMs < this.startedMs!
       }
       if (!this.isOrderly || !precedes(other, message)) return false
       if (!this.ordersByQueue) return other.key === message.key

@@ -147,8 +147,10 @@ export class World {
 
   async createTopic(topic: Topic): Promise<void> {
     const attributes = ATTRIBUTES[topic.kind]
-    topic.queues = QUEUES
-    await this.updateTopic(topic.name, QUEUES, ...(attributes === null ? [] : ['-a', attributes]))
+    // A topic is never recreated with fewer queues: sends would fail until the next route update.
+    topic.queues ||= QUEUES
+    const more = attributes === null ? [] : ['-a', attributes]
+    await this.updateTopic(topic.name, topic.queues, ...more)
   }
 
   async startConsumer(group: Group): Promise<void> {
@@ -204,6 +206,9 @@ export class World {
     }
     const beforeMs = this.nowMs
     this.cluster.jump(ms)
+    // Consumers commit by their own timers, which do not jump.
+    for (const { expected } of this.groups)
+      for (const each of expected.values()) if (each.lastDeliveryMs > 0) each.lastDeliveryMs += ms
     const skipped = this.topics
       .flatMap(topic => topic.queued(this.nowMs))
       .filter(({ fromMs }) => fromMs > beforeMs)
