@@ -229,6 +229,11 @@ export class Topic {
       deliveries: 0,
       ...fields
     }
+    // It may replace a value that retention has left as the last of its key.
+    if (this.kind === 'compacted')
+      for (const old of this.messages.values())
+        if (old.key === message.key && old.mayBeGone)
+          for (const group of this.groups) group.excuse(old)
     this.messages.set(message.name, message)
     for (const group of this.groups) group.expect(message, 'required', false)
     return message

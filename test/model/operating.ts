@@ -103,7 +103,7 @@ function moveGroup(world: World, group: Group, timeMs: number): void {
     const mayWait =
       mayRepeat || (delivery !== 'forbidden' && (attempt > 1 || isResent || mayBeReturned))
     if (message.fromMs >= timeMs) {
-      const isKept = !message.mayBeGone || isLatestValue(world, group.topic, message)
+      const isKept = !message.mayBeGone || isLatestValue(group.topic, message)
       group.expect(message, isKept ? 'required' : 'optional', mayWait || message.mayBeTwice)
     } else if (mayWait) group.expect(message, 'optional', true)
     else if (isUnread(group, message)) group.excuse(message)
@@ -117,11 +117,12 @@ function isUnread(group: Group, { key }: Message): boolean {
   return isSubscriber && group.startedMs === null && !group.keys.has(key)
 }
 
-function isLatestValue(world: World, topic: Topic, message: Message): boolean {
+function isLatestValue(topic: Topic, message: Message): boolean {
   if (topic.kind !== 'compacted') return false
-  return topic
-    .queued(world.nowMs)
-    .every(other => other === message || other.key !== message.key || precedes(other, message))
+  // One that is not due yet may replace it before it is read.
+  return [...topic.messages.values()]
+    .filter(other => other !== message && other.state !== 'void' && other.key === message.key)
+    .every(other => precedes(other, message))
 }
 
 export const recreateTopic = command(1, { topic: index }, async (world, args) => {
@@ -169,7 +170,7 @@ function expire(world: World, topic: Topic): void {
     message.mayBeGone = true
     for (const group of topic.groups) {
       const { attempt, isResent } = group.expected.get(message)!
-      if (attempt > 1 || isResent || !isLatestValue(world, topic, message)) group.excuse(message)
+      if (attempt > 1 || isResent || !isLatestValue(topic, message)) group.excuse(message)
     }
   }
   for (const group of topic.groups) for (const count of group.deadLetters.values()) count.min = 0
