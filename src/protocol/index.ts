@@ -177,7 +177,8 @@ export {
   SystemTopic,
   TOOLS_GROUP,
   topicProblem,
-  topicProblemText
+  topicProblemText,
+  WAITING_TOPICS
 } from './names.ts'
 export { nearestName } from './nearestName.ts'
 export { nettyKeys } from './nettyKeys.ts'

@@ -68,12 +68,14 @@ export function isForbiddenForSending(topic: string): boolean {
   return notForSending.has(topic)
 }
 
-const waitingTopics: ReadonlySet<string> = new Set([
+/** Topics that keep messages of other topics. */
+export const WAITING_TOPICS: readonly string[] = [
   SystemTopic.SCHEDULE,
   SystemTopic.TIMER,
   SystemTopic.TRANS_HALF,
   SystemTopic.TRANS_CHECK_MAX_TIME
-])
+]
+const waitingTopics: ReadonlySet<string> = new Set(WAITING_TOPICS)
 
 /** Whether the topic keeps messages of other topics, which their property REAL_TOPIC names. */
 export function holdsWaitingMessages(topic: string): boolean {

@@ -95,6 +95,8 @@ export class IndexChunk {
       if (this.#hashes[i] !== hash) continue
       const time = this.#times[i]!
       if (time < beginTime || time > endTime) continue
+      // One message can have a key many times.
+      if (into.at(-1) === this.#positions[i]) continue
       into.push(this.#positions[i]!)
       left -= 1
     }
@@ -137,7 +139,9 @@ export function searchSorted(
     if (recordHash(bytes, at) !== hash) return
     const time = recordTime(bytes, at)
     if (time < beginTime || time > endTime) continue
-    into.push(recordPosition(bytes, at))
+    const position = recordPosition(bytes, at)
+    if (into.at(-1) === position) continue
+    into.push(position)
     left -= 1
   }
 }

@@ -6,9 +6,9 @@ const FNV_START = 0x811c9dc5
 const FNV_PRIME = 0x01000193
 const HASH_SIGN = 0x23
 
-/** Returns the hash state after `topic#`. */
-export function topicSeed(topic: Uint8Array): number {
-  let hash = FNV_START
+/** Returns the hash state after `topic#`, which follows the state `start`. */
+export function topicSeed(topic: Uint8Array, start: number = FNV_START): number {
+  let hash = start
   for (let i = 0; i < topic.length; i++) hash = Math.imul(hash ^ topic[i]!, FNV_PRIME)
   return Math.imul(hash ^ HASH_SIGN, FNV_PRIME)
 }

@@ -1,7 +1,8 @@
 /** Extracts the keys that a message can be found by: UNIQ_KEY, and each word of KEYS. */
 
 import type { StoredMessageView } from '../storedMessageView.ts'
-import { keyHash } from './keyHash.ts'
+import { keyHash, topicSeed } from './keyHash.ts'
+import { originOf } from './origin.ts'
 
 const SPACE = 0x20
 const ROLLBACK = 0xc
@@ -10,15 +11,17 @@ export interface KeySink {
   add(hash: number, position: number, time: number, entryIndex: number): void
 }
 
-/** `seed`: hash state after the message's topic. The properties must have been scanned. */
+/** `storedSeed`: hash state after the message's topic. The properties must have been scanned. */
 export function addKeys(
   sink: KeySink,
   message: StoredMessageView,
-  seed: number,
+  storedSeed: number,
   entryIndex: number
 ): void {
   const { bytes, physicalOffset, storeTimestamp, sysFlag } = message
   if ((sysFlag & ROLLBACK) === ROLLBACK) return
+  const origin = originOf(message, storedSeed)
+  const seed = origin === null ? storedSeed : topicSeed(origin, storedSeed)
   const { uniqueKeyStart, uniqueKeyEnd, keysStart, keysEnd } = message
   if (uniqueKeyEnd > uniqueKeyStart) {
     const hash = keyHash(seed, bytes, uniqueKeyStart, uniqueKeyEnd)

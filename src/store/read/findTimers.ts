@@ -1,4 +1,4 @@
-import { decodeStoredMessage, MessageProperty } from '../../protocol/index.ts'
+import { decodeStoredMessage, MessageProperty, RETRY_PREFIX } from '../../protocol/index.ts'
 import { TIMER_TOPIC, type TimerRef } from '../timers/timers.ts'
 import type { Lookups } from './lookups.ts'
 
@@ -16,6 +16,8 @@ export async function findTimers(
 ): Promise<(TimerRef & { properties: ReadonlyMap<string, string> })[] | null> {
   const { messages, unreadable } = await lookups.query({
     topic: TIMER_TOPIC,
+    // A retry is indexed by the topic of the failed message.
+    origin: topic.startsWith(RETRY_PREFIX) ? undefined : topic,
     key: uniqueKey,
     maxMessages: CANDIDATES_MAX,
     beginTimestamp: 0,

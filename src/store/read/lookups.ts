@@ -21,6 +21,7 @@ import {
 } from '../storedMessageView.ts'
 import { readTimers, readTimersBefore, type TimerRef } from '../timers/timers.ts'
 import { BucketWait, limited } from './bucketWait.ts'
+import { KeyCandidates, type KeySelection } from './keyCandidates.ts'
 import { type PullLimits, REPAIR_TIMEOUT_MS } from './pull.ts'
 import { NOT_INDEXED, type ReadableQueue, type ReadableQueues } from './readableQueues.ts'
 import { rangeOfTime, roughStoreTime } from './tieredTimes.ts'
@@ -33,6 +34,9 @@ const ROUND_WAIT_MS = 500
 const NEAR_BYTES = 65_536
 /** Extra candidates to read, to allow for hash collisions and messages of other topics. */
 const CANDIDATES_EXTRA = 64
+/** Collisions can be made on purpose. A query reads on, until it has skipped this many or much. */
+const SKIPPED_MAX = 100_000
+const SKIPPED_BYTES_MAX = 1024 * 1024 * 1024
 /**
  * Size limit of a query's result, which always has at least one message. The older messages are
  * left out.
@@ -41,13 +45,9 @@ export const QUERY_BYTES_MAX = 16 * 1024 * 1024
 /** The same for `visit`, which retains no messages. A message of 4 MiB with 16 retries fits. */
 const VISIT_BYTES_MAX = 96 * 1024 * 1024
 
-export interface KeyQuery {
-  topic: string
-  key: string
+export interface KeyQuery extends KeySelection {
   /** Maximum number of messages, at least 1. */
   maxMessages: number
-  beginTimestamp: number
-  endTimestamp: number
   /** Whether to search tiered storage too. By default, only the local log is searched. */
   includeTiered?: boolean
   /** Receives the messages one by one, newest first, instead of the result. */
@@ -402,17 +402,33 @@ export class Lookups {
   }
 
   /**
-   * Returns the positions of messages that may have a key, newest first: all, or at least `max`.
-   * Returns null if there is no key index.
+   * Returns the positions of messages that may have a key, newest first, at most `max`. Returns
+   * null if there is no key index. `origin`: see `KeySelection`.
    */
-  async positionsOfKey(topic: string, key: string, max: number): Promise<number[] | null> {
-    const bytes = Buffer.from(key)
-    const hash = keyHash(topicSeed(Buffer.from(topic)), bytes, 0, bytes.length)
-    const end = this.#host.appliedPosition()
-    const found = await this.#host.index?.search(hash, 0, Number.MAX_SAFE_INTEGER, max, end)
-    const { compacted, trim } = this.#host.tables
-    const from = Math.max(this.#startOf(topic), compacted.has(topic) ? trim.position : 0)
-    return found?.filter(position => position >= from) ?? null
+  async positionsOfKey(
+    topic: string,
+    key: string,
+    max: number,
+    origin?: string
+  ): Promise<number[] | null> {
+    const { index, tables } = this.#host
+    if (index === null) return null
+    const from = Math.max(
+      this.#startOf(topic),
+      tables.compacted.has(topic) ? tables.trim.position : 0
+    )
+    const selection = {
+      topic,
+      key,
+      origin,
+      beginTimestamp: 0,
+      endTimestamp: Number.MAX_SAFE_INTEGER
+    }
+    return await this.#candidates(selection).search(index, max, from, this.endPosition)
+  }
+
+  #candidates(selection: KeySelection): KeyCandidates {
+    return new KeyCandidates(selection, () => this.#host.tables.topics.keys())
   }
 
   /**
@@ -430,33 +446,31 @@ export class Lookups {
     const { index, whole, tables } = this.#host
     if (index === null)
       return { messages: [], unreadable: 0, lastUpdateTimestamp: 0, lastUpdatePhysicalOffset: 0 }
-    const topic = Buffer.from(query.topic)
-    const key = Buffer.from(query.key)
-    const hash = keyHash(topicSeed(topic), key, 0, key.length)
+    const candidates = this.#candidates(query)
     const includeTiered = query.includeTiered === true && !tables.compacted.has(query.topic)
     const localPosition = includeTiered ? 0 : this.#host.log().startPosition
     const fromPosition = Math.max(localPosition, this.#startOf(query.topic))
-    const positions = await index.search(
-      hash,
-      query.beginTimestamp,
-      query.endTimestamp,
-      query.maxMessages + CANDIDATES_EXTRA,
-      this.#host.appliedPosition(),
-      fromPosition
-    )
+    const { endPosition } = this
+    let max = query.maxMessages + CANDIDATES_EXTRA
+    const positions = await candidates.search(index, max, fromPosition, endPosition)
     const messages: Buffer[] = []
-    const view = new StoredMessageView()
     const { visit = (message: Buffer) => messages.push(message) } = query
     const bytesMax = query.visit === undefined ? QUERY_BYTES_MAX : VISIT_BYTES_MAX
     let count = 0
     let bytes = 0
+    let skippedBytes = 0
     let unreadable = 0
     let isCut = false
     let incomplete: string | null = null
     for (const [at, position] of positions.entries()) {
-      if (position < fromPosition) break
-      isCut = count === query.maxMessages
+      isCut =
+        count === query.maxMessages || at - count > SKIPPED_MAX || skippedBytes > SKIPPED_BYTES_MAX
       if (isCut) break
+      if (at === positions.length - 1 && at >= max - 1) {
+        max *= 4
+        for (const older of await candidates.search(index, max, fromPosition, endPosition))
+          if (older < position) positions.push(older)
+      }
       if (whole.isRemote(position)) whole.expect(positions.slice(at), 'lookUp')
       // Wait for the repair of one damaged message per query at most.
       const timeoutMs = unreadable === 0 ? REPAIR_TIMEOUT_MS : 0
@@ -466,7 +480,10 @@ export class Lookups {
         return null
       })
       if (incomplete !== null) break
-      if (message === null || !hasKey(view, message, topic, key)) continue
+      if (message === null || !candidates.includes(message)) {
+        skippedBytes += message?.length ?? 0
+        continue
+      }
       bytes += message.length
       isCut = bytes > bytesMax && count > 0
       if (isCut) break
@@ -519,13 +536,4 @@ function isUnbuilt(queue: ReadableQueue | undefined, offset: number): boolean {
 
 function messageSize(head: Buffer): number {
   return getUint32(head, 0)
-}
-
-function hasKey(view: StoredMessageView, bytes: Buffer, topic: Buffer, key: Buffer): boolean {
-  if (view.read(bytes, 0, bytes.length) !== null) return false
-  if (!bytes.subarray(view.topicStart, view.topicEnd).equals(topic)) return false
-  view.scanProperties()
-  if (bytes.subarray(view.uniqueKeyStart, view.uniqueKeyEnd).equals(key)) return true
-  const words = bytes.toString('utf8', view.keysStart, view.keysEnd).split(' ')
-  return words.includes(key.toString('utf8'))
 }

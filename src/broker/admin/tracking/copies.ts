@@ -27,6 +27,8 @@ export const STAGING_TOPICS: readonly string[] = [
 
 /** Maximum number of bytes that one request reads. */
 const READ_BYTES_MAX = 64 * 1024 * 1024
+/** Number of a key's positions beyond which a search gives up. */
+const CANDIDATES_MAX = 10_000
 /** Cost of a key index search in yield steps, and the bytes that count as one step. */
 const STEPS_OF_SEARCH = 20
 const BYTES_OF_STEP = 1_024
@@ -98,23 +100,37 @@ export class CopyReader {
     })
   }
 
-  /** Returns up to `max` of a topic's messages with this key or UNIQ_KEY, newest first. */
-  async withKey(topic: string, key: string, max: number): Promise<Copy[]> {
-    await this.#yielder.step(STEPS_OF_SEARCH)
-    const positions = await this.#store.lookups.positionsOfKey(topic, key, max + 1)
-    if (positions === null || positions.length > max) this.isComplete = false
-    if (this.#store.tiered.unindexedBytes > 0) this.isComplete = false
-    const copies: Copy[] = []
-    for (const position of positions?.slice(0, max) ?? []) {
-      const copy = await this.at(position)
-      if (copy?.topic !== topic) continue
+  /**
+   * Returns up to `max` of a topic's messages with this key or UNIQ_KEY, newest first. In a staging
+   * topic, it returns only those of `origin`.
+   */
+  async withKey(topic: string, key: string, max: number, origin = topic): Promise<Copy[]> {
+    const { lookups, tiered, tables } = this.#store
+    const isStaging = holdsWaitingMessages(topic)
+    const isSelected = (copy: Copy): boolean =>
+      copy.topic === topic &&
+      (!isStaging || copy.origin === origin) &&
       // The index stores delayed messages and retries under other topics than the deleted one.
-      if (isPending(copy) && this.#store.tables.topicEpochs.isDeleted(copy.origin, position))
-        continue
-      const keys = copy.properties.get(MessageProperty.KEYS)?.split(' ')
-      if (copy.uniqueKey === key || keys?.includes(key)) copies.push(copy)
+      !(isPending(copy) && tables.topicEpochs.isDeleted(copy.origin, copy.physicalOffset)) &&
+      (copy.uniqueKey === key ||
+        copy.properties.get(MessageProperty.KEYS)?.split(' ').includes(key) === true)
+    if (tiered.unindexedBytes > 0) this.isComplete = false
+    // Messages of other topics with the same hash must not change the result.
+    for (let candidates = max + 1; ; candidates *= 4) {
+      await this.#yielder.step(STEPS_OF_SEARCH)
+      const positions = await lookups.positionsOfKey(topic, key, candidates, origin)
+      const copies: Copy[] = []
+      for (const position of positions ?? []) {
+        const copy = await this.at(position)
+        if (copy !== null && isSelected(copy) && copies.push(copy) > max) break
+      }
+      const isAll = positions !== null && positions.length < candidates && copies.length <= max
+      const isOver =
+        positions === null || copies.length > max || this.isFull || candidates > CANDIDATES_MAX
+      if (!isAll && !isOver) continue
+      this.isComplete &&= isAll
+      return copies.slice(0, max)
     }
-    return copies
   }
 }
 

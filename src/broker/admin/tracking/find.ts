@@ -20,16 +20,13 @@ import { type Copy, CopyReader, STAGING_TOPICS } from './copies.ts'
  */
 const TOPICS_MAX = 5_000
 const SEARCH_MS_MAX = 2_000
-/**
- * Maximum number of messages read from a normal topic, and from a staging topic that all topics
- * share.
- */
+/** Maximum number of a topic's messages that are read from its queues, and from a staging topic. */
 const OF_TOPIC_MAX = 32
 const OF_WAITING_MAX = 256
 /** Maximum number of messages in a response. */
 const FOUND_MAX = 32
 
-/** FIND_MESSAGES: one search of the key index for each topic that has messages. */
+/** FIND_MESSAGES: searches the key index for each topic that the sender may read. */
 export const findMessages: Handler<ConsumeContext> = {
   code: FIND_MESSAGES,
   needsLeader: false,
@@ -44,8 +41,7 @@ export const findMessages: Handler<ConsumeContext> = {
     }
     const key = requiredText(request.extFields, 'key')
     const after = optionalText(request.extFields, 'after') ?? ''
-    const ranks = [...STAGING_TOPICS, ...readable]
-      .filter(topic => store.queues.queueIds(topic).length > 0)
+    const ranks = readable
       .map(rankOf)
       .filter(rank => rank > after)
       .sort(compareText)
@@ -54,12 +50,8 @@ export const findMessages: Handler<ConsumeContext> = {
   }
 }
 
-/**
- * Returns a sort key, a digit and the name: staging topics are searched first, retries and dead
- * letters last.
- */
+/** Returns a sort key, a digit and the name: retries and dead letters are searched last. */
 function rankOf(topic: string): string {
-  if (STAGING_TOPICS.includes(topic)) return `0${topic}`
   return `${isGroupTopic(topic) ? 2 : 1}${topic}`
 }
 
@@ -82,8 +74,11 @@ async function search(
   let searched = 0
   for (const rank of ranks.slice(0, TOPICS_MAX)) {
     const topic = rank.slice(1)
-    const max = STAGING_TOPICS.includes(topic) ? OF_WAITING_MAX : OF_TOPIC_MAX
-    for (const copy of await reader.withKey(topic, key, max)) add(copy)
+    for (const where of [...STAGING_TOPICS, topic]) {
+      if (store.queues.queueIds(where).length === 0) continue
+      const max = where === topic ? OF_TOPIC_MAX : OF_WAITING_MAX
+      for (const copy of await reader.withKey(where, key, max, topic)) add(copy)
+    }
     searched += 1
     if (reader.isFull || clock.monotonicMs() >= untilMs) break
   }

@@ -146,7 +146,7 @@ async function copiesOf(
   for (const searchedTopic of uniqueKey === '' ? [] : [...STAGING_TOPICS, topic, ...ofGroups]) {
     if (store.queues.queueIds(searchedTopic).length === 0) continue
     const max = STAGING_TOPICS.includes(searchedTopic) ? OF_WAITING_MAX : OF_TOPIC_MAX
-    for (const copy of await reader.withKey(searchedTopic, uniqueKey, max))
+    for (const copy of await reader.withKey(searchedTopic, uniqueKey, max, topic))
       if (copy.uniqueKey === uniqueKey && copy.origin === topic) found.add(copy)
   }
   // A producer that repeats a send stores the id twice.

@@ -3,7 +3,6 @@ import { KeyedMutex } from '../../../platform/index.ts'
 import {
   ByteRange,
   decodeGatewayStore,
-  decodeStoredMessage,
   findProperty,
   GATEWAY_CHANGES_MAX,
   GATEWAY_SPACE,
@@ -62,8 +61,6 @@ const SEQUENCES = new ValueMap(
 const CONFLICTS_LENGTH = 1024 * 1024
 /** Deduplication window for a message that a client resends through another gateway, in ms. */
 const REPEATED_WITHIN_MS = 600_000
-/** Maximum number of delayed messages with the same key that are searched for a duplicate. */
-const SAME_KEY_MAX = 16
 /** Settings of topics that a gateway's message auto-creates. */
 const NEW_TOPIC: NewTopic = { template: SystemTopic.AUTO_CREATE, queues: 4, sysFlag: 0 }
 
@@ -309,23 +306,15 @@ class GatewayRequest {
     const { store } = this.#broker
     await untilLogApplied(this.#broker)
     const beginTimestamp = store.dates.wallMs() - REPEATED_WITHIN_MS
-    const query = { beginTimestamp, endTimestamp: Number.MAX_SAFE_INTEGER }
+    const query = { beginTimestamp, endTimestamp: Number.MAX_SAFE_INTEGER, maxMessages: 1 }
     for (const at of repeated) {
       const message = messages[at]
       const key = message === undefined ? null : keyOf(message)
       if (key === null) continue
       const { topic } = message!
-      const find = async (where: string, maxMessages: number): Promise<readonly Buffer[]> =>
-        (await store.lookups.query({ ...query, topic: where, key, maxMessages })).messages
-      // A delayed message is stored among those of all topics, whose producers choose their own
-      // keys.
-      const isOwn = (found: Buffer): boolean =>
-        decodeStoredMessage(found).properties.get(MessageProperty.REAL_TOPIC) === topic
-      if (
-        (await find(topic, 1)).length > 0 ||
-        (await find(SystemTopic.TIMER, SAME_KEY_MAX)).some(isOwn)
-      )
-        stored.add(at)
+      const isIn = async (where: string): Promise<boolean> =>
+        (await store.lookups.query({ ...query, topic: where, origin: topic, key })).messages.length > 0
+      if ((await isIn(topic)) || (await isIn(SystemTopic.TIMER))) stored.add(at)
     }
     return stored
   }

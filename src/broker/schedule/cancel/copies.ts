@@ -15,7 +15,7 @@ import { findMarkers, markerName, movedName, unreadableError } from '../../produ
 
 /** Maximum number of a topic's messages with one key that a request inspects. */
 const COPIES_MAX = 1_000
-/** The same for the delayed messages and retries of all topics, which the index stores together. */
+/** The same for its delayed messages, and the waiting retries of all its groups. */
 const WAITING_MAX = 10_000
 const NO_BODY = Buffer.alloc(0)
 
@@ -69,6 +69,7 @@ export async function findCopies(
   }
   const { unreadable, isCut } = await store.lookups.query({
     topic: where,
+    origin: selection.topic,
     key: selection.key,
     maxMessages: isWaiting ? WAITING_MAX : COPIES_MAX,
     beginTimestamp: 0,
