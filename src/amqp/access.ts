@@ -6,6 +6,7 @@ import { LinkError } from './linkError.ts'
 /** The text that is signed with a client's password, so that brokers can verify it. */
 const SIGNED_TEXT = 'amqp'
 
+export const OVER_QUOTA = 'amqp:resource-limit-exceeded'
 export const UNAUTHORIZED = 'amqp:unauthorized-access'
 
 /** Applies the brokers' users and policies to one connection. */

@@ -374,7 +374,8 @@ export class ClientConnection {
       destination: { address: address.text, isTopic: address.isTopic },
       transactions: this.#transactions,
       clock: this.#context.clock,
-      isBackpressured: () => this.#socket.isBackpressured
+      isBackpressured: () => this.#socket.isBackpressured,
+      onRead: bytes => this.#socket.quota?.read(bytes)
     })
     try {
       await feed.opened

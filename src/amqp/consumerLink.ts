@@ -23,6 +23,8 @@ export interface ConsumerParts {
   readonly clock: Clock
   /** Whether the client is backpressured, and receives no more messages for now. */
   readonly isBackpressured: () => boolean
+  /** Counts the bytes of a delivered message. */
+  readonly onRead: (bytes: number) => void
 }
 
 /** Delivers a feed's messages to one client's consumer. */
@@ -85,6 +87,7 @@ export class ConsumerLink implements Consumer {
     }
     const bytes = encodeMessage(item.message, destination, item.failures, nowMs)
     const delivery = this.#sender.send(bytes, this.#newTag(), 0)
+    this.#parts.onRead(bytes.length)
     if (this.#unsent === 0)
       clock.atTickEnd(() => {
         this.#unsent = 0

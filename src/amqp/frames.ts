@@ -1,4 +1,5 @@
 import { EventEmitter } from 'node:events'
+import type { ClientQuota } from '../gateway/index.ts'
 import type { Clock, ReceiveBuffer, Socket } from '../platform/index.ts'
 
 const RECEIVE_BUFFER_BYTES = 64 * 1024
@@ -37,6 +38,8 @@ const sharedBuffer = Buffer.allocUnsafeSlow(RECEIVE_BUFFER_BYTES)
  */
 export class FrameSocket extends EventEmitter implements ReceiveBuffer {
   readonly socket: Socket
+  /** null without an account. */
+  quota: ClientQuota | null = null
   readonly #clock: Clock
   /** Beginning of a frame. */
   #parts: Buffer[] = []
@@ -64,7 +67,11 @@ export class FrameSocket extends EventEmitter implements ReceiveBuffer {
   }
 
   get isBackpressured(): boolean {
-    return this.socket.bufferedBytes > BACKPRESSURE_BYTES
+    return this.socket.bufferedBytes > BACKPRESSURE_BYTES || this.quota?.isReadBlocked === true
+  }
+
+  onReadable(): void {
+    this.emit('drain')
   }
 
   nextSpace(): Buffer {

@@ -13,7 +13,7 @@ import {
 } from '../gateway/index.ts'
 import { endOfTick, type Listener, reasonOf, type Socket, type Timer } from '../platform/index.ts'
 import { popRetryTopics } from '../protocol/index.ts'
-import { Access, UNAUTHORIZED } from './access.ts'
+import { Access, OVER_QUOTA, UNAUTHORIZED } from './access.ts'
 import { queueGroup, TEMPORARY_TOPIC } from './addresses.ts'
 import { BrowsingOrigin } from './browsing.ts'
 import { ClientConnection } from './clientConnection.ts'
@@ -49,6 +49,9 @@ const DELIVERIES_MAX = 16
  * bytes.
  */
 const SEARCH_BYTES_MAX = 384 * 1024 * 1024
+
+/** Tells a client that `close` follows `open` at once. */
+const OPEN_FAILED = { 'amqp:connection-establishment-failed': true }
 
 export type AmqpGatewayOptions = GatewayOptions<AmqpSettings>
 
@@ -313,11 +316,12 @@ export class AmqpGateway {
 
   #accept(context: GatewayContext, socket: Socket): void {
     const { platform, logger, settings } = this.#options
-    if (this.#sockets.size >= this.#engine.connectionsMax) {
+    const { admission } = this.#engine
+    const frames = new FrameSocket(socket, platform.clock)
+    if (!admission.open(frames, socket.remoteAddress)) {
       socket.destroy()
       return
     }
-    const frames = new FrameSocket(socket, platform.clock)
     this.#sockets.add(frames)
     frames.on('foreign', (protocol: string) => {
       logger.warn('LMQ6304: A client uses a protocol other than AMQP 1.0', {
@@ -382,7 +386,13 @@ export class AmqpGateway {
         throw new Error(`the client accepts frames of only ${frameBytes} bytes`)
       const { container_id: id } = connection
       const isSole = isJms(connection)
-      if (isSole && this.#clients.has(id)) rejectDuplicateId(connection)
+      const overQuota = admission.identify(frames, access.user)
+      frames.quota = admission.quotaOf(access.user)
+      if (overQuota !== null) {
+        connection.local.open.properties = OPEN_FAILED
+        connection.close({ condition: OVER_QUOTA, description: overQuota })
+        frames.closeAfterLinger()
+      } else if (isSole && this.#clients.has(id)) rejectDuplicateId(connection)
       else {
         if (isSole) {
           clientId = id
@@ -403,6 +413,7 @@ export class AmqpGateway {
     connection.on('connection_close', closed)
     frames.on('gone', () => {
       this.#sockets.delete(frames)
+      admission.closed(frames)
       this.#storages?.remove(socket)
       closed()
       // `rhea` restarts these timers if the connection ends while it is reading.
@@ -417,7 +428,7 @@ export class AmqpGateway {
 
 /** Rejects a second connection with the same client id, in the way that Qpid JMS understands. */
 function rejectDuplicateId(connection: AmqpConnection): void {
-  connection.local.open.properties = { 'amqp:connection-establishment-failed': true }
+  connection.local.open.properties = OPEN_FAILED
   const error = types.wrap_error({
     condition: 'amqp:invalid-field',
     description: `the client id ${connection.container_id} is in use`

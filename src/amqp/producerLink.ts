@@ -1,5 +1,7 @@
 import type { StoreRejection, StoreWaiter } from '../gateway/index.ts'
 import { reasonOf } from '../platform/index.ts'
+import { ResponseCode } from '../protocol/index.ts'
+import { OVER_QUOTA } from './access.ts'
 import { type Address, addressOf } from './addresses.ts'
 import type { GatewayContext } from './context.ts'
 import type { FrameSocket } from './frames.ts'
@@ -11,10 +13,10 @@ import type { AmqpTransactions, Transaction } from './transactions.ts'
 
 /** Number of messages that a producer may have in flight. */
 const CREDIT = 1_000
-/**
- * Credit is replenished in steps of this many settled messages, because each step costs a frame.
- */
-const CREDIT_STEP = 100
+/** Credit is replenished in this many steps, because each one costs a frame. */
+const CREDIT_STEPS = 10
+/** Approximate bytes that a stored message has besides its encoded form. */
+const STORED_EXTRA_BYTES = 200
 
 const ACCEPTED = messages.accepted().described()
 
@@ -44,19 +46,23 @@ export class ProducerLink {
    * the send that it is waiting for; its other sends have failed.
    */
   #isNew: boolean = true
-  /** Settled messages for which the client has not received new credit yet. */
-  #responded = 0
+  /** Credit that was granted, less the settled messages. */
+  #credit = 0
+  /** Stored size of the last message; infinite before the first. */
+  #lastBytes = Number.POSITIVE_INFINITY
+  #waitsForQuota: boolean = false
 
   constructor(receiver: Receiver, parts: ProducerParts) {
     this.#receiver = receiver
     this.#parts = parts
-    receiver.add_credit(CREDIT)
+    this.#grant()
   }
 
   receive(delivery: Delivery, bytes: Buffer): void {
     const { context, transactions, address } = this.#parts
     const transaction = transactions.find(delivery.remote_state)
     const { messageBytesMax } = context.settings
+    this.#lastBytes = bytes.length + STORED_EXTRA_BYTES
     if (transaction === undefined) {
       const reason = 'this transaction is not open'
       this.#reject(delivery, null, 'amqp:transaction:unknown-id', reason)
@@ -104,7 +110,8 @@ export class ProducerLink {
       bornTimestamp,
       bornHost: host,
       properties: storedProperties(properties, tag ?? subject),
-      body
+      body,
+      account: socket.quota?.account
     }
     if (transaction === null) {
       const identity = !hasId || !hasUniqueIds ? null : this.#isNew ? 'repeated' : 'new'
@@ -118,10 +125,26 @@ export class ProducerLink {
 
   /** Counts a settled message, and replenishes the client's credit in batches. */
   #countResponse(): void {
-    this.#responded += 1
-    if (this.#responded < CREDIT_STEP) return
-    this.#receiver.add_credit(this.#responded)
-    this.#responded = 0
+    this.#credit -= 1
+    this.#grant()
+  }
+
+  /** Grants credit, unless the account exceeds a quota. One with a low rate gets less at a time. */
+  #grant(): void {
+    const { quota } = this.#parts.socket
+    const window = quota?.sendWindow(CREDIT, this.#lastBytes) ?? CREDIT
+    const missing = window - this.#credit
+    if (missing < window / CREDIT_STEPS || this.#waitsForQuota) return
+    if (quota?.slowed) {
+      this.#waitsForQuota = true
+      void quota.slowed.then(() => {
+        this.#waitsForQuota = false
+        this.#grant()
+      })
+      return
+    }
+    this.#receiver.add_credit(missing)
+    this.#credit = window
   }
 
   stored(delivery: Delivery): void {
@@ -129,8 +152,9 @@ export class ProducerLink {
     this.#countResponse()
   }
 
-  rejected(delivery: Delivery, { reason }: StoreRejection): void {
-    this.#reject(delivery, null, 'amqp:precondition-failed', reason)
+  rejected(delivery: Delivery, { code, reason }: StoreRejection): void {
+    const condition = code === ResponseCode.FLOW_CONTROL ? OVER_QUOTA : 'amqp:precondition-failed'
+    this.#reject(delivery, null, condition, reason)
   }
 
   #failed(delivery: Delivery, transaction: Transaction | null, error: unknown): void {

@@ -1,7 +1,7 @@
 import { type ProtocolPermission, protocolPermissions } from '../access/index.ts'
 import { type AnyBroker, TtlCache } from '../client/parts.ts'
-import { type Clock, PeriodicTask, type Timer } from '../platform/index.ts'
-import { AccessQuery, AccessUpdates, CHECK_ACCESS } from '../protocol/index.ts'
+import { BoundedMap, type Clock, PeriodicTask, type Timer } from '../platform/index.ts'
+import { AccessQuery, AccessUpdates, CHECK_ACCESS, type QuotaLimits } from '../protocol/index.ts'
 
 /**
  * How long a permission is cached, ms. Brokers of 0.1.0 report no changes, so it applies
@@ -19,6 +19,10 @@ const QUERY_BYTES_MAX = 8 * 1024
  * change to its user.
  */
 const HELD_MAX = 10_000
+
+/** Maximum number of users whose quotas are known. */
+const QUOTAS_MAX = 1_000_000
+const NO_QUOTAS: QuotaLimits = {}
 
 /** A permission kind, with the topic and group that it applies to. */
 export interface RequiredPermission {
@@ -47,6 +51,7 @@ export class AccessCheck {
   readonly #demands: Readonly<Record<string, string>>
   readonly #responses: TtlCache<string | null>
   readonly #watchers = new Map<string, Set<AccessWatcher>>()
+  readonly #quotas = new BoundedMap<string, QuotaLimits>(QUOTAS_MAX)
   readonly #due = new Set<AccessWatcher>()
   /** The last known change. Null before the first response, and for a broker of 0.1.0. */
   #known: Pick<AccessUpdates, 'epoch' | 'count'> | null = null
@@ -99,6 +104,11 @@ export class AccessCheck {
     return this.#responses.get(String(query))
   }
 
+  /** Returns the quotas of a user, as of the last decision about it. */
+  quotasOf(user: string): QuotaLimits {
+    return this.#quotas.get(user) ?? NO_QUOTAS
+  }
+
   /** Counts how often decisions were invalidated. */
   get changes(): number {
     return this.#changes
@@ -148,6 +158,12 @@ export class AccessCheck {
     )
     if (response.body === null || response.body.length === 0) this.#known = null
     else this.#take(AccessUpdates.decode(response.body))
+    const quotas = response.extFields?.['quotas']
+    if (body !== null && quotas !== undefined) {
+      const { accessKey } = AccessQuery.decode(body)
+      if (quotas === '{}') this.#quotas.delete(accessKey)
+      else this.#quotas.set(accessKey, JSON.parse(quotas) as QuotaLimits)
+    }
     return response.extFields?.['refusal'] ?? null
   }
 

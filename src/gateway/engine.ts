@@ -9,6 +9,7 @@ import {
 } from '../platform/index.ts'
 import { encodeHost } from '../protocol/index.ts'
 import { AccessCheck } from './access.ts'
+import { Admission } from './admission.ts'
 import { GatewayNotices } from './notices.ts'
 import { GatewayPops } from './pops.ts'
 import { Tails } from './readingOrigin.ts'
@@ -39,6 +40,7 @@ export class Engine {
   readonly tails: Tails
   /** Maximum number of client connections, derived from the process's limit of open files. */
   readonly connectionsMax: number
+  readonly admission: Admission
   readonly #settings: GatewaySettings
   readonly #topic: string
   #storages: GatewayStorages | null = null
@@ -59,6 +61,11 @@ export class Engine {
     this.pops = new GatewayPops(backend)
     this.tails = new Tails(backend)
     this.connectionsMax = clientConnectionsMax(platform.host, 0)
+    this.admission = new Admission(
+      platform.clock,
+      this.connectionsMax,
+      user => this.check?.quotasOf(user) ?? {}
+    )
     this.#settings = settings
     this.#topic = topic
   }
@@ -68,7 +75,9 @@ export class Engine {
    * gateway.
    */
   async start(): Promise<GatewayStorages> {
-    this.#storages = await GatewayStorages.open(this.backend, this.#topic)
+    this.#storages = await GatewayStorages.open(this.backend, this.#topic, (account, ms) =>
+      this.admission.quotaOf(account)?.slow(ms)
+    )
     return this.#storages
   }
 

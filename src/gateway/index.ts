@@ -5,6 +5,7 @@
  *   to                                 use
  *   start, listen, stop                Engine; its settings extend `gatewayForm`
  *   authorize a client                 Engine.check, an AccessPass for each connection
+ *   limit connections, apply quotas    Engine.admission, a ClientQuota for each account
  *   store and confirm a message        GatewayStorages.locate, GatewayStorage.send
  *   keep durable state                 GatewayStorages.home: change, read
  *   share messages among consumers     Feed with a GroupOrigin; each client is a Consumer
@@ -16,6 +17,8 @@
  * docs/internals/architecture.md has a diagram, and the steps to add a protocol.
  */
 export { AccessCheck, AccessPass, type AccessWatcher, type Claimant } from './access.ts'
+export { Admission } from './admission.ts'
+export type { ClientQuota } from './clientQuota.ts'
 export { Engine, type GatewayOptions, NO_HOST } from './engine.ts'
 export {
   type Consumer,

@@ -125,6 +125,7 @@ export class GatewayStorage {
   #pendingBytes = 0
   /** Free space for sessions and subscriptions as of the last change, characters. */
   freeLength = Number.POSITIVE_INFINITY
+  onSlowed: (account: string, ms: number) => void = () => {}
   /** Called whenever messages were stored. */
   readonly #onStored: () => void
 
@@ -402,6 +403,7 @@ export class GatewayStorage {
       })
     const stored = readBody(GatewayStored, response, this.brokerName)
     this.freeLength = stored.free ?? (stored.full ? 0 : Number.POSITIVE_INFINITY)
+    for (const { account, ms } of stored.slowed) this.onSlowed(account, ms)
     return stored
   }
 

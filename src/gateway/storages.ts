@@ -32,6 +32,9 @@ const PROBE_WITHIN_MS = 1_000
  */
 const PROBE_INTERVAL_MS = 10_000
 
+/** Called when brokers want an account's sends to pause for this many ms. */
+export type OnSlowed = (account: string, ms: number) => void
+
 /** Connection of a gateway's client. */
 export interface Readable {
   pause(): void
@@ -48,11 +51,13 @@ export class GatewayStorages {
   readonly #backend: ClientInstance
   readonly #used = new Map<string, GatewayStorage>()
   readonly #byRoute = new WeakMap<TopicRoute, readonly GatewayStorage[]>()
+  readonly #onSlowed: OnSlowed
   readonly #probing: Timer
   /** Connections that are paused for backpressure, because brokers store too slowly. */
   readonly #held = new Set<Readable>()
 
-  private constructor(backend: ClientInstance, home: string) {
+  private constructor(backend: ClientInstance, home: string, onSlowed: OnSlowed) {
+    this.#onSlowed = onSlowed
     this.#backend = backend
     this.home = this.of(home)
     this.#probing = backend.platform.clock.every(PROBE_INTERVAL_MS, () => {
@@ -61,9 +66,13 @@ export class GatewayStorages {
   }
 
   /** Creates the gateways' topic if it is missing. Waits for name servers and a broker. */
-  static async open(backend: ClientInstance, topic: string): Promise<GatewayStorages> {
+  static async open(
+    backend: ClientInstance,
+    topic: string,
+    onSlowed: OnSlowed = () => {}
+  ): Promise<GatewayStorages> {
     const { routes } = backend
-    const storages = new GatewayStorages(backend, await awaitedHome(backend, topic))
+    const storages = new GatewayStorages(backend, await awaitedHome(backend, topic), onSlowed)
     routes.watch(EVERYWHERE)
     await routes.refresh(EVERYWHERE)
     const probed = Promise.all([...storages.all()].map(storage => storages.#probe(storage)))
@@ -82,6 +91,7 @@ export class GatewayStorages {
     if (storage === undefined) {
       const { clientId } = this.#backend
       storage = new GatewayStorage(this.#backend, brokerName, clientId, () => this.#onStored())
+      storage.onSlowed = this.#onSlowed
       this.#used.set(brokerName, storage)
     }
     return storage

@@ -80,6 +80,7 @@ export class Client implements SessionLink {
       return false
     }
     this.#connection.write(bytes)
+    this.#connection.quota?.read(bytes.length)
     return true
   }
 

@@ -31,7 +31,7 @@ export async function connect(
   connection: MqttConnection,
   packet: IConnectPacket
 ): Promise<Connected | null> {
-  const { settings, access, sessions, platform } = gateway
+  const { settings, access, admission, sessions, platform } = gateway
   const { properties = {} } = packet
   const address = connection.socket.remoteAddress
   const isAssigned = packet.clientId === ''
@@ -76,6 +76,11 @@ export async function connect(
     will
   }
   if (!(await sessions.hasCapacityFor(sessionRequest))) return reject(Reason.QUOTA_EXCEEDED)
+  // A client that reconnects may not have been missed yet.
+  const isBack = sessions.isConnected(clientId, account.name)
+  if (admission.identify(connection, account.name, isBack) !== null)
+    return reject(Reason.QUOTA_EXCEEDED)
+  connection.quota = admission.quotaOf(account.name)
   const limits = {
     receiveMaximum: properties.receiveMaximum ?? RECEIVE_MAXIMUM_DEFAULT,
     packetBytesMax: properties.maximumPacketSize ?? Number.POSITIVE_INFINITY,

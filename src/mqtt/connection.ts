@@ -1,4 +1,5 @@
 import type { Packet } from 'mqtt-packet'
+import type { ClientQuota } from '../gateway/index.ts'
 import {
   type Clock,
   type Logger,
@@ -63,6 +64,8 @@ const sharedBuffer = Buffer.allocUnsafeSlow(RECEIVE_BUFFER_BYTES)
 export class MqttConnection implements PacketReceiver, ReceiveBuffer {
   version: Version | null = null
   partial: PacketParser | null = null
+  /** null without an account. */
+  quota: ClientQuota | null = null
   readonly socket: Socket
   readonly #reader: PacketReader
   readonly #outputs: Outputs
@@ -112,7 +115,16 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
   }
 
   get isBackpressured(): boolean {
+    if (this.quota?.isReadBlocked === true) return true
     return this.socket.bufferedBytes > BACKPRESSURE_BYTES || this.#outputBytes > TICK_BYTES
+  }
+
+  onReadable(): void {
+    if (!this.#isClosed) this.#handler?.drained()
+  }
+
+  destroy(): void {
+    this.socket.destroy()
   }
 
   nextSpace(): Buffer {

@@ -1,4 +1,4 @@
-import type { GatewayStorages } from '../gateway/index.ts'
+import type { Admission, GatewayStorages } from '../gateway/index.ts'
 import type { Logger, Platform } from '../platform/index.ts'
 import type { Access } from './access.ts'
 import type { Publisher } from './publisher.ts'
@@ -15,6 +15,7 @@ export interface GatewayContext {
   readonly platform: Platform
   readonly logger: Logger
   readonly access: Access
+  readonly admission: Admission
   readonly readTopics: ReadTopics<MqttSession>
   readonly router: Router
   readonly publisher: Publisher

@@ -8,6 +8,7 @@ import {
   type Listener,
   listenForWebSockets,
   type Network,
+  OPENING_MIN,
   reasonOf,
   type Socket,
   type Timer,
@@ -62,6 +63,7 @@ export class MqttGateway {
   /** Shared: a closure for each connection would take memory while it is idle. */
   readonly #closed = (connection: MqttConnection): void => {
     this.#connections.delete(connection)
+    this.#engine.admission.closed(connection)
     this.#context?.storages.remove(connection)
   }
 
@@ -111,7 +113,7 @@ export class MqttGateway {
           host: settings.bindAddress === '' ? undefined : settings.bindAddress,
           port: settings.mqttWebSocketPort,
           tls: this.#options.tls,
-          connectionsMax: this.#engine.connectionsMax,
+          connectionsMax: this.#engine.connectionsMax + OPENING_MIN,
           subprotocols: ['mqtt', 'mqttv3.1'],
           messageBytesMax: settings.packetBytesMax
         },
@@ -207,17 +209,17 @@ export class MqttGateway {
       requestRelease: (clientId, owner) => notices.send({ release: clientId, owner })
     })
     const parts = { access, readTopics, router, publisher, sessions, sharedSubscriptions, storages }
-    return { settings, platform, logger, ...parts }
+    return { settings, platform, logger, admission: this.#engine.admission, ...parts }
   }
 
   #accept(context: GatewayContext, socket: Socket): void {
     const { platform, logger } = this.#options
-    if (this.#connections.size >= this.#engine.connectionsMax) {
+    const parts = { reader: this.#reader, outputs: this.#outputs, logger, clock: platform.clock }
+    const connection = new MqttConnection(socket, parts)
+    if (!context.admission.open(connection, socket.remoteAddress)) {
       socket.destroy()
       return
     }
-    const parts = { reader: this.#reader, outputs: this.#outputs, logger, clock: platform.clock }
-    const connection = new MqttConnection(socket, parts)
     this.#connections.add(connection)
     connection.start(new Conversation(context, connection, this.#closed))
   }

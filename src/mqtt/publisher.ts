@@ -26,6 +26,8 @@ export interface Origin {
   readonly clientId: string
   /** Its address, see `encodeHost`. */
   readonly host: Buffer
+  /** Its user, whose quotas apply. */
+  readonly account?: string | undefined
   /** See `Trail.next`. */
   after?: string
 }
@@ -96,7 +98,8 @@ export class Publisher {
       bornTimestamp: Math.round(this.#host.backend.platform.clock.wallMs()),
       bornHost: origin.host,
       properties: storedProperties(topic, rocketTopic, origin, publication),
-      body: typeof payload === 'string' ? Buffer.from(payload) : payload
+      body: typeof payload === 'string' ? Buffer.from(payload) : payload,
+      account: origin.account
     }
     const all = publication.retain
       ? [...changes, retainedChange(topic, rocketTopic, message)]

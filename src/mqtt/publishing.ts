@@ -35,7 +35,7 @@ export class Publishing {
     this.#gateway = gateway
     this.#connection = connection
     this.#connected = connected
-    this.#origin = { clientId: connected.session.clientId, host }
+    this.#origin = { clientId: connected.session.clientId, host, account: connected.account.name }
   }
 
   publish(packet: IPublishPacket): void | Promise<void> {
@@ -56,8 +56,9 @@ export class Publishing {
     const to = destinationOf(packet.topic)
     const rejection = this.#gateway.access.publishRejection(this.#connected.account, to.rocketTopic)
     const ready = this.#gateway.publisher.prepare(to)
-    if (rejection === null && ready === null) return this.#store(packet, to)
-    return Promise.all([rejection, ready]).then(([reason]) => {
+    const slowed = this.#connection.quota?.slowed ?? null
+    if (rejection === null && ready === null && slowed === null) return this.#store(packet, to)
+    return Promise.all([rejection, ready, slowed]).then(([reason]) => {
       if (reason === null) this.#store(packet, to)
       else {
         this.#logRejection(Reason.NOT_AUTHORIZED, packet.topic, reason)

@@ -40,7 +40,8 @@ export function returnCode(reason: Reason): number {
 /** Returns the reason for a message that brokers rejected, one of those that PUBACK may have. */
 export function reasonOfRejection({ code }: StoreRejection): Reason {
   if (code === ResponseCode.NO_PERMISSION) return Reason.NOT_AUTHORIZED
-  if (code === ResponseCode.SYSTEM_BUSY) return Reason.QUOTA_EXCEEDED
+  if (code === ResponseCode.SYSTEM_BUSY || code === ResponseCode.FLOW_CONTROL)
+    return Reason.QUOTA_EXCEEDED
   if (code === ResponseCode.MESSAGE_ILLEGAL) return Reason.IMPLEMENTATION_SPECIFIC
   return code === ResponseCode.TOPIC_NOT_EXIST ? Reason.TOPIC_INVALID : Reason.UNSPECIFIED
 }

@@ -140,6 +140,11 @@ export class Sessions implements SessionHost {
     return this.#sessions.size
   }
 
+  /** Returns whether a client of this user is connected here with this id. */
+  isConnected(clientId: string, user: string): boolean {
+    return this.#sessions.get(clientId)?.account?.name === user
+  }
+
   get offlinePositionsMax(): number {
     return Math.floor(OFFLINE_POSITIONS_MAX / this.#sessions.size)
   }

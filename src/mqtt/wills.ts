@@ -61,10 +61,10 @@ export class Wills {
     }
   }
 
-  #publish({ publication }: Will, clientId: string): void {
+  #publish({ publication, sender }: Will, clientId: string): void {
+    const origin = { clientId, host: NO_HOST, account: sender?.accessKey }
     const destination = destinationOf(publication.topic)
-    const publish = (): void =>
-      this.#publisher.publish(publication, destination, { clientId, host: NO_HOST }, [], null)
+    const publish = (): void => this.#publisher.publish(publication, destination, origin, [], null)
     const ready = this.#publisher.prepare(destination)
     if (ready === null) publish()
     else {

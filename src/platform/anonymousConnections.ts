@@ -12,6 +12,14 @@ export class AnonymousConnections<Connection> {
     return this.#all.size
   }
 
+  has(connection: Connection): boolean {
+    return this.#all.has(connection)
+  }
+
+  keys(): Iterable<Connection> {
+    return this.#all.keys()
+  }
+
   countOf(host: string): number {
     return this.#byHost.get(host)?.size ?? 0
   }

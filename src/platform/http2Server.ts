@@ -49,6 +49,11 @@ export interface Http2ListenOptions extends Omit<StreamListenOptions, 'protocol'
   readonly idleMs: number
   /** Bytes of all open streams and their headers above which the largest connection is closed. */
   readonly streamBytesMax: number
+  /** Decides whether a new connection may stay. */
+  readonly admission?: {
+    open(connection: Http2Connection, address: string): boolean
+    closed(connection: Http2Connection): void
+  } | null
 }
 
 export interface Http2Listener {
@@ -115,7 +120,7 @@ export async function listenForHttp2(
 ): Promise<Http2Listener> {
   // Loaded on demand: only proxies need it.
   const { performServerHandshake } = await import('node:http2')
-  const { clock, idleMs, streamsMax } = options
+  const { clock, idleMs, streamsMax, admission } = options
   const connections = new Connections(options.streamBytesMax)
   const settings = {
     maxConcurrentStreams: streamsMax,
@@ -143,13 +148,18 @@ export async function listenForHttp2(
     }
     onStream(new Http2Stream(stream, headers, connection.received, closed), connection)
   }
-  const accept = (socket: net.Socket): void => {
+  const accept = (socket: net.Socket, opened: () => void): void => {
     if (socket.destroyed) return
+    opened()
     const session = performServerHandshake(socket, { ...SESSION_LIMITS, settings })
     const connection = new Http2Connection(socket, session, clock)
     session.setLocalWindowSize(CONNECTION_WINDOW_BYTES)
     connections.add(connection)
-    socket.once('close', () => connections.delete(connection))
+    socket.once('close', () => {
+      connections.delete(connection)
+      admission?.closed(connection)
+    })
+    if (admission?.open(connection, connection.address) === false) connection.destroy()
     // Node.js' types lack the raw headers, which keep repeated ones apart.
     session.on('stream', (stream, _headers, _flags, raw?: string[]) =>
       open(connection, stream, raw ?? [])

@@ -80,3 +80,4 @@ export {
 export { isTlsError } from './tlsError.ts'
 export { listenForWebSockets } from './webSockets.ts'
 export { TooMuchWorkError, within } from './within.ts'
+export { OPENING_MIN } from './streams.ts'

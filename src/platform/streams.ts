@@ -1,4 +1,5 @@
 import net from 'node:net'
+import { AnonymousConnections } from './anonymousConnections.ts'
 import { Encryption } from './encryption.ts'
 import type { Logger } from './logger.ts'
 import type { Listener } from './network.ts'
@@ -7,6 +8,8 @@ import { HANDSHAKE } from './realSocket.ts'
 import type { TlsSettings } from './tls.ts'
 
 const SILENCE_MS = 30_000
+/** Connections that a port needs beyond its owner's limit, so that the owner sees the new ones. */
+export const OPENING_MIN = 16
 
 /** Options of a port for streams. */
 export interface StreamListenOptions {
@@ -15,7 +18,7 @@ export interface StreamListenOptions {
   /** Port; 0 for any free one. */
   readonly port: number
   readonly tls: TlsSettings
-  /** Further connections are closed at once. */
+  /** A further connection displaces one that is still opening, or is closed at once. */
   readonly connectionsMax: number
   /** Protocol offered to TLS clients by ALPN. */
   readonly protocol: string
@@ -28,25 +31,30 @@ export interface StreamListenOptions {
 /**
  * Accepts connections as Node.js streams, for packages that implement their own protocol. Clients
  * choose whether to use TLS, unless the settings forbid one of the two. Rejects with the system
- * error (EADDRINUSE, EACCES …).
+ * error (EADDRINUSE, EACCES …). `onStream` calls `opened` when the stream has an owner.
  */
 export async function listenForStreams(
   options: StreamListenOptions,
-  onStream: (stream: net.Socket) => void
+  onStream: (stream: net.Socket, opened: () => void) => void
 ): Promise<Listener> {
   const encryption = new Encryption(options.tls, [options.protocol], options.logger)
   const { mode } = options.tls
-  /** Connections not yet passed to `onStream`, which nothing else could close. */
-  const opening = new Set<net.Socket>()
+  /** Connections without an owner, which nothing else could close. */
+  const opening = new AnonymousConnections<net.Socket>()
+  let count = 0
   const server = net.createServer({ noDelay: true }, socket => {
     // Without a listener an error would end the process. The stream's owner is notified of its end.
     socket.on('error', () => {})
-    opening.add(socket)
-    socket.once('close', () => opening.delete(socket))
-    const opened = (stream: net.Socket): void => {
+    if (socket.destroyed) return
+    count += 1
+    socket.once('close', () => {
+      count -= 1
       opening.delete(socket)
-      onStream(stream)
-    }
+    })
+    if (count > options.connectionsMax) (opening.evict() ?? socket).destroy()
+    if (socket.destroyed) return
+    opening.add(socket, socket.remoteAddress ?? '', 0)
+    const opened = (stream: net.Socket): void => onStream(stream, () => opening.delete(socket))
     socket.setTimeout(options.silenceMs ?? SILENCE_MS, () => socket.destroy())
     socket.once('readable', () => {
       socket.setTimeout(0)
@@ -61,12 +69,11 @@ export async function listenForStreams(
       }
     })
   })
-  server.maxConnections = options.connectionsMax
   const listener = await openPort(server, options, mode === 'disabled' ? null : encryption)
   return {
     port: listener.port,
     close() {
-      for (const socket of opening) socket.destroy()
+      for (const socket of opening.keys()) socket.destroy()
       return listener.close()
     }
   }

@@ -38,16 +38,19 @@ export async function listenForWebSockets(
     response.writeHead(426, { connection: 'close' }).end('This port is for WebSockets.\n')
   })
   // Node.js' own timeouts are for servers that listen by themselves.
-  const opening = new WeakMap<net.Socket, NodeJS.Timeout>()
+  const opening = new WeakMap<net.Socket, () => void>()
   server.on('upgrade', (request, stream, head) => {
-    clearTimeout(opening.get(request.socket))
+    opening.get(request.socket)?.()
     sockets.handleUpgrade(request, stream, head, socket =>
       onConnection(new WebSocketConnection(socket, request.socket))
     )
   })
-  return listenForStreams({ ...options, protocol: 'http/1.1' }, stream => {
+  return listenForStreams({ ...options, protocol: 'http/1.1' }, (stream, opened) => {
     const deadline = setTimeout(() => stream.destroy(), OPEN_WITHIN_MS)
-    opening.set(stream, deadline)
+    opening.set(stream, () => {
+      clearTimeout(deadline)
+      opened()
+    })
     stream.once('close', () => clearTimeout(deadline))
     server.emit('connection', stream)
   })

@@ -1,5 +1,5 @@
 import { protocolRuleOf, protocolRules } from '../access/index.ts'
-import { type AccessCheck, AccessPass, type Claimant } from '../gateway/index.ts'
+import { type AccessCheck, AccessPass, type Admission, type Claimant } from '../gateway/index.ts'
 import type { Clock } from '../platform/index.ts'
 import { parseHostText } from '../protocol/index.ts'
 import type { Call } from './call.ts'
@@ -19,6 +19,7 @@ interface Naming {
 
 export interface AccessOptions {
   readonly brokers: AccessCheck
+  readonly admission: Admission
   readonly clock: Clock
   /** Whether signatures must be dated in UTC. */
   readonly isUtcOnly: boolean
@@ -52,6 +53,8 @@ export class ProxyAccess {
     if (call.authorization !== '')
       rejectIf(dateProblem(call.dateTime, isUtcOnly ? '' : call.language, clock.wallMs()))
     this.checkOwner(call)
+    const overQuota = this.#o.admission.identify(call.connection, userOf(call))
+    if (overQuota !== null) throw new CallRejection(Code.TOO_MANY_REQUESTS, overQuota)
   }
 
   /** Throws UNAUTHORIZED if the client id belongs to another user. */

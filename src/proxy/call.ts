@@ -17,6 +17,7 @@ export interface Call {
   readonly dateTime: string
   /** `ip:port`. */
   readonly remoteAddress: string
+  readonly connection: { destroy(): void }
   /** ms since 1970; Infinity if there is no deadline. */
   readonly deadlineMs: number
   /** Aborted when the client no longer awaits the response. */
@@ -72,6 +73,10 @@ class GrpcCaller implements Call {
 
   get remoteAddress(): string {
     return hostText(this.#grpc.peer)
+  }
+
+  get connection(): Call['connection'] {
+    return this.#grpc.peer
   }
 
   get deadlineMs(): number {

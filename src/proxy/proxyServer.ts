@@ -1,6 +1,13 @@
 import { AnyBroker, ClientInstance, resolveOptions } from '../client/parts.ts'
-import { AccessCheck } from '../gateway/index.ts'
-import { type Logger, type Platform, reasonOf, type TlsSettings } from '../platform/index.ts'
+import { AccessCheck, Admission } from '../gateway/index.ts'
+import {
+  type Logger,
+  OPENING_MIN,
+  type Platform,
+  reasonOf,
+  type Timer,
+  type TlsSettings
+} from '../platform/index.ts'
 import { serverLimitsOn } from '../remoting/index.ts'
 import { ProxyAccess } from './access.ts'
 import { Clients, type ClientsListener } from './clients/clients.ts'
@@ -25,6 +32,10 @@ const STREAMS_MAX = 10_000
 /** Time after which a connection without calls is closed, ms. */
 const IDLE_MS = 120_000
 
+/** With access control, time within which a connection must make an authorized call, ms. */
+const ANONYMOUS_MS = 10_000
+const EXPIRY_CHECK_MS = 1_000
+
 const STOP_GRACE_MS = 3_000
 
 export interface ProxyServerOptions {
@@ -48,6 +59,10 @@ export class ProxyServer {
   readonly #remoting: RemotingProxy
   readonly #check: AccessCheck
   readonly #limits
+  readonly #connectionsMax: number
+  /** null without access control. */
+  readonly #admission: Admission | null
+  #expiring: Timer | null = null
 
   constructor(options: ProxyServerOptions) {
     const { nameServers, platform, logger, settings } = options
@@ -66,10 +81,16 @@ export class ProxyServer {
         'LMQ6003: authorizationEnabled without authenticationEnabled: clients can claim to be any user'
       )
     this.#remoting = new RemotingProxy(backend, settings, this.#check, isGuarded)
+    this.#connectionsMax = Math.floor(this.#limits.connectionsMax / 2)
+    const admission = new Admission(platform.clock, this.#connectionsMax, user =>
+      this.#check.quotasOf(user)
+    )
+    this.#admission = isGuarded ? admission : null
     const access = !isGuarded
       ? null
       : new ProxyAccess({
           brokers: this.#check,
+          admission,
           clock: platform.clock,
           isUtcOnly: settings.signedDatesInUtc,
           ownerOf: id => clients.ownerOf(id)
@@ -137,15 +158,21 @@ export class ProxyServer {
 
   /** Rejects with the system error if it cannot listen (EADDRINUSE, EACCES …). */
   async start(): Promise<void> {
+    const admission = this.#admission
     await this.#server.start({
+      admission,
       logger: this.#options.logger,
       host: undefined,
       port: this.#options.settings.grpcServerPort,
       tls: this.#options.tls,
-      connectionsMax: Math.floor(this.#limits.connectionsMax / 2),
+      connectionsMax: this.#connectionsMax + (admission === null ? 0 : OPENING_MIN),
       streamsMax: STREAMS_MAX,
       idleMs: IDLE_MS
     })
+    if (admission !== null)
+      this.#expiring = this.#options.platform.clock.every(EXPIRY_CHECK_MS, () =>
+        admission.expire(ANONYMOUS_MS)
+      )
     await this.#remoting.start().catch((error: unknown) => {
       const reason = reasonOf(error)
       const port = this.#options.settings.remotingListenPort
@@ -167,6 +194,7 @@ export class ProxyServer {
    */
   async stop(): Promise<void> {
     const { clients, backend } = this.#context
+    this.#expiring?.cancel()
     this.#receiving.close()
     const stopped = this.#server.stop(STOP_GRACE_MS)
     await clients.close()

@@ -42,6 +42,7 @@ export function commonStatus(entries: readonly StatusDraft[]): StatusDraft {
 
 const BY_RESPONSE = new Map<number, Code>([
   [ResponseCode.SYSTEM_BUSY, Code.TOO_MANY_REQUESTS],
+  [ResponseCode.FLOW_CONTROL, Code.TOO_MANY_REQUESTS],
   [ResponseCode.REQUEST_CODE_NOT_SUPPORTED, Code.NOT_IMPLEMENTED],
   [ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, Code.CONSUMER_GROUP_NOT_FOUND],
   [ResponseCode.TOPIC_NOT_EXIST, Code.TOPIC_NOT_FOUND],

@@ -24,7 +24,11 @@ t.test('rejected topics do not let a client send more than it may', async t => {
     pause: () => calls.push('pause'),
     resume: () => calls.push('resume')
   }
-  const connected = { session: { received: new Map() }, client: { confirm() {} } }
+  const connected = {
+    account: { name: '' },
+    session: { received: new Map() },
+    client: { confirm() {} }
+  }
   const publishing = new Publishing(
     gateway as unknown as GatewayContext,
     connection as unknown as MqttConnection,

@@ -1,5 +1,6 @@
 import {
   type Credentials,
+  ON_BEHALF_OF,
   type RemotingCommand,
   ResponseCode,
   request,
@@ -40,6 +41,8 @@ const CODE_OF: Record<RemotingErrorCode, ClientErrorCode> = {
 /** Sends requests by code and fields. Every failure is a `ClientError`. */
 export class Caller {
   readonly remoting: RemotingClient
+  /** The account of the client for which a proxy sends all requests; empty for none. */
+  onBehalfOf = ''
   readonly #credentials: Credentials | null
   readonly #serializeType: number
   readonly #timeoutMs: number
@@ -131,6 +134,8 @@ export class Caller {
 
   /** Signs a complete command: all fields and the body. */
   #sign(command: RemotingCommand): void {
+    if (this.onBehalfOf !== '')
+      command.extFields = { ...command.extFields, [ON_BEHALF_OF]: this.onBehalfOf }
     if (this.#credentials !== null) signRequest(command, this.#credentials)
   }
 

@@ -4,6 +4,7 @@ import {
   type Failure,
   MessageProperty,
   markedTopic,
+  ON_BEHALF_OF,
   POP_ORDER_REVIVE_QUEUE,
   type PopQueueInfo,
   parseOrderCounts,
@@ -74,6 +75,8 @@ export interface PopCall {
   readonly fromNext?: boolean
   /** Whether such a group starts at the first message instead, if the queue still has it. */
   readonly prefersFirst?: boolean
+  /** The account of the client for which a proxy pops. */
+  readonly onBehalfOf?: string
 }
 
 /**
@@ -111,6 +114,7 @@ export async function pop(
       pullsRetries: call.pullsRetries || null,
       fromNext: call.fromNext || null,
       prefersFirst: call.prefersFirst || null,
+      [ON_BEHALF_OF]: call.onBehalfOf || null,
       bname: target.brokerName
     },
     { timeoutMs: call.waitMs + RESPONSE_MARGIN_MS }

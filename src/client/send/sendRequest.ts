@@ -1,4 +1,5 @@
 import {
+  ON_BEHALF_OF,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
@@ -67,6 +68,8 @@ export interface SendParts {
   readonly reconsumeTimes: number
   readonly maxReconsumeTimes: number | null
   readonly request?: OwnRequest | undefined
+  /** The account of the client for which a proxy sends it. */
+  readonly onBehalfOf?: string
   readonly findEarlier?: FindEarlier | undefined
 }
 
@@ -118,6 +121,7 @@ export function sendCommand(
     n: queue.brokerName
   }
   if (parts.maxReconsumeTimes !== null) fields['l'] = String(parts.maxReconsumeTimes)
+  if (parts.onBehalfOf) fields[ON_BEHALF_OF] = parts.onBehalfOf
   if (parts.request !== undefined) Object.assign(fields, parts.request.fields)
   const single = parts.reply ? RequestCode.SEND_REPLY_MESSAGE_V2 : RequestCode.SEND_MESSAGE_V2
   const code = parts.request?.code ?? (parts.batch ? RequestCode.SEND_BATCH_MESSAGE : single)

@@ -74,7 +74,9 @@ export const GatewayHead = bean('GatewayHead', {
    */
   isTransaction: boolean(),
   /** Whether the gateway is about to release all messages that it has popped. */
-  isStopping: boolean()
+  isStopping: boolean(),
+  /** The accounts that sent the messages, each from an index on. Derived from the messages. */
+  accounts: list(bean('GatewayAccount', { from: integer(), account: text() }))
 })
 export type GatewayHead = Of<typeof GatewayHead>
 
@@ -94,7 +96,9 @@ export const GatewayStored = bean('GatewayStored', {
   /** Whether sessions take so much memory that gateways should add no more. */
   full: boolean(),
   /** Free capacity for sessions, in characters; missing from older brokers. */
-  free: optional(integer())
+  free: optional(integer()),
+  /** Accounts that exceed a quota, and how long the gateway should accept nothing from them. */
+  slowed: list(bean('GatewaySlowed', { account: text(), ms: integer() }))
 })
 export type GatewayStored = Of<typeof GatewayStored>
 
@@ -138,6 +142,8 @@ export interface GatewayMessage {
   /** Encoded properties. */
   readonly properties: Buffer
   readonly body: Buffer
+  /** The account whose quotas apply; empty or missing if there is none. */
+  readonly account?: string | undefined
 }
 
 /** Bytes of a message without its variable parts. */
@@ -157,12 +163,14 @@ export function gatewayMessageBytes(message: GatewayMessage, topicBytes: number)
  *   u16 length, properties · u32 length, body
  */
 export function encodeGatewayStore(head: GatewayHead, messages: readonly GatewayMessage[]): Buffer {
-  const headBytes = GatewayHead.encode(head)
+  const accounts: GatewayHead['accounts'] = []
   const topics: Buffer[] = []
   for (let at = 0; at < messages.length; at++) {
-    const { topic } = messages[at]!
+    const { topic, account = '' } = messages[at]!
+    if (account !== (accounts.at(-1)?.account ?? '')) accounts.push({ from: at, account })
     topics.push(at > 0 && topic === messages[at - 1]!.topic ? topics[at - 1]! : Buffer.from(topic))
   }
+  const headBytes = GatewayHead.encode({ ...head, accounts })
   let size = 4 + headBytes.length
   for (const [at, message] of messages.entries())
     size += gatewayMessageBytes(message, topics[at]!.length)
@@ -224,7 +232,9 @@ export function decodeGatewayStore(bytes: Buffer | null): {
   let topicBytes = part(0)
   let bornHost = topicBytes
   let topic = ''
+  let run = -1
   while (at < end) {
+    if (head.accounts[run + 1]?.from === messages.length) run += 1
     const before = topicBytes
     topicBytes = partOr(before, getUint16(bytes, take(2)))
     if (topicBytes !== before) topic = topicBytes.toString('utf8')
@@ -238,7 +248,8 @@ export function decodeGatewayStore(bytes: Buffer | null): {
       bornTimestamp: getInt64(bytes, numbersAt + 4),
       bornHost,
       properties: part(getUint16(bytes, take(2))),
-      body: part(getUint32(bytes, take(4)))
+      body: part(getUint32(bytes, take(4))),
+      account: run < 0 ? undefined : head.accounts[run]!.account
     })
   }
   return { head, messages }

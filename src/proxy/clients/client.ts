@@ -54,6 +54,7 @@ export class ProxyClient {
       id,
       backend
     )
+    this.instance.caller.onBehalfOf = user
     this.change(profile)
   }
 

@@ -15,6 +15,7 @@ import {
   ResponseCode,
   type SubscriptionGroupConfig
 } from '../../protocol/index.ts'
+import { userOf } from '../access.ts'
 import type { Call } from '../call.ts'
 import { clientMessage } from '../clientMessage.ts'
 import { REQUEST_TIMEOUT_MS, subscriptionOf } from '../clients/clientProfile.ts'
@@ -164,6 +165,7 @@ export class Receiver {
           invisibleMs,
           waitMs: Math.max(0, Math.round(Math.min(roundMs, endMs - startMs))),
           attemptId,
+          onBehalfOf: userOf(call),
           ...(isOrderly ? { clientId: call.clientId, maxKeys: requested.maxKeys } : {})
         }
         const messages = requested.isLite

@@ -45,7 +45,8 @@ export async function storedParts(
     reply: false,
     bornTimestamp: bornMs,
     reconsumeTimes: 0,
-    maxReconsumeTimes: null
+    maxReconsumeTimes: null,
+    onBehalfOf: account
   }
 }
 

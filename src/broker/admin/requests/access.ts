@@ -135,8 +135,8 @@ export const accessAdminHandlers: readonly Handler<SecurityContext>[] = [
 
 /**
  * CHECK_ACCESS: applies this broker's users and policies to a client of a proxy or gateway, and
- * reports which users have changed. With the field `client`, the connection acts for that client
- * from now on.
+ * reports its quotas, and which users have changed. With the field `client`, the connection acts
+ * for that client from now on.
  */
 export const checkAccess: Handler<SecurityContext> = {
   code: CHECK_ACCESS,
@@ -153,10 +153,15 @@ export const checkAccess: Handler<SecurityContext> = {
       connection.actFor(client.address, client.port, false)
     }
     if (extFields?.['demands'] !== undefined) broker.gate.expectEnforcement()
-    const hasQuery = body !== null && body.length > 0
-    const rejection = hasQuery ? rejectionOf(AccessQuery.decode(body), broker) : null
-    const updates = broker.accountChanges.changesSince(optionalInt(extFields, 'since') ?? 0)
-    const fields = rejection === null ? null : { refusal: rejection.remark ?? 'permission denied' }
+    const query = body !== null && body.length > 0 ? AccessQuery.decode(body) : null
+    const rejection = query === null ? null : rejectionOf(query, broker)
+    const since = optionalInt(extFields, 'since') ?? 0
+    const updates = broker.accountChanges.changesSince(since, broker.quotas.version)
+    const usage = broker.quotas.of(query?.accessKey ?? '')
+    const fields =
+      rejection !== null
+        ? { refusal: rejection.remark ?? 'permission denied' }
+        : usage && { quotas: JSON.stringify(usage.finiteLimits) }
     return response(ResponseCode.SUCCESS, null, fields, AccessUpdates.encode(updates))
   }
 }

@@ -58,9 +58,7 @@ const getQuotas: Handler = {
       (usage): AccountQuotas => ({
         account: usage.name,
         own: QUOTAS.get(tables, usage.name) ?? {},
-        limits: Object.fromEntries(
-          Object.entries(usage.limits).filter(([, limit]) => Number.isFinite(limit))
-        ),
+        limits: usage.finiteLimits,
         usage: usedBy(usage, broker),
         rejections: [...usage.rejections.values()].reduce((sum, count) => sum + count, 0)
       })

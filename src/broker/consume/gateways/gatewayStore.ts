@@ -43,9 +43,13 @@ import type { SendPath } from '../../produce/send/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { GatewayPops } from './pops.ts'
 import { type GatewayQuotas, gatewayValues, sessionCapacity } from './quotas.ts'
+import { Senders } from './senders.ts'
 import { untilLogApplied } from './untilLogApplied.ts'
 
-type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'term' | 'logger' | 'topics' | 'stats'>
+type Needs = Pick<
+  ConsumeContext,
+  'platform' | 'store' | 'term' | 'logger' | 'topics' | 'stats' | 'quotas'
+>
 
 /**
  * Namespace with the last stored request of each gateway: its sequence number, and the indexes of
@@ -243,9 +247,12 @@ class GatewayRequest {
     const overQuota = new Set(
       changes.filter(each => !this.#quotas.admits(each)).map(each => each.message)
     )
+    // A repeated request has counted already.
+    const senders = isStored() ? null : new Senders(broker.quotas, isTransaction)
     for (const [at, message] of messages.entries()) {
       if (stored.has(at)) continue
-      const input = overQuota.has(at) ? FULL : this.#inputOf(message, topics.get(message.topic)!)
+      const topic = topics.get(message.topic)!
+      const input = overQuota.has(at) ? FULL : this.#inputOf(message, topic, senders)
       if ('remark' in input) {
         result.refused.push(rejectionEntry(at, input))
         rejected.add(at)
@@ -260,6 +267,7 @@ class GatewayRequest {
       }
       inputs.push(input)
     }
+    result.slowed = senders?.finish() ?? []
     const rolledBack = (reason: string): RemotingCommand =>
       response(
         ResponseCode.SUCCESS,
@@ -269,7 +277,8 @@ class GatewayRequest {
       )
     if (!isStored()) {
       if (isTransaction && rejected.size > 0) return rolledBack(result.refused[0]!.reason)
-      const commands = changes.filter(({ message }) => !rejected.has(message ?? -1)).map(commandOf)
+      const applied = changes.filter(({ message }) => !rejected.has(message ?? -1))
+      const commands = applied.map(commandOf)
       if (acks.length > 0) {
         const located = this.#pops.acknowledgements(acks)
         // Without messages, the acknowledgements may be those of the first attempt.
@@ -285,6 +294,11 @@ class GatewayRequest {
         return response(ResponseCode.SUCCESS, null, null, GatewayStored.encode(result))
       }
       if (typeof outcome === 'string') return this.#path.responses.rejected(outcome, Version.V5_0_0)
+      // A retained message is in the log a second time.
+      for (const { message, value = '' } of applied) {
+        const usage = broker.quotas.of(messages[message ?? -1]?.account ?? '')
+        if (usage !== null) broker.quotas.storage?.add(usage, value.length)
+      }
       if (!(await outcome)) return this.#path.responses.rejected('busy', Version.V5_0_0)
     } else {
       // The same message might be judged differently now, so the first attempt's result is
@@ -313,7 +327,8 @@ class GatewayRequest {
       if (key === null) continue
       const { topic } = message!
       const isIn = async (where: string): Promise<boolean> =>
-        (await store.lookups.query({ ...query, topic: where, origin: topic, key })).messages.length > 0
+        (await store.lookups.query({ ...query, topic: where, origin: topic, key })).messages
+          .length > 0
       if ((await isIn(topic)) || (await isIn(SystemTopic.TIMER))) stored.add(at)
     }
     return stored
@@ -325,18 +340,24 @@ class GatewayRequest {
   ): Promise<ReadonlyMap<string, TopicSettings | SendRejection>> {
     const found = new Map<string, TopicSettings | SendRejection>()
     const { intake } = this.#path
-    for (const { topic } of messages)
-      if (!found.has(topic))
-        found.set(
-          topic,
-          intake.find(topic) ?? (await intake.create(topic, NEW_TOPIC, this.#address))
-        )
+    const { quotas } = this.#broker
+    const overQuota = new Map<string, SendRejection>()
+    for (const { topic, account = '' } of messages) {
+      if (found.has(topic)) continue
+      const known = intake.find(topic) ?? null
+      const usage = known === null ? quotas.of(account) : null
+      const rejection = usage === null ? null : quotas.claim(usage, 'topics', topic)
+      if (rejection !== null) overQuota.set(topic, rejection)
+      else found.set(topic, known ?? (await intake.create(topic, NEW_TOPIC, this.#address)))
+    }
+    for (const [topic, rejection] of overQuota) if (!found.has(topic)) found.set(topic, rejection)
     return found
   }
 
   #inputOf(
     message: GatewayMessage,
-    topic: TopicSettings | SendRejection
+    topic: TopicSettings | SendRejection,
+    senders: Senders | null
   ): MessageInput | SendRejection {
     if ('remark' in topic) return topic
     const { intake } = this.#path
@@ -352,11 +373,13 @@ class GatewayRequest {
     if (queueId === null) return MOVED
     // Using spread syntax here would cost a tenth of the leader's work for the message.
     const head = { flag: 0, sysFlag: 0, bornTimestamp: message.bornTimestamp, reconsumeTimes: 0 }
-    return (
+    const usage = senders?.usageOf(message) ?? null
+    if (usage !== null && !intake.nameSender(usage.name)) return ILLEGAL
+    const input =
       intake.rejection(topic, queueId, this.#address) ??
-      intake.check(topic, queueId, false, IN_CHOSEN_QUEUE) ??
+      intake.check(topic, queueId, false, IN_CHOSEN_QUEUE, usage) ??
       intake.keptInput(topic, head, bornHost, body)
-    )
+    return usage === null ? input : senders!.count(usage, topic, input)
   }
 }
 

@@ -1,5 +1,5 @@
 import { type Clock, type Logger, type LogThrottle, Rate } from '../../../platform/index.ts'
-import { type QuotaKind, type QuotaValues, ResponseCode } from '../../../protocol/index.ts'
+import { type QuotaKind, type QuotaLimits, type QuotaValues, ResponseCode } from '../../../protocol/index.ts'
 
 /** Longest delay with which a client is slowed down, in ms. Beyond it, requests are rejected. */
 export const DELAY_MS_MAX = 1_000
@@ -59,6 +59,11 @@ export class AccountUsage {
     this.sentMessages.limit(sendMessagesPerSecond)
     this.readBytes.limit(limits.readBytesPerSecond)
     this.#limitsSends = Number.isFinite(Math.min(sendBytesPerSecond, sendMessagesPerSecond))
+  }
+
+  /** Its limits, without those that are unlimited. */
+  get finiteLimits(): QuotaLimits {
+    return Object.fromEntries(Object.entries(this.limits).filter(([, max]) => Number.isFinite(max)))
   }
 
   /** Returns why it may not send now; null if its rates allow it. */

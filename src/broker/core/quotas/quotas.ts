@@ -14,7 +14,7 @@ import { isApplied, QuotaUsage, type QuotaUsageView } from '../../../store/index
 import type { LeaderTerm } from '../leaderTerm.ts'
 import type { FairLimit, FairLimits } from '../limits/index.ts'
 import { AccountUsage, type QuotaRejection, type UsageHost } from './accountUsage.ts'
-import { limitsOf, QUOTAS } from './definitions.ts'
+import { limitsOf, QUOTAS, QUOTAS_CHANGED } from './definitions.ts'
 import type { OwnedKind } from './owners.ts'
 import { AccountStorage, type StorageHost } from './storage.ts'
 
@@ -78,6 +78,11 @@ export class Quotas {
     return this.#storage
   }
 
+  /** Increases with each change of a quota. */
+  get version(): number {
+    return QUOTAS_CHANGED.get(this.#broker.store.tables, '') ?? 0
+  }
+
   /** The accounts that have used this member. */
   get accounts(): Iterable<AccountUsage> {
     return this.#accounts.values()
@@ -118,7 +123,9 @@ export class Quotas {
       const limits = change(QUOTAS.get(store.tables, account) ?? {})
       const isEmpty = Object.values(limits).every(limit => limit === undefined)
       const command = QUOTAS.put(account, isEmpty ? null : limits)
-      if (!isApplied(store.tables, command)) await store.execute(command)
+      if (isApplied(store.tables, command)) return
+      const changed = QUOTAS_CHANGED.put('', this.version + 1)
+      await Promise.all([store.execute(command), store.execute(changed)])
     })
   }
 

@@ -27,6 +27,7 @@ export interface StorageHost {
 
 const SENT_BY_NAME = Buffer.from(SENT_BY)
 const SENT_FOR_NAME = Buffer.from(SENT_FOR)
+const RETRY_TOPIC = Buffer.from(MessageProperty.RETRY_TOPIC)
 const REAL_TOPIC = Buffer.from(MessageProperty.REAL_TOPIC)
 
 /** Consumers must go on when sends are rejected, so retries may exceed a quota by this factor. */
@@ -140,7 +141,8 @@ export class AccountStorage {
     const owner = this.ownerOfTopic(realTopic)
     if (owner !== undefined && isGroupTopic(realTopic)) return owner
     const sender = this.#property(properties, SENT_BY_NAME)
-    if (sender === undefined) return owner
+    if (sender === undefined)
+      return owner ?? this.ownerOfTopic(this.#property(properties, RETRY_TOPIC) ?? '')
     // Only a proxy's word counts for who its client was.
     const isProxy = this.#usageOf(sender)?.isSuper === true
     return (isProxy ? this.#property(properties, SENT_FOR_NAME) : undefined) ?? sender

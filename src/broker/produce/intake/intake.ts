@@ -266,6 +266,17 @@ export class Intake {
   }
 
   /**
+   * Names the account of a gateway's client in a message that waits, or that claims another sender.
+   * Other messages keep their properties, as MQTT requires. Returns false if they become too long.
+   */
+  nameSender(account: string): boolean {
+    const { properties } = this
+    const waits = properties.delayLevel > 0 || properties.isTimer
+    const isNeeded = waits || properties.bytes.subarray(0, properties.length).includes(SENT_BY_NAME)
+    return !isNeeded || properties.appendText(SENT_BY_NAME, account)
+  }
+
+  /**
    * Checks the scanned message. Returns why it is rejected, or null; `destination` then specifies
    * where it is stored. `isHalf` is whether it is a transaction's half message. `usage` is that of
    * the sender's account; the caller counts the message there once it is accepted.

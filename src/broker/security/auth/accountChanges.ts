@@ -14,6 +14,7 @@ export class AccountChanges {
   #changed: string[] = []
   /** Identifies the list of changes; empty until the first query. */
   #epoch = ''
+  #quotaVersion = 0
   #mayHaveChanged: boolean = false
   /** Whether a client was admitted by its address, which no account shows. */
   #hasTrusted: boolean = false
@@ -33,8 +34,12 @@ export class AccountChanges {
     this.#hasTrusted ||= this.#accounts.trusts(host)
   }
 
-  /** Returns the changes after the first `since` ones of this epoch. */
-  changesSince(since: number): AccessUpdates {
+  /**
+   * Returns the changes after the first `since` ones of this epoch. Changed quotas end the epoch.
+   */
+  changesSince(since: number, quotaVersion = 0): AccessUpdates {
+    if (quotaVersion !== this.#quotaVersion) this.#epoch = ''
+    this.#quotaVersion = quotaVersion
     if (this.#mayHaveChanged) this.#compare()
     this.#epoch ||= this.#random.bytes(8).toString('hex')
     return { epoch: this.#epoch, count: this.#changed.length, users: this.#changed.slice(since) }

@@ -1,0 +1,95 @@
+import { AnonymousConnections, type Clock } from '../platform/index.ts'
+import type { QuotaLimits } from '../protocol/index.ts'
+import { type ClientConnection, ClientQuota } from './clientQuota.ts'
+
+/**
+ * Time for which an account without connections keeps its debts, so that reconnecting gains
+ * nothing, ms.
+ */
+const KEPT_MS = 60_000
+
+/** Decides which connections a gateway or proxy keeps (docs/operating/quotas.md). */
+export class Admission {
+  readonly #clock: Clock
+  readonly #max: number
+  readonly #limitsOf: (account: string) => QuotaLimits
+  readonly #anonymous = new AnonymousConnections<ClientConnection>()
+  /** With null if they need no account. */
+  readonly #identified = new Map<ClientConnection, ClientQuota | null>()
+  readonly #accounts = new Map<string, ClientQuota>()
+  /** Accounts without connections, oldest first, with the monotonic time of their last, ms. */
+  readonly #idle = new Map<string, number>()
+
+  constructor(clock: Clock, connectionsMax: number, limitsOf: (account: string) => QuotaLimits) {
+    this.#clock = clock
+    this.#max = connectionsMax
+    this.#limitsOf = limitsOf
+  }
+
+  /** Returns whether a new connection fits, if necessary instead of one without an account. */
+  open(connection: ClientConnection, address: string): boolean {
+    if (this.#identified.size + this.#anonymous.size >= this.#max) {
+      const evicted = this.#anonymous.evict()
+      if (evicted === null) return false
+      evicted.destroy()
+    }
+    this.#anonymous.add(connection, address, this.#clock.monotonicMs())
+    return true
+  }
+
+  /**
+   * Counts a connection for the account that it has proven; '' if it needs none. Returns why the
+   * account may have no more, or null. `isReplacement` is whether it ends another of the account's.
+   */
+  identify(connection: ClientConnection, account: string, isReplacement = false): string | null {
+    if (!this.#anonymous.has(connection)) return null
+    if (account !== '' && !isReplacement) {
+      const count = this.#accounts.get(account)?.connections.size ?? 0
+      const { connections: max } = this.#limitsOf(account)
+      if (max !== undefined && count >= max)
+        return `the account ${account} has reached its quota connections=${max}`
+      if (max === undefined && count >= this.#max - this.#identified.size)
+        return `the account ${account} has used up its share of the connections`
+    }
+    const quota = account === '' ? null : this.#obtain(account)
+    quota?.connections.add(connection)
+    this.#anonymous.delete(connection)
+    this.#identified.set(connection, quota)
+    return null
+  }
+
+  /** Returns null for an account that has no connection. */
+  quotaOf(account: string): ClientQuota | null {
+    return this.#accounts.get(account) ?? null
+  }
+
+  closed(connection: ClientConnection): void {
+    const quota = this.#identified.get(connection)
+    this.#anonymous.delete(connection)
+    this.#identified.delete(connection)
+    if (!quota) return
+    quota.connections.delete(connection)
+    const nowMs = this.#clock.monotonicMs()
+    if (quota.connections.size === 0) this.#idle.set(quota.account, nowMs)
+    for (const [account, sinceMs] of this.#idle) {
+      if (nowMs - sinceMs < KEPT_MS) break
+      this.#idle.delete(account)
+      this.#accounts.delete(account)
+    }
+  }
+
+  /** Closes the connections that have not proven an account within this time, ms. */
+  expire(withinMs: number): void {
+    for (const connection of this.#anonymous.expire(this.#clock.monotonicMs() - withinMs))
+      connection.destroy()
+  }
+
+  #obtain(account: string): ClientQuota {
+    const quota =
+      this.#accounts.get(account) ??
+      new ClientQuota(account, this.#clock, () => this.#limitsOf(account))
+    this.#accounts.set(account, quota)
+    this.#idle.delete(account)
+    return quota
+  }
+}

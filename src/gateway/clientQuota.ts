@@ -1,0 +1,96 @@
+import { type Clock, pause, Rate } from '../platform/index.ts'
+import type { QuotaLimits } from '../protocol/index.ts'
+
+/** Longest time for which a read limit is not looked at again, ms. */
+const RECHECK_MS = 1_000
+/** A producer may have this much of its account's rate in flight, in seconds. */
+const WINDOW_SECONDS = 0.5
+
+/** A client's connection to a gateway or proxy. */
+export interface ClientConnection {
+  destroy(): void
+  /** Called when its account may read again. */
+  onReadable?(): void
+}
+
+/**
+ * The quotas of one account at a gateway. Brokers count its sends, and tell the gateway when to
+ * slow it down. The gateway counts its reads, because it reads for all its clients at once.
+ */
+export class ClientQuota {
+  readonly account: string
+  readonly connections = new Set<ClientConnection>()
+  /** Whether the account has read more than its rate allows, and must receive no messages now. */
+  isReadBlocked: boolean = false
+  /** Resolves when the account may send again; null if it may now. */
+  slowed: Promise<void> | null = null
+  readonly #clock: Clock
+  readonly #limits: () => QuotaLimits
+  readonly #reads = new Rate()
+  #slowedUntilMs = 0
+
+  constructor(account: string, clock: Clock, limits: () => QuotaLimits) {
+    this.account = account
+    this.#clock = clock
+    this.#limits = limits
+  }
+
+  slow(ms: number): void {
+    this.#slowedUntilMs = Math.max(this.#slowedUntilMs, this.#clock.monotonicMs() + ms)
+    this.slowed ??= this.#untilSendable()
+  }
+
+  async #untilSendable(): Promise<void> {
+    do await pause(this.#clock, Math.max(1, this.#slowedUntilMs - this.#clock.monotonicMs()))
+    while (this.#clock.monotonicMs() < this.#slowedUntilMs)
+    this.slowed = null
+  }
+
+  /**
+   * Returns how many messages of this size a producer may have in flight without being rejected; at
+   * least 1. `messageBytes` is infinite if it is unknown.
+   */
+  sendWindow(max: number, messageBytes: number): number {
+    const { sendMessagesPerSecond = Number.POSITIVE_INFINITY, sendBytesPerSecond } = this.#limits()
+    const byBytes =
+      sendBytesPerSecond === undefined
+        ? Number.POSITIVE_INFINITY
+        : sendBytesPerSecond / messageBytes
+    const messages = Math.floor(Math.min(sendMessagesPerSecond, byBytes) * WINDOW_SECONDS)
+    return Math.max(1, Math.min(max, messages))
+  }
+
+  /** Counts bytes of messages that a client receives. */
+  read(bytes: number): void {
+    if (this.#limits().readBytesPerSecond === undefined) return
+    const debtMs = this.#charge(bytes)
+    if (debtMs > 0 && !this.isReadBlocked) this.#block(debtMs)
+  }
+
+  #charge(bytes: number): number {
+    const nowMs = this.#clock.monotonicMs()
+    this.#reads.limit(this.#limits().readBytesPerSecond ?? Number.POSITIVE_INFINITY)
+    this.#reads.use(bytes, nowMs)
+    return this.#reads.debtMs(nowMs)
+  }
+
+  #block(debtMs: number): void {
+    this.isReadBlocked = true
+    this.#clock.after(Math.min(debtMs, RECHECK_MS), () => this.#unblock())
+  }
+
+  #unblock(): void {
+    const debtMs = this.#charge(0)
+    if (debtMs > 0 && this.connections.size > 0) {
+      this.#block(debtMs)
+      return
+    }
+    this.isReadBlocked = false
+    for (const connection of [...this.connections]) {
+      if (this.isReadBlocked) return
+      // The next round begins with those that had no turn.
+      if (this.connections.delete(connection)) this.connections.add(connection)
+      connection.onReadable?.()
+    }
+  }
+}
