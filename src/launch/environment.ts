@@ -5,6 +5,7 @@ import {
   addressList,
   checkTls,
   createRealPlatform,
+  findSupervisor,
   keepFilesPrivate,
   LOG_FORMATS,
   LOG_LEVELS,
@@ -15,7 +16,8 @@ import {
   limitConnectionsByAddress,
   type Platform,
   reasonOf,
-  type TlsSettings
+  type TlsSettings,
+  trustLoadBalancers
 } from '../platform/index.ts'
 import { javaProperties } from './javaProperties.ts'
 import { readTlsSettings } from './tlsSettings.ts'
@@ -46,6 +48,8 @@ export interface Environment {
   connectionsPerAddress: number
   /** LEDGERMQ_UNLIMITED_ADDRESSES: IP addresses and ranges that are exempt from this limit. */
   unlimitedAddresses: readonly string[]
+  /** LEDGERMQ_LOAD_BALANCERS: IP addresses and ranges that may use the PROXY protocol. */
+  loadBalancers: readonly string[]
 }
 
 /** @throws Error that explains an invalid value. */
@@ -62,7 +66,8 @@ export function readEnvironment(): Environment {
     logLevel: oneOf(LOG_LEVELS, 'LEDGERMQ_LOG_LEVEL', 'info'),
     logFormat: oneOf(LOG_FORMATS, 'LEDGERMQ_LOG_FORMAT', 'text'),
     connectionsPerAddress: connectionsPerAddress(),
-    unlimitedAddresses: unlimitedAddresses()
+    unlimitedAddresses: addressesIn('LEDGERMQ_UNLIMITED_ADDRESSES'),
+    loadBalancers: addressesIn('LEDGERMQ_LOAD_BALANCERS')
   }
 }
 
@@ -92,12 +97,12 @@ function connectionsPerAddress(): number {
   )
 }
 
-function unlimitedAddresses(): string[] {
-  const entries = process.env['LEDGERMQ_UNLIMITED_ADDRESSES']?.match(/[^\s,;]+/g) ?? []
+function addressesIn(variable: string): string[] {
+  const entries = process.env[variable]?.match(/[^\s,;]+/g) ?? []
   try {
     addressList(entries)
   } catch (error) {
-    throw new Error(`LEDGERMQ_UNLIMITED_ADDRESSES: ${reasonOf(error)}`, { cause: error })
+    throw new Error(`${variable}: ${reasonOf(error)}`, { cause: error })
   }
   return entries
 }
@@ -129,7 +134,10 @@ export function thisMachine(logger?: Logger): Platform {
 export async function serverMachine(logger: Logger): Promise<Platform> {
   const tls = tlsOfEnvironment()
   if (tls.mode === 'enforcing') await checkTls(tls)
-  const { connectionsPerAddress, unlimitedAddresses } = readEnvironment()
+  const { connectionsPerAddress, unlimitedAddresses, loadBalancers } = readEnvironment()
+  trustLoadBalancers(loadBalancers)
+  if (loadBalancers.length > 0)
+    findSupervisor()?.send({ type: 'loadBalancers', addresses: loadBalancers })
   limitConnectionsByAddress(connectionsPerAddress, logger, unlimitedAddresses)
   return createRealPlatform(tls, logger)
 }

@@ -1,8 +1,21 @@
 import net from 'node:net'
 import { type Logger, silentLogger } from './logger.ts'
 import { numeric } from './network.ts'
+import { readProxyHeader } from './proxyProtocol.ts'
 
 let limit = { max: Number.POSITIVE_INFINITY, logger: silentLogger, exempt: addressList([]) }
+let loadBalancers: net.BlockList | null = null
+
+/** Accepts the PROXY protocol from these addresses and ranges, at this process's client ports. */
+export function trustLoadBalancers(entries: readonly string[]): void {
+  loadBalancers = entries.length === 0 ? null : addressList(entries)
+}
+
+export function isLoadBalancer(socket: net.Socket): boolean {
+  if (loadBalancers === null) return false
+  const address = numeric(socket.remoteAddress)
+  return address !== '' && loadBalancers.check(address, familyOf(address))
+}
 
 /**
  * Limits the connections that one IP address may have at each port of this process, except for the
@@ -37,10 +50,25 @@ function familyOf(address: string): 'ipv4' | 'ipv6' {
 export class ConnectionsByAddress {
   readonly #open = new Map<string, number>()
 
+  /**
+   * Calls back once a load balancer's connection has the address of its client, for which it then
+   * counts; for other connections, at once. `received` and `rest` were read from the socket.
+   */
+  identify(socket: net.Socket, received: Buffer, done: (rest: Buffer) => void): void {
+    if (!isLoadBalancer(socket)) {
+      done(received)
+      return
+    }
+    readProxyHeader(socket, received, rest => {
+      this.admit(socket)
+      if (!socket.destroyed) done(rest)
+    })
+  }
+
   /** Counts a new connection until it closes. Destroys it if its address has too many. */
   admit(socket: net.Socket): void {
     const { max, logger, exempt } = limit
-    if (max === Number.POSITIVE_INFINITY) return
+    if (max === Number.POSITIVE_INFINITY || isLoadBalancer(socket)) return
     const address = numeric(socket.remoteAddress)
     const open = this.#open.get(address) ?? 0
     if (open >= max && !exempt.check(address, familyOf(address))) {

@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import { type Logger, silentLogger } from './logger.ts'
+import { inheritClient } from './proxyProtocol.ts'
 import type { TlsSettings } from './tls.ts'
 import { FileIdentity, SelfSignedIdentity, type TlsIdentity } from './tlsIdentity.ts'
 
@@ -63,6 +64,7 @@ export class Encryption {
       })
       one.once('tlsClientError', reject)
       one.once('secureConnection', secure => {
+        inheritClient(secure, plain)
         const isShown = secure.getPeerX509Certificate() !== undefined
         const isAccepted = isShown
           ? secure.authorized || !server.verifiesPeer

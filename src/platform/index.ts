@@ -4,7 +4,11 @@ export { type Blocks, collectedBlocks, ReusedBlocks } from './blocks.ts'
 export { BoundedLogger } from './boundedLogger.ts'
 export { BoundedMap } from './boundedMap.ts'
 export type { Clock, Timer } from './clock.ts'
-export { addressList, limitConnectionsByAddress } from './connectionsByAddress.ts'
+export {
+  addressList,
+  limitConnectionsByAddress,
+  trustLoadBalancers
+} from './connectionsByAddress.ts'
 export {
   APPEND_BLOCK_BYTES,
   appendBlockEnd,
@@ -63,6 +67,7 @@ export { releaseProgramLater } from './releaseProgram.ts'
 export { replaceFile } from './replaceFile.ts'
 export { mapStackTraces } from './stackTraces.ts'
 export { Stalls } from './stalls.ts'
+export { OPENING_MIN } from './streams.ts'
 export {
   type FallbackBrokers,
   findSupervisor,
@@ -80,4 +85,3 @@ export {
 export { isTlsError } from './tlsError.ts'
 export { listenForWebSockets } from './webSockets.ts'
 export { TooMuchWorkError, within } from './within.ts'
-export { OPENING_MIN } from './streams.ts'

@@ -23,9 +23,9 @@ export function watchTlsFiles(encryption: Encryption): () => void {
 export function openPort(
   server: net.Server,
   { host, port }: { readonly host?: string | undefined; readonly port: number },
-  encryption: Encryption | null
+  encryption: Encryption | null,
+  connections = new ConnectionsByAddress()
 ): Promise<Listener> {
-  const connections = new ConnectionsByAddress()
   server.prependListener('connection', (socket: net.Socket) => connections.admit(socket))
   return new Promise((resolve, reject) => {
     server.once('error', reject)

@@ -4,7 +4,7 @@ import net from 'node:net'
 import os from 'node:os'
 import { afterUptime } from './awake.ts'
 import type { Timer } from './clock.ts'
-import { ConnectionsByAddress } from './connectionsByAddress.ts'
+import { ConnectionsByAddress, isLoadBalancer } from './connectionsByAddress.ts'
 import { Encryption } from './encryption.ts'
 import { prepareLingerReset } from './lingerReset.ts'
 import type { Logger } from './logger.ts'
@@ -17,6 +17,7 @@ import { findSupervisor, type Supervisor } from './supervision.ts'
 import { TLS_DEFAULTS, type TlsSettings } from './tls.ts'
 
 const LISTEN_RETRY_MS = 100
+const NOTHING = Buffer.alloc(0)
 
 interface DenoPermissions {
   readonly permissions: { querySync(requested: object): { readonly state: string } }
@@ -39,22 +40,32 @@ async function listenOnce(
   const offered = encryption?.settings.mode === 'disabled' ? null : encryption
   const listening = options.resetOnDeath === true ? await prepareLingerReset() : () => {}
   const supervisor = options.supervised === true ? findSupervisor() : null
+  const connections = new ConnectionsByAddress()
+  const accept = (socket: net.Socket, received: Buffer): void => {
+    // Members connect to each other directly.
+    if (options.tls !== true || !isLoadBalancer(socket))
+      onConnection(new RealSocket(socket, offered, received))
+    else
+      connections.identify(socket, received, rest => {
+        socket.resume()
+        onConnection(new RealSocket(socket, offered, rest))
+      })
+  }
   if (supervisor !== null) {
-    const connections = new ConnectionsByAddress()
     const take = (socket: net.Socket, received: Buffer): void => {
       connections.admit(socket)
       if (socket.destroyed) return
       listening(socket)
-      onConnection(new RealSocket(socket, offered, received))
+      accept(socket, received)
     }
     return listenViaSupervisor(supervisor, options, offered, take)
   }
   const server = net.createServer({ noDelay: true }, socket => {
     if (isBackground) socket.unref()
-    if (!socket.destroyed) onConnection(new RealSocket(socket, offered))
+    if (!socket.destroyed) accept(socket, NOTHING)
   })
   if (isBackground) server.unref()
-  const listener = await openPort(server, options, offered)
+  const listener = await openPort(server, options, offered, connections)
   listening(server)
   return listener
 }

@@ -1,5 +1,6 @@
 import net from 'node:net'
 import { AnonymousConnections } from './anonymousConnections.ts'
+import { ConnectionsByAddress } from './connectionsByAddress.ts'
 import { Encryption } from './encryption.ts'
 import type { Logger } from './logger.ts'
 import type { Listener } from './network.ts'
@@ -7,6 +8,7 @@ import { openPort } from './openPort.ts'
 import { HANDSHAKE } from './realSocket.ts'
 import type { TlsSettings } from './tls.ts'
 
+const NOTHING = Buffer.alloc(0)
 const SILENCE_MS = 30_000
 /** Connections that a port needs beyond its owner's limit, so that the owner sees the new ones. */
 export const OPENING_MIN = 16
@@ -42,6 +44,19 @@ export async function listenForStreams(
   /** Connections without an owner, which nothing else could close. */
   const opening = new AnonymousConnections<net.Socket>()
   let count = 0
+  const connections = new ConnectionsByAddress()
+  const begin = (socket: net.Socket, first: Buffer | null): void => {
+    socket.setTimeout(0)
+    if (first === null) return
+    const opened = (stream: net.Socket): void => onStream(stream, () => opening.delete(socket))
+    const isTls = first[0] === HANDSHAKE
+    if (mode === (isTls ? 'disabled' : 'enforcing')) socket.destroy()
+    else if (isTls) encryption.accept(socket, () => first).then(opened, () => socket.destroy())
+    else {
+      socket.unshift(first)
+      opened(socket)
+    }
+  }
   const server = net.createServer({ noDelay: true }, socket => {
     // Without a listener an error would end the process. The stream's owner is notified of its end.
     socket.on('error', () => {})
@@ -54,22 +69,19 @@ export async function listenForStreams(
     if (count > options.connectionsMax) (opening.evict() ?? socket).destroy()
     if (socket.destroyed) return
     opening.add(socket, socket.remoteAddress ?? '', 0)
-    const opened = (stream: net.Socket): void => onStream(stream, () => opening.delete(socket))
     socket.setTimeout(options.silenceMs ?? SILENCE_MS, () => socket.destroy())
-    socket.once('readable', () => {
-      socket.setTimeout(0)
-      const first: Buffer | null = socket.read()
-      if (first === null) return
-      const isTls = first[0] === HANDSHAKE
-      if (mode === (isTls ? 'disabled' : 'enforcing')) socket.destroy()
-      else if (isTls) encryption.accept(socket, () => first).then(opened, () => socket.destroy())
-      else {
-        socket.unshift(first)
-        opened(socket)
-      }
+    connections.identify(socket, NOTHING, rest => {
+      if (rest.length > 0) begin(socket, rest)
+      // Node.js resets its state for a removed listener in the next tick.
+      else process.nextTick(() => socket.once('readable', () => begin(socket, socket.read())))
     })
   })
-  const listener = await openPort(server, options, mode === 'disabled' ? null : encryption)
+  const listener = await openPort(
+    server,
+    options,
+    mode === 'disabled' ? null : encryption,
+    connections
+  )
   return {
     port: listener.port,
     close() {

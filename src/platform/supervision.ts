@@ -45,6 +45,8 @@ export type FromBroker =
   | { type: 'standIns'; standIns: FallbackBrokers }
   /** The per-address connection limit, which also applies while the broker is down. */
   | { type: 'addressLimit'; max: number; exempt: readonly string[] }
+  /** The addresses that may use the PROXY protocol. */
+  | { type: 'loadBalancers'; addresses: readonly string[] }
 
 export type FromSupervisor =
   | { type: 'listening'; id: number; port: number }

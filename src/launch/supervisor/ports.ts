@@ -2,7 +2,8 @@ import net from 'node:net'
 import process from 'node:process'
 import {
   ConnectionsByAddress,
-  limitConnectionsByAddress
+  limitConnectionsByAddress,
+  trustLoadBalancers
 } from '../../platform/connectionsByAddress.ts'
 import { type Logger, silentLogger } from '../../platform/logger.ts'
 import { LogOnce } from '../../platform/logOnce.ts'
@@ -89,6 +90,9 @@ export class Ports {
         break
       case 'addressLimit':
         limitConnectionsByAddress(message.max, this.#logger, message.exempt)
+        break
+      case 'loadBalancers':
+        trustLoadBalancers(message.addresses)
         break
       case 'ready':
         this.#isReady = true

@@ -1,4 +1,6 @@
 import net from 'node:net'
+import { isLoadBalancer } from '../../platform/connectionsByAddress.ts'
+import { parseProxyHeader, setClient } from '../../platform/proxyProtocol.ts'
 import type { FallbackBrokers } from '../../platform/supervision.ts'
 import type { TlsSettings } from '../../platform/tls.ts'
 import { CommandFlag, type RemotingCommand, request, response } from '../../protocol/command.ts'
@@ -53,6 +55,8 @@ export class SupervisorRelay {
   readonly #responses = new FrameReader()
   /** Pending requests by `opaque`. */
   readonly #pending = new Map<number, RemotingCommand>()
+  /** A load balancer's header, or its beginning. The broker reads it again when it takes over. */
+  #proxyHeader = Buffer.alloc(0)
   #untilMs = 0
   #seekMs = SEEK_MS
   #member: net.Socket | null = null
@@ -66,7 +70,7 @@ export class SupervisorRelay {
     this.#fallbacks = fallbacks
     this.#ended = ended
     client.once('close', this.#closed)
-    client.once('data', this.#guarded(this.#begun))
+    client.once('data', this.#guarded(isLoadBalancer(client) ? this.#proxied : this.#begun))
     client.resume()
   }
 
@@ -74,6 +78,21 @@ export class SupervisorRelay {
   handOver(handOff: HandOff): void {
     this.#handOff = handOff
     this.#drain()
+  }
+
+  readonly #proxied = (chunk: Buffer): void => {
+    const bytes = Buffer.concat([this.#proxyHeader, chunk])
+    const header = parseProxyHeader(bytes)
+    if (header === 'invalid') throw new Error('invalid header of the PROXY protocol')
+    if (header === 'incomplete') {
+      this.#proxyHeader = bytes
+      this.#client.once('data', this.#guarded(this.#proxied))
+      return
+    }
+    this.#proxyHeader = bytes.subarray(0, header.bytes)
+    setClient(this.#client, header)
+    if (bytes.length > header.bytes) this.#begun(bytes.subarray(header.bytes))
+    else this.#client.once('data', this.#guarded(this.#begun))
   }
 
   readonly #begun = (chunk: Buffer): void => {
@@ -234,7 +253,11 @@ export class SupervisorRelay {
     client.off('close', this.#closed).removeAllListeners('data').removeAllListeners('drain')
     const unread = client.read() as Buffer | null
     stopReading(client)
-    const received = Buffer.concat([this.#requests.takeRest(), unread ?? Buffer.alloc(0)])
+    const received = Buffer.concat([
+      this.#proxyHeader,
+      this.#requests.takeRest(),
+      unread ?? Buffer.alloc(0)
+    ])
     this.#ended()
     handOff(client, received)
   }
