@@ -179,6 +179,22 @@ t.test('quotas of one broker', async t => {
     }
   )
 
+  await t.test('commands cannot fill the log instead of messages', async t => {
+    const [client, name] = await team({ storedBytes: 10 * KB })
+    const { brokerName } = broker.config.settings
+    const lock = (queues: number) => {
+      const mqSet = Array.from({ length: queues }, (_, queueId) => ({
+        topic: name,
+        brokerName,
+        queueId
+      }))
+      const body = Buffer.from(JSON.stringify({ consumerGroup: name, clientId: 'c', mqSet }))
+      return codeOf(client.ask(RequestCode.LOCK_BATCH_MQ, null, body))
+    }
+    t.same([await lock(1), storedBy(broker, name)], [SUCCESS, 0])
+    t.same([await lock(6_000), await lock(1)], [FLOW_CONTROL, SUCCESS])
+  })
+
   await t.test('an account creates no more topics and groups than its quotas allow', async t => {
     const [client, name] = await team({ topics: 1, groups: 1 })
     const create = (topic: string) =>

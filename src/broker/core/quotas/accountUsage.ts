@@ -1,5 +1,10 @@
 import { type Clock, type Logger, type LogThrottle, Rate } from '../../../platform/index.ts'
-import { type QuotaKind, type QuotaLimits, type QuotaValues, ResponseCode } from '../../../protocol/index.ts'
+import {
+  type QuotaKind,
+  type QuotaLimits,
+  type QuotaValues,
+  ResponseCode
+} from '../../../protocol/index.ts'
 
 /** Longest delay with which a client is slowed down, in ms. Beyond it, requests are rejected. */
 export const DELAY_MS_MAX = 1_000
@@ -7,6 +12,10 @@ export const DELAY_MS_MAX = 1_000
 export const REJECTION_DELAY_MS = 100
 /** Maximum number of an account's reads and rejections that are delayed at a time. */
 const DEFERRED_MAX = 2_048
+
+/** Commands of an account's consumers that do not count as stored: a rate, and a burst in ms. */
+const FREE_BYTES_PER_SECOND = 4_096
+const FREE_BURST_MS = 60_000
 
 /** A quota, or the share of the disk that applies without one. */
 export type RejectedBy = QuotaKind | 'disk'
@@ -45,11 +54,13 @@ export class AccountUsage {
   /** Whether its last send left a debt. */
   #isSlowed: boolean = false
   #deferred = 0
+  readonly #freeBytes = new Rate()
 
   constructor(name: string, limits: QuotaValues, host: UsageHost) {
     this.name = name
     this.limits = limits
     this.#host = host
+    this.#freeBytes.limit(FREE_BYTES_PER_SECOND)
   }
 
   limit(limits: QuotaValues): void {
@@ -86,6 +97,14 @@ export class AccountUsage {
     this.#isSlowed = true
     this.delays += 1
     return Math.min(debtMs, DELAY_MS_MAX)
+  }
+
+  /** Returns whether a command is within the free allowance, and counts it there if so. */
+  writesFreely(bytes: number): boolean {
+    const nowMs = this.#host.clock.monotonicMs()
+    const debtMs = this.#freeBytes.debtMs(nowMs) + (bytes * 1_000) / FREE_BYTES_PER_SECOND
+    if (debtMs <= FREE_BURST_MS) this.#freeBytes.use(bytes, nowMs)
+    return debtMs <= FREE_BURST_MS
   }
 
   /** Counts bytes that it has read. */

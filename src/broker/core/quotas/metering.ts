@@ -31,6 +31,17 @@ const LOGGED: ReadonlySet<number> = new Set([
   JobRequestCode.PUT_REPEATING_JOB
 ])
 
+/** Requests of consumers that are written to the log. A flood of them counts as stored. */
+const BOOKKEEPING: ReadonlySet<number> = new Set([
+  RequestCode.UPDATE_CONSUMER_OFFSET,
+  RequestCode.LOCK_BATCH_MQ,
+  RequestCode.UNLOCK_BATCH_MQ,
+  RequestCode.CHANGE_MESSAGE_INVISIBLETIME,
+  RequestCode.LITE_SUBSCRIPTION_CTL
+])
+/** Approximate size of such a command in the log, without its names and body. */
+const COMMAND_BYTES = 64
+
 /** Requests that create nothing, or that claim their groups themselves. */
 const CLAIMING_NOTHING: ReadonlySet<number> = new Set([
   RequestCode.HEART_BEAT,
@@ -67,7 +78,8 @@ export function metered(handler: Handler): Handler {
     groups: !CLAIMING_NOTHING.has(code) && (isOnly('Create') || isOnly('Pub') || isSub(actions))
   }
   const reads = READING.has(code)
-  if (!claims.groups && !reads) return handler
+  const isBookkeeping = BOOKKEEPING.has(code)
+  if (!claims.groups && !reads && !isBookkeeping) return handler
   return {
     ...handler,
     handle(request, caller, broker) {
@@ -75,7 +87,8 @@ export function metered(handler: Handler): Handler {
       if (usage === null) return handler.handle(request, caller, broker)
       const rejection =
         (claims.groups ? claim(request, usage, claims.topics, broker) : null) ??
-        (LOGGED.has(code) ? store(request, usage, broker) : null)
+        (LOGGED.has(code) ? store(sizeOf(request), usage, broker) : null) ??
+        (isBookkeeping ? keepBooks(request, usage, broker) : null)
       if (rejection !== null) return quotaResponse(rejection)
       const run = (): HandlerResult => handler.handle(request, caller, broker)
       return reads ? read(usage, run) : run()
@@ -112,13 +125,34 @@ function needsIn(request: RemotingCommand, cluster: string): ReturnType<typeof n
   }
 }
 
-function store(
+function sizeOf({ body, extFields }: RemotingCommand): number {
+  let bytes = body?.length ?? 0
+  for (const name in extFields) bytes += extFields[name]!.length
+  return bytes
+}
+
+function keepBooks(
   { body, extFields }: RemotingCommand,
+  usage: AccountUsage,
+  broker: CoreContext
+): QuotaRejection | null {
+  const { consumerGroup = '', topic = '', queueId, commitOffset } = extFields ?? {}
+  // Idle consumers repeat their offsets, which writes nothing.
+  if (
+    commitOffset !== undefined &&
+    broker.store.tables.consumerOffset(consumerGroup, topic, Number(queueId)) ===
+      Number(commitOffset)
+  )
+    return null
+  const bytes = COMMAND_BYTES + consumerGroup.length + topic.length + (body?.length ?? 0)
+  return usage.writesFreely(bytes) ? null : store(bytes, usage, broker)
+}
+
+function store(
+  bytes: number,
   usage: AccountUsage,
   { quotas: { storage } }: CoreContext
 ): QuotaRejection | null {
-  let bytes = body?.length ?? 0
-  for (const name in extFields) bytes += extFields[name]!.length
   const rejection = storage?.rejection(usage, bytes, true) ?? null
   if (rejection === null) storage?.add(usage, bytes)
   return rejection
