@@ -19,6 +19,8 @@ import { MESSAGE_PAGES } from './messages/messagePages.ts'
 import { REMEDY_ACTIONS } from './messages/remedyActions.ts'
 import { NAME_SERVER_ACTIONS, NAME_SERVER_PAGES } from './nameServers/nameServers.ts'
 import type { Data, Download, Page } from './page.ts'
+import { QUOTA_ACTIONS } from './quotas/quotaActions.ts'
+import { QUOTA_PAGES } from './quotas/quotaPages.ts'
 import { SCHEMA_ACTIONS } from './schemas/schemaActions.ts'
 import { TAIL_PAGES } from './tail/tailPage.ts'
 import { TOPIC_ACTIONS } from './topics/topicActions.ts'
@@ -44,6 +46,7 @@ export const PAGES: readonly Page[] = [
   ...TRACE_PAGES,
   ...PRODUCER_PAGES,
   ...ACL_PAGES,
+  ...QUOTA_PAGES,
   ...TRANSFER_PAGES,
   ...NAME_SERVER_PAGES,
   ...AUDIT_PAGES
@@ -66,6 +69,7 @@ export const ACTIONS: readonly Action[] = [
   ...CLUSTER_ACTIONS,
   ...NAME_SERVER_ACTIONS,
   ...ACL_ACTIONS,
+  ...QUOTA_ACTIONS,
   ...TRANSFER_ACTIONS
 ]
 
@@ -80,6 +84,7 @@ export const MENU: readonly MenuItem[] = [
   { path: '/traces', text: 'Trace' },
   { path: '/producers', text: 'Producers' },
   { path: '/acl', text: 'Access control' },
+  { path: '/quotas', text: 'Quotas' },
   { path: '/transfer', text: 'Export and import' },
   { path: '/name-servers', text: 'Name servers' },
   { path: '/audit', text: 'Audit log' }

@@ -1,4 +1,5 @@
 import { CHINESE_KEYS } from './chineseKeys.ts'
+import { CHINESE_QUOTAS } from './chineseQuotas.ts'
 import { CHINESE_STATES } from './chineseStates.ts'
 
 /**
@@ -484,5 +485,6 @@ export const CHINESE = {
     '将向消费组 {0} 重新投递 {1} 条死信消息，并重新计算重试次数；其他消费组不受影响。',
   '{0} has no dead letters to resend': '消费组 {0} 没有待重发的死信消息',
   ...CHINESE_KEYS,
+  ...CHINESE_QUOTAS,
   ...CHINESE_STATES
 }

@@ -1,0 +1,103 @@
+import { z } from 'zod'
+import { parseLimit } from '../../admin/index.ts'
+import type { QuotaKind, QuotaLimits } from '../../client/index.ts'
+import { action, isIn, labelled, locationField, locations, locationWords } from '../action.ts'
+import { NotFoundError } from '../errors.ts'
+import type { ClusterSource } from '../source.ts'
+import { KINDS, QUOTA_TITLES } from './quotas.ts'
+
+const NAME_MAX = 255
+const UNITS = ['', 'K', 'M', 'G', 'T']
+
+/** Formats bytes in powers of 1024. Without `decimals`, it takes a unit that loses nothing. */
+export function sizeText(bytes: number, decimals?: number): string {
+  const fits = (_: string, power: number): boolean =>
+    bytes >= 1_024 ** power && (decimals !== undefined || bytes % 1_024 ** power === 0)
+  const power = Math.max(0, UNITS.findLastIndex(fits))
+  return `${Number((bytes / 1_024 ** power).toFixed(decimals))}${UNITS[power]}`
+}
+
+function limitText(kind: QuotaKind, limit: number): string {
+  if (limit < 0) return 'unlimited'
+  return kind.includes('Bytes') ? sizeText(limit) : String(limit)
+}
+
+function limitField(kind: QuotaKind): z.ZodOptional<z.ZodString> {
+  const text = z
+    .string()
+    .trim()
+    .superRefine((value, context) => {
+      const limit = value === 'default' ? 0 : parseLimit(kind, value)
+      if (typeof limit === 'string') context.addIssue(limit)
+    })
+  const hint = kind.includes('Bytes')
+    ? 'Such as 10M, unlimited or default'
+    : 'A number, unlimited or default'
+  return labelled(text, QUOTA_TITLES[kind], hint).optional()
+}
+
+/** Resolves to the limits that are set for a user, or by default, in each group of a location. */
+async function ownLimits(source: ClusterSource, place: string, user = ''): Promise<QuotaLimits[]> {
+  const groups = (await source.locations()).filter(each => isIn(place, each.cluster, each.broker))
+  if (groups.length === 0) throw new NotFoundError('No broker belongs to {0}', [place])
+  const lists = await Promise.all(
+    groups.map(({ address }) => source.admin.quotas.list(address, user || undefined))
+  )
+  return lists.map(({ defaults, accounts }) => (user === '' ? defaults : (accounts[0]?.own ?? {})))
+}
+
+function textOf(limits: QuotaLimits, kind: QuotaKind): string {
+  const limit = limits[kind]
+  return limit === undefined ? 'default' : limitText(kind, limit)
+}
+
+const changeQuotas = action({
+  name: 'changeQuotas',
+  title: 'Change quotas',
+  fields: z.object({
+    user: labelled(
+      z.string().trim().max(NAME_MAX),
+      'User',
+      'Empty: the default for all users'
+    ).optional(),
+    place: locationField,
+    ...(Object.fromEntries(KINDS.map(kind => [kind, limitField(kind)])) as Record<
+      QuotaKind,
+      ReturnType<typeof limitField>
+    >)
+  }),
+  choices: async source => ({ place: await locations(source) }),
+  present: async (source, query) => {
+    if (query.of('place') === '') return {}
+    const [own = {}] = await ownLimits(source, query.of('place'), query.of('user'))
+    return Object.fromEntries(KINDS.map(kind => [kind, textOf(own, kind)]))
+  },
+  effect: async (input, { source, translate }) => {
+    const all = await ownLimits(source, input.place, input.user)
+    const name = input.user || translate('(default)')
+    const changes = KINDS.flatMap(kind =>
+      [...new Set(all.map(own => textOf(own, kind)))]
+        .filter(before => (input[kind] ?? before) !== before)
+        .map(before => `${name}: ${translate(QUOTA_TITLES[kind])} ${before} → ${input[kind]}`)
+    )
+    return changes.length === 0 ? [translate('Changes nothing.')] : changes
+  },
+  commands: async (input, source) => {
+    const target = [
+      ...(await locationWords(source, input.place)),
+      ...(input.user ? ['-u', input.user] : ['-d'])
+    ]
+    const removed = KINDS.filter(kind => input[kind] === 'default')
+    const options = KINDS.flatMap(kind => {
+      const text = input[kind] ?? 'default'
+      return text === 'default' ? [] : [`--${kind}`, text]
+    })
+    return [
+      ...(options.length === 0 ? [] : [['updateQuota', ...target, ...options]]),
+      ...(removed.length === 0 ? [] : [['deleteQuota', ...target, '-q', removed.join(',')]])
+    ]
+  },
+  next: () => '/quotas'
+})
+
+export const QUOTA_ACTIONS = [changeQuotas]

@@ -1,0 +1,28 @@
+import t from 'tap'
+import type { Quotas } from '../../src/dashboard/quotas/quotas.ts'
+import { makeTeams, secretOf, UserClient, withUsers } from '../broker/security/teams.ts'
+import { startCluster } from '../client/cluster.ts'
+import { thorough } from '../helpers/needs.ts'
+import { openConsole } from './console.ts'
+
+t.test('the console shows usage, and changes quotas with mqadmin', thorough, async t => {
+  const cluster = await startCluster(t, 1, withUsers)
+  const broker = await cluster.settled()
+  await makeTeams(broker)
+  const client = { accessKey: 'operator', secretKey: secretOf('operator') }
+  const console = await openConsole(t, cluster.nameServer, { client })
+  const change = async (fields: object) =>
+    (await console.post('changeQuotas', { place: 'C', ...fields })).status
+  t.equal(await change({ storedBytes: '1G', topics: '5' }), 200)
+  t.equal(await change({ user: 'shop', storedBytes: '1.5M', topics: 'unlimited' }), 200)
+  t.equal(await change({ user: 'shop', storedBytes: 'much' }), 400)
+  t.not(await change({ user: 'nobody', topics: '1' }), 200)
+  await new UserClient(t, broker.address, 'shop').put('Orders', Buffer.alloc(10_000))
+  const shop = async () =>
+    (await console.json<Quotas>('/quotas?q=shop')).rows.find(({ account }) => account === 'shop')!
+  t.same((await shop()).limits, { storedBytes: 1_572_864 })
+  t.match(await console.text('/quotas'), /\d+(\.\d)?K \/ 1\.5M/)
+  t.match(await console.text('/actions/changeQuotas?user=shop&place=C'), 'value="1536K"')
+  t.equal(await change({ user: 'shop', topics: 'default' }), 200)
+  t.same((await shop()).limits, { storedBytes: 1_572_864, topics: 5 })
+})
