@@ -10,9 +10,12 @@ export const OPERATOR = { accessKey: 'operator', secretKey: 'operator-secret-key
 /** The user of all loads. Its policies name topics and groups by their beginnings. */
 export const USER = { accessKey: 'bench-user', secretKey: 'bench-user-secret-key' }
 
+/** A second user, for loads that compete with the first. */
+export const NEIGHBOUR = { accessKey: 'neighbour', secretKey: 'neighbour-secret-key' }
+
 /** Signs a request of a load program if the cluster asks for it. */
-export function signFor(security: string, command: RemotingCommand): void {
-  if (security !== 'open') signRequest(command, USER)
+export function signFor(security: string, command: RemotingCommand, user = USER): void {
+  if (security !== 'open') signRequest(command, user)
 }
 
 /** Connects a load program. Brokers make their own certificates, which nobody can verify. */

@@ -14,7 +14,8 @@
  * cheaper but reaches no more queues than there are sends in flight. `--lites N` (with `--rotate`)
  * cycles through N lite topics of the topic, which must be of type LITE. `--keys N` does the same
  * with N message groups. `--security accounts|tls` signs each frame in advance (security.ts); it
- * cannot be combined with `--lites`. Prints one line of JSON to standard output, including the
+ * cannot be combined with `--lites`. `--neighbour` signs as a second user.
+ * Prints one line of JSON to standard output, including the
  * number of rejections.
  */
 import type net from 'node:net'
@@ -32,7 +33,7 @@ import {
   SerializeType
 } from '../../src/protocol/index.ts'
 import { costs, cpuOf, watchedProcesses } from '../harness/processes.ts'
-import { connectFor, signFor } from '../harness/security.ts'
+import { connectFor, NEIGHBOUR, signFor, USER } from '../harness/security.ts'
 import { ResponseReader } from './responses.ts'
 import { beginSchedule, NONE, nowUs, type Slots, scheduleOf, slotsOf } from './slots.ts'
 import { Window } from './window.ts'
@@ -56,6 +57,7 @@ const { values } = parseArgs({
     lites: { type: 'string', default: '0' },
     keys: { type: 'string', default: '0' },
     security: { type: 'string', default: 'open' },
+    neighbour: { type: 'boolean', default: false },
     pid: { type: 'string', multiple: true, default: [] }
   }
 })
@@ -144,7 +146,7 @@ function frameFor(
         )
       : body
   )
-  signFor(values.security, command)
+  signFor(values.security, command, values.neighbour ? NEIGHBOUR : USER)
   command.serializeType = serializeType
   command.opaque = OPAQUE_BASE
   const bytes = Buffer.concat(encodeCommand(command))
