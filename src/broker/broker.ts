@@ -108,7 +108,7 @@ export class Broker implements AdminContext {
       config,
       logger,
       limits: this.limits,
-      accountOf: topic => this.quotas.storage?.topics.of(topic),
+      owners: () => this.quotas.storage,
       register: topic => this.registration.topicsChanged([topic])
     })
     this.groups = new GroupService({

@@ -1,6 +1,7 @@
 import { type Clock, endOfTick, Mutex } from '../../platform/index.ts'
 import { type RemotingCommand, ResponseCode, response } from '../../protocol/index.ts'
-import type { Connection } from '../../remoting/index.ts'
+import { QuotaUsage } from '../../store/index.ts'
+import type { Caller } from './caller.ts'
 
 /** Maximum number of queues that are added to a response in one event loop tick. */
 const QUEUES_AT_ONCE = 1_000
@@ -19,6 +20,7 @@ export class LargeResponses {
   /** Bodies with whole tables by request code. */
   readonly #tables = new Map<number, { readonly version: string; readonly body: Buffer }>()
   readonly #mutex = new Mutex()
+  readonly #waiting = new QuotaUsage()
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -43,18 +45,22 @@ export class LargeResponses {
    */
   run(
     queues: number,
-    connection: Connection,
+    { connection, account }: Pick<Caller, 'connection' | 'account'>,
     build: (yielder: Yielder) => Promise<RemotingCommand>
   ): Promise<RemotingCommand | null> {
     const yielder = new Yielder(this.#clock)
     if (queues <= QUEUES_AT_ONCE) return build(yielder)
     if (queues > QUEUES_MAX)
       return reject(`${queues} queues do not fit into a response, the limit is ${QUEUES_MAX}`)
-    if (this.#mutex.pending >= WAITING_MAX)
+    // As in `FairLimit`, no account may use more than remains free.
+    if (this.#waiting.total + (account === '' ? 0 : this.#waiting.of(account)) >= WAITING_MAX)
       return reject(
         `${WAITING_MAX} requests with large responses are already waiting, try again later`
       )
-    return this.#mutex.run(async () => (connection.closed ? null : build(yielder)))
+    this.#waiting.add(account)
+    return this.#mutex
+      .run(async () => (connection.closed ? null : build(yielder)))
+      .finally(() => this.#waiting.remove(account))
   }
 }
 

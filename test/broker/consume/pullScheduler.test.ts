@@ -13,12 +13,12 @@ function turnsOf(tookMs: number) {
     done.push(pull.offset)
     clock.pass(tookMs)
   })
-  const take = (offset: number, subscription = '*', group = 'g'): void => {
+  const take = (offset: number, subscription = '*', group = 'g', account = ''): void => {
     const header = new PullHeader()
     header.queueOffset = offset
     header.consumerGroup = group
     header.subscription = subscription
-    turns.submit(new Pull(header, {} as Connection, clock.nowMs), true)
+    turns.submit(new Pull(header, {} as Connection, clock.nowMs, null, account), true)
   }
   return { clock, done, turns, take }
 }
@@ -45,6 +45,14 @@ t.test('a pull that takes longer than the share does not keep the next ones for 
   t.equal(done.length, 2)
   clock.endTick()
   t.equal(done.length, 3)
+})
+
+t.test('accounts take turns', async t => {
+  const { clock, done, take } = turnsOf(5)
+  for (let offset = 0; offset < 5; offset++) take(offset, '*', 'g', 'flooding')
+  take(9, '*', 'g', 'other')
+  while (clock.endTick() > 0);
+  t.strictSame(done, [0, 1, 9, 2, 3, 4])
 })
 
 t.test('on shutdown, all pending and later pulls are evaluated', async t => {

@@ -32,7 +32,14 @@ async function inAllWays(
     properties: encodeProperties(new Map(Object.entries(properties))),
     body
   }
-  const head = { changes: [], acks: [], repeated: [], isTransaction: false, isStopping: false }
+  const head = {
+    changes: [],
+    acks: [],
+    repeated: [],
+    accounts: [],
+    isTransaction: false,
+    isStopping: false
+  }
   const stored = await client.ask(
     GATEWAY_STORE,
     null,

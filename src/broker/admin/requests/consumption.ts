@@ -37,7 +37,7 @@ const consumeStats: Handler<AdminContext> = {
       if (settings !== undefined) topics.push(settings)
     }
     const queues = topics.reduce((sum, { readQueueNums }) => sum + readQueueNums, 0)
-    return await broker.largeResponses.run(queues, caller.connection, async yielder => {
+    return await broker.largeResponses.run(queues, caller, async yielder => {
       const stats = ConsumeStats.of()
       for (const settings of topics)
         await addTopic(stats, group, settings, settings.readQueueNums, broker, yielder)
@@ -136,7 +136,7 @@ const brokerConsumeStats: Handler<AdminContext> = {
     let queues = 0
     for (const topics of topicsOf.values())
       for (const { writeQueueNums } of topics) queues += isSummed ? 1 : writeQueueNums
-    return await broker.largeResponses.run(queues, caller.connection, async yielder => {
+    return await broker.largeResponses.run(queues, caller, async yielder => {
       const list = ConsumeStatsList.of({ brokerAddr: broker.address })
       for (const [group, topics] of topicsOf) {
         const ofTopics: ConsumeStats[] = []

@@ -264,7 +264,7 @@ const allConsumerOffsets: Handler<AdminContext> = {
     let count = light.count
     for (const queues of offsets.values()) count += queues.size
     const size = Math.ceil(count / OFFSETS_PER_QUEUE_OF_STATS)
-    return await broker.largeResponses.run(size, caller.connection, async yielder => {
+    return await broker.largeResponses.run(size, caller, async yielder => {
       const offsetTable = new Map<string, Map<number, number>>()
       for (const [key, queues] of offsets) {
         offsetTable.set(key, new Map(queues))

@@ -263,7 +263,7 @@ const topicStats: Handler<AdminContext> = {
     if (settings === undefined) return topicUnknown(topic)
     const { brokerName } = broker.config.settings
     const queues = queueCount(settings)
-    return await broker.largeResponses.run(queues, caller.connection, async yielder => {
+    return await broker.largeResponses.run(queues, caller, async yielder => {
       const stats = TopicStatsTable.of({
         topicPutTps: broker.stats.find(StatName.TOPIC_PUT_NUMS, topic)?.spans().minute.tps ?? 0
       })

@@ -22,17 +22,27 @@ export type RunPull = (pull: Pull, first: boolean) => void
 interface WaitingPull {
   readonly pull: Pull
   readonly first: boolean
+  next: WaitingPull | null
+}
+
+/** The waiting pulls of one account. */
+interface Line {
+  head: WaitingPull
+  tail: WaitingPull
 }
 
 /**
  * Gives sends precedence over pulls: messages in the log can be read later, but a producer has
  * nowhere else to store its messages. Pulls get a time budget in each event loop tick, in order of
  * arrival; the rest wait for the next tick, which follows immediately if there is no other work.
+ * Accounts take turns, so that one's flood does not delay the others.
  */
 export class PullScheduler {
   readonly #clock: Clock
   readonly #run: RunPull
-  readonly #waiting: WaitingPull[] = []
+  /** By account, in the order of their turns. */
+  readonly #lines = new Map<string, Line>()
+  #waiting = 0
   #waitingCharacters = 0
   /** Time used in this tick, in ms. */
   #usedMs = 0
@@ -47,7 +57,14 @@ export class PullScheduler {
   submit(pull: Pull, first: boolean): void {
     this.#scheduleTickEnd()
     if (this.#mustWait(pull) && this.#hasCapacity()) {
-      this.#waiting.push({ pull, first })
+      const waiting = { pull, first, next: null }
+      const line = this.#lines.get(pull.account)
+      if (line === undefined) this.#lines.set(pull.account, { head: waiting, tail: waiting })
+      else {
+        line.tail.next = waiting
+        line.tail = waiting
+      }
+      this.#waiting += 1
       this.#waitingCharacters += charactersOf(pull)
     } else this.#runNow(pull, first)
   }
@@ -59,11 +76,11 @@ export class PullScheduler {
   }
 
   #mustWait(pull: Pull): boolean {
-    return !this.#ended && (this.#waiting.length > 0 || this.#usedMs >= budgetOf(pull))
+    return !this.#ended && (this.#waiting > 0 || this.#usedMs >= budgetOf(pull))
   }
 
   #hasCapacity(): boolean {
-    return this.#waiting.length < WAITING_MAX && this.#waitingCharacters < WAITING_CHARACTERS_MAX
+    return this.#waiting < WAITING_MAX && this.#waitingCharacters < WAITING_CHARACTERS_MAX
   }
 
   #scheduleTickEnd(): void {
@@ -77,19 +94,23 @@ export class PullScheduler {
     this.#usedMs = 0
     this.#runWaiting()
     // The time just used counts until the next tick has ended, even if no pull arrives.
-    if (this.#usedMs > 0 || this.#waiting.length > 0) this.#scheduleTickEnd()
+    if (this.#usedMs > 0 || this.#waiting > 0) this.#scheduleTickEnd()
   }
 
   #runWaiting(): void {
-    let done = 0
-    while (done < this.#waiting.length) {
-      const { pull, first } = this.#waiting[done]!
-      if (this.#usedMs >= budgetOf(pull) && !this.#ended) break
-      done += 1
+    // An account that is added again comes last, in this loop too.
+    for (const [account, line] of this.#lines) {
+      const { pull, first, next } = line.head
+      if (this.#usedMs >= budgetOf(pull) && !this.#ended) return
+      this.#lines.delete(account)
+      if (next !== null) {
+        line.head = next
+        this.#lines.set(account, line)
+      }
+      this.#waiting -= 1
       this.#waitingCharacters -= charactersOf(pull)
       this.#runNow(pull, first)
     }
-    this.#waiting.splice(0, done)
   }
 
   #runNow(pull: Pull, first: boolean): void {

@@ -3,6 +3,7 @@ import { brokerRules, needsOf } from '../../../access/index.ts'
 import {
   ACK_LITE_MESSAGES,
   FIND_MESSAGES,
+  GET_JOB_SUMMARY,
   JobRequestCode,
   type RemotingCommand,
   RequestCode,
@@ -18,6 +19,7 @@ const READING: ReadonlySet<number> = new Set([
   RequestCode.QUERY_MESSAGE,
   RequestCode.VIEW_MESSAGE_BY_ID,
   JobRequestCode.LIST_WAITING_MESSAGES,
+  GET_JOB_SUMMARY,
   FIND_MESSAGES
 ])
 
@@ -32,12 +34,14 @@ const LOGGED: ReadonlySet<number> = new Set([
 ])
 
 /** Requests of consumers that are written to the log. A flood of them counts as stored. */
-const BOOKKEEPING: ReadonlySet<number> = new Set([
+const COMMANDS: ReadonlySet<number> = new Set([
   RequestCode.UPDATE_CONSUMER_OFFSET,
   RequestCode.LOCK_BATCH_MQ,
   RequestCode.UNLOCK_BATCH_MQ,
   RequestCode.CHANGE_MESSAGE_INVISIBLETIME,
-  RequestCode.LITE_SUBSCRIPTION_CTL
+  RequestCode.LITE_SUBSCRIPTION_CTL,
+  RequestCode.SET_MESSAGE_REQUEST_MODE,
+  RequestCode.INVOKE_BROKER_TO_RESET_OFFSET
 ])
 /** Approximate size of such a command in the log, without its names and body. */
 const COMMAND_BYTES = 64
@@ -78,8 +82,8 @@ export function metered(handler: Handler): Handler {
     groups: !CLAIMING_NOTHING.has(code) && (isOnly('Create') || isOnly('Pub') || isSub(actions))
   }
   const reads = READING.has(code)
-  const isBookkeeping = BOOKKEEPING.has(code)
-  if (!claims.groups && !reads && !isBookkeeping) return handler
+  const isCommand = COMMANDS.has(code)
+  if (!claims.groups && !reads && !isCommand) return handler
   return {
     ...handler,
     handle(request, caller, broker) {
@@ -88,7 +92,7 @@ export function metered(handler: Handler): Handler {
       const rejection =
         (claims.groups ? claim(request, usage, claims.topics, broker) : null) ??
         (LOGGED.has(code) ? store(sizeOf(request), usage, broker) : null) ??
-        (isBookkeeping ? keepBooks(request, usage, broker) : null)
+        (isCommand ? countCommand(request, usage, broker) : null)
       if (rejection !== null) return quotaResponse(rejection)
       const run = (): HandlerResult => handler.handle(request, caller, broker)
       return reads ? read(usage, run) : run()
@@ -131,7 +135,7 @@ function sizeOf({ body, extFields }: RemotingCommand): number {
   return bytes
 }
 
-function keepBooks(
+function countCommand(
   { body, extFields }: RemotingCommand,
   usage: AccountUsage,
   broker: CoreContext

@@ -11,7 +11,7 @@ import {
   SENT_BY,
   SENT_FOR
 } from '../../../protocol/index.ts'
-import type { MessageInput, Store } from '../../../store/index.ts'
+import { type MessageInput, QuotaUsage, type Store } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 import type { LeaderTerm } from '../leaderTerm.ts'
 import type { AccountUsage, QuotaRejection } from './accountUsage.ts'
@@ -44,6 +44,8 @@ export class AccountStorage {
   readonly #disk: DiskShare
   readonly #broker: StorageHost
   readonly #usageOf: (account: string) => AccountUsage | null
+  /** Retry and dead-letter topics by account; null if they must be counted again. */
+  #groupTopics: QuotaUsage | null = null
   readonly #range = new ByteRange()
 
   constructor(
@@ -70,6 +72,7 @@ export class AccountStorage {
     })
     term.onEnd(store.onAppend((message, bytes) => this.#appended(message, bytes)))
     term.every(REVIEW_MS, () => {
+      this.#groupTopics = null
       this.topics.review()
       this.groups.review()
       this.ledger.review(config.values.fileReservedTime * MS_PER_HOUR)
@@ -106,6 +109,18 @@ export class AccountStorage {
 
   ownerOfTopic(topic: string): string | undefined {
     return ownerOfTopic(this, topic)
+  }
+
+  /** Returns how many retry and dead-letter topics the owner of this one had a moment ago. */
+  groupTopicsWith(topic: string): number {
+    const owner = this.ownerOfTopic(topic)
+    if (owner === undefined) return 0
+    if (this.#groupTopics === null) {
+      this.#groupTopics = new QuotaUsage()
+      for (const name of this.#broker.store.tables.topics.keys())
+        if (isGroupTopic(name)) this.#groupTopics.add(this.ownerOfTopic(name) ?? '')
+    }
+    return this.#groupTopics.of(owner)
   }
 
   /**

@@ -15,6 +15,7 @@ import {
 import { type Store, TOPIC_NAME_BYTES_MAX, type TopicSettings } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 import { type FairLimit, type FairLimits, hostOf } from '../../core/limits/index.ts'
+import type { AccountStorage } from '../../core/quotas/index.ts'
 import { isStatic, ownerOfWaiting, ownersOf } from '../staticTopics/mapping.ts'
 import { TopicCreators } from './topicCreators.ts'
 
@@ -25,6 +26,8 @@ const CLUSTER_QUEUES = 16
  * may have an offset in every queue, so one request could otherwise cost millions of them.
  */
 export const TOPIC_QUEUES_MAX = 4_096
+
+type TopicOwners = Pick<AccountStorage, 'ownerOfTopic' | 'groupTopicsWith'>
 
 /**
  * A limit of this broker forbids another topic or group. The response is SYSTEM_ERROR with this
@@ -77,7 +80,7 @@ export class TopicService {
   readonly #config: LiveConfig
   readonly #logger: Logger
   readonly #register: (topic: string) => Promise<void>
-  readonly #accountOf: (topic: string) => string | undefined
+  readonly #owners: () => TopicOwners | null
   /** Creations in progress, so that a thousand senders to a new topic share one command. */
   readonly #creating = new Map<string, Promise<TopicSettings>>()
   readonly #creators: TopicCreators
@@ -88,8 +91,8 @@ export class TopicService {
     config: LiveConfig
     logger: Logger
     limits: FairLimits
-    /** Returns the account that has reserved the name of a new topic. */
-    accountOf: (topic: string) => string | undefined
+    /** Returns null without access control. */
+    owners: () => TopicOwners | null
     /** Resolves when the name servers know the topic or cannot be reached. */
     register: (topic: string) => Promise<void>
   }) {
@@ -97,7 +100,7 @@ export class TopicService {
     this.#config = o.config
     this.#logger = o.logger
     this.#register = o.register
-    this.#accountOf = o.accountOf
+    this.#owners = o.owners
     this.#creators = new TopicCreators(o.store)
     this.#limit = o.limits.add({
       name: 'maxTopics',
@@ -196,7 +199,7 @@ export class TopicService {
           `topic[${name}] was not created: its name has ${bytes} bytes, use up to ${TOPIC_NAME_BYTES_MAX}`
         )
       )
-    const owner = client === null ? null : (this.#accountOf(name) ?? hostOf(client))
+    const owner = client === null ? null : (this.#owners()?.ownerOfTopic(name) ?? hostOf(client))
     const problem = this.#problem(name, owner)
     if (problem !== null)
       return Promise.reject(new LimitReachedError(`topic[${name}] was not created: ${problem}`))
@@ -215,8 +218,11 @@ export class TopicService {
         : `maxTopics is ${maxTopics}, and this client has used up its quota`
     // A retry and a dead-letter topic per group, and a POP retry topic per topic.
     const max = 2 * maxGroups + maxTopics
-    if (!isGroupTopic(name) || this.#store.tables.groupTopics < max) return null
-    return `${max} retry and dead-letter topics exist; delete unused groups, or raise maxGroups`
+    const { groupTopics } = this.#store.tables
+    if (!isGroupTopic(name) || 2 * groupTopics < max) return null
+    // As in `FairLimit`, no account may use more than remains free.
+    if (groupTopics + (this.#owners()?.groupTopicsWith(name) ?? 0) < max) return null
+    return `${groupTopics} retry and dead-letter topics exist; delete unused groups, or raise maxGroups`
   }
 
   /** Whether there are `maxTopics` topics, including the broker's few own ones. */
