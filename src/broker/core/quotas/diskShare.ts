@@ -35,8 +35,6 @@ export class DiskShare {
   #unconsumed = new Map<string, number>()
   /** By sending account, the position from which the log must be kept for the others. */
   readonly #keptFrom = new Map<string, number>()
-  /** Infinite if the log cannot be made to fit. */
-  #capacityBytes = Number.POSITIVE_INFINITY
   #searchAgainMs = 0
 
   constructor(host: DiskShareHost) {
@@ -66,12 +64,9 @@ export class DiskShare {
     this.#keptFrom.clear()
   }
 
-  /** Measures the disk, and searches for unconsumed messages if the log is large. */
+  /** Searches for unconsumed messages if the log is large. */
   async review(): Promise<void> {
     const { store, clock, ledger, readerOf } = this.#host
-    const capacityBytes = store.diskUsage.logCapacityBytes - store.segmentBytes
-    // No message is deleted for a disk that would be too full even without the log.
-    this.#capacityBytes = capacityBytes > 0 ? capacityBytes : Number.POSITIVE_INFINITY
     this.#keptFrom.clear()
     const { startPosition, committedPosition } = store.raft.log
     if (committedPosition - startPosition < this.#capacityBytes * SEARCH_FROM_FRACTION) {
@@ -87,6 +82,14 @@ export class DiskShare {
     this.#unconsumed = found
     this.#keptFrom.clear()
     this.#searchAgainMs = beganMs + PAUSE_FACTOR * (clock.monotonicMs() - beganMs)
+  }
+
+  /** Not cached, so that a flood right after the start meets the first measurement. */
+  get #capacityBytes(): number {
+    const { diskUsage, segmentBytes } = this.#host.store
+    const bytes = diskUsage.logCapacityBytes - segmentBytes
+    // No message is deleted for a disk that would be too full even without the log.
+    return bytes > 0 ? bytes : Number.POSITIVE_INFINITY
   }
 
   #keptFor(sender: string): number {
