@@ -33,6 +33,7 @@ import {
   SubscriptionGroupConfig,
   SubscriptionGroupList,
   TAKE_PERMITS,
+  TAKE_SLOTS,
   TopicList,
   TRACK_MESSAGE,
   WITH_PASSWORDS
@@ -126,6 +127,7 @@ export const brokerRules: Rules = new Map<number, Rule>([
     { actions: SUB, group: 'group', text: 'topic of the message' }
   ],
   [TAKE_PERMITS, { actions: SUB, group: 'consumerGroup' }],
+  [TAKE_SLOTS, { actions: SUB, group: 'consumerGroup' }],
   [PUT_REPORTS, consuming],
   [GET_REPORTS, { actions: [...PUB, ...READ], topic: 'topic' }],
   [RequestCode.QUERY_MESSAGE, position],
@@ -152,6 +154,30 @@ export const brokerRules: Rules = new Map<number, Rule>([
 
   // Jobs.
   [JobRequestCode.SEND_JOB, { ...sending, topic: 'b' }],
+  [
+    JobRequestCode.SEND_UNIQUE,
+    { ...sending, topic: 'b', text: `to replace a message: ${OF_OTHERS}` }
+  ],
+  [
+    JobRequestCode.COMPLETE_MESSAGE,
+    {
+      actions: SUB,
+      topic: 'topic',
+      group: 'consumerGroup',
+      text: '`Pub` on the topics in `topics`',
+      more: request =>
+        [...new Set(namesIn(request, 'topics', ';'))].map(topic => topicNeed(topic, PUB))
+    }
+  ],
+  [
+    JobRequestCode.DECLARE_TOPIC,
+    {
+      actions: ['Pub', 'Sub'],
+      topic: 'topic',
+      text: '`Pub` to create the topic',
+      audit: 'once'
+    }
+  ],
   [JobRequestCode.PUT_REPEATING_JOB, { actions: PUB, topic: 'topic', text: OF_OTHERS }],
   [
     JobRequestCode.REMOVE_REPEATING_JOB,

@@ -8,6 +8,7 @@ import { initialState } from './cluster/initialState.ts'
 import type { FastPaths, Member } from './cluster/member.ts'
 import { routeUpdates } from './cluster/registration/routeUpdates.ts'
 import type { Sites } from './cluster/sites/index.ts'
+import { CompletionService } from './consume/completion/index.ts'
 import type { LightUse } from './consume/context.ts'
 import { DeliveryModes, EarlierDeadLetters, PopService } from './consume/delivery/index.ts'
 import { gatewayHandlers } from './consume/gateways/index.ts'
@@ -16,7 +17,7 @@ import { LiteService } from './consume/lite/index.ts'
 import { ConcurrentMode, OrderedMode, pinnedPops } from './consume/pop/index.ts'
 import { PullMode, PullPath, pulling } from './consume/pull/index.ts'
 import { consumerSendBack, resendMessage } from './consume/retry/index.ts'
-import { PermitService, ReportService } from './consume/workers/index.ts'
+import { PermitService, ReportService, SlotService } from './consume/workers/index.ts'
 import type { Feature } from './core/feature.ts'
 import { type Handler, withContext } from './core/handler.ts'
 import { metered } from './core/quotas/index.ts'
@@ -101,12 +102,7 @@ export function createFeatures(
     delayedMessages(broker),
     timedMessages(broker, timers),
     new RecurringJobs(broker, sends.intake),
-    new CancelService(
-      broker,
-      timers,
-      async (topic, group, position) =>
-        (await modes.forGroup(topic, group).retryNow?.(topic, group, position)) ?? false
-    ),
+    new CancelService(broker, timers, jobs, (topic, group) => modes.forGroup(topic, group)),
     // consume
     pulling(broker, pulls),
     pops,
@@ -116,7 +112,9 @@ export function createFeatures(
     requests(consumerSendBack(sends.intake), resendMessage),
     { lead: term => void term.hold(new EarlierDeadLetters(broker.store)) },
     { pinned: pinnedPops(broker) },
+    new CompletionService(broker, sends),
     new PermitService(broker),
+    new SlotService(broker),
     new ReportService(broker),
     requests(
       ...gatewayHandlers(broker, sends, { gateways, acknowledgements: concurrent.acknowledgements })

@@ -92,7 +92,12 @@ export function rejectionError(
   remark: string | null
 ): ClientError {
   const text = remark === null || remark === '' ? `code ${responseCode} without a remark` : remark
-  return new ClientError('REFUSED', text, { responseCode, address })
+  // Brokers use RocketMQ's remark, which does not name the setting.
+  const hint =
+    text.startsWith('timer message illegal, the delay time') && !text.includes('timerMaxDelaySec')
+      ? `. The brokers' timerMaxDelaySec sets the limit`
+      : ''
+  return new ClientError('REFUSED', text + hint, { responseCode, address })
 }
 
 export function badArgument(message: string): ClientError {

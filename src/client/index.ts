@@ -7,7 +7,7 @@ export type {
   QuotaValues
 } from '../protocol/index.ts'
 export { compareText, TOOLS_GROUP } from '../protocol/index.ts'
-export { Admin } from './admin/admin.ts'
+export { Admin, type TopicAttribute } from './admin/admin.ts'
 export { AccessAdmin } from './admin/adminAccess.ts'
 export { AuthAdmin } from './admin/adminAuth.ts'
 export { BrokerAdmin } from './admin/adminBroker.ts'
@@ -78,21 +78,31 @@ export type { Compression } from './message/compression.ts'
 export type { Body } from './message/json.ts'
 export type { Message } from './message/outgoing.ts'
 export type { ReceivedMessage } from './message/received.ts'
+export type { Backoff, BackoffOptions } from './mq/backoff.ts'
 export { Client } from './mq/client.ts'
 export type {
   ConnectOptions,
   EveryOptions,
+  Interval,
   JobOptions,
   QuestionOptions,
   ValueOptions
 } from './mq/clientOptions.ts'
+export type { CompleteOptions, Completion, NextMessage } from './mq/completing.ts'
 export { connect } from './mq/connect.ts'
 export type { ConsumeOptions, Delivery, Handler } from './mq/consuming.ts'
 export type { BuriedMessage, BuriedValue, DeadLetterOptions } from './mq/deadLetters.ts'
 export type { PendingValue } from './mq/pending.ts'
 export type { Answerer, ResponseOptions } from './mq/replying.ts'
 export type { SchemaIssue, SchemaResult, StandardSchema } from './mq/standardSchema.ts'
-export { type AnyTopic, type InputOf, type OutputOf, type Topic, topic } from './mq/topic.ts'
+export {
+  type AnyTopic,
+  type InputOf,
+  type OutputOf,
+  type Topic,
+  type TopicFeatures,
+  topic
+} from './mq/topic.ts'
 export type {
   TransactionalOptions,
   TransactionalSend,

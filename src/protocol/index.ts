@@ -289,6 +289,14 @@ export {
   storeTimestampAt
 } from './storedMessageBytes.ts'
 export { MessageSysFlag, TopicPerm, TopicSysFlag } from './sysFlags.ts'
-export { featureProblem, hasPriorities, kindConflict, topicKindOf } from './topicKinds.ts'
+export {
+  featureProblem,
+  hasPriorities,
+  kindConflict,
+  TOPIC_KINDS,
+  type TopicFeature,
+  type TopicKind,
+  topicKindOf
+} from './topicKinds.ts'
 export { Version, versionName } from './versions.ts'
 export { loadYaml, type Yaml, YamlError } from './yaml.ts'

@@ -94,6 +94,7 @@ export type { OpenTieredStore, TieredStatus } from './tiered/service.ts'
 export { compareTimers, type TimerRef } from './timers/timers.ts'
 export type { UnresolvedTransaction } from './transactions/transactions.ts'
 export { CANCELLED, cancelledOf, isCancelled } from './values/cancelled.ts'
+export { COMPLETED, completedOf, isCompleted } from './values/completed.ts'
 export { REQUEST_MODES, type RequestMode } from './values/requestModes.ts'
 export {
   FLAG_VALUES,

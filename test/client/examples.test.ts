@@ -39,6 +39,7 @@ type Expected = [name: string, lines: RegExp, until?: RegExp]
 
 /** Expected warnings on the console; others have none. */
 const WARNINGS: Partial<Record<string, RegExp>> = {
+  jobs: /^ledgermq: LMQ5009: The message listener failed .*: Error: the bank is busy\n/,
   request: /^ledgermq: LMQ5009: The message listener failed .*: Error: there is no gold\n/,
   retry: /^ledgermq: LMQ5016: A message was dead-lettered .*: nobody has this address\n$/
 }
@@ -58,6 +59,20 @@ const IN_ORDER: readonly Expected[] = [
 ]
 /** These have topics of their own. */
 const SIDE_BY_SIDE: readonly Expected[] = [
+  [
+    'jobs',
+    new RegExp(
+      [
+        '^cancelled in time: true\\nthe reminder is delayed\\ndelayed: reminder\\n2 mails wait, 1 is delayed\\n',
+        '(?=(upkeep.*\\n)*mail: password reset\\n)(?=[^]*invoice 1\\n[^]*invoice 2\\n)',
+        ...['newsletter', 'reminder', 'rebuild the index', 'save draft 3', 'warm the cache'].map(
+          line => `(?=[^]*: ${line}\\n)`
+        ),
+        '(.*\\n){8}$'
+      ].join('')
+    ),
+    /(.*\n){12}/
+  ],
   [
     'orderly',
     /order 1 created\n(.*\n)*.*order 1 paid\n(.*\n)*.*order 1 packed\n(.*\n)*.*order 1 sent/,
@@ -79,7 +94,7 @@ const SIDE_BY_SIDE: readonly Expected[] = [
   ['admin', /queue 0: 0 to 0\nqueue 1: 0 to 0\n$/]
 ]
 
-// Seventeen programs; a busy machine takes its time to start each.
+// Eighteen programs; a busy machine takes its time to start each.
 const LIMIT_MS = 480_000
 t.setTimeout(LIMIT_MS)
 

@@ -35,7 +35,13 @@ for (const sign of ['its route', 'its answer, as behind a proxy'])
       { producerGroups: [], consumer: null }
     )
     t.teardown(() => instance.close())
-    const rates = { group: 'G', ratePerSecond: 10, rateByKey: null, liteTopics: null }
+    const rates = {
+      group: 'G',
+      ratePerSecond: 10,
+      rateByKey: null,
+      globalConcurrency: null,
+      liteTopics: null
+    }
     const limit = new RateLimit(instance, rates, () => ['T'])
     const permitsAt = async (atMs: number): Promise<number> => {
       nowMs = atMs

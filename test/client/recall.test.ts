@@ -29,8 +29,8 @@ t.test('with one broker', async t => {
     t.ok(at.storeTimestamp >= deliverAtMs, 'not before its time')
     await t.rejects(producer.recall('Timed', soon.recallHandle!), { code: 'REFUSED' }, 'too late')
     for (const bad of [
-      { delayMs: 0 },
-      { deliverAtMs: 1.5 },
+      { delayMs: -1 },
+      { deliverAtMs: Number.NaN },
       { delayMs: 5, delayLevel: 1 },
       { delayMs: 5, deliverAtMs: 7 }
     ]) {

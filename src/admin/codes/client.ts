@@ -200,5 +200,10 @@ export const clientCodes: LogCodes = {
     summary:
       'A consumer of a topic that is ordered by key asks for more retries than its group allows.',
     remedy: 'Raise the limit with mqadmin updateSubGroup -r, or lower the option retries.'
+  },
+  LMQ5610: {
+    level: 'warn',
+    summary: 'A consumer handles the messages of a topic that is ordered by key in any order.',
+    remedy: 'Omit orderly: false. A broadcasting consumer needs orderly: true.'
   }
 }

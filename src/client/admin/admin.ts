@@ -21,6 +21,16 @@ const KNOWN_POLL_MS = 20
 const ELECTION_MS = 15_000
 const ELECTION_POLL_MS = 200
 
+/** The names of a topic's attributes. */
+export type TopicAttribute =
+  | 'message.type'
+  | 'order.by'
+  | 'order.keyless'
+  | 'cleanup.policy'
+  | 'queue.type'
+  | 'reserve.time'
+  | 'lite.topic.expiration'
+
 /**
  * Administers name servers and brokers. The calls are grouped by subject. Those that address a
  * broker take its `host:port`, which `leaders` and `addresses` return. Each call is a single
@@ -177,7 +187,11 @@ export class Admin {
   async createTopic(
     cluster: string,
     topic: string,
-    settings: { queues?: number; perm?: number; attributes?: Record<string, string> } = {}
+    settings: {
+      queues?: number
+      perm?: number
+      attributes?: { readonly [Name in TopicAttribute as Name | `+${Name}` | `-${Name}`]?: string }
+    } = {}
   ): Promise<void> {
     const queues = settings.queues ?? 8
     for await (const address of this.eachLeader(cluster)) {
@@ -186,7 +200,7 @@ export class Admin {
         readQueueNums: queues,
         writeQueueNums: queues,
         perm: settings.perm ?? 6,
-        attributes: new Map(Object.entries(settings.attributes ?? {}))
+        attributes: new Map(Object.entries((settings.attributes ?? {}) as Record<string, string>))
       })
     }
     await this.#untilKnown(topic)

@@ -45,10 +45,15 @@ export interface RepeatingJob {
   readonly topic: string
   /** Identifies the job within its topic. */
   readonly key: string
-  /** The schedule, such as `0 7 * * 1-5`. */
+  /** The schedule, such as `0 7 * * 1-5`; for an interval, `@every 5000ms`. */
   readonly cron: string
   /** Zone of the schedule, such as `Europe/Berlin`. */
   readonly timeZone: string
+  /** Its `startDate` and `endDate`, ms since 1970; null if it has none. */
+  readonly startAtMs: number | null
+  readonly endAtMs: number | null
+  /** Which ticks are made up after an outage. */
+  readonly missedTicks: 'all' | 'once' | 'skip'
   /** Time of the next tick, ms since 1970. */
   readonly nextAtMs: number
   /** Value of each tick, as JSON. */
@@ -139,7 +144,13 @@ export class JobAdmin {
         const page: RepeatingJobList = readBody(RepeatingJobList, response.body, address)
         for (const job of page.jobs)
           if (namespace.full(job.topic) === job.topic)
-            jobs.push({ ...job, topic: namespace.plain(job.topic), brokerName })
+            jobs.push({
+              ...job,
+              topic: namespace.plain(job.topic),
+              startAtMs: job.startAtMs || null,
+              endAtMs: job.endAtMs || null,
+              brokerName
+            })
         after = page.next
       }
       return jobs

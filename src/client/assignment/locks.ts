@@ -24,8 +24,6 @@ export interface Locked {
    * this, as with RocketMQ.
    */
   readonly heldByMember: boolean | null
-  /** End of the log if a previous owner did not unlock one of the queues; otherwise 0. */
-  readonly inheritedBefore: number
 }
 
 /**
@@ -47,8 +45,7 @@ export async function lockQueues(
   const held = response.extFields?.['heldByMember']
   return {
     granted: new Set(lockOKMQSet.map(queueKey)),
-    heldByMember: held === undefined ? null : held === 'true',
-    inheritedBefore: Number(response.extFields?.['inheritedBefore'] ?? 0)
+    heldByMember: held === undefined ? null : held === 'true'
   }
 }
 
@@ -59,15 +56,17 @@ export async function lockQueues(
 export async function unlockQueues(
   { instance, options }: LockingGroup,
   queues: readonly MessageQueue[],
-  withinMs: number
+  withinMs: number,
+  hasBegun = false
 ): Promise<void> {
   const { topic, brokerName } = queues[0]!
   const body = lockBody({ instance, options }, queues)
+  const fields = hasBegun ? { hasBegun } : {}
   try {
     await withFailoverRetries(instance, topic, withinMs, async () => {
       const address = await instance.leaderOf(queues[0]!)
       const code = RequestCode.UNLOCK_BATCH_MQ
-      await instance.caller.request(address, code, {}, { body, timeoutMs: LOCK_TIMEOUT_MS })
+      await instance.caller.request(address, code, fields, { body, timeoutMs: LOCK_TIMEOUT_MS })
     })
   } catch (error) {
     instance.logger.info('Queues could not be unlocked, their locks will expire', {

@@ -39,8 +39,7 @@ export class QueueLocks {
     if (!options.orderly) return process.nextPullOffset !== null || this.#isReleased(process)
     const nowMs = instance.platform.clock.monotonicMs()
     if (process.isLocked(nowMs)) return true
-    const { granted, inheritedBefore } = await this.#lock(process.queue)
-    process.inheritedBefore ||= inheritedBefore
+    const { granted } = await this.#lock(process.queue)
     if (!granted.has(queueKey(process.queue))) return false
     // Another member may have worked on the queue meanwhile: continue at the committed offset.
     if (process.count > 0) {
@@ -78,8 +77,7 @@ export class QueueLocks {
     this.#waitingMs.set(process, sinceMs)
     const isOver = nowMs - sinceMs >= options.closeTimeoutMs
     try {
-      const { granted, heldByMember, inheritedBefore } = await this.#lock(process.queue)
-      process.inheritedBefore ||= inheritedBefore
+      const { granted, heldByMember } = await this.#lock(process.queue)
       if (granted.has(queueKey(process.queue))) return this.#isStillOurs(process)
       // RocketMQ brokers do not report this, and keep the locks of crashed members for a minute.
       return heldByMember === null ? isOver : !heldByMember
@@ -124,10 +122,18 @@ export class QueueLocks {
   }
 
   /** Releases the locks of queues whose offsets are committed. Tries for `withinMs`. */
-  async unlock(queues: readonly MessageQueue[], withinMs: number): Promise<void> {
+  async unlock(processes: readonly ProcessQueue[], withinMs: number): Promise<void> {
     if (!this.#group.options.clustering) return
-    const held = byBroker(this.#group.instance, queues, queue => queue)
-    await Promise.all(held.map(together => unlockQueues(this.#group, together, withinMs)))
+    const unlock = (together: ProcessQueue[]): Promise<void> => {
+      const hasBegun = together.some(process => process.hasBegun)
+      return unlockQueues(
+        this.#group,
+        together.map(({ queue }) => queue),
+        withinMs,
+        hasBegun
+      )
+    }
+    await Promise.all(byBroker(this.#group.instance, processes, ({ queue }) => queue).map(unlock))
   }
 }
 

@@ -11,12 +11,16 @@ import {
 import { readBody } from '../cluster/bodies.ts'
 import { queueKey } from '../cluster/queue.ts'
 import { readMessages } from '../message/received.ts'
+import type { KeyBatch } from '../pop/keyBatch.ts'
+import type { PoppedMessage } from '../read/pop.ts'
 import type { ConsumerGroup } from './group.ts'
 import { callListener } from './listenerCall.ts'
 import { consumerStatusBody, pushRunningInfo, runningInfoBody } from './runningInfo.ts'
 
 export interface BrokerRequestHooks {
   rebalance(): void
+  /** Returns the popped messages that the consumer holds. */
+  keyBatches(): Iterable<KeyBatch>
   /** New offsets by `queueKey`. */
   resetOffsets(offsets: ReadonlyMap<string, number>): void
 }
@@ -57,7 +61,12 @@ export function serveBrokerRequests(group: ConsumerGroup, hooks: BrokerRequestHo
 
   remoting.onRequest(GET_PREFETCHED, command =>
     ours(command, 'consumerGroup')
-      ? response(ResponseCode.SUCCESS, null, null, Prefetched.encode(prefetched(group, command)))
+      ? response(
+          ResponseCode.SUCCESS,
+          null,
+          null,
+          Prefetched.encode(prefetched(group, [...hooks.keyBatches()], command))
+        )
       : unknownGroup(command, 'consumerGroup')
   )
 
@@ -69,16 +78,38 @@ export function serveBrokerRequests(group: ConsumerGroup, hooks: BrokerRequestHo
 }
 
 /** GET_PREFETCHED: reports the states of messages, and drops cancelled ones. */
-function prefetched({ queues, offsets }: ConsumerGroup, command: RemotingCommand): Prefetched {
+function prefetched(
+  { queues, offsets, options }: ConsumerGroup,
+  keyBatches: readonly KeyBatch[],
+  command: RemotingCommand
+): Prefetched {
   const { topic, bname, messages = '', revoke } = command.extFields ?? {}
   const held = [...queues.values()].filter(
     ({ queue, nextPullOffset }) =>
       queue.topic === topic && queue.brokerName === bname && nextPullOffset !== null
   )
+  const popped = new Map<
+    string,
+    { keyBatch: KeyBatch; message: PoppedMessage; hasBegun: boolean }
+  >()
+  for (const keyBatch of keyBatches)
+    for (const [at, message] of keyBatch.messages.entries()) {
+      const { queue, queueOffset } = message
+      if (queue.topic !== topic || queue.brokerName !== bname) continue
+      const hasBegun = at < options.messagesPerCall
+      popped.set(`${queue.queueId}:${queueOffset}`, { keyBatch, message, hasBegun })
+    }
   const states = (messages === '' ? [] : messages.split(' ')).map(text => {
     const [queueId, offset = 0] = text.split(':').map(Number)
     const process = held.find(({ queue }) => queue.queueId === queueId)
-    if (process === undefined) return 'NONE'
+    if (process === undefined) {
+      const found = popped.get(text)
+      if (found === undefined) return 'NONE'
+      if (found.hasBegun) return 'RUNNING'
+      if (revoke === 'true')
+        found.keyBatch.revoked = (found.keyBatch.revoked ?? new Set()).add(found.message)
+      return 'WAITING'
+    }
     const state = process.stateOf(offset)
     const committable = revoke === 'true' && state === 'WAITING' ? process.revoke(offset) : null
     if (committable !== null) offsets.update(process.queue, committable)
@@ -86,10 +117,10 @@ function prefetched({ queues, offsets }: ConsumerGroup, command: RemotingCommand
   })
   return {
     states,
+    poppedWaiting: [...popped.values()].filter(({ hasBegun }) => !hasBegun).length,
     queues: held.map(process => ({
       queueId: process.queue.queueId,
       offset: process.firstOffset ?? process.nextPullOffset!,
-      inheritedBefore: process.inheritedBefore,
       ...process.counts()
     }))
   }

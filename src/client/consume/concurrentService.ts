@@ -180,6 +180,7 @@ export class ConcurrentService implements ConsumeService {
       else await this.#finishFailed(queue, batch, call)
     } finally {
       this.#running--
+      this.#group.rateLimit?.ended()
       this.#leave(queue)
     }
   }

@@ -31,6 +31,13 @@ export interface PushConsumerOptions extends ClientOptions {
    */
   byPriority?: boolean
   /**
+   * Set by `Client.consume`: without `orderly`, the topic determines the order; and retries stay in
+   * the broker group of their message, which has the record of its completion.
+   *
+   * @internal
+   */
+  isWorker?: boolean
+  /**
    * Lite topics of the consumer's only topic, each handled in order. May be empty: `subscribeLite`
    * adds more, and a wildcard group gets all. The group needs the attribute `lite.bind.topic`.
    */
@@ -51,6 +58,11 @@ export interface PushConsumerOptions extends ClientOptions {
   allocation?: AllocationStrategy
   /** Concurrent listener calls, at least 1. Default 20. */
   concurrency?: number
+  /**
+   * Concurrent listener calls across the whole group, including retries; at least 1. All members
+   * must use the same value. Requires LedgerMQ brokers. Default no limit.
+   */
+  globalConcurrency?: number
   /**
    * Listener calls per second across the whole group, including retries: 0.00001 to 100000. Calls
    * start at even intervals. All members must use the same value. Requires LedgerMQ brokers.
@@ -113,6 +125,9 @@ export interface ResolvedConsumerOptions {
   readonly listener: MessageListener
   readonly orderly: boolean
   readonly byPriority: boolean
+  readonly isWorker: boolean
+  /** Whether a topic that is ordered by key is consumed that way. */
+  readonly byKey: boolean
   /** null for an ordinary consumer. */
   readonly liteTopics: readonly string[] | null
   readonly clustering: boolean
@@ -123,6 +138,7 @@ export interface ResolvedConsumerOptions {
   readonly concurrency: number
   /** null for no limit. */
   readonly ratePerSecond: number | null
+  readonly globalConcurrency: number | null
   readonly rateByKey: number | null
   readonly messagesPerCall: number
   readonly messagesPerPull: number
@@ -147,7 +163,7 @@ const RETRIES_DEFAULT = 16
 
 export function resolveConsumerOptions(options: PushConsumerOptions): ResolvedConsumerOptions {
   const group = resolveGroup(options)
-  const { liteTopics = null } = options
+  const { liteTopics = null, isWorker = false } = options
   const orderly = liteTopics !== null || (options.orderly ?? false)
   const clustering = options.messageModel !== 'broadcasting'
   if (!clustering && options.offsetDirectory === undefined) {
@@ -161,6 +177,8 @@ export function resolveConsumerOptions(options: PushConsumerOptions): ResolvedCo
     listener: options.listener,
     orderly,
     byPriority: options.byPriority ?? false,
+    isWorker,
+    byKey: orderly || (isWorker && options.orderly === undefined),
     liteTopics,
     clustering,
     consumeFrom: options.consumeFrom ?? 'last',
@@ -187,7 +205,7 @@ export function resolveConsumerOptions(options: PushConsumerOptions): ResolvedCo
 
 function ratesOf(
   options: PushConsumerOptions
-): Pick<ResolvedConsumerOptions, 'ratePerSecond' | 'rateByKey'> {
+): Pick<ResolvedConsumerOptions, 'ratePerSecond' | 'rateByKey' | 'globalConcurrency'> {
   const { rateByKey: byKey = false, messagesPerCall = 1 } = options
   const rate = rateOf('ratePerSecond', options.ratePerSecond)
   if (byKey === true && rate === null)
@@ -195,9 +213,15 @@ function ratesOf(
   const rateByKey = byKey === true ? rate : rateOf('rateByKey', byKey === false ? undefined : byKey)
   if (rateByKey !== null && options.messageModel === 'broadcasting')
     throw badArgument('a broadcasting consumer cannot defer a key: omit rateByKey')
+  const globalConcurrency =
+    options.globalConcurrency === undefined
+      ? null
+      : integer('globalConcurrency', options.globalConcurrency, 1, 1)
+  if (globalConcurrency !== null && messagesPerCall > 1)
+    throw badArgument('globalConcurrency counts single messages: omit messagesPerCall')
   if ((rate ?? rateByKey) !== null && messagesPerCall > 1)
     throw badArgument('rate limits count single messages: omit messagesPerCall')
-  return { ratePerSecond: byKey === true ? null : rate, rateByKey }
+  return { ratePerSecond: byKey === true ? null : rate, rateByKey, globalConcurrency }
 }
 
 function rateOf(name: string, rate: number | undefined): number | null {

@@ -52,12 +52,15 @@ export class DeadLetter extends Error {
   }
 }
 
-/** A listener failure that needs no redelivery, because the requester has been notified of it. */
+/**
+ * A listener failure that needs no redelivery, because its requester was notified or its message
+ * completed.
+ */
 export class SettledFailure extends Error {
   override readonly name = 'SettledFailure'
 
   constructor(cause: unknown) {
-    super('the requester was notified', { cause })
+    super('the message needs no redelivery', { cause })
   }
 }
 

@@ -91,7 +91,10 @@ export class OrderlyService implements ConsumeService {
     const { rateLimit, reporter } = this.#group
     if (rateLimit !== null && (await rateLimit.permits(1, true)) === 0) return 0
     const batch = queue.take(this.#group.options.messagesPerCall, clock.monotonicMs())
-    if (batch.length === 0) return 0
+    if (batch.length === 0) {
+      rateLimit?.keep(1)
+      return 0
+    }
     const waitMs = rateLimit === null ? null : await this.#waitOf(rateLimit, queue, batch)
     if (waitMs !== null) {
       queue.putBack(batch)
@@ -99,6 +102,7 @@ export class OrderlyService implements ConsumeService {
       return Math.min(waitMs, KEY_RECHECK_MS)
     }
     const call = await callListener(this.#group, queue, batch)
+    rateLimit?.ended()
     const { verdict } = call
     if (queue.dropped) return 0
     if (verdict === 'done') {

@@ -37,8 +37,6 @@ export class ProcessQueue {
   lockedAtMs = Number.NEGATIVE_INFINITY
   lastPullMs = 0
   lastConsumeMs = 0
-  /** Messages below this log position may have run at the previous owner, which crashed. */
-  inheritedBefore = 0
   /** Offsets of cancelled messages; null until there is one. */
   #revoked: Set<number> | null = null
   readonly #slots: Slot[] = []
@@ -183,6 +181,11 @@ export class ProcessQueue {
     if (slot.state !== STATE_WAITING) return slot.state === STATE_DONE ? 'DONE' : 'RUNNING'
     const hasFailed = slot.message.reconsumeTimes > 0 && slot.message.topic === this.queue.topic
     return hasFailed ? 'RETRYING' : 'WAITING'
+  }
+
+  /** Whether a message after the committable offset has begun. */
+  get hasBegun(): boolean {
+    return Object.values(this.counts()).some(count => count > 0)
   }
 
   /** Counts the messages in memory that have begun. */

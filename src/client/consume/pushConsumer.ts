@@ -117,7 +117,7 @@ export class PushConsumer {
       listener: new ListenerFrame(consumer.listener),
       reporter: new Reporter(instance, consumer.group),
       rateLimit:
-        (consumer.ratePerSecond ?? consumer.rateByKey) === null
+        (consumer.ratePerSecond ?? consumer.rateByKey ?? consumer.globalConcurrency) === null
           ? null
           : new RateLimit(instance, consumer, () => subscriptions.keys())
     }
@@ -141,6 +141,7 @@ export class PushConsumer {
     })
     serveBrokerRequests(this.#group, {
       rebalance: () => this.rebalance(),
+      keyBatches: () => this.#keyService.keyBatches,
       resetOffsets: offsetsByQueue => this.#resetOffsets(offsetsByQueue)
     })
     instance.routes.onChange((route, before) => this.#routeChanged(route, before))
@@ -376,9 +377,9 @@ export class PushConsumer {
     )
     for (const loop of this.#loops.values()) loop.stop()
     await offsets.persist(CLOSE_COMMIT_WITHIN_MS)
-    const held = [...queues.values()].map(process => process.queue)
-    await this.#locks.unlock(held, 0)
+    await this.#locks.unlock([...queues.values()], 0)
     await keysClosed
+    await rateLimit?.close()
     await reporter.close()
     await this.#group.tracer?.close()
     this.#sender.close()
@@ -517,7 +518,7 @@ export class PushConsumer {
       process.drop()
       await offsets.persist(HANDOVER_WITHIN_MS)
       offsets.remove(process.queue)
-      await this.#locks.unlock([process.queue], HANDOVER_WITHIN_MS)
+      await this.#locks.unlock([process], HANDOVER_WITHIN_MS)
     })().finally(() => {
       this.#releasing.delete(key)
       // The queue may have been assigned to us again meanwhile.

@@ -7,6 +7,7 @@ import {
   type RemotingCommand,
   ResponseCode,
   TAKE_PERMITS,
+  TAKE_SLOTS,
   WORKER_BATCH_MAX
 } from '../../protocol/index.ts'
 import type { Fields } from '../cluster/caller.ts'
@@ -16,6 +17,7 @@ import { ClientError, isRejection } from '../errors.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 import { pause } from '../sleeper.ts'
 import type { ResolvedConsumerOptions } from './consumerOptions.ts'
+import { GroupSlots } from './groupSlots.ts'
 
 /** Lifetime of an unused permit, ms. Older ones would add up to a burst. */
 const SPARE_MS = 250
@@ -35,11 +37,15 @@ const REQUEST_TIMEOUT_MS = 5_000
 /** Request fields that only probe whether a leader tracks the limit. */
 const NO_PERMITS = { rate: 1, count: 0 }
 
-type Options = Pick<ResolvedConsumerOptions, 'group' | 'ratePerSecond' | 'rateByKey' | 'liteTopics'>
+type Options = Pick<
+  ResolvedConsumerOptions,
+  'group' | 'ratePerSecond' | 'rateByKey' | 'globalConcurrency' | 'liteTopics'
+>
 
 /**
- * The client side of a group's rate limits. All members request permits from the same leader: that
- * of the topic's first broker group by name. No listener is called without its response.
+ * The client side of a group's rate and concurrency limits. A permit covers both. All members
+ * request permits from the same leader: that of the topic's first broker group by name. No listener
+ * is called without its response.
  */
 export class RateLimit {
   readonly #instance: ClientInstance
@@ -49,6 +55,8 @@ export class RateLimit {
   readonly #interrupts = new Set<() => void>()
   /** Monotonic time since which each broker group has had no leader, ms, by name. */
   readonly #leaderless = new Map<string, number>()
+  /** Null without `globalConcurrency`. */
+  readonly #slots: GroupSlots | null
   #spare = 0
   /** Monotonic times, ms; null while there is no such state. */
   #spareUntilMs = 0
@@ -59,6 +67,10 @@ export class RateLimit {
     this.#instance = instance
     this.#options = options
     this.#topics = topics
+    const limit = options.globalConcurrency
+    const request = async (fields: Fields) =>
+      permitsIn(await this.#request(fields, null, TAKE_SLOTS))
+    this.#slots = limit === null ? null : new GroupSlots(instance, limit, request)
   }
 
   /**
@@ -73,31 +85,62 @@ export class RateLimit {
 
   /**
    * Resolves to the number of calls, up to `desired`, that the group's limit allows now. With
-   * `waits`, it waits a while for the first permit. Never rejects.
+   * `waits`, it waits a while for the first permit. Each permit must end in `keep` or `ended`.
+   * Never rejects.
    */
   async permits(desired: number, waits: boolean): Promise<number> {
-    const { ratePerSecond: rate } = this.#options
     const count = Math.min(desired, WORKER_BATCH_MAX)
+    const slots = this.#slots
+    if (slots === null) return this.#ratePermits(count, waits)
+    const held = await this.#interruptible(slots.acquire(count, waits), late => slots.keep(late))
+    const permits = held === 0 ? 0 : await this.#ratePermits(held, waits)
+    slots.keep(held - permits)
+    return permits
+  }
+
+  /** Reports that the call of a permit has ended. */
+  ended(): void {
+    this.#slots?.release()
+  }
+
+  async close(): Promise<void> {
+    await this.#slots?.close()
+  }
+
+  async #ratePermits(count: number, waits: boolean): Promise<number> {
+    const { ratePerSecond: rate } = this.#options
     if (rate === null) return count
     const spare = this.#takeSpare(count)
     if (spare > 0) return spare
     const nowMs = this.#nowMs()
     if (waits) this.#waitingSinceMs ??= nowMs
     const waitedMs = waits ? Math.round(nowMs - this.#waitingSinceMs!) : null
+    const granted = this.#request({ rate, count, waitedMs }, null).then(response => {
+      const permits = permitsIn(response)
+      if (permits > 0) this.#waitingSinceMs = null
+      return permits
+    })
+    return this.#interruptible(granted, late => this.#keepRate(late))
+  }
+
+  /** Resolves to 0 if `interrupt` comes first. `onLate` then receives the grant. */
+  #interruptible(granted: Promise<number>, onLate: (count: number) => void): Promise<number> {
     return new Promise(resolve => {
       const interrupt = (): void => resolve(0)
       this.#interrupts.add(interrupt)
-      void this.#request({ rate, count, waitedMs }, null).then(response => {
-        const permits = Number(response?.extFields?.['permits']) || 0
-        if (permits > 0) this.#waitingSinceMs = null
-        if (this.#interrupts.delete(interrupt)) resolve(permits)
-        else this.keep(permits)
-      })
+      void granted.then(count =>
+        this.#interrupts.delete(interrupt) ? resolve(count) : onLate(count)
+      )
     })
   }
 
   /** Keeps unused permits for the next call of `permits`, if it comes soon. */
   keep(permits: number): void {
+    this.#slots?.keep(permits)
+    this.#keepRate(permits)
+  }
+
+  #keepRate(permits: number): void {
     if (permits <= 0) return
     this.#spare = this.#takeSpare(Number.POSITIVE_INFINITY) + permits
     this.#spareUntilMs = this.#nowMs() + SPARE_MS
@@ -138,10 +181,14 @@ export class RateLimit {
   }
 
   /** Resolves to null, after a pause, if it failed. */
-  async #request(fields: Fields, body: Buffer | null): Promise<RemotingCommand | null> {
+  async #request(
+    fields: Fields,
+    body: Buffer | null,
+    code = TAKE_PERMITS
+  ): Promise<RemotingCommand | null> {
     const { outages, platform } = this.#instance
     try {
-      const response = await this.#call(fields, body)
+      const response = await this.#call(fields, body, this.#counter(), code)
       outages.ended(this)
       return response
     } catch (error) {
@@ -159,7 +206,8 @@ export class RateLimit {
   async #call(
     fields: Fields,
     body: Buffer | null,
-    name = this.#counter()
+    name = this.#counter(),
+    code = TAKE_PERMITS
   ): Promise<RemotingCommand> {
     const { routes, caller } = this.#instance
     const address = leaderAddress(routes.broker(name))
@@ -167,7 +215,7 @@ export class RateLimit {
     const options = { body, timeoutMs: REQUEST_TIMEOUT_MS }
     try {
       if (address === null) throw new ClientError('NO_LEADER', `${name} has no leader`)
-      const response = await caller.request(address, TAKE_PERMITS, all, options)
+      const response = await caller.request(address, code, all, options)
       this.#leaderless.delete(name)
       return response
     } catch (error) {
@@ -210,6 +258,10 @@ export class RateLimit {
   }
 }
 
+function permitsIn(response: RemotingCommand | null): number {
+  return Number(response?.extFields?.['permits']) || 0
+}
+
 function isUnsupported(error: unknown): error is ClientError {
   return isRejection(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
 }
@@ -217,7 +269,7 @@ function isUnsupported(error: unknown): error is ClientError {
 function unsupported(cause: ClientError): ClientError {
   return new ClientError(
     'REFUSED',
-    `${cause.address} does not support rate limits: ratePerSecond and rateByKey need LedgerMQ brokers newer than 0.1.0`,
+    `${cause.address} does not support rate limits: globalConcurrency, ratePerSecond and rateByKey need LedgerMQ brokers newer than 0.1.0`,
     { responseCode: ResponseCode.REQUEST_CODE_NOT_SUPPORTED, cause }
   )
 }

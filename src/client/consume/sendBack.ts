@@ -18,7 +18,7 @@ import {
 import { asError } from '../errors.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 import type { PoppedMessage } from '../read/pop.ts'
-import { roundRobin, type Sender } from '../send/sender.ts'
+import { type QueueChoice, roundRobin, type Sender } from '../send/sender.ts'
 import type { SendParts } from '../send/sendRequest.ts'
 import type { ConsumerGroup } from './group.ts'
 
@@ -196,7 +196,8 @@ async function sendCopy(
     ? { body: compressBody(message.body), sysFlag: COMPRESSED_SYS_FLAG }
     : undefined
   try {
-    await sender.send(Object.assign(copy, packed, counts), roundRobin(0))
+    const choose = options.isWorker ? sameGroup(message) : roundRobin(0)
+    await sender.send(Object.assign(copy, packed, counts), choose)
     return true
   } catch (error) {
     instance.logger.info('The copy of a message for its retry topic could not be sent', {
@@ -206,6 +207,14 @@ async function sendCopy(
     })
     return false
   }
+}
+
+/** Chooses a queue in the message's broker group, as long as the route has one. */
+function sameGroup({ queue: { brokerName } }: ReceivedMessage): QueueChoice {
+  const any = roundRobin(0)
+  const choose: QueueChoice = (queues, avoidBroker) =>
+    queues.find(queue => queue.brokerName === brokerName) ?? any(queues, avoidBroker)
+  return Object.assign(choose, { isFromAll: true })
 }
 
 /** Returns a copy of a message for a group's retry topic, which no other group reads. */

@@ -34,7 +34,7 @@ export interface Message {
    * to 3 days ahead by default.
    */
   readonly deliverAtMs?: number
-  /** Delay in ms, at least 1, instead of a level or a time. */
+  /** Delay in ms, instead of a level or a time. 0 delivers at once; fractions are rounded up. */
   readonly delayMs?: number
   /** Key of messages that belong together; passed on to consumers. */
   readonly shardingKey?: string
@@ -141,9 +141,7 @@ export function prepareMessage(
 /** Whether the message has a delay level or a delivery time. */
 export function isDelayed(message: Message): boolean {
   return (
-    (message.delayLevel ?? 0) > 0 ||
-    message.deliverAtMs !== undefined ||
-    message.delayMs !== undefined
+    (message.delayLevel ?? 0) > 0 || (message.deliverAtMs ?? 0) > 0 || (message.delayMs ?? 0) > 0
   )
 }
 
@@ -199,8 +197,9 @@ function delayPair({ delayLevel, deliverAtMs, delayMs }: Message): string {
 }
 
 function timePair(option: string, name: string, ms: number): string {
-  if (Number.isSafeInteger(ms) && ms >= 1) return pair(name, String(ms))
-  throw badArgument(`${option} must be a positive integer (ms), not ${ms}`)
+  if (typeof ms !== 'number' || ms < 0 || !Number.isSafeInteger(Math.ceil(ms)))
+    throw badArgument(`${option} must be a number from 0 on (ms), not ${ms}`)
+  return ms === 0 ? '' : pair(name, String(Math.ceil(ms)))
 }
 
 /** Names and values cannot contain the two separators. */

@@ -12,7 +12,15 @@ import type { Producer } from '../send/producer.ts'
 import type { ProducerOptions } from '../send/producerOptions.ts'
 import type { SendOptions } from '../send/producerParts.ts'
 import type { SendResult } from '../send/sendRequest.ts'
-import type { EveryOptions, JobOptions, QuestionOptions, ValueOptions } from './clientOptions.ts'
+import { retryPolicyOf } from './backoff.ts'
+import type {
+  EveryOptions,
+  Interval,
+  JobOptions,
+  QuestionOptions,
+  ValueOptions
+} from './clientOptions.ts'
+import { Completer } from './completing.ts'
 import {
   type ConsumeOptions,
   type Delivery,
@@ -28,8 +36,9 @@ import {
   DeadLetters,
   valuesOf
 } from './deadLetters.ts'
+import { DeclaredTopics } from './declaredTopics.ts'
 import { deliveriesOf } from './iterating.ts'
-import { Jobs } from './jobs.ts'
+import { isJob, Jobs } from './jobs.ts'
 import { checkNames } from './optionNames.ts'
 import { type PendingValue, withValues } from './pending.ts'
 import { type Answerer, type ResponseOptions, replyingListener } from './replying.ts'
@@ -65,6 +74,7 @@ export class Client {
   readonly #options: ProducerOptions
   readonly #producer: Producer
   readonly #jobs: Jobs
+  readonly #topics: DeclaredTopics
   readonly #logger: Logger
   readonly #events: Events
   /** Running consumers, with their topics. */
@@ -78,6 +88,7 @@ export class Client {
     this.#options = options
     this.#producer = producer
     this.#jobs = new Jobs(producer)
+    this.#topics = new DeclaredTopics(producer.parts)
     this.#logger = resolveOptions(options).logger
     this.#events = new Events(this.#logger)
     this.#forwardEvents(producer)
@@ -110,13 +121,14 @@ export class Client {
         checkNames('send', options)
       }
       const name = nameOf(topic)
-      const isJob = options.priority !== undefined || options.deduplicationKey !== undefined
-      const sender = isJob ? this.#jobs : this.#producer
+      const sender = isJob(options) ? this.#jobs : this.#producer
       const send = (body: Buffer): Promise<SendResult> =>
         options === NO_OPTIONS
           ? this.#producer.send({ topic: name, body })
           : sender.send(extended(options, { topic: name, body }), withQueueSelector(options))
       const encoded = encodeFor(topic, value)
+      const declared = this.#topics.declare(topic)
+      if (declared !== null) return Promise.all([encoded, declared]).then(([body]) => send(body))
       return encoded instanceof Promise ? encoded.then(send) : send(encoded)
     } catch (error) {
       return Promise.reject(error)
@@ -124,9 +136,9 @@ export class Client {
   }
 
   /**
-   * Creates a recurring job: the brokers send a value on a cron schedule, once per tick, even while
-   * no application is running. An optional sixth field at the front specifies seconds. Calling it
-   * again with the same key updates the job, and is idempotent.
+   * Creates a recurring job: the brokers send a value on a cron schedule or at an interval, once
+   * per tick, even while no application is running. An optional sixth field at the front specifies
+   * seconds. Calling it again with the same key updates the job, and is idempotent.
    *
    * @throws {@link ClientError} `REFUSED` for an invalid cron expression or time zone, or a value
    *   above 64 KiB; otherwise as for `send`.
@@ -140,7 +152,7 @@ export class Client {
    * ```
    */
   async every<T extends AnyTopic>(
-    cron: string,
+    schedule: string | Interval,
     topic: T,
     value: InputOf<T>,
     options: EveryOptions = {}
@@ -148,7 +160,8 @@ export class Client {
     checkOptions(options)
     checkNames('every', options)
     const body = await encodeFor(topic, value)
-    return this.#jobs.every(cron, { ...options, topic: nameOf(topic), body }, options)
+    await this.#topics.declare(topic)
+    return this.#jobs.every(schedule, { ...options, topic: nameOf(topic), body }, options)
   }
 
   /**
@@ -173,7 +186,7 @@ export class Client {
   }
 
   /**
-   * Cancels messages that are delayed, waiting for a retry, or still queued. The result reports
+   * Cancels messages that are delayed, waiting for a retry, or have not begun. The result reports
    * whether they were cancelled in time.
    *
    * @throws {@link ClientError} `BAD_ARGUMENT` for an invalid selector; `REFUSED` if more than 1000
@@ -279,7 +292,13 @@ export class Client {
     handler: Handler<OutputOf<T>>
   ): Promise<PushConsumer> {
     const running = { count: 0 }
-    return this.#consume(topic, options, listenerOf(topic, handler, running), running)
+    checkOptions(options)
+    const { random } = this.#producer.parts.instance.platform
+    const { backoff } = options
+    const policy =
+      backoff === undefined ? undefined : retryPolicyOf(backoff, () => random.below(1_000) / 1_000)
+    const listener = listenerOf(topic, handler, running, this.#completerOf(options), policy)
+    return this.#consume(topic, options, listener, running)
   }
 
   /**
@@ -345,6 +364,8 @@ export class Client {
     // Avoid awaiting if possible, so that an error's stack starts at the caller.
     const encoded = encodeFor(topic, payload)
     const body = encoded instanceof Promise ? await encoded : encoded
+    const declared = this.#topics.declare(topic)
+    if (declared !== null) await declared
     const message = { ...options, topic: nameOf(topic), body }
     return decodeReply(
       schema ?? null,
@@ -390,7 +411,14 @@ export class Client {
     const { answers, ...others } = options
     if (answers !== undefined) checkSchema(answers)
     const running = { count: 0 }
-    const listener = replyingListener(this.#producer, topic, answers, handler, running)
+    const listener = replyingListener(
+      this.#producer,
+      topic,
+      answers,
+      handler,
+      running,
+      this.#completerOf(others)
+    )
     return this.#consume(topic, others, listener, running)
   }
 
@@ -429,6 +457,8 @@ export class Client {
     return async (value, work, provided = {}) => {
       checkOptions(provided)
       checkNames('a transaction', provided)
+      const declared = this.#topics.declare(topic)
+      if (declared !== null) await declared
       return sender.send(value, work, provided)
     }
   }
@@ -521,6 +551,10 @@ export class Client {
     checkNames('consume', options)
     checkGroup(options.group)
     const consumed = { group: options.group, topic: nameOf(topic) }
+    if (typeof topic !== 'string' && topic.features !== undefined) {
+      await this.#topics.declareIfPossible(topic)
+      this.#checkOpen()
+    }
     for (const other of this.#consumers.values()) {
       if (other.group !== consumed.group || other.topic === consumed.topic) continue
       throw badArgument(
@@ -537,6 +571,14 @@ export class Client {
       consumer.on('closing', () => void closed().then(ended))
       this.#forwardEvents(consumer)
     })
+  }
+
+  #completerOf({ group, messageModel }: ConsumeOptions): Completer {
+    return new Completer(
+      this.#producer.parts,
+      this.#topics,
+      messageModel === 'broadcasting' ? null : group
+    )
   }
 
   #warnOfLate(consumed: { group: string; topic: string }, messages: number): void {

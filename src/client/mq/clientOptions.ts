@@ -18,11 +18,11 @@ export interface ValueOptions extends Omit<Message, 'topic' | 'body'>, SendOptio
   readonly shardingKey?: string
 }
 
-/** Options of `send`. The three declared here require LedgerMQ brokers. */
+/** Options of `send`. Those declared here require LedgerMQ brokers. */
 export interface JobOptions extends ValueOptions {
   /**
    * From 0, the default, to one below the topic's number of queues; higher ones are consumed first.
-   * Rejected unless the topic has the attribute `message.type=PRIORITY`.
+   * Rejected unless the topic has `priorities`.
    */
   readonly priority?: number
   /**
@@ -36,6 +36,22 @@ export interface JobOptions extends ValueOptions {
    * ms; default `retryWithinMs`.
    */
   readonly withinMs?: number
+  /**
+   * With a `deduplicationKey`, instead of a window: nothing is stored as long as the key's last
+   * message is delayed or has not begun. Default false.
+   */
+  readonly uniqueWhileWaiting?: boolean
+  /**
+   * With a `deduplicationKey`, instead of a window: delays the message by this time, ms, and
+   * cancels the key's last message if that is still delayed.
+   */
+  readonly debounceMs?: number
+}
+
+/** A fixed interval as the schedule of a recurring job. */
+export interface Interval {
+  /** Time between ticks, at least 100 ms. They count from `startDate`, or else from 1970. */
+  readonly everyMs: number
 }
 
 /** Options of `every`. The message options apply to each tick. */
@@ -49,6 +65,15 @@ export interface EveryOptions
   readonly key?: string
   /** Zone of the schedule, such as `Europe/Berlin`. Default UTC. */
   readonly timeZone?: string
+  /** No tick comes before this time: a date, or ms since 1970. */
+  readonly startDate?: Date | number
+  /** No tick comes after this time, and the job is removed with its last tick. */
+  readonly endDate?: Date | number
+  /**
+   * Which ticks are made up after an outage. `all`: the first 100. `once`: the first one. `skip`:
+   * none that is more than a minute late, or whose successor is due. Default `all`.
+   */
+  readonly missedTicks?: 'all' | 'once' | 'skip'
 }
 
 /** Options of `request`. */

@@ -1,10 +1,14 @@
 import { MessageProperty, SCHEDULED_AT_MS } from '../../protocol/index.ts'
 import { checkSignal, onAbort } from '../aborting.ts'
 import type { PushConsumerOptions } from '../consume/consumerOptions.ts'
+import { SettledFailure } from '../consume/failures.ts'
 import type { ConsumeContext, MessageListener } from '../consume/listener.ts'
 import { PushConsumer } from '../consume/pushConsumer.ts'
+import { badArgument } from '../errors.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 import { type ClientOptions, checkFunction, checkOptions, integer } from '../options.ts'
+import type { Backoff, RetryPolicy } from './backoff.ts'
+import type { CompleteOptions, Completer, Completion } from './completing.ts'
 import { type AnyTopic, decodeFrom, nameOf, type OutputOf } from './topic.ts'
 
 type Tuning = Omit<
@@ -15,6 +19,8 @@ type Tuning = Omit<
   | 'maxReconsumeTimes'
   | 'retryWithinMs'
   | 'byPriority'
+  | 'isWorker'
+  | 'orderly'
 >
 
 /** Options of `consume`. Only `group` is needed. */
@@ -24,6 +30,16 @@ export interface ConsumeOptions extends Tuning {
    * `orderly` is set on a topic that orders by queue, where a failing message blocks its queue.
    */
   retries?: number
+  /**
+   * The delay before a retry, unless the handler throws `RetryLater` with its own. A queue that is
+   * ordered waits 30 s at most. Default: 10 s, 30 s, 1 min and so on; from 1 s with an order.
+   */
+  backoff?: Backoff
+  /**
+   * Whether messages with the same `shardingKey` are handled one after the other. Default: true if
+   * the topic is ordered by key, otherwise false.
+   */
+  orderly?: boolean
   /** Only messages with one of these tags. Default all. */
   tags?: string | readonly string[]
   /** Only messages whose properties match this SQL92 expression, if the broker allows it. */
@@ -37,8 +53,19 @@ export class Delivery<Value = unknown> {
   readonly value: Value
   readonly message: ReceivedMessage
   readonly #context: ConsumeContext
+  readonly #completer: Completer
+  /** The call of `complete` that is under way or has succeeded. */
+  #completion: Promise<Completion> | null = null
+  #hasEnded = false
 
-  constructor(value: Value, message: ReceivedMessage, context: ConsumeContext) {
+  /** @internal */
+  constructor(
+    value: Value,
+    message: ReceivedMessage,
+    context: ConsumeContext,
+    completer: Completer
+  ) {
+    this.#completer = completer
     this.value = value
     this.message = message
     this.#context = context
@@ -77,6 +104,50 @@ export class Delivery<Value = unknown> {
   get progress(): (value: unknown) => void {
     return value => this.#context.progress(value)
   }
+
+  /**
+   * Completes this message and sends the next ones, atomically and exactly once: whatever crashes,
+   * the group stores the sends of only one delivery of the message. Afterwards the message is not
+   * retried, even if the handler throws.
+   *
+   * @throws {@link ClientError} `REFUSED` if a message belongs in another broker group than this
+   *   one, or a topic is static; `BAD_ARGUMENT` for a second call, after the handler has ended, or
+   *   with broadcasting; otherwise as for `Client.send`. Let the error propagate: a retry is safe.
+   *
+   * @example
+   * ```ts
+   * await mq.consume('Orders', { group: 'billing' }, async (order, { complete }) => {
+   *   await complete({ send: [{ topic: 'Invoices', value: { order } }] })
+   * })
+   * ```
+   */
+  get complete(): <const Topics extends readonly AnyTopic[]>(
+    options?: CompleteOptions<Topics>
+  ) => Promise<Completion> {
+    return (options = {}) => {
+      if (this.#hasEnded || this.#completion !== null)
+        return Promise.reject(
+          badArgument('call complete() once, before the handler returns, with all messages')
+        )
+      this.#completion = this.#completer
+        .complete(this.message, options as CompleteOptions)
+        .catch((error: unknown) => {
+          this.#completion = null
+          throw error
+        })
+      return this.#completion
+    }
+  }
+
+  /**
+   * Ends a delivery. Returns its completion, or null if it has none.
+   *
+   * @internal
+   */
+  static end(delivery: Delivery): Promise<Completion> | null {
+    delivery.#hasEnded = true
+    return delivery.#completion
+  }
 }
 
 /**
@@ -98,7 +169,7 @@ export async function startConsumer(
   onCreated: (consumer: PushConsumer) => void
 ): Promise<PushConsumer> {
   checkOptions(options)
-  const { retries, tags = '*', sql, signal, ...tuning } = options
+  const { retries, backoff: _backoff, tags = '*', sql, signal, ...tuning } = options
   checkSignal(signal)
   if (retries !== undefined) integer('retries', retries, 0, 0)
   const name = nameOf(topic)
@@ -106,6 +177,7 @@ export async function startConsumer(
     ...client,
     ...tuning,
     byPriority: true,
+    isWorker: true,
     ...(retries === undefined ? {} : { maxReconsumeTimes: retries }),
     listener
   })
@@ -132,7 +204,9 @@ export interface Running {
 export function listenerOf<T extends AnyTopic>(
   topic: T,
   handler: Handler<OutputOf<T>>,
-  running: Running
+  running: Running,
+  completer: Completer,
+  retryPolicy: RetryPolicy = (_attempt, error) => error
 ): MessageListener {
   checkFunction('the handler', handler)
   nameOf(topic)
@@ -140,9 +214,16 @@ export function listenerOf<T extends AnyTopic>(
   return async ([message], context) => {
     const read = decodeFrom(schema, message!)
     const value = (read instanceof Promise ? await read : read) as OutputOf<T>
+    const delivery = new Delivery(value, message!, context, completer)
     running.count++
     try {
-      await handler(value, new Delivery(value, message!, context))
+      await handler(value, delivery)
+      // Acknowledging before an unawaited completion has succeeded could lose its sends.
+      const completion = Delivery.end(delivery)
+      if (completion !== null) await completion
+    } catch (error) {
+      const isCompleted = await Delivery.end(delivery)?.catch(() => null)
+      throw isCompleted ? new SettledFailure(error) : retryPolicy(delivery.attempt, error)
     } finally {
       running.count--
     }

@@ -6,11 +6,11 @@ import { withFailoverRetries } from '../cluster/failoverRetries.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import { badArgument } from '../errors.ts'
 import type { Message } from '../message/outgoing.ts'
-import { integer } from '../options.ts'
+import { integer, positive } from '../options.ts'
 import type { Producer } from '../send/producer.ts'
 import type { ProducerParts, SendOptions } from '../send/producerParts.ts'
 import type { FindEarlier, SendResult } from '../send/sendRequest.ts'
-import type { EveryOptions, JobOptions } from './clientOptions.ts'
+import type { EveryOptions, Interval, JobOptions } from './clientOptions.ts'
 import { duplicateElsewhere, GroupChanges } from './duplicates.ts'
 
 /** Default deduplication window, ms. */
@@ -37,28 +37,29 @@ export class Jobs {
 
   /** `options` already select the queue for a `shardingKey`. Throws BAD_ARGUMENT synchronously. */
   send(message: Message, options: JobOptions): Promise<SendResult> {
-    const { deduplicationKey: key, withinMs } = options
+    const { deduplicationKey: key, debounceMs } = options
     const properties = priorityProperty(options)
-    const fields: Record<string, string> = {}
+    const fields = deduplicationFields(options)
     if (options.priority !== undefined) fields['priority'] = String(options.priority)
-    let sending: Writable<SendOptions> = options
+    const isUnique = fields['mode'] !== undefined
+    let sending: SendOptions = options
     let findEarlier: FindEarlier | undefined
     if (key !== undefined) {
-      if (typeof key !== 'string' || key === '')
-        throw badArgument('deduplicationKey must be a non-empty string')
-      fields['deduplicationKey'] = key
-      const windowMs = integer('withinMs', withinMs, DEDUPLICATION_MS, 1)
-      fields['withinMs'] = String(windowMs)
       const hasQueue = (options.queue ?? options.selectQueue ?? options.liteTopic) !== undefined
       // `withinMs` is the deduplication window here, not the time for retries.
-      sending = sendOptionsOf(options)
-      if (!hasQueue) sending.selectQueue = queues => this.#queueOfKey(queues, key)
-      if (hasQueue || this.#groupChanges.mayHaveMoved(message.topic, windowMs))
+      const { withinMs: _window, ...others } = options
+      sending = hasQueue
+        ? others
+        : { ...others, selectQueue: queues => this.#queueOfKey(queues, key) }
+      const windowMs = Number(fields['withinMs'])
+      if (!isUnique && (hasQueue || this.#groupChanges.mayHaveMoved(message.topic, windowMs)))
         findEarlier = (target, id) => duplicateElsewhere(this.#parts.instance, target, id, fields)
     }
-    const marks = { sysFlag: 0, properties, request: { code: JobRequestCode.SEND_JOB, fields } }
+    const code = isUnique ? JobRequestCode.SEND_UNIQUE : JobRequestCode.SEND_JOB
+    const marks = { sysFlag: 0, properties, request: { code, fields } }
+    const delayed = debounceMs === undefined ? message : { ...message, delayMs: debounceMs }
     return this.#parts
-      .sendMarked(message, sending, marks, findEarlier)
+      .sendMarked(delayed, sending, marks, findEarlier)
       .then(key === undefined ? undefined : withIsDuplicate, explainUnsupported)
   }
 
@@ -73,10 +74,20 @@ export class Jobs {
    * Adds or replaces a recurring job. It stays on its broker group as long as that group is
    * writable.
    */
-  async every(cron: string, message: Message, options: EveryOptions): Promise<RepeatingJob> {
+  async every(
+    schedule: string | Interval,
+    message: Message,
+    options: EveryOptions
+  ): Promise<RepeatingJob> {
     const { instance, sender, prepare, options: producer } = this.#parts
-    const { timeZone = 'UTC', shardingKey } = options
-    for (const [name, text] of Object.entries({ cron, timeZone, key: options.key ?? '' }))
+    const { timeZone = 'UTC', shardingKey, missedTicks = 'all' } = options
+    const cron = cronOf(schedule)
+    const bounds = {
+      startAtMs: timeOf('startDate', options.startDate),
+      endAtMs: timeOf('endDate', options.endDate),
+      missedTicks
+    }
+    for (const [name, text] of Object.entries({ timeZone, key: options.key ?? '' }))
       if (typeof text !== 'string') throw badArgument(`${name} must be a string`)
     const marks = { sysFlag: 0, properties: priorityProperty(options) }
     const { topic, body, propertiesText } = prepare(message, marks)
@@ -96,6 +107,7 @@ export class Jobs {
         key,
         cron,
         timeZone,
+        ...bounds,
         properties: propertiesText,
         queueId: queue?.queueId ?? -1,
         newTopicQueues: producer.newTopicQueues,
@@ -111,6 +123,7 @@ export class Jobs {
         key,
         cron,
         timeZone,
+        ...bounds,
         nextAtMs,
         body: `${body}`,
         account,
@@ -125,6 +138,12 @@ export class Jobs {
   }
 }
 
+/** Returns whether a send needs the brokers' job features. */
+export function isJob(options: JobOptions): boolean {
+  const { priority, deduplicationKey, uniqueWhileWaiting, debounceMs } = options
+  return (priority ?? deduplicationKey ?? uniqueWhileWaiting ?? debounceMs) !== undefined
+}
+
 type Writable<T> = { -readonly [Key in keyof T]: T[Key] }
 
 /** Changes the result, which belongs to one send, because a copy costs more. */
@@ -137,16 +156,48 @@ function isOneGroup(queues: readonly MessageQueue[]): boolean {
   return queues.every(({ brokerName }) => brokerName === queues[0]!.brokerName)
 }
 
-function sendOptionsOf({ queue, selectQueue, signal }: SendOptions): Writable<SendOptions> {
-  const options: Writable<SendOptions> = {}
-  if (queue !== undefined) options.queue = queue
-  if (selectQueue !== undefined) options.selectQueue = selectQueue
-  if (signal !== undefined) options.signal = signal
-  return options
+/** Throws BAD_ARGUMENT for an invalid or contradictory choice. */
+function deduplicationFields(options: JobOptions): Record<string, string> {
+  const { deduplicationKey: key, withinMs, uniqueWhileWaiting = false, debounceMs } = options
+  const isDebounced = debounceMs !== undefined
+  if (key === undefined) {
+    if (uniqueWhileWaiting || isDebounced)
+      throw badArgument('uniqueWhileWaiting and debounceMs need a deduplicationKey')
+    return {}
+  }
+  if (typeof key !== 'string' || key === '')
+    throw badArgument('deduplicationKey must be a non-empty string')
+  if ([withinMs !== undefined, uniqueWhileWaiting, isDebounced].filter(Boolean).length > 1)
+    throw badArgument('specify only one of withinMs, uniqueWhileWaiting and debounceMs')
+  if (uniqueWhileWaiting) return { deduplicationKey: key, mode: 'UNIQUE' }
+  if (!isDebounced)
+    return {
+      deduplicationKey: key,
+      withinMs: String(integer('withinMs', withinMs, DEDUPLICATION_MS, 1))
+    }
+  positive('debounceMs', debounceMs, 1)
+  if ((options.delayMs ?? options.deliverAtMs ?? options.delayLevel) !== undefined)
+    throw badArgument('debounceMs is the delay of the message: omit the other one')
+  return { deduplicationKey: key, mode: 'DEBOUNCE' }
+}
+
+/** Returns a schedule as brokers take it. */
+function cronOf(schedule: string | Interval): string {
+  if (typeof schedule === 'string') return schedule
+  if (schedule?.everyMs === undefined)
+    throw badArgument('the schedule must be a cron expression, or { everyMs }')
+  return `@every ${integer('everyMs', schedule.everyMs, 0, 1)}ms`
+}
+
+function timeOf(name: string, date: Date | number | undefined): number | null {
+  if (date === undefined) return null
+  const ms = typeof date === 'string' ? Number.NaN : Math.round(Number(date))
+  if (Number.isSafeInteger(ms) && ms > 0) return ms
+  throw badArgument(`${name} must be a Date or ms since 1970, not ${date}`)
 }
 
 /** Throws BAD_ARGUMENT if the priority is invalid, or another option would override it. */
-function priorityProperty(options: JobOptions): Record<string, string> {
+export function priorityProperty(options: JobOptions): Record<string, string> {
   if (options.priority === undefined) return {}
   for (const name of ['shardingKey', 'liteTopic', 'queue', 'selectQueue'] as const)
     if (options[name] !== undefined)

@@ -1,6 +1,4 @@
-import { nearestName } from '../../protocol/index.ts'
 import type { PendingOptions } from '../admin/jobStates.ts'
-import { badArgument } from '../errors.ts'
 import type { ProgressOptions } from '../read/reports.ts'
 import type {
   ConnectOptions,
@@ -11,11 +9,9 @@ import type {
 } from './clientOptions.ts'
 import type { ConsumeOptions } from './consuming.ts'
 import type { DeadLetterOptions } from './deadLetters.ts'
+import { checkKnown, type Names } from './knownNames.ts'
 import type { ResponseOptions } from './replying.ts'
 import type { TransactionalOptions, TransactionalValueOptions } from './transacting.ts'
-
-/** The compiler ensures that no option is missing. */
-type Names<Options> = Readonly<Record<keyof Options, true>>
 
 const TRANSACTIONAL_VALUE: Names<TransactionalValueOptions> = {
   tag: true,
@@ -35,10 +31,19 @@ const VALUE: Names<ValueOptions> = {
   deliverAtMs: true,
   delayMs: true
 }
-const JOB: Names<JobOptions> = { ...VALUE, priority: true, deduplicationKey: true }
+const JOB: Names<JobOptions> = {
+  ...VALUE,
+  priority: true,
+  deduplicationKey: true,
+  uniqueWhileWaiting: true,
+  debounceMs: true
+}
 const EVERY: Names<EveryOptions> = {
   key: true,
   timeZone: true,
+  startDate: true,
+  endDate: true,
+  missedTicks: true,
   tag: true,
   keys: true,
   properties: true,
@@ -46,7 +51,7 @@ const EVERY: Names<EveryOptions> = {
   priority: true
 }
 const REQUEST: Names<QuestionOptions> = { ...VALUE, timeoutMs: true, onProgress: true }
-const CONSUME: Names<ConsumeOptions> = {
+const WORKER: Names<Omit<ConsumeOptions, 'backoff'>> = {
   group: true,
   retries: true,
   tags: true,
@@ -58,6 +63,7 @@ const CONSUME: Names<ConsumeOptions> = {
   consumeFrom: true,
   allocation: true,
   concurrency: true,
+  globalConcurrency: true,
   ratePerSecond: true,
   rateByKey: true,
   messagesPerPull: true,
@@ -71,7 +77,8 @@ const CONSUME: Names<ConsumeOptions> = {
   closeTimeoutMs: true,
   offsetDirectory: true
 }
-const REPLY: Names<ResponseOptions> = { ...CONSUME, answers: true }
+const CONSUME: Names<ConsumeOptions> = { ...WORKER, backoff: true }
+const REPLY: Names<ResponseOptions> = { ...WORKER, answers: true }
 const CONNECT: Names<ConnectOptions> = {
   nameServers: true,
   platform: true,
@@ -126,50 +133,7 @@ const KNOWN = {
   retrying: PENDING
 }
 
-/** Option names of other libraries, and short forms. */
-const ALIASES: Readonly<Record<string, string>> = {
-  brokers: 'nameServers',
-  servers: 'nameServers',
-  address: 'nameServers',
-  groupId: 'group',
-  fromBeginning: 'consumeFrom',
-  attempts: 'retries',
-  maxReconsumeTimes: 'retries',
-  key: 'shardingKey',
-  headers: 'properties',
-  tag: 'tags',
-  tags: 'tag',
-  delay: 'delayMs',
-  limiter: 'ratePerSecond',
-  jobId: 'deduplicationKey',
-  deduplication: 'deduplicationKey',
-  msgID: 'deduplicationKey',
-  tz: 'timeZone',
-  timeout: 'timeoutMs'
-}
-
-/**
- * Throws BAD_ARGUMENT for an option that `call` does not have. Checks plain objects only, because
- * others may contain more than options.
- */
+/** Throws BAD_ARGUMENT for an option that `call` does not have. */
 export function checkNames(call: keyof typeof KNOWN, options: object): void {
-  const known: Readonly<Record<string, unknown>> = KNOWN[call]
-  for (const name in options) {
-    if (known[name] === true || (options as Record<string, unknown>)[name] === undefined) continue
-    const prototype = Object.getPrototypeOf(options)
-    // In every realm, the prototype of a plain object has no prototype itself.
-    if (prototype !== null && Object.getPrototypeOf(prototype) !== null) return
-    throw unknownOption(call, name, known)
-  }
-}
-
-function unknownOption(
-  call: string,
-  name: string,
-  known: Readonly<Record<string, unknown>>
-): Error {
-  const alias = Object.hasOwn(ALIASES, name) ? ALIASES[name]! : ''
-  const near = known[alias] === true ? alias : nearestName(name, Object.keys(known))
-  const advice = near === null ? `there are ${Object.keys(known).join(', ')}` : `take ${near}`
-  return badArgument(`${call} has no option ${name}: ${advice}`)
+  checkKnown(call, KNOWN[call], options)
 }

@@ -3,12 +3,13 @@ import type { MessageListener } from '../consume/listener.ts'
 import { asError } from '../errors.ts'
 import type { Producer } from '../send/producer.ts'
 import { isRequest } from '../send/requests.ts'
+import type { Completer } from './completing.ts'
 import { type ConsumeOptions, type Delivery, listenerOf, type Running } from './consuming.ts'
 import type { StandardSchema } from './standardSchema.ts'
 import { type AnyTopic, encodeFor, nameOf, type OutputOf } from './topic.ts'
 
 /** Options of `answer`. */
-export interface ResponseOptions<Reply = unknown> extends ConsumeOptions {
+export interface ResponseOptions<Reply = unknown> extends Omit<ConsumeOptions, 'backoff'> {
   /** Schema that validates replies before they are sent. Default none. */
   answers?: StandardSchema<Reply, unknown>
 }
@@ -29,7 +30,8 @@ export function replyingListener<T extends AnyTopic, Reply>(
   topic: T,
   schema: StandardSchema<Reply, unknown> | undefined,
   handler: Answerer<OutputOf<T>, Reply>,
-  running: Running
+  running: Running,
+  completer: Completer
 ): MessageListener {
   const replyTarget = { name: nameOf(topic), schema: schema ?? null }
   const handleRequest = async (
@@ -40,7 +42,7 @@ export function replyingListener<T extends AnyTopic, Reply>(
     const body = await encodeFor(replyTarget, reply ?? null, 'reply')
     if (isRequest(delivery.message)) await producer.reply(delivery.message, body)
   }
-  const listener = listenerOf(topic, handleRequest, running)
+  const listener = listenerOf(topic, handleRequest, running, completer)
   return async (messages, context) => {
     const [message] = messages
     if (producer.isAbandoned(message!)) return
@@ -49,7 +51,8 @@ export function replyingListener<T extends AnyTopic, Reply>(
     } catch (error) {
       if (error instanceof RetryLater || !isRequest(message!)) throw error
       // If the requester is gone or cannot be notified, fall back to redelivery.
-      const isNotified = await producer.reject(message!, asError(error).message).catch(() => false)
+      const { message: reason } = asError(error instanceof SettledFailure ? error.cause : error)
+      const isNotified = await producer.reject(message!, reason).catch(() => false)
       throw isNotified ? new SettledFailure(error) : error
     }
   }

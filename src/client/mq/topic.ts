@@ -1,14 +1,40 @@
+import { CLEANUP_POLICY, kindConflict, ORDER_BY, TYPE_ATTRIBUTE } from '../../protocol/index.ts'
 import { badArgument, ClientError, wrapError } from '../errors.ts'
 import { encodeJson } from '../message/json.ts'
 import type { ReceivedMessage } from '../message/received.ts'
-import { checkTopic } from '../options.ts'
+import { checkOptions, checkTopic, integer } from '../options.ts'
+import { checkKnown, type Names } from './knownNames.ts'
 import { checkedBy, type StandardSchema } from './standardSchema.ts'
+
+/**
+ * What a topic can do. A client creates the topic this way at first use, or rejects an existing one
+ * that differs. `priorities`, `orderBy: 'key'` and `compacted` exclude each other.
+ */
+export interface TopicFeatures {
+  /** Number of priority levels, 1 to 64: 10 allows the priorities 0 to 9. */
+  readonly priorities?: number
+  /** With `key`, consumers handle each `shardingKey` in order. Default `queue`. */
+  readonly orderBy?: 'key' | 'queue'
+  /** Whether the topic keeps the last value of each key forever. */
+  readonly compacted?: boolean
+  /** Number of queues in each broker group, 1 to 64. By default, any number matches. */
+  readonly queues?: number
+}
+
+const FEATURES: Names<TopicFeatures> = {
+  priorities: true,
+  orderBy: true,
+  compacted: true,
+  queues: true
+}
 
 /** A topic whose messages are JSON of one type. `Input` is sent, `Output` is received. */
 export interface Topic<Input = unknown, Output = Input> {
   readonly name: string
   /** Checks values when they are sent and when they are received; null for no checks. */
   readonly schema: StandardSchema<Input, Output> | null
+  /** Absent if the topic is used as it is. */
+  readonly features?: TopicFeatures
   /** Only for the compiler; never set. */
   readonly types?: { readonly input: Input; readonly output: Output }
 }
@@ -24,33 +50,73 @@ export type OutputOf<T extends AnyTopic> = T extends Topic<unknown, infer Output
 /**
  * Declares a topic whose values have a type but are not validated.
  *
- * @throws {@link ClientError} `BAD_ARGUMENT` for an invalid name.
+ * @throws {@link ClientError} `BAD_ARGUMENT` for an invalid name or features.
  *
  * @example
  * ```ts
  * const Orders = topic<Order>('Orders')
  * ```
  */
-export function topic<Value>(name: string): Topic<Value>
+export function topic<Value>(name: string, features?: TopicFeatures): Topic<Value>
 /**
  * Declares a topic whose values are validated by a schema from any library that implements Standard
  * Schema. The value is sent unchanged; the consumer receives the schema's output.
  *
- * @throws {@link ClientError} `BAD_ARGUMENT` for an invalid name or schema.
+ * @throws {@link ClientError} `BAD_ARGUMENT` for an invalid name, schema or features.
  *
  * @example
  * ```ts
  * const Orders = topic('Orders', z.object({ id: z.number() }))
+ * const Mails = topic('Mails', z.object({ to: z.string() }), { priorities: 10 })
  * ```
  */
 export function topic<Input, Output>(
   name: string,
-  schema: StandardSchema<Input, Output>
+  schema: StandardSchema<Input, Output>,
+  features?: TopicFeatures
 ): Topic<Input, Output>
-export function topic(name: string, schema?: StandardSchema): Topic {
+export function topic(
+  name: string,
+  second?: StandardSchema | TopicFeatures,
+  third?: TopicFeatures
+): Topic {
   checkTopic(name)
-  if (schema !== undefined) checkSchema(schema)
-  return { name, schema: schema ?? null }
+  // Some schemas of libraries without Standard Schema are plain objects too.
+  const hasSchema = second !== undefined && (third !== undefined || !isFeatures(second))
+  const schema = hasSchema ? (second as StandardSchema) : null
+  const features = hasSchema ? third : ((second as TopicFeatures | undefined) ?? third)
+  if (hasSchema) checkSchema(schema!)
+  if (features === undefined) return { name, schema }
+  checkFeatures(features)
+  return Object.values(features).some(each => each !== undefined)
+    ? { name, schema, features: { ...features } }
+    : { name, schema }
+}
+
+function isFeatures(value: object): boolean {
+  if (typeof value !== 'object' || value === null || '~standard' in value) return false
+  const isData = (each: unknown): boolean => typeof each !== 'function' && typeof each !== 'object'
+  return Object.keys(value).length > 0 && Object.values(value).every(isData)
+}
+
+function checkFeatures(features: TopicFeatures): void {
+  checkOptions(features)
+  checkKnown('topic', FEATURES, features)
+  const { priorities, queues, orderBy = 'queue', compacted = false } = features
+  integer('priorities', priorities, 1, 1)
+  integer('queues', queues, 1, 1)
+  if (orderBy !== 'key' && orderBy !== 'queue')
+    throw badArgument("orderBy must be 'key' or 'queue'")
+  if (typeof compacted !== 'boolean') throw badArgument('compacted must be true or false')
+  if (priorities !== undefined && (queues ?? priorities) !== priorities)
+    throw badArgument('a topic has one queue for each priority: omit queues')
+  const attributes = {
+    ...(priorities === undefined ? {} : { [TYPE_ATTRIBUTE]: 'PRIORITY' }),
+    ...(orderBy === 'key' ? { [ORDER_BY]: 'KEY' } : {}),
+    ...(compacted ? { [CLEANUP_POLICY]: 'COMPACTION' } : {})
+  }
+  const conflict = kindConflict({ topicName: '', attributes })
+  if (conflict !== null) throw badArgument(conflict)
 }
 
 /** Throws BAD_ARGUMENT for anything but a schema. */

@@ -49,6 +49,8 @@ export class KeyService {
    * first.
    */
   readonly throttled = new Set<string>()
+  /** Topics that the consumer pops by key. */
+  readonly topicsByKey = new Set<string>()
   #onCapacity: (() => void)[] = []
   /** Retries of a message before it is dead-lettered. */
   #retries: number
@@ -75,7 +77,7 @@ export class KeyService {
   limitRetries(groupRetries: number): void {
     const { instance, options } = this.#group
     const retries = Math.min(options.keyRetries, groupRetries)
-    if (retries !== this.#retries && retries < options.keyRetries && options.orderly)
+    if (retries !== this.#retries && retries < options.keyRetries && options.byKey)
       instance.logger.warn(
         "LMQ5041: The group's retryMaxTimes is lower than this consumer's retries, and applies instead",
         { group: options.group, retries: options.keyRetries, retryMaxTimes: groupRetries }
@@ -97,16 +99,26 @@ export class KeyService {
     return 0
   }
 
+  get keyBatches(): Iterable<KeyBatch> {
+    return this.#keyBatches.keys()
+  }
+
+  /** Returns whether a topic's messages are popped in order. */
+  isOrdered(topic: string): boolean {
+    return this.#group.options.orderly || this.topicsByKey.has(topic)
+  }
+
   /** Takes ownership of the messages in a pop response. */
-  add(messages: readonly PoppedMessage[]): void {
+  add(messages: readonly PoppedMessage[], isOrdered: boolean): void {
     const { options } = this.#group
     const keyBatchesIn = (some: readonly PoppedMessage[]): KeyBatch[] => [
       ...keyBatchesOf(some, options.liteTopics !== null)
     ]
-    const keyBatches = options.orderly
+    const keyBatches = isOrdered
       ? keyBatchesIn(messages)
       : messages.flatMap(one => keyBatchesIn([one]))
     for (const keyBatch of keyBatches) {
+      keyBatch.isOrdered = isOrdered
       this.#hold(keyBatch)
       if (this.#isStopped) {
         this.#release(keyBatch, 0)
@@ -165,17 +177,22 @@ export class KeyService {
       if (this.#isHalted(keyBatch) || subscription === undefined) return this.#release(keyBatch, 0)
       const batch = messages.slice(0, options.messagesPerCall)
       // Brokers compare only the hashes of tags, and none for lite topics.
-      const matching = batch.filter(({ tag }) => accepts(subscription, tag))
+      const matching = batch.filter(
+        each => accepts(subscription, each.tag) && keyBatch.revoked?.has(each) !== true
+      )
       if (rateLimit !== null && matching.length > 0) {
         const waitMs = await this.#waitOf(rateLimit, keyBatch, matching)
+        const isOver = keyBatch.isLost || this.#isHalted(keyBatch)
+        if (isOver && waitMs === null) rateLimit.keep(1)
         if (keyBatch.isLost) return
-        if (waitMs !== null || this.#isHalted(keyBatch)) return this.#release(keyBatch, waitMs ?? 0)
+        if (waitMs !== null || isOver) return this.#release(keyBatch, waitMs ?? 0)
       }
       const call =
         matching.length === 0 ? null : await callListener(this.#group, keyBatch, matching)
+      if (call !== null) rateLimit?.ended()
       if (keyBatch.isLost) return
       const isOver =
-        call === null || call.verdict === 'done' || (await this.#sendBack(matching, call))
+        call === null || call.verdict === 'done' || (await this.#sendBack(keyBatch, matching, call))
       if (keyBatch.isLost) return
       if (!isOver) {
         const pauseMs = pauseOf(call, batch[0]!)
@@ -209,10 +226,14 @@ export class KeyService {
   }
 
   /** Resolves to whether the failed messages were dead-lettered or moved to the retry topic. */
-  async #sendBack(messages: readonly PoppedMessage[], call: ListenerCall): Promise<boolean> {
+  async #sendBack(
+    { isOrdered }: KeyBatch,
+    messages: readonly PoppedMessage[],
+    call: ListenerCall
+  ): Promise<boolean> {
     // A message popped by priority is the only one in its batch, and is retried like any other
     // message.
-    if (!this.#group.options.orderly) return sendBack(this.#group, this.#sender, messages[0]!, call)
+    if (!isOrdered) return sendBack(this.#group, this.#sender, messages[0]!, call)
     if (!call.isDead && messages[0]!.reconsumeTimes < this.#retries) return false
     for (const message of messages)
       if (!(await deadLetter(this.#group, message, call.failure))) return false

@@ -6,6 +6,8 @@ import type { KeyService } from './keyService.ts'
 import { PopLoop } from './popLoop.ts'
 
 const IGNORED = 'orderly and broadcasting consumers read a topic by queue: omit that option'
+const UNORDERED =
+  'the messages of a key run concurrently: omit orderly: false, or with broadcasting, set orderly: true'
 
 /** The topics that a consumer pops by key, lite topic or priority instead of pulling by queue. */
 export class KeyedTopics {
@@ -48,6 +50,7 @@ export class KeyedTopics {
   remove(topic: string): void {
     this.#keep(topic, [])
     this.#isKeyed.delete(topic)
+    this.#service.topicsByKey.delete(topic)
   }
 
   /** Resolves when the last pops have received their responses. */
@@ -88,8 +91,15 @@ export class KeyedTopics {
       if (order === null) continue
       if (order === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) this.#mayQuery = false
       if (typeof order === 'number') return this.#isKeyed.get(topic) ?? false
-      const expected = options.orderly ? 'KEY' : 'PRIORITY'
-      const isPopped = options.clustering && order === expected
+      const fits = order === 'KEY' ? options.byKey : order === 'PRIORITY' && !options.orderly
+      const isPopped = options.clustering && fits
+      if (order === 'KEY' && isPopped) this.#service.topicsByKey.add(topic)
+      else this.#service.topicsByKey.delete(topic)
+      if (order === 'KEY' && !options.orderly && !isPopped && !this.#isKeyed.has(topic))
+        instance.report('LMQ5610: The order by key is ignored', UNORDERED, {
+          group: options.group,
+          topic
+        })
       if (order === 'PRIORITY' && !isPopped && !this.#isKeyed.has(topic))
         instance.report('LMQ5020: Priorities are ignored', IGNORED, { group: options.group, topic })
       this.#isKeyed.set(topic, isPopped)

@@ -3,7 +3,7 @@ import { subscribeQueues } from '../cluster/route.ts'
 import type { ConsumerGroup } from '../consume/group.ts'
 import { ClientError } from '../errors.ts'
 import { commitOffset, queryProgress } from '../read/offsets.ts'
-import { type PoppedMessage, type PopTarget, pop, popLite } from '../read/pop.ts'
+import { type PoppedMessage, type PopTarget, pop, popLite, popNotification } from '../read/pop.ts'
 import { startOffset } from '../read/startOffset.ts'
 import { Sleeper } from '../sleeper.ts'
 import { HOLD_MS, type KeyService } from './keyService.ts'
@@ -57,7 +57,7 @@ export class PopLoop {
     const { rateLimit, options } = this.#group
     const { throttled } = this.#service
     const { brokerName } = this.#target
-    const hasRate = options.ratePerSecond !== null
+    const hasRate = (options.ratePerSecond ?? options.globalConcurrency) !== null
     let attemptId: string | null = null
     let size = 0
     let isBusy = false
@@ -67,8 +67,12 @@ export class PopLoop {
       const desired = Math.min(capacity, rateLimit === null ? BULK_POP_MESSAGES_MAX : MESSAGES_MAX)
       const isThrottled = throttled.has(brokerName)
       const needsPermits = isThrottled || (hasRate && isBusy)
-      const permits: number = needsPermits ? await rateLimit!.permits(desired, isThrottled) : 0
-      if (isThrottled && permits === 0) continue
+      const isOrdered = this.#service.isOrdered(this.#target.topic)
+      const keepsPosition = hasRate && !isOrdered && this.#isPositioned && attemptId === null
+      let permits = 0
+      if (keepsPosition) permits = await this.#permitsForWaiting(desired, isBusy)
+      else if (needsPermits) permits = await rateLimit!.permits(desired, isThrottled)
+      if ((isThrottled || keepsPosition) && permits === 0) continue
       // An idle member would waste permits. It polls for a single message instead, which it may
       // have to release.
       const max = hasRate ? Math.max(1, permits) : desired
@@ -77,7 +81,7 @@ export class PopLoop {
       attemptId ??= random.bytes(12).toString('hex')
       try {
         if (!this.#isPositioned) await this.#positionByTime()
-        const messages = await this.#pop(size, attemptId, permits === 0)
+        const messages = await this.#pop(size, attemptId, permits === 0, isOrdered)
         isBusy = messages.length > 0
         if (isThrottled && !isBusy) throttled.delete(brokerName)
         rateLimit?.keep(permits)
@@ -85,20 +89,45 @@ export class PopLoop {
         this.#group.instance.outages.ended(this)
         this.#isPositioned = true
         positioned()
-        if (messages.length > 0) this.#service.add(messages)
+        if (messages.length > 0) this.#service.add(messages, isOrdered)
       } catch (error) {
+        rateLimit?.keep(permits)
         if (!this.#isEnded) await this.#failed(error)
       }
     }
   }
 
+  /**
+   * Resolves to permits once a message waits, or to 0. A message that was popped by priority
+   * without a permit would be released, and then overtake more urgent ones as a retry.
+   */
+  async #permitsForWaiting(desired: number, isBusy: boolean): Promise<number> {
+    const { instance, options, rateLimit } = this.#group
+    const permits = isBusy ? await rateLimit!.permits(desired, false) : 0
+    if (permits > 0) return permits
+    try {
+      const group = { group: options.group, orderly: false }
+      const hasMessage = await popNotification(instance, group, this.#target, WAIT_MS)
+      instance.outages.ended(this)
+      return hasMessage && !this.#isEnded ? await rateLimit!.permits(desired, true) : 0
+    } catch (error) {
+      if (!this.#isEnded) await this.#failed(error)
+      return 0
+    }
+  }
+
   /** `size` counts keys if there is an order and no rate limit, otherwise messages. */
-  async #pop(size: number, attemptId: string, waits: boolean): Promise<PoppedMessage[]> {
+  async #pop(
+    size: number,
+    attemptId: string,
+    waits: boolean,
+    orderly: boolean
+  ): Promise<PoppedMessage[]> {
     const { instance, options, subscriptions, rateLimit } = this.#group
     const { group, consumeFrom, liteTopics } = options
     const { clientId } = instance
     const waitMs = this.#isPositioned && waits ? WAIT_MS : 0
-    const isByKeys = options.orderly && rateLimit === null
+    const isByKeys = orderly && rateLimit === null
     const call = {
       maxMessages: Math.min(size, MESSAGES_MAX),
       bulkMessages: isByKeys ? Math.min(size * MESSAGES_PER_KEY, BULK_POP_MESSAGES_MAX) : size,
@@ -111,7 +140,6 @@ export class PopLoop {
       return popLite(instance, { group, clientId }, this.#target, { ...call, retriesAlone: true })
     const subscription = subscriptions.get(this.#target.topic)!
     const popFrom = consumeFrom === 'first' ? 'first' : 'last'
-    const { orderly } = options
     return pop(instance, { group, popFrom, orderly }, this.#target, {
       ...call,
       retriesFirst: !orderly,

@@ -124,7 +124,9 @@ export {
 } from './jobStates.ts'
 export {
   CancelList,
+  COMPLETION_SENDS_MAX,
   JobRequestCode,
+  MISSED_TICKS,
   REPEATING_JOB,
   ReadOffsets,
   RepeatingJobList,
@@ -243,5 +245,6 @@ export {
   RATE_MAX,
   RATE_MIN,
   TAKE_PERMITS,
+  TAKE_SLOTS,
   WORKER_BATCH_MAX
 } from './workers.ts'

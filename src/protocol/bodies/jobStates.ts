@@ -14,7 +14,7 @@ export const GET_JOB_SUMMARY = 710_093
  */
 export const DELIVER_NOW = 710_094
 /**
- * Sent by a leader to a consumer that pulls: only the consumer knows which of its prefetched
+ * Sent by a leader to a consumer: only the consumer knows which of its prefetched
  * messages have begun. Fields: `consumerGroup`, `topic`, `bname`, and `messages` as
  * `queueId:offset`, separated by spaces. With `revoke=true`, the consumer drops those that have not
  * begun. Responds with `Prefetched`.
@@ -62,9 +62,7 @@ const queueFields = {
   /** Numbers of messages from that offset on. RETRYING ones wait for a retry in place. */
   running: integer(),
   retrying: integer(),
-  done: integer(),
-  /** Messages below this log position may have run at a member that crashed. */
-  inheritedBefore: integer()
+  done: integer()
 }
 /** @internal */
 export interface PrefetchedQueue extends BeanOf<typeof queueFields> {}
@@ -72,6 +70,8 @@ export interface PrefetchedQueue extends BeanOf<typeof queueFields> {}
 const prefetchedFields = {
   /** The topic's queues that the consumer reads. */
   queues: list(bean('PrefetchedQueue', queueFields)),
+  /** Number of popped messages that wait for an earlier one of their key. */
+  poppedWaiting: integer(),
   /** One for each requested message. NONE: the consumer does not read its queue. */
   states: list(enumeration(['NONE', 'WAITING', 'RETRYING', 'RUNNING', 'DONE'], 'NONE'))
 }

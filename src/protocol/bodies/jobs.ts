@@ -1,4 +1,4 @@
-/** Job queue requests (docs/guides/node/scheduling.md). All but the last are sent to the leader. */
+/** Job queue requests (docs/guides/node/scheduling.md). Clients send them to the leader. */
 import { type Bean, type BeanOf, bean } from '../json/bean.ts'
 import { boolean, enumeration, integer, list, text } from '../json/schema.ts'
 
@@ -9,13 +9,15 @@ import { boolean, enumeration, integer, list, text } from '../json/schema.ts'
 export const JobRequestCode = {
   /**
    * Like SEND_MESSAGE_V2, with `priority`, or `deduplicationKey` and `withinMs`, or all three. For
-   * a duplicate, the response contains the original's UNIQ_KEY in `firstId`. Unlike the others,
+   * a duplicate, the response contains the original's UNIQ_KEY in `firstId`. Like all sends,
    * this code fits into the 16 bits of a binary header, which costs both sides less than JSON.
    */
   SEND_JOB: 31_050,
   /**
    * Fields: `topic`, `key`, `cron`, `timeZone`, `properties`, `queueId` (-1: any) and
-   * `newTopicQueues`. The body is that of each tick. The response contains `nextAtMs`.
+   * `newTopicQueues`; optionally `startAtMs`, `endAtMs` and `missedTicks`. `cron` may be an
+   * interval, such as `@every 1500ms`. The body is that of each tick. The response contains
+   * `nextAtMs`.
    */
   PUT_REPEATING_JOB: 710_051,
   /** Optional fields: `topic`, `key`, `after`. Response: RepeatingJobList. */
@@ -40,8 +42,32 @@ export const JobRequestCode = {
    * optionally `originId`, the offset message id of the original. Body: that of the copy. Unless
    * `resent` is true in the response, the client sends the copy to the retry topic.
    */
-  RESEND_MESSAGE: 710_059
+  RESEND_MESSAGE: 710_059,
+  /**
+   * Completes a message for a group, and stores the messages of the body (in the format of a batch)
+   * in the same entry. Fields: `consumerGroup`, `topic`, `messageId`, `offset` (the log position),
+   * `attemptId`, `newTopicQueues`, and for the messages `topics` and `queueIds` (-1: any),
+   * separated by `;`. The response contains the `attemptId` and the space-separated `messageIds`
+   * of the first completion.
+   */
+  COMPLETE_MESSAGE: 710_096,
+  /**
+   * Like SEND_JOB with a `deduplicationKey`, but with `mode` instead of `withinMs`. If the key's
+   * last message still waits, UNIQUE stores nothing, and DEBOUNCE replaces that message.
+   */
+  SEND_UNIQUE: 31_051,
+  /**
+   * Fields: `topic`; to create it if it is missing, also `kind` (a TopicKind), and `queues` or
+   * `newTopicQueues`. The response contains its `kind`, `readQueues` and `writeQueues`.
+   */
+  DECLARE_TOPIC: 710_098
 } as const
+
+/** Maximum number of messages in a COMPLETE_MESSAGE. */
+export const COMPLETION_SENDS_MAX = 1_000
+
+/** Which ticks a recurring job makes up after an outage. */
+export const MISSED_TICKS = ['all', 'once', 'skip'] as const
 
 /** Property of a tick: the key of its job. */
 export const REPEATING_JOB = 'REPEATING_JOB'
@@ -59,6 +85,10 @@ const jobFields = {
   cron: text(),
   timeZone: text(),
   nextAtMs: integer(),
+  /** 0 for none. */
+  startAtMs: integer(),
+  endAtMs: integer(),
+  missedTicks: enumeration(MISSED_TICKS, 'all'),
   body: text(),
   /** The account that wrote the job; empty without access control. */
   account: text(),

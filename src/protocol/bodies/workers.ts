@@ -12,6 +12,13 @@ import { enumeration, integer, list, text } from '../json/schema.ts'
  *   one key get staggered times.
  */
 export const TAKE_PERMITS = 710_060
+/**
+ * Reports how many of a group's concurrency slots a member holds, and requests `count` more.
+ * Fields: `consumerGroup`, `clientId`, `limit`, `held`, `count`, and `sequence`, which grows with
+ * each request. `pending` is the sequence of a request whose grant `held` does not include yet.
+ * With `waits=true` it long-polls; `leaves=true` frees all slots. The response contains `permits`.
+ */
+export const TAKE_SLOTS = 710_099
 /** Fields: `consumerGroup`, `topic`, `clientId`. Body: `CallReports`. */
 export const PUT_REPORTS = 710_061
 /** Fields: `topic`, `messageId`. Responds with `HandlerReports`. */

@@ -8,6 +8,8 @@ export interface PullRequest {
   topic: string
   queueId: number
   offset: number
+  /** The reading group, whose completed messages are skipped. */
+  group?: string
   /** At least 1. */
   maxMessages: number
   /**

@@ -14,6 +14,7 @@ import {
 import { QueueDamagedError } from '../queues/queueFiles.ts'
 import { firstMismatch, readStoreTime } from '../storedMessageView.ts'
 import { cancelledOf } from '../values/cancelled.ts'
+import { completedOf } from '../values/completed.ts'
 import { limited } from './bucketWait.ts'
 import {
   type MessageFilter,
@@ -270,6 +271,7 @@ export class Reader {
     const { tagHashes, filter = null, isPeek = false } = request
     const cancelled = cancelledOf(queue.topic).encoded(this.#host.tables)
     const hides = cancelled.size > 0 && !isPeek
+    const completed = completedOf(request.group ?? '').encoded(this.#host.tables)
     const limits = this.#limits
     const bytesMax = request.maxBytes ?? Number.MAX_SAFE_INTEGER
     const unitsMax = Math.max(limits.filterUnits, request.maxMessages)
@@ -283,7 +285,8 @@ export class Reader {
       const position = unitPosition(span.bytes, at)
       if (
         (tagHashes !== null && !tagHashes.has(unitTagsLow(span.bytes, at))) ||
-        (hides && cancelled.has(String(position)))
+        (hides && cancelled.has(String(position))) ||
+        (completed.size > 0 && completed.has(String(position)))
       ) {
         // The filter may have had it read before it was cancelled.
         selection.read = null

@@ -6,6 +6,7 @@ import { settingsAdminHandlers } from './brokerConfig.ts'
 import { storeAdminHandlers } from './cleaning.ts'
 import { clientAdminHandlers } from './clients.ts'
 import { consumptionAdminHandlers } from './consumption.ts'
+import { declareTopic } from './declareTopic.ts'
 import { deleteListHandlers } from './deleteLists.ts'
 import { groupAdminHandlers } from './groups.ts'
 import { messageAdminHandlers } from './messages.ts'
@@ -22,6 +23,7 @@ import { topicAdminHandlers } from './topics.ts'
  */
 export const adminHandlers: readonly Handler<AdminContext>[] = [
   ...topicAdminHandlers,
+  declareTopic,
   ...groupAdminHandlers,
   ...deleteListHandlers,
   ...messageAdminHandlers,

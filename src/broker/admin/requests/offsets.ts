@@ -23,6 +23,7 @@ import type { Reset } from '../../consume/delivery/index.ts'
 import { notifyMembers } from '../../consume/pull/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
+import { recordRedelivery } from '../../metadata/clients/redeliveries.ts'
 import { isStatic, type StaticTopic } from '../../metadata/staticTopics/index.ts'
 import { queueCount } from '../../metadata/topics/index.ts'
 import type { AdminContext } from '../context.ts'
@@ -68,6 +69,7 @@ const resetOffset: Handler<AdminContext> = {
     else if (isAtBroker) offsets = await byTimeAtBroker(reset, queueId, broker)
     else offsets = await byTime(reset, queueId, request.version, broker)
     if (!Array.isArray(offsets)) return offsets
+    await recordRedelivery(broker, group)
     const rejection = await broker.modes.reset({
       ...reset,
       force: reset.force || isAtBroker,

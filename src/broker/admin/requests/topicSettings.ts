@@ -164,10 +164,7 @@ export async function putTopic(
   // A new queue of a static topic continues a logical queue: it keeps the offsets of the previous
   // segment.
   else if (!isStatic(settings)) await beginNewQueues(present, settings, broker)
-  const { featureLevel } = broker.store
-  if (isLiteParent(settings)) await featureLevel.require('lightQueues')
-  if (isOrderedByKey(settings.attributes)) await featureLevel.require('orderByKey')
-  if (isCompacted(settings.attributes)) await featureLevel.require('compaction')
+  await requireFeatures(settings, broker)
   await broker.store.execute({ type: 'putTopic', topic: settings })
   broker.logger.info(present === undefined ? 'Topic created' : 'Topic changed', {
     topic: settings.topicName,
@@ -176,6 +173,17 @@ export async function putTopic(
     perm: settings.perm,
     by: caller.address
   })
+}
+
+/** Raises the feature level to what a topic needs. Rejects like `FeatureLevel.require`. */
+export async function requireFeatures(
+  settings: TopicSettings,
+  { store }: ConsumeContext
+): Promise<void> {
+  const { featureLevel } = store
+  if (isLiteParent(settings)) await featureLevel.require('lightQueues')
+  if (isOrderedByKey(settings.attributes)) await featureLevel.require('orderByKey')
+  if (isCompacted(settings.attributes)) await featureLevel.require('compaction')
 }
 
 /**

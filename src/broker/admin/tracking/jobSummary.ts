@@ -94,15 +94,18 @@ async function countQueued(
   await store.offsets.awaitApplied()
   for (const topic of new Set([origin, retryTopic(group), ...popRetryTopics(origin, group)])) {
     if (topics.find(topic) === undefined) continue
-    const held = (await queryPrefetched(broker, { group, topic }))?.queues
-    const lag = await modes.forGroup(topic, group).lag(topic, group, yielder)
+    const { queues: held, poppedWaiting = 0 } =
+      (await queryPrefetched(broker, { group, topic })) ?? {}
+    const mode = modes.forGroup(topic, group)
+    const lag = await mode.lag(topic, group, yielder)
     // A group without offsets has no lag, but would start at the first message.
-    const hasBegun = tables.offsets.has(`${topic}@${group}`)
+    const hasBegun = mode.readAt !== undefined || tables.offsets.has(`${topic}@${group}`)
     let open = hasBegun ? lag.messages : Math.max(lag.messages, unconsumed(topic))
-    let running = held === undefined || held.size === 0 ? lag.inFlight : 0
+    let running =
+      held === undefined || held.size === 0 ? Math.max(0, lag.inFlight - poppedWaiting) : 0
     // What a member pulled before it left is waiting again.
     if (broker.consumers.find(group) === undefined && tables.pops.usage.of(group) === 0)
-      running = modes.forGroup(topic, group).failed === undefined ? 0 : running
+      running = mode.failed === undefined ? 0 : running
     for (const queue of held?.values() ?? []) {
       const from = committed(topic, queue.queueId)
       const passed = queues.count(topic, queue.queueId, from, Math.max(from, queue.offset))

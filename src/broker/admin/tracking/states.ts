@@ -8,7 +8,7 @@ import {
   poppedTopicOf,
   SystemTopic
 } from '../../../protocol/index.ts'
-import { isCancelled } from '../../../store/index.ts'
+import { isCancelled, isCompleted } from '../../../store/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
 import { isPassed, type MessageState } from '../../consume/delivery/index.ts'
 import type { Copy } from './copies.ts'
@@ -31,6 +31,7 @@ export async function stateOf(copy: Copy, group: string, broker: Needs): Promise
   const location = { group, topic: copy.topic, queueId: copy.queueId, offset: copy.queueOffset }
   if (copy.topic === dlqTopic(group))
     return { state: isPassed(location, broker) ? 'SETTLED' : 'DEAD' }
+  if (isCompleted(broker.store.tables, group, copy.physicalOffset)) return { state: 'PASSED' }
   const own = await broker.modes.forGroup(copy.topic, group).stateOf(copy, location)
   const mode = broker.modes.forGroup(copy.origin, group)
   const hasMoved = own.state === 'PASSED' && poppedTopicOf(copy.topic, group) !== copy.topic

@@ -43,6 +43,23 @@ export interface GroupProgress {
   failed?(topic: string, group: string): BlockingFailure[]
   /** Delivers the message at a log position now if it waits for a retry in place. */
   retryNow?(topic: string, group: string, position: number): Promise<boolean>
+  /**
+   * Resolves to whether the group's handler has begun each message; null where that is unknown.
+   * With `revoke`, the messages are hidden already, and false is final: consumers that have
+   * prefetched them drop them.
+   */
+  hasBegun(
+    topic: string,
+    group: string,
+    messages: readonly StoredMessage[],
+    revoke: boolean
+  ): Promise<(boolean | null)[]>
+  /**
+   * Returns a test of whether the log shows a delivered message as done. It is valid in this tick.
+   */
+  finishedIn(topic: string, group: string): (at: QueuePosition, position: number) => boolean
+  /** Returns where the group reads a message, if that is not its own queue. */
+  readAt?(message: Tracked, at: QueuePosition): QueuePosition
   /** Resolves to the state of a message for the group. */
   stateOf(message: Tracked, at: QueuePosition): Promise<MessageState>
 }

@@ -1,6 +1,12 @@
-import { offsetMessageId, RETRY_PREFIX, type RemotingCommand } from '../../../protocol/index.ts'
+import {
+  offsetMessageId,
+  RETRY_PREFIX,
+  type RemotingCommand,
+  type StoredMessage
+} from '../../../protocol/index.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
 import { queryPrefetched } from '../../metadata/clients/prefetched.ts'
+import { isHandedBack } from '../../metadata/clients/redeliveries.ts'
 import { isAwaited } from '../../metadata/groups/index.ts'
 import { isStatic } from '../../metadata/staticTopics/index.ts'
 import type { ConsumeContext } from '../context.ts'
@@ -70,6 +76,35 @@ export abstract class QueueProgress implements GroupProgress {
     return lag
   }
 
+  async hasBegun(
+    topic: string,
+    group: string,
+    messages: readonly StoredMessage[],
+    revoke: boolean
+  ): Promise<(boolean | null)[]> {
+    const { broker } = this
+    const all = messages.map(message => queuePositionOf(message, group))
+    // Read first: the offset may pass a revoked message.
+    const passed = all.map(at => isPassed(at, broker))
+    if (!passed.includes(false)) return passed
+    const known = await queryPrefetched(broker, { group, topic, messages: all, revoke })
+    return all.map((at, i) => {
+      if (passed[i]) return true
+      if (known === null) return isHandedBack(broker, at) ? false : null
+      const { state } = known.messages[i]!
+      return state === 'NONE' ? null : state !== 'WAITING'
+    })
+  }
+
+  finishedIn(): (at: QueuePosition) => boolean {
+    const { pops } = this.broker.store.tables
+    return at => {
+      if (!isPassed(at, this.broker)) return false
+      for (const checkpoint of pops.of(at)) if (checkpoint.has(at.offset)) return false
+      return true
+    }
+  }
+
   async stateOf(_message: Tracked, at: QueuePosition): Promise<MessageState> {
     const { store, topics, consumers, stats } = this.broker
     const { group, topic, queueId, offset } = at
@@ -113,6 +148,13 @@ export async function storeOffsets(reset: Reset, broker: ConsumeContext): Promis
     broker.holds.wake(topic)
   } else await broker.store.execute({ type: 'setOffsets', offsets })
   return null
+}
+
+export function queuePositionOf(
+  { topic, queueId, queueOffset }: StoredMessage,
+  group: string
+): QueuePosition {
+  return { group, topic, queueId, offset: queueOffset }
 }
 
 /** Returns whether the group's consumer offset is after the position. */

@@ -325,7 +325,7 @@ export class Dispatchers {
       topic,
       group,
       clock: platform.clock,
-      log: topicLog(store, topic),
+      log: topicLog(store, topic, group),
       limits: KEYED_LIMITS,
       tables: () => store.tables,
       timeMs: () => store.raft.timeMs(),

@@ -7,7 +7,8 @@ import {
   type RemotingCommand,
   RequestCode,
   ResponseCode,
-  response
+  response,
+  type StoredMessage
 } from '../../../protocol/index.ts'
 import type { PopAck, PopQueueRef, TopicSettings } from '../../../store/index.ts'
 import type { Families } from '../../core/families.ts'
@@ -44,7 +45,7 @@ import { keyHandlers } from './admin.ts'
 import { blockerOf, CHANGEOVER_POLL_MS } from './changeover.ts'
 import { Dispatchers } from './dispatchers.ts'
 import { policyOf } from './host.ts'
-import { messageState, resentState } from './messageState.ts'
+import { begunByKey, messageState, resentState } from './messageState.ts'
 import { acknowledge, endPause, hold, pause, renew } from './operations.ts'
 import { keyLag, keyMetrics, keyProgress } from './progress.ts'
 import { KeyedRetries } from './retries.ts'
@@ -297,6 +298,27 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
 
   retryNow(topic: string, group: string, position: number): Promise<boolean> {
     return this.#dispatchers.run(topic, group, endPause(position))
+  }
+
+  async hasBegun(
+    topic: string,
+    group: string,
+    messages: readonly StoredMessage[],
+    revoke: boolean
+  ): Promise<(boolean | null)[]> {
+    // A round that has read a message before it was hidden must finish first.
+    if (revoke) await this.#dispatchers.run(topic, group, () => false)
+    const progress = this.#table.find(topic, group)
+    if (progress === undefined) return messages.map(() => null)
+    return await begunByKey(messages, progress, revoke, this.#broker)
+  }
+
+  finishedIn(topic: string, group: string): (at: QueuePosition, position: number) => boolean {
+    const { cursor = 0, keys } = this.#table.find(topic, group) ?? {}
+    const open = new Set<number>()
+    for (const { out } of keys?.values() ?? [])
+      for (const { position } of out?.messages ?? []) open.add(position)
+    return (_at, position) => position < cursor && !open.has(position)
   }
 
   async stateOf(message: Tracked, at: QueuePosition): Promise<MessageState> {

@@ -1,8 +1,9 @@
-import { ordersKeylessByQueue } from '../../../protocol/index.ts'
+import { ordersKeylessByQueue, type StoredMessage } from '../../../protocol/index.ts'
 import type { KeyedProgress } from '../../../store/index.ts'
+import { queryPrefetched } from '../../metadata/clients/prefetched.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { MessageState, QueuePosition, Tracked } from '../delivery/mode.ts'
-import { isPassed, messageIdAt, wallMsOf } from '../delivery/queueProgress.ts'
+import { isPassed, messageIdAt, queuePositionOf, wallMsOf } from '../delivery/queueProgress.ts'
 import { keyOf, soleKey } from './topicLog.ts'
 
 /** Returns the state of a message of a retry topic; null unless its key has it. */
@@ -48,4 +49,25 @@ export function messageState(
   const dueTimestamp = wallMsOf(out.visibleMs, broker)
   if (out.state === 'paused') return { ...first, state: 'PAUSED', dueTimestamp }
   return { ...first, state: 'IN_FLIGHT', dueTimestamp, retries: Math.max(0, deliveries - 1) }
+}
+
+/** As `GroupProgress.hasBegun`. Only its consumer knows how far it is in a key's batch. */
+export async function begunByKey(
+  messages: readonly StoredMessage[],
+  progress: KeyedProgress,
+  revoke: boolean,
+  broker: ConsumeContext
+): Promise<(boolean | null)[]> {
+  const { topic, group, keys } = progress
+  const all = messages.map(message => queuePositionOf(message, group))
+  const begun = messages.map((message, i) => {
+    const { state, key = '' } = messageState(message, all[i]!, progress, broker)
+    if (state !== 'QUEUED' && state !== 'BEHIND') return true
+    const out = keys.get(key)?.out?.messages.find(each => each.position === message.physicalOffset)
+    const deliveries = out?.deliveries ?? 0
+    return deliveries === 1 ? null : deliveries > 1
+  })
+  if (!begun.includes(null)) return begun
+  const known = await queryPrefetched(broker, { group, topic, messages: all, revoke })
+  return begun.map((each, i) => each ?? (known?.messages[i]?.state === 'WAITING' ? false : null))
 }

@@ -5,7 +5,7 @@ import {
   orderKeyOf,
   ordersKeylessByQueue
 } from '../../../protocol/index.ts'
-import { isCancelled, type QueueUnit, type Store } from '../../../store/index.ts'
+import { isCancelled, isCompleted, type QueueUnit, type Store } from '../../../store/index.ts'
 import { shortName } from '../../core/shortName.ts'
 
 /** Maximum bytes of messages in a slice. */
@@ -46,7 +46,8 @@ export interface Slice {
   readonly end: number
 }
 
-export function topicLog(store: Store, topic: string): TopicLog {
+/** With a group, its completed messages count as cancelled. */
+export function topicLog(store: Store, topic: string, group = ''): TopicLog {
   let wait = store.lookups.bucketWait()
   return {
     beginRound() {
@@ -64,6 +65,7 @@ export function topicLog(store: Store, topic: string): TopicLog {
       const stored = await store.lookups.messageAt(position, wait)
       if (position < store.tables.keptFrom(position)) return null
       if (isCancelled(store.tables, topic, position)) return null
+      if (isCompleted(store.tables, group, position)) return null
       if (stored !== null) return stored
       throw new Error(`no message can be read at ${position}`)
     }

@@ -80,14 +80,18 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     return [...this.broker.store.tables.groups.keys()].filter(group => this.serves(topic, group))
   }
 
-  /** Looks up the state in the queue of the message's lite topic, which the group reads. */
   override stateOf(message: Tracked, at: QueuePosition): Promise<MessageState> {
-    const { properties } = message
+    return super.stateOf(message, this.readAt(message, at))
+  }
+
+  /** The group reads the queue of the message's lite topic. */
+  readAt({ properties }: Tracked, at: QueuePosition): QueuePosition {
     const topic = lightQueueOf(at.topic, properties.get(MessageProperty.LITE_TOPIC) ?? '')
     const index = properties.get(MessageProperty.INNER_MULTI_DISPATCH)?.split(',').indexOf(topic)
     const offset = properties.get(MessageProperty.INNER_MULTI_QUEUE_OFFSET)?.split(',')[index ?? -1]
-    if (offset === undefined) return super.stateOf(message, at)
-    return super.stateOf(message, { group: at.group, topic, queueId: 0, offset: Number(offset) })
+    return offset === undefined
+      ? at
+      : { group: at.group, topic, queueId: 0, offset: Number(offset) }
   }
 
   /** Parses POP_LITE_MESSAGE, and the NOTIFICATION of a lite consumer (5.5.1). */

@@ -4,7 +4,8 @@ import {
   type PopHandle,
   type RemotingCommand,
   ResponseCode,
-  response
+  response,
+  type StoredMessage
 } from '../../../protocol/index.ts'
 import type { PopAck, PopQueueRef, TopicSettings } from '../../../store/index.ts'
 import type { Feature } from '../../core/feature.ts'
@@ -77,6 +78,19 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
       hasPriorities(broker.topics.find(topic)) ||
       readsByPop(broker, topic, group)
     )
+  }
+
+  /** A pop commits the offset before it responds, but one that is under way may not have yet. */
+  override async hasBegun(
+    topic: string,
+    group: string,
+    messages: readonly StoredMessage[],
+    revoke: boolean
+  ): Promise<(boolean | null)[]> {
+    const known = await super.hasBegun(topic, group, messages, revoke)
+    const { pops } = this.broker.store.tables
+    const isPopping = this.polls.polledUntil(group) !== undefined || pops.usage.of(group) > 0
+    return revoke || !isPopping ? known : known.map(each => each ?? false)
   }
 
   accepts(pop: PopRequest): boolean {

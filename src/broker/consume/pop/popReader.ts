@@ -343,6 +343,8 @@ export class PopReader {
     taken.bucketWait ??= this.#broker.store.lookups.bucketWait(BUCKET_WAIT_MS)
     // Followers' queues may be read at any time; a pop reads only the leader's.
     return this.#broker.store.reader.pull({
+      // The messages of a light queue must be consecutive, so `leadingOwn` skips completed ones.
+      group: isLightQueue(topic) ? '' : pop.group,
       topic,
       queueId,
       offset,
@@ -359,7 +361,7 @@ export class PopReader {
     const { offset: startOffset, result } = read
     const { group, topic, queueId } = queue
     const all = messagesIn(result)
-    const stored = isLightQueue(topic) ? leadingOwn(all, pop) : all
+    const stored = isLightQueue(topic) ? leadingOwn(all, pop, this.#broker.store) : all
     if (stored.length === 0) {
       taken.moved = true
       this.#move(pop, taken, queue, read.known, startOffset + 1)

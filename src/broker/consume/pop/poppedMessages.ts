@@ -1,6 +1,7 @@
 /** Turns what a pop has read into the messages that it delivers. */
 import {
   ByteRange,
+  getPhysicalOffset,
   getTopicRange,
   getTotalSize,
   isLightQueue,
@@ -8,7 +9,7 @@ import {
   RETRY_PREFIX,
   retryMarkOf
 } from '../../../protocol/index.ts'
-import type { PopQueueRef, PullResult } from '../../../store/index.ts'
+import { isCompleted, type PopQueueRef, type PullResult, type Store } from '../../../store/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { underOwnTopic, underTopic } from '../delivery/retryMessage.ts'
@@ -37,9 +38,17 @@ function retryTopicOf(stored: Buffer): string | null {
   return topic.startsWith(RETRY_PREFIX) ? topic : null
 }
 
-/** Returns the messages of a light queue up to the first that was resent to another group. */
-export function leadingOwn(stored: Buffer[], { topic, group }: PopRequest): Buffer[] {
+/**
+ * Returns the messages of a light queue up to the first that the group has completed, or that was
+ * resent to another group.
+ */
+export function leadingOwn(
+  stored: Buffer[],
+  { topic, group }: PopRequest,
+  { tables }: Store
+): Buffer[] {
   const end = stored.findIndex(message => {
+    if (isCompleted(tables, group, getPhysicalOffset(message, 0))) return true
     const retry = retryTopicOf(message)
     return retry !== null && !popRetryTopics(topic, group).includes(retry)
   })

@@ -1,12 +1,13 @@
 import { reasonOf } from '../../../platform/index.ts'
 import { getReconsumeTimes, RETRY_PREFIX, retriesOf } from '../../../protocol/index.ts'
-import type {
-  BucketWait,
-  Command,
-  ConsumerOffset,
-  MessageInput,
-  PopAck,
-  PopCheckpoint
+import {
+  type BucketWait,
+  type Command,
+  type ConsumerOffset,
+  isCompleted,
+  type MessageInput,
+  type PopAck,
+  type PopCheckpoint
 } from '../../../store/index.ts'
 import { AT_ONCE, type DueJob, DueQueue, DueWork, type Mark } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
@@ -188,8 +189,8 @@ export class Revival {
   }
 
   /**
-   * Resolves to null if the message, its group or its topic was deleted. Rejects if it cannot be
-   * read now.
+   * Resolves to null if the message, its group or its topic was deleted, or if the group has
+   * completed it. Rejects if it cannot be read now.
    */
   async #messageOf(
     checkpoint: PopCheckpoint,
@@ -203,6 +204,7 @@ export class Revival {
     const position = await positionOf(store, checkpoint, offset)
     // Compaction has replaced it with a newer message of its key, which the group receives instead.
     if (position === null && store.tables.compacted.has(topic)) return null
+    if (position !== null && isCompleted(store.tables, group, position)) return null
     const stored = position === null ? null : await store.lookups.messageAt(position, wait)
     if (stored === null) {
       // The message is damaged, or was just relocated.

@@ -241,6 +241,7 @@ export class PullPath {
       return
     }
     const result = this.#broker.store.reader.pull({
+      group: pull.group,
       topic: pull.topic,
       queueId: pull.queueId,
       offset: pull.offset,

@@ -1,2 +1,3 @@
 export { PermitService } from './permitService.ts'
 export { ReportService } from './reportService.ts'
+export { SlotService } from './slotService.ts'

@@ -111,8 +111,10 @@ async function settled(
     }
   }
   if (!moves)
+    // Marker records are in no topic.
     for (const message of messages)
-      stats.put(message.topic, message.queueId, 1, storedBytes(message))
+      if (!message.topic.includes(':'))
+        stats.put(message.topic, message.queueId, 1, storedBytes(message))
   return true
 }
 

@@ -5,6 +5,7 @@ import {
   Prefetched,
   type PrefetchedQueue,
   type PrefetchedState,
+  type RemotingCommand,
   ResponseCode,
   request
 } from '../../../protocol/index.ts'
@@ -28,6 +29,15 @@ export interface GroupPrefetch {
   readonly messages: readonly { readonly state: PrefetchedState; readonly clientId: string }[]
   /** The queues that a member reads, by id. */
   readonly queues: ReadonlyMap<number, PrefetchedQueue>
+  /** As in `Prefetched`, of all members. */
+  readonly poppedWaiting: number
+}
+
+export function isOwnClient({
+  language,
+  version
+}: Pick<RemotingCommand, 'language' | 'version'>): boolean {
+  return language === OWN_LANGUAGE && version === OWN_VERSION
 }
 
 /**
@@ -42,8 +52,7 @@ export async function queryPrefetched(
   const found = consumers.find(group)
   if (found === undefined || found.messageModel === 'BROADCASTING') return null
   const members = [...found.members.values()]
-  if (members.some(({ language, version }) => language !== OWN_LANGUAGE || version !== OWN_VERSION))
-    return null
+  if (!members.every(isOwnClient)) return null
   const fields = {
     consumerGroup: group,
     topic,
@@ -68,5 +77,6 @@ export async function queryPrefetched(
       if (PROGRESSION.indexOf(state) > PROGRESSION.indexOf(merged[at]!.state))
         merged[at] = { state, clientId: members[member]!.clientId }
   }
-  return { messages: merged, queues }
+  const poppedWaiting = responses.reduce((sum, each) => sum + each!.poppedWaiting, 0)
+  return { messages: merged, queues, poppedWaiting }
 }

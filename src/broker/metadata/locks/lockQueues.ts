@@ -11,6 +11,7 @@ import type { QueueRef } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Handler } from '../../core/handler.ts'
 import { idRejection } from '../clients/index.ts'
+import { recordRedelivery, recordUnlock } from '../clients/redeliveries.ts'
 import type { MetadataContext } from '../context.ts'
 import { leaderOfNamed } from '../staticTopics/index.ts'
 import { queueCount } from '../topics/index.ts'
@@ -75,12 +76,8 @@ export const lockQueues: Handler<MetadataContext> = {
       await broker.groups.ensure(group)
     }
     const onlyFromMembers = isHandover && broker.actingLocks === null
-    const isInherited = queuesOf(body, broker).some(queue => {
-      // At time 0, no lock has expired.
-      const owner = broker.store.tables.lockOwner(body.consumerGroup, queue, 0)
-      const isOther = owner !== null && owner !== body.clientId
-      return isOther && broker.consumers.findMember(group, owner) === undefined
-    })
+    if (broker.actingLocks === null && isInherited(body, group, broker))
+      await recordRedelivery(broker, group)
     if (onlyFromMembers) await unlockDeparted(body, group, broker)
     const requested = requestedOf(body, broker)
     const granted = new Set((await lock(body, broker)).map(keyOf))
@@ -88,13 +85,19 @@ export const lockQueues: Handler<MetadataContext> = {
       .filter(({ queue }) => granted.has(keyOf(queue)))
       .map(({ named }) => named)
     const isHeld = lockOKMQSet.length < requested.length
-    const fields = {
-      ...(onlyFromMembers ? { heldByMember: String(isHeld) } : {}),
-      ...(isInherited ? { inheritedBefore: String(broker.store.lookups.endPosition) } : {})
-    }
-    const head = onlyFromMembers || isInherited ? fields : null
+    const head = onlyFromMembers ? { heldByMember: String(isHeld) } : null
     return response(ResponseCode.SUCCESS, null, head, LockBatchResponseBody.encode({ lockOKMQSet }))
   }
+}
+
+/** Returns whether a client that has left the group still has the lock of a requested queue. */
+function isInherited(body: LockBatchRequestBody, group: string, broker: MetadataContext): boolean {
+  return queuesOf(body, broker).some(queue => {
+    // At time 0, no lock has expired.
+    const owner = broker.store.tables.lockOwner(body.consumerGroup, queue, 0)
+    if (owner === null || owner === body.clientId) return false
+    return broker.consumers.findMember(group, owner) === undefined
+  })
 }
 
 function keyOf({ topic, queueId }: QueueRef): string {
@@ -145,6 +148,7 @@ export const unlockQueues: Handler<MetadataContext> = {
     if (rejection !== null) return rejection
     const { consumerGroup: group, clientId } = body
     const queues = queuesOf(body, broker)
+    if (broker.actingLocks === null) await recordUnlock(broker, groupOfLock(group).group, request)
     if (broker.actingLocks !== null) broker.actingLocks.unlock(group, clientId, queues)
     else await broker.store.execute({ type: 'unlockQueues', group, clientId, queues })
     return response(ResponseCode.SUCCESS)

@@ -1,4 +1,4 @@
-import { featureProblem, ResponseCode } from '../../../protocol/index.ts'
+import { featureProblem, ResponseCode, type TopicFeature } from '../../../protocol/index.ts'
 import type { TopicSettings } from '../../../store/index.ts'
 import type { SendRejection } from '../intake/index.ts'
 
@@ -22,7 +22,7 @@ export function keyRejection(option: string, key: string): SendRejection | null 
 export function topicRejection(
   name: string,
   topic: TopicSettings | undefined,
-  feature: 'deduplication' | 'recurringJob' | null,
+  feature: TopicFeature | null,
   priority: number | null
 ): SendRejection | null {
   const settings = topic ?? { topicName: name }
@@ -32,7 +32,7 @@ export function topicRejection(
   const noPriorities = featureProblem(settings, 'priority')
   if (topic === undefined || noPriorities !== null)
     return illegal(
-      `the topic ${name} has no priorities: create one with a queue for each, as by mqadmin updateTopic -t ${name} -r 10 -w 10 -a +message.type=PRIORITY. ${noPriorities}`
+      `the topic ${name} has no priorities: create one with a queue for each, as by topic('${name}', schema, { priorities: 10 }) or mqadmin updateTopic -t ${name} -r 10 -w 10 -a +message.type=PRIORITY. ${noPriorities}`
     )
   const highest = Math.min(topic.readQueueNums, topic.writeQueueNums) - 1
   if (priority >= 0 && priority <= highest) return null

@@ -2,7 +2,7 @@
 import { getPhysicalOffset } from '../../../protocol/index.ts'
 import type { Store } from '../../../store/index.ts'
 import { type StoredSend, storedSend } from '../send/index.ts'
-import { findMarker, unreadableError, wasCancelled } from './markers.ts'
+import { findMarker, movedName, unreadableError, wasCancelled } from './markers.ts'
 
 /** How long a client may retry its own send, however short its `withinMs` is, in ms. */
 const REPEATED_WITHIN_MS = 120_000
@@ -28,6 +28,27 @@ export async function sentAfter(store: Store, marker: Buffer): Promise<StoredSen
   const message = await store.lookups.messageAt(getPhysicalOffset(marker, 0) + marker.length)
   if (message === null) throw unreadableError()
   return storedSend(message, 0)
+}
+
+/** Resolves to the newest send with a marker of this name, even if it was relocated; or to null. */
+export async function lastSent(
+  store: Store,
+  name: string,
+  sinceMs: number
+): Promise<StoredSend | null> {
+  let newest: Buffer | null = null
+  for (const each of [name, movedName(name)]) {
+    const marker = await findMarker(store, each, sinceMs)
+    if (
+      marker !== null &&
+      (newest === null || getPhysicalOffset(marker, 0) > getPhysicalOffset(newest, 0))
+    )
+      newest = marker
+  }
+  const sent = newest === null ? null : await sentAfter(store, newest)
+  return sent === null || store.tables.topicEpochs.isDeleted(sent.topic, sent.physicalOffset)
+    ? null
+    : sent
 }
 
 /** Resolves to the earlier send that makes the one with the id `ownId` a duplicate, or null. */

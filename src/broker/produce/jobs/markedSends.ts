@@ -17,6 +17,11 @@ type Needs = Pick<ProduceContext, 'platform' | 'store' | 'storeHost'>
 const OUTCOME_POLL_MS = 100
 const ATOMIC: AppendOptions = { commands: [] }
 
+/** Cancels an earlier message in the entry of its successor. */
+export interface Replaced extends AppendOptions {
+  readonly marker: MessageInput
+}
+
 /**
  * Stores messages after the markers of their deduplication keys. It tracks each until its outcome
  * is known, because the key index has a marker only once its entry is applied.
@@ -48,11 +53,14 @@ export class MarkedSends {
     term: LeaderTerm,
     name: string,
     message: MessageInput,
-    waiter: AppendWaiter
+    waiter: AppendWaiter,
+    replaced: Replaced | null = null
   ): AppendRejection | null {
     const { store, storeHost } = this.#broker
     const send = new MarkedSend(this, term, name, waiter, store.lookups.endPosition)
-    const rejection = term.submit([markerRecord(name, storeHost), message], ATOMIC, send)
+    const records = [markerRecord(name, storeHost), message]
+    if (replaced !== null) records.unshift(replaced.marker)
+    const rejection = term.submit(records, replaced ?? ATOMIC, send)
     if (rejection === null) this.#pending.set(name, send)
     return rejection
   }
@@ -107,8 +115,8 @@ class MarkedSend implements BatchAppendWaiter {
   stored(): void {
     const waiter = this.#waiter
     this.#sends.settle(this)
-    waiter.queueOffset = this.queueOffsets[1]!
-    waiter.physicalOffset = this.physicalOffsets[1]!
+    waiter.queueOffset = this.queueOffsets.at(-1)!
+    waiter.physicalOffset = this.physicalOffsets.at(-1)!
     waiter.storeTimestamp = this.storeTimestamp
     waiter.stored()
   }

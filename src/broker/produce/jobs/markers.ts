@@ -30,9 +30,10 @@ const MARKER_BYTES_V6 = markerBytes('::1')
 
 /**
  * `sent`: the next message of the entry has this deduplication key. `cancelled`: the message with
- * this UNIQ_KEY was cancelled. `change`: records nothing; it makes commands share an entry.
+ * this UNIQ_KEY was cancelled. `unique`: like `sent`, for SEND_UNIQUE. `completed`: a group has
+ * completed a message. `change`: records nothing; it makes commands share an entry.
  */
-export type MarkerKind = 'sent' | 'cancelled' | 'change'
+export type MarkerKind = 'sent' | 'unique' | 'cancelled' | 'completed' | 'change'
 
 /**
  * Returns the index key of a marker. `key` may have any length and characters. A marker does not

@@ -14,7 +14,8 @@ import {
   ResponseCode,
   requiredLong,
   requiredText,
-  response
+  response,
+  type TopicFeature
 } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import type { Caller, Handler, HandlerResult } from '../../core/handler.ts'
@@ -23,13 +24,24 @@ import type { SendRejection } from '../intake/index.ts'
 import { recallHandle } from '../intake/recallHandle.ts'
 import { type SendPath, type StoredSend, sendWith } from '../send/index.ts'
 import { illegal, keyRejection, topicRejection } from './checks.ts'
-import { type DeduplicationKey, duplicateOf, markerLifeMs, searchStartMs } from './duplicates.ts'
+import {
+  type DeduplicationKey,
+  duplicateOf,
+  lastSent,
+  markerLifeMs,
+  searchStartMs
+} from './duplicates.ts'
 import { holdLog, isLogHeld } from './holdLog.ts'
-import { MarkedSends } from './markedSends.ts'
+import { MarkedSends, type Replaced } from './markedSends.ts'
 import { markerName, mayHaveMarker } from './markers.ts'
 
 const MS_PER_HOUR = 3_600_000
 const UNIQUE_KEY_NAME = Buffer.from(MessageProperty.UNIQ_KEY)
+
+const NO_ID = illegal('the message has no UNIQ_KEY')
+
+/** Stores the message of a SEND_UNIQUE. Resolves when the outcome is known. */
+export type StoreUnique = (replaced: Replaced | null) => Promise<void>
 
 type JobOptions = Pick<JobHeader, 'topic' | 'priority' | 'deduplicationKey' | 'withinMs'>
 
@@ -96,15 +108,61 @@ export class JobSends {
     const withinMs = deduplicationKey === null ? 0 : requiredLong(fields, 'withinMs')
     const rejection = this.#rejection({ topic, priority, deduplicationKey, withinMs })
     if (rejection !== null) return path.responses.rejection(rejection, original.version)
-    // A delayed message loses its priority, but keeps the queue.
-    const queue = priority === null ? {} : { e: String(priority) }
-    const request = { ...original, extFields: { ...fields, ...queue, m: 'false' } }
+    const request = asSend(original, priority)
     if (deduplicationKey === null) return sendWith(path, request, caller, this.#broker, null)
     const key = { name: markerName('sent', topic, deduplicationKey), withinMs }
     return this.#mutex.run(key.name, async () => {
       await this.#marked.settled(key.name)
       const isLookup = optionalText(fields, 'lookUpOnly') === 'true'
       return await (isLookup ? this.#lookUp(key) : this.#sendOnce(request, caller, key))
+    })
+  }
+
+  /**
+   * Serves SEND_UNIQUE. If the key has an earlier message, `decide` calls `store`, or else the send
+   * is a duplicate of that message. Sends with one key run one after the other.
+   */
+  async sendUnique(
+    original: RemotingCommand,
+    caller: Caller,
+    feature: TopicFeature,
+    decide: (last: StoredSend, store: StoreUnique) => Promise<void>
+  ): Promise<RemotingCommand | null> {
+    const path = this.#path
+    const broker = this.#broker
+    const topic = requiredText(original.extFields, 'b')
+    const priority = optionalInt(original.extFields, 'priority')
+    const key = requiredText(original.extFields, 'deduplicationKey')
+    const request = asSend(original, priority)
+    const ownId = ownIdOf(request)
+    const rejection =
+      topicRejection(topic, broker.topics.find(topic), feature, priority) ??
+      keyRejection('deduplicationKey', key) ??
+      (ownId === undefined ? NO_ID : null)
+    if (rejection !== null) return path.responses.rejection(rejection, original.version)
+    const name = markerName('unique', topic, key)
+    return await this.#mutex.run(name, async () => {
+      await this.#marked.settled(name)
+      const { store, term, config } = broker
+      term.throwIfEnded()
+      // The bound spares each new key a search in tiered storage.
+      const { fileReservedTime, timerMaxDelaySec } = config.values
+      const sinceMs = searchStartMs(
+        store,
+        fileReservedTime * MS_PER_HOUR + timerMaxDelaySec * 1_000
+      )
+      const last = await lastSent(store, name, sinceMs)
+      await holdLog(store, store.lookups.endPosition, markerLifeMs(0))
+      let result: RemotingCommand | null | undefined
+      const storeUnique: StoreUnique = async replaced => {
+        result = await sendWith(path, request, caller, broker, (message, waiter) =>
+          this.#marked.append(term, name, message, waiter, replaced)
+        )
+        await this.#marked.settled(name)
+      }
+      if (last === null) await storeUnique(null)
+      else if (last.key !== ownId) await decide(last, storeUnique)
+      return result === undefined ? responseOf(last!, path, broker) : result
     })
   }
 
@@ -123,10 +181,8 @@ export class JobSends {
     const path = this.#path
     const { store, term } = this.#broker
     term.throwIfEnded()
-    const properties = decodeProperties(Buffer.from(optionalText(request.extFields, 'i') ?? ''))
-    const ownId = properties.get(MessageProperty.UNIQ_KEY)
-    if (ownId === undefined)
-      return path.responses.rejection(illegal('the message has no UNIQ_KEY'), request.version)
+    const ownId = ownIdOf(request)
+    if (ownId === undefined) return path.responses.rejection(NO_ID, request.version)
     const first = await duplicateOf(store, key, ownId)
     if (first !== null) return responseOf(first, path, this.#broker)
     await holdLog(store, store.lookups.endPosition, markerLifeMs(key.withinMs))
@@ -134,6 +190,17 @@ export class JobSends {
       this.#marked.append(term, key.name, message, waiter)
     )
   }
+}
+
+function asSend(request: RemotingCommand, priority: number | null): RemotingCommand {
+  // A delayed message loses its priority, but keeps the queue.
+  const queue = priority === null ? {} : { e: String(priority) }
+  return { ...request, extFields: { ...request.extFields, ...queue, m: 'false' } }
+}
+
+function ownIdOf({ extFields }: RemotingCommand): string | undefined {
+  const properties = decodeProperties(Buffer.from(optionalText(extFields, 'i') ?? ''))
+  return properties.get(MessageProperty.UNIQ_KEY)
 }
 
 function tooLong(withinMs: number, config: ProduceContext['config']): SendRejection | null {

@@ -4,11 +4,13 @@ import {
   isOrderedByKey,
   JobRequestCode,
   MessageProperty,
+  optionalText,
   ReadOffsets,
   ResponseCode,
   request,
   requiredText,
   response,
+  type StoredMessage,
   SystemTopic,
   TOOLS_GROUP
 } from '../../../protocol/index.ts'
@@ -18,6 +20,7 @@ import type { Handler } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { queryOtherMembers } from '../../metadata/clients/consumerIds.ts'
+import { mayHaveRun } from '../../metadata/clients/redeliveries.ts'
 import { markerName, markerRecord, wasCancelled } from '../../produce/jobs/markers.ts'
 import type { ScheduleContext } from '../context.ts'
 import type { Copy } from './copies.ts'
@@ -42,6 +45,20 @@ const POLL_INTERVAL_MS = 5
 
 export type Outcome = 'cancelled' | 'uncertain' | 'tooLate'
 
+/** Returns how a group receives a topic's messages: a part of its `GroupProgress`. */
+export type DeliveriesOf = (
+  topic: string,
+  group: string
+) => {
+  hasBegun(
+    topic: string,
+    group: string,
+    messages: readonly StoredMessage[],
+    revoke: boolean
+  ): Promise<(boolean | null)[]>
+  retryNow?(topic: string, group: string, position: number): Promise<boolean>
+}
+
 /** The quota for marks is exhausted. The message is for the client. */
 export class TooManyMarksError extends Error {
   override readonly name = 'TooManyMarksError'
@@ -51,19 +68,22 @@ export class TooManyMarksError extends Error {
  * Marks messages as cancelled in queues and delay levels, from which they cannot be removed.
  *
  * No member delivers a message once it has applied its mark. The log does not record whether one
- * did before: consumers prefetch, also from followers, and commit later. So each member tracks in
- * memory how far it has delivered each queue, and a cancellation is certain only if all members
- * have tracked since the message was stored and have not reached it.
+ * did before: consumers prefetch, also from followers, and commit later. A cancellation is certain
+ * if all groups confirm after the mark that the message has not begun. For clients that cannot,
+ * each member tracks in memory how far it has delivered each queue: it is also certain if all have
+ * tracked since the message was stored and have not reached it.
  */
 export class CancelMarks {
   readonly #broker: ScheduleContext
+  readonly #deliveriesOf: DeliveriesOf
   readonly #limit: FairLimit
   /** End of the log when this node last began to lead. */
   #ledFrom = 0
   /** Log time of the next sweep, ms. */
   #sweepMs = 0
 
-  constructor(broker: ScheduleContext) {
+  constructor(broker: ScheduleContext, deliveriesOf: DeliveriesOf) {
+    this.#deliveriesOf = deliveriesOf
     this.#broker = broker
     this.#limit = broker.limits.add({
       name: 'withdrawnMessages',
@@ -113,19 +133,23 @@ export class CancelMarks {
     const { store } = this.#broker
     const { term } = this.#broker
     const isMarked = (copy: Copy): boolean => isCancelled(store.tables, topic, copy.physicalOffset)
-    const groups = store.tables.groupsOf(topic).filter(group => group !== TOOLS_GROUP)
     const cancelled = new Set<Copy>()
     for (const copy of copies.filter(isMarked))
       if (await wasCancelled(store, copy)) cancelled.add(copy)
-    // In a compacted topic the message has already replaced the previous value.
-    const possible = store.tables.compacted.has(topic) ? [] : copies
-    const fresh = possible.filter(copy => !isMarked(copy) && this.#mayCancel(copy, groups))
+    const possible = copies.filter(copy => !isMarked(copy) && this.#canBeHidden(copy))
+    const before = await this.#begun(topic, possible, false)
+    const fresh = possible.filter((copy, at) => !(before[at] ?? this.#mayBeDelivered(copy)))
     if (fresh.length > 0) {
       await this.admit(fresh)
       await this.#store([markerName('change', topic, '')], this.markOf(fresh), term)
     }
     const open = copies.filter(copy => isMarked(copy) && !cancelled.has(copy))
-    const unread = open.length === 0 ? [] : await this.#unread(topic, open, term)
+    const after = await this.#begun(topic, open, true)
+    const groups = this.#groupsOf(topic)
+    const hasNeverRun = ({ physicalOffset }: Copy, at: number): boolean =>
+      after[at] === false && !groups.some(group => mayHaveRun(store.tables, group, physicalOffset))
+    const doubtful = open.filter((copy, at) => !hasNeverRun(copy, at))
+    const unread = [...open.filter(hasNeverRun), ...(await this.#unread(topic, doubtful, term))]
     if (unread.length > 0) {
       // Consumers will read past them, which advances the members' delivered offsets, so the result
       // is recorded.
@@ -151,6 +175,45 @@ export class CancelMarks {
     await this.#store([markerName('change', fresh[0]!.topic, '')], this.markOf(fresh), term)
   }
 
+  /** Resolves to whether a copy in its queue certainly has yet to begin in all groups. */
+  async isWaiting(copy: Copy): Promise<boolean> {
+    const { store, term } = this.#broker
+    const { topic } = copy
+    if (isCancelled(store.tables, topic, copy.physicalOffset) || !this.#canBeHidden(copy))
+      return false
+    if (this.#groupsOf(topic).length === 0) return !this.#mayBeDelivered(copy)
+    const [begun] = await this.#begun(topic, [copy], false)
+    return !(begun ?? (await this.#unread(topic, [copy], term)).length === 0)
+  }
+
+  #groupsOf(topic: string): string[] {
+    const { store, consumers } = this.#broker
+    const all = new Set([...store.tables.groupsOf(topic), ...consumers.groupsOfTopic(topic)])
+    return [...all].filter(group => group !== TOOLS_GROUP)
+  }
+
+  /**
+   * Resolves to whether any group has begun each copy; null if that is unknown, or there is none.
+   */
+  async #begun(
+    topic: string,
+    copies: readonly Copy[],
+    revoke: boolean
+  ): Promise<(boolean | null)[]> {
+    if (copies.length === 0) return []
+    const messages = copies.map(({ stored }) => stored)
+    const byGroup = await Promise.all(
+      this.#groupsOf(topic).map(group =>
+        this.#deliveriesOf(topic, group).hasBegun(topic, group, messages, revoke)
+      )
+    )
+    return copies.map((_, at) => {
+      const each = byGroup.map(begun => begun[at])
+      if (each.includes(true)) return true
+      return each.length === 0 || each.includes(null) ? null : false
+    })
+  }
+
   /** Stores marker records and a mark as one entry. */
   async #store(names: readonly string[], mark: Mark, term: LeaderTerm): Promise<void> {
     const broker = this.#broker
@@ -161,10 +224,14 @@ export class CancelMarks {
       throw new Error('the log rejected the cancellation: try again')
   }
 
-  /** Resolves to those marked copies that certainly no member has delivered. */
+  /** Resolves to those copies that certainly no member has delivered, once it hides marked ones. */
   async #unread(topic: string, copies: readonly Copy[], term: LeaderTerm): Promise<Copy[]> {
     const { store } = this.#broker
-    const positions = copies.map(({ physicalOffset }) => physicalOffset).join(' ')
+    if (copies.length === 0 || this.#isReadByKey(topic)) return []
+    const positions = copies
+      .map(({ physicalOffset }) => physicalOffset)
+      .filter(position => isCancelled(store.tables, topic, position))
+      .join(' ')
     const query = request(JobRequestCode.GET_READ_OFFSETS, { topic, positions })
     const own = readOffsets(store, topic)
     const responses = await queryOtherMembers(this.#broker, query)
@@ -183,17 +250,26 @@ export class CancelMarks {
     })
   }
 
-  #mayCancel(copy: Copy, groups: readonly string[]): boolean {
+  /**
+   * Reads of compacted and light message queues do not check marks. A compacted topic's message has
+   * also replaced the previous value already.
+   */
+  #canBeHidden({ topic, stored }: Copy): boolean {
     const { store, topics } = this.#broker
-    const { topic, queueId, queueOffset, properties } = copy.stored
-    // Reads by key, and those of compacted and light message queues, do not check marks.
-    const attributes = topics.find(topic)?.attributes
-    if (isOrderedByKey(attributes) || isCompacted(attributes)) return false
-    if (properties.has(MessageProperty.INNER_MULTI_QUEUE_OFFSET)) return false
-    return (
-      store.reader.deliveredOffset(topic, queueId) <= queueOffset &&
-      groups.every(group => store.tables.consumerOffset(group, topic, queueId) <= queueOffset)
-    )
+    if (store.tables.compacted.has(topic) || isCompacted(topics.find(topic)?.attributes))
+      return false
+    return !stored.properties.has(MessageProperty.INNER_MULTI_QUEUE_OFFSET)
+  }
+
+  #mayBeDelivered({ stored: { topic, queueId, queueOffset } }: Copy): boolean {
+    const { reader } = this.#broker.store
+    return this.#isReadByKey(topic) || reader.deliveredOffset(topic, queueId) > queueOffset
+  }
+
+  /** Reads by key advance the delivered offset only with their response, which may be too late. */
+  #isReadByKey(topic: string): boolean {
+    const { attributes } = this.#broker.topics.find(topic) ?? {}
+    return isOrderedByKey(attributes) && this.#groupsOf(topic).length > 0
   }
 
   /** Removes marks of messages that have left the log or their delay level, or lost their topic. */
@@ -238,7 +314,7 @@ export const getReadOffsets: Handler<ScheduleContext> = {
   aboutThisMember: true,
   async handle({ extFields }, _caller, { store, platform }) {
     const topic = requiredText(extFields, 'topic')
-    const positions = requiredText(extFields, 'positions').split(' ').map(Number)
+    const positions = optionalText(extFields, 'positions')?.match(/\d+/g)?.map(Number) ?? []
     for (let polls = 0; !positions.every(at => isCancelled(store.tables, topic, at)); polls++) {
       if (polls === POLLS_MAX) return response(ResponseCode.SYSTEM_BUSY, 'this member lags')
       await pause(platform.clock, POLL_INTERVAL_MS)

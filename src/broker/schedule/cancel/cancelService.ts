@@ -26,10 +26,17 @@ import {
   unreadableError,
   wasCancelled
 } from '../../produce/jobs/markers.ts'
+import type { JobSends } from '../../produce/jobs/sendJob.ts'
 import type { ScheduleContext } from '../context.ts'
 import { DelayLevels } from '../delay/index.ts'
 import type { TimerService } from '../timer/index.ts'
-import { CancelMarks, getReadOffsets, type Outcome, TooManyMarksError } from './cancelMarks.ts'
+import {
+  CancelMarks,
+  type DeliveriesOf,
+  getReadOffsets,
+  type Outcome,
+  TooManyMarksError
+} from './cancelMarks.ts'
 import {
   type Copy,
   consumersOf,
@@ -43,6 +50,7 @@ import {
   timerOf,
   waits
 } from './copies.ts'
+import { UniqueSends } from './uniqueSends.ts'
 
 const MS_PER_HOUR = 3_600_000
 /** A message's outcome is the last in this list that any of its copies has. */
@@ -50,9 +58,6 @@ const OUTCOMES: readonly Outcome[] = ['cancelled', 'uncertain', 'tooLate']
 
 /** Whether a pending message is cancelled, or delivered now. */
 type Ending = 'cancel' | 'deliver'
-
-/** As `GroupProgress.retryNow`. */
-type EndPause = (topic: string, group: string, position: number) => Promise<boolean>
 
 /**
  * Cancels pending messages, or delivers them early. Each such change is one entry, which no
@@ -62,13 +67,20 @@ export class CancelService implements Feature<ScheduleContext> {
   readonly #broker: ScheduleContext
   readonly #timers: TimerService
   readonly #marks: CancelMarks
-  readonly #endPause: EndPause
+  readonly #deliveriesOf: DeliveriesOf
+  readonly #unique: UniqueSends
 
-  constructor(broker: ScheduleContext, timers: TimerService, endPause: EndPause) {
-    this.#endPause = endPause
+  constructor(
+    broker: ScheduleContext,
+    timers: TimerService,
+    jobs: JobSends,
+    deliveriesOf: DeliveriesOf
+  ) {
+    this.#deliveriesOf = deliveriesOf
     this.#broker = broker
     this.#timers = timers
-    this.#marks = new CancelMarks(broker)
+    this.#marks = new CancelMarks(broker, deliveriesOf)
+    this.#unique = new UniqueSends(broker, jobs, timers, this.#marks)
   }
 
   lead(): void {
@@ -93,6 +105,7 @@ export class CancelService implements Feature<ScheduleContext> {
       handler(JobRequestCode.CANCEL_MESSAGES, (...args) => this.#cancel(...args)),
       handler(JobRequestCode.CHANGE_RETRY, (...args) => this.#changeRetry(...args)),
       handler(DELIVER_NOW, (...args) => this.#deliverNow(...args)),
+      this.#unique.handler,
       getReadOffsets
     ]
   }
@@ -232,7 +245,7 @@ export class CancelService implements Feature<ScheduleContext> {
         for (const group of consumersOf(store, topic))
           if (
             mayEnd({ ...copy, group }) &&
-            (await this.#endPause(topic, group, copy.physicalOffset))
+            (await this.#deliveriesOf(topic, group).retryNow?.(topic, group, copy.physicalOffset))
           )
             ended += 1
       ended += (await this.#end(selection, mayEnd, 'deliver')).ended

@@ -10,7 +10,7 @@ import {
 } from '../../../protocol/index.ts'
 import { isCancelled, type Store, type TimerRef } from '../../../store/index.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
-import { sentAfter } from '../../produce/jobs/duplicates.ts'
+import { lastSent, sentAfter } from '../../produce/jobs/duplicates.ts'
 import { findMarkers, markerName, movedName, unreadableError } from '../../produce/jobs/markers.ts'
 
 /** Maximum number of a topic's messages with one key that a request inspects. */
@@ -149,6 +149,8 @@ export async function sentWith(store: Store, topic: string, key: string): Promis
     markers.push(...found)
   }
   const ids = new Set<string>()
+  const unique = await lastSent(store, markerName('unique', topic, key), 0)
+  if (unique !== null) ids.add(unique.key)
   for (const marker of markers) {
     const sent = await sentAfter(store, marker).catch((error: unknown) => {
       // A message that was still waiting when it left the disk has a newer marker.

@@ -21,6 +21,11 @@ export interface JobDefinition {
   readonly key: string
   readonly cron: string
   readonly timeZone: string
+  /** Times of the earliest and the latest possible tick, ms since 1970. */
+  readonly startAtMs?: number
+  readonly endAtMs?: number
+  /** Absent for `all`. */
+  readonly missedTicks?: 'once' | 'skip'
   /** -1 for any. */
   readonly queueId: number
   readonly properties: string

@@ -2,10 +2,12 @@ import { AuthError, GET, mayUseOwned, PUB, SUB, topicNeed } from '../../../acces
 import {
   compareText,
   decodeProperties,
+  type ExtFields,
   hasPriorities,
   JobRequestCode,
   MessageProperty,
   optionalInt,
+  optionalLong,
   optionalText,
   propertiesText,
   REPEATING_JOB,
@@ -46,7 +48,7 @@ import {
   jobNames,
   tickMsOf
 } from './jobTable.ts'
-import { ScheduleError, scheduleOf } from './schedule.ts'
+import { NO_TICK_LEFT, nextTickMs, ScheduleError, ticksPerMinute } from './schedule.ts'
 import { Ticker } from './ticker.ts'
 
 type Needs = Pick<
@@ -71,6 +73,7 @@ const BODY_BYTES_MAX = 65_536
 const WEIGHT_BYTES = 4_096
 /** Size of a list above which the rest is left for the next page, characters. */
 const PAGE_LENGTH = 1_048_576
+const DATE_MS_MAX = Date.UTC(3000, 0) - 1
 const ANY_USE = [...PUB, ...SUB, ...GET]
 const NO_USAGE = new QuotaUsage()
 
@@ -186,22 +189,22 @@ export class RecurringJobs implements Feature<ScheduleContext> {
       return illegal(
         `the value has ${body.length} bytes, the limit for a recurring job is ${BODY_BYTES_MAX}`
       )
-    const schedule = scheduleOf(cron, timeZone)
-    const firstMs = schedule.next(store.dates.wallMs())
+    const timing = { cron, timeZone, ...boundsOf(fields) }
+    const firstMs = nextTickMs(timing, store.dates.wallMs())
+    if (firstMs === null) return illegal(NO_TICK_LEFT)
     const parts = Math.ceil((body.length + properties.length + key.length) / WEIGHT_BYTES)
     const sender = clientOf(request, caller)
     const account = gate.isOn ? sender.user : ''
     const job: JobDefinition = {
       topic,
       key,
-      cron,
-      timeZone,
+      ...timing,
       queueId: optionalInt(fields, 'queueId') ?? -1,
       properties,
       body: body.toString('base64'),
       owner: account || topic,
       ...(account === '' ? {} : { author: { account, host: sender.origin.remoteHost } }),
-      weight: parts * schedule.ticksPerMinute
+      weight: parts * ticksPerMinute(timing)
     }
     const queues = optionalInt(fields, 'newTopicQueues') ?? 4
     const requested = { template: SystemTopic.AUTO_CREATE, queues, sysFlag: 0 }
@@ -244,6 +247,9 @@ export class RecurringJobs implements Feature<ScheduleContext> {
         timeZone,
         body,
         nextAtMs: tickMsOf(store.tables, name),
+        startAtMs: job.startAtMs ?? 0,
+        endAtMs: job.endAtMs ?? 0,
+        missedTicks: job.missedTicks ?? 'all',
         account: accountOf(job) ?? '',
         isSuspended: isSuspended(gate, job)
       })
@@ -285,5 +291,21 @@ export class RecurringJobs implements Feature<ScheduleContext> {
       intake.keptInput(topic, head, storeHost, body)
     if (!('remark' in message)) usage?.sent(1, storedBytes(message))
     return message
+  }
+}
+
+/** Reads the optional fields of a job. Throws ScheduleError. */
+function boundsOf(fields: ExtFields): Pick<JobDefinition, 'startAtMs' | 'endAtMs' | 'missedTicks'> {
+  const startAtMs = optionalLong(fields, 'startAtMs')
+  const endAtMs = optionalLong(fields, 'endAtMs')
+  const missedTicks = optionalText(fields, 'missedTicks') ?? 'all'
+  if (missedTicks !== 'all' && missedTicks !== 'once' && missedTicks !== 'skip')
+    throw new ScheduleError("missedTicks must be 'all', 'once' or 'skip'")
+  if ([startAtMs, endAtMs].some(ms => ms !== null && (ms < 0 || ms > DATE_MS_MAX)))
+    throw new ScheduleError('startDate and endDate must be between the years 1970 and 2999')
+  return {
+    ...(startAtMs === null ? {} : { startAtMs }),
+    ...(endAtMs === null ? {} : { endAtMs }),
+    ...(missedTicks === 'all' ? {} : { missedTicks })
   }
 }

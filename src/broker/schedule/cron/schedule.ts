@@ -1,5 +1,6 @@
 import { Cron, CronPattern } from 'croner'
 import { BoundedMap, reasonOf } from '../../../platform/index.ts'
+import type { JobDefinition } from './jobTable.ts'
 
 const DAY_MS = 86_400_000
 const CRON_LENGTH_MAX = 256
@@ -7,13 +8,58 @@ const CRON_LENGTH_MAX = 256
 const CACHED_MAX = 64
 /** A cron expression, or a name such as `@daily`. The library would also accept a date. */
 const CRON_FORM = /^[\w@*?,/#+ \t-]+$/
-const MODE = '5-or-6-parts'
+/** `sloppyRanges` allows `0/5`. */
+const SYNTAX = { mode: '5-or-6-parts', sloppyRanges: true } as const
+const INTERVAL_MS_MIN = 100
+
+export const NO_TICK_LEFT = 'the job would never tick: no tick is left before its endDate'
 
 const cached = new BoundedMap<string, Schedule>(CACHED_MAX)
 
 /** A cron expression or time zone is invalid. The message is for the client. */
 export class ScheduleError extends Error {
   override readonly name = 'ScheduleError'
+}
+
+/** The fields of a job that determine its ticks. */
+export type Timing = Pick<JobDefinition, 'cron' | 'timeZone' | 'startAtMs' | 'endAtMs'>
+
+/** Returns a job's first tick after a time, or null if it ends before. Throws ScheduleError. */
+export function nextTickMs(
+  { cron, timeZone, startAtMs = 0, endAtMs }: Timing,
+  afterMs: number
+): number | null {
+  const fromMs = Math.max(afterMs, startAtMs - 1)
+  const everyMs = intervalOf(cron)
+  // Counting from the start, or else from 1970, gives all callers the same ticks.
+  const nextMs =
+    everyMs === null
+      ? scheduleOf(cron, timeZone).next(fromMs)
+      : startAtMs + (Math.floor((fromMs - startAtMs) / everyMs) + 1) * everyMs
+  return endAtMs !== undefined && nextMs > endAtMs ? null : nextMs
+}
+
+/** Returns the maximum number of a job's ticks within a minute. Throws ScheduleError. */
+export function ticksPerMinute({ cron, timeZone }: Timing): number {
+  const everyMs = intervalOf(cron)
+  return everyMs === null ? scheduleOf(cron, timeZone).ticksPerMinute : Math.ceil(60_000 / everyMs)
+}
+
+/** Returns null for a cron expression. */
+function intervalOf(cron: string): number | null {
+  const text = /^@every (\d{1,13})ms$/.exec(cron)?.[1]
+  if (text === undefined) return null
+  if (Number(text) >= INTERVAL_MS_MIN) return Number(text)
+  throw new ScheduleError(`everyMs must be at least ${INTERVAL_MS_MIN}, not ${text}`)
+}
+
+/** Rewrites what Spring and Quartz allow: `?` for a day, and a last field for any year. */
+function standardForm(cron: string): string {
+  const fields = cron
+    .trim()
+    .split(/\s+/)
+    .map(field => (field === '?' ? '*' : field))
+  return (fields.length === 7 && fields[6] === '*' ? fields.slice(0, 6) : fields).join(' ')
 }
 
 /** Throws ScheduleError. */
@@ -44,10 +90,10 @@ export class Schedule {
     try {
       if (cron.length > CRON_LENGTH_MAX || !CRON_FORM.test(cron))
         throw new Error('use five fields, such as 0 7 * * 1-5')
-      const { second, hour } = new CronPattern(cron, undefined, { mode: MODE })
+      const { second, hour } = new CronPattern(standardForm(cron), undefined, SYNTAX)
       this.ticksPerMinute = second.filter(Boolean).length
       this.#isHourly = hour.every(Boolean)
-      this.#cron = new Cron(cron, { utcOffset: 0, mode: MODE })
+      this.#cron = new Cron(standardForm(cron), { utcOffset: 0, ...SYNTAX })
     } catch (cause) {
       const reason = reasonOf(cause).replace(/^CronPattern: /, '')
       const line = cron.slice(0, CRON_LENGTH_MAX)

@@ -22,7 +22,7 @@ import {
   putTime,
   tickMsOf
 } from './jobTable.ts'
-import { scheduleOf } from './schedule.ts'
+import { NO_TICK_LEFT, nextTickMs, ScheduleError } from './schedule.ts'
 
 type Needs = Pick<
   ScheduleContext,
@@ -44,6 +44,10 @@ const STALE_MAX = 1_000
 const SLACK_MS = 5_000
 /** If the clocks go back by more than this, even a single tick is repeated, as in cron. In ms. */
 const CORRECTION_MS = 3 * 3_600_000
+
+/** With `missedTicks: 'skip'`, a tick is missed if it is later than this, as in Quartz. In ms. */
+const MISFIRE_MS = 60_000
+const TIMING = ['cron', 'timeZone', 'startAtMs', 'endAtMs'] as const
 
 /** A change of one job in the log. */
 interface Change {
@@ -127,8 +131,10 @@ export class Ticker {
       const plannedMs = tickMsOf(tables, name)
       // A tick that is due is still sent, also if the schedule changes.
       const stays =
-        plannedMs <= nowMs || (before?.cron === job.cron && before.timeZone === job.timeZone)
-      const nextMs = stays ? plannedMs : scheduleOf(job.cron, job.timeZone).next(nowMs)
+        (plannedMs <= nowMs && (job.startAtMs ?? 0) <= plannedMs) ||
+        TIMING.every(field => before?.[field] === job[field])
+      const nextMs = stays ? plannedMs : nextTickMs(job, nowMs)
+      if (nextMs === null) throw new ScheduleError(NO_TICK_LEFT)
       await this.#change(name, job, nextMs)
       return nextMs
     })
@@ -158,19 +164,23 @@ export class Ticker {
   /** Resolves to whether anything was written. */
   async #change(name: string, job: JobDefinition | null, nextMs: number | null): Promise<boolean> {
     const { store } = this.#broker
-    const commands = [putDefinition(name, job), putTime(name, nextMs)]
-    if (job === null) commands.push(putLastTime(name, null))
+    const commands =
+      job === null ? removalOf(name) : [putDefinition(name, job), putTime(name, nextMs)]
     if (areSet(store.tables, commands)) return false
     const before = definitionOf(store.tables, name)
     await this.#work.deliverAll(this.#changing, [{ name, commands }])
-    if (before !== null) this.usage.remove(before.owner, before.weight)
+    if (before !== null) this.#removed(name, before)
     if (job !== null) this.usage.add(job.owner, job.weight)
-    this.#missed.delete(name)
-    this.#rejected.delete(name)
-    this.#suspended.delete(name)
     if (nextMs !== null) this.#due.add(nextMs, name)
     if (this.#due.size > jobCount(store.tables) + STALE_MAX) this.#fill()
     return true
+  }
+
+  #removed(name: string, { owner, weight }: JobDefinition): void {
+    this.usage.remove(owner, weight)
+    this.#missed.delete(name)
+    this.#rejected.delete(name)
+    this.#suspended.delete(name)
   }
 
   #fill(): void {
@@ -195,8 +205,9 @@ export class Ticker {
       if (tickMsOf(tables, name) <= nowMs) times.set(name, tickMsOf(tables, name))
     }
     if (times.size === 0) return this.#unreviewed.length > 0 ? nowMs + 1 : this.#due.nextDueMs
+    const ending = [...times.keys()].map(name => [name, definitionOf(tables, name)!] as const)
     try {
-      const names = await this.#skipSuspended([...times.keys()], nowMs)
+      const names = await this.#skip([...times.keys()], nowMs)
       if (names.length === 0) return AT_ONCE
       const ticks = names.map((name): Change => ({ name, commands: [] }))
       if (typeof (await this.#work.deliver(this.#ticking, ticks)) === 'string')
@@ -204,6 +215,11 @@ export class Ticker {
       await this.#work.drained()
       return AT_ONCE
     } finally {
+      for (const [name, job] of ending)
+        if (tickMsOf(tables, name) === Number.POSITIVE_INFINITY) {
+          this.#removed(name, job)
+          times.delete(name)
+        }
       for (const [name, atMs] of times) {
         const nextMs = tickMsOf(tables, name)
         if (nextMs > nowMs) this.#missed.delete(name)
@@ -214,29 +230,33 @@ export class Ticker {
   }
 
   /**
-   * Skips the due ticks of jobs whose account may not publish, so that they are not caught up when
-   * it may again. Resolves to the other jobs.
+   * Skips missed ticks that their jobs do not make up, and the due ticks of jobs whose account may
+   * not publish, so that they are not caught up when it may again. Resolves to the other jobs.
    */
-  async #skipSuspended(names: readonly string[], nowMs: number): Promise<string[]> {
-    const { store, gate, logger } = this.#broker
+  async #skip(names: readonly string[], nowMs: number): Promise<string[]> {
+    const { tables } = this.#broker.store
     const skipped: Change[] = []
-    for (const name of gate.isOn ? names : []) {
-      const job = definitionOf(store.tables, name)!
-      if (!isSuspended(gate, job)) {
-        this.#suspended.delete(name)
-        continue
-      }
-      const fields = { topic: job.topic, key: job.key, account: accountOf(job) }
-      if (!this.#suspended.has(name))
-        logger.warn('LMQ3580: Recurring job suspended: its account may not publish', fields)
-      this.#suspended.add(name)
-      skipped.push({
-        name,
-        commands: [putTime(name, scheduleOf(job.cron, job.timeZone).next(nowMs))]
-      })
+    for (const name of names) {
+      const job = definitionOf(tables, name)!
+      if (!this.#isSuspended(name, job) && !isMissed(job, tickMsOf(tables, name), nowMs)) continue
+      const nextMs = nextTickMs(job, nowMs)
+      skipped.push({ name, commands: nextMs === null ? removalOf(name) : [putTime(name, nextMs)] })
     }
     if (skipped.length > 0) await this.#work.deliverAll(this.#changing, skipped)
-    return names.filter(name => !this.#suspended.has(name))
+    return names.filter(name => skipped.every(change => change.name !== name))
+  }
+
+  #isSuspended(name: string, job: JobDefinition): boolean {
+    const { gate, logger } = this.#broker
+    if (!gate.isOn || !isSuspended(gate, job)) {
+      this.#suspended.delete(name)
+      return false
+    }
+    const fields = { topic: job.topic, key: job.key, account: accountOf(job) }
+    if (!this.#suspended.has(name))
+      logger.warn('LMQ3580: Recurring job suspended: its account may not publish', fields)
+    this.#suspended.add(name)
+    return true
   }
 
   /** Reschedules some jobs after the clocks went back. */
@@ -261,8 +281,8 @@ export class Ticker {
     const { tables, dates } = this.#broker.store
     const job = definitionOf(tables, name)
     if (job === null) return null
-    const nextMs = scheduleOf(job.cron, job.timeZone).next(nowMs)
-    if (nextMs >= tickMsOf(tables, name)) return null
+    const nextMs = nextTickMs(job, nowMs)
+    if (nextMs === null || nextMs >= tickMsOf(tables, name)) return null
     const repeatsLast = nextMs === lastTickMsOf(tables, name)
     return repeatsLast && dates.storeMs() - nowMs < CORRECTION_MS ? null : nextMs
   }
@@ -276,16 +296,16 @@ export class Ticker {
     const atMs = tickMsOf(store.tables, name)
     const message = this.#tickOf(job, atMs)
     if ('remark' in message) throw new Error(message.remark)
-    const schedule = scheduleOf(job.cron, job.timeZone)
     const nowMs = store.dates.wallMs()
-    let nextMs = schedule.next(atMs)
-    if (nextMs <= nowMs && (this.#missed.get(name) ?? 0) + 1 >= MISSED_MAX) {
+    let nextMs = nextTickMs(job, job.missedTicks === undefined ? atMs : Math.max(atMs, nowMs))
+    if (nextMs !== null && nextMs <= nowMs && (this.#missed.get(name) ?? 0) + 1 >= MISSED_MAX) {
       const { topic, key } = job
       const skipped = { topic, key, fromMs: nextMs, untilMs: Math.floor(nowMs) }
       logger.warn('LMQ3073: Ticks of a recurring job skipped: it missed too many', skipped)
-      nextMs = schedule.next(nowMs)
+      nextMs = nextTickMs(job, nowMs)
     }
-    change.commands = [putTime(name, nextMs), putLastTime(name, atMs)]
+    change.commands =
+      nextMs === null ? removalOf(name) : [putTime(name, nextMs), putLastTime(name, atMs)]
     return message
   }
 
@@ -319,4 +339,14 @@ export class Ticker {
     messageOf: async ({ name }) =>
       markerRecord(markerName('change', '', name), this.#broker.storeHost)
   }
+}
+
+function removalOf(name: string): Change['commands'] {
+  return [putDefinition(name, null), putTime(name, null), putLastTime(name, null)]
+}
+
+/** Returns whether a job skips its tick, which is too late or has been overtaken by the next. */
+function isMissed(job: JobDefinition, atMs: number, nowMs: number): boolean {
+  if (job.missedTicks !== 'skip') return false
+  return nowMs - atMs > MISFIRE_MS || (nextTickMs(job, atMs) ?? Number.POSITIVE_INFINITY) <= nowMs
 }

@@ -77,9 +77,14 @@ export class TimedDeliveries {
   }
 
   /** Runs a job that ends the wait of messages; call it within `exclusively`. */
-  async end<T>(job: DueJob<T>, items: readonly T[]): Promise<void> {
+  end<T>(job: DueJob<T>, items: readonly T[]): Promise<void> {
+    return this.replace(() => this.#work.deliverOthers(job, items))
+  }
+
+  /** Runs any change that ends the wait of messages; call it within `exclusively`. */
+  async replace(change: () => Promise<void>): Promise<void> {
     try {
-      await this.#work.deliverOthers(job, items)
+      await change()
     } finally {
       this.#cursor.reread()
     }

@@ -58,6 +58,17 @@ export class TimerService {
   }
 
   /**
+   * Like `end`, for a change that appends its own entry, and resolves when its outcome is known.
+   */
+  replace(change: () => Promise<void>, moves: number): Promise<boolean> {
+    return this.#exclusively(async deliveries => {
+      if (moves !== this.moves) return false
+      await deliveries.replace(change)
+      return true
+    })
+  }
+
+  /**
    * Relocates as many of the first messages as fit into one entry to the end of the log, where they
    * stay pending. Resolves to their number, including those that are no longer pending. Rejects
    * with NotLeaderError, or Error if the log rejects them.

@@ -1,0 +1,1 @@
+export { CompletionService } from './completionService.ts'

@@ -1,0 +1,59 @@
+import { nearestName } from '../../protocol/index.ts'
+import { badArgument } from '../errors.ts'
+
+/** The compiler ensures that no option is missing. */
+export type Names<Options> = Readonly<Record<keyof Options, true>>
+
+/** Option names of other libraries, and short forms. */
+const ALIASES: Readonly<Record<string, string>> = {
+  brokers: 'nameServers',
+  servers: 'nameServers',
+  address: 'nameServers',
+  groupId: 'group',
+  fromBeginning: 'consumeFrom',
+  attempts: 'retries',
+  maxReconsumeTimes: 'retries',
+  key: 'shardingKey',
+  headers: 'properties',
+  tag: 'tags',
+  tags: 'tag',
+  delay: 'delayMs',
+  limiter: 'ratePerSecond',
+  jobId: 'deduplicationKey',
+  deduplication: 'deduplicationKey',
+  msgID: 'deduplicationKey',
+  tz: 'timeZone',
+  debounce: 'debounceMs',
+  partitions: 'queues',
+  data: 'value',
+  timeout: 'timeoutMs'
+}
+
+/**
+ * Throws BAD_ARGUMENT for an option that `call` does not have. Checks plain objects only, because
+ * others may contain more than options.
+ */
+export function checkKnown(
+  call: string,
+  known: Readonly<Record<string, unknown>>,
+  options: object
+): void {
+  for (const name in options) {
+    if (known[name] === true || (options as Record<string, unknown>)[name] === undefined) continue
+    const prototype = Object.getPrototypeOf(options)
+    // In every realm, the prototype of a plain object has no prototype itself.
+    if (prototype !== null && Object.getPrototypeOf(prototype) !== null) return
+    throw unknownOption(call, name, known)
+  }
+}
+
+function unknownOption(
+  call: string,
+  name: string,
+  known: Readonly<Record<string, unknown>>
+): Error {
+  const alias = Object.hasOwn(ALIASES, name) ? ALIASES[name]! : ''
+  const near = known[alias] === true ? alias : nearestName(name, Object.keys(known))
+  const advice = near === null ? `there are ${Object.keys(known).join(', ')}` : `take ${near}`
+  return badArgument(`${call} has no option ${name}: ${advice}`)
+}

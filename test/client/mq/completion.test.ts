@@ -1,0 +1,124 @@
+import t from 'tap'
+import {
+  type Completion,
+  type ConsumeOptions,
+  type Delivery,
+  topic
+} from '../../../src/client/index.ts'
+import { eventually } from '../../broker/helpers.ts'
+import { mqadmin } from '../../launch/programs.ts'
+import { Collector } from '../cluster.ts'
+import { HOUR_MS, newGate, startStage } from './stage.ts'
+
+const { cluster, mq, admin, client } = await startStage(t)
+const create = (name: string, attributes = {}) =>
+  admin.createTopic('TestCluster', name, { queues: 1, attributes })
+const waitingIn = async (name: string): Promise<number> => (await mq.counts(name, 'nobody')).waiting
+
+const SOURCES: Record<string, [attributes: object, options: Partial<ConsumeOptions>]> = {
+  plain: [{}, {}],
+  orderly: [{}, { orderly: true }],
+  ranked: [{ 'message.type': 'PRIORITY' }, {}],
+  keyed: [{ 'order.by': 'KEY' }, {}],
+  lite: [{ 'message.type': 'LITE' }, { liteTopics: ['k'] }]
+}
+
+for (const [name, [attributes, more]] of Object.entries(SOURCES))
+  t.test(
+    `a completed message is not redelivered, even without an acknowledgement: ${name}`,
+    async t => {
+      await create(name, attributes)
+      if (name === 'lite')
+        await mqadmin(
+          ...`updateSubGroup -n ${cluster.address} -c TestCluster -g lite --attributes +lite.bind.topic=lite`.split(
+            ' '
+          )
+        )
+      const key = name === 'lite' ? { liteTopic: 'k' } : { shardingKey: 'k' }
+      const { messageId } = await mq.send(name, 'first', key)
+      const options = { ...more, group: name, concurrency: 1, closeTimeoutMs: 0 }
+      const completed = new Collector<Completion>()
+      const crashing = await mq.consume(name, options, async (_, { complete }) => {
+        completed.add(await complete({ send: [{ topic: `${name}-next`, value: 1 }] }))
+        await newGate().opened
+      })
+      t.match(await completed.reach(1), [{ isDuplicate: false, messageIds: { length: 1 } }])
+      t.match(await mq.state(name, messageId), { state: 'completed' })
+      await crashing.close()
+      await mq.send(name, 'second', key)
+      const got = new Collector<unknown>()
+      await mq.consume(name, options, value => got.add(value))
+      await got.reach(1)
+      await eventually(async () => {
+        const { waiting, running } = await mq.counts(name, name)
+        return waiting + running === 0
+      })
+      t.strictSame(got.items, ['second'])
+      t.equal(await waitingIn(`${name}-next`), 1)
+    }
+  )
+
+t.test('of two deliveries that complete, only one sends', async t => {
+  await create('Twice')
+  await mq.send('Twice', 1)
+  const deliveries = new Collector<Delivery>()
+  const gate = newGate()
+  const options = { group: 'twice', closeTimeoutMs: 0 }
+  const handler = (_: unknown, delivery: Delivery): Promise<void> => {
+    deliveries.add(delivery)
+    return gate.opened
+  }
+  const stalled = await mq.consume('Twice', options, handler)
+  await deliveries.reach(1)
+  await stalled.close()
+  await (await client()).consume('Twice', options, handler)
+  const both = await deliveries.reach(2)
+  const results = await Promise.all(
+    both.map(each => each.complete({ send: [{ topic: 'Once', value: 1 }] }))
+  )
+  t.strictSame(results.map(each => each.isDuplicate).sort(), [false, true])
+  t.strictSame(results[0]!.messageIds, results[1]!.messageIds)
+  t.equal(await waitingIn('Once'), 1)
+  await t.rejects(both[0]!.complete(), /once, before the handler returns/)
+  gate.open()
+})
+
+t.test('a step sends to every kind of topic, all or nothing, and is final', async t => {
+  const Ranked = topic<number>('ToRanked', { priorities: 3 })
+  const Keyed = topic<string>('ToKeyed', { orderBy: 'key' })
+  const Values = topic<number>('ToValues', { compacted: true })
+  const errors = new Collector<string>()
+  await create('Fan')
+  const { messageId } = await mq.send('Fan', 1)
+  await mq.consume('Fan', { group: 'fan', backoff: 0 }, async (_, { complete, attempt }) => {
+    // The first attempt is rejected, and the second one completes a retry.
+    const priority = attempt === 1 ? 3 : 2
+    await complete({
+      send: [
+        { topic: Keyed, value: 'a', shardingKey: 'k' },
+        { topic: Values, value: 1, keys: 'k' },
+        { topic: 'lite', value: 'third', liteTopic: 'k' },
+        { topic: 'ToLater', value: 1, delayMs: HOUR_MS },
+        { topic: Ranked, value: 0 },
+        { topic: Ranked, value: 2, priority }
+      ]
+    }).catch((error: Error) => {
+      errors.add(error.message)
+      throw error
+    })
+    // @ts-expect-error: the topic takes numbers
+    await complete({ send: [{ topic: Ranked, value: 'text' }] })
+  })
+  await eventually(async () => errors.items.length > 0 && (await waitingIn('ToRanked')) > 0)
+  t.match(errors.items, { length: 1, 0: /priorities 0 to 2/ })
+  t.strictSame(
+    await Promise.all(['ToKeyed', 'ToValues', 'ToRanked', 'lite'].map(waitingIn)),
+    [1, 1, 2, 3]
+  )
+  t.match(await mq.delayed('ToLater'), { length: 1 })
+  const got = new Collector<number>()
+  await mq.consume(Ranked, { group: 'to-ranked', concurrency: 1 }, value => got.add(value))
+  t.strictSame(await got.reach(2), [2, 0])
+  t.match(await mq.state('Fan', messageId), { state: 'completed', failures: 1 })
+  t.match(await mq.counts('Fan', 'fan'), { retrying: 0, waiting: 0 })
+})
