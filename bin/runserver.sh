@@ -39,7 +39,7 @@ case "${1:-}" in
 esac
 shift
 if [ "${1:-}" = --version ]; then
-  sed -n 's/^ *"version": "\(.*\)",*$/LedgerMQ \1/p' "$root/package.json"
+  sed -n 's/^  "version": "\(.*\)",*$/LedgerMQ \1/p' "$root/package.json"
   exit
 fi
 if [ ! -d "$root/build/launch" ]; then
