@@ -107,6 +107,8 @@ t.test('tags are compared by hash, and one pull scans 800 units', async t => {
     maxMessages: 2
   })
   t.strictSame(bodies(every), ['m899', 'm901'])
+  const full = await pull(store, { tagHashes, offset: 800, maxMessages: 1 })
+  t.equal(full.nextBeginOffset, 901, 'a full response ends after its last message')
   await store.stop()
 })
 

@@ -277,7 +277,10 @@ export class Reader {
     const unitsMax = Math.max(limits.filterUnits, request.maxMessages)
     const logEnd = this.#host.log().committedPosition
     for (let i = 0; i < span.units; i++) {
-      if (selection.units >= unitsMax) {
+      // A full response ends after its last message, as in RocketMQ.
+      const isComplete =
+        tagHashes !== null && selection.messages >= Math.max(1, request.maxMessages)
+      if (isComplete || selection.units >= unitsMax) {
         selection.done = true
         return
       }
