@@ -57,6 +57,8 @@ export const MessageProperty = {
   INNER_MULTI_QUEUE_OFFSET: 'INNER_MULTI_QUEUE_OFFSET',
   POP_CK: 'POP_CK',
   FIRST_POP_TIME: '1ST_POP_TIME',
+  /** The group for which a popped message was stored in a retry topic. */
+  ORIGIN_GROUP: 'ORIGIN_GROUP',
   SHARDING_KEY: '__SHARDINGKEY',
   /** Since 5.5. */
   PRIORITY: '_SYS_MSG_PRIORITY_',

@@ -197,8 +197,13 @@ export class ConsumeQueue implements Arrival {
   }
 
   arrivedMatches(tagHashes: ReadonlySet<number>): boolean {
+    return this.arrivedFrom < 0 || this.mayMatch(this.arrivedFrom, tagHashes)
+  }
+
+  /** Returns false if the units from `offset` on are in memory, and none has one of these tags. */
+  mayMatch(offset: number, tagHashes: ReadonlySet<number>): boolean {
     const span = new UnitSpan()
-    if (this.arrivedFrom < 0 || !this.spanInMemory(this.arrivedFrom, span)) return true
+    if (!this.spanInMemory(offset, span)) return true
     for (let i = 0; i < span.units; i++) {
       if (tagHashes.has(unitTagsLow(span.bytes, span.at + i * UNIT_BYTES))) return true
     }

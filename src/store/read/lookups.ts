@@ -227,6 +227,11 @@ export class Lookups {
     return (await this.#span(queue, offset, span)) ? decodeUnit(span.bytes, span.at) : null
   }
 
+  /** Returns false if memory shows that no message from `offset` on has one of these tags. */
+  mayMatch(topic: string, queueId: number, offset: number, tags: ReadonlySet<number>): boolean {
+    return this.#host.queues.find(topic, queueId)?.mayMatch(offset, tags) ?? true
+  }
+
   /**
    * Returns the offset of the queue's first message at or after a position of the log. Units that
    * this member has not built yet count as before it.

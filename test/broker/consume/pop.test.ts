@@ -177,6 +177,7 @@ t.test('pop, acknowledgement and redelivery', async t => {
     const { message, handle } = again[0]!
     t.equal(message.topic, 'Back', 'under its own topic')
     t.equal(message.reconsumeTimes, 1)
+    t.equal(message.properties.get(MessageProperty.ORIGIN_GROUP), 'G')
     t.equal(message.properties.get(MessageProperty.FIRST_POP_TIME), batch[0]!.handle.split(' ')[1])
     t.equal(
       message.properties.get(MessageProperty.UNIQ_KEY),
@@ -373,6 +374,23 @@ t.test('pop, acknowledgement and redelivery', async t => {
     await new PopClient(t, broker.address, 'client-2').send('Note', 'x')
     t.match((await waiting).extFields, { hasMsg: 'true' })
     t.strictSame(bodies(await client.popped('Note')), ['x'])
+  })
+
+  t.test('a notification with tags ignores a few messages with other tags', async t => {
+    await topic(client, 'Tagged')
+    const fields = { consumerGroup: 'G', topic: 'Tagged', queueId: -1, bornTime: 0, expType: 'TAG' }
+    const notify = (exp: string, pollTime = 0) =>
+      client.ask(RequestCode.NOTIFICATION, { ...fields, exp, pollTime }, null, 40_000)
+    const send = (TAGS: string) => client.send('Tagged', 'x', { props: { TAGS } })
+    await send('A')
+    t.match(await notify('A || B'), { extFields: { hasMsg: 'true' } })
+    t.match(await notify('B'), { extFields: { hasMsg: 'false' } })
+    t.match(await notify('||'), { code: ResponseCode.SUBSCRIPTION_PARSE_FAILED })
+    const waiting = notify('B', 30_000)
+    await send('B')
+    t.match(await waiting, { extFields: { hasMsg: 'true' } })
+    await Promise.all(Array.from({ length: 62 }, () => send('A')))
+    t.match(await notify('C'), { extFields: { hasMsg: 'true' } }, 'a pop should skip 64')
   })
 
   t.test('peeks show what a pop would find', async t => {

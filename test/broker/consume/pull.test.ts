@@ -196,7 +196,8 @@ t.test('group settings restrict pulls', async t => {
     await group({ consumeEnable: false })
     t.match(await client.pull('T', 0, 0), {
       code: ResponseCode.NO_PERMISSION,
-      remark: 'subscription group no permission, G'
+      remark: 'subscription group no permission, G',
+      extFields: { forbiddenType: '2' }
     })
     await group({ consumeEnable: true })
     t.equal((await client.pull('T', 0, 0)).code, 0)
@@ -206,7 +207,8 @@ t.test('group settings restrict pulls', async t => {
     await client.heartbeat('G', { T: {} }, { messageModel: 'BROADCASTING' })
     t.match(await client.pull('T', 0, 0, { subscription: null }), {
       code: ResponseCode.NO_PERMISSION,
-      remark: 'the consumer group[G] can not consume by broadcast way'
+      remark: 'the consumer group[G] can not consume by broadcast way',
+      extFields: { forbiddenType: '4' }
     })
     await group({ consumeBroadcastEnable: true })
     t.equal((await client.pull('T', 0, 0, { subscription: null })).code, 0)

@@ -122,7 +122,8 @@ export function checkInvisible(
   )
 }
 
-function setFilter(
+/** Sets the filter of a pop or notification. Returns the rejection of an invalid one, or null. */
+export function setFilter(
   pop: PopRequest,
   broker: Pick<ConsumeContext, 'filters'>
 ): RemotingCommand | null {

@@ -3,7 +3,7 @@ import type { TopicSettings } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { PollQuota } from '../../core/longPolling/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import { checkRead } from './checks.ts'
+import { checkRead, setFilter } from './checks.ts'
 import { PopCommits } from './commits.ts'
 import { PopHolds } from './holds.ts'
 import { type PopRequest, pollMsOf } from './popRequest.ts'
@@ -72,6 +72,8 @@ export class PopPolls {
     const { store } = this.#broker
     const topic = checkRead(notification, this.#broker, notification.connection.remoteAddress)
     if ('code' in topic) return topic
+    const rejection = setFilter(notification, this.#broker)
+    if (rejection !== null) return rejection
     const atMs = readyMs(topic)
     const isReady = atMs <= store.raft.timeMs()
     if (isReady || !store.ready) return notificationResponse(isReady)

@@ -26,7 +26,7 @@ import { hostBits, storedAgain } from '../../produce/intake/delivery.ts'
 /** Returns an unacknowledged message as it is stored in its retry topic. */
 export function revivedMessage(
   stored: Buffer,
-  checkpoint: Pick<PopCheckpoint, 'popTime' | 'failures'> & {
+  checkpoint: Pick<PopCheckpoint, 'group' | 'popTime' | 'failures'> & {
     readonly gateway?: number | undefined
   },
   retryTopic: string,
@@ -36,6 +36,7 @@ export function revivedMessage(
   const properties = propertiesOf(message, 'retry')
   if (message.reconsumeTimes === 0 || !properties.has(MessageProperty.FIRST_POP_TIME))
     properties.set(MessageProperty.FIRST_POP_TIME, String(checkpoint.popTime))
+  properties.set(MessageProperty.ORIGIN_GROUP, checkpoint.group)
   if (checkpoint.gateway !== undefined && !properties.has(FIRST_POSITION))
     properties.set(FIRST_POSITION, `${message.storeTimestamp} ${message.physicalOffset}`)
   return retried(stored, retryTopic, properties, checkpoint.failures, storeHost)

@@ -9,6 +9,12 @@ import type { ConsumeContext } from '../context.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { nextOffsetOf, retryQueuesOf } from '../delivery/remainingRetries.ts'
 
+/**
+ * This many unread messages count whatever their tags, as in RocketMQ, so that a pop moves the
+ * offset past them.
+ */
+const FILTERED_MAX = 64
+
 /** Returns the log time from which a pop may find something in its queues; infinite if never. */
 export function readyMs(broker: ConsumeContext, pop: PopRequest, topic: TopicSettings): number {
   let firstMs = Number.POSITIVE_INFINITY
@@ -41,5 +47,14 @@ function queuesReadyMs(store: Store, pop: PopRequest, queues: readonly PopQueueR
     const freeMs = orderFreeMs(order)
     if (freeMs > store.raft.timeMs()) return freeMs
   }
-  return queues.some(queue => nextOffsetOf(store, queue) !== null) ? 0 : Number.POSITIVE_INFINITY
+  return queues.some(queue => hasMessage(store, pop, queue)) ? 0 : Number.POSITIVE_INFINITY
+}
+
+function hasMessage(store: Store, pop: PopRequest, queue: PopQueueRef): boolean {
+  const { topic, queueId } = queue
+  const next = nextOffsetOf(store, queue)
+  if (next === null) return false
+  if (pop.tagHashes === null || topic !== pop.topic) return true
+  const unread = store.queues.maxOffset(topic, queueId) - next
+  return unread >= FILTERED_MAX || store.lookups.mayMatch(topic, queueId, next, pop.tagHashes)
 }

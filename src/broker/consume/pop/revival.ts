@@ -233,7 +233,7 @@ export class Revival {
       : retryTopicsOfPop(topic, group, this.#broker)[0]
     await topics.ensure(newTopic(retryTopic, 1))
     const { popTime, gateway } = checkpoint
-    return revivedMessage(stored, { popTime, gateway, failures }, retryTopic, storeHost)
+    return revivedMessage(stored, { group, popTime, gateway, failures }, retryTopic, storeHost)
   }
 }
 

@@ -61,15 +61,9 @@ export class PullChecks {
     const { config, groups, topics } = this.#broker
     const host = config.settings.publicHost
     if ((config.settings.permission & TopicPerm.read) === 0)
-      return response(
-        ResponseCode.NO_PERMISSION,
-        `the broker[${host}] pulling message is forbidden`
-      )
+      return forbidden('broker', `the broker[${host}] pulling message is forbidden`)
     if (pull.code === RequestCode.LITE_PULL_MESSAGE && !config.values.litePullMessageEnable)
-      return response(
-        ResponseCode.NO_PERMISSION,
-        `the broker[${host}] for lite pull consumer is forbidden`
-      )
+      return forbidden('broker', `the broker[${host}] for lite pull consumer is forbidden`)
     const group = groups.findOrDefault(pull.group)
     if (group === undefined)
       return response(
@@ -77,7 +71,7 @@ export class PullChecks {
         `subscription group [${pull.group}] does not exist`
       )
     if (!group.consumeEnable)
-      return response(ResponseCode.NO_PERMISSION, `subscription group no permission, ${pull.group}`)
+      return forbidden('group', `subscription group no permission, ${pull.group}`)
     const topic = topics.findReadable(pull.topic)
     if (topic === undefined)
       return response(
@@ -85,10 +79,7 @@ export class PullChecks {
         `topic[${pull.topic}] not exist, apply first please!`
       )
     if ((topic.perm & TopicPerm.read) === 0)
-      return response(
-        ResponseCode.NO_PERMISSION,
-        `the topic[${pull.topic}] pulling message is forbidden`
-      )
+      return forbidden('topic', `the topic[${pull.topic}] pulling message is forbidden`)
     if (pull.queueId < 0 || pull.queueId >= topic.readQueueNums)
       return response(
         badParameterCode(pull.version),
@@ -135,14 +126,14 @@ export class PullChecks {
     if (!group.consumeBroadcastEnable) {
       if (consumers === undefined) return missingHeartbeatResponse(undefined, undefined)
       if (consumers.messageModel === BROADCASTING)
-        return response(
-          ResponseCode.NO_PERMISSION,
+        return forbidden(
+          'broadcasting',
           `the consumer group[${pull.group}] can not consume by broadcast way`
         )
     }
     if (this.#broker.forbidden.isForbidden(pull.group, pull.topic))
-      return response(
-        ResponseCode.NO_PERMISSION,
+      return forbidden(
+        'subscription',
         `the consumer group[${pull.group}] is forbidden for topic[${pull.topic}]`
       )
     const subscription = consumers?.subscriptions.get(pull.topic)
@@ -258,6 +249,19 @@ function missingHeartbeatResponse(
   return subscription === undefined
     ? response(ResponseCode.SUBSCRIPTION_NOT_EXIST, "the consumer's subscription not exist")
     : response(ResponseCode.SUBSCRIPTION_NOT_LATEST, "the consumer's subscription not latest")
+}
+
+/** RocketMQ's `ForbiddenType`. */
+const FORBIDDEN_TYPES = {
+  broker: '1',
+  group: '2',
+  topic: '3',
+  broadcasting: '4',
+  subscription: '5'
+}
+
+function forbidden(by: keyof typeof FORBIDDEN_TYPES, remark: string): RemotingCommand {
+  return response(ResponseCode.NO_PERMISSION, remark, { forbiddenType: FORBIDDEN_TYPES[by] })
 }
 
 function parseFailed(): RemotingCommand {
