@@ -117,20 +117,20 @@ export class Children {
     child.once('exit', () => this.#running.delete(child))
   }
 
-  async stop(): Promise<void> {
-    await Promise.all([...this.#running].map(end))
+  async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
+    await Promise.all([...this.#running].map(child => end(child, signal)))
     process.removeListener('exit', this.#onExit)
   }
 }
 
-function end(child: ChildProcess): Promise<void> {
+function end(child: ChildProcess, signal: NodeJS.Signals): Promise<void> {
   return new Promise(resolve => {
     const late = setTimeout(() => child.kill('SIGKILL'), STOP_TIMEOUT_MS)
     child.once('exit', () => {
       clearTimeout(late)
       resolve()
     })
-    child.kill('SIGTERM')
+    child.kill(signal)
   })
 }
 

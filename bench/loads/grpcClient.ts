@@ -38,7 +38,8 @@ export class GrpcClient {
   #rest: Buffer = Buffer.alloc(0)
   #receivedBytes = 0
 
-  constructor(port: number, clientId: string) {
+  /** `headers` are added to each call, or replace its defaults. */
+  constructor(port: number, clientId: string, headers: Readonly<Record<string, string>> = {}) {
     this.#headers = {
       ':method': 'POST',
       ':scheme': 'http',
@@ -46,7 +47,10 @@ export class GrpcClient {
       'content-type': 'application/grpc',
       te: 'trailers',
       'x-mq-client-id': clientId,
-      'x-mq-language': 'JAVA'
+      'x-mq-language': 'JAVA',
+      // A receive call needs a time limit.
+      'grpc-timeout': '30S',
+      ...headers
     }
     this.#socket = connect({ port, host: '127.0.0.1', noDelay: true })
     this.#socket.on('data', chunk => this.#received(chunk))
@@ -74,11 +78,10 @@ export class GrpcClient {
     this.#nextId += 2
     const block =
       this.#blocks.get(name) ??
-      // A receive call needs a time limit.
       headerBlock({
         ':path': SERVICE + name,
         ...this.#headers,
-        'grpc-timeout': lasts ? '1H' : '30S'
+        ...(lasts ? { 'grpc-timeout': '1H' } : {})
       })
     this.#blocks.set(name, block)
     this.#write(

@@ -6,8 +6,8 @@ import { ended, JAVA_17_FLAGS, resolveClassPath, writeLogging } from './rocketmq
 
 export const MASTER_CLUSTER = 'DefaultCluster'
 export const MASTER_NAME = 'broker-a'
-/** A broker also listens on its configured port minus 2 and plus 1. */
-const PORTS = 5
+/** A broker also listens on its configured port minus 2 and plus 1. The proxy needs two ports. */
+const PORTS = 7
 
 function portOf(address: string): string {
   return address.split(':')[1]!
@@ -18,29 +18,38 @@ export interface MasterOptions {
   readonly heap?: string
   /** Settings of the broker besides those that it needs here. */
   readonly settings?: Readonly<Record<string, string>>
+  /** The lowest port to use. */
+  readonly portsFrom?: number
+  /** Options for each JVM. */
+  readonly javaOptions?: readonly string[]
 }
 
 /** RocketMQ with one name server and one master, from the artifacts in Maven Central. */
 export class RocketMqMaster {
   readonly nameServer: string
   readonly address: string
+  /** The gRPC port, after `startProxy`. */
+  readonly proxyPort: number
   readonly #directory: string
   readonly #classPath: string
   readonly #children = new Children()
   readonly #heap: string
   readonly #settings: Readonly<Record<string, string>>
+  readonly #javaOptions: readonly string[]
   #master: ChildProcess | null = null
 
   private constructor(
     directory: string,
     firstPort: number,
     classPath: string,
-    { heap = '1g', settings = {} }: MasterOptions
+    { heap = '1g', settings = {}, javaOptions = [] }: MasterOptions
   ) {
     this.#directory = directory
     this.#classPath = classPath
     this.#heap = heap
     this.#settings = settings
+    this.#javaOptions = javaOptions
+    this.proxyPort = firstPort + 5
     this.nameServer = `127.0.0.1:${firstPort}`
     this.address = `127.0.0.1:${firstPort + 3}`
   }
@@ -50,7 +59,7 @@ export class RocketMqMaster {
     if ('reason' in classPath) throw new Error(classPath.reason)
     const directory = await makeDirectory('rocketmq-master')
     await writeLogging(directory)
-    const firstPort = await freePorts(PORTS)
+    const firstPort = await freePorts(PORTS, options.portsFrom)
     const system = new RocketMqMaster(directory, firstPort, classPath.text, options)
     await system.#java('namesrv.NamesrvStartup', '256m', {
       listenPort: portOf(system.nameServer),
@@ -91,6 +100,19 @@ export class RocketMqMaster {
     })
   }
 
+  /** Starts the proxy of 5.x in cluster mode. It exits unless the master has registered. */
+  async startProxy(settings: Readonly<Record<string, unknown>> = {}): Promise<void> {
+    const file = join(this.#directory, 'conf/rmq-proxy.json')
+    const own = {
+      rocketMQClusterName: MASTER_CLUSTER,
+      namesrvAddr: this.nameServer,
+      grpcServerPort: this.proxyPort,
+      remotingListenPort: this.proxyPort + 1
+    }
+    await writeFile(file, JSON.stringify({ ...own, ...settings }))
+    this.#spawn('proxy.ProxyStartup', this.#heap, '-pc', file)
+  }
+
   async #java(
     main: string,
     heap: string,
@@ -99,9 +121,13 @@ export class RocketMqMaster {
     const file = join(this.#directory, `${main}.conf`)
     const lines = Object.entries(settings).map(([key, value]) => `${key}=${value}\n`)
     await writeFile(file, lines.join(''))
+    return this.#spawn(main, heap, '-c', file)
+  }
+
+  #spawn(main: string, heap: string, option: string, file: string): ChildProcess {
     const memory = [`-Xms${heap}`, `-Xmx${heap}`, `-Duser.home=${this.#directory}`]
-    const program = ['-cp', this.#classPath, `org.apache.rocketmq.${main}`, '-c', file]
-    const args = [...memory, ...JAVA_17_FLAGS, ...program]
+    const program = ['-cp', this.#classPath, `org.apache.rocketmq.${main}`, option, file]
+    const args = [...memory, ...JAVA_17_FLAGS, ...this.#javaOptions, ...program]
     return this.#children.spawn('java', args, `${file}.out`, { ROCKETMQ_HOME: this.#directory })
   }
 
@@ -110,8 +136,8 @@ export class RocketMqMaster {
     if (this.#master !== null) await ended(this.#master, 'SIGTERM')
   }
 
-  async stop(): Promise<void> {
-    await this.#children.stop()
+  async stop(signal?: NodeJS.Signals): Promise<void> {
+    await this.#children.stop(signal)
     await rm(this.#directory, { recursive: true, force: true })
   }
 }

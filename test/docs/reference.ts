@@ -6,6 +6,7 @@ import { acceptedOptions } from '../../src/admin/cli/usage.ts'
 import { logCodes } from '../../src/admin/codes/index.ts'
 import { COMMANDS } from '../../src/admin/index.ts'
 import { STORE_COMMANDS } from '../../src/launch/storeCommands.ts'
+import { COMPATIBILITY_PAGE, compatibilityPage } from './differencesSection.ts'
 import { code, page, table, text } from './markdown.ts'
 import { settingsPage } from './settingsPage.ts'
 import { topicKindsPage } from './topicKindsPage.ts'
@@ -146,5 +147,6 @@ export const referencePages: Readonly<Record<string, () => string>> = {
   'docs/reference/commands.md': commandsPage,
   'docs/reference/metrics.md': metricsPage,
   'docs/reference/codes.md': codesPage,
-  'docs/reference/topic-kinds.md': topicKindsPage
+  'docs/reference/topic-kinds.md': topicKindsPage,
+  [COMPATIBILITY_PAGE]: compatibilityPage
 }

@@ -1,0 +1,69 @@
+import { MessageType } from '../../../src/proxy/wire/index.ts'
+import type { Difference } from '../comparison.ts'
+import { present, property } from './terms.ts'
+
+export const GRPC: readonly Difference[] = [
+  {
+    subject: 'the text of a status',
+    rocketmq: 'often that of an exception, or a code of the broker',
+    ledgermq: 'our own',
+    reason: 'Clients act on the code',
+    rules: [
+      {
+        requests: ['QueryRoute'],
+        field: 'status.message',
+        theirs: present,
+        ours: present,
+        when: ({ parent }) => parent.theirs.code !== 20_000
+      },
+      {
+        requests: ['ForwardMessageToDeadLetterQueue'],
+        field: 'status.message',
+        theirs: '0',
+        ours: 'OK'
+      }
+    ]
+  },
+  {
+    subject: '`transaction_id` in the response to an ordinary send',
+    rocketmq: 'the message id',
+    ledgermq: 'empty',
+    reason: 'Clients use it only to end a transaction',
+    rules: [
+      {
+        requests: ['SendMessage'],
+        field: 'entries.*.transactionId',
+        theirs: present,
+        ours: undefined,
+        when: ({ exchange }) =>
+          exchange.sent.messages[0].systemProperties.messageType !== MessageType.TRANSACTION
+      }
+    ]
+  },
+  {
+    subject: '`lite_subscription_quota`, `max_lite_topic_size` in the settings of a consumer',
+    rocketmq: 'for all groups',
+    ledgermq: 'for lite groups',
+    reason: 'Only lite consumers read them',
+    rules: [
+      {
+        requests: ['Telemetry'],
+        field: [
+          'settings.subscription.liteSubscriptionQuota',
+          'settings.subscription.maxLiteTopicSize'
+        ],
+        theirs: present,
+        ours: undefined
+      }
+    ]
+  },
+  {
+    subject: '`RECONSUME_TIME` of a message that was sent by gRPC',
+    rocketmq: '0',
+    ledgermq: 'absent, as for other sends',
+    reason: 'Consumers read the count from the message, not from this property',
+    rules: [
+      { situation: 'sent by gRPC', field: property('RECONSUME_TIME'), theirs: '0', ours: undefined }
+    ]
+  }
+]
