@@ -7,6 +7,7 @@ import {
   CreateTopicListRequestBody,
   DELIVER_NOW,
   DeleteSubscriptionGroupListRequestBody,
+  DISCARD_DEAD_LETTERS,
   FIND_MESSAGES,
   GATEWAY_READ,
   GATEWAY_STORE,
@@ -220,6 +221,7 @@ export const brokerRules: Rules = new Map<number, Rule>([
   ],
   [JobRequestCode.CHANGE_RETRY, { actions: ['Sub', 'Update'], topic: 'topic', group: 'group' }],
   [JobRequestCode.RESEND_MESSAGE, { actions: ['Sub', 'Update'], topic: 'topic', group: 'group' }],
+  [DISCARD_DEAD_LETTERS, { actions: ['Sub', 'Update'], group: 'group' }],
   [JobRequestCode.GET_READ_OFFSETS, servers],
 
   // Offsets.

@@ -1,4 +1,5 @@
 import {
+  DISCARD_DEAD_LETTERS,
   FIND_MESSAGES,
   FoundMessages,
   GET_OPEN_MESSAGES,
@@ -77,6 +78,13 @@ export class TrackingAdmin {
     } finally {
       sender.close()
     }
+  }
+
+  /** DISCARD_DEAD_LETTERS. */
+  async discard(broker: string, group: string, positions: readonly number[]): Promise<void> {
+    const fields = { group, positions: positions.join(' ') }
+    const options = { timeoutMs: SEARCH_TIMEOUT_MS }
+    await this.#instance.caller.request(broker, DISCARD_DEAD_LETTERS, fields, options)
   }
 
   /** CONSUMER_SEND_MSG_BACK (36): dead-letters a copy for its group. */

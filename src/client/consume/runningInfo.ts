@@ -29,6 +29,8 @@ export interface RunningInfo {
   readonly queues: readonly (readonly [MessageQueue, ProcessQueueInfo])[]
   readonly stats: ReadonlyMap<string, TopicStats>
   readonly subscriptions: readonly Subscription[]
+  /** Retries of a push consumer; -1 if they depend on the topic. */
+  readonly retries?: number
   /** Stacks of all threads, if requested. */
   readonly jstack?: string | undefined
 }
@@ -48,6 +50,7 @@ export function runningInfoBody(info: RunningInfo): Buffer {
       ['PROP_THREADPOOL_CORE_SIZE', String(info.concurrency)],
       ['consumeFromWhere', consumeFromName(info.consumeFrom)],
       ['consumerGroup', info.group],
+      ...(info.retries === undefined ? [] : [['maxReconsumeTimes', String(info.retries)] as const]),
       ['messageModel', info.clustering ? 'CLUSTERING' : 'BROADCASTING']
     ]),
     statusTable: new Map([...info.stats].map(([topic, each]) => [topic, each.body()])),
@@ -65,6 +68,7 @@ export function pushRunningInfo(group: ConsumerGroup, startedMs: number): Runnin
     ...options,
     instance,
     consumeType: 'CONSUME_PASSIVELY',
+    retries: options.maxReconsumeTimes === options.keyRetries ? options.keyRetries : -1,
     startedMs,
     queues: [...queues.values()].map(process => [
       process.queue,

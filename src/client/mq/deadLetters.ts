@@ -38,7 +38,10 @@ const UNKNOWN_REQUEST = [ResponseCode.REQUEST_CODE_NOT_SUPPORTED, ResponseCode.N
 
 /** Options of `deadLetters`. */
 export interface DeadLetterOptions {
-  /** Whether to include dead letters that were already resent or discarded. Default false. */
+  /**
+   * Whether to include dead letters that were already resent or discarded, except those that an
+   * operator has discarded individually. Default false.
+   */
   readonly all?: boolean
 }
 
@@ -161,6 +164,13 @@ interface Settled {
   before: number
   /** Offsets of the resolved dead letters after it. */
   readonly ahead: Set<number>
+  /** The ends of ranges after it that pulls skip, such as those that an operator has discarded. */
+  readonly skipped: Map<number, number>
+}
+
+function noteSkipped({ before, skipped }: Settled, from: number, end: number): void {
+  const start = Math.max(from, before)
+  if (end > start) skipped.set(start, end)
 }
 
 /** Reads and resends dead letters. It joins no group, so it triggers no rebalance. */
@@ -199,10 +209,15 @@ export class DeadLetters {
             subscription
           })
         )
-        for (const message of result.messages)
+        const startOffset = offset
+        for (const message of result.messages) {
+          noteSkipped(settled, offset, message.queueOffset)
+          offset = message.queueOffset + 1
           if (all || !settled.ahead.has(message.queueOffset))
             yield this.#deadLetterOf(group, message)
-        offset = Math.max(result.nextOffset, offset + 1)
+        }
+        noteSkipped(settled, offset, result.nextOffset)
+        offset = Math.max(result.nextOffset, startOffset + 1)
       }
     }
   }
@@ -253,17 +268,27 @@ export class DeadLetters {
     if (queueOffset < settled.before) return
     settled.ahead.add(queueOffset)
     const { before } = settled
-    while (settled.ahead.delete(settled.before)) settled.before += 1
+    for (;;) {
+      const at = settled.before
+      const next = settled.ahead.delete(at) ? at + 1 : settled.skipped.get(at)
+      if (next === undefined) break
+      settled.before = next
+    }
     if (settled.before === before) return
     await this.#withRetries(queue, () => commitOffset(this.#instance, group, queue, settled.before))
   }
 
   async #settledOf(group: string, queue: MessageQueue, oldest: number): Promise<Settled> {
     const stored = await this.#withRetries(queue, () => queryOffset(this.#instance, group, queue))
-    const known = this.#settled.get(queueKey(queue)) ?? { before: 0, ahead: new Set() }
+    const known = this.#settled.get(queueKey(queue)) ?? {
+      before: 0,
+      ahead: new Set(),
+      skipped: new Map()
+    }
     this.#settled.set(queueKey(queue), known)
     known.before = Math.max(known.before, oldest, stored ?? 0)
     for (const offset of known.ahead) if (offset < known.before) known.ahead.delete(offset)
+    for (const start of known.skipped.keys()) if (start < known.before) known.skipped.delete(start)
     return known
   }
 

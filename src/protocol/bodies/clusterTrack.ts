@@ -33,6 +33,7 @@ export function mergeTracks(parts: readonly ClusterTrack[]): ClusterTrack {
     copies: parts
       .flatMap(part => part.copies.filter(copy => !isRepeated(copy)))
       .sort((a, b) => a.storeTimestamp - b.storeTimestamp),
+    events: parts.flatMap(part => part.events),
     isComplete: parts.every(part => part.isComplete)
   }
 }

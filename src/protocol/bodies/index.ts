@@ -222,6 +222,8 @@ export {
 } from './topics.ts'
 export {
   BODY_CORRECTED,
+  DISCARD_DEAD_LETTERS,
+  DISCARDED_MAX,
   FIND_MESSAGES,
   type FoundMessage,
   FoundMessages,
@@ -230,6 +232,7 @@ export {
   OpenMessages,
   OpenOfGroup,
   TRACK_MESSAGE,
+  type TrackedEvent,
   type TrackedGroup,
   TrackedMessage
 } from './tracking.ts'

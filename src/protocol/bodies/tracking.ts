@@ -17,6 +17,14 @@ export const TRACK_MESSAGE = 710_091
 /** Counts the unacknowledged messages that the lag omits. The response is `OpenMessages`. */
 export const GET_OPEN_MESSAGES = 710_092
 
+/**
+ * Hides dead letters from their readers. Fields: `group`, and their log `positions`, separated by
+ * spaces. Leader only.
+ */
+export const DISCARD_DEAD_LETTERS = 710_110
+/** Maximum number of dead letters in that request. */
+export const DISCARDED_MAX = 1_000
+
 /** Property of a message whose body an operator has replaced. */
 export const BODY_CORRECTED = 'BODY_CORRECTED'
 
@@ -150,6 +158,25 @@ export interface TrackedGroup extends BeanOf<typeof trackedGroupFields> {}
 /** @internal */
 export const TrackedGroup: Bean<TrackedGroup> = bean('TrackedGroup', trackedGroupFields)
 
+const trackedEventFields = {
+  /**
+   * CANCELLED: the message, or a pending retry of `group`, was cancelled. DUPLICATE: a send with
+   * its deduplication key was dropped. FAILED: a delivery failed, and is retried in place.
+   */
+  kind: enumeration(['CANCELLED', 'DUPLICATE', 'FAILED'], 'FAILED'),
+  group: text(),
+  storeTimestamp: integer(),
+  /** Of FAILED: the failed deliveries so far, and the reason of this one. */
+  retries: integer(),
+  reason: text()
+}
+/**
+ * An event that stored no copy of the message.
+ *
+ * @internal
+ */
+export interface TrackedEvent extends BeanOf<typeof trackedEventFields> {}
+
 const trackedMessageFields = {
   /** Topic that the message was sent to. */
   topic: text(),
@@ -159,6 +186,7 @@ const trackedMessageFields = {
   moreGroups: integer(),
   /** In the order of the log. */
   copies: list(MessageCopy),
+  events: list(bean('TrackedEvent', trackedEventFields)),
   /** False if copies may be missing: the message has no id, the index is off, or a read failed. */
   isComplete: boolean()
 }
@@ -166,6 +194,8 @@ const trackedMessageFields = {
 export interface TrackedMessage extends BeanOf<typeof trackedMessageFields> {}
 /** @internal */
 export const TrackedMessage: Bean<TrackedMessage> = bean('TrackedMessage', trackedMessageFields)
+
+const countOfTopic = bean('CountOfTopic', { topic: text(), count: integer() })
 
 const openOfGroupFields = {
   name: text(),
@@ -176,7 +206,13 @@ const openOfGroupFields = {
   /** Unacknowledged messages of unordered pops. */
   popped: integer(),
   /** As in `TrackedGroup`. */
-  isPopping: boolean()
+  isPopping: boolean(),
+  /** Dead letters from the group's offset on, without the discarded ones. */
+  deadLetters: integer(),
+  /** Discarded dead letters from that offset on. */
+  discarded: integer(),
+  /** Keys that are held, retried or slow. */
+  stuckKeys: list(countOfTopic)
 }
 /** @internal */
 export interface OpenOfGroup extends BeanOf<typeof openOfGroupFields> {}
@@ -186,7 +222,9 @@ export const OpenOfGroup: Bean<OpenOfGroup> = bean('OpenOfGroup', openOfGroupFie
 const openMessagesFields = {
   /** Only groups with something to report. */
   groups: list(OpenOfGroup),
-  /** False if there may be more retries. */
+  /** Messages that are not due yet. */
+  delayed: list(countOfTopic),
+  /** False if there may be more retries or delayed messages. */
   isComplete: boolean()
 }
 /** @internal */

@@ -7,6 +7,7 @@ import {
   CreateTopicListRequestBody,
   DELIVER_NOW,
   DeleteSubscriptionGroupListRequestBody,
+  DISCARD_DEAD_LETTERS,
   FIND_MESSAGES,
   GATEWAY_READ,
   GATEWAY_STORE,
@@ -60,6 +61,7 @@ export const CODES: Readonly<Record<string, number>> = {
   GET_REPORTS,
   ACK_LITE_MESSAGES,
   CHANGE_KEY,
+  DISCARD_DEAD_LETTERS,
   GET_JOB_SUMMARY,
   DELIVER_NOW
 }
@@ -94,7 +96,7 @@ export const AT_BROKER: readonly Expected[] = [
   ],
   ['client', ['topic', 'id'], 'END_TRANSACTION VIEW_MESSAGE_BY_ID TRACK_MESSAGE'],
   ['client', [], 'FIND_MESSAGES'],
-  ['client', ['group'], 'GET_CONSUMER_LIST_BY_GROUP TAKE_PERMITS TAKE_SLOTS'],
+  ['client', ['group'], 'GET_CONSUMER_LIST_BY_GROUP TAKE_PERMITS TAKE_SLOTS DISCARD_DEAD_LETTERS'],
   ['client', ['group', 'id'], 'CONSUMER_SEND_MSG_BACK UNREGISTER_CLIENT'],
   [
     'client',

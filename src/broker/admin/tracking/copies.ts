@@ -4,6 +4,7 @@ import { reasonOf } from '../../../platform/index.ts'
 import {
   DLQ_PREFIX,
   decodeStoredMessage,
+  getPhysicalOffset,
   holdsWaitingMessages,
   isGroupTopic,
   MessageProperty,
@@ -17,6 +18,7 @@ import { NOT_INDEXED, type Store } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import { Yielder } from '../../core/largeResponses.ts'
 import { ownerOfGroupName } from '../../metadata/topics/index.ts'
+import { markerName, mayHaveMarker, movedName, newestMarkers } from '../../produce/jobs/markers.ts'
 
 /** Internal topics that contain messages until they are delivered to their real topic. */
 export const STAGING_TOPICS: readonly string[] = [
@@ -131,6 +133,29 @@ export class CopyReader {
       this.isComplete &&= isAll
       return copies.slice(0, max)
     }
+  }
+
+  /**
+   * Returns up to `max` messages that were sent to a topic with this deduplication key, and the
+   * copies that delayed ones have in the topic.
+   */
+  async withDeduplicationKey(topic: string, key: string, max: number): Promise<Copy[]> {
+    const store = this.#store
+    await this.#yielder.step()
+    const name = markerName('sent', topic, key)
+    const copies: Copy[] = []
+    for (const each of [name, movedName(name)].filter(one => mayHaveMarker(store, one, 0))) {
+      const markers = await newestMarkers(store, each, max).catch(() => null)
+      if (markers === null || markers.length === max) this.isComplete = false
+      for (const marker of markers ?? []) {
+        const position = getPhysicalOffset(marker, 0) + marker.length
+        const sent = await this.at(position)
+        if (sent?.origin !== topic || store.tables.topicEpochs.isDeleted(topic, position)) continue
+        copies.push(sent)
+        if (sent.topic !== topic) copies.push(...(await this.withKey(topic, sent.uniqueKey, max)))
+      }
+    }
+    return copies
   }
 }
 

@@ -79,6 +79,8 @@ async function search(
       const max = where === topic ? OF_TOPIC_MAX : OF_WAITING_MAX
       for (const copy of await reader.withKey(where, key, max, topic)) add(copy)
     }
+    if (!isGroupTopic(topic))
+      for (const copy of await reader.withDeduplicationKey(topic, key, OF_TOPIC_MAX)) add(copy)
     searched += 1
     if (reader.isFull || clock.monotonicMs() >= untilMs) break
   }

@@ -1,11 +1,15 @@
 import {
+  DLQ_PREFIX,
   GET_OPEN_MESSAGES,
   OpenMessages,
   OpenOfGroup,
   ResponseCode,
   response
 } from '../../../protocol/index.ts'
+import { cancelledOf, type Store } from '../../../store/index.ts'
+import type { ConsumeContext } from '../../consume/context.ts'
 import type { Handler } from '../../core/handler.ts'
+import { Yielder } from '../../core/largeResponses.ts'
 import type { PendingIndex } from './pendingIndex.ts'
 import type { Pops } from './track.ts'
 
@@ -15,7 +19,7 @@ const PER_SOURCE_MAX = 10_000
 const NAMED_MAX = 5
 
 /** GET_OPEN_MESSAGES. */
-export function openMessages(pops: Pops, index: PendingIndex): Handler {
+export function openMessages(pops: Pops, index: PendingIndex): Handler<ConsumeContext> {
   return {
     code: GET_OPEN_MESSAGES,
     needsLeader: false,
@@ -28,8 +32,12 @@ export function openMessages(pops: Pops, index: PendingIndex): Handler {
       }
       const { pending, unread, isCut } = await index.scan(broker, PER_SOURCE_MAX)
       const isComplete = unread === 0 && !isCut
+      const delayed = new Map<string, number>()
       for (const retry of pending) {
-        if (retry.group === '') continue
+        if (retry.group === '') {
+          delayed.set(retry.origin, (delayed.get(retry.origin) ?? 0) + 1)
+          continue
+        }
         const open = of(retry.group)
         open.retries += 1
         if (open.nextIds.length < NAMED_MAX) open.nextIds.push(retry.id)
@@ -37,8 +45,44 @@ export function openMessages(pops: Pops, index: PendingIndex): Handler {
       for (const { group, remaining } of store.tables.pops.all()) of(group).popped += remaining
       for (const group of store.tables.groups.keys())
         if (pops.isPopping(group)) of(group).isPopping = true
-      const body = OpenMessages.encode({ groups: [...groups.values()], isComplete })
+      const yielder = new Yielder(broker.platform.clock)
+      for (const mode of broker.modes.all)
+        for (const { group, ...stuck } of (await mode.stuckKeys?.(yielder)) ?? [])
+          of(group).stuckKeys.push(stuck)
+      for (const topic of [...store.tables.topics.keys()]) {
+        if (!topic.startsWith(DLQ_PREFIX)) continue
+        const counts = await countDeadLetters(store, topic, yielder)
+        if (counts.deadLetters + counts.discarded > 0)
+          Object.assign(of(topic.slice(DLQ_PREFIX.length)), counts)
+      }
+      const body = OpenMessages.encode({
+        groups: [...groups.values()],
+        delayed: Array.from(delayed, ([topic, count]) => ({ topic, count })),
+        isComplete
+      })
       return response(ResponseCode.SUCCESS, null, null, body)
     }
   }
+}
+
+async function countDeadLetters(
+  { tables, queues, lookups }: Store,
+  topic: string,
+  yielder: Yielder
+): Promise<Pick<OpenOfGroup, 'deadLetters' | 'discarded'>> {
+  const group = topic.slice(DLQ_PREFIX.length)
+  const marks = [...cancelledOf(topic).keys(tables)]
+  await yielder.step(1 + marks.length)
+  let open = 0
+  let firstPosition = Number.POSITIVE_INFINITY
+  for (const id of queues.queueIds(topic)) {
+    const committed = Math.max(tables.consumerOffset(group, topic, id), queues.minOffset(topic, id))
+    const from = queues.resolve(topic, id, committed)
+    open += Math.max(0, queues.count(topic, id, from, queues.maxOffset(topic, id)))
+    const first = marks.length === 0 ? null : await lookups.unit(topic, id, from)
+    firstPosition = Math.min(firstPosition, first?.physicalOffset ?? firstPosition)
+  }
+  // Brokers give a dead letter topic one queue, in which positions and offsets have the same order.
+  const discarded = Math.min(open, marks.filter(mark => Number(mark) >= firstPosition).length)
+  return { deadLetters: open - discarded, discarded }
 }

@@ -29,8 +29,10 @@ export async function stateOf(copy: Copy, group: string, broker: Needs): Promise
   if (holdsWaitingMessages(copy.topic)) return await ofWaiting(copy, broker)
   if (group === '') return { state: 'STORED' }
   const location = { group, topic: copy.topic, queueId: copy.queueId, offset: copy.queueOffset }
-  if (copy.topic === dlqTopic(group))
-    return { state: isPassed(location, broker) ? 'SETTLED' : 'DEAD' }
+  if (copy.topic === dlqTopic(group)) {
+    const isDiscarded = isCancelled(broker.store.tables, copy.topic, copy.physicalOffset)
+    return { state: isDiscarded || isPassed(location, broker) ? 'SETTLED' : 'DEAD' }
+  }
   if (isCompleted(broker.store.tables, group, copy.physicalOffset)) return { state: 'PASSED' }
   const own = await broker.modes.forGroup(copy.topic, group).stateOf(copy, location)
   const mode = broker.modes.forGroup(copy.origin, group)

@@ -26,6 +26,7 @@ import { clientOf } from '../../core/caller.ts'
 import type { Handler } from '../../core/handler.ts'
 import { messageRejection } from '../../security/auth/index.ts'
 import { type Copy, CopyReader, STAGING_TOPICS } from './copies.ts'
+import { eventsOf } from './events.ts'
 import { stateOf } from './states.ts'
 
 const GROUPS_MAX = 100
@@ -79,6 +80,8 @@ export const trackMessage = (pops: Pops): Handler<ConsumeContext> => ({
       entries = await entriesOf(copies, groups, broker)
       copies = await copiesOf(target, groups, reader, broker)
     }
+    // The states do not depend on them, and the search fails while tiered storage is away.
+    const events = await eventsOf(broker.store, target, copies, entries).catch(() => [])
     const body = TrackedMessage.encode({
       topic,
       uniqueKey,
@@ -90,6 +93,7 @@ export const trackMessage = (pops: Pops): Handler<ConsumeContext> => ({
       })),
       moreGroups: all.length - groups.length,
       copies: entries,
+      events,
       isComplete: reader.isComplete && uniqueKey !== ''
     })
     return response(ResponseCode.SUCCESS, null, null, body)

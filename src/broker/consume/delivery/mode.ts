@@ -93,6 +93,8 @@ export interface DeliveryMode extends GroupProgress {
   owns(queue: PopQueueRef, isOrdered: boolean): boolean
   /** Returns whether a message can still be acknowledged after retention has removed it. */
   outlivesLog(queue: PopQueueRef, offset: number, handle: PopHandle): boolean
+  /** Counts the keys that are held, retried or slow, for all groups. */
+  stuckKeys?(yielder: Yielder): Promise<StuckKeys[]>
   /** Returns whether the mode delivers under a queue id that no queue of the topic has. */
   isVirtual?(queueId: number): boolean
   /** Returns those of the offsets that may be in flight. */
@@ -142,6 +144,12 @@ export interface DeadLetter {
   /** The encoded handle of its delivery; null if the request has none. */
   readonly handle: string | null
   readonly failure: Failure | null
+}
+
+export interface StuckKeys {
+  readonly topic: string
+  readonly group: string
+  readonly count: number
 }
 
 export interface Resend {

@@ -1,6 +1,7 @@
 import { reasonOf } from '../../../platform/index.ts'
 import {
   decodePopHandle,
+  type Failure,
   isOrderedByKey,
   POP_ORDER_REVIVE_QUEUE,
   poppedTopicOf,
@@ -18,6 +19,7 @@ import { Yielder } from '../../core/largeResponses.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { shortName } from '../../core/shortName.ts'
+import { recordFailure } from '../../produce/jobs/traceMarkers.ts'
 import type { ConsumeContext } from '../context.ts'
 import { checkPop } from '../delivery/checks.ts'
 import type {
@@ -30,6 +32,7 @@ import type {
   QueuePosition,
   Resend,
   Reset,
+  StuckKeys,
   Tracked
 } from '../delivery/mode.ts'
 import type { PopPolls } from '../delivery/polls.ts'
@@ -46,8 +49,8 @@ import { blockerOf, CHANGEOVER_POLL_MS } from './changeover.ts'
 import { Dispatchers } from './dispatchers.ts'
 import { policyOf } from './host.ts'
 import { begunByKey, messageState, resentState } from './messageState.ts'
-import { acknowledge, endPause, hold, pause, renew } from './operations.ts'
-import { keyLag, keyMetrics, keyProgress } from './progress.ts'
+import { acknowledge, endPause, hold, type Operation, pause, renew } from './operations.ts'
+import { keyLag, keyMetrics, keyProgress, stuckKeys } from './progress.ts'
 import { KeyedRetries } from './retries.ts'
 import { RETRY_QUEUE_ID, retryRef } from './topicLog.ts'
 
@@ -199,14 +202,10 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
     const { popTime } = handle
     const message = { queueId: queue.queueId, offset, popTime }
     const failures = change.suspends ? 0 : (change.failures ?? 1)
-    const isFound = await this.#dispatchers.runWith(
-      queue.topic,
-      queue.group,
-      change.failure,
-      kept =>
-        keepsHandle
-          ? renew(message, invisibleMs)
-          : pause(message, invisibleMs, failures, gateway, kept)
+    const isFound = await this.#runFailure(queue, message, change.failure, kept =>
+      keepsHandle
+        ? renew(message, invisibleMs)
+        : pause(message, invisibleMs, failures, gateway, kept)
     )
     if (!isFound && keepsHandle) return notInFlightResponse()
     return changedResponse(handle, popTime, this.#broker.store.dates.wallMs() + invisibleMs)
@@ -233,14 +232,43 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
     const settings = this.#broker.groups.find(group)
     if (settings === undefined || !policyOf(settings).holds) return false
     if (handle === null)
-      return await this.#dispatchers.runWith(topic, group, failure, kept =>
+      return await this.#runFailure({ topic, group }, { queueId, offset }, failure, kept =>
         hold({ queueId, offset }, kept)
       )
     const { reviveQueueId, popTime } = decodePopHandle(handle)
     if (reviveQueueId !== POP_ORDER_REVIVE_QUEUE) return false
     const delivered = { queueId, offset, popTime }
-    await this.#dispatchers.runWith(topic, group, failure, kept => hold(delivered, kept))
+    await this.#runFailure({ topic, group }, delivered, failure, kept => hold(delivered, kept))
     return true
+  }
+
+  /** Runs an operation on a message, and records its failure, if any, for the message's trace. */
+  async #runFailure(
+    { topic, group }: Pick<PopQueueRef, 'topic' | 'group'>,
+    { queueId, offset }: Pick<QueuePosition, 'queueId' | 'offset'>,
+    failure: Failure | null,
+    operationOf: (kept: Failure | undefined) => Operation
+  ): Promise<boolean> {
+    if (failure === null) return await this.#dispatchers.run(topic, group, operationOf(undefined))
+    let failed: { position: number; deliveries: number } | undefined
+    const isFound = await this.#dispatchers.runWith(
+      topic,
+      group,
+      failure,
+      kept => (reading, host) => {
+        const result = operationOf(kept)(reading, host)
+        const out = reading.registry.ofMessage({ queueId, offset })?.out
+        const found = out?.messages.find(each => each.queueId === queueId && each.offset === offset)
+        failed = found && { ...found }
+        return result
+      }
+    )
+    if (isFound && failed !== undefined && failed.deliveries > 0)
+      recordFailure(this.#broker, group, failed.position, {
+        ...failure,
+        retries: failed.deliveries
+      })
+    return isFound
   }
 
   /** The copy comes after its key's messages in flight, and before the waiting ones. */
@@ -294,6 +322,10 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
       })
     }
     return failed
+  }
+
+  stuckKeys(yielder: Yielder): Promise<StuckKeys[]> {
+    return stuckKeys([...this.#table.all()], this.#broker.store, yielder)
   }
 
   retryNow(topic: string, group: string, position: number): Promise<boolean> {

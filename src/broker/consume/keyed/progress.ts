@@ -10,6 +10,7 @@ import {
 } from '../../../store/index.ts'
 import { type Families, groupLabels, type Labels } from '../../core/families.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
+import type { StuckKeys } from '../delivery/mode.ts'
 import { countFrom, type Offsets, offsetsAt, topicLog } from './topicLog.ts'
 
 /** A delivery that lasts longer counts as stuck, ms. */
@@ -134,6 +135,24 @@ export async function keyMetrics(
   }
   families.gauge('ledgermq_consumer_keys', 'Keys with open messages', open)
   families.gauge('ledgermq_consumer_stuck_keys', 'Keys that are held, retried or slow', stuck)
+}
+
+/** Counts the stuck keys of those groups that have any. */
+export async function stuckKeys(
+  groups: readonly KeyedProgress[],
+  store: Store,
+  yielder: Yielder
+): Promise<StuckKeys[]> {
+  const found: StuckKeys[] = []
+  const states: readonly string[] = STUCK_STATES
+  for (const { topic, group, keys } of groups) {
+    await yielder.step(1 + keys.size)
+    const nowMs = store.raft.timeMs()
+    let count = 0
+    for (const record of keys.values()) if (states.includes(stateOf(record, nowMs))) count += 1
+    if (count > 0) found.push({ topic, group, count })
+  }
+  return found
 }
 
 function stateOf({ out }: KeyState, nowMs: number): KeyInfo['state'] {

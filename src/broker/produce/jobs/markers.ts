@@ -32,8 +32,16 @@ const MARKER_BYTES_V6 = markerBytes('::1')
  * `sent`: the next message of the entry has this deduplication key. `cancelled`: the message with
  * this UNIQ_KEY was cancelled. `unique`: like `sent`, for SEND_UNIQUE. `completed`: a group has
  * completed a message. `change`: records nothing; it makes commands share an entry.
+ * `duplicate` and `failed` only serve the message's trace: see `traceMarkers.ts`.
  */
-export type MarkerKind = 'sent' | 'unique' | 'cancelled' | 'completed' | 'change'
+export type MarkerKind =
+  | 'sent'
+  | 'unique'
+  | 'cancelled'
+  | 'completed'
+  | 'change'
+  | 'duplicate'
+  | 'failed'
 
 /**
  * Returns the index key of a marker. `key` may have any length and characters. A marker does not
@@ -88,15 +96,20 @@ export async function findMarkers(
   name: string,
   max: number
 ): Promise<Buffer[] | null> {
+  const markers = await newestMarkers(store, name, max + 1)
+  return markers.length > max ? null : markers
+}
+
+/** Resolves to up to `max` markers of a name, newest first. */
+export async function newestMarkers(store: Store, name: string, max: number): Promise<Buffer[]> {
   const { messages, unreadable } = await store.lookups.query({
     topic: MARKERS_TOPIC,
     key: name,
-    maxMessages: max + 1,
+    maxMessages: max,
     beginTimestamp: 0,
     endTimestamp: Number.MAX_SAFE_INTEGER
   })
   if (unreadable > 0) throw unreadableError()
-  if (messages.length > max) return null
   return [...messages].sort((a, b) => getPhysicalOffset(b, 0) - getPhysicalOffset(a, 0))
 }
 

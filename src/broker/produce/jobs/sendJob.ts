@@ -1,4 +1,4 @@
-import { KeyedMutex } from '../../../platform/index.ts'
+import { KeyedMutex, LogThrottle } from '../../../platform/index.ts'
 import {
   ByteRange,
   decodeProperties,
@@ -34,7 +34,10 @@ import {
 import { holdLog, isLogHeld } from './holdLog.ts'
 import { MarkedSends, type Replaced } from './markedSends.ts'
 import { markerName, mayHaveMarker } from './markers.ts'
+import { recordDuplicate } from './traceMarkers.ts'
 
+/** Shortest time between two recorded duplicates of a message, in ms. */
+const DUPLICATES_APART_MS = 1_000
 const MS_PER_HOUR = 3_600_000
 const UNIQUE_KEY_NAME = Buffer.from(MessageProperty.UNIQ_KEY)
 
@@ -52,6 +55,7 @@ export class JobSends {
   readonly #marked: MarkedSends
   /** A send must see what earlier sends with the same key have stored. */
   readonly #mutex = new KeyedMutex()
+  readonly #duplicates: LogThrottle
   readonly #header = new JobHeader()
   readonly #range = new ByteRange()
 
@@ -59,6 +63,7 @@ export class JobSends {
     this.#broker = broker
     this.#path = path
     this.#marked = new MarkedSends(broker)
+    this.#duplicates = new LogThrottle(broker.platform.clock, DUPLICATES_APART_MS)
   }
 
   /** The general path. With `lookUpOnly`, it only looks for a duplicate. */
@@ -169,7 +174,12 @@ export class JobSends {
   async #lookUp(key: DeduplicationKey): Promise<RemotingCommand> {
     const first = await duplicateOf(this.#broker.store, key, null)
     if (first === null) return response(ResponseCode.QUERY_NOT_FOUND)
+    this.#dropped(first)
     return responseOf(first, this.#path, this.#broker)
+  }
+
+  #dropped({ topic, key }: StoredSend): void {
+    if (this.#duplicates.isDue(key)) recordDuplicate(this.#broker, topic, key)
   }
 
   /** Stores the message after its marker, unless the marker exists. */
@@ -184,6 +194,7 @@ export class JobSends {
     const ownId = ownIdOf(request)
     if (ownId === undefined) return path.responses.rejection(NO_ID, request.version)
     const first = await duplicateOf(store, key, ownId)
+    if (first !== null && first.key !== ownId) this.#dropped(first)
     if (first !== null) return responseOf(first, path, this.#broker)
     await holdLog(store, store.lookups.endPosition, markerLifeMs(key.withinMs))
     return await sendWith(path, request, caller, this.#broker, (message, waiter) =>

@@ -2,6 +2,7 @@ import { GET, groupNeed, mayUseMessage, SUB, UPDATE } from '../../../access/inde
 import {
   CancelList,
   DELIVER_NOW,
+  DISCARD_DEAD_LETTERS,
   JobRequestCode,
   offsetIdOf,
   optionalText,
@@ -50,6 +51,7 @@ import {
   timerOf,
   waits
 } from './copies.ts'
+import { discardDeadLetters } from './discard.ts'
 import { UniqueSends } from './uniqueSends.ts'
 
 const MS_PER_HOUR = 3_600_000
@@ -105,6 +107,9 @@ export class CancelService implements Feature<ScheduleContext> {
       handler(JobRequestCode.CANCEL_MESSAGES, (...args) => this.#cancel(...args)),
       handler(JobRequestCode.CHANGE_RETRY, (...args) => this.#changeRetry(...args)),
       handler(DELIVER_NOW, (...args) => this.#deliverNow(...args)),
+      handler(DISCARD_DEAD_LETTERS, request =>
+        discardDeadLetters(request, this.#broker.store, this.#marks)
+      ),
       this.#unique.handler,
       getReadOffsets
     ]
