@@ -17,7 +17,7 @@ export {
   trackMessage
 } from './messages/clusterTrack.ts'
 export { messageTracks } from './messages/messageTrack.ts'
-export { resentMsOf } from './messages/resendCommand.ts'
+export { resentMsOf } from './messages/resolvedLetters.ts'
 export { COMMANDS, runMqadmin } from './mqadmin.ts'
 export { runQuickstart } from './quickstart.ts'
 export { parseTime, permText, TIME_FORMATS, timeText, zonedTimeText } from './text/format.ts'

@@ -1,5 +1,6 @@
-import { ClientError } from '../client/index.ts'
+import { ClientError, isRejection } from '../client/index.ts'
 import { fileProblem, reasonOf } from '../platform/index.ts'
+import { nearestName, ResponseCode } from '../protocol/index.ts'
 import * as access from './access/accessCommands.ts'
 import { auditTrail } from './access/auditCommand.ts'
 import * as auth from './access/authCommands.ts'
@@ -40,6 +41,7 @@ import { startMonitoring } from './groups/monitorCommand.ts'
 import * as offsets from './groups/offsetCommands.ts'
 import { consumeMessage } from './messages/consumeCommand.ts'
 import { copyMessages } from './messages/copyCommand.ts'
+import { discardDeadLetters } from './messages/discardCommand.ts'
 import * as jobs from './messages/jobCommands.ts'
 import * as messages from './messages/messageQueries.ts'
 import * as prints from './messages/printCommands.ts'
@@ -52,6 +54,8 @@ import { spreadTopics } from './topics/spreadCommand.ts'
 import * as staticTopics from './topics/staticTopicCommands.ts'
 import * as topics from './topics/topicCommands.ts'
 import * as topicQueries from './topics/topicQueries.ts'
+
+const SUGGESTIONS_MAX = 5
 
 /** Commands in the order of RocketMQ's overview, followed by LedgerMQ's own. */
 export const COMMANDS: readonly Command[] = [
@@ -96,6 +100,7 @@ export const COMMANDS: readonly Command[] = [
   skipMessage,
   resendMessage,
   jobs.cancelMessage,
+  jobs.deliverMessageNow,
   jobs.listRepeatingJobs,
   jobs.removeRepeatingJob,
   topics.updateOrderConf,
@@ -163,6 +168,7 @@ export const COMMANDS: readonly Command[] = [
   siteTakeOver,
   siteLeadBack,
   resendDeadLetters,
+  discardDeadLetters,
   copyMessages,
   spreadTopics,
   check,
@@ -189,7 +195,7 @@ export async function runMqadmin(
   }
   if (name.toLowerCase() === 'help') return help(commands, words[0], io)
   const command = find(commands, name)
-  if (command === undefined) return unknown(name, io)
+  if (command === undefined) return unknown(commands, name, io)
   let context: CommandContext | null = null
   try {
     const args = parseArguments(command, words)
@@ -204,7 +210,8 @@ export async function runMqadmin(
   } catch (error) {
     context?.end(true)
     if (error instanceof UsageError) io.stdout(usageText(command))
-    io.stderr(`mqadmin ${command.name}: ${sentence(error)}\n`)
+    const mistake = context === null ? null : await brokerAsNameServer(error, context)
+    io.stderr(`mqadmin ${command.name}: ${mistake ?? sentence(error)}\n`)
     return command.failureStatus ?? 1
   } finally {
     await context?.close()
@@ -240,7 +247,7 @@ function help(commands: readonly Command[], name: string | undefined, io: Comman
     return 0
   }
   const command = find(commands, name)
-  if (command === undefined) return unknown(name, io)
+  if (command === undefined) return unknown(commands, name, io)
   io.stdout(usageText(command))
   return 0
 }
@@ -253,9 +260,32 @@ function find(commands: readonly Command[], name: string): Command | undefined {
   )
 }
 
-function unknown(name: string, io: CommandIo): number {
-  io.stderr(`The sub command ${name} not exist.\n`)
+/** Suggests the command with a similar name, or else those that contain the name. */
+function unknown(commands: readonly Command[], name: string, io: CommandIo): number {
+  const names = commands.map(command => command.name)
+  const nearest = nearestName(name, names)
+  const containing = names.filter(known => known.toLowerCase().includes(name.toLowerCase()))
+  const meant = nearest === null ? containing.slice(0, SUGGESTIONS_MAX) : [nearest]
+  const hint = meant.length === 0 ? '' : ` Did you mean ${meant.join(', ')}?`
+  io.stderr(`The sub command ${name} not exist.${hint}\n`)
   return 1
+}
+
+/** Returns an explanation if the error came from a broker that was given as a name server. */
+async function brokerAsNameServer(error: unknown, context: CommandContext): Promise<string | null> {
+  const codes = [ResponseCode.REQUEST_CODE_NOT_SUPPORTED, ResponseCode.NO_PERMISSION]
+  const address = error instanceof ClientError ? error.address : null
+  if (address === null || !codes.some(code => isRejection(error, code))) return null
+  try {
+    if (!context.nameServers.includes(address)) return null
+    // Only brokers serve this request.
+    await context.admin.brokers.runtimeInfo(address)
+  } catch {
+    return null
+  }
+  const config = await context.admin.brokers.config(address).catch(() => null)
+  const own = config?.get('namesrvAddr') || 'usually port 9876'
+  return `${address} is a broker, not a name server: pass its name server to -n (${own})`
 }
 
 /** Formats an error in one line, with the server and its response code if there is one. */

@@ -70,3 +70,17 @@ export const cancelMessage: Command = {
     if (!inTime) throw new CommandError('not all messages were cancelled in time')
   }
 }
+
+export const deliverMessageNow: Command = {
+  name: 'deliverMessageNow',
+  description: 'Deliver messages that are delayed or waiting for a retry now',
+  options: cancelMessage.options,
+  oneOf: ['i', 'k'],
+  async run(context) {
+    const { admin, args } = context
+    const selector = args.has('i') ? { messageId: args.required('i') } : { key: args.required('k') }
+    if (!(await admin.jobs.deliverNow(args.required('t'), selector)))
+      throw new CommandError(`${args.required('t')} has no such pending message`)
+    context.print('The message is delivered now%n')
+  }
+}

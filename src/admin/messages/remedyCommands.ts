@@ -4,6 +4,7 @@ import { reasonOf } from '../../platform/index.ts'
 import { currentCopy, type LocatedCopy } from '../../protocol/index.ts'
 import { type Command, type CommandContext, CommandError, required, value } from '../cli/command.ts'
 import { remediesOf, trackMessage } from './clusterTrack.ts'
+import { commitResolved } from './resolvedLetters.ts'
 
 const SKIP_REASON = 'skipped by an operator'
 
@@ -76,7 +77,7 @@ export const resendMessage: Command = {
       const text = `its retry is dropped, so resend it again: ${reasonOf(error)}`
       throw new CommandError(text, { cause: error })
     }
-    if (copy.state === 'DEAD') await commitResent(admin, copy)
+    if (copy.state === 'DEAD') await commitResolved(context, group)
     context.print('Message %s is resent to %s%n', uniqueKey, group)
   }
 }
@@ -140,13 +141,4 @@ async function isAtConsumer(admin: Admin, copy: LocatedCopy): Promise<boolean> {
     ?.get(clientId)
     ?.find(([queue]) => queue.brokerName === brokerName && queue.queueId === queueId)
   return own === undefined || own[1] <= copy.queueOffset
-}
-
-/** Marks a dead letter as resent if all earlier ones have been. */
-async function commitResent(admin: Admin, copy: LocatedCopy): Promise<void> {
-  const { address, group, topic, brokerName, queueId, queueOffset } = copy
-  const queue = { topic, brokerName, queueId }
-  const first = (await admin.offsets.get(group, queue)) ?? 0
-  if (Math.max(first, await admin.messages.minOffset(queue)) === queueOffset)
-    await admin.offsets.set(address, group, queue, queueOffset + 1)
 }

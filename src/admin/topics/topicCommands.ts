@@ -16,12 +16,14 @@ const ORDER_NAMESPACE = 'ORDER_TOPIC_CONFIG'
 
 const topic = required('t', 'topic', 'name of the topic')
 
-/** Formats a topic's settings as RocketMQ 4.9 does. */
+/** Formats a topic's settings as RocketMQ 4.9 does, and its attributes, if any, as 5.x does. */
 export function topicConfigText(config: TopicConfig): string {
+  const pairs = Array.from(config.attributes, ([name, setting]) => `${name}=${setting}`)
+  const attributes = pairs.length === 0 ? '' : `, attributes={${pairs.join(', ')}}`
   return (
     `TopicConfig [topicName=${config.topicName}, readQueueNums=${config.readQueueNums}, ` +
     `writeQueueNums=${config.writeQueueNums}, perm=${permText(config.perm)}, topicFilterType=${config.topicFilterType}, ` +
-    `topicSysFlag=${config.topicSysFlag}, order=${config.order}]`
+    `topicSysFlag=${config.topicSysFlag}, order=${config.order}${attributes}]`
   )
 }
 

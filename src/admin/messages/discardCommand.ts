@@ -1,0 +1,54 @@
+import type { Admin } from '../../client/index.ts'
+import { DISCARDED_MAX, dlqTopic } from '../../protocol/index.ts'
+import { type Command, CommandError, required, value } from '../cli/command.ts'
+import { parseTime } from '../text/format.ts'
+import { commitResolved, deadLetterById, deadLetterQueues, leaderOf } from './resolvedLetters.ts'
+
+export const discardDeadLetters: Command = {
+  name: 'discardDeadLetters',
+  description: 'Resolve dead letters without delivering them again',
+  oneOf: ['i', 'e'],
+  options: [
+    required('g', 'groupName', 'consumer group'),
+    value('i', 'msgId', 'offset message ids, separated by commas'),
+    value('e', 'end', 'all stored before this time: now, ms since 1970, or yyyy-MM-dd#HH:mm:ss:SSS')
+  ],
+  async run(context) {
+    const { admin, args } = context
+    const group = args.required('g')
+    const ids = args.get('i')?.split(',')
+    if (ids === undefined) await discardBefore(admin, group, args.required('e'))
+    else await discardEach(admin, group, ids)
+    await commitResolved(context, group)
+    if (ids === undefined) context.print('Dead letters before that time are discarded%n')
+    else context.print('Dead letters discarded: %d%n', new Set(ids).size)
+  }
+}
+
+async function discardBefore(admin: Admin, group: string, time: string): Promise<void> {
+  const endMs = time === 'now' ? Number.POSITIVE_INFINITY : parseTime(time)
+  if (endMs === null) throw new CommandError(`"${time}" is not a time`)
+  const queues = await deadLetterQueues(admin, group)
+  if (queues.length === 0) throw new CommandError(`${group} has no dead letters`)
+  for (const { queue, address } of queues) {
+    const end = Number.isFinite(endMs)
+      ? await admin.messages.offsetByTime(queue, endMs)
+      : await admin.messages.maxOffset(queue)
+    if (end > ((await admin.offsets.get(group, queue)) ?? 0))
+      await admin.offsets.set(address, group, queue, end)
+  }
+}
+
+/** Changes nothing unless all ids are dead letters of the group. */
+async function discardEach(admin: Admin, group: string, ids: readonly string[]): Promise<void> {
+  const byLeader = new Map<string, number[]>()
+  for (const id of ids) {
+    const letter = await deadLetterById(admin, group, id.trim())
+    if (letter === null) throw new CommandError(`${dlqTopic(group)} has no message ${id}`)
+    const leader = await leaderOf(admin, letter)
+    byLeader.set(leader, [...(byLeader.get(leader) ?? []), letter.commitLogOffset])
+  }
+  for (const [leader, positions] of byLeader)
+    for (let at = 0; at < positions.length; at += DISCARDED_MAX)
+      await admin.tracking.discard(leader, group, positions.slice(at, at + DISCARDED_MAX))
+}

@@ -1,0 +1,132 @@
+/** Determines which dead letters are resolved, that is, resent or discarded. */
+import {
+  type Admin,
+  isRejection,
+  leaderAddress,
+  type MessageQueue,
+  type ReceivedMessage,
+  subscribeQueues
+} from '../../client/index.ts'
+import { reasonOf } from '../../platform/index.ts'
+import {
+  dlqTopic,
+  poppedTopicOf,
+  popRetryTopics,
+  ResponseCode,
+  retryTopic
+} from '../../protocol/index.ts'
+import { type CommandContext, CommandError } from '../cli/command.ts'
+
+/** Resolves to the queues of a group's dead letters, with their leaders. */
+export async function deadLetterQueues(
+  admin: Admin,
+  group: string
+): Promise<{ queue: MessageQueue; address: string }[]> {
+  const route = await admin.route(dlqTopic(group)).catch((error: unknown) => {
+    if (isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) return null
+    throw error
+  })
+  return (route === null ? [] : subscribeQueues(route)).map(queue => {
+    const broker = route!.brokers.find(({ brokerName }) => brokerName === queue.brokerName)
+    const address = broker === undefined ? null : leaderAddress(broker)
+    if (address === null) throw new CommandError(`${queue.brokerName} has no leader`)
+    return { queue, address }
+  })
+}
+
+/** Resolves to null unless the offset message id is that of a dead letter of the group. */
+export async function deadLetterById(
+  admin: Admin,
+  group: string,
+  id: string
+): Promise<ReceivedMessage | null> {
+  const message = await admin.messages.atRegisteredBrokers(id)
+  return message?.queue.topic === dlqTopic(group) ? message : null
+}
+
+/** Resolves to the leader of the broker group that stores the message. */
+export async function leaderOf(admin: Admin, message: ReceivedMessage): Promise<string> {
+  const owner = await admin.messages.keeper(message)
+  const address = owner === undefined ? null : leaderAddress(owner)
+  if (address === null)
+    throw new CommandError(`the broker group of ${message.offsetMessageId} has no leader`)
+  return address
+}
+
+/**
+ * Advances the group's offsets to its first unresolved dead letters, also past those that were
+ * resolved earlier while another one preceded them. Only warns of a failure: an operator
+ * who repeated the command would deliver its messages twice.
+ */
+export async function commitResolved(context: CommandContext, group: string): Promise<void> {
+  await advanceOffsets(context.admin, group).catch((error: unknown) =>
+    context.warn(`resolved dead letters may still count as unresolved: ${reasonOf(error)}`)
+  )
+}
+
+async function advanceOffsets(admin: Admin, group: string): Promise<void> {
+  for (const { queue, address } of await deadLetterQueues(admin, group)) {
+    const committed = (await admin.offsets.get(group, queue)) ?? 0
+    const start = Math.max(committed, await admin.messages.minOffset(queue))
+    const first = await firstUnresolved(admin, group, queue, start)
+    if (first > start) await admin.offsets.set(address, group, queue, first)
+  }
+}
+
+async function firstUnresolved(
+  admin: Admin,
+  group: string,
+  queue: MessageQueue,
+  start: number
+): Promise<number> {
+  for (let offset = start; ; ) {
+    const { messages, nextOffset } = await admin.messages.pull(queue, offset, {
+      skipCancelled: true
+    })
+    for (const message of messages)
+      if ((await resentMsOf(admin, group, identityOf(message))) === 0) return message.queueOffset
+    if (nextOffset <= offset) return offset
+    offset = nextOffset
+  }
+}
+
+export function identityOf(message: ReceivedMessage): Parameters<typeof resentMsOf>[2] {
+  const { topic, messageId: uniqueId, bornTimestamp: bornMs, storeTimestamp: storeMs } = message
+  return { topic, uniqueId, bornMs, storeMs }
+}
+
+/**
+ * Returns when a dead letter was resent, in ms since 1970, or 0 if it was not. Searches the group's
+ * retry topics for the copy, so it does not matter which tool resent it.
+ */
+export async function resentMsOf(
+  admin: Admin,
+  group: string,
+  deadLetter: {
+    readonly topic: string
+    readonly uniqueId: string
+    readonly bornMs: number
+    readonly storeMs: number
+  }
+): Promise<number> {
+  const topics = [
+    retryTopic(group),
+    ...popRetryTopics(poppedTopicOf(deadLetter.topic, group), group)
+  ]
+  for (const topic of topics) {
+    const copies = await admin.messages.byUniqueKey(topic, deadLetter.uniqueId).catch(error => {
+      if (isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) return []
+      throw error
+    })
+    // A Java producer that sends the same message object twice produces two messages with the same
+    // id.
+    const resent = copies.find(
+      ({ reconsumeTimes, bornTimestamp, storeTimestamp }) =>
+        reconsumeTimes === 0 &&
+        bornTimestamp === deadLetter.bornMs &&
+        storeTimestamp > deadLetter.storeMs
+    )
+    if (resent !== undefined) return resent.storeTimestamp
+  }
+  return 0
+}
