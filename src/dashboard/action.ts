@@ -71,6 +71,8 @@ export interface Action<F extends z.ZodObject = z.ZodObject> {
   readonly change?: (input: z.output<F>, source: ClusterSource) => Promise<void>
   /** Returns a failure that the output reports although the commands succeeded, or null. */
   readonly problem?: (output: string) => Text | null
+  /** Returns the part of the output that the result page shows, instead of the usual one. */
+  readonly summary?: (output: string) => string
   /** Returns the path of the page that shows the result. */
   readonly next: (input: z.output<F>) => string
 }

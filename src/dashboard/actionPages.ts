@@ -20,6 +20,9 @@ const CONFIRMED = 'confirmed'
 /** Field with the settings from before the change, as the viewer saw them. */
 const BEFORE = 'before'
 
+/** Commands print objects as Java's `toString` does, for scripts that were written for RocketMQ. */
+const JAVA_OBJECT = /\b[A-Z]\w+ ?[[{]\w+=.*[\]}]/g
+
 /** The form, the confirmation and the result of one action, and its JSON endpoint. */
 export class ActionPages {
   readonly #action: Action
@@ -112,10 +115,11 @@ export class ActionPages {
     const scope = { source: this.#source, translate: translate }
     const { commands, output } = await this.#runner.run(this.#action, input, scope, viewer.name)
     const problem = this.#action.problem?.(output) ?? null
+    const shown = (this.#action.summary?.(output) ?? output.replace(JAVA_OBJECT, '')).trim()
     return {
       title: translate(this.#action.title),
       body: html`<p class="${problem === null ? 'good' : 'bad'}" role="status">${translate(problem ?? 'Done.')} <a href="${to(this.#action.next(input))}">${translate('Continue')}</a></p>
-${output === '' ? '' : html`<pre>${output}</pre>`}${commandLines(translate, commands)}`
+${shown === '' ? '' : html`<pre>${shown}</pre>`}${commandLines(translate, commands)}`
     }
   }
 

@@ -70,6 +70,7 @@ export function appOf(options: AppOptions): Hono<Env> {
     translate: translator(context.get('language')),
     query,
     mayChange: context.get('viewer')?.role === 'admin',
+    nowMs: sources.default.clock.wallMs(),
     to: (path, fields = {}) => {
       const query = new URLSearchParams(fields).toString()
       return basePath + path + (query === '' ? '' : `?${query}`)

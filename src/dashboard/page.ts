@@ -19,6 +19,8 @@ export interface View {
   readonly query: PageQuery
   /** Whether the viewer is an administrator. */
   readonly mayChange: boolean
+  /** Time of the request, ms since 1970. */
+  readonly nowMs: number
   /** Returns the address of a path of the console, which may lie below a base path. */
   readonly to: (path: string, fields?: Readonly<Record<string, string>>) => string
 }

@@ -13,6 +13,7 @@ import { GROUP_PAGES } from './groups/groupPages.ts'
 import { KEY_ACTIONS, KEY_PAGES } from './groups/keys.ts'
 import { CHART_PAGES, HISTORY } from './history/chartPages.ts'
 import { JOB_ACTIONS, JOB_PAGES } from './jobs/jobs.ts'
+import { DELAYED_PAGES } from './messages/delayedPage.ts'
 import { FIND_PAGES } from './messages/find.ts'
 import { MESSAGE_ACTIONS } from './messages/messageActions.ts'
 import { MESSAGE_PAGES } from './messages/messagePages.ts'
@@ -41,6 +42,7 @@ export const PAGES: readonly Page[] = [
   ...TAIL_PAGES,
   ...MESSAGE_PAGES,
   ...FIND_PAGES,
+  ...DELAYED_PAGES,
   ...DEAD_LETTER_PAGES,
   ...JOB_PAGES,
   ...TRACE_PAGES,
@@ -79,6 +81,7 @@ export const MENU: readonly MenuItem[] = [
   { path: '/topics', text: 'Topics' },
   { path: '/groups', text: 'Consumer groups' },
   { path: '/messages', text: 'Messages' },
+  { path: '/delayed', text: 'Delayed messages' },
   { path: '/dead-letters', text: 'Dead letters' },
   { path: '/jobs', text: 'Recurring jobs' },
   { path: '/traces', text: 'Trace' },

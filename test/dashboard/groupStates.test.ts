@@ -104,7 +104,7 @@ t.test("the console shows a message's outcome, and can act on it", async t => {
     })
     t.ok(waiting.atMs > Date.now() + HOUR_MS / 2)
     const page = await order.page()
-    t.match(page, /Waiting for retry 1 at [\d :-]+<\/strong>: .*card &lt;rejected&gt;/)
+    t.match(page, /Waiting for retry 1 at [\d :-]+ UTC[\d:+-]*<\/strong>: .*card &lt;rejected&gt;/)
     t.match(page, /Retry now.*<pre>.*north.*<details><summary>For brokers.*UNIQ_KEY/s)
     t.match(await order.page('?lang=zh'), '等待第 1 次重试')
     t.match(await console.text('/groups/payment'), /Next retries.*order-1.*card &lt;rejected&gt;/s)
@@ -130,13 +130,13 @@ t.test("the console shows a message's outcome, and can act on it", async t => {
     const { events } = await order.message()
     t.strictSame(
       events.map(({ kind }) => kind),
-      ['stored', 'failed', 'resent', 'failed', 'dead', 'corrected']
+      ['stored', 'failed', 'skipped', 'resent', 'failed', 'dead', 'corrected', 'consumed']
     )
-    t.match(await console.json(`/messages/${events[5]!.id}`), { bytes: '{"card":\n"good"}'.length })
-    const ofLetter = await console.json<Message>(`/messages/${events[4]!.id}`)
+    t.match(await console.json(`/messages/${events[6]!.id}`), { bytes: '{"card":\n"good"}'.length })
+    const ofLetter = await console.json<Message>(`/messages/${events[5]!.id}`)
     t.match(ofLetter, { topic: 'Orders', groups: [{ name: 'payment', state: 'consumed' }] })
     const letters = await console.json<Letters>('/dead-letters/payment')
-    t.match(letters, { waiting: 0, rows: [{ resentMs: events[5]!.atMs }] })
+    t.match(letters, { waiting: 0, rows: [{ resentMs: events[6]!.atMs }] })
     t.match(readFileSync(`${console.directory}/audit.log`, 'utf8'), /resendMessage -t Orders.*good/)
   })
 

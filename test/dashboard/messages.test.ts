@@ -94,8 +94,10 @@ t.test('messages are found, followed, consumed again, and brought back', inBrows
   await page.waitForURL(`**/messages/${id}`)
   t.match(await page.locator('.fates').innerText(), /Dead letter since .*: no price <img/)
   t.equal(await page.locator('pre').innerText(), '{\n  "name": "a"\n}')
-  await page.getByRole('link', { name: 'Consume again' }).click()
-  t.match(await confirm(page, 'Consume again'), 'consumes a message of Orders now')
+  t.equal(await page.getByRole('link', { name: 'Consume again' }).count(), 0)
+  await page.goto(`${console.url}/actions/consumeMessage?id=${id}&group=billing&force=true`)
+  t.match(await confirm(page, 'Consume again'), 'consumes the message key-a of Orders now')
+  t.notMatch(await page.locator('main').innerText(), 'ConsumeMessageDirectlyResult')
   t.match(await page.locator('main').innerText(), /The consumer failed.*no price <img/s)
   isRepaired = true
 
@@ -104,7 +106,7 @@ t.test('messages are found, followed, consumed again, and brought back', inBrows
   const letter = page.getByRole('row').filter({ hasText: 'key-b' })
   t.match(await letter.innerText(), `no price ${HOSTILE}`)
   await letter.getByRole('checkbox').check()
-  await page.getByRole('button', { name: 'Resend' }).click()
+  await page.getByRole('button', { name: 'Resend selected' }).click()
   t.match(await confirm(page, 'Resend dead letters'), 'billing receives 1 dead letters again')
   t.strictSame(await got.reach(1), [{ name: 'b' }])
   await page.goto(`${console.url}/dead-letters/billing`)

@@ -4,7 +4,8 @@
  *   scripts/build.sh --all && node build/test/dashboard/screenshots.js
  *
  * With `--all <directory>`, it saves every page in both languages, light and dark, for a phone, a
- * laptop and a large screen, for review after a design change.
+ * laptop and a large screen, for review after a design change. A further argument selects files by
+ * a regular expression.
  */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
@@ -27,6 +28,7 @@ import { Console } from './console.ts'
 const IMAGES = 'docs/images'
 const HOUR_MS = 3_600_000
 const TOPICS = ['Orders', 'Payments', 'Shipments', 'Invoices', 'Emails', 'Returns'] as const
+const LONG_REASON = `POST https://prices.shop.example/v2/articles/A-4713/quotes?customer=c-113&currency=EUR&signature=${'9f86d081884c7d65'.repeat(4)} failed with 422`
 const GROUPS = ['billing', 'shipping', 'mailing', 'statistics'] as const
 
 /** The console takes its first sample at once. Those of this small shop would end all curves at 0. */
@@ -69,6 +71,7 @@ t.test('screenshots', async t => {
   )
   const message = rows[0]!.id
   const stuck = (await console.json<Found>('/find?q=order-17')).rows.at(-1)!.id
+  const corrected = (await console.json<Found>('/find?q=order-22')).rows[0]!.id
   const { uniqueId } = await console.json<{ uniqueId: string }>(`/messages/${message}`)
   const { members } = await console.json<{ members: { clientId: string }[] }>('/groups/billing')
   const client = encodeURIComponent(members[0]!.clientId)
@@ -84,6 +87,11 @@ t.test('screenshots', async t => {
     message: `/messages/${stuck}`,
     find: '/find?q=order-17',
     jobs: '/jobs',
+    delayed: '/delayed?topic=Invoices',
+    'delayed-topics': '/delayed',
+    retries: '/delayed?topic=Orders&group=billing',
+    corrected: `/messages/${corrected}`,
+    discarding: `/actions/discardDeadLetters?group=billing&beforeMs=${Date.now()}`,
     correction: `/actions/correctMessage?id=${stuck}&group=billing`,
     tail: '/messages/tail?topic=Orders',
     'dead-letters': '/dead-letters/billing',
@@ -116,8 +124,9 @@ t.test('screenshots', async t => {
   ]
   const browser = await launch()
   t.teardown(() => browser.close())
-  const [, , option, target] = process.argv
-  if (option === '--all') await saveAll(browser, console.url, pages, names, target!)
+  const [, , option, target, only = ''] = process.argv
+  if (option === '--all')
+    await saveAll(browser, console.url, pages, names, target!, new RegExp(only))
   else await saveForDocs(browser, console.url, pages, names)
 })
 
@@ -127,7 +136,7 @@ type Names = readonly (readonly [RegExp, string])[]
 async function saveForDocs(browser: Browser, url: string, pages: Pages, names: Names) {
   const shown = [
     ...['cluster', 'charts', 'topics', 'topic', 'groups', 'group', 'messages', 'message'],
-    ...['dead-letters', 'trace', 'acl', 'confirmation', 'find', 'jobs']
+    ...['dead-letters', 'trace', 'acl', 'confirmation', 'find', 'jobs', 'delayed']
   ]
   mkdirSync(IMAGES, { recursive: true })
   const viewport = { width: 1280, height: 800 }
@@ -138,7 +147,14 @@ async function saveForDocs(browser: Browser, url: string, pages: Pages, names: N
   }
 }
 
-async function saveAll(browser: Browser, url: string, pages: Pages, names: Names, target: string) {
+async function saveAll(
+  browser: Browser,
+  url: string,
+  pages: Pages,
+  names: Names,
+  target: string,
+  only: RegExp
+) {
   mkdirSync(target, { recursive: true })
   for (const width of [390, 1280, 1920])
     for (const colorScheme of ['light', 'dark'] as const)
@@ -146,8 +162,9 @@ async function saveAll(browser: Browser, url: string, pages: Pages, names: Names
         const viewport = { width, height: width === 390 ? 844 : 1000 }
         const page = await browser.newPage({ locale, colorScheme, viewport })
         for (const [name, path] of Object.entries(pages)) {
-          await open(page, url + path, names)
           const file = `${name}-${width}-${colorScheme}-${locale.slice(0, 2)}.png`
+          if (!only.test(file)) continue
+          await open(page, url + path, names)
           await page.screenshot({ path: join(target, file), fullPage: true })
         }
         await page.close()
@@ -225,12 +242,14 @@ async function fill(console: Console, mq: Awaited<ReturnType<typeof connect>>): 
   const billed = new Collector<unknown>()
   for (const group of GROUPS)
     await mq.consume('Orders', { group, retries: 5 }, (value, { attempt }) => {
-      const { id } = value as { id: number }
+      const { id, price } = value as { id: number; price?: number }
       if (group !== 'billing') return
       billed.add(value)
       const afterMs = attempt < 3 ? 1_500 : 600_000
       if (id === 17) throw new RetryLater({ afterMs, cause: new Error('card rejected') })
-      if (id % 9 === 4) throw new DeadLetter(`no price for article A-${4_700 + id}`)
+      if (id === 13) throw new DeadLetter(LONG_REASON)
+      if (id % 9 === 4 && price === undefined)
+        throw new DeadLetter(`no price for article A-${4_700 + id}`)
     })
   const states = ['new', 'paid', 'sent']
   for (let id = 1; id <= 30; id++) {
@@ -242,13 +261,13 @@ async function fill(console: Console, mq: Awaited<ReturnType<typeof connect>>): 
   await mq.send('Emails', { to: 'c-117', text: 'Thank you' }, { keys: 'order-17' })
   await mq.consume('Emails', { group: 'sending' }, () => {})
   await mq.send('Invoices', { order: 17 }, { keys: 'order-17', delayMs: HOUR_MS })
+  for (const order of [18, 19, 20])
+    await mq.send('Invoices', { order }, { keys: `invoice-${order}`, delayMs: order * HOUR_MS })
   const timeZone = 'Europe/Berlin'
   await mq.every('0 7 * * 1-5', 'Emails', { report: 'sales' }, { key: 'daily-report', timeZone })
   await mq.every('0 3 1 * *', 'Invoices', { run: 'month' }, { key: 'monthly-invoices', timeZone })
-  await post('resendDeadLetters', {
-    group: 'billing',
-    ids: [(await console.json<Found>('/dead-letters/billing')).rows[0]!.id]
-  })
+  const { id } = (await console.json<Found>('/find?q=order-22')).rows[0]!
+  await post('correctMessage', { id, group: 'billing', body: '{"id":22,"price":44.9}' })
   // Clients gather traces and offsets for a moment.
   await new Promise(resolve => setTimeout(resolve, 6_000))
   for (let id = 31; id <= 40; id++) await mq.send('Payments', { id }, { keys: `payment-${id}` })

@@ -2,22 +2,39 @@ import { html } from 'hono/html'
 import { type Html, page, type View } from '../page.ts'
 import { isText } from '../texts/texts.ts'
 import { actionLink, number, percent, table, time, UNKNOWN } from '../views/html.ts'
-import { type BrokerGroup, clusterResponse, loadCluster, type Member } from './cluster.ts'
+import { attentionList, attentionResponse, loadAttention } from './attention.ts'
+import {
+  type BrokerGroup,
+  type Cluster,
+  clusterResponse,
+  loadCluster,
+  type Member
+} from './cluster.ts'
 import type { ProxyRow } from './proxies.ts'
 
 export const CLUSTER_PAGES = [
   page({
     path: '/',
-    summary: 'Broker groups with their members',
-    response: clusterResponse,
-    load: loadCluster,
-    show: ({ groups, proxies }, view) => ({
+    summary: 'What needs attention, and broker groups with their members',
+    response: clusterResponse.extend({ attention: attentionResponse }),
+    load: async source => {
+      const [cluster, attention] = await Promise.all([loadCluster(source), loadAttention(source)])
+      return { ...cluster, attention }
+    },
+    show: ({ groups, proxies, attention }, view) => ({
       title: view.translate('Cluster'),
-      body: html`${groups.map(group => brokerGroup(group, view))}
+      body: html`${attentionList(attention, isHealthy({ groups, proxies }), view)}
+${groups.map(group => brokerGroup(group, view))}
 ${proxies.length === 0 ? '' : proxyTable(proxies, view)}`
     })
   })
 ]
+
+function isHealthy({ groups, proxies }: Cluster): boolean {
+  const isUp = ({ leader, members }: BrokerGroup): boolean =>
+    leader !== null && members.every(({ state }) => state === 'up')
+  return groups.length > 0 && groups.every(isUp) && proxies.every(({ problem }) => problem === '')
+}
 
 function brokerGroup(group: BrokerGroup, view: View): Html {
   const { cluster, name, term, leader, leaderless, members } = group

@@ -1,44 +1,121 @@
 import { z } from 'zod'
-import { type Action, action, labelled, nameField } from '../action.ts'
-import { NotFoundError } from '../errors.ts'
+import { resentMsOf } from '../../admin/index.ts'
+import { type Action, action, labelled, nameField, type Scope } from '../action.ts'
+import { NotFoundError, TextError } from '../errors.ts'
 import { membersText } from '../groups/groupActions.ts'
-import { UNKNOWN } from '../views/html.ts'
+import { messageById, messageName } from '../messages/message.ts'
+import { rowOf } from '../messages/search.ts'
+import { UNKNOWN, zonedText } from '../views/html.ts'
 import { countDeadLetters } from './deadLetters.ts'
 
 const DEAD_LETTERS_MAX = 1_000
+/** Dead letters that a confirmation names. A page has about as many. */
+const NAMED_MAX = 100
+
+const fields = z.object({
+  group: nameField('Group'),
+  ids: labelled(
+    z
+      .array(z.string().regex(/^[0-9a-f]+$/i))
+      .min(1)
+      .max(DEAD_LETTERS_MAX),
+    'Messages'
+  ).optional(),
+  selected: labelled(z.boolean(), 'Only the selected ones').optional()
+})
+type Selection = z.output<typeof fields>
+
+/** Resolves to the number of selected dead letters, or of all. Rejects if there are none. */
+async function countOf(
+  { group, ids, selected }: Selection,
+  { source }: Scope
+): Promise<number | string> {
+  if (ids === undefined && selected === true)
+    throw new TextError('Select at least one dead letter.')
+  const count = ids?.length ?? (await countDeadLetters(source, group)).waiting
+  if (count === 0) throw new NotFoundError('{0} has no unresolved dead letters', [group])
+  return count ?? UNKNOWN
+}
+
+/** Resolves to the names of the selected dead letters, and of those that were resent. */
+async function namesOf({ group, ids = [] }: Selection, { source }: Scope) {
+  const names = { all: [] as string[], resent: [] as string[] }
+  // Sequentially, because bodies may be large.
+  for (const id of ids.slice(0, NAMED_MAX)) {
+    const letter = await messageById(source, id)
+    names.all.push(messageName(letter))
+    if ((await resentMsOf(source.admin, group, rowOf(letter, source.schemas.reader()))) > 0)
+      names.resent.push(messageName(letter))
+  }
+  if (ids.length > NAMED_MAX) names.all.push('…')
+  return { all: names.all.join(', '), resent: names.resent.join(', ') }
+}
+
+const next = ({ group }: Selection): string => `/dead-letters/${encodeURIComponent(group)}`
 
 export const resendDeadLetters = action({
   name: 'resendDeadLetters',
   title: 'Resend dead letters',
-  fields: z.object({
-    group: nameField('Group'),
-    ids: labelled(
-      z
-        .array(z.string().regex(/^[0-9a-f]+$/i))
-        .min(1)
-        .max(DEAD_LETTERS_MAX),
-      'Messages'
-    ).optional()
-  }),
+  fields,
   isComplete: true,
-  effect: async ({ group, ids }, { source, translate }) => {
-    const count = ids?.length ?? (await countDeadLetters(source, group)).waiting
-    if (count === 0) throw new NotFoundError('{0} has no dead letters to resend', [group])
+  effect: async (selection, scope) => {
+    const { source, translate } = scope
+    const { group, ids } = selection
+    const count = await countOf(selection, scope)
+    const { all, resent } = await namesOf(selection, scope)
     return [
       translate(
         '{0} receives {1} dead letters again, with a fresh retry count. Other groups do not.',
         group,
-        count ?? UNKNOWN
+        count
       ),
-      await membersText(source, group, translate),
-      ...(ids === undefined ? [translate('Those that were already resent are skipped.')] : [])
+      ids === undefined
+        ? translate('Those that were already resent or discarded are skipped.')
+        : translate('Selected: {0}', all),
+      ...(resent === '' ? [] : [translate('Careful: these were already resent: {0}', resent)]),
+      await membersText(source, group, translate)
     ]
   },
   commands: ({ group, ids }) =>
     Promise.resolve([
       ['resendDeadLetters', '-g', group, ...(ids === undefined ? [] : ['-i', ids.join(',')])]
     ]),
-  next: ({ group }) => `/dead-letters/${encodeURIComponent(group)}`
+  next
 })
 
-export const DEAD_LETTER_ACTIONS: readonly Action[] = [resendDeadLetters]
+const discardDeadLetters = action({
+  name: 'discardDeadLetters',
+  title: 'Discard dead letters',
+  // The time spares dead letters that arrive after the viewer has seen the list.
+  fields: fields.extend({ beforeMs: labelled(z.int().min(0), 'until').optional() }),
+  isComplete: true,
+  isDangerous: true,
+  effect: async (selection, scope) => {
+    const { translate } = scope
+    const { group, ids, beforeMs } = selection
+    const count = await countOf(selection, scope)
+    const scopeText =
+      beforeMs === undefined
+        ? []
+        : [translate('Those stored since {0} are kept.', zonedText(beforeMs))]
+    return [
+      translate('{0} does not receive {1} dead letters again.', group, count),
+      ...(ids === undefined
+        ? scopeText
+        : [translate('Selected: {0}', (await namesOf(selection, scope)).all)]),
+      translate('They stay in the list, and can be resent individually until they expire.')
+    ]
+  },
+  commands: ({ group, ids, beforeMs }) =>
+    Promise.resolve([
+      [
+        'discardDeadLetters',
+        '-g',
+        group,
+        ...(ids === undefined ? ['-e', String(beforeMs ?? 'now')] : ['-i', ids.join(',')])
+      ]
+    ]),
+  next
+})
+
+export const DEAD_LETTER_ACTIONS: readonly Action[] = [resendDeadLetters, discardDeadLetters]

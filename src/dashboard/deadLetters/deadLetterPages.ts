@@ -2,7 +2,16 @@ import { html } from 'hono/html'
 import { MESSAGES_FIELDS } from '../messages/messages.ts'
 import { messageColumns, moreFilters, olderLink } from '../messages/messageTable.ts'
 import { type Download, type Html, PART_FIELDS, page, type View } from '../page.ts'
-import { actionLink, number, pager, search, table, time, UNKNOWN } from '../views/html.ts'
+import {
+  actionLink,
+  number,
+  pager,
+  reasonCell,
+  search,
+  table,
+  UNKNOWN,
+  zonedText
+} from '../views/html.ts'
 import {
   groupsResponse,
   type Letters,
@@ -34,7 +43,7 @@ ${table(
       of: ({ group }) => html`<a href="${pathOf(view, group)}">${group}</a>`
     },
     { title: 'Dead letters', of: ({ letters }) => number(letters), isNumber: true },
-    { title: 'Not resent', of: ({ waiting }) => number(waiting), isNumber: true }
+    { title: 'Unresolved', of: ({ waiting }) => number(waiting), isNumber: true }
   ],
   part.rows,
   'No dead letters.'
@@ -54,7 +63,7 @@ ${table(
         links:
           letters.waiting === 0 || letters.waiting === null
             ? html``
-            : html`${actionLink(view, 'resendDeadLetters', 'Resend all', { group })}`,
+            : html`${actionLink(view, 'resendDeadLetters', 'Resend all', { group })}${actionLink(view, 'discardDeadLetters', 'Discard all', { group, beforeMs: String(Math.round(view.nowMs)) })}`,
         body: lettersBody(group, letters, view)
       }
     }
@@ -84,9 +93,9 @@ function lettersBody(group: string, { rows, olderMs, ...counts }: Letters, view:
 <button>${translate('Search')}</button>
 ${moreFilters(view)}
 </form>
-<p class="pager">${translate(isUpperLimit ? '{0} in all, at most {1} not resent' : '{0} in all, {1} not resent', counts.letters, counts.waiting ?? UNKNOWN)}</p>
+<p class="pager">${translate(isUpperLimit ? '{0} in all, at most {1} unresolved' : '{0} in all, {1} unresolved', counts.letters, counts.waiting ?? UNKNOWN)}</p>
 <form method="post" action="${to('/actions/resendDeadLetters')}">
-<input type="hidden" name="group" value="${group}">
+<input type="hidden" name="group" value="${group}"><input type="hidden" name="selected" value="true">
 ${selected.map(name => html`<input type="hidden" name="${name}" value="${query.of(name)}">`)}
 ${table(
   view,
@@ -97,13 +106,15 @@ ${table(
     },
     ...messageColumns(view).filter(({ title }) => SHOWN.has(title)),
     { title: 'Topic', of: ({ topic }) => topic },
-    { title: 'Reason', of: ({ reason }) => html`<span class="reason">${reason}</span>` },
+    { title: 'Reason', of: ({ reason }) => reasonCell(reason) },
     {
       title: 'State',
-      of: ({ resentMs }) =>
+      of: ({ resentMs, isDiscarded }) =>
         resentMs === 0
-          ? ''
-          : html`<span class="good">${translate('Resent')}</span><small>${time(resentMs)}</small>`
+          ? isDiscarded
+            ? translate('Discarded')
+            : ''
+          : html`<span class="good">${translate('Resent')}</span>${twoLines(zonedText(resentMs))}`
     }
   ],
   rows,
@@ -112,8 +123,14 @@ ${table(
 ${
   rows.length === 0
     ? ''
-    : html`<p>${mayResend ? html`<button>${translate('Resend')}</button> ` : ''}<button formmethod="get" formaction="${exported}">${translate('Export')}</button>
-<small>${mayResend ? translate('Without a selection, all that were not resent are resent, and all that were found are exported.') : translate('Without a selection, all that were found are exported.')}</small></p>`
+    : html`<p class="buttons">${mayResend ? html`<button>${translate('Resend selected')}</button> <button formaction="${to('/actions/discardDeadLetters')}">${translate('Discard selected')}</button> ` : ''}<button formmethod="get" formaction="${exported}">${translate('Export')}</button>
+<small>${translate('Without a selection, all that were found are exported.')}</small></p>`
 }</form>
 ${olderLink(view, olderMs, names)}`
+}
+
+/** Puts a time below its date, so that the column stays narrow. */
+function twoLines(text: string): Html {
+  const [day, ...clock] = text.split(' ')
+  return html`<small><time>${day}</time> <time>${clock.join(' ')}</time></small>`
 }

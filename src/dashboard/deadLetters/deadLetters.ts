@@ -1,9 +1,9 @@
 import { z } from 'zod'
 import { resentMsOf } from '../../admin/index.ts'
-import { compareText } from '../../client/index.ts'
+import { compareText, queueKey } from '../../client/index.ts'
 import { DLQ_PREFIX, dlqTopic, gapsOf } from '../../protocol/index.ts'
 import { messagesOf } from '../messages/messages.ts'
-import { messageRow } from '../messages/search.ts'
+import { type MessageRow, messageRow } from '../messages/search.ts'
 import { isFound, type PageQuery, type Part, partOf, partSchema } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import { topicConfigs } from '../topics/topics.ts'
@@ -13,7 +13,9 @@ const counts = {
   waiting: z
     .int()
     .nullable()
-    .describe('those after the offset up to which all were resent; null without a leader')
+    .describe(
+      'those that are not discarded, after the offset up to which all are resolved; null without a leader'
+    )
 }
 
 const groupRow = z.object({ group: z.string(), ...counts })
@@ -58,12 +60,44 @@ export async function countDeadLetters(
       const resent = (await source.admin.offsets.get(group, queue)) ?? 0
       waiting += Math.max(0, gaps.count(Math.max(minOffset, resent), maxOffset))
     }
+    if (waiting !== null)
+      waiting = Math.max(0, waiting - (await discardedAt(source, address, group)))
   }
   return { letters, waiting }
 }
 
+/** Counts a group's individually discarded dead letters that follow an unresolved one. */
+async function discardedAt(source: ClusterSource, broker: string, group: string): Promise<number> {
+  return (await source.open(broker))?.groups.find(({ name }) => name === group)?.discarded ?? 0
+}
+
+/** Returns a function that resolves to whether a dead letter that was not resent is resolved. */
+async function discardCheck(
+  source: ClusterSource,
+  group: string
+): Promise<(row: MessageRow) => Promise<boolean>> {
+  const { admin } = source
+  const counts = (await source.brokers()).map(broker => discardedAt(source, broker, group))
+  const hasHidden = (await Promise.all(counts)).some(count => count > 0)
+  const { leaderless } = await source.unhealthy()
+  const committed = new Map<string, number>()
+  return async ({ broker: brokerName, queueId, offset }) => {
+    if (brokerName === '' || leaderless.includes(brokerName)) return false
+    const queue = { topic: dlqTopic(group), brokerName, queueId }
+    const key = queueKey(queue)
+    if (!committed.has(key)) committed.set(key, (await admin.offsets.get(group, queue)) ?? 0)
+    if (offset < committed.get(key)!) return true
+    if (!hasHidden) return false
+    const options = { maxMessages: 1, skipCancelled: true }
+    return (await admin.messages.pull(queue, offset, options)).messages[0]?.queueOffset !== offset
+  }
+}
+
 const letterRow = messageRow.extend({
-  resentMs: z.number().describe('when it was resent, ms since 1970; 0 if it was not, or is unknown')
+  resentMs: z
+    .number()
+    .describe('when it was resent, ms since 1970; 0 if it was not, or is unknown'),
+  isDiscarded: z.boolean()
 })
 
 export const lettersResponse = z.object({
@@ -82,6 +116,7 @@ export async function loadDeadLetters(source: ClusterSource, query: PageQuery): 
   const found = await messagesOf(source, dlqTopic(group), query)
   const rows: Letters['rows'] = []
   let hasMarks = true
+  const isResolved = await discardCheck(source, group)
   // Sequentially, because bodies may be large.
   for (const row of found?.rows ?? []) {
     // If a broker fails, still list the dead letters, without resend times, and do not query it
@@ -90,7 +125,8 @@ export async function loadDeadLetters(source: ClusterSource, query: PageQuery): 
       ? await resentMsOf(source.admin, group, row).catch(() => null)
       : null
     hasMarks = resentMs !== null
-    rows.push({ ...row, resentMs: resentMs ?? 0 })
+    const isDiscarded = resentMs === 0 && (await isResolved(row).catch(() => false))
+    rows.push({ ...row, resentMs: resentMs ?? 0, isDiscarded })
   }
   return { ...(await countDeadLetters(source, group)), rows, olderMs: found?.olderMs ?? null }
 }

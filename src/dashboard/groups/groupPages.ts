@@ -11,6 +11,7 @@ import {
   messagePath,
   number,
   pager,
+  reasonCell,
   table,
   time,
   topicLink,
@@ -113,6 +114,14 @@ function retriesText({ retries, mayHaveMore, popped }: Open, { translate }: View
   return html`${count}${popped > 0 ? html` <small>${translate('and {0} not acknowledged', popped)}</small>` : ''}`
 }
 
+function retryLimit({ retryLimits, places }: Group, { translate }: View): string {
+  if (retryLimits.length > 0) return translate('{0}, set by its consumers', retryLimits.join(', '))
+  const limits = new Set(places.map(({ retriesMax }) => retriesMax))
+  return limits.size === 0
+    ? UNKNOWN
+    : translate('{0}, unless its consumers set another', [...limits].join(', '))
+}
+
 function nextRetries({ nextRetries: rows }: Group, view: View): Html | string {
   if (rows.length === 0) return ''
   return html`<h2>${view.translate('Next retries')}</h2>
@@ -123,7 +132,7 @@ ${table(
       title: 'Message',
       of: ({ id, name }) => html`<a href="${view.to(messagePath(id))}">${name}</a>`
     },
-    { title: 'Reason', of: ({ reason }) => reason || UNKNOWN }
+    { title: 'Reason', of: ({ reason }) => reasonCell(reason) }
   ],
   rows,
   'No messages found.'
@@ -159,6 +168,7 @@ function groupBody(group: Group, view: View): Html {
   return html`${facts([
     [translate('Lag'), lagText(group, view)],
     [translate('Waiting retries'), retriesText(group, view)],
+    [translate('Retry limit'), retryLimit(group, view)],
     [
       translate('Consumption'),
       group.type === null && !group.isPopping
@@ -175,7 +185,11 @@ ${table(
   [
     { title: 'Topic', of: topic => topicLink(view, topic) },
     { title: 'Lag', of: topic => number(lags.get(topic)), isNumber: true },
-    { title: 'Actions', of: topic => offsetLinks(view, topic, group.name) }
+    {
+      title: 'Actions',
+      of: topic =>
+        html`${isGroupTopic(topic) ? '' : html`<a class="button" href="${to('/delayed', { topic, group: group.name })}">${translate('Waiting retries')}</a> `}${offsetLinks(view, topic, group.name)}`
+    }
   ],
   part.rows.filter(topic => lags.has(topic)),
   'Nothing consumed yet.'
@@ -234,7 +248,7 @@ ${table(
     { title: 'May consume', of: ({ mayConsume }) => yesOrNo(mayConsume, view) },
     { title: 'May broadcast', of: ({ mayBroadcast }) => yesOrNo(mayBroadcast, view) },
     { title: 'In order', of: ({ isOrderly }) => yesOrNo(isOrderly, view) },
-    { title: 'Retries', of: ({ retriesMax }) => number(retriesMax), isNumber: true },
+    { title: 'Default retry limit', of: ({ retriesMax }) => number(retriesMax), isNumber: true },
     { title: 'Retry queues', of: ({ retryQueues }) => number(retryQueues), isNumber: true }
   ],
   group.places,

@@ -184,6 +184,7 @@ export const groupResponse = z.object({
   kind: z.enum(GROUP_KINDS),
   lag: z.int(),
   ...openFields,
+  retryLimits: z.array(z.int()).describe('retry limits of its connected members, if they have any'),
   nextRetries: z.array(retryRow).describe('some of the retries that are due first'),
   caughtUpInMs: z
     .number()
@@ -245,6 +246,7 @@ export async function loadGroup(source: ClusterSource, query: PageQuery): Promis
     kind: kindOf(name, configs[0]?.config),
     lag,
     ...open,
+    retryLimits: [...owners.retries].sort((a, b) => a - b),
     nextRetries: await retriesOf(source, nextIds),
     caughtUpInMs: await timeToCatchUp(source, name, lag),
     type: connection?.consumeType ?? null,

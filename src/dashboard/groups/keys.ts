@@ -12,6 +12,7 @@ import {
   facts,
   groupLink,
   number,
+  reasonCell,
   search,
   table,
   time,
@@ -120,7 +121,7 @@ export function keyTable(
       {
         title: 'State',
         of: row =>
-          html`${stateText(row, view)}${row.reason === '' ? '' : `: ${row.reason}`}<br><small class="long">${row.clientId}</small>`
+          html`${stateText(row, view)}${row.reason === '' ? '' : html`: ${reasonCell(row.reason)}`}<small class="long">${row.clientId}</small>`
       },
       { title: 'Messages', of: ({ messages }) => number(messages), isNumber: true },
       { title: 'Oldest message', of: ({ oldestTimestamp }) => time(oldestTimestamp) },

@@ -11,6 +11,8 @@ const TIMEOUT_MS = 1_000
 /** Maps queues to the clients that own them. */
 export class Owners {
   readonly #clients = new Map<string, string>()
+  /** The retry limits that members have reported. */
+  readonly retries = new Set<number>()
 
   add(clientId: string, queue: MessageQueue): void {
     this.#clients.set(queueKey(queue), clientId)
@@ -40,6 +42,9 @@ export async function ownersOf(
   const owners = new Owners()
   const requests = members.slice(0, MEMBERS_MAX).map(async ({ clientId }) => {
     const info = await runningInfo(source, brokers, { group, clientId, hasThreads: false })
+    // Members without a limit of their own report -1.
+    const retries = Number(info?.properties.get('maxReconsumeTimes'))
+    if (retries >= 0) owners.retries.add(retries)
     for (const [queue] of info?.mqTable ?? []) owners.add(clientId, queue)
     for (const [queue] of info?.mqPopTable ?? []) owners.add(clientId, queue)
   })

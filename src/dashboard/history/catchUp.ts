@@ -29,3 +29,19 @@ export function timeAtRate(values: Values, stepMs: number, lag: number): number 
   const decrease = from === -1 ? 0 : values[from]! - values[to]!
   return decrease > 0 ? (lag * (to - from) * stepMs) / decrease : null
 }
+
+/** Samples that a trend needs. */
+const SAMPLES_MIN = 3
+
+/**
+ * Returns whether a lag is growing: throughout the last third of its samples, and now, it exceeds
+ * all of the first third. The lag of a busy group fluctuates, and must not count.
+ */
+export function isGrowing(values: Values, lag: number): boolean {
+  const known = values.filter(value => value !== null)
+  if (known.length < SAMPLES_MIN) return false
+  const third = Math.floor(known.length / 3)
+  const isRising = Math.min(lag, ...known.slice(-third)) > Math.max(...known.slice(0, third))
+  // A backlog that is being worked off is below its peak.
+  return isRising && lag >= Math.max(...known.slice(0, -third))
+}

@@ -35,7 +35,10 @@ export const FIND_PAGES = [
   page({
     path: '/find',
     summary: 'Messages with a key or id in all topics, with their states',
-    fields: { q: 'a whole key, or one of the two ids of a message', after: 'see `next`' },
+    fields: {
+      q: 'a whole key or deduplication key, or one of the two ids of a message',
+      after: 'see `next`'
+    },
     response: findResponse,
     isSearch: true,
     load: loadFound,
@@ -138,7 +141,7 @@ ${more > 0 ? html`<small>${translate('and {0} more', more)}</small>` : ''}
 ${
   rows.length > 0
     ? html`<ul class="fates">${cards}</ul>`
-    : html`<p class="empty">${key === '' ? '' : translate('No messages found.')} ${translate('Enter a complete key that the producer set on the message, or its id.')} <a href="${to('/messages')}">${translate('Search the bodies of a topic')}</a></p>`
+    : html`<p class="empty">${key === '' ? '' : translate('No messages found.')} ${translate('Enter a complete key or deduplication key that the producer set on the message, or its id.')} <a href="${to('/messages')}">${translate('Search the bodies of a topic')}</a></p>`
 }
 ${hasMore ? html`<p class="pager">${translate('There may be older ones.')}</p>` : ''}
 ${next === '' ? '' : html`<p class="pager"><a href="${to('/find', { q: key, after: next })}">${translate('Search the remaining topics')}</a></p>`}`

@@ -1,7 +1,7 @@
 /** A message's state for each group, and the events that led there. */
 
 import { z } from 'zod'
-import { type ClusterTrack, type LocatedCopy, remediesOf, trackMessage } from '../../admin/index.ts'
+import { type ClusterTrack, remediesOf, trackMessage } from '../../admin/index.ts'
 import {
   anyAddress,
   type BrokerData,
@@ -13,14 +13,9 @@ import {
   type ReceivedMessage
 } from '../../client/index.ts'
 import { DETAILED_STATES, type DetailedState, trackedStateOf } from '../../client/parts.ts'
-import {
-  dlqTopic,
-  isGroupTopic,
-  ResponseCode,
-  retryTopic,
-  type TrackedGroup
-} from '../../protocol/index.ts'
+import { dlqTopic, isGroupTopic, ResponseCode, type TrackedGroup } from '../../protocol/index.ts'
 import type { ClusterSource } from '../source.ts'
+import { type Event, eventsOf, isResent } from './events.ts'
 
 export type State = DetailedState
 
@@ -45,20 +40,11 @@ export const groupStateRow = z.object({
     .describe("the group's filter; empty without a connected member, null if unknown"),
   isPopping: z.boolean().describe('whether the group pops, with or without registered members'),
   mayConsume: z.boolean(),
+  isCorrected: z.boolean().describe('whether that copy has a corrected body'),
   copyId: z.string().describe('the copy that the state is about'),
   remedies: z.array(z.enum(['retry', 'skip', 'resend']))
 })
 export type GroupState = z.output<typeof groupStateRow>
-
-export const eventRow = z.object({
-  kind: z.enum(['accepted', 'stored', 'failed', 'dead', 'resent', 'corrected']),
-  atMs: z.number(),
-  group: z.string(),
-  retry: z.int().describe('failed deliveries so far'),
-  reason: z.string(),
-  id: z.string().describe('the copy that was stored')
-})
-export type Event = z.output<typeof eventRow>
 
 export interface GroupStates {
   /** Topic that the message was sent to. */
@@ -84,6 +70,7 @@ const EMPTY_STATE = {
   filter: null,
   isPopping: false,
   mayConsume: true,
+  isCorrected: false,
   copyId: '',
   remedies: []
 }
@@ -119,7 +106,7 @@ export async function groupStatesOf(
       DETAILED_STATES.indexOf(a.state) - DETAILED_STATES.indexOf(b.state) ||
       compareText(a.name, b.name)
   )
-  return { topic, groups, moreGroups, events: eventsOf(found.copies), isComplete }
+  return { topic, groups, moreGroups, events: eventsOf(found, groups), isComplete }
 }
 
 /** Returns null if the group never received the message, or its copies have expired. */
@@ -142,40 +129,10 @@ function groupStateOf(
     filter: expression,
     isPopping,
     mayConsume,
+    isCorrected: copy.isCorrected,
     copyId: copy.id,
     remedies: found.uniqueKey === '' ? [] : remediesOf(copy)
   }
-}
-
-/** Retries count at least one failure, and wait before they reach the retry topic. */
-function isResent({ topic, group, retries, isRateLimited }: LocatedCopy): boolean {
-  return topic === retryTopic(group) && retries === 0 && !isRateLimited
-}
-
-function eventsOf(copies: readonly LocatedCopy[]): Event[] {
-  const original = copies.find(({ state }) => state === 'STORED')
-  const events: Event[] = []
-  const last = new Map<string, Event>()
-  for (const copy of copies) {
-    const { group, retries: retry, reason, id, storeTimestamp: atMs } = copy
-    if (group !== '' && (id === original?.id || copy.isRateLimited)) continue
-    const kind = kindOf(copy)
-    const before = last.get(group)
-    // A retry is stored again when it has waited, or its group has begun to pop.
-    const isMoved = kind === 'accepted' || kind === 'failed'
-    if (isMoved && before?.retry === retry) continue
-    const event = { kind, atMs, group, retry, reason, id }
-    last.set(group, event)
-    events.push(event)
-  }
-  return events
-}
-
-function kindOf(copy: LocatedCopy): Event['kind'] {
-  if (copy.group === '') return copy.state === 'STORED' ? 'stored' : 'accepted'
-  if (copy.topic === dlqTopic(copy.group)) return 'dead'
-  if (isResent(copy)) return copy.isCorrected ? 'corrected' : 'resent'
-  return 'failed'
 }
 
 /** Derives the states from offsets only, for RocketMQ brokers and while a group has no leader. */

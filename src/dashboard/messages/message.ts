@@ -1,13 +1,25 @@
 import { z } from 'zod'
 import { ClientError, type ReceivedMessage } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
-import { hostText, parseOffsetMessageId, ResponseCode, SystemTopic } from '../../protocol/index.ts'
+import {
+  hostText,
+  MessageProperty,
+  parseOffsetMessageId,
+  ResponseCode,
+  SystemTopic
+} from '../../protocol/index.ts'
 import { NotFoundError } from '../errors.ts'
 import type { PageQuery } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import { traceRow, tracesOf } from '../traces/traces.ts'
 import { BODY_FORMS, shownBody } from './bodies.ts'
-import { eventRow, groupStateRow, groupStatesOf } from './groupStates.ts'
+import { eventRow } from './events.ts'
+import { type GroupState, groupStateRow, groupStatesOf } from './groupStates.ts'
+
+/** Maximum number of corrected bodies on a page. */
+const CORRECTIONS_MAX = 10
+
+const correctionRow = z.object({ group: z.string(), id: z.string(), text: z.string() })
 
 export const messageResponse = z.object({
   id: z.string(),
@@ -28,6 +40,7 @@ export const messageResponse = z.object({
   storeHost: z.string(),
   retries: z.int(),
   groups: z.array(groupStateRow).describe("state for the topic's groups, the stuck ones first"),
+  corrections: z.array(correctionRow).describe('bodies that groups received instead of `text`'),
   moreGroups: z.int().describe('groups that are left out'),
   isComplete: z.boolean().describe('whether all retries and dead letters were searched'),
   events: z.array(eventRow).describe('what brokers have stored of it, oldest first'),
@@ -48,6 +61,7 @@ export async function loadMessage(source: ClusterSource, query: PageQuery): Prom
   const form = query.of('as')
   const isRaw = form === 'text' || form === 'hex'
   const owningBroker = await source.admin.messages.keeper(message)
+  const states = await groupStatesOf(source, message, owningBroker)
   return {
     id: message.offsetMessageId,
     uniqueId: message.messageId,
@@ -62,10 +76,31 @@ export async function loadMessage(source: ClusterSource, query: PageQuery): Prom
     storeMs: message.storeTimestamp,
     storeHost: message.storeHost,
     retries: message.reconsumeTimes,
-    ...(await groupStatesOf(source, message, owningBroker)),
+    ...states,
+    corrections: await correctionsOf(source, message, states.groups),
     nowMs: source.clock.wallMs(),
     ...traced
   }
+}
+
+async function correctionsOf(
+  source: ClusterSource,
+  shown: ReceivedMessage,
+  groups: readonly GroupState[]
+): Promise<Message['corrections']> {
+  const corrections: Message['corrections'] = []
+  const corrected = groups.filter(({ isCorrected }) => isCorrected).slice(0, CORRECTIONS_MAX)
+  // Sequentially, because bodies may be large.
+  for (const { name: group, copyId: id } of corrected) {
+    const { body } = await messageById(source, id)
+    if (!body.equals(shown.body)) corrections.push({ group, id, text: shownBody(body, '').text })
+  }
+  return corrections
+}
+
+/** Returns the name by which people know a message: its keys, else its id. */
+export function messageName({ keys, properties, messageId }: ReceivedMessage): string {
+  return keys.join(' ') || properties.get(MessageProperty.SHARDING_KEY) || messageId
 }
 
 /** Queries registered brokers only, because an id could point to any server in the network. */

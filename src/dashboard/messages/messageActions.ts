@@ -1,11 +1,15 @@
 import { z } from 'zod'
 import { compareText } from '../../client/index.ts'
-import { type Action, action, nameField } from '../action.ts'
+import { type Action, action, labelled, nameField } from '../action.ts'
 import { TextError } from '../errors.ts'
 import { connections } from '../groups/groups.ts'
 import type { ClusterSource } from '../source.ts'
 import { messagePath } from '../views/html.ts'
-import { messageById } from './message.ts'
+import type { State } from './groupStates.ts'
+import { found } from './remedyActions.ts'
+
+/** Consuming a message directly does not end these states, so it would be delivered once more. */
+const OPEN_STATES: readonly State[] = ['dead', 'held', 'retry', 'rateLimited', 'delayed']
 
 export const consumeMessage = action({
   name: 'consumeMessage',
@@ -13,25 +17,39 @@ export const consumeMessage = action({
   fields: z.object({
     id: nameField('Message'),
     group: nameField('Group'),
-    client: nameField('Client').optional()
+    client: nameField('Client').optional(),
+    force: labelled(z.boolean(), 'Even if it is delivered again later').optional()
   }),
   isComplete: true,
-  effect: async ({ id, group, client }, { source, translate }) => {
-    const { topic } = await messageById(source, id)
+  effect: async ({ id, group, client, force }, { source, translate }) => {
+    const { topic, name, groups } = await found(source, id)
+    const own = groups.find(each => each.name === group)
+    if (own !== undefined && OPEN_STATES.includes(own.state) && force !== true)
+      throw new TextError('{0} would consume the message twice. Resend or retry it instead.', [
+        group
+      ])
     const member = await memberOf(source, group, client)
     return [
       translate(
-        '{0} of {1} consumes a message of {2} now, even if it has done so before.',
+        '{0} of {1} consumes the message {3} of {2} now, even if it has done so before.',
         member,
         group,
-        topic
+        topic,
+        name
       ),
+      ...(own?.isCorrected === true ? [translate('This group has the corrected body.')] : []),
       translate('The offsets of the group stay as they are.')
     ]
   },
-  commands: async ({ id, group, client }, source) => [
-    ['queryMsgById', '-i', id, '-g', group, '-d', await memberOf(source, group, client)]
-  ],
+  commands: async ({ id, group, client }, source) => {
+    const { groups } = await found(source, id)
+    const own = groups.find(each => each.name === group)
+    const copyId = own?.isCorrected === true ? own.copyId : id
+    return [
+      ['queryMsgById', '-i', copyId, '-g', group, '-d', await memberOf(source, group, client)]
+    ]
+  },
+  summary: output => /remark=(?!null,)(.*), spentTimeMills/s.exec(output)?.[1] ?? '',
   problem: output => (output.includes('consumeResult=CR_SUCCESS') ? null : 'The consumer failed.'),
   next: ({ id }) => messagePath(id)
 })

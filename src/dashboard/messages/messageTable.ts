@@ -1,6 +1,6 @@
 import { html } from 'hono/html'
 import type { Html, View } from '../page.ts'
-import { type Column, number, time, whole } from '../views/html.ts'
+import { type Column, number, time, whole, zoneText } from '../views/html.ts'
 import { FILTER_FIELDS, type MessageRow } from './search.ts'
 
 /** Columns of lists of messages. The text is a link to the message. */
@@ -39,12 +39,12 @@ export function moreFilters(view: View): Html {
 <div class="search many">${timeInputs(view)}${filterInputs(view)}</div></details>`
 }
 
-function timeInputs({ translate, query }: View): Html {
+function timeInputs({ translate, query, nowMs }: View): Html {
   const inputs = [
     ['since', translate('Stored since')],
     ['until', translate('until')]
   ] as const
-  return html`${inputs.map(([name, label]) => html`<label>${label} <input type="datetime-local" name="${name}" value="${query.of(name)}"></label> `)}`
+  return html`${inputs.map(([name, label]) => html`<label>${label} <input type="datetime-local" name="${name}" value="${query.of(name)}"></label> `)}<small>${zoneText(nowMs)}</small>`
 }
 
 /** Creates a link to messages that are older than those of this page; empty if there are none. */

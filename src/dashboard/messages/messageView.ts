@@ -28,13 +28,15 @@ const BROKER_PROPERTIES: ReadonlySet<string> = new Set(
 export function showMessage(message: Message, view: View): Shown {
   const { translate, to } = view
   const { id, uniqueId, events, traces, untraced } = message
-  const keys = new Map(message.properties).get(MessageProperty.KEYS)
+  const named = new Map(message.properties)
+  const keys = named.get(MessageProperty.KEYS) ?? named.get(MessageProperty.SHARDING_KEY)
   const isDelayed = message.groups.some(({ state }) => state === 'delayed')
   return {
     title: translate('Message {0}', keys ?? uniqueId),
-    links: html`${isDelayed ? actionLink(view, 'cancelMessage', 'Cancel message', { id }) : ''}`,
+    links: html`${isDelayed ? html`${actionLink(view, 'deliverMessageNow', 'Deliver now', { id })}${actionLink(view, 'cancelMessage', 'Cancel message', { id })}` : ''}`,
     body: html`${origin(message, view)}
 ${states(message, view)}
+${message.corrections.map(({ group, text }) => html`<h2>${translate('Corrected body, for {0}', group)}</h2><pre>${text}</pre>`)}
 ${body(message, view)}
 <h2>${translate('Trace')}</h2>
 ${traceLine(events, traces, view)}
@@ -70,12 +72,15 @@ ${groups.length === 0 ? html`<p class="empty">${translate(isComplete ? 'No consu
 ${notes.map(note => (note === false ? '' : html`<small>${note}</small>`))}`
 }
 
-function body({ form: shown, bytes, undecoded, text }: Message, { translate }: View): Html {
+function body(
+  { form: shown, bytes, undecoded, text, corrections }: Message,
+  { translate }: View
+): Html {
   const forms = BODY_FORMS.map(
     form =>
       html`<a href="?as=${form}"${form === shown ? html` aria-current="true"` : ''}>${translate(form)}</a>`
   )
-  return html`<section><div class="title"><h2>${translate('Body, {0} bytes', bytes)}</h2><span class="choices">${forms}</span></div>
+  return html`<section><div class="title"><h2>${translate(corrections.length > 0 ? 'Body before the correction, {0} bytes' : 'Body, {0} bytes', bytes)}</h2><span class="choices">${forms}</span></div>
 ${undecoded === '' ? '' : html`<p class="warn">${translate('The body does not match the schema of the topic: {0}', undecoded)}</p>`}
 <pre>${text}</pre></section>`
 }

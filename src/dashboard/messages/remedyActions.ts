@@ -6,7 +6,7 @@ import { TextError } from '../errors.ts'
 import type { ClusterSource } from '../source.ts'
 import { messagePath } from '../views/html.ts'
 import { type GroupState, groupStatesOf } from './groupStates.ts'
-import { messageById } from './message.ts'
+import { messageById, messageName } from './message.ts'
 
 /** Largest body that is offered for a correction, bytes. */
 const EDITED_BYTES_MAX = 1_048_576
@@ -18,12 +18,15 @@ interface Found {
   readonly groups: readonly GroupState[]
   readonly topic: string
   readonly uniqueId: string
+  readonly name: string
 }
 
-async function found(source: ClusterSource, id: string): Promise<Found> {
+/** Resolves to a message's names and states. */
+export async function found(source: ClusterSource, id: string): Promise<Found> {
   const message = await messageById(source, id)
   const owningBroker = await source.admin.messages.keeper(message)
-  return { ...(await groupStatesOf(source, message, owningBroker)), uniqueId: message.messageId }
+  const states = await groupStatesOf(source, message, owningBroker)
+  return { ...states, uniqueId: message.messageId, name: messageName(message) }
 }
 
 /** Rejects if the action does not apply to the group's state. */
@@ -45,19 +48,23 @@ async function words(source: ClusterSource, { id, group }: Named): Promise<strin
 
 const next = ({ id }: { id: string }): string => messagePath(id)
 
+/** The commands only repeat the effect, with the message's id. */
+const summary = (): string => ''
+
 const retryMessage = action({
   name: 'retryMessage',
   title: 'Retry now',
   fields,
   isComplete: true,
   effect: async (named, { source, translate }) => {
-    const { groupState, topic, uniqueId } = await actionable(source, named, 'retry')
+    const { groupState, topic, name } = await actionable(source, named, 'retry')
     return [
-      translate('{0} receives the message {1} of {2} now.', named.group, uniqueId, topic),
+      translate('{0} receives the message {1} of {2} now.', named.group, name, topic),
       ...atConsumer(groupState, translate)
     ]
   },
   commands: async (named, source) => [['retryMessage', ...(await words(source, named))]],
+  summary,
   next
 })
 
@@ -68,14 +75,15 @@ const skipMessage = action({
   isComplete: true,
   isDangerous: true,
   effect: async (named, { source, translate }) => {
-    const { groupState, topic, uniqueId } = await actionable(source, named, 'skip')
+    const { groupState, topic, name } = await actionable(source, named, 'skip')
     // Only a waiting retry can be resent as it is.
     const text = groupState.remedies.includes('resend')
       ? '{0} does not retry the message {1} of {2}. Its page can resend it until it expires.'
       : 'The message {1} of {2} becomes a dead letter of {0}, which continues without it.'
-    return [translate(text, named.group, uniqueId, topic), ...atConsumer(groupState, translate)]
+    return [translate(text, named.group, name, topic), ...atConsumer(groupState, translate)]
   },
   commands: async (named, source) => [['skipMessage', ...(await words(source, named))]],
+  summary,
   next
 })
 
@@ -86,12 +94,12 @@ function atConsumer({ state }: GroupState, translate: Scope['translate']): strin
 }
 
 async function resendEffect(named: Named, { source, translate }: Scope): Promise<string[]> {
-  const { groupState, topic, uniqueId } = await actionable(source, named, 'resend')
+  const { groupState, topic, name } = await actionable(source, named, 'resend')
   return [
     translate(
       '{0} receives the message {1} of {2} again, with a fresh retry count, after later messages of its queue or key. Other groups do not.',
       named.group,
-      uniqueId,
+      name,
       topic
     ),
     ...(groupState.remedies.includes('retry') ? [translate('The pending retry is dropped.')] : [])
@@ -105,6 +113,7 @@ const resendMessage = action({
   isComplete: true,
   effect: resendEffect,
   commands: async (named, source) => [['resendMessage', ...(await words(source, named))]],
+  summary,
   next
 })
 
@@ -150,6 +159,7 @@ const correctMessage = action({
     const text = hadReturns ? body : body.replaceAll('\r\n', '\n')
     return [['resendMessage', ...(await words(source, named)), '-p', text]]
   },
+  summary,
   next
 })
 
@@ -162,6 +172,36 @@ function isJson(text: string): boolean {
   }
 }
 
+/** Rejects unless the message is delayed. */
+async function delayed(source: ClusterSource, id: string): Promise<Found> {
+  const all = await found(source, id)
+  if (all.groups.some(({ state }) => state === 'delayed')) return all
+  throw new TextError('The message is no longer delayed.')
+}
+
+const deliverMessageNow = action({
+  name: 'deliverMessageNow',
+  title: 'Deliver now',
+  fields: fields.pick({ id: true }),
+  isComplete: true,
+  effect: async ({ id }, { source, translate }) => {
+    const { topic, name } = await delayed(source, id)
+    return [
+      translate(
+        'All groups receive the message {0} of {1} now, and not again when it was due.',
+        name,
+        topic
+      )
+    ]
+  },
+  commands: async ({ id }, source) => {
+    const { topic, uniqueId } = await found(source, id)
+    return [['deliverMessageNow', '-t', topic, '-i', uniqueId]]
+  },
+  summary,
+  next
+})
+
 const cancelMessage = action({
   name: 'cancelMessage',
   title: 'Cancel message',
@@ -169,15 +209,14 @@ const cancelMessage = action({
   isComplete: true,
   isDangerous: true,
   effect: async ({ id }, { source, translate }) => {
-    const { groups, topic, uniqueId } = await found(source, id)
-    if (!groups.some(({ state }) => state === 'delayed'))
-      throw new TextError('The message is no longer delayed.')
-    return [translate('No group receives the message {0} of {1}.', uniqueId, topic)]
+    const { topic, name } = await delayed(source, id)
+    return [translate('No group receives the message {0} of {1}.', name, topic)]
   },
   commands: async ({ id }, source) => {
     const { topic, uniqueId } = await found(source, id)
     return [['cancelMessage', '-t', topic, '-i', uniqueId]]
   },
+  summary,
   next
 })
 
@@ -186,5 +225,6 @@ export const REMEDY_ACTIONS: readonly Action[] = [
   skipMessage,
   resendMessage,
   correctMessage,
+  deliverMessageNow,
   cancelMessage
 ]

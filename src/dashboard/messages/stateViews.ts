@@ -1,11 +1,11 @@
 /** Renders a message's states and events as text. */
 import { html } from 'hono/html'
-import { timeText } from '../../admin/index.ts'
 import type { Html, View } from '../page.ts'
 import type { Text, Translate } from '../texts/texts.ts'
 import type { TraceRow } from '../traces/traces.ts'
-import { actionLink, groupLink, messagePath, time } from '../views/html.ts'
-import type { Event, GroupState, State } from './groupStates.ts'
+import { actionLink, groupLink, messagePath, time, zonedText } from '../views/html.ts'
+import type { Event } from './events.ts'
+import type { GroupState, State } from './groupStates.ts'
 
 /** `{0}` is the number of the retry, `{1}` the time, `{2}` the group's filter. */
 const WORDS: Readonly<Record<State, readonly [tone: string, first: Text, retried?: Text]>> = {
@@ -34,12 +34,19 @@ const WORDS: Readonly<Record<State, readonly [tone: string, first: Text, retried
   filtered: ['', 'Excluded by the filter {2}']
 }
 
+const FETCHED: (typeof WORDS)[State] = [
+  'open',
+  'Fetched by a consumer: waiting, running or not yet committed'
+]
+
 /** States that last until a member takes the message. */
 const NEEDS_MEMBER: readonly State[] = ['waiting', 'behind', 'retry']
 
 /** Returns a state as a sentence, with the reason and the handler's progress. */
 export function groupStateText(groupState: GroupState, nowMs: number, { translate }: View): Html {
-  const [tone, first, retried = first] = WORDS[groupState.state]
+  // Brokers name the consumer only if they know that its handler runs, or that it locks the queue.
+  const isVague = groupState.state === 'running' && groupState.client === ''
+  const [tone, first, retried = first] = isVague ? FETCHED : WORDS[groupState.state]
   const at = shortTime(groupState.atMs, nowMs)
   const text = translate(
     groupState.retry > 0 ? retried : first,
@@ -52,8 +59,8 @@ export function groupStateText(groupState: GroupState, nowMs: number, { translat
 
 /** Omits the date if it is today. */
 function shortTime(wallMs: number, nowMs: number): string {
-  const [day, clock = ''] = timeText(wallMs).split(' ')
-  return timeText(nowMs).startsWith(`${day} `) ? clock : `${day} ${clock}`
+  const [today] = zonedText(nowMs).split(' ')
+  return zonedText(wallMs).replace(`${today} `, '')
 }
 
 /** Shows a number as a percentage, a text as it is, and anything else as JSON. */
@@ -79,11 +86,14 @@ export function groupStateCard(
     actionLink(view, action, text, { id: page.id, group: name })
   const offers = (remedy: GroupState['remedies'][number]): boolean =>
     groupState.remedies.includes(remedy)
-  const mayRepeat = groupState.filter !== '' && ['consumed', 'passed', 'dead'].includes(state)
+  const mayRepeat = groupState.filter !== '' && ['consumed', 'passed'].includes(state)
   const actions = [
     offers('retry') ? link('retryMessage', 'Retry now') : '',
     offers('resend') && !offers('retry') ? link('resendMessage', 'Resend') : '',
     offers('resend') ? link('correctMessage', 'Correct and resend') : '',
+    state === 'dead' && groupState.copyId !== ''
+      ? actionLink(view, 'discardDeadLetters', 'Discard', { group: name, ids: groupState.copyId })
+      : '',
     offers('skip') ? link('skipMessage', 'Skip message') : '',
     mayRepeat ? link('consumeMessage', 'Consume again') : ''
   ]
@@ -101,6 +111,7 @@ function notesOf(groupState: GroupState, nowMs: number, view: View): (Html | str
     blockerId !== '' &&
       html`<a href="${view.to(messagePath(blockerId))}">${translate('Show the message that blocks it')}</a>`,
     groupState.isBlocking && translate('Later messages of its queue or key wait for it.'),
+    groupState.isCorrected && translate('This group has the corrected body.'),
     resentMs > 0 && translate('Resent at {0}.', shortTime(resentMs, nowMs)),
     client !== '' && `${translate('Client')}: ${client}`,
     !groupState.mayConsume && translate('The settings of the group forbid it to consume.'),
@@ -120,7 +131,12 @@ function notesOf(groupState: GroupState, nowMs: number, view: View): (Html | str
 const EVENT_WORDS: Readonly<Record<Event['kind'], readonly [tone: string, text: Text]>> = {
   accepted: ['', 'Accepted, to be delivered later'],
   stored: ['', 'Stored in its topic'],
+  duplicate: ['', 'A send with the same deduplication key was dropped'],
+  cancelled: ['', 'Cancelled'],
   failed: ['warn', 'Delivery {0} failed'],
+  skipped: ['', 'Pending retry skipped or cancelled'],
+  discarded: ['', 'Discarded'],
+  consumed: ['good', 'Consumed'],
   dead: ['bad', 'Dead-lettered'],
   resent: ['open', 'Resent'],
   corrected: ['open', 'Corrected and resent']
@@ -130,17 +146,28 @@ const EVENT_WORDS: Readonly<Record<Event['kind'], readonly [tone: string, text: 
 export function traceLine(events: readonly Event[], traces: readonly TraceRow[], view: View): Html {
   const { translate, to } = view
   const left = new Set(traces)
-  const stored = events.map(({ kind, atMs, group, retry, reason, id }) => {
-    // The client's trace of a failure that the broker has stored goes into the same line.
-    const failure = [...left].findLast(
-      each => !each.success && each.group === group && each.startMs <= atMs
-    )
-    const isSame = failure !== undefined && (kind === 'failed' || kind === 'dead')
-    const client = isSame && left.delete(failure) ? ` (${failure.clientAddress})` : ''
-    const [tone, text] = EVENT_WORDS[kind]
-    const link = html`<a href="${to(messagePath(id))}">${translate(text, retry)}</a>`
-    return { atMs, tone, group, words: html`${link}${reason === '' ? '' : `: ${reason}`}${client}` }
-  })
+  const isTraced = ({ kind, group }: Event): boolean =>
+    kind === 'consumed' &&
+    traces.some(each => each.kind === kind && each.success && each.group === group)
+  const stored = events
+    .filter(event => !isTraced(event))
+    .map(({ kind, atMs, group, retry, reason, id }) => {
+      // The client's trace of a failure that the broker has stored goes into the same line.
+      const failure = [...left].findLast(
+        each => !each.success && each.group === group && each.startMs <= atMs
+      )
+      const isSame = failure !== undefined && (kind === 'failed' || kind === 'dead')
+      const client = isSame && left.delete(failure) ? ` (${failure.clientAddress})` : ''
+      const [tone, text] = EVENT_WORDS[kind]
+      const what = translate(text, retry)
+      const link = id === '' ? what : html`<a href="${to(messagePath(id))}">${what}</a>`
+      return {
+        atMs,
+        tone,
+        group,
+        words: html`${link}${reason === '' ? '' : `: ${reason}`}${client}`
+      }
+    })
   const traced = [...left].map(({ kind, success, startMs, costMs, group, clientAddress }) => {
     const consumed = success ? 'Handled by {0} in {1} ms' : 'Failed at {0} after {1} ms'
     const text = kind === 'sent' && success ? 'Sent by {0} in {1} ms' : consumed
@@ -148,7 +175,9 @@ export function traceLine(events: readonly Event[], traces: readonly TraceRow[],
     const tone = !success ? 'warn' : kind === 'consumed' ? 'good' : ''
     return { atMs: startMs, tone, group, words }
   })
-  const all = [...traced, ...stored].sort((a, b) => a.atMs - b.atMs)
+  const all = [...traced, ...stored].sort(
+    (a, b) => Number(a.atMs === 0) - Number(b.atMs === 0) || a.atMs - b.atMs
+  )
   if (all.length === 0) return html`<p class="empty">${translate('No trace found.')}</p>`
-  return html`<ol class="trace">${all.map(({ atMs, tone, group, words }) => html`<li class="${tone}">${time(atMs)} <span>${group === '' ? '' : html`<b>${group}</b> `}${words}</span></li>`)}</ol>`
+  return html`<ol class="trace">${all.map(({ atMs, tone, group, words }) => html`<li class="${tone}">${atMs === 0 ? html`<span class="unknown"></span>` : time(atMs)} <span>${group === '' ? '' : html`<b>${group}</b> `}${words}</span></li>`)}</ol>`
 }

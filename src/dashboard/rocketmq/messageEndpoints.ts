@@ -182,6 +182,8 @@ export const MESSAGE_CHANGES: Changes = {
     const { offsetMessageId } = await messageOf(call)
     const client = call.of('clientId')
     const output = await call.run(consumeMessage, {
+      // RocketMQ's dashboard does it in any state.
+      force: true,
       id: offsetMessageId,
       group: call.of('consumerGroup'),
       ...(client === '' ? {} : { client })

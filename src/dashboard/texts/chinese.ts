@@ -1,3 +1,4 @@
+import { CHINESE_JOBS } from './chineseJobs.ts'
 import { CHINESE_KEYS } from './chineseKeys.ts'
 import { CHINESE_QUOTAS } from './chineseQuotas.ts'
 import { CHINESE_STATES } from './chineseStates.ts'
@@ -374,8 +375,6 @@ export const CHINESE = {
   text: '文本',
   hex: '十六进制',
   'Consume again': '重新消费',
-  '{0} of {1} consumes a message of {2} now, even if it has done so before.':
-    '消费组 {1} 的客户端 {0} 将立即消费 {2} 的这条消息，即使之前已经消费过。',
   'The offsets of the group stay as they are.': '消费组的位点不变。',
   'The consumer failed.': '消费失败。',
   '{0} has no such member connected': '消费组 {0} 没有该在线消费者',
@@ -471,19 +470,15 @@ export const CHINESE = {
   'Dead letters': '死信消息',
   'Dead letters of {0}': '{0} 的死信消息',
   'No dead letters.': '没有死信消息。',
-  'Not resent': '未重发',
-  '{0} in all, {1} not resent': '共 {0} 条，{1} 条未重发',
   Select: '选择',
   Reason: '原因',
   Resend: '重发',
   'Resend all': '全部重发',
   'Resend dead letters': '重发死信消息',
   'Without a selection, all that were found are exported.': '未选择时，导出所有查询到的消息。',
-  'Without a selection, all that were not resent are resent, and all that were found are exported.':
-    '未选择时，重发所有未重发的消息，导出所有查询到的消息。',
   '{0} receives {1} dead letters again, with a fresh retry count. Other groups do not.':
     '将向消费组 {0} 重新投递 {1} 条死信消息，并重新计算重试次数；其他消费组不受影响。',
-  '{0} has no dead letters to resend': '消费组 {0} 没有待重发的死信消息',
+  ...CHINESE_JOBS,
   ...CHINESE_KEYS,
   ...CHINESE_QUOTAS,
   ...CHINESE_STATES

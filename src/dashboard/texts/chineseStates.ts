@@ -6,8 +6,6 @@ export const CHINESE_STATES = {
   Open: '打开',
   '{0} was searched only in part: {1}': '只搜索了 {0} 的一部分：{1}',
   '{0} was not searched: {1}': '未能搜索 {0}：{1}',
-  'Enter a complete key that the producer set on the message, or its id.':
-    '请输入生产者为消息设置的完整 Key，或消息 ID。',
   'Search the bodies of a topic': '按消息体搜索某个主题',
   'There may be older ones.': '可能还有更早的消息。',
   'Search the remaining topics': '继续搜索其余主题',
@@ -92,8 +90,6 @@ export const CHINESE_STATES = {
     '消息的 ID、Key 和属性保持不变，仅替换消息体。',
   'The message is no longer delayed.': '该消息已不在等待投递。',
   'No group receives the message {0} of {1}.': '主题 {1} 的消息 {0} 将不会投递给任何消费组。',
-  'Those that were already resent are skipped.': '其中已重发过的消息将被跳过。',
-  '{0} in all, at most {1} not resent': '共 {0} 条，至多 {1} 条未重发',
 
   // Recurring jobs
   'Recurring jobs': '周期任务',

@@ -4,15 +4,18 @@ import {
   isSystemTopic,
   MESSAGE_TYPE_NAMES,
   RETRY_PREFIX,
-  TYPE_ATTRIBUTE
+  TYPE_ATTRIBUTE,
+  topicKindOf
 } from '../../protocol/index.ts'
 
-/** Kinds of topics. Those of users come from the attribute `message.type`. */
+/** Kinds of topics. Those of users come from their attributes. */
 export const TOPIC_KINDS = [
   ...MESSAGE_TYPE_NAMES.map(type =>
     type === 'FIFO' ? type : (type.toLowerCase() as Lowercase<typeof type>)
   ),
   'mixed',
+  'ordered by key',
+  'compacted',
   'retry',
   'dead letters',
   'system'
@@ -34,6 +37,9 @@ export function kindOf(config: TopicConfig, own: ReadonlySet<string>): TopicKind
   if (name.startsWith(RETRY_PREFIX)) return 'retry'
   if (name.startsWith(DLQ_PREFIX)) return 'dead letters'
   if (isSystemTopic(name) || own.has(name) || name.startsWith('%')) return 'system'
+  const marked = topicKindOf({ topicName: name, attributes: Object.fromEntries(attributes) })
+  if (marked === 'byKey') return 'ordered by key'
+  if (marked === 'compacted') return marked
   const type = attributes.get(TYPE_ATTRIBUTE)?.toLowerCase()
   return TOPIC_KINDS.find(kind => kind.toLowerCase() === type) ?? 'normal'
 }

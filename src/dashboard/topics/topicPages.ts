@@ -3,7 +3,7 @@ import { permText } from '../../admin/index.ts'
 import { seriesOf } from '../history/series.ts'
 import { type Html, page, type View } from '../page.ts'
 import { chart } from '../views/chart.ts'
-import { actionLink, groupLink, number, table, time, topicLink } from '../views/html.ts'
+import { actionLink, facts, groupLink, number, table, time, topicLink } from '../views/html.ts'
 import { listPage } from '../views/listPage.ts'
 import { TOPIC_KINDS } from './kinds.ts'
 import { loadTopic, loadTopics, type Topic, topicResponse, topicRow } from './topics.ts'
@@ -51,18 +51,20 @@ function topicLinks({ name, kind }: Topic, view: View): Html {
 ${
   isSystem
     ? ''
-    : html`${actionLink(view, 'sendMessage', 'Send a message', topic)}
+    : html`<a class="button" href="${view.to('/delayed', topic)}">${view.translate('Delayed messages')}</a>
+${actionLink(view, 'sendMessage', 'Send a message', topic)}
 ${actionLink(view, 'changeTopic', 'Change', topic)}
 ${actionLink(view, 'deleteTopic', 'Delete', topic)}`
 }`
 }
 
-function topicBody({ name, places, queues, groups, schema }: Topic, view: View): Html {
+function topicBody({ name, kind, places, queues, groups, schema }: Topic, view: View): Html {
   const { translate } = view
-  return html`${chart(view, 'Messages per second', [
-    [translate('In'), seriesOf.topicIn(name)],
-    [translate('Out'), seriesOf.topicOut(name)]
-  ])}
+  return html`${facts([[translate('Kind'), translate(kind)]])}
+${chart(view, 'Messages per second', [
+  [translate('In'), seriesOf.topicIn(name)],
+  [translate('Out'), seriesOf.topicOut(name)]
+])}
 <h2>${translate('Consumer groups')}</h2>
 ${table(
   view,

@@ -4,6 +4,7 @@ import type { Action } from '../action.ts'
 import type { Html, View } from '../page.ts'
 import type { Preview } from '../runner.ts'
 import { isText, type Translate } from '../texts/texts.ts'
+import { zoneText } from './html.ts'
 
 /** Values of a form as the browser sends them. */
 export type Sent = ReadonlyMap<string, string>
@@ -71,7 +72,7 @@ export function actionForm(
     const hint = property.description ?? ''
     return html`<p><label for="${id}">${label(translate, name, property)}</label>
 ${input(name, property, { value, options: property.enum ?? choices[name], isRequired }, translate)}
-${isText(hint) ? html`<small>${translate(hint)}</small>` : ''}</p>`
+${isText(hint) ? html`<small>${translate(hint)}</small>` : ''}${property.input === 'datetime-local' ? html`<small>${translate('Time zone: {0}', zoneText(view.nowMs))}</small>` : ''}</p>`
   })
   return html`${problems.map(problem => html`<p class="bad" role="alert">${problem}</p>`)}
 <form method="post" class="fields"${hasFile ? html` enctype="multipart/form-data"` : ''}>${fields}

@@ -1,8 +1,8 @@
 import { html } from 'hono/html'
-import { timeText } from '../../admin/index.ts'
 import type { Viewer } from '../access/viewers.ts'
 import type { Shown, View } from '../page.ts'
 import type { Language, Text } from '../texts/texts.ts'
+import { zonedText } from './html.ts'
 
 const REFRESH_SECONDS = 5
 
@@ -52,7 +52,7 @@ ${viewer !== null && frame.hasSession ? html`<form method="post" action="${to('/
 <main id="main">${frame.notices.map(notice => html`<p class="notice" role="alert">${notice}</p>`)}<div class="title"><h1>${title}</h1><div class="links">${links ?? ''}</div></div>
 ${body}
 </main>
-<footer>${viewer === null ? '' : html`<span>${frame.nameServers.join(', ')}</span> <span>${timeText(frame.nowMs)}</span>`}
+<footer>${viewer === null ? '' : html`<span>${frame.nameServers.join(', ')}</span> <span>${zonedText(frame.nowMs)}</span>`}
 ${frame.isLive ? html`<a href="${live}">${isReloading ? translate('Stop updating') : translate('Update every {0} s', REFRESH_SECONDS)}</a>` : ''}</footer></body></html>`
 }
 

@@ -11,9 +11,22 @@ export function number(value: number | null | undefined): string {
   return value == null ? UNKNOWN : numbers.format(value)
 }
 
-/** Formats a time in this server's time zone; 0 is no time. */
+/** Returns this server's time zone at a time, such as `UTC+8` or `UTC-3:30`. */
+export function zoneText(wallMs: number): string {
+  const minutes = -new Date(wallMs).getTimezoneOffset()
+  if (minutes === 0) return 'UTC'
+  const [hours, rest] = [Math.floor(Math.abs(minutes) / 60), Math.abs(minutes) % 60]
+  return `UTC${minutes < 0 ? '-' : '+'}${hours}${rest === 0 ? '' : `:${rest}`}`
+}
+
+/** Formats a time with this server's time zone. */
+export function zonedText(wallMs: number): string {
+  return `${timeText(wallMs)} ${zoneText(wallMs)}`
+}
+
+/** As `zonedText`; 0 is no time. */
 export function time(wallMs: number | null | undefined): Html | string {
-  return wallMs == null || wallMs <= 0 ? UNKNOWN : html`<time>${timeText(wallMs)}</time>`
+  return wallMs == null || wallMs <= 0 ? UNKNOWN : html`<time>${zonedText(wallMs)}</time>`
 }
 
 export function percent(share: number | null | undefined): string {
@@ -110,4 +123,9 @@ export function groupLink({ to }: View, name: string): Html {
 /** Returns the path of a message's page; `id` is the broker's. */
 export function messagePath(id: string): string {
   return `/messages/${encodeURIComponent(id)}`
+}
+
+/** Shows the first lines of a failure's reason, which may be long and without spaces. */
+export function reasonCell(reason: string): Html | string {
+  return reason === '' ? UNKNOWN : html`<span class="reason" title="${reason}">${reason}</span>`
 }

@@ -10,7 +10,7 @@ const time = options => {
 }
 const day = time({ month: 'numeric', day: 'numeric' })
 const minute = time({ hour: '2-digit', minute: '2-digit' })
-const exact = time({ dateStyle: 'short', timeStyle: 'medium' })
+const exact = time({ dateStyle: 'short', timeStyle: 'long' })
 
 async function draw(container) {
   const response = await fetch(container.dataset.from)

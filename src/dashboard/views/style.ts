@@ -59,6 +59,7 @@ button, .button { cursor: pointer } button:hover, .button:hover { background: va
 .search { display: flex; flex-wrap: wrap; gap: 8px; margin: 0 0 16px } .search input { flex: 0 1 320px; min-width: 0 }
 .search.many { align-items: center } .search.many input { flex: 1 1 180px; max-width: 320px }
 .preview { word-break: break-all; display: -webkit-box; min-width: 160px; overflow: hidden; -webkit-box-orient: vertical; -webkit-line-clamp: 1 }
+.buttons button { margin-bottom: 6px }
 .boxes { display: flex; flex-wrap: wrap; gap: 4px 16px } .fields .boxes label { font-weight: 400 }
 section .title { margin: 28px 0 4px } section h2 { margin: 0 }
 .fields { max-width: 560px } .fields label { display: block; font-weight: 600 } .fields :is(input:not([type=checkbox]), select, textarea) { width: 100% }
@@ -72,11 +73,11 @@ summary { width: fit-content; color: var(--accent); cursor: pointer } details[op
 .fates { margin: 0 0 8px; padding: 0; list-style: none }
 .fates > li { display: grid; grid-template-columns: 160px minmax(0, 1fr) fit-content(45%); align-items: start; gap: 4px 16px; margin-bottom: 8px; padding: 10px 16px; color: var(--text); background: var(--card); border: 1px solid var(--line); border-left: 4px solid var(--tone, var(--line)); border-radius: 8px; overflow-wrap: anywhere }
 li.good { --tone: var(--good) } li.warn { --tone: var(--warn) } li.bad { --tone: var(--bad) } li.open { --tone: var(--accent) }
-.fates p { margin: 0 } .group a { font-weight: 600 } .group .whole { white-space: normal } .fates .name { margin-right: 8px; color: var(--soft) }
-td .reason { display: block; min-width: 160px } .fates .button { padding: 3px 10px } .progress { display: block }
+.fates.attention > li { grid-template-columns: minmax(0, 1fr) auto; align-items: center } .fates p { margin: 0 } .group a { font-weight: 600 } .group .whole { white-space: normal } .fates .name { margin-right: 8px; color: var(--soft) }
+td .reason { display: -webkit-box; min-width: 140px; overflow: hidden; overflow-wrap: anywhere; -webkit-box-orient: vertical; -webkit-line-clamp: 3 } .fates .button { padding: 3px 10px } .progress { display: block }
 .stack { display: block; max-height: 320px; padding: 10px; overflow: auto; white-space: pre; background: var(--page); border-radius: 6px; font: 12px/1.5 ui-monospace, monospace }
 .trace { margin: 0 0 0 5px; padding: 0; list-style: none; border-left: 2px solid var(--line) }
-.trace li { position: relative; display: flex; gap: 0 16px; padding: 3px 0 3px 18px; color: var(--text); overflow-wrap: anywhere } .trace time { color: var(--soft); font-variant-numeric: tabular-nums }
+.trace li { position: relative; display: flex; gap: 0 16px; padding: 3px 0 3px 18px; color: var(--text); overflow-wrap: anywhere } .trace :is(time, .unknown) { flex: none; min-width: 25ch; color: var(--soft); font-variant-numeric: tabular-nums }
 .trace li::before { content: ""; position: absolute; top: 9px; left: -6px; width: 10px; height: 10px; border-radius: 50%; background: var(--tone, var(--soft)) }
 @media (max-width: 960px) {
   .fates > li { grid-template-columns: minmax(0, 1fr) }
@@ -88,11 +89,12 @@ td .reason { display: block; min-width: 160px } .fates .button { padding: 3px 10
   main { padding: 16px } footer { padding: 12px 16px }
 }
 @media (max-width: 720px) {
-  .trace li { flex-direction: column }
+  .trace li { flex-direction: column } .trace .unknown { display: none }
   .scroll { border: 0; background: none; overflow: visible }
   table, tbody, tr, td { display: block } thead { position: absolute; left: -9999px }
   tr { margin-bottom: 10px; padding: 8px 14px; background: var(--card); border: 1px solid var(--line); border-radius: 8px }
   td { display: flex; justify-content: space-between; gap: 16px; padding: 3px 0; border: 0; text-align: right; white-space: normal }
+  td > div { min-width: 0; overflow-wrap: anywhere } td :is(.reason, .preview) { min-width: 0 }
   td::before { content: attr(data-title); color: var(--soft); text-align: left; white-space: nowrap }
   td:first-child { font-weight: 600 } td:has(> div:empty) { display: none } td .button { margin: 0 0 4px 4px } td .whole { white-space: normal }
   .preview { -webkit-line-clamp: 3 } .search.many input { flex-basis: 45% }
