@@ -144,7 +144,8 @@ export class CopyReader {
     await this.#yielder.step()
     const name = markerName('sent', topic, key)
     const copies: Copy[] = []
-    for (const each of [name, movedName(name)].filter(one => mayHaveMarker(store, one, 0))) {
+    const names = [name, movedName(name), markerName('unique', topic, key)]
+    for (const each of names.filter(one => mayHaveMarker(store, one, 0))) {
       const markers = await newestMarkers(store, each, max).catch(() => null)
       if (markers === null || markers.length === max) this.isComplete = false
       for (const marker of markers ?? []) {
