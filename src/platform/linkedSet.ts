@@ -1,7 +1,13 @@
 /** Base class of the items of a `LinkedSet`. An item is in at most one set at a time. */
 export class Link {
-  previous: Link | null = null
-  next: Link | null = null
+  declare previous: Link | null
+  declare next: Link | null
+
+  constructor() {
+    // With many subclasses, field initializers are several times slower than assignments.
+    this.previous = null
+    this.next = null
+  }
 }
 
 /**
