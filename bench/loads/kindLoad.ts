@@ -16,7 +16,7 @@ const HANDLED_WITHIN_MS = 60_000
 
 export interface Kind {
   readonly name: string
-  /** Most CPU time of the leader, as a multiple of a plain message's. */
+  /** Most CPU time of the leader, as a multiple of a plain message's at commit d32b8586. */
   readonly goal?: number
   /** Whether this client can use it with RocketMQ's brokers. */
   readonly isInRocketMq?: true

@@ -3,6 +3,11 @@ import { median } from './figures.ts'
 
 /** The guard fails if a kind costs this multiple of its goal. */
 const GUARD_FACTOR = 2
+/**
+ * Goals are multiples of a plain message at commit d32b8586, which cost the leader this multiple of
+ * today's.
+ */
+const GOAL_BASE = 1.2
 
 /** The rounds of one system with one kind of message. */
 export interface KindSeries {
@@ -48,6 +53,9 @@ export function kindLine(all: readonly KindSeries[], series: KindSeries): string
 /** Returns the kinds that cost the leader more than twice their goal. */
 export function tooExpensive(all: readonly KindSeries[]): string[] {
   return all
-    .filter(each => timesPlain(all, each, 'leaderUs') > GUARD_FACTOR * (goalOf(each) ?? Infinity))
+    .filter(
+      each =>
+        timesPlain(all, each, 'leaderUs') > GUARD_FACTOR * GOAL_BASE * (goalOf(each) ?? Infinity)
+    )
     .map(({ kind }) => kind)
 }
