@@ -37,6 +37,8 @@ export interface Host {
 export interface AccountOptions {
   readonly name: string
   readonly secretKey: string
+  /** Also valid, while clients change to `secretKey`. */
+  readonly previousSecretKey?: string | undefined
   /** Whether it may do everything. */
   readonly isSuper: boolean
   readonly enabled: boolean
@@ -54,6 +56,8 @@ export class Account {
   readonly name: string
   readonly secretKey: string
   readonly signingKey: SigningKey
+  /** The same account with its previous password, while that is valid. */
+  readonly previous: Account | null
   readonly isSuper: boolean
   readonly enabled: boolean
   /** Whether it may publish or subscribe to any topic at all. */
@@ -67,6 +71,8 @@ export class Account {
     this.name = o.name
     this.secretKey = o.secretKey
     this.signingKey = new SigningKey(o.secretKey)
+    const { previousSecretKey: secretKey, ...rest } = o
+    this.previous = secretKey === undefined ? null : new Account({ ...rest, secretKey })
     this.isSuper = o.isSuper
     this.enabled = o.enabled
     this.isTrustedFrom = o.isTrustedFrom ?? (() => false)
@@ -74,6 +80,11 @@ export class Account {
     this.isClient = o.isSuper || (o.policies !== null && isForClients(o.policies))
     const { custom = [], byDefault = [] } = o.policies ?? {}
     this.#dependsOnHost = [...custom, ...byDefault].some(({ from }) => from.length > 0)
+  }
+
+  /** Returns the account as a client with this password has it; undefined if that is invalid. */
+  withSecret(secretKey: string): Account | undefined {
+    return secretKey === this.secretKey ? this : this.previous?.withSecret(secretKey)
   }
 
   /** Returns the permission that every account has. */

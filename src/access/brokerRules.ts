@@ -60,6 +60,7 @@ import {
 
 /** Each message names its sender in SENT_BY. */
 const sending: Rule = { actions: PUB, audit: 'never' }
+const backup: Rule = { actions: ['Backup'], all: 'Cluster', audit: 'always' }
 const consuming: Rule = { actions: SUB, topic: 'topic', group: 'consumerGroup' }
 const byHandle: Rule = {
   actions: SUB,
@@ -412,7 +413,10 @@ export const brokerRules: Rules = new Map<number, Rule>([
   [GET_OPEN_MESSAGES, clusterGet],
   [RequestCode.GET_BROKER_HA_STATUS, clusterGet],
   [RequestCode.GET_BROKER_EPOCH_CACHE, clusterGet],
-  [RequestCode.UPDATE_BROKER_CONFIG, operators],
+  [
+    RequestCode.UPDATE_BROKER_CONFIG,
+    { ...operators, text: 'a super user for access control, paths and endpoints' }
+  ],
   [RequestCode.CLEAN_EXPIRED_CONSUMEQUEUE, operators],
   [RequestCode.CLEAN_UNUSED_TOPIC, operators],
   [RequestCode.DELETE_EXPIRED_COMMITLOG, operators],
@@ -443,13 +447,13 @@ export const brokerRules: Rules = new Map<number, Rule>([
   [PUT_QUOTAS, operators],
 
   // LedgerMQ's own: the Raft group, and gateways, which act for all their clients.
-  [RaftRequestCode.RAFT_STATUS, clusterGet],
-  [RaftRequestCode.RAFT_CHANGE_MEMBER, operators],
+  [RaftRequestCode.RAFT_STATUS, { ...clusterGet, actions: ['Get', 'Backup'] }],
+  [RaftRequestCode.RAFT_CHANGE_MEMBER, { ...operators, text: 'a super user to set an address' }],
   [RaftRequestCode.RAFT_TRANSFER_LEADER, operators],
   [RaftRequestCode.RAFT_FORCE_RECOVER, operators],
-  [RaftRequestCode.RAFT_MAKE_BACKUP, { ...operators, audit: 'always' }],
-  [RaftRequestCode.RAFT_READ_BACKUP, { ...operators, audit: 'once' }],
-  [RaftRequestCode.RAFT_BACKUP_DONE, { ...operators, audit: 'always' }],
+  [RaftRequestCode.RAFT_MAKE_BACKUP, backup],
+  [RaftRequestCode.RAFT_READ_BACKUP, { ...backup, audit: 'once' }],
+  [RaftRequestCode.RAFT_BACKUP_DONE, backup],
   [RaftRequestCode.RAFT_TAKE_OVER, operators],
   [RaftRequestCode.SITE_STATUS, clusterGet],
   [RaftRequestCode.SITE_TAKE_OVER, operators],

@@ -1,101 +1,25 @@
-import { type Logger, reasonOf } from '../platform/index.ts'
+import { reasonOf } from '../platform/index.ts'
 import {
   AccessField,
   Enforcement,
-  isSameSecret,
   isSignedWith,
   ON_BEHALF_OF,
   type RemotingCommand,
-  RequestCode,
   request as requestOf,
   response,
-  type SignedValues,
-  UserInfo
+  type SignedValues
 } from '../protocol/index.ts'
-import type { Account, Decision, Host } from './account.ts'
+import type { Account, Decision } from './account.ts'
+import type { HandlerResult } from './audit/trail.ts'
+import type { GateOptions } from './gateOptions.ts'
 import type { Action, Need, Resource, ResourceType } from './model.ts'
 import { needsOf } from './needs.ts'
-import type { RejectionTexts } from './rejectionTexts.ts'
+import { type Proof, provenAccount } from './proof.ts'
 import { type Rules, UPDATE } from './rules.ts'
-
-/** The address of a client, as its connection reports it. */
-export interface Origin extends Host {
-  readonly remoteAddress: string
-}
-
-/** The sender of a request that has passed the gate. */
-export interface Sender {
-  /** Access key of the request; '' if it has none. */
-  readonly user: string
-  readonly origin: Origin
-  /** Request code. */
-  readonly code: number
-  /** Whether the sender's proxy demands that its policies are enforced. */
-  readonly isRequired?: boolean
-}
+import { has, nameIn, type Origin, type Sender, senderOf } from './sender.ts'
 
 /** Replaces the name of a resource in a rejection that must not reveal it. */
 const SECRET_NAME = '(that of the message)'
-
-export function senderOf(request: RemotingCommand, origin: Origin): Sender {
-  return {
-    user: nameIn(request),
-    origin,
-    code: request.code,
-    isRequired: has(request, Enforcement.AUTHORIZATION)
-  }
-}
-
-/** Returns whether the sender of a request knows this secret key. */
-export type Proof = (secretKey: string, request: RemotingCommand) => boolean
-
-/** The users of a server, or the accounts of 4.x. */
-export interface Accounts {
-  /**
-   * Returns the same object until the user or its policies change, so that it can be compared;
-   * undefined for an unknown name.
-   */
-  find(name: string): Account | undefined
-  /** Returns whether clients at this address need no account; 4.x only. */
-  trusts(host: Buffer): boolean
-  /** Calls the listener after each change of accounts, and possibly after other changes. */
-  onChange(listener: () => void): void
-}
-
-/** A request that the gate has rejected. */
-export interface Denial {
-  /** Has only its code and its account if a handler checked the permission. */
-  readonly request: RemotingCommand
-  readonly origin: Origin
-  /** The topic or group for which a permission is missing, such as `Topic:Orders`. */
-  readonly resource: string | null
-  /** May say more than the response. */
-  readonly reason: string
-  readonly isAuthenticated: boolean
-  readonly response: RemotingCommand
-}
-
-export interface GateOptions {
-  readonly accounts: Accounts
-  readonly rules: Rules
-  readonly cluster: string
-  readonly words: RejectionTexts
-  readonly logger: Logger
-  /** Codes that need no signature; null if no request needs one. */
-  readonly unsigned: ReadonlySet<number> | null
-  /** Codes that need no policy; null if no request needs one. */
-  readonly exemptCodes: ReadonlySet<number> | null
-  /** Called for each permission that a request from this address used. */
-  readonly used?: (origin: Origin, decision: Decision) => void
-  /**
-   * Called for each request admitted by its address only. `user` is null for the global whitelist.
-   */
-  readonly trusted?: (origin: Origin, user: string | null) => void
-  /** Called for each rejection. */
-  readonly denied?: (denial: Denial) => void
-  /** Returns the group whose policy applies to a group name; by default that group itself. */
-  readonly ownerOfGroup?: (name: string) => string
-}
 
 /** Decides who may send which request to a server. */
 export class AccessGate {
@@ -163,9 +87,8 @@ export class AccessGate {
     if (this.#trusts(origin)) return null
     try {
       const mustAuthenticate = mustSign || unsigned?.has(code) === false
-      const reason = mustAuthenticate ? this.#authenticationFailure(request, origin, proof) : null
-      if (reason !== null)
-        return this.#rejected(request, origin, reason, { isAuthenticated: false })
+      const failure = mustAuthenticate ? this.#unauthenticated(request, origin, proof) : null
+      if (failure !== null) return failure
       const account = accounts.find(nameIn(request))
       if (account?.isTrustedFrom(origin.remoteHostBytes) === true) {
         this.#o.trusted?.(origin, account.name)
@@ -186,6 +109,31 @@ export class AccessGate {
   }
 
   /**
+   * Calls `check`, which calls `rejection`: at once, or after the pause that wrong passwords have
+   * caused. Returns its result.
+   */
+  throttled(request: RemotingCommand, origin: Origin, check: () => HandlerResult): HandlerResult {
+    const { guesses, rules, words } = this.#o
+    const name = nameIn(request)
+    if (name === '' || guesses === undefined || guesses.allows(name, origin)) return check()
+    if (rules.get(request.code)?.open === true) return check()
+    const reason = `${words.badSignature(name)} (too many failures from this address; try again later)`
+    return new Promise((resolve, reject) =>
+      guesses.enqueue(name, origin, isChecked => {
+        try {
+          resolve(
+            isChecked
+              ? check()
+              : this.#rejected(request, origin, reason, { isAuthenticated: false })
+          )
+        } catch (error) {
+          reject(error)
+        }
+      })
+    )
+  }
+
+  /**
    * Returns true if a scanned request, which names a topic and optionally a group, is allowed;
    * false defers to `rejection`. This is the fast path: decisions are cached and only the signature
    * is computed.
@@ -203,8 +151,13 @@ export class AccessGate {
     const rule = rules.get(code)
     // Retry topics, dead-letter topics and light message queues belong to another resource.
     if (rule === undefined || rule.more !== undefined || topic.startsWith('%')) return false
-    const account = accounts.find(signed.accessKey)
-    if (account?.enabled !== true || !signed.areSignedWith(account.signingKey, body)) return false
+    const { guesses } = this.#o
+    if (guesses?.allows(signed.accessKey, origin) === false) return false
+    let account = accounts.find(signed.accessKey) ?? null
+    while (account !== null && !signed.areSignedWith(account.signingKey, body))
+      account = account.previous
+    if (account?.enabled !== true) return false
+    guesses?.succeeded(signed.accessKey, origin)
     if (!this.#isRuled(code)) return this.#use(origin, account.baseline(origin))
     return (
       this.#use(origin, account.decide('Topic', topic, rule.actions, origin)) &&
@@ -345,16 +298,27 @@ export class AccessGate {
     return this.#o.exemptCodes?.has(code) === false
   }
 
-  #authenticationFailure(request: RemotingCommand, origin: Origin, proof: Proof): string | null {
-    const { accounts, words } = this.#o
+  /** Returns the rejection of a request that does not prove its account, or else null. */
+  #unauthenticated(request: RemotingCommand, origin: Origin, proof: Proof): RemotingCommand | null {
+    const { accounts, words, guesses } = this.#o
     const name = nameIn(request)
-    if (name === '') return words.missingUser
+    const reject = (reason: string, remark = reason): RemotingCommand =>
+      this.#rejected(request, origin, reason, { remark, isAuthenticated: false })
+    if (name === '') return reject(words.missingUser)
     const account = accounts.find(name)
-    if (account === undefined) return words.unknown(name)
-    if (account.isTrustedFrom(origin.remoteHostBytes)) return null
-    if (!account.enabled) return words.disabled(name)
-    const isKnown = proof(account.secretKey, request) || repeatsItsOwnKey(request, account)
-    return isKnown ? null : words.badSignature(name)
+    if (account?.isTrustedFrom(origin.remoteHostBytes) === true) return null
+    const proven = provenAccount(account, request, proof)
+    if (proven === null) {
+      guesses?.failed(name, origin, account !== undefined)
+      // Only the log says whether the account exists.
+      const remark = words.badSignature(name)
+      return reject(account === undefined ? words.unknown(name) : remark, remark)
+    }
+    guesses?.succeeded(name, origin)
+    if (!proven.enabled) return reject(words.disabled(name))
+    // The connection is closed when the previous password expires.
+    if (proven !== account) this.#o.used?.(origin, proven.baseline(origin))
+    return null
   }
 
   #rejected(
@@ -386,29 +350,4 @@ interface RejectionDetails {
   readonly remark?: string
   readonly resource?: Resource
   readonly isAuthenticated?: boolean
-}
-
-function has({ extFields }: RemotingCommand, field: string): boolean {
-  return extFields?.[field] !== undefined
-}
-
-function nameIn({ extFields }: RemotingCommand): string {
-  return extFields?.[AccessField.ACCESS_KEY] ?? ''
-}
-
-/**
- * Tools send a changed user to one broker after another. If a user changes its own password, the
- * later requests are still signed with the old password but contain the new one.
- */
-function repeatsItsOwnKey({ code, extFields, body }: RemotingCommand, account: Account): boolean {
-  if (code === RequestCode.AUTH_UPDATE_USER)
-    return (
-      extFields?.['username'] === account.name &&
-      isSameSecret(UserInfo.decode(body).password ?? '', account.secretKey)
-    )
-  return (
-    code === RequestCode.UPDATE_AND_CREATE_ACL_CONFIG &&
-    extFields?.['accessKey'] === account.name &&
-    isSameSecret(extFields['secretKey'] ?? '', account.secretKey)
-  )
 }

@@ -9,14 +9,8 @@ export {
 } from './audit/trail.ts'
 export { brokerRules } from './brokerRules.ts'
 export { AuthError } from './error.ts'
-export {
-  AccessGate,
-  type Accounts,
-  type Origin,
-  type Proof,
-  type Sender,
-  senderOf
-} from './gate.ts'
+export { AccessGate } from './gate.ts'
+export type { Accounts } from './gateOptions.ts'
 export {
   INITIAL_USER_KEYS,
   type InitialUser,
@@ -37,7 +31,9 @@ export { nameServerRules, proxyRules } from './nameServerRules.ts'
 export { needsOf } from './needs.ts'
 export { OperatorsGate } from './operatorsGate.ts'
 export { mayUseMessage, mayUseOwned } from './ownership.ts'
-export { compilePolicies, type Policies } from './policies.ts'
+export { PasswordGuesses } from './passwordGuesses.ts'
+export { allowsBackups, compilePolicies, type Policies } from './policies.ts'
+export type { Proof } from './proof.ts'
 export {
   accessQueryRules,
   type ProtocolPermission,
@@ -48,3 +44,4 @@ export {
 export { rejectionTexts4, rejectionTexts5 } from './rejectionTexts.ts'
 export { groupNeed, redeliveryNeeds, topicNeed } from './resources.ts'
 export { GET, PUB, READ, type Rule, type Rules, SUB, UPDATE } from './rules.ts'
+export { type Origin, type Sender, senderOf } from './sender.ts'

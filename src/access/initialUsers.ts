@@ -12,6 +12,8 @@ type ConfigValues = Readonly<Record<(typeof INITIAL_USER_KEYS)[number], string>>
 export interface InitialUser {
   readonly username: string
   readonly password: string
+  /** Name servers and containers accept it too, while a password is being changed. */
+  readonly previousPassword?: string
 }
 
 /**
@@ -22,9 +24,11 @@ export function initialUsers(values: ConfigValues, problems: string[]): InitialU
   const read = (key: keyof ConfigValues, name: string, secret: string): InitialUser[] => {
     if (values[key].trim() === '') return []
     try {
-      const { [name]: username, [secret]: password } = JSON.parse(values[key])
+      const { [name]: username, [secret]: password, previous } = JSON.parse(values[key])
+      const more =
+        typeof previous === 'string' && previous !== '' ? { previousPassword: previous } : {}
       if (typeof username === 'string' && typeof password === 'string')
-        return [{ username, password }]
+        return [{ username, password, ...more }]
     } catch {
       // Reported below.
     }

@@ -13,7 +13,16 @@ export interface User {
   readonly enabled: boolean
 }
 
-export const ACTIONS = ['Pub', 'Sub', 'Create', 'Update', 'Delete', 'Get', 'List'] as const
+export const ACTIONS = [
+  'Pub',
+  'Sub',
+  'Create',
+  'Update',
+  'Delete',
+  'Get',
+  'List',
+  'Backup'
+] as const
 export type Action = (typeof ACTIONS)[number]
 export const RESOURCE_TYPES = ['Cluster', 'Namespace', 'Topic', 'Group'] as const
 export type ResourceType = (typeof RESOURCE_TYPES)[number]

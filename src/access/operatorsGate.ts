@@ -2,10 +2,12 @@ import type { Logger, Platform } from '../platform/index.ts'
 import type { RemotingCommand } from '../protocol/index.ts'
 import { Account } from './account.ts'
 import { type AuditFiles, AuditTrail, type HandlerResult } from './audit/trail.ts'
-import { AccessGate, type Origin } from './gate.ts'
+import { AccessGate } from './gate.ts'
 import type { InitialUser } from './initialUsers.ts'
+import { PasswordGuesses } from './passwordGuesses.ts'
 import { rejectionTexts5 } from './rejectionTexts.ts'
 import type { Rules } from './rules.ts'
+import type { Origin } from './sender.ts'
 
 export interface OperatorsGateOptions {
   readonly users: readonly InitialUser[]
@@ -27,9 +29,16 @@ export class OperatorsGate {
 
   constructor({ users, auditFiles: files, ...options }: OperatorsGateOptions) {
     const accounts = new Map(
-      users.map(({ username: name, password: secretKey }) => [
+      users.map(({ username: name, password: secretKey, previousPassword }) => [
         name,
-        new Account({ name, secretKey, isSuper: true, enabled: true, policies: null })
+        new Account({
+          name,
+          secretKey,
+          previousSecretKey: previousPassword,
+          isSuper: true,
+          enabled: true,
+          policies: null
+        })
       ])
     )
     const exempt = accounts.size === 0 ? null : new Set<number>()
@@ -42,15 +51,19 @@ export class OperatorsGate {
       logger: options.logger,
       unsigned: exempt,
       exemptCodes: exempt,
+      guesses: new PasswordGuesses(options.platform.clock),
       denied: this.#audit.denied
     })
   }
 
   /** Handles a request if it is allowed. Returns its response or rejection. */
   pass(request: RemotingCommand, origin: Origin, handle: () => HandlerResult): HandlerResult {
-    return (
-      this.#gate.rejection(request, origin) ??
-      this.#audit.watch(request, origin.remoteAddress, handle)
+    return this.#gate.throttled(
+      request,
+      origin,
+      () =>
+        this.#gate.rejection(request, origin) ??
+        this.#audit.watch(request, origin.remoteAddress, handle)
     )
   }
 

@@ -1,8 +1,9 @@
 /** `Pub` on a topic covers the account's own messages and jobs only. */
 import { SENT_BY, SENT_FOR } from '../protocol/index.ts'
-import type { AccessGate, Sender } from './gate.ts'
+import type { AccessGate } from './gate.ts'
 import { topicNeed } from './resources.ts'
 import { READ, UPDATE } from './rules.ts'
+import type { Sender } from './sender.ts'
 
 /** The permissions that extend to the messages and jobs of other accounts. */
 const FOR_OTHERS = { see: READ, change: UPDATE } as const

@@ -76,6 +76,16 @@ export function isForClients({ custom, byDefault }: Policies): boolean {
   )
 }
 
+/** Returns whether an entry allows backups, which contain all messages and secrets. */
+export function allowsBackups({ custom, byDefault }: Policies): boolean {
+  return [...custom, ...byDefault].some(
+    ({ allows, resource: { type }, actions }) =>
+      allows &&
+      (type ?? 'Cluster') === 'Cluster' &&
+      (actions.includes('All') || actions.includes('Backup'))
+  )
+}
+
 /**
  * Returns the entries that apply to reading a topic that stores the delayed messages of all topics:
  * those that name it, and those for all topics unless some topic is denied.

@@ -239,12 +239,13 @@ export class AccessPass implements AccessWatcher {
 
   async review(): Promise<void> {
     // Wait, so that a decision that arrived together with the update is recorded first.
-    await this.#check.rejection(this.#claimant, { kind: 'know' })
+    const claimant = { ...this.#claimant, isRecheck: true }
+    await this.#check.rejection(claimant, { kind: 'know' })
     const reasons =
       this.#held.size > HELD_MAX
         ? ['the user has changed']
         : await Promise.all(
-            Array.from(this.#held.values(), each => this.#check.rejection(this.#claimant, each))
+            Array.from(this.#held.values(), each => this.#check.rejection(claimant, each))
           )
     const reason = reasons.find(each => each !== null)
     if (reason === undefined || this.#isClosed) return

@@ -49,7 +49,15 @@ export class Access implements ReadAccess {
     if (SIGNATURE.test(text)) signatures.unshift(Buffer.from(text, 'base64').toString('hex'))
     const { changes } = this.#check
     for (const signature of signatures) {
-      const claimant = { accessKey: username, signature, signedText: clientId, address }
+      // A password that looks like a signature must not count as a wrong one at each connect.
+      const otherSignature = signatures[1]
+      const claimant = {
+        accessKey: username,
+        signature,
+        otherSignature,
+        signedText: clientId,
+        address
+      }
       if ((await this.#check.rejection(claimant, { kind: rules.connect })) === null)
         return new Account(username, claimant, changes)
     }
@@ -139,8 +147,9 @@ export class Access implements ReadAccess {
    */
   watch(session: MqttSession, account: Account, lost: () => void): (() => void) | null {
     const check = this.#check
-    const { claimant, readable, writable, name } = account
-    if (check === null || claimant === null) return null
+    const { readable, writable, name } = account
+    if (check === null || account.claimant === null) return null
+    const claimant = { ...account.claimant, isRecheck: true }
     const watcher: AccessWatcher = {
       review: async () => {
         const { will } = session

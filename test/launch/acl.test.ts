@@ -110,9 +110,17 @@ t.test('a cluster with access control', { timeout: 480_000 }, async t => {
       })
     const put = (id: string): Promise<unknown> => guest.topics.put(group.address(id), topic)
     await lead('n0')
-    await t.rejects(put('n1'), /No acl config for guest-of-n1/, 'the leader does not know it')
+    await t.rejects(
+      put('n1'),
+      /Check signature failed for accessKey=guest-of-n1/,
+      'the leader does not know it'
+    )
     await lead('n1')
-    await t.rejects(put('n2'), /No acl config for guest-of-n1/, 'the follower does not know it')
+    await t.rejects(
+      put('n2'),
+      /Check signature failed for accessKey=guest-of-n1/,
+      'the follower does not know it'
+    )
     await put('n1')
   })
 
@@ -154,7 +162,10 @@ t.test('a cluster with access control', { timeout: 480_000 }, async t => {
 
     // RocketMQ's tools ask each broker, as there each has accounts of its own.
     for (const id of living) await group.admin.access.deleteAccount(group.address(id), 'newcomer')
-    await t.rejects(admin.brokers.config(group.address(leader)), /No acl config for newcomer/)
+    await t.rejects(
+      admin.brokers.config(group.address(leader)),
+      /Check signature failed for accessKey=newcomer/
+    )
     for (const id of living)
       await group.until(`the file of ${id}`, async () =>
         /counter: 2/.test(readFileSync(group.accessFile(id), 'utf8'))

@@ -70,5 +70,5 @@ t.test('a cluster with users and policies', { timeout: 480_000 }, async t => {
     /User:app has no permission to access Topic:Disks from 127.0.0.1, no matched policies/
   )
   await run('deleteUser -c RaftCluster -u app', /delete user to/)
-  await t.rejects(producer.send({ topic: TOPIC, body: 'three' }), /User:app is not found/)
+  await t.rejects(producer.send({ topic: TOPIC, body: 'three' }), /check signature failed/)
 })

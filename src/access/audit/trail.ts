@@ -6,8 +6,8 @@ import {
   reasonOf
 } from '../../platform/index.ts'
 import type { AuditEvent, RemotingCommand } from '../../protocol/index.ts'
-import type { Denial } from '../gate.ts'
 import { operators, type Rules } from '../rules.ts'
+import type { Denial } from '../sender.ts'
 import { Denials } from './denials.ts'
 import {
   type Attempt,
@@ -136,6 +136,11 @@ export class AuditTrail {
   record(attempt: Attempt): void {
     const event = this.#eventOf(attempt, 'done')
     this.#end(event, attempt.account === '' ? 'cluster' : this.#charge(event))
+  }
+
+  /** Records a change that the server has made by itself. */
+  recordOwn(action: string, resource: string, details?: string): void {
+    this.record({ account: '', address: '', action, resource, details })
   }
 
   /** Records a rejection by the gate. */

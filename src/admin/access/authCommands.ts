@@ -161,7 +161,7 @@ export const copyUser: Command = {
 const POLICY_OPTIONS = [
   SUBJECT,
   required('r', 'resources', 'such as Topic:orders,Group:g*'),
-  required('a', 'actions', 'Pub, Sub, Create, Update, Delete, Get, List or All'),
+  required('a', 'actions', 'Pub, Sub, Create, Update, Delete, Get, List, Backup or All'),
   required('d', 'decision', 'Allow or Deny'),
   value('i', 'sourceIp', 'only from these addresses, such as 10.0.0.0/8')
 ]

@@ -48,12 +48,13 @@ async function ensureInitialState({
   platform,
   topics,
   groups,
-  auth
+  auth,
+  audit
 }: ClusterContext): Promise<void> {
   await ensureKeys(store, bytes => platform.random.bytes(bytes))
   await Promise.all([
     topics.ensureSystemTopics(),
     groups.ensureBuiltIn(),
-    auth.ensureInitialUsers()
+    auth.ensureInitialUsers(name => audit.recordOwn('CREATE_INITIAL_USER', `User:${name}`))
   ])
 }

@@ -30,7 +30,7 @@ export const authKeys = {
   initAuthenticationUser: stringKey(
     '',
     'start',
-    'A super user that is created if it is missing: {"username":"…","password":"…"}.'
+    'A super user that is created once, and stays deleted if it is deleted: {"username":"…","password":"…"}.'
   ),
   innerClientAuthenticationCredentials: stringKey(
     '',

@@ -37,6 +37,20 @@ export function keySpec(name: string): KeySpec | undefined {
   return specs.get(name)
 }
 
+/** Texts that are neither a name, a path, an address nor a secret. */
+const PLAIN_TEXTS: readonly string[] = ['deleteWhen', 'messageDelayLevel', 'preferredLeaderId']
+/** Other keys that decide who may connect, and where. */
+const EXPOSING =
+  /Port$|^raft|^enableDLeger|^broker(Id|Role)$|^metricsExporterType$|tls|proxyProtocol/i
+
+/** Returns whether only a super user may change a key. A new text key needs one by default. */
+export function needsSuperUser(name: string): boolean {
+  const spec = specs.get(name)
+  if (spec === undefined) return false
+  if (spec.type === 'string') return !PLAIN_TEXTS.includes(name)
+  return name in authKeys || EXPOSING.test(name)
+}
+
 export function defaultValues(): ConfigValues {
   const values: Record<string, boolean | number | string> = {}
   for (const [name, spec] of specs) values[name] = spec.default

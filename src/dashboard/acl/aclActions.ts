@@ -121,7 +121,17 @@ export const deleteUser = action({
   next
 })
 
-const PERMISSIONS = ['All', 'Pub', 'Sub', 'Create', 'Update', 'Delete', 'Get', 'List'] as const
+const PERMISSIONS = [
+  'All',
+  'Pub',
+  'Sub',
+  'Create',
+  'Update',
+  'Delete',
+  'Get',
+  'List',
+  'Backup'
+] as const
 const DECISIONS = ['Allow', 'Deny'] as const
 const ADDRESSES = /^[\da-fA-F.:/]+(,[\da-fA-F.:/]+)*$/
 

@@ -182,6 +182,7 @@ export const CHINESE = {
   Update: 'Update',
   Get: 'Get',
   List: 'List',
+  Backup: 'Backup',
   'Create user': '新增用户',
   'Change user': '修改用户',
   'Delete user': '删除用户',

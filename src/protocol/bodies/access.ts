@@ -25,8 +25,12 @@ export const AccessQuery = bean('AccessQuestion', {
   fields: mapOf(text()),
   /** Whether the client has already authenticated, so that no signature is needed. */
   isProven: optional(boolean()),
+  /** Whether an open connection is checked again, so that a failure is no guess. */
+  isRecheck: optional(boolean()),
   /** Hexadecimal HmacSHA1 of `signedText` by the client's secret key. */
   signature: text(),
+  /** Suffices instead of `signature`. Brokers of 0.1.0 ignore it. */
+  otherSignature: optional(text()),
   signedText: text()
 })
 export type AccessQuery = Of<typeof AccessQuery>

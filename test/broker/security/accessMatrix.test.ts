@@ -257,15 +257,16 @@ t.test(
     const rows = rowsOf(t, handled(), nameServerRules, AT_NAME_SERVER)
     const address = `127.0.0.1:${server.port}`
     const wrong: string[] = []
-    for (const user of [null, 'idle', 'shop', 'operator', 'brokers']) {
-      const client = new UserClient(t, address, user)
+    for (const user of [null, 'shop', 'operator', 'brokers']) {
+      const isKnown = user === 'operator' || user === 'brokers'
       for (const { name, code, level } of rows)
         for (const fields of [
           {},
           { topic: 'Payments', brokerName: 'b', namespace: 'n', key: 'k' }
         ]) {
+          // Many failures of one name would cause pauses.
+          const client = new UserClient(t, address, isKnown || user === null ? user : user + code)
           const isRejected = (await client.ask(code, fields)).code === ResponseCode.NO_PERMISSION
-          const isKnown = user === 'operator' || user === 'brokers'
           if (isRejected !== (level === 'operator' && !isKnown)) wrong.push(`${name}, ${user}`)
         }
     }

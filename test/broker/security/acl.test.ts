@@ -123,7 +123,7 @@ t.test('requests are rejected in the original’s order and words', async t => {
   t.equal(rejection(open, '10.10.103.9'), null)
   t.equal(rejection(open, '10.0.0.1'), 'No accessKey is configured')
   const outsider = request(RequestCode.GET_MAX_OFFSET, { AccessKey: 'unknown' }, null)
-  t.equal(rejection(outsider, '10.0.0.1'), 'No acl config for unknown')
+  t.equal(rejection(outsider, '10.0.0.1'), 'Check signature failed for accessKey=unknown')
   const unsigned = request(RequestCode.UPDATE_AND_CREATE_TOPIC, { AccessKey: 'manager' }, null)
   t.equal(rejection(unsigned, '192.168.1.7'), null)
   t.equal(rejection(unsigned, '10.0.0.1'), 'Check signature failed for accessKey=manager')
@@ -306,7 +306,7 @@ t.test('files are followed, and one that breaks holds as it was', async t => {
   t.equal(member.asks('worker7', secrets.worker7), null)
   t.equal(
     member.asks('newcomer'),
-    'org.apache.rocketmq.acl.common.AclException: No acl config for newcomer'
+    'org.apache.rocketmq.acl.common.AclException: Check signature failed for accessKey=newcomer'
   )
 
   writeFileSync(more, 'accounts: [{accessKey: newcomer, secretKey: newcomer}]')
@@ -366,7 +366,7 @@ t.test('a change by an admin reaches the files of all members, once', async t =>
   await follower.until(() => follower.asks('newcomer') !== null)
   follower.control.stop()
   follower = await Member.start(t, `${folder}/n1`, log)
-  t.match(follower.asks('newcomer'), /No acl config/)
+  t.match(follower.asks('newcomer'), /Check signature failed/)
   t.equal(follower.asks('worker7', '87654321'), null)
   t.equal(leader.asks('newcomer'), null)
 
@@ -380,8 +380,8 @@ t.test('a change by an admin reaches the files of all members, once', async t =>
   await leader.control.change({ type: 'deleteAccount', accessKey: 'manager' })
   await leader.control.change({ type: 'deleteAccount', accessKey: 'manager' })
   for (const member of [leader, follower, late]) {
-    t.match(member.asks('manager', secrets.manager), /No acl config/)
-    t.match(member.asks('newcomer'), /No acl config/)
+    t.match(member.asks('manager', secrets.manager), /Check signature failed/)
+    t.match(member.asks('newcomer'), /Check signature failed/)
     t.equal(member.asks('worker7', '87654321'), null)
   }
   t.match(read('n0'), /counter: 2\n/)
@@ -403,7 +403,7 @@ t.test(
     t.equal(member.asks('manager', 'other-one'), null)
     for (let i = 0; i < 2; i++) {
       await member.control.change({ type: 'deleteAccount', accessKey: 'manager' })
-      t.match(member.asks('manager', 'other-one'), /No acl config for manager/)
+      t.match(member.asks('manager', 'other-one'), /Check signature failed for accessKey=manager/)
       writeFileSync(`${home}/conf/acl/a.yml`, `accounts:\n${twice}`)
       await member.until(() => member.asks('manager', 'other-one') === null)
     }

@@ -168,7 +168,7 @@ t.test('users and policies of a broker', async t => {
   t.teardown(() => nobody.close())
   t.ok(await nobody.brokers.runtimeInfo(address), 'its code is in the white lists')
   await t.rejects(nobody.brokers.config(address), rejected('username cannot be null.'))
-  await t.rejects(worker().brokers.config(address), rejected('User:worker is not found.'))
+  await t.rejects(worker().brokers.config(address), rejected('check signature failed.'))
   await t.rejects(as('first', 'wrong').brokers.config(address), rejected('check signature failed.'))
 
   await first.auth.createUser(address, { username: 'worker', password: 'w' })
@@ -246,7 +246,7 @@ t.test('users and policies of a broker', async t => {
   await worker().auth.updateUser(address, renewed)
   await t.rejects(worker().brokers.config(address), rejected('check signature failed.'))
   await first.auth.updateUser(address, { username: 'worker', userStatus: 'disable' })
-  await t.rejects(worker().brokers.config(address), rejected('User:worker is disabled.'))
+  await t.rejects(as('worker', 'w2').brokers.config(address), rejected('User:worker is disabled.'))
   t.strictSame(await first.auth.users(address, 'er'), [
     { username: 'inner', password: 'inner', userType: 'Super', userStatus: 'enable' },
     { username: 'worker', password: 'w2', userType: 'Normal', userStatus: 'disable' }

@@ -65,6 +65,22 @@ t.test(
   }
 )
 
+t.test('a message without an account needs Update, to recall it as to cancel it', async t => {
+  const dueMs = Math.round(platform.clock.wallMs()) + 3_600_000
+  Object.defineProperty(broker.gate, 'isOn', { value: false, configurable: true })
+  await new UserClient(t, broker.address, null).put(topic, 'n', {
+    TIMER_DELIVER_MS: String(dueMs),
+    UNIQ_KEY: 'N'
+  })
+  Reflect.deleteProperty(broker.gate, 'isOn')
+  const { brokerName } = broker.config.settings
+  const fields = { topic, recallHandle: recallHandle({ topic, brokerName, dueMs, uniqueKey: 'N' }) }
+  const { body } = await first.ask(JobRequestCode.CANCEL_MESSAGES, { topic, messageId: 'N' })
+  t.same(CancelList.decode(body).messages, [])
+  t.match(await first.ask(RequestCode.RECALL_MESSAGE, fields), { code: ResponseCode.NO_PERMISSION })
+  t.match(await operator.ask(RequestCode.RECALL_MESSAGE, fields), { code: ResponseCode.SUCCESS })
+})
+
 t.test("Pub neither lists, replaces nor removes another account's job", async t => {
   await define(first, 'fee')
   const remove = (by: UserClient) =>

@@ -3,6 +3,7 @@ import {
   type Origin,
   type Proof,
   protocolPermissions,
+  type Sender,
   senderOf
 } from '../../../access/index.ts'
 import {
@@ -25,7 +26,7 @@ import {
   response,
   YamlError
 } from '../../../protocol/index.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handler, HandlerResult } from '../../core/handler.ts'
 import { type AclChange, AclError } from '../../security/acl/index.ts'
 import type { SecurityContext } from '../../security/context.ts'
 import { success, systemError } from './rejections.ts'
@@ -154,23 +155,31 @@ export const checkAccess: Handler<SecurityContext> = {
     }
     if (extFields?.['demands'] !== undefined) broker.gate.expectEnforcement()
     const query = body !== null && body.length > 0 ? AccessQuery.decode(body) : null
-    const rejection = query === null ? null : rejectionOf(query, broker)
-    const since = optionalInt(extFields, 'since') ?? 0
-    const updates = broker.accountChanges.changesSince(since, broker.quotas.version)
-    const usage = broker.quotas.of(query?.accessKey ?? '')
-    const fields =
-      rejection !== null
-        ? { refusal: rejection.remark ?? 'permission denied' }
-        : usage && { quotas: JSON.stringify(usage.finiteLimits) }
-    return response(ResponseCode.SUCCESS, null, fields, AccessUpdates.encode(updates))
+    const respond = (rejection: RemotingCommand | null): RemotingCommand => {
+      const since = optionalInt(extFields, 'since') ?? 0
+      const updates = broker.accountChanges.changesSince(since, broker.quotas.version)
+      const usage = broker.quotas.of(query?.accessKey ?? '')
+      const fields =
+        rejection !== null
+          ? { refusal: rejection.remark ?? 'permission denied' }
+          : usage && { quotas: JSON.stringify(usage.finiteLimits) }
+      return response(ResponseCode.SUCCESS, null, fields, AccessUpdates.encode(updates))
+    }
+    const rejection = query && rejectionOf(query, senderOf(request, connection), broker)
+    return rejection instanceof Promise ? rejection.then(respond) : respond(rejection)
   }
 }
 
 function rejectionOf(
-  { accessKey, address, code, fields, isProven, signature, signedText }: AccessQuery,
+  { accessKey, address, code, fields, isProven, isRecheck, signedText, ...query }: AccessQuery,
+  proxy: Sender,
   { gate, accountChanges }: SecurityContext
-): RemotingCommand | null {
+): HandlerResult {
+  // Other users could guess passwords without a pause, by naming ever new addresses.
+  const isOperator = gate.allows(proxy, gate.operating[0]!)
+  const claimed = isRecheck === true ? null : address
   const origin: Origin = {
+    guessesFrom: isProven === true ? null : isOperator ? claimed : proxy.origin.remoteHost,
     remoteHost: address,
     remoteHostBytes: encodeHost(address, 0),
     remoteAddress: address
@@ -180,11 +189,16 @@ function rejectionOf(
     ...(accessKey === '' ? {} : { [AccessField.ACCESS_KEY]: accessKey })
   })
   const proof: Proof = secretKey =>
-    isProven === true || isTextSignedWith(secretKey, signedText, signature)
-  accountChanges.recordQuery(accessKey, origin.remoteHostBytes)
-  const rejection = gate.rejection(clientRequest, origin, proof, accessQueryRules)
-  const sender = senderOf(clientRequest, origin)
-  if (rejection !== null || code !== protocolPermissions.use.code || gate.isClient(sender))
-    return rejection
-  return gate.reject(sender, `User:${accessKey} has no permission for any topic.`)
+    isProven === true ||
+    [query.signature, query.otherSignature ?? ''].some(signature =>
+      isTextSignedWith(secretKey, signedText, signature)
+    )
+  return gate.throttled(clientRequest, origin, () => {
+    accountChanges.recordQuery(accessKey, origin.remoteHostBytes)
+    const rejection = gate.rejection(clientRequest, origin, proof, accessQueryRules)
+    const sender = senderOf(clientRequest, origin)
+    if (rejection !== null || code !== protocolPermissions.use.code || gate.isClient(sender))
+      return rejection
+    return gate.reject(sender, `User:${accessKey} has no permission for any topic.`)
+  })
 }

@@ -1,6 +1,16 @@
-import { AuthError, isSameUser, parseUser, type User, userInfo } from '../../../access/index.ts'
 import {
-  AccessField,
+  AuthError,
+  allowsBackups,
+  checkedAcl,
+  compilePolicies,
+  isSameUser,
+  parseUser,
+  subjectOf,
+  type User,
+  userInfo,
+  usernameOf
+} from '../../../access/index.ts'
+import {
   AclInfo,
   AclInfos,
   optionalText,
@@ -14,6 +24,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import { DEFAULT_QUOTAS } from '../../core/quotas/index.ts'
+import { isBySuper } from '../../security/auth/index.ts'
 import type { SecurityContext } from '../../security/context.ts'
 import { invalidParameter, success } from './rejections.ts'
 
@@ -50,17 +61,27 @@ function field(request: RemotingCommand, name: string): string {
   return (optionalText(request.extFields, name) ?? '').trim()
 }
 
-/** Returns whether the caller is a super user. Without authentication every caller is. */
-function isBySuper(request: RemotingCommand, { auth, gate }: SecurityContext): boolean {
-  return (
-    !gate.authenticates(request) ||
-    auth.user(field(request, AccessField.ACCESS_KEY))?.isSuper === true
-  )
-}
-
 function checkSuper(request: RemotingCommand, broker: SecurityContext, verb: string): void {
   if (!isBySuper(request, broker))
     throw new AuthError(`The super user can only be ${verb} by super user`)
+}
+
+function mayBackUp(username: string, { auth }: SecurityContext): boolean {
+  const acl = auth.acl(subjectOf(username))
+  return acl !== undefined && allowsBackups(compilePolicies(acl))
+}
+
+/** Keeps an operator from obtaining a backup, and with it the secrets of super users. */
+function checkBackups(
+  request: RemotingCommand,
+  broker: SecurityContext,
+  username: string,
+  granted?: AclInfo
+): void {
+  if (isBySuper(request, broker)) return
+  const isGranted = granted !== undefined && allowsBackups(compilePolicies(checkedAcl(granted)))
+  if (isGranted || mayBackUp(username, broker))
+    throw new AuthError('Only a super user may grant Backup, or change a user who has it')
 }
 
 /**
@@ -83,6 +104,7 @@ function userRequest(
     await broker.auth.putUser(username, old => {
       if (old?.isSuper === true || requested.userType?.toLowerCase() === 'super')
         checkSuper(request, broker, verb)
+      checkBackups(request, broker, username)
       return change(old, requested)
     })
     return success()
@@ -132,7 +154,9 @@ const listUsers = handler(RequestCode.AUTH_LIST_USER, false, (request, broker) =
 /** Both codes do the same. */
 const putAcls = [RequestCode.AUTH_CREATE_ACL, RequestCode.AUTH_UPDATE_ACL].map(code =>
   handler(code, true, async (request, broker) => {
-    await broker.auth.putAcl(field(request, 'subject'), AclInfo.decode(request.body))
+    const [subject, acl] = [field(request, 'subject'), AclInfo.decode(request.body)]
+    checkBackups(request, broker, usernameOf(subject) ?? '', acl)
+    await broker.auth.putAcl(subject, acl)
     return success()
   })
 )
@@ -141,6 +165,7 @@ const deleteAcl = handler(RequestCode.AUTH_DELETE_ACL, true, async (request, bro
   const [subject, type, resource] = ['subject', 'policyType', 'resource'].map(name =>
     field(request, name)
   )
+  checkBackups(request, broker, usernameOf(subject!) ?? '')
   await broker.auth.deleteAcl(subject!, type!, resource!)
   return success()
 })

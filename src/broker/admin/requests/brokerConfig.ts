@@ -12,9 +12,11 @@ import {
   type ConfigUpdate,
   keySpec,
   nearestKey,
+  needsSuperUser,
   reportWithoutEffect
 } from '../../config/index.ts'
 import type { Handler } from '../../core/handler.ts'
+import { rejectionUnlessSuper } from '../../security/auth/index.ts'
 import { invalidParameter, success } from './rejections.ts'
 
 /** GET_BROKER_CONFIG (26): settings of this node, with its current role and id. */
@@ -53,6 +55,9 @@ const updateConfig: Handler<ClusterContext> = {
         `${body.length} bytes of settings, at most ${BODY_BYTES_MAX}`
       )
     const { entries } = parsePropertiesFile(body.toString('utf8'))
+    const guarded = [...entries.keys()].find(needsSuperUser)
+    const rejection = guarded && rejectionUnlessSuper(request, caller, broker, `set ${guarded}`)
+    if (rejection) return rejection
     try {
       const update = broker.config.update(entries)
       await broker.config.file?.save(update.changed)

@@ -10,6 +10,7 @@ import {
 import type { MembershipChange } from '../../../raft/index.ts'
 import type { ClusterContext } from '../../cluster/context.ts'
 import type { Handler } from '../../core/handler.ts'
+import { rejectionUnlessSuper } from '../../security/auth/index.ts'
 import { recordBackup } from '../conditions/index.ts'
 import { invalidParameter, success, systemError } from './rejections.ts'
 
@@ -109,6 +110,11 @@ const changeMember: Handler<ClusterContext> = {
   async handle(request, caller, broker) {
     const change = parseChange(request.extFields ?? {})
     if (typeof change === 'string') return invalidParameter(request, change)
+    // The log is sent to that address.
+    const hasAddress = change.op !== 'remove' && change.raftAddress !== null
+    const rejection =
+      hasAddress && rejectionUnlessSuper(request, caller, broker, 'set the address of a member')
+    if (rejection) return rejection
     broker.logger.info('Membership change requested', { ...change, by: caller.address })
     return raftResponse(await broker.store.raft.changeMembership(change))
   }

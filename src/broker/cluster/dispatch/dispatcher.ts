@@ -136,9 +136,14 @@ export class Dispatcher {
   #checked(handle: RequestHandler): RequestHandler {
     const { gate } = this.#broker
     return (request, connection) =>
-      gate.rejection(request, connection) ??
-      this.#connectionRejection(request, connection) ??
-      handle(request, connection)
+      gate.throttled(
+        request,
+        connection,
+        () =>
+          gate.rejection(request, connection) ??
+          this.#connectionRejection(request, connection) ??
+          handle(request, connection)
+      )
   }
 
   /** Counts the connection for its account, or closes it if the account has too many. */

@@ -6,7 +6,6 @@ import {
   ResponseCode,
   requiredText,
   response,
-  SENT_BY,
   TopicPerm
 } from '../../../protocol/index.ts'
 import { findTimers } from '../../../store/index.ts'
@@ -53,9 +52,7 @@ async function recall(
   // A proxy names its client, who must be allowed too.
   const account = optionalText(extFields, 'account')
   const senders = account === null ? [sender] : [sender, { ...sender, user: account }]
-  // Messages from before access control or this version have no account: their handle suffices.
   const mayRecall = (properties: ReadonlyMap<string, string>): boolean =>
-    !properties.has(SENT_BY) ||
     senders.every(each => mayUseMessage(broker.gate, each, 'change', handle.topic, properties))
   let isLeaderConfirmed = false
   for (;;) {

@@ -16,7 +16,7 @@ const PUB = ['Pub']
 const SUB = ['Sub', 'Get', 'List', 'Update']
 const BOTH = [...PUB, ...SUB]
 /** Further actions of an admin account that has lists of topics or groups. */
-const ADMIN = ['Create', 'Delete', 'Get', 'List', 'Update']
+const ADMIN = ['Create', 'Delete', 'Get', 'List', 'Update', 'Backup']
 
 const actionsByWord: Readonly<Record<string, readonly string[]>> = {
   PUB,

@@ -12,7 +12,13 @@ import {
 } from '../../../access/index.ts'
 import { type Logger, Mutex } from '../../../platform/index.ts'
 import { AclInfo, compareText, type PolicyInfo, UserInfo } from '../../../protocol/index.ts'
-import { isApplied, type PutValue, type Store, ValueMap } from '../../../store/index.ts'
+import {
+  FLAG_VALUES,
+  isApplied,
+  type PutValue,
+  type Store,
+  ValueMap
+} from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 
 /** By name. */
@@ -25,6 +31,9 @@ const ACLS = new ValueMap<AclInfo>('authAcls', {
   encode: acl => String(AclInfo.write(acl)),
   decode: text => AclInfo.decode(text)
 })
+
+/** Names of the configured users that have existed, so that a deleted one stays deleted. */
+const INITIALIZED = new ValueMap('authInitialUsers', FLAG_VALUES)
 
 /** An account with the encoded values from which it was built. */
 interface CachedAccount {
@@ -127,6 +136,8 @@ export class AuthService implements Accounts {
   /** Deletes a user and its policies. An unknown user is not an error. */
   deleteUser(username: string): Promise<void> {
     return this.#mutex.run(async () => {
+      // The files of other members may name it.
+      if (this.user(username)?.isSuper === true) await this.#put(INITIALIZED.put(username, true))
       await this.#put(USERS.put(username, null))
       await this.#put(ACLS.put(subjectOf(username), null))
     })
@@ -169,15 +180,20 @@ export class AuthService implements Accounts {
     return subjectOf(username)
   }
 
-  /** Creates the configured users that are missing. Called by a new leader. */
-  async ensureInitialUsers(): Promise<void> {
-    for (const { username, password } of this.#config.settings.initialUsers)
-      if (this.user(username) === undefined)
+  /** Creates the configured users that have never existed. Called by a new leader. */
+  async ensureInitialUsers(created: (username: string) => void): Promise<void> {
+    for (const { username, password } of this.#config.settings.initialUsers) {
+      if (INITIALIZED.has(this.#store.tables, username)) continue
+      if (this.user(username) === undefined) {
         await this.putUser(username, () => ({ username, password, userType: 'Super' }))
+        created(username)
+      }
+      await this.#put(INITIALIZED.put(username, true))
+    }
     const { authenticationEnabled, authorizationEnabled } = this.#config.values
     if ((authenticationEnabled || authorizationEnabled) && this.users('').length === 0)
       this.#logger.warn(
-        'LMQ3082: There are no users: all clients are rejected; set initAuthenticationUser'
+        'LMQ3082: There are no users: all clients are rejected; set initAuthenticationUser to a new name'
       )
   }
 

@@ -2,6 +2,7 @@ import {
   AccessGate,
   type AuditTrail,
   brokerRules,
+  PasswordGuesses,
   rejectionTexts4,
   rejectionTexts5
 } from '../../../access/index.ts'
@@ -51,6 +52,7 @@ export function brokerGate(broker: {
     exemptCodes: isOf4 ? new Set() : exemptCodes,
     used: (origin, decision) => used.add(origin, decision),
     trusted: (origin, user) => used.addTrusted(origin, user),
+    guesses: new PasswordGuesses(broker.platform.clock),
     denied: broker.audit.denied,
     ownerOfGroup: name => ownerOfGroupName(name, broker.store)
   })

@@ -88,12 +88,11 @@ export class UsedAccess {
   #lost(connection: Connection, used: Set<Decision>): Decision | null {
     for (const decision of used) {
       const { account, need } = decision
-      const now = this.#accounts.find(account.name)
+      const now = this.#accounts.find(account.name)?.withSecret(account.secretKey)
       if (now === account) continue
       const { type, name } = need.resource
       const isKept =
         now?.enabled === true &&
-        now.secretKey === account.secretKey &&
         used.size <= USED_MAX &&
         now.decide(type, name, need.actions, connection).outcome === 'allow'
       if (!isKept) return decision
