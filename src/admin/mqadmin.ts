@@ -6,6 +6,7 @@ import { auditTrail } from './access/auditCommand.ts'
 import * as auth from './access/authCommands.ts'
 import { raftCertificates } from './access/certificateCommand.ts'
 import * as quotas from './access/quotaCommands.ts'
+import { secretsStatus } from './access/secretsCommand.ts'
 import {
   type Arguments,
   type Command,
@@ -150,6 +151,8 @@ export const COMMANDS: readonly Command[] = [
   quotas.deleteQuota,
   quotas.listQuota,
   auditTrail,
+  auth.renewMemberKey,
+  secretsStatus,
   lite.switchTimerEngine,
   lite.getBrokerLiteInfo,
   lite.getParentTopicInfo,

@@ -1,6 +1,5 @@
 import type { AccessGate } from '../access/index.ts'
-import type { MetricFamily } from '../platform/index.ts'
-import { type Logger, ownVersion, type Platform } from '../platform/index.ts'
+import { type Logger, type MetricFamily, ownVersion, type Platform } from '../platform/index.ts'
 import type { RemotingClient, RemotingServer } from '../remoting/index.ts'
 import type { Store } from '../store/index.ts'
 import type { AdminContext } from './admin/context.ts'
@@ -11,7 +10,6 @@ import { Sites } from './cluster/sites/index.ts'
 import { BufferedOffsets } from './cluster/slaves/index.ts'
 import type { LiveConfig } from './config/index.ts'
 import { PullHolds } from './consume/pull/index.ts'
-import { Families } from './core/families.ts'
 import { LargeResponses } from './core/largeResponses.ts'
 import type { LeaderTerm } from './core/leaderTerm.ts'
 import { FairLimits } from './core/limits/index.ts'
@@ -46,6 +44,7 @@ export class Broker implements AdminContext {
   readonly logger: Logger
   readonly config: LiveConfig
   readonly store: Store
+  readonly secrets: BrokerParts['secrets']
   readonly server: RemotingServer
   readonly client: RemotingClient
   readonly producers: ProducerTable
@@ -86,6 +85,7 @@ export class Broker implements AdminContext {
     this.logger = logger
     this.config = config
     this.store = store
+    this.secrets = parts.secrets
     this.server = parts.server
     this.client = parts.client
     this.address = parts.address
@@ -96,7 +96,7 @@ export class Broker implements AdminContext {
     this.#beganMs = platform.clock.monotonicMs()
     this.audit = new BrokerAudit(this, parts.auditFiles)
     this.access = parts.access
-    this.auth = new AuthService(store, config, logger)
+    this.auth = new AuthService(this.secrets, config, logger)
     this.gate = brokerGate(this)
     this.limits = new FairLimits(platform.clock, logger, {
       isOn: () => this.gate.isOn,
@@ -151,7 +151,7 @@ export class Broker implements AdminContext {
     this.accountChanges = new AccountChanges(this.access ?? this.auth, platform.random)
     this.member = new Member(this, this.sites, this.#keptOffsets)
     if (parts.openMigration !== undefined) this.member.migrateWith(parts.openMigration)
-    this.#features = createFeatures(this, this.member, clients.feature)
+    this.#features = createFeatures(this, this.member, clients.feature, parts.fail)
     const { all, handlers, fastPaths } = this.#features
     this.member.install(all, handlers, fastPaths)
   }
@@ -201,10 +201,8 @@ export class Broker implements AdminContext {
   }
 
   /** Resolves to the metrics of all features, under the Prometheus names of RocketMQ 5.3. */
-  async metrics(): Promise<readonly MetricFamily[]> {
-    const families = new Families(this.config)
-    for (const feature of this.#features.all) await feature.metrics?.(families)
-    return families.list
+  metrics(): Promise<readonly MetricFamily[]> {
+    return this.#features.metrics()
   }
 
   /**

@@ -1,3 +1,4 @@
+import type { MetricFamily } from '../platform/index.ts'
 import { ConditionLog } from './admin/conditions/index.ts'
 import type { AdminContext } from './admin/context.ts'
 import { brokerMetrics } from './admin/metrics/index.ts'
@@ -18,6 +19,7 @@ import { ConcurrentMode, OrderedMode, pinnedPops } from './consume/pop/index.ts'
 import { PullMode, PullPath, pulling } from './consume/pull/index.ts'
 import { consumerSendBack, resendMessage } from './consume/retry/index.ts'
 import { PermitService, ReportService, SlotService } from './consume/workers/index.ts'
+import { Families } from './core/families.ts'
 import type { Feature } from './core/feature.ts'
 import { type Handler, withContext } from './core/handler.ts'
 import { metered } from './core/quotas/index.ts'
@@ -35,6 +37,7 @@ import { RecurringJobs } from './schedule/cron/index.ts'
 import { delayedMessages } from './schedule/delay/index.ts'
 import { TimerService, timedMessages } from './schedule/timer/index.ts'
 import type { BrokerAudit } from './security/audit/index.ts'
+import { KeyActivation, secretRenewals } from './security/rotation/index.ts'
 
 /** The features of one broker, and the parts of them that its shared services need. */
 export interface Features {
@@ -49,6 +52,7 @@ export interface Features {
   isPopping(group: string): boolean
   /** Returns whether sends wait for a slave, and there is none. */
   lacksSlave(): boolean
+  metrics(): Promise<readonly MetricFamily[]>
 }
 
 /** Returns a feature that consists of request handlers. */
@@ -60,9 +64,10 @@ function requests<Context>(...handlers: Handler<Context>[]): Feature<Context> {
 export function createFeatures(
   broker: AdminContext & { readonly sites: Sites; readonly audit: BrokerAudit },
   member: Member,
-  clientTracking: Feature
+  clientTracking: Feature,
+  fail: (reason: string) => void
 ): Features {
-  const { store, access, offsets } = broker
+  const { secrets, access, offsets } = broker
   const sends = new SendPath(broker, member.acceptsNewWrites, member.stalls)
   const jobs = new JobSends(broker, sends)
   const pulls = new PullPath(broker)
@@ -88,8 +93,10 @@ export function createFeatures(
     requests(...lockHandlers),
     requests(...assignmentHandlers(broker)),
     // security
-    { start: () => access?.start(store), stop: () => access?.stop() },
+    { start: () => access?.start(secrets), stop: () => access?.stop() },
     broker.audit.feature,
+    new KeyActivation(broker, fail),
+    secretRenewals(broker),
     // cluster
     routeUpdates(broker),
     requests(...broker.sites.handlers()),
@@ -137,6 +144,11 @@ export function createFeatures(
     fastPaths: { send: sends.takeFrame, job: jobs.takeFrame, pull: pulls.takeFrame },
     lite,
     modes,
+    async metrics() {
+      const families = new Families(broker.config)
+      for (const feature of all) await feature.metrics?.(families)
+      return families.list
+    },
     isPopping: group => pops.isServing(group),
     lacksSlave: () => sends.copies?.lacksSlave === true
   }

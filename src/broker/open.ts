@@ -16,6 +16,7 @@ import { mustHaveOwnName } from './cluster/registration/index.ts'
 import { SiteFile } from './cluster/sites/index.ts'
 import { markAheadOfMaster, openAsMaster, quarantineStore } from './cluster/slaves/index.ts'
 import { type LiveConfig, reportKeys, type Settings } from './config/index.ts'
+import { readKeyFile, Secrets } from './core/secrets/index.ts'
 import { AccessControl } from './security/acl/index.ts'
 
 export interface BrokerOptions {
@@ -62,6 +63,7 @@ export async function openBroker(
   if (settings.tiered !== null && options.openTieredStore === undefined)
     throw new Error('historyBucket needs a broker that bin/mqbroker starts')
   if (settings.memberTls !== null) await checkTls(memberTlsSettings(settings.memberTls))
+  const keyFile = await readKeyFile(platform.disk, values.secretsKeyPath)
   // As RocketMQ 5.3.3, which knows only users: files from 4.x may have both keys.
   const access =
     values.aclEnable && !values.authenticationEnabled
@@ -101,6 +103,7 @@ export async function openBroker(
       logger,
       config,
       store,
+      secrets: new Secrets(store, platform.random, keyFile),
       server,
       client,
       access,
@@ -108,6 +111,7 @@ export async function openBroker(
       openMigration: migrates ? options.openMigration : undefined,
       siteFile,
       auditFiles: options.auditFiles,
+      fail: reason => options.onFatal?.(reason),
       restart: reason => options.onRestart?.(reason),
       storeHost: encodeHost(await storeAddress(config, platform, logger), port)
     })
@@ -207,7 +211,13 @@ function openStoreFor(
       },
       ...(values.raftSecret === ''
         ? {}
-        : { secret: { text: values.raftSecret, isRequired: values.raftSecretRequired } }),
+        : {
+            secret: {
+              text: values.raftSecret,
+              previous: values.raftPreviousSecret,
+              isRequired: values.raftSecretRequired
+            }
+          }),
       ...(settings.memberTls === null ? {} : { tls: memberTlsSettings(settings.memberTls) }),
       flushMode: settings.syncFlush ? 'sync' : 'async',
       flushIntervalMs: settings.flushIntervalMs,

@@ -3,13 +3,15 @@ import type { AdminContext } from './admin/context.ts'
 import type { OpenMigration } from './cluster/migration.ts'
 import type { SiteFile } from './cluster/sites/index.ts'
 
-type Opened = 'store' | 'server' | 'client' | 'access' | 'address' | 'storeHost'
+type Opened = 'store' | 'secrets' | 'server' | 'client' | 'access' | 'address' | 'storeHost'
 
 /** Everything that `openBroker` prepares for a broker. */
 export interface BrokerParts extends Pick<AdminContext, 'platform' | 'logger' | 'config' | Opened> {
   readonly openMigration: OpenMigration | undefined
   readonly auditFiles: AuditFiles | undefined
   readonly siteFile: SiteFile
+  /** Stops the broker permanently. */
+  readonly fail: (reason: string) => void
   /** Stops the broker and opens it again. */
   readonly restart: (reason: string) => void
 }

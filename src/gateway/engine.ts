@@ -97,7 +97,8 @@ export class Engine {
       const message = { topic, spread: 0, ...born, properties, body: Buffer.from(signed) }
       this.#storages?.home.send(message, [], null)
     }
-    return new GatewayNotices({ id, topic, secret: this.#settings.secretKey ?? '', clock, store })
+    const { secretKey: secret = '', previousSecretKey: previousSecret } = this.#settings
+    return new GatewayNotices({ id, topic, secret, previousSecret, clock, store })
   }
 
   /** Resolves when all messages that were sent before are stored. */

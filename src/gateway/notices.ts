@@ -21,6 +21,8 @@ export interface GatewayNoticesOptions {
   readonly topic: string
   /** Known to gateways only; empty without access control. */
   readonly secret: string
+  /** Signs and verifies too, while the secret is being changed. */
+  readonly previousSecret?: string | undefined
   readonly clock: Clock
   /** Stores a signed notice in the topic. */
   store(signed: string): void
@@ -53,7 +55,8 @@ export class GatewayNotices<Notice extends object> {
     // time.
     this.#lastMs = this.#lastMs - nowMs >= AGE_MAX_MS ? nowMs : Math.max(this.#lastMs + 1, nowMs)
     const text = JSON.stringify({ ...notice, from: this.#options.id, sentMs: this.#lastMs })
-    return `${this.#proofOf(text).toString('hex')} ${text}`
+    const proofs = this.#proofsOf(text).map(proof => proof.toString('hex'))
+    return `${proofs.join(',')} ${text}`
   }
 
   /**
@@ -63,9 +66,13 @@ export class GatewayNotices<Notice extends object> {
   read(signed: string): (Notice & Sent) | null {
     const end = signed.indexOf(' ')
     const text = signed.slice(end + 1)
-    const proof = this.#proofOf(text)
-    const received = Buffer.from(signed.slice(0, Math.max(end, 0)), 'hex')
-    if (received.length !== proof.length || !timingSafeEqual(received, proof))
+    const received = signed
+      .slice(0, Math.max(end, 0))
+      .split(',', 2)
+      .map(hex => Buffer.from(hex, 'hex'))
+    const isReceived = (proof: Buffer): boolean =>
+      received.some(one => one.length === proof.length && timingSafeEqual(one, proof))
+    if (!this.#proofsOf(text).some(isReceived))
       throw new Error('a notice is not from a gateway with the same account')
     const notice = JSON.parse(text) as Notice & Sent
     const { from, sentMs } = notice
@@ -81,8 +88,10 @@ export class GatewayNotices<Notice extends object> {
     return notice
   }
 
-  #proofOf(text: string): Buffer {
-    const { secret, topic } = this.#options
-    return createHmac('sha256', secret).update(`${topic}\n${text}`).digest()
+  /** The previous secret is first, because version 0.1.0 reads only one proof. */
+  #proofsOf(text: string): Buffer[] {
+    const { secret, previousSecret, topic } = this.#options
+    const secrets = previousSecret ? [previousSecret, secret] : [secret]
+    return secrets.map(key => createHmac('sha256', key).update(`${topic}\n${text}`).digest())
   }
 }

@@ -13,7 +13,9 @@ export const gatewayForm = z.object({
   /** The gateway's own account, if brokers require one; clients are then authenticated too. */
   accessKey: z.string().optional(),
   /** Secret of `accessKey`. */
-  secretKey: z.string().optional()
+  secretKey: z.string().optional(),
+  /** The secret that `secretKey` replaces, while other gateways still have it. */
+  previousSecretKey: z.string().optional()
 })
 
 export type GatewaySettings = z.output<typeof gatewayForm>

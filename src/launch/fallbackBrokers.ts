@@ -38,14 +38,14 @@ export function reportFallbackBrokers(broker: Broker, clock: Clock, supervisor: 
  * Returns the leader first, then the other voters to which this member is connected; none if
  * clients use TLS, because only this broker can continue their handshakes.
  */
-function fallbackBrokersOf({ store }: Broker, tls: TlsSettings): FallbackBrokers {
+function fallbackBrokersOf({ store, secrets }: Broker, tls: TlsSettings): FallbackBrokers {
   if (tls.mode === 'enforcing') return { members: [], key: '', tls: null }
   const { selfId, leaderId, members } = store.raft.status()
   const others = members
     .filter(({ id, role, connected }) => id !== selfId && role === 'voter' && connected)
     .sort((a, b) => Number(b.id === leaderId) - Number(a.id === leaderId))
   const addresses = others.map(({ brokerAddress }) => brokerAddress).filter(text => text !== '')
-  return { members: addresses, key: memberKeyOf(store), tls: tls.connects ? tls : null }
+  return { members: addresses, key: memberKeyOf(secrets), tls: tls.connects ? tls : null }
 }
 
 /**

@@ -131,7 +131,7 @@ export interface RaftOptions {
   /**
    * `raftSecret`: members prove to each other that they know it. Without it anybody may connect.
    */
-  secret?: { readonly text: string; readonly isRequired: boolean }
+  secret?: { readonly text: string; readonly previous?: string; readonly isRequired: boolean }
   /** `raftTls…`: TLS between members, with certificates on both sides. Default: none. */
   tls?: TlsSettings
   flushMode: 'sync' | 'async'

@@ -44,7 +44,11 @@ const LEVELS = [
     isImplied: tables => tables.tiered.isOn
   },
   {
-    features: { epochs: 'log epochs', objectAttempts: 'attempt numbers in object names' },
+    features: {
+      epochs: 'log epochs',
+      objectAttempts: 'attempt numbers in object names',
+      encryptedSecrets: 'encrypted secrets'
+    },
     capability: Capability.level3,
     isImplied: tables => tables.epochs.current !== null
   }

@@ -40,7 +40,8 @@ export const REASON_MAX = 1_000
 const OWN_CODES = { from: 710_000, to: 720_000 } as const
 
 /** Names of fields and settings whose values are secrets, or parts of a message. */
-const CONCEALED = /secret|password|credential|token|AuthenticationUser|.AccessKey|^properties$/i
+const CONCEALED =
+  /secret(?!sKeyPath|Required)|password|credential|token|AuthenticationUser|.AccessKey|^properties$/i
 const IDENTITY: readonly string[] = [...Object.values(AccessField), ACTOR, ON_BEHALF_OF]
 
 /**

@@ -70,17 +70,27 @@ export const updateUser = changeCommand(
       value('p', 'password', 'new password; - reads standard input'),
       PASSWORD_FILE,
       value('t', 'userType', 'Super or Normal'),
-      value('s', 'userStatus', 'enable or disable')
+      value('s', 'userStatus', 'enable or disable'),
+      value(
+        'k',
+        'keepOldSeconds',
+        'the replaced password stays valid for so many seconds; 0 ends it'
+      )
     ]
   },
   'update user',
   ({ args, admin }, address, newPassword) => {
     const password = newPassword ?? undefined
     const [userType, userStatus] = ['t', 's'].map(name => args.get(name) ?? undefined)
-    if ((password ?? userType ?? userStatus) === undefined)
-      throw new UsageError('specify -p, -f, -t or -s')
+    const keepOldSeconds = args.has('k') ? args.integer('k', 0) : undefined
+    if ((password ?? userType ?? userStatus ?? keepOldSeconds) === undefined)
+      throw new UsageError('specify -p, -f, -t, -s or -k')
     const username = args.required('u')
-    return admin.auth.updateUser(address, { username, password, userType, userStatus })
+    return admin.auth.updateUser(
+      address,
+      { username, password, userType, userStatus },
+      { keepOldSeconds }
+    )
   }
 )
 
@@ -93,6 +103,16 @@ export const deleteUser = changeCommand(
       throw new CommandError(`there is no user ${username}`)
     await admin.auth.deleteUser(address, username)
   }
+)
+
+export const renewMemberKey = changeCommand(
+  {
+    name: 'renewMemberKey',
+    description: 'Replace the key with which members authenticate forwarded requests',
+    options: []
+  },
+  'renew member key',
+  ({ admin }, address) => admin.auth.renewMemberKey(address)
 )
 
 export const getUser: Command = {

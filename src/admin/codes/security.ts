@@ -26,5 +26,25 @@ export const securityCodes: LogCodes = {
     summary:
       'This member was down or behind for more audit events than the group keeps, so its audit files have a gap.',
     remedy: 'Read that period in the files of another member.'
+  },
+  LMQ3584: {
+    level: 'warn',
+    summary:
+      'The key with which members authenticate forwarded requests should have been renewed, because a privileged user or the encryption key changed.',
+    remedy: 'Remove the cause in the message, then run `mqadmin renewMemberKey`.'
+  },
+  LMQ3585: {
+    level: 'warn',
+    summary:
+      'The file of `secretsKeyPath` is unreadable, or differs between the members. The member continues with the keys that it has loaded. This is normal while a new key is being distributed.',
+    remedy:
+      'Compare the members with `mqadmin secretsStatus`, and copy the same file to all. Do not restart a member whose file lacks the active key.'
+  },
+  LMQ3586: {
+    level: 'error',
+    summary:
+      'The group encrypts its secrets with a key that this member does not have, so it could authenticate nobody. It stops.',
+    remedy:
+      'Set `secretsKeyPath` to a copy of the other members’ file. After a restore, add the key that was active at the time of the backup.'
   }
 }

@@ -44,14 +44,14 @@ async function createInitialState(broker: ClusterContext, isLeading: () => boole
 }
 
 async function ensureInitialState({
-  store,
+  secrets,
   platform,
   topics,
   groups,
   auth,
   audit
 }: ClusterContext): Promise<void> {
-  await ensureKeys(store, bytes => platform.random.bytes(bytes))
+  await ensureKeys(secrets, platform.random)
   await Promise.all([
     topics.ensureSystemTopics(),
     groups.ensureBuiltIn(),

@@ -49,6 +49,7 @@ const SECRET_KEYS: readonly string[] = [
   'innerClientAuthenticationCredentials',
   'objectStoreAccessKey',
   'objectStoreSecretKey',
+  'raftPreviousSecret',
   'raftSecret'
 ]
 

@@ -51,6 +51,16 @@ export const ownKeys = {
     'start',
     'Shared secret with which the members of the group authenticate each other.'
   ),
+  raftPreviousSecret: stringKey(
+    '',
+    'start',
+    'With raftSecret: the secret that it replaces, which stays valid until this key is removed (docs/operating/secrets.md).'
+  ),
+  secretsKeyPath: stringKey(
+    '',
+    'start',
+    'File with the keys that encrypt passwords in stores and backups, the same on all members (docs/operating/secrets.md). Empty: they are stored in clear.'
+  ),
   raftSecretRequired: booleanKey(
     true,
     'start',

@@ -7,6 +7,7 @@ import type { LeaderTerm } from './leaderTerm.ts'
 import type { FairLimits } from './limits/index.ts'
 import type { MemberLinks } from './members/memberLinks.ts'
 import type { Quotas } from './quotas/quotas.ts'
+import type { Secrets } from './secrets/index.ts'
 import type { BrokerStats } from './stats/index.ts'
 
 /**
@@ -18,6 +19,8 @@ export interface CoreContext {
   readonly logger: Logger
   readonly config: LiveConfig
   readonly store: Store
+  /** Passwords and keys in the log. */
+  readonly secrets: Secrets
   /** Connections to name servers and other groups. */
   readonly client: RemotingClient
   /** Connections to the other members. */

@@ -3,7 +3,11 @@ import {
   AclInfos,
   AuditEvents,
   GET_AUDIT_TRAIL,
+  GET_SECRETS_STATUS,
+  KEEP_OLD_SECONDS,
+  RENEW_MEMBER_KEY,
   RequestCode,
+  SecretsStatus,
   UserInfo,
   UserInfos,
   WITH_PASSWORDS
@@ -35,13 +39,18 @@ export class AuthAdmin {
   }
 
   /**
-   * AUTH_UPDATE_USER (3002).
+   * AUTH_UPDATE_USER (3002). With `keepOldSeconds` (0 to 30 days), LedgerMQ accepts the replaced
+   * password for that long from now; otherwise a new password ends it at once.
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
    *   `TIMEOUT` if it does not respond.
    */
-  updateUser(broker: string, user: Responses.AuthUser): Promise<void> {
-    const { username } = user
-    return this.#change(broker, RequestCode.AUTH_UPDATE_USER, { username }, UserInfo.encode(user))
+  updateUser(
+    broker: string,
+    user: Responses.AuthUser,
+    options: { keepOldSeconds?: number | undefined } = {}
+  ): Promise<void> {
+    const fields = { username: user.username, [KEEP_OLD_SECONDS]: options.keepOldSeconds }
+    return this.#change(broker, RequestCode.AUTH_UPDATE_USER, fields, UserInfo.encode(user))
   }
 
   /**
@@ -142,6 +151,26 @@ export class AuthAdmin {
     query: { denials?: boolean; filter?: string; limit?: number } = {}
   ): Promise<readonly Responses.AuditEvent[]> {
     return (await this.#query(broker, GET_AUDIT_TRAIL, query, AuditEvents))?.events ?? []
+  }
+
+  /**
+   * Replaces the key with which the members of the broker's group authenticate forwarded requests.
+   * LedgerMQ only.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond.
+   */
+  renewMemberKey(broker: string): Promise<void> {
+    return this.#change(broker, RENEW_MEMBER_KEY, {})
+  }
+
+  /**
+   * Returns which keys encrypt a member's secrets. LedgerMQ only.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
+   */
+  async secretsStatus(broker: string): Promise<Responses.SecretsStatus> {
+    const { body } = await this.#instance.caller.request(broker, GET_SECRETS_STATUS)
+    return readBody(SecretsStatus, body, broker)
   }
 
   async #change(broker: string, code: number, fields: Fields, body?: Buffer): Promise<void> {

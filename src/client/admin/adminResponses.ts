@@ -31,6 +31,7 @@ export type {
   RaftMemberInfo as RaftMember,
   RaftResponseBody as RaftResponse,
   RaftStatusBody as RaftStatus,
+  SecretsStatus,
   SetMessageRequestModeRequestBody as MessageRequestMode,
   SimpleSubscriptionData,
   SubscriptionData,

@@ -200,6 +200,7 @@ export {
   PopProcessQueueInfo,
   ProcessQueueInfo
 } from './runningInfo.ts'
+export { GET_SECRETS_STATUS, KEEP_OLD_SECONDS, RENEW_MEMBER_KEY, SecretsStatus } from './secrets.ts'
 export {
   type Fork,
   type QuarantinedStore,

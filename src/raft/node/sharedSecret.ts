@@ -3,10 +3,13 @@ import type { Random } from '../../platform/index.ts'
 import type { Hello, HelloReply } from '../wire/index.ts'
 
 const NONCE_BYTES = 16
+const SECRETS_MAX = 2
 
 /** `raftSecret`, and whether members without it are admitted. */
 export interface SecretOptions {
   readonly text: string
+  /** `raftPreviousSecret`, which is valid too; empty if there is none. */
+  readonly previous?: string
   /** `raftSecretRequired`; false while the secret is rolled out to a running group. */
   readonly isRequired: boolean
 }
@@ -24,11 +27,11 @@ export interface Nonces {
  */
 export class SharedSecret {
   readonly isRequired: boolean
-  readonly #key: string
+  readonly #keys: readonly string[]
   readonly #random: Random
 
-  constructor({ text, isRequired }: SecretOptions, random: Random) {
-    this.#key = text
+  constructor({ text, previous = '', isRequired }: SecretOptions, random: Random) {
+    this.#keys = previous === '' ? [text] : [text, previous]
     this.isRequired = isRequired
     this.#random = random
   }
@@ -47,21 +50,26 @@ export class SharedSecret {
   }
 
   isOpener(hello: Hello, nonces: Nonces): boolean {
-    return isSame(hello.proof, this.proofOfOpener(hello, nonces))
+    return matches(hello.proof, this.proofOfOpener(hello, nonces))
   }
 
   isAcceptor({ proof }: HelloReply, nonces: Nonces): boolean {
-    return isSame(proof, this.proofOfAcceptor(nonces))
+    return matches(proof, this.proofOfAcceptor(nonces))
   }
 
+  /** Returns a proof for each secret, separated by spaces. */
   #sign(side: string, { opener, acceptor }: Nonces, identity: readonly string[]): string {
     const text = JSON.stringify([side, opener, acceptor, ...identity])
-    return createHmac('sha256', this.#key).update(text).digest('hex')
+    return this.#keys.map(key => createHmac('sha256', key).update(text).digest('hex')).join(' ')
   }
 }
 
-function isSame(actual: string, expected: string): boolean {
-  return (
-    actual.length === expected.length && timingSafeEqual(Buffer.from(actual), Buffer.from(expected))
-  )
+/** Returns whether both sides have a secret in common. */
+function matches(actual: string, expected: string): boolean {
+  const presented = actual.split(' ', SECRETS_MAX).map(proof => Buffer.from(proof))
+  return expected
+    .split(' ')
+    .some(proof =>
+      presented.some(one => one.length === proof.length && timingSafeEqual(one, Buffer.from(proof)))
+    )
 }

@@ -32,8 +32,8 @@ t.test('the key of the members proves membership, once and to one broker', async
     initAuthenticationUser: '{"username":"admin","password":"twelve cats"}'
   })
   const { leader, followers } = await group.settled()
-  await until(() => leader.auth.user('admin') !== undefined && memberKeyOf(leader.store) !== '')
-  const key = memberKeyOf(leader.store)
+  await until(() => leader.auth.user('admin') !== undefined && memberKeyOf(leader.secrets) !== '')
+  const key = memberKeyOf(leader.secrets)
   const client = new RemotingClient({ ...platform, logger: silentLogger })
   t.teardown(() => client.close())
   const newTopic = (topic: string): RemotingCommand =>

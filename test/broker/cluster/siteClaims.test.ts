@@ -13,7 +13,7 @@ t.test('only a slave of the group, with a store, makes a member step down', asyn
   const master = sites.of('n0')
   await serving(master)
   await caughtUp(sites.of(SLAVE), master)
-  await until(() => memberKeyOf(master.store) !== '')
+  await until(() => memberKeyOf(master.secrets) !== '')
   await sites.stop(SLAVE)
   const { logId } = master.store.raft.status()
   const { listenPort = '' } = sites.settings.get(SLAVE)!
@@ -38,7 +38,7 @@ t.test('only a slave of the group, with a store, makes a member step down', asyn
   await claim('of another group', {}, /does not prove/)
   // With the slave's own id, the master could reach it and fill its store.
   const empty = { brokerRole: 'SLAVE', brokerId: '11', namesrvAddr: '127.0.0.1:1' }
-  await claim(memberKeyOf(master.store), empty, /has lost its store/)
+  await claim(memberKeyOf(master.secrets), empty, /has lost its store/)
 })
 
 t.test('an empty member follows only a site that has all votes', async t => {

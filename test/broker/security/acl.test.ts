@@ -6,6 +6,7 @@ import {
   brokerRules,
   rejectionTexts4
 } from '../../../src/access/index.ts'
+import { NO_KEYS, Secrets } from '../../../src/broker/core/secrets/index.ts'
 import { parseAclFile } from '../../../src/broker/security/acl/accounts.ts'
 import { isListed, parseAddressRule } from '../../../src/broker/security/acl/addresses.ts'
 import { AccessControl } from '../../../src/broker/security/acl/index.ts'
@@ -275,7 +276,7 @@ class Member {
     const mainFile = 'conf/plain_acl.yml'
     const options = { logger, home, mainFile, marksPath: `${home}/marks.json` }
     const control = await AccessControl.open({ ...platform, disk, clock }, options)
-    control.start(log)
+    control.start(new Secrets(log, platform.random, NO_KEYS))
     t.teardown(() => control.stop())
     return new Member(control, clock, logger)
   }

@@ -13,6 +13,7 @@ import {
 import {
   AclInfo,
   AclInfos,
+  KEEP_OLD_SECONDS,
   optionalText,
   type RemotingCommand,
   RequestCode,
@@ -26,12 +27,16 @@ import type { Handler } from '../../core/handler.ts'
 import { DEFAULT_QUOTAS } from '../../core/quotas/index.ts'
 import { isBySuper } from '../../security/auth/index.ts'
 import type { SecurityContext } from '../../security/context.ts'
+import { renewMemberKey } from '../../security/rotation/index.ts'
 import { invalidParameter, success } from './rejections.ts'
 
 /**
  * Handlers for users and policies of 5.3. Tools send a change to each broker, so repeating one is
  * no error.
  */
+
+/** Longest time for which a replaced password may stay valid, s. */
+const KEEP_OLD_SECONDS_MAX = 30 * 24 * 3600
 
 type AuthHandler = (
   request: RemotingCommand,
@@ -92,6 +97,20 @@ function shownUser(user: User, isForSuper: boolean): UserInfo {
   return isForSuper ? userInfo(user) : { ...userInfo(user), password: undefined }
 }
 
+/** Makes a change. Whoever loses an account that could take backups loses the members' key too. */
+async function changeUser(
+  broker: SecurityContext,
+  username: string,
+  change: () => Promise<void>
+): Promise<void> {
+  const old = broker.auth.user(username)
+  const hadKey = old !== undefined && (old.isSuper || mayBackUp(username, broker))
+  await change()
+  const now = broker.auth.user(username)
+  if (hadKey && (now === undefined || !isSameUser(old, now)))
+    await renewMemberKey(broker, subjectOf(username))
+}
+
 function userRequest(
   code: number,
   change: (old: User | undefined, requested: UserInfo) => UserInfo
@@ -101,12 +120,17 @@ function userRequest(
     if (username === '') return invalidParameter(request, 'The username is blank')
     const requested = { ...UserInfo.decode(request.body), username }
     const verb = code === RequestCode.AUTH_CREATE_USER ? 'create' : 'update'
-    await broker.auth.putUser(username, old => {
+    const keep = field(request, KEEP_OLD_SECONDS)
+    if (!/^\d*$/.test(keep) || Number(keep) > KEEP_OLD_SECONDS_MAX)
+      return invalidParameter(request, `${KEEP_OLD_SECONDS}: use 0 to ${KEEP_OLD_SECONDS_MAX}`)
+    const checked = (old: User | undefined): UserInfo => {
       if (old?.isSuper === true || requested.userType?.toLowerCase() === 'super')
         checkSuper(request, broker, verb)
       checkBackups(request, broker, username)
       return change(old, requested)
-    })
+    }
+    const keepOldMs = keep === '' ? undefined : Number(keep) * 1_000
+    await changeUser(broker, username, () => broker.auth.putUser(username, checked, keepOldMs))
     return success()
   })
 }
@@ -131,7 +155,7 @@ const updateUser = userRequest(RequestCode.AUTH_UPDATE_USER, (old, requested) =>
 const deleteUser = handler(RequestCode.AUTH_DELETE_USER, true, async (request, broker) => {
   const username = field(request, 'username')
   if (broker.auth.user(username)?.isSuper === true) checkSuper(request, broker, 'update')
-  await broker.auth.deleteUser(username)
+  await changeUser(broker, username, () => broker.auth.deleteUser(username))
   if (username !== DEFAULT_QUOTAS) await broker.quotas.change(username, () => ({}))
   return success()
 })

@@ -3,6 +3,7 @@ import {
   AccessField,
   CHALLENGE,
   CLIENT_OWNER,
+  GET_SECRETS_STATUS,
   INTRODUCTION,
   isOneway,
   RaftRequestCode,
@@ -35,6 +36,7 @@ import { type Forwarder, MemberHandshakes } from '../forward/index.ts'
  */
 const OWN_CODES: ReadonlySet<number> = new Set([
   CLIENT_OWNER,
+  GET_SECRETS_STATUS,
   REPORT_AUDIT_EVENTS,
   RequestCode.PUSH_REPLY_MESSAGE_TO_CLIENT,
   RequestCode.GET_CONSUMER_LIST_BY_GROUP,
@@ -58,8 +60,8 @@ export class Dispatcher {
   constructor(broker: ClusterContext, acceptsWrites: () => boolean) {
     this.#broker = broker
     this.#acceptsWrites = acceptsWrites
-    const { store, platform, address } = broker
-    this.#introductions = new MemberHandshakes(store, platform.random, address)
+    const { secrets, platform, address } = broker
+    this.#introductions = new MemberHandshakes(secrets, platform.random, address)
   }
 
   /** Registers the handlers with the server. Throws if a code has two. */
@@ -174,12 +176,15 @@ export class Dispatcher {
   ): RemotingCommand | null | Promise<RemotingCommand | null> {
     const opened = unwrapForwarded(wrapped, connection)
     const isOfMember =
-      this.#introductions.isMember(connection) || isOldKey(this.#broker.store, opened?.oldKey)
+      this.#introductions.isMember(connection) || isOldKey(this.#broker.secrets, opened?.oldKey)
     if (opened === null || !isOfMember)
-      return this.#denyNonMember(
-        'FORWARDED_REQUEST',
-        connection,
-        'only members of this group may forward requests to it'
+      // A member that has yet to apply a new key holds the request, as during an election.
+      return markNotLeader(
+        this.#denyNonMember(
+          'FORWARDED_REQUEST',
+          connection,
+          'only members of this group may forward requests to it'
+        )
       )
     const { gate, server } = this.#broker
     const { request } = opened

@@ -10,30 +10,33 @@ import {
   response
 } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
-import type { Store } from '../../../store/index.ts'
-import { memberKeyOf } from '../../core/members/keys.ts'
+import { acceptedKeysOf, memberKeyOf } from '../../core/members/keys.ts'
+import type { Secrets } from '../../core/secrets/index.ts'
 
 const NONCE_BYTES = 16
 
 /** Authenticates the connections of other members with a challenge-response handshake. */
 export class MemberHandshakes {
-  readonly #store: Store
+  readonly #secrets: Secrets
   readonly #random: Random
   readonly #address: string
   /** Outstanding nonces. Each is valid for one proof. */
   readonly #nonces = new WeakMap<Connection, string>()
-  readonly #members = new WeakSet<Connection>()
+  /** The key that each member's connection has proven. */
+  readonly #members = new WeakMap<Connection, string>()
 
   /** `address` is that of this broker, as the members know it. */
-  constructor(store: Store, random: Random, address: string) {
-    this.#store = store
+  constructor(secrets: Secrets, random: Random, address: string) {
+    this.#secrets = secrets
     this.#random = random
     this.#address = address
   }
 
   /** Returns whether the other end of the connection is another member. */
   isMember(connection: Connection): boolean {
-    return this.#members.has(connection)
+    const key = this.#members.get(connection)
+    if (key === undefined) return false
+    return key === memberKeyOf(this.#secrets) || acceptedKeysOf(this.#secrets).includes(key)
   }
 
   /** Responds to a CHALLENGE. */
@@ -50,12 +53,14 @@ export class MemberHandshakes {
   verify(request: RemotingCommand, connection: Connection): RelayedClient | 'member' | null {
     const nonce = this.#nonces.get(connection)
     this.#nonces.delete(connection)
-    const key = memberKeyOf(this.#store)
-    if (nonce === undefined || key === '') return null
+    if (nonce === undefined) return null
     const { proof, client } = introduced(request)
-    if (!isSameSecret(proof, membershipProof(key, this.#address, nonce, client))) return null
+    const key = acceptedKeysOf(this.#secrets).find(each =>
+      isSameSecret(proof, membershipProof(each, this.#address, nonce, client))
+    )
+    if (key === undefined) return null
     if (client !== null) return client
-    this.#members.add(connection)
+    this.#members.set(connection, key)
     return 'member'
   }
 }

@@ -18,12 +18,15 @@ import {
 } from '../../../protocol/index.ts'
 import { forkedMessages } from '../../../store/index.ts'
 import type { Handler } from '../../core/handler.ts'
-import { memberKeyOf } from '../../core/members/keys.ts'
+import { knownKeysOf, memberKeyOf } from '../../core/members/keys.ts'
 import type { ClusterContext } from '../context.ts'
 import { RestoredStore } from './restoredStore.ts'
 import type { SiteFile } from './siteFile.ts'
 
-type Needs = Pick<ClusterContext, 'platform' | 'logger' | 'config' | 'store' | 'client' | 'address'>
+type Needs = Pick<
+  ClusterContext,
+  'platform' | 'logger' | 'config' | 'store' | 'secrets' | 'client' | 'address'
+>
 
 const POLL_INTERVAL_MS = 1_000
 const QUERY_TIMEOUT_MS = 2_000
@@ -212,14 +215,15 @@ export class Sites {
   /** Returns why this store must not be quarantined in favor of that broker, or null if it must. */
   #distrustReason(newPrimary: SiteStatusBody, fork: Fork): string | null {
     // Any process may respond at a slave's address. A member without the key has no state to lose.
-    const hasKey = memberKeyOf(this.#broker.store) !== ''
-    if (hasKey && fork.proof !== this.#proof(fork.logId))
+    const { secrets } = this.#broker
+    const isProven = knownKeysOf(secrets).some(key => fork.proof === this.#proof(fork.logId, key))
+    if (memberKeyOf(secrets) !== '' && !isProven)
       return 'does not prove that it was a slave of this group'
     return newPrimary.logId === '' ? 'has lost its store since' : null
   }
 
-  #proof(logId: string): string {
-    return membershipProof(memberKeyOf(this.#broker.store), 'takeover', logId, null)
+  #proof(logId: string, key = memberKeyOf(this.#broker.secrets)): string {
+    return membershipProof(key, 'takeover', logId, null)
   }
 
   async #yieldTo(newPrimary: string, fork: Fork, reason: string): Promise<void> {
@@ -260,7 +264,12 @@ export class Sites {
     if (leaderId !== null) return `${leaderId} leads the group`
     if (this.#isSuperseded) return 'another slave has taken over'
     const isOwnSlave = members.some(member => member.id === selfId && isSlave(member))
-    if (membership !== 'learner' || !isOwnSlave || lacksState || memberKeyOf(store) === '')
+    if (
+      membership !== 'learner' ||
+      !isOwnSlave ||
+      lacksState ||
+      memberKeyOf(this.#broker.secrets) === ''
+    )
       return `${selfId} is not a slave with a complete copy: see "Disaster" in docs/operating/raft.md`
     const witness = this.#witness
     this.#isTakingOver = true

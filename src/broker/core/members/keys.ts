@@ -1,7 +1,8 @@
+import type { Random } from '../../../platform/index.ts'
 import { Capability } from '../../../raft/index.ts'
-import { type Store, TEXT_VALUES, ValueMap } from '../../../store/index.ts'
+import { type Store, UpgradeRequiredError } from '../../../store/index.ts'
+import type { Secrets } from '../secrets/index.ts'
 
-const KEYS = new ValueMap('broker', TEXT_VALUES)
 const KEY = 'memberKey'
 /**
  * Version 0.1.0 sends this key with each request. It is accepted while a member of that version is
@@ -9,36 +10,81 @@ const KEY = 'memberKey'
  */
 const OLD_KEY = 'forwardKey'
 const KEY_BYTES = 24
+/** Time for which a replaced key is accepted, so that members and supervisors can switch, ms. */
+export const KEY_OVERLAP_MS = 10_000
+/** Maximum number of replaced keys that are kept for members that are away. */
+const RETIRED_MAX = 16
 
 /**
  * Returns the group's key, with which members authenticate each other; '' until the first leader
  * has written it.
  */
-export function memberKeyOf({ tables }: Store): string {
-  return KEYS.get(tables, KEY) ?? KEYS.get(tables, OLD_KEY) ?? ''
+export function memberKeyOf(secrets: Secrets): string {
+  return secrets.get('broker', KEY) ?? secrets.get('broker', OLD_KEY) ?? ''
 }
 
-export function oldKeyOf({ tables }: Store): string | undefined {
-  return KEYS.get(tables, OLD_KEY)
+/** Returns the keys that prove membership now. A broker without peers needs no overlap. */
+export function acceptedKeysOf(secrets: Secrets): string[] {
+  const { dates, raft } = secrets.store
+  const keys = [memberKeyOf(secrets)]
+  for (const [retiredMs, key] of secrets.all('retiredMemberKeys'))
+    if (
+      Math.abs(dates.wallMs() - Number(retiredMs)) < KEY_OVERLAP_MS &&
+      raft.status().members.length > 1
+    )
+      keys.push(key)
+  return keys.filter(key => key !== '')
+}
+
+/** Returns the keys that some member may still have, such as a slave at a disconnected site. */
+export function knownKeysOf(secrets: Secrets): string[] {
+  return [memberKeyOf(secrets), ...secrets.all('retiredMemberKeys').values()]
+}
+
+export function oldKeyOf(secrets: Secrets): string | undefined {
+  return secrets.get('broker', OLD_KEY)
 }
 
 /**
  * Returns whether the old key is valid, because a member that supports nothing else is in the
  * group.
  */
-export function isOldKey(store: Store, presented: string | undefined): boolean {
-  if (presented === undefined || presented !== oldKeyOf(store)) return false
-  const { peers } = store.raft.status()
+export function isOldKey(secrets: Secrets, presented: string | undefined): boolean {
+  return presented !== undefined && presented === oldKeyOf(secrets) && hasOldMember(secrets.store)
+}
+
+function hasOldMember({ raft }: Store): boolean {
+  const { peers } = raft.status()
   return peers.some(
     ({ capabilities }) => capabilities !== null && (capabilities & Capability.proof) === 0
   )
 }
 
-/** Creates the missing keys. Leader only. `random` returns that many random bytes. */
-export async function ensureKeys(store: Store, random: (bytes: number) => Buffer): Promise<void> {
-  for (const key of [KEY, OLD_KEY]) {
-    if (KEYS.has(store.tables, key)) continue
-    const value = random(KEY_BYTES).toString('hex')
-    await store.execute(KEYS.put(key, value))
-  }
+/** Creates the missing keys. Leader only. */
+export async function ensureKeys(secrets: Secrets, random: Random): Promise<void> {
+  const [keyId] = secrets.keyIds
+  const isNewGroup = secrets.stored('broker').size === 0
+  // No secret of a new group is ever stored in clear.
+  if (isNewGroup && keyId !== undefined) await secrets.activate(keyId)
+  for (const key of [KEY, OLD_KEY])
+    if (!secrets.stored('broker').has(key)) await secrets.put('broker', key, newKey(random))
+}
+
+/** Replaces the keys. Leader only. Rejects with UpgradeRequiredError, or as `Store.execute`. */
+export async function renewKeys(secrets: Secrets, random: Random): Promise<void> {
+  const { featureLevel, dates } = secrets.store
+  const outdated = featureLevel.outdatedMembers('encryptedSecrets')
+  if (outdated.length > 0) throw new UpgradeRequiredError('encryptedSecrets', outdated)
+  const retired = [...secrets.stored('retiredMemberKeys').keys()].map(Number).sort((a, b) => b - a)
+  for (const retiredMs of retired.slice(RETIRED_MAX - 1))
+    await secrets.put('retiredMemberKeys', String(retiredMs), null)
+  let nowMs = Math.round(dates.wallMs())
+  while (retired.includes(nowMs)) nowMs++
+  const current = memberKeyOf(secrets)
+  if (current !== '') await secrets.put('retiredMemberKeys', String(nowMs), current)
+  for (const key of [KEY, OLD_KEY]) await secrets.put('broker', key, newKey(random))
+}
+
+function newKey(random: Random): string {
+  return random.bytes(KEY_BYTES).toString('hex')
 }

@@ -8,7 +8,7 @@ import {
   request
 } from '../../../protocol/index.ts'
 import type { Connection, RemotingClient } from '../../../remoting/index.ts'
-import type { Store } from '../../../store/index.ts'
+import type { Secrets } from '../secrets/index.ts'
 import { memberKeyOf, oldKeyOf } from './keys.ts'
 import { wrapForwarded } from './mark.ts'
 
@@ -20,11 +20,13 @@ export interface MemberLink {
   readonly connection: Connection
   /** Key for each request to a member of an old version; null for others. */
   readonly oldKey: string | null
+  /** The group's key when the link was opened. */
+  readonly key: string
 }
 
 /** Connections of this node to the other members of its group, for requests between brokers. */
 export class MemberLinks {
-  readonly #store: Store
+  readonly #secrets: Secrets
   readonly #client: RemotingClient
   readonly #address: string
   readonly #links = new Map<string, MemberLink>()
@@ -33,18 +35,20 @@ export class MemberLinks {
   onOpen: () => void = () => {}
 
   /** `address` is `brokerIP1:port` of this broker. */
-  constructor(o: { store: Store; client: RemotingClient; address: string }) {
-    this.#store = o.store
+  constructor(o: { secrets: Secrets; client: RemotingClient; address: string }) {
+    this.#secrets = o.secrets
     this.#client = o.client
     this.#address = o.address
   }
 
-  /** Returns the link to the member at `host:port`; null while it is being opened. */
+  /** Returns the link to the member at `host:port`; null while it is being opened or renewed. */
   find(address: string): MemberLink | null {
     const link = this.#links.get(address)
-    if (link !== undefined && !link.connection.closed) return link
+    const isOpen = link !== undefined && !link.connection.closed
+    if (isOpen && link.key === memberKeyOf(this.#secrets)) return link
     if (!this.#opening.has(address))
-      this.#open(address).then(
+      // A new key is proven on the same connection, so that its requests in flight continue.
+      this.#open(address, isOpen ? link.connection : null).then(
         () => this.onOpen(),
         () => {}
       )
@@ -65,8 +69,8 @@ export class MemberLinks {
     return link.connection.invoke(wrapForwarded(command, mark), timeoutMs)
   }
 
-  #open(address: string): Promise<MemberLink> {
-    const opening = this.#prove(address)
+  #open(address: string, connection: Connection | null): Promise<MemberLink> {
+    const opening = this.#prove(address, connection)
       .then(link => {
         this.#links.set(address, link)
         return link
@@ -76,22 +80,18 @@ export class MemberLinks {
     return opening
   }
 
-  async #prove(address: string): Promise<MemberLink> {
-    const connection = this.#client.open(address)
+  async #prove(address: string, open: Connection | null): Promise<MemberLink> {
+    const connection = open ?? this.#client.open(address)
     try {
       const challengeResponse = await connection.invoke(request(CHALLENGE), OPEN_TIMEOUT_MS)
+      const key = memberKeyOf(this.#secrets)
       if (challengeResponse.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
-        return { connection, oldKey: oldKeyOf(this.#store) ?? '' }
-      const proof = membershipProof(
-        memberKeyOf(this.#store),
-        address,
-        challengeOf(challengeResponse),
-        null
-      )
+        return { connection, key, oldKey: oldKeyOf(this.#secrets) ?? '' }
+      const proof = membershipProof(key, address, challengeOf(challengeResponse), null)
       const { code, remark } = await connection.invoke(introduce(proof, null), OPEN_TIMEOUT_MS)
       if (code !== ResponseCode.SUCCESS)
         throw new Error(`${address} rejects this member: ${remark}`)
-      return { connection, oldKey: null }
+      return { connection, key, oldKey: null }
     } catch (error) {
       connection.close('not accepted as a member')
       throw error

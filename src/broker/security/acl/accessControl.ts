@@ -7,7 +7,7 @@ import {
   reasonOf
 } from '../../../platform/index.ts'
 import { compareText, type DataVersion } from '../../../protocol/index.ts'
-import { type Store, TEXT_VALUES, ValueMap } from '../../../store/index.ts'
+import type { Secrets } from '../../core/secrets/index.ts'
 import { type AclFile, parseAclFile } from './accounts.ts'
 import { AclFiles, type AclFilesOptions, type AclRules } from './aclFiles.ts'
 import { isListed } from './addresses.ts'
@@ -17,7 +17,7 @@ import { AclError } from './error.ts'
 /** Period of checks for changed files, ms: an edit reaches open connections within a second. */
 const POLL_INTERVAL_MS = 500
 /** Files that admins changed, by path below the home folder. */
-const LOGGED_FILES = new ValueMap('acl', TEXT_VALUES)
+const LOGGED_FILES = 'acl'
 const NO_VERSION: DataVersion = { counter: 0, stateVersion: 0, timestamp: 0 }
 
 /** Accounts of RocketMQ 4.x (`PlainPermissionManager`), used if `aclEnable=true`. */
@@ -28,7 +28,7 @@ export class AccessControl implements Accounts {
   readonly #mainFile: string
   readonly #files: AclFiles
   #rules: AclRules
-  #store: Store | null = null
+  #secrets: Secrets | null = null
   readonly #listeners: (() => void)[] = []
   readonly #reload: PeriodicTask
   readonly #mutex = new Mutex()
@@ -65,10 +65,10 @@ export class AccessControl implements Accounts {
   }
 
   /** Starts to follow the files and their changes in the log. */
-  start(store: Store): void {
-    this.#store = store
+  start(secrets: Secrets): void {
+    this.#secrets = secrets
     this.#adopt()
-    store.onApplied(({ tables }) => {
+    secrets.store.onApplied(({ tables }) => {
       if (tables.values) this.#adopt()
     })
     this.#reload.every(POLL_INTERVAL_MS)
@@ -116,7 +116,7 @@ export class AccessControl implements Accounts {
       if (changed === null) continue
       // An invalid address would make the file unusable for every member.
       parseAclFile(changed, this.#files.yaml)
-      await this.#store!.execute(LOGGED_FILES.put(path, changed))
+      await this.#secrets!.put(LOGGED_FILES, path, changed)
       this.#adopt()
     }
     await this.#reload.run()
@@ -151,7 +151,7 @@ export class AccessControl implements Accounts {
 
   /** Returns a version later than those of file and log, even if the file's version was edited. */
   #nextVersion(path: string, file: AclFile | null): DataVersion {
-    const logged = LOGGED_FILES.get(this.#store!.tables, path)
+    const logged = this.#secrets!.get(LOGGED_FILES, path)
     const before = [file, logged === undefined ? null : parseAclFile(logged, this.#files.yaml)]
     const latest = (field: 'counter' | 'timestamp'): number =>
       Math.max(...before.map(known => known?.version[field] ?? 0))
@@ -165,7 +165,7 @@ export class AccessControl implements Accounts {
   /** Runs while the log is applied, so it must not throw. */
   #adopt(): void {
     try {
-      if (this.#files.adopt(LOGGED_FILES.encoded(this.#store!.tables))) this.#renew()
+      if (this.#files.adopt(this.#secrets!.all(LOGGED_FILES))) this.#renew()
     } catch (error) {
       const reason = reasonOf(error)
       this.#logger.error('LMQ3077: Invalid access control change in the log, not applied here', {

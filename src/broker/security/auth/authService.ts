@@ -20,12 +20,20 @@ import {
   ValueMap
 } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
+import type { Secrets } from '../../core/secrets/index.ts'
 
-/** By name. */
-const USERS = new ValueMap<User>('authUsers', {
-  encode: user => String(UserInfo.write(userInfo(user))),
-  decode: text => parseUser(UserInfo.decode(text))
-})
+/** `UserInfo` by name. */
+const USERS = 'authUsers'
+/** `OldPassword` by the name of its user. */
+const OLD_PASSWORDS = 'authOldPasswords'
+
+/** A replaced password, which is valid until the leader removes it. */
+interface OldPassword {
+  readonly password: string
+  /** Time of day, ms since 1970. */
+  readonly untilMs: number
+}
+
 /** Policies by subject. */
 const ACLS = new ValueMap<AclInfo>('authAcls', {
   encode: acl => String(AclInfo.write(acl)),
@@ -39,6 +47,7 @@ const INITIALIZED = new ValueMap('authInitialUsers', FLAG_VALUES)
 interface CachedAccount {
   readonly user: string
   readonly acl: string | undefined
+  readonly oldPassword: string | undefined
   readonly account: Account
   /** Change of the log's values after which the texts were compared last. */
   change: number
@@ -50,6 +59,7 @@ interface CachedAccount {
  */
 export class AuthService implements Accounts {
   readonly #store: Store
+  readonly #secrets: Secrets
   readonly #config: LiveConfig
   readonly #logger: Logger
   readonly #known = new Map<string, CachedAccount>()
@@ -57,8 +67,9 @@ export class AuthService implements Accounts {
   #change = 0
   readonly #mutex = new Mutex()
 
-  constructor(store: Store, config: LiveConfig, logger: Logger) {
-    this.#store = store
+  constructor(secrets: Secrets, config: LiveConfig, logger: Logger) {
+    this.#store = secrets.store
+    this.#secrets = secrets
     this.#config = config
     this.#logger = logger
     this.onChange(() => {
@@ -69,20 +80,28 @@ export class AuthService implements Accounts {
   find(name: string): Account | undefined {
     const known = this.#known.get(name)
     if (known !== undefined && known.change === this.#change) return known.account
-    const user = USERS.encoded(this.#store.tables).get(name)
+    const user = this.#secrets.get(USERS, name)
+    const oldPassword = this.#oldPassword(name)?.password
     const acl = ACLS.encoded(this.#store.tables).get(subjectOf(name))
     if (user === undefined) {
       this.#known.delete(name)
       return undefined
     }
-    if (known !== undefined && known.user === user && known.acl === acl) {
+    if (known?.user === user && known.acl === acl && known.oldPassword === oldPassword) {
       known.change = this.#change
       return known.account
     }
     const { password: secretKey, isSuper, enabled } = this.user(name)!
     const policies = acl === undefined ? null : compilePolicies(this.acl(subjectOf(name))!)
-    const account = new Account({ name, secretKey, isSuper, enabled, policies })
-    this.#known.set(name, { user, acl, account, change: this.#change })
+    const account = new Account({
+      name,
+      secretKey,
+      previousSecretKey: oldPassword,
+      isSuper,
+      enabled,
+      policies
+    })
+    this.#known.set(name, { user, acl, oldPassword, account, change: this.#change })
     return account
   }
 
@@ -97,13 +116,19 @@ export class AuthService implements Accounts {
   }
 
   user(username: string): User | undefined {
-    return USERS.get(this.#store.tables, username)
+    const text = this.#secrets.get(USERS, username)
+    return text === undefined ? undefined : parseUser(UserInfo.decode(text))
+  }
+
+  #oldPassword(username: string): OldPassword | undefined {
+    const text = this.#secrets.get(OLD_PASSWORDS, username)
+    return text === undefined ? undefined : (JSON.parse(text) as OldPassword)
   }
 
   /** Returns the users whose names contain the text, sorted by name. */
   users(filter: string): User[] {
-    const names = [...USERS.keys(this.#store.tables)].filter(name => name.includes(filter))
-    return names.sort(compareText).map(name => this.user(name)!)
+    const names = [...this.#secrets.stored(USERS).keys()].filter(name => name.includes(filter))
+    return names.sort(compareText).flatMap(name => this.user(name) ?? [])
   }
 
   /** Returns a subject's policies as they were given. */
@@ -124,12 +149,38 @@ export class AuthService implements Accounts {
 
   /**
    * Creates or changes a user. Leader only, like all methods below. `change` gets the present user.
-   * Rejects with what `change` throws, else as `Store.execute`.
+   * The password before the last change stays valid for `keepOldMs` from now; by default, a new
+   * password ends all earlier ones. Rejects with what `change` throws, else as `Store.execute`.
    */
-  putUser(username: string, change: (old: User | undefined) => UserInfo): Promise<void> {
+  putUser(
+    username: string,
+    change: (old: User | undefined) => UserInfo,
+    keepOldMs?: number
+  ): Promise<void> {
     return this.#mutex.run(async () => {
-      const user = parseUser(change(this.user(username)))
-      await this.#put(USERS.put(username, user))
+      const old = this.user(username)
+      const user = parseUser(change(old))
+      const isChanged = user.password !== old?.password
+      if (isChanged || keepOldMs !== undefined) {
+        const password = (isChanged ? old : this.#oldPassword(username))?.password
+        const untilMs = Math.round(this.#store.dates.wallMs()) + (keepOldMs ?? 0)
+        const kept =
+          password !== undefined && keepOldMs ? JSON.stringify({ password, untilMs }) : null
+        // First, so that the old password is never invalid in between.
+        await this.#secrets.put(OLD_PASSWORDS, username, kept)
+      }
+      await this.#secrets.put(USERS, username, String(UserInfo.write(userInfo(user))))
+    })
+  }
+
+  /** Removes the old passwords whose time is over. Resolves to their users. */
+  expireOldPasswords(): Promise<string[]> {
+    return this.#mutex.run(async () => {
+      const nowMs = this.#store.dates.wallMs()
+      const names = [...this.#secrets.stored(OLD_PASSWORDS).keys()]
+      const expired = names.filter(name => (this.#oldPassword(name)?.untilMs ?? 0) <= nowMs)
+      for (const name of expired) await this.#secrets.put(OLD_PASSWORDS, name, null)
+      return expired
     })
   }
 
@@ -138,7 +189,8 @@ export class AuthService implements Accounts {
     return this.#mutex.run(async () => {
       // The files of other members may name it.
       if (this.user(username)?.isSuper === true) await this.#put(INITIALIZED.put(username, true))
-      await this.#put(USERS.put(username, null))
+      await this.#secrets.put(USERS, username, null)
+      await this.#secrets.put(OLD_PASSWORDS, username, null)
       await this.#put(ACLS.put(subjectOf(username), null))
     })
   }

@@ -1,0 +1,2 @@
+export { KeyActivation } from './keyActivation.ts'
+export { renewMemberKey, secretRenewals } from './renewals.ts'
