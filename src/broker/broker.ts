@@ -109,6 +109,7 @@ export class Broker implements AdminContext {
       logger,
       limits: this.limits,
       owners: () => this.quotas.storage,
+      created: topic => this.audit.autoCreated('topics', topic),
       register: topic => this.registration.topicsChanged([topic])
     })
     this.groups = new GroupService({
@@ -116,6 +117,7 @@ export class Broker implements AdminContext {
       store,
       config,
       logger,
+      created: group => this.audit.autoCreated('groups', group),
       hasClients: group =>
         this.consumers.find(group) !== undefined || this.#features.isPopping(group)
     })

@@ -25,7 +25,7 @@ import {
   startBroker,
   until
 } from '../helpers.ts'
-import { makeTeams, UserClient, withUsers } from './teams.ts'
+import { grant, makeTeams, UserClient, withUsers } from './teams.ts'
 
 /** The audit files of one server. */
 class Files {
@@ -106,6 +106,25 @@ t.test('changes, readings of secrets and denials name their account, and no secr
   t.notMatch(JSON.stringify(files.events), /new secret|secret of/)
   const { body } = await operator!.ask(GET_AUDIT_TRAIL, { denials: true, filter: 'MOLE' })
   t.match(AuditEvents.decode(body).events, { length: 1, 0: { account: 'shop' } })
+})
+
+t.test('implicit creations are recorded, and offset commits of others than consumers', async t => {
+  const [broker, files] = await audited(t, withUsers)
+  await serving(broker)
+  await makeTeams(broker)
+  await grant(broker, 'shop', ['Topic:New', 'Group:new'])
+  const [operator, shop] = ['operator', 'shop'].map(user => new UserClient(t, broker.address, user))
+  await shop!.put('New', 'm')
+  await shop!.heartbeat('new', { New: {} })
+  await until(() => files.of('AUTO_CREATE').length >= 2)
+  t.match(files.of('AUTO_CREATE'), [
+    { account: 'shop', resource: 'Topic:New' },
+    { resource: 'Group:new' }
+  ])
+  const commit = { topic: 'New', consumerGroup: 'new', queueId: 0, commitOffset: 1 }
+  for (const client of [shop!, operator!, operator!])
+    await client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, commit)
+  t.match(files.of('UPDATE_CONSUMER_OFFSET'), { length: 1, 0: { account: 'operator' } })
 })
 
 t.test('a request that a rule does not exempt is recorded', async t => {

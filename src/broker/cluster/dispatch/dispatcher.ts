@@ -320,8 +320,12 @@ export class Dispatcher {
   }
 }
 
-/** Offset commits are changes only for a group without consumers, which tools reset that way. */
+/** Tools reset offsets by committing them, so only those of a group's consumers are exempt. */
 function isAudited({ code, extFields }: RemotingCommand, broker: ClusterContext): boolean {
   if (code !== RequestCode.UPDATE_CONSUMER_OFFSET) return broker.audit.covers(code)
-  return broker.consumers.find(extFields?.['consumerGroup'] ?? '') === undefined
+  const user = extFields?.[AccessField.ACCESS_KEY] ?? ''
+  const group = broker.consumers.find(extFields?.['consumerGroup'] ?? '')
+  for (const member of group?.members.values() ?? [])
+    if (user === '' || member.user === user) return false
+  return broker.gate.isOn
 }

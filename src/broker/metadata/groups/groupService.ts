@@ -24,6 +24,7 @@ export class GroupService {
   readonly #logger: Logger
   readonly #clock: Clock
   readonly #unused: UnusedGroups
+  readonly #created: (group: string) => void
   /** Removal of unused groups in progress. */
   #clearing: Promise<void> | null = null
   /** Monotonic time of the next search for unused groups, ms. */
@@ -45,11 +46,14 @@ export class GroupService {
     config: LiveConfig
     logger: Logger
     hasClients: (group: string) => boolean
+    /** Called for each group that `ensure` has created. */
+    created: (group: string) => void
   }) {
     this.#clock = o.clock
     this.#store = o.store
     this.#config = o.config
     this.#logger = o.logger
+    this.#created = o.created
     this.#unused = new UnusedGroups(o.store, o.hasClients)
   }
 
@@ -184,6 +188,7 @@ export class GroupService {
         this.#store.execute({ type: 'putGroup', group, ifAbsent: true })
       )
       this.#limitReached.reset()
+      this.#created(name)
       this.#logger.info('Subscription group created', { group: name })
       return this.find(name) ?? newGroup(name)
     } finally {

@@ -81,6 +81,7 @@ export class TopicService {
   readonly #logger: Logger
   readonly #register: (topic: string) => Promise<void>
   readonly #owners: () => TopicOwners | null
+  readonly #created: (topic: string) => void
   /** Creations in progress, so that a thousand senders to a new topic share one command. */
   readonly #creating = new Map<string, Promise<TopicSettings>>()
   readonly #creators: TopicCreators
@@ -93,6 +94,8 @@ export class TopicService {
     limits: FairLimits
     /** Returns null without access control. */
     owners: () => TopicOwners | null
+    /** Called for each topic that `ensure` has created. */
+    created: (topic: string) => void
     /** Resolves when the name servers know the topic or cannot be reached. */
     register: (topic: string) => Promise<void>
   }) {
@@ -101,6 +104,7 @@ export class TopicService {
     this.#logger = o.logger
     this.#register = o.register
     this.#owners = o.owners
+    this.#created = o.created
     this.#creators = new TopicCreators(o.store)
     this.#limit = o.limits.add({
       name: 'maxTopics',
@@ -238,6 +242,7 @@ export class TopicService {
       // The topic was deleted again in the same tick: the caller gets the requested settings, and
       // the next send recreates it.
       if (created === undefined) return settings
+      this.#created(name)
       await this.#register(name)
       this.#logger.info('Topic created', {
         topic: name,

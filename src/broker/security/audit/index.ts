@@ -25,6 +25,7 @@ const LIMIT_MAX = 1_000
 export class BrokerAudit extends AuditTrail {
   /** Serves the trail, and keeps this member's files complete if it has any. */
   readonly feature: Feature
+  readonly #broker: CoreContext
 
   constructor(broker: CoreContext, files: AuditFiles | undefined) {
     const { platform, logger, config } = broker
@@ -32,6 +33,7 @@ export class BrokerAudit extends AuditTrail {
     const copies = new AuditReplication(broker)
     const server = `${brokerName}/${selfId}`
     super({ platform, logger, rules: brokerRules, cluster, server, files, copies })
+    this.#broker = broker
     const copier = files === undefined ? null : new AuditCopier(broker)
     this.feature = {
       handlers: () => [getAuditTrail, reportAuditEvents(copies)],
@@ -43,6 +45,14 @@ export class BrokerAudit extends AuditTrail {
         this.stop()
       }
     }
+  }
+
+  /** Records a topic or group that an account has created by using it. */
+  autoCreated(kind: 'topics' | 'groups', name: string): void {
+    const account = this.#broker.quotas.storage?.[kind].of(name)
+    if (!account) return
+    const resource = `${kind === 'topics' ? 'Topic' : 'Group'}:${name}`
+    this.record({ account, address: '', action: 'AUTO_CREATE', resource })
   }
 }
 
