@@ -25,7 +25,6 @@ export const OWN_NAMES: ReadonlySet<string> = new Set([
   POINT_STATE,
   'aclChanges.json',
   'auditPosition.json',
-  'auditPosition.json.tmp',
   'slaveOffsets.json',
   'sites.json'
 ])

@@ -1,10 +1,11 @@
 import { join } from 'node:path'
 import { AUDIT_STREAMS, type AuditStream } from '../../../access/index.ts'
-import { PeriodicTask, reasonOf } from '../../../platform/index.ts'
+import { type DiskFile, PeriodicTask, reasonOf } from '../../../platform/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import { eventAt, headOf, RING_EVENTS } from './auditLog.ts'
 
 const PERIOD_MS = 200
+const FILE_BYTES = 128
 /** Events per stream and period, so that catching up does not overrun the file's buffer. */
 const BATCH_EVENTS: Readonly<Record<AuditStream, number>> = {
   cluster: 50,
@@ -23,7 +24,8 @@ export class AuditCopier {
   readonly #path: string
   readonly #task: PeriodicTask
   #positions: Positions | null = null
-  #saved = '{}'
+  #file: DiskFile | null = null
+  #saved = ''
 
   constructor(broker: CoreContext) {
     this.#broker = broker
@@ -36,7 +38,10 @@ export class AuditCopier {
   }
 
   stop(): void {
-    this.#task.cancel()
+    this.#task
+      .stop()
+      .then(() => this.#file?.close())
+      .catch(() => {})
   }
 
   async #copy(): Promise<void> {
@@ -44,17 +49,22 @@ export class AuditCopier {
     this.#positions ??= await platform.disk
       .readFile(this.#path)
       .then(bytes => ({ ...(JSON.parse(String(bytes)) as Positions) }))
-      .catch(() => ({}))
+      .catch((): Positions => ({}))
+    const positions = this.#positions
     // The last period's events have reached their file by now.
-    const text = JSON.stringify(this.#positions)
-    for (const stream of AUDIT_STREAMS) this.#copyStream(stream, this.#positions!)
+    const text = JSON.stringify(positions)
+    for (const stream of AUDIT_STREAMS) this.#copyStream(stream, positions)
     if (text === this.#saved) return
     this.#saved = text
-    await platform.disk.writeFileAtomic(this.#path, Buffer.from(text)).catch((error: unknown) => {
+    try {
+      // Overwritten without a sync: a lost or torn position only repeats events.
+      this.#file ??= await platform.disk.open(this.#path, { create: true })
+      await this.#file.write([Buffer.from(text.padEnd(FILE_BYTES))], 0)
+    } catch (error) {
       logger.warn('LMQ3582: The position in the audit trail cannot be saved', {
         reason: reasonOf(error)
       })
-    })
+    }
   }
 
   #copyStream(stream: AuditStream, positions: Positions): void {
