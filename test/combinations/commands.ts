@@ -252,7 +252,7 @@ export const COMMANDS = {
       static: cancelled,
       lite: tooLate,
       priority: cancelled,
-      byKey: tooLate,
+      byKey: cancelled,
       compacted: tooLate
     }
   },
