@@ -104,15 +104,15 @@ export class Kubernetes {
     // A leader that was partitioned or paused may not know yet that it was replaced.
     if (response?.status !== 200) throw new Error('a majority has not confirmed this leader yet')
     const clock = this.#clock
-    const withdraw = (): void => {
+    const advertiseOwnAddress = (): void => {
       if (!this.#isLabelled) this.#broker.registration.advertiseLeaderAddress(false)
     }
     // An API server that is cut off does not reject the call: it lets it time out.
-    const timer = clock.after(LABEL_WAIT_MS, withdraw)
+    const timer = clock.after(LABEL_WAIT_MS, advertiseOwnAddress)
     try {
       await this.#moveLabel()
     } catch (error) {
-      withdraw()
+      advertiseOwnAddress()
       throw error
     } finally {
       timer.cancel()
