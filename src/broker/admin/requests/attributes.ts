@@ -87,7 +87,9 @@ export function alterAttributes(
       throw new AttributeError(`attempt to delete a nonexistent key: ${key}`)
     const rule = Object.hasOwn(rules, key) ? rules[key] : undefined
     if (rule === undefined) throw new AttributeError(`unsupported key: ${key}`)
-    if (present !== undefined && !rule.isChangeable)
+    // Tools create a topic on the master and on each slave, and here all of those reach the leader.
+    const isRepeated = sets && present?.[key] === value
+    if (present !== undefined && !rule.isChangeable && !isRepeated)
       throw new AttributeError(`attempt to update an unchangeable attribute. key: ${key}`)
     if (!sets) {
       delete altered[key]
