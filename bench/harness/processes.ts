@@ -79,15 +79,15 @@ const REST_ROUNDS_MAX = 150
 
 /**
  * Creating and syncing the files of ten thousand queues takes a while, and starts some time after
- * the messages arrive.
+ * the messages arrive. Resolves after `count` checks, two seconds apart, with little CPU time.
  */
-export async function rested(pid: string): Promise<void> {
+export async function rested(pid: string, count = REST_CHECKS): Promise<void> {
   const checks = [cpuSeconds(pid)]
   for (let left = REST_ROUNDS_MAX; left > 0; left--) {
     await new Promise(resolve => setTimeout(resolve, REST_CHECK_MS))
     checks.push(cpuSeconds(pid))
-    if (checks.length <= REST_CHECKS) continue
+    if (checks.length <= count) continue
     const spent = checks.at(-1)! - checks.shift()!
-    if (spent * 1_000 < REST_CHECKS * REST_CHECK_MS * REST_SHARE) return
+    if (spent * 1_000 < count * REST_CHECK_MS * REST_SHARE) return
   }
 }
