@@ -258,6 +258,7 @@ t.test('filters rule out new keys and never a stored one, also after a restart',
   const count = CHUNK * 4 * 21 + 5
   t.notOk(index.mayContain(1, 0, 0))
   for (let i = 0; i < count; i++) index.add(spread(i), i, i, i + 1)
+  t.equal(suspects(index, 0, count), count, 'while they are in memory')
   await settle(index, state, 1e9)
   t.equal(suspects(index, 0, count), count)
   t.ok(suspects(index, count, count + 10_000) < 150)

@@ -9,6 +9,7 @@
  *   10  u48  storeTimestamp  ms
  */
 import { getUint32, getUint48, putInt32, putUint48 } from '../../protocol/index.ts'
+import { BloomFilter } from './bloomFilter.ts'
 
 export const RECORD_BYTES = 16
 /** Takes about 1.5 ms to sort. */
@@ -51,6 +52,8 @@ export interface SortedChunk {
    * Last entry with a record here. The chunk is not written before that entry is durable (R-D5).
    */
   readonly lastIndex: number
+  /** Saves most searches the cache misses of a binary search. May be null. */
+  readonly filter: BloomFilter | null
 }
 
 export class IndexChunk {
@@ -102,17 +105,19 @@ export class IndexChunk {
     }
   }
 
-  sort(completeIndex: number, lastIndex: number): SortedChunk {
+  sort(completeIndex: number, lastIndex: number, hasFilter = false): SortedChunk {
+    const filter = hasFilter ? new BloomFilter(this.records) : null
     const order = sortedOrder(this.#hashes, this.records)
     const bytes = new Uint8Array(this.records * RECORD_BYTES)
     for (let i = 0; i < this.records; i++) {
       const from = order[i]!
       const at = i * RECORD_BYTES
+      filter?.add(this.#hashes[from]!)
       putInt32(bytes, at, this.#hashes[from]!)
       putUint48(bytes, at + 4, this.#positions[from]!)
       putUint48(bytes, at + 10, this.#times[from]!)
     }
-    return { bytes, records: this.records, range: this.range, completeIndex, lastIndex }
+    return { bytes, records: this.records, range: this.range, completeIndex, lastIndex, filter }
   }
 }
 

@@ -248,8 +248,9 @@ export class KeyIndex implements KeySink {
   #searchMemory(hash: number, beginTime: number, endTime: number, max: number): number[] {
     const found: number[] = []
     this.#chunk.search(hash, beginTime, endTime, max, found)
-    for (const { bytes, records } of this.#sorted)
-      searchSorted(bytes, records, hash, beginTime, endTime, max, found)
+    for (const { bytes, records, filter } of this.#sorted)
+      if (filter?.mayContain(hash) ?? true)
+        searchSorted(bytes, records, hash, beginTime, endTime, max, found)
     return found
   }
 
@@ -407,7 +408,7 @@ export class KeyIndex implements KeySink {
   }
 
   #seal(completeIndex: number): void {
-    this.#sorted.push(this.#chunk.sort(completeIndex, this.#currentIndex))
+    this.#sorted.push(this.#chunk.sort(completeIndex, this.#currentIndex, this.#summaries.isInUse))
     this.#chunk = new IndexChunk(this.#chunkRecords)
   }
 
