@@ -81,6 +81,7 @@ export interface KindReport {
 /** The client of this build or of another one. */
 export type ClientModule = Pick<typeof Client, 'Admin' | 'connect' | 'RetryLater'>
 
+/** Names topics, together with the process id, because a cluster may outlive the process. */
 let topics = 0
 
 /** Measures a new topic. Rejects if a send fails or a message is not handled. */
@@ -90,7 +91,7 @@ export async function measureKind(
   kind: Kind,
   messages: number
 ): Promise<KindReport> {
-  const topic = `BenchKind${++topics}`
+  const topic = `BenchKind${process.pid}x${++topics}`
   await createTopic(client, target, kind, topic)
   const mq = await client.connect(target.nameServer, { onError: () => {} })
   let timer: NodeJS.Timeout | undefined
