@@ -1,7 +1,8 @@
 import t from 'tap'
-import { sized } from '../helpers/needs.ts'
+import { sized, thorough } from '../helpers/needs.ts'
+import { HABITS } from './chains.ts'
 import { FOUND } from './found.ts'
-import { run, scenarioOf } from './run.ts'
+import { run, type Step, scenarioOf } from './run.ts'
 
 /** A busy machine leaves this test little CPU. */
 t.setTimeout(600_000)
@@ -17,3 +18,12 @@ for (const [title, scenario] of Object.entries(FOUND))
   t.test(title, async t => {
     t.equal((await run(scenario)).violation, null)
   })
+
+t.test('a chain neither loses nor doubles a step, whatever dies', thorough, async t => {
+  const steps = (['killConsumers', 'kill', 'replay'] as const).flatMap(fault =>
+    [1, 7].map((afterMs): Step => ['chain', { habits: [...HABITS], fault, afterMs }])
+  )
+  const { violation, counts } = await run({ timing: 1, members: 3, kinds: ['ordinary'], steps })
+  t.equal(violation, null)
+  t.ok(counts.has('steps completed again'), 'a step was handled twice')
+})

@@ -1,6 +1,7 @@
 /** Commands of producers. */
 import fc from 'fast-check'
 import type { JobOptions, TransactionalSend } from '../../src/client/index.ts'
+import { HABITS, STEP_TOPICS } from './chains.ts'
 import { check, command, index, pick, topicAt } from './command.ts'
 import { type Message, RETRIES, TICK_PERIOD_MS, type Topic } from './model.ts'
 import { KEYS, type World } from './world.ts'
@@ -217,5 +218,33 @@ export const recurringJob = command(
     const options = { key, ...routing(topic, key) }
     const { nextAtMs } = await world.mq.every(cron, topic.name, name, options)
     topic.jobs.set(key, { name, key, nextMs: nextAtMs })
+  }
+)
+
+/** Starts chains of atomic steps, and lets a fault hit them on their way. */
+export const chain = command(
+  1,
+  {
+    habits: fc.array(fc.constantFrom(...HABITS), { minLength: 1, maxLength: 4 }),
+    fault: fc.constantFrom(
+      'none',
+      'killConsumers',
+      'killConsumers',
+      'kill',
+      'kill',
+      'stop',
+      'replay'
+    ),
+    afterMs: fc.nat(60)
+  },
+  async (world, { habits, fault, afterMs }) => {
+    const { chains } = world
+    await chains.prepare()
+    await Promise.all(habits.map(habit => chains.begin(habit)))
+    if (fault === 'kill' || fault === 'stop') await world.beginRestart(fault, afterMs)
+    if (fault === 'killConsumers') await world.pause(afterMs).then(() => world.killConsumers())
+    if (fault !== 'replay') return
+    await world.settle()
+    await chains.replay(afterMs % STEP_TOPICS.length)
   }
 )

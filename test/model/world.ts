@@ -1,6 +1,7 @@
 import { runMqadmin } from '../../src/admin/index.ts'
 import { type Client, connect, type PushConsumer, RetryLater } from '../../src/client/index.ts'
 import type { Platform } from '../../src/platform/index.ts'
+import { Chains } from './chains.ts'
 import { CLUSTER, type ModelCluster, NAME_SERVER } from './cluster.ts'
 import { type Group, type Kind, RETRIES, TICK_PERIOD_MS, Topic } from './model.ts'
 
@@ -43,6 +44,7 @@ export class World {
   readonly cluster: ModelCluster
   readonly mq: Client
   readonly topics: readonly Topic[]
+  readonly chains: Chains
   /** Times at which the cluster was settled. No message entered a queue around them. */
   readonly settledMs: number[] = []
   /** How often each case was reached. */
@@ -63,6 +65,7 @@ export class World {
     this.cluster = cluster
     this.mq = mq
     this.topics = kinds.map(kind => new Topic(kind))
+    this.chains = new Chains(this, fail)
     this.#fail = fail
   }
 
@@ -76,6 +79,7 @@ export class World {
     await cluster.scheduler.delay(POLL_MS)
     const world = new World(cluster, await clientOf(cluster, cluster.platform), kinds, fail)
     world.#workers = await clientOf(cluster, cluster.respawnWorkers())
+    await world.chains.runOn(world.#workers)
     for (const topic of world.topics) {
       await world.createTopic(topic)
       for (const group of topic.groups) await world.#createGroup(group)
@@ -188,12 +192,14 @@ export class World {
     const running = [...this.#consumers.keys()]
     const platform = this.cluster.respawnWorkers()
     this.#consumers.clear()
+    await this.chains.runOn(null)
     // The brokers may still hand messages to its long polls.
     await this.pause(POLL_MS)
     for (const topic of this.topics) topic.tick(this.nowMs)
     for (const group of running) group.died(this.nowMs)
     await this.skipTime(LEASE_MS)
     this.#workers = await clientOf(this.cluster, platform)
+    await this.chains.runOn(this.#workers)
     for (const group of running) await this.startConsumer(group)
   }
 
@@ -271,7 +277,7 @@ export class World {
       for (const { name, nextMs } of topic.jobs.values())
         if (isNear(nextMs) || isNear(nextMs - TICK_PERIOD_MS)) return `${name} ticks`
     }
-    return null
+    return this.chains.busy
   }
 
   #receive(group: Group, name: string, attempt: number): boolean {
