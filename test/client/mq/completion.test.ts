@@ -6,6 +6,7 @@ import {
   topic
 } from '../../../src/client/index.ts'
 import { eventually } from '../../broker/helpers.ts'
+import { thorough } from '../../helpers/needs.ts'
 import { mqadmin } from '../../launch/programs.ts'
 import { Collector } from '../cluster.ts'
 import { HOUR_MS, newGate, startStage } from './stage.ts'
@@ -26,6 +27,7 @@ const SOURCES: Record<string, [attributes: object, options: Partial<ConsumeOptio
 for (const [name, [attributes, more]] of Object.entries(SOURCES))
   t.test(
     `a completed message is not redelivered, even without an acknowledgement: ${name}`,
+    name === 'plain' || name === 'lite' ? {} : thorough,
     async t => {
       await create(name, attributes)
       if (name === 'lite')
