@@ -26,6 +26,7 @@ import {
 import type { ConsumerOffset, TopicSettings } from '../../../store/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
 import type { Caller } from '../../core/handler.ts'
+import { recordRedelivery } from '../../metadata/clients/redeliveries.ts'
 import { isStatic, queuesUsed } from '../../metadata/staticTopics/index.ts'
 import {
   isLiteParent,
@@ -165,6 +166,10 @@ export async function putTopic(
   // segment.
   else if (!isStatic(settings)) await beginNewQueues(present, settings, broker)
   await requireFeatures(settings, broker)
+  // Its groups continue at their offsets, which lag the keys that have advanced.
+  if (isOrderedByKey(present?.attributes) && !isOrderedByKey(settings.attributes))
+    for (const group of broker.store.tables.groupsOf(settings.topicName))
+      await recordRedelivery(broker, group)
   await broker.store.execute({ type: 'putTopic', topic: settings })
   broker.logger.info(present === undefined ? 'Topic created' : 'Topic changed', {
     topic: settings.topicName,

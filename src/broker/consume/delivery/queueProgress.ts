@@ -6,7 +6,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
 import { queryPrefetched } from '../../metadata/clients/prefetched.ts'
-import { isHandedBack } from '../../metadata/clients/redeliveries.ts'
+import { isHandedBack, mayHaveRun } from '../../metadata/clients/redeliveries.ts'
 import { isAwaited } from '../../metadata/groups/index.ts'
 import { isStatic } from '../../metadata/staticTopics/index.ts'
 import type { ConsumeContext } from '../context.ts'
@@ -90,7 +90,10 @@ export abstract class QueueProgress implements GroupProgress {
     const known = await queryPrefetched(broker, { group, topic, messages: all, revoke })
     return all.map((at, i) => {
       if (passed[i]) return true
-      if (known === null) return isHandedBack(broker, at) ? false : null
+      if (known === null) {
+        const isNew = !mayHaveRun(broker.store.tables, group, messages[i]!.physicalOffset)
+        return isNew && isHandedBack(broker, at) ? false : null
+      }
       const { state } = known.messages[i]!
       return state === 'NONE' ? null : state !== 'WAITING'
     })
