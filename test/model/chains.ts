@@ -116,8 +116,15 @@ export class Chains {
     })
     world.count(isDuplicate ? 'steps completed again' : 'steps completed')
     if (!isDuplicate) this.#completed.add(delivery.message.commitLogOffset)
-    if (habit === 'lingers') await world.pause(LINGER_MS)
+    if (habit === 'lingers') await this.#linger()
     if (habit === 'failsAfter') throw new Error('after its completion')
+  }
+
+  /** Never resolves if the handler's process dies meanwhile. */
+  async #linger(): Promise<void> {
+    const workers = this.#workers
+    await this.#world.pause(LINGER_MS)
+    if (workers === null || workers !== this.#workers) await new Promise(() => {})
   }
 
   #receive(step: string, { message }: Delivery): void {
