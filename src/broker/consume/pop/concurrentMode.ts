@@ -12,6 +12,7 @@ import type { Feature } from '../../core/feature.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { readsByPop } from '../../metadata/assignment/index.ts'
+import { mayHaveRun } from '../../metadata/clients/redeliveries.ts'
 import type { ConsumeContext } from '../context.ts'
 import { ackOf } from '../delivery/acks.ts'
 import type { DeliveryMode, InvisibleChange } from '../delivery/mode.ts'
@@ -90,7 +91,10 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
     const known = await super.hasBegun(topic, group, messages, revoke)
     const { pops } = this.broker.store.tables
     const isPopping = this.polls.polledUntil(group) !== undefined || pops.usage.of(group) > 0
-    return revoke || !isPopping ? known : known.map(each => each ?? false)
+    if (revoke || !isPopping) return known
+    const isNew = (at: number): boolean =>
+      !mayHaveRun(this.broker.store.tables, group, messages[at]!.physicalOffset)
+    return known.map((each, at) => each ?? (isNew(at) ? false : null))
   }
 
   accepts(pop: PopRequest): boolean {
