@@ -4,7 +4,7 @@
  *   node build/bench/scenarios/openMessaging.js CHECKOUT [--driver rocketmq|rocketmq5]
  *     [--workload 1-topic-16-partitions-1kb] [--rate N] [--minutes N] [--warm-up MINUTES]
  *
- * Only addresses and accounts of the driver file are replaced. `rocketmq5` uses gRPC, through our
+ * Only the addresses and the cluster's name in the driver file are replaced. `rocketmq5` uses gRPC, through our
  * proxy. bench/results/kinds.md says how to build the checkout.
  */
 import { spawn } from 'node:child_process'
@@ -53,7 +53,6 @@ try {
   }
   if (options.driver === 'rocketmq5') {
     keys['grpcEndpoint'] = `127.0.0.1:${(await startProxy(cluster, children, directory)).port}`
-    for (const key of ['adminAccessKey', 'adminSecretKey', 'accessKey', 'secretKey']) keys[key] = ''
   }
   const driver = await copyWith(`driver-${options.driver}/rocketmq.yaml`, keys)
   const workload = await copyWith(`workloads/${options.workload}.yaml`, {
