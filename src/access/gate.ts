@@ -26,7 +26,7 @@ export class AccessGate {
   readonly #o: GateOptions
   /** The permission of operators. */
   readonly operating: readonly Need[]
-  /** Whether a proxy has demanded checks for its clients, see `Demand`. */
+  /** Whether a proxy has demanded checks for its clients, see `Enforcement`. */
   #hasDemands: boolean = false
   #onRequired: () => void = () => {}
 

@@ -35,7 +35,7 @@ export interface Denial {
   readonly origin: Origin
   /** The topic or group for which a permission is missing, such as `Topic:Orders`. */
   readonly resource: string | null
-  /** May say more than the response. */
+  /** May be more detailed than the response. */
   readonly reason: string
   readonly isAuthenticated: boolean
   readonly response: RemotingCommand

@@ -235,7 +235,7 @@ async function accessOf(command: Command, args: Arguments, io: CommandIo): Promi
   const hasKeys = accessKey !== undefined && secretKey !== undefined
   if (hasKeys) return { nameServers, credentials: { accessKey, secretKey } }
   const specified = args.get('n') ?? nameServers ?? io.env['NAMESRV_ADDR'] ?? ''
-  // A restored backup has no context, and the accounts of the cluster that it is copied to.
+  // A restored backup has no context, but it has the same accounts as the destination cluster.
   const destination = command === copyMessages ? args.required('d') : ''
   const isImplied = cluster === null && io.env['LEDGERMQ_ACCESS_KEY'] === undefined
   const implied = isImplied

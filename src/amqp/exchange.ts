@@ -7,9 +7,9 @@ import { parseSelector } from './selector.ts'
 
 /** Interval at which a gateway repeats its query while it has unmatched messages, ms. */
 const QUERY_INTERVAL_MS = 20_000
-/** How long after a query new consumers are announced, ms. */
+/** How long after a query new consumers are still announced, ms. */
 const QUERY_TTL_MS = 2 * QUERY_INTERVAL_MS
-/** How long a query lingers for more such messages, ms. */
+/** How long a query is delayed to batch further unmatched messages, ms. */
 const GATHER_MS = 20
 /** Maximum number of messages that a gateway hands over at once. */
 const PASSED_MAX = 100

@@ -43,7 +43,7 @@ interface Types {
   unwrap(value: unknown): unknown
 }
 
-/** A source or target as the peer named it. */
+/** A source or target as the peer specified it. */
 export interface Terminus {
   readonly address: string | null
   readonly dynamic: boolean | null
@@ -55,7 +55,7 @@ export interface Terminus {
   readonly encoded: Typed
 }
 
-/** State of a delivery, as the other side named it. */
+/** State of a delivery, as the peer reported it. */
 export type Outcome = { readonly [field: string]: unknown } & object
 
 export interface Delivery {

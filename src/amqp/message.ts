@@ -49,7 +49,7 @@ const SEPARATOR = /[\u0001\u0002]/
 
 /** An encoded message, as a client sent it. */
 export interface SentMessage {
-  /** Address in the message, for senders without one of their own; null if it has none. */
+  /** The message's own address, used by anonymous senders; null if it has none. */
   readonly to: string | null
   readonly body: Buffer
   /** Properties for RocketMQ, without those that depend on the destination. */
@@ -310,7 +310,7 @@ type Lookup = (name: string) => Value
 /** Cached, because the selectors of many consumers inspect a buffered message. */
 const lookups = new WeakMap<ReceivedMessage, Lookup>()
 
-/** Returns the headers and properties that selectors name. */
+/** Returns a lookup of the headers and properties that selectors can refer to. */
 export function lookupOf(message: ReceivedMessage): Lookup {
   let lookup = lookups.get(message)
   if (lookup === undefined) {
@@ -352,7 +352,7 @@ function readLookup(message: ReceivedMessage): Lookup {
     sections === null
       ? propertiesOfOthers(message)
       : ((own === undefined ? {} : types.unwrap(own)) as Record<string, unknown>)
-  // Few selectors name headers.
+  // Few selectors refer to headers.
   let fields: readonly unknown[] | null = null
   const field = (at: number): unknown => {
     fields ??= listOf(find(Section.properties)?.value)

@@ -25,7 +25,7 @@ export interface ProducerParts {
   readonly socket: FrameSocket
   readonly settling: Settling
   readonly transactions: AmqpTransactions
-  /** Destination of all messages; null if each names its own. */
+  /** Destination of all messages; null if each specifies its own. */
   readonly address: Address | null
   /** Chooses the queue, so that messages of one session stay in order. */
   readonly spread: number
@@ -129,7 +129,7 @@ export class ProducerLink {
     this.#grant()
   }
 
-  /** Grants credit, unless the account exceeds a quota. One with a low rate gets less at a time. */
+  /** Grants credit, unless the account exceeds a quota. Low-rate accounts get smaller grants. */
   #grant(): void {
     const { quota } = this.#parts.socket
     const window = quota?.sendWindow(CREDIT, this.#lastBytes) ?? CREDIT

@@ -72,7 +72,7 @@ export class Subscriptions {
   readonly #begun = new Map<string, Promise<Subscribed>>()
   /** Wall-clock times at which these began, ms. */
   readonly #sinceMs = new Map<string, number>()
-  /** Such subscriptions that are ending. */
+  /** Non-durable shared subscriptions that are ending. */
   readonly #ending = new Map<string, Promise<void>>()
   /** Subscriptions with consumers here: durable ones by key, others by key and user. */
   readonly #used = new Map<string, { readonly definition: Definition; consumers: number }>()
@@ -170,7 +170,7 @@ export class Subscriptions {
     await home.readAll(SPACE, (key, value) => {
       if ((parse(value).user ?? '') === user) length += key.length + value.length
     })
-    // An empty change refreshes the figure, because others may have freed space.
+    // An empty change refreshes the free space, because others may have freed space.
     if (length >= home.freeLength) await home.change({ space: SPACE, key: '' })
     if (length >= home.freeLength)
       throw new LinkError('the quota for durable subscriptions is exhausted: remove some', {

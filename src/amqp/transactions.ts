@@ -43,7 +43,7 @@ export interface TransactionHost {
   groupOf(feed: Feed): string | null
 }
 
-/** The transactions of one connection, which sends and acknowledgements name by their id. */
+/** The transactions of one connection, which sends and acknowledgements refer to by id. */
 export class AmqpTransactions {
   readonly #host: TransactionHost
   readonly #open = new Map<string, Transaction>()
@@ -149,7 +149,7 @@ export class AmqpTransactions {
 
   /**
    * Stores the messages as one entry with those acknowledgements that belong to the same broker
-   * group. The other acknowledgements follow it, and so do those of keys.
+   * group. The other acknowledgements are sent afterwards, as are those of topics ordered by key.
    */
   async #commit({ sent, acknowledged }: Transaction): Promise<string | null> {
     const popped = acknowledged.flatMap(({ item: { message }, feed }) => {

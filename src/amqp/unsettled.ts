@@ -3,7 +3,7 @@
  * consumers then have to wait for the slow ones.
  */
 export const UNSETTLED_MAX = 65_536
-/** The same in bytes: the library keeps the messages. */
+/** The same limit in bytes, because the library keeps the messages in memory. */
 const UNSETTLED_BYTES_MAX = 64 * 1024 * 1024
 
 interface Delivery {

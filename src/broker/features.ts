@@ -43,7 +43,7 @@ import { KeyActivation, secretRenewals } from './security/rotation/index.ts'
 export interface Features {
   /** In the order in which they start, lead and stop. */
   readonly all: readonly Feature<AdminContext>[]
-  /** Those of all features, with the quotas of their requests. */
+  /** The handlers of all features, wrapped with quota checks. */
   readonly handlers: readonly Handler[]
   readonly fastPaths: FastPaths
   readonly lite: LightUse

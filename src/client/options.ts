@@ -201,7 +201,7 @@ export function positive(name: string, value: number | undefined, fallback: numb
   return value
 }
 
-/** Checks a setting that must be an integer of at least `least`. */
+/** Checks a setting that must be an integer of at least `min`. */
 export function integer(
   name: string,
   value: number | undefined,

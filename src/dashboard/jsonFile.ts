@@ -13,7 +13,7 @@ export class JsonFile<T> {
     this.#shape = shape
   }
 
-  /** Returns null if there is no file. Rejects if it has another form. */
+  /** Returns null if there is no file. Rejects if it is malformed. */
   async read(): Promise<T | null> {
     if (!(await this.#disk.exists(this.#path))) return null
     try {

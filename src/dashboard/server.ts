@@ -59,8 +59,8 @@ export interface DashboardOptions {
 /**
  * Serves the console and its API. Without accounts, viewers on this machine may change
  * everything; others, if `host` admits them, see everything, including message bodies, and change
- * nothing. Rejects with the system error if the port cannot be opened, or the file with accounts
- * not be read.
+ * nothing. Rejects with the system error if the port cannot be opened, or the accounts file cannot
+ * be read.
  */
 export async function openDashboard(options: DashboardOptions): Promise<Listener> {
   const { logger, host, port, directory, client } = options

@@ -21,7 +21,7 @@ import type { Schemas } from './schemas/schemas.ts'
  * How long responses are cached, ms, so that many viewers cost the brokers no more than one.
  */
 const TTL_MS = 2_000
-/** The same for whole tables, which are cached longer if they take long. */
+/** Maximum cache time of whole tables, ms. Those that are slow to load are cached longer. */
 const TTL_MS_MAX = 10_000
 /** Fraction of the time that an open page may spend waiting for a table. */
 const DUTY_CYCLE = 0.01
@@ -67,7 +67,7 @@ export class ClusterSource {
   readonly audit: Audit
   readonly history: TimeSeriesSource
   readonly schemas: Schemas
-  /** This one and its siblings. */
+  /** All sources, including this one. */
   readonly sources: Sources
   /** `host:port` of proxies' ports for remoting clients. */
   readonly proxies: readonly string[]

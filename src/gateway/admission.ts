@@ -3,8 +3,8 @@ import type { QuotaLimits } from '../protocol/index.ts'
 import { type ClientConnection, ClientQuota } from './clientQuota.ts'
 
 /**
- * Time for which an account without connections keeps its debts, so that reconnecting gains
- * nothing, ms.
+ * Time for which an account without connections keeps its rate limiter state, so that reconnecting
+ * does not reset it, ms.
  */
 const KEPT_MS = 60_000
 
@@ -14,7 +14,7 @@ export class Admission {
   readonly #max: number
   readonly #limitsOf: (account: string) => QuotaLimits
   readonly #anonymous = new AnonymousConnections<ClientConnection>()
-  /** With null if they need no account. */
+  /** Identified connections and their quotas; null if they need no account. */
   readonly #identified = new Map<ClientConnection, ClientQuota | null>()
   readonly #accounts = new Map<string, ClientQuota>()
   /** Accounts without connections, oldest first, with the monotonic time of their last, ms. */
@@ -26,7 +26,7 @@ export class Admission {
     this.#limitsOf = limitsOf
   }
 
-  /** Returns whether a new connection fits, if necessary instead of one without an account. */
+  /** Returns whether a new connection is admitted, evicting an anonymous one if necessary. */
   open(connection: ClientConnection, address: string): boolean {
     if (this.#identified.size + this.#anonymous.size >= this.#max) {
       const evicted = this.#anonymous.evict()
@@ -38,8 +38,9 @@ export class Admission {
   }
 
   /**
-   * Counts a connection for the account that it has proven; '' if it needs none. Returns why the
-   * account may have no more, or null. `isReplacement` is whether it ends another of the account's.
+   * Counts a connection against its authenticated account; '' if it needs none. Returns the reason
+   * why the account may open no more connections, or null. `isReplacement` is whether it replaces
+   * another connection of the account.
    */
   identify(connection: ClientConnection, account: string, isReplacement = false): string | null {
     if (!this.#anonymous.has(connection)) return null
@@ -78,7 +79,7 @@ export class Admission {
     }
   }
 
-  /** Closes the connections that have not proven an account within this time, ms. */
+  /** Closes the connections that have not authenticated within this time, ms. */
   expire(withinMs: number): void {
     for (const connection of this.#anonymous.expire(this.#clock.monotonicMs() - withinMs))
       connection.destroy()

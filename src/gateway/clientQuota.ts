@@ -1,7 +1,7 @@
 import { type Clock, pause, Rate } from '../platform/index.ts'
 import type { QuotaLimits } from '../protocol/index.ts'
 
-/** Longest time for which a read limit is not looked at again, ms. */
+/** Maximum interval between checks of a read limit, ms. */
 const RECHECK_MS = 1_000
 /** A producer may have this much of its account's rate in flight, in seconds. */
 const WINDOW_SECONDS = 0.5
@@ -14,8 +14,8 @@ export interface ClientConnection {
 }
 
 /**
- * The quotas of one account at a gateway. Brokers count its sends, and tell the gateway when to
- * slow it down. The gateway counts its reads, because it reads for all its clients at once.
+ * The quotas of one account at a gateway. Brokers count its sends, and notify the gateway when to
+ * throttle it. The gateway counts its reads, because it reads for all its clients at once.
  */
 export class ClientQuota {
   readonly account: string
@@ -88,7 +88,7 @@ export class ClientQuota {
     this.isReadBlocked = false
     for (const connection of [...this.connections]) {
       if (this.isReadBlocked) return
-      // The next round begins with those that had no turn.
+      // Round robin: the next round begins with the connections that were not served.
       if (this.connections.delete(connection)) this.connections.add(connection)
       connection.onReadable?.()
     }

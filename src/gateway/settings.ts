@@ -21,7 +21,7 @@ export const gatewayForm = z.object({
 export type GatewaySettings = z.output<typeof gatewayForm>
 
 /**
- * Parses a gateway's configuration file. `others` contains the entries that the form does not
+ * Parses a gateway's configuration file. `others` contains the entries that the schema does not
  * define. Throws for an invalid value.
  */
 export function parseSettings<Form extends z.ZodObject>(

@@ -23,7 +23,7 @@ const POLLS_PER_WARNING = 100
 /** Every broker group has it. */
 const EVERYWHERE = SystemTopic.SELF_TEST
 const HOME_QUEUES = 4
-/** Namespace of the name servers' configuration with the home of each kind of gateway, by topic. */
+/** Namespace of the name servers' configuration with each gateway type's home group, by topic. */
 const HOMES = 'LEDGERMQ_GATEWAYS'
 /** Timeout for a broker group to report whether it supports gateways, ms. */
 const PROBE_WITHIN_MS = 1_000
@@ -32,7 +32,7 @@ const PROBE_WITHIN_MS = 1_000
  */
 const PROBE_INTERVAL_MS = 10_000
 
-/** Called when brokers want an account's sends to pause for this many ms. */
+/** Called when brokers throttle an account's sends for this many ms. */
 export type OnSlowed = (account: string, ms: number) => void
 
 /** Connection of a gateway's client. */

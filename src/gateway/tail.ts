@@ -129,7 +129,7 @@ export class Tail<Message extends { readonly queueOffset: number }> {
         if (others !== undefined) return void others.push(resolve)
         this.#requested.set(offset, [resolve])
         this.#newest = offset
-        // Callers of the same moment share pulls.
+        // Concurrent callers share pulls.
         void Promise.resolve().then(() => this.#fetchRequested())
       })
     )

@@ -26,9 +26,9 @@ interface Pod {
 
 /**
  * Reconciles a group with its StatefulSet through the Kubernetes API. The leader labels its pod and
- * removes members whose pods were permanently deleted. A pod that is being scaled away leaves the
- * group itself (`isDesired`). A leader that cannot label its pod registers its own address instead
- * of the Service's, so a failover does not depend on the API server.
+ * removes members whose pods were permanently deleted. A pod that is removed by a scale-down leaves
+ * the group itself (`isDesired`). A leader that cannot label its pod registers its own address
+ * instead of the Service's, so a failover does not depend on the API server.
  */
 export class Kubernetes {
   readonly #broker: Broker
@@ -107,7 +107,7 @@ export class Kubernetes {
     const advertiseOwnAddress = (): void => {
       if (!this.#isLabelled) this.#broker.registration.advertiseLeaderAddress(false)
     }
-    // An API server that is cut off does not reject the call: it lets it time out.
+    // A call to a partitioned API server does not fail fast: it times out.
     const timer = clock.after(LABEL_WAIT_MS, advertiseOwnAddress)
     try {
       await this.#moveLabel()

@@ -179,7 +179,7 @@ export class Access implements ReadAccess {
   }
 }
 
-/** Returns whether clients may send this kind of packet. Even operators need no others. */
+/** Returns whether clients may send this kind of packet. Others are rejected even for operators. */
 export function isRuled(packet: string): boolean {
   return protocolRuleOf('mqtt', packet) !== 'operate'
 }

@@ -7,9 +7,9 @@ import type { PulledMessage } from './pulled.ts'
  */
 const BURST_READERS = 16
 const GATHER_MS = 50
-/** Longest lull within a burst, ms. TCP retransmits a dropped SYN after a second. */
+/** Longest gap within a burst, ms. TCP retransmits a dropped SYN after a second. */
 const BURST_GAP_MAX_MS = 1_200
-/** Longest wait for the rest of a burst, in addition to two lulls, ms. */
+/** Longest wait for the rest of a burst, in addition to two gaps, ms. */
 const GATHER_MAX_MS = 2_000
 /** Rough speed of a pass. */
 const MESSAGES_PER_MS = 150
@@ -24,8 +24,9 @@ const PASS_MAX_MS = 5_000
 const ROUND_MESSAGES = 512
 const ROUND_BYTES = 4 * 1_024 * 1_024
 /**
- * A round serves many readers in shifts, one per event loop tick. Other clients wait less, and the
- * output is written before garbage collection has to copy it. Each shift scans all messages.
+ * A round serves many readers in slices (`shift`), one per event loop tick. Other clients wait
+ * less, and the output is written before garbage collection has to copy it. Each shift scans all
+ * messages.
  */
 const SHIFT_READERS_MIN = 1_024
 const SHIFTS_MAX = 8
@@ -75,7 +76,9 @@ export class CatchUp<Reader> {
   readonly served = new Set<Reader>()
   /** Those that are offered messages at this moment; some may have left `served`. */
   shift: ReadonlySet<Reader> = this.served
-  /** Lagging readers that a pass has filled up. They are slow, and do not indicate a burst. */
+  /**
+   * Lagging readers whose backlog filled up in a pass. They are slow, and do not indicate a burst.
+   */
   readonly #slow = new Set<Reader>()
   /** Monotonic time at which the pass began, ms. */
   #passMs = 0
@@ -134,7 +137,7 @@ export class CatchUp<Reader> {
     this.#isRunning = false
   }
 
-  /** Waits for the rest of a burst. A lull may be as long as the pass that it would save. */
+  /** Waits for the rest of a burst. A gap may be as long as the pass that it would save. */
   async #gather(): Promise<void> {
     const newcomers = [...this.#awake].filter(reader => !this.#slow.has(reader))
     let messages = 0
@@ -239,7 +242,7 @@ export class CatchUp<Reader> {
   #serveShift(parts: ReadonlyMap<Missed<Reader>, Part>, found: readonly Found<Reader>[]): void {
     const limits = new Map([...this.shift].map(reader => [reader, this.#limitOf(reader, parts)]))
     for (const { source, part, message } of found) {
-      // A source may have moved on since the last shift.
+      // A source may have moved on since the last slice.
       if (message.queueOffset >= source.position) continue
       source.passMissed(
         message,

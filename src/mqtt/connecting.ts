@@ -76,7 +76,7 @@ export async function connect(
     will
   }
   if (!(await sessions.hasCapacityFor(sessionRequest))) return reject(Reason.QUOTA_EXCEEDED)
-  // A client that reconnects may not have been missed yet.
+  // The previous connection of a reconnecting client may not have timed out yet.
   const isBack = sessions.isConnected(clientId, account.name)
   if (admission.identify(connection, account.name, isBack) !== null)
     return reject(Reason.QUOTA_EXCEEDED)

@@ -23,7 +23,7 @@ const TICK_BYTES = 4 * 1024 * 1024
 const OUTPUT_BYTES_MAX = 16 * 1024 * 1024
 /** Time for a client to close its side, ms. */
 const LINGER_MS = 3_000
-/** Time for CONNECT, ms. */
+/** Timeout for CONNECT, ms. */
 const CONNECT_WITHIN_MS = 10_000
 
 /** Handles the packets of one connection. */
@@ -82,7 +82,7 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
   #outputBytes = 0
   /** Monotonic time of the last packet, ms. */
   #lastPacketMs: number
-  /** Longest silence, ms; infinite for a client without keep alive. */
+  /** Idle timeout, ms; infinite for a client without keep alive. */
   silenceMs: number = CONNECT_WITHIN_MS
 
   constructor(

@@ -34,7 +34,9 @@ export interface Delivery<Reader> {
   readonly offset: number
   /** null to read it again. */
   message: MqttMessage | null
-  /** Whether the present connection may read `message`. Permissions can change between two. */
+  /**
+   * Whether the present connection may read `message`. Permissions can change between connections.
+   */
   isAllowed?: boolean
   /** Null to derive it from the subscriptions. */
   grant: Grant | null
@@ -135,7 +137,7 @@ export class Outbox<Reader> {
     return true
   }
 
-  /** Whether a message that is sent now overtakes none. */
+  /** Whether a message can be sent now without overtaking another. */
   get #isIdle(): boolean {
     return this.backlog.length === 0 && !this.#isPumping && this.#deferred === null
   }

@@ -31,7 +31,7 @@ export class ReadTopic<Reader> {
   /** Number of filters that need it, excluding those that begin with a wildcard. */
   users = 0
   #closed: boolean = false
-  /** Checks for messages that subscribers may have missed, and the next one to begin. */
+  /** Serializes checks for messages that subscribers may have missed. One more can be queued. */
   readonly #catchingUp = new Mutex()
   #nextCatchUp: Promise<void> | null = null
 

@@ -52,7 +52,7 @@ export class SessionLog {
     return clientIds
   }
 
-  /** Stores a session. Resolves when the state of this moment is in the log. */
+  /** Stores a session. Resolves when its current state is in the log. */
   save(session: MqttSession): Promise<void> {
     const known = this.#saving.get(session)
     if (known === undefined) {

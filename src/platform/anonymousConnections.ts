@@ -1,7 +1,7 @@
 /**
- * The connections of a server whose clients have not proven an account, by their IP address. A
- * server that needs space closes those of the address that has the most, so a stranger displaces
- * only itself.
+ * The connections of a server whose clients have not authenticated, by their IP address. A
+ * server that needs space closes those of the address that has the most, so an unauthenticated
+ * client displaces only its own connections.
  */
 export class AnonymousConnections<Connection> {
   /** In the order of their arrival, with its monotonic time in ms. */
@@ -29,7 +29,7 @@ export class AnonymousConnections<Connection> {
     this.#byHost.set(host, (this.#byHost.get(host) ?? new Set<Connection>()).add(connection))
   }
 
-  /** Removes a connection that has ended, or has proven its account. */
+  /** Removes a connection that has ended, or has authenticated. */
   delete(connection: Connection): void {
     const host = this.#all.get(connection)?.host
     if (host === undefined) return

@@ -1,4 +1,4 @@
-/** Writes one event per call: `message` is a sentence, `fields` its figures and names. */
+/** Writes one event per call: `message` is a sentence, `fields` its structured data. */
 export interface Logger {
   /** Details for debugging. */
   debug(message: string, fields?: LogFields): void

@@ -26,7 +26,7 @@ export class Mutex {
 
 /** A `Mutex` for each key. A key without tasks takes no memory. */
 export class KeyedMutex<Key = string> {
-  /** For each key with a running task, what starts the tasks that wait. */
+  /** For each key with a running task, the callbacks that start its queued tasks. */
   readonly #waiting = new Map<Key, (() => void)[]>()
 
   /** Number of keys that have tasks. */

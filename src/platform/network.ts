@@ -58,7 +58,7 @@ export interface ListenOptions {
   supervised?: boolean
   /**
    * Whether the port serves RocketMQ's clients: a client that begins with a TLS handshake is served
-   * over TLS, unless the settings forbid it. Other ports bring settings of their own.
+   * over TLS, unless the settings forbid it. Other ports pass their own settings.
    */
   tls?: boolean | TlsSettings
 }
@@ -107,7 +107,7 @@ export function withTls(network: Network, tls: TlsSettings): Network {
 
 const IPV4_MAPPED_PREFIX = '::ffff:'
 
-/** Returns an IPv4 address as such where the system maps it to IPv6. */
+/** Converts an IPv4-mapped IPv6 address to IPv4, and returns other addresses unchanged. */
 export function numeric(address: string | undefined): string {
   if (address === undefined) return ''
   return address.startsWith(IPV4_MAPPED_PREFIX) ? address.slice(IPV4_MAPPED_PREFIX.length) : address

@@ -12,7 +12,7 @@ export class Rate {
   recent = 0
   #sampled = 0
 
-  /** Sets the limit. A changed one forgives the debt. */
+  /** Sets the limit. Changing it clears the debt. */
   limit(perSecond: number): void {
     if (perSecond === this.#perSecond) return
     this.#perSecond = perSecond

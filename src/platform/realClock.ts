@@ -16,7 +16,7 @@ const monotonicMs = performance.now.bind(performance)
 
 /**
  * Returns the real function, even if Jest or Vitest replaced it before this module was loaded. Both
- * use `@sinonjs/fake-timers`, whose fakes lead to the functions that they replace.
+ * use `@sinonjs/fake-timers`, whose fakes keep references to the functions that they replace.
  */
 function original<Owner, Name extends keyof Owner & string>(owner: Owner, name: Name): Owner[Name] {
   const { clock } = owner[name] as { clock?: Record<string, Owner[Name]> }

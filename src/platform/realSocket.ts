@@ -10,8 +10,8 @@ import { fill, type ReceiveBuffer } from './receiveBuffer.ts'
 export const HANDSHAKE = 0x16
 
 /**
- * Average size up to which several buffers are joined: copying them costs less than the part of a
- * socket write that each of them is.
+ * Average size up to which several buffers are joined: copying them costs less than the per-buffer
+ * overhead of a socket write.
  */
 const JOINED_BYTES_MAX = 2_048
 

@@ -45,7 +45,7 @@ export class Stalls {
     const hasStalled = nowMs - this.#checkedMs >= STALL_MS
     this.#checkedMs = nowMs
     if (!hasStalled) return
-    // The overdue beat follows at once.
+    // The overdue timer tick follows at once.
     this.#awakeMs = -BEAT_MS
     for (const listener of this.#listeners) listener()
   }

@@ -5,7 +5,8 @@ export const UTF8_BYTES_PER_UNIT = 3
 const BLOCK_BYTES = 65_536
 
 /**
- * Cuts short buffers from larger blocks, for encoders that know only an upper bound of their size.
+ * Slices small buffers out of larger blocks, for encoders that know only an upper bound of their
+ * size.
  * Blocks are never reused, so the buffers stay valid.
  */
 export class ByteBlocks {

@@ -4,7 +4,7 @@ import { type RemotingCommand, request } from './command.ts'
  * The handshake on a connection between members of a group, which no client uses. Its two requests
  * prove that the sender knows the group's key without containing it:
  *
- *   CHALLENGE ──▶ a random number ── INTRODUCTION with a proof for this number ──▶ accepted
+ *   CHALLENGE ──▶ a random nonce ── INTRODUCTION with a proof for this nonce ──▶ accepted
  *
  * A supervisor that relays a client also reports the client's address.
  */
@@ -29,7 +29,7 @@ export function challenge(number: string): Record<string, string> {
   return { [fields.number]: number }
 }
 
-/** Returns the number in the response to a CHALLENGE; '' if it has none. */
+/** Returns the nonce in the response to a CHALLENGE; '' if it has none. */
 export function challengeOf({ extFields }: RemotingCommand): string {
   return extFields?.[fields.number] ?? ''
 }

@@ -1,6 +1,6 @@
 /**
  * Types of messages (RocketMQ's `TopicMessageType`). `grpc` is the number in `apache.rocketmq.v2`.
- * A message with the marks of several types has the one with the highest `rank`.
+ * A message with the properties of several types gets the type with the highest `rank`.
  */
 export const MESSAGE_TYPES = {
   NORMAL: { grpc: 1, rank: 0 },
@@ -19,7 +19,10 @@ export const TYPE_ATTRIBUTE = 'message.type'
 export const TOPIC_TYPES = [...MESSAGE_TYPE_NAMES, 'UNSPECIFIED', 'MIXED'] as const
 export type TopicType = (typeof TOPIC_TYPES)[number]
 
-/** Specifies for each type whether a message has its mark, such as a message group for FIFO. */
+/**
+ * Specifies for each type whether a message has its defining property, such as a message group for
+ * FIFO.
+ */
 export type TypeMarks = Readonly<Record<Exclude<MessageType, 'NORMAL'>, boolean>>
 
 export function messageTypeOf(marks: TypeMarks): MessageType {

@@ -68,7 +68,7 @@ export function isForbiddenForSending(topic: string): boolean {
   return notForSending.has(topic)
 }
 
-/** Topics that keep messages of other topics. */
+/** Topics that hold other topics' delayed or half messages. */
 export const WAITING_TOPICS: readonly string[] = [
   SystemTopic.SCHEDULE,
   SystemTopic.TIMER,

@@ -42,7 +42,7 @@ const IDENTITY: Row = { ...CONTENT, copy: 'drop' }
 /** Facts about its first send and its failures so far, which end when it starts afresh. */
 const HISTORY: Row = { ...IDENTITY, resend: 'drop' }
 /**
- * Traces of how it was stored. Brokers keep them, as RocketMQ does; in a client's send they would
+ * Storage metadata. Brokers keep them, as RocketMQ does; in a client's send they would
  * be stale or be taken for instructions.
  */
 const STORAGE: Row = { ...HISTORY, clientRetry: 'drop', rateLimit: 'drop' }

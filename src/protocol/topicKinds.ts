@@ -1,6 +1,6 @@
 /**
- * The kinds of topics, and what each kind combines with. Brokers and tools take their rejections
- * from these tables, and docs/reference/topic-kinds.md is generated from them.
+ * The kinds of topics, and the features that each kind supports. Brokers and tools take their
+ * rejections from these tables, and docs/reference/topic-kinds.md is generated from them.
  */
 import { isOrderedByKey, ORDER_BY } from './bodies/keyed.ts'
 import { CLEANUP_POLICY, isCompacted } from './compaction.ts'
@@ -228,7 +228,7 @@ export function topicKindOf(topic: KindedTopic): TopicKind {
 
 /** Returns whether the topic exists, and its queues are priority levels. */
 export function hasPriorities(topic: KindedTopic | undefined): boolean {
-  // Every send asks, and the first comparison settles it for nearly all of them.
+  // Called for every send; the first comparison decides nearly all cases.
   return topic !== undefined && HAS_MARK.priority(topic) && topicKindOf(topic) === 'priority'
 }
 

@@ -37,8 +37,8 @@ export class ProxyAccess {
 
   /**
    * Rejects with UNAUTHORIZED if the client is not authenticated, lacks the permission that
-   * `protocolRules` specifies for the call, or uses another user's client id. If the call has a
-   * pass, the permission is recorded there.
+   * `protocolRules` specifies for the call, or uses another user's client id. If the call has an
+   * `AccessPass`, the permission is recorded there.
    */
   async check(name: string, request: Naming, call: Call, pass?: AccessPass): Promise<void> {
     const { brokers, clock, isUtcOnly } = this.#o
@@ -64,7 +64,7 @@ export class ProxyAccess {
       rejectIf(`the client id ${call.clientId} is in use by another user`)
   }
 
-  /** Returns a pass for a long-lived call. `lost` ends the call. */
+  /** Tracks a long-lived call's permissions. `lost` ends the call if one is revoked. */
   pass(call: Call, lost: (rejection: CallRejection) => void): AccessPass {
     return new AccessPass(this.#o.brokers, claimantOf(call), reason =>
       lost(new CallRejection(Code.UNAUTHORIZED, reason))

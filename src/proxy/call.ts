@@ -7,7 +7,7 @@ import { Code } from './wire/index.ts'
 
 /** The caller of a request, and its deadline. */
 export interface Call {
-  /** Key of everything that is remembered about the client. */
+  /** Key of all state kept for the client. */
   readonly clientId: string
   /** `JAVA`, `GO`, `HTTP` (Node.js) …; empty if unknown. */
   readonly language: string

@@ -48,7 +48,7 @@ export function implementation(
     let pass: AccessPass | undefined
     try {
       const call = callOf(grpc)
-      // The later response finds the call over, and releases its messages.
+      // A later response finds that the call has ended, and releases its messages.
       pass = access?.pass(call, rejection =>
         grpc.respond(rejected(rejection).parts.map(wire.ReceiveMessageResponse.encode))
       )

@@ -65,7 +65,7 @@ const form = z.object({
   remotingListenPort: port.default(8080),
   /** Broker address advertised to remoting clients; empty for the address that they used. */
   remotingAccessAddr: z.string().default(''),
-  /** false: both ports show the certificate of the two files below, else a self-signed one. */
+  /** false: both ports present the certificate of the two files below, else a self-signed one. */
   tlsTestModeEnable: yesOrNo.optional(),
   /** PEM files. */
   tlsKeyPath: z.string().optional(),
@@ -81,7 +81,7 @@ const form = z.object({
 
 export type ProxySettings = z.output<typeof form>
 
-/** Returns the fields of `Demand` for the checks that the settings require. */
+/** Returns the fields of `Enforcement` for the checks that the settings require. */
 export function demandsOf(settings: ProxySettings): Readonly<Record<string, string>> {
   return {
     ...(settings.authenticationEnabled ? { [Enforcement.AUTHENTICATION]: '' } : {}),

@@ -42,8 +42,8 @@ export interface Proposal {
 export interface ProposalSource {
   /**
    * Returns what was collected so far as one entry, or null. Called again until null or the budget
-   * is used. Usually 1 MiB at most; an entry larger than `entryBytesMax(segmentBytes)` ends the
-   * node. `atOnce`: nothing may be held back for a larger entry.
+   * is used. Usually 1 MiB at most; an entry larger than `entryBytesMax(segmentBytes)` stops the
+   * node. `atOnce`: do not linger for a larger entry.
    */
   take(atOnce?: boolean): Proposal | null
 }
@@ -287,13 +287,13 @@ export interface RaftNode extends GroupAdmin {
    */
   spaceSeen(space: DiskSpace, trimTo: number): void
   /**
-   * Returns the log's own time in ms: what an entry would get now. For durations, because no wall
-   * clock affects it.
+   * Returns the log time in ms: the time that an entry would get now. For durations, because no
+   * wall clock affects it.
    */
   timeMs(): number
   /**
    * Returns the time of day according to a majority of the voters' clocks, ms since 1970. Use it
-   * for dates; it jumps in either direction when they do.
+   * for wall-clock times; it jumps in either direction when they do.
    */
   wallMs(): number
   /**
@@ -339,7 +339,7 @@ export interface RaftNode extends GroupAdmin {
   manifestOf(snapshotId: string, state: SavedState): Promise<Manifest>
   /**
    * Reads about `maxBytes` of entries from `fromIndex` on, and their index units, from the disk
-   * itself. Damage is repaired as if a reader had met it.
+   * itself. Damage is repaired as if a reader had found it.
    */
   verify(fromIndex: number, maxBytes: number): Promise<VerifiedRange>
   stop(options?: StopOptions): Promise<void>

@@ -33,7 +33,7 @@ export class Common {
     return common
   }
 
-  /** Keeps the wheel turning, and calls the listener after each tick, until it is removed. */
+  /** Keeps the timer wheel running, and calls the listener after each tick, until it is removed. */
   addTickListener(listener: () => void): void {
     this.#listeners.add(listener)
     this.#timer ??= this.#clock.every(TICK_MS, () => this.#tick())

@@ -28,7 +28,7 @@ const SILENCE_MIN_MS = 1_000
  * Reading is *held* (backpressure) while the peer does not read its responses, or too many requests
  * are being handled:
  *
- *   reading --(output over outputPauseBytes, handlingMax, or the server is quiet)--> held
+ *   reading --(output over outputPauseBytes, handlingMax, or the server is quiesced)--> held
  *   held --(output written, handlers done)--> reading
  *
  * While held, the socket is paused, and frames already received wait.

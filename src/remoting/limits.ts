@@ -14,7 +14,7 @@ export interface RemotingLimits {
   /** Number of connections without an account above which the oldest ones are closed. */
   anonymousMax: number
   /**
-   * Time within which a connection must prove an account, ms; infinite if clients need none.
+   * Time within which a connection must authenticate, ms; infinite if clients need none.
    * Accurate to a second.
    */
   anonymousMs: number
@@ -28,7 +28,7 @@ export interface RemotingLimits {
    */
   outputMaxBytes: number
   /**
-   * Time after which a connection that takes none of its waiting output is dropped, ms. Accurate to
+   * Time after which a connection that reads none of its pending output is dropped, ms. Accurate to
    * a second.
    */
   outputStallMs: number

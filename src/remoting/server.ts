@@ -29,7 +29,7 @@ const SECOND_PORT_RETRY_MS = 5_000
 /** Time that a stopping server waits for its output to be written, ms. */
 const STOP_GRACE_MS = 1_000
 
-/** Time in which a client can prove its account, even if many connect at once, ms. */
+/** Time in which a client can authenticate, even if many connect at once, ms. */
 const HANDSHAKE_MS = 1_000
 
 export interface RemotingServerOptions {
@@ -94,7 +94,7 @@ export class RemotingServer {
     return this.#endpoint.connections
   }
 
-  /** Records that a connection's client has proven an account, or needs none (''). */
+  /** Records that a connection's client has authenticated with an account, or needs none (''). */
   identify(connection: Connection, account: string): void {
     connection.account = account
     this.#anonymous.delete(connection as OwnedConnection)

@@ -61,8 +61,8 @@ export interface Connection {
   /** State that the owner of the handlers keeps for this connection. */
   attachment: unknown
   /**
-   * The account for which it counts; '' if it needs none, and null while its client has proven
-   * nothing. `RemotingServer.identify` sets it.
+   * The account for which it counts; '' if it needs none, and null until its client has
+   * authenticated. `RemotingServer.identify` sets it.
    */
   account: string | null
 
@@ -124,7 +124,7 @@ export interface OwnedConnection extends Connection {
   sweep(): void
   /** Stops reading while there is a reason to. */
   holdIfNeeded(): void
-  /** As `close`, for a mistake of the peer: logged at a bounded rate. */
+  /** As `close`, for an error caused by the peer: logged at a bounded rate. */
   drop(reason: string): void
   /** Writes waiting output, then closes. */
   end(reason: string): void

@@ -4,7 +4,7 @@
  */
 const SLEW_RATE = 0.9
 
-/** A smaller lead of the store time does not indicate a wrong clock, ms. */
+/** Store times may be this far ahead without indicating a wrong clock, ms. */
 const LOGIN_DELAY_MS = 60_000
 
 /** Times of the last applied message. */
@@ -83,7 +83,7 @@ export class Dates {
   }
 
   /**
-   * Returns the store time for the messages of an entry written now, at `logMs` by the log's time.
+   * Returns the store time for the messages of an entry written now, at log time `logMs`.
    */
   nextStoreMs(logMs: number): number {
     // Keep the fraction: otherwise many entries within one millisecond would hold the store time

@@ -11,7 +11,7 @@ import type { StoreTables } from './state/tables.ts'
 import type { CommandResult } from './state/types.ts'
 import { TEXT_VALUES, ValueMap } from './values/valueMap.ts'
 
-/** Has one key for each level that was raised to, so the order of two raises does not matter. */
+/** Has one key for each enabled level, so the order of two upgrades does not matter. */
 const RAISED = new ValueMap('featureLevel', TEXT_VALUES)
 
 interface Level {

@@ -12,8 +12,8 @@ interface Alarm {
 
 /**
  * The clock of a test cluster. It runs with the real clock, ahead of it by what the test has added.
- * Only dates and one-shot timers move. Durations are measured as before, so that no connection or
- * client appears to have been idle for days.
+ * Only wall-clock time and one-shot timers advance. Durations are measured as before, so that no
+ * connection or client appears to have been idle for days.
  */
 export class MovedClock implements Clock {
   readonly #real: Clock

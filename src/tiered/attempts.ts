@@ -18,7 +18,7 @@ export class SegmentAttempts {
   readonly #draw: () => number
   /** Parts for which this object has begun an attempt. */
   readonly #begun = new Set<number>()
-  /** Parts whose last attempt no record can name. */
+  /** Parts whose last attempt is not referenced by any record. */
   readonly #private = new Set<number>()
 
   /** `isUntouched`: no leader can have begun to upload the segment. `draw` may return 0. */

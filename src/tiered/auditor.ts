@@ -69,9 +69,9 @@ export class Auditor implements TrimVerifier {
   #run: Run | null = null
   #failure: { reason: string; atMs: number } | null = null
   #hasRunFailed = false
-  /** Next part of the walk; null before this leader's first step. */
+  /** Next part of the scan; null before this leader's first step. */
   #position: number | null = null
-  /** Objects of the last point that the walk has yet to check. */
+  /** Objects of the last point that the scan has yet to check. */
   #pointParts: { point: TieredPoint; parts: StoredPart[] } | null = null
   /** Monotonic times, ms. */
   #dueMs = { parts: 0, point: 0, lost: 0 }
@@ -151,7 +151,7 @@ export class Auditor implements TrimVerifier {
     }
   }
 
-  /** Does one step of each walk. */
+  /** Runs one step of each scan. */
   async step(): Promise<false> {
     const { node, tables } = this.#host
     const { head } = tables.tiered

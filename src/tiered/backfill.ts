@@ -118,7 +118,7 @@ export class Backfill {
     return range.first > tables.keptFrom(0) || (await this.#finish())
   }
 
-  /** Resolves to null if the log must be read instead. A short outage is no reason for that. */
+  /** Resolves to null if the log must be read instead. A short outage does not trigger that. */
   async #readIndex(segment: StoredSegment, { first }: Range): Promise<Buffer | null> {
     try {
       const blocks = await readIndex(this.#bucket, segment, first)

@@ -45,8 +45,8 @@ export class TieredReader implements BucketReader {
   readonly #limiter: DownloadLimiter
   readonly #cacheBytes: number
   /**
-   * Keyed by first position, oldest first. Eviction is FIFO, or used blocks would evict prefetched
-   * ones. The cache holds one reference to each block.
+   * Keyed by first position, oldest first. Eviction is FIFO, because otherwise used blocks would
+   * evict prefetched ones. The cache holds one reference to each block.
    */
   readonly #cache = new Map<number, Block>()
   #bytes = 0

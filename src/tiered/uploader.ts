@@ -79,7 +79,7 @@ export class Uploader {
       if (this.#host.node().ready && (await this.#work())) return true
     } catch (error) {
       this.#checkedTerm = 0
-      // Further attempts would store more plain text.
+      // Further attempts would store more unencrypted data.
       if (error instanceof BucketError && error.code === NOT_ENCRYPTED) this.#probe.repeat()
       if (this.#host.node().ready) throw error
     }

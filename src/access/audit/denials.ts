@@ -7,7 +7,7 @@ const WINDOW_MS = 10_000
 const KINDS_MAX = 20
 /** Unauthenticated networks that a window lists; further ones share one source. */
 const NETWORKS_MAX = 200
-/** Stands for the values of denials that are only counted. */
+/** Placeholder for the fields of denials that are only counted. */
 const VARIOUS = '*'
 
 /** A denial that was written, and how often it has recurred since. */
@@ -17,7 +17,7 @@ interface Repeated {
 }
 
 /**
- * Condenses denials, so that a flood from one source hides no denial of another. A source is an
+ * Aggregates denials, so that a flood from one source hides no denial of another. A source is an
  * authenticated account, or else a network. Each denial is either written or counted.
  */
 export class Denials {

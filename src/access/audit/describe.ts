@@ -1,4 +1,4 @@
-/** Derives from the table of rules which requests are audited, and what their events say. */
+/** Derives from the table of rules which requests are audited, and what their events contain. */
 import * as protocol from '../../protocol/index.ts'
 import {
   ACTOR,
@@ -45,7 +45,7 @@ const CONCEALED =
 const IDENTITY: readonly string[] = [...Object.values(AccessField), ACTOR, ON_BEHALF_OF]
 
 /**
- * Bodies that say what changes. They are decoded as their handlers decode them, so that neither
+ * Bodies that describe a change. They are decoded as their handlers decode them, so that neither
  * padding nor unusual syntax hides anything. Other bodies may be messages, and are never recorded.
  */
 const BODIES: Readonly<Record<number, { decode(body: Buffer): object }>> = {
@@ -146,7 +146,7 @@ function resourcesOf(request: RemotingCommand, rules: Rules, cluster: string): s
   }
 }
 
-/** Returns what a request asks for, as `name=value` pairs without secrets. */
+/** Returns a request's parameters as `name=value` pairs without secrets. */
 export function detailsOf({ code, extFields, body }: RemotingCommand): string | undefined {
   const fields = Object.entries(extFields ?? {})
     .filter(([name]) => !IDENTITY.includes(name))
@@ -196,7 +196,7 @@ export function outcomeOf(
   return result?.refusal ? { outcome: 'failed', reason: result.text } : { outcome: 'done' }
 }
 
-/** Truncates a text that a client has chosen, and says so. */
+/** Truncates client-supplied text and appends its original length. */
 export function shortened(text: string, max: number = VALUE_MAX): string {
   return text.length <= max ? text : `${text.slice(0, max)}… (${text.length} characters)`
 }

@@ -97,7 +97,7 @@ export class AuditTrail {
     return auditingOf(this.#o.rules.get(code) ?? operators) !== 'never'
   }
 
-  /** Runs the handler of an admitted request, and records the request if its rule says so. */
+  /** Runs the handler of an admitted request, and records the request if its rule requires it. */
   watch(request: RemotingCommand, address: string, handle: () => HandlerResult): HandlerResult {
     const { rules, cluster } = this.#o
     const rule = rules.get(request.code) ?? operators

@@ -63,7 +63,7 @@ export const siteTakeOver: Command = {
       const status = await withRetries(context, async () => {
         const { brokers } = context.admin
         const status = await brokers.raftStatus(target.address)
-        // A slave names a dead leader until its election timeout has passed.
+        // A slave still reports a dead leader until its election timeout has passed.
         if (status.leaderId !== '') await brokers.raftStatus(status.leaderAddr)
         return status
       })
@@ -95,7 +95,7 @@ async function inEachGroup(
         const site = await siteStatus(context, address)
         return { ...(await admin.brokers.raftStatus(address)), address, site }
       } catch (error) {
-        // `find` has proven the account. A member with an empty store has no users yet.
+        // `find` has verified the credentials. A member with an empty store has no users yet.
         throw args.has('b') ? error : new Error(`${address}: ${reasonOf(error)}`, { cause: error })
       }
     })

@@ -4,7 +4,7 @@ const UNITS = ['', 'k', 'm', 'g', 't']
 
 /**
  * Parses a limit such as `500`, `unlimited`, or for bytes `10M` and `1.5GiB`, in powers of 1024.
- * Returns why it is invalid as a text.
+ * Returns an error message if it is invalid.
  */
 export function parseLimit(kind: QuotaKind, text: string): number | string {
   if (/^(unlimited|-1)$/i.test(text)) return UNLIMITED

@@ -43,7 +43,7 @@ export class Member {
   readonly stalls: Stalls
   readonly #broker: ClusterContext
   readonly #sites: Sites
-  /** null if this is a member of a group by its dLegerPeers. */
+  /** null if dLegerPeers makes this broker a member of a group. */
   readonly #keptOffsets: BufferedOffsets | null
   readonly #dispatcher: Dispatcher
   readonly #forwarder: Forwarder
@@ -82,7 +82,7 @@ export class Member {
     this.#masterLink = new MasterLink(broker, () => void keptOffsets?.handBack())
   }
 
-  /** Makes the group copy a RocketMQ master, until it replaces that one. */
+  /** Makes the group copy a RocketMQ master, until it replaces that master. */
   migrateWith(open: OpenMigration): void {
     this.migration = open(this.#broker, (...request) => this.#forwarder.submit(...request))
   }

@@ -7,8 +7,8 @@ import type { ConfigValues } from './table.ts'
 import { type BucketSettings, bucketSettings, NO_TIERED_STORAGE } from './tieredKeys.ts'
 
 /**
- * `member` of a group by its dLegerPeers; `master` or `slave` by its brokerRole. A master is a
- * group of one that slaves may join.
+ * `member` if dLegerPeers defines its group; else `master` or `slave`, according to brokerRole. A
+ * master is a group of one that slaves may join.
  */
 export type BrokerPart = 'member' | 'master' | 'slave'
 
@@ -134,7 +134,7 @@ function addresses(
 ): string[] {
   const text = values[key]
   const found: string[] = []
-  // Some guides for RocketMQ have commas; clients take both too.
+  // Some guides for RocketMQ have commas; clients accept both too.
   for (const part of text.split(/[;,]/)) {
     const address = part.trim()
     if (address === '') continue

@@ -22,7 +22,7 @@ export interface Handler<Context = CoreContext> {
   /** Whether it is forwarded to the leader until this member knows the group's consumers. */
   readonly needsKnownConsumers?: true
   /**
-   * The response if no leader is elected in time: `refuse` (default) sends SERVICE_NOT_AVAILABLE
+   * The response if no leader is elected in time: `reject` (default) sends SERVICE_NOT_AVAILABLE
    * (14). `silence` sends nothing, for requests whose clients interpret any error as "no offset".
    */
   readonly withoutLeader?: 'reject' | 'silence'

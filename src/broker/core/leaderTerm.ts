@@ -32,7 +32,7 @@ export interface AppendOptions {
 type ClassOf<T> = abstract new (...parameters: never) => T
 
 /**
- * One leadership of this member: from when it has applied all entries of earlier leaders until it
+ * One leader term of this member: from when it has applied all entries of earlier leaders until it
  * steps down or stops. Everything that a feature starts as leader belongs to the term and ends with
  * it. This fences stale work: it cannot write in a later term, where another leader may have done
  * the same work meanwhile.
@@ -170,7 +170,7 @@ export class LeaderTerm {
   }
 
   /**
-   * Like `tryAppend`, but a rejection by the log is one more result.
+   * Like `tryAppend`, but a rejection by the log is returned as a result too.
    * @throws NotLeaderError if nothing was appended because the term has ended.
    */
   async append(

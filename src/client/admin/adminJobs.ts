@@ -52,7 +52,7 @@ export interface RepeatingJob {
   /** Its `startDate` and `endDate`, ms since 1970; null if it has none. */
   readonly startAtMs: number | null
   readonly endAtMs: number | null
-  /** Which ticks are made up after an outage. */
+  /** Which missed ticks are sent after an outage. */
   readonly missedTicks: 'all' | 'once' | 'skip'
   /** Time of the next tick, ms since 1970. */
   readonly nextAtMs: number

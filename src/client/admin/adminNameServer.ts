@@ -63,7 +63,7 @@ export class NameServerAdmin {
   /**
    * GET_BROKER_CLUSTER_INFO (106) of this name server, or of any one.
    * @throws {@link ClientError} `NO_NAME_SERVER` if no name server is reachable, or `CONNECTION` or
-   *   `TIMEOUT` if the specified one does not; `REFUSED` if it rejects the request.
+   *   `TIMEOUT` if the specified one is not; `REFUSED` if it rejects the request.
    */
   async clusters(nameServer: string | null = null): Promise<Clusters> {
     const { nameServers, caller } = this.#instance

@@ -65,7 +65,7 @@ export interface PendingMessage {
   readonly failures: number
   /** Reason of the last failure; null if there is none. */
   readonly reason: string | null
-  /** Null if it has more than 64 KiB, or the earlier ones of its broker group have 4 MiB. */
+  /** Null if it exceeds 64 KiB, or the earlier messages of its broker group total 4 MiB. */
   readonly message: ReceivedMessage | null
 }
 

@@ -39,7 +39,8 @@ export class TopicStats {
   }
 
   /**
-   * Returns the figures as RocketMQ's `ConsumeStatus`: times in ms, rates in messages per second.
+   * Returns the statistics as RocketMQ's `ConsumeStatus`: times in ms, rates in messages per
+   * second.
    */
   body(): ConsumeStatus {
     const oldest = this.#number() - SLOTS

@@ -25,7 +25,7 @@ export class GroupSlots {
   /** What the leader counts, as far as this member knows. */
   #reported = 0
   #sequence = 0
-  /** The request for slots that is under way. */
+  /** The slot request in flight. */
   #pending: { sequence: number; waits: boolean; done: Promise<unknown> } | null = null
   #timer: Timer | null = null
   #isFlushDue = false
@@ -40,7 +40,7 @@ export class GroupSlots {
   }
 
   /**
-   * Resolves to up to `desired` slots; with `waits`, it waits a while for the first. Pass each of
+   * Resolves to up to `desired` slots; with `waits`, it long-polls for the first. Pass each of
    * them to `keep` or `release`. Never rejects.
    */
   async acquire(desired: number, waits: boolean): Promise<number> {

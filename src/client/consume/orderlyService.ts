@@ -170,7 +170,7 @@ export class OrderlyService implements ConsumeService {
     { isDead, failure }: ListenerCall
   ): Promise<{ deadLettered: ReceivedMessage[]; left: ReceivedMessage[] }> {
     const { options } = this.#group
-    // Resent dead letters of all keys share the retry queue, so none may block it for ever.
+    // Resent dead letters of all keys share the retry queue, so none may block it forever.
     const isResent = batch[0]!.queue.topic === retryTopic(options.group)
     const maxReconsumeTimes = isResent ? options.keyRetries : options.maxReconsumeTimes
     const deadLettered: ReceivedMessage[] = []

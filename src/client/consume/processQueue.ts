@@ -171,7 +171,7 @@ export class ProcessQueue {
     this.#firstWaiting = first === -1 ? this.#slots.length : first
   }
 
-  /** Returns what has become of the message at an offset, whether or not it was pulled. */
+  /** Returns the state of the message at an offset, whether or not it was pulled. */
   stateOf(offset: number): PrefetchedState {
     // Until the queue is positioned, its previous owner may be running the message.
     if (this.nextPullOffset === null) return 'NONE'
@@ -201,7 +201,7 @@ export class ProcessQueue {
    */
   revoke(offset: number): number | null {
     this.#revoked ??= new Set()
-    // Brokers hide older ones themselves by now.
+    // Evict the oldest: by now, the brokers filter it out themselves.
     if (this.#revoked.size >= REVOKED_MAX)
       this.#revoked.delete(this.#revoked.values().next().value!)
     this.#revoked.add(offset)

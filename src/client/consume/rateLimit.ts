@@ -85,7 +85,7 @@ export class RateLimit {
 
   /**
    * Resolves to the number of calls, up to `desired`, that the group's limit allows now. With
-   * `waits`, it waits a while for the first permit. Each permit must end in `keep` or `ended`.
+   * `waits`, it long-polls for the first permit. Each permit must end in `keep` or `ended`.
    * Never rejects.
    */
   async permits(desired: number, waits: boolean): Promise<number> {

@@ -70,8 +70,8 @@ export interface EveryOptions
   /** No tick comes after this time, and the job is removed with its last tick. */
   readonly endDate?: Date | number
   /**
-   * Which ticks are made up after an outage. `all`: the first 100. `once`: the first one. `skip`:
-   * none that is more than a minute late, or whose successor is due. Default `all`.
+   * Which missed ticks are sent after an outage. `all`: the first 100. `once`: the first one.
+   * `skip`: none that is more than a minute late, or whose successor is due. Default `all`.
    */
   readonly missedTicks?: 'all' | 'once' | 'skip'
 }

@@ -32,7 +32,8 @@ export interface ConsumeOptions extends Tuning {
   retries?: number
   /**
    * The delay before a retry, unless the handler throws `RetryLater` with its own. A queue that is
-   * ordered waits 30 s at most. Default: 10 s, 30 s, 1 min and so on; from 1 s with an order.
+   * ordered waits 30 s at most. Default: 10 s, 30 s, 1 min and so on; from 1 s for ordered
+   * consumption.
    */
   backoff?: Backoff
   /**
@@ -54,7 +55,7 @@ export class Delivery<Value = unknown> {
   readonly message: ReceivedMessage
   readonly #context: ConsumeContext
   readonly #completer: Completer
-  /** The call of `complete` that is under way or has succeeded. */
+  /** The call of `complete` that is in flight or has succeeded. */
   #completion: Promise<Completion> | null = null
   #hasEnded = false
 

@@ -42,7 +42,7 @@ export class GroupChanges {
 
 /**
  * Resolves to the result of an earlier send with this deduplication key at a broker group other
- * than that of `target`, or to null. A key leads to another group when the topic's queues or groups
+ * than that of `target`, or to null. A key maps to another group when the topic's queues or groups
  * change. A group that does not respond is skipped, so that it cannot block the others.
  */
 export async function duplicateElsewhere(

@@ -146,7 +146,7 @@ export function isJob(options: JobOptions): boolean {
 
 type Writable<T> = { -readonly [Key in keyof T]: T[Key] }
 
-/** Changes the result, which belongs to one send, because a copy costs more. */
+/** Mutates the result, which only this send uses, to avoid the cost of a copy. */
 function withIsDuplicate(result: Writable<SendResult>): SendResult {
   result.isDuplicate ??= false
   return result
@@ -181,7 +181,7 @@ function deduplicationFields(options: JobOptions): Record<string, string> {
   return { deduplicationKey: key, mode: 'DEBOUNCE' }
 }
 
-/** Returns a schedule as brokers take it. */
+/** Returns a schedule in the format that brokers expect. */
 function cronOf(schedule: string | Interval): string {
   if (typeof schedule === 'string') return schedule
   if (schedule?.everyMs === undefined)

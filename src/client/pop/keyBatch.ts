@@ -9,7 +9,7 @@ export class KeyBatch {
   readonly queue: MessageQueue
   /** null for a key. */
   readonly liteTopic: string | null
-  /** Messages that are not settled. The first ones may be in the listener. */
+  /** Messages that are not yet acknowledged or released. The first ones may be in the listener. */
   readonly messages: PoppedMessage[] = []
   /** The running listener call. */
   readonly calls = new LinkedSet<Link & { abort(): void }>()

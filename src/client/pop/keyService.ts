@@ -72,7 +72,7 @@ export class KeyService {
 
   /**
    * Applies the group's retry limit. Beyond it the broker would dead-letter a message itself, and
-   * the application would not be told.
+   * the application would not be notified.
    */
   limitRetries(groupRetries: number): void {
     const { instance, options } = this.#group
@@ -88,8 +88,8 @@ export class KeyService {
   /** Resolves to the number of further keys that can be handled now; 0 after `close`. */
   async capacity(): Promise<number> {
     while (!this.#isStopped) {
-      // Handlers that end in this tick add to the pop, and their acknowledgements share its socket
-      // write and its log entry.
+      // Handlers that end in this tick free capacity for the same pop, and their acknowledgements
+      // share its socket write and its log entry.
       await endOfTick(this.#group.instance.platform.clock)
       if (this.#isStopped) break
       const capacity = this.#group.options.concurrency - this.#keyBatches.size

@@ -98,7 +98,7 @@ export class PopLoop {
   }
 
   /**
-   * Resolves to permits once a message waits, or to 0. A message that was popped by priority
+   * Resolves to permits once a message is available, or to 0. A message that was popped by priority
    * without a permit would be released, and then overtake more urgent ones as a retry.
    */
   async #permitsForWaiting(desired: number, isBusy: boolean): Promise<number> {

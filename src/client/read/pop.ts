@@ -69,7 +69,10 @@ export interface PopCall {
   readonly maxKeys?: number
   /** Whether redelivered messages come first, even before higher priorities. */
   readonly retriesFirst?: boolean
-  /** Whether the consumer also pulls its group's retry topic, so that the broker leaves it. */
+  /**
+   * Whether the consumer also pulls its group's retry topic, so that the broker does not pop from
+   * it.
+   */
   readonly pullsRetries?: boolean
   /** For priorities: whether a new group that starts at the end also skips the last message. */
   readonly fromNext?: boolean

@@ -9,7 +9,8 @@ const TRANSIENT: readonly number[] = [ResponseCode.SYSTEM_BUSY, ResponseCode.SER
  * Queries the pop order of a topic with QUERY_ASSIGNMENT (400) and `orderOnly`. Unlike reading the
  * topic's settings, this only needs the `Sub` permission. Resolves to the response code if the
  * broker rejects the query. Rejects with a ClientError on a transient failure. For order by key,
- * `onRetryLimit` receives the number of retries after which the broker gives up on a message.
+ * `onRetryLimit` receives the number of retries after which the broker stops redelivering a
+ * message.
  */
 export async function topicOrder(
   instance: ClientInstance,

@@ -61,7 +61,7 @@ export class Producer {
   readonly #requests: Requests
   readonly #tracer: Tracer | null
   readonly #inFlight: SendsInFlight
-  /** Groups of this producer and its guests, for heartbeats. */
+  /** Groups of this producer and its attached producers, for heartbeats. */
   readonly #groups: string[]
   /** Producers that use this one's connections. */
   readonly #attached: Producer[] = []
@@ -231,7 +231,7 @@ export class Producer {
    * creates it, and usually times out.
    *
    * @throws {@link ClientError} `TIMEOUT` if no reply arrives in time, or `ANSWER_FAILED` if the
-   *   consumer called `refuse` (in both cases it may have processed the request); otherwise as for
+   *   consumer called `reject` (in both cases it may have processed the request); otherwise as for
    *   `send`.
    *
    * @example

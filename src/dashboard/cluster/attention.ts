@@ -1,4 +1,4 @@
-/** What needs a person: the top of the first page. */
+/** Findings that need an operator's attention, shown at the top of the home page. */
 import { html } from 'hono/html'
 import { z } from 'zod'
 import { withUptimeTimeout } from '../../platform/index.ts'
@@ -43,7 +43,7 @@ export const attentionResponse = z.object({
 })
 export type Attention = z.output<typeof attentionResponse>
 
-/** Never rejects: the page must also show a cluster that is in trouble. */
+/** Never rejects: the page must also show an unhealthy cluster. */
 export async function loadAttention(source: ClusterSource): Promise<Attention> {
   const findings: Finding[] = []
   let isComplete = true

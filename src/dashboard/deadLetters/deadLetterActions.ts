@@ -9,7 +9,7 @@ import { UNKNOWN, zonedText } from '../views/html.ts'
 import { countDeadLetters } from './deadLetters.ts'
 
 const DEAD_LETTERS_MAX = 1_000
-/** Dead letters that a confirmation names. A page has about as many. */
+/** Maximum number of dead letters listed in a confirmation; roughly one page. */
 const NAMED_MAX = 100
 
 const fields = z.object({
@@ -86,7 +86,7 @@ export const resendDeadLetters = action({
 const discardDeadLetters = action({
   name: 'discardDeadLetters',
   title: 'Discard dead letters',
-  // The time spares dead letters that arrive after the viewer has seen the list.
+  // The cutoff time excludes dead letters that arrive after the viewer has seen the list.
   fields: fields.extend({ beforeMs: labelled(z.int().min(0), 'until').optional() }),
   isComplete: true,
   isDangerous: true,

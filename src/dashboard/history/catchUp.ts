@@ -30,7 +30,7 @@ export function timeAtRate(values: Values, stepMs: number, lag: number): number 
   return decrease > 0 ? (lag * (to - from) * stepMs) / decrease : null
 }
 
-/** Samples that a trend needs. */
+/** Minimum number of samples for a trend. */
 const SAMPLES_MIN = 3
 
 /**

@@ -47,7 +47,7 @@ const FINE: Resolution = { name: 'fine', stepMs: 10_000, length: 360, keptMs: DA
 const COARSE: Resolution = { name: 'coarse', stepMs: 600_000, length: 144, keptMs: 31 * DAY_MS }
 const RESOLUTIONS = [FINE, COARSE]
 
-/** Series of one sample; those with the largest values are kept. About 100 MB on disk. */
+/** Maximum number of series per sample; the largest values are kept. About 100 MB on disk. */
 const SERIES_MAX = 2_000
 /** Interval between writes to disk, ms. */
 const FLUSH_MS = 60_000

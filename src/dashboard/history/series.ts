@@ -1,7 +1,7 @@
 export type Subject = 'broker' | 'topic' | 'group'
 export type Figure = 'in' | 'out' | 'lag'
 
-/** Names of series: subject, name of the object, figure. */
+/** Names of series: subject, name of the object, metric. */
 export const seriesOf = {
   /** Messages stored per second. */
   brokerIn: (broker: string): string => `broker ${broker} in`,

@@ -21,7 +21,7 @@ export function edgesOf(source: ClusterSource, topic: string): Edges {
     request ??= offsetsOf(source, topic)
     return (await request).get(nameOf(queue))
   }
-  // Edges of static topics are unknown: their brokers use other offsets.
+  // The bounds of static topics are unknown: their brokers use other offsets.
   return {
     min: async queue => (await known(queue))?.minOffset ?? (await messages.minOffset(queue)),
     max: async queue => (await known(queue))?.maxOffset ?? (await messages.maxOffset(queue)),

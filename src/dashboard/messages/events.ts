@@ -81,7 +81,7 @@ function ofMarker({ kind, group, storeTimestamp: atMs, retries, reason }: Tracke
   return { kind: kinds[kind], atMs, group, retry: retries, reason, id: '' }
 }
 
-/** Returns what only a group's current state reveals. */
+/** Returns the events that can only be inferred from a group's current state. */
 function ofOutcome(
   { name: group, state, retry, reason }: Outcome,
   timed: readonly Event[]

@@ -13,7 +13,7 @@ import { messageById } from './message.ts'
 import { messageRow, rowOf } from './search.ts'
 import { groupStateText } from './stateViews.ts'
 
-/** Messages of a page. Each one costs a search for its copies. */
+/** Maximum number of messages per page. Each one costs a search for its copies. */
 const ROWS_MAX = 20
 /** Groups that are shown with a message. */
 const GROUPS_SHOWN = 4

@@ -16,15 +16,15 @@ import { type Edges, edgesOf } from './edges.ts'
 /** Messages read from each queue at a time. */
 const WINDOW = 32
 /**
- * Limit if all of them were stored in the same millisecond, because earlier ones may belong to it
- * too.
+ * Maximum window size. The window grows if all its messages were stored in the same millisecond,
+ * because earlier ones may have that timestamp too.
  */
 const WINDOW_MAX = 8_192
 /** Messages that are read for one step back in time. */
 const STEP = 64
 
 export interface Limits {
-  /** Messages after which a search ends; it may find some more. */
+  /** Number of matches after which a search ends; it may return a few more. */
   readonly count: number
   /** Time after which it ends, ms. */
   readonly ms: number

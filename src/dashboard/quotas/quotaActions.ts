@@ -9,7 +9,7 @@ import { KINDS, QUOTA_TITLES } from './quotas.ts'
 const NAME_MAX = 255
 const UNITS = ['', 'K', 'M', 'G', 'T']
 
-/** Formats bytes in powers of 1024. Without `decimals`, it takes a unit that loses nothing. */
+/** Formats bytes in powers of 1024. Without `decimals`, it picks a unit that is exact. */
 export function sizeText(bytes: number, decimals?: number): string {
   const fits = (_: string, power: number): boolean =>
     bytes >= 1_024 ** power && (decimals !== undefined || bytes % 1_024 ** power === 0)

@@ -182,7 +182,7 @@ export const MESSAGE_CHANGES: Changes = {
     const { offsetMessageId } = await messageOf(call)
     const client = call.of('clientId')
     const output = await call.run(consumeMessage, {
-      // RocketMQ's dashboard does it in any state.
+      // RocketMQ's dashboard allows this in any state.
       force: true,
       id: offsetMessageId,
       group: call.of('consumerGroup'),
@@ -201,7 +201,7 @@ export const MESSAGE_CHANGES: Changes = {
   }
 }
 
-/** Paths of files, which readers may load too. */
+/** Paths of file downloads, which are also open to readers. */
 export const EXPORTS = ['dlqMessage/exportDlqMessage.do', 'dlqMessage/batchExportDlqMessage.do']
 
 /**

@@ -29,7 +29,7 @@ export const compile: Compile = text => {
 }
 
 /**
- * Writes values that JSON lacks as it is usual for Protobuf: bytes as Base64, the others as text.
+ * Encodes values that JSON cannot represent as Protobuf does: bytes as Base64, others as text.
  */
 function plain(this: Readonly<Record<string, unknown>>, name: string, value: unknown): unknown {
   // Buffers have become objects already.

@@ -4,9 +4,9 @@ import { BYTES_PER_STEP, type Decode, Work } from './decode.ts'
 
 /** Larger bodies are not decoded, bytes. */
 const BODY_MAX = 1024 * 1024
-/** Limit for a body, which also bounds its memory, in steps of `Work`: some 0.15 s. */
+/** Limit for a body, which also bounds its memory, in steps of `Work`: about 0.15 s. */
 const BODY_STEPS = 500_000
-/** Limit for all bodies of a request unless it names one, steps. */
+/** Limit for all bodies of a request unless it sets its own, steps. */
 export const REQUEST_STEPS = 3_000_000
 /** Maximum number of steps before yielding to the event loop. */
 const YIELD_STEPS = 100_000

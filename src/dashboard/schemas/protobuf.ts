@@ -36,7 +36,10 @@ export const compile: Compile = (text, name) => {
   }
 }
 
-/** Makes the decoders of all types report their work: a message costs by its declared fields. */
+/**
+ * Makes the decoders of all types report their work: the cost of a message depends on its declared
+ * fields.
+ */
 function countMessages(
   space: protobuf.NamespaceBase,
   unfinished: Set<protobuf.Type>,

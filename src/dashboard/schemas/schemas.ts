@@ -20,7 +20,7 @@ export const schema = z.object({
 })
 export type Schema = Readonly<z.output<typeof schema>>
 
-/** A compiled schema; without `decode`, it cannot be used for the reason of `problem`. */
+/** A compiled schema. If `decode` is null, it is unusable and `problem` has the reason. */
 interface Compiled {
   readonly decode: Decode | null
   readonly problem: string
@@ -34,7 +34,7 @@ interface Entry {
 
 const content = z.record(z.string(), schema)
 
-/** Schemas of topics, which administrators upload. They may be hostile, as bodies may. */
+/** Schemas of topics, which administrators upload. Like bodies, they may be malicious. */
 export class Schemas {
   readonly #clock: Clock
   readonly #file: JsonFile<Record<string, Schema>>
@@ -47,7 +47,7 @@ export class Schemas {
     this.#file = new JsonFile(disk, `${directory}/schemas.json`, content)
   }
 
-  /** Opens `schemas.json` in a directory. Rejects if it has another form. */
+  /** Opens `schemas.json` in a directory. Rejects if the file is malformed. */
   static async open(clock: Clock, disk: Disk, directory: string): Promise<Schemas> {
     const schemas = new Schemas(clock, disk, directory)
     for (const [topic, schema] of Object.entries((await schemas.#file.read()) ?? {})) {
@@ -96,7 +96,7 @@ export class Schemas {
   #decoderOf(topic: string): Decode | null {
     const entry = this.#entries.get(topic)
     if (entry === undefined) return null
-    // It has passed the limit when it was uploaded.
+    // It stayed within the CPU limit when it was uploaded.
     entry.compiled ??= this.#compile(entry.schema, work => work())
     const { decode, problem } = entry.compiled
     if (decode === null) throw new Error(problem)

@@ -68,7 +68,7 @@ interface Reading {
   readonly untilMs: number
 }
 
-/** Reads a queue up to its end, or as far as the time allows, and jumps to the end then. */
+/** Reads a queue up to its end, or as far as the time allows, and then jumps to the end. */
 async function readOn(
   { admin, clock }: ClusterSource,
   queue: MessageQueue,

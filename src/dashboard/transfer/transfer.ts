@@ -88,7 +88,7 @@ const shape = z.object({
   acls: z.array(z.json()).default([])
 })
 
-/** Parses a file of `fileOf` or `mqadmin exportMetadata`. Throws if it has another form. */
+/** Parses a file of `fileOf` or `mqadmin exportMetadata`. Throws if it is malformed. */
 export function readFile(text: string): Content {
   const { topicConfigTable, subscriptionGroupTable, users, acls } = shape.parse(JSON.parse(text))
   const decode = <T>(form: { decode: (body: string) => T }, value: unknown): T =>

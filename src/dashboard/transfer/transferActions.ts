@@ -17,7 +17,7 @@ import { type Content, contentOf, readFile } from './transfer.ts'
 const FILE_MAX = 16 * 1024 * 1024
 /** Maximum number of topics or groups that a broker accepts in one request. */
 const LIST_MAX = 1_000
-/** Names that the confirmation lists of each kind. */
+/** Maximum number of names per kind that the confirmation lists. */
 const NAMED_MAX = 10
 
 const NOTHING: Content = { topics: [], groups: [], users: [], acls: [] }

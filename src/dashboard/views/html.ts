@@ -104,7 +104,7 @@ export function actionLink(
     : ''
 }
 
-/** Longer names may be broken anywhere, so that tables fit, characters. */
+/** Length above which a name may wrap anywhere so that tables fit, characters. */
 const WHOLE_MAX = 36
 
 /** Keeps a short name on one line. */

@@ -73,7 +73,7 @@ export async function healthyGroups(hook: Hook, seconds: number): Promise<Runnin
  * they are.
  */
 export async function spreadOnce({ context, api }: Hook, group: RunningGroup): Promise<void> {
-  // The Service is as old as the group, unlike the StatefulSet.
+  // Unlike the StatefulSet, the Service is never recreated while the group exists.
   const service = await api.find<{ metadata: { uid: string } }>(`services/${group.name}`)
   const uid = service?.metadata.uid ?? ''
   if ((await context.admin.nameServers.kv(SPREAD, group.brokerName)) === uid) return

@@ -41,7 +41,7 @@ export type HandOff = (client: net.Socket, received: Buffer) => void
 /**
  * One client's connection while the broker is down: its frames are relayed to another member.
  *
- *   silent ── first bytes ──▶ seeking ── a member takes it ──▶ relaying ─ handOver() ─▶ draining
+ *   silent ── first bytes ──▶ dialing ── a member takes it ──▶ relaying ─ handOver() ─▶ draining
  *      └──── handOver() ─────────┴─────────────────────▶ handed over ◀───── none pending ──┘
  *
  * Once the broker is back, no further request is read. The broker takes the connection over when

@@ -73,7 +73,9 @@ export class LoggedTransactions {
     }
   }
 
-  /** Returns whether a half message is neither committed nor rolled back, nor stored once more. */
+  /**
+   * Returns whether a half message is neither committed nor rolled back, nor superseded by a copy.
+   */
   isOpen(half: StoredMessageView): boolean {
     const { queueOffset, physicalOffset } = half
     const newest = this.#newest.get(idOf(half, physicalOffset))

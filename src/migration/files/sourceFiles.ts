@@ -4,7 +4,7 @@ import type { Disk } from '../../platform/index.ts'
 import { parseLenientJson } from '../../protocol/index.ts'
 import { SourceError } from './sourceLog.ts'
 
-/** Stands for a missing file. */
+/** Placeholder for a missing file. */
 export const NOTHING: Buffer = Buffer.from('{}')
 const BACKUP = '.bak'
 const OFFSETS = 'consumerOffset.json'

@@ -435,14 +435,14 @@ export class MasterLogCopy {
     return rejection
   }
 
-  /** Proposes a command. Await `settle` before messages that depend on it. */
+  /** Proposes a command. Call `#awaitApplied` before messages that depend on it. */
   #execute(command: Command): void {
     this.#mustLead()
     this.#write(this.#store.execute(command))
   }
 
   #write(written: Promise<unknown>): void {
-    // Reported by `settle`, which may run later.
+    // Reported by `#awaitApplied`, which may run later.
     written.catch(() => {
       this.#isBroken = true
     })

@@ -20,7 +20,7 @@ const eventFields = {
   time: text(),
   /** The account that the request named; empty if it named none. */
   account: text(),
-  /** The user for whom the account says that it acts: that of a console or proxy. */
+  /** The user for whom the account claims to act: that of a console or proxy. */
   onBehalfOf: optional(text()),
   /** Address of the client. */
   address: text(),
@@ -28,7 +28,7 @@ const eventFields = {
   action: text(),
   /** Such as `Topic:Orders` or `User:shop`; several are separated by spaces. */
   resource: text(),
-  /** `unknown` if the leader failed meanwhile; `unauthenticated` if the account was not proven. */
+  /** `unknown` if the leader failed meanwhile; `unauthenticated` if authentication failed. */
   outcome: enumeration(['done', 'failed', 'unknown', 'denied', 'unauthenticated'], 'unknown'),
   /** Why it failed or was denied. */
   reason: optional(text()),
@@ -41,7 +41,7 @@ const eventFields = {
   /** The same in all copies of the event. */
   id: text()
 }
-/** A change, a reading of secrets, or a denial. */
+/** A change, a read of secrets, or a denial. */
 export interface AuditEvent extends BeanOf<typeof eventFields> {}
 
 /** @internal */

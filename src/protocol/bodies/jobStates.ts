@@ -15,7 +15,7 @@ export const GET_JOB_SUMMARY = 710_093
 export const DELIVER_NOW = 710_094
 /**
  * Sent by a leader to a consumer: only the consumer knows which of its prefetched
- * messages have begun. Fields: `consumerGroup`, `topic`, `bname`, and `messages` as
+ * messages are being processed. Fields: `consumerGroup`, `topic`, `bname`, and `messages` as
  * `queueId:offset`, separated by spaces. With `revoke=true`, the consumer drops those that have not
  * begun. Responds with `Prefetched`.
  */

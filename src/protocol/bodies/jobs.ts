@@ -66,7 +66,7 @@ export const JobRequestCode = {
 /** Maximum number of messages in a COMPLETE_MESSAGE. */
 export const COMPLETION_SENDS_MAX = 1_000
 
-/** Which ticks a recurring job makes up after an outage. */
+/** Which ticks a recurring job catches up on after an outage. */
 export const MISSED_TICKS = ['all', 'once', 'skip'] as const
 
 /** Property of a tick: the key of its job. */

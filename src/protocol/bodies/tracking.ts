@@ -11,7 +11,8 @@ import { boolean, enumeration, integer, list, text } from '../json/schema.ts'
 export const FIND_MESSAGES = 710_090
 /**
  * Fields: `offset`, the log position of any copy; or `topic` and `uniqueKey`. Optional:
- * `groups`, further ones, separated by commas. Leader only. Responds with `TrackedMessage`.
+ * `groups`, additional groups to report, separated by commas. Leader only. Responds with
+ * `TrackedMessage`.
  */
 export const TRACK_MESSAGE = 710_091
 /** Counts the unacknowledged messages that the lag omits. The response is `OpenMessages`. */
@@ -82,7 +83,7 @@ const copyFields = {
    * | ENDED | is not pending. Without a later copy, it was cancelled, skipped or rolled back |
    * | QUEUED | has not been delivered to a consumer yet |
    * | BEHIND | is blocked by an earlier message of its queue or key, `blockerId` |
-   * | FETCHED | was pulled, and is not passed. If `clientId` is our own client, its handler runs |
+   * | FETCHED | was pulled, not committed. With LedgerMQ's client, `clientId` is handling it |
    * | IN_FLIGHT | was popped, and is redelivered at `dueTimestamp` unless it is acknowledged |
    * | PAUSED | failed, and its key is paused until `dueTimestamp` |
    * | HELD | failed permanently, and its key waits for an operator |

@@ -10,15 +10,15 @@ type OptionalKeys<F extends Forms> = {
   [K in keyof F]: F[K] extends OptionalForm<unknown> ? K : never
 }[keyof F]
 
-/** The properties keep the docstrings of their forms. */
+/** The properties keep the docstrings of their codecs. */
 type ValuesOf<F extends Forms, K extends keyof F> = { [P in K]: Of<F[P]> }
 
-/** Type of an object, derived from the forms of its fields. Optional forms make optional fields. */
+/** Type of an object, derived from its fields' codecs. Optional codecs make optional fields. */
 export type BeanOf<F extends Forms> = ValuesOf<F, Exclude<keyof F, OptionalKeys<F>>> & {
   [P in keyof ValuesOf<F, OptionalKeys<F>>]?: ValuesOf<F, OptionalKeys<F>>[P] | undefined
 }
 
-/** Form (JSON codec) of an object that is a body, or part of one. */
+/** JSON codec of an object that is a body, or part of one. */
 export interface Bean<T> extends Form<T> {
   /** Creates an object, with RocketMQ's defaults for missing fields. */
   of(input?: Partial<T>): T

@@ -3,7 +3,7 @@ import { javaDouble } from './javaDouble.ts'
 import { type JsonValue, ObjectKeyed } from './value.ts'
 
 /**
- * A form is a JSON codec. It writes a value as fastjson does (compact, keys of beans in
+ * A JSON codec. It writes a value as fastjson does (compact, keys of beans in
  * alphabetical order, nulls omitted) and reads it as tolerantly as RocketMQ (missing keys have
  * defaults, numbers may be text, enumerations may be ordinals).
  */
@@ -17,12 +17,12 @@ export interface Form<T> {
   write(value: T): string | undefined
 }
 
-/** Form whose key may be missing. */
+/** Codec whose key may be missing. */
 export interface OptionalForm<T> extends Form<T | undefined> {
   readonly optional: true
 }
 
-/** The type that a form reads and writes. */
+/** The type that a codec reads and writes. */
 export type Of<F> = F extends Form<infer T> ? T : never
 
 export const text = (byDefault = ''): Form<string> => ({

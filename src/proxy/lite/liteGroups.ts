@@ -18,7 +18,7 @@ export function liteQuotaOf({ attributes }: SubscriptionGroupConfig): number {
   return Number(attributes.get('lite.sub.client.quota') ?? QUOTA)
 }
 
-/** Throws ILLEGAL_LITE_TOPIC, in the words of `GrpcValidator`. */
+/** Throws ILLEGAL_LITE_TOPIC, with the texts of `GrpcValidator`. */
 export function checkLiteTopic(name: string): void {
   const problem =
     name.trim() === ''

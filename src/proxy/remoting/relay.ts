@@ -24,7 +24,9 @@ const CLIENT_TIMEOUT_MS = 10_000
 interface Upstream {
   readonly address: string
   readonly connection: Connection
-  /** Resolves when the broker knows the client's address, and the proxy's demands. */
+  /**
+   * Resolves when the broker knows the client's address, and the checks that the proxy requires.
+   */
   readonly ready: Promise<void>
 }
 
@@ -44,7 +46,7 @@ export class BrokerRelay {
   readonly #opened = new Set<Connection>()
   /** The latest complete heartbeat. A new leader must get it before other requests. */
   #heartbeat: RemotingCommand | null = null
-  /** Fields of `Demand` to add to each request; null for none. */
+  /** Fields of `Enforcement` to add to each request; null for none. */
   readonly #demands: Readonly<Record<string, string>> | null
   readonly #credentials: Credentials | undefined
 
@@ -127,7 +129,7 @@ export class BrokerRelay {
 
   /**
    * Sends the client's address to the broker, for whitelists and policies. Rejects if the broker
-   * would ignore the proxy's demands.
+   * would ignore the checks that the proxy requires.
    */
   async #introduce(connection: Connection): Promise<void> {
     const demands = this.#demands

@@ -26,7 +26,7 @@ const ExponentialBackoff = message('ExponentialBackoff', {
   multiplier: [3, 'float']
 })
 const CustomizedBackoff = message('CustomizedBackoff', { next: [1, Duration, 'repeated'] })
-/** Has one of both strategies. */
+/** Has one of the two strategies. */
 export const RetryPolicy = message('RetryPolicy', {
   maxAttempts: [1, 'int32'],
   exponentialBackoff: [2, ExponentialBackoff],

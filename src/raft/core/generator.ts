@@ -18,7 +18,7 @@ export class Generator {
     return Math.floor((((z ^ (z >>> 14)) >>> 0) / 0x1_0000_0000) * limit)
   }
 
-  /** Returns a uniform integer in [least, most]. */
+  /** Returns a uniform integer in [min, max]. */
   between(min: number, max: number): number {
     return min + this.below(max - min + 1)
   }

@@ -75,9 +75,9 @@ export class LogState {
   }
 
   /**
-   * The fault that decides whether the first one is intact on any node: the first itself or, if it
-   * has lost its header, the next one with a known CRC. Repairing that one identifies those before
-   * it, one after another.
+   * The first fault that peers can be queried for by CRC: the first fault itself or, if it has lost
+   * its header, the next one with a known CRC. It determines whether any node has the first damaged
+   * entry intact. Repairing that one identifies those before it, one after another.
    */
   get decidingFault(): Fault | null {
     const faults = this.faults.values()

@@ -265,8 +265,8 @@ function promoteLearner(
 }
 
 /**
- * Readmits a wiped node: a member's id with a new disk, which has promised nothing as a voter,
- * while the known disk is inactive (R-M6).
+ * Readmits a wiped node: a member's id with a new disk, which has never voted or acknowledged as a
+ * voter, while the known disk is inactive (R-M6).
  */
 function readmit(s: RaftState, role: LeaderRole, id: NodeId, joinRequest: JoinRequest): boolean {
   if (joinRequest.wasVoter || joinRequest.ticksAgo >= s.ticks.election) return false

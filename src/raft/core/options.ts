@@ -22,7 +22,7 @@ export interface LogFacts {
     readonly configuration: Configuration
   }[]
   /**
-   * Configurations whose entries this disk accepted and then lost, for example in a power loss. The
+   * Configurations whose entries this node accepted and then lost, for example in a power loss. The
    * node may have acknowledged entries that their voters committed (R-D6).
    */
   readonly lostConfigurations: readonly Configuration[]

@@ -98,7 +98,7 @@ export function ageVoterReports(s: RaftState, count: number): void {
   if (before < limit && s.leaderlessTicks >= limit) reportWaitForLearner(s)
 }
 
-/** Tells the operator if the greatest log is that of a learner, which never campaigns (R-D6x). */
+/** Logs an error if the most up-to-date log belongs to a learner, which never campaigns (R-D6x). */
 function reportWaitForLearner(s: RaftState): void {
   const greatest = greatestLog(s)
   if (greatest === null || isAtLeast(intactLast(s), greatest)) return
@@ -134,8 +134,9 @@ export function certainTermAt({ log }: RaftState, index: number): number {
 }
 
 /**
- * R-D6x: whether the member's log has the entry of this log that took its vote for good. By R-M8
- * that entry is committed, even if this node has forgotten so, and the member never campaigns.
+ * R-D6x: whether the member's log contains the entry of this log that permanently demoted it. By
+ * R-M8 that entry is committed, even if this node has lost that commit index, and the member never
+ * campaigns.
  */
 function holdsOwnDemotion(s: RaftState, uid: Uid, report: VoterReport): boolean {
   const roleIn = ({ members }: Configuration) => members.find(member => member.uid === uid)?.role

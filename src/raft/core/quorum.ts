@@ -34,7 +34,7 @@ export function countVoters(role: LeaderRole, holds: (p: Progress) => boolean): 
   return count
 }
 
-/** Returns the progress of the disk at the present or last connection with `id`. */
+/** Returns the progress of the member (by uid) on the current or last connection with `id`. */
 export function progressOf(s: RaftState, role: LeaderRole, id: NodeId): Progress | undefined {
   const link = s.links.get(id)
   return link === undefined ? undefined : role.progress.get(link.uid)

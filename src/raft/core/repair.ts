@@ -50,7 +50,7 @@ function openFaults({ log }: RaftState): Fault[] {
  */
 export function continueRepair(s: RaftState): void {
   const open = openFaults(s)
-  // The first may have been rejected until the repaired one was back; the last has not been
+  // The first may have been rejected until the repair completed; the last has not been
   // requested yet.
   for (const fault of new Set([open[0], open.at(-1)]))
     if (fault !== undefined) requestRepair(s, fault)

@@ -64,7 +64,7 @@ export type Event =
   /** A write or fsync has been running for 1 s, or has completed after that (R-D9). */
   | { readonly kind: 'storageSlow'; readonly slow: boolean }
   /**
-   * `room`: everything is accepted. `refuse`: only commands. `full`: the reserve is used up, and
+   * `ok`: everything is accepted. `reject`: only commands. `full`: the reserve is used up, and
    * nothing is accepted.
    */
   | {

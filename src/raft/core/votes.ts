@@ -217,7 +217,7 @@ function replyToVote(s: RaftState, to: NodeId, m: VoteMessage, reason: VoteReaso
 
 export function receiveVoteReply(s: RaftState, from: NodeId, m: VoteReplyMessage): void {
   if (m.voterId !== from) return
-  // Only the disk on the current connection counts: an earlier one promised nothing for its
+  // Only the uid on the current connection counts: a vote from an earlier disk does not bind its
   // successor (R-D7).
   if (!s.isLinked(from) || s.links.get(from)?.uid !== m.voterUid) return
   if (m.pre && !s.intact) recordVoterReport(s, m)

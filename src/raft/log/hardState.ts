@@ -21,7 +21,7 @@ const PAYLOAD_BYTES_MAX = 4000
 /** Version 2 adds `install`, version 3 `fileIdentity`. */
 const PAYLOAD_VERSION = 3
 
-/** The hard state, and the segment size, which must not change. */
+/** The hard state, plus the segment size, which must not change. */
 export interface StoredState extends HardState {
   readonly segmentBytes: number
 }

@@ -54,8 +54,8 @@ export async function wipe(segments: Segments, end: number, { ranges }: Leftover
 }
 
 /**
- * Returns the ranges after the log's end `from` that contain anything but zeros in the clearance,
- * or headers that name their own positions.
+ * Returns the ranges after the log's end `from` that contain anything but zeros in the zero
+ * padding, or headers that name their own positions.
  */
 async function rangesAfter(
   segments: Segments,

@@ -177,7 +177,7 @@ export interface RaftLog {
 
   /**
    * Waits for pending writes and closes the log. With `orderly`, syncs it and saves the watermark
-   * and, if the log is whole, the clean flag.
+   * and, if the log is intact, the clean flag.
    */
   close(options: { orderly: boolean }): Promise<void>
 }

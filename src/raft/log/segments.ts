@@ -18,7 +18,7 @@ const ZEROS = Buffer.alloc(2 * APPEND_BLOCK_BYTES)
 /**
  * One file of the log. After the log's end it contains nothing, zeros, or the remains of a trimmed
  * segment: entries whose positions no longer exist, so they are never mistaken for new ones.
- * Directly after the end there is a clearance of zeros. Anything else found there is the remainder
+ * Directly after the end there is zero padding. Anything else found there is the remainder
  * of a write.
  */
 export class Segment {

@@ -19,9 +19,9 @@ interface Slot {
 }
 
 /**
- * A small record that is replaced as a whole and survives a crash during the write. It lies in one
- * or more files of the same content, each with two slots that are written in turn. The valid slot
- * with the highest sequence number wins. A slot, big-endian:
+ * A small record that is replaced as a whole and survives a crash during the write. It is stored in
+ * one or more files with the same content, each with two slots that are written alternately. The
+ * valid slot with the highest sequence number wins. A slot, big-endian:
  *
  *    0  u32  magic
  *    4  u32  crc       over bytes 8 to the end of the payload

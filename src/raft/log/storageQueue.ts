@@ -28,7 +28,7 @@ export interface TruncateOperation {
   readonly forgets: boolean
 }
 
-/** Entries that a write or sync will prove to be durable. A truncation lowers it. */
+/** The last entry that a write or sync will make durable. A truncation lowers it. */
 interface Claim {
   writeSeq: number
   lastIndex: number

@@ -1,7 +1,9 @@
 import { type Blocks, collectedBlocks } from '../../platform/index.ts'
 import type { Entry } from './entry.ts'
 
-/** Charged for each entry beside its bytes, which bounds the number of small entries too. */
+/**
+ * Counted for each entry in addition to its bytes, which bounds the number of small entries too.
+ */
 export const ENTRY_OVERHEAD_BYTES = 256
 
 function containsPosition({ position: from, bytes }: Entry, position: number): boolean {

@@ -1,14 +1,14 @@
 import type { Clock } from '../../platform/index.ts'
 import type { ClockReading, GroupClock } from './groupClock.ts'
 
-/** Downtime of all members counts up to this much, regardless of the wall clocks. */
+/** Maximum time that a downtime of all members adds to log time, regardless of the wall clocks. */
 const DOWNTIME_MS_MAX = 120_000
 
 /**
  * The time that a leader writes into its entries. It measures durations: it continues from the last
  * entry, whichever leader wrote that, with the leader's monotonic clock, and no wall clock affects
  * it. It equals the time of day only when the log begins, and falls behind while all machines are
- * suspended. Use `wallMs` for dates.
+ * suspended. Use `wallMs` for wall-clock times.
  */
 export class EntryClock {
   readonly #clock: Clock

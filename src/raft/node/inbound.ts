@@ -144,7 +144,7 @@ export class Inbound {
     this.#sockets.add(socket)
     this.#handshaking.add(socket)
     const { clock } = this.#platform
-    // A closed socket has none.
+    // Read the address now: a closed socket has none.
     const address = socket.remoteAddress
     const reader = new PeerFrameReader(HANDSHAKE_FRAME_BYTES_MAX, this.#platform.blocks)
     const traffic = new Traffic()

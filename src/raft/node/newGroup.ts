@@ -41,7 +41,7 @@ export interface NewGroupOptions {
   readonly brokerAddress?: string
   /** The first entry to discard, with all later ones; null keeps everything. */
   readonly cutFrom: number | null
-  /** Whether the log has all that was acknowledged. Default: false, so it forks (R-F1). */
+  /** Whether the log has every acknowledged entry. Default: false, so it forks (R-F1). */
   readonly isComplete?: boolean
 }
 

@@ -123,7 +123,7 @@ export class PeerStream {
   #backoffMs = 0
   /** The node that responded is not the expected member; it is retried like an unreachable one. */
   #isWrongPeer = false
-  /** Whether one side has rejected this connection with a reason. */
+  /** Whether either side has rejected this connection with a reason. */
   #isRejected = false
   #rejectedInARow = 0
   /** Consecutive connections that the peer closed without replying to the Hello. */
@@ -418,8 +418,8 @@ export class PeerStream {
     this.#isRejected = false
     const isPortClosed = (error as NodeJS.ErrnoException | null)?.code === 'ECONNREFUSED'
     this.#rejectedInARow = isPortClosed ? this.#rejectedInARow + 1 : 0
-    // Reconnect immediately after a loss, and again soon after the first refused connection: two
-    // are the proof.
+    // Reconnect immediately after a loss, and again soon after the first refused connection: two in
+    // a row prove that the process is dead.
     let delayMs = 0
     // A refused connection proves nothing at an address that never accepted one.
     const mayProve = this.#addresses.length === 1 || this.#connectedAt === this.#address

@@ -51,7 +51,7 @@ export class Proposer {
   hasEnough = false
   #tickEndScheduled = false
   #due = false
-  /** Whether the source must hold nothing back. */
+  /** Whether the source must return its proposals without lingering. */
   #atOnce = false
   #pulledBytes = 0
   /** Offered to the core or rejected for now; offered again first. */
@@ -106,7 +106,7 @@ export class Proposer {
     this.#pulledBytes = 0
   }
 
-  /** As `resume`, also for what the source would hold back. */
+  /** Like `resume`, but includes proposals that are still lingering in the source. */
   flush(): void {
     this.#woken = true
     this.resume()

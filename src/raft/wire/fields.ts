@@ -12,8 +12,8 @@ const SHORT_CHARS_MAX = 127
 export const STRING_CHARS_MAX = 4096
 
 /**
- * Writes protobuf fields one after another. Zero values are left out, as protobuf has them by
- * default.
+ * Writes protobuf fields one after another. Zero values are omitted, because they are protobuf's
+ * defaults.
  */
 export class FieldWriter {
   readonly #bytes: Buffer

@@ -49,7 +49,7 @@ export class LightOffsets {
   assign({ topic, properties, lightAt, bornHost, storeHost }: MessageInput): Uint8Array {
     if (lightAt === undefined || lightAt < 0) return NO_OFFSETS
     if (!this.#table.isOn) return NO_OFFSETS
-    // Only a message of the broker's own has the same buffer as both hosts.
+    // Only messages that the broker itself creates use the same buffer for both hosts.
     if (!feedsLightQueues(topic, bornHost === storeHost)) return NO_OFFSETS
     let to = NAME.length
     let end = lightAt - 1

@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../../platform/index.ts'
 
-/** Below this number of senders a batch never waits: an extra entry costs less than their time. */
+/** Below this number of senders a batch never waits: an extra entry costs less than the delay. */
 const SENDERS_MIN = 8
 const WAIT_MS = 1
 

@@ -13,7 +13,7 @@ import type { CommandWaiter } from './batch.ts'
 import { failureOf } from './failures.ts'
 
 const OFFSETS_PENDING_MAX = 50_000
-/** Limit of callers that wait in `settle`. */
+/** Limit of callers that wait in `awaitApplied`. */
 const FLUSH_WAITERS_MAX = 50_000
 /** Offsets are proposed at once when this many are collected. */
 const OFFSETS_COMMAND_MAX = 5_000

@@ -22,7 +22,7 @@ export function readIfExists(
 }
 
 /**
- * Resolves to a description of the file's damage, or to null. `isRight` receives its bytes in
+ * Resolves to a description of the file's damage, or to null. `isValid` receives its bytes in
  * consecutive chunks; without it, only the last byte is read. Rejects if the target fails.
  */
 export async function damageOf(

@@ -50,7 +50,7 @@ export interface CompactedView {
   readonly isBehind: boolean
   has(topic: string): boolean
   topics(): string[]
-  /** Returns the number of values and kept tombstones. */
+  /** Returns the number of values and retained tombstones. */
   keysOf(topic: string): number
 }
 

@@ -121,7 +121,7 @@ export class IndexChunk {
   }
 }
 
-/** As `RecordChunk.search`, in sorted records. `first` is the hash's first record. */
+/** Like `IndexChunk.search`, for sorted records. */
 export function searchSorted(
   bytes: Uint8Array,
   records: number,

@@ -1,6 +1,6 @@
 /**
- * Waiting messages of all topics share a few internal topics. They are indexed by their origin too,
- * so that one topic's keys neither crowd out nor reveal those of another.
+ * Messages awaiting delivery, from all topics, share a few internal topics. They are indexed by
+ * their origin too, so that one topic's keys neither crowd out nor reveal those of another.
  */
 import {
   ByteRange,
@@ -20,8 +20,9 @@ const SEEDS = NAMES.map(name => topicSeed(name))
 const range = new ByteRange()
 
 /**
- * Returns the topic to which a waiting message was sent, as a view of its bytes; for a retry, the
- * topic of the failed message. Returns null for other messages. `seed` is that of its stored topic.
+ * Returns the topic to which a message awaiting delivery was sent, as a view of its bytes; for a
+ * retry, the topic of the failed message. Returns null for other messages. `seed` is that of its
+ * stored topic.
  */
 export function originOf(message: StoredMessageView, seed: number): Uint8Array | null {
   const at = SEEDS.indexOf(seed)

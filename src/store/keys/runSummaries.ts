@@ -66,7 +66,9 @@ export class RunSummaries {
     for (const run of runs) if (this.bytes > this.#bytesMax) this.#summaries.delete(run)
   }
 
-  /** Counts a search that reads the run, and starts to build the summary when that pays. */
+  /**
+   * Counts a search that reads the run, and starts to build the summary once that is worthwhile.
+   */
   searched(run: RunRecord): void {
     if (this.of(run)?.hasFilter === true) return
     const searches = (this.#searches.get(run) ?? 0) + 1

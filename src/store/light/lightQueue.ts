@@ -100,7 +100,7 @@ export class LightQueue {
     return !this.isRemoved && this.#records.names.isAt(this.#getHalf(Half.name), bytes, start, end)
   }
 
-  /** First unit whose message is still in the log, as of the last `LightTable.settle`. */
+  /** First unit whose message is still in the log, as of the last `LightTable.advanceStart`. */
   get minOffset(): number {
     return this.isRemoved ? 0 : this.#get(Field.minOffset)
   }
@@ -148,7 +148,10 @@ export class LightQueue {
     this.#setHalf(Half.saved, saved)
   }
 
-  /** Next offset that this leader assigns; valid in `part` only (`LightOffsets`). */
+  /**
+   * Next offset that this leader assigns; valid only in the generation stored in `part`
+   * (`LightOffsets`).
+   */
   get nextOffset(): number {
     return this.#get(Field.nextOffset)
   }

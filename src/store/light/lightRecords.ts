@@ -15,7 +15,7 @@ export const Field = {
   memoryFrom: 3,
   nextOffset: 4
 } as const
-/** Halves of its other fields. */
+/** Its 32-bit fields, each of which occupies half of a 64-bit field. */
 export const Half = {
   /** Position of the name in the pool. */
   name: 10,

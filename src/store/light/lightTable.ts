@@ -185,8 +185,8 @@ export class LightTable implements LightView {
   }
 
   /**
-   * Returns a queue that exists on all members. A current or former leader also has the queues of
-   * unapplied messages.
+   * Returns a queue that exists on all members. A current or former leader also has queues whose
+   * messages are not applied yet.
    */
   #applied(name: string): LightQueue | undefined {
     const queue = this.#find(name)

@@ -1,4 +1,4 @@
-/** Consumer offsets. Those of light message queues are stored with their queues. */
+/** Consumer offsets. Offsets of light message queues are stored with their queues. */
 import type { LightTable } from '../light/lightTable.ts'
 import { RecordMap } from '../state/recordMap.ts'
 import { command, type Dispatcher, type Table } from '../state/table.ts'

@@ -42,7 +42,7 @@ function acknowledge(tables: Needs, { ack }: { ack: PopOrderAck }): boolean {
   return true
 }
 
-/** Returns whether every take applied. */
+/** Returns whether every batch was applied. */
 function takeLight(tables: Needs, { takes }: { takes: LightTakes }): boolean {
   const { group, popTime, invisibleMs, attemptId } = takes
   let all = true

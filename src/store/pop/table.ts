@@ -98,7 +98,7 @@ export const popTable = {
   },
   save: ({ pops }, into) => pops.capture(into),
   changes: {
-    /** Batches that pops took. */
+    /** Newly popped batches. */
     pops: ({ pops }): readonly PopCheckpoint[] => pops.takeAdded()
   },
   topicDeleted: ({ pops }, topic) => pops.remove(queue => queue.topic === topic),

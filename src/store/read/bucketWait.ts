@@ -4,9 +4,9 @@ import type { Clock } from '../../platform/index.ts'
 const FAILING_MS = 5
 
 /**
- * Limits the total time that one round of work waits for the bucket (R-H11). Work that serves many
- * keys, queues or groups round robin would otherwise stall on each old message. A download that
- * takes longer continues, so a later round finds its block in the cache.
+ * A time budget that limits how long one round of work waits in total for the bucket (R-H11). Work
+ * that serves many keys, queues or groups round robin would otherwise stall on each old message. A
+ * download that takes longer continues, so a later round finds its block in the cache.
  */
 export class BucketWait {
   readonly #clock: Clock

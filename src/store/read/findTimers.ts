@@ -7,7 +7,7 @@ const CANDIDATES_MAX = 32
 
 /**
  * Finds the messages in the timer topic with this topic and UNIQ_KEY, including those that are no
- * longer pending. Resolves to null if an unreadable one may be among them.
+ * longer pending. Resolves to null if an unreadable message may be among them.
  */
 export async function findTimers(
   lookups: Lookups,

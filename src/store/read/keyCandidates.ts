@@ -1,4 +1,4 @@
-/** Finds the positions of messages that may have a key. Only reading a message tells. */
+/** Finds the positions of messages that may have a key. Only reading a message confirms it. */
 import { holdsWaitingMessages } from '../../protocol/index.ts'
 import { keyHash, topicSeed } from '../keys/keyHash.ts'
 import type { KeyIndex } from '../keys/keyIndex.ts'
@@ -9,14 +9,15 @@ export interface KeySelection {
   topic: string
   key: string
   /**
-   * In a topic of waiting messages, selects those that were sent to this topic, and their retries.
+   * In an internal topic of messages awaiting delivery, selects those that were sent to this topic,
+   * and their retries.
    */
   origin?: string | undefined
   beginTimestamp: number
   endTimestamp: number
 }
 
-/** A selection of messages by key, in the terms of the index. */
+/** A selection of messages by key, expressed as hashes of the key index. */
 export class KeyCandidates {
   readonly #selection: KeySelection
   readonly #topic: Buffer
@@ -26,7 +27,7 @@ export class KeyCandidates {
   readonly #hashes: number[]
   readonly #view = new StoredMessageView()
 
-  /** `topics` lists all origins, for a selection of waiting messages without one. */
+  /** `topics` lists all origins, for a selection of undelivered messages without one. */
   constructor(selection: KeySelection, topics: () => Iterable<string>) {
     const key = Buffer.from(selection.key)
     const waits = holdsWaitingMessages(selection.topic)
@@ -36,7 +37,7 @@ export class KeyCandidates {
     this.#seed = topicSeed(this.#topic)
     this.#origin = waits ? selection.origin : undefined
     const origins = !waits ? [] : this.#origin === undefined ? [...topics()] : [this.#origin]
-    // Version 0.1.0 indexed waiting messages without their origin.
+    // Version 0.1.0 indexed messages awaiting delivery without their origin.
     this.#hashes = [
       this.#seed,
       ...origins.map(origin => topicSeed(Buffer.from(origin), this.#seed))

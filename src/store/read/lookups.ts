@@ -34,7 +34,7 @@ const ROUND_WAIT_MS = 500
 const NEAR_BYTES = 65_536
 /** Extra candidates to read, to allow for hash collisions and messages of other topics. */
 const CANDIDATES_EXTRA = 64
-/** Collisions can be made on purpose. A query reads on, until it has skipped this many or much. */
+/** Collisions can be deliberate, so a query stops after skipping this many messages or bytes. */
 const SKIPPED_MAX = 100_000
 const SKIPPED_BYTES_MAX = 1024 * 1024 * 1024
 /**

@@ -50,7 +50,7 @@ export class WholeLog implements MessageLog {
     return this.#host.log().committedPosition
   }
 
-  /** First position from which on this member's queues and key index have all messages. */
+  /** First position from which this member's queues and key index have all messages. */
   get indexedPosition(): number {
     const { tables, unindexed } = this.#host
     return Math.max(this.keptFrom(0), tables.tiered.isOn ? unindexed.before : 0)
@@ -110,7 +110,8 @@ export class WholeLog implements MessageLog {
 
   /** See `BucketReader`. */
   async *storedEntries(from: number, until: number): AsyncGenerator<readonly Entry[]> {
-    // A snapshot's log may start later than its state knows. The rest would look like a gap.
+    // A snapshot's log may start after the trim position in its state. The rest would look like a
+    // gap.
     if (until > this.#host.tables.trim.position) throw new Error('the log is not applied yet')
     if (this.keptFrom(from) < until) yield* this.#bucket.entries(from, until)
   }

@@ -67,7 +67,7 @@ export interface LossesHost {
 
 export class Losses {
   readonly #host: LossesHost
-  /** Serializes the read-modify-write of accounts. */
+  /** Serializes the read-modify-write of the statistics. */
   readonly #mutex = new Mutex()
   #waiting: Loss[] = []
 

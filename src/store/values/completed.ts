@@ -1,6 +1,6 @@
 /**
- * Marks of messages that a group has completed but not acknowledged yet. They must not be delivered
- * to it again. Each group has a map of them, by log position.
+ * Markers of messages that a group has completed but not acknowledged yet. They must not be
+ * delivered to it again. Each group has a map of them, by log position.
  */
 import type { ValuesView } from './table.ts'
 import { jsonValues, ValueMap } from './valueMap.ts'

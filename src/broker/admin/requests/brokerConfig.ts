@@ -35,7 +35,7 @@ const showConfig: Handler<ClusterContext> = {
   }
 }
 
-/** Limit of the body, bytes. All keys together need some hundred lines. */
+/** Limit of the body, bytes. All keys together need a few hundred lines. */
 const BODY_BYTES_MAX = 65_536
 
 /**

@@ -157,8 +157,8 @@ const CLIENT_TIMEOUT_MS = 5_000
 const PARALLEL_MAX = 64
 
 /**
- * INVOKE_BROKER_TO_GET_CONSUMER_STATUS (223): asks one or all members for their offsets of a topic
- * (221).
+ * INVOKE_BROKER_TO_GET_CONSUMER_STATUS (223): queries one or all members for their offsets in a
+ * topic (221).
  */
 const consumerStatus: Handler<MetadataContext> = {
   code: RequestCode.INVOKE_BROKER_TO_GET_CONSUMER_STATUS,

@@ -122,8 +122,8 @@ const ALL_QUEUES = -1
 
 /**
  * GET_BROKER_CONSUME_STATS (317): progress of every group on every topic for which it has offsets.
- * With `sums`, which RocketMQ does not know, a topic has one entry: that costs a tenth for large
- * clusters.
+ * With `sums`, which RocketMQ does not know, a topic has one entry: on large clusters that cuts the
+ * cost to a tenth.
  */
 const brokerConsumeStats: Handler<AdminContext> = {
   code: RequestCode.GET_BROKER_CONSUME_STATS,

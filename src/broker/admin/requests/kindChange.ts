@@ -11,7 +11,9 @@ import type { Store, TopicSettings } from '../../../store/index.ts'
 import { isStatic } from '../../metadata/staticTopics/index.ts'
 import { jobNames } from '../../schedule/cron/index.ts'
 
-/** Returns why the topic's kind forbids these settings, or null. `present` is what it has now. */
+/**
+ * Returns why the topic's kind forbids these settings, or null. `present` is its current settings.
+ */
 export function kindProblem(
   settings: TopicSettings,
   present: TopicSettings | undefined,
@@ -31,7 +33,7 @@ function queuesProblem(
   present: TopicSettings,
   { queues }: Store
 ): string | null {
-  // These counts are physical queues, which come and go as the logical ones move.
+  // These counts are physical queues, which are added and removed as the logical ones move.
   if (isStatic(settings)) return null
   const { topicName, readQueueNums, writeQueueNums } = settings
   const isFewer = readQueueNums < present.readQueueNums || writeQueueNums < present.writeQueueNums

@@ -29,7 +29,7 @@ export const STAGING_TOPICS: readonly string[] = [
 
 /** Maximum number of bytes that one request reads. */
 const READ_BYTES_MAX = 64 * 1024 * 1024
-/** Number of a key's positions beyond which a search gives up. */
+/** Number of a key's positions beyond which a search is abandoned. */
 const CANDIDATES_MAX = 10_000
 /** Cost of a key index search in yield steps, and the bytes that count as one step. */
 const STEPS_OF_SEARCH = 20

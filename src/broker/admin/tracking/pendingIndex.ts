@@ -30,7 +30,7 @@ export interface PendingScan {
 }
 
 /**
- * The delayed messages and retries of all topics are stored together. This index sorts them out on
+ * The delayed messages and retries of all topics are stored together. This index classifies them on
  * demand, so that sends and the log's tables pay nothing for it. It reads each message once.
  */
 export class PendingIndex {

@@ -80,7 +80,7 @@ export const trackMessage = (pops: Pops): Handler<ConsumeContext> => ({
       entries = await entriesOf(copies, groups, broker)
       copies = await copiesOf(target, groups, reader, broker)
     }
-    // The states do not depend on them, and the search fails while tiered storage is away.
+    // The states do not depend on them, and the search fails while tiered storage is unavailable.
     const events = await eventsOf(broker.store, target, copies, entries).catch(() => [])
     const body = TrackedMessage.encode({
       topic,

@@ -180,7 +180,7 @@ export class Registration {
   }
 
   /**
-   * Chooses what routes name for this broker as leader: `leaderAddress` (the default), or its own
+   * Selects the address that routes list for this leader: `leaderAddress` (the default), or its own
    * address while that load balancer is known to route elsewhere.
    */
   advertiseLeaderAddress(advertises: boolean): void {

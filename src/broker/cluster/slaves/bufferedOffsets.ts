@@ -38,7 +38,7 @@ export class BufferedOffsets {
   readonly #writes = new Mutex()
   #isHandingBack: boolean = false
 
-  /** Returns null for a member of a group by its dLegerPeers, which has no master to lose. */
+  /** Returns null for a member of a group defined by dLegerPeers, which has no master to lose. */
   static of(broker: Needs): BufferedOffsets | null {
     return broker.config.settings.part === 'member' ? null : new BufferedOffsets(broker)
   }

@@ -62,7 +62,7 @@ export class MasterLink {
   readonly #broker: Needs
   readonly #connected: () => void
   readonly #poll: PeriodicTask
-  /** Monotonic time since when no name server has had a master, ms; null if one has. */
+  /** Monotonic time since which no name server lists a master, ms; null if one does. */
   #missedSinceMs: number | null = null
   #isActing: boolean = false
   readonly #missingMaster = new LogOnce()

@@ -8,7 +8,7 @@ import type { Store } from '../../../store/index.ts'
 
 /** Dead letters up to this age at the start of a term may lack their acknowledgement, ms. */
 const BEFORE_FAILOVER_MS = 10_000
-/** Their messages are redelivered this soon: it covers the usual invisible times, ms. */
+/** Time within which their messages are redelivered, ms. It covers the usual invisible times. */
 const AFTER_FAILOVER_MS = 120_000
 
 /**
@@ -29,7 +29,9 @@ export class EarlierDeadLetters {
     this.#startMs = store.dates.storeMs()
   }
 
-  /** Ends the recognition: a message that was resent needs a new dead letter if it fails again. */
+  /**
+   * Disables the detection: a message that was resent needs a new dead letter if it fails again.
+   */
   resent(): void {
     this.#hasResent = true
   }

@@ -8,13 +8,13 @@ type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'term'>
 
 const CHECK_INTERVAL_MS = 1_000
 /**
- * Silence after which a gateway is considered dead, in ms. Each of its requests counts as a
- * heartbeat.
+ * Heartbeat timeout after which a gateway is considered dead, in ms. Each of its requests counts as
+ * a heartbeat.
  */
 const SILENT_MS = 10_000
 /** The same timeout if its connection has closed. */
 const DISCONNECTED_MS = 3_000
-/** Silence after which other gateways no longer wait for its messages, ms. */
+/** Heartbeat timeout after which other gateways no longer wait for its messages, ms. */
 const EVICT_MS = 15_000
 
 interface Report {

@@ -29,7 +29,7 @@ export class PopHolds {
   /** Pops that are scanning their queues, and whether a message arrived meanwhile. */
   readonly #scanning = new Map<PopRequest, boolean>()
 
-  /** `again` runs a pop that was woken. */
+  /** `rerun` runs a pop that was woken. */
   constructor(broker: Needs, quota: PollQuota, rerun: (pop: PopRequest) => void) {
     const { platform, store } = broker
     this.#broker = broker
@@ -112,7 +112,7 @@ export class PopHolds {
       for (const pop of waiting) this.#polls.wake(pop)
   }
 
-  /** Wakes pops that wait for a queue, or for any: it became free, or less blocked. */
+  /** Wakes pops that wait for a queue, or for any: it was unblocked, or will be sooner. */
   wakeQueue(topic: string, group: string, queueId: number): void {
     this.wakeOne(topic, group, -1)
     this.wakeOne(topic, group, queueId)

@@ -39,9 +39,9 @@ export interface GroupProgress {
   lag(topic: string, group: string, yielder: Yielder): Promise<Lag>
   /** Counts the unconsumed messages. Only for modes whose consumer offsets do not show that. */
   backlog?(topic: string, group: string, yielder: Yielder): Promise<number>
-  /** Returns the messages that have failed and wait in place. They count as lag. */
+  /** Returns the failed messages that await a retry in their own queue. They count as lag. */
   failed?(topic: string, group: string): BlockingFailure[]
-  /** Delivers the message at a log position now if it waits for a retry in place. */
+  /** Delivers the message at a log position now if it awaits a retry in its own queue. */
   retryNow?(topic: string, group: string, position: number): Promise<boolean>
   /**
    * Resolves to whether the group's handler has begun each message; null where that is unknown.
@@ -158,7 +158,7 @@ export interface Resend {
   readonly properties: ReadonlyMap<string, string>
   /**
    * Stores the copy in the group's POP retry topic, in the queue with the number of the original's.
-   * With `lightQueue`, it is also appended to that light queue. Rejects unless it is stored.
+   * With `lightQueue`, it is also appended to that LMQ. Rejects unless it is stored.
    */
   store(lightQueue?: string): Promise<void>
 }

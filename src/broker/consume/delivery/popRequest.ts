@@ -63,7 +63,7 @@ export class PopRequest implements RequestHead {
   readonly retriesSeparately: boolean
   /** Whether redeliveries take precedence over all other messages. */
   readonly retriesFirst: boolean
-  /** Whether the client also pulls %RETRY%group. A new leader has no heartbeat that says so. */
+  /** Whether the client also pulls %RETRY%group. A new leader has no heartbeat to show that. */
   readonly pullsRetries: boolean
   /** Monotonic, ms. */
   readonly arrivedMs: number
@@ -72,7 +72,7 @@ export class PopRequest implements RequestHead {
   filter: MessageFilter | null = null
   /** End of the hold, monotonic, ms. A client whose clock is ahead does not extend it. */
   readonly deadlineMs: number
-  /** Set while it is held: the time of the log at which a blocked queue becomes free. */
+  /** Set while it is held: the log time at which a blocked queue is unblocked. */
   freeMs = Number.POSITIVE_INFINITY
 
   constructor(request: RemotingCommand, caller: Caller, nowMs: number, wallMs: number) {

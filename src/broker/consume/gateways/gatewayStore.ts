@@ -247,7 +247,7 @@ class GatewayRequest {
     const overQuota = new Set(
       changes.filter(each => !this.#quotas.admits(each)).map(each => each.message)
     )
-    // A repeated request has counted already.
+    // A retried request was already counted.
     const senders = isStored() ? null : new Senders(broker.quotas, isTransaction)
     for (const [at, message] of messages.entries()) {
       if (stored.has(at)) continue

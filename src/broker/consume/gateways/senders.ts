@@ -16,7 +16,7 @@ export class Senders {
   readonly #isTransaction: boolean
   readonly #sent = new Map<AccountUsage, Sent>()
 
-  /** A transaction counts when it is complete, or a large one would always exceed the rate. */
+  /** A transaction is counted at its end; otherwise a large one would always exceed the rate. */
   constructor(quotas: Quotas, isTransaction: boolean) {
     this.#quotas = quotas
     this.#isTransaction = isTransaction

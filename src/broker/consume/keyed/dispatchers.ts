@@ -262,7 +262,7 @@ export class Dispatchers {
     const { stats, platform, config, store } = this.#broker
     const tookMs = platform.clock.monotonicMs() - pop.arrivedMs
     for (const { queueId, position, stored } of delivery.messages) {
-      // A cancellation must know it, should the topic lose its order by key.
+      // Cancellations need this in case the topic is later no longer ordered by key.
       store.reader.markDelivered(pop.topic, queueId, getQueueOffset(stored, 0))
       stats.recordGet(pop.group, pop.topic, queueId, {
         messages: 1,

@@ -19,7 +19,7 @@ export class Key {
   notBeforeMs = 0
   /** Log time of its entry in the due queue; infinite if it has none. */
   dueMs = Number.POSITIVE_INFINITY
-  /** Log time since which it is in a ready list; -1 if it is in none. */
+  /** Log time at which it entered a ready list; -1 if it is in none. */
   readyMs = -1
   /** The worker that it was last delivered to. */
   worker: Worker | null = null
@@ -55,7 +55,7 @@ export class Worker {
   readonly id: string
   /** Number of keys that it is processing. */
   load = 0
-  /** Number of its pops that wait. */
+  /** Number of its waiting pops. */
   pops = 0
   #keys: Key[] = []
   #head = 0
@@ -64,7 +64,7 @@ export class Worker {
     this.id = id
   }
 
-  /** Time since which its first key is ready; infinite if it has none. */
+  /** Time at which its first key became ready; infinite if it has none. */
   get readyMs(): number {
     return this.#keys[this.#head]?.readyMs ?? Number.POSITIVE_INFINITY
   }

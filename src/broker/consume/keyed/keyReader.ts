@@ -50,7 +50,8 @@ export class KeyReader {
       if (tables.lockOwner(group, { topic, queueId }, host.timeMs()) !== null) return null
       committed.set(queueId, tables.consumerOffset(group, topic, queueId))
     }
-    // The table may change during the reads below. The serial then voids the first change.
+    // The table may change during the reads below. The serial number then invalidates the first
+    // change.
     const serial = progress?.serial ?? 0
     const registry = new KeyRegistry(progress, host.limits, host.timeMs())
     const offsets: Offsets = new Map()

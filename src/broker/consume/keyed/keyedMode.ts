@@ -55,8 +55,8 @@ import { KeyedRetries } from './retries.ts'
 import { RETRY_QUEUE_ID, retryRef } from './topicLog.ts'
 
 /**
- * Maximum number of keys with open messages across all groups. A new leader loads a group's keys in
- * one event loop tick.
+ * Maximum number of keys with open (unacknowledged) messages across all groups. A new leader loads
+ * a group's keys in one event loop tick.
  */
 const KEYS_MAX = 500_000
 

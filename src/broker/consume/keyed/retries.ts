@@ -1,7 +1,7 @@
 /**
- * Gives the messages of a group's POP retry topic, such as resent dead letters, their turn in their
- * keys. The retry topic's offset advances after the key has recorded a message, so a failover in
- * between may deliver it twice, but never loses it.
+ * Inserts the messages of a group's POP retry topic, such as resent dead letters, into the delivery
+ * order of their keys. The retry topic's offset advances after the key has recorded a message, so a
+ * failover in between may deliver it twice, but never loses it.
  */
 import { ordersKeylessByQueue } from '../../../protocol/index.ts'
 import { isCancelled, type PopQueueRef } from '../../../store/index.ts'
@@ -21,7 +21,9 @@ export class KeyedRetries {
     this.#broker = broker
   }
 
-  /** Resolves when all that fit are in their keys. A later call transfers the others. */
+  /**
+   * Resolves when all retries that fit were added to their keys. A later call transfers the others.
+   */
   async transfer(topic: string, group: string): Promise<void> {
     const broker = this.#broker
     const name = `${topic}@${group}`

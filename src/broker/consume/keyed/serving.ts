@@ -157,7 +157,7 @@ export class RoundSelector {
       // A failed message is redelivered on its own; otherwise it would use up the retries of those
       // after it.
       if (position === undefined || (i > 0 && key.out!.messages[0]!.deliveries > 0)) break
-      // A response is in log order, which would put a resent message before its turn.
+      // A response is in log order, which would deliver a resent message too early.
       if (i > 0 && position < key.out!.messages[i - 1]!.position) break
       this.#reads += 1
       if (again !== undefined && again.deliveries > this.#policy.retries) {

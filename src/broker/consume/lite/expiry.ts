@@ -32,8 +32,8 @@ interface Lifetime {
  * Ends the subscriptions of clients that have timed out, and removes lite topics:
  * `lite.topic.expiration` after the last message if they have no subscribers and every group has
  * read them, or when the log no longer contains any of their messages. Tiered storage may keep
- * messages forever, so lite topics that were read are also removed when their last message has left
- * the disks.
+ * messages forever, so lite topics that were read are also removed when their last message was
+ * trimmed from the local disks.
  */
 export class LiteExpiry {
   readonly #broker: Needs

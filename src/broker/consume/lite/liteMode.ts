@@ -206,7 +206,7 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
 
   protected override freed(queue: PopQueueRef): void {
     this.announce(queue)
-    // POP_MESSAGE can name a light queue too.
+    // POP_MESSAGE can name a light message queue too.
     super.freed(queue)
   }
 

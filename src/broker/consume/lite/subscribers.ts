@@ -301,7 +301,7 @@ export function unreadOf({ tables }: Store, queue: LightQueue, group: string): n
   return Math.max(0, queue.maxOffset - Math.max(unit, queue.minOffset))
 }
 
-/** Returns the light queues of all lite topics of a parent. */
+/** Returns the light message queues of all lite topics of a parent. */
 export function queuesOf({ tables }: Store, parent: string): IterableIterator<LightQueue> {
   return tables.light.all(lightQueueOf(parent, ''))
 }

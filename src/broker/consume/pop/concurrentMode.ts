@@ -112,8 +112,8 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
   readonly checkPullRetries = (group: string): void => this.#pullRetries.check(group)
 
   /**
-   * Serves a pop by key from the group's retry topic, with what unordered consumers have left.
-   * Never holds the pop; returns null if there is nothing.
+   * Serves a pop by key from the group's retry topic, which has the retries left by unordered
+   * consumers. Never holds the pop; returns null if there is nothing.
    */
   readonly takeRetries: TakeRetries = pop => {
     if (!pop.pullsRetries) this.#pullRetries.check(pop.group)

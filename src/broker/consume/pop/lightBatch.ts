@@ -6,8 +6,8 @@ import type { PopPositions, Position } from './positions.ts'
 type Needs = Pick<ConsumeContext, 'store' | 'term'>
 
 /**
- * The takes of one pop from light message queues, as one command. Such a queue often has a single
- * message, so a command for each would cost more than the message's send.
+ * Combines the batches that one pop reads from light message queues into one command. Such a queue
+ * often has a single message, so a command for each would cost more than the message's send.
  */
 export class LightBatch {
   readonly #broker: Needs

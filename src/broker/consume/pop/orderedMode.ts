@@ -26,7 +26,7 @@ export interface Suspension {
 
 /**
  * POP in queue order: one batch blocks its queue until it is acknowledged or its invisible time
- * expires. The consumer offset stays at its first open message.
+ * expires. The consumer offset stays at its first unacknowledged message.
  */
 export class OrderedMode extends PopMode implements DeliveryMode {
   readonly #checkPullRetries: (group: string) => void

@@ -21,7 +21,7 @@ import { PopReader } from './popReader.ts'
 import type { PoppedQueue, PopResult } from './popResult.ts'
 import { readyMs } from './readiness.ts'
 
-/** Retry interval of a pop that a limit kept from reading queues, in ms. */
+/** Retry interval of a pop that was blocked by an in-flight limit, in ms. */
 const LIMITED_MS = 1_000
 /** Maximum number of consecutive reads of one pop that only skip non-matching messages. */
 const PASSES_MAX = 16

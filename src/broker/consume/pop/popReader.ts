@@ -235,7 +235,7 @@ export class PopReader {
     retries: readonly PopQueueRef[]
   ): Promise<boolean> {
     const { store } = this.#broker
-    // The pop repeats one whose response was lost.
+    // This is the retry of a pop whose response was lost.
     if (orderFreeMs(store.tables.popOrder(queue)) > store.raft.timeMs()) return false
     const retry = retries.find(each => nextOffsetOf(store, each) !== null)
     const { count } = taken
@@ -338,12 +338,12 @@ export class PopReader {
     const { tagHashes, filter } = pop
     const isSingle =
       pop.retriesSeparately && this.#broker.store.tables.popOrder(queue) !== undefined
-    // Wait for a repair once per pop, and only while it hides no messages from others.
+    // Wait for a repair once per pop, and only while the pop has made no messages invisible.
     const repairWaitMs = taken.count === 0 && taken.unreadable === null ? REPAIR_TIMEOUT_MS : 0
     taken.bucketWait ??= this.#broker.store.lookups.bucketWait(BUCKET_WAIT_MS)
     // Followers' queues may be read at any time; a pop reads only the leader's.
     return this.#broker.store.reader.pull({
-      // The messages of a light queue must be consecutive, so `leadingOwn` skips completed ones.
+      // The messages of an LMQ must be consecutive, so `leadingOwn` skips completed ones.
       group: isLightQueue(topic) ? '' : pop.group,
       topic,
       queueId,
@@ -367,7 +367,7 @@ export class PopReader {
       this.#move(pop, taken, queue, read.known, startOffset + 1)
       return
     }
-    // A message in a light queue has the offset of its other queue.
+    // A message in an LMQ contains the offset of its regular queue.
     const offsets = isLightQueue(topic)
       ? stored.map((_, i) => startOffset + i)
       : stored.map(message => getQueueOffset(message, 0))

@@ -39,7 +39,7 @@ export class PopResult {
   unreadable: unknown = null
   /** Shared by the queues of the pop; null before its first read. */
   bucketWait: BucketWait | null = null
-  /** Collects the takes of a pop of lite topics; null for other pops. */
+  /** Collects the batches of a pop of lite topics; null for other pops. */
   light: LightBatch | null = null
   /** Log time at which the first blocked queue becomes free, in ms. */
   freeMs = Number.POSITIVE_INFINITY

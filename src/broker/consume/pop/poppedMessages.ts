@@ -30,7 +30,7 @@ export function messagesIn({ chunks }: PullResult): Buffer[] {
   return stored
 }
 
-/** Returns the retry topic of a resent message in a light queue; null for any other message. */
+/** Returns the retry topic of a resent message in an LMQ; null for any other message. */
 function retryTopicOf(stored: Buffer): string | null {
   getTopicRange(stored, 0, range)
   if (stored[range.start] !== RETRY_PREFIX.charCodeAt(0)) return null
@@ -39,8 +39,8 @@ function retryTopicOf(stored: Buffer): string | null {
 }
 
 /**
- * Returns the messages of a light queue up to the first that the group has completed, or that was
- * resent to another group.
+ * Returns the messages of a light message queue up to the first that the group has completed, or
+ * that was resent to another group.
  */
 export function leadingOwn(
   stored: Buffer[],

@@ -196,7 +196,7 @@ export class PullChecks {
     return new RetryFilter(filters)
   }
 
-  /** Sets the filter that the consumer named itself. */
+  /** Sets the filter from the consumer's own subscription. */
   #ownFilter(
     pull: Pull,
     { subscription: expression, expressionType }: OwnSubscription

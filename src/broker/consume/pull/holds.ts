@@ -26,7 +26,7 @@ export class PullHolds {
   readonly #polls: LongPolls<Pull>
   /** By topic and queue. */
   readonly #topics = new Map<string, Map<number, Set<Pull>>>()
-  /** Number of light queues in `#topics`. */
+  /** Number of light message queues in `#topics`. */
   #lightQueues = 0
   #rerun: RerunPull = () => {}
   #accepts: boolean = false

@@ -47,7 +47,7 @@ export class Pull implements RequestHead {
   deadlineMs = 0
   /** Whether messages arrived during the hold that the filter has not evaluated. */
   unchecked: boolean = false
-  /** Whether it has just waited for its account's rate. */
+  /** Whether it was just throttled by its account's read rate limit. */
   wasSlowed: boolean = false
 
   constructor(

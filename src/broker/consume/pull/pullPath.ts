@@ -151,7 +151,7 @@ export class PullPath {
     return true
   }
 
-  /** Returns the account that pays for the pull; null if the general path must decide. */
+  /** Returns the account that the pull is charged to; null if the general path must decide. */
   #admit(
     frame: Frame,
     { code, topic, consumerGroup }: PullHeader,

@@ -50,7 +50,7 @@ export class QueriedSubscriptions {
   }
 
   /**
-   * Queries the consumer, and calls `again` when it has responded or timed out. Returns false if
+   * Queries the consumer, and calls `rerun` when it has responded or timed out. Returns false if
    * this pull has already queried, or too many pulls wait.
    */
   query(pull: Pull, rerun: () => void): boolean {

@@ -35,12 +35,12 @@ interface Line {
  * Gives sends precedence over pulls: messages in the log can be read later, but a producer has
  * nowhere else to store its messages. Pulls get a time budget in each event loop tick, in order of
  * arrival; the rest wait for the next tick, which follows immediately if there is no other work.
- * Accounts take turns, so that one's flood does not delay the others.
+ * Accounts are served round robin, so that a flood from one does not delay the others.
  */
 export class PullScheduler {
   readonly #clock: Clock
   readonly #run: RunPull
-  /** By account, in the order of their turns. */
+  /** By account, in round-robin order. */
   readonly #lines = new Map<string, Line>()
   #waiting = 0
   #waitingCharacters = 0

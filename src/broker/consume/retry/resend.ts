@@ -26,13 +26,13 @@ import { hostBits } from '../../produce/intake/delivery.ts'
 import type { ConsumeContext } from '../context.ts'
 import { EarlierDeadLetters } from '../delivery/earlierDeadLetters.ts'
 
-/** Space for what is added to the properties later: light queue, offset and receipt handle. */
+/** Space for what is added to the properties later: LMQ name, offset and receipt handle. */
 const ADDED_BYTES = 1_024
 const DISPATCH_NAME = `${MessageProperty.INNER_MULTI_DISPATCH}\u0001`
 
 /**
  * RESEND_MESSAGE: stores a copy for a group that pops in order. The copy goes to the group's POP
- * retry topic, from where the group's delivery mode gives it its turn.
+ * retry topic, from which the group's delivery mode delivers it in order.
  */
 export const resendMessage: Handler<ConsumeContext> = {
   code: JobRequestCode.RESEND_MESSAGE,
@@ -92,7 +92,7 @@ async function storeCopy(copy: Copy, broker: ConsumeContext): Promise<void> {
     flag: requiredInt(fields, 'flag'),
     sysFlag: hostBits(sysFlag, storeHost, storeHost),
     bornTimestamp: requiredLong(fields, 'bornTimestamp'),
-    // This lets the copy into a light queue: see `feedsLightQueues`.
+    // This allows the copy to be dispatched to an LMQ: see `feedsLightQueues`.
     bornHost: storeHost,
     storeHost,
     reconsumeTimes: 0,

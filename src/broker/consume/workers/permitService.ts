@@ -24,7 +24,7 @@ import { teamOf } from './team.ts'
 type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'term' | 'groups' | 'limits' | 'gate'>
 
 /**
- * Maximum number of rate-limited keys and waiting requests. One group may use a third, one team
+ * Maximum number of rate-limited keys and waiting requests. One group may use a third, one tenant
  * half.
  */
 const ENTRIES_MAX = 600_000
@@ -44,14 +44,14 @@ const TAKEOVER_MS = 1_000
 interface Waiter {
   readonly count: number
   readonly intervalMs: number
-  /** Monotonic time since which its member waits, ms. */
+  /** Monotonic time at which its member began to wait, ms. */
   readonly sinceMs: number
   readonly caller: Caller
   respond(permits: number): void
 }
 
 interface Limited {
-  /** Owner of its entries: the team that made the first request. */
+  /** Owner of its entries: the tenant that made the first request. */
   readonly team: string
   /** Null until a member requests permits for the group as a whole. */
   limiter: RateLimiter | null
@@ -68,7 +68,7 @@ interface Limited {
 export class PermitService {
   readonly #broker: Needs
   readonly #groups = new Map<string, Limited>()
-  /** Entries by team. */
+  /** Entries by tenant. */
   readonly #usage = new QuotaUsage()
   readonly #limit: FairLimit
   /** Log time at which this node began to lead, ms. */
@@ -206,7 +206,8 @@ export class PermitService {
   }
 
   /**
-   * Counts the group's entries twice, so that it leaves capacity for the other groups of its team.
+   * Counts the group's entries twice, so that it leaves capacity for the other groups of its
+   * tenant.
    */
   #admits({ team, keys, waiters }: Limited): boolean {
     const own = keys.size + waiters.length

@@ -44,7 +44,7 @@ interface Kept {
 }
 
 interface OfGroup {
-  /** The team that reported first. */
+  /** The tenant that reported first. */
   readonly team: string
   /** By topic and message id; the oldest first. */
   readonly reports: Map<string, Kept>
@@ -147,7 +147,7 @@ export class ReportService {
   }
 
   /**
-   * Evicts up to a tenth from each group that exceeds its fair share. Teams have equal shares,
+   * Evicts up to a tenth from each group that exceeds its fair share. Tenants have equal shares,
    * which their groups divide equally.
    */
   #evict(): void {

@@ -32,7 +32,7 @@ interface Member {
   readonly team: string
   /** Infinite until it has reported to this leader. */
   held: number
-  /** Of its newest request. */
+  /** Sequence number of its newest request. */
   sequence: number
   lastGrant: { readonly sequence: number; readonly count: number } | null
   /** Monotonic time of its last request, ms. */
@@ -60,7 +60,7 @@ interface Group {
 export class SlotService {
   readonly #broker: Needs
   readonly #groups = new Map<string, Group>()
-  /** Members by team. */
+  /** Members by tenant. */
   #usage = new QuotaUsage()
   readonly #limit: FairLimit
 

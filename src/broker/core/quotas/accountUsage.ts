@@ -46,12 +46,12 @@ export class AccountUsage {
   readonly rejections = new Map<RejectedBy, number>()
   /** Delayed requests since the start. */
   delays = 0
-  /** The last topic that it sent to, which needs no owner any more. */
+  /** The last topic that it sent to, whose ownership need not be checked again. */
   lastTopic: object | null = null
   readonly #host: UsageHost
   /** Without a limit, a send does not read the clock. */
   #limitsSends: boolean = false
-  /** Whether its last send left a debt. */
+  /** Whether its last send exceeded a rate limit. */
   #isSlowed: boolean = false
   #deferred = 0
   readonly #freeBytes = new Rate()

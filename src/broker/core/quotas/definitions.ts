@@ -9,7 +9,7 @@ import { jsonValues, type StoreTables, ValueMap } from '../../../store/index.ts'
 
 /** By account. */
 export const QUOTAS = new ValueMap('quotas', jsonValues<QuotaLimits>())
-/** Increases with each change, which tells gateways to fetch the quotas again. */
+/** Increases with each change, which makes gateways fetch the quotas again. */
 export const QUOTAS_CHANGED = new ValueMap('quotasChanged', jsonValues<number>())
 /** Key of the default quotas. */
 export const DEFAULT_QUOTAS = ''

@@ -1,7 +1,7 @@
 /**
  * Keeps one account from pushing another's unconsumed messages out of the log, even without quotas.
  * Only the oldest segments can be deleted, so everything from the oldest unconsumed message on must
- * fit on the disk. The accounts that store most are rejected before it no longer does.
+ * fit on the disk. The accounts that store the most are rejected before that space runs out.
  */
 import type { Clock } from '../../../platform/index.ts'
 import type { Store } from '../../../store/index.ts'
@@ -22,7 +22,7 @@ export interface DiskShareHost {
   readonly store: Store
   readonly clock: Clock
   readonly ledger: Ledger
-  /** Returns the account for which the messages of a topic wait; null to ignore them. */
+  /** Returns the account that is expected to consume a topic's messages; null to ignore them. */
   readerOf(topic: string, group: string | null): string | null
   /** Returns the account's limit of stored bytes, which may be infinite. */
   quotaOf(account: string): number
@@ -41,7 +41,7 @@ export class DiskShare {
     this.#host = host
   }
 
-  /** Returns whether the account may store this much, if it may have `factor` times the rest. */
+  /** Returns whether `bytes` is at most `factor` times the space that remains for the account. */
   admits({ name }: AccountUsage, bytes: number, factor: number): boolean {
     const { store } = this.#host
     let from = this.#keptFrom.get(name)
@@ -84,7 +84,7 @@ export class DiskShare {
     this.#searchAgainMs = beganMs + PAUSE_FACTOR * (clock.monotonicMs() - beganMs)
   }
 
-  /** Not cached, so that a flood right after the start meets the first measurement. */
+  /** Not cached, so that the first measurement already limits a flood right after startup. */
   get #capacityBytes(): number {
     const { diskUsage, segmentBytes } = this.#host.store
     const bytes = diskUsage.logCapacityBytes - segmentBytes

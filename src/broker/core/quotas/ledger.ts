@@ -17,7 +17,7 @@ const PARTS_MAX = 32
 const SAVE_MS = 10_000
 /** With many accounts, such as one per device, it is this much for each of them instead. */
 const SAVE_MS_PER_ACCOUNT = 50
-/** Bounds of the bytes that are not written to the log. A failover forgets them. */
+/** Bounds of the bytes that are not written to the log. A failover loses their count. */
 const UNSAVED_BYTES_MIN = 4_096
 const UNSAVED_BYTES_MAX = 16 * 1_048_576
 /** Between those bounds, the fraction of the account's quota, or else of its usage. */
@@ -69,7 +69,7 @@ export class Ledger {
     if (entry.unsaved >= Math.min(scale * UNSAVED_FRACTION, UNSAVED_BYTES_MAX)) this.save(account)
   }
 
-  /** Takes back bytes that were counted for a message at this log position. */
+  /** Refunds bytes that were counted for a message at this log position. */
   refund(account: string, position: number, bytes: number): void {
     const entry = this.#entries.get(account)
     if (entry === undefined) return
@@ -91,7 +91,7 @@ export class Ledger {
 
   /**
    * Drops the parts that were deleted or have expired, and saves what is due. Expired ones do not
-   * count even while they are on disk: a quiet cluster keeps its last segment for ever.
+   * count even while they are on disk: a quiet cluster keeps its last segment forever.
    */
   review(reservedMs: number): void {
     const { tables, raft } = this.#store

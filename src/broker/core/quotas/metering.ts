@@ -100,7 +100,7 @@ export function metered(handler: Handler): Handler {
   }
 }
 
-/** Returns whether a rule is that of a consumer, and not of one who only looks. */
+/** Returns whether a rule is for consuming, rather than for read-only inspection. */
 function isSub(actions: readonly string[]): boolean {
   return actions.includes('Sub') && !actions.includes('Get')
 }

@@ -1,7 +1,8 @@
 /**
  * The accounts to which topics and consumer groups belong: the one that created them, or else the
- * first that sent to the topic or consumed with the group. An owner has no permissions. It pays for
- * what brokers store on its behalf, such as retries, and for the shared limits that they use.
+ * first that sent to the topic or consumed with the group. Ownership grants no permissions. The
+ * owner is charged for what brokers store on its behalf, such as retries, and for the shared limits
+ * that they use.
  */
 import type { Clock } from '../../../platform/index.ts'
 import { DLQ_PREFIX, isGroupTopic, RETRY_PREFIX } from '../../../protocol/index.ts'

@@ -151,7 +151,7 @@ export class Quotas {
   }
 
   /**
-   * Returns the account that pays for a request which a fast path has admitted; null if its
+   * Returns the account to charge for a request that a fast path has admitted; null if its
    * connection is over the quota, which the general path rejects.
    */
   payerOf(
@@ -200,7 +200,7 @@ export class Quotas {
     if ((usage.isSuper && !Number.isFinite(max)) || this.#isShared(kind, name)) return null
     const { groups } = this.#broker
     const exists = owners.exists(name)
-    // Requests that only look at a group create it too, also those of proxies.
+    // Read-only requests also auto-create a group, including those of proxies.
     if (!exists || (kind === 'groups' && groups.isAutoCreated(name))) {
       if (owners.counts.of(usage.name) >= max) owners.dropDeleted()
       if (owners.counts.of(usage.name) >= max) return usage.reject(kind)

@@ -30,7 +30,9 @@ const SENT_FOR_NAME = Buffer.from(SENT_FOR)
 const RETRY_TOPIC = Buffer.from(MessageProperty.RETRY_TOPIC)
 const REAL_TOPIC = Buffer.from(MessageProperty.REAL_TOPIC)
 
-/** Consumers must go on when sends are rejected, so retries may exceed a quota by this factor. */
+/**
+ * Consumers must continue when sends are rejected, so retries may exceed a quota by this factor.
+ */
 const RETRY_QUOTA_FACTOR = 1.1
 const RETRY_SHARE_FACTOR = 4 * SHARE_FACTOR
 const REVIEW_MS = 1_000
@@ -125,7 +127,7 @@ export class AccountStorage {
 
   /**
    * Counts a message. One that waits for its delivery counts twice, because its copy cannot be
-   * rejected any more. The copy then takes the place of the second half.
+   * rejected any more. The copy then replaces the second charge.
    */
   #appended(message: MessageInput, bytes: number): void {
     const { topic, original } = message
@@ -148,8 +150,8 @@ export class AccountStorage {
   }
 
   /**
-   * Returns the account that pays for a message that the broker stores by itself. Retries and dead
-   * letters are the consumer's doing, all other copies the sender's.
+   * Returns the account to charge for a message that the broker stores by itself. Retries and dead
+   * letters are charged to the consumer, all other copies to the sender.
    */
   #payerOf({ topic, properties }: MessageInput, waits: boolean): string | undefined {
     const realTopic = waits ? (this.#property(properties, REAL_TOPIC) ?? topic) : topic
@@ -158,7 +160,7 @@ export class AccountStorage {
     const sender = this.#property(properties, SENT_BY_NAME)
     if (sender === undefined)
       return owner ?? this.ownerOfTopic(this.#property(properties, RETRY_TOPIC) ?? '')
-    // Only a proxy's word counts for who its client was.
+    // Only a proxy is trusted to name its client.
     const isProxy = this.#usageOf(sender)?.isSuper === true
     return (isProxy ? this.#property(properties, SENT_FOR_NAME) : undefined) ?? sender
   }

@@ -115,7 +115,7 @@ const OWNER_LENGTH_MAX = 255
  * served.
  */
 export class BrokerStats {
-  /** Messages stored since the start. The day's figures are taken at local midnight. */
+  /** Messages stored since the start. The daily totals are recorded at local midnight. */
   putTotal = 0
   getTotal = 0
   putTotalTodayMorning = 0

@@ -42,7 +42,7 @@ export function isOwnClient({
 
 /**
  * Queries a group's members about the messages that they have pulled, so that consumers need not
- * report each handler that begins. Resolves to null unless all members are our own client and
+ * report each start of a handler. Resolves to null unless all members are our own client and
  * respond.
  */
 export async function queryPrefetched(

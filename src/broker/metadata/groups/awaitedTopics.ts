@@ -1,7 +1,7 @@
 /**
- * Topics to which a group subscribed before they existed. All their messages arrived after the
- * subscription, so the group starts at the oldest one, however late it reconnects. RocketMQ does so
- * only while the first message of a queue is in memory.
+ * Pre-subscriptions: topics to which a group subscribed before they existed. All their messages
+ * arrived after the subscription, so the group starts at the oldest one, however late it
+ * reconnects. RocketMQ does so only while the first message of a queue is in memory.
  */
 import { RETRY_PREFIX, topicProblem } from '../../../protocol/index.ts'
 import { FLAG_VALUES, type Store, ValueMap } from '../../../store/index.ts'

@@ -58,7 +58,7 @@ function queuesOf(body: Pick<LockBatchRequestBody, 'mqSet'>, broker: MetadataCon
 
 /**
  * LOCK_BATCH_MQ (41), as RocketMQ's `RebalanceLockManager`. Locks are in the log (R-A4), so a new
- * leader knows their owners. They expire by the log's time, 60 s after the last renewal.
+ * leader knows their owners. They expire in log time, 60 s after the last renewal.
  */
 export const lockQueues: Handler<MetadataContext> = {
   code: RequestCode.LOCK_BATCH_MQ,

@@ -47,7 +47,7 @@ export class CommitOrder {
     this.#idleMs = idleMs
   }
 
-  /** Starts a leadership. */
+  /** Starts a leader term. */
   led(): void {
     this.#uncertainMs.clear()
     this.#markUncertain(LEADERSHIP)

@@ -51,7 +51,8 @@ export function lateArrivalOf(header: SendHeader): LateArrival | null {
 
 /**
  * Stores forwarded messages exactly once. A group whose leader died before it recorded a message as
- * done forwards it again, at any later time. The stored message itself serves for deduplication.
+ * done forwards it again, at any later time. The stored message itself is used to detect
+ * duplicates.
  */
 export class LateArrivals {
   readonly #mutex = new KeyedMutex()

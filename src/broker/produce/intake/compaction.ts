@@ -80,7 +80,7 @@ export class CompactedIntake {
 
   /**
    * Returns why the scanned message is rejected, or null. Marks a message without a body as a
-   * tombstone. `waits` is whether it is delayed, timed or transactional.
+   * tombstone. `waits` is whether it is a delayed, timer or transactional message.
    */
   rejection(
     topic: string,

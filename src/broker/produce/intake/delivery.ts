@@ -104,7 +104,7 @@ export function stillWaiting(stored: Buffer, storeHost: Buffer): MessageInput {
 }
 
 /**
- * Returns a message that moves from its delay level to the timer messages. Its properties end with
+ * Returns a message that moves from its delay level to the timer topic. Its properties end with
  * the due time, which is how `withoutLevelTime` recognizes it. Returns null if that property does
  * not fit.
  */

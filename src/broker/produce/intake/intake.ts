@@ -256,7 +256,7 @@ export class Intake {
    */
   senderRejection({ topicName }: TopicSettings, sender: Sender): SendRejection | null {
     const { properties } = this
-    // A retry stays the message of its first sender.
+    // A retry keeps the account of its original sender.
     if (topicName.charCodeAt(0) !== PERCENT) {
       const hasAccount = sender.user !== '' && this.#broker.gate.isOn
       if (hasAccount && !properties.appendText(SENT_BY_NAME, sender.user)) return ILLEGAL
@@ -266,8 +266,9 @@ export class Intake {
   }
 
   /**
-   * Names the account of a gateway's client in a message that waits, or that claims another sender.
-   * Other messages keep their properties, as MQTT requires. Returns false if they become too long.
+   * Names the account of a gateway's client in a message that is delayed, or that claims another
+   * sender. Other messages keep their properties, as MQTT requires. Returns false if they become
+   * too long.
    */
   nameSender(account: string): boolean {
     const { properties } = this
@@ -293,7 +294,7 @@ export class Intake {
     const waits = isHalf || (delays && (properties.delayLevel > 0 || properties.isTimer))
     this.#account = usage?.name
     if (usage !== null) {
-      // A waiting message is stored again when it is due.
+      // A delayed message is stored again when it is due.
       const bytes = (waits ? 2 : 1) * (this.bodyBytes + properties.length)
       const rejection = this.#broker.quotas.sendRejection(usage, topic, bytes)
       if (rejection !== null) return rejection

@@ -17,7 +17,7 @@ import type { SendRejection } from './rejection.ts'
 
 /**
  * Returns why the sender may not use the destinations in the scanned properties, or null if it may.
- * Only two properties lead beyond the message's topic:
+ * Only two properties can route a message outside its topic:
  *
  *   · INNER_MULTI_DISPATCH puts the message into light message queues
  *   · RETRY_TOPIC, in a retry or dead-letter topic, is the topic under which consumers receive it

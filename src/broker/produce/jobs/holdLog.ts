@@ -35,7 +35,7 @@ export async function holdLog(store: Store, position: number, forMs: number): Pr
   const roundMs = 2 ** Math.floor(Math.log2(forMs * STEP_RATIO))
   const stepMs = Math.min(STEP_MS_MAX, Math.max(STEP_MS_MIN, roundMs))
   const untilMs = Math.ceil((nowMs + forMs) / stepMs) * stepMs
-  // Segments expire whole, so their starts are precise enough.
+  // Segments expire as a whole, so their starts are precise enough.
   const start = position - (position % store.segmentBytes)
   await store.execute(holdCommand({ untilMs, position: start }, 'add'))
   const ended = holdsOf(tables).filter(hold => hold.untilMs <= nowMs)

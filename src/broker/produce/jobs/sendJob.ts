@@ -150,7 +150,7 @@ export class JobSends {
       await this.#marked.settled(name)
       const { store, term, config } = broker
       term.throwIfEnded()
-      // The bound spares each new key a search in tiered storage.
+      // The bound avoids a search in tiered storage for each new key.
       const { fileReservedTime, timerMaxDelaySec } = config.values
       const sinceMs = searchStartMs(
         store,

@@ -114,7 +114,7 @@ export function putBatch(
     { topic: topic.topicName, queueId, storedQueueId: queueId },
     messages.reduce((bytes, message) => bytes + storedBytes(message), 0)
   )
-  // Each message was checked as if it came alone.
+  // Each message was checked as if it had been sent individually.
   const overQuota = target.usage && broker.quotas.sendRejection(target.usage, topic, waiter.bytes)
   if (overQuota !== null) return path.responses.rejection(overQuota, header.version)
   waiter.waits = path.intake.properties.waits

@@ -52,7 +52,7 @@ const PERCENT = 0x25
 export class SendPath implements BatchSender {
   readonly responses: SendResponses
   readonly intake: Intake
-  /** Sends that clients may retry although they are stored. */
+  /** Sends that clients may retry even though they are already stored. */
   readonly open: OpenSends
   readonly light: LightNames
   readonly #broker: Needs

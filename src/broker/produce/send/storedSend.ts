@@ -30,7 +30,7 @@ const DIVERTED_TO = new Set<string>([
   SystemTopic.TRANS_HALF
 ])
 
-/** Data by which two attempts of a send are recognized. */
+/** Fields that identify a message across the attempts of a send. */
 export interface MessageIdentity {
   /** Topic and UNIQ_KEY. */
   readonly name: string
@@ -38,7 +38,7 @@ export interface MessageIdentity {
   readonly bodyCrc: number
 }
 
-/** A message of the log, in the terms of its sender. */
+/** A stored message, with the topic and queue that its producer sent it to. */
 export interface StoredSend extends MessageIdentity {
   readonly topic: string
   readonly key: string

@@ -22,7 +22,7 @@ export class AbsentGroups {
   constructor(
     clock: Pick<Clock, 'every'>,
     callbacks: {
-      /** Returns the log's time, ms. */
+      /** Returns the log time, ms. */
       timeMs: () => number
       hasProducer: (target: CheckTarget) => boolean
       /** Called for each transaction that is due again. */
@@ -42,7 +42,7 @@ export class AbsentGroups {
     return this.#groups.has(keyOf(target))
   }
 
-  /** Adds a transaction. It is released at `untilMs`, a time of the log, at the latest. */
+  /** Adds a transaction. It is released at `untilMs`, in log time, at the latest. */
   add({ group, realTopic }: CheckTarget, physicalOffset: number, untilMs: number): void {
     const target = { group, realTopic }
     let waiting = this.#groups.get(keyOf(target))?.waiting

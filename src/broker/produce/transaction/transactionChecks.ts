@@ -146,7 +146,7 @@ export class TransactionChecks {
 
   /**
    * Returns when waiting for a producer ends: after the time that the remaining checks would take
-   * in this leadership.
+   * in this leader term.
    */
   #waitsUntilMs(transaction: UnresolvedTransaction): number {
     const { transactionCheckMax, transactionCheckInterval } = this.#broker.config.values

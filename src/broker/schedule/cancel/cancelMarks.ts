@@ -175,7 +175,7 @@ export class CancelMarks {
     await this.#store([markerName('change', fresh[0]!.topic, '')], this.markOf(fresh), term)
   }
 
-  /** Resolves to whether a copy in its queue certainly has yet to begin in all groups. */
+  /** Resolves to whether it is certain that no group has begun to process a queued copy. */
   async isWaiting(copy: Copy): Promise<boolean> {
     const { store, term } = this.#broker
     const { topic } = copy

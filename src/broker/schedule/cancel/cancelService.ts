@@ -297,7 +297,7 @@ export class CancelService implements Feature<ScheduleContext> {
         return markOf(copies, messages)
       }
     })
-    // Levels come first: retention moves their messages to the timer messages.
+    // Levels come first: retention turns their messages into timer messages.
     const delayed = await find(SystemTopic.SCHEDULE)
     const inLevels = await this.#waiting(delayed)
     if (inLevels.length > 0) await this.#marks.admit(inLevels)
@@ -325,7 +325,7 @@ export class CancelService implements Feature<ScheduleContext> {
     return copies.filter((_, at) => isWaiting[at])
   }
 
-  /** Resolves to the message of the entry that ends a copy's wait. */
+  /** Resolves to the record that cancels a pending copy, or the message that delivers it. */
   async #replacement(copy: Copy, ending: Ending): Promise<MessageInput | null> {
     const broker = this.#broker
     if (ending === 'cancel')

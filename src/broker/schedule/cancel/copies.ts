@@ -153,7 +153,7 @@ export async function sentWith(store: Store, topic: string, key: string): Promis
   if (unique !== null) ids.add(unique.key)
   for (const marker of markers) {
     const sent = await sentAfter(store, marker).catch((error: unknown) => {
-      // A message that was still waiting when it left the disk has a newer marker.
+      // A message that was still pending when its segment was trimmed has a newer marker.
       if (getPhysicalOffset(marker, 0) < store.runtime().logStartPosition) return null
       throw error
     })

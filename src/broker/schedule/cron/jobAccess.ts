@@ -9,7 +9,7 @@ import {
 import { encodeHost, JobRequestCode } from '../../../protocol/index.ts'
 import { accountOf, type JobDefinition } from './jobTable.ts'
 
-/** Stands for the address in jobs of versions that did not record it. */
+/** Placeholder address for jobs of versions that did not record it. */
 const UNKNOWN_HOST = '0.0.0.0'
 
 /** Throws AuthError unless the sender may replace or remove the job. */

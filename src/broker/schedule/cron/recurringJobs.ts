@@ -69,7 +69,7 @@ type Needs = Pick<
 
 /** Maximum body size of a job, in bytes. Every member keeps it in memory. */
 const BODY_BYTES_MAX = 65_536
-/** A job counts once for each part of this size, bytes. */
+/** A job's weight is multiplied by its size in units of this many bytes. */
 const WEIGHT_BYTES = 4_096
 /** Size of a list above which the rest is left for the next page, characters. */
 const PAGE_LENGTH = 1_048_576

@@ -66,7 +66,7 @@ export class Ticker {
   readonly #tickOf: (job: JobDefinition, atMs: number) => MessageInput | SendRejection
   readonly #work: DueWork<Change>
   readonly #due = new DueQueue<string>()
-  /** Ticks in a row after which the next one was due already, by job. */
+  /** Number of consecutive overdue ticks, by job. */
   readonly #missed = new Map<string, number>()
   /** Jobs whose last tick was rejected. */
   readonly #rejected = new Set<string>()
@@ -230,8 +230,8 @@ export class Ticker {
   }
 
   /**
-   * Skips missed ticks that their jobs do not make up, and the due ticks of jobs whose account may
-   * not publish, so that they are not caught up when it may again. Resolves to the other jobs.
+   * Skips missed ticks that their jobs do not catch up on, and the due ticks of jobs whose account
+   * may not publish, so that they are not caught up when it may again. Resolves to the other jobs.
    */
   async #skip(names: readonly string[], nowMs: number): Promise<string[]> {
     const { tables } = this.#broker.store

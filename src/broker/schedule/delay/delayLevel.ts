@@ -47,9 +47,9 @@ export class DelayLevel {
   readonly #work: DueWork<Delayed>
   /** Offset of the next message to deliver. */
   #next = 0
-  /** Messages before this position of the log leave the level. */
+  /** Messages before this log position are relocated out of the level. */
   #leaveBefore = 0
-  /** A message that cannot be read, and since when by the log's time, ms. */
+  /** A message that cannot be read, and the log time of the first failure, ms. */
   #unreadable = { physicalOffset: -1, sinceMs: 0 }
 
   constructor(

@@ -35,8 +35,8 @@ export class DelayLevels {
   }
 
   /**
-   * Runs a job that ends the wait of messages in a level (from 1), while the level delivers none.
-   * Rejects with NotLeaderError, or Error if the log rejects it.
+   * Runs a job that cancels or delivers pending messages of a level (from 1), while the level
+   * delivers none. Rejects with NotLeaderError, or Error if the log rejects it.
    */
   async end<T>(level: number, job: DueJob<T>, items: readonly T[]): Promise<void> {
     const found = this.#levels[level - 1]

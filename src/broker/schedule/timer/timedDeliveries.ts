@@ -76,12 +76,12 @@ export class TimedDeliveries {
     return true
   }
 
-  /** Runs a job that ends the wait of messages; call it within `exclusively`. */
+  /** Runs a job that cancels or delivers pending messages; call it within `exclusively`. */
   end<T>(job: DueJob<T>, items: readonly T[]): Promise<void> {
     return this.replace(() => this.#work.deliverOthers(job, items))
   }
 
-  /** Runs any change that ends the wait of messages; call it within `exclusively`. */
+  /** Runs any change that cancels or delivers pending messages; call it within `exclusively`. */
   async replace(change: () => Promise<void>): Promise<void> {
     try {
       await change()

@@ -69,7 +69,7 @@ export class TimerCursor {
     this.#deferredUntilMs = Math.min(this.#deferredUntilMs, this.#store.dates.wallMs() + RETRY_MS)
   }
 
-  /** Returns to the earliest waiting message. */
+  /** Rewinds to the earliest pending message. */
   rewind(): void {
     this.#goTo(START)
   }

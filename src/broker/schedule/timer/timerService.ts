@@ -46,8 +46,9 @@ export class TimerService {
   }
 
   /**
-   * Runs a job that ends the wait of messages, while none is delivered. Resolves to false, having
-   * done nothing, if messages were relocated since `moves` was read. Rejects like `relocate`.
+   * Runs a job that cancels or delivers pending messages, while regular delivery is paused.
+   * Resolves to false, having done nothing, if messages were relocated since `moves` was read.
+   * Rejects like `relocate`.
    */
   end<T>(job: DueJob<T>, items: readonly T[], moves: number): Promise<boolean> {
     return this.#exclusively(async deliveries => {

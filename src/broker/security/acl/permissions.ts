@@ -1,12 +1,15 @@
 import { compilePolicies, type Policies } from '../../../access/index.ts'
 import { type PolicyEntryInfo, RETRY_PREFIX, SystemTopic } from '../../../protocol/index.ts'
 
-/** Permissions of an account of 4.x. Topics and groups have a name and a word such as `PUB|SUB`. */
+/**
+ * Permissions of an account of 4.x. Topics and groups have a name and a permission such as
+ * `PUB|SUB`.
+ */
 export interface Granted {
   readonly isAdmin: boolean
   readonly topics: readonly (readonly [name: string, word: string])[]
   readonly groups: readonly (readonly [name: string, word: string])[]
-  /** Words for the topics and groups that are not listed. */
+  /** Permissions for the topics and groups that are not listed. */
   readonly allTopics: string
   readonly allGroups: string
 }
@@ -29,7 +32,7 @@ export function isPermission(word: string): boolean {
   return word.trim() === 'DENY' || word.trim() in actionsByWord
 }
 
-/** Returns the actions that a word allows. Unknown words mean DENY. */
+/** Returns the actions that a permission string allows. Unknown ones mean DENY. */
 function allowedBy(word: string): readonly string[] {
   return actionsByWord[word.trim()] ?? []
 }

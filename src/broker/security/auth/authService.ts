@@ -49,7 +49,7 @@ interface CachedAccount {
   readonly acl: string | undefined
   readonly oldPassword: string | undefined
   readonly account: Account
-  /** Change of the log's values after which the texts were compared last. */
+  /** Value of the change counter when the texts were last compared. */
   change: number
 }
 
