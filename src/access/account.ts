@@ -1,6 +1,6 @@
 import { BoundedMap } from '../platform/index.ts'
-import { holdsWaitingMessages, SigningKey } from '../protocol/index.ts'
-import type { Action, Need, ResourceType } from './model.ts'
+import { isHoldingTopic, SigningKey } from '../protocol/index.ts'
+import type { AccessRequirement, Action, ResourceType } from './model.ts'
 import { decide, forDelayedMessages, isForClients, type Policies } from './policies.ts'
 import { groupOfDeadLetters } from './resources.ts'
 import { REPLY, SUB } from './rules.ts'
@@ -19,7 +19,7 @@ const NOTHING: readonly Action[] = []
 /** An account's permissions for one resource. */
 export interface Decision {
   readonly account: Account
-  readonly need: Need
+  readonly need: AccessRequirement
   /** null if no policy matches, which also rejects the request. */
   readonly outcome: 'allow' | 'deny' | null
 }
@@ -127,10 +127,10 @@ export class Account {
     return names
   }
 
-  #decide({ resource, actions }: Need, host: Buffer): 'allow' | 'deny' | null {
+  #decide({ resource, actions }: AccessRequirement, host: Buffer): 'allow' | 'deny' | null {
     const policies = this.#policies ?? undefined
     const readsDelayed =
-      resource.type === 'Topic' && holdsWaitingMessages(resource.name) && actions.includes('Sub')
+      resource.type === 'Topic' && isHoldingTopic(resource.name) && actions.includes('Sub')
     if (readsDelayed && policies !== undefined)
       return decide(forDelayedMessages(policies), resource, actions, host)
     const outcome = decide(policies, resource, actions, host)

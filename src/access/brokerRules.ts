@@ -30,7 +30,7 @@ import {
   TRACK_MESSAGE
 } from '../protocol/index.ts'
 import { clusterRules } from './clusterRules.ts'
-import type { Need } from './model.ts'
+import type { AccessRequirement } from './model.ts'
 import { consumerNeeds, groupNeed, handleNeeds, topicNeed } from './resources.ts'
 import {
   anyAccount,
@@ -59,7 +59,7 @@ const byHandle: Rule = {
     handleNeeds(requiredText(extFields, 'consumerGroup'), requiredText(extFields, 'topic'))
 }
 const ALL_TOPICS = { type: 'Topic', name: '*' } as const
-const OF_OTHERS = '`Update` on the topic for those of other accounts'
+const OTHER_ACCOUNTS_TEXT = '`Update` on the topic for those of other accounts'
 const position: Rule = { actions: READ, topic: 'topic' }
 
 /** Returns the names in a list field. */
@@ -68,7 +68,7 @@ function namesIn(request: RemotingCommand, field: string, separator: string): st
   return names.map(name => name.trim()).filter(name => name !== '')
 }
 
-function lockNeeds({ body }: RemotingCommand): Need[] {
+function lockNeeds({ body }: RemotingCommand): AccessRequirement[] {
   const { consumerGroup, mqSet } = LockBatchRequestBody.decode(body)
   return consumerNeeds(
     groupOfLock(consumerGroup).group,
@@ -88,7 +88,7 @@ export const brokerRules: Rules = new Map<number, Rule>([
   [RequestCode.SEND_BATCH_MESSAGE, { ...sending, topic: 'b' }],
   [RequestCode.SEND_REPLY_MESSAGE, { ...sending, topic: 'topic', replies: true }],
   [RequestCode.SEND_REPLY_MESSAGE_V2, { ...sending, topic: 'b', replies: true }],
-  [RequestCode.RECALL_MESSAGE, { actions: PUB, topic: 'topic', text: OF_OTHERS }],
+  [RequestCode.RECALL_MESSAGE, { actions: PUB, topic: 'topic', text: OTHER_ACCOUNTS_TEXT }],
   [RequestCode.END_TRANSACTION, { ...sending, topic: 'topic?', text: 'topic of the message' }],
   [
     RequestCode.RESUME_CHECK_HALF_MESSAGE,
@@ -148,7 +148,7 @@ export const brokerRules: Rules = new Map<number, Rule>([
   [JobRequestCode.SEND_JOB, { ...sending, topic: 'b' }],
   [
     JobRequestCode.SEND_UNIQUE,
-    { ...sending, topic: 'b', text: `to replace a message: ${OF_OTHERS}` }
+    { ...sending, topic: 'b', text: `to replace a message: ${OTHER_ACCOUNTS_TEXT}` }
   ],
   [
     JobRequestCode.COMPLETE_MESSAGE,
@@ -170,10 +170,10 @@ export const brokerRules: Rules = new Map<number, Rule>([
       audit: 'once'
     }
   ],
-  [JobRequestCode.PUT_REPEATING_JOB, { actions: PUB, topic: 'topic', text: OF_OTHERS }],
+  [JobRequestCode.PUT_REPEATING_JOB, { actions: PUB, topic: 'topic', text: OTHER_ACCOUNTS_TEXT }],
   [
     JobRequestCode.REMOVE_REPEATING_JOB,
-    { actions: ['Pub', 'Update'], topic: 'topic', text: OF_OTHERS }
+    { actions: ['Pub', 'Update'], topic: 'topic', text: OTHER_ACCOUNTS_TEXT }
   ],
   [
     JobRequestCode.LIST_REPEATING_JOBS,
@@ -198,7 +198,7 @@ export const brokerRules: Rules = new Map<number, Rule>([
     {
       actions: ['Pub', 'Update'],
       topic: 'topic',
-      text: `${OF_OTHERS}; \`Sub\` or \`Update\` on each group whose retry is cancelled`
+      text: `${OTHER_ACCOUNTS_TEXT}; \`Sub\` or \`Update\` on each group whose retry is cancelled`
     }
   ],
   [GET_JOB_SUMMARY, { actions: READ, topic: 'topic', group: 'group?' }],
@@ -207,7 +207,7 @@ export const brokerRules: Rules = new Map<number, Rule>([
     {
       actions: ['Pub', 'Update'],
       topic: 'topic',
-      text: `${OF_OTHERS}; \`Sub\` or \`Update\` on each group whose retry is delivered`
+      text: `${OTHER_ACCOUNTS_TEXT}; \`Sub\` or \`Update\` on each group whose retry is delivered`
     }
   ],
   [JobRequestCode.CHANGE_RETRY, { actions: ['Sub', 'Update'], topic: 'topic', group: 'group' }],

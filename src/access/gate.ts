@@ -12,9 +12,9 @@ import {
 import type { Account, Decision } from './account.ts'
 import type { HandlerResult } from './audit/trail.ts'
 import type { GateOptions } from './gateOptions.ts'
-import type { Action, Need, Resource, ResourceType } from './model.ts'
+import type { AccessRequirement, Action, Resource, ResourceType } from './model.ts'
 import { needsOf } from './needs.ts'
-import { type Proof, provenAccount } from './proof.ts'
+import { provenAccount, type SecretVerifier } from './proof.ts'
 import { type Rules, UPDATE } from './rules.ts'
 import { has, nameIn, type Origin, type Sender, senderOf } from './sender.ts'
 
@@ -25,10 +25,10 @@ const SECRET_NAME = '(that of the message)'
 export class AccessGate {
   readonly #o: GateOptions
   /** The permission of operators. */
-  readonly operating: readonly Need[]
+  readonly operating: readonly AccessRequirement[]
   /** Whether a proxy has demanded checks for its clients, see `Enforcement`. */
-  #hasDemands: boolean = false
-  #onRequired: () => void = () => {}
+  #isEnforcementRequested: boolean = false
+  #onEnforcementRequested: () => void = () => {}
 
   constructor(options: GateOptions) {
     this.#o = options
@@ -37,25 +37,28 @@ export class AccessGate {
 
   /** Whether requests are checked at all. */
   get isOn(): boolean {
-    return this.#o.unsigned !== null || this.#o.exemptCodes !== null || this.#hasDemands
+    return this.#o.unsigned !== null || this.#o.exemptCodes !== null || this.#isEnforcementRequested
   }
 
   /** Whether a proxy demands checks that this server does not perform on its own. */
   get hasDemands(): boolean {
-    return this.#hasDemands
+    return this.#isEnforcementRequested
   }
 
   /** Inspects every request from now on, because a proxy will demand checks for some of them. */
   expectEnforcement(): void {
-    if (this.#hasDemands || (this.#o.unsigned?.size === 0 && this.#o.exemptCodes?.size === 0))
+    if (
+      this.#isEnforcementRequested ||
+      (this.#o.unsigned?.size === 0 && this.#o.exemptCodes?.size === 0)
+    )
       return
-    this.#hasDemands = true
-    this.#onRequired()
+    this.#isEnforcementRequested = true
+    this.#onEnforcementRequested()
   }
 
   /** Sets the listener that is called when `hasDemands` becomes true. */
-  onDemands(listener: () => void): void {
-    this.#onRequired = listener
+  onEnforcementRequested(listener: () => void): void {
+    this.#onEnforcementRequested = listener
   }
 
   /** Returns whether the sender of this request was authenticated. */
@@ -75,7 +78,7 @@ export class AccessGate {
   rejection(
     request: RemotingCommand,
     origin: Origin,
-    proof: Proof = isSignedWith,
+    proof: SecretVerifier = isSignedWith,
     rules: Rules = this.#o.rules
   ): RemotingCommand | null {
     const { code } = request
@@ -94,7 +97,7 @@ export class AccessGate {
         this.#o.trusted?.(origin, account.name)
         return null
       }
-      if (isRequired || this.#isRuled(code)) {
+      if (isRequired || this.#requiresPolicy(code)) {
         // Handlers give better error messages for missing fields.
         const needs = account?.isSuper === true ? this.operating : needsOf(request, rules, cluster)
         if (needs.length > 0)
@@ -158,7 +161,7 @@ export class AccessGate {
       account = account.previous
     if (account?.enabled !== true) return false
     guesses?.succeeded(signed.accessKey, origin)
-    if (!this.#isRuled(code)) return this.#use(origin, account.baseline(origin))
+    if (!this.#requiresPolicy(code)) return this.#use(origin, account.baseline(origin))
     return (
       this.#use(origin, account.decide('Topic', topic, rule.actions, origin)) &&
       (group === null ||
@@ -188,7 +191,7 @@ export class AccessGate {
   }
 
   /** Returns the account whose quotas apply to a request that has passed the gate; '' if none. */
-  payerOf(request: RemotingCommand, origin: Origin): string {
+  quotaAccountOf(request: RemotingCommand, origin: Origin): string {
     if (!this.isOn) return ''
     const client = request.extFields?.[ON_BEHALF_OF]
     const signer = this.signerOf(request)
@@ -233,7 +236,7 @@ export class AccessGate {
    */
   checkPermissions(
     sender: Sender,
-    needs: readonly Need[],
+    needs: readonly AccessRequirement[],
     isSecret: boolean = false
   ): RemotingCommand | null {
     return this.#missingPermission(sender, needs, isSecret, sender)
@@ -241,7 +244,7 @@ export class AccessGate {
 
   #missingPermission(
     sender: Sender,
-    needs: readonly Need[],
+    needs: readonly AccessRequirement[],
     isSecret: boolean,
     subject: Sender | RemotingCommand
   ): RemotingCommand | null {
@@ -265,7 +268,7 @@ export class AccessGate {
   }
 
   /** Returns whether the sender has this permission now. Logs and records nothing. */
-  allows(sender: Sender, { resource, actions }: Need): boolean {
+  allows(sender: Sender, { resource, actions }: AccessRequirement): boolean {
     const account = this.#accountOf(sender)
     if (account === null) return true
     if (account?.enabled !== true) return false
@@ -289,17 +292,22 @@ export class AccessGate {
   /** Returns null if the sender needs no permissions, undefined if its account does not exist. */
   #accountOf({ user, origin, code, isRequired }: Sender): Account | null | undefined {
     const { accounts } = this.#o
-    if (!(isRequired || this.#isRuled(code)) || accounts.trusts(origin.remoteHostBytes)) return null
+    if (!(isRequired || this.#requiresPolicy(code)) || accounts.trusts(origin.remoteHostBytes))
+      return null
     const account = accounts.find(user)
     return account?.isTrustedFrom(origin.remoteHostBytes) === true ? null : account
   }
 
-  #isRuled(code: number): boolean {
+  #requiresPolicy(code: number): boolean {
     return this.#o.exemptCodes?.has(code) === false
   }
 
   /** Returns the rejection of a request that does not prove its account, or else null. */
-  #unauthenticated(request: RemotingCommand, origin: Origin, proof: Proof): RemotingCommand | null {
+  #unauthenticated(
+    request: RemotingCommand,
+    origin: Origin,
+    proof: SecretVerifier
+  ): RemotingCommand | null {
     const { accounts, words, guesses } = this.#o
     const name = nameIn(request)
     const reject = (reason: string, remark = reason): RemotingCommand =>

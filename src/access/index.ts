@@ -18,9 +18,9 @@ export {
   innerCredentials
 } from './initialUsers.ts'
 export {
+  type AccessRequirement,
   checkedAcl,
   isSameUser,
-  type Need,
   parseUser,
   subjectOf,
   type User,
@@ -33,7 +33,7 @@ export { OperatorsGate } from './operatorsGate.ts'
 export { mayUseMessage, mayUseOwned } from './ownership.ts'
 export { PasswordGuesses } from './passwordGuesses.ts'
 export { allowsBackups, compilePolicies, type Policies } from './policies.ts'
-export type { Proof } from './proof.ts'
+export type { SecretVerifier } from './proof.ts'
 export {
   accessQueryRules,
   type ProtocolPermission,

@@ -34,7 +34,7 @@ export interface Resource {
 }
 
 /** A resource that a request touches. Any one of the actions suffices. */
-export interface Need {
+export interface AccessRequirement {
   readonly resource: Resource
   readonly actions: readonly Action[]
 }

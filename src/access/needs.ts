@@ -1,6 +1,6 @@
 import { optionalText, type RemotingCommand, replyTopic } from '../protocol/index.ts'
 import { AuthError } from './error.ts'
-import type { Need } from './model.ts'
+import type { AccessRequirement } from './model.ts'
 import { consumerNeeds, topicNeed } from './resources.ts'
 import { operators, REPLY, type Rule, type Rules } from './rules.ts'
 
@@ -11,7 +11,11 @@ const EVERYTHING = '*'
  * Returns the permissions required for the resources that a request names; empty if an account
  * suffices. Throws AuthError if a required name is missing, ProtocolError for an unreadable body.
  */
-export function needsOf(request: RemotingCommand, rules: Rules, cluster: string): readonly Need[] {
+export function needsOf(
+  request: RemotingCommand,
+  rules: Rules,
+  cluster: string
+): readonly AccessRequirement[] {
   const rule = rules.get(request.code) ?? operators
   const { actions, all } = rule
   if (all !== undefined) {
@@ -25,7 +29,7 @@ export function needsOf(request: RemotingCommand, rules: Rules, cluster: string)
   return [...needs, ...namedNeeds(topic, group, rule)]
 }
 
-function namedNeeds(topic: string, group: string, { actions }: Rule): Need[] {
+function namedNeeds(topic: string, group: string, { actions }: Rule): AccessRequirement[] {
   if (group !== '') return consumerNeeds(group, topic === '' ? [] : [topic], actions)
   return topic === '' ? [] : [topicNeed(topic, actions)]
 }

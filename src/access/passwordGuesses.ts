@@ -38,8 +38,8 @@ interface Failures {
 export class PasswordGuesses {
   readonly #clock: Clock
   /** Separate, so that invented names cannot evict the records of real ones. */
-  readonly #ofAccounts = new BoundedMap<string, Failures>(RECORDS_MAX)
-  readonly #ofUnknown = new BoundedMap<string, Failures>(RECORDS_MAX)
+  readonly #accountFailures = new BoundedMap<string, Failures>(RECORDS_MAX)
+  readonly #unknownNameFailures = new BoundedMap<string, Failures>(RECORDS_MAX)
   readonly #proven = new WeakMap<Origin, string>()
   #waiting = 0
 
@@ -59,7 +59,7 @@ export class PasswordGuesses {
     const failures = this.#find(key) ?? { count: 0, lastMs: nowMs, waiting: [] }
     failures.count = nowMs - failures.lastMs > EXPIRY_MS ? 1 : failures.count + 1
     failures.lastMs = nowMs
-    const records = exists ? this.#ofAccounts : this.#ofUnknown
+    const records = exists ? this.#accountFailures : this.#unknownNameFailures
     records.set(key, failures)
   }
 
@@ -118,7 +118,7 @@ export class PasswordGuesses {
   }
 
   #find(key: string): Failures | undefined {
-    return this.#ofAccounts.get(key) ?? this.#ofUnknown.get(key)
+    return this.#accountFailures.get(key) ?? this.#unknownNameFailures.get(key)
   }
 }
 

@@ -52,13 +52,14 @@ export function decide(
   host: Buffer
 ): 'allow' | 'deny' | null {
   const fits = (entry: Entry): boolean =>
-    isAbout(entry.resource, resource) &&
+    matchesResource(entry.resource, resource) &&
     (entry.actions.includes('All') || actions.some(action => entry.actions.includes(action))) &&
     (entry.from.length === 0 || entry.from.some(range => isInRange(host, range)))
   let found = policies?.custom.filter(fits) ?? []
   if (found.length === 0) found = policies?.byDefault.filter(fits) ?? []
   const [first] = found.sort(
-    (a, b) => exactness(b.resource) - exactness(a.resource) || Number(a.allows) - Number(b.allows)
+    (a, b) =>
+      specificity(b.resource) - specificity(a.resource) || Number(a.allows) - Number(b.allows)
   )
   return first === undefined ? null : first.allows ? 'allow' : 'deny'
 }
@@ -103,7 +104,7 @@ function isForTopics({ resource: { type }, actions }: Entry, required: readonly 
   return (type ?? 'Topic') === 'Topic' && ['All', ...required].some(one => actions.includes(one))
 }
 
-function isAbout({ type, kind, name }: ResourcePattern, resource: Resource): boolean {
+function matchesResource({ type, kind, name }: ResourcePattern, resource: Resource): boolean {
   if (type === null) return true
   if (type !== resource.type) return false
   if (kind === 'any') return true
@@ -111,7 +112,7 @@ function isAbout({ type, kind, name }: ResourcePattern, resource: Resource): boo
 }
 
 /** Ranks a pattern by how specific it is. Names have up to 255 characters. */
-function exactness({ type, kind, name }: ResourcePattern): number {
+function specificity({ type, kind, name }: ResourcePattern): number {
   if (type === null) return -1
   return kind === 'literal' ? 1_000 : kind === 'prefix' ? 1 + name.length : 0
 }

@@ -8,7 +8,7 @@ import {
 import type { Account } from './account.ts'
 
 /** Returns whether the sender of a request knows this secret key. */
-export type Proof = (secretKey: string, request: RemotingCommand) => boolean
+export type SecretVerifier = (secretKey: string, request: RemotingCommand) => boolean
 
 /**
  * Returns the account with the password that the request proves, or null. Every failure does the
@@ -17,12 +17,12 @@ export type Proof = (secretKey: string, request: RemotingCommand) => boolean
 export function provenAccount(
   account: Account | undefined,
   request: RemotingCommand,
-  proof: Proof
+  proof: SecretVerifier
 ): Account | null {
   if (proof(account?.secretKey ?? '-', request) && account !== undefined) return account
   const previous = account?.previous ?? null
   if (proof(previous?.secretKey ?? '-', request) && previous !== null) return previous
-  const repeated = repeatedKey(request)
+  const repeated = ownNewPassword(request)
   return repeated !== null && isSameSecret(repeated, account?.secretKey ?? '')
     ? (account ?? null)
     : null
@@ -32,7 +32,7 @@ export function provenAccount(
  * Returns the new password in a request that changes its own account, or null. Tools send it to one
  * broker after another, so the later requests are still signed with the old password.
  */
-function repeatedKey({ code, extFields, body }: RemotingCommand): string | null {
+function ownNewPassword({ code, extFields, body }: RemotingCommand): string | null {
   const signer = extFields?.[AccessField.ACCESS_KEY]
   if (code === RequestCode.UPDATE_AND_CREATE_ACL_CONFIG && extFields?.['accessKey'] === signer)
     return extFields?.['secretKey'] ?? null

@@ -1,12 +1,12 @@
 import { DLQ_PREFIX, dlqTopic, liteTopicOf, RETRY_PREFIX, retryTopic } from '../protocol/index.ts'
-import type { Action, Need } from './model.ts'
+import type { AccessRequirement, Action } from './model.ts'
 import { SUB } from './rules.ts'
 
 /**
  * Returns the permission required for a topic. Retry topics belong to their group, whose consumers
  * send to them; lite topics belong to their parent.
  */
-export function topicNeed(topic: string, actions: readonly Action[]): Need {
+export function topicNeed(topic: string, actions: readonly Action[]): AccessRequirement {
   if (topic.startsWith(RETRY_PREFIX)) {
     const [group = ''] = topic.slice(RETRY_PREFIX.length).split('+')
     return groupNeed(group, actions.includes('Pub') ? SUB : actions)
@@ -15,7 +15,7 @@ export function topicNeed(topic: string, actions: readonly Action[]): Need {
   return { resource: { type: 'Topic', name }, actions }
 }
 
-export function groupNeed(group: string, actions: readonly Action[]): Need {
+export function groupNeed(group: string, actions: readonly Action[]): AccessRequirement {
   return { resource: { type: 'Group', name: group }, actions }
 }
 
@@ -26,7 +26,7 @@ export function consumerNeeds(
   group: string,
   topics: readonly string[],
   actions: readonly Action[] = SUB
-): Need[] {
+): AccessRequirement[] {
   const others = topics.filter(topic => topic !== retryTopic(group) && topic !== dlqTopic(group))
   return [groupNeed(group, actions), ...others.map(topic => topicNeed(topic, actions))]
 }
@@ -36,7 +36,7 @@ export function consumerNeeds(
  * handle. Clients may name the topic from which POP redelivers a message: `%RETRY%group_topic` or
  * `%RETRY%group+topic`. Elsewhere the first form may mean the retry topic of another group.
  */
-export function handleNeeds(group: string, topic: string): Need[] {
+export function handleNeeds(group: string, topic: string): AccessRequirement[] {
   const retry = retryTopic(group)
   const isRetry = topic.startsWith(`${retry}_`) || topic.startsWith(`${retry}+`)
   return consumerNeeds(group, [isRetry ? topic.slice(retry.length + 1) : topic])
@@ -46,7 +46,7 @@ export function handleNeeds(group: string, topic: string): Need[] {
  * Returns the permissions a group needs to have a message of this topic redelivered. A retry topic
  * that looks like its own may belong to another group.
  */
-export function redeliveryNeeds(group: string, topic: string): Need[] {
+export function redeliveryNeeds(group: string, topic: string): AccessRequirement[] {
   const needs = handleNeeds(group, topic)
   return topic.startsWith(RETRY_PREFIX) ? [...needs, topicNeed(topic, SUB)] : needs
 }

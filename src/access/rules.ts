@@ -1,5 +1,5 @@
 import type { RemotingCommand } from '../protocol/index.ts'
-import type { Action, Need, ResourceType } from './model.ts'
+import type { AccessRequirement, Action, ResourceType } from './model.ts'
 
 /**
  * Permissions that a request needs. If a rule names no resource, any account suffices.
@@ -18,7 +18,7 @@ export interface Rule {
   /** The cluster itself, all topics, or all groups. */
   readonly all?: Exclude<ResourceType, 'Namespace'>
   /** Reads further names from fields or body. Throws ProtocolError for an unreadable body. */
-  readonly more?: (request: RemotingCommand) => readonly Need[]
+  readonly more?: (request: RemotingCommand) => readonly AccessRequirement[]
   /** Describes the checks of `more` or of the handler, for docs/reference/permissions.md. */
   readonly text?: string
   /** Whether the cluster's reply topic is open to the clients of all topics. */

@@ -9,11 +9,11 @@ export {
 } from './cli/command.ts'
 export { readToolCredentials } from './cli/credentials.ts'
 export type { CommandIo, ToolCredentials } from './cli/io.ts'
-export { atLeader } from './cluster/leaders.ts'
+export { callLeader } from './cluster/leaders.ts'
 export { memberState } from './cluster/raftCommands.ts'
-export { keysOf } from './groups/keyCommands.ts'
+export { keyProgressOf } from './groups/keyCommands.ts'
 export {
-  remediesOf,
+  availableActions,
   trackMessage
 } from './messages/clusterTrack.ts'
 export { messageTracks } from './messages/messageTrack.ts'

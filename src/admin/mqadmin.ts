@@ -268,8 +268,8 @@ function unknown(commands: readonly Command[], name: string, io: CommandIo): num
   const names = commands.map(command => command.name)
   const nearest = nearestName(name, names)
   const containing = names.filter(known => known.toLowerCase().includes(name.toLowerCase()))
-  const meant = nearest === null ? containing.slice(0, SUGGESTIONS_MAX) : [nearest]
-  const hint = meant.length === 0 ? '' : ` Did you mean ${meant.join(', ')}?`
+  const suggestions = nearest === null ? containing.slice(0, SUGGESTIONS_MAX) : [nearest]
+  const hint = suggestions.length === 0 ? '' : ` Did you mean ${suggestions.join(', ')}?`
   io.stderr(`The sub command ${name} not exist.${hint}\n`)
   return 1
 }

@@ -1,6 +1,6 @@
 import { createHmac } from 'node:crypto'
 import { protocolRules } from '../access/index.ts'
-import { type AccessCheck, AccessPass } from '../gateway/index.ts'
+import { type AccessCheck, GrantedPermissions } from '../gateway/index.ts'
 import { LinkError } from './linkError.ts'
 
 /** The text that is signed with a client's password, so that brokers can verify it. */
@@ -13,8 +13,8 @@ export const UNAUTHORIZED = 'amqp:unauthorized-access'
 export class Access {
   readonly #check: AccessCheck | null
   readonly #address: string
-  readonly #lost: (reason: string) => void
-  #pass: AccessPass | null = null
+  readonly #onPermissionLost: (reason: string) => void
+  #pass: GrantedPermissions | null = null
   #isClosed: boolean = false
 
   /**
@@ -24,7 +24,7 @@ export class Access {
   constructor(check: AccessCheck | null, address: string, lost: (reason: string) => void) {
     this.#check = check
     this.#address = address
-    this.#lost = lost
+    this.#onPermissionLost = lost
   }
 
   /** Name of the user; empty without access control. */
@@ -37,7 +37,7 @@ export class Access {
     if (this.#check === null) return true
     const signature = createHmac('sha1', password).update(SIGNED_TEXT).digest('hex')
     const claimant = { accessKey: user, signature, signedText: SIGNED_TEXT, address: this.#address }
-    const pass = new AccessPass(this.#check, claimant, this.#lost)
+    const pass = new GrantedPermissions(this.#check, claimant, this.#onPermissionLost)
     try {
       const isKnown = (await pass.rejection({ kind: protocolRules.amqp.open })) === null
       // The response to an earlier login attempt may arrive last.

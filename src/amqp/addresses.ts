@@ -80,7 +80,7 @@ export function subscriptionGroup(key: string, topic: string, selector: string, 
 }
 
 /** Returns the source or target; null if the client named none. */
-export function present(terminus: Terminus | null): Terminus | null {
+export function terminusOrNull(terminus: Terminus | null): Terminus | null {
   return terminus !== null && 'encoded' in terminus ? terminus : null
 }
 

@@ -8,9 +8,9 @@ import {
   addressOf,
   capabilitiesOf,
   filterOf,
-  present,
   subscriptionKey,
-  temporaryAddress
+  temporaryAddress,
+  terminusOrNull
 } from './addresses.ts'
 import { ConsumerLink } from './consumerLink.ts'
 import type { GatewayContext } from './context.ts'
@@ -31,8 +31,8 @@ import {
 import { LinkError } from './linkError.ts'
 import { ProducerLink } from './producerLink.ts'
 import { parseSelector } from './selector.ts'
-import { Settling } from './settling.ts'
-import { belongsTo, type Joined } from './subscriptions.ts'
+import { SettlementBatcher } from './settling.ts'
+import { belongsTo, type FeedMembership } from './subscriptions.ts'
 import { AmqpTransactions } from './transactions.ts'
 import { UNSETTLED_MAX, Unsettled } from './unsettled.ts'
 
@@ -41,7 +41,7 @@ const LINKS_MAX = 4_096
 /** Number of transaction declares and discharges that a client may have in flight. */
 const CONTROL_CREDIT = 1_000
 const NOT_ALLOWED = { condition: 'amqp:not-allowed' }
-const NOTHING = Buffer.alloc(0)
+const EMPTY_PAYLOAD = Buffer.alloc(0)
 /** The settle mode in which a sender may pre-settle messages, or wait for a response. */
 const MIXED = 2
 /** Equal-length prefixes of the names under which `rhea` stores links. */
@@ -57,9 +57,9 @@ export class ClientConnection {
   readonly #connection: AmqpConnection
   readonly #access: Access
   readonly #host: Buffer
-  readonly #settling: Settling
+  readonly #settling: SettlementBatcher
   readonly #transactions: AmqpTransactions
-  readonly #consumers = new Map<Link, { consumer: ConsumerLink; leave: Joined['leave'] }>()
+  readonly #consumers = new Map<Link, { consumer: ConsumerLink; leave: FeedMembership['leave'] }>()
   /** Temporary queues of this connection by address. */
   readonly #temporary = new Map<string, Feed>()
   readonly #temporaryTopics = new Set<string>()
@@ -82,7 +82,7 @@ export class ClientConnection {
     this.#access = access
     const { remoteAddress, remotePort } = socket.socket
     this.#host = encodeHost(remoteAddress, remotePort)
-    this.#settling = new Settling(context.clock, socket)
+    this.#settling = new SettlementBatcher(context.clock, socket)
     this.#transactions = new AmqpTransactions({
       clock: context.clock,
       settling: this.#settling,
@@ -92,17 +92,18 @@ export class ClientConnection {
     })
     connection.on('session_open', ({ session }: Context) => this.#sessionOpened(session))
     connection.on('receiver_open', ({ receiver }: Context) =>
-      this.#opened(receiver, this.#produce(receiver))
+      this.#respondAttach(receiver, this.#attachProducer(receiver))
     )
     connection.on('sender_open', ({ sender }: Context) =>
-      this.#opened(sender, this.#consume(sender))
+      this.#respondAttach(sender, this.#attachConsumer(sender))
     )
-    connection.on('sender_close', ({ sender }: Context) => this.#left(sender))
+    connection.on('sender_close', ({ sender }: Context) => this.#onLinkEnded(sender))
     connection.on('receiver_close', ({ receiver }: Context) => this.#respondDetach(receiver))
     connection.on('sender_error', () => {})
     connection.on('receiver_error', () => {})
     connection.on('session_close', ({ session }: Context) => {
-      for (const link of this.#consumers.keys()) if (link.session === session) this.#left(link)
+      for (const link of this.#consumers.keys())
+        if (link.session === session) this.#onLinkEnded(link)
     })
     socket.on('drain', () => {
       for (const { consumer } of this.#consumers.values()) consumer.offer()
@@ -111,7 +112,7 @@ export class ClientConnection {
 
   close(): void {
     this.#isClosed = true
-    for (const link of [...this.#consumers.keys()]) this.#left(link)
+    for (const link of [...this.#consumers.keys()]) this.#onLinkEnded(link)
     this.#context.clock.atTickEnd(() => this.#transactions.close())
     for (const feed of this.#temporary.values()) feed.close()
     this.#temporary.clear()
@@ -170,7 +171,7 @@ export class ClientConnection {
     session.on_transfer = frame => {
       const { handle, more, aborted } = frame.performative
       // A message may have no section at all.
-      frame.payload ??= NOTHING
+      frame.payload ??= EMPTY_PAYLOAD
       const link = session.remote.handles[handle]
       if (link === undefined || link.credit <= 0) {
         this.#socket.destroy()
@@ -198,7 +199,7 @@ export class ClientConnection {
     }
   }
 
-  #opened(link: Link, opening: Promise<void>): void {
+  #respondAttach(link: Link, opening: Promise<void>): void {
     opening.then(
       () => {
         // Some clients reject a mode other than their own.
@@ -228,11 +229,11 @@ export class ClientConnection {
 
   // Producers
 
-  async #produce(receiver: Receiver): Promise<void> {
-    const target = present(receiver.target)
+  async #attachProducer(receiver: Receiver): Promise<void> {
+    const target = terminusOrNull(receiver.target)
     if (target === null)
       throw new LinkError('the target is missing', { condition: 'amqp:invalid-field' })
-    receiver.local.attach.source = present(receiver.source)?.encoded ?? null
+    receiver.local.attach.source = terminusOrNull(receiver.source)?.encoded ?? null
     if (Number(target.encoded.descriptor?.value) === Descriptor.coordinator) {
       await this.#access.permit('begin a transaction')
       receiver.local.attach.target = target.encoded
@@ -299,7 +300,7 @@ export class ClientConnection {
     const feed = this.#context.reading(tagSubscription(address.rocketTopic, address.tag!, 0), false)
     this.#temporary.set(text, feed)
     link.on(ending, () => {
-      this.#left(link)
+      this.#onLinkEnded(link)
       feed.close()
       this.#temporary.delete(text)
     })
@@ -316,9 +317,9 @@ export class ClientConnection {
 
   // Consumers
 
-  async #consume(sender: Sender): Promise<void> {
-    const source = present(sender.source)
-    sender.local.attach.target = present(sender.target)?.encoded ?? null
+  async #attachConsumer(sender: Sender): Promise<void> {
+    const source = terminusOrNull(sender.source)
+    sender.local.attach.target = terminusOrNull(sender.target)?.encoded ?? null
     const capabilities = [
       ...capabilitiesOf(source?.capabilities ?? null),
       ...capabilitiesOf(sender.desired_capabilities)
@@ -329,7 +330,7 @@ export class ClientConnection {
       capabilities
     )
     if (source === null) {
-      await this.#resume(sender, key)
+      await this.#attachForUnsubscribe(sender, key)
       return
     }
     let address: Address
@@ -398,9 +399,9 @@ export class ClientConnection {
     capabilities: readonly string[],
     key: string,
     selector: string
-  ): Promise<Joined> {
+  ): Promise<FeedMembership> {
     const { rocketTopic, tag, text, isTopic } = address
-    const own = (feed: Feed): Joined => ({
+    const own = (feed: Feed): FeedMembership => ({
       feed,
       leave: () => feed.close()
     })
@@ -435,7 +436,7 @@ export class ClientConnection {
   }
 
   /** Responds for a subscription that the client is about to remove. */
-  async #resume(sender: Sender, key: string): Promise<void> {
+  async #attachForUnsubscribe(sender: Sender, key: string): Promise<void> {
     const known = await this.#context.subscriptions.find(key)
     if (known === null) throw notFound('there is no such subscription')
     if (belongsTo(known, this.#access.user)) await this.#access.permit('unsubscribe', known.topic)
@@ -470,7 +471,7 @@ export class ClientConnection {
     this.#context.clock.atTickEnd(() => link.remove())
   }
 
-  #left(link: Link): void {
+  #onLinkEnded(link: Link): void {
     this.#ended.add(link)
     this.#respondDetach(link)
     const left = this.#consumers.get(link)

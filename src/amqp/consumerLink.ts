@@ -31,7 +31,7 @@ export interface ConsumerParts {
 export class ConsumerLink implements Consumer {
   readonly #sender: Sender
   readonly #parts: ConsumerParts
-  readonly #taken = new Map<Delivery, Item>()
+  readonly #unsettled = new Map<Delivery, Item>()
   readonly selector: string
   seen = 0
   #isReady: boolean = false
@@ -94,7 +94,7 @@ export class ConsumerLink implements Consumer {
       })
     this.#unsent += 1
     if (this.#sender.snd_settle_mode === PRE_SETTLED) feed.accepted(item)
-    else this.#taken.set(delivery, item)
+    else this.#unsettled.set(delivery, item)
   }
 
   #newTag(): Buffer {
@@ -120,16 +120,16 @@ export class ConsumerLink implements Consumer {
     this.#isClosed = true
     const { feed } = this.#parts
     feed.leave(this)
-    const left = [...this.#taken.values()]
-    this.#taken.clear()
-    if (this.#sender.is_closed()) feed.returned(left, false)
+    const left = [...this.#unsettled.values()]
+    this.#unsettled.clear()
+    if (this.#sender.is_closed()) feed.requeue(left, false)
     else feed.interrupted(left, this.#isTransacted ? undefined : left[0])
   }
 
   #settled(delivery: Delivery): void {
-    const item = this.#taken.get(delivery)
+    const item = this.#unsettled.get(delivery)
     if (item === undefined) return
-    this.#taken.delete(delivery)
+    this.#unsettled.delete(delivery)
     const { feed, transactions } = this.#parts
     const state = delivery.remote_state as { constructor: { composite_type?: string } } | undefined
     this.#isTransacted ||= state instanceof OtherOutcome
@@ -141,7 +141,7 @@ export class ConsumerLink implements Consumer {
       }
       const kind = state?.constructor.composite_type
       if (kind === 'rejected' || isRejected === true) feed.dead(item)
-      else if (kind === 'released' || kind === 'modified') feed.returned([item], hasFailed === true)
+      else if (kind === 'released' || kind === 'modified') feed.requeue([item], hasFailed === true)
       else feed.accepted(item)
     }
     feed.offer()

@@ -1,10 +1,10 @@
 import type { Subscription } from '../client/parts.ts'
-import type { Feed, Identity, StoredTogether, StoreWaiter } from '../gateway/index.ts'
+import type { AtomicBatch, DedupMode, Feed, StoreWaiter } from '../gateway/index.ts'
 import type { Clock, Logger } from '../platform/index.ts'
 import type { GatewayMessage } from '../protocol/index.ts'
 import type { FrameSocket } from './frames.ts'
 import type { AmqpSettings } from './settings.ts'
-import type { Joined, Subscriptions } from './subscriptions.ts'
+import type { FeedMembership, Subscriptions } from './subscriptions.ts'
 
 /** The parts of the gateway that client connections need. */
 export interface GatewayContext {
@@ -18,12 +18,12 @@ export interface GatewayContext {
    */
   findRoute(topic: string): Promise<void>
   /** Stores a message. Reading from `socket` is paused while the brokers apply backpressure. */
-  send(socket: FrameSocket, message: GatewayMessage, waiter: StoreWaiter, identity: Identity): void
-  transact(brokerName: string | null, together: StoredTogether): Promise<string | null>
+  send(socket: FrameSocket, message: GatewayMessage, waiter: StoreWaiter, identity: DedupMode): void
+  transact(brokerName: string | null, together: AtomicBatch): Promise<string | null>
   /** Returns the consumer group of a feed; null if it has none. */
   groupOf(feed: Feed): string | null
   /** Returns the feed that all consumers of a queue share. */
-  queue(topic: string): Joined
+  queue(topic: string): FeedMembership
   browsing(subscription: Subscription): Feed
   /** Returns a feed of all messages that are sent to a topic from now on. */
   reading(subscription: Subscription, skipsUnmatched: boolean): Feed

@@ -10,9 +10,9 @@ const QUERY_INTERVAL_MS = 20_000
 /** How long after a query new consumers are still announced, ms. */
 const QUERY_TTL_MS = 2 * QUERY_INTERVAL_MS
 /** How long a query is delayed to batch further unmatched messages, ms. */
-const GATHER_MS = 20
+const QUERY_LINGER_MS = 20
 /** Maximum number of messages that a gateway hands over at once. */
-const PASSED_MAX = 100
+const FORWARDED_MAX = 100
 /** Maximum number of groups for which other gateways' queries are remembered. */
 const QUERIED_GROUPS_MAX = 10_000
 
@@ -23,7 +23,7 @@ const QUERIED_GROUPS_MAX = 10_000
 export const NOTICE_TAG = 'gateways:notices'
 
 /** A popped message that its gateway hands over to another, which reads it from the log. */
-export interface Passed {
+export interface ForwardedMessage {
   readonly offsetMessageId: string
   readonly brokerName: string
   readonly handle: string
@@ -45,10 +45,10 @@ export type Notice =
       readonly kind: 'pass'
       readonly to: string
       readonly group: string
-      readonly messages: readonly Passed[]
+      readonly messages: readonly ForwardedMessage[]
     }
 
-export interface ExchangeHost {
+export interface SelectorHandoffHost {
   readonly id: string
   readonly notices: GatewayNotices<Notice>
   readonly clock: Clock
@@ -56,7 +56,7 @@ export interface ExchangeHost {
   /** Returns the feed of a consumer group; undefined if this gateway has none. */
   feedOf(group: string): Feed | undefined
   /** Rejects if the message does not belong to the group's queue. */
-  read(passed: Passed, group: string): Promise<PoppedMessage>
+  read(passed: ForwardedMessage, group: string): Promise<PoppedMessage>
 }
 
 /**
@@ -64,8 +64,8 @@ export interface ExchangeHost {
  * gateway does. The receiver of a popped message can acknowledge it just like the gateway that
  * popped it.
  */
-export class Exchange {
-  readonly #host: ExchangeHost
+export class SelectorHandoff {
+  readonly #host: SelectorHandoffHost
   /** Monotonic time of another gateway's last query, by group, ms. */
   readonly #queriedMs = new Map<string, number>()
   /**
@@ -77,7 +77,7 @@ export class Exchange {
   /** Groups whose next query is due immediately. */
   readonly #gathering = new Set<string>()
 
-  constructor(host: ExchangeHost) {
+  constructor(host: SelectorHandoffHost) {
     this.#host = host
   }
 
@@ -91,7 +91,7 @@ export class Exchange {
     if (this.#gathering.has(group)) return
     this.#gathering.add(group)
     this.#queryTimers.get(group)?.cancel()
-    this.#scheduleQuery(GATHER_MS, group)
+    this.#scheduleQuery(QUERY_LINGER_MS, group)
   }
 
   #scheduleQuery(delayMs: number, group: string): void {
@@ -122,7 +122,7 @@ export class Exchange {
   #respond(group: string): void {
     const feed = this.#host.feedOf(group)
     if (feed === undefined || feed.consumers.size === 0) return
-    const capacity = Math.min(feed.capacity, PASSED_MAX)
+    const capacity = Math.min(feed.capacity, FORWARDED_MAX)
     if (capacity === 0) {
       this.#pendingResponses.add(group)
       return
@@ -138,8 +138,8 @@ export class Exchange {
       const notice = notices.read(signed)
       if (notice === null) return
       if (notice.kind === 'pass') {
-        if (notice.to === id) await this.#take(notice.group, notice.messages)
-      } else if (notice.kind === 'tell') this.#pass(notice.from, notice)
+        if (notice.to === id) await this.#acceptForwarded(notice.group, notice.messages)
+      } else if (notice.kind === 'tell') this.#forward(notice.from, notice)
       else {
         if (this.#queriedMs.size >= QUERIED_GROUPS_MAX) {
           this.#queriedMs.clear()
@@ -149,12 +149,12 @@ export class Exchange {
         this.#respond(notice.group)
       }
     } catch (error) {
-      this.#late(error)
+      this.#logFailure(error)
     }
   }
 
   /** Hands messages over to another gateway whose consumers select them. */
-  #pass(
+  #forward(
     to: string,
     { group, selectors: texts, room: capacity }: Extract<Notice, { kind: 'tell' }>
   ): void {
@@ -163,10 +163,10 @@ export class Exchange {
       const lookup = lookupOf(message)
       return selectors.some(selector => selector(lookup))
     }
-    const countMax = Math.min(capacity, PASSED_MAX)
+    const countMax = Math.min(capacity, FORWARDED_MAX)
     const items = this.#host.feedOf(group)?.forward(isSelected, countMax) ?? []
     if (items.length === 0) return
-    this.#host.notices.send({ kind: 'pass', to, group, messages: items.map(passedOf) })
+    this.#host.notices.send({ kind: 'pass', to, group, messages: items.map(toForwardedMessage) })
     // More may be waiting than the receiver had capacity for.
     if (items.length === countMax) this.unmatched(group)
   }
@@ -175,25 +175,25 @@ export class Exchange {
    * Accepts messages from another gateway. Unreadable ones are redelivered after their invisible
    * time.
    */
-  async #take(group: string, messages: readonly Passed[]): Promise<void> {
-    const read = async (passed: Passed): Promise<readonly PoppedMessage[]> => {
+  async #acceptForwarded(group: string, messages: readonly ForwardedMessage[]): Promise<void> {
+    const read = async (passed: ForwardedMessage): Promise<readonly PoppedMessage[]> => {
       try {
         return [await this.#host.read(passed, group)]
       } catch (error) {
-        this.#late(error)
+        this.#logFailure(error)
         return []
       }
     }
     this.#host.feedOf(group)?.take((await Promise.all(messages.map(read))).flat())
   }
 
-  #late(error: unknown): void {
+  #logFailure(error: unknown): void {
     const reason = reasonOf(error)
     this.#host.logger.warn('LMQ6303: Messages from other gateways may be delayed', { reason })
   }
 }
 
-function passedOf({ message, failures }: Item): Passed {
+function toForwardedMessage({ message, failures }: Item): ForwardedMessage {
   const { offsetMessageId, queue } = message
   const { handle } = message as PoppedMessage
   return { offsetMessageId, brokerName: queue.brokerName, handle, failures }

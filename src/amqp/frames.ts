@@ -12,7 +12,7 @@ const AMQP = Buffer.from('AMQP')
 const PLAIN_ID = 0
 const SASL_ID = 3
 /** The first bytes that clients of other protocols send, as Latin-1. */
-const OTHERS: readonly (readonly [begin: string, protocol: string])[] = [
+const OTHER_PROTOCOLS: readonly (readonly [begin: string, protocol: string])[] = [
   ['AMQP\x00\x00\x09\x01', 'AMQP 0-9-1'],
   ['AMQP\x01\x01\x00\x09', 'AMQP 0-9'],
   ['AMQP\x01\x01\x00\x0a', 'AMQP 0-10'],
@@ -47,7 +47,7 @@ export class FrameSocket extends EventEmitter implements ReceiveBuffer {
   #output: Buffer[] = []
   #produce: (() => void) | null = null
   /** Whether a flush is scheduled for the end of this tick. */
-  #isDue: boolean = false
+  #isFlushScheduled: boolean = false
   #isClosed: boolean = false
   #protocol: 'unknown' | 'amqp' | 'foreign' = 'unknown'
   #ignoresInput: boolean = false
@@ -109,7 +109,8 @@ export class FrameSocket extends EventEmitter implements ReceiveBuffer {
     const isOurs = [false, true].some(isSasl => header.equals(protocolHeader(isSasl)))
     this.#protocol = isOurs ? 'amqp' : 'foreign'
     if (isOurs) return true
-    const [, known] = OTHERS.find(([begin]) => header.toString('latin1').startsWith(begin)) ?? []
+    const [, known] =
+      OTHER_PROTOCOLS.find(([begin]) => header.toString('latin1').startsWith(begin)) ?? []
     this.emit('foreign', known ?? `unknown, begins with 0x${header.toString('hex')}`)
     return false
   }
@@ -129,8 +130,8 @@ export class FrameSocket extends EventEmitter implements ReceiveBuffer {
 
   /** Schedules a flush for the end of this tick, after the work that is already scheduled. */
   scheduleFlush(): void {
-    if (this.#isDue) return
-    this.#isDue = true
+    if (this.#isFlushScheduled) return
+    this.#isFlushScheduled = true
     this.#clock.atTickEnd(() => this.#flush())
   }
 
@@ -139,7 +140,7 @@ export class FrameSocket extends EventEmitter implements ReceiveBuffer {
     this.#produce = null
     // The library would set timers for a closed connection.
     if (!this.#isClosed) produce?.()
-    this.#isDue = false
+    this.#isFlushScheduled = false
     const output = this.#output
     this.#output = []
     if (this.#isClosed || output.length === 0) return

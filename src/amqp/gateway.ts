@@ -9,7 +9,7 @@ import {
   GroupOrigin,
   type Origin,
   ReadingOrigin,
-  type Subscribed
+  type SubscriptionStart
 } from '../gateway/index.ts'
 import { endOfTick, type Listener, reasonOf, type Socket, type Timer } from '../platform/index.ts'
 import { popRetryTopics } from '../protocol/index.ts'
@@ -18,13 +18,13 @@ import { queueGroup, TEMPORARY_TOPIC } from './addresses.ts'
 import { BrowsingOrigin } from './browsing.ts'
 import { ClientConnection } from './clientConnection.ts'
 import type { GatewayContext } from './context.ts'
-import { Exchange, NOTICE_TAG } from './exchange.ts'
+import { NOTICE_TAG, SelectorHandoff } from './exchange.ts'
 import { FRAME_BYTES_MAX, FrameSocket, protocolHeader } from './frames.ts'
 import { isJms } from './jms.ts'
 import { type AmqpConnection, createContainer, sasl, types } from './library.ts'
 import { groupOf, priorityOf, storedProperties } from './message.ts'
 import type { AmqpSettings } from './settings.ts'
-import { type Joined, Subscriptions } from './subscriptions.ts'
+import { type FeedMembership, Subscriptions } from './subscriptions.ts'
 
 /** Timeout for SASL and `open`, ms. */
 const OPEN_WITHIN_MS = 10_000
@@ -76,7 +76,7 @@ export class AmqpGateway {
   readonly #feeds = new Map<string, SharedFeed>()
   readonly #groups = new WeakMap<Feed, string>()
   #storages: GatewayStorages | null = null
-  #exchange: Exchange | null = null
+  #handoff: SelectorHandoff | null = null
   #subscriptions: Subscriptions | null = null
   /** Notices that gateways send each other. */
   #notices: Feed | null = null
@@ -98,7 +98,7 @@ export class AmqpGateway {
   async start(): Promise<void> {
     const { settings, platform } = this.#options
     this.#storages = await this.#engine.start()
-    this.#exchange = await this.#openExchange()
+    this.#handoff = await this.#openHandoff()
     const context = this.#context(this.#storages)
     this.#listener = await this.#engine.listen(platform.network, settings.amqpPort, socket =>
       this.#accept(context, socket)
@@ -120,7 +120,7 @@ export class AmqpGateway {
     for (const socket of this.#sockets) socket.destroy()
     await closed
     while (this.#sockets.size > 0) await endOfTick(clock)
-    this.#exchange?.close()
+    this.#handoff?.close()
     this.#subscriptions?.close()
     this.#notices?.close()
     // Transactions and notices may have been in flight.
@@ -142,7 +142,8 @@ export class AmqpGateway {
       logger,
       home: storages.home,
       id: this.#engine.backend.clientId,
-      group: (group, topic, subscribed, ended) => this.#shared(group, topic, subscribed, ended),
+      group: (group, topic, subscribed, ended) =>
+        this.#joinSharedFeed(group, topic, subscribed, ended),
       deleteGroup: (group, topic) => this.#deleteGroup(group, topic)
     })
     this.#subscriptions = subscriptions
@@ -159,19 +160,19 @@ export class AmqpGateway {
         if (routes.known(message.topic) === null) routes.refreshSoon(message.topic)
         const { storage, spread } = storages.locate(message.topic, message.spread)
         storage.send({ ...message, spread }, [], waiter, identity)
-        if (storage.isFull) storages.hold(socket.socket)
+        if (storage.isFull) storages.pauseUntilStored(socket.socket)
       },
       transact: (brokerName, together) =>
         (brokerName === null ? storages.home : storages.of(brokerName)).transact(together),
       groupOf: feed => this.#groups.get(feed) ?? null,
-      queue: topic => this.#shared(queueGroup(topic), topic, null, null),
+      queue: topic => this.#joinSharedFeed(queueGroup(topic), topic, null, null),
       browsing: subscription => {
         const browsed = { subscription, group: queueGroup(subscription.topic) }
         return this.#feed(new BrowsingOrigin(this.#engine, browsed), true)
       },
       reading: (subscription, skipsUnmatched) =>
         this.#feed(new ReadingOrigin(this.#engine, subscription), skipsUnmatched, {
-          pausesMs: this.#pausesOf(subscription.topic)
+          pausesMs: this.#redeliveryDelaysOf(subscription.topic)
         }),
       newId: () => platform.random.bytes(16).toString('hex')
     }
@@ -184,7 +185,7 @@ export class AmqpGateway {
     return new Feed(origin, { ...options, groupOf, priorityOf, ...more })
   }
 
-  #pausesOf(topic: string): readonly number[] {
+  #redeliveryDelaysOf(topic: string): readonly number[] {
     const { pausesMsByTopic, redeliveryPausesMs } = this.#options.settings
     return pausesMsByTopic.get(topic) ?? redeliveryPausesMs
   }
@@ -195,10 +196,10 @@ export class AmqpGateway {
     return bytes < SEARCH_BYTES_MAX
   }
 
-  async #openExchange(): Promise<Exchange> {
+  async #openHandoff(): Promise<SelectorHandoff> {
     const { backend } = this.#engine
     const admin = new MessageAdmin(backend)
-    const exchange = new Exchange({
+    const exchange = new SelectorHandoff({
       id: backend.clientId,
       notices: this.#engine.notices(storedProperties([], NOTICE_TAG)),
       clock: backend.platform.clock,
@@ -228,12 +229,12 @@ export class AmqpGateway {
   }
 
   /** Returns a group's feed, which is closed some time after its last consumer has left. */
-  #shared(
+  #joinSharedFeed(
     group: string,
     topic: string,
-    subscribed: Subscribed | null,
+    subscribed: SubscriptionStart | null,
     ended: (() => void) | null
-  ): Joined {
+  ): FeedMembership {
     const isSubscription = subscribed !== null
     // The hash in a subscription's group may be that of another topic, too.
     const key = isSubscription ? `${group} ${topic}` : group
@@ -250,15 +251,15 @@ export class AmqpGateway {
         ? {}
         : {
             maySearch: () => this.#maySearch(),
-            onUnmatched: () => this.#exchange?.unmatched(group),
-            joined: () => this.#exchange?.joined(group),
-            onCapacity: () => this.#exchange?.capacityFreed(group)
+            onUnmatched: () => this.#handoff?.unmatched(group),
+            joined: () => this.#handoff?.joined(group),
+            onCapacity: () => this.#handoff?.capacityFreed(group)
           }
       const options = { group, topic, subscribed }
       const origin = new GroupOrigin(this.#engine, options)
       const feed = this.#feed(origin, isSubscription, {
         ...listeners,
-        pausesMs: this.#pausesOf(topic)
+        pausesMs: this.#redeliveryDelaysOf(topic)
       })
       shared = { feed, users: 0, closing: null }
       this.#feeds.set(key, shared)
@@ -285,7 +286,7 @@ export class AmqpGateway {
           const idle = [...this.#feeds.values()].filter(({ users }) => users === 0)
           if (isSubscription || !joined.feed.hasUnmatched || idle.length > KEPT_MAX) close(joined)
           else {
-            this.#exchange?.unmatched(group)
+            this.#handoff?.unmatched(group)
             joined.closing = clock.after(KEEP_MS, () => close(joined))
           }
         })
@@ -375,7 +376,7 @@ export class AmqpGateway {
     connection.on('protocol_error', failed)
     connection.on('connection_error', () => {})
     connection.on('disconnected', () => {})
-    const conversation = new ClientConnection(context, connection, frames, access)
+    const clientConnection = new ClientConnection(context, connection, frames, access)
     const opening = platform.clock.after(OPEN_WITHIN_MS, () => frames.destroy())
     let clientId: string | null = null
     connection.on('connection_open', () => {
@@ -385,16 +386,16 @@ export class AmqpGateway {
       if (frameBytes != null && !(frameBytes >= CLIENT_FRAME_BYTES_MIN))
         throw new Error(`the client accepts frames of only ${frameBytes} bytes`)
       const { container_id: id } = connection
-      const isSole = isJms(connection)
+      const isExclusiveId = isJms(connection)
       const overQuota = admission.identify(frames, access.user)
       frames.quota = admission.quotaOf(access.user)
       if (overQuota !== null) {
         connection.local.open.properties = OPEN_FAILED
         connection.close({ condition: OVER_QUOTA, description: overQuota })
         frames.closeAfterLinger()
-      } else if (isSole && this.#clients.has(id)) rejectDuplicateId(connection)
+      } else if (isExclusiveId && this.#clients.has(id)) rejectDuplicateId(connection)
       else {
-        if (isSole) {
+        if (isExclusiveId) {
           clientId = id
           this.#clients.add(id)
         }
@@ -408,7 +409,7 @@ export class AmqpGateway {
       if (clientId !== null) this.#clients.delete(clientId)
       clientId = null
       access.close()
-      conversation.close()
+      clientConnection.close()
     }
     connection.on('connection_close', closed)
     frames.on('gone', () => {

@@ -35,7 +35,7 @@ const Name = {
   durable: 'amqpDurable'
 } as const
 
-const OWN: ReadonlySet<string> = new Set([
+const RESERVED_PROPERTIES: ReadonlySet<string> = new Set([
   ...Object.values(Name),
   ...Object.values(MessageProperty),
   FIRST_POSITION,
@@ -71,7 +71,7 @@ export function describedBody(bytes: Buffer): Typed {
  * Parses a message that a client sent at `nowMs`, ms since 1970. Throws an Error if it is
  * malformed.
  */
-export function readSent(bytes: Buffer, nowMs: number): SentMessage {
+export function parseSentMessage(bytes: Buffer, nowMs: number): SentMessage {
   const properties: [string, string][] = []
   /** Copies of the application's properties for RocketMQ's clients. */
   const copies: [string, string][] = []
@@ -122,7 +122,7 @@ export function readSent(bytes: Buffer, nowMs: number): SentMessage {
         const text = String(value)
         if (!isStorable(name, text)) continue
         if (name === MessageProperty.KEYS) keys.push(text)
-        else if (!OWN.has(name)) copies.push([name, text])
+        else if (!RESERVED_PROPERTIES.has(name)) copies.push([name, text])
       }
   }
   if (!isDurable) properties.push([Name.durable, 'false'])
@@ -289,7 +289,7 @@ function encodeForeign(message: ReceivedMessage, { address, isTopic }: Destinati
     ...(tag === null ? {} : { subject: tag }),
     creation_time: bornTimestamp,
     ...(group === null ? {} : { group_id: group }),
-    application_properties: propertiesOfOthers(message),
+    application_properties: foreignProperties(message),
     body: isText ? '' : messages.data_section(Buffer.alloc(0))
   })
   const kept = partsOf(encoded).filter(({ code }) => code !== Section.header && code < Section.data)
@@ -300,8 +300,9 @@ function encodeForeign(message: ReceivedMessage, { address, isTopic }: Destinati
 }
 
 /** Returns the properties that a RocketMQ producer's message has for consumers, with its keys. */
-function propertiesOfOthers({ properties }: ReceivedMessage): Record<string, string> {
-  const isShown = (name: string): boolean => name === MessageProperty.KEYS || !OWN.has(name)
+function foreignProperties({ properties }: ReceivedMessage): Record<string, string> {
+  const isShown = (name: string): boolean =>
+    name === MessageProperty.KEYS || !RESERVED_PROPERTIES.has(name)
   return Object.fromEntries([...properties].filter(([name]) => isShown(name)))
 }
 
@@ -350,7 +351,7 @@ function readLookup(message: ReceivedMessage): Lookup {
   const own = find(Section.applicationProperties)
   const values =
     sections === null
-      ? propertiesOfOthers(message)
+      ? foreignProperties(message)
       : ((own === undefined ? {} : types.unwrap(own)) as Record<string, unknown>)
   // Few selectors refer to headers.
   let fields: readonly unknown[] | null = null

@@ -7,8 +7,8 @@ import type { GatewayContext } from './context.ts'
 import type { FrameSocket } from './frames.ts'
 import { type Delivery, messages, type Receiver } from './library.ts'
 import { LinkError } from './linkError.ts'
-import { readSent, type SentMessage, storedProperties } from './message.ts'
-import type { Settling } from './settling.ts'
+import { parseSentMessage, type SentMessage, storedProperties } from './message.ts'
+import type { SettlementBatcher } from './settling.ts'
 import type { AmqpTransactions, Transaction } from './transactions.ts'
 
 /** Number of messages that a producer may have in flight. */
@@ -23,7 +23,7 @@ const ACCEPTED = messages.accepted().described()
 export interface ProducerParts {
   readonly context: GatewayContext
   readonly socket: FrameSocket
-  readonly settling: Settling
+  readonly settling: SettlementBatcher
   readonly transactions: AmqpTransactions
   /** Destination of all messages; null if each specifies its own. */
   readonly address: Address | null
@@ -72,8 +72,8 @@ export class ProducerLink {
     } else
       try {
         const nowMs = Math.round(context.clock.wallMs())
-        const sent = readSent(bytes, nowMs)
-        if (address === null) this.#find(delivery, transaction, sent, nowMs)
+        const sent = parseSentMessage(bytes, nowMs)
+        if (address === null) this.#storeAtOwnAddress(delivery, transaction, sent, nowMs)
         else this.#store(delivery, transaction, sent, address, nowMs)
       } catch (error) {
         this.#failed(delivery, transaction, error)
@@ -81,7 +81,7 @@ export class ProducerLink {
   }
 
   /** Checks the destination that the message names. */
-  #find(
+  #storeAtOwnAddress(
     delivery: Delivery,
     transaction: Transaction | null,
     sent: SentMessage,

@@ -80,7 +80,7 @@ class Parser {
     let left = this.#and()
     while (this.#take('OR')) {
       const [a, b] = [left, this.#and()]
-      left = lookup => either(truth(a(lookup)), truth(b(lookup)))
+      left = lookup => sqlOr(truth(a(lookup)), truth(b(lookup)))
     }
     this.#depth -= 1
     return left
@@ -90,7 +90,7 @@ class Parser {
     let left = this.#not()
     while (this.#take('AND')) {
       const [a, b] = [left, this.#not()]
-      left = lookup => not(either(not(truth(a(lookup))), not(truth(b(lookup)))))
+      left = lookup => not(sqlOr(not(truth(a(lookup))), not(truth(b(lookup)))))
     }
     return left
   }
@@ -132,7 +132,7 @@ class Parser {
       return lookup => {
         const value = left(lookup)
         const above = compare(value, '>=', low(lookup))
-        return not(either(not(above), not(compare(value, '<=', high(lookup)))))
+        return not(sqlOr(not(above), not(compare(value, '<=', high(lookup)))))
       }
     }
     if (this.#take('IN')) {
@@ -233,7 +233,7 @@ function not(value: Truth): Truth {
   return value === null ? null : !value
 }
 
-function either(a: Truth, b: Truth): Truth {
+function sqlOr(a: Truth, b: Truth): Truth {
   if (a === true || b === true) return true
   return a === null || b === null ? null : false
 }

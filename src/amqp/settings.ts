@@ -1,10 +1,10 @@
 import { z } from 'zod'
-import { gatewayForm, parseSettings, portSetting } from '../gateway/index.ts'
+import { gatewaySettingsSchema, parseSettings, portSetting } from '../gateway/index.ts'
 import { addressOf } from './addresses.ts'
 
 const ADDRESS = /^(.+):(\d+)$/
 /** Prefix of the keys with the redelivery delays of one queue or topic. */
-const PAUSES_OF = 'redeliveryPausesMs.'
+const PAUSES_KEY_PREFIX = 'redeliveryPausesMs.'
 const DAY_MS = 86_400_000
 
 const pauses = z
@@ -13,7 +13,7 @@ const pauses = z
   .pipe(z.array(z.number().int().min(0).max(DAY_MS)))
 
 /** Keys of `conf/amqp.conf`. */
-const form = gatewayForm.extend({
+const settingsSchema = gatewaySettingsSchema.extend({
   /** Accepts connections with and without TLS. */
   amqpPort: portSetting.default(5_672),
   /** Largest message in bytes. */
@@ -45,7 +45,7 @@ const form = gatewayForm.extend({
     )
 })
 
-export type AmqpSettings = z.output<typeof form> & {
+export type AmqpSettings = z.output<typeof settingsSchema> & {
   /** Replaces `redeliveryPausesMs`, by RocketMQ topic. */
   readonly pausesMsByTopic: ReadonlyMap<string, readonly number[]>
 }
@@ -56,15 +56,15 @@ export function parseAmqpSettings(text: string): {
   /** Keys without an effect. */
   ignored: readonly string[]
 } {
-  const { settings, others } = parseSettings(form, text)
+  const { settings, others } = parseSettings(settingsSchema, text)
   const pausesMsByTopic = new Map<string, readonly number[]>()
   const ignored: string[] = []
   for (const [key, value] of others) {
-    if (!key.startsWith(PAUSES_OF)) {
+    if (!key.startsWith(PAUSES_KEY_PREFIX)) {
       ignored.push(key)
       continue
     }
-    const address = addressOf(key.slice(PAUSES_OF.length), null)
+    const address = addressOf(key.slice(PAUSES_KEY_PREFIX.length), null)
     if (typeof address === 'string') throw new Error(`${key}: ${address}`)
     const own = pauses.safeParse(value)
     if (!own.success) throw new Error(`${key}: ${own.error.issues[0]?.message}`)

@@ -13,7 +13,7 @@ interface Settled {
  * one event loop tick as one range with the first one's outcome, so each tick settles only one kind
  * of outcome.
  */
-export class Settling {
+export class SettlementBatcher {
   readonly #clock: Clock
   readonly #socket: FrameSocket
   #waiting: Settled[] = []
@@ -27,10 +27,10 @@ export class Settling {
   /** `kind` is the same for states that may share a frame. */
   settle(delivery: Delivery, kind: string, state: Typed): void {
     this.#waiting.push({ delivery, kind, state })
-    if (!this.#isDue) this.#begin()
+    if (!this.#isDue) this.#scheduleBatch()
   }
 
-  #begin(): void {
+  #scheduleBatch(): void {
     this.#isDue = true
     this.#clock.atTickEnd(() => {
       const { kind } = this.#waiting[0]!
@@ -38,7 +38,7 @@ export class Settling {
       const part = this.#waiting.splice(0, other < 0 ? this.#waiting.length : other)
       for (const { delivery, state } of part) delivery.update(true, state)
       this.#isDue = false
-      if (this.#waiting.length > 0) this.#begin()
+      if (this.#waiting.length > 0) this.#scheduleBatch()
     })
     // Without this, the responses would be sent at the end of the next tick.
     this.#socket.scheduleFlush()

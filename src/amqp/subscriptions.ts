@@ -1,4 +1,4 @@
-import type { Feed, GatewayStorage, Subscribed } from '../gateway/index.ts'
+import type { Feed, GatewayStorage, SubscriptionStart } from '../gateway/index.ts'
 import { type Clock, type Logger, reasonOf, type Timer } from '../platform/index.ts'
 import { GATEWAY_SPACE } from '../protocol/index.ts'
 import { UNAUTHORIZED } from './access.ts'
@@ -13,7 +13,7 @@ const SPACE = `${GATEWAY_SPACE}jms-subscriptions`
  */
 const SHARED_SPACE = `${GATEWAY_SPACE}jms-shared`
 /** How long another gateway may take over from one that crashed or stopped, ms. */
-const KEPT_MS = 120_000
+const LEASE_MS = 120_000
 const RENEW_MS = 30_000
 /**
  * Suffix of the groups of non-durable subscriptions, because a durable one may have the same name.
@@ -38,7 +38,7 @@ interface Stored extends Omit<Definition, 'user'> {
   readonly sinceMs?: number
 }
 
-export interface Joined {
+export interface FeedMembership {
   readonly feed: Feed
   /** `isClosed` means that the client closed its consumer, rather than lost its connection. */
   readonly leave: (isClosed: boolean) => void
@@ -54,7 +54,12 @@ export interface SubscriptionsHost {
    * Returns the feed of a subscription's group. `ended` is called when the feed of a non-durable
    * subscription is closed; it is null for durable ones.
    */
-  group(group: string, topic: string, subscribed: Subscribed, ended: (() => void) | null): Joined
+  group(
+    group: string,
+    topic: string,
+    subscribed: SubscriptionStart,
+    ended: (() => void) | null
+  ): FeedMembership
   /** Deletes the group and its messages on all brokers. */
   deleteGroup(group: string, topic: string): Promise<void>
 }
@@ -69,7 +74,7 @@ export class Subscriptions {
    * Shared subscriptions that are not durable and have consumers here, by group and topic; resolved
    * when they begin.
    */
-  readonly #begun = new Map<string, Promise<Subscribed>>()
+  readonly #nonDurable = new Map<string, Promise<SubscriptionStart>>()
   /** Wall-clock times at which these began, ms. */
   readonly #sinceMs = new Map<string, number>()
   /** Non-durable shared subscriptions that are ending. */
@@ -82,7 +87,7 @@ export class Subscriptions {
   constructor(host: SubscriptionsHost) {
     this.#host = host
     this.#renewing = host.clock.every(RENEW_MS, () => {
-      for (const used of this.#begun.keys()) void this.#keep(used)
+      for (const used of this.#nonDurable.keys()) void this.#renewLease(used)
     })
   }
 
@@ -103,18 +108,18 @@ export class Subscriptions {
    * with a LinkError if the old one has consumers, or belongs to another user. Users do not share
    * subscriptions that are not durable.
    */
-  async join(key: string, definition: Definition, isDurable: boolean): Promise<Joined> {
+  async join(key: string, definition: Definition, isDurable: boolean): Promise<FeedMembership> {
     // Check this before the subscription counts as in use, which would lock its owner out.
     const before = isDurable && definition.user !== '' ? await this.find(key) : null
-    if (before !== null && !belongsTo(before, definition.user)) throw foreign()
+    if (before !== null && !belongsTo(before, definition.user)) throw otherUserError()
     const usedKey = isDurable ? key : JSON.stringify([key, definition.user])
     const used = this.#used.get(usedKey) ?? { definition, consumers: 0 }
-    if (used.definition.user !== definition.user) throw foreign()
+    if (used.definition.user !== definition.user) throw otherUserError()
     if (
       used.definition.topic !== definition.topic ||
       used.definition.selector !== definition.selector
     )
-      throw inUse('the subscription has consumers with another topic or selector')
+      throw inUseError('the subscription has consumers with another topic or selector')
     this.#used.set(usedKey, used)
     used.consumers += 1
     const left = (): void => {
@@ -136,7 +141,7 @@ export class Subscriptions {
     }
   }
 
-  async #join(key: string, definition: Definition, isDurable: boolean): Promise<Joined> {
+  async #join(key: string, definition: Definition, isDurable: boolean): Promise<FeedMembership> {
     const durableGroup = groupOf(key, definition)
     const { topic, selector, user } = definition
     if (!isDurable) {
@@ -149,7 +154,7 @@ export class Subscriptions {
     if (before !== null) {
       // The user was checked for its own topic only.
       const mayChange = user === '' || before.user === user || before.topic === topic
-      if (!belongsTo(before, user) || !mayChange) throw foreign()
+      if (!belongsTo(before, user) || !mayChange) throw otherUserError()
       if (before.topic === topic && before.selector === selector) {
         const group = groupOf(key, before)
         if (!before.user && user !== '') await this.#store(key, { ...before, user, group })
@@ -187,25 +192,25 @@ export class Subscriptions {
   }
 
   /** Begins a non-durable subscription, unless it already has consumers. */
-  async #begin(used: string): Promise<Subscribed> {
+  async #begin(used: string): Promise<SubscriptionStart> {
     while (this.#ending.has(used)) await this.#ending.get(used)
-    let begun = this.#begun.get(used)
+    let begun = this.#nonDurable.get(used)
     if (begun === undefined) {
       this.#sinceMs.set(used, this.#host.clock.wallMs())
-      begun = this.#keep(used).then(async () => {
+      begun = this.#renewLease(used).then(async () => {
         const sinceMs = await this.#deleteIfUnused(used)
         if (sinceMs === null) return 'now'
         this.#sinceMs.set(used, sinceMs)
-        await this.#keep(used)
+        await this.#renewLease(used)
         return sinceMs
       })
-      this.#begun.set(used, begun)
+      this.#nonDurable.set(used, begun)
     }
     return begun
   }
 
   #end(used: string): void {
-    this.#begun.delete(used)
+    this.#nonDurable.delete(used)
     this.#sinceMs.delete(used)
     if (this.#isClosed) return
     const ending = this.#host.home
@@ -227,8 +232,8 @@ export class Subscriptions {
     return `${used} ${this.#host.id}`
   }
 
-  async #keep(used: string): Promise<void> {
-    const value = `${this.#host.clock.wallMs() + KEPT_MS} ${this.#sinceMs.get(used)}`
+  async #renewLease(used: string): Promise<void> {
+    const value = `${this.#host.clock.wallMs() + LEASE_MS} ${this.#sinceMs.get(used)}`
     await this.#host.home.change({ space: SHARED_SPACE, key: this.#keyOf(used), value })
   }
 
@@ -242,14 +247,14 @@ export class Subscriptions {
     const own = this.#keyOf(used)
     const [group, topic] = used.split(' ') as [string, string]
     const begins: number[] = []
-    const over: string[] = []
+    const expiredKeys: string[] = []
     await home.readAll(SHARED_SPACE, (key, value) => {
       if (key === own) return
       const [untilMs = 0, sinceMs = nowMs] = value.split(' ').map(Number)
-      if (untilMs < nowMs) over.push(key)
+      if (untilMs < nowMs) expiredKeys.push(key)
       else if (key.startsWith(`${group} `)) begins.push(sinceMs)
     })
-    await Promise.all(over.map(key => home.change({ space: SHARED_SPACE, key })))
+    await Promise.all(expiredKeys.map(key => home.change({ space: SHARED_SPACE, key })))
     if (begins.length > 0) return Math.min(...begins)
     try {
       await this.#host.deleteGroup(group, topic)
@@ -263,7 +268,7 @@ export class Subscriptions {
 
   /** Throws a LinkError if a durable subscription has consumers. */
   checkUnused(key: string): void {
-    if (this.#used.has(key)) throw inUse('the subscription has consumers')
+    if (this.#used.has(key)) throw inUseError('the subscription has consumers')
   }
 
   /** Removes a subscription, unless its user has changed since `found`. */
@@ -279,11 +284,11 @@ function parse(value: string): Stored {
   return JSON.parse(value.slice(VERSION.length + 1)) as Stored
 }
 
-function inUse(description: string): LinkError {
+function inUseError(description: string): LinkError {
   return new LinkError(description, { condition: 'amqp:resource-locked' })
 }
 
-function foreign(): LinkError {
+function otherUserError(): LinkError {
   return new LinkError('the subscription belongs to another user', { condition: UNAUTHORIZED })
 }
 

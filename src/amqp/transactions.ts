@@ -1,5 +1,5 @@
 import { batchAckBody } from '../client/parts.ts'
-import type { Feed, Item, StoredTogether } from '../gateway/index.ts'
+import type { AtomicBatch, Feed, Item } from '../gateway/index.ts'
 import { isPopped } from '../gateway/index.ts'
 import { type Clock, endOfTick } from '../platform/index.ts'
 import { BatchAckMessageRequestBody, type GatewayMessage } from '../protocol/index.ts'
@@ -12,7 +12,7 @@ import {
   types
 } from './library.ts'
 import { describedBody } from './message.ts'
-import type { Settling } from './settling.ts'
+import type { SettlementBatcher } from './settling.ts'
 
 /** Bytes of a transaction's messages, above which it can't be committed. */
 const BYTES_MAX = 16 * 1024 * 1024
@@ -32,14 +32,14 @@ export interface Transaction {
 
 export interface TransactionHost {
   readonly clock: Clock
-  readonly settling: Settling
+  readonly settling: SettlementBatcher
   /** Maximum number of open transactions. JMS clients keep one open for each transacted session. */
   readonly openMax: number
   /**
    * Stores everything in the log of one broker group. Resolves to null, or to the reason for the
    * failure.
    */
-  transact(brokerName: string | null, together: StoredTogether): Promise<string | null>
+  transact(brokerName: string | null, together: AtomicBatch): Promise<string | null>
   groupOf(feed: Feed): string | null
 }
 
@@ -120,7 +120,7 @@ export class AmqpTransactions {
 
   acknowledge(state: OtherOutcome, item: Item, feed: Feed): void {
     const transaction = this.#open.get(String(state.fields[0]))
-    if (transaction === undefined) feed.returned([item], true)
+    if (transaction === undefined) feed.requeue([item], true)
     else transaction.acknowledged.push({ item, feed })
   }
 
@@ -180,7 +180,7 @@ export class AmqpTransactions {
 }
 
 function rollBack({ acknowledged }: Transaction): void {
-  for (const { item, feed } of acknowledged) feed.returned([item], true)
+  for (const { item, feed } of acknowledged) feed.requeue([item], true)
 }
 
 function described(descriptor: number, fields: readonly Typed[]): Typed {

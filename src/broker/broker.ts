@@ -30,7 +30,7 @@ import { BrokerAudit } from './security/audit/index.ts'
 import { AccountChanges, AuthService, brokerGate } from './security/auth/index.ts'
 
 /** The clients' heartbeat interval of 30 s plus a margin, in ms. */
-const HEARTBEATS_MS = 35_000
+const HEARTBEAT_WINDOW_MS = 35_000
 
 /**
  * One broker: the services that its layers share, and its features (features.ts).
@@ -75,7 +75,7 @@ export class Broker implements AdminContext {
   readonly startedMs: number
   readonly member: Member
   readonly #beganMs: number
-  readonly #keptOffsets: BufferedOffsets | null
+  readonly #bufferedOffsets: BufferedOffsets | null
   readonly #features: Features
   #stopping: Promise<void> | null = null
 
@@ -122,11 +122,11 @@ export class Broker implements AdminContext {
         this.consumers.find(group) !== undefined || this.#features.isPopping(group)
     })
     this.forbidden = new ForbiddenReads(store)
-    this.#keptOffsets = BufferedOffsets.of({ ...parts, members: this.members })
+    this.#bufferedOffsets = BufferedOffsets.of({ ...parts, members: this.members })
     this.offsets = new OffsetService(
       parts,
       new CommitOrder(platform.clock, () => config.settings.idleMs),
-      this.#keptOffsets
+      this.#bufferedOffsets
     )
     this.resets = new PendingResets(store, logger)
     this.stats = new BrokerStats(
@@ -151,7 +151,7 @@ export class Broker implements AdminContext {
     this.largeResponses = new LargeResponses(platform.clock)
     this.otherGroups = new OtherGroups({ platform, config, client: this.client })
     this.accountChanges = new AccountChanges(this.access ?? this.auth, platform.random)
-    this.member = new Member(this, this.sites, this.#keptOffsets)
+    this.member = new Member(this, this.sites, this.#bufferedOffsets)
     if (parts.openMigration !== undefined) this.member.migrateWith(parts.openMigration)
     this.#features = createFeatures(this, this.member, clients.feature, parts.fail)
     const { all, handlers, fastPaths } = this.#features
@@ -191,11 +191,11 @@ export class Broker implements AdminContext {
   }
 
   knowsConsumers(): boolean {
-    return this.platform.clock.monotonicMs() - this.#beganMs > HEARTBEATS_MS
+    return this.platform.clock.monotonicMs() - this.#beganMs > HEARTBEAT_WINDOW_MS
   }
 
   lacksMaster(): boolean {
-    return this.#keptOffsets?.lacksMaster === true
+    return this.#bufferedOffsets?.lacksMaster === true
   }
 
   lacksSlave(): boolean {

@@ -19,7 +19,7 @@ import { ConcurrentMode, OrderedMode, pinnedPops } from './consume/pop/index.ts'
 import { PullMode, PullPath, pulling } from './consume/pull/index.ts'
 import { consumerSendBack, resendMessage } from './consume/retry/index.ts'
 import { PermitService, ReportService, SlotService } from './consume/workers/index.ts'
-import { Families } from './core/families.ts'
+import { MetricFamilies } from './core/families.ts'
 import type { Feature } from './core/feature.ts'
 import { type Handler, withContext } from './core/handler.ts'
 import { metered } from './core/quotas/index.ts'
@@ -27,7 +27,7 @@ import { assignmentHandlers } from './metadata/assignment/index.ts'
 import { clientHandlers } from './metadata/clients/index.ts'
 import { lockHandlers } from './metadata/locks/index.ts'
 import { offsetHandlers } from './metadata/offsets/index.ts'
-import { overLogicalQueues } from './metadata/staticTopics/index.ts'
+import { withStaticTopics } from './metadata/staticTopics/index.ts'
 import { JobSends } from './produce/jobs/sendJob.ts'
 import { requestReplyHandlers } from './produce/reply/index.ts'
 import { SendPath, sending } from './produce/send/index.ts'
@@ -89,7 +89,10 @@ export function createFeatures(
     broker.quotas,
     // metadata
     { ...clientTracking, ...requests(...clientHandlers) },
-    { ...requests(...overLogicalQueues(offsetHandlers)), lead: () => offsets.order.led() },
+    {
+      ...requests(...withStaticTopics(offsetHandlers)),
+      lead: () => offsets.order.onBecameLeader()
+    },
     requests(...lockHandlers),
     requests(...assignmentHandlers(broker)),
     // security
@@ -145,7 +148,7 @@ export function createFeatures(
     lite,
     modes,
     async metrics() {
-      const families = new Families(broker.config)
+      const families = new MetricFamilies(broker.config)
       for (const feature of all) await feature.metrics?.(families)
       return families.list
     },

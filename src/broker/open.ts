@@ -12,7 +12,7 @@ import { RemotingClient, RemotingServer, serverLimitsOn } from '../remoting/inde
 import { openStore, type Store, type StoreOptions, type StoreSettings } from '../store/index.ts'
 import { Broker } from './broker.ts'
 import type { OpenMigration } from './cluster/migration.ts'
-import { mustHaveOwnName } from './cluster/registration/index.ts'
+import { assertUniqueBrokerName } from './cluster/registration/index.ts'
 import { SiteFile } from './cluster/sites/index.ts'
 import { markAheadOfMaster, openAsMaster, quarantineStore } from './cluster/slaves/index.ts'
 import { type LiveConfig, reportKeys, type Settings } from './config/index.ts'
@@ -43,7 +43,7 @@ export interface BrokerOptions {
 /**
  * Clients with `vipChannelEnabled`, such as the dashboard, use a port this far below the broker's.
  */
-const VIP_DISTANCE = 2
+const VIP_PORT_OFFSET = 2
 
 /**
  * Opens the store and the node, which join the group in `start()`. Rejects if one of them cannot be
@@ -81,7 +81,8 @@ export async function openBroker(
     logger,
     host: settings.listenHost === '0.0.0.0' ? undefined : settings.listenHost,
     port: settings.listenPort,
-    secondPort: settings.listenPort > VIP_DISTANCE ? settings.listenPort - VIP_DISTANCE : undefined,
+    secondPort:
+      settings.listenPort > VIP_PORT_OFFSET ? settings.listenPort - VIP_PORT_OFFSET : undefined,
     supervised: true,
     limits: { ...serverLimitsOn(platform.host), idleMs: settings.idleMs }
   })
@@ -93,7 +94,7 @@ export async function openBroker(
     const address = hostText({ address: settings.publicHost, port })
     const siteFile = await SiteFile.open({ settings, platform, logger, client }, address)
     const { follows } = siteFile.content
-    if (!follows) await mustHaveOwnName(settings, address, platform.disk, client)
+    if (!follows) await assertUniqueBrokerName(settings, address, platform.disk, client)
     await quarantineStore(settings, platform.disk, logger)
     const store = await openAsMaster({ settings, platform, logger }, () =>
       openStoreFor(config, platform, logger, address, follows, options)

@@ -9,8 +9,8 @@ const ENTRIES_MAX = 10_000
  */
 export class TtlCache<T> {
   readonly #clock: Clock
-  readonly #lifeMs: (tookMs: number) => number
-  readonly #find: (key: string) => Promise<T>
+  readonly #ttlMs: (tookMs: number) => number
+  readonly #load: (key: string) => Promise<T>
   readonly #entries = new BoundedMap<string, { readonly found: Promise<T>; endMs: number }>(
     ENTRIES_MAX
   )
@@ -21,20 +21,20 @@ export class TtlCache<T> {
     find: (key: string) => Promise<T>
   ) {
     this.#clock = clock
-    this.#lifeMs = typeof lifeMs === 'number' ? () => lifeMs : lifeMs
-    this.#find = find
+    this.#ttlMs = typeof lifeMs === 'number' ? () => lifeMs : lifeMs
+    this.#load = find
   }
 
   get(key: string): Promise<T> {
     const nowMs = this.#clock.monotonicMs()
     const known = this.#entries.get(key)
     if (known !== undefined && nowMs < known.endMs) return known.found
-    const found = this.#find(key)
+    const found = this.#load(key)
     const entry = { found, endMs: Number.POSITIVE_INFINITY }
     this.#entries.set(key, entry)
     found.then(
       () => {
-        entry.endMs = nowMs + this.#lifeMs(this.#clock.monotonicMs() - nowMs)
+        entry.endMs = nowMs + this.#ttlMs(this.#clock.monotonicMs() - nowMs)
       },
       () => {
         if (this.#entries.get(key) === entry) this.#entries.delete(key)

@@ -16,7 +16,7 @@ export class Secret {
  * A file argument of a command. It is kept in the console's directory until one with the same name
  * replaces it.
  */
-export class FileWord {
+export class FileArg {
   readonly name: string
   readonly text: string
 
@@ -27,7 +27,7 @@ export class FileWord {
 }
 
 /** Arguments of an `mqadmin` command line, without the program's name and `-n`. */
-export type CommandWords = readonly (string | Secret | FileWord)[]
+export type CommandArgs = readonly (string | Secret | FileArg)[]
 
 /** The cluster that an action changes, and the language in which it describes itself. */
 export interface Scope {
@@ -36,7 +36,7 @@ export interface Scope {
 }
 
 /** Settings before a change; undefined if the form has no such value. */
-type Present<F> = { readonly [K in keyof F]?: F[K] | undefined }
+type CurrentSettings<F> = { readonly [K in keyof F]?: F[K] | undefined }
 
 /**
  * A change, as form and as `POST /api/actions/<name>`. Clusters are changed by `mqadmin`
@@ -57,16 +57,16 @@ export interface Action<F extends z.ZodObject = z.ZodObject> {
    * Returns the current settings that prefill the form, or nothing for a new object. If they change
    * before the viewer confirms, the action is rejected.
    */
-  readonly present?: (source: ClusterSource, query: PageQuery) => Promise<Present<z.output<F>>>
+  readonly present?: (
+    source: ClusterSource,
+    query: PageQuery
+  ) => Promise<CurrentSettings<z.output<F>>>
   /**
    * Returns sentences that describe the effect: on which objects, and on how many messages, clients
    * or groups. Rejects, for example with NotFoundError, if the action does not apply.
    */
   readonly effect: (input: z.output<F>, scope: Scope) => Promise<readonly string[]>
-  readonly commands?: (
-    input: z.output<F>,
-    source: ClusterSource
-  ) => Promise<readonly CommandWords[]>
+  readonly commands?: (input: z.output<F>, source: ClusterSource) => Promise<readonly CommandArgs[]>
   /** Changes the console's own state. */
   readonly change?: (input: z.output<F>, source: ClusterSource) => Promise<void>
   /** Returns a failure that the output reports although the commands succeeded, or null. */
@@ -120,10 +120,7 @@ export async function locations(source: ClusterSource): Promise<readonly string[
  * Returns the option that selects a location: `-c cluster`, or `-b host:port` of a broker group's
  * leader.
  */
-export async function locationWords(
-  source: ClusterSource,
-  location: string
-): Promise<CommandWords> {
+export async function locationArgs(source: ClusterSource, location: string): Promise<CommandArgs> {
   const [cluster = '', broker] = location.split('/')
   if (broker === undefined) return ['-c', cluster]
   return ['-b', await source.leaderOf(broker)]

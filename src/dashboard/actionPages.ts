@@ -3,15 +3,15 @@ import { html } from 'hono/html'
 import { z } from 'zod'
 import type { Viewer } from './access/viewers.ts'
 import type { Action } from './action.ts'
-import type { PageQuery, Shown, View } from './page.ts'
+import type { PageQuery, RenderedPage, View } from './page.ts'
 import { CommandFailedError, type Runner } from './runner.ts'
 import type { ClusterSource } from './source.ts'
 import {
   actionForm,
   commandLines,
   confirmation,
+  type FormValues,
   labelOf,
-  type Sent,
   valuesOf
 } from './views/form.ts'
 
@@ -57,7 +57,7 @@ export class ActionPages {
   }
 
   /** Shows the form, or the confirmation if the link had all fields. */
-  async show(view: View): Promise<Shown> {
+  async show(view: View): Promise<RenderedPage> {
     const fields = Object.keys(this.#action.fields.shape)
     const input = fields.map(name => [name, view.query.of(name)] as const)
     const sent = new Map(input.filter(([, value]) => value !== ''))
@@ -67,7 +67,7 @@ export class ActionPages {
   }
 
   /** Handles a submitted form: requests confirmation, or runs the action once it is confirmed. */
-  async submit(view: View, sent: Sent, viewer: Viewer | null): Promise<Shown> {
+  async submit(view: View, sent: FormValues, viewer: Viewer | null): Promise<RenderedPage> {
     const action = this.#action
     const { translate } = view
     const values = valuesOf(action, sent)
@@ -110,7 +110,7 @@ export class ActionPages {
     return JSON.stringify([this.#source.admin.nameServers.addresses, present])
   }
 
-  async #run(view: View, input: z.output<Action['fields']>, viewer: Viewer): Promise<Shown> {
+  async #run(view: View, input: z.output<Action['fields']>, viewer: Viewer): Promise<RenderedPage> {
     const { translate, to } = view
     const scope = { source: this.#source, translate: translate }
     const { commands, output } = await this.#runner.run(this.#action, input, scope, viewer.name)
@@ -127,7 +127,7 @@ ${shown === '' ? '' : html`<pre>${shown}</pre>`}${commandLines(translate, comman
     view: View,
     values: Readonly<Record<string, unknown>>,
     problems: readonly string[]
-  ): Promise<Shown> {
+  ): Promise<RenderedPage> {
     const choices = (await this.#action.choices?.(this.#source)) ?? {}
     return {
       title: view.translate(this.#action.title),

@@ -13,7 +13,7 @@ import { ActionPages } from './actionPages.ts'
 import type { Assets } from './assets.ts'
 import { BusyError, NotFoundError, TextError } from './errors.ts'
 import { openApiOf } from './openApi.ts'
-import type { Data, PageQuery, Shown, View } from './page.ts'
+import type { Data, PageQuery, RenderedPage, View } from './page.ts'
 import { ACTIONS, DOWNLOADS, MENU, MORE_DATA, PAGES } from './pages.ts'
 import { failure, NO_PERMISSION, serveChanges, serveReads } from './rocketmq/routes.ts'
 import type { Runner } from './runner.ts'
@@ -78,8 +78,8 @@ export function appOf(options: AppOptions): Hono<Env> {
   })
   const send = async (
     context: Context<Env>,
-    shown: Shown,
-    { path = '', isLive = false, status = 200 }: Partial<Sending> = {}
+    shown: RenderedPage,
+    { path = '', isLive = false, status = 200 }: Partial<SendOptions> = {}
   ): Promise<Response> => {
     const viewer = context.get('viewer') ?? null
     const source = context.get('source')
@@ -130,17 +130,17 @@ export function appOf(options: AppOptions): Hono<Env> {
   )
   app.use(async (context, next) => {
     const { lang, nameServers } = context.req.query()
-    if (lang !== undefined) keep(context, 'language', context.get('language'))
+    if (lang !== undefined) setPreferenceCookie(context, 'language', context.get('language'))
     const chosen = sources.find(nameServers ?? getCookie(context, 'nameServers') ?? '')
     context.set('source', chosen ?? sources.default)
     // A script must never change a different cluster than the one it specified.
     if (nameServers !== undefined && chosen === null)
       throw new NotFoundError('No name servers {0}', [nameServers])
-    if (nameServers !== undefined) keep(context, 'nameServers', nameServers)
+    if (nameServers !== undefined) setPreferenceCookie(context, 'nameServers', nameServers)
     await next()
   })
   app.use(sameOrigin)
-  const keep = (context: Context, name: string, value: string): void =>
+  const setPreferenceCookie = (context: Context, name: string, value: string): void =>
     setCookie(context, name, value, {
       path: basePath || '/',
       maxAge: YEAR_S,
@@ -152,7 +152,7 @@ export function appOf(options: AppOptions): Hono<Env> {
     )
 
   app.get('/login', context => showLogin(context))
-  app.post('/login', limited(LOGIN_BYTES_MAX), async context => {
+  app.post('/login', bodyLimit(LOGIN_BYTES_MAX), async context => {
     const form = new Map(Object.entries(await context.req.parseBody()))
     const [name, password] = [String(form.get('name') ?? ''), String(form.get('password') ?? '')]
     if (await viewers.login(context, name, password))
@@ -173,7 +173,7 @@ export function appOf(options: AppOptions): Hono<Env> {
   }
 
   // The equivalent login for scripts written for RocketMQ's dashboard.
-  app.post('/login/login.do', limited(LOGIN_BYTES_MAX), async context => {
+  app.post('/login/login.do', bodyLimit(LOGIN_BYTES_MAX), async context => {
     const input = new Map(
       Object.entries({ ...context.req.query(), ...(await context.req.parseBody()) })
     )
@@ -209,10 +209,10 @@ export function appOf(options: AppOptions): Hono<Env> {
     context.set('viewer', viewer)
     return next()
   })
-  const ofAdministrators = limited(BODY_BYTES_MAX)
-  const ofReaders = limited(READER_BYTES_MAX)
+  const adminBodyLimit = bodyLimit(BODY_BYTES_MAX)
+  const readerBodyLimit = bodyLimit(READER_BYTES_MAX)
   app.use((context, next) => {
-    const limit = context.get('viewer').role === 'admin' ? ofAdministrators : ofReaders
+    const limit = context.get('viewer').role === 'admin' ? adminBodyLimit : readerBodyLimit
     return limit(context, next)
   })
   app.use(async (context, next) => {
@@ -244,12 +244,12 @@ export function appOf(options: AppOptions): Hono<Env> {
   const searches = new KeyedMutex()
   for (const data of [...PAGES, ...MORE_DATA])
     app.get(apiPathOf(data.path), async context =>
-      context.json(await loaded(data, context, searches))
+      context.json(await loadData(data, context, searches))
     )
   for (const page of PAGES) {
     const { path, show } = page
     app.get(path, async context => {
-      const model = await loaded(page, context, searches)
+      const model = await loadData(page, context, searches)
       const shown = show(model, viewOf(context, queryOf(context)))
       if (shown.redirect !== undefined) return context.redirect(shown.redirect)
       return send(context, shown, { path, isLive: true })
@@ -327,7 +327,7 @@ export function appOf(options: AppOptions): Hono<Env> {
   return app
 }
 
-interface Sending {
+interface SendOptions {
   readonly path: string
   readonly isLive: boolean
   readonly status: ContentfulStatusCode
@@ -337,7 +337,7 @@ interface Sending {
  * Loads a page's data. Each viewer's searches are serialized, because brokers see all viewers as
  * one user. Throws BusyError if too many are waiting.
  */
-function loaded(
+function loadData(
   { load, isSearch }: Data,
   context: Context<Env>,
   searches: KeyedMutex
@@ -384,7 +384,7 @@ const sameOrigin: MiddlewareHandler = (context, next) => {
 }
 
 /** Rejects bodies that are too large or have no Content-Length, before reading them. */
-function limited(bytesMax: number): MiddlewareHandler {
+function bodyLimit(bytesMax: number): MiddlewareHandler {
   return (context, next) => {
     const { req } = context
     if (req.header('transfer-encoding') !== undefined)

@@ -4,12 +4,12 @@ import { compareText } from '../protocol/index.ts'
 import { type AuditEntry, auditEntry } from './audit.ts'
 import {
   type Html,
-  isFound,
-  PART_FIELDS,
+  matchesSearch,
+  PAGINATION_FIELDS,
   type Page,
   page,
-  partOf,
-  partSchema,
+  paginate,
+  tablePageSchema,
   type View
 } from './page.ts'
 import type { ClusterSource } from './source.ts'
@@ -37,13 +37,13 @@ export const AUDIT_PAGES = [
   page({
     path: '/audit',
     summary: 'Changes made through the console, newest first',
-    fields: PART_FIELDS,
-    response: partSchema(auditEntry),
+    fields: PAGINATION_FIELDS,
+    response: tablePageSchema(auditEntry),
     load: (source, query) => {
       const found = withOutcomes(source.audit.recent).filter(({ user, action, commands }) =>
-        isFound([user, action, ...commands].join('\n'), query)
+        matchesSearch([user, action, ...commands].join('\n'), query)
       )
-      return Promise.resolve(partOf(found, query))
+      return Promise.resolve(paginate(found, query))
     },
     show: (part, view) => ({
       title: view.translate('Audit log'),
@@ -79,9 +79,9 @@ function trailPage(
   return page({
     path,
     summary: `${title}, from their audit trail, newest first`,
-    fields: PART_FIELDS,
-    response: partSchema(auditEvent),
-    load: async (source, query) => partOf(await eventsOf(source, denials, query.of('q')), query),
+    fields: PAGINATION_FIELDS,
+    response: tablePageSchema(auditEvent),
+    load: async (source, query) => paginate(await eventsOf(source, denials, query.of('q')), query),
     show: (part, view) => ({
       title: view.translate(title),
       links: linksOf(view),

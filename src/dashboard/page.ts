@@ -25,7 +25,7 @@ export interface View {
   readonly to: (path: string, fields?: Readonly<Record<string, string>>) => string
 }
 
-export interface Shown {
+export interface RenderedPage {
   readonly title: string
   readonly body: Html
   /** Links beside the title, such as those to actions. */
@@ -66,7 +66,7 @@ export interface FileContent {
 
 /** A page: its data and its view. */
 export interface Page extends Data {
-  readonly show: (model: object, view: View) => Shown
+  readonly show: (model: object, view: View) => RenderedPage
 }
 
 export function page<M extends object>(input: {
@@ -76,14 +76,14 @@ export function page<M extends object>(input: {
   response: z.ZodType<M>
   isSearch?: boolean
   load: (source: ClusterSource, query: PageQuery) => Promise<M>
-  show: (model: M, view: View) => Shown
+  show: (model: M, view: View) => RenderedPage
 }): Page {
   // `show` receives the result of `load`.
   return { fields: {}, ...input, show: input.show as Page['show'] }
 }
 
 /** Whether the text contains the field `q`, ignoring case. */
-export function isFound(text: string, query: PageQuery): boolean {
+export function matchesSearch(text: string, query: PageQuery): boolean {
   return text.toLowerCase().includes(query.of('q').trim().toLowerCase())
 }
 
@@ -100,9 +100,9 @@ export function timeOf(text: string): number | null {
 const ROWS = 50
 
 /** Fields that `partOf` and `isFound` read. */
-export const PART_FIELDS = { q: 'text that names must contain', page: 'page number, from 1' }
+export const PAGINATION_FIELDS = { q: 'text that names must contain', page: 'page number, from 1' }
 
-export interface Part<T> {
+export interface TablePage<T> {
   readonly rows: readonly T[]
   /** Page number, from 1. */
   readonly page: number
@@ -110,17 +110,17 @@ export interface Part<T> {
   readonly total: number
 }
 
-export function partSchema<T extends z.ZodType>(row: T): z.ZodType<Part<z.output<T>>> {
+export function tablePageSchema<T extends z.ZodType>(row: T): z.ZodType<TablePage<z.output<T>>> {
   return z.object({
     rows: z.array(row).readonly(),
     page: z.int(),
     pages: z.int(),
     total: z.int().describe('rows on all pages')
-  }) as unknown as z.ZodType<Part<z.output<T>>>
+  }) as unknown as z.ZodType<TablePage<z.output<T>>>
 }
 
 /** Returns the part of a table that the field `page` selects. */
-export function partOf<T>(rows: readonly T[], query: PageQuery): Part<T> {
+export function paginate<T>(rows: readonly T[], query: PageQuery): TablePage<T> {
   const pages = Math.max(1, Math.ceil(rows.length / ROWS))
   const requested = Number(query.of('page')) || 1
   const page = Math.min(Math.max(1, Math.floor(requested)), pages)

@@ -1,12 +1,12 @@
 import { z } from 'zod'
 import { runMqadmin, type ToolCredentials } from '../admin/index.ts'
 import { type Platform, reasonOf } from '../platform/index.ts'
-import { type Action, type CommandWords, FileWord, type Scope, Secret } from './action.ts'
+import { type Action, type CommandArgs, FileArg, type Scope, Secret } from './action.ts'
 import type { Audit } from './audit.ts'
 import { translator } from './texts/texts.ts'
 
 /** Length at which arguments, such as message bodies, are truncated for display, characters. */
-const WORD_MAX = 1_000
+const ARG_LENGTH_MAX = 1_000
 
 const commandLines = z.array(z.string()).describe('command lines that do the same')
 
@@ -83,7 +83,7 @@ export class Runner {
     return { commands, output }
   }
 
-  async #run(words: CommandWords, user: string): Promise<string> {
+  async #run(words: CommandArgs, user: string): Promise<string> {
     let output = ''
     let problem = ''
     const argv: string[] = []
@@ -104,7 +104,7 @@ export class Runner {
   }
 
   /** Returns what the command receives. */
-  async #argument(word: CommandWords[number]): Promise<string> {
+  async #argument(word: CommandArgs[number]): Promise<string> {
     if (word instanceof Secret) return word.value
     if (typeof word === 'string') return word
     const { disk } = this.#platform
@@ -113,24 +113,24 @@ export class Runner {
     return this.#pathOf(word)
   }
 
-  #pathOf({ name }: FileWord): string {
+  #pathOf({ name }: FileArg): string {
     return `${this.#directory}/${name}`
   }
 
   /** Formats a command line for a POSIX shell. */
-  #line(scope: Scope, words: CommandWords): string {
+  #line(scope: Scope, words: CommandArgs): string {
     return ['mqadmin', ...words, ...nameServers(scope)]
-      .map(word => quoted(word instanceof FileWord ? this.#pathOf(word) : word))
+      .map(word => quoted(word instanceof FileArg ? this.#pathOf(word) : word))
       .join(' ')
   }
 }
 
-function nameServers({ source }: Scope): CommandWords {
+function nameServers({ source }: Scope): CommandArgs {
   return ['-n', source.admin.nameServers.addresses.join(';')]
 }
 
 function quoted(word: string | Secret): string {
   if (word instanceof Secret) return "'***'"
-  if (word.length > WORD_MAX) return quoted(`${word.slice(0, WORD_MAX - 1)}…`)
+  if (word.length > ARG_LENGTH_MAX) return quoted(`${word.slice(0, ARG_LENGTH_MAX - 1)}…`)
   return /^[\w./:@%,+=-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`
 }

@@ -1,10 +1,10 @@
 import type { z } from 'zod'
 import {
   type Action,
-  type CommandWords,
+  type CommandArgs,
   isIn,
+  locationArgs,
   locations,
-  locationWords,
   type Scope
 } from './action.ts'
 import { NotFoundError, TextError } from './errors.ts'
@@ -35,7 +35,7 @@ export interface Kind<S extends object, P extends { cluster: string; broker: str
   /** `mqadmin` command that creates or changes. */
   readonly command: string
   /** Returns the command's arguments after the location and name. */
-  readonly words: (settings: S, before: P | undefined) => CommandWords
+  readonly words: (settings: S, before: P | undefined) => CommandArgs
   readonly pathOf: (name: string) => string
 }
 
@@ -53,10 +53,10 @@ export function settingsActions<S extends object, P extends { cluster: string; b
   const shared = {
     fields,
     choices: async (source: ClusterSource) => ({ place: await locations(source) }),
-    commands: async (input: Input, source: ClusterSource): Promise<CommandWords[]> => {
+    commands: async (input: Input, source: ClusterSource): Promise<CommandArgs[]> => {
       const name = nameIn(input)
       const [before] = await located(source, name, input.place)
-      const at = await locationWords(source, input.place)
+      const at = await locationArgs(source, input.place)
       return [[kind.command, ...at, `-${field[0]}`, name, ...kind.words(input, before)]]
     },
     next: (input: Input) => kind.pathOf(nameIn(input))

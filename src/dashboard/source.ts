@@ -26,7 +26,7 @@ const TTL_MS_MAX = 10_000
 /** Fraction of the time that an open page may spend waiting for a table. */
 const DUTY_CYCLE = 0.01
 /** Time after which a member that does not respond is skipped, ms. */
-const SILENT_MS = 1_500
+const PROBE_TIMEOUT_MS = 1_500
 /** Timeout of requests about all groups, ms. */
 const ALL_GROUPS_TIMEOUT_MS = 15_000
 
@@ -118,8 +118,8 @@ export class ClusterSource {
   }
 
   /** Returns the runtime statistics of the broker at `host:port`. */
-  figures(broker: string): Promise<ReadonlyMap<string, string>> {
-    return this.#cached.figures.get(broker)
+  runtimeStats(broker: string): Promise<ReadonlyMap<string, string>> {
+    return this.#cached.runtimeStats.get(broker)
   }
 
   /** Returns the topics of a broker. */
@@ -179,8 +179,8 @@ export class ClusterSource {
    */
   async unhealthy(): Promise<{ silent: string[]; leaderless: string[] }> {
     const probed = await this.#probe()
-    const names = (isSo: (probed: ProbedGroup) => boolean): string[] =>
-      probed.filter(isSo).map(({ data }) => data.brokerName)
+    const names = (predicate: (probed: ProbedGroup) => boolean): string[] =>
+      probed.filter(predicate).map(({ data }) => data.brokerName)
     return {
       silent: names(({ address }) => address === null),
       leaderless: names(({ data, address }) => address !== null && leaderAddress(data) === null)
@@ -205,13 +205,15 @@ export class ClusterSource {
   /** Returns the responding member with the smallest id, or null if none responds. */
   async #responding({ addresses }: BrokerData): Promise<string | null> {
     for (const [, address] of [...addresses].sort(([a], [b]) => a - b)) {
-      if (await this.#responses(address)) return address
+      if (await this.#isResponsive(address)) return address
     }
     return null
   }
 
-  #responses(address: string): Promise<boolean> {
-    return withUptimeTimeout(this.clock, SILENT_MS, this.figures(address)).catch(() => false)
+  #isResponsive(address: string): Promise<boolean> {
+    return withUptimeTimeout(this.clock, PROBE_TIMEOUT_MS, this.runtimeStats(address)).catch(
+      () => false
+    )
   }
 }
 
@@ -222,7 +224,7 @@ interface ProbedGroup {
 
 interface Cached {
   readonly clusters: TtlCache<Clusters>
-  readonly figures: TtlCache<ReadonlyMap<string, string>>
+  readonly runtimeStats: TtlCache<ReadonlyMap<string, string>>
   readonly topics: TtlCache<ReadonlyMap<string, TopicConfig>>
   readonly groups: TtlCache<ReadonlyMap<string, SubscriptionGroupConfig>>
   readonly progress: TtlCache<ConsumeStatsList>
@@ -230,15 +232,15 @@ interface Cached {
 }
 
 function cachedOf(admin: Admin, clock: Clock): Cached {
-  const lifeOf = (tookMs: number): number =>
+  const ttlOf = (tookMs: number): number =>
     Math.min(TTL_MS_MAX, Math.max(TTL_MS, tookMs / DUTY_CYCLE))
   const cached = <T>(find: (key: string) => Promise<T>): TtlCache<T> =>
     new TtlCache(clock, TTL_MS, find)
   const table = <T>(find: (key: string) => Promise<T>): TtlCache<T> =>
-    new TtlCache(clock, lifeOf, find)
+    new TtlCache(clock, ttlOf, find)
   return {
     clusters: cached(() => admin.nameServers.clusters()),
-    figures: cached(address => admin.brokers.runtimeInfo(address)),
+    runtimeStats: cached(address => admin.brokers.runtimeInfo(address)),
     topics: table(address => admin.topics.all(address)),
     groups: table(address => admin.topics.groups(address)),
     progress: table(address => admin.brokers.consumeSums(address, ALL_GROUPS_TIMEOUT_MS)),

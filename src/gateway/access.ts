@@ -18,7 +18,7 @@ const QUERY_BYTES_MAX = 8 * 1024
  * Maximum number of permissions recorded per client. A client that uses more is disconnected by any
  * change to its user.
  */
-const HELD_MAX = 10_000
+const GRANTED_MAX = 10_000
 
 /** Maximum number of users whose quotas are known. */
 const QUOTAS_MAX = 1_000_000
@@ -32,7 +32,7 @@ export interface RequiredPermission {
 }
 
 /** A client of a proxy or gateway, with its proof that it knows the secret key. */
-export type Claimant = Omit<AccessQuery, 'code' | 'fields'>
+export type ClientCredentials = Omit<AccessQuery, 'code' | 'fields'>
 
 /** Caches access decisions about a user. */
 export interface AccessWatcher {
@@ -52,7 +52,7 @@ export class AccessCheck {
   readonly #responses: TtlCache<string | null>
   readonly #watchers = new Map<string, Set<AccessWatcher>>()
   readonly #quotas = new BoundedMap<string, QuotaLimits>(QUOTAS_MAX)
-  readonly #due = new Set<AccessWatcher>()
+  readonly #pendingReviews = new Set<AccessWatcher>()
   /** The last known change. Null before the first response, and for a broker of 0.1.0. */
   #known: Pick<AccessUpdates, 'epoch' | 'count'> | null = null
   /** Monotonic time at which all decisions were last invalidated, ms. */
@@ -81,7 +81,7 @@ export class AccessCheck {
    * ClientError if no broker responds.
    */
   rejection(
-    claimant: Claimant,
+    claimant: ClientCredentials,
     { kind, topic, group }: RequiredPermission
   ): Promise<string | null> {
     const fields = {
@@ -93,7 +93,7 @@ export class AccessCheck {
 
   /** Like `rejection`, for a request code that brokers have an access rule for. */
   rejectionOfRequest(
-    claimant: Claimant,
+    claimant: ClientCredentials,
     code: number,
     requestFields: Readonly<Record<string, string>>
   ): Promise<string | null> {
@@ -119,7 +119,7 @@ export class AccessCheck {
    * is the value of `changes` before its first decision.
    */
   watch(user: string, watcher: AccessWatcher, since: number = this.#changes): void {
-    if (since !== this.#changes) this.#due.add(watcher)
+    if (since !== this.#changes) this.#pendingReviews.add(watcher)
     const watchers = this.#watchers.get(user)
     if (watchers === undefined) this.#watchers.set(user, new Set([watcher]))
     else watchers.add(watcher)
@@ -128,7 +128,7 @@ export class AccessCheck {
   unwatch(user: string, watcher: AccessWatcher): void {
     const watchers = this.#watchers.get(user)
     if (watchers?.delete(watcher) === true && watchers.size === 0) this.#watchers.delete(user)
-    this.#due.delete(watcher)
+    this.#pendingReviews.delete(watcher)
   }
 
   close(): void {
@@ -157,7 +157,7 @@ export class AccessCheck {
       body === null ? {} : { body }
     )
     if (response.body === null || response.body.length === 0) this.#known = null
-    else this.#take(AccessUpdates.decode(response.body))
+    else this.#applyUpdates(AccessUpdates.decode(response.body))
     const quotas = response.extFields?.['quotas']
     if (body !== null && quotas !== undefined) {
       const { accessKey } = AccessQuery.decode(body)
@@ -167,7 +167,7 @@ export class AccessCheck {
     return response.extFields?.['refusal'] ?? null
   }
 
-  #take({ epoch, count, users }: AccessUpdates): void {
+  #applyUpdates({ epoch, count, users }: AccessUpdates): void {
     const known = this.#known
     if (known?.epoch === epoch && count <= known.count) return
     this.#known = { epoch, count }
@@ -180,12 +180,12 @@ export class AccessCheck {
     this.#changes += 1
     if (users === null) this.#invalidatedMs = this.#clock.monotonicMs()
     for (const user of users ?? this.#watchers.keys())
-      for (const watcher of this.#watchers.get(user) ?? []) this.#due.add(watcher)
-    if (this.#due.size > 0) void this.#reviews.run()
+      for (const watcher of this.#watchers.get(user) ?? []) this.#pendingReviews.add(watcher)
+    if (this.#pendingReviews.size > 0) void this.#reviews.run()
   }
 
   #onPollTimer(): void {
-    if (this.#due.size > 0) void this.#reviews.run()
+    if (this.#pendingReviews.size > 0) void this.#reviews.run()
     if (this.#known === null) {
       if (this.#clock.monotonicMs() - this.#invalidatedMs > TTL_MS) this.#invalidate(null)
     } else void this.#poll.run()
@@ -193,15 +193,15 @@ export class AccessCheck {
 
   async #review(): Promise<void> {
     let hasFailed = false
-    while (this.#due.size > 0 && !hasFailed && !this.#isClosed) {
+    while (this.#pendingReviews.size > 0 && !hasFailed && !this.#isClosed) {
       const some: AccessWatcher[] = []
-      for (const watcher of this.#due) if (some.push(watcher) === REVIEWS_MAX) break
+      for (const watcher of this.#pendingReviews) if (some.push(watcher) === REVIEWS_MAX) break
       await Promise.all(
         some.map(watcher => {
-          this.#due.delete(watcher)
+          this.#pendingReviews.delete(watcher)
           return watcher.review().catch(() => {
             hasFailed = true
-            this.#due.add(watcher)
+            this.#pendingReviews.add(watcher)
           })
         })
       )
@@ -210,18 +210,18 @@ export class AccessCheck {
 }
 
 /** The permissions that a connection or stream has used. It is closed when it loses one of them. */
-export class AccessPass implements AccessWatcher {
+export class GrantedPermissions implements AccessWatcher {
   readonly #check: AccessCheck
-  readonly #claimant: Claimant
-  readonly #lost: (reason: string) => void
-  readonly #held = new Map<string, RequiredPermission>()
+  readonly #claimant: ClientCredentials
+  readonly #onPermissionLost: (reason: string) => void
+  readonly #granted = new Map<string, RequiredPermission>()
   #isClosed: boolean = false
 
   /** `lost` is called once at most. Call `close` when the connection ends. */
-  constructor(check: AccessCheck, claimant: Claimant, lost: (reason: string) => void) {
+  constructor(check: AccessCheck, claimant: ClientCredentials, lost: (reason: string) => void) {
     this.#check = check
     this.#claimant = claimant
-    this.#lost = lost
+    this.#onPermissionLost = lost
     check.watch(claimant.accessKey, this)
   }
 
@@ -232,8 +232,8 @@ export class AccessPass implements AccessWatcher {
   /** Like `AccessCheck.rejection`, but also records a granted permission. */
   async rejection(permission: RequiredPermission): Promise<string | null> {
     const reason = await this.#check.rejection(this.#claimant, permission)
-    if (reason === null && this.#held.size <= HELD_MAX)
-      this.#held.set(`${permission.kind} ${permission.topic} ${permission.group}`, permission)
+    if (reason === null && this.#granted.size <= GRANTED_MAX)
+      this.#granted.set(`${permission.kind} ${permission.topic} ${permission.group}`, permission)
     return reason
   }
 
@@ -242,15 +242,15 @@ export class AccessPass implements AccessWatcher {
     const claimant = { ...this.#claimant, isRecheck: true }
     await this.#check.rejection(claimant, { kind: 'know' })
     const reasons =
-      this.#held.size > HELD_MAX
+      this.#granted.size > GRANTED_MAX
         ? ['the user has changed']
         : await Promise.all(
-            Array.from(this.#held.values(), each => this.#check.rejection(claimant, each))
+            Array.from(this.#granted.values(), each => this.#check.rejection(claimant, each))
           )
     const reason = reasons.find(each => each !== null)
     if (reason === undefined || this.#isClosed) return
     this.close()
-    this.#lost(reason)
+    this.#onPermissionLost(reason)
   }
 
   close(): void {

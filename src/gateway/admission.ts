@@ -52,7 +52,7 @@ export class Admission {
       if (max === undefined && count >= this.#max - this.#identified.size)
         return `the account ${account} has used up its share of the connections`
     }
-    const quota = account === '' ? null : this.#obtain(account)
+    const quota = account === '' ? null : this.#getOrCreateQuota(account)
     quota?.connections.add(connection)
     this.#anonymous.delete(connection)
     this.#identified.set(connection, quota)
@@ -85,7 +85,7 @@ export class Admission {
       connection.destroy()
   }
 
-  #obtain(account: string): ClientQuota {
+  #getOrCreateQuota(account: string): ClientQuota {
     const quota =
       this.#accounts.get(account) ??
       new ClientQuota(account, this.#clock, () => this.#limitsOf(account))

@@ -27,7 +27,7 @@ export class ClientQuota {
   readonly #clock: Clock
   readonly #limits: () => QuotaLimits
   readonly #reads = new Rate()
-  #slowedUntilMs = 0
+  #throttledUntilMs = 0
 
   constructor(account: string, clock: Clock, limits: () => QuotaLimits) {
     this.account = account
@@ -35,14 +35,14 @@ export class ClientQuota {
     this.#limits = limits
   }
 
-  slow(ms: number): void {
-    this.#slowedUntilMs = Math.max(this.#slowedUntilMs, this.#clock.monotonicMs() + ms)
+  throttle(ms: number): void {
+    this.#throttledUntilMs = Math.max(this.#throttledUntilMs, this.#clock.monotonicMs() + ms)
     this.slowed ??= this.#untilSendable()
   }
 
   async #untilSendable(): Promise<void> {
-    do await pause(this.#clock, Math.max(1, this.#slowedUntilMs - this.#clock.monotonicMs()))
-    while (this.#clock.monotonicMs() < this.#slowedUntilMs)
+    do await pause(this.#clock, Math.max(1, this.#throttledUntilMs - this.#clock.monotonicMs()))
+    while (this.#clock.monotonicMs() < this.#throttledUntilMs)
     this.slowed = null
   }
 

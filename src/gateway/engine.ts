@@ -76,7 +76,7 @@ export class Engine {
    */
   async start(): Promise<GatewayStorages> {
     this.#storages = await GatewayStorages.open(this.backend, this.#topic, (account, ms) =>
-      this.admission.quotaOf(account)?.slow(ms)
+      this.admission.quotaOf(account)?.throttle(ms)
     )
     return this.#storages
   }

@@ -21,7 +21,7 @@ const ITEM_BYTES = 2_048
  * Number of buckets that message group names are hashed into, a power of two. Each bucket goes to
  * one consumer.
  */
-const GROUPS = 1_024
+const GROUP_BUCKETS = 1_024
 
 /** A client that receives messages from a feed. */
 export interface Consumer {
@@ -84,7 +84,7 @@ export class Feed {
   /** Stamp up to which `onUnmatched` has been notified. */
   #notified = 0
   #isClosed: boolean = false
-  #isOver: boolean = false
+  #acksOnClose: boolean = false
   readonly #reads: PartReads
   #isOffering: boolean = false
   /**
@@ -136,18 +136,18 @@ export class Feed {
    * Releases all messages that no consumer holds. With `isOver`, acknowledges them instead, because
    * they must not be delivered any more.
    */
-  close(isOver = false): void {
+  close(acksOnClose = false): void {
     this.#isClosed = true
-    this.#isOver = isOver
+    this.#acksOnClose = acksOnClose
     this.#reads.wake()
     this.#origin.close?.()
     for (const timer of this.#paused.values()) timer.cancel()
-    for (const item of this.#ready) this.#leave(item)
+    for (const item of this.#ready) this.#releaseOrAck(item)
     this.#ready = []
   }
 
-  #leave(item: Item): void {
-    if (this.#isOver) this.#origin.accepted?.(item)
+  #releaseOrAck(item: Item): void {
+    if (this.#acksOnClose) this.#origin.accepted?.(item)
     else this.#origin.released?.(item)
   }
 
@@ -177,10 +177,10 @@ export class Feed {
   }
 
   /** Requeues messages that a consumer did not accept. `hasFailed` means that it had seen them. */
-  returned(items: readonly Item[], hasFailed: boolean): void {
+  requeue(items: readonly Item[], hasFailed: boolean): void {
     for (const item of items) {
-      if (hasFailed) this.#count(item, true)
-      if (this.#putBack(item) && hasFailed) this.#pause(item)
+      if (hasFailed) this.#countDelivery(item, true)
+      if (this.#requeue(item) && hasFailed) this.#pause(item)
     }
     this.offer()
   }
@@ -189,23 +189,23 @@ export class Feed {
    * Requeues the messages of a consumer whose connection ended. It may have seen any of them, but
    * only `inHand` counts as failed, because the others may have been waiting in its buffer.
    */
-  interrupted(items: readonly Item[], inHand: Item | undefined): void {
+  interrupted(items: readonly Item[], inProgress: Item | undefined): void {
     for (const item of items) {
-      this.#count(item, item === inHand)
-      this.#putBack(item)
+      this.#countDelivery(item, item === inProgress)
+      this.#requeue(item)
     }
     this.offer()
   }
 
   /** Counts a delivery. One that has not failed counts once, to mark the message as redelivered. */
-  #count(item: Item, hasFailed: boolean): void {
+  #countDelivery(item: Item, hasFailed: boolean): void {
     if (item.failures === 0 || (hasFailed && !this.#isStopping)) item.failures += 1
   }
 
   /** Returns whether the message was requeued locally. */
-  #putBack(item: Item): boolean {
+  #requeue(item: Item): boolean {
     if (item.failures >= this.#options.deliveriesMax) this.#origin.dead?.(item)
-    else if (this.#isClosed) this.#leave(item)
+    else if (this.#isClosed) this.#releaseOrAck(item)
     else {
       this.#insert(item)
       return true
@@ -224,7 +224,7 @@ export class Feed {
       else this.#pausedGroups.delete(group)
     }
     countGroup(1)
-    const over = (): void => {
+    const onBackoffEnd = (): void => {
       this.#paused.delete(item)
       countGroup(-1)
       // Consumers have skipped it and the rest of its group, so restamp them.
@@ -234,7 +234,7 @@ export class Feed {
       this.#checked.count = 0
       this.offer()
     }
-    this.#paused.set(item, clock.after(pauseMs, over))
+    this.#paused.set(item, clock.after(pauseMs, onBackoffEnd))
   }
 
   /** Delivers messages to ready consumers. Call it when a consumer gains capacity. */
@@ -354,7 +354,8 @@ export class Feed {
     const sinceMs = clock.monotonicMs()
     for (;;) {
       this.offer()
-      const isRead = this.#origin.ends === true ? this.#reads.areOver : this.#reads.areRead(sinceMs)
+      const isRead =
+        this.#origin.ends === true ? this.#reads.haveEnded : this.#reads.areRead(sinceMs)
       if (!consumer.isReady || isRead || this.#isClosed) break
       await pause(clock, 10)
     }
@@ -410,7 +411,7 @@ export class Feed {
     for (const message of messages) {
       const { reconsumeTimes: failures } = message
       const name = this.byKey ? null : (groupOf?.(message) ?? null)
-      const group = name === null ? null : javaHash(name) & (GROUPS - 1)
+      const group = name === null ? null : javaHash(name) & (GROUP_BUCKETS - 1)
       const item = {
         message,
         priority: priorityOf?.(message) ?? 0,
@@ -419,7 +420,7 @@ export class Feed {
         failures,
         stamp: 0
       }
-      if (this.#isClosed) this.#leave(item)
+      if (this.#isClosed) this.#releaseOrAck(item)
       else this.#insert(item)
     }
     this.offer()

@@ -17,8 +17,8 @@ const REDELIVERY_DELAY_MS = 1
 /**
  * Maximum number of redelivered messages that are read together, to restore their original order.
  */
-const RETURNED_MAX = 10_000
-const RETURNED_BYTES_MAX = 64 * 1024 * 1024
+const REDELIVERED_MAX = 10_000
+const REDELIVERED_BYTES_MAX = 64 * 1024 * 1024
 /** Maximum number of concurrent pops while a selector searches. They share the same commit. */
 const SEARCHING_POPS_MAX = 64
 /** Bytes of such a round, above which the next one has no more pops. */
@@ -40,13 +40,13 @@ export function isPopped(message: ReceivedMessage): message is PoppedMessage {
 /**
  * Start of a subscription: wall-clock time in ms, or `now` for one that receives only new messages.
  */
-export type Subscribed = number | 'now'
+export type SubscriptionStart = number | 'now'
 
 export interface Membership {
   readonly group: string
   readonly topic: string
   /** Null for the consumers of a queue, which receive everything. */
-  readonly subscribed: Subscribed | Promise<Subscribed> | null
+  readonly subscribed: SubscriptionStart | Promise<SubscriptionStart> | null
 }
 
 /** The pop state for one broker group. */
@@ -120,13 +120,13 @@ export class GroupOrigin implements Origin, LeaseHolder {
     const { targets } = popState
     if (this.#pops.clock.monotonicMs() >= popState.checkMs) await this.#checkOrder(popState)
     if (this.#isClosed) return []
-    const { isSearching, countMax = RETURNED_MAX } = demand
+    const { isSearching, countMax = REDELIVERED_MAX } = demand
     const all: PoppedMessage[] = []
     const invisibleMs = isSearching ? SEARCHED_INVISIBLE_MS : INVISIBLE_MS
     let bytes = 0
     for (
-      let hasReturned = true;
-      hasReturned && all.length < countMax && bytes < RETURNED_BYTES_MAX;
+      let hasRedelivered = true;
+      hasRedelivered && all.length < countMax && bytes < REDELIVERED_BYTES_MAX;
     ) {
       while (targets.length < popState.width) targets.push({ ...targets[0]! })
       const before = { count: all.length, bytes }
@@ -135,7 +135,7 @@ export class GroupOrigin implements Origin, LeaseHolder {
           .slice(0, popState.width)
           .map(target => this.#pops.pop(this.#group, target, countMax - all.length, invisibleMs))
       )
-      hasReturned = false
+      hasRedelivered = false
       for (const result of results) {
         if (result.status === 'rejected') {
           // Brokers reject unordered pops as soon as the topic orders by key.
@@ -143,7 +143,8 @@ export class GroupOrigin implements Origin, LeaseHolder {
           continue
         }
         const [first] = result.value
-        hasReturned ||= first !== undefined && decodePopHandle(first.handle).mark !== RetryMark.none
+        hasRedelivered ||=
+          first !== undefined && decodePopHandle(first.handle).mark !== RetryMark.none
         for (const message of result.value) {
           // The broker counts the deliveries of a key without storing its message again.
           if (this.byKey) Object.assign(message, { reconsumeTimes: message.deliveryAttempt - 1 })
@@ -193,7 +194,7 @@ export class GroupOrigin implements Origin, LeaseHolder {
     const lease = this.#held.get(message.handle)
     if (lease !== undefined) this.#pops.leases.end(lease)
     this.#held.delete(message.handle)
-    if (this.#held.size === 0) this.#pops.holdsNone(this)
+    if (this.#held.size === 0) this.#pops.removeHolder(this)
     return message
   }
 
@@ -213,7 +214,7 @@ export class GroupOrigin implements Origin, LeaseHolder {
 
   #hold(message: PoppedMessage, invisibleMs: number): Lease {
     const { leases } = this.#pops
-    if (this.#held.size === 0) this.#pops.holds(this)
+    if (this.#held.size === 0) this.#pops.addHolder(this)
     // A repeated pop returns the same handle.
     const earlier = this.#held.get(message.handle)
     if (earlier !== undefined) leases.end(earlier)

@@ -16,7 +16,12 @@
  *
  * docs/internals/architecture.md has a diagram, and the steps to add a protocol.
  */
-export { AccessCheck, AccessPass, type AccessWatcher, type Claimant } from './access.ts'
+export {
+  AccessCheck,
+  type AccessWatcher,
+  type ClientCredentials,
+  GrantedPermissions
+} from './access.ts'
 export { Admission } from './admission.ts'
 export type { ClientQuota } from './clientQuota.ts'
 export { Engine, type GatewayOptions, NO_HOST } from './engine.ts'
@@ -25,20 +30,20 @@ export {
   Feed,
   type FeedOptions
 } from './feed.ts'
-export { GroupOrigin, isPopped, type Subscribed } from './groupOrigin.ts'
+export { GroupOrigin, isPopped, type SubscriptionStart } from './groupOrigin.ts'
 export { GatewayNotices } from './notices.ts'
 export type { Item, Origin, OriginPart } from './origin.ts'
 export { Peers, type Positions } from './peers.ts'
 export { GatewayPops } from './pops.ts'
 export { ReadingOrigin, Tails } from './readingOrigin.ts'
 export { type Added, type FollowedTopic, Routes } from './routes.ts'
-export { gatewayForm, parseSettings, portSetting } from './settings.ts'
+export { gatewaySettingsSchema, parseSettings, portSetting } from './settings.ts'
 export {
+  type AtomicBatch,
+  type DedupMode,
   GatewayStorage,
-  type Identity,
-  type StoredTogether,
   type StoreRejection,
   type StoreWaiter
 } from './storage.ts'
 export { GatewayStorages } from './storages.ts'
-export { beginOf, Tail } from './tail.ts'
+export { startOffsetOf, Tail } from './tail.ts'

@@ -55,8 +55,8 @@ export class GatewayNotices<Notice extends object> {
     // time.
     this.#lastMs = this.#lastMs - nowMs >= AGE_MAX_MS ? nowMs : Math.max(this.#lastMs + 1, nowMs)
     const text = JSON.stringify({ ...notice, from: this.#options.id, sentMs: this.#lastMs })
-    const proofs = this.#proofsOf(text).map(proof => proof.toString('hex'))
-    return `${proofs.join(',')} ${text}`
+    const signatures = this.#signaturesOf(text).map(proof => proof.toString('hex'))
+    return `${signatures.join(',')} ${text}`
   }
 
   /**
@@ -72,7 +72,7 @@ export class GatewayNotices<Notice extends object> {
       .map(hex => Buffer.from(hex, 'hex'))
     const isReceived = (proof: Buffer): boolean =>
       received.some(one => one.length === proof.length && timingSafeEqual(one, proof))
-    if (!this.#proofsOf(text).some(isReceived))
+    if (!this.#signaturesOf(text).some(isReceived))
       throw new Error('a notice is not from a gateway with the same account')
     const notice = JSON.parse(text) as Notice & Sent
     const { from, sentMs } = notice
@@ -89,7 +89,7 @@ export class GatewayNotices<Notice extends object> {
   }
 
   /** The previous secret is first, because version 0.1.0 reads only one signature. */
-  #proofsOf(text: string): Buffer[] {
+  #signaturesOf(text: string): Buffer[] {
     const { secret, previousSecret, topic } = this.#options
     const secrets = previousSecret ? [previousSecret, secret] : [secret]
     return secrets.map(key => createHmac('sha256', key).update(`${topic}\n${text}`).digest())

@@ -5,14 +5,14 @@ import type { OriginPart } from './origin.ts'
 
 const RETRY_MS = 200
 /** Time after which a waiting read is taken to mean that nothing is available, ms. */
-const NOTHING_MS = 100
+const IDLE_AFTER_MS = 100
 /**
  * Longest time for which a read reserves capacity, ms. An unresponsive broker must not block the
  * others.
  */
 const RESERVE_MS = 500
 /** A read that returns this many messages may have left more behind. */
-const READ_FULL = 32
+const FULL_BATCH_SIZE = 32
 
 /** State of a part's last read. Times are monotonic, ms. */
 interface Read {
@@ -54,7 +54,7 @@ export class PartReads {
   }
 
   /** Whether all parts have ended. */
-  get areOver(): boolean {
+  get haveEnded(): boolean {
     return this.#reads.size === 0
   }
 
@@ -80,7 +80,7 @@ export class PartReads {
   async follow(part: OriginPart): Promise<void> {
     const host = this.#host
     const { clock, logger } = host
-    const quietMs = clock.monotonicMs() + NOTHING_MS
+    const quietMs = clock.monotonicMs() + IDLE_AFTER_MS
     const read = { begunMs: 0, endSeenMs: Number.NEGATIVE_INFINITY, quietMs, reserved: 0 }
     this.#reads.add(read)
     const release = (untilMs: number): void => {
@@ -88,7 +88,7 @@ export class PartReads {
       read.reserved = 0
       read.quietMs = untilMs
     }
-    const waits = (): void => release(clock.monotonicMs() + NOTHING_MS)
+    const waits = (): void => release(clock.monotonicMs() + IDLE_AFTER_MS)
     /** Deadline for waiting on failing reads; null if the last one succeeded. */
     let deadlineMs: number | null = null
     while (!host.isClosed()) {
@@ -105,13 +105,13 @@ export class PartReads {
       read.begunMs = clock.monotonicMs()
       read.quietMs = deadlineMs ?? read.begunMs + LEADER_WITHIN_MS
       // Only redelivered messages are read in larger batches.
-      read.reserved = Math.min(countMax ?? 0, READ_FULL)
+      read.reserved = Math.min(countMax ?? 0, FULL_BATCH_SIZE)
       try {
         const messages = await part.read({ isSearching: host.isSearching(), countMax, waits })
         if (messages === null) break
-        if (messages.length < READ_FULL) read.endSeenMs = read.begunMs
+        if (messages.length < FULL_BATCH_SIZE) read.endSeenMs = read.begunMs
         deadlineMs = null
-        release(read.begunMs + NOTHING_MS)
+        release(read.begunMs + IDLE_AFTER_MS)
         host.arrived(messages)
         // Parts that were waiting for capacity go first.
         if (capacity !== undefined) await Promise.resolve()

@@ -5,7 +5,7 @@ import type { GatewayStorages } from './storages.ts'
 
 /** Namespace of each gateway's request sequence numbers; see the broker's `gatewayStore`. */
 const SEQUENCES_SPACE = `${GATEWAY_SPACE}sequences`
-const BEAT_MS = 2_000
+const HEARTBEAT_MS = 2_000
 /** Suffix of a heartbeat's version: the gateway has shut down cleanly. */
 const STOPPED = '!'
 const STOP_POLL_MS = 10
@@ -22,7 +22,7 @@ export type Positions = Readonly<Record<string, number>>
  * A gateway's checkpoint. All of its sessions that were stored in an earlier round have received
  * everything up to these positions, except in queues where they lag.
  */
-interface Round {
+interface GatewayCheckpoint {
   readonly round: number
   /** Wall-clock time, ms; missing from older gateways. */
   readonly atMs?: number | undefined
@@ -31,7 +31,7 @@ interface Round {
   readonly heir?: string
 }
 
-interface Beat extends Round {
+interface Heartbeat extends GatewayCheckpoint {
   readonly version: string
   /** Whether the leader considers the gateway dead, or its successor if it has one. */
   readonly isDead: boolean
@@ -65,11 +65,11 @@ export class Peers {
   /** Number of checkpoints that have begun. */
   round = 0
   readonly #host: PeersHost
-  #others = new Map<string, Beat>()
+  #others = new Map<string, Heartbeat>()
   /** Dead gateways whose sessions this one is taking over. */
   readonly #takingOver = new Set<string>()
   #version = 0
-  #lives = 0
+  #incarnation = 0
   readonly #heartbeat: PeriodicTask
   readonly #takeover: PeriodicTask
 
@@ -79,18 +79,18 @@ export class Peers {
     const { clock } = host.backend.platform
     this.#takeover = new PeriodicTask(clock, () => this.#takeOverDead())
     this.#heartbeat = new PeriodicTask(clock, async () => {
-      await this.#warned(() => this.#beat())
+      await this.#runAndWarnOnError(() => this.#sendHeartbeat())
       void this.#takeover.run()
     })
   }
 
   /** Resolves when the others know this gateway. */
   async start(): Promise<void> {
-    await this.#beat()
+    await this.#sendHeartbeat()
     await this.#readPeers()
     // Clients need not wait until all sessions are taken over: each can claim its own.
     void this.#takeover.run()
-    this.#heartbeat.every(BEAT_MS)
+    this.#heartbeat.every(HEARTBEAT_MS)
   }
 
   /** Stores the sessions and hands them over to the others immediately. */
@@ -98,7 +98,7 @@ export class Peers {
     await this.#heartbeat.stop()
     await this.#takeover.stop()
     while (this.#takingOver.size > 0) await pause(this.#host.backend.platform.clock, STOP_POLL_MS)
-    await this.#beat(STOPPED)
+    await this.#sendHeartbeat(STOPPED)
   }
 
   isAlive(gateway: string): boolean {
@@ -133,20 +133,20 @@ export class Peers {
 
   /** Finds dead gateways, and takes over their sessions. */
   async #takeOverDead(): Promise<void> {
-    await this.#warned(async () => {
+    await this.#runAndWarnOnError(async () => {
       await this.#readPeers()
       for (const [gateway, beat] of this.#others) {
         if (this.#takingOver.has(gateway) || !this.#needsSuccessor(beat)) continue
         // A takeover may hang, and must not stop this gateway from monitoring the others.
         this.#takingOver.add(gateway)
-        void this.#warned(() => this.#takeOverFrom(gateway, beat)).then(() =>
+        void this.#runAndWarnOnError(() => this.#takeOverFrom(gateway, beat)).then(() =>
           this.#takingOver.delete(gateway)
         )
       }
     })
   }
 
-  #needsSuccessor(beat: Beat): boolean {
+  #needsSuccessor(beat: Heartbeat): boolean {
     const { clientId, platform } = this.#host.backend
     // This gateway is still the successor if its last attempt failed.
     if (hasEnded(beat) || beat.heir === clientId) return true
@@ -158,7 +158,7 @@ export class Peers {
     )
   }
 
-  async #warned(act: () => Promise<void>): Promise<void> {
+  async #runAndWarnOnError(act: () => Promise<void>): Promise<void> {
     try {
       await act()
     } catch (error) {
@@ -167,7 +167,7 @@ export class Peers {
     }
   }
 
-  async #beat(end = ''): Promise<void> {
+  async #sendHeartbeat(end = ''): Promise<void> {
     const round = ++this.round
     const atMs = Math.round(this.#host.backend.platform.clock.wallMs())
     const positions = await this.#host.checkpoint()
@@ -191,14 +191,17 @@ export class Peers {
   /** Reads the heartbeats of the others, and queries the leader for dead gateways. */
   async #readPeers(): Promise<void> {
     const { storages, space, backend } = this.#host
-    const present = new Map<string, Round & { version: string }>()
+    const present = new Map<string, GatewayCheckpoint & { version: string }>()
     await storages.home.readAll(space, (gateway, value) => {
       const version = value.slice(0, value.indexOf(' '))
-      present.set(gateway, { ...(JSON.parse(value.slice(version.length)) as Round), version })
+      present.set(gateway, {
+        ...(JSON.parse(value.slice(version.length)) as GatewayCheckpoint),
+        version
+      })
     })
     present.delete(this.id)
-    const keepers = [...present].map(([gateway, { heir }]) => heir ?? requesterOf(gateway))
-    const dead = await storages.home.dead(keepers)
+    const ownerIds = [...present].map(([gateway, { heir }]) => heir ?? clientIdOf(gateway))
+    const dead = await storages.home.dead(ownerIds)
     const before = this.#others
     const nowMs = backend.platform.clock.monotonicMs()
     this.#others = new Map(
@@ -209,19 +212,22 @@ export class Peers {
           known !== undefined && known.heir === reported.heir ? known.successorMs : nowMs
         return [
           gateway,
-          { ...reported, isSilent, successorMs, isDead: dead.includes(keepers[at]!) }
+          { ...reported, isSilent, successorMs, isDead: dead.includes(ownerIds[at]!) }
         ]
       })
     )
   }
 
-  async #takeOverFrom(gateway: string, { version, round, atMs, positions }: Beat): Promise<void> {
+  async #takeOverFrom(
+    gateway: string,
+    { version, round, atMs, positions }: Heartbeat
+  ): Promise<void> {
     const { storages, backend, space } = this.#host
     const { home } = storages
     // The first gateway to change the version wins. This also fences the old one if it is still
     // alive.
     const next = `${version}+`
-    const reported: Round = { round, atMs, positions, heir: backend.clientId }
+    const reported: GatewayCheckpoint = { round, atMs, positions, heir: backend.clientId }
     const value = `${next} ${JSON.stringify(reported)}`
     const location = { space, key: gateway }
     if ((await home.change({ ...location, value, version })) !== null) return
@@ -229,7 +235,7 @@ export class Peers {
     await this.#host.adopt(gateway)
     // A gateway that was only partitioned will retry its last requests, so keep their sequence
     // numbers.
-    if (version.includes(STOPPED)) await this.#clearSequences(requesterOf(gateway))
+    if (version.includes(STOPPED)) await this.#clearSequences(clientIdOf(gateway))
     await home.change({ ...location, version: next })
     this.#others.delete(gateway)
   }
@@ -241,16 +247,16 @@ export class Peers {
 
   /** A gateway whose sessions were taken over restarts under a new name. */
   #newId(): string {
-    this.#lives += 1
-    return `${this.#host.backend.clientId} ${this.#lives}`
+    this.#incarnation += 1
+    return `${this.#host.backend.clientId} ${this.#incarnation}`
   }
 }
 
-function hasEnded({ isDead, version }: Beat): boolean {
+function hasEnded({ isDead, version }: Heartbeat): boolean {
   return isDead || version.endsWith(STOPPED)
 }
 
 /** Returns the name under which a gateway stores messages. */
-function requesterOf(gateway: string): string {
+function clientIdOf(gateway: string): string {
   return gateway.slice(0, gateway.lastIndexOf(' '))
 }

@@ -23,7 +23,7 @@ import {
   RequestCode,
   SystemTopic
 } from '../protocol/index.ts'
-import { beginOf } from './tail.ts'
+import { startOffsetOf } from './tail.ts'
 
 /** Time after which a message that is neither acknowledged nor renewed is redelivered, ms. */
 export const INVISIBLE_MS = 60_000
@@ -101,7 +101,7 @@ export class GatewayPops {
   setStartOffset(group: string, queue: MessageQueue, sinceMs: number | null): Promise<void> {
     return withFailoverRetries(this.#backend, queue.topic, RETRY_WITHIN_MS, async () => {
       if ((await queryOffset(this.#backend, group, queue, false)) !== null) return
-      const offset = await beginOf(this.#backend, queue, sinceMs, 0)
+      const offset = await startOffsetOf(this.#backend, queue, sinceMs, 0)
       await commitOffset(this.#backend, group, queue, offset)
     })
   }
@@ -134,7 +134,7 @@ export class GatewayPops {
       return popped
     })
     // The reader may be closed before they arrive, and then releases them.
-    this.#await(popping.catch(() => {}))
+    this.#trackInFlight(popping.catch(() => {}))
     popping.catch(() => this.#backend.routes.refresh(target.topic)).catch(() => {})
     return popping
   }
@@ -155,12 +155,12 @@ export class GatewayPops {
   }
 
   /** Sends heartbeats to the brokers until `holdsNone` is called with the same `holder`. */
-  holds(holder: object): void {
+  addHolder(holder: object): void {
     this.#holders.add(holder)
     this.#reporting ??= this.clock.every(REPORT_MS, () => this.#report())
   }
 
-  holdsNone(holder: object): void {
+  removeHolder(holder: object): void {
     this.#holders.delete(holder)
   }
 
@@ -235,7 +235,7 @@ export class GatewayPops {
         this.acknowledge(group, message)
       }
     )
-    this.#await(
+    this.#trackInFlight(
       deadLettering.catch((error: unknown) =>
         this.#backend.logger.info('Messages may be redelivered', { group, reason: reasonOf(error) })
       )
@@ -263,7 +263,7 @@ export class GatewayPops {
   }
 
   /** `request` must not reject. */
-  #await(request: Promise<unknown>): void {
+  #trackInFlight(request: Promise<unknown>): void {
     const ended = request.then(() => void this.#inFlight.delete(ended))
     this.#inFlight.add(ended)
   }

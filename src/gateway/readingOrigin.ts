@@ -2,7 +2,7 @@ import { type MessageQueue, queueKey, type ReceivedMessage } from '../client/ind
 import { type ClientInstance, readReceived, type Subscription } from '../client/parts.ts'
 import type { Origin, OriginPart } from './origin.ts'
 import type { FollowedTopic, Routes } from './routes.ts'
-import { beginOf, Tail } from './tail.ts'
+import { startOffsetOf, Tail } from './tail.ts'
 
 /** Tag of readers that receive all messages. */
 const ALL = ''
@@ -45,7 +45,7 @@ export class ReadingOrigin implements Origin {
     const subscription = this.#subscription
     const tag = [...subscription.tags][0] ?? ALL
     this.#followed = routes.follow(subscription.topic, async ({ queues, sinceMs }) => {
-      const offsets = await Promise.all(queues.map(queue => beginOf(backend, queue, sinceMs)))
+      const offsets = await Promise.all(queues.map(queue => startOffsetOf(backend, queue, sinceMs)))
       for (const [at, queue] of queues.entries()) {
         const reader = { queue, subscription, tag, offset: offsets[at]! }
         this.#readers.push(reader)

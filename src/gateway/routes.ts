@@ -31,7 +31,7 @@ export interface Added {
 }
 
 /** Begins to read. It is called again after a pause if it rejects. */
-type Found = (added: Added) => Promise<void>
+type OnAdded = (added: Added) => Promise<void>
 
 /** Follows the routes of topics, which may not exist yet. */
 export class Routes {
@@ -52,7 +52,7 @@ export class Routes {
    * wall-clock time at which the topic was still missing, if the reader needs all messages since
    * then.
    */
-  follow(topic: string, found: Found, createdMs: number | null = null): FollowedTopic {
+  follow(topic: string, found: OnAdded, createdMs: number | null = null): FollowedTopic {
     const others = this.#followed.get(topic) ?? new Set()
     const followed: FollowedTopic = new FollowedTopic(
       this.#backend,
@@ -103,17 +103,17 @@ export class FollowedTopic {
   readonly #queues = new Set<string>()
   readonly #backend: ClientInstance
   readonly #topic: string
-  readonly #found: Found
+  readonly #found: OnAdded
   readonly #unregister: () => void
   readonly #sinceMs: number
   readonly #searched: Promise<unknown>
-  #taken: Promise<unknown> = Promise.resolve()
+  #adopted: Promise<unknown> = Promise.resolve()
   #state: 'searching' | 'missing' | 'found' | 'closed' = 'searching'
 
   constructor(
     backend: ClientInstance,
     topic: string,
-    found: Found,
+    found: OnAdded,
     createdMs: number | null,
     unregister: () => void
   ) {
@@ -152,7 +152,7 @@ export class FollowedTopic {
    */
   async ready(): Promise<void> {
     await this.#searched
-    await this.#taken
+    await this.#adopted
   }
 
   /** Resolves when it is known whether the topic exists now. Never rejects. */
@@ -192,22 +192,22 @@ export class FollowedTopic {
     for (const name of brokerNames) this.brokerNames.add(name)
     const added = { queues, brokerNames, sinceMs }
     const attempt = this.#found(added)
-    this.#taken = Promise.all([this.#taken, this.#retry(attempt, added)])
+    this.#adopted = Promise.all([this.#adopted, this.#retry(attempt, added)])
     return attempt
   }
 
   async #retry(first: Promise<void>, added: Added): Promise<void> {
     const { logger, platform } = this.#backend
-    const isOver = (): boolean => this.#state === 'closed' || this.#backend.closed
+    const isClosed = (): boolean => this.#state === 'closed' || this.#backend.closed
     for (let attempt = first; ; attempt = this.#found(added))
       try {
         return await attempt
       } catch (error) {
-        if (isOver()) return
+        if (isClosed()) return
         const reason = reasonOf(error)
         logger.warn('LMQ6108: A topic cannot be read, retrying', { topic: this.#topic, reason })
         await pause(platform.clock, RETRY_MS)
-        if (isOver()) return
+        if (isClosed()) return
       }
   }
 }

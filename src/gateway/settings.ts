@@ -5,7 +5,7 @@ import { parsePropertiesFile } from '../protocol/index.ts'
 export const portSetting = z.coerce.number().int().min(0).max(65_535)
 
 /** Settings that every gateway has. */
-export const gatewayForm = z.object({
+export const gatewaySettingsSchema = z.object({
   /** Name servers, separated by ";". The option `-n` takes precedence. Default: `NAMESRV_ADDR`. */
   namesrvAddr: z.string().optional(),
   /** Address to listen on; empty for all. */
@@ -18,7 +18,7 @@ export const gatewayForm = z.object({
   previousSecretKey: z.string().optional()
 })
 
-export type GatewaySettings = z.output<typeof gatewayForm>
+export type GatewaySettings = z.output<typeof gatewaySettingsSchema>
 
 /**
  * Parses a gateway's configuration file. `others` contains the entries that the schema does not

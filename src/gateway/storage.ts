@@ -63,33 +63,33 @@ export interface StoreWaiter {
  * Controls deduplication by a message's id, which is its KEYS. `new`: the client has not sent it to
  * another gateway. `repeated`: it may have. Null: the message has no id.
  */
-export type Identity = 'new' | 'repeated' | null
+export type DedupMode = 'new' | 'repeated' | null
 
-interface Sending {
+interface PendingSend {
   readonly message: GatewayMessage | null
   readonly changes: readonly GatewayChange[]
   readonly waiter: StoreWaiter | null
-  readonly identity: Identity
+  readonly identity: DedupMode
 }
 
 /** Messages and acknowledgements that are stored atomically. */
-export interface StoredTogether {
+export interface AtomicBatch {
   readonly messages: readonly GatewayMessage[]
   /** Popped messages of this broker group. */
   readonly acks: readonly BatchAck[]
 }
 
-interface Transaction extends StoredTogether {
+interface Transaction extends AtomicBatch {
   resolve(rolledBack: string | null): void
 }
 
-interface Reading {
+interface PendingRead {
   readonly space: string
   readonly key: string
   resolve(value: string | undefined): void
 }
 
-interface Changing {
+interface PendingChange {
   readonly change: GatewayChange
   resolve(conflict: { readonly value: string | undefined } | null): void
   reject(error: Error): void
@@ -104,15 +104,15 @@ export class GatewayStorage {
   readonly brokerName: string
   readonly #gateway: string
   readonly #backend: ClientInstance
-  #sending: (Sending | Transaction)[] = []
-  #changing: Changing[] = []
-  #reading: Reading[] = []
+  #sending: (PendingSend | Transaction)[] = []
+  #changing: PendingChange[] = []
+  #reading: PendingRead[] = []
   #sequence = 0
   /**
    * Number of sends that were queued while a request timed out. Their clients may have retried them
    * through another gateway, so the broker checks for duplicates.
    */
-  #late = 0
+  #possibleDuplicates = 0
   #isSending: boolean = false
   #isChanging: boolean = false
   #isReading: boolean = false
@@ -163,7 +163,7 @@ export class GatewayStorage {
     message: GatewayMessage | null,
     changes: readonly GatewayChange[],
     waiter: StoreWaiter | null,
-    identity: Identity = null
+    identity: DedupMode = null
   ): void {
     this.#add({ message, changes, waiter, identity })
   }
@@ -172,11 +172,11 @@ export class GatewayStorage {
    * Stores a transaction as one entry of the log. Resolves to null, or to the reason why nothing of
    * it was stored.
    */
-  transact(together: StoredTogether): Promise<string | null> {
+  transact(together: AtomicBatch): Promise<string | null> {
     return new Promise(resolve => this.#add({ ...together, resolve }))
   }
 
-  #add(sending: Sending | Transaction): void {
+  #add(sending: PendingSend | Transaction): void {
     this.#sending.push(sending)
     this.#pendingBytes += sizeOf(sending)
     if (this.#isSending) return
@@ -284,7 +284,7 @@ export class GatewayStorage {
       const first = this.#sending[0]!
       if ('acks' in first) {
         this.#sending.shift()
-        this.#late = Math.max(0, this.#late - 1)
+        this.#possibleDuplicates = Math.max(0, this.#possibleDuplicates - 1)
         await this.#transact(first)
         this.#pendingBytes -= sizeOf(first)
       } else await this.#sendPart(this.#takePart())
@@ -305,7 +305,7 @@ export class GatewayStorage {
     resolve(rolledBack ?? null)
   }
 
-  async #sendPart(part: readonly Sending[]): Promise<void> {
+  async #sendPart(part: readonly PendingSend[]): Promise<void> {
     const messages: GatewayMessage[] = []
     const changes: GatewayChange[] = []
     const repeated: number[] = []
@@ -317,8 +317,8 @@ export class GatewayStorage {
       for (const change of own) changes.push({ ...change, message: at })
     }
     this.#sequence += 1
-    const wasLate = this.#late > 0
-    this.#late = Math.max(0, this.#late - part.length)
+    const wasLate = this.#possibleDuplicates > 0
+    this.#possibleDuplicates = Math.max(0, this.#possibleDuplicates - part.length)
     const head = GatewayHead.of({ gateway: this.#gateway, sequence: this.#sequence, changes })
     const isEmpty = messages.length === 0 && changes.length === 0
     const encode = (isLate: boolean): Buffer =>
@@ -348,8 +348,8 @@ export class GatewayStorage {
     }
   }
 
-  #takePart(): Sending[] {
-    const part: Sending[] = []
+  #takePart(): PendingSend[] {
+    const part: PendingSend[] = []
     let bytes = 0
     let changes = 0
     for (const sending of this.#sending) {
@@ -385,7 +385,7 @@ export class GatewayStorage {
     this.#isChanging = false
   }
 
-  #takeChanges(): Changing[] {
+  #takeChanges(): PendingChange[] {
     let length = 0
     const end = this.#changing.findIndex(({ change }, at) => {
       length += lengthOf(change)
@@ -419,7 +419,7 @@ export class GatewayStorage {
         const call = { body: bodyOf(isLate), timeoutMs: CALL_TIMEOUT_MS }
         const response = await caller.request(address, code, {}, call)
         this.#isForeign = false
-        if (isLate) this.#late = this.#sending.length
+        if (isLate) this.#possibleDuplicates = this.#sending.length
         return response.body
       } catch (error) {
         if (this.#closed) throw error
@@ -456,7 +456,7 @@ export class GatewayStorage {
   }
 }
 
-function sizeOf(sending: Sending | Transaction): number {
+function sizeOf(sending: PendingSend | Transaction): number {
   const messages = 'acks' in sending ? sending.messages : [sending.message]
   let bytes = 0
   for (const message of messages)

@@ -21,7 +21,7 @@ const ROUTE_POLL_MS = 100
 /** Number of polls for a first broker between two warnings. */
 const POLLS_PER_WARNING = 100
 /** Every broker group has it. */
-const EVERYWHERE = SystemTopic.SELF_TEST
+const ROUTE_TOPIC = SystemTopic.SELF_TEST
 const HOME_QUEUES = 4
 /** Namespace of the name servers' configuration with each gateway type's home group, by topic. */
 const HOMES = 'LEDGERMQ_GATEWAYS'
@@ -33,7 +33,7 @@ const PROBE_WITHIN_MS = 1_000
 const PROBE_INTERVAL_MS = 10_000
 
 /** Called when brokers throttle an account's sends for this many ms. */
-export type OnSlowed = (account: string, ms: number) => void
+export type OnThrottled = (account: string, ms: number) => void
 
 /** Connection of a gateway's client. */
 export interface Readable {
@@ -51,12 +51,12 @@ export class GatewayStorages {
   readonly #backend: ClientInstance
   readonly #used = new Map<string, GatewayStorage>()
   readonly #byRoute = new WeakMap<TopicRoute, readonly GatewayStorage[]>()
-  readonly #onSlowed: OnSlowed
+  readonly #onSlowed: OnThrottled
   readonly #probing: Timer
   /** Connections that are paused for backpressure, because brokers store too slowly. */
-  readonly #held = new Set<Readable>()
+  readonly #paused = new Set<Readable>()
 
-  private constructor(backend: ClientInstance, home: string, onSlowed: OnSlowed) {
+  private constructor(backend: ClientInstance, home: string, onSlowed: OnThrottled) {
     this.#onSlowed = onSlowed
     this.#backend = backend
     this.home = this.of(home)
@@ -69,12 +69,12 @@ export class GatewayStorages {
   static async open(
     backend: ClientInstance,
     topic: string,
-    onSlowed: OnSlowed = () => {}
+    onSlowed: OnThrottled = () => {}
   ): Promise<GatewayStorages> {
     const { routes } = backend
-    const storages = new GatewayStorages(backend, await awaitedHome(backend, topic), onSlowed)
-    routes.watch(EVERYWHERE)
-    await routes.refresh(EVERYWHERE)
+    const storages = new GatewayStorages(backend, await waitForHome(backend, topic), onSlowed)
+    routes.watch(ROUTE_TOPIC)
+    await routes.refresh(ROUTE_TOPIC)
     const probed = Promise.all([...storages.all()].map(storage => storages.#probe(storage)))
     await withTimeout(backend.platform.clock, PROBE_WITHIN_MS, probed)
     return storages
@@ -136,25 +136,25 @@ export class GatewayStorages {
    * another gateway.
    */
   all(): Iterable<GatewayStorage> {
-    for (const { brokerName } of this.#backend.routes.brokers([EVERYWHERE])) this.of(brokerName)
+    for (const { brokerName } of this.#backend.routes.brokers([ROUTE_TOPIC])) this.of(brokerName)
     return this.#used.values()
   }
 
   /** Stops reading from a connection until the brokers have stored what is waiting. */
-  hold(connection: Readable): void {
+  pauseUntilStored(connection: Readable): void {
     connection.pause()
-    this.#held.add(connection)
+    this.#paused.add(connection)
   }
 
   /** Removes a connection that has ended. */
   remove(connection: Readable): void {
-    this.#held.delete(connection)
+    this.#paused.delete(connection)
   }
 
   #onStored(): void {
-    if (this.#held.size === 0 || [...this.#used.values()].some(({ isFull }) => isFull)) return
-    for (const connection of this.#held) connection.resume()
-    this.#held.clear()
+    if (this.#paused.size === 0 || [...this.#used.values()].some(({ isFull }) => isFull)) return
+    for (const connection of this.#paused) connection.resume()
+    this.#paused.clear()
   }
 
   /** Resolves when everything that was sent before is stored. */
@@ -169,7 +169,7 @@ export class GatewayStorages {
 }
 
 /** Waits for servers that start together with the gateway, as under Kubernetes or Compose. */
-async function awaitedHome(backend: ClientInstance, topicName: string): Promise<string> {
+async function waitForHome(backend: ClientInstance, topicName: string): Promise<string> {
   for (let polls = 0; ; polls++) {
     try {
       return await homeOf(backend, topicName)
@@ -231,8 +231,8 @@ async function createTopic(
     return null
   } catch (error) {
     // Retrying is pointless, because only an operator can give the gateway an account.
-    const isOver = isRejection(error, ResponseCode.NO_PERMISSION)
-    if (isOver || !(error instanceof ClientError && error.retryable)) throw error
+    const isFatal = isRejection(error, ResponseCode.NO_PERMISSION)
+    if (isFatal || !(error instanceof ClientError && error.retryable)) throw error
     return error.message
   }
 }

@@ -32,7 +32,7 @@ export const CLOCK_SLACK_MS = 10_000
  * Resolves to the offset at which a subscription begins; see `Added.sinceMs`. Rejects with a
  * ClientError if no leader responds in time.
  */
-export function beginOf(
+export function startOffsetOf(
   backend: ClientInstance,
   queue: MessageQueue,
   sinceMs: number | null,
@@ -102,7 +102,7 @@ export class Tail<Message extends { readonly queueOffset: number }> {
   readNew(): Promise<PullResult<Message> | null> {
     // After a failure, do not long poll, or recovery would go unnoticed for a long time.
     const suspendMs = this.#failingMs === null ? SUSPEND_MS : 0
-    return this.#once(() => this.#pull(this.position, MESSAGES_PER_PULL, this.#all, suspendMs))
+    return this.#tryOnce(() => this.#pull(this.position, MESSAGES_PER_PULL, this.#all, suspendMs))
   }
 
   /** Reads messages before `position`. Resolves to null after a pause if that fails. */
@@ -111,7 +111,7 @@ export class Tail<Message extends { readonly queueOffset: number }> {
     subscription = this.#all,
     maxMessages = MESSAGES_PER_PULL
   ): Promise<PullResult<Message> | null> {
-    return this.#once(async () => {
+    return this.#tryOnce(async () => {
       const result = await this.#pull(offset, maxMessages, subscription, 0)
       // While there is no leader, the responding member may not have them yet.
       if (result.nextOffset === offset && offset < this.position)
@@ -137,8 +137,8 @@ export class Tail<Message extends { readonly queueOffset: number }> {
 
   /** Resolves to the offset of the first message stored since that wall-clock time, ms. */
   async offsetAt(timeMs: number): Promise<number> {
-    const query = (): Promise<number> => beginOf(this.#backend, this.queue, timeMs, 0)
-    return (await this.#retry(() => this.#once(query))) ?? 0
+    const query = (): Promise<number> => startOffsetOf(this.#backend, this.queue, timeMs, 0)
+    return (await this.#retry(() => this.#tryOnce(query))) ?? 0
   }
 
   /**
@@ -148,7 +148,7 @@ export class Tail<Message extends { readonly queueOffset: number }> {
   #fetchRequested(): void {
     while (this.#fetching.size < FETCHES_MAX) {
       const offset =
-        this.#isNewestNext && this.#isOpen(this.#newest) ? this.#newest : this.#oldest()
+        this.#isNewestNext && this.#needsFetch(this.#newest) ? this.#newest : this.#oldest()
       if (offset === null) return
       this.#isNewestNext = !this.#isNewestNext
       void this.#fetchAround(offset)
@@ -156,14 +156,14 @@ export class Tail<Message extends { readonly queueOffset: number }> {
   }
 
   /** Whether the offset is requested and no running pull covers it. */
-  #isOpen(offset: number): boolean {
+  #needsFetch(offset: number): boolean {
     if (!this.#requested.has(offset)) return false
     for (const { first, end } of this.#fetching) if (first <= offset && offset < end) return false
     return true
   }
 
   #oldest(): number | null {
-    for (const offset of this.#requested.keys()) if (this.#isOpen(offset)) return offset
+    for (const offset of this.#requested.keys()) if (this.#needsFetch(offset)) return offset
     return null
   }
 
@@ -171,10 +171,10 @@ export class Tail<Message extends { readonly queueOffset: number }> {
   async #fetchAround(offset: number): Promise<void> {
     let first = offset
     for (let at = offset - 1; at >= first - READ_AHEAD && offset - at < MESSAGES_PER_PULL / 2; at--)
-      if (this.#isOpen(at)) first = at
+      if (this.#needsFetch(at)) first = at
     let end = offset + READ_AHEAD
     for (let at = offset + 1; at <= end && end - first < MESSAGES_PER_PULL; at++)
-      if (this.#isOpen(at)) end = Math.min(at + READ_AHEAD, first + MESSAGES_PER_PULL)
+      if (this.#needsFetch(at)) end = Math.min(at + READ_AHEAD, first + MESSAGES_PER_PULL)
     const range = { first, end }
     this.#fetching.add(range)
     const result = await this.#retry(() => this.readOld(first, this.#all, end - first))
@@ -206,7 +206,7 @@ export class Tail<Message extends { readonly queueOffset: number }> {
     }
   }
 
-  async #once<T>(call: () => Promise<T>): Promise<T | null> {
+  async #tryOnce<T>(call: () => Promise<T>): Promise<T | null> {
     const { platform, routes, logger } = this.#backend
     try {
       const result = await call()

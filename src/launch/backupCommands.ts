@@ -18,7 +18,7 @@ import { keepingOwner, reasonOf } from '../platform/index.ts'
 import { hostText, ResponseCode } from '../protocol/index.ts'
 import type { BackupOptions, BackupPlan, BackupSource, BackupTarget } from '../store/index.ts'
 import { readEnvironment } from './environment.ts'
-import { errorsTo, loadStore, mustBeConfirmed } from './storeAccess.ts'
+import { assertConfirmed, loadStore, stderrLogger } from './storeAccess.ts'
 
 const DAY_MS = 86_400_000
 const MIB = 1024 * 1024
@@ -207,26 +207,26 @@ const restore: Command = {
       context.write(`Nothing was restored: ${skipReason}.\n`)
       return
     }
-    if (!args.has('i') && !args.has('f')) await mustNotRun(context, settings)
+    if (!args.has('i') && !args.has('f')) await assertGroupNotRunning(context, settings)
     const { folderToRestore } = await import('../tiered/index.ts')
-    const isOwn = isTieredBucket(args.required('d'), config)
-    if (!isOwn && settings.tiered !== null && args.required('d').startsWith('s3://'))
+    const isTieredSource = isTieredBucket(args.required('d'), config)
+    if (!isTieredSource && settings.tiered !== null && args.required('d').startsWith('s3://'))
       context.warn(
         `-d is not the historyBucket of ${configFile}: its endpoint and keys are not used`
       )
     const open = (folder: string) => openTarget(context, folder, config)
     const sourceFolder = await folderToRestore(args.get('g') ?? raftGroup, untilMs, open)
     const target = await open(sourceFolder)
-    const { mustBeNew, planBackupRestore, restoreBackup } = await loadStore()
-    await mustBeNew(platform.disk, directory)
+    const { assertNoStore, planBackupRestore, restoreBackup } = await loadStore()
+    await assertNoStore(platform.disk, directory)
     const plan = await planBackupRestore(target, untilMs)
     context.write(planText(plan, sourceFolder, untilMs))
     // Only a tiered storage folder contains a slash.
     if (sourceFolder.includes('/') && plan.manifest.start.index > 0)
       context.write(
-        `Older messages stay in the bucket${isOwn ? '' : ': the broker needs it as its historyBucket'}.\n`
+        `Older messages stay in the bucket${isTieredSource ? '' : ': the broker needs it as its historyBucket'}.\n`
       )
-    mustBeConfirmed(context)
+    assertConfirmed(context)
     const { recordRestore } = await import('../broker/index.ts')
     const isProvisional = args.has('i') && settings.part === 'member'
     await keepingOwner(directory, true, async () => {
@@ -236,7 +236,7 @@ const restore: Command = {
       })
       await restoreBackup({
         platform,
-        logger: errorsTo(context),
+        logger: stderrLogger(context),
         target,
         plan,
         directory,
@@ -281,7 +281,7 @@ async function reasonToSkip(
 }
 
 /** Rejects if the broker's name servers list a leader of its name that responds. */
-async function mustNotRun(
+async function assertGroupNotRunning(
   { platform }: CommandContext,
   { nameServers, brokerName, publicHost, listenPort }: Settings
 ): Promise<void> {

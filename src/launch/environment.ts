@@ -122,7 +122,7 @@ export function openLogging(environment: Environment): Logging {
  * Returns the platform with the user's TLS settings. `logger` reports unusable TLS files.
  * @throws Error that explains an invalid setting.
  */
-export function thisMachine(logger?: Logger): Platform {
+export function localPlatform(logger?: Logger): Platform {
   return createRealPlatform(tlsOfEnvironment(), logger)
 }
 
@@ -131,7 +131,7 @@ export function thisMachine(logger?: Logger): Platform {
  * @throws Error also when only TLS is allowed and there is no usable certificate, because no client
  *   could connect.
  */
-export async function serverMachine(logger: Logger): Promise<Platform> {
+export async function serverPlatform(logger: Logger): Promise<Platform> {
   const tls = tlsOfEnvironment()
   if (tls.mode === 'enforcing') await checkTls(tls)
   const { connectionsPerAddress, unlimitedAddresses, loadBalancers } = readEnvironment()
@@ -148,7 +148,7 @@ export function tlsOfEnvironment(): TlsSettings {
 }
 
 /** Returns the terminal and this machine, for a command that runs as a program. */
-export function commandIo(platform = thisMachine()): CommandIo {
+export function commandIo(platform = localPlatform()): CommandIo {
   return {
     stdout: text => void process.stdout.write(text),
     stderr: text => void process.stderr.write(text),

@@ -1,6 +1,6 @@
 import process from 'node:process'
 import { readToolCredentials, runMqadmin } from '../admin/index.ts'
-import { commandIo, thisMachine } from './environment.ts'
+import { commandIo, localPlatform } from './environment.ts'
 import { run, VERBS, type Verb } from './fastTry/commands.ts'
 import { CONFS, GROUPS_CONF, parsePortOffset, readLayout } from './fastTry/layout.ts'
 import { Processes } from './fastTry/processes.ts'
@@ -50,7 +50,7 @@ await main(async () => {
     process.exitCode = 1
     return
   }
-  const platform = thisMachine()
+  const platform = localPlatform()
   const root = process.env['LEDGERMQ_HOME'] ?? '.'
   const offset = parsePortOffset(process.env['PORT_OFFSET'])
   const layout = await readLayout(

@@ -9,10 +9,10 @@ import {
   reasonOf
 } from '../platform/index.ts'
 import { ResponseCode } from '../protocol/index.ts'
-import { openLogging, readEnvironment, serverMachine } from './environment.ts'
+import { openLogging, readEnvironment, serverPlatform } from './environment.ts'
 import { main, serve } from './lifetime.ts'
 import { programOptions } from './programOptions.ts'
-import { tryPorts } from './settingOrigins.ts'
+import { assertPortsFree } from './settingOrigins.ts'
 
 const START_FAILED = 255
 /** Garbage allowed to accumulate before a full collection. */
@@ -65,10 +65,10 @@ export async function runGateway<Settings extends { namesrvAddr?: string | undef
     const environment = readEnvironment()
     const logging = openLogging(environment)
     const logger = logging.logger(program.protocol.toLowerCase())
-    const platform = await serverMachine(logger)
+    const platform = await serverPlatform(logger)
     const { clock, disk, network } = platform
-    const usual = join(environment.rocketmqHome, 'conf', program.file)
-    const file = options.configFile ?? ((await disk.exists(usual)) ? usual : null)
+    const defaultFile = join(environment.rocketmqHome, 'conf', program.file)
+    const file = options.configFile ?? ((await disk.exists(defaultFile)) ? defaultFile : null)
     const text = file === null ? '' : String(await disk.readFile(file))
     const { settings, ignored } = readSettings(program, text, file ?? '')
     const nameServers = options.namesrvAddr ?? settings.namesrvAddr ?? environment.namesrvAddress
@@ -79,13 +79,13 @@ export async function runGateway<Settings extends { namesrvAddr?: string | undef
     if (ignored.length > 0)
       logger.warn('LMQ7003: Gateway settings have no effect', { keys: ignored.join(' ') })
     const ports = program.ports.map(setting => ({ setting, port: Number(settings[setting]) }))
-    await tryPorts(network, ports)
+    await assertPortsFree(network, ports)
     await serve({ clock, logging, logger, failureStatus: START_FAILED }, async () => {
       const gateway = await program.create({ nameServers, settings, platform, logger })
       await gateway.start().catch((error: unknown) => {
         if (!isRejection(error, ResponseCode.NO_PERMISSION)) throw error
         throw new Error(
-          `The brokers reject this gateway: ${reasonOf(error)} Set accessKey and secretKey in ${file ?? usual}.`,
+          `The brokers reject this gateway: ${reasonOf(error)} Set accessKey and secretKey in ${file ?? defaultFile}.`,
           { cause: error }
         )
       })

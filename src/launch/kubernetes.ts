@@ -85,7 +85,7 @@ export class Kubernetes {
       this.#broker.registration.advertiseLeaderAddress(true)
     } else if (clock.monotonicMs() >= this.#dueMs) {
       try {
-        await this.#lead()
+        await this.#reconcileAsLeader()
         this.#failure.reset()
         this.#dueMs = clock.monotonicMs() + REPEAT_MS
       } catch (error) {
@@ -99,7 +99,7 @@ export class Kubernetes {
     }
   }
 
-  async #lead(): Promise<void> {
+  async #reconcileAsLeader(): Promise<void> {
     const response = await handleProbe(this.#broker, '/leader')
     // A leader that was partitioned or paused may not know yet that it was replaced.
     if (response?.status !== 200) throw new Error('a majority has not confirmed this leader yet')

@@ -27,8 +27,8 @@ const EXPEDITED_STOP_MS = 10_000
  */
 export async function main(run: () => Promise<void>, failureStatus = 1): Promise<void> {
   mapStackTraces()
-  for (const stream of [process.stdout, process.stderr]) stream.on('error', endWithoutReader)
-  outliveTerminal()
+  for (const stream of [process.stdout, process.stderr]) stream.on('error', exitOnOutputError)
+  ignoreSighupIfDetached()
   try {
     await run()
   } catch (error) {
@@ -41,7 +41,7 @@ export async function main(run: () => Promise<void>, failureStatus = 1): Promise
  * Ignores SIGHUP if no output is a terminal, as with nohup, systemd or Docker. Node.js resets
  * ignored signals, so nohup alone has no effect. Reopening log files needs no signal.
  */
-function outliveTerminal(): void {
+function ignoreSighupIfDetached(): void {
   if (!hasTerminal()) process.on('SIGHUP', () => {})
 }
 
@@ -49,7 +49,7 @@ function hasTerminal(): boolean {
   return process.stdout.isTTY || process.stderr.isTTY
 }
 
-function endWithoutReader(error: NodeJS.ErrnoException): void {
+function exitOnOutputError(error: NodeJS.ErrnoException): void {
   if (error.code === 'EPIPE') process.exit(PIPE_CLOSED)
   // The output is redirected to a full disk.
   process.stderr.write(`Cannot write the output: ${error.message}\n`)
@@ -88,12 +88,12 @@ export async function serve(
   const supervisor = findSupervisor()
   let service: Service | null = null
   let signals = 0
-  const endLogged = (status: number): void => {
+  const closeLogsAndExit = (status: number): void => {
     void logging.close().then(() => endProcess(status))
   }
   const fail = (reason: string, status: number): void => {
     process.stderr.write(`${reason}\n`)
-    endLogged(status)
+    closeLogsAndExit(status)
   }
   const failed = (what: string, status: number) => (error: unknown) => {
     const reason = describeError(error)
@@ -105,17 +105,17 @@ export async function serve(
     supervisor?.send({ type: 'ending' })
     logger.info('Signal received, stopping', { signal })
     if (service === null) {
-      endLogged(0)
+      closeLogsAndExit(0)
       return
     }
     const limitMs = signals === 1 ? (service.stopLimitMs ?? STOP_LIMIT_MS) : EXPEDITED_STOP_MS
     clock.after(limitMs, () => fail('The graceful stop timed out: exiting without it.', 1))
-    service.stop().then(() => endLogged(0), failed('LMQ7006: Stop failed', 1))
+    service.stop().then(() => closeLogsAndExit(0), failed('LMQ7006: Stop failed', 1))
   }
 
   // A closed console (terminal, `tee`) does not end a server.
   for (const stream of [process.stdout, process.stderr]) {
-    stream.off('error', endWithoutReader)
+    stream.off('error', exitOnOutputError)
     stream.on('error', () => {})
   }
   const received = new Map(
@@ -159,7 +159,7 @@ export function describeError(error: unknown): string {
   if (code === 'EACCES' && syscall === 'listen')
     return `No permission to listen on port ${port}${settingHint(port)}.`
   const isDenied = code === 'EACCES' || code === 'EPERM'
-  const problem = fileProblem(error, isDenied ? ifDenied : settingHint)
+  const problem = fileProblem(error, isDenied ? permissionHint : settingHint)
   return problem === null ? error.message : `${problem}.`
 }
 
@@ -169,7 +169,7 @@ function settingHint(portOrPath: number | string | undefined): string {
 }
 
 /** Never advises another directory for a store: an empty broker would start there. */
-function ifDenied(path: string | undefined): string {
+function permissionHint(path: string | undefined): string {
   const setting = settingOf(path)
   if (setting !== 'storePathRootDir') return settingHint(path)
   return `: ${chownAdvice(pathOf(setting)!)}`

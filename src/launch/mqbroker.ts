@@ -2,27 +2,27 @@ import { Command } from 'commander'
 import { type Broker, IMPORTANT_KEYS, openBroker, shownValue } from '../broker/index.ts'
 import {
   allowGarbage,
-  closeToOthers,
   findSupervisor,
   OwnPorts,
   RESTART_STATUS,
-  releaseProgramLater
+  releaseExecutablePagesLater,
+  restrictToOwner
 } from '../platform/index.ts'
 import type { ProxyServer } from '../proxy/index.ts'
 import { storeNames } from '../store/index.ts'
 import { openBrokerConfig } from './brokerConfig.ts'
-import { openLogging, readEnvironment, serverMachine } from './environment.ts'
+import { openLogging, readEnvironment, serverPlatform } from './environment.ts'
 import { exemptMembers } from './exemptMembers.ts'
 import { reportFallbackBrokers } from './fallbackBrokers.ts'
 import { main, STOP_LIMIT_MS, serve } from './lifetime.ts'
 import { startMetrics } from './metricsStart.ts'
 import { startProbes } from './probeStart.ts'
 import { programOptions } from './programOptions.ts'
-import { chosenBy, tryPorts } from './settingOrigins.ts'
+import { assertPortsFree, recordSettingOrigin } from './settingOrigins.ts'
 
 /** RocketMQ's exit statuses: -3 for a rejected start, -1 for a later failure. */
 const START_FAILED = 253
-const ENDED_BY_ITSELF = 255
+const FATAL_ERROR = 255
 /**
  * Garbage allowed between collections, which avoids pauses; a broker's memory stays below 600 MB.
  */
@@ -53,7 +53,7 @@ await main(async () => {
   const environment = readEnvironment()
   const logging = openLogging(environment)
   const logger = logging.logger('broker')
-  const machine = await serverMachine(logger)
+  const machine = await serverPlatform(logger)
   const ownPorts = new OwnPorts()
   const platform =
     options.enableProxy === true
@@ -75,7 +75,7 @@ await main(async () => {
     return
   }
   allowGarbage(GARBAGE_BYTES)
-  releaseProgramLater()
+  releaseExecutablePagesLater()
   const { clock } = platform
   await serve({ clock, logging, logger, failureStatus: START_FAILED }, async fail => {
     const { settings, values } = config
@@ -98,7 +98,7 @@ await main(async () => {
       proxy = await openProxy(start, platform, proxyLogger)
       logs.push(proxyLogger)
     }
-    chosenBy('storePathRootDir', settings.rootDirectory)
+    recordSettingOrigin('storePathRootDir', settings.rootDirectory)
     const self = settings.peers.find(({ id }) => id === settings.selfId)
     const setting = settings.part === 'slave' ? 'haListenPort' : 'dLegerPeers'
     // A master starts without its replication port if that port is in use.
@@ -106,7 +106,7 @@ await main(async () => {
       { setting: 'listenPort', port: settings.listenPort, host: settings.listenHost },
       ...(settings.part === 'master' ? [] : [{ setting, port: self?.port ?? 0 }])
     ]
-    await tryPorts(
+    await assertPortsFree(
       platform.network,
       requiredPorts.filter(({ port }) => !heldPorts.includes(port))
     )
@@ -120,7 +120,7 @@ await main(async () => {
       openMigration: migrates ? (await import('../migration/index.ts')).openMigration : undefined,
       openTieredStore: tiered?.brokerTieredStore(config, clock),
       auditFiles: logging.lineFiles('audit'),
-      onFatal: reason => fail(reason, ENDED_BY_ITSELF),
+      onFatal: reason => fail(reason, FATAL_ERROR),
       onRestart: reason => {
         // The second call skips the grace period for clients to move.
         const stopped = Promise.allSettled([broker.stop(), broker.stop()])
@@ -128,7 +128,7 @@ await main(async () => {
       }
     })
     // Files of earlier versions, or copied ones.
-    await closeToOthers(settings.rootDirectory, storeNames)
+    await restrictToOwner(settings.rootDirectory, storeNames)
     await broker.start()
     started = broker
     exemptMembers(broker, environment, logger, supervisor)

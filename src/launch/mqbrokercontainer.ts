@@ -17,10 +17,10 @@ import {
 import { RemotingServer, serverLimitsOn } from '../remoting/index.ts'
 import { openBrokerConfig } from './brokerConfig.ts'
 import { BrokerContainer } from './container/brokerContainer.ts'
-import { openLogging, readEnvironment, serverMachine } from './environment.ts'
+import { openLogging, readEnvironment, serverPlatform } from './environment.ts'
 import { main, serve } from './lifetime.ts'
 import { programOptions } from './programOptions.ts'
-import { chosenBy } from './settingOrigins.ts'
+import { recordSettingOrigin } from './settingOrigins.ts'
 
 /** RocketMQ's exit status for a rejected start, -3. */
 const START_FAILED = 253
@@ -57,7 +57,7 @@ await main(async () => {
   const environment = readEnvironment()
   const logging = openLogging(environment)
   const logger = logging.logger('container')
-  const platform = await serverMachine(logger)
+  const platform = await serverPlatform(logger)
   const { clock, network, disk } = platform
   const { configFile } = options
   const text = configFile === undefined ? '' : await disk.readFile(configFile)
@@ -94,7 +94,7 @@ await main(async () => {
       nameServers,
       readConfig: file => openBrokerConfig(file, undefined, environment, platform)
     })
-    chosenBy('listenPort', port)
+    recordSettingOrigin('listenPort', port)
     const server = new RemotingServer({
       clock,
       network,

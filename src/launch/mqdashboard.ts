@@ -6,14 +6,14 @@ import { limitConnectionsByAddress } from '../platform/index.ts'
 import { parsePropertiesFile } from '../protocol/index.ts'
 import {
   commandIo,
+  localPlatform,
   openLogging,
   readEnvironment,
-  thisMachine,
   tlsOfEnvironment
 } from './environment.ts'
 import { main, serve } from './lifetime.ts'
 import { programOptions } from './programOptions.ts'
-import { chosenBy } from './settingOrigins.ts'
+import { recordSettingOrigin } from './settingOrigins.ts'
 
 const START_FAILED = 255
 /** Port of RocketMQ's own dashboard 2.x. */
@@ -53,7 +53,7 @@ await main(async () => {
   const environment = readEnvironment()
   const logging = openLogging(environment)
   const logger = logging.logger('dashboard')
-  const platform = thisMachine(logger)
+  const platform = localPlatform(logger)
   limitConnectionsByAddress(
     environment.connectionsPerAddress,
     logger,
@@ -84,7 +84,7 @@ await main(async () => {
   const proxies = entries.get('rocketmq.config.proxyAddr') || undefined
   const host = options.host ?? (entries.get('server.address') || HOST)
   const port = options.port ?? parsePort(entries.get('server.port') ?? String(PORT))
-  chosenBy('server.port, or -p', port)
+  recordSettingOrigin('server.port, or -p', port)
   const { clock } = platform
   const tls = tlsOfEnvironment()
   await serve({ clock, logging, logger, failureStatus: START_FAILED }, async () => {

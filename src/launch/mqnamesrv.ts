@@ -1,10 +1,10 @@
 import { Command } from 'commander'
 import { NameServer, NamesrvConfig } from '../namesrv/index.ts'
 import { parsePropertiesFile } from '../protocol/index.ts'
-import { openLogging, readEnvironment, serverMachine } from './environment.ts'
+import { openLogging, readEnvironment, serverPlatform } from './environment.ts'
 import { main, serve } from './lifetime.ts'
 import { programOptions } from './programOptions.ts'
-import { chosenBy } from './settingOrigins.ts'
+import { recordSettingOrigin } from './settingOrigins.ts'
 
 /** RocketMQ's exit status for a failed start, -3. */
 const START_FAILED = 253
@@ -27,7 +27,7 @@ await main(async () => {
   const environment = readEnvironment()
   const logging = openLogging(environment)
   const logger = logging.logger('namesrv')
-  const platform = await serverMachine(logger)
+  const platform = await serverPlatform(logger)
   let entries: ReadonlyMap<string, string> = new Map()
   if (options.configFile !== undefined) {
     entries = parsePropertiesFile(await platform.disk.readFile(options.configFile)).entries
@@ -45,7 +45,7 @@ await main(async () => {
   const { clock } = platform
   await serve({ clock, logging, logger, failureStatus: START_FAILED }, async () => {
     const server = new NameServer(config, platform, logger, logging.lineFiles('audit-namesrv'))
-    chosenBy('listenPort', config.values.listenPort)
+    recordSettingOrigin('listenPort', config.values.listenPort)
     await server.start()
     return {
       startupLine: 'The Name Server boot success. serializeType=JSON',

@@ -1,7 +1,7 @@
 import process from 'node:process'
 import { Command, InvalidArgumentError, Option } from 'commander'
 import { allowGarbage, createRealPlatform } from '../platform/index.ts'
-import { openLogging, readEnvironment, serverMachine } from './environment.ts'
+import { openLogging, readEnvironment, serverPlatform } from './environment.ts'
 import { main, serve } from './lifetime.ts'
 import { programOptions } from './programOptions.ts'
 import { modeOfFile, openProxy } from './proxyStart.ts'
@@ -47,7 +47,7 @@ await main(async () => {
   allowGarbage(GARBAGE_BYTES)
   const logging = openLogging(environment)
   const logger = logging.logger('proxy')
-  const platform = await serverMachine(logger)
+  const platform = await serverPlatform(logger)
   const { clock } = platform
   await serve({ clock, logging, logger, failureStatus: START_FAILED }, async () => {
     const start = {

@@ -10,7 +10,7 @@ import {
 } from '../platform/index.ts'
 import { ProxyServer, type ProxySettings, parseProxySettings } from '../proxy/index.ts'
 import { tlsOfEnvironment } from './environment.ts'
-import { tryPorts } from './settingOrigins.ts'
+import { assertPortsFree } from './settingOrigins.ts'
 
 export interface ProxyStart {
   /** JSON file. Default: `conf/rmq-proxy.json` below `rocketmqHome`, if it exists. */
@@ -50,7 +50,9 @@ export async function openProxy(
     logger.warn(
       'LMQ7015: tlsKeyPath and tlsCertPath have no effect: set tlsTestModeEnable to false'
     )
-  await tryPorts(platform.network, [{ setting: 'grpcServerPort', port: settings.grpcServerPort }])
+  await assertPortsFree(platform.network, [
+    { setting: 'grpcServerPort', port: settings.grpcServerPort }
+  ])
   logger.info('Proxy starting', { mode: settings.proxyMode, nameServers })
   const { network } = createRealPlatform(tls)
   return new ProxyServer({
@@ -72,9 +74,9 @@ function tlsOf(settings: ProxySettings, home: string): TlsSettings {
   const testMode = tlsTestModeEnable ?? tls.testMode
   if (testMode) return { ...tls, testMode }
   const { server } = tls
-  const usual = join(home, 'conf', 'tls', 'rocketmq')
-  const keyPath = tlsKeyPath ?? server.keyPath ?? `${usual}.key`
-  const certPath = tlsCertPath ?? server.certPath ?? `${usual}.crt`
+  const defaultPath = join(home, 'conf', 'tls', 'rocketmq')
+  const keyPath = tlsKeyPath ?? server.keyPath ?? `${defaultPath}.key`
+  const certPath = tlsCertPath ?? server.certPath ?? `${defaultPath}.crt`
   return { ...tls, testMode, server: { ...server, keyPath, certPath } }
 }
 
@@ -90,8 +92,8 @@ async function readSettings(
   { configFile, rocketmqHome }: Pick<ProxyStart, 'configFile' | 'rocketmqHome'>,
   disk: Disk
 ): Promise<ReturnType<typeof parseProxySettings>> {
-  const usual = join(rocketmqHome, 'conf', 'rmq-proxy.json')
-  const file = configFile ?? ((await disk.exists(usual)) ? usual : null)
+  const defaultPath = join(rocketmqHome, 'conf', 'rmq-proxy.json')
+  const file = configFile ?? ((await disk.exists(defaultPath)) ? defaultPath : null)
   const text = file === null ? '{}' : String(await disk.readFile(file))
   try {
     return parseProxySettings(text)

@@ -12,7 +12,7 @@ const PROBE_TIMEOUT_MS = 1_000
 const settings = new Map<number | string, string>()
 
 /** Remembers the setting of a port, or of a path with everything below it. */
-export function chosenBy(setting: string, portOrPath: number | string): void {
+export function recordSettingOrigin(setting: string, portOrPath: number | string): void {
   settings.set(portOrPath, setting)
 }
 
@@ -43,10 +43,13 @@ export interface RequiredPort {
  * that is not. The default Raft ports lie in Linux's ephemeral range, so a port on which nothing
  * listens may still be held by a closed outgoing connection; that one is waited for.
  */
-export async function tryPorts(network: Network, ports: readonly RequiredPort[]): Promise<void> {
+export async function assertPortsFree(
+  network: Network,
+  ports: readonly RequiredPort[]
+): Promise<void> {
   const tried = ports.map(async ({ setting, port, host }) => {
     if (port === 0) return
-    chosenBy(setting, port)
+    recordSettingOrigin(setting, port)
     const listen = (bindRetryMs: number) =>
       network.listen({ port, bindRetryMs, ...(host === undefined ? {} : { host }) }, socket =>
         socket.destroy()

@@ -15,10 +15,10 @@ export function loadMigration(): Promise<typeof import('../migration/index.ts')>
 }
 
 /** Returns a logger that prints only warnings and errors. */
-export function errorsTo({ io }: CommandContext): Logger {
+export function stderrLogger({ io }: CommandContext): Logger {
   return { ...silentLogger, error: text => io.stderr(`${text}\n`) }
 }
 
-export function mustBeConfirmed({ args }: CommandContext): void {
+export function assertConfirmed({ args }: CommandContext): void {
   if (!args.has('y')) throw new CommandError('nothing was changed: add -y to proceed')
 }

@@ -13,7 +13,7 @@ import type { CheckPart } from '../store/index.ts'
 import { BACKUP_COMMANDS } from './backupCommands.ts'
 import { checkBucket } from './checkBucket.ts'
 import { readEnvironment } from './environment.ts'
-import { errorsTo, loadMigration, loadStore, mustBeConfirmed } from './storeAccess.ts'
+import { assertConfirmed, loadMigration, loadStore, stderrLogger } from './storeAccess.ts'
 import { importPlanText, restorePlanText, storeReportText } from './storeReport.ts'
 
 const path = required(
@@ -53,7 +53,7 @@ const checkStoreCommand: Command = {
     if (args.has('r')) {
       const report = await rebuildStore({
         platform,
-        logger: errorsTo(context),
+        logger: stderrLogger(context),
         directory,
         everything: args.has('a'),
         progress: (index, last) => context.progress('applying the log', index, last)
@@ -108,8 +108,8 @@ const raftRestoreCommand: Command = {
         `the log is damaged from entry ${plan.cutFrom} on: add -g to create the group from the entries before it`
       )
     }
-    mustBeConfirmed(context)
-    const logger = errorsTo(context)
+    assertConfirmed(context)
+    const logger = stderrLogger(context)
     const group = await restoreGroup({ platform, directory, logger, selfId, raftAddress, plan })
     context.write(
       `Created group ${group.clusterId} with the single member ${selfId}; its log ends with entry ${group.lastIndex}, term ${group.term}.\n` +
@@ -151,13 +151,13 @@ const importStoreCommand: Command = {
       logDirectory: args.get('l') ?? undefined,
       progress: (part: ImportPart, percent: number) => context.progress(IMPORT_PARTS[part], percent)
     }
-    const { mustBeNew } = await loadStore()
+    const { assertNoStore } = await loadStore()
     const { importStore, planImport } = await loadMigration()
-    await mustBeNew(platform.disk, directory)
+    await assertNoStore(platform.disk, directory)
     const plan = await planImport(source)
     context.write(importPlanText(plan))
-    mustBeConfirmed(context)
-    const logger = errorsTo(context)
+    assertConfirmed(context)
+    const logger = stderrLogger(context)
     const raftAddress = `${self.host}:${self.port}`
     await keepingOwner(directory, true, () =>
       importStore({ ...source, plan, logger, directory, segmentBytes, selfId, raftAddress })
@@ -205,7 +205,7 @@ const exportStoreCommand: Command = {
 }
 
 /** Preserves the owner of the store that this option names, even if root runs the command. */
-function onStoreAt(option: string, command: Command): Command {
+function preservingStoreOwner(option: string, command: Command): Command {
   return {
     ...command,
     run: context =>
@@ -216,8 +216,8 @@ function onStoreAt(option: string, command: Command): Command {
 export const STORE_COMMANDS: readonly Command[] = [
   ...BACKUP_COMMANDS,
   checkBucket,
-  onStoreAt('p', checkStoreCommand),
-  onStoreAt('p', raftRestoreCommand),
+  preservingStoreOwner('p', checkStoreCommand),
+  preservingStoreOwner('p', raftRestoreCommand),
   importStoreCommand,
-  onStoreAt('s', exportStoreCommand)
+  preservingStoreOwner('s', exportStoreCommand)
 ]

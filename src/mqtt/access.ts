@@ -180,6 +180,6 @@ export class Access implements ReadAccess {
 }
 
 /** Returns whether clients may send this kind of packet. Others are rejected even for operators. */
-export function isRuled(packet: string): boolean {
+export function isAllowedPacket(packet: string): boolean {
   return protocolRuleOf('mqtt', packet) !== 'operate'
 }

@@ -1,11 +1,11 @@
-import type { Claimant } from '../gateway/index.ts'
+import type { ClientCredentials } from '../gateway/index.ts'
 
 /** Permissions of a connected client. They are valid until its user changes. */
 export class Account {
   /** User name; empty if the brokers have no access control. */
   readonly name: string
   /** null if the brokers have no access control. */
-  readonly claimant: Claimant | null
+  readonly claimant: ClientCredentials | null
   /** Decisions on reading by RocketMQ topic. */
   readonly readable = new Map<string, boolean>()
   /** RocketMQ topics to which it may publish. */
@@ -13,7 +13,7 @@ export class Account {
   /** `AccessCheck.changes` before the client was authenticated. */
   readonly sinceChange: number
 
-  constructor(name: string, claimant: Claimant | null, sinceChange: number) {
+  constructor(name: string, claimant: ClientCredentials | null, sinceChange: number) {
     this.sinceChange = sinceChange
     this.name = name
     this.claimant = claimant

@@ -6,11 +6,11 @@ import type { PulledMessage } from './pulled.ts'
  * expected.
  */
 const BURST_READERS = 16
-const GATHER_MS = 50
+const BURST_WINDOW_MS = 50
 /** Longest gap within a burst, ms. TCP retransmits a dropped SYN after a second. */
 const BURST_GAP_MAX_MS = 1_200
 /** Longest wait for the rest of a burst, in addition to two gaps, ms. */
-const GATHER_MAX_MS = 2_000
+const BURST_WAIT_MAX_MS = 2_000
 /** Rough speed of a pass. */
 const MESSAGES_PER_MS = 150
 /**
@@ -28,8 +28,8 @@ const ROUND_BYTES = 4 * 1_024 * 1_024
  * less, and the output is written before garbage collection has to copy it. Each shift scans all
  * messages.
  */
-const SHIFT_READERS_MIN = 1_024
-const SHIFTS_MAX = 8
+const SLICE_READERS_MIN = 1_024
+const SLICES_MAX = 8
 
 /** Messages of a queue that lagging readers have missed. */
 export interface Part {
@@ -44,13 +44,13 @@ export interface Part {
 
 /** A message that a round has read. */
 interface Found<Reader> {
-  readonly source: Missed<Reader>
+  readonly source: LaggingQueue<Reader>
   readonly part: Part
   readonly message: PulledMessage
 }
 
 /** A queue with lagging readers; see `Source`. */
-interface Missed<Reader> {
+interface LaggingQueue<Reader> {
   readonly position: number
   readonly isStuck: boolean
   positionOf(reader: Reader): number
@@ -69,9 +69,9 @@ interface Missed<Reader> {
  */
 export class CatchUp<Reader> {
   /** The queues in which each reader lags. */
-  readonly #sources = new Map<Reader, Set<Missed<Reader>>>()
+  readonly #sources = new Map<Reader, Set<LaggingQueue<Reader>>>()
   /** Lagging readers that have capacity. */
-  readonly #awake = new Set<Reader>()
+  readonly #ready = new Set<Reader>()
   /** Those that the current pass serves. They only join between rounds. */
   readonly served = new Set<Reader>()
   /** Those that are offered messages at this moment; some may have left `served`. */
@@ -95,12 +95,12 @@ export class CatchUp<Reader> {
     return this.#sources.size > 0 && this.#sources.has(reader)
   }
 
-  add(reader: Reader, source: Missed<Reader>): void {
+  add(reader: Reader, source: LaggingQueue<Reader>): void {
     const sources = this.#sources.get(reader) ?? new Set()
     this.#sources.set(reader, sources.add(source))
   }
 
-  remove(reader: Reader, source: Missed<Reader>): void {
+  remove(reader: Reader, source: LaggingQueue<Reader>): void {
     const sources = this.#sources.get(reader)
     if (sources?.delete(source) !== true || sources.size > 0) return
     this.#sources.delete(reader)
@@ -109,28 +109,28 @@ export class CatchUp<Reader> {
   }
 
   pause(reader: Reader): void {
-    this.#awake.delete(reader)
+    this.#ready.delete(reader)
     if (this.served.delete(reader)) this.#slow.add(reader)
   }
 
   resume(reader: Reader): void {
     if (!this.#sources.has(reader)) return
-    if (!this.#awake.has(reader)) this.#arrivals += 1
-    this.#awake.add(reader)
+    if (!this.#ready.has(reader)) this.#arrivals += 1
+    this.#ready.add(reader)
     if (!this.#isRunning) void this.#run()
   }
 
   async #run(): Promise<void> {
     this.#isRunning = true
-    while (this.#awake.size > 0) {
+    while (this.#ready.size > 0) {
       // Rewinding for each new reader would read the same messages repeatedly.
-      const waiting = this.#awake.size - this.served.size
+      const waiting = this.#ready.size - this.served.size
       const isDue = waiting > 0 && this.#clock.monotonicMs() - this.#passMs >= PASS_MAX_MS
       if (waiting >= this.served.size || isDue) {
-        if (this.#arrivals >= BURST_READERS) await this.#gather()
+        if (this.#arrivals >= BURST_READERS) await this.#waitForBurst()
         this.#arrivals = 0
         this.#passMs = this.#clock.monotonicMs()
-        for (const reader of this.#awake) this.served.add(reader)
+        for (const reader of this.#ready) this.served.add(reader)
       } else if (waiting > 0) this.#admit()
       await this.#serve(await this.#read())
     }
@@ -138,17 +138,17 @@ export class CatchUp<Reader> {
   }
 
   /** Waits for the rest of a burst. A gap may be as long as the pass that it would save. */
-  async #gather(): Promise<void> {
-    const newcomers = [...this.#awake].filter(reader => !this.#slow.has(reader))
+  async #waitForBurst(): Promise<void> {
+    const newcomers = [...this.#ready].filter(reader => !this.#slow.has(reader))
     let messages = 0
     if (newcomers.length >= BURST_READERS)
       for (const [source, offset] of this.#earliest(newcomers)) messages += source.position - offset
     const gapMs = Math.min(messages / MESSAGES_PER_MS, BURST_GAP_MAX_MS)
     let quietMs = 0
-    for (let ms = 0; ms < GATHER_MAX_MS + 2 * gapMs; ms += GATHER_MS) {
+    for (let ms = 0; ms < BURST_WAIT_MAX_MS + 2 * gapMs; ms += BURST_WINDOW_MS) {
       this.#arrivals = 0
-      await pause(this.#clock, GATHER_MS)
-      quietMs = this.#arrivals >= BURST_READERS ? 0 : quietMs + GATHER_MS
+      await pause(this.#clock, BURST_WINDOW_MS)
+      quietMs = this.#arrivals >= BURST_READERS ? 0 : quietMs + BURST_WINDOW_MS
       if (quietMs > gapMs) return
     }
   }
@@ -156,17 +156,17 @@ export class CatchUp<Reader> {
   /** Admits the readers that can join the pass without rewinding it. */
   #admit(): void {
     const earliest = this.#earliest()
-    for (const reader of this.#awake) {
+    for (const reader of this.#ready) {
       if (this.served.has(reader)) continue
-      const isBehind = (source: Missed<Reader>): boolean =>
+      const isBehind = (source: LaggingQueue<Reader>): boolean =>
         source.positionOf(reader) < (earliest.get(source) ?? 0)
       if (![...this.#sources.get(reader)!].some(isBehind)) this.served.add(reader)
     }
   }
 
   /** Returns for each queue the first offset that one of the readers has missed. */
-  #earliest(readers: Iterable<Reader> = this.served): ReadonlyMap<Missed<Reader>, number> {
-    const earliest = new Map<Missed<Reader>, number>()
+  #earliest(readers: Iterable<Reader> = this.served): ReadonlyMap<LaggingQueue<Reader>, number> {
+    const earliest = new Map<LaggingQueue<Reader>, number>()
     for (const reader of readers)
       for (const source of this.#sources.get(reader)!)
         earliest.set(
@@ -180,7 +180,7 @@ export class CatchUp<Reader> {
    * Returns the median of the served readers' positions after an offset, or undefined if there are
    * none.
    */
-  #medianAfter(source: Missed<Reader>, offset: number): number | undefined {
+  #medianAfter(source: LaggingQueue<Reader>, offset: number): number | undefined {
     const positions = [...this.served]
       .filter(reader => this.#sources.get(reader)!.has(source))
       .map(reader => source.positionOf(reader))
@@ -192,8 +192,8 @@ export class CatchUp<Reader> {
   /**
    * Reads a round. It uses many pulls if they find little, because each round visits all readers.
    */
-  async #read(): Promise<ReadonlyMap<Missed<Reader>, Part>> {
-    const parts = new Map<Missed<Reader>, Part>()
+  async #read(): Promise<ReadonlyMap<LaggingQueue<Reader>, Part>> {
+    const parts = new Map<LaggingQueue<Reader>, Part>()
     /** Position in the log at which a queue has stopped: the others need not read beyond it. */
     let horizon = Number.POSITIVE_INFINITY
     const messagesMax = Math.max(ROUND_MESSAGES, this.served.size)
@@ -224,22 +224,25 @@ export class CatchUp<Reader> {
     return parts
   }
 
-  async #serve(parts: ReadonlyMap<Missed<Reader>, Part>): Promise<void> {
+  async #serve(parts: ReadonlyMap<LaggingQueue<Reader>, Part>): Promise<void> {
     const found = [...parts].flatMap(([source, part]) =>
       part.messages.map(message => ({ source, part, message }))
     )
     found.sort((a, b) => a.message.commitLogOffset - b.message.commitLogOffset)
     const readers = [...this.served]
-    const size = Math.max(SHIFT_READERS_MIN, Math.ceil(readers.length / SHIFTS_MAX))
+    const size = Math.max(SLICE_READERS_MIN, Math.ceil(readers.length / SLICES_MAX))
     for (let at = 0; at < readers.length; at += size) {
       if (at > 0) await endOfTick(this.#clock)
       this.shift = new Set(readers.slice(at, at + size).filter(reader => this.served.has(reader)))
-      this.#serveShift(parts, found)
+      this.#serveSlice(parts, found)
       this.shift = this.served
     }
   }
 
-  #serveShift(parts: ReadonlyMap<Missed<Reader>, Part>, found: readonly Found<Reader>[]): void {
+  #serveSlice(
+    parts: ReadonlyMap<LaggingQueue<Reader>, Part>,
+    found: readonly Found<Reader>[]
+  ): void {
     const limits = new Map([...this.shift].map(reader => [reader, this.#limitOf(reader, parts)]))
     for (const { source, part, message } of found) {
       // A source may have moved on since the last slice.
@@ -262,7 +265,7 @@ export class CatchUp<Reader> {
   }
 
   /** Returns the position in the log up to which the parts have all that the reader has missed. */
-  #limitOf(reader: Reader, parts: ReadonlyMap<Missed<Reader>, Part>): number {
+  #limitOf(reader: Reader, parts: ReadonlyMap<LaggingQueue<Reader>, Part>): number {
     let limit = Number.POSITIVE_INFINITY
     for (const source of this.#sources.get(reader)!) {
       const part = parts.get(source)

@@ -1,5 +1,5 @@
 import { type Packet, type Parser, parser, writeToStream } from 'mqtt-packet'
-import { encodeHot, readHot } from './hotPackets.ts'
+import { encodeFastPath, readFastPath } from './hotPackets.ts'
 
 /** Protocol levels of CONNECT: MQTT 3.1, 3.1.1 and 5. */
 export type Version = 3 | 4 | 5
@@ -124,7 +124,7 @@ export class PacketReader {
     let bytes = received
     if (version !== null && receiver.partial === null) {
       const pass = (packet: Packet): void => receiver.packet(packet)
-      const read = readHot(bytes, version === 5, this.#packetBytesMax, pass)
+      const read = readFastPath(bytes, version === 5, this.#packetBytesMax, pass)
       if (read === bytes.length) return
       bytes = bytes.subarray(read)
     }
@@ -188,7 +188,7 @@ const OPTIONS = {
 
 /** Throws an Error if a field cannot be encoded. */
 export function encodePacket(packet: Packet, version: Version): Buffer {
-  const hot = encodeHot(packet, version === 5)
+  const hot = encodeFastPath(packet, version === 5)
   if (hot !== null) return hot
   try {
     writeToStream(packet, sink as unknown as NodeJS.WritableStream, OPTIONS[version])

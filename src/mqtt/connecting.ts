@@ -77,8 +77,8 @@ export async function connect(
   }
   if (!(await sessions.hasCapacityFor(sessionRequest))) return reject(Reason.QUOTA_EXCEEDED)
   // The previous connection of a reconnecting client may not have timed out yet.
-  const isBack = sessions.isConnected(clientId, account.name)
-  if (admission.identify(connection, account.name, isBack) !== null)
+  const isReconnect = sessions.isConnected(clientId, account.name)
+  if (admission.identify(connection, account.name, isReconnect) !== null)
     return reject(Reason.QUOTA_EXCEEDED)
   connection.quota = admission.quotaOf(account.name)
   const limits = {

@@ -39,7 +39,7 @@ export interface PacketHandler {
 }
 
 /** Flushes the output of all connections once per event loop tick. */
-export class Outputs {
+export class OutputFlusher {
   readonly #clock: Clock
   #connections: MqttConnection[] = []
 
@@ -68,7 +68,7 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
   quota: ClientQuota | null = null
   readonly socket: Socket
   readonly #reader: PacketReader
-  readonly #outputs: Outputs
+  readonly #outputs: OutputFlusher
   readonly #logger: Logger
   readonly #clock: Clock
   #handler: PacketHandler | null = null
@@ -87,7 +87,7 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
 
   constructor(
     socket: Socket,
-    parts: { reader: PacketReader; outputs: Outputs; logger: Logger; clock: Clock }
+    parts: { reader: PacketReader; outputs: OutputFlusher; logger: Logger; clock: Clock }
   ) {
     this.socket = socket
     this.#reader = parts.reader

@@ -1,6 +1,6 @@
 import type { IDisconnectPacket, Packet } from 'mqtt-packet'
 import { encodeHost } from '../protocol/index.ts'
-import { isRuled } from './access.ts'
+import { isAllowedPacket } from './access.ts'
 import { type Connected, connect } from './connecting.ts'
 import type { MqttConnection, PacketHandler } from './connection.ts'
 import type { GatewayContext } from './context.ts'
@@ -9,7 +9,7 @@ import { Reason } from './reasons.ts'
 import { subscribe, unsubscribe } from './subscribing.ts'
 
 /** Handles the packets of a client in the order that MQTT prescribes. */
-export class Conversation implements PacketHandler {
+export class ProtocolHandler implements PacketHandler {
   readonly #gateway: GatewayContext
   readonly #connection: MqttConnection
   readonly #closed: (connection: MqttConnection) => void
@@ -33,7 +33,7 @@ export class Conversation implements PacketHandler {
     if (connected === null || packet.cmd === 'connect') return this.#connect(packet)
     const { outbox } = connected.session
     const { messageId = 0 } = packet
-    if (!isRuled(packet.cmd)) return this.#connection.close(Reason.PROTOCOL_ERROR)
+    if (!isAllowedPacket(packet.cmd)) return this.#connection.close(Reason.PROTOCOL_ERROR)
     switch (packet.cmd) {
       case 'publish':
         return this.#publisher(connected).publish(packet)
@@ -104,8 +104,8 @@ export class Conversation implements PacketHandler {
       this.#connection.close(Reason.PROTOCOL_ERROR)
       return
     }
-    const isOrderly = reasonCode !== Reason.DISCONNECT_WITH_WILL
-    this.#gateway.sessions.left(session, client, isOrderly, expirySeconds)
+    const isGraceful = reasonCode !== Reason.DISCONNECT_WITH_WILL
+    this.#gateway.sessions.disconnected(session, client, isGraceful, expirySeconds)
     this.#connection.close(null)
   }
 
@@ -116,7 +116,8 @@ export class Conversation implements PacketHandler {
   ended(): void {
     this.#unwatch?.()
     const connected = this.#connected
-    if (connected !== null) this.#gateway.sessions.left(connected.session, connected.client, false)
+    if (connected !== null)
+      this.#gateway.sessions.disconnected(connected.session, connected.client, false)
   }
 
   closed(): void {

@@ -16,9 +16,9 @@ import {
 } from '../platform/index.ts'
 import { Access } from './access.ts'
 import { PacketReader } from './codec.ts'
-import { MqttConnection, Outputs } from './connection.ts'
+import { MqttConnection, OutputFlusher } from './connection.ts'
 import type { GatewayContext } from './context.ts'
-import { Conversation } from './conversation.ts'
+import { ProtocolHandler } from './conversation.ts'
 import { storedProperties } from './message.ts'
 import { GATEWAY_TOPIC, NOTICE_TOPIC } from './names.ts'
 import { Publisher } from './publisher.ts'
@@ -55,7 +55,7 @@ export class MqttGateway {
   readonly #engine: Engine
   readonly #connections = new Set<MqttConnection>()
   readonly #reader: PacketReader
-  readonly #outputs: Outputs
+  readonly #outputs: OutputFlusher
   #context: GatewayContext | null = null
   #listeners: Listener[] = []
   #checking: Timer | null = null
@@ -72,7 +72,7 @@ export class MqttGateway {
     const { platform, settings } = options
     this.#engine = new Engine(options, GATEWAY_TOPIC)
     this.#reader = new PacketReader(settings.packetBytesMax)
-    this.#outputs = new Outputs(platform.clock)
+    this.#outputs = new OutputFlusher(platform.clock)
   }
 
   /** Port in use, also if 0 was configured. Throws before `start()`. */
@@ -97,7 +97,7 @@ export class MqttGateway {
   /** Rejects if a port is in use, or if no broker is available. */
   async start(): Promise<void> {
     const { settings, platform, secure } = this.#options
-    const context = this.#join(await this.#engine.start())
+    const context = this.#createContext(await this.#engine.start())
     const accept = (socket: Socket): void => this.#accept(context, socket)
     this.#context = context
     await context.readTopics.add(GATEWAY_TOPIC)
@@ -149,7 +149,7 @@ export class MqttGateway {
   }
 
   /** Builds the parts, which refer to each other. */
-  #join(storages: GatewayStorages): GatewayContext {
+  #createContext(storages: GatewayStorages): GatewayContext {
     const { backend, check, routes } = this.#engine
     const { settings, platform, logger } = this.#options
     const access = new Access(check, platform.clock)
@@ -221,6 +221,6 @@ export class MqttGateway {
       return
     }
     this.#connections.add(connection)
-    connection.start(new Conversation(context, connection, this.#closed))
+    connection.start(new ProtocolHandler(context, connection, this.#closed))
   }
 }

@@ -14,7 +14,7 @@ const LENGTH_MAX = 0x3fff
 const TOPIC_BYTES_MAX = 0xffff
 
 /** Reads packets from the beginning of `bytes`. Returns the number of bytes that it has read. */
-export function readHot(
+export function readFastPath(
   bytes: Buffer,
   isVersion5: boolean,
   packetBytesMax: number,
@@ -73,7 +73,7 @@ function readPublish(
 }
 
 /** Returns null for a packet that the codec has to encode. */
-export function encodeHot(packet: Packet, isVersion5: boolean): Buffer | null {
+export function encodeFastPath(packet: Packet, isVersion5: boolean): Buffer | null {
   if (packet.cmd === 'publish') return encodePublish(packet, isVersion5)
   if (packet.cmd !== 'puback' || (packet.reasonCode ?? 0) !== 0) return null
   const { messageId = 0 } = packet

@@ -71,15 +71,15 @@ function visitFilters<Value>(
   at: number,
   visit: (value: Value) => void
 ): void {
-  const isOver = at > topic.length
-  if (isOver && value !== undefined) visit(value)
+  const isAtEnd = at > topic.length
+  if (isAtEnd && value !== undefined) visit(value)
   if (children === null) return
   // Wildcards at the beginning do not match topics such as `$SYS` (MQTT 4.7.2).
   const takesWildcards = at > 0 || !topic.startsWith('$')
   // `a/#` matches `a` too.
   const rest = takesWildcards ? children.get('#') : undefined
   if (rest?.value !== undefined) visit(rest.value)
-  if (isOver || (rest !== undefined && children.size === 1)) return
+  if (isAtEnd || (rest !== undefined && children.size === 1)) return
   const end = levelEnd(topic, at)
   const named = children.get(topic.slice(at, end))
   if (named !== undefined) visitFilters(named, topic, end + 1, visit)

@@ -10,10 +10,10 @@ import type { PulledMessage } from './pulled.ts'
 /** Longest wait of messages for their predecessors in a queue that cannot be read, ms. */
 export const ORDER_WITHIN_MS = 5_000
 /** Maximum number of RocketMQ topics that a message lists. Earlier messages list the older ones. */
-const TRAIL_MAX = 16
+const RECENT_TOPICS_MAX = 16
 
 /** The RocketMQ topics to which a connection has published lately. */
-export class Trail {
+export class RecentTopics {
   #last = ''
   #topics: readonly string[] = []
   #text = ''
@@ -27,7 +27,7 @@ export class Trail {
     this.#last = topic
     const before = this.#text
     if (!this.#topics.includes(rocketTopic)) {
-      this.#topics = [...this.#topics, rocketTopic].slice(-TRAIL_MAX)
+      this.#topics = [...this.#topics, rocketTopic].slice(-RECENT_TOPICS_MAX)
       this.#text = this.#topics.join(',')
     }
     return before
@@ -35,7 +35,7 @@ export class Trail {
 }
 
 /** A queue that is read; see `Source`. */
-export interface Merged {
+export interface MergeSource {
   readonly position: number
   readonly isStuck: boolean
   end(): Promise<number>
@@ -52,13 +52,13 @@ interface Batch {
 /** Delivers the new messages of one broker group's queues. */
 export class Merge {
   readonly #clock: Clock
-  readonly #sourcesOf: (topic: string) => Promise<readonly Merged[]>
-  readonly #waiting = new Map<Merged, Batch>()
+  readonly #sourcesOf: (topic: string) => Promise<readonly MergeSource[]>
+  readonly #waiting = new Map<MergeSource, Batch>()
   #isRunning: boolean = false
   #wake: () => void = () => {}
 
   /** `sourcesOf`: resolves to the group's queues of a topic that this gateway has to read. */
-  constructor(clock: Clock, sourcesOf: (topic: string) => Promise<readonly Merged[]>) {
+  constructor(clock: Clock, sourcesOf: (topic: string) => Promise<readonly MergeSource[]>) {
     this.#clock = clock
     this.#sourcesOf = sourcesOf
   }
@@ -67,7 +67,7 @@ export class Merge {
    * Resolves when the messages are delivered, which is immediately if none has a predecessor
    * elsewhere.
    */
-  async pass(source: Merged, messages: readonly PulledMessage[]): Promise<void> {
+  async pass(source: MergeSource, messages: readonly PulledMessage[]): Promise<void> {
     if (messages.every(message => message.after === undefined)) {
       for (const message of messages) source.pass(message)
       return
@@ -100,18 +100,18 @@ export class Merge {
       for (const { commitLogOffset } of messages) last = Math.max(last, commitLogOffset)
     /** Topics, and topic lists, whose end offsets were queried in this round. */
     const queried = new Set<string>()
-    const ends = new Map<Merged, number>()
+    const ends = new Map<MergeSource, number>()
     for (let first = this.#first(); first !== null; first = this.#first()) {
       const [source, batch] = first
       const message = batch.messages[batch.at]!
       if (message.commitLogOffset > last) return
       const { after } = message
       if (after !== undefined && !queried.has(after)) {
-        await this.#whileMoving(this.#queryEnds(queried, ends), () => ends.size)
+        await this.#awaitWhileProgressing(this.#queryEnds(queried, ends), () => ends.size)
         continue
       }
       if (this.#isBehind(ends)) {
-        await this.#whileMoving(this.#reached(ends), () => missingOf(ends))
+        await this.#awaitWhileProgressing(this.#reached(ends), () => missingOf(ends))
         // A queue that cannot be read must not stop the others.
         if (this.#isBehind(ends)) ends.clear()
         continue
@@ -124,13 +124,13 @@ export class Merge {
   }
 
   /** Resolves when the work ends, or when `progress` has stopped changing. Never rejects. */
-  #whileMoving(work: Promise<void>, progress: () => number): Promise<unknown> {
+  #awaitWhileProgressing(work: Promise<void>, progress: () => number): Promise<unknown> {
     return withUptimeTimeout(this.#clock, ORDER_WITHIN_MS, work, progress).catch(() => {})
   }
 
   /** Returns the batch whose next message is first in the log; null if none waits. */
-  #first(): [Merged, Batch] | null {
-    let first: [Merged, Batch] | null = null
+  #first(): [MergeSource, Batch] | null {
+    let first: [MergeSource, Batch] | null = null
     let lowest = Number.POSITIVE_INFINITY
     for (const entry of this.#waiting) {
       const { commitLogOffset } = entry[1].messages[entry[1].at]!
@@ -142,13 +142,13 @@ export class Merge {
   }
 
   /** Finds the ends of all queues in which waiting messages may have predecessors. */
-  async #queryEnds(queried: Set<string>, ends: Map<Merged, number>): Promise<void> {
+  async #queryEnds(queried: Set<string>, ends: Map<MergeSource, number>): Promise<void> {
     const topics = new Set<string>()
     const lists = new Set<string>()
     for (const { messages } of this.#waiting.values())
       for (const message of messages) lists.add(message.after ?? '')
     for (const list of lists)
-      for (const topic of list.split(',', TRAIL_MAX))
+      for (const topic of list.split(',', RECENT_TOPICS_MAX))
         if (!queried.has(topic) && rocketTopicOf(topic) === topic) topics.add(topic)
     for (const name of [...lists, ...topics]) queried.add(name)
     await Promise.all(
@@ -160,7 +160,7 @@ export class Merge {
   }
 
   /** Whether a queue has messages before its end that have not arrived yet. */
-  #isBehind(ends: Map<Merged, number>): boolean {
+  #isBehind(ends: Map<MergeSource, number>): boolean {
     for (const [source, end] of ends) {
       if (source.position >= end || source.isStuck) ends.delete(source)
       else if (!this.#waiting.has(source)) return true
@@ -168,7 +168,7 @@ export class Merge {
     return false
   }
 
-  async #reached(ends: Map<Merged, number>): Promise<void> {
+  async #reached(ends: Map<MergeSource, number>): Promise<void> {
     while (this.#isBehind(ends))
       await new Promise<void>(resolve => {
         this.#wake = resolve
@@ -177,7 +177,7 @@ export class Merge {
 }
 
 /** Returns the number of messages before the ends that are not delivered yet. */
-function missingOf(ends: ReadonlyMap<Merged, number>): number {
+function missingOf(ends: ReadonlyMap<MergeSource, number>): number {
   let missing = 0
   for (const [{ position }, end] of ends) missing += Math.max(0, end - position)
   return missing

@@ -51,7 +51,7 @@ export const Name = {
 } as const
 
 /** Properties of stored messages that are not user properties. */
-const OWN: ReadonlySet<string> = new Set([
+const RESERVED_PROPERTIES: ReadonlySet<string> = new Set([
   ...Object.values(Name),
   ...Object.values(MessageProperty),
   ORIGIN_MQTT_TOPIC,
@@ -111,7 +111,8 @@ function* pairsOf(properties: PublishProperties): Iterable<readonly [string, str
 
 /** Whether RocketMQ can store the pair as it is. */
 function isPlain([name, value]: [string, string | string[]]): boolean {
-  if (typeof value !== 'string' || value === '' || name === '' || OWN.has(name)) return false
+  if (typeof value !== 'string' || value === '' || name === '' || RESERVED_PROPERTIES.has(name))
+    return false
   return isStorable(name) && isStorable(value)
 }
 
@@ -129,7 +130,7 @@ export function readMessage(stored: StoredMqttMessage): MqttMessage {
 }
 
 /** Properties that the constructor of `ReadMessage` reads. */
-export const READ_AT_ONCE = [Name.qos, Name.retain, Name.expirySeconds, ...TOPIC_PROPERTIES]
+export const EAGER_PROPERTIES = [Name.qos, Name.retain, Name.expirySeconds, ...TOPIC_PROPERTIES]
 
 /** A stored message. Fields that few subscribers need are read when the first one does. */
 export abstract class ReadMessage implements MqttMessage {
@@ -195,7 +196,7 @@ function publishProperties(stored: ReadonlyMap<string, string>): PublishProperti
   if (listed !== undefined) userProperties = readUserProperties(listed)
   else
     for (const [name, value] of stored) {
-      if (OWN.has(name)) continue
+      if (RESERVED_PROPERTIES.has(name)) continue
       userProperties ??= Object.create(null) as UserProperties
       userProperties[name] = value
     }

@@ -125,7 +125,7 @@ export class Outbox<Reader> {
     const isSmall = message.payload.length <= HELD_BYTES_MAX
     const isHeld = link !== null && (isSmall || this.backlog.length < HELD_MAX)
     if (isHeld && this.backlog.length > 0) message.detach?.()
-    this.#wait({
+    this.#enqueue({
       source,
       offset,
       message: isHeld ? message : null,
@@ -150,7 +150,7 @@ export class Outbox<Reader> {
     this.#reserved.add(id)
   }
 
-  #wait(delivery: Delivery<Reader>): void {
+  #enqueue(delivery: Delivery<Reader>): void {
     this.backlog.push(delivery)
     this.pump()
   }
@@ -195,7 +195,7 @@ export class Outbox<Reader> {
     if (this.#retained.has(message)) return
     this.#retained.add(message)
     const isAllowed = link !== null
-    this.#wait({ source: null, offset: 0, message, isAllowed, grant, qos, isReceived: false })
+    this.#enqueue({ source: null, offset: 0, message, isAllowed, grant, qos, isReceived: false })
   }
 
   /** Retransmits the unacknowledged messages, then continues. */

@@ -18,7 +18,7 @@ interface Resumed<Session> {
  * temporarily missing from the route, so the state is stored with the session until they appear or
  * it unsubscribes.
  */
-export class Parked<Session extends Resumed<Session>> {
+export class ParkedState<Session extends Resumed<Session>> {
   /** Wall-clock time from which the messages of `missing` topics belong to the session, ms. */
   readonly sinceMs: number
   /** Subscribed RocketMQ topics without any queue. */
@@ -87,7 +87,7 @@ export class Parked<Session extends Resumed<Session>> {
     const offsets = await Promise.all(
       sources.map(source => {
         const stored = this.offsets.get(source.key)
-        if (stored !== undefined) return source.checked(stored)
+        if (stored !== undefined) return source.validateOffset(stored)
         return this.missing.has(topic) ? offsetAt(source, this.sinceMs) : source.position
       })
     )

@@ -105,7 +105,11 @@ export class Publisher {
       ? [...changes, retainedChange(topic, rocketTopic, message)]
       : changes
     const isMissing = this.#missing.has(rocketTopic)
-    storage.send(message, all, isMissing ? new FirstWaiter(this, rocketTopic, waiter) : waiter)
+    storage.send(
+      message,
+      all,
+      isMissing ? new TopicCreationWaiter(this, rocketTopic, waiter) : waiter
+    )
     if (!publication.retain) return
     // The previous retained message may be on another broker group, from before the topic's groups
     // changed.
@@ -122,7 +126,7 @@ export class Publisher {
 }
 
 /** Reports a topic that a message has created. */
-class FirstWaiter implements StoreWaiter {
+class TopicCreationWaiter implements StoreWaiter {
   readonly #publisher: Publisher
   readonly #rocketTopic: string
   readonly #waiter: StoreWaiter | null

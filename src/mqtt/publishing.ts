@@ -5,7 +5,7 @@ import type { GatewayChange } from '../protocol/index.ts'
 import type { Connected } from './connecting.ts'
 import type { MqttConnection } from './connection.ts'
 import type { GatewayContext } from './context.ts'
-import { Trail } from './merge.ts'
+import { RecentTopics } from './merge.ts'
 import { areStorable } from './message.ts'
 import { isTopicName, LOGGED_LENGTH, unsupportedReason } from './names.ts'
 import { idsText } from './packetIds.ts'
@@ -19,7 +19,7 @@ export class Publishing {
   readonly #connection: MqttConnection
   readonly #connected: Connected
   readonly #origin: Origin
-  readonly #trail = new Trail()
+  readonly #recentTopics = new RecentTopics()
   /** Rejection reasons that were already logged, once each. */
   #rejections: LogOnce | null = null
   #aliases: Map<number, string> | null = null
@@ -87,7 +87,7 @@ export class Publishing {
     const { session } = this.#connected
     const { qos, messageId: id = 0 } = packet
     const { storage } = publisher.locate(to)
-    if (storage.isFull) this.#gateway.storages.hold(this.#connection)
+    if (storage.isFull) this.#gateway.storages.pauseUntilStored(this.#connection)
     if (qos === 0) {
       this.#send(packet, to, [], null)
       return
@@ -106,7 +106,7 @@ export class Publishing {
     }
     if (!this.#admits()) return
     session.received.set(id, { storage, isStored: false })
-    const changes = session.isDurable ? [markOf(session, storage)] : []
+    const changes = session.isDurable ? [unreleasedIdsChange(session, storage)] : []
     this.#send(packet, to, changes, new Confirmation(this, id, qos))
   }
 
@@ -116,7 +116,7 @@ export class Publishing {
     changes: readonly GatewayChange[],
     waiter: StoreWaiter | null
   ): void {
-    this.#origin.after = this.#trail.next(packet.topic, to.rocketTopic)
+    this.#origin.after = this.#recentTopics.next(packet.topic, to.rocketTopic)
     this.#gateway.publisher.publish(packet, to, this.#origin, changes, waiter)
   }
 
@@ -188,12 +188,15 @@ export class Publishing {
       return
     }
     const { storage } = received
-    storage.send(null, [markOf(session, storage)], { stored: done, rejected: done })
+    storage.send(null, [unreleasedIdsChange(session, storage)], { stored: done, rejected: done })
   }
 }
 
 /** Returns the change that records which messages the client has not released. */
-function markOf({ received, clientId }: MqttSession, storage: GatewayStorage): GatewayChange {
+function unreleasedIdsChange(
+  { received, clientId }: MqttSession,
+  storage: GatewayStorage
+): GatewayChange {
   const ids = [...received].filter(([, each]) => each.storage === storage).map(([id]) => id)
   return {
     space: RECEIVED_SPACE,

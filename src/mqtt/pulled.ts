@@ -18,9 +18,9 @@ import {
   PropertyFinder,
   ProtocolError
 } from '../protocol/index.ts'
-import { Name, READ_AT_ONCE, ReadMessage } from './message.ts'
+import { EAGER_PROPERTIES, Name, ReadMessage } from './message.ts'
 
-const found = new PropertyFinder([...READ_AT_ONCE, Name.after, MessageProperty.RETRY_TOPIC])
+const found = new PropertyFinder([...EAGER_PROPERTIES, Name.after, MessageProperty.RETRY_TOPIC])
 const range = new ByteRange()
 
 /** A message of a queue, with its position. */

@@ -1,9 +1,9 @@
 import {
   type Added,
-  beginOf,
   type FollowedTopic,
   type GatewayStorages,
-  type Routes
+  type Routes,
+  startOffsetOf
 } from '../gateway/index.ts'
 import { Mutex } from '../platform/index.ts'
 import { retainedSpace } from '../protocol/index.ts'
@@ -60,7 +60,7 @@ export class ReadTopic<Reader> {
 
   async #read({ queues, brokerNames, sinceMs }: Added): Promise<void> {
     const { backend, storages } = this.#host
-    const offsets = await Promise.all(queues.map(queue => beginOf(backend, queue, sinceMs)))
+    const offsets = await Promise.all(queues.map(queue => startOffsetOf(backend, queue, sinceMs)))
     // Fetch the offsets first, so that no message is missed between them and the retained messages.
     const space = retainedSpace(this.topic)
     const load = (_: string, value: string): void => this.retained.load(value)

@@ -1,6 +1,6 @@
 import type { GatewayStorages } from '../gateway/index.ts'
 import { readIds } from './packetIds.ts'
-import { deliveryAt, Parked } from './parked.ts'
+import { deliveryAt, ParkedState } from './parked.ts'
 import { RECEIVED_SPACE } from './publisher.ts'
 import type { ReadTopics } from './readTopics.ts'
 import type { Router } from './router.ts'
@@ -66,14 +66,15 @@ export async function restore(
     await Promise.all(
       unknown.map(async source => {
         const stored = record.late[source.key]
-        const offset = stored === undefined ? source.offsetAt(sinceMs) : source.checked(stored)
+        const offset =
+          stored === undefined ? source.offsetAt(sinceMs) : source.validateOffset(stored)
         offsets.set(source, await offset)
       })
     )
   }
   // No await from here on: messages that pass before the router knows the session would be lost.
   const sources = new Map([...offsets.keys()].map(source => [source.key, source] as const))
-  const parked = new Parked(readTopics, own, sinceMs)
+  const parked = new ParkedState(readTopics, own, sinceMs)
   for (const [key, offset] of Object.entries(record.late))
     if (!sources.has(key)) parked.keepOffset(key, offset)
   for (const [id, isReceived, position] of record.inFlight) {

@@ -14,24 +14,25 @@ export interface ReadAccess {
 }
 
 /** Number of subscribers of one filter at which it pays to cache those that are not lagging. */
-const MANY = 64
+const CACHE_SUBSCRIBERS_MIN = 64
 
 /** The sessions with one filter. */
 class Subscribers extends Map<MqttSession, Subscription> {
-  #onTime: WeakMap<Source<MqttSession>, { returns: number; sessions: MqttSession[] }> | null = null
+  #notLagging: WeakMap<Source<MqttSession>, { returns: number; sessions: MqttSession[] }> | null =
+    null
 
   /**
    * Returns at least the sessions that are not lagging. A message for a fleet of devices must not
    * visit all the offline ones.
    */
-  onTime(source: Source<MqttSession>): Iterable<MqttSession> {
-    if (this.size < MANY) return this.keys()
-    this.#onTime ??= new WeakMap()
+  notLagging(source: Source<MqttSession>): Iterable<MqttSession> {
+    if (this.size < CACHE_SUBSCRIBERS_MIN) return this.keys()
+    this.#notLagging ??= new WeakMap()
     const { returns } = source
-    const known = this.#onTime.get(source)
+    const known = this.#notLagging.get(source)
     const before = known?.returns === returns ? known.sessions : [...this.keys()]
     const sessions = before.filter(session => !source.isLate(session))
-    this.#onTime.set(source, { returns, sessions })
+    this.#notLagging.set(source, { returns, sessions })
     return sessions
   }
 
@@ -43,7 +44,7 @@ class Subscribers extends Map<MqttSession, Subscription> {
   }
 
   changed(): void {
-    this.#onTime = null
+    this.#notLagging = null
   }
 }
 
@@ -130,7 +131,7 @@ export class Router {
     this.#filters.matchTopic(message.topic, subscribers => {
       const sessions =
         missedAt === null
-          ? subscribers.onTime(source)
+          ? subscribers.notLagging(source)
           : (source.shift.size < subscribers.size ? source.shift : subscribers).keys()
       for (const session of sessions) {
         const subscription = subscribers.get(session)

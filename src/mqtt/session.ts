@@ -4,7 +4,7 @@ import type { Account } from './account.ts'
 import { matches } from './levelTree.ts'
 import type { MqttMessage } from './message.ts'
 import { type Grant, type Link, Outbox } from './outbox.ts'
-import type { Parked } from './parked.ts'
+import type { ParkedState } from './parked.ts'
 import type { SessionRecord } from './sessionRecord.ts'
 import type { Source } from './source.ts'
 import { joinGrants, type Subscription } from './subscription.ts'
@@ -68,7 +68,7 @@ export class MqttSession {
   /** Stored state that is not in effect yet. */
   restored: SessionRecord | null = null
   /** Stored state for queues that this gateway does not read yet; null if there is none. */
-  parked: Parked<MqttSession> | null = null
+  parked: ParkedState<MqttSession> | null = null
   #outbox: Outbox<MqttSession> | null = null
 
   constructor(clientId: string, host: SessionHost) {

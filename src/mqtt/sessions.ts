@@ -102,20 +102,20 @@ export class Sessions implements SessionHost {
       checkpoint: () => this.#checkpoint(),
       adopt: gateway => this.#adopt(gateway),
       lost: () => {
-        for (const session of [...this.#sessions.values()]) this.#lose(session)
+        for (const session of [...this.#sessions.values()]) this.#dropTakenOver(session)
       }
     })
     this.#log = new SessionLog({
       storages: host.storages,
       readTopics: host.readTopics,
       gateways: this.gateways,
-      lost: session => this.#lose(session),
+      lost: session => this.#dropTakenOver(session),
       tooLarge: session => {
         const { clientId } = session
         host.backend.logger.error('LMQ6206: A session is too large for the log and was ended', {
           clientId
         })
-        this.#lose(session)
+        this.#dropTakenOver(session)
       }
     })
     this.#wills = new Wills(host.publisher, host.access, host.backend.platform.clock)
@@ -222,7 +222,7 @@ export class Sessions implements SessionHost {
       present.detach(this.#nowMs())
       link.takenOver()
     }
-    this.#wills.leave(present, !isPresent, link !== null)
+    this.#wills.publishIfDue(present, !isPresent, link !== null)
     if (isPresent) return { session: present, isPresent }
     this.#remove(present)
     if (present.received.size > 0) this.#log.clearReceived(request.clientId)
@@ -249,14 +249,15 @@ export class Sessions implements SessionHost {
       const continues =
         !request.clean &&
         stored?.record.user === session.user &&
-        !isOver(stored.record, this.#nowMs())
+        !isExpired(stored.record, this.#nowMs())
       const record = continues ? stored : null
-      session.restored = record === null ? null : this.#settled(record.record)
+      session.restored = record === null ? null : this.#withLastCheckpoint(record.record)
       session.version = stored?.version ?? ''
       const conflict = await this.#log.put(session)
       if (conflict === null) {
         this.#sessions.set(clientId, session)
-        if (stored !== null) await this.#wills.leaveStored(stored.record, clientId, record === null)
+        if (stored !== null)
+          await this.#wills.publishStoredIfDue(stored.record, clientId, record === null)
         if (record !== null) await this.#restore(session, session.restored!)
         else if ((stored?.record.expirySeconds ?? 0) > 0) this.#log.clearReceived(clientId)
         return { session, isPresent: record !== null }
@@ -269,12 +270,12 @@ export class Sessions implements SessionHost {
         !(await this.#host.access.mayReplace(request.account, present.record.user))
       )
         return null
-      stored = present === null ? null : await this.#free(clientId, present)
+      stored = present === null ? null : await this.#awaitRelease(clientId, present)
     }
   }
 
   /** Waits until a live gateway has released the session. Returns the session as stored then. */
-  async #free(clientId: string, present: StoredSession): Promise<StoredSession | null> {
+  async #awaitRelease(clientId: string, present: StoredSession): Promise<StoredSession | null> {
     let stored: StoredSession | null = present
     const { backend, requestRelease } = this.#host
     const { clock } = backend.platform
@@ -303,7 +304,7 @@ export class Sessions implements SessionHost {
 
   #isInUse(record: SessionRecord): boolean {
     const isConnected = record.leftMs === null && this.gateways.isAlive(record.owner)
-    return isConnected || !isOver(record, this.#nowMs())
+    return isConnected || !isExpired(record, this.#nowMs())
   }
 
   /** Releases a session, because its client has connected to a gateway other than `owner`. */
@@ -319,7 +320,7 @@ export class Sessions implements SessionHost {
       }
       // The next gateway must know of all that was received.
       await this.#host.storages.flushed()
-      this.#wills.leave(session, !session.isDurable, link !== null)
+      this.#wills.publishIfDue(session, !session.isDurable, link !== null)
       if (session.isDurable) await this.#log.release(session)
       else await this.#log.remove(session)
       this.#remove(session)
@@ -330,12 +331,17 @@ export class Sessions implements SessionHost {
    * Handles the end of a connection. With `isOrderly`, the will is discarded. `expirySeconds`
    * replaces that of the session.
    */
-  left(session: MqttSession, link: SessionLink, isOrderly: boolean, expirySeconds?: number): void {
+  disconnected(
+    session: MqttSession,
+    link: SessionLink,
+    isGraceful: boolean,
+    expirySeconds?: number
+  ): void {
     if (session.link !== link || this.#isClosed) return
     session.detach(this.#nowMs())
     if (expirySeconds !== undefined) session.expirySeconds = expirySeconds
-    if (isOrderly) session.will = null
-    this.#wills.leave(session, !session.isDurable, true)
+    if (isGraceful) session.will = null
+    this.#wills.publishIfDue(session, !session.isDurable, true)
     if (session.isDurable) session.isChanged = true
     else this.#end(session)
   }
@@ -393,7 +399,7 @@ export class Sessions implements SessionHost {
   }
 
   /** Returns a session of another gateway, updated with that gateway's last checkpoint. */
-  #settled(record: SessionRecord): SessionRecord {
+  #withLastCheckpoint(record: SessionRecord): SessionRecord {
     const { owner, round, positions, late } = record
     const newer = this.gateways.positionsOf(owner, round)
     // Its former gateway knew all queues of that time.
@@ -415,13 +421,13 @@ export class Sessions implements SessionHost {
 
   /** Ends a session without a connection. */
   #end(session: MqttSession): void {
-    this.#wills.leave(session, true, false)
+    this.#wills.publishIfDue(session, true, false)
     this.#remove(session)
     void this.#mutex.run(session.clientId, () => this.#log.remove(session))
   }
 
   /** Drops a session that another gateway has taken over. */
-  #lose(session: MqttSession): void {
+  #dropTakenOver(session: MqttSession): void {
     const { link } = session
     session.detach(this.#nowMs())
     link?.takenOver()
@@ -452,7 +458,7 @@ export class Sessions implements SessionHost {
       const expirySeconds = Math.min(session.expirySeconds, this.#host.expiryMaxSeconds)
       if (expirySeconds !== NEVER_SECONDS && goneSeconds >= expirySeconds) this.#end(session)
       else if (session.will !== null && goneSeconds >= session.will.delaySeconds) {
-        this.#wills.leave(session, true, false)
+        this.#wills.publishIfDue(session, true, false)
         session.isChanged = true
       }
     }
@@ -490,10 +496,10 @@ export class Sessions implements SessionHost {
       session.expirySeconds = record.expirySeconds
       session.will = willOfRecord(record)
       session.leftMs = record.leftMs ?? this.#nowMs()
-      session.restored = this.#settled(record)
+      session.restored = this.#withLastCheckpoint(record)
       if ((await this.#log.put(session)) !== null) return
       this.#sessions.set(clientId, session)
-      this.#wills.leave(session, !session.isDurable, record.leftMs === null)
+      this.#wills.publishIfDue(session, !session.isDurable, record.leftMs === null)
       if (session.isDurable) await this.#restore(session, session.restored)
       else this.#end(session)
     })
@@ -504,7 +510,7 @@ export class Sessions implements SessionHost {
   }
 }
 
-function isOver({ expirySeconds, leftMs }: SessionRecord, nowMs: number): boolean {
+function isExpired({ expirySeconds, leftMs }: SessionRecord, nowMs: number): boolean {
   if (expirySeconds === 0) return true
   if (leftMs === null || expirySeconds === NEVER_SECONDS) return false
   return nowMs - leftMs >= expirySeconds * 1_000

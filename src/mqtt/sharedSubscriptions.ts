@@ -126,7 +126,7 @@ function consumerOf({ outbox }: MqttSession, subscription: Subscription, feed: F
       const { body, bornTimestamp, properties } = item.message
       const message = readMessage({ topic, body, bornTimestamp, properties })
       outbox.offerShared(message, subscription, isAcknowledged => {
-        if (!isAcknowledged) return feed.returned([item], false)
+        if (!isAcknowledged) return feed.requeue([item], false)
         feed.accepted(item)
         feed.offer()
       })

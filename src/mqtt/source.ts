@@ -1,5 +1,5 @@
 import type { ClientInstance } from '../client/parts.ts'
-import { beginOf, Tail } from '../gateway/index.ts'
+import { startOffsetOf, Tail } from '../gateway/index.ts'
 import { withUptimeTimeout } from '../platform/index.ts'
 import type { MessageQueue } from '../protocol/index.ts'
 import type { CatchUp, Part } from './catchUp.ts'
@@ -22,7 +22,7 @@ export interface GroupLog<Reader> {
 }
 
 /** Reader that has missed messages, and where it continues. */
-interface Late {
+interface LagState {
   offset: number
   /** First offset for each filter that was subscribed while the reader lagged. */
   begins: Map<string, number> | null
@@ -57,13 +57,13 @@ export class Source<Reader> extends Tail<PulledMessage> {
   readonly key: string
   readonly #host: SourceHost<Reader>
   readonly #groupLog: GroupLog<Reader>
-  readonly #late = new Map<Reader, Late>()
+  readonly #lagging = new Map<Reader, LagState>()
   /** Offsets of readers that another gateway has served beyond `position`. */
   readonly #ahead = new Map<Reader, number>()
   /** Counts the readers that have caught up. */
   returns = 0
   /** Subscribers that wait for `position` to reach an offset. */
-  readonly #awaited = new Set<{ readonly offset: number; readonly reached: () => void }>()
+  readonly #offsetWaiters = new Set<{ readonly offset: number; readonly reached: () => void }>()
 
   constructor(
     queue: MessageQueue,
@@ -90,15 +90,15 @@ export class Source<Reader> extends Tail<PulledMessage> {
       for (const [reader, offset] of this.#ahead)
         if (isNew || offset <= this.position) this.#ahead.delete(reader)
       this.#groupLog.merge.moved()
-      for (const { offset, reached } of this.#awaited) if (offset <= this.position) reached()
+      for (const { offset, reached } of this.#offsetWaiters) if (offset <= this.position) reached()
     }
   }
 
   override close(): void {
     super.close()
-    for (const reader of this.#late.keys()) this.removeReader(reader)
+    for (const reader of this.#lagging.keys()) this.removeReader(reader)
     this.#groupLog.merge.moved()
-    for (const { reached } of this.#awaited) reached()
+    for (const { reached } of this.#offsetWaiters) reached()
   }
 
   /** Whether other queues no longer wait for this one. */
@@ -117,7 +117,7 @@ export class Source<Reader> extends Tail<PulledMessage> {
   }
 
   isLate(reader: Reader): boolean {
-    return this.#late.size > 0 && this.#late.has(reader)
+    return this.#lagging.size > 0 && this.#lagging.has(reader)
   }
 
   /** Whether another gateway has offered the reader the message at this offset. */
@@ -127,17 +127,19 @@ export class Source<Reader> extends Tail<PulledMessage> {
 
   /** Returns the offset up to which the reader was offered everything. */
   positionOf(reader: Reader): number {
-    return this.#late.get(reader)?.offset ?? Math.max(this.#ahead.get(reader) ?? 0, this.position)
+    return (
+      this.#lagging.get(reader)?.offset ?? Math.max(this.#ahead.get(reader) ?? 0, this.position)
+    )
   }
 
   /**
    * Resolves to the stored offset, or to `position` if the queue ends before it because it was
    * recreated.
    */
-  async checked(offset: number): Promise<number> {
+  async validateOffset(offset: number): Promise<number> {
     const { position } = this
     if (offset <= position) return offset
-    const end = await beginOf(this.#host.backend, this.queue, null, 0).catch(() => offset)
+    const end = await startOffsetOf(this.#host.backend, this.queue, null, 0).catch(() => offset)
     return offset <= end ? offset : position
   }
 
@@ -161,13 +163,13 @@ export class Source<Reader> extends Tail<PulledMessage> {
   }
 
   #fallBehind(reader: Reader, offset: number): void {
-    this.#late.set(reader, { offset, begins: null })
+    this.#lagging.set(reader, { offset, begins: null })
     this.#groupLog.catchUp.add(reader, this)
   }
 
   /** Records that a lagging reader was offered everything before `offset`. */
   advance(reader: Reader, offset: number): void {
-    const late = this.#late.get(reader)
+    const late = this.#lagging.get(reader)
     if (late === undefined) return
     late.offset = Math.max(late.offset, offset)
     if (late.offset >= this.position) this.removeReader(reader)
@@ -175,7 +177,7 @@ export class Source<Reader> extends Tail<PulledMessage> {
 
   /** Keeps a lagging reader's new subscription from receiving older messages. */
   subscribed(reader: Reader, filter: string): void {
-    const late = this.#late.get(reader)
+    const late = this.#lagging.get(reader)
     if (late === undefined) return
     late.begins ??= new Map()
     late.begins.set(filter, this.position)
@@ -186,7 +188,7 @@ export class Source<Reader> extends Tail<PulledMessage> {
    * predates it.
    */
   hasMissed(reader: Reader, filter: string, offset: number): boolean {
-    const late = this.#late.get(reader)
+    const late = this.#lagging.get(reader)
     if (late === undefined || !this.catchingUp.has(reader)) return false
     return offset >= late.offset && offset >= (late.begins?.get(filter) ?? 0)
   }
@@ -198,14 +200,14 @@ export class Source<Reader> extends Tail<PulledMessage> {
 
   removeReader(reader: Reader): void {
     this.#ahead.delete(reader)
-    if (!this.#late.delete(reader)) return
+    if (!this.#lagging.delete(reader)) return
     this.returns += 1
     this.#groupLog.catchUp.remove(reader, this)
   }
 
   /** Resolves to the offset after the last stored message, or 0 if no leader responds in time. */
   end(): Promise<number> {
-    return beginOf(this.#host.backend, this.queue, null, ORDER_WITHIN_MS).catch(() => 0)
+    return startOffsetOf(this.#host.backend, this.queue, null, ORDER_WITHIN_MS).catch(() => 0)
   }
 
   /**
@@ -215,22 +217,22 @@ export class Source<Reader> extends Tail<PulledMessage> {
   async caughtUp(): Promise<void> {
     const { backend } = this.#host
     const { clock } = backend.platform
-    const end = await beginOf(backend, this.queue, null, 0).catch(() => 0)
+    const end = await startOffsetOf(backend, this.queue, null, 0).catch(() => 0)
     if (end <= this.position) return
     const awaited = { offset: end, reached: (): void => {} }
     const reached = new Promise<void>(resolve => {
       awaited.reached = resolve
     })
-    this.#awaited.add(awaited)
+    this.#offsetWaiters.add(awaited)
     const moving = withUptimeTimeout(clock, STALL_WAIT_MAX_MS, reached, () => this.position)
     await withUptimeTimeout(clock, CATCH_UP_MAX_MS, moving)
-    this.#awaited.delete(awaited)
+    this.#offsetWaiters.delete(awaited)
     // Cancels the inner timer if the outer one fired.
     awaited.reached()
   }
 
   /** Delivers a message. A failure must not stop the delivery of all others. */
-  #handle(pass: () => void): void {
+  #runAndLogErrors(pass: () => void): void {
     try {
       pass()
     } catch (error) {
@@ -243,7 +245,7 @@ export class Source<Reader> extends Tail<PulledMessage> {
   pass(stored: PulledMessage): void {
     if (this.isClosed) return
     this.position = stored.queueOffset + 1
-    this.#handle(() => this.#host.arrived(this, stored.queueOffset, stored))
+    this.#runAndLogErrors(() => this.#host.arrived(this, stored.queueOffset, stored))
   }
 
   /** Delivers a message to the lagging readers that wait for it and that `isServed` selects. */
@@ -251,7 +253,7 @@ export class Source<Reader> extends Tail<PulledMessage> {
     const at = stored.queueOffset
     const { catchUp } = this.#groupLog
     const shouldDeliver = (reader: Reader): boolean => {
-      const late = this.#late.get(reader)
+      const late = this.#lagging.get(reader)
       if (late === undefined || late.offset > at) return false
       if (!catchUp.served.has(reader) || !isServed(reader)) return false
       // A session that is stored while it takes the message must not get it again.
@@ -259,12 +261,12 @@ export class Source<Reader> extends Tail<PulledMessage> {
       return true
     }
     const full = (reader: Reader): void => {
-      const late = this.#late.get(reader)
+      const late = this.#lagging.get(reader)
       if (late === undefined) return
       late.offset = at
       catchUp.pause(reader)
     }
-    this.#handle(() => this.#host.missed(this, at, stored, shouldDeliver, full))
+    this.#runAndLogErrors(() => this.#host.missed(this, at, stored, shouldDeliver, full))
   }
 
   /** Reads messages that this source has passed. Resolves to null after a pause if that fails. */
@@ -285,7 +287,7 @@ export class Source<Reader> extends Tail<PulledMessage> {
 
   #hasSubscriber(stored: PulledMessage): boolean {
     let hasSubscriber = true
-    this.#handle(() => {
+    this.#runAndLogErrors(() => {
       hasSubscriber = this.#host.hasSubscriber?.(this, stored) ?? true
     })
     return hasSubscriber

@@ -1,5 +1,5 @@
 import type { IConnectPacket } from 'mqtt-packet'
-import type { Claimant } from '../gateway/index.ts'
+import type { ClientCredentials } from '../gateway/index.ts'
 import type { Publication } from './publisher.ts'
 
 /** The message that is published when a client disconnects unexpectedly. */
@@ -8,13 +8,13 @@ export interface Will {
   /** Will Delay Interval. */
   readonly delaySeconds: number
   /** The user who set it, and their address; undefined without access control. */
-  readonly sender?: Pick<Claimant, 'accessKey' | 'address'> | undefined
+  readonly sender?: Pick<ClientCredentials, 'accessKey' | 'address'> | undefined
   /** Whether it was read from the log, so that its user has not been watched for changes. */
   readonly isStored?: true
 }
 
 /** Returns the will of a CONNECT packet; null if it has none. */
-export function willOf({ will }: IConnectPacket, claimant: Claimant | null): Will | null {
+export function willOf({ will }: IConnectPacket, claimant: ClientCredentials | null): Will | null {
   if (will === undefined) return null
   const { topic, payload, qos = 0, retain = false } = will
   const { willDelayInterval = 0, ...properties } = will.properties ?? {}

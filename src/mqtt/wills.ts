@@ -26,7 +26,7 @@ export class Wills {
   }
 
   /** Publishes the will unless it has to wait. `wasConnected`: a connection has just ended. */
-  leave(session: MqttSession, isOver: boolean, wasConnected: boolean): void {
+  publishIfDue(session: MqttSession, isOver: boolean, wasConnected: boolean): void {
     const { will, clientId } = session
     if (will === null || !(isOver || (wasConnected && will.delaySeconds === 0))) return
     session.will = null
@@ -36,7 +36,11 @@ export class Wills {
   }
 
   /** Publishes the will of a session that another gateway had, unless it has to wait. */
-  async leaveStored(record: SessionRecord, clientId: string, isOver: boolean): Promise<void> {
+  async publishStoredIfDue(
+    record: SessionRecord,
+    clientId: string,
+    isOver: boolean
+  ): Promise<void> {
     const will = willOfRecord(record)
     if (will !== null && (isOver || (record.leftMs === null && will.delaySeconds === 0)))
       await this.#publishIfAllowed(will, clientId)

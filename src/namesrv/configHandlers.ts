@@ -23,10 +23,10 @@ export function configHandlers(context: NameServerContext): [number, RequestHand
       log.warn('LMQ7019: Configuration change rejected', { key: rejected })
       return response(ResponseCode.NO_PERMISSION, 'Can not update config in black list.')
     }
-    let left: string[]
+    let remarks: string[]
     try {
       const { unknownKeys, keysWithoutEffect, keysAtStart } = config.update(entries)
-      left = [
+      remarks = [
         ...keysAtStart.map(key => `${key}: takes effect after a restart`),
         ...keysWithoutEffect.map(key => `${key}: no effect in this name server`),
         ...unknownKeys.map(key => `${key}: unknown setting`)
@@ -40,7 +40,7 @@ export function configHandlers(context: NameServerContext): [number, RequestHand
     }
     await context.saveConfig()
     log.info('Configuration changed', { keys: [...entries.keys()].slice(0, 20).join(',') })
-    return response(ResponseCode.SUCCESS, left.length === 0 ? null : left.join('\n'))
+    return response(ResponseCode.SUCCESS, remarks.length === 0 ? null : remarks.join('\n'))
   }
 
   return [

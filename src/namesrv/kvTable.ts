@@ -84,11 +84,11 @@ export class KvTable {
   #set(namespace: string, key: string, value: string): void {
     let entries = this.#namespaces.get(namespace)
     const old = entries?.get(key)
-    const grows =
+    const addedCharacters =
       (entries === undefined ? ENTRY_CHARACTERS + namespace.length : 0) +
       (old === undefined ? ENTRY_CHARACTERS + key.length : -old.length) +
       value.length
-    if (this.#characters + grows > KV_CHARACTERS_MAX) {
+    if (this.#characters + addedCharacters > KV_CHARACTERS_MAX) {
       throw new RangeError(
         `the KV table is full (${KV_CHARACTERS_MAX} characters): delete entries first`
       )
@@ -98,7 +98,7 @@ export class KvTable {
       this.#namespaces.set(namespace, entries)
     }
     entries.set(key, value)
-    this.#characters += grows
+    this.#characters += addedCharacters
   }
 
   #load(content: unknown): void {

@@ -34,11 +34,11 @@ export function registrationHandlers(context: NameServerContext): [number, Reque
    * A rejection repeats with every registration, so each is logged once until another one occurs.
    */
   const rejections = new LogOnce(REJECTIONS_MAX)
-  const lastTables = new LastTables()
+  const tableCache = new TopicTableCache()
   const holders = new NameHolders()
 
   /** Logs topics that were skipped. The rest of the registration is accepted. */
-  const reportLeftOut = (registration: Registration, overLimit: number): void => {
+  const reportSkippedTopics = (registration: Registration, overLimit: number): void => {
     const { brokerName, brokerAddr, badTopics } = registration
     if (badTopics.length === 0 && overLimit === 0) rejections.reset(brokerAddr)
     else if (
@@ -55,13 +55,13 @@ export function registrationHandlers(context: NameServerContext): [number, Reque
 
   const register: RequestHandler = (request, connection) => {
     if (!crcMatches(request)) return response(ResponseCode.SYSTEM_ERROR, 'crc32 not match')
-    const registration = readRegistration(request, lastTables)
+    const registration = readRegistration(request, tableCache)
     const { brokerName, brokerAddr, brokerId, clusterName, version } = registration
     const leader = table.groups.get(brokerName)?.members.get(LEADER_ID)
     const conflict = holders.conflict(registration, leader)
     if (conflict?.isRejected === true) {
       const reason = `it is empty, and the name belongs to ${conflict.address}`
-      lastTables.remove(brokerAddr)
+      tableCache.remove(brokerAddr)
       if (rejections.hasChanged(reason, brokerAddr))
         log.warn('LMQ7025: Broker registration rejected', { brokerName, brokerAddr, note: reason })
       return response(ResponseCode.SUCCESS, null, { nameHeldBy: conflict.address })
@@ -78,13 +78,13 @@ export function registrationHandlers(context: NameServerContext): [number, Reque
       note: result.note
     }
     if (result.outcome === 'refused') {
-      lastTables.remove(brokerAddr)
+      tableCache.remove(brokerAddr)
       if (rejections.hasChanged(result.note, brokerAddr))
         log.warn('LMQ7026: Broker registration rejected', fields)
     } else {
       if (result.outcome === 'new') log.info('Broker registered', fields)
       if (result.outcome === 'changed') log.info('Broker registration changed', fields)
-      reportLeftOut(registration, result.overLimit)
+      reportSkippedTopics(registration, result.overLimit)
       holders.accepted(registration)
       if (conflict !== null && brokerId === LEADER_ID) {
         const before = conflict.address
@@ -106,7 +106,7 @@ export function registrationHandlers(context: NameServerContext): [number, Reque
 
   const unregister: RequestHandler = request => {
     const { brokerName, brokerAddr } = readIdentity(request)
-    lastTables.remove(brokerAddr)
+    tableCache.remove(brokerAddr)
     claims.unregister(brokerName, brokerAddr)
     if (table.unregister(brokerName, brokerAddr)) {
       log.info('Broker unregistered', { brokerName, brokerAddr })
@@ -155,7 +155,7 @@ function readIdentity({ extFields }: RemotingCommand): { brokerName: string; bro
   }
 }
 
-function readRegistration(request: RemotingCommand, lastTables: LastTables): Registration {
+function readRegistration(request: RemotingCommand, tableCache: TopicTableCache): Registration {
   const { extFields } = request
   const name = (field: string, min = 1): string => {
     const value = requiredText(extFields, field)
@@ -187,34 +187,34 @@ function readRegistration(request: RemotingCommand, lastTables: LastTables): Reg
     zoneName: optionalName('__ZONE_NAME'),
     enableActingMaster: optionalBoolean(extFields, 'enableActingMaster'),
     heartbeatTimeoutMs: timeoutMs !== null && timeoutMs > 0 ? timeoutMs : null,
-    ...lastTables.read(request)
+    ...tableCache.read(request)
   }
 }
 
 type Tables = Pick<Registration, 'version' | 'topics' | 'badTopics' | 'filterServers'>
 
 /** Maximum total size of cached registrations, bytes. */
-const KEPT_BYTES_MAX = 64 * 1024 * 1024
+const CACHE_BYTES_MAX = 64 * 1024 * 1024
 /** Smaller bodies are parsed each time. */
-const KEPT_BYTES_MIN = 4_096
+const CACHE_BODY_BYTES_MIN = 4_096
 
 /**
  * The latest table of each broker, as received and as parsed. Brokers repeat it every 30 s, and
  * parsing ten thousand topics takes a tenth of a second.
  */
-class LastTables {
+class TopicTableCache {
   readonly #byAddress = new Map<string, { body: Buffer; version: number; tables: Tables }>()
   #bytes = 0
 
   read(request: RemotingCommand): Tables {
     const { body, version, extFields } = request
-    if (body === null || body.length < KEPT_BYTES_MIN) return readTables(request)
+    if (body === null || body.length < CACHE_BODY_BYTES_MIN) return readTables(request)
     const key = `${requiredText(extFields, 'brokerAddr')} ${requiredText(extFields, 'brokerName')}`
     const last = this.#byAddress.get(key)
     if (last !== undefined && last.version === version && last.body.equals(body)) return last.tables
     const tables = readTables(request)
     this.#remove(key)
-    if (this.#bytes + body.length > KEPT_BYTES_MAX) return tables
+    if (this.#bytes + body.length > CACHE_BYTES_MAX) return tables
     this.#byAddress.set(key, { body: Buffer.from(body), version, tables })
     this.#bytes += body.length
     return tables

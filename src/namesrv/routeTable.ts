@@ -18,7 +18,7 @@ const GROUPS_MAX = 10_000
 const MEMBERS_MAX = 1_000
 const TOPICS_MAX = 500_000
 /** Maximum number of (topic, broker name) pairs. */
-const OFFERS_MAX = 2_000_000
+const QUEUE_DATAS_MAX = 2_000_000
 
 export interface RouteTableOptions {
   /**
@@ -47,7 +47,7 @@ export class RouteTable {
   /** topic → broker name → queues */
   readonly topics = new Map<string, Map<string, TopicQueues>>()
   readonly #options: RouteTableOptions
-  #offers = 0
+  #queueDataCount = 0
 
   constructor(options: RouteTableOptions) {
     this.#options = options
@@ -58,7 +58,7 @@ export class RouteTable {
     connection: Connection | null,
     nowMs: number
   ): RegistrationResult {
-    const rejection = this.#rejects(registration)
+    const rejection = this.#rejectionReason(registration)
     const known = this.groups.get(registration.brokerName)
     if (rejection !== null) {
       // It may have registered as a follower before it became leader, and clients would read
@@ -189,11 +189,11 @@ export class RouteTable {
   }
 
   #hasCapacity(topic: string, offers: number): boolean {
-    if (this.#offers + offers > OFFERS_MAX) return false
+    if (this.#queueDataCount + offers > QUEUE_DATAS_MAX) return false
     return this.topics.size < (this.#options.topicsMax ?? TOPICS_MAX) || this.topics.has(topic)
   }
 
-  #rejects(registration: Registration): string | null {
+  #rejectionReason(registration: Registration): string | null {
     const { brokerName, brokerAddr, brokerId, version } = registration
     const group = this.groups.get(brokerName)
     if (group === undefined) {
@@ -354,7 +354,7 @@ export class RouteTable {
     }
     const old = byBroker.get(brokerName)
     if (old !== undefined && sameQueues(old, queues)) return false
-    if (old === undefined) this.#offers += 1
+    if (old === undefined) this.#queueDataCount += 1
     this.groups.get(brokerName)?.topics.add(topic)
     byBroker.set(brokerName, queues)
     return true
@@ -363,7 +363,7 @@ export class RouteTable {
   #deleteQueues(topic: string, brokerName: string): void {
     const byBroker = this.topics.get(topic)
     if (byBroker?.delete(brokerName) !== true) return
-    this.#offers -= 1
+    this.#queueDataCount -= 1
     this.groups.get(brokerName)?.topics.delete(topic)
     if (byBroker.size === 0) this.topics.delete(topic)
   }

@@ -3,7 +3,7 @@ import type { LogFields, Logger } from './logger.ts'
 
 const WINDOW_MS = 10_000
 /** Maximum lines per window, for one message and in total. */
-const LINES_OF_ONE_MAX = 200
+const LINES_PER_MESSAGE_MAX = 200
 const LINES_MAX = 5_000
 
 /**
@@ -15,7 +15,7 @@ export class BoundedLogger implements Logger {
   readonly #target: Logger
   readonly #clock: Clock
   readonly #lines = new Map<string, number>()
-  #linesOfAll = 0
+  #totalLines = 0
   #suppressed = 0
   #windowStartMs = Number.NEGATIVE_INFINITY
 
@@ -44,17 +44,17 @@ export class BoundedLogger implements Logger {
     const nowMs = this.#clock.monotonicMs()
     if (nowMs - this.#windowStartMs >= WINDOW_MS) this.#nextWindow(nowMs)
     // The limit of lines bounds the map too.
-    if (this.#linesOfAll >= LINES_MAX) {
+    if (this.#totalLines >= LINES_MAX) {
       this.#suppressed += 1
       return false
     }
     const lines = this.#lines.get(message) ?? 0
-    if (lines >= LINES_OF_ONE_MAX) {
+    if (lines >= LINES_PER_MESSAGE_MAX) {
       this.#suppressed += 1
       return false
     }
     this.#lines.set(message, lines + 1)
-    this.#linesOfAll += 1
+    this.#totalLines += 1
     return true
   }
 
@@ -63,7 +63,7 @@ export class BoundedLogger implements Logger {
       this.#target.warn('LMQ7028: Log lines dropped: too many', { count: this.#suppressed })
     this.#windowStartMs = nowMs
     this.#lines.clear()
-    this.#linesOfAll = 0
+    this.#totalLines = 0
     this.#suppressed = 0
   }
 }

@@ -1,6 +1,6 @@
 import net from 'node:net'
 import { type Logger, silentLogger } from './logger.ts'
-import { numeric } from './network.ts'
+import { unmapIpv4 } from './network.ts'
 import { readProxyHeader } from './proxyProtocol.ts'
 
 let limit = { max: Number.POSITIVE_INFINITY, logger: silentLogger, exempt: addressList([]) }
@@ -13,7 +13,7 @@ export function trustLoadBalancers(entries: readonly string[]): void {
 
 export function isLoadBalancer(socket: net.Socket): boolean {
   if (loadBalancers === null) return false
-  const address = numeric(socket.remoteAddress)
+  const address = unmapIpv4(socket.remoteAddress)
   return address !== '' && loadBalancers.check(address, familyOf(address))
 }
 
@@ -69,7 +69,7 @@ export class ConnectionsByAddress {
   admit(socket: net.Socket): void {
     const { max, logger, exempt } = limit
     if (max === Number.POSITIVE_INFINITY || isLoadBalancer(socket)) return
-    const address = numeric(socket.remoteAddress)
+    const address = unmapIpv4(socket.remoteAddress)
     const open = this.#open.get(address) ?? 0
     if (open >= max && !exempt.check(address, familyOf(address))) {
       const fields = { address, port: socket.localPort ?? 0, max }

@@ -10,7 +10,7 @@ const MEMORY_STEP = 16
 /** A large glibc allocation begins 16 bytes after a page boundary. */
 const FIRST_SHIFT = MEMORY_ALIGNMENT - MEMORY_STEP
 const ADDRESSES = MEMORY_ALIGNMENT / MEMORY_STEP
-const KEPT_STAGES_MAX = 4
+const POOLED_BUFFERS_MAX = 4
 /** The block in which the data ends, and a block of zeros after it. */
 const KEPT_BLOCKS = 2
 
@@ -18,7 +18,7 @@ const KEPT_BLOCKS = 2
  * Staging buffer for one chunk. The offset at which its address is aligned for the disk is found by
  * trial.
  */
-class Stage {
+class StagingBuffer {
   readonly #memory = Buffer.allocUnsafeSlow(CHUNK_BYTES + MEMORY_ALIGNMENT)
   #shift = FIRST_SHIFT
   chunk = this.#memory.subarray(FIRST_SHIFT, FIRST_SHIFT + CHUNK_BYTES)
@@ -32,7 +32,7 @@ class Stage {
   }
 }
 
-const stages: Stage[] = []
+const stages: StagingBuffer[] = []
 
 /** The file system or disk does not support direct writes. Nothing was written. */
 export class NoDirectWrites extends Error {}
@@ -132,7 +132,7 @@ export class DirectFile {
     end: number,
     append: boolean
   ): Promise<void> {
-    const stage = stages.pop() ?? new Stage()
+    const stage = stages.pop() ?? new StagingBuffer()
     try {
       const isWhole = append || end === appendBlockEnd(end)
       // Copied, because an append that shares no block with this write may complete in the
@@ -162,7 +162,7 @@ export class DirectFile {
       const isAhead = this.#lastAt !== -1 && position > this.#lastEnd
       if (append && !isAhead) this.#remember(stage.chunk, whole, at)
     } finally {
-      if (stages.length < KEPT_STAGES_MAX) stages.push(stage)
+      if (stages.length < POOLED_BUFFERS_MAX) stages.push(stage)
     }
   }
 
@@ -181,7 +181,7 @@ export class DirectFile {
     return block
   }
 
-  async #writeChunk(stage: Stage, length: number, position: number): Promise<void> {
+  async #writeChunk(stage: StagingBuffer, length: number, position: number): Promise<void> {
     let done = 0
     while (done < length) {
       const blocks = blockOf(await this.#writeOnce(stage, done, length, position))
@@ -192,7 +192,12 @@ export class DirectFile {
   }
 
   /** Returns the number of bytes written. Tries all addresses before it fails. */
-  async #writeOnce(stage: Stage, done: number, length: number, position: number): Promise<number> {
+  async #writeOnce(
+    stage: StagingBuffer,
+    done: number,
+    length: number,
+    position: number
+  ): Promise<number> {
     for (let tried = 1; ; tried++) {
       try {
         return await this.#tryOnce(stage.chunk, done, length - done, position + done)

@@ -65,15 +65,15 @@ export class Encryption {
       one.once('tlsClientError', reject)
       one.once('secureConnection', secure => {
         inheritClient(secure, plain)
-        const isShown = secure.getPeerX509Certificate() !== undefined
-        const isAccepted = isShown
+        const hasPeerCertificate = secure.getPeerX509Certificate() !== undefined
+        const isAccepted = hasPeerCertificate
           ? secure.authorized || !server.verifiesPeer
           : clientCertificate !== 'require'
         if (!requestsCert || isAccepted) resolve(secure)
         else
           reject(
             new Error(
-              isShown
+              hasPeerCertificate
                 ? `the client certificate is not trusted: ${secure.authorizationError}`
                 : 'the client certificate is missing'
             )

@@ -11,7 +11,7 @@ export function fileProblem(
   if (!(error instanceof Error)) return null
   const { code, path: named } = error as NodeJS.ErrnoException
   // A file that is replaced atomically is first written under a temporary name.
-  const side = named?.endsWith('.tmp') ? named : null
+  const tempPath = named?.endsWith('.tmp') ? named : null
   const path = named === undefined ? undefined : resolve(named.replace(/\.tmp$/, ''))
   const where = path === undefined ? '' : ` at ${path}`
   if ((code === 'EACCES' || code === 'EPERM') && path !== undefined)
@@ -19,7 +19,7 @@ export function fileProblem(
   if (code === 'EROFS') return `The file system is read-only${where}${otherwise(path)}`
   if (code === 'ENOSPC' || code === 'EDQUOT') return `The disk is full${where}: free up space`
   if (code === 'ENOENT' && path !== undefined)
-    return `${side === null ? path : dirname(path)} does not exist`
+    return `${tempPath === null ? path : dirname(path)} does not exist`
   if (code === 'EISDIR') return `Expected a file${where}, found a directory`
   if ((code === 'ENOTDIR' || code === 'EEXIST') && path !== undefined)
     return `Expected a directory at ${path}, found something else`

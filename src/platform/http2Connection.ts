@@ -2,7 +2,7 @@ import type { ServerHttp2Session } from 'node:http2'
 import type net from 'node:net'
 import type { Clock } from './clock.ts'
 import { ENHANCE_YOUR_CALM } from './http2Stream.ts'
-import { numeric } from './network.ts'
+import { unmapIpv4 } from './network.ts'
 
 /** Time in which a client must send its first byte, and then its settings, ms. */
 export const PREFACE_TIMEOUT_MS = 10_000
@@ -19,7 +19,7 @@ const OVERHEAD_BYTES_MAX = 34_000
  */
 const FLOODS_MAX = 2
 /** Overhead that each byte of a request or response allows: frame headers, windows, pings. */
-const OVERHEAD_SHARE = 1 / 8
+const OVERHEAD_RATIO = 1 / 8
 /** Overhead that each request allows, bytes. */
 const REQUEST_OVERHEAD_BYTES = 256
 
@@ -47,7 +47,7 @@ export class Http2Connection {
   #floods = 0
 
   constructor(socket: net.Socket, session: ServerHttp2Session, clock: Clock) {
-    this.address = numeric(socket.remoteAddress)
+    this.address = unmapIpv4(socket.remoteAddress)
     this.port = socket.remotePort ?? 0
     this.#socket = socket
     this.#session = session
@@ -64,7 +64,7 @@ export class Http2Connection {
 
   /** Counts bytes of a request's headers or body. */
   readonly received = (bytes: number): void => {
-    this.#allowedBytes += bytes * (1 + OVERHEAD_SHARE)
+    this.#allowedBytes += bytes * (1 + OVERHEAD_RATIO)
   }
 
   streamOpened(): void {
@@ -121,7 +121,7 @@ export class Http2Connection {
       this.#lastInputMs = nowMs
       this.#isPinged = false
     }
-    const overhead = read - this.#allowedBytes - (bytesWritten - this.#sentBytes) * OVERHEAD_SHARE
+    const overhead = read - this.#allowedBytes - (bytesWritten - this.#sentBytes) * OVERHEAD_RATIO
     const seconds = Math.max(1, (nowMs - this.#checkedMs) / 1_000)
     this.#floods = overhead > OVERHEAD_BYTES_MAX * seconds ? this.#floods + 1 : 0
     this.#checkedMs = nowMs

@@ -1,6 +1,6 @@
 import http from 'node:http'
 import type { Listener } from './network.ts'
-import { numeric } from './network.ts'
+import { unmapIpv4 } from './network.ts'
 import { openPort } from './openPort.ts'
 import { reasonOf } from './reasonOf.ts'
 
@@ -24,7 +24,7 @@ export async function serveHttp(options: HttpServerOptions): Promise<Listener> {
   const handle = (
     request: Request,
     { socket }: Pick<http.IncomingMessage, 'socket'>
-  ): Response | Promise<Response> => options.handle(request, numeric(socket.remoteAddress))
+  ): Response | Promise<Response> => options.handle(request, unmapIpv4(socket.remoteAddress))
   const server = http.createServer(
     getRequestListener((request, { incoming }) => handle(request, incoming), {
       overrideGlobalObjects: false,

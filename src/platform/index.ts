@@ -57,13 +57,13 @@ export {
   inForeground,
   type Platform
 } from './platform.ts'
-export { closeToOthers, keepFilesPrivate } from './privateFiles.ts'
+export { keepFilesPrivate, restrictToOwner } from './privateFiles.ts'
 export type { Random } from './random.ts'
 export { Rate } from './rate.ts'
 export { readOnlyDisk } from './readOnlyDisk.ts'
 export { reasonOf } from './reasonOf.ts'
 export { fill, type ReceiveBuffer } from './receiveBuffer.ts'
-export { releaseProgramLater } from './releaseProgram.ts'
+export { releaseExecutablePagesLater } from './releaseProgram.ts'
 export { replaceFile } from './replaceFile.ts'
 export { mapStackTraces } from './stackTraces.ts'
 export { Stalls } from './stalls.ts'
@@ -84,4 +84,4 @@ export {
 } from './tls.ts'
 export { isTlsError } from './tlsError.ts'
 export { listenForWebSockets } from './webSockets.ts'
-export { TooMuchWorkError, within } from './within.ts'
+export { TooMuchWorkError, withCpuLimit } from './within.ts'

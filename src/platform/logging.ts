@@ -44,7 +44,7 @@ const CLOSE_MS = 2_000
 /** Loggers of a process or broker. Each name has its own file, created with its first line. */
 export class Logging {
   readonly #options: LoggingOptions
-  readonly #line: LineOf
+  readonly #line: LineFormatter
   readonly #files = new Map<string, LogWriter>()
   readonly #loggers = new Map<string, Logger>()
   readonly #console: LogWriter | null
@@ -53,7 +53,7 @@ export class Logging {
     this.#options = options
     this.#line = options.format === 'json' ? jsonLineOf : lineOf
     this.#console = options.console
-      ? new LogWriter(consoleTarget, this.#leftOutOf('console'))
+      ? new LogWriter(consoleTarget, this.#droppedLineOptions('console'))
       : null
   }
 
@@ -103,13 +103,13 @@ export class Logging {
     }
   }
 
-  #open(name: string, format: LineOf): LogWriter | null {
+  #open(name: string, format: LineFormatter): LogWriter | null {
     const { directory, fileBytesMax, filesMax } = this.#options
     if (directory === devNull) return null
     const path = join(directory, `${name}.log`)
     const limits = { bytesMax: fileBytesMax ?? FILE_BYTES_MAX, filesMax: filesMax ?? FILES_MAX }
     const options: LogWriterOptions = {
-      ...this.#leftOutOf(name, format),
+      ...this.#droppedLineOptions(name, format),
       onError: error =>
         this.#console?.write(
           error === null
@@ -139,7 +139,10 @@ export class Logging {
     return { error: at('error'), warn: at('warn'), info: at('info'), debug: at('debug') }
   }
 
-  #leftOutOf(name: string, format: LineOf = this.#line): Pick<LogWriterOptions, 'droppedLine'> {
+  #droppedLineOptions(
+    name: string,
+    format: LineFormatter = this.#line
+  ): Pick<LogWriterOptions, 'droppedLine'> {
     return {
       droppedLine: count =>
         format(name, 'warn', 'LMQ7031: Log lines dropped: they could not be written', { count })
@@ -147,7 +150,7 @@ export class Logging {
   }
 }
 
-type LineOf = (name: string, level: LogLevel, message: string, fields?: LogFields) => string
+type LineFormatter = (name: string, level: LogLevel, message: string, fields?: LogFields) => string
 
 /**
  * Formats an event as

@@ -108,7 +108,7 @@ export function withTls(network: Network, tls: TlsSettings): Network {
 const IPV4_MAPPED_PREFIX = '::ffff:'
 
 /** Converts an IPv4-mapped IPv6 address to IPv4, and returns other addresses unchanged. */
-export function numeric(address: string | undefined): string {
+export function unmapIpv4(address: string | undefined): string {
   if (address === undefined) return ''
   return address.startsWith(IPV4_MAPPED_PREFIX) ? address.slice(IPV4_MAPPED_PREFIX.length) : address
 }

@@ -86,7 +86,7 @@ class MemorySocket implements Socket {
   #isPaused = false
   #isDelivering = false
   /** Whether the peer has finished sending. */
-  #isLast = false
+  #hasPeerEnded = false
   #needsDrain = false
 
   constructor(end: End) {
@@ -140,7 +140,7 @@ class MemorySocket implements Socket {
 
   write(buffers: readonly Buffer[]): boolean {
     const peer = this.#peer
-    if (this.isClosed || peer.#isLast) return false
+    if (this.isClosed || peer.#hasPeerEnded) return false
     for (const buffer of buffers) {
       peer.#waiting.push(buffer)
       peer.#waitingBytes += buffer.length
@@ -160,7 +160,7 @@ class MemorySocket implements Socket {
   }
 
   end(): void {
-    this.#peer.#isLast = true
+    this.#peer.#hasPeerEnded = true
     this.#peer.#deliverSoon()
   }
 
@@ -191,7 +191,7 @@ class MemorySocket implements Socket {
       this.#peer.#needsDrain = false
       this.#peer.#onDrain()
     }
-    if (this.#isLast) this.destroy()
+    if (this.#hasPeerEnded) this.destroy()
   }
 
   #close(error: Error | null): void {

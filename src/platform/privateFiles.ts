@@ -5,7 +5,7 @@ import process from 'node:process'
 /** Permissions of the group and of all others. */
 const OTHERS = 0o077
 /** Set where a group reads on purpose, such as on Kubernetes' volumes (`fsGroup`). */
-const OF_GROUP = 0o2000
+const SETGID_BIT = 0o2000
 const EVERYBODY_ELSE = 0o007
 
 /**
@@ -21,20 +21,23 @@ export function keepFilesPrivate(): void {
  * itself if it has no other entries. Skips a directory that is already private, because it protects
  * its contents. Also skips files owned by another user, such as a mounted volume.
  */
-export async function closeToOthers(directory: string, names: ReadonlySet<string>): Promise<void> {
+export async function restrictToOwner(
+  directory: string,
+  names: ReadonlySet<string>
+): Promise<void> {
   const found = await fs.readdir(directory)
-  for (const name of found) if (names.has(name)) await close(join(directory, name))
-  if (found.every(name => names.has(name))) await close(directory)
+  for (const name of found) if (names.has(name)) await restrict(join(directory, name))
+  if (found.every(name => names.has(name))) await restrict(directory)
 }
 
-async function close(path: string): Promise<void> {
+async function restrict(path: string): Promise<void> {
   const info = await fs.lstat(path)
   const { mode } = info
-  const excess = mode & (info.isDirectory() && (mode & OF_GROUP) !== 0 ? EVERYBODY_ELSE : OTHERS)
+  const excess = mode & (info.isDirectory() && (mode & SETGID_BIT) !== 0 ? EVERYBODY_ELSE : OTHERS)
   if (excess === 0 || info.isSymbolicLink()) return
   // The directory is last, so that an interrupted call is repeated at the next start.
   if (info.isDirectory())
-    await Promise.all((await fs.readdir(path)).map(name => close(join(path, name))))
+    await Promise.all((await fs.readdir(path)).map(name => restrict(join(path, name))))
   await fs.chmod(path, mode & ~excess & 0o7777).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'EPERM' && error.code !== 'EROFS') throw error
   })

@@ -3,7 +3,7 @@
  * of its client (https://www.haproxy.org/download/3.0/doc/proxy-protocol.txt).
  */
 import net from 'node:net'
-import { numeric } from './network.ts'
+import { unmapIpv4 } from './network.ts'
 
 const V1 = Buffer.from('PROXY ')
 const V1_BYTES_MAX = 107
@@ -64,7 +64,7 @@ function parseBinary(bytes: Buffer): ReturnType<typeof parseProxyHeader> {
 /** Returns an address in the form that a socket reports. */
 function canonical(address: string): string {
   if (net.isIPv4(address)) return address
-  return numeric(new net.SocketAddress({ address, family: 'ipv6' }).address)
+  return unmapIpv4(new net.SocketAddress({ address, family: 'ipv6' }).address)
 }
 
 /** Makes a socket report its client's address instead of the load balancer's. */

@@ -5,7 +5,7 @@ const BURST_MS = 1_000
 export class Rate {
   #perSecond = Number.POSITIVE_INFINITY
   /** Monotonic time at which everything that was used is paid for, ms. */
-  #paidMs = Number.NEGATIVE_INFINITY
+  #debtFreeAtMs = Number.NEGATIVE_INFINITY
   /** Amount used since the start. */
   total = 0
   /** Amount per second between the last two samples. */
@@ -16,17 +16,18 @@ export class Rate {
   limit(perSecond: number): void {
     if (perSecond === this.#perSecond) return
     this.#perSecond = perSecond
-    this.#paidMs = Number.NEGATIVE_INFINITY
+    this.#debtFreeAtMs = Number.NEGATIVE_INFINITY
   }
 
   /** Returns the time until the debt is paid, ms; 0 if there is none. */
   debtMs(nowMs: number): number {
-    return Math.max(0, this.#paidMs - nowMs)
+    return Math.max(0, this.#debtFreeAtMs - nowMs)
   }
 
   use(amount: number, nowMs: number): void {
     this.total += amount
-    this.#paidMs = Math.max(this.#paidMs, nowMs - BURST_MS) + (amount * 1_000) / this.#perSecond
+    this.#debtFreeAtMs =
+      Math.max(this.#debtFreeAtMs, nowMs - BURST_MS) + (amount * 1_000) / this.#perSecond
   }
 
   sample(elapsedMs: number): void {

@@ -52,13 +52,13 @@ function clockWith(started: (handle: NodeJS.Timeout) => NodeJS.Timeout): Clock {
         return { cancel: () => clearInterval(handle) }
       }
       let timer: Timer
-      const again = (): void => {
+      const scheduleNext = (): void => {
         timer = after(periodMs, () => {
-          again()
+          scheduleNext()
           callback()
         })
       }
-      again()
+      scheduleNext()
       return { cancel: () => timer.cancel() }
     },
     // The check phase follows the poll phase, so all readable data has been read.

@@ -288,8 +288,8 @@ export const realDisk: Disk = {
       info => info.mode & 0o777,
       () => newMode ?? null
     )
-    const side = `${replaced}.tmp`
-    const handle = await fs.promises.open(side, 'w', mode ?? 0o666)
+    const tempPath = `${replaced}.tmp`
+    const handle = await fs.promises.open(tempPath, 'w', mode ?? 0o666)
     try {
       if (mode !== null) await handle.chmod(mode)
       await handle.writeFile(data)
@@ -297,8 +297,8 @@ export const realDisk: Disk = {
     } finally {
       await handle.close()
     }
-    await fs.promises.rename(side, replaced).catch(async error => {
-      await fs.promises.rm(side, { force: true })
+    await fs.promises.rename(tempPath, replaced).catch(async error => {
+      await fs.promises.rm(tempPath, { force: true })
       throw error
     })
     await syncDirectory(dirname(replaced))

@@ -97,16 +97,16 @@ export function createRealNetwork(
   logger?: Logger,
   isBackground = false
 ): Network {
-  const ofClients = new Encryption(tls, [], logger)
+  const clientEncryption = new Encryption(tls, [], logger)
   const others = new WeakMap<TlsSettings, Encryption>()
   const encryptionOf = (requested: boolean | TlsSettings | undefined): Encryption | null => {
-    if (typeof requested !== 'object') return requested === true ? ofClients : null
+    if (typeof requested !== 'object') return requested === true ? clientEncryption : null
     const known = others.get(requested) ?? new Encryption(requested, [], logger)
     others.set(requested, known)
     return known
   }
   /** Servers that failed the last handshake: the next connection is without TLS. */
-  const plainOnes = new Set<string>()
+  const plaintextServers = new Set<string>()
   return {
     async listen(options: ListenOptions, onConnection): Promise<Listener> {
       const offered = encryptionOf(options.tls)
@@ -127,7 +127,7 @@ export function createRealNetwork(
       if (isBackground) raw.unref()
       const server = `${options.host}:${options.port}`
       const encryption = encryptionOf(options.tls)
-      const encrypts = encryption?.settings.connects === true && !plainOnes.delete(server)
+      const encrypts = encryption?.settings.connects === true && !plaintextServers.delete(server)
       let isEncrypting = false
       const socket = new RealSocket(raw, null, undefined, encrypts)
       const limit = (timeoutMs: number): Timer =>
@@ -138,7 +138,7 @@ export function createRealNetwork(
       socket.onceSettled(isConnected => {
         deadline.cancel()
         if (isEncrypting && !isConnected && encryption?.settings.fallsBack === true)
-          plainOnes.add(server)
+          plaintextServers.add(server)
       })
       raw.once('connect', () => {
         // If no server is listening, the system may connect a socket to itself by assigning it the

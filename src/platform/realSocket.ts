@@ -1,6 +1,6 @@
 import type net from 'node:net'
 import type { Encryption } from './encryption.ts'
-import { numeric, type Socket } from './network.ts'
+import { type Socket, unmapIpv4 } from './network.ts'
 import { readInto, replaceReceiveBuffer } from './readInto.ts'
 import { fill, type ReceiveBuffer } from './receiveBuffer.ts'
 
@@ -51,7 +51,7 @@ export class RealSocket implements Socket {
   }
 
   get remoteAddress(): string {
-    return numeric(this.#socket.remoteAddress)
+    return unmapIpv4(this.#socket.remoteAddress)
   }
 
   get remotePort(): number {
@@ -59,7 +59,7 @@ export class RealSocket implements Socket {
   }
 
   get localAddress(): string {
-    return numeric(this.#socket.localAddress)
+    return unmapIpv4(this.#socket.localAddress)
   }
 
   get localPort(): number {
@@ -79,7 +79,7 @@ export class RealSocket implements Socket {
     // Deno would pass the handshake bytes to a listener of the plain socket.
     if (this.#waitsForTls) return
     const offered = this.#offered
-    const opening = offered === null ? receiveBuffer : this.#opening(receiveBuffer, offered)
+    const opening = offered === null ? receiveBuffer : this.#detectTls(receiveBuffer, offered)
     readInto(this.#socket, opening)
     // Before more arrives, and after the receiver is complete.
     if (this.#received.length > 0) process.nextTick(fill, opening, this.#received)
@@ -154,7 +154,7 @@ export class RealSocket implements Socket {
   }
 
   /** Checks the first byte before it passes data on to `receiveBuffer`. */
-  #opening(receiveBuffer: ReceiveBuffer, offered: Encryption): ReceiveBuffer {
+  #detectTls(receiveBuffer: ReceiveBuffer, offered: Encryption): ReceiveBuffer {
     let space: Buffer
     let begun: 'plain' | 'tls' | null = null
     const handshake: Buffer[] = []

@@ -10,7 +10,7 @@ const SETTLED_MS = 50_000
  * After startup, releases the pages into which Linux has loaded the Node.js executable, about 30
  * MB. Most were needed only for startup; the rest are paged in again from the page cache when used.
  */
-export function releaseProgramLater(): void {
+export function releaseExecutablePagesLater(): void {
   if (process.platform === 'linux') setTimeout(() => void release(), SETTLED_MS).unref()
 }
 

@@ -1,6 +1,6 @@
 import type { Clock, Timer } from './clock.ts'
 
-const BEAT_MS = 250
+const CHECK_INTERVAL_MS = 250
 /** Shortest gap between two clock checks that counts as a stall, ms. */
 const STALL_MS = 1_000
 
@@ -20,8 +20,8 @@ export class Stalls {
   /** Starts monitoring. */
   start(): void {
     this.#checkedMs = this.#clock.monotonicMs()
-    this.#timer = this.#clock.every(BEAT_MS, () => {
-      this.#awakeMs += BEAT_MS
+    this.#timer = this.#clock.every(CHECK_INTERVAL_MS, () => {
+      this.#awakeMs += CHECK_INTERVAL_MS
       this.check()
     })
   }
@@ -46,7 +46,7 @@ export class Stalls {
     this.#checkedMs = nowMs
     if (!hasStalled) return
     // The overdue timer tick follows at once.
-    this.#awakeMs = -BEAT_MS
+    this.#awakeMs = -CHECK_INTERVAL_MS
     for (const listener of this.#listeners) listener()
   }
 

@@ -9,7 +9,7 @@ const script = new Script('work()')
  * of CPU time. Time spent waiting for a CPU does not count: the work is then restarted with a
  * longer timeout, so it must be idempotent. A call costs about 0.1 ms.
  */
-export function within<T>(cpuMs: number, work: () => T): T {
+export function withCpuLimit<T>(cpuMs: number, work: () => T): T {
   scope['work'] = work
   try {
     for (let timeout = cpuMs; ; timeout *= 2) {

@@ -64,7 +64,7 @@ export function putUint48(bytes: Uint8Array, at: number, value: number): void {
  * creating the view costs as much as twenty, so it pays where many numbers of one buffer are read
  * or written.
  */
-export class Viewer {
+export class DataViewCache {
   #bytes: Uint8Array = new Uint8Array(0)
   #view = new DataView(this.#bytes.buffer)
 

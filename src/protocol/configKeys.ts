@@ -98,7 +98,7 @@ export function keysWithoutEffect<const T extends Defaults>(doc: string, default
 }
 
 /** Returns keys that request an unsupported feature. */
-export function keysNotHonoured<const T extends Defaults>(doc: string, defaults: T): SpecsOf<T> {
+export function keysNotSupported<const T extends Defaults>(doc: string, defaults: T): SpecsOf<T> {
   return keysOf(doc, 'missing', defaults)
 }
 

@@ -107,7 +107,7 @@ function withoutComment(text: string): string {
  * Returns the nearest allowed number for a value that RocketMQ accepts but that is out of range
  * here. Returns null if it is in range or not a whole number. Ports are never clamped.
  */
-function nearest(name: string, spec: KeySpec, text: string): number | null {
+function clampedValue(name: string, spec: KeySpec, text: string): number | null {
   if (spec.type !== 'int' && spec.type !== 'long') return null
   if (/port$/i.test(name) || !WHOLE_NUMBER.test(text.trim())) return null
   const value = Number(text)
@@ -142,7 +142,7 @@ export function parseEntries(
     const text = withoutComment(written)
     // Templates have keys without a value. RocketMQ uses the default for them.
     if (text === '' && spec.type !== 'string') continue
-    const taken = nearest(name, spec, text)
+    const taken = clampedValue(name, spec, text)
     if (taken !== null) limited.push({ name, text, taken })
     const parsed = parseValue(name, spec, taken === null ? text : String(taken))
     if ('problem' in parsed) {

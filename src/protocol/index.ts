@@ -1,6 +1,7 @@
 export * from './bodies/index.ts'
 export { ByteBlocks, UTF8_BYTES_PER_UNIT } from './byteBlocks.ts'
 export {
+  DataViewCache,
   getInt32,
   getInt64,
   getUint32,
@@ -9,7 +10,6 @@ export {
   putInt64,
   putUint48,
   setInt64,
-  Viewer,
   viewInt64
 } from './bytes.ts'
 export {
@@ -42,7 +42,7 @@ export {
   intKey,
   type KeySpec,
   type Keys,
-  keysNotHonoured,
+  keysNotSupported,
   keysWithoutEffect,
   longKey,
   numberedKey,
@@ -108,13 +108,13 @@ export {
   challenge,
   challengeOf,
   INTRODUCTION,
-  introduce,
-  introduced,
+  introductionRequest,
+  parseIntroduction,
   type RelayedClient
 } from './introduction.ts'
 export { javaDouble } from './json/javaDouble.ts'
 export { parseLenientJson } from './json/lenientJson.ts'
-export type { Form } from './json/schema.ts'
+export type { JsonCodec } from './json/schema.ts'
 export { type JsonObject, type JsonValue, ObjectKeyed } from './json/value.ts'
 export { LanguageCode, languageCode, languageName } from './languageCodes.ts'
 export {
@@ -156,10 +156,11 @@ export {
   GROUP_CHARACTERS_MAX,
   groupOfLock,
   groupProblem,
+  HOLDING_TOPICS,
   handoverName,
-  holdsWaitingMessages,
   isForbiddenForSending,
   isGroupTopic,
+  isHoldingTopic,
   isLightQueue,
   isLightQueueAt,
   isLiteTopicName,
@@ -177,8 +178,7 @@ export {
   SystemTopic,
   TOOLS_GROUP,
   topicProblem,
-  topicProblemText,
-  WAITING_TOPICS
+  topicProblemText
 } from './names.ts'
 export { nearestName } from './nearestName.ts'
 export { nettyKeys } from './nettyKeys.ts'

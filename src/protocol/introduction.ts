@@ -34,7 +34,7 @@ export function challengeOf({ extFields }: RemotingCommand): string {
   return extFields?.[fields.number] ?? ''
 }
 
-export function introduce(proof: string, client: RelayedClient | null): RemotingCommand {
+export function introductionRequest(proof: string, client: RelayedClient | null): RemotingCommand {
   return request(INTRODUCTION, {
     [fields.proof]: proof,
     ...(client === null ? {} : { [fields.host]: client.host, [fields.port]: String(client.port) })
@@ -42,7 +42,7 @@ export function introduce(proof: string, client: RelayedClient | null): Remoting
 }
 
 /** Returns the proof, and the client; null for a member's own connection. */
-export function introduced({ extFields }: RemotingCommand): {
+export function parseIntroduction({ extFields }: RemotingCommand): {
   proof: string
   client: RelayedClient | null
 } {

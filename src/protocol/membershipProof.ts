@@ -8,9 +8,9 @@ import type { RelayedClient } from './introduction.ts'
 export function membershipProof(
   key: string,
   address: string,
-  number: string,
+  nonce: string,
   client: RelayedClient | null
 ): string {
-  const text = [address, number, client?.host ?? '', client?.port ?? ''].join('\n')
+  const text = [address, nonce, client?.host ?? '', client?.port ?? ''].join('\n')
   return createHmac('sha256', key).update(text).digest('hex')
 }

@@ -69,17 +69,17 @@ export function isForbiddenForSending(topic: string): boolean {
 }
 
 /** Topics that hold other topics' delayed or half messages. */
-export const WAITING_TOPICS: readonly string[] = [
+export const HOLDING_TOPICS: readonly string[] = [
   SystemTopic.SCHEDULE,
   SystemTopic.TIMER,
   SystemTopic.TRANS_HALF,
   SystemTopic.TRANS_CHECK_MAX_TIME
 ]
-const waitingTopics: ReadonlySet<string> = new Set(WAITING_TOPICS)
+const holdingTopics: ReadonlySet<string> = new Set(HOLDING_TOPICS)
 
 /** Whether the topic keeps messages of other topics, which their property REAL_TOPIC names. */
-export function holdsWaitingMessages(topic: string): boolean {
-  return waitingTopics.has(topic)
+export function isHoldingTopic(topic: string): boolean {
+  return holdingTopics.has(topic)
 }
 
 /** Whether brokers create the topic for a group: its retry and dead-letter topics. */

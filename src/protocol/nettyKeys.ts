@@ -1,4 +1,4 @@
-import { intKey, type Keys, keysNotHonoured, keysWithoutEffect, stringKey } from './configKeys.ts'
+import { intKey, type Keys, keysNotSupported, keysWithoutEffect, stringKey } from './configKeys.ts'
 
 /**
  * Keys of NettyServerConfig and NettyClientConfig, which RocketMQ reads from the
@@ -13,7 +13,7 @@ export const nettyKeys = {
     'An idle connection is closed after this time, s.',
     1
   ),
-  ...keysNotHonoured('Set -Dtls.enable=true in JAVA_OPT_EXT.', { useTLS: false }),
+  ...keysNotSupported('Set -Dtls.enable=true in JAVA_OPT_EXT.', { useTLS: false }),
   ...keysWithoutEffect('There are no such threads here.', {
     serverWorkerThreads: 8,
     serverCallbackExecutorThreads: 0,

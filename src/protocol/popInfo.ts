@@ -6,7 +6,7 @@
 import { ProtocolError } from './errors.ts'
 import { RETRY_PREFIX } from './names.ts'
 
-const WHOLE = /^-?\d{1,16}$/
+const INTEGER_PATTERN = /^-?\d{1,16}$/
 
 /** Revive queue id in the handles of ordered pops. */
 export const POP_ORDER_REVIVE_QUEUE = 999
@@ -81,14 +81,14 @@ export function encodePopHandle(
 export function decodePopHandle(text: string): PopHandle {
   const fields = text.split(' ')
   const handle = {
-    startOffset: whole(fields[0]),
-    popTime: whole(fields[1]),
-    invisibleMs: whole(fields[2]),
-    reviveQueueId: whole(fields[3]),
+    startOffset: parseInteger(fields[0]),
+    popTime: parseInteger(fields[1]),
+    invisibleMs: parseInteger(fields[2]),
+    reviveQueueId: parseInteger(fields[3]),
     mark: fields[4] ?? RetryMark.none,
     brokerName: fields[5] ?? '',
-    queueId: fields[6] === undefined ? 0 : whole(fields[6]),
-    offset: fields[7] === undefined ? null : whole(fields[7])
+    queueId: fields[6] === undefined ? 0 : parseInteger(fields[6]),
+    offset: fields[7] === undefined ? null : parseInteger(fields[7])
   }
   const { startOffset, popTime, invisibleMs, reviveQueueId, queueId, offset } = handle
   const numbers = [startOffset, popTime, invisibleMs, reviveQueueId, queueId, offset ?? 0]
@@ -128,9 +128,9 @@ export function parsePopInfo(startOffsets: string, msgOffsets: string): PopQueue
     const start = (isOfQueue(starts[i]) ? starts[i] : starts.find(isOfQueue))?.[2]
     const info = {
       mark: mark!,
-      queueId: whole(queueId),
-      startOffset: whole(start),
-      offsets: (list ?? '').split(',').map(whole)
+      queueId: parseInteger(queueId),
+      startOffset: parseInteger(start),
+      offsets: (list ?? '').split(',').map(parseInteger)
     }
     if ([info.queueId, info.startOffset, ...info.offsets].every(Number.isSafeInteger)) return info
     throw new ProtocolError('LMQ_BAD_HEADER', 'malformed POP offsets')
@@ -139,7 +139,7 @@ export function parsePopInfo(startOffsets: string, msgOffsets: string): PopQueue
 
 /** Returns earlier deliveries by `mark qo<queue>%<offset>` or, as a minimum, by `mark queue`. */
 export function parseOrderCounts(text: string): Map<string, number> {
-  return new Map(records(text).map(([mark, key, count]) => [`${mark} ${key}`, whole(count)]))
+  return new Map(records(text).map(([mark, key, count]) => [`${mark} ${key}`, parseInteger(count)]))
 }
 
 /**
@@ -168,7 +168,7 @@ export function decodeLiteAcks(body: Buffer | null, max: number): LiteAck[] {
   if (texts.length > max) throw new ProtocolError('LMQ_BAD_BODY', `more than ${max} messages`)
   return texts.map(text => {
     const [liteTopic = '', popTime, offset] = text.split(' ', 3)
-    const ack = { liteTopic, popTime: whole(popTime), offset: whole(offset) }
+    const ack = { liteTopic, popTime: parseInteger(popTime), offset: parseInteger(offset) }
     if (Number.isSafeInteger(ack.popTime) && Number.isSafeInteger(ack.offset)) return ack
     throw new ProtocolError('LMQ_BAD_BODY', `'${text.slice(0, 100)}' names no message`)
   })
@@ -178,6 +178,6 @@ function records(text: string): string[][] {
   return text === '' ? [] : text.split(';').map(record => record.split(' '))
 }
 
-function whole(text: string | undefined): number {
-  return text !== undefined && WHOLE.test(text) ? Number(text) : Number.NaN
+function parseInteger(text: string | undefined): number {
+  return text !== undefined && INTEGER_PATTERN.test(text) ? Number(text) : Number.NaN
 }

@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib'
-import { getInt32, getInt64, setInt64, Viewer } from './bytes.ts'
+import { DataViewCache, getInt32, getInt64, setInt64 } from './bytes.ts'
 import { ProtocolError } from './errors.ts'
 import { decodeHost, type Host } from './hosts.ts'
 import { names } from './hot/names.ts'
@@ -142,7 +142,7 @@ function propertiesBytesOf({ properties, moreProperties }: MessageFields): numbe
 }
 
 /** Consecutive messages share a buffer. */
-const written = new Viewer()
+const written = new DataViewCache()
 
 /**
  * Writes a message at `at` and returns its size. The physical offset is 0, to be patched when the
@@ -167,9 +167,9 @@ export function writeStoredMessage(target: Uint8Array, at: number, fields: Messa
   setInt64(view, at + 28, 0)
   view.setInt32(at + 36, sysFlag)
   setInt64(view, at + BORN_TIMESTAMP_AT, fields.bornTimestamp)
-  let to = putSome(target, at + BORN_HOST_AT, fields.bornHost)
+  let to = putBytes(target, at + BORN_HOST_AT, fields.bornHost)
   setInt64(view, to, fields.storeTimestamp)
-  to = putSome(target, to + 8, fields.storeHost)
+  to = putBytes(target, to + 8, fields.storeHost)
   view.setInt32(to, fields.reconsumeTimes)
   setInt64(view, to + 4, fields.preparedTransactionOffset)
   view.setInt32(to + 12, fields.body.length)
@@ -179,11 +179,11 @@ export function writeStoredMessage(target: Uint8Array, at: number, fields: Messa
     view.setInt16(to, topicBytes)
     to += 2
   } else target[to++] = topicBytes
-  to = putSome(target, to, fields.topicBytes)
+  to = putBytes(target, to, fields.topicBytes)
   view.setInt16(to, propertiesBytes)
   target.set(fields.properties, to + 2)
   if (fields.moreProperties !== undefined)
-    putSome(target, to + 2 + fields.properties.length, fields.moreProperties)
+    putBytes(target, to + 2 + fields.properties.length, fields.moreProperties)
   return total
 }
 
@@ -198,7 +198,7 @@ function withHostBits(sysFlag: number, bornBytes: number, storeBytes: number): n
   return plain | born | (storeBytes === 20 ? MessageSysFlag.storeHostV6 : 0)
 }
 
-function putSome(target: Uint8Array, at: number, bytes: Uint8Array): number {
+function putBytes(target: Uint8Array, at: number, bytes: Uint8Array): number {
   for (let i = 0; i < bytes.length; i++) target[at + i] = bytes[i]!
   return at + bytes.length
 }

@@ -8,7 +8,7 @@ import { TYPE_ATTRIBUTE, topicTypeOf } from './messageTypes.ts'
 import { isGroupTopic, isSystemTopic } from './names.ts'
 
 /** The settings that determine a topic's kind. */
-export interface KindedTopic {
+export interface TopicKindSettings {
   readonly topicName: string
   readonly attributes?: Readonly<Record<string, string>> | undefined
   /** The logical queues of a static topic. */
@@ -60,7 +60,7 @@ const DRAIN_FIRST = works(
   'reduce the write queues first, and the read queues once they are drained'
 )
 const BREAKS_ORDER = rejected('more queues would break its order')
-const BROKERS_OWN = rejected('the brokers manage its messages')
+const BROKER_MANAGED = rejected('the brokers manage its messages')
 
 export const TOPIC_KINDS: Readonly<Record<TopicKind, KindRow>> = {
   ordinary: {
@@ -82,12 +82,12 @@ export const TOPIC_KINDS: Readonly<Record<TopicKind, KindRow>> = {
     title: 'a retry, dead-letter or system topic',
     mark: 'its name',
     features: {
-      priority: BROKERS_OWN,
+      priority: BROKER_MANAGED,
       liteTopic: works('a failed message keeps the name of its lite topic'),
-      deduplication: BROKERS_OWN,
-      uniqueWhileWaiting: BROKERS_OWN,
-      completion: BROKERS_OWN,
-      recurringJob: BROKERS_OWN,
+      deduplication: BROKER_MANAGED,
+      uniqueWhileWaiting: BROKER_MANAGED,
+      completion: BROKER_MANAGED,
+      recurringJob: BROKER_MANAGED,
       moreQueues: WORKS,
       fewerQueues: DRAIN_FIRST,
       spread: works('each broker group creates its own')
@@ -211,7 +211,7 @@ export const KIND_CONFLICTS: { readonly [K in MarkedKind]: Record<KindsAfter<K>,
   compacted: {}
 }
 
-const HAS_MARK: Readonly<Record<MarkedKind, (topic: KindedTopic) => boolean>> = {
+const HAS_MARK: Readonly<Record<MarkedKind, (topic: TopicKindSettings) => boolean>> = {
   internal: ({ topicName }) => isGroupTopic(topicName) || isSystemTopic(topicName),
   static: ({ mapping }) => mapping !== undefined,
   lite: topic => topicTypeOf(topic) === 'LITE',
@@ -221,13 +221,13 @@ const HAS_MARK: Readonly<Record<MarkedKind, (topic: KindedTopic) => boolean>> = 
 }
 
 /** Returns the kind of a topic. Allocates nothing. */
-export function topicKindOf(topic: KindedTopic): TopicKind {
+export function topicKindOf(topic: TopicKindSettings): TopicKind {
   for (const kind of MARKED_KINDS) if (HAS_MARK[kind](topic)) return kind
   return 'ordinary'
 }
 
 /** Returns whether the topic exists, and its queues are priority levels. */
-export function hasPriorities(topic: KindedTopic | undefined): boolean {
+export function hasPriorities(topic: TopicKindSettings | undefined): boolean {
   // Called for every send; the first comparison decides nearly all cases.
   return topic !== undefined && HAS_MARK.priority(topic) && topicKindOf(topic) === 'priority'
 }
@@ -236,7 +236,7 @@ export function hasPriorities(topic: KindedTopic | undefined): boolean {
  * Returns why the topic cannot have the marks that it has, or null. Pairs that it already had as
  * `before` are tolerated, so that a topic from an older store can still be changed.
  */
-export function kindConflict(topic: KindedTopic, before?: KindedTopic): string | null {
+export function kindConflict(topic: TopicKindSettings, before?: TopicKindSettings): string | null {
   const kinds = MARKED_KINDS.filter(kind => HAS_MARK[kind](topic))
   const isNew = (kind: MarkedKind): boolean => before === undefined || !HAS_MARK[kind](before)
   for (const [at, first] of kinds.entries()) {
@@ -249,7 +249,7 @@ export function kindConflict(topic: KindedTopic, before?: KindedTopic): string |
 }
 
 /** Returns why the topic's kind rejects the feature, or null if it works. */
-export function featureProblem(topic: KindedTopic, feature: TopicFeature): string | null {
+export function featureProblem(topic: TopicKindSettings, feature: TopicFeature): string | null {
   const { title, features } = TOPIC_KINDS[topicKindOf(topic)]
   const cell = features[feature]
   if (cell.works) return null

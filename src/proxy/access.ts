@@ -1,5 +1,10 @@
 import { protocolRuleOf, protocolRules } from '../access/index.ts'
-import { type AccessCheck, AccessPass, type Admission, type Claimant } from '../gateway/index.ts'
+import {
+  type AccessCheck,
+  type Admission,
+  type ClientCredentials,
+  GrantedPermissions
+} from '../gateway/index.ts'
 import type { Clock } from '../platform/index.ts'
 import { parseHostText } from '../protocol/index.ts'
 import type { Call } from './call.ts'
@@ -9,7 +14,7 @@ import { CallRejection } from './status.ts'
 import { Code, type Resource } from './wire/index.ts'
 
 /** Fields in which requests name their resources. */
-interface Naming {
+interface ResourceFields {
   readonly topic?: Resource | undefined
   readonly group?: Resource | undefined
   readonly messageQueue?: { readonly topic: Resource | undefined } | undefined
@@ -40,7 +45,12 @@ export class ProxyAccess {
    * `protocolRules` specifies for the call, or uses another user's client id. If the call has an
    * `AccessPass`, the permission is recorded there.
    */
-  async check(name: string, request: Naming, call: Call, pass?: AccessPass): Promise<void> {
+  async check(
+    name: string,
+    request: ResourceFields,
+    call: Call,
+    pass?: GrantedPermissions
+  ): Promise<void> {
     const { brokers, clock, isUtcOnly } = this.#o
     const { topic, messageQueue, messages, group } = request
     const permission = {
@@ -48,7 +58,9 @@ export class ProxyAccess {
       topic: (topic ?? messageQueue?.topic ?? messages?.[0]?.topic)?.name,
       group: group?.name
     }
-    rejectIf(await (pass?.rejection(permission) ?? brokers.rejection(claimantOf(call), permission)))
+    rejectIf(
+      await (pass?.rejection(permission) ?? brokers.rejection(claimedIdentityOf(call), permission))
+    )
     // Unsigned calls pass if brokers trust the address or have no access control.
     if (call.authorization !== '')
       rejectIf(dateProblem(call.dateTime, isUtcOnly ? '' : call.language, clock.wallMs()))
@@ -65,8 +77,8 @@ export class ProxyAccess {
   }
 
   /** Tracks a long-lived call's permissions. `lost` ends the call if one is revoked. */
-  pass(call: Call, lost: (rejection: CallRejection) => void): AccessPass {
-    return new AccessPass(this.#o.brokers, claimantOf(call), reason =>
+  pass(call: Call, lost: (rejection: CallRejection) => void): GrantedPermissions {
+    return new GrantedPermissions(this.#o.brokers, claimedIdentityOf(call), reason =>
       lost(new CallRejection(Code.UNAUTHORIZED, reason))
     )
   }
@@ -74,7 +86,7 @@ export class ProxyAccess {
 
 /** Rejects with UNAUTHORIZED unless the client may do what its settings declare. */
 export async function checkProfile(
-  pass: AccessPass,
+  pass: GrantedPermissions,
   { group, topics }: ClientProfile
 ): Promise<void> {
   const { grpc } = protocolRules
@@ -105,7 +117,7 @@ export function userOf({ authorization }: Call): string {
   return CREDENTIAL.exec(authorization)?.[1] ?? ''
 }
 
-function claimantOf(call: Call): Claimant {
+function claimedIdentityOf(call: Call): ClientCredentials {
   return {
     accessKey: userOf(call),
     signature: SIGNATURE.exec(call.authorization)?.[1] ?? '',

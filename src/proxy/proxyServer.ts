@@ -21,7 +21,7 @@ import { Routes } from './routes/routes.ts'
 import { Sending } from './send/sending.ts'
 import { ProxyTransactions } from './send/transactions.ts'
 import { implementation } from './service.ts'
-import { demandsOf, type ProxySettings } from './settings.ts'
+import { enforcementFieldsOf, type ProxySettings } from './settings.ts'
 import { OK } from './status.ts'
 
 /**
@@ -73,20 +73,20 @@ export class ProxyServer {
     const backend = new ClientInstance(resolved, { producerGroups: [], consumer: null })
     const brokers = new AnyBroker(backend, settings.rocketMQClusterName)
     const metadata = new Metadata(backend, brokers)
-    this.#check = new AccessCheck(brokers, platform.clock, demandsOf(settings))
-    const isGuarded =
+    this.#check = new AccessCheck(brokers, platform.clock, enforcementFieldsOf(settings))
+    const hasAccessControl =
       credentials !== undefined || settings.authenticationEnabled || settings.authorizationEnabled
     if (settings.authorizationEnabled && !settings.authenticationEnabled)
       logger.warn(
         'LMQ6003: authorizationEnabled without authenticationEnabled: clients can claim to be any user'
       )
-    this.#remoting = new RemotingProxy(backend, settings, this.#check, isGuarded)
+    this.#remoting = new RemotingProxy(backend, settings, this.#check, hasAccessControl)
     this.#connectionsMax = Math.floor(this.#limits.connectionsMax / 2)
     const admission = new Admission(platform.clock, this.#connectionsMax, user =>
       this.#check.quotasOf(user)
     )
-    this.#admission = isGuarded ? admission : null
-    const access = !isGuarded
+    this.#admission = hasAccessControl ? admission : null
+    const access = !hasAccessControl
       ? null
       : new ProxyAccess({
           brokers: this.#check,
@@ -136,7 +136,7 @@ export class ProxyServer {
           SyncLiteSubscription: lite.SyncLiteSubscription,
           Telemetry: (stream, call) => clients.handleTelemetry(stream, call),
           Heartbeat: async (_request, call) => {
-            clients.alive(call)
+            clients.recordHeartbeat(call)
             return { status: OK }
           },
           NotifyClientTermination: async (_request, call) => {

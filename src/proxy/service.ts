@@ -1,4 +1,4 @@
-import type { AccessPass } from '../gateway/index.ts'
+import type { GrantedPermissions } from '../gateway/index.ts'
 import type { Logger } from '../platform/index.ts'
 import type { ProxyAccess } from './access.ts'
 import { type Call, callOf } from './call.ts'
@@ -45,7 +45,7 @@ export function implementation(
       parts: [{ status: failure('ReceiveMessage', error) }],
       lost() {}
     })
-    let pass: AccessPass | undefined
+    let pass: GrantedPermissions | undefined
     try {
       const call = callOf(grpc)
       // A later response finds that the call has ended, and releases its messages.
@@ -189,7 +189,7 @@ class GrpcTelemetry implements TelemetryStream {
 
   fail(error: unknown): void {
     const { code = 0, message = '' } = failureStatus(error)
-    const isTheirs = code >= 40_000 && code < 50_000
-    this.#grpc.end(isTheirs ? GrpcStatus.INVALID_ARGUMENT : GrpcStatus.INTERNAL, message)
+    const isClientError = code >= 40_000 && code < 50_000
+    this.#grpc.end(isClientError ? GrpcStatus.INVALID_ARGUMENT : GrpcStatus.INTERNAL, message)
   }
 }

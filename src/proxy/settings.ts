@@ -15,7 +15,7 @@ const yesOrNo = z.union([z.boolean(), z.stringbool()])
  * Keys of `conf/rmq-proxy.json` (`ProxyConfig` of 5.3.3) that have an effect here. Others are
  * reported as `ignored`.
  */
-const form = z.object({
+const schema = z.object({
   /** Name servers, separated by ";". The option `-n` and `NAMESRV_ADDR` take precedence. */
   namesrvAddr: z.string().optional(),
   /** The cluster to serve. If the name servers do not know it, all their clusters are served. */
@@ -79,10 +79,10 @@ const form = z.object({
     .default('CLUSTER')
 })
 
-export type ProxySettings = z.output<typeof form>
+export type ProxySettings = z.output<typeof schema>
 
 /** Returns the fields of `Enforcement` for the checks that the settings require. */
-export function demandsOf(settings: ProxySettings): Readonly<Record<string, string>> {
+export function enforcementFieldsOf(settings: ProxySettings): Readonly<Record<string, string>> {
   return {
     ...(settings.authenticationEnabled ? { [Enforcement.AUTHENTICATION]: '' } : {}),
     ...(settings.authorizationEnabled ? { [Enforcement.AUTHORIZATION]: '' } : {})
@@ -101,8 +101,8 @@ export function parseProxySettings(text: string): {
   } catch (error) {
     throw new Error(`invalid JSON: ${reasonOf(error)}`, { cause: error })
   }
-  const { known, ignored } = byOurNames(parsed)
-  const read = form.safeParse(known)
+  const { known, ignored } = withCanonicalKeys(parsed)
+  const read = schema.safeParse(known)
   if (!read.success) {
     const [issue] = read.error.issues
     throw new Error(`${issue?.path.join('.') || 'it'}: ${issue?.message}`)
@@ -110,21 +110,21 @@ export function parseProxySettings(text: string): {
   return { settings: read.data, ignored }
 }
 
-const spelled = (key: string): string => key.replace(/[_-]/g, '').toLowerCase()
-const names = new Map(Object.keys(form.shape).map(name => [spelled(name), name]))
+const normalizeKey = (key: string): string => key.replace(/[_-]/g, '').toLowerCase()
+const names = new Map(Object.keys(schema.shape).map(name => [normalizeKey(name), name]))
 
 /**
  * RocketMQ matches keys case-insensitively, with or without `_` and `-` (fastjson); the exact
  * spelling wins.
  */
-function byOurNames(parsed: unknown): { known: unknown; ignored: readonly string[] } {
+function withCanonicalKeys(parsed: unknown): { known: unknown; ignored: readonly string[] } {
   if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed))
     return { known: parsed, ignored: [] }
   const known: Record<string, unknown> = {}
   const ignored: string[] = []
   for (const [key, value] of Object.entries(parsed)) {
     if (value === null) continue
-    const name = names.get(spelled(key))
+    const name = names.get(normalizeKey(key))
     if (name === undefined) ignored.push(key)
     else if (name === key || !Object.hasOwn(parsed, name)) known[name] = value
   }

@@ -3,20 +3,20 @@ import { DeadlineWheel, TICK_MS } from './deadlines.ts'
 import { ChunkPool } from './output.ts'
 
 /** Largest read from a socket. */
-const RECEIVED_BYTES = 256 * 1024
+const RECEIVE_BUFFER_BYTES = 256 * 1024
 
 /**
  * Memory and one timer, shared by all servers and clients of a process so that another client costs
  * little.
  */
-export class Common {
-  static readonly #byClock = new WeakMap<Clock, Common>()
+export class SharedResources {
+  static readonly #byClock = new WeakMap<Clock, SharedResources>()
 
   readonly pool = new ChunkPool()
   /**
    * Receive buffer shared by all connections. Frames that are not handled immediately are copied.
    */
-  readonly received: Buffer = Buffer.allocUnsafeSlow(RECEIVED_BYTES)
+  readonly received: Buffer = Buffer.allocUnsafeSlow(RECEIVE_BUFFER_BYTES)
   readonly wheel = new DeadlineWheel()
   readonly #clock: Clock
   readonly #listeners = new Set<() => void>()
@@ -27,9 +27,9 @@ export class Common {
   }
 
   /** Returns the one for this clock: a simulation has several. */
-  static of(clock: Clock): Common {
-    const common = Common.#byClock.get(clock) ?? new Common(clock)
-    Common.#byClock.set(clock, common)
+  static of(clock: Clock): SharedResources {
+    const common = SharedResources.#byClock.get(clock) ?? new SharedResources(clock)
+    SharedResources.#byClock.set(clock, common)
     return common
   }
 

@@ -129,10 +129,14 @@ export class SocketConnection implements OwnedConnection {
       return
     }
     const remark = `the response has ${bytes} bytes, limit ${this.#endpoint.limits.frameBytesMax}`
-    this.#endpoint.noise.warn(this.#endpoint.clock.monotonicMs(), 'LMQ7036: Response too large', {
-      remote: this.remoteAddress,
-      bytes
-    })
+    this.#endpoint.rateLimitedLog.warn(
+      this.#endpoint.clock.monotonicMs(),
+      'LMQ7036: Response too large',
+      {
+        remote: this.remoteAddress,
+        bytes
+      }
+    )
     this.respond(request, response(ResponseCode.SYSTEM_ERROR, remark))
   }
 
@@ -158,7 +162,7 @@ export class SocketConnection implements OwnedConnection {
   }
 
   call(command: RemotingCommand, timeoutMs: number, receiver: ResponseReceiver): void {
-    const rejection = this.#rejects()
+    const rejection = this.#rejectionError()
     if (rejection !== null) {
       receiver.failed(rejection)
       return
@@ -198,10 +202,14 @@ export class SocketConnection implements OwnedConnection {
 
   drop(reason: string): void {
     if (this.closed) return
-    this.#endpoint.noise.warn(this.#endpoint.clock.monotonicMs(), 'LMQ7037: Connection dropped', {
-      remote: this.remoteAddress,
-      reason
-    })
+    this.#endpoint.rateLimitedLog.warn(
+      this.#endpoint.clock.monotonicMs(),
+      'LMQ7037: Connection dropped',
+      {
+        remote: this.remoteAddress,
+        reason
+      }
+    )
     this.close(reason)
   }
 
@@ -251,7 +259,7 @@ export class SocketConnection implements OwnedConnection {
     if (msOf(this.activeTick) >= limits.idleMs) this.close(`idle for ${limits.idleMs} ms`)
   }
 
-  #rejects(): RemotingError | null {
+  #rejectionError(): RemotingError | null {
     const { limits } = this.#endpoint
     if (this.closed) {
       return new RemotingError(
@@ -313,7 +321,7 @@ export class SocketConnection implements OwnedConnection {
     }
     if (!this.#flushScheduled) {
       this.#flushScheduled = true
-      this.#endpoint.willFlush(this)
+      this.#endpoint.scheduleFlush(this)
     }
   }
 
@@ -338,9 +346,9 @@ export class SocketConnection implements OwnedConnection {
   }
 
   #mustHold(): boolean {
-    const { quiet, limits } = this.#endpoint
+    const { isQuiesced, limits } = this.#endpoint
     const { outputPauseBytes, handlingMax } = limits
-    return quiet || this.bufferedBytes > outputPauseBytes || this.#handling >= handlingMax
+    return isQuiesced || this.bufferedBytes > outputPauseBytes || this.#handling >= handlingMax
   }
 
   #resumeIfPossible(): void {
@@ -356,7 +364,7 @@ export class SocketConnection implements OwnedConnection {
     this.#receivedTick = this.activeTick
     this.#input.push(this.#endpoint.received.subarray(0, bytes))
     this.#pump()
-    this.#input.keep()
+    this.#input.copyRemainder()
   }
 
   /**
@@ -400,7 +408,7 @@ export class SocketConnection implements OwnedConnection {
     this.#socket.pause()
     if (!this.#flushScheduled) {
       this.#flushScheduled = true
-      this.#endpoint.willFlush(this)
+      this.#endpoint.scheduleFlush(this)
     }
   }
 

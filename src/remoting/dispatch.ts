@@ -31,7 +31,7 @@ export function dispatch(
       try {
         if (handler(frame, connection)) return null
       } catch (error) {
-        failed(endpoint, connection, decodeCommand(frame), error)
+        respondWithError(endpoint, connection, decodeCommand(frame), error)
         return null
       }
     }
@@ -39,12 +39,13 @@ export function dispatch(
   const command = decodeCommand(frame)
   // The handler may continue after this tick, and the shared receive buffer is reused.
   if (command.body?.buffer === endpoint.received.buffer) command.body = Buffer.from(command.body)
-  if ((command.flag & CommandFlag.response) === 0) return requested(endpoint, connection, command)
+  if ((command.flag & CommandFlag.response) === 0)
+    return handleRequest(endpoint, connection, command)
   connection.responded(command)
   return null
 }
 
-function requested(
+function handleRequest(
   endpoint: Endpoint,
   connection: OwnedConnection,
   request: RemotingCommand
@@ -55,7 +56,7 @@ function requested(
     connection.respond(request, response(ResponseCode.REQUEST_CODE_NOT_SUPPORTED, remark))
     return null
   }
-  const fail = (error: unknown): void => failed(endpoint, connection, request, error)
+  const fail = (error: unknown): void => respondWithError(endpoint, connection, request, error)
   try {
     const result = handler(request, connection)
     if (result instanceof Promise)
@@ -75,15 +76,15 @@ function requested(
  * Responds on behalf of a handler that threw. A ProtocolError is the client's fault; any other
  * error is ours.
  */
-function failed(
-  { noise, clock }: Endpoint,
+function respondWithError(
+  { rateLimitedLog, clock }: Endpoint,
   connection: OwnedConnection,
   request: RequestHead & { readonly code: number },
   error: unknown
 ): void {
   const message = reasonOf(error)
   if (!(error instanceof ProtocolError)) {
-    noise.warn(clock.monotonicMs(), 'LMQ7038: Request handler failed', {
+    rateLimitedLog.warn(clock.monotonicMs(), 'LMQ7038: Request handler failed', {
       code: request.code,
       remote: connection.remoteAddress,
       error: error instanceof Error ? (error.stack ?? message) : message

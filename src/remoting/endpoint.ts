@@ -1,6 +1,6 @@
 import type { Clock, Logger } from '../platform/index.ts'
 import { BoundedLog } from './boundedLog.ts'
-import { Common } from './common.ts'
+import { SharedResources } from './common.ts'
 import type { DeadlineWheel } from './deadlines.ts'
 import type { RemotingLimits } from './limits.ts'
 import type { ChunkPool } from './output.ts'
@@ -23,10 +23,10 @@ export class Endpoint {
   readonly clock: Clock
   readonly logger: Logger
   /** Whether reading has stopped on all connections, because the server is about to stop. */
-  quiet = false
+  isQuiesced = false
   readonly limits: RemotingLimits
   /** Logger for events that peers can cause at will. */
-  readonly noise: BoundedLog
+  readonly rateLimitedLog: BoundedLog
   readonly pool: ChunkPool
   readonly received: Buffer
   readonly wheel: DeadlineWheel
@@ -38,7 +38,7 @@ export class Endpoint {
   readonly openListeners: ConnectionListener[] = []
   readonly closeListeners: CloseListener[] = []
   /** Called once a second, after the connections were checked. */
-  swept: () => void = () => {}
+  onSwept: () => void = () => {}
 
   #nextConnectionId = 1
   #opaque = 0
@@ -46,17 +46,17 @@ export class Endpoint {
   #spare: OwnedConnection[] = []
   #outputBytes = 0
   #inputBytes = 0
-  readonly #common: Common
+  readonly #common: SharedResources
 
   constructor(clock: Clock, logger: Logger, limits: RemotingLimits) {
-    this.#common = Common.of(clock)
+    this.#common = SharedResources.of(clock)
     this.pool = this.#common.pool
     this.received = this.#common.received
     this.wheel = this.#common.wheel
     this.clock = clock
     this.logger = logger
     this.limits = limits
-    this.noise = new BoundedLog(logger)
+    this.rateLimitedLog = new BoundedLog(logger)
   }
 
   /** Output that waits on all connections, as last counted. */
@@ -104,7 +104,7 @@ export class Endpoint {
   }
 
   /** Registers a connection with output, to be flushed at the end of this tick. */
-  willFlush(connection: OwnedConnection): void {
+  scheduleFlush(connection: OwnedConnection): void {
     if (this.#dirty.push(connection) === 1) this.clock.atTickEnd(this.#flushAll)
   }
 
@@ -139,7 +139,7 @@ export class Endpoint {
   readonly #ticked = (): void => {
     if (this.wheel.now % SWEEP_TICKS !== 0) return
     for (const connection of this.connections) connection.sweep()
-    this.swept()
+    this.onSwept()
   }
 
   #closeLargest(bytesOf: (connection: OwnedConnection) => number, reason: string): void {

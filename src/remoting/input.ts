@@ -32,7 +32,7 @@ export class InputQueue {
   }
 
   /** Copies the rest of the chunk, whose memory is about to be reused. */
-  keep(): void {
+  copyRemainder(): void {
     if (!this.#borrows) return
     this.#borrows = false
     this.#reader.keep()

@@ -36,7 +36,7 @@ class Invocation extends Deadline {
 export class Invocations {
   readonly #wheel: DeadlineWheel
   readonly #remoteAddress: string
-  readonly #pending: (sinceTick: number, timeoutMs: number) => void
+  readonly #onTimeout: (sinceTick: number, timeoutMs: number) => void
   readonly #waiting = new Map<number, Invocation>()
 
   /** `onTimeout` is called after a request has timed out. */
@@ -45,7 +45,7 @@ export class Invocations {
     remoteAddress: string,
     onTimeout: (sinceTick: number, timeoutMs: number) => void
   ) {
-    this.#pending = onTimeout
+    this.#onTimeout = onTimeout
     this.#wheel = wheel
     this.#remoteAddress = remoteAddress
   }
@@ -75,7 +75,7 @@ export class Invocations {
   expired(invocation: Invocation): void {
     const message = `${this.#remoteAddress} did not respond within ${Math.ceil(invocation.timeoutMs)} ms`
     this.#remove(invocation)?.failed(new RemotingError('LMQ_REQUEST_TIMEOUT', message))
-    this.#pending(invocation.sinceTick, invocation.timeoutMs)
+    this.#onTimeout(invocation.sinceTick, invocation.timeoutMs)
   }
 
   /** Fails all requests, because the connection has closed. */

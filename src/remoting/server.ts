@@ -72,7 +72,7 @@ export class RemotingServer {
       ...serverLimits,
       ...options.limits
     })
-    this.#endpoint.swept = () => this.#closeAnonymous()
+    this.#endpoint.onSwept = () => this.#closeAnonymous()
     this.#endpoint.closeListeners.push(connection => {
       this.#anonymous.delete(connection as OwnedConnection)
       if (this.#endpoint.connections.size === 0) this.#allClosed?.()
@@ -168,7 +168,7 @@ export class RemotingServer {
    * it elsewhere, and it would be executed twice.
    */
   quiesce(): void {
-    this.#endpoint.quiet = true
+    this.#endpoint.isQuiesced = true
     for (const connection of [...this.#endpoint.connections]) connection.holdIfNeeded()
   }
 
@@ -202,7 +202,7 @@ export class RemotingServer {
   }
 
   #accept(socket: Socket): void {
-    const { limits, connections, noise, clock } = this.#endpoint
+    const { limits, connections, rateLimitedLog, clock } = this.#endpoint
     if (socket.remoteAddress === '') {
       // The connection was reset before it was accepted. No client awaits responses, and its
       // requests must have no effect.
@@ -211,10 +211,14 @@ export class RemotingServer {
     }
     if (this.#stopping || (connections.size >= limits.connectionsMax && !this.#evictFor(socket))) {
       if (!this.#stopping) {
-        noise.warn(clock.monotonicMs(), 'LMQ7041: Connection rejected: too many connections', {
-          remote: `${socket.remoteAddress}:${socket.remotePort}`,
-          connectionsMax: limits.connectionsMax
-        })
+        rateLimitedLog.warn(
+          clock.monotonicMs(),
+          'LMQ7041: Connection rejected: too many connections',
+          {
+            remote: `${socket.remoteAddress}:${socket.remotePort}`,
+            connectionsMax: limits.connectionsMax
+          }
+        )
       }
       socket.destroy()
       return

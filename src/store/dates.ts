@@ -5,7 +5,7 @@
 const SLEW_RATE = 0.9
 
 /** Store times may be this far ahead without indicating a wrong clock, ms. */
-const LOGIN_DELAY_MS = 60_000
+const CLOCK_SKEW_TOLERANCE_MS = 60_000
 
 /** Times of the last applied message. */
 export interface StoredAt {
@@ -31,7 +31,7 @@ export class Dates {
   /** Times of the last message that this leader wrote or found. */
   #last: StoredAt = { storeMs: 0, logMs: 0 }
   /** The clocks when the current correction was detected; null if there is none. */
-  #noticed: { wallMs: number; logMs: number; aheadMs: number } | null = null
+  #detected: { wallMs: number; logMs: number; aheadMs: number } | null = null
 
   constructor(node: () => Clocks, applied: { readonly stored: StoredAt }) {
     this.#node = node
@@ -56,18 +56,18 @@ export class Dates {
   correction(): { wallMs: number; logMs: number; aheadMs: number } | null {
     const wallMs = this.wallMs()
     const aheadMs = this.storeMs() - wallMs
-    if (aheadMs <= LOGIN_DELAY_MS) this.#noticed = null
-    else if (this.#noticed === null || aheadMs > this.#noticed.aheadMs + LOGIN_DELAY_MS)
-      this.#noticed = { wallMs, logMs: this.#node().timeMs(), aheadMs }
-    else this.#noticed.aheadMs = aheadMs
-    return this.#noticed
+    if (aheadMs <= CLOCK_SKEW_TOLERANCE_MS) this.#detected = null
+    else if (this.#detected === null || aheadMs > this.#detected.aheadMs + CLOCK_SKEW_TOLERANCE_MS)
+      this.#detected = { wallMs, logMs: this.#node().timeMs(), aheadMs }
+    else this.#detected.aheadMs = aheadMs
+    return this.#detected
   }
 
   /**
    * Returns an upper bound for the store times of all messages that this node has applied, in any
    * role.
    */
-  reachedMs(): number {
+  maxStoreTimeMs(): number {
     return Math.max(this.storeMs(), Math.ceil(this.#applied.stored.storeMs))
   }
 

@@ -26,14 +26,14 @@ export {
 export { type GatedFeature, UpgradeRequiredError } from './featureLevel.ts'
 export {
   failureBytes,
-  firstOpen,
+  firstUnackedPosition,
   type KeyedChange,
   type KeyedProgress,
   type KeyMessage,
   type KeyOut,
   type KeyState,
-  openMessages,
-  SHORT_REASON
+  SHORT_REASON,
+  unackedCount
 } from './keyed/keyed.ts'
 export type { TakenOver } from './light/lightChanges.ts'
 export type { LightQueue } from './light/lightQueue.ts'
@@ -50,7 +50,7 @@ export {
 export { openStore } from './openStore.ts'
 export type { StoreOptions, StoreSettings } from './options.ts'
 export type { PopCheckpoint } from './pop/pop.ts'
-export { type LightTakes, orderFreeMs, type PopOrder } from './pop/popOrders.ts'
+export { type LightPopBatches, orderUnblockAtMs, type PopOrder } from './pop/popOrders.ts'
 export {
   POP_MESSAGES_MAX,
   type PopAck,
@@ -88,7 +88,7 @@ export type {
   TopicSettings
 } from './state/types.ts'
 export type { Store } from './store.ts'
-export { mustBeNew, mustNotBeForeign, OWN_NAMES as storeNames } from './storeOwner.ts'
+export { assertNoForeignFiles, assertNoStore, OWN_NAMES as storeNames } from './storeOwner.ts'
 export { passesFilter } from './tagsCode.ts'
 export type { OpenTieredStore, TieredStatus } from './tiered/service.ts'
 export { compareTimers, type TimerRef } from './timers/timers.ts'

@@ -90,7 +90,7 @@ export class Machine {
   #ends: readonly QueueEnd[]
   #arrivals: ConsumeQueue[] = []
   #changes = new CollectedChanges()
-  #own: (MessageBatch | CommandBatch)[] = []
+  #ownBatches: (MessageBatch | CommandBatch)[] = []
   #ownResults: (readonly CommandResult[])[] = []
   /**
    * The light message queues that this node looked up when it appended the entry, in the order of
@@ -182,7 +182,7 @@ export class Machine {
       this.appliedPosition = entry.position + entry.bytes.length
     }
     if (own !== null) {
-      this.#own.push(own)
+      this.#ownBatches.push(own)
       this.#ownResults.push(results)
     }
   }
@@ -281,7 +281,8 @@ export class Machine {
   #recordGap(topic: string, queueId: number, unit: number, offset: number): void {
     const { epochs, gaps } = this.#host.tables
     const end = gaps.of(topic, queueId).offsetOf(unit)
-    if (offset > end && offset === epochs.floorOf(topic)) gaps.add(topic, queueId, end, offset)
+    if (offset > end && offset === epochs.epochBaseOffset(topic))
+      gaps.add(topic, queueId, end, offset)
   }
 
   /** Adds the message to the light message queues that it names. */
@@ -396,10 +397,10 @@ export class Machine {
   }
 
   #notifyOwn(): void {
-    if (this.#own.length === 0) return
-    const own = this.#own
+    if (this.#ownBatches.length === 0) return
+    const own = this.#ownBatches
     const results = this.#ownResults
-    this.#own = []
+    this.#ownBatches = []
     this.#ownResults = []
     for (let i = 0; i < own.length; i++) this.#host.appender.notify(own[i]!, results[i]!)
   }

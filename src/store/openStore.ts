@@ -18,7 +18,7 @@ import { StoreEvents } from './listeners.ts'
 import { OpenedStore } from './openedStore.ts'
 import type { StoreOptions } from './options.ts'
 import { UNIT_BYTES } from './queues/consumeQueue.ts'
-import { BlockGeometry, QueueChecks } from './queues/queueChecks.ts'
+import { BlockGeometry, QueueChecksums } from './queues/queueChecks.ts'
 import { QueueFiles } from './queues/queueFiles.ts'
 import { QueueTable } from './queues/queueTable.ts'
 import type { PullLimits } from './read/pull.ts'
@@ -46,21 +46,21 @@ const DELAY_LEVEL_SECONDS = [
  */
 export async function openStore(options: StoreOptions): Promise<Store> {
   const { platform, logger } = options
-  const lasting = {
+  const persistent = {
     events: new StoreEvents(logger),
     gate: new WriteGate(platform.clock),
     counters: new StoreCounters(platform.clock.monotonicMs()),
     ...liveSettings(options),
     onInstall: () => store.reopen()
   }
-  const store: Store = new Store(await openOnce(options, lasting), {
-    events: lasting.events,
-    gate: lasting.gate,
-    counters: lasting.counters,
-    open: () => openOnce(options, lasting),
+  const store: Store = new Store(await openOnce(options, persistent), {
+    events: persistent.events,
+    gate: persistent.gate,
+    counters: persistent.counters,
+    open: () => openOnce(options, persistent),
     configure: ({ pullLimits, ...retention }) => {
-      Object.assign(lasting.retention, retention)
-      Object.assign(lasting.pullLimits, pullLimits)
+      Object.assign(persistent.retention, retention)
+      Object.assign(persistent.pullLimits, pullLimits)
     },
     failed: reason => {
       logger.error('LMQ2017: The store has failed', { reason })
@@ -111,12 +111,12 @@ function liveSettings(options: StoreOptions): Pick<Persistent, 'retention' | 'pu
   }
 }
 
-async function openOnce(options: StoreOptions, lasting: Persistent): Promise<OpenedStore> {
+async function openOnce(options: StoreOptions, persistent: Persistent): Promise<OpenedStore> {
   const { platform, directory } = options
   await platform.disk.makeDirectory(directory)
   const lock = options.openState === undefined ? await lockStore(platform.disk, directory) : null
   try {
-    return await openLocked(options, lasting, lock)
+    return await openLocked(options, persistent, lock)
   } catch (error) {
     await lock?.release()
     throw error
@@ -125,7 +125,7 @@ async function openOnce(options: StoreOptions, lasting: Persistent): Promise<Ope
 
 async function openLocked(
   requested: StoreOptions,
-  lasting: Persistent,
+  persistent: Persistent,
   lock: StoreLock | null
 ): Promise<OpenedStore> {
   const { platform, logger, directory } = requested
@@ -139,7 +139,7 @@ async function openLocked(
   const state = await openState(options)
   try {
     await installState(options, state, bootId)
-    return await openOn(options, lasting, state, bootId, lock)
+    return await openWithState(options, persistent, state, bootId, lock)
   } catch (error) {
     if (!(error instanceof RaftStartError && error.reason === 'appliedBeyondLog')) {
       await state.close()
@@ -152,7 +152,7 @@ async function openLocked(
   }
   try {
     await discard(state, platform.disk, directory)
-    return await openOn(options, lasting, state, bootId, lock)
+    return await openWithState(options, persistent, state, bootId, lock)
   } catch (error) {
     await state.close()
     throw error
@@ -218,15 +218,15 @@ async function installState(
   )
 }
 
-async function openOn(
+async function openWithState(
   options: StoreOptions,
-  lasting: Persistent,
+  persistent: Persistent,
   state: KeyValueStore,
   bootId: string,
   lock: StoreLock | null
 ): Promise<OpenedStore> {
   const { platform, logger, directory } = options
-  const { events, counters } = lasting
+  const { events, counters } = persistent
   const tables = createTables(bootId)
   const queues = new QueueTable()
   const restored = await restore(state, tables, queues, bootId, logger)
@@ -234,7 +234,7 @@ async function openOn(
     restored.queueFileUnits === null
       ? (options.consumeQueueFileBytes ?? CONSUME_QUEUE_FILE_BYTES)
       : restored.queueFileUnits * UNIT_BYTES
-  const checks = new QueueChecks(state, new BlockGeometry(fileBytes))
+  const checks = new QueueChecksums(state, new BlockGeometry(fileBytes))
   const files = new QueueFiles(platform, join(directory, 'consumequeue'), checks)
   let index: KeyIndex | null = null
   if (options.indexEnabled !== false) {
@@ -252,7 +252,7 @@ async function openOn(
     index,
     counters,
     events,
-    gate: lasting.gate,
+    gate: persistent.gate,
     restored,
     lock,
     bootId,
@@ -264,8 +264,8 @@ async function openOn(
     openTieredStore: options.openTieredStore ?? null,
     uniqueQueueOffsets: options.uniqueQueueOffsets ?? false,
     entryBytesMax: entryBytesMax(options.raft.segmentBytes),
-    pullLimits: lasting.pullLimits,
-    retention: lasting.retention,
+    pullLimits: persistent.pullLimits,
+    retention: persistent.retention,
     scrub: {
       bytesPerSecond: options.scrubBytesPerSecond ?? SCRUB_BYTES_PER_SECOND,
       intervalMs: options.scrubIntervalMs ?? 7 * 24 * HOUR_MS
@@ -275,13 +275,13 @@ async function openOn(
   })
   const raftOptions: RaftOptions = {
     // Use one threshold for this node's own rejections and for what it reports to the leader.
-    diskRejectRatio: () => lasting.retention.diskFullPercent / 100,
+    diskRejectRatio: () => persistent.retention.diskFullPercent / 100,
     ...options.raft,
     platform,
     logger,
     directory: join(directory, 'raft'),
     appliedIndex: restored.appliedIndex,
-    onInstall: lasting.onInstall
+    onInstall: persistent.onInstall
   }
   try {
     store.attach(await (options.openNode ?? openRaft)(raftOptions, store.appender, store))

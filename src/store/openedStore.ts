@@ -77,7 +77,7 @@ export class OpenedStore implements StateMachine {
   readonly #repair: DerivedRepair
   readonly #scrubber: Scrubber
   readonly #trimmer: Trimmer
-  readonly #whole: WholeLog
+  readonly #wholeLog: WholeLog
   readonly #tiered: TieredStore | null
   #node: RaftNode | null = null
   #started = false
@@ -133,7 +133,7 @@ export class OpenedStore implements StateMachine {
     const unindexed = { before: restored.unindexedBefore }
     const bucket = () => this.#tiered?.reader ?? null
     const whole = new WholeLog({ tables, unindexed, log, bucket })
-    this.#whole = whole
+    this.#wholeLog = whole
     const shared = {
       ...parts,
       readable,
@@ -304,7 +304,7 @@ export class OpenedStore implements StateMachine {
   }
 
   isIndexing(): boolean {
-    return this.#whole.indexedPosition > this.#whole.keptFrom(0)
+    return this.#wholeLog.indexedPosition > this.#wholeLog.keptFrom(0)
   }
 
   repliesHandled(): void {
@@ -327,11 +327,11 @@ export class OpenedStore implements StateMachine {
   }
 
   get tiered(): TieredRuntime {
-    const leads = this.tables.tiered.isOn && this.appender.ready
+    const isTieredLeader = this.tables.tiered.isOn && this.appender.ready
     return {
       status: this.#tiered?.status ?? null,
-      unindexedBytes: this.#whole.indexedPosition - this.#whole.keptFrom(0),
-      blocker: leads ? this.retention.tiered.blocker : null
+      unindexedBytes: this.#wholeLog.indexedPosition - this.#wholeLog.keptFrom(0),
+      blocker: isTieredLeader ? this.retention.tiered.blocker : null
     }
   }
 

@@ -68,7 +68,7 @@ export class Store {
    * Blocks all messages and commands from reaching the log while `mayWrite` returns false. Appends
    * then time out and stay pending, as without a quorum; later ones are rejected as busy.
    */
-  guardWrites(mayWrite: () => boolean): void {
+  fenceWrites(mayWrite: () => boolean): void {
     this.#host.gate.isOpen = mayWrite
   }
 
@@ -288,7 +288,7 @@ export class Store {
    * Wall-clock times, such as when a message is due, was stored or was popped. For durations, use
    * `raft.timeMs()`.
    */
-  get dates(): Pick<Dates, 'wallMs' | 'storeMs' | 'reachedMs' | 'correction'> {
+  get dates(): Pick<Dates, 'wallMs' | 'storeMs' | 'maxStoreTimeMs' | 'correction'> {
     return this.#current.dates
   }
 

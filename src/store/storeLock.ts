@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { Level } from 'level'
 import { chownAdvice, type Disk } from '../platform/index.ts'
 import { StateOpenError } from './database/keyValueStore.ts'
-import { mustNotBeForeign } from './storeOwner.ts'
+import { assertNoForeignFiles } from './storeOwner.ts'
 
 export interface StoreLock {
   release(): Promise<void>
@@ -19,7 +19,7 @@ export interface StoreLock {
  */
 export async function lockStore(disk: Disk, directory: string): Promise<StoreLock> {
   const path = join(directory, 'lock')
-  await mustNotBeForeign(disk, directory)
+  await assertNoForeignFiles(disk, directory)
   await disk.makeDirectory(directory)
   for (let attempt = 0; ; attempt++) {
     const level = new Level(path)

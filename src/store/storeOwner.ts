@@ -34,7 +34,7 @@ export const OWN_NAMES: ReadonlySet<string> = new Set([
  * under names that this store uses. Empty directories of these names are fine, because guides have
  * users create them, and so are other files.
  */
-export async function mustNotBeForeign(disk: Disk, directory: string): Promise<void> {
+export async function assertNoForeignFiles(disk: Disk, directory: string): Promise<void> {
   if (await isOwn(disk, directory)) return
   const entries = await disk.list(directory)
   const find = async (matches: (name: string) => boolean): Promise<string | null> => {
@@ -57,8 +57,8 @@ export async function mustNotBeForeign(disk: Disk, directory: string): Promise<v
 }
 
 /** Rejects with StateOpenError if `directory` already has a store of any kind. */
-export async function mustBeNew(disk: Disk, directory: string): Promise<void> {
-  await mustNotBeForeign(disk, directory)
+export async function assertNoStore(disk: Disk, directory: string): Promise<void> {
+  await assertNoForeignFiles(disk, directory)
   if (await disk.exists(join(directory, 'raft')))
     throw new StateOpenError(`${directory} already contains a store: use an empty directory`)
 }

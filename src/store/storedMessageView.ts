@@ -4,6 +4,7 @@
  */
 import {
   ByteRange,
+  DataViewCache,
   findProperty,
   getInt32,
   getInt64,
@@ -22,7 +23,6 @@ import {
   SYS_FLAG_AT,
   setInt64,
   storeTimestampAt,
-  Viewer,
   viewInt64
 } from '../protocol/index.ts'
 
@@ -111,7 +111,7 @@ export function firstMismatch(
 }
 
 /** Reused, because consecutive messages share their buffer. */
-const entries = new Viewer()
+const entries = new DataViewCache()
 
 export class StoredMessageView {
   bytes: Uint8Array = new Uint8Array(0)
@@ -206,11 +206,11 @@ export class StoredMessageView {
       } else if (name === UNIQ && isUniqueKey(view, start, at)) {
         this.uniqueKeyStart = start + 9
         this.uniqueKeyEnd = at
-      } else if (name === INNE) this.#inner(view, start, at)
+      } else if (name === INNE) this.#scanInnerProperty(view, start, at)
     }
   }
 
-  #inner(view: DataView, start: number, end: number): void {
+  #scanInnerProperty(view: DataView, start: number, end: number): void {
     if (isNamed(view, start, end, DISPATCH)) {
       this.lightNamesStart = start + 4 * DISPATCH.length + 1
       this.lightNamesEnd = end

@@ -14,7 +14,7 @@ import { SystemTopic } from '../protocol/index.ts'
 import { openRaft } from '../raft/index.ts'
 import { MemoryDisk } from './memoryDisk.ts'
 import { MemoryState } from './memoryState.ts'
-import { clockOfLog, MovedClock } from './movedClock.ts'
+import { AdvanceableClock, logClockOf } from './movedClock.ts'
 
 const HOST = '127.0.0.1'
 /**
@@ -61,7 +61,7 @@ export interface TestClusterOptions {
 export class TestCluster {
   /** Address of the name server, `127.0.0.1:<port>`, for `connect` or any other client. */
   readonly address: string
-  readonly #clock: MovedClock
+  readonly #clock: AdvanceableClock
   readonly #stop: () => Promise<void>
   /** Returns a number that grows with each request and each applied entry. */
   readonly #activity: () => number
@@ -69,7 +69,7 @@ export class TestCluster {
   /** @internal */
   constructor(
     address: string,
-    clock: MovedClock,
+    clock: AdvanceableClock,
     activity: () => number,
     stop: () => Promise<void>
   ) {
@@ -199,14 +199,14 @@ async function start(options: TestClusterOptions): Promise<TestCluster> {
         openState: async () => new MemoryState(),
         openNode: (raft, source, machine) =>
           openRaft(
-            { ...raft, platform: { ...platform, clock: clockOfLog(clock) } },
+            { ...raft, platform: { ...platform, clock: logClockOf(clock) } },
             source,
             machine
           )
       }
     })
     await broker.start()
-    await serving(broker)
+    await waitUntilServing(broker)
   } catch (error) {
     await stop()
     throw error
@@ -223,9 +223,9 @@ async function start(options: TestClusterOptions): Promise<TestCluster> {
  * Returns a platform with the loopback network and no TLS, whose certificate would take 0.4 s to
  * generate. `onReceived` is called when bytes from a client arrive.
  */
-function testPlatform(onReceived: () => void): Platform & { clock: MovedClock } {
+function testPlatform(onReceived: () => void): Platform & { clock: AdvanceableClock } {
   const real = createBackgroundPlatform({ ...TLS_DEFAULTS, mode: 'disabled' })
-  const clock = new MovedClock(real.clock)
+  const clock = new AdvanceableClock(real.clock)
   const network = {
     ...real.network,
     listen: (options, onConnection) =>
@@ -250,7 +250,7 @@ function observe(socket: Socket, onReceived: () => void): void {
 }
 
 /** Resolves when the broker leads and the name server knows its topics. */
-async function serving(broker: Broker): Promise<void> {
+async function waitUntilServing(broker: Broker): Promise<void> {
   await new Promise<void>(resolve => {
     const check = (): void => {
       if (broker.isLeader()) resolve()

@@ -63,7 +63,7 @@ export class MemoryDisk implements Disk {
 
   async readFile(path: string): Promise<Buffer> {
     await this.#tick()
-    const { bytes, length } = this.#must(path)
+    const { bytes, length } = this.#getOrThrow(path)
     return Buffer.from(bytes.subarray(0, length))
   }
 
@@ -110,12 +110,12 @@ export class MemoryDisk implements Disk {
   }
 
   #move(from: string, to: string): void {
-    const content = this.#must(from)
+    const content = this.#getOrThrow(from)
     this.#files.delete(from)
     this.#files.set(to, content)
   }
 
-  #must(path: string): Content {
+  #getOrThrow(path: string): Content {
     const content = this.#files.get(path)
     if (content === undefined) throw missing(path)
     return content

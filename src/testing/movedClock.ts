@@ -15,7 +15,7 @@ interface Alarm {
  * Only wall-clock time and one-shot timers advance. Durations are measured as before, so that no
  * connection or client appears to have been idle for days.
  */
-export class MovedClock implements Clock {
+export class AdvanceableClock implements Clock {
   readonly #real: Clock
   #aheadMs = 0
   readonly #alarms = new Set<Alarm>()
@@ -44,7 +44,7 @@ export class MovedClock implements Clock {
       alarm.dueMs -= ms
       alarm.workMs -= ms
       alarm.timer.cancel()
-      alarm.timer = this.#real.after(Math.max(0, alarm.dueMs - nowMs), () => this.#ring(alarm))
+      alarm.timer = this.#real.after(Math.max(0, alarm.dueMs - nowMs), () => this.#fire(alarm))
     }
   }
 
@@ -62,7 +62,7 @@ export class MovedClock implements Clock {
       dueMs: nowMs + delayMs,
       workMs: nowMs + dueInMs,
       callback,
-      timer: this.#real.after(delayMs, () => this.#ring(alarm))
+      timer: this.#real.after(delayMs, () => this.#fire(alarm))
     }
     this.#alarms.add(alarm)
     return {
@@ -81,7 +81,7 @@ export class MovedClock implements Clock {
     this.#real.atTickEnd(callback)
   }
 
-  #ring(alarm: Alarm): void {
+  #fire(alarm: Alarm): void {
     this.#alarms.delete(alarm)
     alarm.callback()
   }
@@ -91,7 +91,7 @@ export class MovedClock implements Clock {
  * Returns the same clock for the log, except that monotonic time also moves. It measures how long a
  * popped message is invisible or a transaction is open.
  */
-export function clockOfLog(clock: MovedClock): Clock {
+export function logClockOf(clock: AdvanceableClock): Clock {
   return {
     wallMs: () => clock.wallMs(),
     monotonicMs: () => clock.monotonicMs() + clock.aheadMs,

@@ -15,18 +15,23 @@ export class SegmentAttempts {
   readonly #used: number[]
   readonly #first: number
   readonly #isUntouched: boolean
-  readonly #draw: () => number
+  readonly #allocateAttempt: () => number
   /** Parts for which this object has begun an attempt. */
   readonly #begun = new Set<number>()
   /** Parts whose last attempt is not referenced by any record. */
-  readonly #private = new Set<number>()
+  readonly #unpublished = new Set<number>()
 
   /** `isUntouched`: no leader can have begun to upload the segment. `draw` may return 0. */
-  constructor(first: number, used: readonly number[], isUntouched: boolean, draw: () => number) {
+  constructor(
+    first: number,
+    used: readonly number[],
+    isUntouched: boolean,
+    allocateAttempt: () => number
+  ) {
     this.#used = [...used]
     this.#first = first
     this.#isUntouched = isUntouched
-    this.#draw = draw
+    this.#allocateAttempt = allocateAttempt
   }
 
   last(part: Range): number {
@@ -38,22 +43,22 @@ export class SegmentAttempts {
    * Returns whether only this member knows the last attempt, so that its objects may be removed.
    */
   isDisposable(part: Range): boolean {
-    return this.#private.has(this.#indexOf(part))
+    return this.#unpublished.has(this.#indexOf(part))
   }
 
   next(part: Range): number {
     const index = this.#indexOf(part)
-    const attempt = this.#isUntouched && !this.#begun.has(index) ? 0 : this.#draw()
+    const attempt = this.#isUntouched && !this.#begun.has(index) ? 0 : this.#allocateAttempt()
     this.#begun.add(index)
     if (attempt === 0) return this.last(part)
-    this.#private.add(index)
+    this.#unpublished.add(index)
     this.#used[index] = attempt
     return attempt
   }
 
   /** Returns the attempts for a record. That may be committed even if proposing it fails. */
   publish(): number[] {
-    this.#private.clear()
+    this.#unpublished.clear()
     return [...this.#used]
   }
 
@@ -76,7 +81,7 @@ export class Attempts {
   }
 
   /** Called before each step, with a term in which this member leads. */
-  leadIn(term: number): void {
+  enterTerm(term: number): void {
     if (term === this.#term) return
     this.#term = term
     this.highest = Math.max(this.highest, term * ATTEMPTS_PER_TERM)
@@ -98,8 +103,13 @@ export class Attempts {
     const isUntouched = this.#untouched === key
     if (isUntouched) this.#untouched = null
     // An older member would permanently ignore a repair record, so all versions must be known.
-    const draw = (): number => this.draw(stored === null)
-    const attempts = new SegmentAttempts(first, stored?.attempts ?? [], isUntouched, draw)
+    const allocateAttempt = (): number => this.allocateAttempt(stored === null)
+    const attempts = new SegmentAttempts(
+      first,
+      stored?.attempts ?? [],
+      isUntouched,
+      allocateAttempt
+    )
     this.#current = { key, stored, attempts }
     return attempts
   }
@@ -112,7 +122,7 @@ export class Attempts {
   }
 
   /** Returns a new attempt number; 0 while a member could not read such names. */
-  draw(trustsUnknown = true): number {
+  allocateAttempt(trustsUnknown = true): number {
     const { featureLevel } = this.#host
     const isOld =
       !featureLevel.has('objectAttempts') ||

@@ -31,7 +31,7 @@ import {
 } from './layout.ts'
 
 /** Pause between two scans, ms. A scan checks one part per second. */
-const REST_MS = 30_000
+const SCAN_PAUSE_MS = 30_000
 /** How long retention waits for a verification that it has started, ms. */
 const TRIM_WAIT_MS = 3_000
 /** How long a full disk waits for the verification of a segment, ms. */
@@ -39,11 +39,11 @@ const STALLED_MS = 60_000
 /** An older verification no longer counts, ms. */
 const STALE_MS = 3_600_000
 const PROBLEM_MS = 60_000
-const UNREADABLE_TRIES = 3
+const UNREADABLE_ATTEMPTS = 3
 /** Lost parts that are remembered, besides those that can be repaired. */
 const LOST_MAX = 1_000
 
-interface Lost {
+interface LostPart {
   readonly segment: StoredSegment
   readonly reason: string
   /** Whether it takes a read of all bytes to see the damage. */
@@ -51,7 +51,7 @@ interface Lost {
 }
 
 /** The verification of segments that are about to be deleted locally. */
-interface Run {
+interface VerificationRun {
   position: number
   /** Monotonic time at which `position` was reached, ms. */
   reachedMs: number
@@ -65,8 +65,8 @@ export class Auditor implements TrimVerifier {
   readonly #bucket: Bucket
   readonly #uploadFails: () => boolean
   /** By the position of the part. */
-  readonly #lost = new Map<number, Lost>()
-  #run: Run | null = null
+  readonly #lost = new Map<number, LostPart>()
+  #run: VerificationRun | null = null
   #failure: { reason: string; atMs: number } | null = null
   #hasRunFailed = false
   /** Next part of the scan; null before this leader's first step. */
@@ -127,7 +127,7 @@ export class Auditor implements TrimVerifier {
     }
   }
 
-  async #readBack(run: Run, until: number): Promise<void> {
+  async #readBack(run: VerificationRun, until: number): Promise<void> {
     const { tiered } = this.#host.tables
     try {
       while (run.position < Math.min(until, this.#lostFrom(run.position))) {
@@ -178,7 +178,7 @@ export class Auditor implements TrimVerifier {
     const segment = tiered.segmentAt(position)
     if (segment === undefined) {
       this.#position = 0
-      this.#dueMs.parts = this.#nowMs + REST_MS
+      this.#dueMs.parts = this.#nowMs + SCAN_PAUSE_MS
       return
     }
     this.#position = Math.min(tiered.endOf(segment), position + PART_BYTES)
@@ -194,7 +194,8 @@ export class Auditor implements TrimVerifier {
     this.#lost.delete(first)
     this.#lost.set(first, lost)
     const isIntact = await this.#check(lost.segment, first, lost.isDeep)
-    if (!isIntact) this.#dueMs.lost = this.#nowMs + (lost.isDeep ? REST_MS : REST_MS / 6)
+    if (!isIntact)
+      this.#dueMs.lost = this.#nowMs + (lost.isDeep ? SCAN_PAUSE_MS : SCAN_PAUSE_MS / 6)
   }
 
   async #checkPoint(folder: string, point: TieredPoint): Promise<void> {
@@ -222,7 +223,7 @@ export class Auditor implements TrimVerifier {
     }
     if (reason === null && this.#pointParts.parts.length > 0) return
     this.#pointParts = null
-    this.#dueMs.point = this.#nowMs + REST_MS
+    this.#dueMs.point = this.#nowMs + SCAN_PAUSE_MS
     if (reason === null || point !== tables.tiered.head?.point || point === this.lostPoint) return
     this.lostPoint = point
     logger.warn(
@@ -279,7 +280,7 @@ export class Auditor implements TrimVerifier {
     } catch (error) {
       if ([429, 503].includes((error as BucketError).status)) throw error
       // A store that keeps serving the checksums, and never a byte of the part, has lost it.
-      for (let tries = 0; tries < UNREADABLE_TRIES; tries++) {
+      for (let tries = 0; tries < UNREADABLE_ATTEMPTS; tries++) {
         await this.#bucket.read(name)
         if ((await damageOf(this.#bucket, object, size).catch(reasonOf)) === null) throw error
       }
@@ -288,7 +289,7 @@ export class Auditor implements TrimVerifier {
   }
 
   /** Evicts parts whose segments have expired or were uploaded again, and returns the others. */
-  #stillLost(): Lost[] {
+  #stillLost(): LostPart[] {
     for (const [first, { segment }] of this.#lost)
       if (this.#host.tables.tiered.segmentAt(first) !== segment) this.#lost.delete(first)
     return [...this.#lost.values()]

@@ -150,7 +150,7 @@ export class Backfill {
     const { topic, queueId, physicalOffset } = message
     const queue = queues.findByBytes(topic, 0, topic.length, queueId)
     if (queue === null || queue.lacksFrom < 0) return
-    if (physicalOffset < tables.tiered.bornAt(queue.topic)) return
+    if (physicalOffset < tables.tiered.topicStartPosition(queue.topic)) return
     message.addKeys(keys)
     const unit = tables.gaps.of(queue.topic, queueId).unitOf(message.queueOffset)
     // An interrupted step may have written the units already.

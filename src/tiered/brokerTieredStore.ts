@@ -1,7 +1,7 @@
 import type { LiveConfig } from '../broker/index.ts'
 import { type Clock, environment } from '../platform/index.ts'
 import type { OpenTieredStore } from '../store/index.ts'
-import { tieredStoreIn } from './openTieredStore.ts'
+import { createTieredStoreOpener } from './openTieredStore.ts'
 import { S3Bucket } from './s3Bucket.ts'
 import type { S3Options } from './s3Client.ts'
 
@@ -10,7 +10,7 @@ const MINUTE_MS = 60_000
 /** Returns the tiered storage of a broker that has `historyBucket` set. */
 export function brokerTieredStore(config: LiveConfig, clock: Clock): OpenTieredStore {
   const { settings, values } = config
-  return tieredStoreIn({
+  return createTieredStoreOpener({
     group: settings.raftGroup,
     description: `cluster ${settings.clusterName}, broker ${settings.brokerName}`,
     cacheBytes: values.historyCacheBytes,

@@ -8,7 +8,7 @@ import type { TieredHost } from '../store/parts.ts'
 const SENDS_PER_SECOND_MIN = 50
 const SAMPLE_MS = 250
 /** Each consumer may read this many times as fast as the log grows, or it would never catch up. */
-const CATCH_UP = 2
+const CATCH_UP_FACTOR = 2
 /** Maximum delay of a download, so that its pull gets a response in time, ms. */
 const DELAY_MS_MAX = 1_000
 
@@ -20,7 +20,7 @@ export class DownloadLimiter {
   #sample: { atMs: number; messages: number; bytes: number }
   #sent = { messagesPerSecond: 0, bytesPerSecond: 0 }
   /** Monotonic time at which the next download may start, ms. */
-  #freeMs = 0
+  #nextStartMs = 0
 
   /** `limit` returns bytes a second; 0 for none. */
   constructor(host: LimiterHost, limit: () => number) {
@@ -31,19 +31,19 @@ export class DownloadLimiter {
 
   /** Whether consumers are being throttled, so that little read-ahead is needed. */
   get isSlow(): boolean {
-    return this.#isOn() && CATCH_UP * this.#sent.bytesPerSecond <= this.#limit()
+    return this.#isOn() && CATCH_UP_FACTOR * this.#sent.bytesPerSecond <= this.#limit()
   }
 
   /**
    * Accounts for a download and returns how long it must wait, ms. `atOnce` is the number of
    * downloads that one consumer has in flight.
    */
-  delayMs(bytes: number, atOnce: number): number {
+  delayMs(bytes: number, concurrency: number): number {
     if (!this.#isOn()) return 0
     const nowMs = this.#host.platform.clock.monotonicMs()
-    const catchUpMs = (1000 * atOnce * bytes) / (CATCH_UP * this.#sent.bytesPerSecond)
-    const delayMs = Math.min(Math.max(0, this.#freeMs - nowMs), catchUpMs, DELAY_MS_MAX)
-    this.#freeMs = nowMs + delayMs + (1000 * bytes) / this.#limit()
+    const catchUpMs = (1000 * concurrency * bytes) / (CATCH_UP_FACTOR * this.#sent.bytesPerSecond)
+    const delayMs = Math.min(Math.max(0, this.#nextStartMs - nowMs), catchUpMs, DELAY_MS_MAX)
+    this.#nextStartMs = nowMs + delayMs + (1000 * bytes) / this.#limit()
     return delayMs
   }
 

@@ -7,9 +7,9 @@ import {
   attemptAt,
   BLOCK_BYTES,
   decodeSums,
+  type PartChecksums,
   partName,
   type Range,
-  type Sums,
   sumsName
 } from './layout.ts'
 
@@ -18,7 +18,7 @@ export const DOWNLOADS_MAX = 16
 /** Maximum number of queued downloads, for consumers and for lookups each. */
 const WAITING_MAX = 256
 /** Corresponds to 16 GiB of the log. */
-const SUMS_MAX = 1024
+const CACHED_CHECKSUMS_MAX = 1024
 
 export type Purpose = Parameters<BucketReader['read']>[2]
 
@@ -31,7 +31,7 @@ export interface BlockLocation extends Range {
 export class Downloads {
   readonly #platform: Pick<Platform, 'blocks' | 'clock'>
   readonly #bucket: Bucket
-  readonly #sums = new BoundedMap<string, Promise<Sums>>(SUMS_MAX)
+  readonly #sums = new BoundedMap<string, Promise<PartChecksums>>(CACHED_CHECKSUMS_MAX)
   /** The two queues are served round robin, so a flood of lookups cannot starve consumers. */
   readonly #waiting: Record<Purpose, (() => void)[]> = { consume: [], lookUp: [] }
   #lastServed: Purpose = 'consume'
@@ -66,7 +66,7 @@ export class Downloads {
     if (this.#running < DOWNLOADS_MAX) this.#running += 1
     else await new Promise<void>(resolve => this.#waiting[purpose].push(resolve))
     try {
-      return await this.#verified(locations).catch(() => this.#verified(locations))
+      return await this.#downloadVerified(locations).catch(() => this.#downloadVerified(locations))
     } finally {
       const last = this.#lastServed
       this.#lastServed = last === 'consume' ? 'lookUp' : 'consume'
@@ -80,7 +80,7 @@ export class Downloads {
    * After a failure, leaves the buffers to the garbage collector: a request may still write to
    * them.
    */
-  async #verified(locations: readonly BlockLocation[]): Promise<Buffer[]> {
+  async #downloadVerified(locations: readonly BlockLocation[]): Promise<Buffer[]> {
     const { blocks, clock } = this.#platform
     const { segment, part, first } = locations[0]!
     const name = partName(segment.folder, part, attemptAt(segment, part.first))
@@ -103,7 +103,7 @@ export class Downloads {
     return buffers
   }
 
-  sumsOf(segment: StoredSegment, part: Range): Promise<Sums> {
+  sumsOf(segment: StoredSegment, part: Range): Promise<PartChecksums> {
     const name = sumsName(segment.folder, part.first, attemptAt(segment, part.first))
     const known = this.#sums.get(name)
     if (known !== undefined) return known

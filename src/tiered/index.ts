@@ -1,7 +1,7 @@
 export { brokerTieredStore, bucketOptions } from './brokerTieredStore.ts'
 export { type Bucket, BucketError } from './bucket.ts'
 export { folderToRestore } from './folderToRestore.ts'
-export { type TieredStoreOptions, tieredStoreIn } from './openTieredStore.ts'
+export { createTieredStoreOpener, type TieredStoreOptions } from './openTieredStore.ts'
 export { probeBucket } from './probe.ts'
 export { S3Bucket } from './s3Bucket.ts'
 export { loadS3Sdk, type S3Options } from './s3Client.ts'

@@ -31,7 +31,7 @@ export interface Range {
   readonly end: number
 }
 
-export interface Sums {
+export interface PartChecksums {
   readonly entryPosition: number
   readonly crcs: readonly number[]
 }
@@ -61,11 +61,11 @@ export function attemptAt({ firstPosition, attempts }: StoredSegment, position: 
 
 /** Returns the name of the object that marks a folder. */
 export function markerName(folder: string): string {
-  const cut = folder.lastIndexOf('/')
-  return `${folder.slice(0, cut)}/${MARKERS}${folder.slice(cut)}`
+  const slashAt = folder.lastIndexOf('/')
+  return `${folder.slice(0, slashAt)}/${MARKERS}${folder.slice(slashAt)}`
 }
 
-export function encodeSums(name: string, { entryPosition, crcs }: Sums): Buffer {
+export function encodeSums(name: string, { entryPosition, crcs }: PartChecksums): Buffer {
   const bytes = Buffer.alloc(CRCS_AT + 4 * crcs.length)
   bytes.writeDoubleBE(entryPosition, 4)
   for (const [i, crc] of crcs.entries()) bytes.writeUInt32BE(crc, CRCS_AT + 4 * i)
@@ -74,7 +74,7 @@ export function encodeSums(name: string, { entryPosition, crcs }: Sums): Buffer 
 }
 
 /** Returns null if the bytes are damaged, or belong to another name. */
-export function decodeSums(name: string, bytes: Buffer): Sums | null {
+export function decodeSums(name: string, bytes: Buffer): PartChecksums | null {
   if (bytes.length < CRCS_AT || bytes.length % 4 !== 0) return null
   if (bytes.readUInt32BE(0) !== crc32(bytes.subarray(4), crc32(name))) return null
   const length = (bytes.length - CRCS_AT) / 4

@@ -2,12 +2,12 @@
 import { crc32 } from 'node:zlib'
 import { type Clock, endOfTick } from '../platform/index.ts'
 import { type Entry, encodeBlank, type LogReader } from '../raft/index.ts'
-import { BLOCK_BYTES, PART_BYTES, type Range, type Sums, sliceAt } from './layout.ts'
+import { BLOCK_BYTES, PART_BYTES, type PartChecksums, type Range, sliceAt } from './layout.ts'
 
 /** Small, because the entries are verified and copied in one event loop tick. */
 const READ_BYTES = 256 * 1024
 
-export interface Part extends Range, Sums {
+export interface Part extends Range, PartChecksums {
   readonly bytes: Buffer
 }
 

@@ -20,7 +20,7 @@ export interface TieredStoreOptions extends UploadSettings {
 }
 
 /** Returns the store's `openTieredStore` option. */
-export function tieredStoreIn(options: TieredStoreOptions): OpenTieredStore {
+export function createTieredStoreOpener(options: TieredStoreOptions): OpenTieredStore {
   return host => {
     const { logger, tables } = host
     const { clock } = host.platform

@@ -29,7 +29,7 @@ interface Check {
   /** The consequence of a failure. If absent, a failure makes the store unsuitable. */
   readonly consequence?: string
   /** Rejects with a readable reason. */
-  run(trial: ProbeContext): Promise<void>
+  run(context: ProbeContext): Promise<void>
 }
 
 const CHECKS: readonly Check[] = [
@@ -90,11 +90,11 @@ export async function* probeBucket(
 ): AsyncGenerator<ProbeFinding> {
   const folder = `${parent}/${random.bytes(8).toString('hex')}`
   const names = [`${folder}/a`, `${folder}/b`] as const
-  const trial = { bucket, folder, names, bytes: random.bytes(OBJECT_BYTES) }
+  const context = { bucket, folder, names, bytes: random.bytes(OBJECT_BYTES) }
   let hasWritten = false
   try {
     for (const { title, consequence, run } of CHECKS) {
-      const reason = await run(trial).then(() => null, reasonOf)
+      const reason = await run(context).then(() => null, reasonOf)
       if (reason === null) yield { title, result: 'OK', details: '' }
       else if (consequence !== undefined)
         yield { title, result: 'WARNING', details: `${reason}, so ${consequence}` }
@@ -124,12 +124,12 @@ export class Probe {
   }
 
   async step(): Promise<false> {
-    await this.pass()
+    await this.ensurePassed()
     return false
   }
 
   /** Resolves at once if the store has passed. Otherwise probes it, and rejects with the reason. */
-  pass(): Promise<void> {
+  ensurePassed(): Promise<void> {
     this.#passing ??= this.#run().catch((error: unknown) => {
       this.#passing = null
       throw error
@@ -138,7 +138,7 @@ export class Probe {
   }
 
   /** Requires the store to pass again before the next upload. */
-  repeat(): void {
+  invalidate(): void {
     this.#passing = null
   }
 

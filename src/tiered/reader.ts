@@ -97,13 +97,13 @@ export class TieredReader implements BucketReader {
       return block
     })
     this.#readAhead(locations.at(-1)!)
-    const blocks = await this.#inTime(Promise.all(held))
+    const blocks = await this.#withTimeout(Promise.all(held))
     const bytes = this.#lend(blocks, position - locations[0]!.first, length, hold)
     for (const block of blocks) this.#blocks.release(block)
     return bytes
   }
 
-  expect(positions: readonly number[], purpose: Purpose): void {
+  prefetch(positions: readonly number[], purpose: Purpose): void {
     for (const position of positions.slice(0, DOWNLOADS_MAX / 2))
       this.#prefetch(position, 1, purpose)
   }
@@ -249,7 +249,7 @@ export class TieredReader implements BucketReader {
     })
     for (const [i, { first }] of locations.entries()) {
       const loading = blocks
-        .then(all => this.#keep(first, { bytes: all[i]!, isPrefetched, wasUsed: false }))
+        .then(all => this.#addToCache(first, { bytes: all[i]!, isPrefetched, wasUsed: false }))
         .finally(() => this.#loading.delete(first))
       // There may be no waiter.
       loading.catch(() => {})
@@ -257,7 +257,7 @@ export class TieredReader implements BucketReader {
     }
   }
 
-  #keep(first: number, added: Block): Buffer {
+  #addToCache(first: number, added: Block): Buffer {
     this.#cache.set(first, added)
     this.#bytes += added.bytes.length
     for (const [oldest, { bytes, isPrefetched, wasUsed }] of this.#cache) {
@@ -277,7 +277,7 @@ export class TieredReader implements BucketReader {
     })
   }
 
-  #inTime<T>(work: Promise<T>): Promise<T> {
+  #withTimeout<T>(work: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const timer = this.#clock.after(READ_TIMEOUT_MS, () =>
         reject(this.#failed(new Error(`the bucket has not responded for ${READ_TIMEOUT_MS} ms`)))

@@ -15,14 +15,14 @@ const STALE_KEY_CODES = ['ExpiredToken', 'InvalidToken', 'InvalidAccessKeyId']
 const UNCERTAIN_STATUSES = [0, 502, 504]
 
 /** Sends a command. `via` must be passed to `send`. */
-type Send<T> = (client: S3Client, sdk: S3Sdk, via: object) => Promise<T>
+type Send<T> = (client: S3Client, sdk: S3Sdk, handlerOptions: object) => Promise<T>
 
 export class S3Bucket implements Bucket {
   readonly #options: S3Options
   readonly #connection: S3Connection
   /** Empty, or ends with a slash. */
   readonly #path: string
-  #wasReached = false
+  #wasReachable = false
   #isVersioned = false
 
   /** Throws if the location is not a bucket URL, or if the endpoint is malformed. */
@@ -47,8 +47,8 @@ export class S3Bucket implements Bucket {
         ContinuationToken: token,
         StartAfter: token === undefined && after !== undefined ? prefix + after : undefined
       }
-      const { output, response } = await this.#request((client, sdk, via) =>
-        client.send(new sdk.ListObjectsV2Command(input), via)
+      const { output, response } = await this.#request((client, sdk, handlerOptions) =>
+        client.send(new sdk.ListObjectsV2Command(input), handlerOptions)
       )
       // The SDK mistakes a proxy's HTML page for an empty folder.
       if (!response.body.includes('ListBucketResult'))
@@ -109,7 +109,7 @@ export class S3Bucket implements Bucket {
       SSEKMSKeyId: kmsKeyId || undefined
     }
     const { output } = await this.#request(
-      (client, sdk, via) => client.send(new sdk.PutObjectCommand(input), via),
+      (client, sdk, handlerOptions) => client.send(new sdk.PutObjectCommand(input), handlerOptions),
       { isWrite: true }
     )
     if (!encryption || output.ServerSideEncryption === encryption) return
@@ -120,8 +120,8 @@ export class S3Bucket implements Bucket {
 
   async remove(name: string): Promise<void> {
     try {
-      const { output } = await this.#request((client, sdk, via) =>
-        client.send(new sdk.DeleteObjectCommand(this.#object(name)), via)
+      const { output } = await this.#request((client, sdk, handlerOptions) =>
+        client.send(new sdk.DeleteObjectCommand(this.#object(name)), handlerOptions)
       )
       // A version id proves nothing: Garage returns one, and keeps no versions.
       this.#isVersioned ||= output.DeleteMarker === true
@@ -144,8 +144,8 @@ export class S3Bucket implements Bucket {
 
   async #get(name: string, range?: string, sink?: Exchange['sink']): Promise<HttpResponse> {
     const input = { ...this.#object(name), Range: range }
-    const send: Send<unknown> = (client, sdk, via) =>
-      client.send(new sdk.GetObjectCommand(input), via)
+    const send: Send<unknown> = (client, sdk, handlerOptions) =>
+      client.send(new sdk.GetObjectCommand(input), handlerOptions)
     return (await this.#request(send, { sink })).response
   }
 
@@ -154,20 +154,20 @@ export class S3Bucket implements Bucket {
     { sink, isWrite = false }: { sink?: Exchange['sink']; isWrite?: boolean } = {}
   ): Promise<{ output: T; response: HttpResponse }> {
     const { clock, retries = 0 } = this.#options
-    for (let tries = 0, hasMoved = false; ; ) {
+    for (let tries = 0, wasRedirected = false; ; ) {
       const exchange: Exchange = { sink }
       try {
         const output = await send(await this.#connection.client(), await loadS3Sdk(), { exchange })
-        this.#wasReached = true
+        this.#wasReachable = true
         return { output, response: exchange.response! }
       } catch (cause) {
         const error = errorOf(cause, exchange)
         const { status, code } = error
-        this.#wasReached ||= status !== 0
+        this.#wasReachable ||= status !== 0
         const region = exchange.response?.headers['x-amz-bucket-region']
-        if (!hasMoved && region !== undefined && [301, 307, 400].includes(status)) {
-          this.#connection.moveTo(region)
-          hasMoved = true
+        if (!wasRedirected && region !== undefined && [301, 307, 400].includes(status)) {
+          this.#connection.switchRegion(region)
+          wasRedirected = true
           continue
         }
         if (STALE_KEY_CODES.includes(code)) this.#connection.clearCredentials()
@@ -177,7 +177,7 @@ export class S3Bucket implements Bucket {
           status === 429 ||
           code === 'ExpiredToken' ||
           TRANSIENT_CODES.includes(code) ||
-          (status === 0 && this.#wasReached)
+          (status === 0 && this.#wasReachable)
         // R-H9: the caller retries such a write under another name.
         if (!isTransient || tries >= retries || (isWrite && UNCERTAIN_STATUSES.includes(status)))
           throw error

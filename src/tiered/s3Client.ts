@@ -109,7 +109,7 @@ export class S3Connection {
   }
 
   /** Uses the region that the store has named. */
-  moveTo(region: string): void {
+  switchRegion(region: string): void {
     if (region === this.#region || !/^[a-z\d-]+$/.test(region)) return
     this.#region = region
     this.#current = null

@@ -80,7 +80,7 @@ export class Uploader {
     } catch (error) {
       this.#checkedTerm = 0
       // Further attempts would store more unencrypted data.
-      if (error instanceof BucketError && error.code === NOT_ENCRYPTED) this.#probe.repeat()
+      if (error instanceof BucketError && error.code === NOT_ENCRYPTED) this.#probe.invalidate()
       if (this.#host.node().ready) throw error
     }
     this.#caughtUpMs = this.#nowMs
@@ -90,7 +90,7 @@ export class Uploader {
   async #work(): Promise<boolean> {
     const { tables, node, logger } = this.#host
     const { head } = tables.tiered
-    this.#attempts.leadIn(node().term)
+    this.#attempts.enterTerm(node().term)
     // A restored group has another id. Its predecessor may still run, and owns the old folder.
     if (head?.logId !== node().status().logId) return await this.#begin()
     const isPointDue = this.#isPointDue(head)
@@ -99,7 +99,7 @@ export class Uploader {
     const sealed = isFirst ? null : this.#nextSealed()
     const lost = this.#auditor.repairable(head.folder)
     if (sealed === null && !isPointDue && lost === null) return false
-    await this.#probe.pass()
+    await this.#probe.ensurePassed()
     await this.#checkBucket(head)
     await this.#attempts.enable()
     try {
@@ -141,7 +141,7 @@ export class Uploader {
     const { term } = this.#host.node()
     const mayLackMarker = head.point !== null && head.point === this.#auditor.lostPoint
     if (term === this.#checkedTerm && !mayLackMarker) return
-    if (term !== this.#checkedTerm) await this.#mustBeOurs(head)
+    if (term !== this.#checkedTerm) await this.#assertSameBucket(head)
     const { folder } = head
     const { group, description } = this.#settings
     const marker = Buffer.from(`${description}\n`)
@@ -153,7 +153,7 @@ export class Uploader {
     this.#checkedTerm = term
   }
 
-  async #mustBeOurs({ folder, point }: TieredHead): Promise<void> {
+  async #assertSameBucket({ folder, point }: TieredHead): Promise<void> {
     const own = this.#host.tables.tiered.segments.filter(each => each.folder === folder)
     const last = own.at(-1)
     // Whatever the bucket lacks can still be uploaded from the disk.
@@ -247,7 +247,7 @@ export class Uploader {
     const { folder, point: before } = head
     const point = await writePoint(this.#host, inFolder(this.#bucket, folder), head, {
       reusesChunks: before !== this.#auditor.lostPoint,
-      nextAttempt: () => this.#attempts.draw(),
+      nextAttempt: () => this.#attempts.allocateAttempt(),
       storeBefore: async position => {
         for (let next = this.#nextSealed(); next !== null && next.first < position; ) {
           await this.#store(head, next)

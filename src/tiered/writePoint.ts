@@ -57,11 +57,11 @@ export async function writePoint(
     const manifest = { ...described, stateIndex: saved.index }
     await steps.storeBefore(manifest.segments.at(-1)!.firstPosition)
     const previous = (await readLatest(target)) ?? undefined
-    const pieces = await uploadChunks(host, target, head, manifest, previous, steps)
+    const chunks = await uploadChunks(host, target, head, manifest, previous, steps)
     const state = await uploadState(host, target, at, path, saved.bytes)
     const earlier = earlierSegments(host, head, manifest.start.position)
     const sealed = [...earlier, ...manifest.segments.slice(0, -1)]
-    const log = [...sealed.flatMap(segment => storedParts(host, head, segment)), ...pieces]
+    const log = [...sealed.flatMap(segment => storedParts(host, head, segment)), ...chunks]
     const write = (name: string, bytes: Buffer): Promise<void> => writeVerified(target, name, bytes)
     await write(catalogName(at), encodeCatalog({ log, state, verifiedUntil: 0 }))
     await publishPoint(target, write, at, { ...manifest, earlier, previous })
@@ -98,23 +98,23 @@ async function uploadChunks(
   { reusesChunks, nextAttempt }: PointSteps
 ): Promise<StoredPart[]> {
   const { firstPosition, firstIndex } = manifest.segments.at(-1)!
-  const pieces =
+  const chunks =
     reusesChunks && point !== null && previous !== undefined && point.position > firstPosition
       ? await intactChunks(target, previous, firstPosition, point.position)
       : []
   const range = {
-    first: pieces.length > 0 ? point!.position : firstPosition,
-    firstIndex: pieces.length > 0 ? point!.index + 1 : firstIndex,
+    first: chunks.length > 0 ? point!.position : firstPosition,
+    firstIndex: chunks.length > 0 ? point!.index + 1 : firstIndex,
     end: manifest.endPosition,
     lastIndex: manifest.index
   }
   for await (const { first, end, bytes } of partsOf({ log: log(), clock: platform.clock }, range)) {
     // A checksum would stall the event loop, and each entry of the log has one.
-    const piece = logPart(first, end, nextAttempt(), null)
-    await writeVerified(target, piece.name, bytes)
-    pieces.push(piece)
+    const chunk = logPart(first, end, nextAttempt(), null)
+    await writeVerified(target, chunk.name, bytes)
+    chunks.push(chunk)
   }
-  return pieces
+  return chunks
 }
 
 /** Returns a point's chunks of [first, end), or none if any is missing. */
@@ -125,11 +125,11 @@ async function intactChunks(
   end: number
 ): Promise<StoredPart[]> {
   const { log = [] } = (await readCatalog(target, point)) ?? {}
-  const pieces = log.filter(piece => piece.first >= first && piece.end <= end)
-  if (pieces[0]?.first !== first || pieces.at(-1)!.end !== end) return []
-  for (const piece of pieces.slice(-CHUNKS_CHECKED))
-    if ((await damageOf(target, piece.name, piece.end - piece.first)) !== null) return []
-  return pieces
+  const chunks = log.filter(chunk => chunk.first >= first && chunk.end <= end)
+  if (chunks[0]?.first !== first || chunks.at(-1)!.end !== end) return []
+  for (const chunk of chunks.slice(-CHUNKS_CHECKED))
+    if ((await damageOf(target, chunk.name, chunk.end - chunk.first)) !== null) return []
+  return chunks
 }
 
 /** Needs no attempt numbers: a failed point is retried with another timestamp. */

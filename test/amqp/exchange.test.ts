@@ -1,5 +1,5 @@
 import t, { type Test } from 'tap'
-import { Exchange, type Notice, type Passed } from '../../src/amqp/exchange.ts'
+import { type ForwardedMessage, type Notice, SelectorHandoff } from '../../src/amqp/exchange.ts'
 import type { PoppedMessage } from '../../src/client/parts.ts'
 import type { Feed } from '../../src/gateway/index.ts'
 import { GatewayNotices } from '../../src/gateway/index.ts'
@@ -35,7 +35,7 @@ function start(t: Pick<Test, 'teardown'>) {
     forward: (_: unknown, countMax: number) => waiting.splice(0, countMax),
     take: (messages: readonly unknown[]) => taken.push(...messages)
   }
-  const exchange = new Exchange({
+  const exchange = new SelectorHandoff({
     id: 'me',
     notices: noticesOf('me', undefined, notice =>
       reported.push(JSON.parse(notice.slice(notice.indexOf(' '))))
@@ -43,7 +43,7 @@ function start(t: Pick<Test, 'teardown'>) {
     clock,
     logger: silentLogger,
     feedOf: () => feed as unknown as Feed,
-    read: async ({ handle }: Passed) => {
+    read: async ({ handle }: ForwardedMessage) => {
       if (handle === 'lost') throw new Error('it was deleted')
       return { handle } as PoppedMessage
     }

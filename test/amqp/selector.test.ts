@@ -1,6 +1,6 @@
 import rhea from 'rhea'
 import t from 'tap'
-import { lookupOf, readSent } from '../../src/amqp/message.ts'
+import { lookupOf, parseSentMessage } from '../../src/amqp/message.ts'
 import { parseSelector, type Value } from '../../src/amqp/selector.ts'
 import type { ReceivedMessage } from '../../src/client/index.ts'
 
@@ -66,7 +66,7 @@ t.test('malformed expressions get a descriptive error', async t => {
 
 t.test('the time of a message is that of its client', async t => {
   const encoded = rhea.message.encode({ creation_time: new Date(5), body: 'x' })
-  const { properties, body } = readSent(encoded, 7)
+  const { properties, body } = parseSentMessage(encoded, 7)
   const message = { properties: new Map(properties), body, bornTimestamp: 7 }
   t.equal(lookupOf(message as unknown as ReceivedMessage)('JMSTimestamp'), 5)
 })
@@ -74,7 +74,7 @@ t.test('the time of a message is that of its client', async t => {
 t.test('a message without a header is not persistent', async t => {
   const body = Buffer.from('005377a100', 'hex')
   const modeOf = (header: string): unknown => {
-    const { properties } = readSent(Buffer.concat([Buffer.from(header, 'hex'), body]), 0)
+    const { properties } = parseSentMessage(Buffer.concat([Buffer.from(header, 'hex'), body]), 0)
     return lookupOf({ properties: new Map(properties) } as never)('JMSDeliveryMode')
   }
   t.strictSame(['', '005370c0020141'].map(modeOf), ['NON_PERSISTENT', 'PERSISTENT'])

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { type Joined, Subscriptions } from '../../src/amqp/subscriptions.ts'
+import { type FeedMembership, Subscriptions } from '../../src/amqp/subscriptions.ts'
 import type { GatewayStorage } from '../../src/gateway/index.ts'
 import { platform } from '../broker/helpers.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'
@@ -17,13 +17,13 @@ t.test('a subscription that ends while its broker is away can begin again', asyn
     logger,
     home: home as unknown as GatewayStorage,
     id: 'gateway',
-    group: (_group, _topic, _subscribed, ended) => ({ leave: ended }) as unknown as Joined,
+    group: (_group, _topic, _subscribed, ended) => ({ leave: ended }) as unknown as FeedMembership,
     deleteGroup: async () => {
       forgotten += 1
     }
   })
   t.teardown(() => subscriptions.close())
-  const join = (): Promise<Joined> =>
+  const join = (): Promise<FeedMembership> =>
     subscriptions.join('workers', { topic: 'T', selector: '', user: '' }, false)
   const first = await join()
   first.leave(true)

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { type Delivery, Descriptor, OtherOutcome, types } from '../../src/amqp/library.ts'
-import type { Settling } from '../../src/amqp/settling.ts'
+import type { SettlementBatcher } from '../../src/amqp/settling.ts'
 import { AmqpTransactions } from '../../src/amqp/transactions.ts'
 import type { Feed, Item } from '../../src/gateway/index.ts'
 import type { GatewayMessage } from '../../src/protocol/index.ts'
@@ -14,7 +14,7 @@ t.test('a connection that ends during its commit rolls back, and no more', async
   const returned: unknown[] = []
   const transactions = new AmqpTransactions({
     clock: platform.clock,
-    settling: { settle: () => {} } as unknown as Settling,
+    settling: { settle: () => {} } as unknown as SettlementBatcher,
     openMax: 1,
     transact: async (_, together) => {
       transacted.push(together)
@@ -52,7 +52,7 @@ t.test('acknowledgements of keys follow their commit', async t => {
   const accepted: Item[] = []
   const transactions = new AmqpTransactions({
     clock: platform.clock,
-    settling: { settle: () => {} } as unknown as Settling,
+    settling: { settle: () => {} } as unknown as SettlementBatcher,
     openMax: 1,
     transact: async (_, together) => String(transacted.push(together)),
     groupOf: () => 'g'
@@ -75,7 +75,7 @@ t.test('the transactions of a connection together have a limit', async t => {
   const settle = (_: unknown, outcome: string): void => void outcomes.push(outcome)
   const transactions = new AmqpTransactions({
     clock: platform.clock,
-    settling: { settle } as unknown as Settling,
+    settling: { settle } as unknown as SettlementBatcher,
     openMax: 100,
     transact: async () => null,
     groupOf: () => null

@@ -24,7 +24,7 @@ import {
 } from '../../src/protocol/index.ts'
 import { openRaft } from '../../src/raft/index.ts'
 import { RemotingClient } from '../../src/remoting/index.ts'
-import { clockOfLog, MovedClock } from '../../src/testing/movedClock.ts'
+import { AdvanceableClock, logClockOf } from '../../src/testing/movedClock.ts'
 import { brokerTieredStore } from '../../src/tiered/index.ts'
 import { freePorts } from '../helpers/freePorts.ts'
 import { Mortal } from '../raft/node/killablePlatform.ts'
@@ -147,8 +147,8 @@ export async function leaderOf(brokers: readonly Broker[]): Promise<Broker> {
 
 /** Returns a platform with a clock that `advance` moves: dates, durations and one-shot timers. */
 export function movedPlatform(): Platform & { advance(ms: number): void } {
-  const moved = new MovedClock(platform.clock)
-  return { ...platform, clock: clockOfLog(moved), advance: ms => moved.advance(ms) }
+  const moved = new AdvanceableClock(platform.clock)
+  return { ...platform, clock: logClockOf(moved), advance: ms => moved.advance(ms) }
 }
 
 const mortals = new WeakMap<Broker, Mortal>()

@@ -121,7 +121,8 @@ t.test('acknowledgements linger while a batch awaits its response, for a limited
 
 t.test('lite topics are acknowledged one by one if the broker knows no batches', async t => {
   const { broker, leases } = start()
-  const acknowledged = (liteTopic: string) => leases.acknowledged({ ...message('G'), liteTopic })
+  const acknowledged = (liteTopic: string) =>
+    leases.acknowledgeAndWait({ ...message('G'), liteTopic })
   await Promise.all(['a', 'b'].map(acknowledged))
   await acknowledged('c')
   t.strictSame(
@@ -133,9 +134,9 @@ t.test('lite topics are acknowledged one by one if the broker knows no batches',
 t.test('acknowledgements of one event loop tick form one request per broker group', async t => {
   const { leases, groups } = start()
   const sent = [message('one'), message('two'), message('x', 1, 'c')]
-  await Promise.all(sent.map(each => leases.acknowledged(each)))
+  await Promise.all(sent.map(each => leases.acknowledgeAndWait(each)))
   t.strictSame(groups(), [['one', 'two'], ['x']])
-  await leases.acknowledged(message('one', 2))
+  await leases.acknowledgeAndWait(message('one', 2))
   t.equal(groups().length, 3)
 })
 
@@ -190,7 +191,9 @@ t.test('a rejected acknowledgement does not fail the others of its batch', async
     if (acks.some(ack => ack.consumerGroup === 'bad')) throw new ClientError('REFUSED', 'no')
   }
   const all = ['one', 'two', 'three', 'four', 'bad']
-  const results = await Promise.allSettled(all.map(group => leases.acknowledged(message(group))))
+  const results = await Promise.allSettled(
+    all.map(group => leases.acknowledgeAndWait(message(group)))
+  )
   t.strictSame(
     results.map(({ status }) => status),
     [...Array(4).fill('fulfilled'), 'rejected']
@@ -207,5 +210,8 @@ t.test('without a leader a batch is retried whole, and its failure is logged onc
   await broker.pass(300, 100)
   t.strictSame(groups(), Array(3).fill(['one', 'two']))
   t.match(broker.logger.lines, [{ level: 'warn', fields: { messages: 2 } }])
-  await t.rejects(Promise.all([leases.acknowledged(message('one')), broker.pass(500, 100)]), /gone/)
+  await t.rejects(
+    Promise.all([leases.acknowledgeAndWait(message('one')), broker.pass(500, 100)]),
+    /gone/
+  )
 })

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { LOCK_TRUST_MS, ProcessQueue } from '../../src/client/consume/processQueue.ts'
+import { LOCK_VALIDITY_MS, ProcessQueue } from '../../src/client/consume/processQueue.ts'
 import type { MessageQueue, ReceivedMessage } from '../../src/client/index.ts'
 
 const queue0: MessageQueue = { topic: 'T', brokerName: 'b', queueId: 0 }
@@ -46,6 +46,6 @@ t.test('messages put back are handed out again, oldest first, and none twice', a
   t.equal(queue.stuck(100, 100)?.queueOffset, 0)
   t.notOk(queue.isLocked(0))
   queue.lockedAtMs = 5
-  t.ok(queue.isLocked(4 + LOCK_TRUST_MS))
-  t.notOk(queue.isLocked(5 + LOCK_TRUST_MS))
+  t.ok(queue.isLocked(4 + LOCK_VALIDITY_MS))
+  t.notOk(queue.isLocked(5 + LOCK_VALIDITY_MS))
 })

@@ -5,7 +5,7 @@ import type { loadCluster } from '../../src/dashboard/cluster/cluster.ts'
 import type { Group, GroupRow } from '../../src/dashboard/groups/groups.ts'
 import type { Message } from '../../src/dashboard/messages/message.ts'
 import type { Messages } from '../../src/dashboard/messages/messages.ts'
-import type { Part } from '../../src/dashboard/page.ts'
+import type { TablePage } from '../../src/dashboard/page.ts'
 import type { Topic, TopicRow } from '../../src/dashboard/topics/topics.ts'
 import { TestClient } from '../broker/helpers.ts'
 import { Collector, startCluster, until } from '../client/cluster.ts'
@@ -64,13 +64,13 @@ t.test('topics, groups and messages are found', async t => {
   await new Promise(resolve => setImmediate(resolve))
   await consumer.commit()
 
-  const topics = await browser.json<Part<TopicRow>>('/topics')
+  const topics = await browser.json<TablePage<TopicRow>>('/topics')
   t.strictSame(
     topics.rows.map(({ name, queues }) => [name, queues]),
     [['Orders', 3]],
     'those of the system are left out'
   )
-  t.ok((await browser.json<Part<TopicRow>>('/topics?kind=all&q=tbw')).total === 1)
+  t.ok((await browser.json<TablePage<TopicRow>>('/topics?kind=all&q=tbw')).total === 1)
   const topic = await browser.json<Topic>('/topics/Orders')
   t.equal(
     topic.queues.reduce((sum, { maxOffset }) => sum + maxOffset, 0),
@@ -78,8 +78,9 @@ t.test('topics, groups and messages are found', async t => {
   )
 
   // The broker gathers commits for a moment.
-  let groups = await browser.json<Part<GroupRow>>('/groups')
-  while (groups.rows[0]?.topics.length === 0) groups = await browser.json<Part<GroupRow>>('/groups')
+  let groups = await browser.json<TablePage<GroupRow>>('/groups')
+  while (groups.rows[0]?.topics.length === 0)
+    groups = await browser.json<TablePage<GroupRow>>('/groups')
   t.match(groups.rows, [{ name: 'billing', topics: ['Orders'], members: 1 }])
   const group = await browser.json<Group>('/groups/billing')
   t.match(group, { type: 'CONSUME_PASSIVELY', model: 'CLUSTERING' })

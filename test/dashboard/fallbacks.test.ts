@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import t from 'tap'
-import type { Letters } from '../../src/dashboard/deadLetters/deadLetters.ts'
+import type { DeadLetters } from '../../src/dashboard/deadLetters/deadLetters.ts'
 import type { Found } from '../../src/dashboard/messages/find.ts'
 import type { Message } from '../../src/dashboard/messages/message.ts'
 import {
@@ -51,7 +51,7 @@ t.test('brokers that lack the requests fall back to offsets', async t => {
   t.match(await console.json('/groups/G'), { lag: 1, retries: 0, mayHaveMore: true })
 
   broker.server.handle(RequestCode.QUERY_MESSAGE, () => response(ResponseCode.SYSTEM_ERROR))
-  const { rows } = await console.json<Letters>('/dead-letters/G')
+  const { rows } = await console.json<DeadLetters>('/dead-letters/G')
   t.match(rows, [{ resentMs: 0 }], 'dead letters are shown without their marks')
 })
 

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import t from 'tap'
 import { connect, DeadLetter, RetryLater } from '../../src/client/index.ts'
-import type { Letters } from '../../src/dashboard/deadLetters/deadLetters.ts'
+import type { DeadLetters } from '../../src/dashboard/deadLetters/deadLetters.ts'
 import type { Found } from '../../src/dashboard/messages/find.ts'
 import type { GroupState } from '../../src/dashboard/messages/groupStates.ts'
 import type { Message } from '../../src/dashboard/messages/message.ts'
@@ -135,7 +135,7 @@ t.test("the console shows a message's outcome, and can act on it", async t => {
     t.match(await console.json(`/messages/${events[6]!.id}`), { bytes: '{"card":\n"good"}'.length })
     const ofLetter = await console.json<Message>(`/messages/${events[5]!.id}`)
     t.match(ofLetter, { topic: 'Orders', groups: [{ name: 'payment', state: 'consumed' }] })
-    const letters = await console.json<Letters>('/dead-letters/payment')
+    const letters = await console.json<DeadLetters>('/dead-letters/payment')
     t.match(letters, { waiting: 0, rows: [{ resentMs: events[6]!.atMs }] })
     t.match(readFileSync(`${console.directory}/audit.log`, 'utf8'), /resendMessage -t Orders.*good/)
   })

@@ -2,7 +2,7 @@ import { runInNewContext } from 'node:vm'
 import { strFromU8, unzipSync } from 'fflate'
 import t from 'tap'
 import { connect, DeadLetter } from '../../src/client/index.ts'
-import type { Letters } from '../../src/dashboard/deadLetters/deadLetters.ts'
+import type { DeadLetters } from '../../src/dashboard/deadLetters/deadLetters.ts'
 import { timeAtRate } from '../../src/dashboard/history/catchUp.ts'
 import { shownBody } from '../../src/dashboard/messages/bodies.ts'
 import type { Message } from '../../src/dashboard/messages/message.ts'
@@ -115,12 +115,12 @@ t.test('messages are found, followed, consumed again, and brought back', inBrows
     0: /key-b/
   })
   t.equal(await page.getByLabel('Text in the body').isVisible(), false)
-  const letters = await console.json<Letters>('/dead-letters/billing')
+  const letters = await console.json<DeadLetters>('/dead-letters/billing')
   t.match(letters, { letters: 3, waiting: 3 }, 'a single one does not count as all up to it')
   const all = await console.post('resendDeadLetters', { group: 'billing' })
   t.match(await all.json(), { output: 'resent: 2' }, 'the single one is not sent twice')
   await got.reach(3)
-  t.match(await console.json<Letters>('/dead-letters/billing'), { letters: 3, waiting: 0 })
+  t.match(await console.json<DeadLetters>('/dead-letters/billing'), { letters: 3, waiting: 0 })
   const exported = await console.fetch(
     `/api/dead-letters/billing/export?ids=${letters.rows[0]!.id}&ids=${letters.rows[1]!.id}`
   )

@@ -3,7 +3,7 @@ import { strFromU8, unzipSync } from 'fflate'
 import protobuf from 'protobufjs'
 import t from 'tap'
 import { connect, DeadLetter, type ReceivedMessage } from '../../src/client/index.ts'
-import type { Letters } from '../../src/dashboard/deadLetters/deadLetters.ts'
+import type { DeadLetters } from '../../src/dashboard/deadLetters/deadLetters.ts'
 import type { Message } from '../../src/dashboard/messages/message.ts'
 import type { Messages } from '../../src/dashboard/messages/messages.ts'
 import { filterOf } from '../../src/dashboard/messages/search.ts'
@@ -182,11 +182,11 @@ t.test(
     for (let i = 0; i < 60; i++)
       await producer.send({ topic: 'Orders', body: i % 2 === 0 ? paid : open })
     for (;;) {
-      const { letters } = await console.json<Letters>('/dead-letters/billing')
+      const { letters } = await console.json<DeadLetters>('/dead-letters/billing')
       if (letters === 60) break
     }
 
-    const { rows } = await console.json<Letters>('/dead-letters/billing?json=state=PAID')
+    const { rows } = await console.json<DeadLetters>('/dead-letters/billing?json=state=PAID')
     t.ok(
       rows.some(({ text }) => !text.includes('PAID')),
       'a page shows what it could not decode'

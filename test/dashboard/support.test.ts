@@ -3,7 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import t from 'tap'
 import { connect, DeadLetter, RetryLater } from '../../src/client/index.ts'
 import type { Attention } from '../../src/dashboard/cluster/attention.ts'
-import type { Letters } from '../../src/dashboard/deadLetters/deadLetters.ts'
+import type { DeadLetters } from '../../src/dashboard/deadLetters/deadLetters.ts'
 import { isGrowing } from '../../src/dashboard/history/catchUp.ts'
 import type { Found } from '../../src/dashboard/messages/find.ts'
 import type { Message } from '../../src/dashboard/messages/message.ts'
@@ -77,7 +77,7 @@ t.test('the console shows what needs a person, and resolves it exactly once', as
       await reach(`order-${n}`, 'dead')
     }
     await routed('%DLQ%billing')
-    const list = () => console.json<Letters>('/dead-letters/billing')
+    const list = () => console.json<DeadLetters>('/dead-letters/billing')
     const { rows } = await eventually(list, ({ letters }) => letters === 5)
     const of = (n: number) => ({ group: 'billing', ids: [rows[5 - n]!.id] })
     const first = await reach('order-1', 'dead')

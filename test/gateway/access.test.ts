@@ -1,6 +1,6 @@
 import t from 'tap'
 import type { AnyBroker } from '../../src/client/parts.ts'
-import { AccessCheck, AccessPass } from '../../src/gateway/index.ts'
+import { AccessCheck, GrantedPermissions } from '../../src/gateway/index.ts'
 import { AccessUpdates, Enforcement, response } from '../../src/protocol/index.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 
@@ -23,7 +23,9 @@ async function scene(updates: AccessUpdates | null, demands = {}) {
   }
   const check = new AccessCheck({ request: ask } as unknown as AnyBroker, clock, demands)
   const lost: string[] = []
-  const first = await new AccessPass(check, claimant, reason => lost.push(reason)).rejection(SEND)
+  const first = await new GrantedPermissions(check, claimant, reason =>
+    lost.push(reason)
+  ).rejection(SEND)
   const pass = async (ms: number): Promise<void> => {
     for (let at = 0; at < ms; at += 250) {
       await new Promise(setImmediate)

@@ -89,17 +89,17 @@ t.test('the tries of a message that fails span minutes, and only its group waits
   t.throws(() => parseAmqpSettings('redeliveryPausesMs.orders=soon'), /redeliveryPausesMs.orders/)
   const { feed, clock, taken, dead } = await fed(3, { pausesMs: settings.redeliveryPausesMs })
   const [bad, sameGroup, other] = taken.splice(0) as [Item, Item, Item]
-  feed.returned([bad], true)
+  feed.requeue([bad], true)
   t.strictSame(taken.splice(0), [bad], 'the second try comes at once')
-  feed.returned([bad], true)
-  feed.returned([sameGroup, other], false)
+  feed.requeue([bad], true)
+  feed.requeue([sameGroup, other], false)
   t.strictSame(taken.splice(0), [other])
   clock.advance(1_000)
   t.strictSame(taken.splice(0), [bad, sameGroup])
   let seconds = 1
-  for (feed.returned([bad], true); dead.length === 0 && seconds < 1_000; seconds++) {
+  for (feed.requeue([bad], true); dead.length === 0 && seconds < 1_000; seconds++) {
     clock.advance(1_000)
-    feed.returned(taken.splice(0), true)
+    feed.requeue(taken.splice(0), true)
   }
   t.strictSame([dead, bad.failures, seconds], [[0], 16, 540])
 })

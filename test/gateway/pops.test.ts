@@ -79,7 +79,7 @@ t.test('after a leader has fallen silent, the next one hears that the gateway li
   }
   const pops = new GatewayPops(backend as unknown as ClientInstance)
   await pops.pop('G', { topic: 'T', brokerName: 'b' })
-  pops.holds(t)
+  pops.addHolder(t)
   for (let i = 0; i < 2; i++) {
     tick()
     await new Promise(resolve => setImmediate(resolve))

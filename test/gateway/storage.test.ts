@@ -1,6 +1,6 @@
 import t from 'tap'
 import type { ClientInstance } from '../../src/client/parts.ts'
-import { GatewayStorage, type Identity } from '../../src/gateway/index.ts'
+import { type DedupMode, GatewayStorage } from '../../src/gateway/index.ts'
 import { silentLogger } from '../../src/platform/index.ts'
 import { decodeGatewayStore, GatewayStored } from '../../src/protocol/index.ts'
 import { platform } from '../broker/helpers.ts'
@@ -31,7 +31,7 @@ t.test('messages that waited while requests failed may be stored already', async
     }
   }
   const storage = new GatewayStorage(backend as unknown as ClientInstance, 'b', 'g', () => {})
-  const send = (body: string, identity: Identity): Promise<void> =>
+  const send = (body: string, identity: DedupMode): Promise<void> =>
     new Promise(resolve => {
       const empty = Buffer.alloc(0)
       const fields = { topic: 'T', spread: 0, bornTimestamp: 0, bornHost: empty, properties: empty }

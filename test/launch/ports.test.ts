@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import t from 'tap'
-import { tryPorts } from '../../src/launch/settingOrigins.ts'
+import { assertPortsFree } from '../../src/launch/settingOrigins.ts'
 import type { Network } from '../../src/platform/index.ts'
 import { platform } from '../broker/helpers.ts'
 
@@ -20,7 +20,9 @@ t.test('a start waits for a port that a client holds, but not for that of a serv
       return platform.network.listen(isLongWait ? options : { port: options.port }, onConnection)
     }
   }
-  await t.rejects(tryPorts(network, [{ setting: 'listenPort', port }]), { code: 'EADDRINUSE' })
+  await t.rejects(assertPortsFree(network, [{ setting: 'listenPort', port }]), {
+    code: 'EADDRINUSE'
+  })
   t.notOk(client.destroyed, 'it did not wait')
-  await t.resolves(tryPorts(network, [{ setting: 'dLegerPeers', port: client.localPort! }]))
+  await t.resolves(assertPortsFree(network, [{ setting: 'dLegerPeers', port: client.localPort! }]))
 })

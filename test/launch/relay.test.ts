@@ -17,8 +17,8 @@ import {
   encodeCommand,
   FrameReader,
   INTRODUCTION,
-  introduced,
   membershipProof,
+  parseIntroduction,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
@@ -49,7 +49,7 @@ async function startMember(
     return response(ResponseCode.SUCCESS, null, challenge('42'))
   })
   server.handle(INTRODUCTION, (command, connection) => {
-    const { proof, client } = introduced(command)
+    const { proof, client } = parseIntroduction(command)
     const expected = membershipProof(KEY, `127.0.0.1:${server.port}`, '42', client)
     if (client === null || proof !== expected) return response(ResponseCode.NO_PERMISSION)
     connection.actFor(client.host, client.port)

@@ -2,7 +2,7 @@ import fs from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { describeError } from '../../src/launch/lifetime.ts'
-import { chosenBy } from '../../src/launch/settingOrigins.ts'
+import { recordSettingOrigin } from '../../src/launch/settingOrigins.ts'
 import { keepingOwner } from '../../src/platform/index.ts'
 
 const SERVICE = 1234
@@ -40,7 +40,7 @@ t.test('an existing store keeps its own owner', asRoot, async t => {
 })
 
 t.test('a store that may not be opened gets chown as advice, not another directory', async t => {
-  chosenBy('storePathRootDir', '/var/lib/some/store')
+  recordSettingOrigin('storePathRootDir', '/var/lib/some/store')
   const path = '/var/lib/some/store/raft'
   const text = describeError(Object.assign(new Error(), { code: 'EACCES', path }))
   t.match(text, /chown -R \d+:\d+ \/var\/lib\/some\/store"/)

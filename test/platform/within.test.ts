@@ -1,17 +1,17 @@
 import t from 'tap'
-import { within } from '../../src/platform/index.ts'
+import { withCpuLimit } from '../../src/platform/index.ts'
 
 t.test('endless work times out', async t => {
   const endless = (): void => {
     for (;;);
   }
-  t.throws(() => within(20, endless), /exceeds the work limit/)
-  t.throws(() => within(20, () => JSON.parse('{')), { name: 'SyntaxError' })
+  t.throws(() => withCpuLimit(20, endless), /exceeds the work limit/)
+  t.throws(() => withCpuLimit(20, () => JSON.parse('{')), { name: 'SyntaxError' })
 })
 
 t.test('time without a processor does not count', async t => {
   let starts = 0
-  const result = within(200, () => {
+  const result = withCpuLimit(200, () => {
     // The first attempt gets no processor until it is stopped.
     if (++starts === 1) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)
     return 'done'

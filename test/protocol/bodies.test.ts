@@ -20,7 +20,6 @@ import {
   EpochEntryCache,
   encodePackedRegisterBrokerBody,
   encodeRegistration,
-  type Form,
   GetConsumerListByGroupResponseBody,
   GetConsumerStatusBody,
   GroupList,
@@ -28,6 +27,7 @@ import {
   HeartbeatData,
   isForbiddenForSending,
   isSystemTopic,
+  type JsonCodec,
   type JsonValue,
   javaDouble,
   KVTable,
@@ -60,7 +60,7 @@ import {
 } from '../../src/protocol/index.ts'
 import { frameOf, recordedFrames } from './recorded.ts'
 
-interface AnyBean extends Form<unknown> {
+interface AnyBean extends JsonCodec<unknown> {
   decode(body: Buffer): unknown
   encode(value: unknown): Buffer
 }

@@ -60,11 +60,11 @@ t.test('a message stays hidden while its consumer works, longer each time', asyn
   )
   t.ok(changes[0]!.atMs >= 50_000 && changes[0]!.atMs < MINUTE_MS, 'in its last ten seconds')
   t.equal(
-    await renewals.settle('c', R),
+    await renewals.pauseRenewal('c', R),
     `${renewed(5, 30)} 77`,
     'the client still names it as it got it'
   )
-  renewals.settled('c', R, true)
+  renewals.endPause('c', R, true)
   t.equal(renewals.count, 0)
 })
 
@@ -77,12 +77,12 @@ t.test('an acknowledgement waits for a renewal under way, and stops the next', a
   renewals.add('c', owner, R)
   await pass(50_000)
   t.equal(changes.length, 1)
-  const settling = renewals.settle('c', R)
+  const settling = renewals.pauseRenewal('c', R)
   respond()
   t.equal(await settling, `${renewed(1, 1)} 77`)
   await pass(MINUTE_MS)
   t.equal(changes.length, 1, 'not while it is spoken of')
-  renewals.settled('c', R, false)
+  renewals.endPause('c', R, false)
   await pass(5_000)
   t.equal(renewals.count, 0, 'its time is over: somebody else has it')
 })
@@ -124,14 +124,14 @@ t.test("a client's messages are redelivered soon after it leaves", async t => {
 t.test('a message whose acknowledgement is pending is not released', async t => {
   const { renewals, changes } = start()
   for (const receipt of [R, receiptAt(1)]) renewals.add('c', owner, receipt)
-  await renewals.settle('c', R)
+  await renewals.pauseRenewal('c', R)
   renewals.release('c')
   await turn()
   t.strictSame(
     changes.map(({ handle }) => handle),
     [handleAt(1)]
   )
-  renewals.settled('c', R, true)
+  renewals.endPause('c', R, true)
   t.equal(renewals.count, 0)
 })
 
@@ -172,7 +172,7 @@ t.test(
     for (let i = 0; i < 10_000; i++) renewals.add('c', owner, receiptAt(i))
     t.ok(renewals.isFull('c'))
     t.notOk(renewals.isFull('other'))
-    renewals.settled('c', receiptAt(7), true)
+    renewals.endPause('c', receiptAt(7), true)
     t.notOk(renewals.isFull('c'))
   }
 )
@@ -186,5 +186,5 @@ t.test('a stopping proxy renews and releases nothing, but still resolves receipt
   renewals.release('c')
   await turn()
   t.equal(changes.length, 1)
-  t.equal(await renewals.settle('c', R), `${renewed(1, 1)} 77`)
+  t.equal(await renewals.pauseRenewal('c', R), `${renewed(1, 1)} 77`)
 })

@@ -2,7 +2,7 @@ import { type Broker, LiveConfig, openBroker } from '../../src/broker/index.ts'
 import type { BrokerOptions } from '../../src/broker/open.ts'
 import { NameServer, NamesrvConfig } from '../../src/namesrv/index.ts'
 import { openRaft } from '../../src/raft/index.ts'
-import { tieredStoreIn } from '../../src/tiered/index.ts'
+import { createTieredStoreOpener } from '../../src/tiered/index.ts'
 import { Archive } from './archive.ts'
 import { SimBucket } from './bucket.ts'
 import type { Dice } from './dice.ts'
@@ -264,7 +264,7 @@ export class SimCluster {
     if (history === null) return {}
     return {
       tieredReservedMs: history.reservedMs ?? Number.POSITIVE_INFINITY,
-      openTieredStore: tieredStoreIn({
+      openTieredStore: createTieredStoreOpener({
         group: 'g',
         description: CLUSTER,
         cacheBytes: 2 * this.plan.segmentBytes,

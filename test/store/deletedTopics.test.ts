@@ -29,21 +29,21 @@ t.test('tiered storage that never expires keeps a limited number of deleted name
     DELETED_NAMES_MAX + 1,
     'one for a topic that exists'
   )
-  t.equal(tiered.bornAt('Again'), againAt)
-  t.equal(tiered.bornAt(`T${DELETED_NAMES_MAX + 49}`), position)
-  t.ok(tiered.bornAt('Gone') >= goneAt, 'the messages of a forgotten name stay deleted')
+  t.equal(tiered.topicStartPosition('Again'), againAt)
+  t.equal(tiered.topicStartPosition(`T${DELETED_NAMES_MAX + 49}`), position)
+  t.ok(tiered.topicStartPosition('Gone') >= goneAt, 'the messages of a forgotten name stay deleted')
   const createdAt = create('Gone')
-  t.ok(tiered.bornAt('Gone') >= goneAt, 'also when the name is used again')
+  t.ok(tiered.topicStartPosition('Gone') >= goneAt, 'also when the name is used again')
   // Simulates as many later deletions, which would take seconds.
   for (let number = 0; number < DELETED_NAMES_MAX; number++)
     tables.valueTable.put('historyDeleted', `T${number + 50}`, String(createdAt + 1))
   remove('Last')
-  t.ok(tiered.bornAt('Never') > createdAt)
-  t.ok(tiered.bornAt('Gone') <= createdAt, 'the new topic keeps its messages')
+  t.ok(tiered.topicStartPosition('Never') > createdAt)
+  t.ok(tiered.topicStartPosition('Gone') <= createdAt, 'the new topic keeps its messages')
   create('Old')
   create(SystemTopic.SCHEDULE)
   for (const topic of ['Old', SystemTopic.SCHEDULE, SystemTopic.TIMER, '%LMQ%a'])
-    t.equal(tiered.bornAt(topic), 0, `${topic} keeps its whole history`)
+    t.equal(tiered.topicStartPosition(topic), 0, `${topic} keeps its whole history`)
 
   apply({ type: 'tiered', change: { kind: 'end' } })
   t.equal(tables.values('historyDeleted').size + tables.values('history').size, 0)

@@ -2,7 +2,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import type { PopAck, Store, TopicSettings } from '../../src/store/index.ts'
 import { decodeCheckpointRecord, encodeCheckpointRecord } from '../../src/store/pop/popCodec.ts'
-import type { PopTake } from '../../src/store/pop/popTypes.ts'
+import type { PoppedBatch } from '../../src/store/pop/popTypes.ts'
 import { message, openFake, openLeader, send } from './helpers.ts'
 
 const topic = (topicName: string): TopicSettings => ({
@@ -35,7 +35,11 @@ async function prepare(store: Store): Promise<void> {
 /**
  * A take of these offsets; the group's offset moves from `expectedOffset` past the last of them.
  */
-const take = (offsets: readonly number[], expectedOffset: number, more: Partial<PopTake> = {}) =>
+const take = (
+  offsets: readonly number[],
+  expectedOffset: number,
+  more: Partial<PoppedBatch> = {}
+) =>
   ({
     type: 'popTake',
     take: {

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import t, { type Test } from 'tap'
 import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
-import { checkStore, mustBeNew, openStore } from '../../src/store/index.ts'
+import { assertNoStore, checkStore, openStore } from '../../src/store/index.ts'
 import { unpack } from './archive.ts'
 import { raftOptions } from './helpers.ts'
 
@@ -30,7 +30,7 @@ function contents(directory: string): Record<string, string> {
 async function rejected(t: Test, directory: string, reason: RegExp): Promise<void> {
   const before = contents(directory)
   await t.rejects(start(directory), { message: reason })
-  await t.rejects(mustBeNew(platform.disk, directory), { message: reason })
+  await t.rejects(assertNoStore(platform.disk, directory), { message: reason })
   t.strictSame(contents(directory), before)
 }
 

@@ -3,7 +3,7 @@ import type { Broker } from '../../src/broker/index.ts'
 import { newTopic } from '../../src/broker/metadata/topics/index.ts'
 import type { OpenTieredStore } from '../../src/store/index.ts'
 import { scatter } from '../../src/tiered/bucket.ts'
-import { type Bucket, BucketError, tieredStoreIn } from '../../src/tiered/index.ts'
+import { type Bucket, BucketError, createTieredStoreOpener } from '../../src/tiered/index.ts'
 import { type Settings, until } from '../broker/helpers.ts'
 import { message, send } from '../store/helpers.ts'
 import { SEGMENT_BYTES } from './onCluster.ts'
@@ -54,7 +54,7 @@ export class MemoryBucket {
       close() {}
     }
     const settings = { group: 'g', description: '', pointIntervalMs: () => 3_600_000 }
-    return tieredStoreIn({ ...settings, cacheBytes: 0, openBucket: () => bucket })
+    return createTieredStoreOpener({ ...settings, cacheBytes: 0, openBucket: () => bucket })
   }
 }
 

@@ -137,7 +137,7 @@ t.test('sends take priority over downloads', async t => {
   send(1000)
   t.equal(await tookMs(5, 'lookUp'), 0)
   const before = requests.length
-  reader.expect([10 * MIB, 20 * MIB, 30 * MIB], 'lookUp')
+  reader.prefetch([10 * MIB, 20 * MIB, 30 * MIB], 'lookUp')
   await settled()
   t.equal(requests.length - before, 3, 'nor do those that a query by key expects')
   t.equal(await tookMs(5), 400, 'at the limit')

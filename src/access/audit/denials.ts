@@ -8,7 +8,7 @@ const KINDS_MAX = 20
 /** Unauthenticated networks that a window lists; further ones share one source. */
 const NETWORKS_MAX = 200
 /** Placeholder for the fields of denials that are only counted. */
-const VARIOUS = '*'
+const WILDCARD = '*'
 
 /** A denial that was written, and how often it has recurred since. */
 interface Repeated {
@@ -47,10 +47,10 @@ export class Denials {
       kinds.set(kind, { last: event, count: 0 })
       this.#write(event)
     } else {
-      const count = (kinds.get(VARIOUS)?.count ?? 0) + 1
-      const named = event.outcome === 'denied' ? account : VARIOUS
-      const last = { ...event, account: named, action: VARIOUS, resource: VARIOUS }
-      kinds.set(VARIOUS, { last, count })
+      const count = (kinds.get(WILDCARD)?.count ?? 0) + 1
+      const named = event.outcome === 'denied' ? account : WILDCARD
+      const last = { ...event, account: named, action: WILDCARD, resource: WILDCARD }
+      kinds.set(WILDCARD, { last, count })
     }
   }
 
@@ -67,6 +67,6 @@ export class Denials {
   #sourceOf({ outcome, account }: AuditEvent, host: string): string {
     if (outcome === 'denied') return `account ${account}`
     const network = networkOf(host)
-    return this.#sources.has(network) || this.#sources.size < NETWORKS_MAX ? network : VARIOUS
+    return this.#sources.has(network) || this.#sources.size < NETWORKS_MAX ? network : WILDCARD
   }
 }

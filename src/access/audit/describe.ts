@@ -40,7 +40,7 @@ export const REASON_MAX = 1_000
 const OWN_CODES = { from: 710_000, to: 720_000 } as const
 
 /** Names of fields and settings whose values are secrets, or parts of a message. */
-const CONCEALED =
+const REDACTED_NAMES =
   /secret(?!sKeyPath|Required)|password|credential|token|AuthenticationUser|.AccessKey|^properties$/i
 const IDENTITY: readonly string[] = [...Object.values(AccessField), ACTOR, ON_BEHALF_OF]
 
@@ -153,7 +153,9 @@ export function detailsOf({ code, extFields, body }: RemotingCommand): string | 
     .map(([name, value]): [string, unknown] => [name, shortened(value)])
   const pairs = [...entriesOf(code, body), ...fields]
     .filter(([, value]) => value !== undefined && value !== null && value !== '')
-    .map(([name, value]) => `${shortened(name)}=${CONCEALED.test(name) ? '***' : textOf(value)}`)
+    .map(
+      ([name, value]) => `${shortened(name)}=${REDACTED_NAMES.test(name) ? '***' : textOf(value)}`
+    )
   return pairs.length === 0 ? undefined : shortened(pairs.join(' '), TEXT_MAX)
 }
 

@@ -52,11 +52,11 @@ export interface AuditTrailOptions {
 
 /** An account's budget: its size, and the characters that it regains per ms. */
 const BUDGET_CHARACTERS = 500_000
-const REGAINED_PER_MS = 0.1
+const REFILL_PER_MS = 0.1
 /** Characters of an event apart from its resource and details. */
 const EVENT_CHARACTERS = 250
 /** Maximum number of budgets, and of remembered requests whose rule says `audit: 'once'`. */
-const REMEMBERED_MAX = 10_000
+const CACHE_ENTRIES_MAX = 10_000
 /** Time after which such a request is recorded again, ms. */
 const ONCE_MS = 3_600_000
 /** Number of denials that stay in memory for tools. */
@@ -71,8 +71,8 @@ export class AuditTrail {
   readonly #denials: Denials
   readonly #recentDenials = new BoundedMap<string, AuditEvent>(RECENT_DENIALS_MAX)
   /** Monotonic time at which each account's budget is full again, ms. */
-  readonly #fullAtMs = new BoundedMap<string, number>(REMEMBERED_MAX)
-  readonly #recordedAtMs = new BoundedMap<string, number>(REMEMBERED_MAX)
+  readonly #fullAtMs = new BoundedMap<string, number>(CACHE_ENTRIES_MAX)
+  readonly #recordedAtMs = new BoundedMap<string, number>(CACHE_ENTRIES_MAX)
   /** The gate's rejections, which it has reported already. */
   readonly #reported = new WeakSet<RemotingCommand>()
   #idPrefix = ''
@@ -203,9 +203,9 @@ export class AuditTrail {
   /** Takes an event from its account's budget. Returns its stream. */
   #charge({ account, resource, details = '' }: AuditEvent): AuditStream {
     const nowMs = this.#clock.monotonicMs()
-    const costMs = (EVENT_CHARACTERS + resource.length + details.length) / REGAINED_PER_MS
+    const costMs = (EVENT_CHARACTERS + resource.length + details.length) / REFILL_PER_MS
     const fullAtMs = Math.max(nowMs, this.#fullAtMs.get(account) ?? nowMs) + costMs
-    if (fullAtMs - nowMs > BUDGET_CHARACTERS / REGAINED_PER_MS) return 'bulk'
+    if (fullAtMs - nowMs > BUDGET_CHARACTERS / REFILL_PER_MS) return 'bulk'
     this.#fullAtMs.set(account, fullAtMs)
     return 'resources'
   }

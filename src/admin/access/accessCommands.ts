@@ -6,7 +6,7 @@ import {
   value
 } from '../cli/command.ts'
 import { timeText } from '../text/format.ts'
-import { changeEach } from './groupChange.ts'
+import { applyToEachGroup } from './groupChange.ts'
 
 /** Commands for accounts of brokers with aclEnable=true. */
 
@@ -46,7 +46,7 @@ export const updateAclConfig: Command = {
       groupPerms: args.get('g')?.split(',') ?? null
     }
     const { access } = context.admin
-    const reached = await changeEach(context, address => access.putAccount(address, account))
+    const reached = await applyToEachGroup(context, address => access.putAccount(address, account))
     for (const address of reached)
       context.print('create or update plain access config to %s success.%n', address)
     context.write(`${accountText(account)}\n`)
@@ -73,7 +73,9 @@ export const deleteAclConfig: Command = {
   async run(context) {
     const accessKey = context.args.required('a')
     const { access } = context.admin
-    const reached = await changeEach(context, address => access.deleteAccount(address, accessKey))
+    const reached = await applyToEachGroup(context, address =>
+      access.deleteAccount(address, accessKey)
+    )
     for (const address of reached)
       context.print('delete plain access config account from %s success.%n', address)
     context.print("account's accesskey is:%s%n", accessKey)
@@ -134,7 +136,7 @@ export const updateGlobalWhiteAddr: Command = {
   ],
   async run(context) {
     const { args, admin } = context
-    const reached = await changeEach(context, address =>
+    const reached = await applyToEachGroup(context, address =>
       admin.access.putWhiteAddresses(
         address,
         args.required('g').split(','),

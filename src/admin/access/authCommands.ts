@@ -9,7 +9,7 @@ import {
   value
 } from '../cli/command.ts'
 import { readSecret } from '../cli/input.ts'
-import { changeEach } from './groupChange.ts'
+import { applyToEachGroup } from './groupChange.ts'
 
 /** Commands for the users and policies of RocketMQ 5.3. */
 
@@ -36,7 +36,7 @@ function changeCommand(
       if (hasPassword && args.get('p') !== null && args.get('f') !== null)
         throw new UsageError('specify -p or -f, not both')
       const password = hasPassword ? await readSecret(io, args.get('p'), args.get('f')) : null
-      const reached = await changeEach(context, address => change(context, address, password))
+      const reached = await applyToEachGroup(context, address => change(context, address, password))
       for (const address of reached) context.print(`${done} to %s success.%n`, address)
     }
   }

@@ -6,7 +6,7 @@ import { type CommandContext, CommandError } from '../cli/command.ts'
  * it on the others would fail after a user changed their own secret key. Returns the affected
  * addresses.
  */
-export async function changeEach(
+export async function applyToEachGroup(
   { args, admin }: CommandContext,
   change: (address: string) => Promise<void>
 ): Promise<readonly string[]> {

@@ -8,7 +8,7 @@ import {
   value
 } from '../cli/command.ts'
 import { parseLimit } from '../text/quotaText.ts'
-import { changeEach } from './groupChange.ts'
+import { applyToEachGroup } from './groupChange.ts'
 
 /** Commands for the quotas of accounts. RocketMQ has none. */
 
@@ -57,7 +57,7 @@ export const updateQuota: Command = {
       limits[kind] = limit
     }
     if (Object.keys(limits).length === 0) throw new UsageError('specify at least one quota')
-    const reached = await changeEach(context, async address => {
+    const reached = await applyToEachGroup(context, async address => {
       await admin.quotas.set(address, account, limits)
       if (!(await admin.quotas.list(address, account ?? undefined)).isEnforced)
         io.stderr(`${address} has no access control: quotas take effect when it is enabled\n`)
@@ -83,7 +83,7 @@ export const deleteQuota: Command = {
         throw new UsageError(`${name} is not one of ${QUOTA_KINDS.join(', ')}`)
       return kind
     })
-    const reached = await changeEach(context, address =>
+    const reached = await applyToEachGroup(context, address =>
       context.admin.quotas.delete(address, account, kinds)
     )
     for (const address of reached) context.print('delete quota to %s success.%n', address)

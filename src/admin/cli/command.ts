@@ -180,7 +180,7 @@ export class CommandContext {
   }
 
   /** Prints text formatted by `format`, in human-readable output only. */
-  remark(pattern: string, ...values: readonly Cell[]): void {
+  printTextOnly(pattern: string, ...values: readonly Cell[]): void {
     if (this.#json === null) this.write(format(pattern, ...values))
   }
 
@@ -231,7 +231,7 @@ export class CommandContext {
   }
 
   /** Declares that the output is an unbounded stream. Call it before printing anything. */
-  isEndless(): void {
+  markStreaming(): void {
     if (this.#json !== null) this.#json.isEndless = true
   }
 

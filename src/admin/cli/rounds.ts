@@ -23,7 +23,7 @@ export async function inRounds(
   round: () => Promise<void>
 ): Promise<void> {
   if (seconds <= 0) return round()
-  context.isEndless()
+  context.markStreaming()
   for (let isFirst = true; ; isFirst = false) {
     try {
       await round()

@@ -11,14 +11,14 @@ const GLOBAL_OPTIONS: readonly OptionSpec[] = [
 ]
 
 /** Global options that only the overview shows, because RocketMQ does not have them. */
-const OWN_OPTIONS: readonly OptionSpec[] = [
+const LEDGERMQ_OPTIONS: readonly OptionSpec[] = [
   value('', 'format', 'json: print machine-readable output'),
   value('', 'context', 'use this named cluster: see mqadmin context')
 ]
 
 /** Returns all options that a command accepts. */
 export function acceptedOptions(command: Command): readonly OptionSpec[] {
-  return [...allOptions(command), ...OWN_OPTIONS]
+  return [...allOptions(command), ...LEDGERMQ_OPTIONS]
 }
 
 /** Returns the options that the usage shows, sorted by letter, ignoring case. */
@@ -57,7 +57,7 @@ export function usageText(command: Command): string {
 /** Formats the overview that `mqadmin` prints without a command. */
 export function overviewText(commands: readonly Command[]): string {
   const lines = commands.map(command => format('   %-20s %s%n', command.name, command.description))
-  const own = OWN_OPTIONS.map(({ long, description }) =>
+  const own = LEDGERMQ_OPTIONS.map(({ long, description }) =>
     format('   --%-18s %s%n', long, description)
   )
   return (

@@ -4,7 +4,7 @@ import { type Command, type CommandContext, CommandError, value } from '../cli/c
 
 const SECONDS = 10
 const BYTES = 1024
-const OPEN = 256
+const DEFAULT_IN_FLIGHT = 256
 const PULL_MESSAGES = 32
 const MIB = 1024 * 1024
 /** Latencies are counted in buckets that grow by 2 %, starting at 0.01 ms. */
@@ -18,13 +18,13 @@ export const bench: Command = {
     value('t', 'topic', 'topic to send to; its consumers get these messages (default: a new one)'),
     value('c', 'clusterName', 'cluster for a new topic (default: the only one)'),
     value('s', 'size', `bytes of each message (default ${BYTES})`),
-    value('o', 'open', `sends in flight (default ${OPEN}; 1: one after the other)`),
+    value('o', 'open', `sends in flight (default ${DEFAULT_IN_FLIGHT}; 1: one after the other)`),
     value('d', 'duration', `seconds of sending (default ${SECONDS})`)
   ],
   async run(context) {
     const { args, admin } = context
     const seconds = args.integer('d', SECONDS)
-    const open = args.integer('o', OPEN)
+    const open = args.integer('o', DEFAULT_IN_FLIGHT)
     const bytes = args.integer('s', BYTES)
     if (seconds < 1 || open < 1 || bytes < 1)
       throw new CommandError('-d, -o and -s need at least 1')
@@ -63,7 +63,7 @@ interface Load {
 async function measure(context: CommandContext, load: Load): Promise<void> {
   const { admin } = context
   const queues = subscribeQueues(await admin.route(load.topic))
-  const begins = await Promise.all(queues.map(queue => admin.messages.maxOffset(queue)))
+  const startOffsets = await Promise.all(queues.map(queue => admin.messages.maxOffset(queue)))
   const line = '%-8s  %12s  %12s  %10s  %10s  %10s  %10s%n'
   context.head(
     line,
@@ -76,7 +76,13 @@ async function measure(context: CommandContext, load: Load): Promise<void> {
     '#Longest ms'
   )
   printRates(context, line, 'send', await measureSends(context, load), load.bytes)
-  printRates(context, line, 'consume', await measureReads(context, queues, begins), load.bytes)
+  printRates(
+    context,
+    line,
+    'consume',
+    await measureReads(context, queues, startOffsets),
+    load.bytes
+  )
 }
 
 interface Measured {
@@ -119,7 +125,7 @@ async function measureSends(
     const latencies = new Latencies()
     const beganMs = clock.monotonicMs()
     const endMs = beganMs + seconds * 1_000
-    const sendOn = async (): Promise<void> => {
+    const sendLoop = async (): Promise<void> => {
       for (let nowMs = clock.monotonicMs(); nowMs < endMs; ) {
         await producer.send({ topic, body })
         const thenMs = clock.monotonicMs()
@@ -128,7 +134,7 @@ async function measureSends(
         context.progress('sending', nowMs - beganMs, endMs - beganMs)
       }
     }
-    await Promise.all(Array.from({ length: open }, sendOn))
+    await Promise.all(Array.from({ length: open }, sendLoop))
     return { count: latencies.count, tookMs: clock.monotonicMs() - beganMs, latencies }
   } finally {
     await producer.close()
@@ -139,7 +145,7 @@ async function measureSends(
 async function measureReads(
   context: CommandContext,
   queues: readonly MessageQueue[],
-  begins: readonly number[]
+  startOffsets: readonly number[]
 ): Promise<Measured> {
   const { messages } = context.admin
   const { clock } = context.platform
@@ -148,7 +154,7 @@ async function measureReads(
   const beganMs = clock.monotonicMs()
   let count = 0
   const readAll = async (queue: MessageQueue, at: number): Promise<void> => {
-    for (let offset = begins[at]!; offset < ends[at]!; ) {
+    for (let offset = startOffsets[at]!; offset < ends[at]!; ) {
       const requestedMs = clock.monotonicMs()
       const result = await messages.pull(queue, offset, { maxMessages: PULL_MESSAGES })
       latencies.add(clock.monotonicMs() - requestedMs)

@@ -9,7 +9,7 @@ const BASE_LINE = '%-16s  %-22s  %-4s  %-22s %-16s %19s %19s %10s %5s %6s%n'
 const MORE_LINE = '%-16s  %-32s %14s %14s %14s %14s%n'
 
 /** Key in the runtime info. RocketMQ brokers do not report it. */
-const OWN_VERSION = 'ledgermqVersion'
+const LEDGERMQ_VERSION_KEY = 'ledgermqVersion'
 
 type RuntimeInfo = ReadonlyMap<string, string>
 
@@ -70,8 +70,8 @@ async function printClusters(context: CommandContext): Promise<readonly string[]
 
 /** Prints RocketMQ's table, with an extra column if any broker reports a LedgerMQ version. */
 function printStates(context: CommandContext, rows: readonly Row[]): void {
-  const isOwn = rows.some(({ info }) => info?.has(OWN_VERSION))
-  const line = isOwn ? BASE_LINE.replace('%n', ' %9s%n') : BASE_LINE
+  const hasLedgerMq = rows.some(({ info }) => info?.has(LEDGERMQ_VERSION_KEY))
+  const line = hasLedgerMq ? BASE_LINE.replace('%n', ' %9s%n') : BASE_LINE
   context.print(
     line,
     '#Cluster Name',
@@ -84,10 +84,10 @@ function printStates(context: CommandContext, rows: readonly Row[]): void {
     '#PCWait(ms)',
     '#Hour',
     '#SPACE',
-    ...(isOwn ? ['#LedgerMQ'] : [])
+    ...(hasLedgerMq ? ['#LedgerMQ'] : [])
   )
   for (const { cluster, name, id, address, info } of rows) {
-    const own = isOwn ? [info?.get(OWN_VERSION) ?? ''] : []
+    const own = hasLedgerMq ? [info?.get(LEDGERMQ_VERSION_KEY) ?? ''] : []
     context.print(line, cluster, name, id, address, ...baseCells(context, info), ...own)
   }
 }

@@ -20,10 +20,10 @@ import {
   value
 } from '../cli/command.ts'
 import { connectionOf } from '../groups/groupCommands.ts'
-import { longestCount } from './statisticsCommands.ts'
+import { longestWindowSum } from './statisticsCommands.ts'
 
 const filePath = value('f', 'filePath', 'directory for the file (default /tmp/rocketmq/export)')
-const NOTHING = Buffer.from('{}')
+const EMPTY_JSON = Buffer.from('{}')
 const CONFIG_KEYS = [
   'brokerClusterName',
   'brokerId',
@@ -95,7 +95,7 @@ export const exportConfigs: Command = {
     for (const { brokerName, addresses } of groups) {
       const leader = addresses.get(0)
       if (leader === undefined) {
-        leaveOut(context, brokerName)
+        warnOmitted(context, brokerName)
         continue
       }
       const config = await admin.brokers.config(leader)
@@ -132,7 +132,7 @@ export const exportMetrics: Command = {
     )) {
       const address = addresses.get(0)
       if (address === undefined) {
-        leaveOut(context, brokerName)
+        warnOmitted(context, brokerName)
         continue
       }
       const info = await admin.brokers.runtimeInfo(address)
@@ -180,7 +180,7 @@ export const exportMetrics: Command = {
 }
 
 /** Warns that a broker group is missing from the export, and sets a failure status. */
-function leaveOut(context: CommandContext, brokerName: string): void {
+function warnOmitted(context: CommandContext, brokerName: string): void {
   context.warn(`${brokerName} has no leader at present, and is left out`)
   context.status = 1
 }
@@ -191,7 +191,7 @@ async function traffic(
   info: ReadonlyMap<string, string>
 ) {
   const first = (name: string): number => Number((info.get(name) ?? '').split(' ')[0]) || 0
-  const grown = (name: string): number =>
+  const dailyDelta = (name: string): number =>
     first(`${name}TotalTodayMorning`) - first(`${name}TotalYesterdayMorning`)
   const puts = (topic: string) => admin.brokers.stats(address, 'TOPIC_PUT_NUMS', topic)
   const half = await puts(SystemTopic.TRANS_HALF)
@@ -205,10 +205,10 @@ async function traffic(
       scheduleInTps: delayed?.statsMinute.tps ?? 0
     },
     oneDayNum: {
-      normalOneDayInNum: grown('msgPut'),
-      normalOneDayOutNum: grown('msgGet'),
-      transOneDayInNum: half === null ? 0 : longestCount(half),
-      scheduleOneDayInNum: delayed === null ? 0 : longestCount(delayed)
+      normalOneDayInNum: dailyDelta('msgPut'),
+      normalOneDayOutNum: dailyDelta('msgGet'),
+      transOneDayInNum: half === null ? 0 : longestWindowSum(half),
+      scheduleOneDayInNum: delayed === null ? 0 : longestWindowSum(delayed)
     }
   }
 }
@@ -242,7 +242,7 @@ export async function userTopics(
   withSpecial: boolean
 ): Promise<TopicConfig[]> {
   const response = await admin.ask(address, RequestCode.GET_SYSTEM_TOPIC_LIST_FROM_BROKER)
-  const system = new Set(TopicList.decode(response.body ?? NOTHING).topicList)
+  const system = new Set(TopicList.decode(response.body ?? EMPTY_JSON).topicList)
   return [...(await admin.topics.all(address)).values()].filter(
     ({ topicName }) => !system.has(topicName) && (withSpecial || !isGroupTopic(topicName))
   )
@@ -254,7 +254,7 @@ export async function userGroups(
   address: string
 ): Promise<SubscriptionGroupConfig[]> {
   const response = await admin.ask(address, RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG)
-  const { subscriptionGroupTable } = SubscriptionGroupWrapper.decode(response.body ?? NOTHING)
+  const { subscriptionGroupTable } = SubscriptionGroupWrapper.decode(response.body ?? EMPTY_JSON)
   return [...subscriptionGroupTable.values()].filter(({ groupName }) => !isSystemGroup(groupName))
 }
 

@@ -10,7 +10,7 @@ const RETRY_MS = 200
  * Sends a request that any member can serve to the group's leader, or to a replica if there is no
  * leader.
  */
-export async function atAny<T>(
+export async function callAnyMember<T>(
   { admin }: CommandContext,
   brokerName: string,
   request: (address: string) => Promise<T>
@@ -22,7 +22,7 @@ export async function atAny<T>(
 }
 
 /** Sends a request to the leader of a broker group, waiting for an election if necessary. */
-export async function atLeader<T>(
+export async function callLeader<T>(
   { admin, platform }: CommandContext,
   brokerName: string,
   request: (address: string) => Promise<T>

@@ -2,7 +2,7 @@ import { ClientError } from '../../client/index.ts'
 import { JobRequestCode, RepeatingJobList } from '../../protocol/index.ts'
 import { type Command, type CommandContext, CommandError, flag, required } from '../cli/command.ts'
 import { brokersNamed } from './brokerNames.ts'
-import { atAny } from './leaders.ts'
+import { callAnyMember } from './leaders.ts'
 
 const namespace = required('s', 'namespace', 'namespace of the entry')
 const key = required('k', 'key', 'name of the entry')
@@ -48,7 +48,7 @@ export const wipeWritePerm: Command = {
  */
 async function checkNoRecurringJobs(context: CommandContext, name: string): Promise<void> {
   await brokersNamed(context, name)
-  const response = await atAny(context, name, address =>
+  const response = await callAnyMember(context, name, address =>
     context.admin.ask(address, JobRequestCode.LIST_REPEATING_JOBS)
   ).catch((error: unknown) => {
     // RocketMQ's brokers have no jobs, and a failing group must not prevent its own isolation.

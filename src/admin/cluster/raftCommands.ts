@@ -106,13 +106,13 @@ export async function statusOfGroup(
 function printGroup(context: CommandContext, status: RaftStatus): void {
   const { group, selfId, role, term, leaderId, configurationVersion, commitIndex, lastIndex } =
     status
-  const open = status.configurationCommitted ? '' : ' (not committed yet)'
+  const uncommittedSuffix = status.configurationCommitted ? '' : ' (not committed yet)'
   const leader = leaderId === '' ? 'none' : leaderId
   context.print('#Group         %s%n', group)
   context.print('#Asked         %s, %s%n', selfId, selfText(status))
   context.print('#Leader        %s, term %s%n', leader, term)
   if (status.leaderless !== '') context.print('#No leader     %s%n', status.leaderless)
-  context.print('#Configuration %s%s%n', configurationVersion, open)
+  context.print('#Configuration %s%s%n', configurationVersion, uncommittedSuffix)
   const { featureLevel = 0, supportedFeatureLevel = 0 } = status
   context.print('#Feature level %s, members support %s%n', featureLevel, supportedFeatureLevel)
   context.print(
@@ -274,7 +274,7 @@ export const raftAddMember: Command = {
       context.admin.brokers.raftChangeMember(node, change)
     const response = await retryChange(context, send, 'isMember')
     context.print('%s%n', response.text)
-    await untilVoter(context, id)
+    await waitUntilVoter(context, id)
   }
 }
 
@@ -306,7 +306,7 @@ export const raftPromote: Command = {
     for (const { id } of slaves) {
       const change = { op: 'update' as const, id, priority: 0 }
       await retryChange(context, node => context.admin.brokers.raftChangeMember(node, change))
-      await untilVoter(context, id)
+      await waitUntilVoter(context, id)
     }
     const now = await context.admin.brokers.raftStatus(await groupNode(context))
     const voters = now.members.filter(({ role }) => role === 'voter').length
@@ -321,17 +321,17 @@ export const raftPromote: Command = {
 async function replaceMaster(context: CommandContext): Promise<void> {
   const { brokers } = context.admin
   const progress = new LogOnce()
-  for (let isOver = false; !isOver; ) {
+  for (let isDone = false; !isDone; ) {
     const { text } = await retryChange(context, async node => {
       const { leaderAddr, leaderId } = await brokers.raftStatus(node)
       if (leaderAddr === '')
         return { refusal: 'notLeader', text: 'the group has no leader', leaderId }
       const response = await brokers.raftTakeOver(leaderAddr)
-      isOver = response.refusal === ''
+      isDone = response.refusal === ''
       return response.refusal === 'running' ? { ...response, refusal: '' } : response
     })
     if (progress.hasChanged(text)) context.print('%s%n', text)
-    if (!isOver) await pause(context.platform.clock, 500)
+    if (!isDone) await pause(context.platform.clock, 500)
   }
 }
 
@@ -342,7 +342,7 @@ function votersText(voters: number): string {
   return `The group has ${voters} voters and needs each of them. Start another SLAVE of this brokerName and promote it too: three voters tolerate the loss of any one.`
 }
 
-async function untilVoter(context: CommandContext, id: string): Promise<void> {
+async function waitUntilVoter(context: CommandContext, id: string): Promise<void> {
   const { clock } = context.platform
   const deadlineMs = clock.monotonicMs() + CATCH_UP_SECONDS * 1000
   while (clock.monotonicMs() < deadlineMs) {

@@ -88,7 +88,7 @@ export const clusterRT: Command = {
     const asLog = args.boolean('p', false)
     const requested = args.get('c')
     const rounds = args.integer('r', Number.POSITIVE_INFINITY)
-    if (!Number.isFinite(rounds)) context.isEndless()
+    if (!Number.isFinite(rounds)) context.markStreaming()
     const producer = await context.producer('PID_CLUSTERRT')
     try {
       const { clusters } = await admin.nameServers.clusters()

@@ -42,7 +42,7 @@ interface Target {
   report(text: string): void
 }
 
-const WHERE = [
+const TARGET_OPTIONS = [
   value('b', 'brokerAddr', 'a broker of the site that is to lead, host:port'),
   value('c', 'clusterName', 'with -i: all groups of this cluster'),
   value(
@@ -56,7 +56,10 @@ export const siteTakeOver: Command = {
   name: 'siteTakeOver',
   description:
     'Fail over to the slave in a second site: without loss if the first site responds, else with the data that the slave has',
-  options: [...WHERE, flag('y', 'confirm', 'Proceed even if the first site does not respond.')],
+  options: [
+    ...TARGET_OPTIONS,
+    flag('y', 'confirm', 'Proceed even if the first site does not respond.')
+  ],
   oneOf: ['b', 'c'],
   run: context =>
     inEachGroup(context, async target => {
@@ -76,7 +79,7 @@ export const siteLeadBack: Command = {
   name: 'siteLeadBack',
   description:
     'Fail back to the first site without loss, and show the messages that it quarantined',
-  options: WHERE,
+  options: TARGET_OPTIONS,
   oneOf: ['b', 'c'],
   run: context => inEachGroup(context, target => moveTo(context, target))
 }
@@ -220,7 +223,7 @@ async function moveTo(context: CommandContext, target: Target): Promise<void> {
   let hasMoved = false
   let endMs = clock.monotonicMs() + TIMEOUT_MS
   let lastState = ''
-  let goalIndex: number | null = null
+  let targetIndex: number | null = null
   for (;;) {
     let step: Step
     try {
@@ -228,14 +231,14 @@ async function moveTo(context: CommandContext, target: Target): Promise<void> {
       if (leaderAddr === '') throw new Error(`${selfId} has no leader`)
       const status = await brokers.raftStatus(leaderAddr)
       if (status.role !== 'leader') throw new Error('the leader is changing')
-      const next = nextStep(status, target.ids(status.members), goalIndex ?? status.commitIndex)
+      const next = nextStep(status, target.ids(status.members), targetIndex ?? status.commitIndex)
       if (next === null) {
         if (!hasMoved) await assertNoFailover(context, status)
         report(`${status.leaderId} leads${hasMoved ? '. The move has lost nothing' : ' already'}.`)
         return await reportQuarantined(context, target, status)
       }
       step = next
-      goalIndex = status.commitIndex
+      targetIndex = status.commitIndex
       if (step.change !== undefined) {
         const response = await brokers.raftChangeMember(leaderAddr, {
           op: 'update',
@@ -281,7 +284,7 @@ interface Step {
 }
 
 /** Returns null if the site has the leader and all voters. */
-function nextStep(status: RaftStatus, ids: readonly string[], goalIndex: number): Step | null {
+function nextStep(status: RaftStatus, ids: readonly string[], targetIndex: number): Step | null {
   const { members, leaderId } = status
   const own = members.filter(({ id }) => ids.includes(id))
   const slaves = own.filter(isSlave)
@@ -289,9 +292,9 @@ function nextStep(status: RaftStatus, ids: readonly string[], goalIndex: number)
   const absent = ids.filter(id => !own.some(member => member.id === id && isAvailable(member)))
   if (absent.length > 0 && (slaves.length > 0 || own.length === 0))
     return { state: `waiting for ${absent.join(', ')} to join` }
-  const behind = slaves.find(({ matchIndex }) => matchIndex < goalIndex)
+  const behind = slaves.find(({ matchIndex }) => matchIndex < targetIndex)
   if (behind !== undefined)
-    return { state: 'copying the log', copied: [behind.matchIndex, goalIndex] }
+    return { state: 'copying the log', copied: [behind.matchIndex, targetIndex] }
   const learner = own.find(member => member.role !== 'voter' && !isSlave(member)) ?? slaves[0]
   if (learner !== undefined) {
     const change = isSlave(learner) ? { change: { id: learner.id, priority: 0 } } : {}

@@ -94,13 +94,13 @@ async function traffic(
     const stats = address === null ? null : await context.admin.brokers.stats(address, name, key)
     if (stats === null) continue
     tps += stats.statsMinute.tps
-    dayCount += longestCount(stats)
+    dayCount += longestWindowSum(stats)
   }
   return { tps, dayCount }
 }
 
 /** Returns the day's sum; before the first full day the hour's, and before that the minute's. */
-export function longestCount(stats: BrokerStatsData): number {
+export function longestWindowSum(stats: BrokerStatsData): number {
   return stats.statsDay.sum || stats.statsHour.sum || stats.statsMinute.sum
 }
 

@@ -6,7 +6,7 @@ import { processQueueProblems, runningInfoText } from '../text/runningInfoText.t
 import { brokerOf, connectionOf } from './groupCommands.ts'
 
 /** Time after which all members should have the latest subscription, ms. */
-const SETTLED_MS = 120_000
+const CONVERGENCE_MS = 120_000
 const LINE = '%-10s %-40s %-20s %s%n'
 
 export const consumerStatus: Command = {
@@ -88,7 +88,7 @@ export function haveSameSubscriptions(
   const [, first] = members[0]!
   const isPush = first.properties.get('PROP_CONSUME_TYPE') === 'CONSUME_PASSIVELY'
   const startedMs = Number(first.properties.get('PROP_CONSUMER_START_TIMESTAMP'))
-  if (!isPush || nowMs - startedMs <= SETTLED_MS) return true
+  if (!isPush || nowMs - startedMs <= CONVERGENCE_MS) return true
   const [expected = '', ...others] = members.map(([, { subscriptionSet }]) =>
     subscriptionSet
       .map(({ topic, subString }) => `${topic}@${subString}`)

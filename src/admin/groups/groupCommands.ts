@@ -34,7 +34,7 @@ import { logicalProgress } from '../topics/logicalRows.ts'
 import { configsOf } from '../topics/staticTopicCommands.ts'
 import { deleteTopicEverywhere, hasTopic, parseAttributes } from '../topics/topicCommands.ts'
 import { routeOrNull } from '../topics/topicQueries.ts'
-import { keysOf, printKeys } from './keyCommands.ts'
+import { keyProgressOf, printKeys } from './keyCommands.ts'
 
 /** The fields of a group in RocketMQ 4.9, in the order that it prints them. */
 const GROUP_FIELDS = [
@@ -341,7 +341,7 @@ async function lagOf(
 ): Promise<{ total: number; keyed: Map<string, KeyProgress> }> {
   const keyed = new Map<string, KeyProgress>()
   for (const topic of new Set(table.map(([queue]) => queue.topic))) {
-    const keys = await keysOf(admin, group, topic, args.get('k'))
+    const keys = await keyProgressOf(admin, group, topic, args.get('k'))
     if (keys !== null) keyed.set(topic, keys)
   }
   // The offset stays at the oldest unacknowledged message even when other keys have advanced.

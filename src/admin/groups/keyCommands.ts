@@ -16,7 +16,7 @@ const KEYS_LISTED = 100
  * Response codes of a broker that has no keys to show to this user, or does not support ordering by
  * key.
  */
-const WITHOUT_KEYS = [
+const NO_KEYS_CODES = [
   ResponseCode.INVALID_PARAMETER,
   ResponseCode.NO_PERMISSION,
   ResponseCode.REQUEST_CODE_NOT_SUPPORTED,
@@ -28,7 +28,7 @@ const WITHOUT_KEYS = [
  * Resolves to a group's key progress across all broker groups of a topic, or only that of `key`.
  * Resolves to null if the topic is not ordered by key or a broker group has no leader.
  */
-export async function keysOf(
+export async function keyProgressOf(
   admin: Admin,
   group: string,
   topic: string,
@@ -36,16 +36,18 @@ export async function keysOf(
 ): Promise<KeyProgress | null> {
   if (isGroupTopic(topic)) return null
   const query = { group, topic, limit: KEYS_LISTED, ...(key === null ? {} : { key }) }
-  const unless = <T>(error: unknown, fallback: T): T => {
-    if (WITHOUT_KEYS.some(code => isRejection(error, code))) return fallback
+  const fallbackIfNoKeys = <T>(error: unknown, fallback: T): T => {
+    if (NO_KEYS_CODES.some(code => isRejection(error, code))) return fallback
     throw error
   }
-  const route = await admin.route(topic).catch(error => unless(error, null))
+  const route = await admin.route(topic).catch(error => fallbackIfNoKeys(error, null))
   const brokers = route?.brokers.map(leaderAddress) ?? []
   // Followers would hold the request, which would block a report that otherwise needs no leader.
   if (!brokers.every(address => address !== null)) return null
   const responses = await Promise.all(
-    brokers.map(at => admin.offsets.keyProgress(at, query).catch(error => unless(error, null)))
+    brokers.map(at =>
+      admin.offsets.keyProgress(at, query).catch(error => fallbackIfNoKeys(error, null))
+    )
   )
   const parts = responses.filter(part => part !== null)
   if (parts.length === 0) return null

@@ -27,12 +27,12 @@ export const startMonitoring: Command = {
     'Report lag and problems of all connected consumer groups every minute, until Ctrl-C',
   options: [],
   async run(context) {
-    const movesRead = new Map<string, number>()
+    const nextEventOffsets = new Map<string, number>()
     await inRounds(context, ROUND_SECONDS, async () => {
       const topics = await context.admin.nameServers.topics()
       report(context, `${RULE}beginRound`)
       const moved = SystemTopic.OFFSET_MOVED
-      await attempt(context, moved, () => reportMovedOffsets(context, moved, movesRead))
+      await attempt(context, moved, () => reportMovedOffsets(context, moved, nextEventOffsets))
       for (const topic of topics) {
         if (!topic.startsWith(RETRY_PREFIX)) continue
         const group = topic.slice(RETRY_PREFIX.length)

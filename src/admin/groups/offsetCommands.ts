@@ -171,7 +171,7 @@ async function resetOffline(
   )
   for (const address of brokers) {
     const stats = await admin.offsets.consumeStats(address, reset.group, reset.topic)
-    const known = await withoutOffset(context, reset, address, stats.offsetTable)
+    const known = await offsetsOrDefaults(context, reset, address, stats.offsetTable)
     for (const [queue, offset] of javaQueueOrder(known, ([each]) => each)) {
       const target = await offsetAt(context, queue, reset.timestamp)
       const rollback =
@@ -191,7 +191,7 @@ async function resetOffline(
 }
 
 /** Returns the topic's queues with offset 0 for a group that never consumed. */
-async function withoutOffset(
+async function offsetsOrDefaults(
   context: CommandContext,
   reset: Reset,
   address: string,

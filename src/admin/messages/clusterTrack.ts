@@ -16,10 +16,10 @@ export type TrackQuery =
  */
 export async function trackMessage(admin: Admin, query: TrackQuery): Promise<ClusterTrack> {
   const { brokers } = await admin.nameServers.clusters()
-  type Named = { offset: number } | { topic: string; uniqueKey: string }
+  type MessageRef = { offset: number } | { topic: string; uniqueKey: string }
   const trackAt = async (
     brokerName: string,
-    named: Named,
+    named: MessageRef,
     groups: string[]
   ): Promise<ClusterTrack> => {
     const data = brokers.get(brokerName)
@@ -55,7 +55,7 @@ export async function trackMessage(admin: Admin, query: TrackQuery): Promise<Clu
 }
 
 /** Returns the actions that an operator can take on a group's current copy. */
-export function remediesOf(copy: MessageCopy): ('retry' | 'skip' | 'resend')[] {
+export function availableActions(copy: MessageCopy): ('retry' | 'skip' | 'resend')[] {
   switch (copy.state) {
     case 'DELAYED':
       return copy.group === '' ? [] : ['retry', 'skip', 'resend']

@@ -54,7 +54,7 @@ export const consumeMessage: Command = {
       for (const queue of queues) await consumeQueue(context, queue, count)
       return
     }
-    context.isEndless()
+    context.markStreaming()
     await Promise.all(queues.map(queue => followQueue(context, queue)))
   }
 }
@@ -131,9 +131,9 @@ async function consumeQueue(
     )
   }
   if (range.to - offset > count) {
-    if (args.has('b')) context.remark('The oldler %d message will be provided%n', count)
+    if (args.has('b')) context.printTextOnly('The oldler %d message will be provided%n', count)
     else {
-      context.remark(
+      context.printTextOnly(
         'The older %d message of the %d queue will be provided%n',
         count,
         queue.queueId
@@ -149,14 +149,20 @@ async function consumeQueue(
       // Offsets in a gap have no messages, and do not count.
       const skipped = result.nextOffset - offset - result.messages.length
       end = Math.min(range.to, end + skipped)
-      context.remark('Consume ok%n')
+      context.printTextOnly('Consume ok%n')
       for (const message of result.messages.filter(each => each.queueOffset < end))
         printMessage(context, message, result, message.body.toString('utf8'))
     } else {
       const matched = result.status === 'noMatchedMessage'
       const words = matched ? 'no matched msg' : 'print msg finished'
       const status = STATUS_NAME[result.status]
-      context.remark('%s %s. status=%s, offset=%s%n', describeQueue(queue), words, status, offset)
+      context.printTextOnly(
+        '%s %s. status=%s, offset=%s%n',
+        describeQueue(queue),
+        words,
+        status,
+        offset
+      )
       if (!matched) return
     }
     if (result.nextOffset <= offset) return

@@ -43,10 +43,10 @@ async function discardBefore(admin: Admin, group: string, time: string): Promise
 async function discardEach(admin: Admin, group: string, ids: readonly string[]): Promise<void> {
   const byLeader = new Map<string, number[]>()
   for (const id of ids) {
-    const letter = await deadLetterById(admin, group, id.trim())
-    if (letter === null) throw new CommandError(`${dlqTopic(group)} has no message ${id}`)
-    const leader = await leaderOf(admin, letter)
-    byLeader.set(leader, [...(byLeader.get(leader) ?? []), letter.commitLogOffset])
+    const deadLetter = await deadLetterById(admin, group, id.trim())
+    if (deadLetter === null) throw new CommandError(`${dlqTopic(group)} has no message ${id}`)
+    const leader = await leaderOf(admin, deadLetter)
+    byLeader.set(leader, [...(byLeader.get(leader) ?? []), deadLetter.commitLogOffset])
   }
   for (const [leader, positions] of byLeader)
     for (let at = 0; at < positions.length; at += DISCARDED_MAX)

@@ -87,14 +87,14 @@ export const printMsg: Command = {
     const withBody = args.boolean('d', true)
     for (const queue of javaQueueOrder(await queuesToPrint(context), each => each)) {
       const { from, to } = await offsetRange(context, queue, { begin: 'b', end: 'e' })
-      context.remark('minOffset=%s, maxOffset=%s, %s%n', from, to, describeQueue(queue))
+      context.printTextOnly('minOffset=%s, maxOffset=%s, %s%n', from, to, describeQueue(queue))
       await readQueue(context, queue, { from, to }, result => {
         for (const message of result.messages) {
           const body = withBody ? decode(message.body) : 'NOT PRINT BODY'
           printMessage(context, message, result, body)
         }
       })
-      context.remark('%s%n', '-'.repeat(56))
+      context.printTextOnly('%s%n', '-'.repeat(56))
     }
   }
 }
@@ -128,9 +128,9 @@ export async function readQueue(
   context: CommandContext,
   queue: MessageQueue,
   range: QueueRange,
-  take: (result: PullResult) => void | Promise<void>
+  onResult: (result: PullResult) => void | Promise<void>
 ): Promise<void> {
-  for await (const result of pullsOf(context, queue, range)) await take(result)
+  for await (const result of pullsOf(context, queue, range)) await onResult(result)
 }
 
 interface QueueRange {
@@ -157,7 +157,13 @@ export async function* pullsOf(
     else {
       const status = STATUS_NAME[result.status]
       const text = result.status === 'noMatchedMessage' ? 'no matched msg' : 'print msg finished'
-      context.remark('%s %s. status=%s, offset=%s%n', describeQueue(queue), text, status, offset)
+      context.printTextOnly(
+        '%s %s. status=%s, offset=%s%n',
+        describeQueue(queue),
+        text,
+        status,
+        offset
+      )
       if (result.status !== 'noMatchedMessage') return
     }
     // Avoid an endless loop if a broker returns the same offset.

@@ -3,7 +3,7 @@ import type { Admin } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import { currentCopy, type LocatedCopy } from '../../protocol/index.ts'
 import { type Command, type CommandContext, CommandError, required, value } from '../cli/command.ts'
-import { remediesOf, trackMessage } from './clusterTrack.ts'
+import { availableActions, trackMessage } from './clusterTrack.ts'
 import { commitResolved } from './resolvedLetters.ts'
 
 const SKIP_REASON = 'skipped by an operator'
@@ -14,9 +14,9 @@ const OPTIONS = [
   required('i', 'msgId', 'id that the producer received')
 ]
 
-type Remedy = ReturnType<typeof remediesOf>[number]
+type OperatorAction = ReturnType<typeof availableActions>[number]
 
-interface Named {
+interface MessageRef {
   readonly topic: string
   readonly group: string
   readonly uniqueKey: string
@@ -28,10 +28,10 @@ export const retryMessage: Command = {
   options: OPTIONS,
   async run(context) {
     const { admin } = context
-    const named = namedIn(context)
+    const named = messageRefOf(context)
     const { topic, group, uniqueKey } = named
     if (!(await admin.jobs.retryNow(topic, group, uniqueKey))) {
-      const copy = await undelayed(admin, named, 'retry')
+      const copy = await nonDelayedCopy(admin, named, 'retry')
       if (copy.key === '') await admin.tracking.release(copy.address, copy)
       else await changeKey(admin, copy, 'RETRY')
     }
@@ -45,11 +45,11 @@ export const skipMessage: Command = {
   options: OPTIONS,
   async run(context) {
     const { admin } = context
-    const named = namedIn(context)
+    const named = messageRefOf(context)
     const { topic, group, uniqueKey } = named
     if (await admin.jobs.skipRetry(topic, group, uniqueKey))
       return context.print('Message %s is not delivered again to %s%n', uniqueKey, group)
-    const copy = await undelayed(admin, named, 'skip')
+    const copy = await nonDelayedCopy(admin, named, 'skip')
     if (copy.key === '') await deadLetterAndSkip(admin, copy, named)
     else await changeKey(admin, copy, 'SKIP')
     context.print('Message %s is a dead letter of %s now%n', uniqueKey, group)
@@ -62,7 +62,7 @@ export const resendMessage: Command = {
   options: [...OPTIONS, value('p', 'body', 'corrected body (default: its own)')],
   async run(context) {
     const { admin, args } = context
-    const named = namedIn(context)
+    const named = messageRefOf(context)
     const { topic, group, uniqueKey } = named
     const copy = await actionableCopy(admin, named, 'resend')
     const message = await admin.messages.byOffsetId(copy.id)
@@ -82,15 +82,19 @@ export const resendMessage: Command = {
   }
 }
 
-function namedIn({ args }: CommandContext): Named {
+function messageRefOf({ args }: CommandContext): MessageRef {
   return { topic: args.required('t'), group: args.required('g'), uniqueKey: args.required('i') }
 }
 
 /** Returns the group's current copy. Rejects if the action does not apply to its state. */
-async function actionableCopy(admin: Admin, named: Named, remedy: Remedy): Promise<LocatedCopy> {
+async function actionableCopy(
+  admin: Admin,
+  named: MessageRef,
+  remedy: OperatorAction
+): Promise<LocatedCopy> {
   const { topic, group, uniqueKey } = named
   const copy = currentCopy(await trackMessage(admin, named), group)
-  if (copy !== undefined && remediesOf(copy).includes(remedy)) return copy
+  if (copy !== undefined && availableActions(copy).includes(remedy)) return copy
   const state = copy === undefined ? `not in ${topic}` : copy.state
   throw new CommandError(
     `the message ${uniqueKey} has no pending retry for ${group}: it is ${state}`
@@ -101,7 +105,11 @@ async function actionableCopy(admin: Admin, named: Named, remedy: Remedy): Promi
  * Like `actionableCopy`, for use after the brokers found no pending retry. Rejects if one is
  * pending now.
  */
-async function undelayed(admin: Admin, named: Named, remedy: Remedy): Promise<LocatedCopy> {
+async function nonDelayedCopy(
+  admin: Admin,
+  named: MessageRef,
+  remedy: OperatorAction
+): Promise<LocatedCopy> {
   const copy = await actionableCopy(admin, named, remedy)
   assertChanged(copy.state !== 'DELAYED')
   return copy
@@ -117,9 +125,13 @@ async function changeKey(admin: Admin, copy: LocatedCopy, action: 'RETRY' | 'SKI
 }
 
 /** Stores the dead letter first, so a failure in between leaves two copies rather than none. */
-async function deadLetterAndSkip(admin: Admin, copy: LocatedCopy, named: Named): Promise<void> {
+async function deadLetterAndSkip(
+  admin: Admin,
+  copy: LocatedCopy,
+  named: MessageRef
+): Promise<void> {
   const { address, group, topic, queueId, queueOffset } = copy
-  if (copy.handle === '') assertChanged(await isAtConsumer(admin, copy))
+  if (copy.handle === '') assertChanged(await isPendingAtConsumer(admin, copy))
   await admin.tracking.deadLetter(address, copy, SKIP_REASON)
   const { copies } = await trackMessage(admin, named)
   if (copies.findLast(each => each.group === group)?.state !== 'DEAD')
@@ -133,7 +145,7 @@ async function deadLetterAndSkip(admin: Admin, copy: LocatedCopy, named: Named):
  * Queries the consumer of an ordered queue, because the broker's offset lags seconds behind the
  * consumer's.
  */
-async function isAtConsumer(admin: Admin, copy: LocatedCopy): Promise<boolean> {
+async function isPendingAtConsumer(admin: Admin, copy: LocatedCopy): Promise<boolean> {
   const { address, topic, group, clientId, brokerName, queueId } = copy
   // Consumers behind a proxy do not respond.
   const status = await admin.offsets.consumerStatus(address, topic, group).catch(() => null)

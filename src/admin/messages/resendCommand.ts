@@ -42,9 +42,9 @@ export const resendDeadLetters: Command = {
     }
     // The client omits those that were discarded individually.
     for (const id of requestedIds) {
-      const letter = await deadLetterById(admin, group, id).catch(() => null)
-      if (letter === null) continue
-      await admin.tracking.resend(await leaderOf(admin, letter), group, letter, null)
+      const deadLetter = await deadLetterById(admin, group, id).catch(() => null)
+      if (deadLetter === null) continue
+      await admin.tracking.resend(await leaderOf(admin, deadLetter), group, deadLetter, null)
       requestedIds.delete(id)
       resent += 1
     }

@@ -72,9 +72,9 @@ function sender(
   producer: Producer,
   broker: string | null
 ): Send {
-  const fills = args.has('count')
+  const expandsPlaceholders = args.has('count')
   const fill = (text: string, number: number): string => {
-    if (!fills) return text
+    if (!expandsPlaceholders) return text
     const values: Readonly<Record<string, () => string>> = {
       count: () => String(number),
       time: () => new Date(platform.clock.wallMs()).toISOString(),
@@ -111,7 +111,7 @@ export async function sendEach<M>(
   messages: Iterable<M> | AsyncIterable<M>,
   send: (message: M, number: number) => Promise<unknown>
 ): Promise<number> {
-  const open = new Set<Promise<void>>()
+  const inFlight = new Set<Promise<void>>()
   const failures: unknown[] = []
   let begun = 0
   let sent = 0
@@ -123,11 +123,11 @@ export async function sendEach<M>(
         () => void sent++,
         error => void failures.push(error)
       )
-      .then(() => void open.delete(sending))
-    open.add(sending)
-    if (open.size >= IN_FLIGHT_MAX) await Promise.race(open)
+      .then(() => void inFlight.delete(sending))
+    inFlight.add(sending)
+    if (inFlight.size >= IN_FLIGHT_MAX) await Promise.race(inFlight)
   }
-  await Promise.all(open)
+  await Promise.all(inFlight)
   if (failures.length === 0) return sent
   throw new CommandError(`ended after ${sent} messages: ${reasonOf(failures[0])}`)
 }

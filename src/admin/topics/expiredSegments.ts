@@ -1,7 +1,7 @@
 import { type MessageQueue, queueKey } from '../../client/index.ts'
 import type { Segment } from '../../protocol/index.ts'
 import { type CommandContext, CommandError } from '../cli/command.ts'
-import { atLeader } from '../cluster/leaders.ts'
+import { callLeader } from '../cluster/leaders.ts'
 import { type Configs, leadingSegments } from './staticTopics.ts'
 
 /**
@@ -16,7 +16,7 @@ export async function dropExpired(
 ): Promise<void> {
   const moved = [...leadingSegments(configs)].filter(([, segments]) => segments.length > 1)
   const older = new Set(moved.flatMap(([, segments]) => segments.slice(0, -1).map(s => s.bname)))
-  const filled = new Set<string>()
+  const nonEmptyQueues = new Set<string>()
   const { brokers } = await context.admin.nameServers.clusters()
   for (const brokerName of older) {
     if (!brokers.has(brokerName) && force) continue
@@ -24,15 +24,17 @@ export async function dropExpired(
       throw new CommandError(
         `no name server knows ${brokerName}, which may have messages of ${topic}: start it, or discard them with -fr true`
       )
-    const stats = await atLeader(context, brokerName, address =>
+    const stats = await callLeader(context, brokerName, address =>
       context.admin.topics.stats(address, topic)
     )
     for (const [queue, { minOffset, maxOffset }] of stats.offsetTable)
-      if (minOffset < maxOffset) filled.add(queueKey(queue))
+      if (minOffset < maxOffset) nonEmptyQueues.add(queueKey(queue))
   }
   for (const [queueId, segments] of moved) {
     const last = segments.at(-1)!
-    const kept = segments.filter(segment => segment === last || filled.has(keyOf(topic, segment)))
+    const kept = segments.filter(
+      segment => segment === last || nonEmptyQueues.has(keyOf(topic, segment))
+    )
     if (kept.length === segments.length) continue
     for (const segment of segments)
       if (!kept.includes(segment)) await migrateGroupOffsets(context, topic, segment, last)
@@ -66,11 +68,11 @@ async function migrateGroupOffsets(
   const { admin } = context
   const { brokers } = await admin.nameServers.clusters()
   if (!brokers.has(expired.bname)) return
-  const groups = await atLeader(context, expired.bname, address =>
+  const groups = await callLeader(context, expired.bname, address =>
     admin.topics.consumerGroups(address, topic)
   )
   const key = keyOf(topic, last)
-  await atLeader(context, last.bname, async address => {
+  await callLeader(context, last.bname, async address => {
     for (const group of groups) {
       const { offsetTable } = await admin.offsets.consumeStats(address, group, topic)
       const row = offsetTable.find(([queue]) => queueKey(queue) === key)?.[1]

@@ -9,7 +9,7 @@ import {
 } from '../../protocol/index.ts'
 import { type Command, type CommandContext, CommandError, required } from '../cli/command.ts'
 import { userGroups, userTopics } from '../cluster/exportCommands.ts'
-import { atLeader } from '../cluster/leaders.ts'
+import { callLeader } from '../cluster/leaders.ts'
 import { configsOf, finishStaticChange, moveStaticQueues } from './staticTopicCommands.ts'
 import { leadingSegments } from './staticTopics.ts'
 
@@ -40,13 +40,13 @@ export async function spreadTo(context: CommandContext, target: string): Promise
   for (const { cluster, brokerName: source } of all) {
     if (cluster !== own.cluster || source === target) continue
     // Clients connect as soon as a topic exists, so copy their accounts and groups first.
-    await atLeader(context, source, from =>
-      atLeader(context, target, async to => {
+    await callLeader(context, source, from =>
+      callLeader(context, target, async to => {
         await copyAccounts(context, from, to)
         await copyGroups(context, from, to)
       })
     )
-    for (const config of await atLeader(context, source, at => userTopics(context, at, false)))
+    for (const config of await callLeader(context, source, at => userTopics(context, at, false)))
       if (!topics.has(config.topicName)) topics.set(config.topicName, { config, source })
     for (const key of (await offsetsAt(context, source)).keys()) {
       const [topic = '', group = ''] = key.split('@')
@@ -54,16 +54,16 @@ export async function spreadTo(context: CommandContext, target: string): Promise
     }
   }
   for (const name of [...GATEWAY_TOPICS, ...names]) topics.delete(name)
-  const present = await atLeader(context, target, at => context.admin.topics.all(at))
+  const present = await callLeader(context, target, at => context.admin.topics.all(at))
   const offsets = await offsetsAt(context, target)
   for (const [name, { config, source }] of topics) {
-    const { mappingDetail } = await atLeader(context, source, at =>
+    const { mappingDetail } = await callLeader(context, source, at =>
       context.admin.topics.config(at, name)
     )
     if (mappingDetail !== undefined) await rebalanceStaticQueues(context, name, target)
     else if (!keepsOrder(config)) {
       if (!present.has(name)) {
-        await atLeader(context, target, at => context.admin.topics.put(at, config))
+        await callLeader(context, target, at => context.admin.topics.put(at, config))
         context.print('topic %s has %d queues at %s%n', name, config.writeQueueNums, target)
       }
       // Do this for existing topics too, because the last run may have been interrupted here.
@@ -80,7 +80,7 @@ async function offsetsAt(
   context: CommandContext,
   brokerName: string
 ): Promise<ReadonlyMap<string, unknown>> {
-  const { body } = await atLeader(context, brokerName, at =>
+  const { body } = await callLeader(context, brokerName, at =>
     context.admin.ask(at, RequestCode.GET_ALL_CONSUMER_OFFSET)
   )
   return ConsumerOffsetSerializeWrapper.decode(body ?? Buffer.alloc(0)).offsetTable
@@ -102,7 +102,7 @@ async function startAtZero(
     queueId
   }))
   try {
-    await atLeader(context, brokerName, at =>
+    await callLeader(context, brokerName, at =>
       Promise.all(queues.map(queue => context.admin.offsets.set(at, group, queue, 0)))
     )
   } catch (error) {
@@ -141,9 +141,9 @@ async function rebalanceStaticQueues(
   target: string
 ): Promise<void> {
   await finishStaticChange(context, topic)
-  const led = leadingSegments(await configsOf(context, topic, atLeader))
-  const hosts = new Set([...led.values()].map(segments => segments.at(-1)!.bname))
-  if (!hosts.has(target) && hosts.size < led.size)
+  const segmentsByQueue = leadingSegments(await configsOf(context, topic, callLeader))
+  const hosts = new Set([...segmentsByQueue.values()].map(segments => segments.at(-1)!.bname))
+  if (!hosts.has(target) && hosts.size < segmentsByQueue.size)
     await moveStaticQueues(context, topic, hosts.add(target))
 }
 

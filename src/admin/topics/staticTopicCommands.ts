@@ -7,7 +7,7 @@ import {
   TopicRemappingDetailWrapper
 } from '../../protocol/index.ts'
 import { type Command, type CommandContext, CommandError, required, value } from '../cli/command.ts'
-import { atAny, atLeader } from '../cluster/leaders.ts'
+import { callAnyMember, callLeader } from '../cluster/leaders.ts'
 import { dropExpired } from './expiredSegments.ts'
 import {
   type Configs,
@@ -18,7 +18,7 @@ import {
   type Plan,
   planMoves,
   planQueues,
-  planRest,
+  planRemainingSteps,
   withoutQueues
 } from './staticTopics.ts'
 
@@ -102,10 +102,13 @@ export async function finishStaticChange(
   topic: string,
   targets: ReadonlySet<string> | null = null
 ): Promise<number | null> {
-  const configs = await configsOf(context, topic, atLeader)
+  const configs = await configsOf(context, topic, callLeader)
   if (isConsistent(configs)) return null
-  const plan = planRest(topic, configs, { targets, nowMs: context.platform.clock.wallMs() })
-  await addOthers(context, plan)
+  const plan = planRemainingSteps(topic, configs, {
+    targets,
+    nowMs: context.platform.clock.wallMs()
+  })
+  await addRemainingGroups(context, plan)
   await executePlan(context, plan, false)
   return leadingSegments(configs).size
 }
@@ -131,10 +134,10 @@ async function replan(
   topic: string,
   planOf: (configs: Configs) => Promise<Plan>
 ): Promise<void> {
-  const configs = await configsOf(context, topic, atLeader)
+  const configs = await configsOf(context, topic, callLeader)
   await savePlan(context, 'old', type, { topic, configs, mapIn: new Set(), mapOut: new Set() })
   const plan = await planOf(configs)
-  await addOthers(context, plan)
+  await addRemainingGroups(context, plan)
   await savePlan(context, 'new', type, plan)
   await executePlan(context, plan, false)
 }
@@ -161,7 +164,7 @@ async function targetsOf({ args, admin }: CommandContext): Promise<ReadonlySet<s
 export async function configsOf(
   context: CommandContext,
   topic: string,
-  at: typeof atLeader = atAny
+  at: typeof callLeader = callAnyMember
 ): Promise<Configs> {
   const configs: Configs = new Map()
   for (const { brokerName } of await context.admin.nameServers.clusterBrokers(null)) {
@@ -188,7 +191,10 @@ export async function configsOf(
  * Adds the other broker groups of the clusters. They receive the mapping without queues, so that an
  * offline group is detected.
  */
-async function addOthers({ admin }: CommandContext, { topic, configs }: Plan): Promise<void> {
+async function addRemainingGroups(
+  { admin }: CommandContext,
+  { topic, configs }: Plan
+): Promise<void> {
   const groups = await admin.nameServers.clusterBrokers(null)
   const { epoch, totalQueues } = [...configs.values()][0]!.mappingDetail
   const clusters = new Set(
@@ -248,7 +254,7 @@ async function readPlan(context: CommandContext, topic: string, path: string): P
 async function executePlan(context: CommandContext, plan: Plan, force: boolean): Promise<void> {
   const { topic, configs, mapIn, mapOut } = plan
   const put = (brokerName: string): Promise<boolean> =>
-    atLeader(context, brokerName, address =>
+    callLeader(context, brokerName, address =>
       context.admin.topics.putStatic(
         address,
         { ...configs.get(brokerName)!, attributes: missingAttributes(configs, brokerName) },
@@ -256,18 +262,18 @@ async function executePlan(context: CommandContext, plan: Plan, force: boolean):
       )
     )
   for (const brokerName of mapIn) await put(brokerName)
-  const led = leadingSegments(configs)
+  const segmentsByQueue = leadingSegments(configs)
   for (const brokerName of mapOut) {
     const endsAreFinal = await put(brokerName)
-    const { offsetTable } = await atLeader(context, brokerName, address =>
+    const { offsetTable } = await callLeader(context, brokerName, address =>
       context.admin.topics.stats(address, topic)
     )
-    for (const [queueId, segments] of led) {
+    for (const [queueId, segments] of segmentsByQueue) {
       const [before, last] = segments.slice(-2)
       if (last === undefined || before?.bname !== brokerName || hasLogicalOffset(last)) continue
       const end = offsetTable.find(([queue]) => queue.queueId === before.queueId)?.[1].maxOffset
       if (end === undefined) throw new CommandError(`${brokerName} has no queue ${before.queueId}`)
-      const moved = { ...last, logicOffset: continuedAt(before, end, endsAreFinal) }
+      const moved = { ...last, logicOffset: nextSegmentOffset(before, end, endsAreFinal) }
       configs
         .get(last.bname)!
         .mappingDetail.hostedQueues.set(queueId, [...segments.slice(0, -1), moved])
@@ -284,12 +290,12 @@ async function executePlan(context: CommandContext, plan: Plan, force: boolean):
   for (const brokerName of mapIn) await put(brokerName)
   for (const brokerName of configs.keys())
     if (!mapIn.has(brokerName) && !mapOut.has(brokerName)) await put(brokerName)
-  const queues = led.size
+  const queues = segmentsByQueue.size
   context.print('static topic %s has %d queues%n', topic, queues)
 }
 
 /** Returns the logical offset of the segment after one that ends at `end`. */
-function continuedAt(before: Segment, end: number, isFinal: boolean): number {
+function nextSegmentOffset(before: Segment, end: number, isFinal: boolean): number {
   const offset = logicalOffset(before, end)
   // Two segments never begin at the same offset.
   if (isFinal) return Math.max(offset, before.logicOffset + 1)

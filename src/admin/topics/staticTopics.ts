@@ -41,9 +41,10 @@ export function isConsistent(configs: Configs): boolean {
     ({ mappingDetail }) =>
       mappingDetail.epoch === epoch && mappingDetail.totalQueues === totalQueues
   )
-  const led = leadingSegments(configs)
+  const segmentsByQueue = leadingSegments(configs)
   const isWhole =
-    led.size === totalQueues && [...led.values()].every(all => all.every(hasLogicalOffset))
+    segmentsByQueue.size === totalQueues &&
+    [...segmentsByQueue.values()].every(all => all.every(hasLogicalOffset))
   return same && isWhole
 }
 
@@ -83,14 +84,15 @@ export function planQueues(
 ): Plan {
   checkConsistent(topic, configs)
   checkKind(topic, configs)
-  const led = leadingSegments(configs)
-  if (queues < led.size)
+  const segmentsByQueue = leadingSegments(configs)
+  if (queues < segmentsByQueue.size)
     throw new CommandError(
-      `a static topic cannot lose queues: ${topic} has ${led.size}, not ${queues}`
+      `a static topic cannot lose queues: ${topic} has ${segmentsByQueue.size}, not ${queues}`
     )
-  if (queues === led.size) throw new CommandError(`${topic} has ${queues} queues already`)
+  if (queues === segmentsByQueue.size)
+    throw new CommandError(`${topic} has ${queues} queues already`)
   addMissing(topic, configs, targets, queues)
-  renew(configs, queues, nowMs)
+  bumpEpoch(configs, queues, nowMs)
   return { topic, configs, mapIn: new Set(), mapOut: new Set() }
 }
 
@@ -98,7 +100,7 @@ export function planQueues(
  * Plans the rest of an interrupted change from the groups' mappings. Unassigned queues are created
  * only if `targets` is set, because an offline group may host them.
  */
-export function planRest(
+export function planRemainingSteps(
   topic: string,
   configs: Configs,
   { targets, nowMs }: { targets: ReadonlySet<string> | null; nowMs: number }
@@ -124,7 +126,7 @@ export function planRest(
     throw new CommandError(
       `no running group has ${missing} of the queues of ${topic}: start all groups. If all run, create the queues with "mqadmin updateStaticTopic -c <cluster> -t ${topic} -qn ${queues} -fr true"`
     )
-  renew(configs, queues, nowMs)
+  bumpEpoch(configs, queues, nowMs)
   return { topic, configs, mapIn, mapOut }
 }
 
@@ -135,11 +137,11 @@ function addMissing(
   targets: ReadonlySet<string>,
   queues: number
 ): void {
-  const led = leadingSegments(configs)
+  const segmentsByQueue = leadingSegments(configs)
   const names = [...new Set([...targets, ...configs.keys()])].sort(compareText)
-  const load = loadOf(names, led)
+  const load = loadOf(names, segmentsByQueue)
   for (let queueId = 0; queueId < queues; queueId++) {
-    if (led.has(queueId)) continue
+    if (segmentsByQueue.has(queueId)) continue
     const brokerName = names.reduce((a, b) => (load.get(b)! < load.get(a)! ? b : a))
     load.set(brokerName, load.get(brokerName)! + 1)
     addSegment(configs, topic, brokerName, queueId, [])
@@ -154,17 +156,20 @@ export function planMoves(
 ): Plan {
   checkConsistent(topic, configs)
   checkKind(topic, configs)
-  const led = leadingSegments(configs)
-  const load = loadOf([...targets], led)
+  const segmentsByQueue = leadingSegments(configs)
+  const load = loadOf([...targets], segmentsByQueue)
   // If the queues do not divide evenly, the brokers that have the most keep the extra ones.
   const names = [...targets].sort((a, b) => load.get(b)! - load.get(a)! || compareText(a, b))
   const desired = new Map(
-    names.map((name, i) => [name, Math.floor((led.size + names.length - 1 - i) / names.length)])
+    names.map((name, i) => [
+      name,
+      Math.floor((segmentsByQueue.size + names.length - 1 - i) / names.length)
+    ])
   )
   const mapIn = new Set<string>()
   const mapOut = new Set<string>()
   const moving: number[] = []
-  for (const [queueId, segments] of [...led].sort(([a], [b]) => a - b)) {
+  for (const [queueId, segments] of [...segmentsByQueue].sort(([a], [b]) => a - b)) {
     const leader = segments.at(-1)!.bname
     const left = desired.get(leader) ?? 0
     if (left > 0) desired.set(leader, left - 1)
@@ -173,23 +178,23 @@ export function planMoves(
   for (const queueId of moving) {
     const [brokerName, left] = [...desired].find(([, count]) => count > 0)!
     desired.set(brokerName, left - 1)
-    const segments = led.get(queueId)!
+    const segments = segmentsByQueue.get(queueId)!
     const before = segments.at(-1)!.bname
     const moved = addSegment(configs, topic, brokerName, queueId, segments)
     configs.get(before)!.mappingDetail.hostedQueues.set(queueId, moved)
     mapIn.add(brokerName)
     mapOut.add(before)
   }
-  renew(configs, led.size, nowMs)
+  bumpEpoch(configs, segmentsByQueue.size, nowMs)
   return { topic, configs, mapIn, mapOut }
 }
 
 function loadOf(
   names: readonly string[],
-  led: ReadonlyMap<number, readonly Segment[]>
+  segmentsByQueue: ReadonlyMap<number, readonly Segment[]>
 ): Map<string, number> {
   const load = new Map(names.map(name => [name, 0]))
-  for (const segments of led.values()) {
+  for (const segments of segmentsByQueue.values()) {
     const name = segments.at(-1)!.bname
     if (load.has(name)) load.set(name, load.get(name)! + 1)
   }
@@ -242,7 +247,7 @@ export function withoutQueues(
   }
 }
 
-function renew(configs: Configs, totalQueues: number, nowMs: number): void {
+function bumpEpoch(configs: Configs, totalQueues: number, nowMs: number): void {
   const details = [...configs.values()].map(({ mappingDetail }) => mappingDetail)
   const last = details.reduce((latest, { epoch }) => Math.max(latest, epoch), 0)
   for (const detail of details) {

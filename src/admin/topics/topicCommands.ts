@@ -59,7 +59,7 @@ export const updateTopic: Command = {
       await context.admin.topics.put(address, config)
       context.print('create topic to %s success.%n', address)
     }
-    if (config.order) await keepOrderConf(context, config)
+    if (config.order) await storeOrderConf(context, config)
     context.write(topicConfigText(config))
   }
 }
@@ -81,7 +81,7 @@ export function parseAttributes(text: string | null): Map<string, string> {
  * Also stores an ordered topic's queues on the name servers, so that they stay the same when
  * brokers go offline.
  */
-async function keepOrderConf(context: CommandContext, config: TopicConfig): Promise<void> {
+async function storeOrderConf(context: CommandContext, config: TopicConfig): Promise<void> {
   const { args, admin } = context
   const { brokers } = await admin.nameServers.clusters()
   const broker = args.get('b')

@@ -85,12 +85,12 @@ export class Handover {
       graceMs: Math.round(untilMs - nowMs)
     })
     let pollTimer: Timer | null = null
-    const gone = new Promise<void>(resolve => {
+    const graceEnded = new Promise<void>(resolve => {
       pollTimer = clock.every(GRACE_POLL_MS, () => {
         if (clock.monotonicMs() >= untilMs || !this.#hasClients()) resolve()
       })
     })
-    await Promise.race([this.#expedited, gone])
+    await Promise.race([this.#expedited, graceEnded])
     ;(pollTimer as Timer | null)?.cancel()
   }
 

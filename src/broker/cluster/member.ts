@@ -44,7 +44,7 @@ export class Member {
   readonly #broker: ClusterContext
   readonly #sites: Sites
   /** null if dLegerPeers makes this broker a member of a group. */
-  readonly #keptOffsets: BufferedOffsets | null
+  readonly #bufferedOffsets: BufferedOffsets | null
   readonly #dispatcher: Dispatcher
   readonly #forwarder: Forwarder
   readonly #masterLink: MasterLink
@@ -58,14 +58,14 @@ export class Member {
   /** Whether the last term is over. The Raft node may still win an election while it stops. */
   #isClosed: boolean = false
 
-  constructor(broker: ClusterContext, sites: Sites, keptOffsets: BufferedOffsets | null) {
+  constructor(broker: ClusterContext, sites: Sites, bufferedOffsets: BufferedOffsets | null) {
     const { platform, logger, config, store, members, limits } = broker
     this.#broker = broker
     this.#sites = sites
-    this.#keptOffsets = keptOffsets
+    this.#bufferedOffsets = bufferedOffsets
     this.term = LeaderTerm.ended(store, platform.clock)
     this.stalls = new Stalls(platform.clock)
-    store.guardWrites(() => sites.mayWrite)
+    store.fenceWrites(() => sites.mayWrite)
     this.#dispatcher = new Dispatcher(broker, this.acceptsNewWrites)
     this.#forwarder = new Forwarder({
       platform,
@@ -79,7 +79,7 @@ export class Member {
       runLocally: (handler, request, caller) => this.#dispatcher.run(handler, request, caller)
     })
     this.#actingLocks = new ActingLocks(store)
-    this.#masterLink = new MasterLink(broker, () => void keptOffsets?.handBack())
+    this.#masterLink = new MasterLink(broker, () => void bufferedOffsets?.flushToMaster())
   }
 
   /** Makes the group copy a RocketMQ master, until it replaces that master. */
@@ -96,7 +96,7 @@ export class Member {
     const { server, gate } = this.#broker
     this.#features = features
     this.#fastPaths = fastPaths
-    gate.onDemands(() => this.#routeFrames())
+    gate.onEnforcementRequested(() => this.#routeFrames())
     this.#routeFrames()
     this.#dispatcher.install(handlers, this.#forwarder)
     server.onClose(connection => {
@@ -194,7 +194,7 @@ export class Member {
     store.onApplied(({ tables }) => {
       if (tables.values && this.#isCopying) this.#checkMigration()
     })
-    await this.#keptOffsets?.open()
+    await this.#bufferedOffsets?.open()
     this.#sites.start()
     await store.start()
   }
@@ -212,7 +212,7 @@ export class Member {
     this.#forwarder.roleChanged()
     for (const feature of this.#features) feature.roleChanged?.(status)
     this.#membershipChanged(status)
-    void this.#keptOffsets?.handBack()
+    void this.#bufferedOffsets?.flushToMaster()
     if (leads === this.term.isActive || this.#isClosed) return
     this.roleChangedMs = platform.clock.monotonicMs()
     const fields = { group: status.group, term: status.term, leader: status.leaderId }
@@ -302,7 +302,7 @@ export class Member {
     await endOfTick(platform.clock)
     await server.stop()
     this.migration?.close()
-    await this.#keptOffsets?.write()
+    await this.#bufferedOffsets?.write()
     // Even after a second stop() the leadership is offered, but pending requests are not awaited.
     await store.stop({ transfer: outcome === 'hurried' })
   }

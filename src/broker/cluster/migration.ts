@@ -40,7 +40,7 @@ export const MigrationValue = {
  * configuration names one. If that setting is lost, a group that has begun to copy must not serve
  * its partial data.
  */
-export function isCopying({ tables }: Store, isNamed: boolean): boolean {
+export function isCopying({ tables }: Store, isConfigured: boolean): boolean {
   const { NUMBERS, POSITION, ADDRESSES, TAKEN } = MigrationValue
-  return !ADDRESSES.has(tables, TAKEN) && (isNamed || NUMBERS.has(tables, POSITION))
+  return !ADDRESSES.has(tables, TAKEN) && (isConfigured || NUMBERS.has(tables, POSITION))
 }

@@ -1,46 +1,46 @@
 /**
  * RocketMQ's keys that have no effect here, with its defaults. Its files and tools may use them.
  */
-import { keysNotHonoured, keysWithoutEffect } from '../../protocol/index.ts'
+import { keysNotSupported, keysWithoutEffect } from '../../protocol/index.ts'
 
 /**
  * A non-default value requests an unsupported feature, and logs a warning with this explanation.
  */
 export const unsupportedKeys = {
-  ...keysNotHonoured('Java classes around the store. For tiered storage set historyBucket.', {
+  ...keysNotSupported('Java classes around the store. For tiered storage set historyBucket.', {
     messageStorePlugIn: ''
   }),
-  ...keysNotHonoured('Class filter servers are obsolete.', { filterServerNums: 0 }),
-  ...keysNotHonoured('Address servers over HTTP are not read.', {
+  ...keysNotSupported('Class filter servers are obsolete.', { filterServerNums: 0 }),
+  ...keysNotSupported('Address servers over HTTP are not read.', {
     fetchNamesrvAddrByAddressServer: false
   }),
-  ...keysNotHonoured('Slow groups are never disabled.', {
+  ...keysNotSupported('Slow groups are never disabled.', {
     disableConsumeIfConsumerReadSlowly: false
   }),
-  ...keysNotHonoured('Subscriptions are those that the members of a group name.', {
+  ...keysNotSupported('Subscriptions are those that the members of a group name.', {
     useStaticSubscription: false
   }),
-  ...keysNotHonoured('The members of a Raft group elect their leader.', {
+  ...keysNotSupported('The members of a Raft group elect their leader.', {
     enableControllerMode: false,
     enableRemoteEscape: false,
     isBrokerContainer: false,
     isInBrokerContainer: false,
     inBrokerContainer: false
   }),
-  ...keysNotHonoured('Name servers are those of namesrvAddr, with one address for each name.', {
+  ...keysNotSupported('Name servers are those of namesrvAddr, with one address for each name.', {
     fetchNameSrvAddrByDnsLookup: false
   }),
-  ...keysNotHonoured('One log directory only.', { readOnlyCommitLogStorePaths: '' }),
-  ...keysNotHonoured('There is one store.', { storeType: 'default' }),
-  ...keysNotHonoured('Reads of old messages are limited by what one pull may cost.', {
+  ...keysNotSupported('One log directory only.', { readOnlyCommitLogStorePaths: '' }),
+  ...keysNotSupported('There is one store.', { storeType: 'default' }),
+  ...keysNotSupported('Reads of old messages are limited by what one pull may cost.', {
     coldDataFlowControlEnable: false,
     coldCtrStrategyEnable: false
   }),
-  ...keysNotHonoured('Timer messages are always accepted and delivered.', {
+  ...keysNotSupported('Timer messages are always accepted and delivered.', {
     timerStopEnqueue: false,
     timerStopDequeue: false
   }),
-  ...keysNotHonoured(
+  ...keysNotSupported(
     'Accounts of aclEnable are not converted to users; create them with mqadmin createUser.',
     { migrateAuthFromV1Enabled: false }
   )

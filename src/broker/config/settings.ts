@@ -10,7 +10,7 @@ import { type BucketSettings, bucketSettings, NO_TIERED_STORAGE } from './tiered
  * `member` if dLegerPeers defines its group; else `master` or `slave`, according to brokerRole. A
  * master is a group of one that slaves may join.
  */
-export type BrokerPart = 'member' | 'master' | 'slave'
+export type ConfiguredRole = 'member' | 'master' | 'slave'
 
 /**
  * Settings in the form that the code uses: units converted, texts parsed. Replaced as a whole when
@@ -43,7 +43,7 @@ export interface Settings {
   /** Port for the probes of load balancers. */
   readonly httpPort: number
   readonly permission: number
-  readonly part: BrokerPart
+  readonly part: ConfiguredRole
   readonly raftGroup: string
   readonly selfId: string
   readonly peers: readonly PeerAddress[]
@@ -95,7 +95,7 @@ export interface Settings {
 const REGISTER_PERIOD_MIN_MS = 10_000
 const REGISTER_PERIOD_MAX_MS = 60_000
 /** Offset from the broker's port to its probe port. RocketMQ's slaves use the port in between. */
-const HTTP_DISTANCE = 2
+const HTTP_PORT_OFFSET = 2
 const MS_PER_HOUR = 3_600_000
 /** `BrokerController.initialize`: a shorter haMasterAddress counts as none. */
 const HA_ADDRESS_CHARACTERS_MIN = 6
@@ -187,7 +187,7 @@ function haPort({ haListenPort, listenPort }: ConfigValues): number {
   return listenPort === 0 ? 0 : listenPort + 1
 }
 
-function partOf({ enableDLegerCommitLog, brokerRole }: ConfigValues): BrokerPart {
+function configuredRoleOf({ enableDLegerCommitLog, brokerRole }: ConfigValues): ConfiguredRole {
   if (enableDLegerCommitLog) return 'member'
   return brokerRole === 'SLAVE' ? 'slave' : 'master'
 }
@@ -257,7 +257,7 @@ function memberTls(values: ConfigValues, problems: string[]): MemberTls | null {
 /** Compiles the settings. Throws ConfigError with all contradictions. */
 export function compileSettings(values: ConfigValues, platform: Platform): Settings {
   const problems: string[] = []
-  const part = partOf(values)
+  const part = configuredRoleOf(values)
   const grouped = part === 'member'
   const raftGroup = values.dLegerGroup.trim() || values.brokerName || 'broker-a'
   if (grouped && values.dLegerGroup.trim() === '')
@@ -303,7 +303,7 @@ export function compileSettings(values: ConfigValues, platform: Platform): Setti
       problems
     ),
     leaderAddress: leaderAddress === '' ? null : leaderAddress,
-    httpPort: values.httpPort || values.listenPort + HTTP_DISTANCE,
+    httpPort: values.httpPort || values.listenPort + HTTP_PORT_OFFSET,
     permission: values.brokerPermission,
     part,
     raftGroup,

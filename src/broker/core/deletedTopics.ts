@@ -5,7 +5,7 @@ import {
   getPhysicalOffset,
   getPropertiesRange,
   getTopicRange,
-  holdsWaitingMessages,
+  isHoldingTopic,
   MessageProperty,
   RETRY_PREFIX
 } from '../../protocol/index.ts'
@@ -31,7 +31,7 @@ function topicsOf(bytes: Uint8Array, at: number): string[] {
   }
   getTopicRange(bytes, at, range)
   const own = text()
-  const target = (holdsWaitingMessages(own) ? property(REAL_TOPIC) : null) ?? own
+  const target = (isHoldingTopic(own) ? property(REAL_TOPIC) : null) ?? own
   const origin = target.startsWith(RETRY_PREFIX) ? property(RETRY_TOPIC) : null
   return origin ? [origin, target] : [target]
 }

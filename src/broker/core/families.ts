@@ -19,7 +19,7 @@ export function groupLabels(topic: string, group: string): Labels {
 }
 
 /** Collects metric families under RocketMQ 5.3's names. Every value gets the broker's labels. */
-export class Families {
+export class MetricFamilies {
   readonly list: MetricFamily[] = []
   readonly #common: Labels
   readonly #valuesMax: number

@@ -1,7 +1,7 @@
 import type { RaftStatus } from '../../raft/index.ts'
 import type { Connection } from '../../remoting/index.ts'
 import type { CoreContext } from './context.ts'
-import type { Families } from './families.ts'
+import type { MetricFamilies } from './families.ts'
 import type { Handler } from './handler.ts'
 import type { LeaderTerm } from './leaderTerm.ts'
 import type { PinnedMessages } from './pinned.ts'
@@ -32,5 +32,5 @@ export interface Feature<Context = CoreContext> {
   /** Its messages that pin old segments of the log. */
   readonly pinned?: PinnedMessages
   /** Adds its metrics to a scrape. */
-  metrics?(families: Families): void | Promise<void>
+  metrics?(families: MetricFamilies): void | Promise<void>
 }

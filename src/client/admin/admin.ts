@@ -16,7 +16,7 @@ import { TrackingAdmin } from './adminTracking.ts'
 
 /** The timeout of RocketMQ's tools. */
 const ADMIN_TIMEOUT_MS = 5_000
-const KNOWN_POLL_MS = 20
+const ROUTE_POLL_MS = 20
 /** Time to wait for a broker group to elect a leader, ms. */
 const ELECTION_MS = 15_000
 const ELECTION_POLL_MS = 200
@@ -203,21 +203,21 @@ export class Admin {
         attributes: new Map(Object.entries((settings.attributes ?? {}) as Record<string, string>))
       })
     }
-    await this.#untilKnown(topic)
+    await this.#waitForRoute(topic)
   }
 
   /**
    * Waits for the name servers, which learn about a new topic a few milliseconds after its
    * creation.
    */
-  async #untilKnown(topic: string): Promise<void> {
+  async #waitForRoute(topic: string): Promise<void> {
     const { clock } = this.#instance.platform
     const deadlineMs = clock.monotonicMs() + ADMIN_TIMEOUT_MS
     while ((await this.#instance.routes.refresh(topic)) === null) {
       if (clock.monotonicMs() >= deadlineMs) {
         throw new ClientError('NO_ROUTE', `no route exists for the new topic ${topic} yet`)
       }
-      await pause(clock, KNOWN_POLL_MS)
+      await pause(clock, ROUTE_POLL_MS)
     }
   }
 

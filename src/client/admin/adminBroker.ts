@@ -20,7 +20,7 @@ import { isRejection } from '../errors.ts'
 import type * as Responses from './adminResponses.ts'
 
 /** Options for slow requests, such as starting a broker, which replays its log. */
-const START = { timeoutMs: 120_000 }
+const SLOW_CALL = { timeoutMs: 120_000 }
 
 /** Requests to individual brokers. */
 export class BrokerAdmin {
@@ -228,7 +228,7 @@ export class BrokerAdmin {
       broker,
       RaftRequestCode.RAFT_MAKE_BACKUP,
       {},
-      START
+      SLOW_CALL
     )
     const timeMs = Number(response.extFields?.['storeTime'])
     return { manifest: response.body ?? Buffer.alloc(0), timeMs }
@@ -257,7 +257,7 @@ export class BrokerAdmin {
     file: { snapshotId: string; name: string; offset: number; length: number }
   ): Promise<Buffer> {
     const code = RaftRequestCode.RAFT_READ_BACKUP
-    const response = await this.#instance.caller.request(broker, code, file, START)
+    const response = await this.#instance.caller.request(broker, code, file, SLOW_CALL)
     return response.body ?? Buffer.alloc(0)
   }
 
@@ -315,7 +315,12 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   async addToContainer(container: string, configPath: string): Promise<void> {
-    await this.#instance.caller.request(container, RequestCode.ADD_BROKER, { configPath }, START)
+    await this.#instance.caller.request(
+      container,
+      RequestCode.ADD_BROKER,
+      { configPath },
+      SLOW_CALL
+    )
   }
 
   /**
@@ -328,6 +333,11 @@ export class BrokerAdmin {
     container: string,
     broker: { brokerClusterName: string; brokerName: string; brokerId: number }
   ): Promise<void> {
-    await this.#instance.caller.request(container, RequestCode.REMOVE_BROKER, { ...broker }, START)
+    await this.#instance.caller.request(
+      container,
+      RequestCode.REMOVE_BROKER,
+      { ...broker },
+      SLOW_CALL
+    )
   }
 }

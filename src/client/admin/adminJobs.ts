@@ -137,7 +137,7 @@ export class JobAdmin {
    */
   async repeating(topic?: string, key?: string): Promise<RepeatingJob[]> {
     const { namespace } = this.#instance
-    const lists = await this.#atAll(topic ?? null, async (send, brokerName) => {
+    const lists = await this.#onEachBrokerGroup(topic ?? null, async (send, brokerName) => {
       const jobs: RepeatingJob[] = []
       for (let after: string | null = null; after !== ''; ) {
         const { response, address } = await send(JobRequestCode.LIST_REPEATING_JOBS, { key, after })
@@ -180,7 +180,7 @@ export class JobAdmin {
    */
   async waiting(topic: string, selector: MessageSelector): Promise<WaitingMessage[]> {
     const fields = fieldsOf(selector)
-    const lists = await this.#atAll(topic, async send => {
+    const lists = await this.#onEachBrokerGroup(topic, async send => {
       const { response, address } = await send(JobRequestCode.LIST_WAITING_MESSAGES, fields)
       return readBody(WaitingList, response.body, address).messages
     })
@@ -202,7 +202,7 @@ export class JobAdmin {
    */
   async cancel(topic: string, selector: MessageSelector): Promise<CancelResult> {
     const fields = fieldsOf(selector)
-    const lists = await this.#atAll(topic, async send => {
+    const lists = await this.#onEachBrokerGroup(topic, async send => {
       const { response, address } = await send(JobRequestCode.CANCEL_MESSAGES, fields)
       return readBody(CancelList, response.body, address).messages
     })
@@ -221,7 +221,7 @@ export class JobAdmin {
     if (typeof messageId !== 'string' || messageId === '')
       throw badArgument('pass the messageId that send returned')
     const groups = this.#fullGroup(group)
-    const parts = await this.#atAll(topic, async (send, brokerName) => {
+    const parts = await this.#onEachBrokerGroup(topic, async (send, brokerName) => {
       const { response, address } = await send(TRACK_MESSAGE, { uniqueKey: messageId, groups })
       const track = readBody(TrackedMessage, response.body, address)
       const copies = track.copies.map(copy => ({ ...copy, brokerName, address }))
@@ -246,7 +246,7 @@ export class JobAdmin {
   async counts(topic: string, group: string): Promise<JobCounts> {
     checkGroup(group)
     const fields = { group: this.#fullGroup(group) }
-    return countsOf(await this.#atAll(topic, send => summaryOf(send, fields)))
+    return countsOf(await this.#onEachBrokerGroup(topic, send => summaryOf(send, fields)))
   }
 
   /**
@@ -291,7 +291,7 @@ export class JobAdmin {
     if (limit > PENDING_LIST_MAX) throw badArgument(`limit must be at most ${PENDING_LIST_MAX}`)
     const dueFromMs = integer('dueFromMs', options.dueFromMs, 0, 0)
     const fields = { group: this.#fullGroup(group), limit, dueFromMs }
-    const lists = await this.#atAll(topic, async (send, brokerName) => {
+    const lists = await this.#onEachBrokerGroup(topic, async (send, brokerName) => {
       const { messages } = await summaryOf(send, fields)
       return messages.map(entry => pendingMessageOf(entry, topic, brokerName))
     })
@@ -331,7 +331,7 @@ export class JobAdmin {
   }
 
   async #change(topic: string, code: number, fields: Fields, only?: string): Promise<boolean> {
-    const changed = await this.#atAll(topic, async (send, brokerName) => {
+    const changed = await this.#onEachBrokerGroup(topic, async (send, brokerName) => {
       if (brokerName !== (only ?? brokerName)) return false
       const { response } = await send(code, fields)
       return response.extFields?.['changed'] === 'true'
@@ -344,21 +344,21 @@ export class JobAdmin {
   }
 
   /** Runs `work` for each broker group of the topic, or for all if it is null. */
-  async #atAll<T>(
+  async #onEachBrokerGroup<T>(
     plain: string | null,
     work: (send: Send, brokerName: string) => Promise<T>
   ): Promise<T[]> {
     const instance = this.#instance
     if (plain !== null) checkTopic(plain)
     const topic = plain === null ? null : instance.namespace.full(plain)
-    const repeated = <R>(run: () => Promise<R>): Promise<R> =>
+    const withRetries = <R>(run: () => Promise<R>): Promise<R> =>
       withFailoverRetries(instance, topic ?? SystemTopic.AUTO_CREATE, LEADER_WITHIN_MS, run)
-    const groups = await repeated(() => this.#groups(topic))
+    const groups = await withRetries(() => this.#groups(topic))
     const senderFor = (first: BrokerData): Send => {
       const { brokerName } = first
       let known: BrokerData | undefined = first
       return (code, fields) =>
-        repeated(async () => {
+        withRetries(async () => {
           // Followers forward the request while there is no leader.
           const address = anyAddress(
             known ?? (await this.#groups(topic)).find(each => each.brokerName === brokerName)

@@ -12,7 +12,7 @@ import {
 import { readBody } from '../cluster/bodies.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import type { ReceivedMessage } from '../message/received.ts'
-import { resend, senderOfCopies } from '../mq/deadLetters.ts'
+import { createResendSender, resend } from '../mq/deadLetters.ts'
 
 /** Timeout of requests that search many topics, ms. */
 const SEARCH_TIMEOUT_MS = 15_000
@@ -72,7 +72,7 @@ export class TrackingAdmin {
     message: ReceivedMessage,
     body: Buffer | null
   ): Promise<void> {
-    const sender = senderOfCopies(this.#instance, false)
+    const sender = createResendSender(this.#instance, false)
     try {
       await resend(this.#instance, sender, { group, message, body, broker })
     } finally {

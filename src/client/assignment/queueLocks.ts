@@ -11,7 +11,7 @@ export const LOCK_RENEWAL_MS = 20_000
 /** How long the requests that a queue's next owner waits for are retried across a failover, ms. */
 export const HANDOVER_WITHIN_MS = 5_000
 /** Maximum number of queues in one lock request. */
-const GATHERED_MAX = 1_000
+const LOCK_BATCH_MAX = 1_000
 
 /**
  * Manages the queue locks of a clustering consumer. An orderly consumer processes nothing without
@@ -22,9 +22,9 @@ export class QueueLocks {
   readonly #group: ConsumerGroup
   readonly #lost: (process: ProcessQueue) => void
   /** Start of the wait for a queue that another member holds, monotonic ms. */
-  readonly #waitingMs = new WeakMap<ProcessQueue, number>()
+  readonly #waitingSinceMs = new WeakMap<ProcessQueue, number>()
   /** Requests to send at the end of this event loop tick, by broker group. */
-  readonly #gathering = new Map<string, { queues: MessageQueue[]; locked: Promise<Locked> }>()
+  readonly #pendingBatches = new Map<string, { queues: MessageQueue[]; locked: Promise<Locked> }>()
 
   /** `lost` is called with a queue that another member may have worked on. */
   constructor(group: ConsumerGroup, lost: (process: ProcessQueue) => void) {
@@ -55,17 +55,17 @@ export class QueueLocks {
   #lock(queue: MessageQueue): Promise<Locked> {
     const { routes, platform } = this.#group.instance
     const brokerName = routes.groupOf(queue)
-    const open = this.#gathering.get(brokerName)
-    if (open !== undefined && open.queues.length < GATHERED_MAX) {
+    const open = this.#pendingBatches.get(brokerName)
+    if (open !== undefined && open.queues.length < LOCK_BATCH_MAX) {
       open.queues.push(queue)
       return open.locked
     }
     const queues = [queue]
     const locked = endOfTick(platform.clock).then(() => {
-      this.#gathering.delete(brokerName)
+      this.#pendingBatches.delete(brokerName)
       return lockQueues(this.#group, queues)
     })
-    this.#gathering.set(brokerName, { queues, locked })
+    this.#pendingBatches.set(brokerName, { queues, locked })
     return locked
   }
 
@@ -73,19 +73,19 @@ export class QueueLocks {
   async #isReleased(process: ProcessQueue): Promise<boolean> {
     const { instance, options } = this.#group
     const nowMs = instance.platform.clock.monotonicMs()
-    const sinceMs = this.#waitingMs.get(process) ?? nowMs
-    this.#waitingMs.set(process, sinceMs)
-    const isOver = nowMs - sinceMs >= options.closeTimeoutMs
+    const sinceMs = this.#waitingSinceMs.get(process) ?? nowMs
+    this.#waitingSinceMs.set(process, sinceMs)
+    const hasTimedOut = nowMs - sinceMs >= options.closeTimeoutMs
     try {
       const { granted, heldByMember } = await this.#lock(process.queue)
       if (granted.has(queueKey(process.queue))) return this.#isStillOurs(process)
       // RocketMQ brokers do not report this, and keep the locks of crashed members for a minute.
-      return heldByMember === null ? isOver : !heldByMember
+      return heldByMember === null ? hasTimedOut : !heldByMember
     } catch (error) {
       // Without locks, messages may be delivered twice, which is better than not at all.
       const isTransient =
         error instanceof ClientError && error.retryable && error.code !== 'NO_LEADER'
-      return !isTransient || isOver
+      return !isTransient || hasTimedOut
     }
   }
 

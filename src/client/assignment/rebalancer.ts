@@ -8,7 +8,7 @@ import { SubscriptionCheck } from './subscriptionCheck.ts'
  * Backoff before the next rebalance after a failure, ms. It starts short because name servers learn
  * about a new topic just after its first message.
  */
-const UNFINISHED_MS = [10, 20, 50, 100, 200, 500, 1_000] as const
+const RETRY_BACKOFF_MS = [10, 20, 50, 100, 200, 500, 1_000] as const
 
 export interface RebalancerHooks {
   /** Returns the full names of the topics to rebalance. */
@@ -89,7 +89,7 @@ export class Rebalancer {
     this.#retry?.cancel()
     const { clock } = this.#group.instance.platform
     this.#unfinished = unfinished ? this.#unfinished + 1 : 0
-    const pauseMs = UNFINISHED_MS[Math.min(this.#unfinished, UNFINISHED_MS.length) - 1]
+    const pauseMs = RETRY_BACKOFF_MS[Math.min(this.#unfinished, RETRY_BACKOFF_MS.length) - 1]
     this.#retry = pauseMs === undefined ? null : clock.after(pauseMs, () => void this.run())
   }
 }

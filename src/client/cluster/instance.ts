@@ -108,7 +108,7 @@ export class ClientInstance {
         this.events.emit('leaderChanged', { brokerName, address: addresses.get(LEADER_ID) ?? null })
       )
     this.caller.remoting.onDisconnect(({ remoteAddress }, reason) =>
-      this.#lost(remoteAddress, reason)
+      this.#onDisconnect(remoteAddress, reason)
     )
   }
 
@@ -289,7 +289,7 @@ export class ClientInstance {
    * Refreshes the route, because another broker may lead, and repeats the heartbeat, because a
    * restarted broker does not know us.
    */
-  #lost(address: string, reason: string): void {
+  #onDisconnect(address: string, reason: string): void {
     if (this.#closed) return
     this.events.emit('lost', { address, reason })
     this.routes.refreshAt(address)

@@ -3,7 +3,7 @@ import { ResponseCode } from '../../protocol/index.ts'
 import { asError, ClientError } from '../errors.ts'
 
 /** How long work may fail without a warning, ms: longer than an election. */
-const QUIET_MS = 10_000
+const GRACE_MS = 10_000
 /** Minimum time between two warnings about an outage, ms. */
 const REMINDER_MS = 60_000
 /**
@@ -28,7 +28,7 @@ export class Outages {
   readonly #logger: Logger
   /** Ordered by last failure. Null until something fails. */
   #failing: Map<unknown, Failing> | null = null
-  #remindMs = Number.NEGATIVE_INFINITY
+  #nextWarningMs = Number.NEGATIVE_INFINITY
 
   constructor(clock: Clock, logger: Logger) {
     this.#clock = clock
@@ -41,11 +41,11 @@ export class Outages {
     const failing = this.#record(work, nowMs)
     const all = { ...fields, error: asError(error).message }
     if (!isTransient(error) && !failing.isReported) failing.isReported = true
-    else if (nowMs - failing.sinceMs < QUIET_MS || nowMs < this.#remindMs) {
+    else if (nowMs - failing.sinceMs < GRACE_MS || nowMs < this.#nextWarningMs) {
       this.#logger.debug(message, all)
       return
     }
-    this.#remindMs = nowMs + REMINDER_MS
+    this.#nextWarningMs = nowMs + REMINDER_MS
     this.#logger.warn(message, all)
   }
 

@@ -60,19 +60,19 @@ export interface LogicalQueues {
 export function publishQueues(route: TopicRoute, all = false): MessageQueue[] {
   const { topic } = route
   if (route.logical) return logicalQueues(topic, route.logical)
-  const led = new Set(
+  const eligibleGroups = new Set(
     route.brokers.filter(b => all || b.addresses.has(LEADER_ID)).map(broker => broker.brokerName)
   )
   if (route.orderConf !== null && route.orderConf !== '') {
     return route.orderConf
       .split(';')
       .map(part => part.split(':'))
-      .filter(([brokerName]) => brokerName !== undefined && led.has(brokerName))
+      .filter(([brokerName]) => brokerName !== undefined && eligibleGroups.has(brokerName))
       .flatMap(([brokerName, count]) => numbered(topic, brokerName!, Number(count)))
   }
   return [...route.queues]
     .sort((a, b) => compareText(a.brokerName, b.brokerName))
-    .filter(data => (data.perm & TopicPerm.write) !== 0 && led.has(data.brokerName))
+    .filter(data => (data.perm & TopicPerm.write) !== 0 && eligibleGroups.has(data.brokerName))
     .flatMap(data => numbered(topic, data.brokerName, data.writeQueueNums))
 }
 

@@ -17,7 +17,7 @@ const REFRESH_GAP_MS = 50
 
 export type RouteListener = (route: TopicRoute, before: TopicRoute | null) => void
 
-interface Known {
+interface CachedRoute {
   route: TopicRoute
   fetchedMs: number
   /** Whether it was looked up since `#ensureCapacity` last scanned it. */
@@ -32,7 +32,7 @@ export class RouteCache {
   readonly #nameServers: NameServers
   readonly #clock: Clock
   readonly #outages: Outages
-  readonly #known = new Map<string, Known>()
+  readonly #known = new Map<string, CachedRoute>()
   readonly #watched = new Set<string>()
   readonly #fetching = new Map<string, Promise<TopicRoute | null>>()
   readonly #listeners = new Set<RouteListener>()
@@ -173,7 +173,7 @@ export class RouteCache {
       const isUsed = known?.isUsed ?? false
       this.#known.set(topic, { route, fetchedMs: this.#clock.monotonicMs(), isUsed })
     }
-    for (const broker of route.brokers) this.#learn(broker)
+    for (const broker of route.brokers) this.#updateBroker(broker)
     if (before === null || !sameRoute(before, route)) {
       for (const listener of this.#listeners) listener(route, before)
     }
@@ -196,7 +196,7 @@ export class RouteCache {
     return false
   }
 
-  #learn(broker: BrokerData): void {
+  #updateBroker(broker: BrokerData): void {
     const before = this.#brokers.get(broker.brokerName)
     this.#brokers.set(broker.brokerName, broker)
     if (before === undefined || leaderAddress(before) === leaderAddress(broker)) return

@@ -41,7 +41,7 @@ export class ConcurrentService implements ConsumeService {
     this.#group = group
     this.#sender = sender
     const everyMs = Math.min(STUCK_CHECK_MS, group.options.consumeTimeoutMs)
-    this.#stuckCheck = group.instance.platform.clock.every(everyMs, () => this.#returnStuck())
+    this.#stuckCheck = group.instance.platform.clock.every(everyMs, () => this.#sendBackStuck())
   }
 
   arrived(queue: ProcessQueue): void {
@@ -115,7 +115,7 @@ export class ConcurrentService implements ConsumeService {
         for (const message of this.#takeBatch(queue)) taken.push({ queue, message })
       }
       const messages = taken.map(({ message }) => message)
-      const waits = await limit.keyWaits(messages, true)
+      const waits = await limit.keyDelaysMs(messages, true)
       for (const [i, { queue, message }] of taken.entries()) {
         if (waits === null || queue.leaving || this.#freeSlots === 0)
           this.#putBack(queue, [message])
@@ -125,7 +125,7 @@ export class ConcurrentService implements ConsumeService {
           this.#begin(queue, [message])
         }
       }
-      limit.keep(permits)
+      limit.returnUnused(permits)
     }
     this.#isAdmitting = false
   }
@@ -138,8 +138,8 @@ export class ConcurrentService implements ConsumeService {
   #postpone(queue: ProcessQueue, message: ReceivedMessage, waitMs: number): void {
     this.#deferring++
     this.#enter(queue)
-    void deferMessage(this.#group, this.#sender, message, waitMs).then(isKept => {
-      if (isKept) this.#finish(queue, [message])
+    void deferMessage(this.#group, this.#sender, message, waitMs).then(isStored => {
+      if (isStored) this.#finish(queue, [message])
       else this.#consumeLater(queue, [message])
       this.#deferring--
       this.#leave(queue)
@@ -238,7 +238,7 @@ export class ConcurrentService implements ConsumeService {
    * Sends back the messages of hung listeners, which would otherwise block the queue's offset
    * forever.
    */
-  #returnStuck(): void {
+  #sendBackStuck(): void {
     if (!this.#group.options.clustering) return
     const nowMs = this.#group.instance.platform.clock.monotonicMs()
     for (const queue of this.#group.queues.values()) {

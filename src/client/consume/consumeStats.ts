@@ -43,7 +43,7 @@ export class TopicStats {
    * second.
    */
   body(): ConsumeStatus {
-    const oldest = this.#number() - SLOTS
+    const oldest = this.#currentSlotNumber() - SLOTS
     const slots = this.#slots.filter(slot => slot.number > oldest)
     const sum = (of: (slot: Slot) => number): number => slots.reduce((total, s) => total + of(s), 0)
     const seconds = (SLOTS * SLOT_MS) / 1_000
@@ -58,12 +58,12 @@ export class TopicStats {
     }
   }
 
-  #number(): number {
+  #currentSlotNumber(): number {
     return Math.floor(this.#clock.monotonicMs() / SLOT_MS)
   }
 
   #slot(): Slot {
-    const number = this.#number()
+    const number = this.#currentSlotNumber()
     const last = this.#slots.at(-1)
     if (last !== undefined && last.number === number) return last
     const slot: Slot = {

@@ -6,7 +6,7 @@ const CAUSES_MAX = 4
 /**
  * Maximum length of an error's message within its stack. A longer one would crowd out the frames.
  */
-const HEADLINE_MAX = 200
+const MESSAGE_LENGTH_MAX = 200
 
 /**
  * Thrown by a listener to have the message redelivered `afterMs` from now. Without a delay, the
@@ -56,7 +56,7 @@ export class DeadLetter extends Error {
  * A listener failure that needs no redelivery, because its requester was notified or its message
  * completed.
  */
-export class SettledFailure extends Error {
+export class HandledFailure extends Error {
   override readonly name = 'SettledFailure'
 
   constructor(cause: unknown) {
@@ -84,7 +84,7 @@ export function failureOf(thrown: unknown): Failure {
   const reason = typeof error?.message === 'string' ? error.message : asError(thrown).message
   while (typeof error?.stack === 'string' && stacks.length < CAUSES_MAX) {
     const message = String(error.message)
-    stacks.push(error.stack.replace(message, () => message.slice(0, HEADLINE_MAX)))
+    stacks.push(error.stack.replace(message, () => message.slice(0, MESSAGE_LENGTH_MAX)))
     error = error.cause as typeof error
   }
   return boundedFailure(

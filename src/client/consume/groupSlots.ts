@@ -63,7 +63,7 @@ export class GroupSlots {
   }
 
   /** Keeps unused slots for an `acquire` in this event loop tick. */
-  keep(slots: number): void {
+  returnUnused(slots: number): void {
     this.#spare += slots
     if (slots > 0) void this.#flush()
   }

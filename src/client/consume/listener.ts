@@ -20,7 +20,7 @@ export type ConsumeVerdict = 'done' | 'later' | 'hold' | 'rollback' | void
  * returns only one literal, TypeScript widens it to `string` and would reject it. Invalid strings
  * are reported at run time instead.
  */
-export type Promised<Word> = Promise<Word | (string & {})>
+export type Promised<Literal> = Promise<Literal | (string & {})>
 
 /** Describes a listener call, and accepts details of its result. */
 export interface ConsumeContext {

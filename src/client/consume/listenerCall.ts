@@ -5,7 +5,7 @@ import { ClientError } from '../errors.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 import { traceHandle } from '../trace/telemetry.ts'
 import { TraceOutcome } from '../trace/traceRecords.ts'
-import { failureOf, isPermanentFailure, RetryLater, SettledFailure } from './failures.ts'
+import { failureOf, HandledFailure, isPermanentFailure, RetryLater } from './failures.ts'
 import { type ConsumerGroup, statsOf } from './group.ts'
 import type { ConsumeContext } from './listener.ts'
 import type { ProcessQueue } from './processQueue.ts'
@@ -82,7 +82,7 @@ export class ListenerCall extends Link implements ConsumeContext {
 
   failed(error: unknown): void {
     this.failure = failureOf(reasonOf(error))
-    this.verdict = error instanceof SettledFailure ? 'done' : 'later'
+    this.verdict = error instanceof HandledFailure ? 'done' : 'later'
     if (isPermanentFailure(error)) this.delayLevel = DEAD_LETTER_LEVEL
     if (!(error instanceof RetryLater)) return
     this.retryAfterMs = error.afterMs
@@ -150,7 +150,7 @@ export async function callListener(
 
 /** Returns the application's own error, if it was wrapped. */
 function reasonOf(error: unknown): unknown {
-  const isWrapped = error instanceof SettledFailure || error instanceof RetryLater
+  const isWrapped = error instanceof HandledFailure || error instanceof RetryLater
   return isWrapped ? (error.cause ?? error) : error
 }
 

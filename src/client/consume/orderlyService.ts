@@ -92,13 +92,13 @@ export class OrderlyService implements ConsumeService {
     if (rateLimit !== null && (await rateLimit.permits(1, true)) === 0) return 0
     const batch = queue.take(this.#group.options.messagesPerCall, clock.monotonicMs())
     if (batch.length === 0) {
-      rateLimit?.keep(1)
+      rateLimit?.returnUnused(1)
       return 0
     }
-    const waitMs = rateLimit === null ? null : await this.#waitOf(rateLimit, queue, batch)
+    const waitMs = rateLimit === null ? null : await this.#throttleDelayMs(rateLimit, queue, batch)
     if (waitMs !== null) {
       queue.putBack(batch)
-      rateLimit!.keep(1)
+      rateLimit!.returnUnused(1)
       return Math.min(waitMs, KEY_RECHECK_MS)
     }
     const call = await callListener(this.#group, queue, batch)
@@ -136,13 +136,13 @@ export class OrderlyService implements ConsumeService {
    * Resolves to the pause before a message that has a permit may be retried, or null if it can run
    * now.
    */
-  async #waitOf(
+  async #throttleDelayMs(
     limit: RateLimit,
     queue: ProcessQueue,
     batch: readonly ReceivedMessage[]
   ): Promise<number | null> {
     const { instance, options } = this.#group
-    const [waitMs] = (await limit.keyWaits(batch, false)) ?? [KEY_RECHECK_MS]
+    const [waitMs] = (await limit.keyDelaysMs(batch, false)) ?? [KEY_RECHECK_MS]
     if (options.rateByKey !== null && this.#rateByKeyWarning.isFirst()) {
       instance.logger.warn(
         'LMQ5010: With rateByKey, a busy key blocks its whole queue; set the topic attribute +order.by=KEY',

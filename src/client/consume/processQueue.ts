@@ -4,7 +4,7 @@ import type { MessageQueue } from '../cluster/queue.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 
 /** How long a granted lock is trusted, ms (`ProcessQueue.REBALANCE_LOCK_MAX_LIVE_TIME`). */
-export const LOCK_TRUST_MS = 30_000
+export const LOCK_VALIDITY_MS = 30_000
 
 /** Maximum number of cancelled offsets that a queue remembers. */
 const REVOKED_MAX = 10_000
@@ -107,7 +107,7 @@ export class ProcessQueue {
   }
 
   isLocked(nowMs: number): boolean {
-    return nowMs - this.lockedAtMs < LOCK_TRUST_MS
+    return nowMs - this.lockedAtMs < LOCK_VALIDITY_MS
   }
 
   /** Appends pulled messages, in the order of the queue. */

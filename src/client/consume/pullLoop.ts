@@ -9,7 +9,7 @@ import type { ProcessQueue } from './processQueue.ts'
 
 /** Pause while a queue has too many messages in memory, ms. */
 const FULL_PAUSE_MS = 50
-const PAUSED_PAUSE_MS = 1_000
+const PAUSED_POLL_MS = 1_000
 const FLOW_CONTROL_PAUSE_MS = 20
 /**
  * Backoff after failures, and while another member holds the queue, ms. It starts short because
@@ -102,7 +102,7 @@ export class PullLoop {
   /** Runs one iteration. Returns the pause before the next. */
   async #step(): Promise<number> {
     const queue = this.#queue
-    if (this.#hooks.paused()) return PAUSED_PAUSE_MS
+    if (this.#hooks.paused()) return PAUSED_POLL_MS
     if (!(await this.#hooks.mayPull(queue))) {
       return FAILURE_PAUSES_MS[Math.min(this.#rejections++, FAILURE_PAUSES_MS.length - 1)]!
     }
@@ -112,7 +112,7 @@ export class PullLoop {
     if (this.#ended) return 0
     if (this.#isFull()) return FULL_PAUSE_MS
     const result = await this.#pull(queue.nextPullOffset)
-    if (result !== null && !this.#ended) this.#take(result)
+    if (result !== null && !this.#ended) this.#handleResult(result)
     return 0
   }
 
@@ -152,7 +152,7 @@ export class PullLoop {
     return result
   }
 
-  #take(result: PullResult): void {
+  #handleResult(result: PullResult): void {
     const queue = this.#queue
     queue.suggestedBrokerId = result.suggestedBrokerId
     if (result.status === 'offsetIllegal') {

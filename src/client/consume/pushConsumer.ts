@@ -68,7 +68,7 @@ export class PushConsumer {
   /** null for an ordinary consumer, and before the start. */
   #lite: LiteSubscriptions | null = null
   /** Topics for which this member has no queue and has already logged a warning. */
-  readonly #idle = new Set<string>()
+  readonly #idleTopics = new Set<string>()
   readonly #sender: Sender
   readonly #locks: QueueLocks
   readonly #loops = new Map<string, PullLoop>()
@@ -204,7 +204,7 @@ export class PushConsumer {
     const full = this.#full(topic)
     this.#group.subscriptions.delete(full)
     this.#keyed.remove(full)
-    this.#idle.delete(full)
+    this.#idleTopics.delete(full)
     for (const process of [...this.#group.queues.values()]) {
       if (process.queue.topic === full) this.#release(process)
     }
@@ -436,20 +436,20 @@ export class PushConsumer {
     const isRetry = topic.startsWith(RETRY_PREFIX)
     const isShared = clustering && !isRetry
     const mayBePopped = (orderly && isShared) || (byPriority && !isRetry)
-    const isKeyed = mayBePopped ? await this.#keyed.follow(topic) : false
+    const isKeyed = mayBePopped ? await this.#keyed.popIfSupported(topic) : false
     if (isKeyed === null || this.closed) return false
-    this.#adopt(topic, isKeyed ? [] : queues)
-    if (isShared && !isKeyed && queues.length === 0) this.#warnOfIdle(topic)
-    else this.#idle.delete(topic)
+    this.#applyAssignment(topic, isKeyed ? [] : queues)
+    if (isShared && !isKeyed && queues.length === 0) this.#warnIfIdle(topic)
+    else this.#idleTopics.delete(topic)
     return true
   }
 
-  #warnOfIdle(topic: string): void {
+  #warnIfIdle(topic: string): void {
     const { instance, options } = this.#group
     const route = instance.routes.known(topic)
     const queues = route === null ? 0 : subscribeQueues(route).length
-    if (queues === 0 || this.#idle.has(topic)) return
-    this.#idle.add(topic)
+    if (queues === 0 || this.#idleTopics.has(topic)) return
+    this.#idleTopics.add(topic)
     const remedy = options.orderly ? 'set its attribute +order.by=KEY' : 'add queues'
     instance.logger.warn(
       `LMQ5012: This consumer receives no messages: other members are assigned all queues of the topic; ${remedy}`,
@@ -457,7 +457,7 @@ export class PushConsumer {
     )
   }
 
-  #adopt(topic: string, assigned: readonly MessageQueue[]): void {
+  #applyAssignment(topic: string, assigned: readonly MessageQueue[]): void {
     const held = [...this.#group.queues.values()].filter(({ queue }) => queue.topic === topic)
     const { added, removed } = difference(
       held.map(process => process.queue),
@@ -466,13 +466,13 @@ export class PushConsumer {
     )
     for (const queue of removed) this.#release(this.#group.queues.get(queueKey(queue))!)
     const taken = added.filter(queue => !this.#releasing.has(queueKey(queue)))
-    for (const queue of taken) this.#take(queue, null)
+    for (const queue of taken) this.#startPulling(queue, null)
     if (taken.length > 0 || removed.length > 0) {
       notifyAssignment(this.#group, this.#assignmentListeners, taken, removed)
     }
   }
 
-  #take(queue: MessageQueue, startOffset: number | null, lockedAtMs?: number): void {
+  #startPulling(queue: MessageQueue, startOffset: number | null, lockedAtMs?: number): void {
     const process = new ProcessQueue(queue)
     // Without its lock, an orderly queue would continue at the broker's offset instead.
     if (lockedAtMs !== undefined) process.lockedAtMs = lockedAtMs
@@ -534,7 +534,7 @@ export class PushConsumer {
     this.#loops.get(key)?.stop()
     this.#group.offsets.update(process.queue, offset)
     void this.#group.offsets.persist()
-    this.#take(process.queue, offset, process.lockedAtMs)
+    this.#startPulling(process.queue, offset, process.lockedAtMs)
   }
 
   #resetOffsets(offsetsByQueue: ReadonlyMap<string, number>): void {
@@ -553,7 +553,7 @@ export class PushConsumer {
         if (routes.groupOf(process.queue) === broker.brokerName) this.#loops.get(key)?.retry()
       }
     }
-    if (route.brokers.length > leaders.size && before !== null) this.#lite?.repeat()
+    if (route.brokers.length > leaders.size && before !== null) this.#lite?.resync()
     if (this.#group.subscriptions.has(route.topic)) this.rebalance()
   }
 

@@ -20,12 +20,12 @@ import type { ResolvedConsumerOptions } from './consumerOptions.ts'
 import { GroupSlots } from './groupSlots.ts'
 
 /** Lifetime of an unused permit, ms. Older ones would add up to a burst. */
-const SPARE_MS = 250
+const PERMIT_TTL_MS = 250
 /**
  * Age at which the route is refreshed, ms. Members with different routes would be counted
  * separately.
  */
-const ROUTE_MS = 2_000
+const ROUTE_MAX_AGE_MS = 2_000
 /**
  * How long the broker group that tracks the limit may be leaderless, ms. Longer than an election.
  */
@@ -60,7 +60,7 @@ export class RateLimit {
   #spare = 0
   /** Monotonic times, ms; null while there is no such state. */
   #spareUntilMs = 0
-  #routeMs = Number.NEGATIVE_INFINITY
+  #routeRefreshedMs = Number.NEGATIVE_INFINITY
   #waitingSinceMs: number | null = null
 
   constructor(instance: ClientInstance, options: Options, topics: () => Iterable<string>) {
@@ -92,9 +92,11 @@ export class RateLimit {
     const count = Math.min(desired, WORKER_BATCH_MAX)
     const slots = this.#slots
     if (slots === null) return this.#ratePermits(count, waits)
-    const held = await this.#interruptible(slots.acquire(count, waits), late => slots.keep(late))
+    const held = await this.#interruptible(slots.acquire(count, waits), late =>
+      slots.returnUnused(late)
+    )
     const permits = held === 0 ? 0 : await this.#ratePermits(held, waits)
-    slots.keep(held - permits)
+    slots.returnUnused(held - permits)
     return permits
   }
 
@@ -135,15 +137,15 @@ export class RateLimit {
   }
 
   /** Keeps unused permits for the next call of `permits`, if it comes soon. */
-  keep(permits: number): void {
-    this.#slots?.keep(permits)
+  returnUnused(permits: number): void {
+    this.#slots?.returnUnused(permits)
     this.#keepRate(permits)
   }
 
   #keepRate(permits: number): void {
     if (permits <= 0) return
     this.#spare = this.#takeSpare(Number.POSITIVE_INFINITY) + permits
-    this.#spareUntilMs = this.#nowMs() + SPARE_MS
+    this.#spareUntilMs = this.#nowMs() + PERMIT_TTL_MS
   }
 
   /** Makes all pending calls of `permits` resolve to 0. */
@@ -157,7 +159,10 @@ export class RateLimit {
    * wait before retrying. Resolves to null if the broker did not respond. For `inLine`, see
    * TAKE_PERMITS.
    */
-  async keyWaits(messages: readonly ReceivedMessage[], inLine: boolean): Promise<number[] | null> {
+  async keyDelaysMs(
+    messages: readonly ReceivedMessage[],
+    inLine: boolean
+  ): Promise<number[] | null> {
     const { rateByKey: rate } = this.#options
     const keyOfEach = messages.map(message => (rate === null ? undefined : this.#keyOf(message)))
     const keys = keyOfEach.filter(key => key !== undefined)
@@ -188,7 +193,7 @@ export class RateLimit {
   ): Promise<RemotingCommand | null> {
     const { outages, platform } = this.#instance
     try {
-      const response = await this.#call(fields, body, this.#counter(), code)
+      const response = await this.#call(fields, body, this.#coordinator(), code)
       outages.ended(this)
       return response
     } catch (error) {
@@ -197,7 +202,7 @@ export class RateLimit {
       const text = 'LMQ5014: Consumption is paused: no broker grants rate limit permits'
       const reason = isUnsupported(error) ? unsupported(error) : error
       outages.failed(this, text, reason, { group: this.#options.group })
-      this.#routeMs = Number.NEGATIVE_INFINITY
+      this.#routeRefreshedMs = Number.NEGATIVE_INFINITY
       await pause(platform.clock, isTransient ? PAUSE_MS : REJECTED_PAUSE_MS)
       return null
     }
@@ -206,7 +211,7 @@ export class RateLimit {
   async #call(
     fields: Fields,
     body: Buffer | null,
-    name = this.#counter(),
+    name = this.#coordinator(),
     code = TAKE_PERMITS
   ): Promise<RemotingCommand> {
     const { routes, caller } = this.#instance
@@ -229,7 +234,7 @@ export class RateLimit {
   }
 
   /** Returns the name of the broker group that tracks the limit. Throws NO_ROUTE. */
-  #counter(): string {
+  #coordinator(): string {
     const { routes } = this.#instance
     const nowMs = this.#nowMs()
     const rank = (topic: string): number => Number(topic.startsWith(RETRY_PREFIX))
@@ -239,18 +244,18 @@ export class RateLimit {
     const groups = topic === undefined ? [] : withoutReplaced(routes.known(topic)!.brokers)
     const names = groups.map(({ brokerName }) => brokerName).sort(compareText)
     if (names.length === 0) throw new ClientError('NO_ROUTE', 'the topic does not exist')
-    const passed = names.filter(
+    const unavailable = names.filter(
       name => nowMs - (this.#leaderless.get(name) ?? nowMs) >= ELECTION_MS
     )
-    if (nowMs - this.#routeMs >= ROUTE_MS) {
-      this.#routeMs = nowMs
-      const probe = () => Promise.all(passed.map(name => this.#call(NO_PERMITS, null, name)))
+    if (nowMs - this.#routeRefreshedMs >= ROUTE_MAX_AGE_MS) {
+      this.#routeRefreshedMs = nowMs
+      const probe = () => Promise.all(unavailable.map(name => this.#call(NO_PERMITS, null, name)))
       routes
         .refresh(topic!)
         .then(probe)
         .catch(() => {})
     }
-    return names.find(name => !passed.includes(name)) ?? names[0]!
+    return names.find(name => !unavailable.includes(name)) ?? names[0]!
   }
 
   #nowMs(): number {

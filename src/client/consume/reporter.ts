@@ -15,7 +15,7 @@ import { putReports } from '../read/reports.ts'
 import { withTimeout } from '../sleeper.ts'
 
 /** Shortest time between two rounds of requests, ms. */
-const GAP_MS = 200
+const MIN_INTERVAL_MS = 200
 /** Interval at which running calls report again, as a heartbeat and to inform a new leader, ms. */
 const REPEAT_MS = 5_000
 /** Maximum number of unsent reports. Further ones are dropped. */
@@ -153,7 +153,7 @@ export class Reporter {
       }
     }
     if (this.#isUnsupported) this.#unsent.clear()
-    this.#nextMs = this.#nowMs() + (this.#isUnsupported ? UNSUPPORTED_MS : GAP_MS)
+    this.#nextMs = this.#nowMs() + (this.#isUnsupported ? UNSUPPORTED_MS : MIN_INTERVAL_MS)
   }
 
   #failed(topic: string, entries: readonly [string, Unsent][], error: unknown): void {

@@ -24,7 +24,7 @@ export function decodeLz4Frame(frame: Buffer, bytesMax: number): Buffer {
   for (;;) {
     const word = frame.readUInt32LE(at)
     at += 4
-    if (word === 0) return out.taken()
+    if (word === 0) return out.toBuffer()
     const stored = word >= BLOCK_STORED
     const bytes = stored ? word - BLOCK_STORED : word
     if (at + bytes > frame.length) throw new RangeError('the LZ4 frame ends within a block')
@@ -89,7 +89,7 @@ class Output {
     this.#length += bytes
   }
 
-  taken(): Buffer {
+  toBuffer(): Buffer {
     return this.#buffer.subarray(0, this.#length)
   }
 

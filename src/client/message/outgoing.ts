@@ -61,14 +61,14 @@ export interface PreparedMessage {
 }
 
 /** Reserved properties and system flags that a kind of producer adds. */
-export interface MessageMarks {
+export interface SystemMetadata {
   readonly sysFlag: number
   readonly properties: Readonly<Record<string, string>>
-  readonly request?: OwnRequest
+  readonly request?: ExtensionRequest
 }
 
 /** A LedgerMQ-specific request that replaces a send, with its additional fields. */
-export interface OwnRequest {
+export interface ExtensionRequest {
   readonly code: number
   readonly fields: Readonly<Record<string, string>>
 }
@@ -107,7 +107,7 @@ export function prepareMessage(
   message: Message,
   uniqueKey: string,
   limits: PrepareLimits,
-  marks: MessageMarks | null = null
+  marks: SystemMetadata | null = null
 ): PreparedMessage {
   checkTopic(message.topic)
   const body = encodeBody(message.body)
@@ -146,7 +146,7 @@ export function isDelayed(message: Message): boolean {
 }
 
 /** Returns the header field `properties`, as `propertiesText` formats it. */
-function propertiesOf(message: Message, uniqueKey: string, marks: MessageMarks | null): string {
+function propertiesOf(message: Message, uniqueKey: string, marks: SystemMetadata | null): string {
   const { properties, keys, tag, shardingKey, liteTopic } = message
   let text = properties ? userPairs(properties, marks) : ''
   if (keys)
@@ -165,7 +165,7 @@ function propertiesOf(message: Message, uniqueKey: string, marks: MessageMarks |
 
 function userPairs(
   provided: NonNullable<Message['properties']>,
-  marks: MessageMarks | null
+  marks: SystemMetadata | null
 ): string {
   let text = ''
   for (const [name, value] of provided instanceof Map

@@ -60,7 +60,7 @@ import {
 } from './transacting.ts'
 
 /** A producer or consumer that the client owns and closes. */
-type Part = Pick<Producer, 'on' | 'close'>
+type OwnedClient = Pick<Producer, 'on' | 'close'>
 
 const NO_OPTIONS: JobOptions = {}
 const NO_GROUP =
@@ -524,9 +524,9 @@ export class Client {
    * Idempotent. If a handler awaits it, it resolves immediately.
    */
   async close(): Promise<void> {
-    const isAwaited = [...this.#consumers.keys()].some(consumer => consumer.awaitsCaller)
+    const isCalledFromHandler = [...this.#consumers.keys()].some(consumer => consumer.awaitsCaller)
     this.#closing ??= detached(() => this.#close())
-    if (!isAwaited) await this.#closing
+    if (!isCalledFromHandler) await this.#closing
   }
 
   /** Closes the client at the end of an `await using` block. */
@@ -566,7 +566,7 @@ export class Client {
       const closed = (): Promise<void> => detached(() => consumer.close())
       const ended = (): void => {
         this.#consumers.delete(consumer)
-        if (running.count > 0) this.#warnOfLate(consumed, running.count)
+        if (running.count > 0) this.#warnOfUnfinishedHandlers(consumed, running.count)
       }
       consumer.on('closing', () => void closed().then(ended))
       this.#forwardEvents(consumer)
@@ -581,13 +581,13 @@ export class Client {
     )
   }
 
-  #warnOfLate(consumed: { group: string; topic: string }, messages: number): void {
+  #warnOfUnfinishedHandlers(consumed: { group: string; topic: string }, messages: number): void {
     const text =
       'LMQ5018: Handlers did not finish within closeTimeoutMs: their messages will be redelivered'
     this.#logger.warn(text, { ...consumed, messages })
   }
 
-  #forwardEvents(part: Part): void {
+  #forwardEvents(part: OwnedClient): void {
     for (const name of EVENT_NAMES) {
       if (name !== 'closing') part.on(name, event => this.#events.emit(name, event as never))
     }

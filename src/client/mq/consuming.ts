@@ -1,7 +1,7 @@
 import { MessageProperty, SCHEDULED_AT_MS } from '../../protocol/index.ts'
 import { checkSignal, onAbort } from '../aborting.ts'
 import type { PushConsumerOptions } from '../consume/consumerOptions.ts'
-import { SettledFailure } from '../consume/failures.ts'
+import { HandledFailure } from '../consume/failures.ts'
 import type { ConsumeContext, MessageListener } from '../consume/listener.ts'
 import { PushConsumer } from '../consume/pushConsumer.ts'
 import { badArgument } from '../errors.ts'
@@ -224,7 +224,7 @@ export function listenerOf<T extends AnyTopic>(
       if (completion !== null) await completion
     } catch (error) {
       const isCompleted = await Delivery.end(delivery)?.catch(() => null)
-      throw isCompleted ? new SettledFailure(error) : retryPolicy(delivery.attempt, error)
+      throw isCompleted ? new HandledFailure(error) : retryPolicy(delivery.attempt, error)
     } finally {
       running.count--
     }

@@ -96,7 +96,7 @@ export async function* valuesOf<T extends AnyTopic>(
 }
 
 /** Creates a sender for `resend`. */
-export function senderOfCopies(instance: ClientInstance, binaryHeaders: boolean): Sender {
+export function createResendSender(instance: ClientInstance, binaryHeaders: boolean): Sender {
   return new Sender(instance, {
     group: 'CLIENT_INNER_PRODUCER',
     sendTimeoutMs: 3_000,
@@ -159,7 +159,7 @@ function resentCopy(group: string, message: ReceivedMessage, body: Buffer | null
 }
 
 /** The dead letters of a queue that were resent or discarded. */
-interface Settled {
+interface ResolvedOffsets {
   /** Offset of the first unresolved dead letter. This is the group's committed offset. */
   before: number
   /** Offsets of the resolved dead letters after it. */
@@ -168,7 +168,7 @@ interface Settled {
   readonly skipped: Map<number, number>
 }
 
-function noteSkipped({ before, skipped }: Settled, from: number, end: number): void {
+function recordSkipped({ before, skipped }: ResolvedOffsets, from: number, end: number): void {
   const start = Math.max(from, before)
   if (end > start) skipped.set(start, end)
 }
@@ -178,11 +178,11 @@ export class DeadLetters {
   readonly #instance: ClientInstance
   readonly #sender: Sender
   /** By `queueKey`. */
-  readonly #settled = new Map<string, Settled>()
+  readonly #resolved = new Map<string, ResolvedOffsets>()
 
   constructor(options: ResolvedOptions) {
     this.#instance = new ClientInstance(options, { producerGroups: [], consumer: null })
-    this.#sender = senderOfCopies(this.#instance, options.binaryHeaders)
+    this.#sender = createResendSender(this.#instance, options.binaryHeaders)
   }
 
   /** Yields the dead letters that a group has at the moment. */
@@ -196,8 +196,8 @@ export class DeadLetters {
     const subscription = tagSubscription(topic, '*', 0)
     for (const queue of route === null ? [] : subscribeQueues(route)) {
       const oldest = await this.#boundaryOffset(RequestCode.GET_MIN_OFFSET, queue)
-      const settled = await this.#settledOf(group, queue, oldest)
-      let offset = all ? oldest : settled.before
+      const resolved = await this.#resolvedOffsetsOf(group, queue, oldest)
+      let offset = all ? oldest : resolved.before
       const end = await this.#boundaryOffset(RequestCode.GET_MAX_OFFSET, queue)
       while (offset < end) {
         const result = await this.#withRetries(queue, () =>
@@ -211,12 +211,12 @@ export class DeadLetters {
         )
         const startOffset = offset
         for (const message of result.messages) {
-          noteSkipped(settled, offset, message.queueOffset)
+          recordSkipped(resolved, offset, message.queueOffset)
           offset = message.queueOffset + 1
-          if (all || !settled.ahead.has(message.queueOffset))
+          if (all || !resolved.ahead.has(message.queueOffset))
             yield this.#deadLetterOf(group, message)
         }
-        noteSkipped(settled, offset, result.nextOffset)
+        recordSkipped(resolved, offset, result.nextOffset)
         offset = Math.max(result.nextOffset, startOffset + 1)
       }
     }
@@ -253,39 +253,45 @@ export class DeadLetters {
       reason: message.properties.get(DEAD_LETTER_REASON) ?? null,
       stack: message.properties.get(FAILURE_STACK) ?? null,
       sendAgain: () => this.#resend(group, message),
-      discard: () => this.#commitResent(group, message)
+      discard: () => this.#markResolved(group, message)
     }
   }
 
   async #resend(group: string, message: ReceivedMessage): Promise<void> {
     await resend(this.#instance, this.#sender, { group, message, body: null })
-    await this.#commitResent(group, message)
+    await this.#markResolved(group, message)
   }
 
   /** Commits the offset up to which all of the group's dead letters are resolved. */
-  async #commitResent(group: string, { queue, queueOffset }: ReceivedMessage): Promise<void> {
-    const settled = this.#settled.get(queueKey(queue))!
-    if (queueOffset < settled.before) return
-    settled.ahead.add(queueOffset)
-    const { before } = settled
+  async #markResolved(group: string, { queue, queueOffset }: ReceivedMessage): Promise<void> {
+    const resolved = this.#resolved.get(queueKey(queue))!
+    if (queueOffset < resolved.before) return
+    resolved.ahead.add(queueOffset)
+    const { before } = resolved
     for (;;) {
-      const at = settled.before
-      const next = settled.ahead.delete(at) ? at + 1 : settled.skipped.get(at)
+      const at = resolved.before
+      const next = resolved.ahead.delete(at) ? at + 1 : resolved.skipped.get(at)
       if (next === undefined) break
-      settled.before = next
+      resolved.before = next
     }
-    if (settled.before === before) return
-    await this.#withRetries(queue, () => commitOffset(this.#instance, group, queue, settled.before))
+    if (resolved.before === before) return
+    await this.#withRetries(queue, () =>
+      commitOffset(this.#instance, group, queue, resolved.before)
+    )
   }
 
-  async #settledOf(group: string, queue: MessageQueue, oldest: number): Promise<Settled> {
+  async #resolvedOffsetsOf(
+    group: string,
+    queue: MessageQueue,
+    oldest: number
+  ): Promise<ResolvedOffsets> {
     const stored = await this.#withRetries(queue, () => queryOffset(this.#instance, group, queue))
-    const known = this.#settled.get(queueKey(queue)) ?? {
+    const known = this.#resolved.get(queueKey(queue)) ?? {
       before: 0,
       ahead: new Set(),
       skipped: new Map()
     }
-    this.#settled.set(queueKey(queue), known)
+    this.#resolved.set(queueKey(queue), known)
     known.before = Math.max(known.before, oldest, stored ?? 0)
     for (const offset of known.ahead) if (offset < known.before) known.ahead.delete(offset)
     for (const start of known.skipped.keys()) if (start < known.before) known.skipped.delete(start)

@@ -9,7 +9,7 @@ import type { Message } from '../message/outgoing.ts'
 import { integer, positive } from '../options.ts'
 import type { Producer } from '../send/producer.ts'
 import type { ProducerParts, SendOptions } from '../send/producerParts.ts'
-import type { FindEarlier, SendResult } from '../send/sendRequest.ts'
+import type { DuplicateLookup, SendResult } from '../send/sendRequest.ts'
 import type { EveryOptions, Interval, JobOptions } from './clientOptions.ts'
 import { duplicateElsewhere, GroupChanges } from './duplicates.ts'
 
@@ -43,7 +43,7 @@ export class Jobs {
     if (options.priority !== undefined) fields['priority'] = String(options.priority)
     const isUnique = fields['mode'] !== undefined
     let sending: SendOptions = options
-    let findEarlier: FindEarlier | undefined
+    let findEarlier: DuplicateLookup | undefined
     if (key !== undefined) {
       const hasQueue = (options.queue ?? options.selectQueue ?? options.liteTopic) !== undefined
       // `withinMs` is the deduplication window here, not the time for retries.
@@ -65,9 +65,9 @@ export class Jobs {
 
   #queueOfKey(queues: readonly MessageQueue[], key: string): MessageQueue {
     const brokerName = isOneGroup(queues) ? null : groupOfKey(queues, key)
-    const near =
+    const candidates =
       brokerName === null ? queues : queues.filter(each => each.brokerName === brokerName)
-    return near[this.#nextQueue++ % near.length]!
+    return candidates[this.#nextQueue++ % candidates.length]!
   }
 
   /**

@@ -1,4 +1,4 @@
-import { RetryLater, SettledFailure } from '../consume/failures.ts'
+import { HandledFailure, RetryLater } from '../consume/failures.ts'
 import type { MessageListener } from '../consume/listener.ts'
 import { asError } from '../errors.ts'
 import type { Producer } from '../send/producer.ts'
@@ -51,9 +51,9 @@ export function replyingListener<T extends AnyTopic, Reply>(
     } catch (error) {
       if (error instanceof RetryLater || !isRequest(message!)) throw error
       // If the requester is gone or cannot be notified, fall back to redelivery.
-      const { message: reason } = asError(error instanceof SettledFailure ? error.cause : error)
+      const { message: reason } = asError(error instanceof HandledFailure ? error.cause : error)
       const isNotified = await producer.reject(message!, reason).catch(() => false)
-      throw isNotified ? new SettledFailure(error) : error
+      throw isNotified ? new HandledFailure(error) : error
     }
   }
 }

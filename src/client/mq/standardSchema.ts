@@ -30,17 +30,17 @@ const ISSUES_SHOWN_MAX = 5
  * Returns the schema's output for a value, as a promise only if the schema is asynchronous. Throws
  * `rejection(problems)` if the value does not match.
  */
-export function checkedBy<Output>(
+export function validateWith<Output>(
   schema: StandardSchema<unknown, Output>,
   value: unknown,
   rejection: (problems: string) => Error
 ): Output | Promise<Output> {
-  const take = (result: SchemaResult<Output>): Output => {
+  const unwrap = (result: SchemaResult<Output>): Output => {
     if (result.issues === undefined) return result.value
     throw rejection(problemsText(result.issues))
   }
   const result = schema['~standard'].validate(value)
-  return result instanceof Promise ? result.then(take) : take(result)
+  return result instanceof Promise ? result.then(unwrap) : unwrap(result)
 }
 
 function problemsText(issues: readonly SchemaIssue[]): string {

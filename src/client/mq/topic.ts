@@ -4,7 +4,7 @@ import { encodeJson } from '../message/json.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 import { checkOptions, checkTopic, integer } from '../options.ts'
 import { checkKnown, type Names } from './knownNames.ts'
-import { checkedBy, type StandardSchema } from './standardSchema.ts'
+import { type StandardSchema, validateWith } from './standardSchema.ts'
 
 /**
  * What a topic can do. A client creates the topic this way at first use, or rejects an existing one
@@ -146,7 +146,7 @@ export function encodeFor(
 ): Buffer | Promise<Buffer> {
   const schema = typeof to === 'string' ? null : to.schema
   if (schema === null) return encodeJson(value)
-  const checked = checkedBy(schema, value, problems =>
+  const checked = validateWith(schema, value, problems =>
     badArgument(`the ${kind} does not match ${schemaName(to, kind)}: ${problems}`)
   )
   return checked instanceof Promise
@@ -166,7 +166,7 @@ function encodeChecked(
 ): Buffer | Promise<Buffer> {
   let read: unknown
   const bytes = encodeJson(value, text => {
-    read = checkedBy(schema, JSON.parse(text), problems =>
+    read = validateWith(schema, JSON.parse(text), problems =>
       badArgument(
         `the ${kind} matches ${schemaName(to, kind)}, but not after JSON encoding: ${problems}. Make the schema accept the JSON form: z.coerce.date() instead of z.date()`
       )
@@ -187,7 +187,7 @@ export async function decodeReply<Output>(
     throw wrapError('MALFORMED_ANSWER', 'the reply cannot be decoded', error)
   }
   if (schema === null) return value as Output
-  return checkedBy(schema, value, problems => {
+  return validateWith(schema, value, problems => {
     const text = `the reply does not match the schema passed to request(): ${problems}`
     return new ClientError('MALFORMED_ANSWER', text)
   })
@@ -203,7 +203,7 @@ export function decodeFrom<Output>(
 ): Output | Promise<Output> {
   const value = message.json()
   if (schema === null) return value as Output
-  return checkedBy(schema, value, problems => {
+  return validateWith(schema, value, problems => {
     const text = `the message ${message.messageId} does not match its schema: ${problems}`
     return new ClientError('INVALID_MESSAGE', text)
   })

@@ -66,7 +66,7 @@ export type TransactionalSend<Value> = <Result>(
 ) => Promise<Result>
 
 /** A message whose `send` has not ended. */
-class Open extends Link {
+class OpenTransaction extends Link {
   readonly body: Buffer
   /** Null until the broker has confirmed that the message is stored. */
   messageId: string | null = null
@@ -91,7 +91,7 @@ export class TransactionalSender<T extends AnyTopic> {
   readonly #producer: TransactionProducer
   readonly #started: Promise<void>
   /** Brokers may check back on these before their work is done. */
-  readonly #open = new LinkedSet<Open>()
+  readonly #open = new LinkedSet<OpenTransaction>()
 
   /** Uses the connections of `host`, which closes it. */
   constructor(
@@ -144,7 +144,7 @@ export class TransactionalSender<T extends AnyTopic> {
       properties instanceof Map
         ? new Map([...properties, [CHECKED_BY, this.#checkId]])
         : extended(properties as Record<string, string>, { [CHECKED_BY]: this.#checkId })
-    const open = new Open(body)
+    const open = new OpenTransaction(body)
     let outcome: { readonly result: Result } | { readonly error: unknown } | null = null
     const execute: WithWork['execute'] = async stored => {
       open.messageId = stored.messageId

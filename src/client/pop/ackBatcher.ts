@@ -3,7 +3,7 @@ import { ACK_LITE_MESSAGES, RequestCode, ResponseCode } from '../../protocol/ind
 import { isFailoverError, withFailoverRetries } from '../cluster/failoverRetries.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import { asError, ClientError, rejectionError } from '../errors.ts'
-import { acknowledge, batchAckBody, type Finished, liteAckBody } from '../read/acks.ts'
+import { acknowledge, batchAckBody, type GroupReceipt, liteAckBody } from '../read/acks.ts'
 
 /** Responses to an unknown request code. RocketMQ's access control may reject it first. */
 const UNKNOWN_REQUEST: readonly number[] = [
@@ -12,7 +12,7 @@ const UNKNOWN_REQUEST: readonly number[] = [
 ]
 
 /** A popped message with the consumer group and broker group that it belongs to. */
-export interface PopDelivery extends Finished {
+export interface PopDelivery extends GroupReceipt {
   readonly brokerName: string
 }
 

@@ -35,7 +35,7 @@ export class KeyBatch {
     return !this.isLost
   }
 
-  lose(): void {
+  markLost(): void {
     this.isLost = true
     for (const call of this.calls) call.abort()
   }

@@ -17,11 +17,11 @@ import { type LeaseHolder, PopLeases } from './popLeases.ts'
  * Invisible time of popped messages, ms. After it, the keys of a crashed consumer go to other
  * members.
  */
-export const HOLD_MS = 30_000
+export const INVISIBLE_MS = 30_000
 /** Interval at which leases are renewed, ms. */
 const RENEWAL_MS = 5_000
 /** How long an acknowledgement waits for a new leader, ms. */
-const SETTLE_WITHIN_MS = 10_000
+const ACK_WITHIN_MS = 10_000
 /** Time that `close` waits for the brokers after the listeners, ms: longer than an election. */
 const CLOSE_WITHIN_MS = 3_000
 /** Pause of a key whose rate limit request got no response, ms. */
@@ -66,7 +66,7 @@ export class KeyService {
       checkMs: RENEWAL_MS,
       // The next message of a key waits for the acknowledgement.
       ackDelayMs: 0,
-      ackRetryMs: SETTLE_WITHIN_MS
+      ackRetryMs: ACK_WITHIN_MS
     })
   }
 
@@ -119,7 +119,7 @@ export class KeyService {
       : messages.flatMap(one => keyBatchesIn([one]))
     for (const keyBatch of keyBatches) {
       keyBatch.isOrdered = isOrdered
-      this.#hold(keyBatch)
+      this.#acquireLeases(keyBatch)
       if (this.#isStopped) {
         this.#release(keyBatch, 0)
         continue
@@ -163,7 +163,7 @@ export class KeyService {
     this.#leases.close()
     for (const keyBatch of this.#keyBatches.keys()) {
       if (!keyBatch.isLost) this.#release(keyBatch, 0)
-      keyBatch.lose()
+      keyBatch.markLost()
     }
     const settled = popsEnded.then(() => this.#leases.flush())
     await withTimeout(clock, CLOSE_WITHIN_MS, settled)
@@ -181,9 +181,9 @@ export class KeyService {
         each => accepts(subscription, each.tag) && keyBatch.revoked?.has(each) !== true
       )
       if (rateLimit !== null && matching.length > 0) {
-        const waitMs = await this.#waitOf(rateLimit, keyBatch, matching)
+        const waitMs = await this.#throttleDelayMs(rateLimit, keyBatch, matching)
         const isOver = keyBatch.isLost || this.#isHalted(keyBatch)
-        if (isOver && waitMs === null) rateLimit.keep(1)
+        if (isOver && waitMs === null) rateLimit.returnUnused(1)
         if (keyBatch.isLost) return
         if (waitMs !== null || isOver) return this.#release(keyBatch, waitMs ?? 0)
       }
@@ -210,7 +210,7 @@ export class KeyService {
   /**
    * Resolves to the pause of a batch whose next message gets no permit, ms, or null if it has one.
    */
-  async #waitOf(
+  async #throttleDelayMs(
     limit: RateLimit,
     keyBatch: KeyBatch,
     next: PoppedMessage[]
@@ -219,9 +219,9 @@ export class KeyService {
       this.throttled.add(keyBatch.queue.brokerName)
       return 0
     }
-    const [waitMs] = (await limit.keyWaits(next, false)) ?? [NO_RESPONSE_PAUSE_MS]
+    const [waitMs] = (await limit.keyDelaysMs(next, false)) ?? [NO_RESPONSE_PAUSE_MS]
     if (waitMs === 0) return null
-    limit.keep(1)
+    limit.returnUnused(1)
     return waitMs!
   }
 
@@ -254,27 +254,28 @@ export class KeyService {
         suspends,
         failures: at < failed ? 1 : 0,
         failure: at === 0 ? failure : null,
-        retryMs: SETTLE_WITHIN_MS
+        retryMs: ACK_WITHIN_MS
       })
   }
 
-  #hold(keyBatch: KeyBatch): void {
+  #acquireLeases(keyBatch: KeyBatch): void {
     const { group } = this.#group.options
     const { queue, liteTopic } = keyBatch
     const { topic, brokerName } = queue
     const holder: LeaseHolder = {
-      renewalMs: ({ untilMs }, nowMs) => (untilMs - nowMs <= HOLD_MS - RENEWAL_MS ? HOLD_MS : null),
-      lost: () => this.#lose(keyBatch)
+      renewalMs: ({ untilMs }, nowMs) =>
+        untilMs - nowMs <= INVISIBLE_MS - RENEWAL_MS ? INVISIBLE_MS : null,
+      lost: () => this.#markLost(keyBatch)
     }
     for (const message of keyBatch.messages) {
       const delivery = { group, topic, brokerName, liteTopic, handle: message.handle }
-      keyBatch.leases.set(message, this.#leases.hold(delivery, HOLD_MS, holder))
+      keyBatch.leases.set(message, this.#leases.hold(delivery, INVISIBLE_MS, holder))
     }
   }
 
-  #lose(keyBatch: KeyBatch): void {
+  #markLost(keyBatch: KeyBatch): void {
     this.#endLeases(keyBatch)
-    keyBatch.lose()
+    keyBatch.markLost()
   }
 
   /** Removes the first `count` messages from the batch, and stops renewing them. */

@@ -34,7 +34,7 @@ export class KeyedTopics {
    * Starts popping from all broker groups of the topic if it is a popped topic. Resolves to whether
    * it is, or null if no broker has responded yet.
    */
-  async follow(topic: string): Promise<boolean | null> {
+  async popIfSupported(topic: string): Promise<boolean | null> {
     const { instance, options, subscriptions } = this.#group
     const route = instance.routes.known(topic)
     const brokerNames = route === null ? [] : subscribeGroups(route)
@@ -43,12 +43,12 @@ export class KeyedTopics {
     // If there is no order to preserve, the response can take effect at the next rebalance.
     const isKeyed = known ?? (await queried)
     const shouldPop = isKeyed === true && !this.#isEnded && subscriptions.has(topic)
-    this.#keep(topic, shouldPop ? brokerNames : [])
+    this.#syncLoops(topic, shouldPop ? brokerNames : [])
     return isKeyed
   }
 
   remove(topic: string): void {
-    this.#keep(topic, [])
+    this.#syncLoops(topic, [])
     this.#isKeyed.delete(topic)
     this.#service.topicsByKey.delete(topic)
   }
@@ -70,7 +70,7 @@ export class KeyedTopics {
     return [...this.#loops.values()].flatMap(loops => [...loops.values()])
   }
 
-  #keep(topic: string, brokerNames: readonly string[]): void {
+  #syncLoops(topic: string, brokerNames: readonly string[]): void {
     const loops = this.#loops.get(topic) ?? new Map<string, PopLoop>()
     for (const [brokerName, loop] of loops)
       if (!brokerNames.includes(brokerName) && loops.delete(brokerName)) void loop.end()

@@ -11,7 +11,7 @@ import type { KeyService } from './keyService.ts'
 export type LiteFrom = ConsumeFrom | { readonly lastMessages: number }
 
 /** Interval at which the full subscription is resent, ms. Brokers expire it after 3 minutes. */
-const REPEAT_MS = 30_000
+const RESYNC_MS = 30_000
 /** Time in which `close` waits for a leader, ms. */
 const CLOSE_WITHIN_MS = 3_000
 /** Values of an `OffsetOption` of the type POLICY. */
@@ -51,7 +51,7 @@ export class LiteSubscriptions {
     if (names.length > 0) await this.add(names)
     else await this.#exclusively(() => this.#send('COMPLETE_ADD', []))
     if (this.#isClosed) return
-    this.#timer ??= this.#group.instance.platform.clock.every(REPEAT_MS, () => this.repeat())
+    this.#timer ??= this.#group.instance.platform.clock.every(RESYNC_MS, () => this.resync())
   }
 
   add(names: readonly string[], from?: LiteFrom): Promise<void> {
@@ -72,7 +72,7 @@ export class LiteSubscriptions {
   }
 
   /** Resends the full subscription, because a new broker group does not know it. */
-  repeat(): void {
+  resync(): void {
     if (this.#mutex.pending > 1) return
     const { instance, options } = this.#group
     this.#exclusively(() => this.#send('COMPLETE_ADD', [...this.names])).then(

@@ -144,7 +144,7 @@ export class PopLeases {
   }
 
   /** Acknowledges a message in the next batch. Rejects with a ClientError. */
-  acknowledged(delivery: PopDelivery): Promise<void> {
+  acknowledgeAndWait(delivery: PopDelivery): Promise<void> {
     return new Promise((resolve, reject) => this.#acks.add(delivery, { resolve, reject }))
   }
 
@@ -183,7 +183,7 @@ export class PopLeases {
     }
     for (const lease of this.#leases) {
       if (lease.isPaused) continue
-      if (lease.untilMs <= nowMs && this.#options.renewsExpired !== true) this.#lose(lease)
+      if (lease.untilMs <= nowMs && this.#options.renewsExpired !== true) this.#markLost(lease)
       else if (lease.renewing === null) {
         const invisibleMs = lease.holder.renewalMs(lease, nowMs)
         if (invisibleMs !== null) this.#due.push({ lease, invisibleMs })
@@ -218,7 +218,7 @@ export class PopLeases {
       })
     } catch (error) {
       if (!this.#isActive(lease)) return
-      if (isNotInFlight(error)) this.#lose(lease)
+      if (isNotInFlight(error)) this.#markLost(lease)
       else
         this.#warn(
           'LMQ5023: Renewing the invisible time of a message failed',
@@ -232,7 +232,7 @@ export class PopLeases {
     return !lease.isPaused && this.#leases.has(lease)
   }
 
-  #lose(lease: Lease): void {
+  #markLost(lease: Lease): void {
     this.#leases.delete(lease)
     lease.holder.lost?.(lease)
   }

@@ -6,7 +6,7 @@ import { commitOffset, queryProgress } from '../read/offsets.ts'
 import { type PoppedMessage, type PopTarget, pop, popLite, popNotification } from '../read/pop.ts'
 import { startOffset } from '../read/startOffset.ts'
 import { Sleeper } from '../sleeper.ts'
-import { HOLD_MS, type KeyService } from './keyService.ts'
+import { INVISIBLE_MS, type KeyService } from './keyService.ts'
 
 /** Maximum number of messages in a pop that is not a bulk pop. */
 const MESSAGES_MAX = 32
@@ -68,11 +68,11 @@ export class PopLoop {
       const isThrottled = throttled.has(brokerName)
       const needsPermits = isThrottled || (hasRate && isBusy)
       const isOrdered = this.#service.isOrdered(this.#target.topic)
-      const keepsPosition = hasRate && !isOrdered && this.#isPositioned && attemptId === null
+      const needsPermitsFirst = hasRate && !isOrdered && this.#isPositioned && attemptId === null
       let permits = 0
-      if (keepsPosition) permits = await this.#permitsForWaiting(desired, isBusy)
+      if (needsPermitsFirst) permits = await this.#permitsForWaiting(desired, isBusy)
       else if (needsPermits) permits = await rateLimit!.permits(desired, isThrottled)
-      if ((isThrottled || keepsPosition) && permits === 0) continue
+      if ((isThrottled || needsPermitsFirst) && permits === 0) continue
       // An idle member would waste permits. It polls for a single message instead, which it may
       // have to release.
       const max = hasRate ? Math.max(1, permits) : desired
@@ -84,14 +84,14 @@ export class PopLoop {
         const messages = await this.#pop(size, attemptId, permits === 0, isOrdered)
         isBusy = messages.length > 0
         if (isThrottled && !isBusy) throttled.delete(brokerName)
-        rateLimit?.keep(permits)
+        rateLimit?.returnUnused(permits)
         attemptId = null
         this.#group.instance.outages.ended(this)
         this.#isPositioned = true
         positioned()
         if (messages.length > 0) this.#service.add(messages, isOrdered)
       } catch (error) {
-        rateLimit?.keep(permits)
+        rateLimit?.returnUnused(permits)
         if (!this.#isEnded) await this.#failed(error)
       }
     }
@@ -132,7 +132,7 @@ export class PopLoop {
       maxMessages: Math.min(size, MESSAGES_MAX),
       bulkMessages: isByKeys ? Math.min(size * MESSAGES_PER_KEY, BULK_POP_MESSAGES_MAX) : size,
       maxKeys: size,
-      invisibleMs: HOLD_MS,
+      invisibleMs: INVISIBLE_MS,
       waitMs,
       attemptId
     }

@@ -7,7 +7,7 @@ import {
   RequestCode
 } from '../../protocol/index.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
-import type { Handled } from './pop.ts'
+import type { MessageReceipt } from './pop.ts'
 
 /** Number of fields of a handle that ends with its message's offset. */
 const HANDLE_FIELDS = 8
@@ -16,7 +16,7 @@ const HANDLE_FIELDS = 8
 export async function acknowledge(
   instance: ClientInstance,
   group: string,
-  { topic, handle, liteTopic = null }: Handled
+  { topic, handle, liteTopic = null }: MessageReceipt
 ): Promise<void> {
   const { brokerName, queueId, mark, offset, startOffset } = decodePopHandle(handle)
   const address = await instance.leader(topic, brokerName)
@@ -32,7 +32,7 @@ export async function acknowledge(
 }
 
 /** A message that its consumer group has finished. */
-export interface Finished extends Handled {
+export interface GroupReceipt extends MessageReceipt {
   readonly group: string
 }
 
@@ -43,7 +43,7 @@ export interface Finished extends Handled {
 export function batchAckBody(
   group: string,
   brokerName: string,
-  messages: readonly (Handled | Finished)[]
+  messages: readonly (MessageReceipt | GroupReceipt)[]
 ): Buffer {
   const acks = new Map<string, BatchAck & { readonly endsWithOffset: boolean }>()
   for (const message of messages) {
@@ -87,7 +87,7 @@ function withBit(bits: Buffer, i: number): Buffer {
 }
 
 /** Encodes messages of the lite topics of one parent for ACK_LITE_MESSAGES. */
-export function liteAckBody(messages: readonly Handled[]): Buffer {
+export function liteAckBody(messages: readonly MessageReceipt[]): Buffer {
   return encodeLiteAcks(
     messages.map(({ handle, liteTopic }) => {
       const { popTime, offset, startOffset } = decodePopHandle(handle)

@@ -284,7 +284,7 @@ export async function popNotification(
  * A popped message with the full name of its topic. A handle only indicates whether the topic is a
  * retry topic.
  */
-export interface Handled {
+export interface MessageReceipt {
   readonly topic: string
   readonly handle: string
   /** The lite topic below `topic` that it is from. */
@@ -301,7 +301,7 @@ export interface Handled {
 export async function changeInvisibleTime(
   instance: ClientInstance,
   group: string,
-  { topic, handle, liteTopic = null }: Handled,
+  { topic, handle, liteTopic = null }: MessageReceipt,
   invisibleMs: number,
   {
     keepsHandle = false,

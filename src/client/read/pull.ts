@@ -96,7 +96,7 @@ async function pullOnce<Message>(
   read: PulledReader<Message>
 ): Promise<PullResult<Message>> {
   const { queue, subscription, suspendMs = 0, commitOffset = null, brokerId = LEADER_ID } = options
-  const { address, id } = await source(instance, queue, brokerId)
+  const { address, id } = await selectReplica(instance, queue, brokerId)
   // Only the leader stores offsets.
   const commits = commitOffset !== null && id === LEADER_ID
   const response = await instance.caller.call(
@@ -161,7 +161,7 @@ export const readReceived: PulledReader<ReceivedMessage> = (body, queue, offsetD
  * Returns the suggested replica, else the leader, else any replica: reads continue while there is
  * no leader.
  */
-async function source(
+async function selectReplica(
   instance: ClientInstance,
   queue: MessageQueue,
   brokerId: number

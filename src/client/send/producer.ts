@@ -9,9 +9,9 @@ import { type Body, encodeBody } from '../message/json.ts'
 import {
   checkMessage,
   type Message,
-  type MessageMarks,
   type PreparedMessage,
-  prepareMessage
+  prepareMessage,
+  type SystemMetadata
 } from '../message/outgoing.ts'
 import { checkReceived, type ReceivedMessage } from '../message/received.ts'
 import { checkOptions, checkTopic, resolveOptions } from '../options.ts'
@@ -33,7 +33,12 @@ import { recallMessage } from './recall.ts'
 import { type RequestOptions, sendAndAwaitReply } from './requesting.ts'
 import { failedReply, isExpired, Requests, replyTo } from './requests.ts'
 import { fixedQueue, type QueueChoice, roundRobin, Sender, selectedQueue } from './sender.ts'
-import { type FindEarlier, type SendParts, type SendResult, singleParts } from './sendRequest.ts'
+import {
+  type DuplicateLookup,
+  type SendParts,
+  type SendResult,
+  singleParts
+} from './sendRequest.ts'
 
 /** Maximum number of topics that are batched. Messages of further topics are sent individually. */
 const BATCHED_TOPICS_MAX = 1_000
@@ -172,8 +177,8 @@ export class Producer {
   #send(
     message: Message,
     options: SendOptions,
-    marks: MessageMarks | null,
-    findEarlier: FindEarlier | undefined
+    marks: SystemMetadata | null,
+    findEarlier: DuplicateLookup | undefined
   ): Promise<SendResult> {
     // A body that is worth compressing is sent individually, because batches are never compressed.
     const batching =
@@ -324,8 +329,8 @@ export class Producer {
     const preferred = request.queue.brokerName
     return this.#track(1, prepared.body.length, {}, () =>
       this.#sender.send(parts, (queues, avoidBroker) => {
-        const near = queues.filter(queue => queue.brokerName === preferred)
-        return this.#anyQueue(near.length > 0 ? near : queues, avoidBroker)
+        const preferredQueues = queues.filter(queue => queue.brokerName === preferred)
+        return this.#anyQueue(preferredQueues.length > 0 ? preferredQueues : queues, avoidBroker)
       })
     )
   }
@@ -444,8 +449,8 @@ export class Producer {
   protected sendMarked(
     message: Message,
     options: SendOptions,
-    marks: MessageMarks | null = null,
-    findEarlier?: FindEarlier
+    marks: SystemMetadata | null = null,
+    findEarlier?: DuplicateLookup
   ): Promise<SendResult> {
     try {
       this.#checkStarted()
@@ -470,7 +475,7 @@ export class Producer {
   #prepare(
     message: Message,
     forBatch: boolean,
-    marks: MessageMarks | null = null
+    marks: SystemMetadata | null = null
   ): PreparedMessage {
     const { compressFromBytes, compressor, messageBytesMax } = this.#options
     const uniqueKey = this.#uniqueKeys.next(this.#instance.platform.clock.wallMs())

@@ -1,9 +1,9 @@
 import type { ClientInstance } from '../cluster/instance.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
-import type { Message, MessageMarks, PreparedMessage } from '../message/outgoing.ts'
+import type { Message, PreparedMessage, SystemMetadata } from '../message/outgoing.ts'
 import type { ResolvedProducerOptions } from './producerOptions.ts'
 import type { Sender } from './sender.ts'
-import type { FindEarlier, SendResult } from './sendRequest.ts'
+import type { DuplicateLookup, SendResult } from './sendRequest.ts'
 
 /** Options for sending one message or batch. */
 export interface SendOptions {
@@ -34,11 +34,11 @@ export interface ProducerParts {
   /** Returns an id that no other message has. */
   newId(): string
   /** Does not compress. */
-  prepare(message: Message, marks: MessageMarks): PreparedMessage
+  prepare(message: Message, marks: SystemMetadata): PreparedMessage
   sendMarked(
     message: Message,
     options: SendOptions,
-    marks: MessageMarks,
-    findEarlier?: FindEarlier
+    marks: SystemMetadata,
+    findEarlier?: DuplicateLookup
   ): Promise<SendResult>
 }

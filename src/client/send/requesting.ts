@@ -39,8 +39,8 @@ export function sendAndAwaitReply(
   const { signal } = options
   checkSignal(signal)
   if (options.onProgress !== undefined) checkFunction('onProgress', options.onProgress)
-  const standardMs = signal === undefined ? REQUEST_TIMEOUT_MS : REQUEST_TIMEOUT_WITH_SIGNAL_MS
-  const timeoutMs = positive('timeoutMs', options.timeoutMs, standardMs)
+  const defaultMs = signal === undefined ? REQUEST_TIMEOUT_MS : REQUEST_TIMEOUT_WITH_SIGNAL_MS
+  const timeoutMs = positive('timeoutMs', options.timeoutMs, defaultMs)
   return abortable(signal, exchange(producer, requests, message, options, { timeoutMs, callSite }))
 }
 

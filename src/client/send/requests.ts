@@ -12,7 +12,7 @@ import type { ClientInstance } from '../cluster/instance.ts'
 import { badArgument, ClientError, closedError, withCallSite } from '../errors.ts'
 import { unpackBody } from '../message/compression.ts'
 import { jsonOf } from '../message/json.ts'
-import type { MessageMarks } from '../message/outgoing.ts'
+import type { SystemMetadata } from '../message/outgoing.ts'
 import { checkReceived, type ReceivedMessage } from '../message/received.ts'
 
 /** Maximum number of requests that wait for a reply. */
@@ -60,7 +60,7 @@ export class Requests {
   }
 
   /** Returns the properties that a request adds to its message. */
-  marks(correlationId: string, timeoutMs: number): MessageMarks {
+  marks(correlationId: string, timeoutMs: number): SystemMetadata {
     return {
       sysFlag: 0,
       properties: {
@@ -133,7 +133,7 @@ export class Requests {
  * Returns the topic and the properties of a reply. Throws BAD_ARGUMENT for a message that is not a
  * request.
  */
-export function replyTo(request: ReceivedMessage): { topic: string; marks: MessageMarks } {
+export function replyTo(request: ReceivedMessage): { topic: string; marks: SystemMetadata } {
   checkReceived(request)
   const { properties } = request
   const cluster = properties.get(MessageProperty.CLUSTER)

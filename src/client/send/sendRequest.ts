@@ -9,7 +9,7 @@ import {
 import { numberField } from '../cluster/caller.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import { rejectionError } from '../errors.ts'
-import type { OwnRequest, PreparedMessage } from '../message/outgoing.ts'
+import type { ExtensionRequest, PreparedMessage } from '../message/outgoing.ts'
 
 /** RocketMQ's status of a stored message. */
 export type SendStatus =
@@ -67,20 +67,23 @@ export interface SendParts {
   /** Number of earlier deliveries, if a consumer sends a message to its group's retry topic. */
   readonly reconsumeTimes: number
   readonly maxReconsumeTimes: number | null
-  readonly request?: OwnRequest | undefined
+  readonly request?: ExtensionRequest | undefined
   /** The account of the client for which a proxy sends it. */
   readonly onBehalfOf?: string
-  readonly findEarlier?: FindEarlier | undefined
+  readonly findEarlier?: DuplicateLookup | undefined
 }
 
 /** Runs before each attempt. If it resolves to a result, the send ends with that instead. */
-export type FindEarlier = (target: MessageQueue, uniqueKeys: string) => Promise<SendResult | null>
+export type DuplicateLookup = (
+  target: MessageQueue,
+  uniqueKeys: string
+) => Promise<SendResult | null>
 
 export function singleParts(
   message: PreparedMessage,
   bornTimestamp: number,
-  request?: OwnRequest,
-  findEarlier?: FindEarlier
+  request?: ExtensionRequest,
+  findEarlier?: DuplicateLookup
 ): SendParts {
   return {
     topic: message.topic,

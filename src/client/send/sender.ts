@@ -47,7 +47,7 @@ export interface QueueChoice {
 export class Sender {
   readonly #instance: ClientInstance
   readonly #options: SenderOptions
-  readonly #flights = new LinkedSet<SendAttempt>()
+  readonly #attempts = new LinkedSet<SendAttempt>()
   /** Queues of groups with a leader, and of all groups. */
   readonly #queuesByRoute = [
     new WeakMap<TopicRoute, readonly MessageQueue[]>(),
@@ -64,15 +64,15 @@ export class Sender {
   constructor(instance: ClientInstance, options: SenderOptions) {
     this.#instance = instance
     this.#options = options
-    this.#context = { ...options, instance, flights: this.#flights }
+    this.#context = { ...options, instance, flights: this.#attempts }
     this.#watch = instance.platform.clock.every(WATCH_INTERVAL_MS, () => this.#watchSlow())
-    instance.routes.onChange(route => this.#leaveOldLeaders(route))
+    instance.routes.onChange(route => this.#abortAttemptsAtOldLeaders(route))
   }
 
   close(): void {
     this.#watch.cancel()
     const error = closedError()
-    for (const flight of this.#flights) flight.failed(error)
+    for (const flight of this.#attempts) flight.failed(error)
   }
 
   /**
@@ -212,7 +212,7 @@ export class Sender {
     return new Promise((resolve, reject) => {
       const flight = new SendAttempt(this.#context, parts, queue, address, resolve, reject)
       const command = sendCommand(parts, this.#options, queue)
-      this.#flights.add(flight)
+      this.#attempts.add(flight)
       try {
         this.#instance.caller.start(address, command, Math.max(1, timeoutMs), flight)
       } catch (error) {
@@ -224,9 +224,9 @@ export class Sender {
   /** Moves sends that wait too long to the new leader if one is known, else refreshes the route. */
   #watchSlow(): void {
     const topics = new Set<string>()
-    for (const flight of this.#slowFlights()) {
+    for (const flight of this.#slowAttempts()) {
       const route = this.#instance.routes.known(flight.topic)
-      if (route === null || !this.#leave(flight, route)) topics.add(flight.topic)
+      if (route === null || !this.#abortIfLeaderChanged(flight, route)) topics.add(flight.topic)
     }
     for (const topic of topics) void this.#refresh(topic)
   }
@@ -236,17 +236,17 @@ export class Sender {
    * responds quickly, so retrying those on the new leader would store them twice. One that has been
    * silent for long may never respond.
    */
-  #leaveOldLeaders(route: TopicRoute): void {
-    for (const flight of this.#slowFlights()) this.#leave(flight, route)
+  #abortAttemptsAtOldLeaders(route: TopicRoute): void {
+    for (const flight of this.#slowAttempts()) this.#abortIfLeaderChanged(flight, route)
   }
 
-  #slowFlights(): SendAttempt[] {
+  #slowAttempts(): SendAttempt[] {
     const nowMs = this.#instance.platform.clock.monotonicMs()
-    return [...this.#flights].filter(flight => nowMs - flight.sentMs >= SLOW_MS)
+    return [...this.#attempts].filter(flight => nowMs - flight.sentMs >= SLOW_MS)
   }
 
   /** Returns false if the route names no other leader. */
-  #leave(flight: SendAttempt, route: TopicRoute): boolean {
+  #abortIfLeaderChanged(flight: SendAttempt, route: TopicRoute): boolean {
     const leader = leaderAddress(route.brokers.find(one => one.brokerName === flight.brokerName))
     if (leader === null || leader === flight.address) return false
     flight.failed(

@@ -73,7 +73,7 @@ export interface TransactionResult extends SendResult {
 
 type CheckFields = NonNullable<RemotingCommand['extFields']>
 
-interface End {
+interface EndRequest {
   readonly topic: string
   readonly tags: string | null
   readonly keys: string | null
@@ -261,7 +261,7 @@ export class TransactionProducer extends Producer {
     verdict: 'commit' | 'rollback',
     brokerName: string | null,
     checker: string | null,
-    end: End
+    end: EndRequest
   ): Promise<boolean> {
     const { caller, platform, logger } = this.instance
     const decision =
@@ -285,9 +285,10 @@ export class TransactionProducer extends Producer {
     for (;;) {
       try {
         const address = checker ?? (await this.instance.leader(end.topic, brokerName ?? ''))
-        const isAwaited = this.#awaitsEnd && !end.fromCheck
-        const discarded = isAwaited && (await this.#confirmed(address, command, verdict, end))
-        if (!isAwaited) await caller.sendOneway(address, command)
+        const awaitsResponse = this.#awaitsEnd && !end.fromCheck
+        const discarded =
+          awaitsResponse && (await this.#endAndCheckDiscarded(address, command, verdict, end))
+        if (!awaitsResponse) await caller.sendOneway(address, command)
         this.#trace(verdict, end, address)
         return discarded
       } catch (error) {
@@ -314,11 +315,11 @@ export class TransactionProducer extends Producer {
    * Sends the decision and waits for the response. Resolves to whether a commit came too late. A
    * broker that does not respond may have applied it, and otherwise checks back.
    */
-  async #confirmed(
+  async #endAndCheckDiscarded(
     address: string,
     command: RemotingCommand,
     verdict: 'commit' | 'rollback',
-    end: End
+    end: EndRequest
   ): Promise<boolean> {
     const response = await this.instance.caller
       .send(address, command, END_TIMEOUT_MS)
@@ -338,7 +339,7 @@ export class TransactionProducer extends Producer {
     )
   }
 
-  #trace(verdict: 'commit' | 'rollback', end: End, storeHost: string): void {
+  #trace(verdict: 'commit' | 'rollback', end: EndRequest, storeHost: string): void {
     this.tracer?.ended({
       topic: this.instance.namespace.plain(end.topic),
       messageId: end.messageId,

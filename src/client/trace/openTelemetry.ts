@@ -60,10 +60,10 @@ export interface SpanDescription {
   readonly messages: readonly ReadonlyMap<string, string>[]
 }
 
-type Ready = Required<Registry>
+type TracingApi = Required<Registry>
 
 /** Returns the application's OpenTelemetry setup, or null if it does not trace. */
-export function openTelemetry(): Ready | null {
+export function openTelemetry(): TracingApi | null {
   const registry = (globalThis as { [REGISTRY]?: Registry })[REGISTRY]
   if (registry === undefined) return null
   const { context, propagation, trace } = registry
@@ -77,7 +77,7 @@ export function openTelemetry(): Ready | null {
  * a single message is a child of its producer's span; the span of a batch links to them.
  */
 export async function inSpan<T>(
-  { context, propagation, trace }: Ready,
+  { context, propagation, trace }: TracingApi,
   { name, kind, attributes, messages }: SpanDescription,
   run: (headers: Record<string, string>) => Promise<T>
 ): Promise<T> {

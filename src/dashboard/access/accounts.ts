@@ -16,7 +16,7 @@ export interface Account {
 }
 
 /** How long the file is cached, ms. */
-const FILE_LIFE_MS = 2_000
+const FILE_TTL_MS = 2_000
 /** How long a wrong password delays the next login from its address, ms. */
 const LOGIN_DELAY_MS = 1_000
 /** Maximum number of running or waiting logins per address. */
@@ -43,7 +43,7 @@ export class ConsoleAccounts {
   constructor(clock: Clock, disk: Disk, path: string) {
     this.#clock = clock
     this.#path = path
-    this.#file = new TtlCache(clock, FILE_LIFE_MS, async () =>
+    this.#file = new TtlCache(clock, FILE_TTL_MS, async () =>
       readAccounts(String(await disk.readFile(path)))
     )
   }

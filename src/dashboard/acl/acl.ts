@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { type AuthAcl, type AuthUser, compareText } from '../../client/index.ts'
-import { isFound, type PageQuery } from '../page.ts'
+import { matchesSearch, type PageQuery } from '../page.ts'
 import type { BrokerLocation, ClusterSource } from '../source.ts'
 
 export const USER_TYPES = ['Normal', 'Super'] as const
@@ -56,10 +56,10 @@ export async function loadAcl(source: ClusterSource, query: PageQuery): Promise<
   return {
     isOn,
     users: [...users.values()]
-      .filter(({ name }) => isFound(name, query))
+      .filter(({ name }) => matchesSearch(name, query))
       .sort((a, b) => compareText(a.name, b.name)),
     policies: [...policies.values()]
-      .filter(({ subject, resource }) => isFound(`${subject}\n${resource}`, query))
+      .filter(({ subject, resource }) => matchesSearch(`${subject}\n${resource}`, query))
       .sort((a, b) => compareText(a.subject, b.subject) || compareText(a.resource, b.resource))
   }
 }

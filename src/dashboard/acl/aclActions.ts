@@ -2,12 +2,12 @@ import { z } from 'zod'
 import {
   type Action,
   action,
-  type CommandWords,
+  type CommandArgs,
   isIn,
   labelled,
+  locationArgs,
   locationField,
   locations,
-  locationWords,
   nameField,
   Secret
 } from '../action.ts'
@@ -51,7 +51,7 @@ export const createUser = action({
   commands: async ({ user, place, password, type }, source) => [
     [
       'createUser',
-      ...(await locationWords(source, place)),
+      ...(await locationArgs(source, place)),
       ...['-u', user, '-p', new Secret(password), '-t', type]
     ]
   ],
@@ -72,14 +72,14 @@ export const changeUser = action({
   }),
   choices,
   present: async (source, query) => {
-    const [{ type, status }] = await knownUser(source, query.of('place'), query.of('user'))
+    const [{ type, status }] = await requireUser(source, query.of('place'), query.of('user'))
     return {
       type: USER_TYPES.find(each => each === type),
       status: USER_STATES.find(each => each === status)
     }
   },
   effect: async ({ user, place, password, type, status }, { source, translate }) => {
-    const found = await knownUser(source, place, user)
+    const found = await requireUser(source, place, user)
     const changes = [
       ...(password === undefined
         ? []
@@ -96,7 +96,7 @@ export const changeUser = action({
   commands: async ({ user, place, password, type, status }, source) => [
     [
       'updateUser',
-      ...(await locationWords(source, place)),
+      ...(await locationArgs(source, place)),
       ...['-u', user, '-t', type, '-s', status],
       ...(password === undefined ? [] : ['-p', new Secret(password)])
     ]
@@ -111,12 +111,12 @@ export const deleteUser = action({
   isComplete: true,
   isDangerous: true,
   effect: async ({ user, place }, { source, translate }) => {
-    await knownUser(source, place, user)
+    await requireUser(source, place, user)
     const policies = (await aclOf(source)).policies.filter(isOf(place, user))
     return [translate('Deletes the user {0} with {1} policies.', user, policies.length)]
   },
   commands: async ({ user, place }, source) => [
-    ['deleteUser', ...(await locationWords(source, place)), '-u', user]
+    ['deleteUser', ...(await locationArgs(source, place)), '-u', user]
   ],
   next
 })
@@ -165,7 +165,7 @@ export const createPolicy = action({
   choices,
   effect: async (input, { source, translate }) => {
     const { user, place, resource, permissions, decision } = input
-    await knownUser(source, place, user)
+    await requireUser(source, place, user)
     const { policies } = await aclOf(source)
     if (policies.filter(isOf(place, user)).some(policy => policy.resource === resource))
       throw new TextError('{0} has a policy for {1} already', [user, resource])
@@ -173,7 +173,7 @@ export const createPolicy = action({
       translate('{0}: {1} {2} on {3}.', user, translate(decision), permissions.join(', '), resource)
     ]
   },
-  commands: (input, source) => policyWords('createAcl', input, source),
+  commands: (input, source) => policyCommands('createAcl', input, source),
   next
 })
 
@@ -184,7 +184,7 @@ export const changePolicy = action({
   choices,
   present: async (source, query) => {
     const [place, user, resource] = ['place', 'user', 'resource'].map(name => query.of(name))
-    const { actions, decision, sourceIps } = await knownPolicy(source, place!, user!, resource!)
+    const { actions, decision, sourceIps } = await requirePolicy(source, place!, user!, resource!)
     return {
       permissions: PERMISSIONS.filter(name => actions.includes(name)),
       decision: DECISIONS.find(each => each === decision),
@@ -192,13 +192,13 @@ export const changePolicy = action({
     }
   },
   effect: async ({ user, place, resource, permissions, decision }, { source, translate }) => {
-    const before = await knownPolicy(source, place, user, resource)
+    const before = await requirePolicy(source, place, user, resource)
     return [
       translate('Before: {0} {1} on {2}.', before.decision, before.actions.join(', '), resource),
       translate('{0}: {1} {2} on {3}.', user, translate(decision), permissions.join(', '), resource)
     ]
   },
-  commands: (input, source) => policyWords('updateAcl', input, source),
+  commands: (input, source) => policyCommands('updateAcl', input, source),
   next
 })
 
@@ -209,11 +209,11 @@ export const deletePolicy = action({
   isComplete: true,
   isDangerous: true,
   effect: async ({ user, place, resource }, { source, translate }) => {
-    const { decision, actions } = await knownPolicy(source, place, user, resource)
+    const { decision, actions } = await requirePolicy(source, place, user, resource)
     return [translate('Before: {0} {1} on {2}.', decision, actions.join(', '), resource)]
   },
   commands: async ({ user, place, resource }, source) => [
-    ['deleteAcl', ...(await locationWords(source, place)), '-s', `User:${user}`, '-r', resource]
+    ['deleteAcl', ...(await locationArgs(source, place)), '-s', `User:${user}`, '-r', resource]
   ],
   next
 })
@@ -243,7 +243,7 @@ async function usersIn(source: ClusterSource, place: string, name: string): Prom
   return (await aclOf(source)).users.filter(user => user.name === name && isAt(place, user))
 }
 
-async function knownUser(
+async function requireUser(
   source: ClusterSource,
   place: string,
   name: string
@@ -253,7 +253,7 @@ async function knownUser(
   return [first, ...rest]
 }
 
-async function knownPolicy(
+async function requirePolicy(
   source: ClusterSource,
   place: string,
   user: string,
@@ -265,15 +265,15 @@ async function knownPolicy(
   return found
 }
 
-async function policyWords(
+async function policyCommands(
   command: string,
   { user, place, resource, permissions, decision, from }: PolicyFields,
   source: ClusterSource
-): Promise<CommandWords[]> {
+): Promise<CommandArgs[]> {
   return [
     [
       command,
-      ...(await locationWords(source, place)),
+      ...(await locationArgs(source, place)),
       ...['-s', `User:${user}`, '-r', resource, '-a', permissions.join(','), '-d', decision],
       ...(from ? ['-i', from] : [])
     ]

@@ -28,8 +28,8 @@ ${table<User>(
   view,
   [
     { title: 'User', of: ({ name }) => name },
-    { title: 'Type', of: ({ type }) => word(type, view) },
-    { title: 'State', of: ({ status }) => word(status, view) },
+    { title: 'Type', of: ({ type }) => translateIfKnown(type, view) },
+    { title: 'State', of: ({ status }) => translateIfKnown(status, view) },
     { title: 'Brokers', of: locationText },
     { title: 'Actions', of: user => userLinks(user, view) }
   ],
@@ -43,7 +43,7 @@ ${table<Policy>(
     { title: 'Subject', of: ({ subject }) => subject },
     { title: 'Resource', of: ({ resource }) => resource },
     { title: 'Permissions', of: ({ actions }) => actions.join(', ') },
-    { title: 'Decision', of: ({ decision }) => word(decision, view) },
+    { title: 'Decision', of: ({ decision }) => translateIfKnown(decision, view) },
     { title: 'From', of: ({ sourceIps }) => sourceIps.join(', ') || translate('everywhere') },
     { title: 'Brokers', of: locationText },
     { title: 'Actions', of: policy => policyLinks(policy, view) }
@@ -53,7 +53,7 @@ ${table<Policy>(
 )}`
 }
 
-function word(text: string, { translate }: View): string {
+function translateIfKnown(text: string, { translate }: View): string {
   return isText(text) ? translate(text) : text
 }
 

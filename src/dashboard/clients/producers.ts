@@ -1,7 +1,13 @@
 import { z } from 'zod'
 import { compareText, type ProducerInfo } from '../../client/index.ts'
 import { languageName, versionName } from '../../protocol/index.ts'
-import { isFound, type PageQuery, type Part, partOf, partSchema } from '../page.ts'
+import {
+  matchesSearch,
+  type PageQuery,
+  paginate,
+  type TablePage,
+  tablePageSchema
+} from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 
 const producerRow = z.object({
@@ -13,7 +19,7 @@ const producerRow = z.object({
   lastMs: z.number().describe('time of its last heartbeat, ms since 1970')
 })
 export type ProducerRow = z.output<typeof producerRow>
-export const producersResponse = partSchema(producerRow)
+export const producersResponse = tablePageSchema(producerRow)
 
 /**
  * Returns connected producers whose group, id or address contains the field `q`. A producer is
@@ -22,7 +28,7 @@ export const producersResponse = partSchema(producerRow)
 export async function loadProducers(
   source: ClusterSource,
   query: PageQuery
-): Promise<Part<ProducerRow>> {
+): Promise<TablePage<ProducerRow>> {
   const { brokers } = await source.clusters()
   const addresses = [...brokers.values()].flatMap(broker => [...broker.addresses.values()])
   const tables = addresses.map(address =>
@@ -41,8 +47,8 @@ export async function loadProducers(
         found.set(key, { group, clientId, address: remoteIP, language, version, lastMs })
       }
   const matching = [...found.values()].filter(({ group, clientId, address }) =>
-    isFound(`${group} ${clientId} ${address}`, query)
+    matchesSearch(`${group} ${clientId} ${address}`, query)
   )
   matching.sort((a, b) => compareText(a.group, b.group) || compareText(a.clientId, b.clientId))
-  return partOf(matching, query)
+  return paginate(matching, query)
 }

@@ -1,13 +1,13 @@
 import { html } from 'hono/html'
-import { PART_FIELDS, page } from '../page.ts'
-import { pager, search, table, time, whole } from '../views/html.ts'
+import { PAGINATION_FIELDS, page } from '../page.ts'
+import { noWrap, pager, search, table, time } from '../views/html.ts'
 import { loadProducers, producersResponse } from './producers.ts'
 
 export const PRODUCER_PAGES = [
   page({
     path: '/producers',
     summary: 'Connected producers of all groups',
-    fields: PART_FIELDS,
+    fields: PAGINATION_FIELDS,
     response: producersResponse,
     load: loadProducers,
     show: (part, view) => ({
@@ -16,8 +16,8 @@ export const PRODUCER_PAGES = [
 ${table(
   view,
   [
-    { title: 'Group name', of: ({ group }) => whole(group) },
-    { title: 'Client', of: ({ clientId }) => whole(clientId) },
+    { title: 'Group name', of: ({ group }) => noWrap(group) },
+    { title: 'Client', of: ({ clientId }) => noWrap(clientId) },
     { title: 'Address', of: ({ address }) => address },
     { title: 'Language', of: ({ language }) => language },
     { title: 'Version', of: ({ version }) => version },

@@ -4,7 +4,7 @@ import { z } from 'zod'
 import { withUptimeTimeout } from '../../platform/index.ts'
 import { membersOf, progressOf } from '../groups/groups.ts'
 import { keysPath } from '../groups/keys.ts'
-import { openOf } from '../groups/open.ts'
+import { outstandingOf } from '../groups/open.ts'
 import { isGrowing } from '../history/catchUp.ts'
 import { seriesOf } from '../history/series.ts'
 import type { Html, View } from '../page.ts'
@@ -18,7 +18,7 @@ const LAGGING_MAX = 20
 /** Period in which a lag must have grown, ms. */
 const GROWING_MS = 300_000
 /** Time after which the page appears without the remaining findings, ms. */
-const WITHIN_MS = 3_000
+const TIMEOUT_MS = 3_000
 
 const KINDS = [
   'critical',
@@ -52,7 +52,7 @@ export async function loadAttention(source: ClusterSource): Promise<Attention> {
       isComplete = false
     })
   )
-  const isInTime = await withUptimeTimeout(source.clock, WITHIN_MS, Promise.all(checks))
+  const isInTime = await withUptimeTimeout(source.clock, TIMEOUT_MS, Promise.all(checks))
   return {
     findings: findings.toSorted(
       (a, b) => KINDS.indexOf(a.kind) - KINDS.indexOf(b.kind) || b.count - a.count
@@ -66,7 +66,7 @@ async function conditionsOf(source: ClusterSource, findings: Finding[]): Promise
   const { brokers } = await source.clusters()
   const addresses = [...brokers.values()].flatMap(broker => [...broker.addresses.values()])
   const requests = addresses.map(async subject => {
-    for (const [key, detail] of await source.figures(subject)) {
+    for (const [key, detail] of await source.runtimeStats(subject)) {
       const [kind, name] = key.split('.')
       if (name !== undefined && (kind === 'warning' || kind === 'critical'))
         findings.push({ kind, subject, detail, count: 0 })
@@ -103,7 +103,7 @@ async function laggingOf(source: ClusterSource, findings: Finding[]): Promise<vo
   const curves = await source.history
     .read(names, nowMs - GROWING_MS, nowMs, nowMs)
     .catch(() => null)
-  const open = await openOf(source)
+  const open = await outstandingOf(source)
   const checks = lagging.map(async ({ name: subject, lag: count }, at) => {
     const isIdle = !open(subject).isPopping && (await membersOf(source, subject)).members === 0
     if (isIdle || isGrowing(curves?.series[at] ?? [], count))
@@ -113,20 +113,21 @@ async function laggingOf(source: ClusterSource, findings: Finding[]): Promise<vo
 }
 
 /** `{0}` is the subject, `{1}` the count, `{2}` the detail. */
-const WORDS: Readonly<Record<Finding['kind'], readonly [tone: string, text: Text, more: string]>> =
-  {
-    critical: ['bad', '{0}: {2}', ''],
-    deadLetters: ['bad', 'Unresolved dead letters of {0}: {1}', '/dead-letters'],
-    stuckKeys: ['warn', 'Stuck keys of {0} in {2}: {1}', '/groups'],
-    growingLag: ['warn', 'The lag of {0} is growing: {1}', '/groups'],
-    noConsumer: ['warn', '{0} has no consumer, and a lag of {1}', '/groups'],
-    warning: ['warn', '{0}: {2}', '']
-  }
+const FINDING_TEXTS: Readonly<
+  Record<Finding['kind'], readonly [tone: string, text: Text, more: string]>
+> = {
+  critical: ['bad', '{0}: {2}', ''],
+  deadLetters: ['bad', 'Unresolved dead letters of {0}: {1}', '/dead-letters'],
+  stuckKeys: ['warn', 'Stuck keys of {0} in {2}: {1}', '/groups'],
+  growingLag: ['warn', 'The lag of {0} is growing: {1}', '/groups'],
+  noConsumer: ['warn', '{0} has no consumer, and a lag of {1}', '/groups'],
+  warning: ['warn', '{0}: {2}', '']
+}
 
 function pathOf({ kind, subject, detail }: Finding): string {
   const name = encodeURIComponent(subject)
   if (kind === 'stuckKeys') return keysPath({ group: subject, topic: detail })
-  return `${WORDS[kind][2] || '/brokers'}/${name}`
+  return `${FINDING_TEXTS[kind][2] || '/brokers'}/${name}`
 }
 
 /** `isHealthy` is whether all members and proxies are up. */
@@ -139,7 +140,7 @@ export function attentionList(
   const item = (tone: string, text: string, path: string): Html =>
     html`<li class="${tone}"><p>${text}</p>${path === '' ? '' : html`<a class="button" href="${to(path)}">${translate('Open')}</a>`}</li>`
   const items = KINDS.flatMap(kind => {
-    const [tone, text, more] = WORDS[kind]
+    const [tone, text, more] = FINDING_TEXTS[kind]
     const own = findings.filter(finding => finding.kind === kind)
     const shown = own.slice(0, more === '' ? own.length : SHOWN_MAX)
     const left = own.length - shown.length

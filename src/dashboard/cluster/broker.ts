@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { compareText } from '../../client/index.ts'
 import { NotFoundError } from '../errors.ts'
-import { isFound, type PageQuery } from '../page.ts'
+import { matchesSearch, type PageQuery } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 
 const pairs = z.array(z.tuple([z.string(), z.string()]))
@@ -11,7 +11,7 @@ export const brokerResponse = z.object({
   cluster: z.string(),
   broker: z.string().describe('name of its broker group'),
   settings: pairs.describe('names and values; secrets are hidden'),
-  figures: pairs.describe("runtime statistics by RocketMQ's names")
+  stats: pairs.describe("runtime statistics by RocketMQ's names")
 })
 export type BrokerDetails = z.output<typeof brokerResponse>
 
@@ -25,19 +25,19 @@ const IS_SECRET = /secret|password|credential|accessKey|AuthenticationUser/i
  */
 export async function loadBroker(source: ClusterSource, query: PageQuery): Promise<BrokerDetails> {
   const { address, cluster, broker } = await memberAt(source, query.of('address'))
-  const [config, figures] = await Promise.all([
+  const [config, stats] = await Promise.all([
     source.admin.brokers.config(address),
-    source.figures(address)
+    source.runtimeStats(address)
   ])
   const sorted = (table: ReadonlyMap<string, string>): [string, string][] =>
     [...table]
-      .filter(([name]) => isFound(name, query))
-      .map(([name, value]): [string, string] => [name, shownValue(name, value)])
+      .filter(([name]) => matchesSearch(name, query))
+      .map(([name, value]): [string, string] => [name, redactedValue(name, value)])
       .sort(([a], [b]) => compareText(a, b))
-  return { address, cluster, broker, settings: sorted(config), figures: sorted(figures) }
+  return { address, cluster, broker, settings: sorted(config), stats: sorted(stats) }
 }
 
-export function shownValue(name: string, value: string): string {
+export function redactedValue(name: string, value: string): string {
   return value !== '' && IS_SECRET.test(name) ? '***' : value
 }
 

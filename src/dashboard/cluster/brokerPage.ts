@@ -1,6 +1,6 @@
 import { html } from 'hono/html'
 import { type Html, page, type View } from '../page.ts'
-import { actionLink, facts, search, table } from '../views/html.ts'
+import { actionLink, definitionList, search, table } from '../views/html.ts'
 import { type BrokerDetails, brokerResponse, loadBroker } from './broker.ts'
 
 export const BROKER_PAGES = [
@@ -17,7 +17,7 @@ export const BROKER_PAGES = [
 type Pair = BrokerDetails['settings'][number]
 
 function brokerBody(
-  { address, cluster, broker, settings, figures }: BrokerDetails,
+  { address, cluster, broker, settings, stats }: BrokerDetails,
   view: View
 ): Html {
   const { translate } = view
@@ -27,13 +27,13 @@ function brokerBody(
     title: 'Actions',
     of: ([name]: Pair) => actionLink(view, 'changeSetting', 'Change', { address, setting: name })
   } as const
-  return html`${facts([
+  return html`${definitionList([
     [translate('Cluster'), cluster],
     [translate('Broker'), broker]
   ])}
 ${search(view, 'Search by name')}
 <h2>${translate('Runtime statistics')}</h2>
-${table(view, [name, value], figures, 'Nothing matches.')}
+${table(view, [name, value], stats, 'Nothing matches.')}
 <h2>${translate('Settings')}</h2>
 ${table(view, view.mayChange ? [name, value, change] : [name, value], settings, 'Nothing matches.')}`
 }

@@ -4,7 +4,7 @@ import { reasonOf } from '../../platform/index.ts'
 import type { ClusterSource } from '../source.ts'
 import { loadProxies, proxyRow } from './proxies.ts'
 
-const figures = z.object({
+const statsSchema = z.object({
   version: z.string(),
   startedMs: z.number().nullable().describe('start time, ms since 1970'),
   putTps: z.number().nullable().describe('messages stored per second, over the last ten seconds'),
@@ -15,7 +15,7 @@ const figures = z.object({
   getYesterday: z.number().nullable(),
   diskUsed: z.number().nullable().describe("used fraction of the log's disk, 0 to 1")
 })
-type Figures = z.output<typeof figures>
+type BrokerStats = z.output<typeof statsSchema>
 
 const MEMBER_STATES = ['up', 'impaired', 'unregistered', 'unreachable'] as const
 
@@ -25,7 +25,7 @@ const member = z.object({
   nodeId: z.string().nullable().describe('its dLegerSelfId'),
   role: z.string().nullable().describe('role in the Raft group'),
   behind: z.int().nullable().describe('log entries that the leader has and this one lacks'),
-  figures: figures.nullable(),
+  stats: statsSchema.nullable(),
   state: z
     .enum(MEMBER_STATES)
     .describe(
@@ -109,7 +109,7 @@ function missing(queried: readonly QueriedMember[], known: RaftStatus | null): M
         nodeId: id,
         role,
         behind: known?.role === 'leader' ? lagEntries : null,
-        figures: null,
+        stats: null,
         state: connected ? 'unregistered' : 'unreachable',
         problem: ''
       })
@@ -125,7 +125,7 @@ async function queryMember(
   try {
     // RocketMQ's own brokers have no Raft status.
     const [info, raft] = await Promise.all([
-      source.figures(address),
+      source.runtimeStats(address),
       source.admin.brokers.raftStatus(address).catch((error: unknown) => {
         if (error instanceof ClientError && error.code === 'REFUSED') return null
         throw error
@@ -134,27 +134,27 @@ async function queryMember(
     const problem = raft?.trouble ?? ''
     const state = problem === '' ? 'up' : 'impaired'
     const { selfId: nodeId = null, role = null } = raft ?? {}
-    return { ...unknown, nodeId, role, figures: figuresOf(info), state, problem, raft }
+    return { ...unknown, nodeId, role, stats: statsOf(info), state, problem, raft }
   } catch (error) {
-    const nothing = { nodeId: null, role: null, figures: null, raft: null }
+    const nothing = { nodeId: null, role: null, stats: null, raft: null }
     return { ...unknown, ...nothing, state: 'unreachable', problem: reasonOf(error) }
   }
 }
 
 /** Reads the statistics from GET_BROKER_RUNTIME_INFO. */
-function figuresOf(info: ReadonlyMap<string, string>): Figures {
+function statsOf(info: ReadonlyMap<string, string>): BrokerStats {
   const number = (name: string): number | null => {
     // Rates have three values: over 10, 60 and 600 s.
     const value = Number.parseFloat(info.get(name) ?? '')
     return Number.isNaN(value) ? null : value
   }
-  const grown = (name: string, from: string, to: string): number | null => {
+  const delta = (name: string, from: string, to: string): number | null => {
     const [before, after] = [number(name + from), number(name + to)]
     return before === null || after === null ? null : after - before
   }
-  const day = (name: string): number | null => grown(name, 'TotalTodayMorning', 'TotalTodayNow')
+  const day = (name: string): number | null => delta(name, 'TotalTodayMorning', 'TotalTodayNow')
   const dayBefore = (name: string): number | null =>
-    grown(name, 'TotalYesterdayMorning', 'TotalTodayMorning')
+    delta(name, 'TotalYesterdayMorning', 'TotalTodayMorning')
   return {
     putToday: day('msgPut'),
     putYesterday: dayBefore('msgPut'),

@@ -3,7 +3,7 @@ import type { RaftMember, RaftStatus } from '../../client/index.ts'
 import {
   type Action,
   action,
-  type CommandWords,
+  type CommandArgs,
   countField,
   labelled,
   nameField,
@@ -11,7 +11,7 @@ import {
 } from '../action.ts'
 import { NotFoundError, TextError } from '../errors.ts'
 import type { ClusterSource } from '../source.ts'
-import { memberAt, shownValue } from './broker.ts'
+import { memberAt, redactedValue } from './broker.ts'
 
 const address = nameField('Address')
 
@@ -28,10 +28,10 @@ export const changeSetting = action({
   }),
   effect: async ({ address, setting, value }, { source }) => {
     const before = await settingOf(source, address, setting)
-    return [`${address}: ${setting} ${before} → ${shownValue(setting, value)}`]
+    return [`${address}: ${setting} ${before} → ${redactedValue(setting, value)}`]
   },
   commands: ({ address, setting, value }) => {
-    const word = shownValue(setting, value) === value ? value : new Secret(value)
+    const word = redactedValue(setting, value) === value ? value : new Secret(value)
     return Promise.resolve([['updateBrokerConfig', '-b', address, '-k', setting, '-v', word]])
   },
   next: ({ address }) => `/brokers/${encodeURIComponent(address)}`
@@ -41,7 +41,7 @@ async function settingOf(source: ClusterSource, address: string, name: string): 
   await memberAt(source, address)
   const value = (await source.admin.brokers.config(address)).get(name)
   if (value === undefined) throw new NotFoundError('No setting {0}', [name])
-  return shownValue(name, value)
+  return redactedValue(name, value)
 }
 
 const broker = nameField('Broker')
@@ -66,7 +66,7 @@ export const transferLeadership = action({
     ]
   },
   commands: async ({ broker, node }, source) => [
-    ['raftTransferLeader', ...(await groupWords(source, broker)), '-i', node]
+    ['raftTransferLeader', ...(await groupArgs(source, broker)), '-i', node]
   ],
   next: () => '/'
 })
@@ -104,7 +104,7 @@ export const addMember = action({
   commands: async ({ broker, node, priority }, source) => [
     [
       'raftAddMember',
-      ...(await groupWords(source, broker)),
+      ...(await groupArgs(source, broker)),
       ...['-i', node],
       ...(priority === 0 ? [] : ['-p', String(priority)])
     ]
@@ -133,7 +133,7 @@ export const removeMember = action({
     ]
   },
   commands: async ({ broker, node }, source) => [
-    ['raftRemoveMember', ...(await groupWords(source, broker)), '-i', node]
+    ['raftRemoveMember', ...(await groupArgs(source, broker)), '-i', node]
   ],
   next: () => '/'
 })
@@ -175,7 +175,7 @@ async function raftOf(source: ClusterSource, broker: string): Promise<RaftStatus
  * Returns the option that selects a Raft group. It uses the cluster, so that the command survives a
  * failover, or a member if the cluster has other groups.
  */
-async function groupWords(source: ClusterSource, broker: string): Promise<CommandWords> {
+async function groupArgs(source: ClusterSource, broker: string): Promise<CommandArgs> {
   const { cluster, address } = await groupOf(source, broker)
   const groups = (await source.clusters()).clusters.get(cluster) ?? []
   return groups.length === 1 ? ['-c', cluster] : ['-b', address]

@@ -51,19 +51,19 @@ ${table<Member>(
     { title: 'State', of: member => state(member, view) },
     { title: 'Address', of: member => addressLink(member, view) },
     { title: 'Entries behind', of: ({ behind }) => number(behind), isNumber: true },
-    { title: 'In/s', of: ({ figures }) => number(figures?.putTps), isNumber: true },
-    { title: 'Out/s', of: ({ figures }) => number(figures?.getTps), isNumber: true },
+    { title: 'In/s', of: ({ stats }) => number(stats?.putTps), isNumber: true },
+    { title: 'Out/s', of: ({ stats }) => number(stats?.getTps), isNumber: true },
     {
       title: 'In today',
-      of: ({ figures: f }) => days(f?.putToday, f?.putYesterday, view),
+      of: ({ stats: f }) => days(f?.putToday, f?.putYesterday, view),
       isNumber: true
     },
     {
       title: 'Out today',
-      of: ({ figures: f }) => days(f?.getToday, f?.getYesterday, view),
+      of: ({ stats: f }) => days(f?.getToday, f?.getYesterday, view),
       isNumber: true
     },
-    { title: 'Disk', of: ({ figures }) => percent(figures?.diskUsed), isNumber: true },
+    { title: 'Disk', of: ({ stats }) => percent(stats?.diskUsed), isNumber: true },
     ...(mayChange
       ? [{ title: 'Actions' as const, of: (member: Member) => memberLinks(member, group, view) }]
       : [])
@@ -95,10 +95,10 @@ ${table(
 }
 
 /** Links to the broker, with its version and the time of its start. */
-function addressLink({ address, brokerId, figures }: Member, { to }: View): Html {
+function addressLink({ address, brokerId, stats }: Member, { to }: View): Html {
   if (brokerId === null) return html`<span class="whole">${address}</span>`
   return html`<a class="whole" href="${to(`/brokers/${encodeURIComponent(address)}`)}">${address}</a>
-${figures === null ? '' : html`<small>${figures.version}, ${time(figures.startedMs)}</small>`}`
+${stats === null ? '' : html`<small>${stats.version}, ${time(stats.startedMs)}</small>`}`
 }
 
 function days(

@@ -42,10 +42,10 @@ async function namesOf({ group, ids = [] }: Selection, { source }: Scope) {
   const names = { all: [] as string[], resent: [] as string[] }
   // Sequentially, because bodies may be large.
   for (const id of ids.slice(0, NAMED_MAX)) {
-    const letter = await messageById(source, id)
-    names.all.push(messageName(letter))
-    if ((await resentMsOf(source.admin, group, rowOf(letter, source.schemas.reader()))) > 0)
-      names.resent.push(messageName(letter))
+    const deadLetter = await messageById(source, id)
+    names.all.push(messageName(deadLetter))
+    if ((await resentMsOf(source.admin, group, rowOf(deadLetter, source.schemas.reader()))) > 0)
+      names.resent.push(messageName(deadLetter))
   }
   if (ids.length > NAMED_MAX) names.all.push('…')
   return { all: names.all.join(', '), resent: names.resent.join(', ') }

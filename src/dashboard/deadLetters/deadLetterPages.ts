@@ -1,7 +1,7 @@
 import { html } from 'hono/html'
 import { MESSAGES_FIELDS } from '../messages/messages.ts'
 import { messageColumns, moreFilters, olderLink } from '../messages/messageTable.ts'
-import { type Download, type Html, PART_FIELDS, page, type View } from '../page.ts'
+import { type Download, type Html, PAGINATION_FIELDS, page, type View } from '../page.ts'
 import {
   actionLink,
   number,
@@ -13,9 +13,9 @@ import {
   zonedText
 } from '../views/html.ts'
 import {
+  type DeadLetters,
+  deadLettersResponse,
   groupsResponse,
-  type Letters,
-  lettersResponse,
   loadDeadLetters,
   loadGroups
 } from './deadLetters.ts'
@@ -29,7 +29,7 @@ export const DEAD_LETTER_PAGES = [
   page({
     path: '/dead-letters',
     summary: 'Consumer groups with dead letters',
-    fields: PART_FIELDS,
+    fields: PAGINATION_FIELDS,
     response: groupsResponse,
     load: loadGroups,
     show: (part, view) => ({
@@ -54,7 +54,7 @@ ${table(
     path: '/dead-letters/:group',
     summary: 'Dead letters of a consumer group, newest first',
     fields: FIELDS,
-    response: lettersResponse,
+    response: deadLettersResponse,
     load: loadDeadLetters,
     show: (letters, view) => {
       const group = view.query.of('group')
@@ -64,7 +64,7 @@ ${table(
           letters.waiting === 0 || letters.waiting === null
             ? html``
             : html`${actionLink(view, 'resendDeadLetters', 'Resend all', { group })}${actionLink(view, 'discardDeadLetters', 'Discard all', { group, beforeMs: String(Math.round(view.nowMs)) })}`,
-        body: lettersBody(group, letters, view)
+        body: deadLettersBody(group, letters, view)
       }
     }
   })
@@ -80,7 +80,11 @@ function pathOf({ to }: View, group: string): string {
   return to(`/dead-letters/${encodeURIComponent(group)}`)
 }
 
-function lettersBody(group: string, { rows, olderMs, ...counts }: Letters, view: View): Html {
+function deadLettersBody(
+  group: string,
+  { rows, olderMs, ...counts }: DeadLetters,
+  view: View
+): Html {
   const { translate, to, query, mayChange } = view
   const names = Object.keys(FIELDS)
   const selected = names.filter(name => query.of(name) !== '')

@@ -4,7 +4,13 @@ import { compareText, queueKey } from '../../client/index.ts'
 import { DLQ_PREFIX, dlqTopic, gapsOf } from '../../protocol/index.ts'
 import { messagesOf } from '../messages/messages.ts'
 import { type MessageRow, messageRow } from '../messages/search.ts'
-import { isFound, type PageQuery, type Part, partOf, partSchema } from '../page.ts'
+import {
+  matchesSearch,
+  type PageQuery,
+  paginate,
+  type TablePage,
+  tablePageSchema
+} from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import { topicConfigs } from '../topics/topics.ts'
 
@@ -19,20 +25,20 @@ const counts = {
 }
 
 const groupRow = z.object({ group: z.string(), ...counts })
-export const groupsResponse = partSchema(groupRow)
+export const groupsResponse = tablePageSchema(groupRow)
 export type DeadLetterGroup = z.output<typeof groupRow>
 
 /** Returns the groups with dead letters whose names contain the field `q`. */
 export async function loadGroups(
   source: ClusterSource,
   query: PageQuery
-): Promise<Part<DeadLetterGroup>> {
+): Promise<TablePage<DeadLetterGroup>> {
   const groups = new Set<string>()
   for (const address of await source.brokers())
     for (const name of (await source.topics(address)).keys())
       if (name.startsWith(DLQ_PREFIX)) groups.add(name.slice(DLQ_PREFIX.length))
-  const found = [...groups].filter(group => isFound(group, query)).sort(compareText)
-  const part = partOf(found, query)
+  const found = [...groups].filter(group => matchesSearch(group, query)).sort(compareText)
+  const part = paginate(found, query)
   const rows = part.rows.map(async group => ({ group, ...(await countDeadLetters(source, group)) }))
   return { ...part, rows: await Promise.all(rows) }
 }
@@ -93,28 +99,31 @@ async function discardCheck(
   }
 }
 
-const letterRow = messageRow.extend({
+const deadLetterRow = messageRow.extend({
   resentMs: z
     .number()
     .describe('when it was resent, ms since 1970; 0 if it was not, or is unknown'),
   isDiscarded: z.boolean()
 })
 
-export const lettersResponse = z.object({
+export const deadLettersResponse = z.object({
   ...counts,
-  rows: z.array(letterRow).describe('newest first'),
+  rows: z.array(deadLetterRow).describe('newest first'),
   olderMs: z
     .number()
     .nullable()
     .describe('dead letters stored before this time are on the next page; null if there are none')
 })
-export type Letters = z.output<typeof lettersResponse>
+export type DeadLetters = z.output<typeof deadLettersResponse>
 
 /** Returns dead letters of a group that the fields select; empty if the group has none. */
-export async function loadDeadLetters(source: ClusterSource, query: PageQuery): Promise<Letters> {
+export async function loadDeadLetters(
+  source: ClusterSource,
+  query: PageQuery
+): Promise<DeadLetters> {
   const group = query.of('group')
   const found = await messagesOf(source, dlqTopic(group), query)
-  const rows: Letters['rows'] = []
+  const rows: DeadLetters['rows'] = []
   let hasMarks = true
   const isResolved = await discardCheck(source, group)
   // Sequentially, because bodies may be large.

@@ -4,8 +4,8 @@ import { DEAD_LETTER_REASON, dlqTopic } from '../../protocol/index.ts'
 import { NotFoundError } from '../errors.ts'
 import { preview } from '../messages/bodies.ts'
 import { messageById } from '../messages/message.ts'
-import { withKey } from '../messages/messages.ts'
-import { partsBack } from '../messages/search.ts'
+import { findByKeyOrId } from '../messages/messages.ts'
+import { scanBackwards } from '../messages/search.ts'
 import type { FileContent, PageQuery } from '../page.ts'
 import type { BodyReader } from '../schemas/bodyReader.ts'
 import type { ClusterSource } from '../source.ts'
@@ -34,7 +34,8 @@ const COLUMNS: Readonly<Record<string, Cell>> = {
 export function exportDeadLetters(source: ClusterSource, query: PageQuery): FileContent {
   const group = query.of('group')
   const ids = query.of('ids')
-  const rows = ids === '' ? found(source, group, query) : named(source, group, ids.split(','))
+  const rows =
+    ids === '' ? rowsByQuery(source, group, query) : rowsByIds(source, group, ids.split(','))
   return fileOf(group, rows)
 }
 
@@ -57,7 +58,7 @@ export function missingRow(msgId: string, exception: string): string[] {
   return Object.keys(COLUMNS).map(name => known[name] ?? '')
 }
 
-async function* found(
+async function* rowsByQuery(
   source: ClusterSource,
   group: string,
   query: PageQuery
@@ -66,14 +67,14 @@ async function* found(
   const topic = dlqTopic(group)
   const key = query.of('key').trim()
   if (key !== '')
-    for (const deadLetter of (await withKey(source, topic, key)) ?? [])
+    for (const deadLetter of (await findByKeyOrId(source, topic, key)) ?? [])
       yield rowOf(deadLetter, reader)
   else
-    for await (const part of partsBack(source, topic, query, { take: rowOf, reader }))
+    for await (const part of scanBackwards(source, topic, query, { take: rowOf, reader }))
       yield* part?.values ?? []
 }
 
-async function* named(
+async function* rowsByIds(
   source: ClusterSource,
   group: string,
   ids: readonly string[]

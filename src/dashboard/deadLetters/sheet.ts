@@ -24,8 +24,8 @@ export async function* sheetFile(
   rowsMax = ROWS_MAX
 ): AsyncGenerator<Uint8Array> {
   const { strToU8, Zip, ZipDeflate } = await import('fflate')
-  const made: Uint8Array[] = []
-  const zip = new Zip((_, bytes) => made.push(bytes))
+  const chunks: Uint8Array[] = []
+  const zip = new Zip((_, bytes) => chunks.push(bytes))
   const open = (name: string, root: string): ((xml: string, isEnd?: boolean) => void) => {
     const file = new ZipDeflate(name)
     zip.add(file)
@@ -51,7 +51,7 @@ export async function* sheetFile(
     write(xml)
     count += 1
     characters += xml.length
-    yield* made.splice(0)
+    yield* chunks.splice(0)
   }
   write(SHEET_END, true)
   const each = (make: (name: string, number: number) => string): string =>
@@ -66,7 +66,7 @@ export async function* sheetFile(
   }
   for (const [name, xml] of Object.entries(files)) open(name, xml)('', true)
   zip.end()
-  yield* made
+  yield* chunks
 }
 
 function rowOf(cells: readonly string[]): string {

@@ -126,7 +126,7 @@ export const resetOffset = action({
       'The group continues with the first message stored at this time or later'
     ).meta({ input: 'datetime-local' })
   }),
-  effect: ({ group, topic, time }, scope) => movement(scope, group, topic, timeOf(time)),
+  effect: ({ group, topic, time }, scope) => offsetChangeEffect(scope, group, topic, timeOf(time)),
   commands: ({ group, topic, time }) =>
     Promise.resolve([['resetOffsetByTime', '-g', group, '-t', topic, '-s', String(timeOf(time))]]),
   next: groupPath
@@ -138,7 +138,7 @@ export const skipBacklog = action({
   fields: z.object({ group, topic }),
   isComplete: true,
   isDangerous: true,
-  effect: ({ group, topic }, scope) => movement(scope, group, topic, null),
+  effect: ({ group, topic }, scope) => offsetChangeEffect(scope, group, topic, null),
   commands: ({ group, topic }) =>
     Promise.resolve([['skipAccumulatedMessage', '-g', group, '-t', topic]]),
   next: groupPath
@@ -155,7 +155,7 @@ export const GROUP_ACTIONS: readonly Action[] = [
 /**
  * Describes how many messages are redelivered or skipped. A null time means the end of the queues.
  */
-async function movement(
+async function offsetChangeEffect(
   { source, translate }: Scope,
   group: string,
   topic: string,
@@ -175,15 +175,15 @@ async function movement(
     const before = offsets.get(`${queue.brokerName} ${queue.queueId}`)
     return (await target(queue)) - (before ?? (await admin.messages.minOffset(queue)))
   })
-  let [again, skipped] = [0, 0]
+  let [redelivered, skipped] = [0, 0]
   for (const move of await Promise.all(moves))
-    if (move < 0) again -= move
+    if (move < 0) redelivered -= move
     else skipped += move
   return [
     translate(
       '{0} receives {1} messages of {2} again, and skips {3}.',
       group,
-      again,
+      redelivered,
       topic,
       skipped
     ),

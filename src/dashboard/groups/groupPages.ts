@@ -1,22 +1,22 @@
 import { html } from 'hono/html'
 import { isGroupTopic } from '../../protocol/index.ts'
 import { seriesOf } from '../history/series.ts'
-import { type Html, page, partOf, type View } from '../page.ts'
+import { type Html, page, paginate, type View } from '../page.ts'
 import { offsetLinks } from '../topics/topicPages.ts'
 import { chart } from '../views/chart.ts'
 import {
   actionLink,
-  facts,
+  definitionList,
   groupLink,
   messagePath,
+  noWrap,
   number,
   pager,
   reasonCell,
   table,
   time,
   topicLink,
-  UNKNOWN,
-  whole
+  UNKNOWN
 } from '../views/html.ts'
 import { listPage } from '../views/listPage.ts'
 import { type Client, clientResponse, loadClient } from './client.ts'
@@ -30,7 +30,7 @@ import {
   loadGroups
 } from './groups.ts'
 import { type Keys, keysPath, keyTable } from './keys.ts'
-import type { Open } from './open.ts'
+import type { OutstandingCounts } from './open.ts'
 
 export const GROUP_PAGES = [
   listPage({
@@ -107,7 +107,10 @@ function lagText({ lag, caughtUpInMs }: Group, { translate }: View): string {
 }
 
 /** A popped message that failed stays in flight until its retry. */
-function retriesText({ retries, mayHaveMore, popped }: Open, { translate }: View): Html {
+function retriesText(
+  { retries, mayHaveMore, popped }: OutstandingCounts,
+  { translate }: View
+): Html {
   const known = mayHaveMore ? `≥ ${number(retries)}` : number(retries)
   const count =
     retries > 0 ? html`<strong class="warn">${known}</strong>` : mayHaveMore ? UNKNOWN : known
@@ -161,11 +164,11 @@ function groupBody(group: Group, view: View): Html {
   )
   // Queues and subscriptions are those of the topics on this page.
   const all = new Set([...topics, ...group.subscriptions.map(({ topic }) => topic)])
-  const part = partOf([...all], view.query)
+  const part = paginate([...all], view.query)
   const isShown = ({ topic }: { topic: string }): boolean => part.rows.includes(topic)
   const client = (id: string): Html =>
     html`<a href="${to(`/groups/${encodeURIComponent(group.name)}/clients/${encodeURIComponent(id)}`)}">${id}</a>`
-  return html`${facts([
+  return html`${definitionList([
     [translate('Lag'), lagText(group, view)],
     [translate('Waiting retries'), retriesText(group, view)],
     [translate('Retry limit'), retryLimit(group, view)],
@@ -214,7 +217,7 @@ ${table(
   view,
   [
     { title: 'Topic', of: ({ topic }) => topicLink(view, topic) },
-    { title: 'Queue', of: ({ broker, queueId }) => whole(`${broker} ${queueId}`) },
+    { title: 'Queue', of: ({ broker, queueId }) => noWrap(`${broker} ${queueId}`) },
     { title: 'Client', of: ({ client: id }) => (id === '' ? UNKNOWN : client(id)) },
     { title: 'Max offset', of: ({ brokerOffset }) => number(brokerOffset), isNumber: true },
     {
@@ -275,8 +278,8 @@ function lagsOf({ queues, keyed }: Group): Map<string, number> {
   return lags
 }
 
-function yesOrNo(isSo: boolean, { translate }: View): string {
-  return isSo ? translate('yes') : translate('no')
+function yesOrNo(flag: boolean, { translate }: View): string {
+  return flag ? translate('yes') : translate('no')
 }
 
 function clientBody({ group, queues, rates, properties, threads }: Client, view: View): Html {
@@ -287,7 +290,7 @@ ${table(
   view,
   [
     { title: 'Topic', of: ({ topic }) => topicLink(view, topic) },
-    { title: 'Queue', of: ({ broker, queueId }) => whole(`${broker} ${queueId}`) },
+    { title: 'Queue', of: ({ broker, queueId }) => noWrap(`${broker} ${queueId}`) },
     { title: 'Consumer offset', of: ({ offset }) => number(offset), isNumber: true },
     { title: 'Waiting', of: ({ waiting }) => number(waiting), isNumber: true },
     { title: 'Locked', of: ({ isLocked }) => yesOrNo(isLocked, view) },
@@ -314,5 +317,5 @@ ${table(
 <h2>${translate('Threads')}</h2>
 ${threads === '' ? html`<p><a href="?threads=1">${translate('Show the threads')}</a></p>` : html`<pre>${threads}</pre>`}
 <h2>${translate('Settings')}</h2>
-${facts(properties)}`
+${definitionList(properties)}`
 }

@@ -16,11 +16,11 @@ import {
 } from '../../protocol/index.ts'
 import { NotFoundError } from '../errors.ts'
 import { timeToCatchUp } from '../history/catchUp.ts'
-import { isFound, type PageQuery, type Part, partOf } from '../page.ts'
+import { matchesSearch, type PageQuery, paginate, type TablePage } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import { lagOf } from '../topics/topics.ts'
 import { findKeys, keysResponse } from './keys.ts'
-import { openFields, openOf, retriesOf, retryRow } from './open.ts'
+import { outstandingFields, outstandingOf, retriesOf, retryRow } from './open.ts'
 import { ownersOf } from './owners.ts'
 
 export const GROUP_KINDS = ['normal', 'FIFO', 'system'] as const
@@ -36,7 +36,7 @@ export const groupRow = z.object({
   kind: z.enum(GROUP_KINDS),
   topics: z.array(z.string()),
   lag: z.int().describe('messages that are not consumed yet'),
-  ...openFields,
+  ...outstandingFields,
   getTps: z.number().describe('messages read per second, over the last minute'),
   lastMs: z
     .number()
@@ -53,14 +53,17 @@ export type Progress = Pick<GroupRow, 'name' | 'kind' | 'topics' | 'lag' | 'getT
  * Returns groups whose names contain the field `q`, those with the largest lag and most retries
  * first. The field `kind` selects one kind, or `all`.
  */
-export async function loadGroups(source: ClusterSource, query: PageQuery): Promise<Part<GroupRow>> {
-  const [progress, open] = await Promise.all([progressOf(source, query), openOf(source)])
+export async function loadGroups(
+  source: ClusterSource,
+  query: PageQuery
+): Promise<TablePage<GroupRow>> {
+  const [progress, open] = await Promise.all([progressOf(source, query), outstandingOf(source)])
   const all = progress.map(row => {
     const { nextIds: _, ...counts } = open(row.name)
     return { ...row, ...counts }
   })
   all.sort((a, b) => b.lag + b.retries - (a.lag + a.retries))
-  const part = partOf(all, query)
+  const part = paginate(all, query)
   const rows = part.rows.map(async row => {
     const [members, offsets] = await Promise.all([
       membersOf(source, row.name),
@@ -80,7 +83,7 @@ export async function progressOf(source: ClusterSource, query: PageQuery): Promi
   const add = (name: string, config: SubscriptionGroupConfig | undefined): Progress | null => {
     const kind = kindOf(name, config)
     if (chosen === '' ? kind === 'system' : chosen !== 'all' && chosen !== kind) return null
-    if (!isFound(name, query)) return null
+    if (!matchesSearch(name, query)) return null
     const known = found.get(name)
     if (known !== undefined) return known
     const row = { name, kind, topics: [], lag: 0, getTps: 0 }
@@ -183,7 +186,7 @@ export const groupResponse = z.object({
   name: z.string(),
   kind: z.enum(GROUP_KINDS),
   lag: z.int(),
-  ...openFields,
+  ...outstandingFields,
   retryLimits: z.array(z.int()).describe('retry limits of its connected members, if they have any'),
   nextRetries: z.array(retryRow).describe('some of the retries that are due first'),
   caughtUpInMs: z
@@ -240,7 +243,7 @@ export async function loadGroup(source: ClusterSource, query: PageQuery): Promis
   // The offset stays at the oldest unacknowledged message even when other keys have advanced.
   const byQueue = offsets.filter(([queue]) => keyed.every(({ topic }) => topic !== queue.topic))
   const lag = keyed.reduce((sum, keys) => sum + keys.lag, lagOf(byQueue))
-  const { nextIds, ...open } = (await openOf(source))(name)
+  const { nextIds, ...open } = (await outstandingOf(source))(name)
   return {
     name,
     kind: kindOf(name, configs[0]?.config),

@@ -1,7 +1,7 @@
 /** The keys of a group in a topic that is ordered by key: their page, and actions for one key. */
 import { html } from 'hono/html'
 import { z } from 'zod'
-import { keysOf } from '../../admin/index.ts'
+import { keyProgressOf } from '../../admin/index.ts'
 import { type Action, action, labelled, nameField, type Scope } from '../action.ts'
 import { NotFoundError } from '../errors.ts'
 import { type Html, type PageQuery, page, timeOf, type View } from '../page.ts'
@@ -9,15 +9,15 @@ import type { ClusterSource } from '../source.ts'
 import type { Text } from '../texts/texts.ts'
 import {
   actionLink,
-  facts,
+  definitionList,
   groupLink,
+  noWrap,
   number,
   reasonCell,
   search,
   table,
   time,
-  topicLink,
-  whole
+  topicLink
 } from '../views/html.ts'
 
 const storeTime = z
@@ -59,11 +59,11 @@ export async function findKeys(
   topic: string,
   key: string | null = null
 ): Promise<Keys | null> {
-  const progress = await keysOf(admin, group, topic, key)
+  const progress = await keyProgressOf(admin, group, topic, key)
   return progress === null ? null : { group, topic, ...progress, list: [...progress.list] }
 }
 
-async function needKeys(...args: Parameters<typeof findKeys>): Promise<Keys> {
+async function requireKeys(...args: Parameters<typeof findKeys>): Promise<Keys> {
   const keys = await findKeys(...args)
   if (keys === null) throw new NotFoundError('{0} does not read {1} by key', [args[1], args[2]])
   return keys
@@ -80,11 +80,11 @@ export const KEY_PAGES = [
     fields: { q: 'only this key' },
     response: keysResponse,
     load: (source: ClusterSource, query: PageQuery) =>
-      needKeys(source, query.of('group'), query.of('topic'), query.of('q') || null),
+      requireKeys(source, query.of('group'), query.of('topic'), query.of('q') || null),
     show: ({ group, topic, ...keys }, view) => ({
       title: view.translate('Keys of {0} in {1}', group, topic),
       links: html`${actionLink(view, 'rewindKey', 'Rewind a key', { group, topic, key: view.query.of('q') })}`,
-      body: html`${facts([
+      body: html`${definitionList([
         [view.translate('Group'), groupLink(view, group)],
         [view.translate('Topic'), topicLink(view, topic)],
         [view.translate('Lag'), number(keys.lag)],
@@ -115,8 +115,8 @@ export function keyTable(
         title: 'Key',
         of: ({ key, queueId }) =>
           queueId < 0
-            ? whole(key)
-            : html`<a href="${view.to('/find', { q: key })}">${whole(key)}</a>`
+            ? noWrap(key)
+            : html`<a href="${view.to('/find', { q: key })}">${noWrap(key)}</a>`
       },
       {
         title: 'State',
@@ -149,18 +149,18 @@ const keyFields = z.object({
   topic: nameField('Topic'),
   key: nameField('Key')
 })
-type Named = z.output<typeof keyFields>
+type KeyFields = z.output<typeof keyFields>
 
-function words({ group, topic, key }: Named): string[] {
+function keyArgs({ group, topic, key }: KeyFields): string[] {
   return ['-g', group, '-t', topic, '-k', key]
 }
 
 /** Describes how many messages wait after the key's first one. Rejects if it has none. */
 async function backlogText(
-  { group, topic, key }: Named,
+  { group, topic, key }: KeyFields,
   { source, translate }: Scope
 ): Promise<string> {
-  const { list } = await needKeys(source, group, topic, key)
+  const { list } = await requireKeys(source, group, topic, key)
   if (list.length === 0) throw new NotFoundError('The key {0} has no pending messages', [key])
   const messages = list.reduce((sum, row) => sum + row.messages, 0)
   return translate('Further pending messages of the key: {0}.', messages - 1)
@@ -180,7 +180,7 @@ export const KEY_ACTIONS: readonly Action[] = [
       ),
       await backlogText(named, scope)
     ],
-    commands: named => Promise.resolve([['retryKey', ...words(named)]]),
+    commands: named => Promise.resolve([['retryKey', ...keyArgs(named)]]),
     next: keysPath
   }),
   action({
@@ -197,7 +197,7 @@ export const KEY_ACTIONS: readonly Action[] = [
       ),
       await backlogText(named, scope)
     ],
-    commands: named => Promise.resolve([['skipKey', ...words(named)]]),
+    commands: named => Promise.resolve([['skipKey', ...keyArgs(named)]]),
     next: keysPath
   }),
   action({
@@ -211,13 +211,13 @@ export const KEY_ACTIONS: readonly Action[] = [
       ).meta({ input: 'datetime-local' })
     }),
     effect: async ({ group, topic, key }, { source, translate }) => {
-      await needKeys(source, group, topic, key)
+      await requireKeys(source, group, topic, key)
       return [
         translate('{0} receives the messages of {1} again from that time, in order.', group, key)
       ]
     },
     commands: ({ time, ...named }) =>
-      Promise.resolve([['rewindKey', ...words(named), '-s', String(timeOf(time))]]),
+      Promise.resolve([['rewindKey', ...keyArgs(named), '-s', String(timeOf(time))]]),
     next: keysPath
   })
 ]

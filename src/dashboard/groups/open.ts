@@ -10,13 +10,13 @@ import type { ClusterSource } from '../source.ts'
 /** Retries on the page of their group. */
 const RETRIES_SHOWN = 5
 
-export const openFields = {
+export const outstandingFields = {
   retries: z.int().describe('messages that wait for a retry or a rate limit; not part of the lag'),
   mayHaveMore: z.boolean().describe('whether a broker has not counted all retries'),
   popped: z.int().describe('messages that were popped and not acknowledged; not part of the lag'),
   isPopping: z.boolean().describe('whether it pops, with or without registered members')
 }
-export type Open = z.output<z.ZodObject<typeof openFields>>
+export type OutstandingCounts = z.output<z.ZodObject<typeof outstandingFields>>
 
 export const retryRow = z.object({
   id: z.string(),
@@ -25,9 +25,9 @@ export const retryRow = z.object({
 })
 
 /** Queries all broker groups. Returns a function that returns a group's totals. */
-export async function openOf(
+export async function outstandingOf(
   source: ClusterSource
-): Promise<(group: string) => Open & { nextIds: string[] }> {
+): Promise<(group: string) => OutstandingCounts & { nextIds: string[] }> {
   const responses = await Promise.all((await source.brokers()).map(each => source.open(each)))
   const mayHaveMore = responses.some(response => response?.isComplete !== true)
   const byName = responses.map(response => new Map(response?.groups.map(each => [each.name, each])))

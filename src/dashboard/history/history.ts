@@ -1,11 +1,11 @@
 import { Level } from 'level'
 import { type Logger, reasonOf } from '../../platform/index.ts'
-import { type Figure, partsOfSeries, type Subject } from './series.ts'
+import { type Metric, partsOfSeries, type Subject } from './series.ts'
 
 /** Values of one series at equal intervals. Unknown values are null. */
 export type Values = readonly (number | null)[]
 
-export interface Curves {
+export interface TimeSeries {
   /** Time of the first value, ms since 1970. */
   readonly fromMs: number
   /** Interval between values, ms. */
@@ -22,9 +22,9 @@ export interface Top {
 /** A source of time series for charts. */
 export interface TimeSeriesSource {
   /** Returns the values of some series from one time to another, ms since 1970. */
-  read(names: readonly string[], fromMs: number, toMs: number, nowMs: number): Promise<Curves>
+  read(names: readonly string[], fromMs: number, toMs: number, nowMs: number): Promise<TimeSeries>
   /** Returns the objects with the largest means in the 24 hours before a time, largest first. */
-  top(subject: Subject, figure: Figure, toMs: number, count: number): Promise<Top[]>
+  top(subject: Subject, figure: Metric, toMs: number, count: number): Promise<Top[]>
 }
 
 interface Resolution {
@@ -55,7 +55,7 @@ const FLUSH_MS = 60_000
  * How long a value is carried forward if no sample follows, ms. Large clusters are sampled less
  * often.
  */
-const HELD_MS = 180_000
+const FILL_FORWARD_MS = 180_000
 /** A series that records 1 for each sample. Any series without a value at that time was 0. */
 const SAMPLED = ''
 
@@ -105,8 +105,8 @@ export class History implements TimeSeriesSource {
   }
 
   /** Adds one sample of all series. Missing ones count as 0. */
-  async add(atMs: number, figures: ReadonlyMap<string, number>): Promise<void> {
-    const kept = [...figures].filter(([, value]) => value !== 0)
+  async add(atMs: number, metrics: ReadonlyMap<string, number>): Promise<void> {
+    const kept = [...metrics].filter(([, value]) => value !== 0)
     if (kept.length > SERIES_MAX) kept.sort(([, a], [, b]) => b - a).splice(SERIES_MAX)
     const sample = new Map([[SAMPLED, 1], ...kept])
     for (const resolution of RESOLUTIONS) {
@@ -132,7 +132,7 @@ export class History implements TimeSeriesSource {
     fromMs: number,
     toMs: number,
     nowMs: number
-  ): Promise<Curves> {
+  ): Promise<TimeSeries> {
     const isRecent = fromMs >= nowMs - DAY_MS && toMs - fromMs <= DAY_MS
     const resolution = isRecent ? FINE : COARSE
     const { stepMs } = resolution
@@ -147,12 +147,12 @@ export class History implements TimeSeriesSource {
       let last = -Infinity
       return values.map((_, i) => {
         if (sampled![i] !== null) last = i
-        return (i - last) * stepMs > HELD_MS ? null : (values[last] ?? 0)
+        return (i - last) * stepMs > FILL_FORWARD_MS ? null : (values[last] ?? 0)
       })
     }
   }
 
-  async top(subject: Subject, figure: Figure, toMs: number, count: number): Promise<Top[]> {
+  async top(subject: Subject, figure: Metric, toMs: number, count: number): Promise<Top[]> {
     const sums = new Map<string, number>()
     const firstIndex = Math.floor((toMs - DAY_MS) / COARSE.stepMs) + 1
     let measured = 0

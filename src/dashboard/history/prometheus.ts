@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { fetchJson, reasonOf } from '../../platform/index.ts'
-import type { Curves, TimeSeriesSource, Top, Values } from './history.ts'
-import { type Figure, partsOfSeries, type Subject } from './series.ts'
+import type { TimeSeries, TimeSeriesSource, Top, Values } from './history.ts'
+import { type Metric, partsOfSeries, type Subject } from './series.ts'
 
 const TIMEOUT_MS = 10_000
 /** Maximum number of values per series, which is as many as a chart can show. */
@@ -12,7 +12,7 @@ const STEP_MS = 15_000
 const RATE_S = 120
 
 /** Metrics of brokers, with RocketMQ's names. */
-const METRICS: Readonly<Record<Figure, string>> = {
+const METRICS: Readonly<Record<Metric, string>> = {
   in: 'rocketmq_messages_in_total',
   out: 'rocketmq_messages_out_total',
   lag: 'rocketmq_consumer_lag_messages'
@@ -51,7 +51,7 @@ export class Prometheus implements TimeSeriesSource {
     this.#clusters = clusters
   }
 
-  async read(names: readonly string[], fromMs: number, toMs: number): Promise<Curves> {
+  async read(names: readonly string[], fromMs: number, toMs: number): Promise<TimeSeries> {
     const stepMs = Math.max(STEP_MS, Math.ceil((toMs - fromMs) / VALUES_MAX / 1_000) * 1_000)
     const first = Math.floor(fromMs / stepMs)
     const count = Math.max(0, Math.floor(toMs / stepMs) - first + 1)
@@ -61,7 +61,7 @@ export class Prometheus implements TimeSeriesSource {
       const { subject, object, figure } = partsOfSeries(name)
       const selector = `${clusters},${LABELS[subject]}=${JSON.stringify(object)}`
       const [found] = await this.#query('query_range', {
-        query: `sum(${over(figure, selector, Math.max(RATE_S, stepMs / 1_000))})`,
+        query: `sum(${rangeExpression(figure, selector, Math.max(RATE_S, stepMs / 1_000))})`,
         start: (first * stepMs) / 1_000,
         end: ((first + count - 1) * stepMs) / 1_000,
         step: stepMs / 1_000
@@ -73,11 +73,11 @@ export class Prometheus implements TimeSeriesSource {
     return { fromMs: first * stepMs, stepMs, series: await Promise.all(series) }
   }
 
-  async top(subject: Subject, figure: Figure, toMs: number, count: number): Promise<Top[]> {
+  async top(subject: Subject, figure: Metric, toMs: number, count: number): Promise<Top[]> {
     const label = LABELS[subject]
     const selector = `${await this.#selector()},is_system="false",topic!~"%.*"`
     const found = await this.#query('query', {
-      query: `topk(${count}, sum by (${label}) (${over(figure, selector, 86_400)}))`,
+      query: `topk(${count}, sum by (${label}) (${rangeExpression(figure, selector, 86_400)}))`,
       time: toMs / 1_000
     })
     return found.map(({ metric, value }) => ({
@@ -110,7 +110,7 @@ export class Prometheus implements TimeSeriesSource {
 /**
  * Returns a PromQL expression for the mean of a metric over some seconds, or the rate of a counter.
  */
-function over(figure: Figure, selector: string, seconds: number): string {
+function rangeExpression(figure: Metric, selector: string, seconds: number): string {
   const call = figure === 'lag' ? 'avg_over_time' : 'rate'
   return `${call}(${METRICS[figure]}{${selector}}[${seconds}s])`
 }

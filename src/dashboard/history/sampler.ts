@@ -46,7 +46,7 @@ export class Sampler {
   async #sample(): Promise<number> {
     const startMs = this.#clock.monotonicMs()
     try {
-      await this.#history.add(this.#clock.wallMs(), await this.#figures())
+      await this.#history.add(this.#clock.wallMs(), await this.#collectMetrics())
     } catch (error) {
       this.#logger.warn('LMQ8104: Sampling for the charts failed', {
         reason: reasonOf(error).split('\n')[0]!
@@ -56,14 +56,14 @@ export class Sampler {
     return Math.max(PERIOD_MS, tookMs / DUTY_CYCLE) - tookMs
   }
 
-  async #figures(): Promise<Map<string, number>> {
-    const figures = new Map<string, number>()
+  async #collectMetrics(): Promise<Map<string, number>> {
+    const metrics = new Map<string, number>()
     const add = (name: string, value: number): void => {
-      figures.set(name, (figures.get(name) ?? 0) + value)
+      metrics.set(name, (metrics.get(name) ?? 0) + value)
     }
     const locations = await this.#source.locations()
     for (const { broker, address } of locations) {
-      const info = await this.#source.figures(address)
+      const info = await this.#source.runtimeStats(address)
       const rate = (name: string): number => Number.parseFloat(info.get(name) ?? '') || 0
       add(seriesOf.brokerIn(broker), rate('putTps'))
       add(seriesOf.brokerOut(broker), rate('getTransferredTps') || rate('getTransferedTps'))
@@ -78,7 +78,7 @@ export class Sampler {
     }
     await this.#queryTopics(locations.map(({ address }) => address))
     for (const [topic, rate] of this.#rates) add(seriesOf.topicIn(topic), rate)
-    return figures
+    return metrics
   }
 
   /** Queries the rates of the least recently queried topics. */

@@ -1,5 +1,5 @@
 export type Subject = 'broker' | 'topic' | 'group'
-export type Figure = 'in' | 'out' | 'lag'
+export type Metric = 'in' | 'out' | 'lag'
 
 /** Names of series: subject, name of the object, metric. */
 export const seriesOf = {
@@ -15,8 +15,8 @@ export const seriesOf = {
 }
 
 /** Splits the name of a series. Unknown ones belong to a topic without a name. */
-export function partsOfSeries(name: string): { subject: Subject; object: string; figure: Figure } {
+export function partsOfSeries(name: string): { subject: Subject; object: string; figure: Metric } {
   const [, subject = 'topic', object = '', figure = 'in'] =
     /^(broker|topic|group) (.*) (in|out|lag)$/.exec(name) ?? []
-  return { subject: subject as Subject, object, figure: figure as Figure }
+  return { subject: subject as Subject, object, figure: figure as Metric }
 }

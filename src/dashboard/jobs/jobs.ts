@@ -5,8 +5,8 @@ import { REPEATING_JOB } from '../../protocol/index.ts'
 import { type Action, action, labelled, nameField } from '../action.ts'
 import { NotFoundError } from '../errors.ts'
 import { preview } from '../messages/bodies.ts'
-import { isFound, PART_FIELDS, page, partOf, partSchema } from '../page.ts'
-import { actionLink, pager, search, table, time, topicLink, whole } from '../views/html.ts'
+import { matchesSearch, PAGINATION_FIELDS, page, paginate, tablePageSchema } from '../page.ts'
+import { actionLink, noWrap, pager, search, table, time, topicLink } from '../views/html.ts'
 
 const jobRow = z.object({
   topic: z.string(),
@@ -23,12 +23,12 @@ export const JOB_PAGES = [
   page({
     path: '/jobs',
     summary: 'Recurring jobs, by topic and key',
-    fields: PART_FIELDS,
-    response: partSchema(jobRow),
+    fields: PAGINATION_FIELDS,
+    response: tablePageSchema(jobRow),
     load: async ({ admin }, query) => {
       const all = await admin.jobs.repeating()
-      const found = all.filter(({ topic, key }) => isFound(`${topic} ${key}`, query))
-      const part = partOf(found, query)
+      const found = all.filter(({ topic, key }) => matchesSearch(`${topic} ${key}`, query))
+      const part = paginate(found, query)
       const rows = part.rows.map(
         ({ topic, key, cron, timeZone, nextAtMs, account, isSuspended, body }) => {
           return {
@@ -54,12 +54,12 @@ ${table(
     {
       title: 'Key',
       of: ({ topic, key }) =>
-        html`<a href="${view.to('/messages', { topic, property: `${REPEATING_JOB}=${key}` })}">${whole(key)}</a>`
+        html`<a href="${view.to('/messages', { topic, property: `${REPEATING_JOB}=${key}` })}">${noWrap(key)}</a>`
     },
     { title: 'Topic', of: ({ topic }) => topicLink(view, topic) },
     {
       title: 'Schedule',
-      of: ({ cron, timeZone }) => html`<code>${whole(cron)}</code><small>${timeZone}</small>`
+      of: ({ cron, timeZone }) => html`<code>${noWrap(cron)}</code><small>${timeZone}</small>`
     },
     { title: 'Account', of: ({ account }) => account },
     {

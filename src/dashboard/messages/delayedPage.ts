@@ -9,11 +9,11 @@ import {
   actionLink,
   type Column,
   messagePath,
+  noWrap,
   number,
   reasonCell,
   table,
-  time,
-  whole
+  time
 } from '../views/html.ts'
 import { preview } from './bodies.ts'
 
@@ -118,7 +118,7 @@ ${table(
   [
     {
       title: 'Topic',
-      of: ({ topic }) => html`<a href="${to('/delayed', { topic })}">${whole(topic)}</a>`
+      of: ({ topic }) => html`<a href="${to('/delayed', { topic })}">${noWrap(topic)}</a>`
     },
     { title: 'Delayed messages', of: ({ count }) => number(count), isNumber: true }
   ],
@@ -143,7 +143,7 @@ function messageTable({ rows, laterMs }: Delayed, topic: string, group: string, 
       of: ({ id, text }) =>
         html`<a class="preview" href="${to(messagePath(id))}">${text.trim() || id}</a>`
     },
-    { title: 'Keys', of: ({ key }) => whole(key) },
+    { title: 'Keys', of: ({ key }) => noWrap(key) },
     { title: 'Next delivery', of: ({ dueMs }) => time(dueMs) },
     ...(group === '' ? [] : ofRetries),
     ...(view.mayChange ? [{ title: 'Actions' as const, of: actions }] : [])

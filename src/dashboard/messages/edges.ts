@@ -4,7 +4,7 @@ import type { ClusterSource } from '../source.ts'
 import { topicConfigs } from '../topics/topics.ts'
 
 /** The first offset of a queue, and the offset after its last message. */
-export interface Edges {
+export interface QueueBounds {
   min(queue: MessageQueue): Promise<number>
   max(queue: MessageQueue): Promise<number>
   gaps(queue: MessageQueue): Promise<QueueGaps>
@@ -14,7 +14,7 @@ export interface Edges {
  * Returns the bounds of a topic's queues from the brokers' statistics. Unlike GET_MAX_OFFSET, this
  * works without a leader. They are fetched on first use.
  */
-export function edgesOf(source: ClusterSource, topic: string): Edges {
+export function queueBoundsOf(source: ClusterSource, topic: string): QueueBounds {
   const { messages } = source.admin
   let request: Promise<ReadonlyMap<string, TopicOffset>> | null = null
   const known = async (queue: MessageQueue): Promise<TopicOffset | undefined> => {

@@ -1,7 +1,7 @@
 /** A message's state for each group, and the events that led there. */
 
 import { z } from 'zod'
-import { type ClusterTrack, remediesOf, trackMessage } from '../../admin/index.ts'
+import { availableActions, type ClusterTrack, trackMessage } from '../../admin/index.ts'
 import {
   anyAddress,
   type BrokerData,
@@ -131,7 +131,7 @@ function groupStateOf(
     mayConsume,
     isCorrected: copy.isCorrected,
     copyId: copy.id,
-    remedies: found.uniqueKey === '' ? [] : remediesOf(copy)
+    remedies: found.uniqueKey === '' ? [] : availableActions(copy)
   }
 }
 

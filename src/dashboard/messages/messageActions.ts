@@ -6,7 +6,7 @@ import { connections } from '../groups/groups.ts'
 import type { ClusterSource } from '../source.ts'
 import { messagePath } from '../views/html.ts'
 import type { State } from './groupStates.ts'
-import { found } from './remedyActions.ts'
+import { loadMessageStates } from './remedyActions.ts'
 
 /** Consuming a message directly does not end these states, so it would be delivered once more. */
 const OPEN_STATES: readonly State[] = ['dead', 'held', 'retry', 'rateLimited', 'delayed']
@@ -22,7 +22,7 @@ export const consumeMessage = action({
   }),
   isComplete: true,
   effect: async ({ id, group, client, force }, { source, translate }) => {
-    const { topic, name, groups } = await found(source, id)
+    const { topic, name, groups } = await loadMessageStates(source, id)
     const own = groups.find(each => each.name === group)
     if (own !== undefined && OPEN_STATES.includes(own.state) && force !== true)
       throw new TextError('{0} would consume the message twice. Resend or retry it instead.', [
@@ -42,7 +42,7 @@ export const consumeMessage = action({
     ]
   },
   commands: async ({ id, group, client }, source) => {
-    const { groups } = await found(source, id)
+    const { groups } = await loadMessageStates(source, id)
     const own = groups.find(each => each.name === group)
     const copyId = own?.isCorrected === true ? own.copyId : id
     return [

@@ -1,6 +1,6 @@
 import { html } from 'hono/html'
 import type { Html, View } from '../page.ts'
-import { type Column, number, time, whole, zoneText } from '../views/html.ts'
+import { type Column, noWrap, number, time, zoneText } from '../views/html.ts'
 import { FILTER_FIELDS, type MessageRow } from './search.ts'
 
 /** Columns of lists of messages. The text is a link to the message. */
@@ -12,10 +12,10 @@ export function messageColumns({ to, translate }: View): Column<MessageRow>[] {
         html`<a class="preview" href="${to(`/messages/${id}`)}">${text.trim() || translate('(empty)')}</a>`
     },
     { title: 'Stored', of: ({ storeMs }) => time(storeMs) },
-    { title: 'Queue', of: ({ broker, queueId }) => whole(`${broker} ${queueId}`) },
+    { title: 'Queue', of: ({ broker, queueId }) => noWrap(`${broker} ${queueId}`) },
     { title: 'Offset', of: ({ offset }) => number(offset), isNumber: true },
-    { title: 'Tag', of: ({ tag }) => whole(tag) },
-    { title: 'Keys', of: ({ key }) => whole(key) },
+    { title: 'Tag', of: ({ tag }) => noWrap(tag) },
+    { title: 'Keys', of: ({ key }) => noWrap(key) },
     { title: 'Bytes', of: ({ bytes }) => number(bytes), isNumber: true }
   ]
 }

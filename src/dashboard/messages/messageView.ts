@@ -6,11 +6,11 @@ import {
   MessageProperty,
   REPEATING_JOB
 } from '../../protocol/index.ts'
-import type { Html, Shown, View } from '../page.ts'
-import { actionLink, facts, messagePath, number, time, topicLink } from '../views/html.ts'
+import type { Html, RenderedPage, View } from '../page.ts'
+import { actionLink, definitionList, messagePath, number, time, topicLink } from '../views/html.ts'
 import { BODY_FORMS } from './bodies.ts'
 import type { Message } from './message.ts'
-import { groupStateCard, traceLine } from './stateViews.ts'
+import { groupStateCard, traceTimeline } from './stateViews.ts'
 
 /** Reserved properties that applications set. */
 const PRODUCER_PROPERTIES: readonly string[] = [
@@ -25,7 +25,7 @@ const BROKER_PROPERTIES: ReadonlySet<string> = new Set(
   )
 )
 
-export function showMessage(message: Message, view: View): Shown {
+export function showMessage(message: Message, view: View): RenderedPage {
   const { translate, to } = view
   const { id, uniqueId, events, traces, untraced } = message
   const named = new Map(message.properties)
@@ -39,7 +39,7 @@ ${states(message, view)}
 ${message.corrections.map(({ group, text }) => html`<h2>${translate('Corrected body, for {0}', group)}</h2><pre>${text}</pre>`)}
 ${body(message, view)}
 <h2>${translate('Trace')}</h2>
-${traceLine(events, traces, view)}
+${traceTimeline(events, traces, view)}
 <p><a href="${to('/traces', { id: uniqueId })}">${translate('Search another trace topic')}</a>
 ${untraced === '' ? '' : html`<small>${translate("Clients' traces are missing: {0}", untraced)}</small>`}</p>
 ${properties(message, view)}`
@@ -88,9 +88,9 @@ ${undecoded === '' ? '' : html`<p class="warn">${translate('The body does not ma
 function properties(message: Message, { translate }: View): Html {
   const { queue, offset, properties: all } = message
   return html`<h2>${translate('Properties')}</h2>
-${facts([[translate('Message id'), message.uniqueId], ...all.filter(([name]) => !BROKER_PROPERTIES.has(name))])}
+${definitionList([[translate('Message id'), message.uniqueId], ...all.filter(([name]) => !BROKER_PROPERTIES.has(name))])}
 <details><summary>${translate('For brokers')}</summary>
-${facts([
+${definitionList([
   [translate("Broker's id"), message.id],
   [
     translate('Queue'),

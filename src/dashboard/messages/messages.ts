@@ -6,7 +6,7 @@ import type { PageQuery } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import { userTopics } from '../topics/topics.ts'
 import { messageById } from './message.ts'
-import { FILTER_FIELDS, messageRow, rowOf, searchBack, TIME_FIELDS } from './search.ts'
+import { FILTER_FIELDS, messageRow, rowOf, searchBackwards, TIME_FIELDS } from './search.ts'
 
 /** Topics to choose from. */
 const TOPICS_MAX = 1_000
@@ -49,12 +49,12 @@ export async function messagesOf(
 ): Promise<Pick<Messages, 'rows' | 'olderMs'> | null> {
   const key = query.of('key').trim()
   if (key !== '') {
-    const found = await withKey(source, topic, key)
+    const found = await findByKeyOrId(source, topic, key)
     const reader = source.schemas.reader()
     const rows = found?.map(message => rowOf(message, reader))
     return rows === undefined ? null : { rows, olderMs: null }
   }
-  const found = topic === '' ? null : await searchBack(source, topic, query, rowOf)
+  const found = topic === '' ? null : await searchBackwards(source, topic, query, rowOf)
   return found === null ? null : { rows: [...found.values], olderMs: found.olderMs }
 }
 
@@ -62,12 +62,12 @@ export async function messagesOf(
  * Finds messages by a key or one of their ids, the newest first. The broker's id needs no topic.
  * Returns null if there is no such topic.
  */
-export async function withKey(
+export async function findByKeyOrId(
   source: ClusterSource,
   topic: string,
   key: string
 ): Promise<ReceivedMessage[] | null> {
-  const found = topic === '' ? [] : await keyed(source, topic, key)
+  const found = topic === '' ? [] : await queryByKey(source, topic, key)
   if (found === null || found.length > 0) return found
   const message = await messageById(source, key).catch((error: unknown) => {
     if (error instanceof NotFoundError) return null
@@ -76,7 +76,7 @@ export async function withKey(
   return message !== null && (topic === '' || message.queue.topic === topic) ? [message] : []
 }
 
-async function keyed(
+async function queryByKey(
   { admin }: ClusterSource,
   topic: string,
   key: string

@@ -12,9 +12,9 @@ import { messageById, messageName } from './message.ts'
 const EDITED_BYTES_MAX = 1_048_576
 
 const fields = z.object({ id: nameField('Message'), group: nameField('Group') })
-type Named = z.output<typeof fields>
+type MessageFields = z.output<typeof fields>
 
-interface Found {
+interface MessageStates {
   readonly groups: readonly GroupState[]
   readonly topic: string
   readonly uniqueId: string
@@ -22,7 +22,7 @@ interface Found {
 }
 
 /** Resolves to a message's names and states. */
-export async function found(source: ClusterSource, id: string): Promise<Found> {
+export async function loadMessageStates(source: ClusterSource, id: string): Promise<MessageStates> {
   const message = await messageById(source, id)
   const owningBroker = await source.admin.messages.keeper(message)
   const states = await groupStatesOf(source, message, owningBroker)
@@ -30,19 +30,19 @@ export async function found(source: ClusterSource, id: string): Promise<Found> {
 }
 
 /** Rejects if the action does not apply to the group's state. */
-async function actionable(
+async function requireActionable(
   source: ClusterSource,
-  { id, group }: Named,
+  { id, group }: MessageFields,
   remedy: GroupState['remedies'][number]
-): Promise<Found & { groupState: GroupState }> {
-  const all = await found(source, id)
+): Promise<MessageStates & { groupState: GroupState }> {
+  const all = await loadMessageStates(source, id)
   const groupState = all.groups.find(({ name }) => name === group)
   if (groupState?.remedies.includes(remedy)) return { ...all, groupState }
   throw new TextError('The state of the message for {0} has changed. Check it again.', [group])
 }
 
-async function words(source: ClusterSource, { id, group }: Named): Promise<string[]> {
-  const { topic, uniqueId } = await found(source, id)
+async function messageArgs(source: ClusterSource, { id, group }: MessageFields): Promise<string[]> {
+  const { topic, uniqueId } = await loadMessageStates(source, id)
   return ['-t', topic, '-g', group, '-i', uniqueId]
 }
 
@@ -57,13 +57,13 @@ const retryMessage = action({
   fields,
   isComplete: true,
   effect: async (named, { source, translate }) => {
-    const { groupState, topic, name } = await actionable(source, named, 'retry')
+    const { groupState, topic, name } = await requireActionable(source, named, 'retry')
     return [
       translate('{0} receives the message {1} of {2} now.', named.group, name, topic),
-      ...atConsumer(groupState, translate)
+      ...inProgressWarning(groupState, translate)
     ]
   },
-  commands: async (named, source) => [['retryMessage', ...(await words(source, named))]],
+  commands: async (named, source) => [['retryMessage', ...(await messageArgs(source, named))]],
   summary,
   next
 })
@@ -75,26 +75,26 @@ const skipMessage = action({
   isComplete: true,
   isDangerous: true,
   effect: async (named, { source, translate }) => {
-    const { groupState, topic, name } = await actionable(source, named, 'skip')
+    const { groupState, topic, name } = await requireActionable(source, named, 'skip')
     // Only a waiting retry can be resent as it is.
     const text = groupState.remedies.includes('resend')
       ? '{0} does not retry the message {1} of {2}. Its page can resend it until it expires.'
       : 'The message {1} of {2} becomes a dead letter of {0}, which continues without it.'
-    return [translate(text, named.group, name, topic), ...atConsumer(groupState, translate)]
+    return [translate(text, named.group, name, topic), ...inProgressWarning(groupState, translate)]
   },
-  commands: async (named, source) => [['skipMessage', ...(await words(source, named))]],
+  commands: async (named, source) => [['skipMessage', ...(await messageArgs(source, named))]],
   summary,
   next
 })
 
-function atConsumer({ state }: GroupState, translate: Scope['translate']): string[] {
+function inProgressWarning({ state }: GroupState, translate: Scope['translate']): string[] {
   return state === 'running' || state === 'inFlight'
     ? [translate('A consumer may still be working on it.')]
     : []
 }
 
-async function resendEffect(named: Named, { source, translate }: Scope): Promise<string[]> {
-  const { groupState, topic, name } = await actionable(source, named, 'resend')
+async function resendEffect(named: MessageFields, { source, translate }: Scope): Promise<string[]> {
+  const { groupState, topic, name } = await requireActionable(source, named, 'resend')
   return [
     translate(
       '{0} receives the message {1} of {2} again, with a fresh retry count, after later messages of its queue or key. Other groups do not.',
@@ -112,7 +112,7 @@ const resendMessage = action({
   fields,
   isComplete: true,
   effect: resendEffect,
-  commands: async (named, source) => [['resendMessage', ...(await words(source, named))]],
+  commands: async (named, source) => [['resendMessage', ...(await messageArgs(source, named))]],
   summary,
   next
 })
@@ -120,8 +120,8 @@ const resendMessage = action({
 /**
  * Returns the body that the group received last. Rejects if a form could not preserve its bytes.
  */
-async function bodyOf(source: ClusterSource, named: Named): Promise<string> {
-  const { groupState } = await actionable(source, named, 'resend')
+async function bodyOf(source: ClusterSource, named: MessageFields): Promise<string> {
+  const { groupState } = await requireActionable(source, named, 'resend')
   const { body, undecoded } = await messageById(source, groupState.copyId)
   const text = body.toString('utf8')
   if (
@@ -157,7 +157,7 @@ const correctMessage = action({
     // Browsers end each line of a form with CR LF.
     const hadReturns = (await bodyOf(source, named)).includes('\r')
     const text = hadReturns ? body : body.replaceAll('\r\n', '\n')
-    return [['resendMessage', ...(await words(source, named)), '-p', text]]
+    return [['resendMessage', ...(await messageArgs(source, named)), '-p', text]]
   },
   summary,
   next
@@ -173,8 +173,8 @@ function isJson(text: string): boolean {
 }
 
 /** Rejects unless the message is delayed. */
-async function delayed(source: ClusterSource, id: string): Promise<Found> {
-  const all = await found(source, id)
+async function requireDelayed(source: ClusterSource, id: string): Promise<MessageStates> {
+  const all = await loadMessageStates(source, id)
   if (all.groups.some(({ state }) => state === 'delayed')) return all
   throw new TextError('The message is no longer delayed.')
 }
@@ -185,7 +185,7 @@ const deliverMessageNow = action({
   fields: fields.pick({ id: true }),
   isComplete: true,
   effect: async ({ id }, { source, translate }) => {
-    const { topic, name } = await delayed(source, id)
+    const { topic, name } = await requireDelayed(source, id)
     return [
       translate(
         'All groups receive the message {0} of {1} now, and not again when it was due.',
@@ -195,7 +195,7 @@ const deliverMessageNow = action({
     ]
   },
   commands: async ({ id }, source) => {
-    const { topic, uniqueId } = await found(source, id)
+    const { topic, uniqueId } = await loadMessageStates(source, id)
     return [['deliverMessageNow', '-t', topic, '-i', uniqueId]]
   },
   summary,
@@ -209,11 +209,11 @@ const cancelMessage = action({
   isComplete: true,
   isDangerous: true,
   effect: async ({ id }, { source, translate }) => {
-    const { topic, name } = await delayed(source, id)
+    const { topic, name } = await requireDelayed(source, id)
     return [translate('No group receives the message {0} of {1}.', name, topic)]
   },
   commands: async ({ id }, source) => {
-    const { topic, uniqueId } = await found(source, id)
+    const { topic, uniqueId } = await loadMessageStates(source, id)
     return [['cancelMessage', '-t', topic, '-i', uniqueId]]
   },
   summary,

@@ -11,7 +11,7 @@ import { type PageQuery, timeOf } from '../page.ts'
 import type { BodyReader } from '../schemas/bodyReader.ts'
 import type { ClusterSource } from '../source.ts'
 import { preview } from './bodies.ts'
-import { type Edges, edgesOf } from './edges.ts'
+import { type QueueBounds, queueBoundsOf } from './edges.ts'
 
 /** Messages read from each queue at a time. */
 const WINDOW = 32
@@ -151,7 +151,7 @@ export interface Found<T> {
  * reduces each to the value to keep, so that bodies do not fill the memory. Returns null if there
  * is no such topic.
  */
-export async function searchBack<T>(
+export async function searchBackwards<T>(
   source: ClusterSource,
   topic: string,
   query: PageQuery,
@@ -162,7 +162,7 @@ export async function searchBack<T>(
   const untilMs = source.clock.monotonicMs() + limits.ms
   const values: T[] = []
   let olderMs: number | null = null
-  for await (const part of partsBack(source, topic, query, { take, reader })) {
+  for await (const part of scanBackwards(source, topic, query, { take, reader })) {
     if (part === null) return null
     values.push(...part.values)
     olderMs = part.olderMs
@@ -179,7 +179,7 @@ export type TakeValue<T> = (message: ReceivedMessage, reader: BodyReader) => T
  * Like `searchBack`, but limited only by `reader`. Yields the messages in chunks as they are found,
  * or null if there is no such topic.
  */
-export async function* partsBack<T>(
+export async function* scanBackwards<T>(
   source: ClusterSource,
   topic: string,
   query: PageQuery,
@@ -250,7 +250,7 @@ async function newest<T>(
   span: Span,
   take: Take<T>
 ): Promise<Step<T>> {
-  const edges = edgesOf(source, queues[0]?.topic ?? '')
+  const edges = queueBoundsOf(source, queues[0]?.topic ?? '')
   const parts = await Promise.all(queues.map(queue => lastOf(source, queue, edges, span, take)))
   // Older messages of a queue were not read, so do not show others that are as old.
   const knownFromMs = Math.max(0, ...parts.map(({ knownFromMs }) => knownFromMs))
@@ -272,7 +272,7 @@ async function newest<T>(
 async function lastOf<T>(
   source: ClusterSource,
   queue: MessageQueue,
-  edges: Edges,
+  edges: QueueBounds,
   { sinceMs, beforeMs }: Span,
   take: Take<T>
 ): Promise<{ messages: readonly Read<T>[]; knownFromMs: number }> {

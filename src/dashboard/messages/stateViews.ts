@@ -8,7 +8,7 @@ import type { Event } from './events.ts'
 import type { GroupState, State } from './groupStates.ts'
 
 /** `{0}` is the number of the retry, `{1}` the time, `{2}` the group's filter. */
-const WORDS: Readonly<Record<State, readonly [tone: string, first: Text, retried?: Text]>> = {
+const STATE_TEXTS: Readonly<Record<State, readonly [tone: string, first: Text, retried?: Text]>> = {
   dead: ['bad', 'Dead letter since {1}'],
   held: ['bad', 'Retries exhausted after delivery {0}: retry or skip it'],
   retry: ['warn', 'Waiting for retry {0} at {1}'],
@@ -34,7 +34,7 @@ const WORDS: Readonly<Record<State, readonly [tone: string, first: Text, retried
   filtered: ['', 'Excluded by the filter {2}']
 }
 
-const FETCHED: (typeof WORDS)[State] = [
+const FETCHED: (typeof STATE_TEXTS)[State] = [
   'open',
   'Fetched by a consumer: waiting, running or not yet committed'
 ]
@@ -45,8 +45,8 @@ const NEEDS_MEMBER: readonly State[] = ['waiting', 'behind', 'retry']
 /** Returns a state as a sentence, with the reason and the handler's progress. */
 export function groupStateText(groupState: GroupState, nowMs: number, { translate }: View): Html {
   // Brokers name the consumer only if they know that its handler runs, or that it locks the queue.
-  const isVague = groupState.state === 'running' && groupState.client === ''
-  const [tone, first, retried = first] = isVague ? FETCHED : WORDS[groupState.state]
+  const isOnlyFetched = groupState.state === 'running' && groupState.client === ''
+  const [tone, first, retried = first] = isOnlyFetched ? FETCHED : STATE_TEXTS[groupState.state]
   const at = shortTime(groupState.atMs, nowMs)
   const text = translate(
     groupState.retry > 0 ? retried : first,
@@ -97,7 +97,7 @@ export function groupStateCard(
     offers('skip') ? link('skipMessage', 'Skip message') : '',
     mayRepeat ? link('consumeMessage', 'Consume again') : ''
   ]
-  return html`<li class="${WORDS[state][0]}"><div class="group">${name === '' ? '' : groupLink(view, name)}</div>
+  return html`<li class="${STATE_TEXTS[state][0]}"><div class="group">${name === '' ? '' : groupLink(view, name)}</div>
 <div class="state"><p>${groupStateText(groupState, page.nowMs, view)}</p>
 ${notesOf(groupState, page.nowMs, view).map(note => html`<small>${note}</small>`)}
 ${stack === '' ? '' : html`<details><summary>${translate('Stack')}</summary><code class="stack">${stack}</code></details>`}
@@ -128,7 +128,7 @@ function notesOf(groupState: GroupState, nowMs: number, view: View): (Html | str
   return notes.filter(note => note !== false)
 }
 
-const EVENT_WORDS: Readonly<Record<Event['kind'], readonly [tone: string, text: Text]>> = {
+const EVENT_TEXTS: Readonly<Record<Event['kind'], readonly [tone: string, text: Text]>> = {
   accepted: ['', 'Accepted, to be delivered later'],
   stored: ['', 'Stored in its topic'],
   duplicate: ['', 'A send with the same deduplication key was dropped'],
@@ -143,7 +143,11 @@ const EVENT_WORDS: Readonly<Record<Event['kind'], readonly [tone: string, text: 
 }
 
 /** Creates a timeline of what brokers have stored and clients have traced, oldest first. */
-export function traceLine(events: readonly Event[], traces: readonly TraceRow[], view: View): Html {
+export function traceTimeline(
+  events: readonly Event[],
+  traces: readonly TraceRow[],
+  view: View
+): Html {
   const { translate, to } = view
   const left = new Set(traces)
   const isTraced = ({ kind, group }: Event): boolean =>
@@ -158,7 +162,7 @@ export function traceLine(events: readonly Event[], traces: readonly TraceRow[],
       )
       const isSame = failure !== undefined && (kind === 'failed' || kind === 'dead')
       const client = isSame && left.delete(failure) ? ` (${failure.clientAddress})` : ''
-      const [tone, text] = EVENT_WORDS[kind]
+      const [tone, text] = EVENT_TEXTS[kind]
       const what = translate(text, retry)
       const link = id === '' ? what : html`<a href="${to(messagePath(id))}">${what}</a>`
       return {

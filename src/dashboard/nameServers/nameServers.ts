@@ -4,7 +4,7 @@ import { reasonOf } from '../../platform/index.ts'
 import { type Action, action, labelled, nameField } from '../action.ts'
 import { page, type View } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
-import { actionLink, facts, table } from '../views/html.ts'
+import { actionLink, definitionList, table } from '../views/html.ts'
 import { nameOf } from './sources.ts'
 
 const row = z.object({
@@ -52,7 +52,7 @@ function connections(usesTls: boolean, view: View): ReturnType<typeof html> {
   const { translate } = view
   const [text, on] = usesTls ? (['Turn off', 'false'] as const) : (['Turn on', 'true'] as const)
   return html`<h2>${translate('Connections')}</h2>
-${facts([
+${definitionList([
   [
     'TLS',
     html`${translate(usesTls ? 'on' : 'off')} ${actionLink(view, 'switchTls', text, { on })}`

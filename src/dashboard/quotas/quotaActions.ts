@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { parseLimit } from '../../admin/index.ts'
 import type { QuotaKind, QuotaLimits } from '../../client/index.ts'
-import { action, isIn, labelled, locationField, locations, locationWords } from '../action.ts'
+import { action, isIn, labelled, locationArgs, locationField, locations } from '../action.ts'
 import { NotFoundError } from '../errors.ts'
 import type { ClusterSource } from '../source.ts'
 import { KINDS, QUOTA_TITLES } from './quotas.ts'
@@ -84,7 +84,7 @@ const changeQuotas = action({
   },
   commands: async (input, source) => {
     const target = [
-      ...(await locationWords(source, input.place)),
+      ...(await locationArgs(source, input.place)),
       ...(input.user ? ['-u', input.user] : ['-d'])
     ]
     const removed = KINDS.filter(kind => input[kind] === 'default')

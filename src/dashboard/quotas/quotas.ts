@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { compareText, type QuotaKind, type QuotaLimits } from '../../client/index.ts'
-import { isFound, type PageQuery } from '../page.ts'
+import { matchesSearch, type PageQuery } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import type { Text } from '../texts/texts.ts'
 
@@ -42,21 +42,21 @@ export async function loadQuotas(source: ClusterSource, query: PageQuery): Promi
     const { defaults, accounts, ...list } = await source.admin.quotas.list(address)
     isEnforced &&= list.isEnforced
     const ofAll = { account: '', own: defaults, limits: defaults, usage: {}, rejections: 0 }
-    const found = accounts.filter(({ account }) => isFound(account, query))
+    const found = accounts.filter(({ account }) => matchesSearch(account, query))
     for (const { own, limits, usage, ...rest } of [ofAll, ...found])
       rows.push({
         cluster,
         broker,
         ...rest,
-        own: given(own),
-        limits: given(limits, 0),
-        usage: given(usage)
+        own: definedLimits(own),
+        limits: definedLimits(limits, 0),
+        usage: definedLimits(usage)
       })
   }
   return { isEnforced, rows: rows.sort((a, b) => compareText(a.account, b.account)) }
 }
 
-function given(limits: QuotaLimits, min = -1): QuotaRow['own'] {
+function definedLimits(limits: QuotaLimits, min = -1): QuotaRow['own'] {
   return Object.fromEntries(
     Object.entries(limits).filter(([, limit]) => limit !== undefined && limit >= min)
   )

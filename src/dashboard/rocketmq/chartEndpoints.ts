@@ -41,11 +41,11 @@ async function topicCurve(call: ReadCall, topic: string): Promise<string[]> {
   const { times, series, stepMs } = await read(call, names)
   const counts = [0, 0]
   return times.map((ms, i) => {
-    const figures = series.map((values, at) => {
+    const columns = series.map((values, at) => {
       counts[at]! += (values[i]! * stepMs) / 1000
       return `${values[i]!.toFixed(5)},${Math.round(counts[at]!)}`
     })
-    return [ms, ...figures].join(',')
+    return [ms, ...columns].join(',')
   })
 }
 

@@ -9,7 +9,7 @@ import {
   deletePolicy,
   deleteUser
 } from '../acl/aclActions.ts'
-import { memberAt, shownValue } from '../cluster/broker.ts'
+import { memberAt, redactedValue } from '../cluster/broker.ts'
 import { TextError } from '../errors.ts'
 import { addNameServers, preferNameServers, switchTls } from '../nameServers/nameServers.ts'
 import type { ChangeCall, Changes, Reads } from './endpoint.ts'
@@ -21,8 +21,8 @@ export const CLUSTER_READS: Reads = {
     for (const { brokerName, addresses } of known.brokers.values())
       for (const [id, address] of addresses) {
         // A broker that does not respond only affects its own row.
-        const figures = await source.figures(address).catch(() => new Map<string, string>())
-        servers[brokerName] = { ...servers[brokerName], [id]: Object.fromEntries(figures) }
+        const stats = await source.runtimeStats(address).catch(() => new Map<string, string>())
+        servers[brokerName] = { ...servers[brokerName], [id]: Object.fromEntries(stats) }
       }
     return {
       clusterInfo: clusterInfo(known),
@@ -35,7 +35,9 @@ export const CLUSTER_READS: Reads = {
   'cluster/brokerConfig.query': async ({ source, of }) => {
     const { address } = await memberAt(source, of('brokerAddr'))
     const config = await source.admin.brokers.config(address)
-    return Object.fromEntries([...config].map(([name, value]) => [name, shownValue(name, value)]))
+    return Object.fromEntries(
+      [...config].map(([name, value]) => [name, redactedValue(name, value)])
+    )
   },
   'rocketmq/nsaddr.query': ({ source }) => Promise.resolve(nameServers(source.admin)),
   'ops/homePage.query': ({ source }) =>

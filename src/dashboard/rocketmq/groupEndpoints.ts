@@ -14,7 +14,7 @@ import {
   membersOf,
   progressOf
 } from '../groups/groups.ts'
-import type { Open } from '../groups/open.ts'
+import type { OutstandingCounts } from '../groups/open.ts'
 import { runningInfo } from '../groups/owners.ts'
 import {
   type ChangeCall,
@@ -26,7 +26,7 @@ import {
 } from './endpoint.ts'
 
 /** Number of groups whose members are queried concurrently. */
-const AT_ONCE = 50
+const CONCURRENCY = 50
 
 interface TopicProgress {
   readonly topic: string
@@ -59,7 +59,10 @@ export async function topicProgress(
   })
 }
 
-function rowOf({ source }: ReadCall, row: Omit<GroupRow, 'lastMs' | keyof Open>): object {
+function rowOf(
+  { source }: ReadCall,
+  row: Omit<GroupRow, 'lastMs' | keyof OutstandingCounts>
+): object {
   return {
     group: row.kind === 'system' ? `%SYS%${row.name}` : row.name,
     version: row.version,
@@ -81,8 +84,8 @@ async function rowsOf(call: ReadCall): Promise<object[]> {
     row => name === '' || row.name === name
   )
   const rows: object[] = []
-  for (let at = 0; at < found.length; at += AT_ONCE) {
-    const part = found.slice(at, at + AT_ONCE).map(async row => {
+  for (let at = 0; at < found.length; at += CONCURRENCY) {
+    const part = found.slice(at, at + CONCURRENCY).map(async row => {
       const members = await membersOf(call.source, row.name)
       return rowOf(call, { ...row, ...members })
     })

@@ -5,11 +5,11 @@ import { dlqTopic } from '../../protocol/index.ts'
 import { resendDeadLetters } from '../deadLetters/deadLetterActions.ts'
 import { fileOf, missingRow, rowOf } from '../deadLetters/exportDeadLetters.ts'
 import { NotFoundError, TextError } from '../errors.ts'
-import { edgesOf } from '../messages/edges.ts'
+import { queueBoundsOf } from '../messages/edges.ts'
 import { consumeMessage } from '../messages/messageActions.ts'
-import { withKey } from '../messages/messages.ts'
+import { findByKeyOrId } from '../messages/messages.ts'
 import { positionsOf, positionText } from '../messages/positions.ts'
-import { type Limits, messagesIn, queuesOf, searchBack } from '../messages/search.ts'
+import { type Limits, messagesIn, queuesOf, searchBackwards } from '../messages/search.ts'
 import type { FileContent } from '../page.ts'
 import type { Changes, ReadCall, Reads } from './endpoint.ts'
 
@@ -66,7 +66,7 @@ async function fullViews(
 
 /** Finds a message by one of its ids. */
 async function messageOf({ source, of }: ReadCall): Promise<ReceivedMessage> {
-  const [message] = (await withKey(source, of('topic'), of('msgId'))) ?? []
+  const [message] = (await findByKeyOrId(source, of('topic'), of('msgId'))) ?? []
   if (message === undefined) throw new NotFoundError('No message {0}', [of('msgId')])
   return message
 }
@@ -77,7 +77,7 @@ async function listOf({ source, of }: ReadCall): Promise<readonly object[]> {
   const fields: Readonly<Record<string, string>> = { since: of('begin'), until }
   const query = { of: (name: string) => fields[name] ?? '' }
   const view = (message: ReceivedMessage): object => viewOf(message, null)
-  const found = await searchBack(source, of('topic'), query, view, LIST)
+  const found = await searchBackwards(source, of('topic'), query, view, LIST)
   return found?.values.slice(0, LIST.count) ?? []
 }
 
@@ -93,7 +93,7 @@ async function pageOf(call: ReadCall): Promise<object> {
   const queues = (await queuesOf(source, of('topic'))) ?? []
   const known = positionsOf(of('taskId'))
   const timeOf = (name: string, otherwise: number): number => Number(of(name) || otherwise)
-  const edges = edgesOf(source, of('topic'))
+  const edges = queueBoundsOf(source, of('topic'))
   const spans = await Promise.all(
     queues.map(async queue => ({
       queue,
@@ -170,7 +170,7 @@ export const MESSAGE_READS: Reads = {
   'message/queryMessagePageByTopic.query': pageOf,
   'message/queryMessageByTopic.query': listOf,
   'message/queryMessageByTopicAndKey.query': async call =>
-    fullViews(call, (await withKey(call.source, call.of('topic'), call.of('key'))) ?? []),
+    fullViews(call, (await findByKeyOrId(call.source, call.of('topic'), call.of('key'))) ?? []),
   'messageTrace/viewMessage.query': async call => ({
     messageView: (await fullViews(call, [await messageOf(call)]))[0]
   }),
@@ -239,9 +239,9 @@ async function deadLetterOf(
   group: string,
   msgId: string
 ): Promise<ReceivedMessage> {
-  const [letter] = (await withKey(source, dlqTopic(group), msgId)) ?? []
-  if (letter === undefined) throw new NotFoundError('No message {0}', [msgId])
-  return letter
+  const [deadLetter] = (await findByKeyOrId(source, dlqTopic(group), msgId)) ?? []
+  if (deadLetter === undefined) throw new NotFoundError('No message {0}', [msgId])
+  return deadLetter
 }
 
 /** Parses the line of `queryMsgById` that contains the consumer's result. */

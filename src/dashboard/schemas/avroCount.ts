@@ -1,5 +1,5 @@
 import type avro from 'avsc'
-import type { Work } from './decode.ts'
+import type { WorkBudget } from './decode.ts'
 
 /** Bytes of the types that have a fixed size. */
 const SIZES: Readonly<Record<string, number>> = { null: 0, boolean: 1, float: 4, double: 8 }
@@ -8,7 +8,7 @@ const SIZES: Readonly<Record<string, number>> = { null: 0, boolean: 1, float: 4,
  * Walks an Avro body and counts its values. Throws if it is truncated or too expensive. The library
  * would allocate and read everything that a body declares before checking its length.
  */
-export function countAvro(root: avro.Type, body: Buffer, work: Work): void {
+export function countAvro(root: avro.Type, body: Buffer, work: WorkBudget): void {
   let at = 0
   const skip = (bytes: number): void => {
     if (bytes < 0 || at + bytes > body.length) throw new Error('truncated buffer')

@@ -1,6 +1,12 @@
 import type { ReceivedMessage } from '../../client/index.ts'
-import { type Clock, endOfTick, reasonOf, TooMuchWorkError, within } from '../../platform/index.ts'
-import { BYTES_PER_STEP, type Decode, Work } from './decode.ts'
+import {
+  type Clock,
+  endOfTick,
+  reasonOf,
+  TooMuchWorkError,
+  withCpuLimit
+} from '../../platform/index.ts'
+import { BYTES_PER_STEP, type Decode, WorkBudget } from './decode.ts'
 
 /** Larger bodies are not decoded, bytes. */
 const BODY_MAX = 1024 * 1024
@@ -76,11 +82,11 @@ export class BodyReader {
   }
 
   #counted(decode: Decode, body: Buffer): string {
-    let work = new Work(BODY_STEPS)
+    let work = new WorkBudget(BODY_STEPS)
     let uncounted = 0
     try {
-      return within(BODY_CPU_MS, () => {
-        work = new Work(BODY_STEPS)
+      return withCpuLimit(BODY_CPU_MS, () => {
+        work = new WorkBudget(BODY_STEPS)
         work.spend(START_STEPS + body.length / BYTES_PER_STEP)
         return decode(body, work)
       })

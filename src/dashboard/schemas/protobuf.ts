@@ -1,7 +1,7 @@
 import protobuf from 'protobufjs'
 import descriptor from 'protobufjs/ext/descriptor.js'
 import protojson from 'protobufjs/ext/protojson.js'
-import type { Compile, Work } from './decode.ts'
+import type { Compile, WorkBudget } from './decode.ts'
 
 /** Declared fields that cost as much as one value, even if a message lacks them. */
 const FIELDS_PER_STEP = 8
@@ -23,7 +23,7 @@ export const compile: Compile = (text, name) => {
   for (const path of imported) root.addJSON(protobuf.common.get(path)?.nested ?? {})
   root.resolveAll()
   const type = name === '' ? onlyType(root) : root.lookupType(name)
-  let work: Work
+  let work: WorkBudget
   const unfinished = new Set<protobuf.Type>()
   countMessages(root, unfinished, steps => work.spend(steps))
   type.setup()

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { type Clock, type Disk, Mutex, reasonOf, within } from '../../platform/index.ts'
+import { type Clock, type Disk, Mutex, reasonOf, withCpuLimit } from '../../platform/index.ts'
 import { TextError } from '../errors.ts'
 import { JsonFile } from '../jsonFile.ts'
 import { BodyReader, REQUEST_STEPS } from './bodyReader.ts'
@@ -83,7 +83,7 @@ export class Schemas {
   /** Rejects with TextError if a schema cannot be used. */
   async check(schema: Schema): Promise<void> {
     await this.#load(schema.format)
-    const { problem } = this.#compile(schema, work => within(COMPILE_CPU_MS, work))
+    const { problem } = this.#compile(schema, work => withCpuLimit(COMPILE_CPU_MS, work))
     if (problem !== '') throw new TextError('The schema cannot be used: {0}', [problem])
   }
 

@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { type MessageQueue, type ReceivedMessage, subscribeQueues } from '../../client/index.ts'
-import { type Edges, edgesOf } from '../messages/edges.ts'
+import { type QueueBounds, queueBoundsOf } from '../messages/edges.ts'
 import { positionsOf, positionText } from '../messages/positions.ts'
 import { FILTER_FIELDS, filterOf, type MessageRow, messageRow, rowOf } from '../messages/search.ts'
 import type { PageQuery } from '../page.ts'
@@ -40,7 +40,7 @@ export async function loadTail(source: ClusterSource, query: PageQuery): Promise
   if (topic === '') return { rows: [], skipped: 0, next: '' }
   const queues = subscribeQueues(await routeOf(source, topic))
   const positions = positionsOf(query.of('after'))
-  const edges = edgesOf(source, topic)
+  const edges = queueBoundsOf(source, topic)
   const reader = source.schemas.reader()
   const matches = filterOf(query, reader) ?? (() => true)
   const untilMs = source.clock.monotonicMs() + READ_MS
@@ -49,7 +49,7 @@ export async function loadTail(source: ClusterSource, query: PageQuery): Promise
       const start =
         positions(queue) ??
         Math.max(0, (await edges.gaps(queue)).advance(await edges.max(queue), -RECENT))
-      return readOn(source, queue, start, { edges, reader, matches, untilMs })
+      return readToEnd(source, queue, start, { edges, reader, matches, untilMs })
     })
   )
   const rows = parts.flatMap(part => part.rows).sort((a, b) => b.storeMs - a.storeMs)
@@ -62,14 +62,14 @@ export async function loadTail(source: ClusterSource, query: PageQuery): Promise
 }
 
 interface Reading {
-  readonly edges: Edges
+  readonly edges: QueueBounds
   readonly reader: BodyReader
   readonly matches: (message: ReceivedMessage) => boolean
   readonly untilMs: number
 }
 
 /** Reads a queue up to its end, or as far as the time allows, and then jumps to the end. */
-async function readOn(
+async function readToEnd(
   { admin, clock }: ClusterSource,
   queue: MessageQueue,
   start: number,

@@ -3,7 +3,15 @@ import { permText } from '../../admin/index.ts'
 import { seriesOf } from '../history/series.ts'
 import { type Html, page, type View } from '../page.ts'
 import { chart } from '../views/chart.ts'
-import { actionLink, facts, groupLink, number, table, time, topicLink } from '../views/html.ts'
+import {
+  actionLink,
+  definitionList,
+  groupLink,
+  number,
+  table,
+  time,
+  topicLink
+} from '../views/html.ts'
 import { listPage } from '../views/listPage.ts'
 import { TOPIC_KINDS } from './kinds.ts'
 import { loadTopic, loadTopics, type Topic, topicResponse, topicRow } from './topics.ts'
@@ -60,7 +68,7 @@ ${actionLink(view, 'deleteTopic', 'Delete', topic)}`
 
 function topicBody({ name, kind, places, queues, groups, schema }: Topic, view: View): Html {
   const { translate } = view
-  return html`${facts([[translate('Kind'), translate(kind)]])}
+  return html`${definitionList([[translate('Kind'), translate(kind)]])}
 ${chart(view, 'Messages per second', [
   [translate('In'), seriesOf.topicIn(name)],
   [translate('Out'), seriesOf.topicOut(name)]

@@ -2,7 +2,7 @@ import { z } from 'zod'
 import { compareText, isRejection, type TopicConfig, type TopicRoute } from '../../client/index.ts'
 import { DLQ_PREFIX, ResponseCode } from '../../protocol/index.ts'
 import { NotFoundError } from '../errors.ts'
-import { isFound, type PageQuery, type Part, partOf } from '../page.ts'
+import { matchesSearch, type PageQuery, paginate, type TablePage } from '../page.ts'
 import { schema } from '../schemas/schemas.ts'
 import type { ClusterSource } from '../source.ts'
 import { isChosen, isUserTopic, kindOf, ownTopics, TOPIC_KINDS } from './kinds.ts'
@@ -17,15 +17,18 @@ export const topicRow = z.object({
 export type TopicRow = z.output<typeof topicRow>
 
 /** Returns topics whose names contain the field `q`, of the field `kind`. */
-export async function loadTopics(source: ClusterSource, query: PageQuery): Promise<Part<TopicRow>> {
+export async function loadTopics(
+  source: ClusterSource,
+  query: PageQuery
+): Promise<TablePage<TopicRow>> {
   const brokers = await source.brokers()
   const own = ownTopics(await source.clusters())
   const topics = new Map<string, TopicConfig[]>()
   for (const address of brokers)
     for (const [name, config] of await source.topics(address))
-      if (isFound(name, query) && isChosen(kindOf(config, own), query.of('kind')))
+      if (matchesSearch(name, query) && isChosen(kindOf(config, own), query.of('kind')))
         topics.set(name, [...(topics.get(name) ?? []), config])
-  const part = partOf(
+  const part = paginate(
     [...topics].sort(([a], [b]) => compareText(a, b)),
     query
   )

@@ -3,12 +3,12 @@ import { SubscriptionGroupConfig, TopicConfig } from '../../protocol/index.ts'
 import {
   type Action,
   action,
-  type CommandWords,
-  FileWord,
+  type CommandArgs,
+  FileArg,
   labelled,
+  locationArgs,
   locationField,
   locations,
-  locationWords,
   Secret
 } from '../action.ts'
 import type { Text, Translate } from '../texts/texts.ts'
@@ -66,19 +66,14 @@ export const importFile = action({
   },
   commands: async ({ place, file }, source) => {
     const { topics, groups, users, acls } = contentIn(file) ?? NOTHING
-    const at = await locationWords(source, place)
+    const at = await locationArgs(source, place)
     const known = new Set((await contentOf(source, place)).users.map(({ username }) => username))
-    const lines: CommandWords[] = []
+    const lines: CommandArgs[] = []
     for (const [i, part] of partsOf(topics).entries())
-      lines.push([
-        'updateTopicList',
-        ...at,
-        '-f',
-        new FileWord(`topics-${i}.json`, topicList(part))
-      ])
+      lines.push(['updateTopicList', ...at, '-f', new FileArg(`topics-${i}.json`, topicList(part))])
     for (const [i, part] of partsOf(groups).entries()) {
       const list = `[${part.map(group => SubscriptionGroupConfig.write(group)).join(',\n')}]`
-      lines.push(['updateSubGroupList', ...at, '-f', new FileWord(`groups-${i}.json`, list)])
+      lines.push(['updateSubGroupList', ...at, '-f', new FileArg(`groups-${i}.json`, list)])
     }
     for (const { username, password, userType, userStatus } of users) {
       const isKnown = known.has(username)

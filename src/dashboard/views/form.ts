@@ -7,7 +7,7 @@ import { isText, type Translate } from '../texts/texts.ts'
 import { zoneText } from './html.ts'
 
 /** Values of a form as the browser sends them. */
-export type Sent = ReadonlyMap<string, string>
+export type FormValues = ReadonlyMap<string, string>
 
 /** A property of a JSON schema, as far as forms use it. */
 interface Property {
@@ -35,7 +35,7 @@ function propertiesOf(action: Action): [string, Property, boolean][] {
 }
 
 /** Converts what a browser sent to the types of the action's fields, which are then checked. */
-export function valuesOf(action: Action, sent: Sent): Record<string, unknown> {
+export function valuesOf(action: Action, sent: FormValues): Record<string, unknown> {
   const values: Record<string, unknown> = {}
   for (const [name, { type }] of propertiesOf(action)) {
     // Browsers end each line of a text area with CR and LF.
@@ -122,7 +122,7 @@ export function confirmation(
   action: Action,
   { translate }: View,
   { effect, commands }: Preview,
-  hidden: Sent
+  hidden: FormValues
 ): Html {
   return html`<div class="card">${effect.map(sentence => html`<p>${sentence}</p>`)}
 <form method="post">${[...hidden].map(([name, value]) => html`<input type="hidden" name="${name}" value="${value}">`)}

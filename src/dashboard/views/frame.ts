@@ -1,6 +1,6 @@
 import { html } from 'hono/html'
 import type { Viewer } from '../access/viewers.ts'
-import type { Shown, View } from '../page.ts'
+import type { RenderedPage, View } from '../page.ts'
 import type { Language, Text } from '../texts/texts.ts'
 import { zonedText } from './html.ts'
 
@@ -32,7 +32,7 @@ export interface Frame {
 }
 
 /** Creates the document around a page. */
-export function document({ title, body, links }: Shown, frame: Frame): Shown['body'] {
+export function document({ title, body, links }: RenderedPage, frame: Frame): RenderedPage['body'] {
   const { view, language, viewer, path, url } = frame
   const { translate, to } = view
   const live = toggled(url, 'live', '1')
@@ -57,7 +57,7 @@ ${frame.isLive ? html`<a href="${live}">${isReloading ? translate('Stop updating
 }
 
 /** Creates the field that searches all topics. The `/` key focuses it. */
-function findField({ view: { translate, to, query }, path }: Frame): Shown['body'] {
+function findField({ view: { translate, to, query }, path }: Frame): RenderedPage['body'] {
   const label = translate('Find by key or id')
   return html`<form class="find" action="${to('/find')}"><input id="find" name="q" value="${path === '/find' ? query.of('q') : ''}" placeholder="${label}" aria-label="${label}" aria-keyshortcuts="/" enterkeyhint="search" autocapitalize="off" spellcheck="false" required><kbd aria-hidden="true">/</kbd></form>`
 }

@@ -1,6 +1,6 @@
 import { html } from 'hono/html'
 import { timeText } from '../../admin/index.ts'
-import type { Html, Part, View } from '../page.ts'
+import type { Html, TablePage, View } from '../page.ts'
 import type { Text } from '../texts/texts.ts'
 
 const numbers = new Intl.NumberFormat('en-US', { maximumFractionDigits: 1 })
@@ -29,8 +29,8 @@ export function time(wallMs: number | null | undefined): Html | string {
   return wallMs == null || wallMs <= 0 ? UNKNOWN : html`<time>${zonedText(wallMs)}</time>`
 }
 
-export function percent(share: number | null | undefined): string {
-  return share == null || share < 0 ? UNKNOWN : `${numbers.format(share * 100)} %`
+export function percent(fraction: number | null | undefined): string {
+  return fraction == null || fraction < 0 ? UNKNOWN : `${numbers.format(fraction * 100)} %`
 }
 
 /** A column with its title and cells. Numbers are right-aligned. */
@@ -60,7 +60,7 @@ function kind(isNumber = false): Html | string {
 }
 
 /** Formats a list of names and values. */
-export function facts(pairs: readonly (readonly [string, Html | string])[]): Html {
+export function definitionList(pairs: readonly (readonly [string, Html | string])[]): Html {
   return html`<dl>${pairs.map(([name, value]) => html`<dt>${name}</dt><dd>${value}</dd>`)}</dl>`
 }
 
@@ -81,7 +81,11 @@ ${choice === undefined ? '' : html`<select name="${choice.name}" aria-label="${t
 }
 
 /** Shows which part of a table this is, with links to the neighbouring parts. */
-export function pager({ translate, query }: View, part: Part<unknown>, ...more: string[]): Html {
+export function pager(
+  { translate, query }: View,
+  part: TablePage<unknown>,
+  ...more: string[]
+): Html {
   const link = (page: number, text: Text): Html => {
     const fields = new URLSearchParams({ page: String(page) })
     for (const name of ['q', ...more]) if (query.of(name) !== '') fields.set(name, query.of(name))
@@ -105,19 +109,19 @@ export function actionLink(
 }
 
 /** Length above which a name may wrap anywhere so that tables fit, characters. */
-const WHOLE_MAX = 36
+const NO_WRAP_MAX = 36
 
 /** Keeps a short name on one line. */
-export function whole(name: string): Html {
-  return html`<span class="${name.length > WHOLE_MAX ? 'long' : 'whole'}">${name}</span>`
+export function noWrap(name: string): Html {
+  return html`<span class="${name.length > NO_WRAP_MAX ? 'long' : 'whole'}">${name}</span>`
 }
 
 export function topicLink({ to }: View, name: string): Html {
-  return html`<a href="${to(`/topics/${encodeURIComponent(name)}`)}">${whole(name)}</a>`
+  return html`<a href="${to(`/topics/${encodeURIComponent(name)}`)}">${noWrap(name)}</a>`
 }
 
 export function groupLink({ to }: View, name: string): Html {
-  return html`<a href="${to(`/groups/${encodeURIComponent(name)}`)}">${whole(name)}</a>`
+  return html`<a href="${to(`/groups/${encodeURIComponent(name)}`)}">${noWrap(name)}</a>`
 }
 
 /** Returns the path of a message's page; `id` is the broker's. */

@@ -1,12 +1,12 @@
 import { html } from 'hono/html'
 import type { z } from 'zod'
 import {
-  PART_FIELDS,
+  PAGINATION_FIELDS,
   type Page,
   type PageQuery,
-  type Part,
   page,
-  partSchema,
+  type TablePage,
+  tablePageSchema,
   type View
 } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
@@ -29,7 +29,7 @@ export interface List<R> {
   /** Action that creates an object. */
   readonly create: { readonly name: string; readonly title: Text }
   readonly row: z.ZodType<R>
-  readonly load: (source: ClusterSource, query: PageQuery) => Promise<Part<R>>
+  readonly load: (source: ClusterSource, query: PageQuery) => Promise<TablePage<R>>
   readonly columns: (view: View) => readonly Column<R>[]
 }
 
@@ -45,10 +45,10 @@ export function listPage<R>(list: List<R>): Page {
     path,
     summary,
     fields: {
-      ...PART_FIELDS,
+      ...PAGINATION_FIELDS,
       kind: `all, or one of ${kinds.join(', ')}; default: ${texts.ofUsers.toLowerCase()}`
     },
-    response: partSchema(list.row),
+    response: tablePageSchema(list.row),
     load,
     show: (part, view) => {
       const nothing = view.query.of('q').trim() === '' ? texts.none : texts.unmatched

@@ -1,7 +1,7 @@
 import { html } from 'hono/html'
-import type { Shown, View } from '../page.ts'
+import type { RenderedPage, View } from '../page.ts'
 
-export function loginForm({ translate }: View, isWrong: boolean): Shown {
+export function loginForm({ translate }: View, isWrong: boolean): RenderedPage {
   return {
     title: translate('Log in'),
     body: html`${isWrong ? html`<p class="bad" role="alert">${translate('Wrong name or password.')}</p>` : ''}

@@ -65,7 +65,7 @@ export class BrokerContainer {
     this.#brokers.set(identity, { file, child, ended })
     child.stdout!.pipe(process.stdout, { end: false })
     try {
-      await untilServing(child)
+      await waitUntilServing(child)
     } catch (error) {
       this.#brokers.delete(identity)
       throw error
@@ -105,7 +105,7 @@ function identityOf({ settings, values }: LiveConfig): string {
   return `${settings.clusterName}:${settings.brokerName}:${id}`
 }
 
-function untilServing(child: ChildProcess): Promise<void> {
+function waitUntilServing(child: ChildProcess): Promise<void> {
   return new Promise((resolve, reject) => {
     let output = ''
     const onData = (text: Buffer): void => {

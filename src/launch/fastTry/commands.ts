@@ -53,10 +53,10 @@ export async function run(
 }
 
 function members(layout: Layout): Member[] {
-  return [layout.namesrv, ...layout.brokers, ...startedByName(layout)]
+  return [layout.namesrv, ...layout.brokers, ...optionalMembers(layout)]
 }
 
-function startedByName(layout: Layout): Member[] {
+function optionalMembers(layout: Layout): Member[] {
   return [
     ...layout.spares,
     layout.proxy,
@@ -68,9 +68,9 @@ function startedByName(layout: Layout): Member[] {
 }
 
 /** Returns the bootstrap members and any other members that were started before. */
-async function usualMembers({ layout, platform }: FastTrySession): Promise<Member[]> {
+async function activeMembers({ layout, platform }: FastTrySession): Promise<Member[]> {
   const usual = [layout.namesrv, ...layout.brokers]
-  for (const member of startedByName(layout)) {
+  for (const member of optionalMembers(layout)) {
     if (await platform.disk.exists(member.config.file)) usual.push(member)
   }
   return usual
@@ -100,9 +100,9 @@ async function startAll(session: FastTrySession): Promise<void> {
   const { layout, platform, print } = session
   const { clock } = platform
   await rememberConf(session)
-  for (const member of await usualMembers(session)) await startMember(session, member)
+  for (const member of await activeMembers(session)) await startMember(session, member)
   const beganMs = clock.monotonicMs()
-  const { leader } = await untilLeader(session)
+  const { leader } = await waitForLeader(session)
   const waitedMs = Math.round(clock.monotonicMs() - beganMs)
   if (layout.conf === RAFT_CONF)
     print(`The leader is ${leader.name} on port ${leader.port} (after ${waitedMs} ms).`)
@@ -111,7 +111,7 @@ async function startAll(session: FastTrySession): Promise<void> {
   print('')
   await session.mqadmin('clusterList', '-n', layout.namesrvAddress)
   print('')
-  hints(session)
+  printHints(session)
 }
 
 /** Starts the object store, and brokers that use it. Those that run without it are restarted. */
@@ -123,13 +123,13 @@ async function startTieredStorage(session: FastTrySession): Promise<void> {
   if (!wasOn && (await processes.pid(layout.namesrv)) !== null) await stopAll(session)
   await rememberConf(session)
   await startMember(session, layout.objectStoreMember)
-  for (const member of await usualMembers(session))
+  for (const member of await activeMembers(session))
     if (member !== layout.objectStoreMember) await startMember(session, member)
-  const { leader } = await untilLeader(session)
+  const { leader } = await waitForLeader(session)
   print('')
   await readFromBucket(session, leader)
   print('')
-  hints(session)
+  printHints(session)
 }
 
 /** Records which configuration files the cluster was created from, for later commands. */
@@ -174,15 +174,15 @@ function explainPermissionError(error: unknown, directory: string): unknown {
   )
 }
 
-async function untilLeader(session: FastTrySession): Promise<{ leader: Member }> {
+async function waitForLeader(session: FastTrySession): Promise<{ leader: Member }> {
   const { clock } = session.platform
   const deadlineMs = clock.monotonicMs() + LEADER_TIMEOUT_MS
   for (;;) {
     const { leader, brokers } = await readCluster(session)
     // Slaves register when they have the log of their master.
-    const isWhole = session.layout.conf === RAFT_CONF || brokers >= session.layout.brokers.length
-    if (leader !== null && isWhole) return { leader }
-    for (const member of await usualMembers(session)) {
+    const isComplete = session.layout.conf === RAFT_CONF || brokers >= session.layout.brokers.length
+    if (leader !== null && isComplete) return { leader }
+    for (const member of await activeMembers(session)) {
       const lastOutput = await session.processes.lastOutput(member)
       if (lastOutput !== null) throw new Error(`${member.name} has exited:\n${lastOutput}`)
     }
@@ -208,7 +208,7 @@ function notRunning(member: Member): string {
 async function stopAll(session: FastTrySession): Promise<void> {
   const { layout } = session
   const leader = (await readCluster(session)).leader
-  const usual = await usualMembers(session)
+  const usual = await activeMembers(session)
   const followers = usual.filter(member => member !== leader && member !== layout.namesrv)
   await Promise.all(followers.map(member => stopOne(session, member)))
   if (leader !== null) await stopOne(session, leader)
@@ -246,14 +246,14 @@ async function killProcess(session: FastTrySession, member: Member): Promise<voi
 }
 
 async function killAll(session: FastTrySession): Promise<void> {
-  const usual = await usualMembers(session)
+  const usual = await activeMembers(session)
   await Promise.all(usual.map(member => killOne(session, member)))
 }
 
 async function status(session: FastTrySession): Promise<void> {
   const { layout, processes, print } = session
   const view: ClusterView = await readCluster(session)
-  for (const member of await usualMembers(session)) {
+  for (const member of await activeMembers(session)) {
     const pid = await processes.pid(member)
     const state = pid === null ? 'not running' : `running, process ${pid}`
     const leads = layout.conf === RAFT_CONF && member === view.leader
@@ -268,12 +268,12 @@ async function status(session: FastTrySession): Promise<void> {
 }
 
 /** Throws if the directory belongs to RocketMQ's own fast-try, which uses the same path. */
-async function mustBeOwn({ layout, platform }: FastTrySession): Promise<void> {
-  const { mustNotBeForeign } = await import('../../store/index.ts')
+async function assertOwnDirectory({ layout, platform }: FastTrySession): Promise<void> {
+  const { assertNoForeignFiles } = await import('../../store/index.ts')
   for (const { name, isDirectory } of await platform.disk.list(layout.stateDirectory)) {
     const directory = join(layout.stateDirectory, name)
     if (!isDirectory) continue
-    await mustNotBeForeign(platform.disk, directory).catch(cause => {
+    await assertNoForeignFiles(platform.disk, directory).catch(cause => {
       throw new Error(`${directory} does not belong to this cluster: nothing was removed.`, {
         cause
       })
@@ -283,7 +283,7 @@ async function mustBeOwn({ layout, platform }: FastTrySession): Promise<void> {
 
 async function clean(session: FastTrySession): Promise<void> {
   const { layout, platform, processes, print } = session
-  await mustBeOwn(session)
+  await assertOwnDirectory(session)
   for (const member of members(layout)) {
     if (await processes.kill(member)) print(`${member.name} was killed.`)
   }
@@ -295,7 +295,7 @@ async function clean(session: FastTrySession): Promise<void> {
   print(`Removed ${layout.stateDirectory}.`)
 }
 
-function hints({ layout, print }: FastTrySession): void {
+function printHints({ layout, print }: FastTrySession): void {
   const { proxy, mqtt, amqp, dashboard } = layout
   const self =
     layout.namesrv.port === 9876

@@ -23,7 +23,7 @@ export const CONFS: readonly string[] = [
  * Ports of masters and slaves, whose files specify none. Each needs three: see `vipChannelEnabled`.
  */
 const FIRST_PORT = 10_911
-const PORT_DISTANCE = 20
+const PORT_STRIDE = 20
 
 const NAMESRV_PORT = 9876
 const PROXY_PORT = 8081
@@ -116,7 +116,8 @@ export async function readLayout(
     const sampleText = (await disk.readFile(sample)).toString('latin1')
     const config: ConfigCopy = {
       file: join(stateDirectory, 'conf', `broker-${id}.conf`),
-      sampleText: portOffset === 0 ? sampleText : shifted(sampleText, portOffset, stateDirectory)
+      sampleText:
+        portOffset === 0 ? sampleText : withPortOffset(sampleText, portOffset, stateDirectory)
     }
     if (hasTieredStorage) config.sampleText += tieredStorageLines(objectStoreMember.port)
     const { port, raftPort } = portsOf(await effectiveText(config, disk), config.file)
@@ -132,7 +133,7 @@ export async function readLayout(
   const masterOrSlave = async (name: string, at: number): Promise<Member> => {
     const file = `${name}.properties`
     const sample = (await disk.readFile(join(root, 'conf', conf, file))).toString('latin1')
-    const listenPort = FIRST_PORT + at * PORT_DISTANCE + portOffset
+    const listenPort = FIRST_PORT + at * PORT_STRIDE + portOffset
     const own = `listenPort=${listenPort}\nstorePathRootDir=${join(stateDirectory, name)}\n`
     const config = { file: join(stateDirectory, 'conf', file), sampleText: `${sample}${own}` }
     const { entries } = parsePropertiesFile(await effectiveText(config, disk))
@@ -307,7 +308,7 @@ export function parsePortOffset(text: string | undefined): number {
   return offset
 }
 
-function shifted(text: string, offset: number, stateDirectory: string): string {
+function withPortOffset(text: string, offset: number, stateDirectory: string): string {
   return text
     .split('\n')
     .map(line => {

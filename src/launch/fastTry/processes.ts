@@ -59,7 +59,7 @@ export class Processes {
     closeSync(output)
     child.unref()
     await disk.writeFileAtomic(member.pidFile, Buffer.from(`${child.pid}\n`))
-    await this.#untilServing(child, member)
+    await this.#waitUntilServing(child, member)
   }
 
   /** Returns the last output of a member that has exited, or null while it is running. */
@@ -91,12 +91,12 @@ export class Processes {
     return isListening(this.#platform.network, '127.0.0.1', port)
   }
 
-  async #anyResponses(ports: readonly number[]): Promise<boolean> {
+  async #isAnyListening(ports: readonly number[]): Promise<boolean> {
     const results = await Promise.all(ports.map(port => this.isListening(port)))
     return results.includes(true)
   }
 
-  async #untilServing(child: ChildProcess, member: Member): Promise<void> {
+  async #waitUntilServing(child: ChildProcess, member: Member): Promise<void> {
     const { clock } = this.#platform
     let ended: string | null = null
     child.once('error', error => {
@@ -137,7 +137,7 @@ export class Processes {
       await pause(clock, POLL_MS)
     }
     // The main thread exits first; a thread blocked on disk I/O keeps the ports open.
-    while ((await this.#anyResponses(member.ports)) && clock.monotonicMs() < deadlineMs) {
+    while ((await this.#isAnyListening(member.ports)) && clock.monotonicMs() < deadlineMs) {
       await pause(clock, POLL_MS)
     }
     await this.#platform.disk.remove(member.pidFile)

@@ -67,10 +67,10 @@ export async function validateConfigs(context: CommandContext): Promise<void> {
         context.print('WARNING: %s.config: %s%n', value, warning)
     } catch (error) {
       // The Secrets may not exist yet, so a problem that involves one of their keys proves nothing.
-      const certain = (error instanceof ConfigError ? error.problems : [reasonOf(error)]).filter(
-        problem => !secretKeys?.some(key => problem.includes(key))
-      )
-      problems.push(...certain.map(problem => `${value}.config: ${problem}`))
+      const definiteProblems = (
+        error instanceof ConfigError ? error.problems : [reasonOf(error)]
+      ).filter(problem => !secretKeys?.some(key => problem.includes(key)))
+      problems.push(...definiteProblems.map(problem => `${value}.config: ${problem}`))
     }
   }
   if (problems.length > 0) throw new Error(`${problems.join('\n')}\nNothing was changed.`)

@@ -1,7 +1,7 @@
 /** Health and contents of the broker groups of a release. */
 import {
-  atLeader,
   type CommandContext,
+  callLeader,
   finishStaticChange,
   growStaticTopic,
   memberState,
@@ -122,10 +122,10 @@ export async function ensureTopic(
   const { topics } = context.admin
   const hosts: string[] = []
   for (const brokerName of brokerNames)
-    if ((await atLeader(context, brokerName, at => topics.all(at))).has(name))
+    if ((await callLeader(context, brokerName, at => topics.all(at))).has(name))
       hosts.push(brokerName)
   const configAt = (brokerName: string) =>
-    hosts.length === 0 ? null : atLeader(context, brokerName, at => topics.config(at, name))
+    hosts.length === 0 ? null : callLeader(context, brokerName, at => topics.config(at, name))
   const mapping = (await configAt(hosts[0] ?? ''))?.mappingDetail
   if (hosts.length > 0 && isStatic !== (mapping !== undefined))
     throw new Error(`the topic ${name} exists: set its static to ${!isStatic}`)
@@ -151,7 +151,7 @@ export async function ensureTopic(
         Object.entries(attributes).filter(([key, value]) => old?.attributes.get(key) !== value)
       )
     }
-    await atLeader(context, brokerName, at => topics.put(at, config))
+    await callLeader(context, brokerName, at => topics.put(at, config))
   }
 }
 

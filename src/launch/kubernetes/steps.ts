@@ -1,5 +1,5 @@
 /** The steps that the chart's hooks and pods run (conf/kubernetes/ledgermq/README.md). */
-import { atLeader, type Command, type CommandContext, required } from '../../admin/index.ts'
+import { type Command, type CommandContext, callLeader, required } from '../../admin/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import type { KubernetesApi } from './api.ts'
 import { validateConfigs } from './configs.ts'
@@ -102,7 +102,7 @@ async function finish(hook: Hook): Promise<void> {
     const password = context.io.env[`PASSWORD_${index}`]?.trim() ?? ''
     if (password === '') throw new Error(`the password of the user ${user.name} is empty`)
     for (const { brokerName } of all)
-      await atLeader(context, brokerName, at => ensureUser(context, at, user, password))
+      await callLeader(context, brokerName, at => ensureUser(context, at, user, password))
     context.print('The user %s is up to date%n', user.name)
   }
   const brokerNames = groups.map(({ brokerName }) => brokerName)

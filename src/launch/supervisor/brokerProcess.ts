@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import process from 'node:process'
-import { releaseProgramLater } from '../../platform/releaseProgram.ts'
+import { releaseExecutablePagesLater } from '../../platform/releaseProgram.ts'
 import {
   type FromBroker,
   type FromSupervisor,
@@ -12,7 +12,7 @@ import { Ports } from './ports.ts'
 
 /** Restart backoff for a broker that does not stay up for `STEADY_MS`, ms. */
 const BACKOFF_MS = [0, 1_000, 2_000, 4_000, 8_000, 16_000, 30_000]
-const STEADY_MS = 60_000
+const STABLE_UPTIME_MS = 60_000
 /**
  * Delay before a restart while other members serve the clients, ms, so that their election
  * completes first.
@@ -55,7 +55,7 @@ export class BrokerProcess {
   readonly #signals = new Map<NodeJS.Signals, number>()
   /** Consecutive crashes. */
   #crashes = 0
-  #rejections = 0
+  #failedStarts = 0
 
   constructor(command: string, args: readonly string[]) {
     this.#command = command
@@ -98,8 +98,8 @@ export class BrokerProcess {
     else this.#ports.onMessage(message)
     if (message.type === 'ready') {
       this.#hasServed = true
-      this.#rejections = 0
-      releaseProgramLater()
+      this.#failedStarts = 0
+      releaseExecutablePagesLater()
     }
   }
 
@@ -121,11 +121,11 @@ export class BrokerProcess {
       return
     }
     if (this.#isFinal(status, signal)) {
-      if (signal !== null) endBy(signal)
+      if (signal !== null) exitWithSignal(signal)
       process.exit(status ?? 1)
     }
     this.#ports.brokerEnded()
-    if (performance.now() - this.#startedMs > STEADY_MS) this.#crashes = 0
+    if (performance.now() - this.#startedMs > STABLE_UPTIME_MS) this.#crashes = 0
     const pauseMs = Math.max(
       BACKOFF_MS[Math.min(this.#crashes, BACKOFF_MS.length - 1)]!,
       this.#ports.hasFallbackBrokers ? ELECTION_MS : 0
@@ -140,15 +140,15 @@ export class BrokerProcess {
     if (this.#isEnding || status === STOPPED || status === FATAL) return true
     // A broker that was killed may have been serving and died before reporting it.
     if (!this.#hasServed && signal === null) return true
-    if (status === START_FAILED) this.#rejections += 1
-    return this.#rejections >= FAILED_STARTS_MAX || SIGNALS.some(name => name === signal)
+    if (status === START_FAILED) this.#failedStarts += 1
+    return this.#failedStarts >= FAILED_STARTS_MAX || SIGNALS.some(name => name === signal)
   }
 }
 
 type ChildSocket = Parameters<ChildProcess['send']>[1]
 
 /** Terminates this process with the same signal, so that its parent sees it. */
-function endBy(signal: NodeJS.Signals): void {
+function exitWithSignal(signal: NodeJS.Signals): void {
   process.removeAllListeners(signal)
   process.kill(process.pid, signal)
   // For signals that are ignored or have no default action.

@@ -7,7 +7,12 @@ import { CommandFlag, type RemotingCommand, request, response } from '../../prot
 import { decodeCommand, encodeCommand } from '../../protocol/commandCodec.ts'
 import { FRAME_PREFIX_BYTES, type Frame, FrameReader } from '../../protocol/frame.ts'
 import { parseHostText } from '../../protocol/hosts.ts'
-import { CHALLENGE, challengeOf, INTRODUCTION, introduce } from '../../protocol/introduction.ts'
+import {
+  CHALLENGE,
+  challengeOf,
+  INTRODUCTION,
+  introductionRequest
+} from '../../protocol/introduction.ts'
 import { pullAgain } from '../../protocol/pullAgain.ts'
 import { RequestCode } from '../../protocol/requestCodes.ts'
 import { ResponseCode } from '../../protocol/responseCodes.ts'
@@ -16,14 +21,14 @@ import { ResponseCode } from '../../protocol/responseCodes.ts'
  * Timeout for a member to accept a connection, ms. It doubles on each timeout, because all members
  * may be busy.
  */
-const SEEK_MS = 500
-const SEEK_MS_MAX = 4_000
+const CONNECT_TIMEOUT_MS = 500
+const CONNECT_TIMEOUT_MS_MAX = 4_000
 /** Delay before the members are tried again, ms. */
-const SEEK_PAUSE_MS = 100
+const RECONNECT_PAUSE_MS = 100
 /** Longest time for which a client waits for a member or the broker, ms. */
 const WAIT_MS = 10_000
 /** Header prefixes of the first frame from another supervisor; 0.1.0 sent no CHALLENGE. */
-const FIRST_HEADS = [CHALLENGE, INTRODUCTION].map(code => `{"code":${code},`)
+const RELAY_HEADER_PREFIXES = [CHALLENGE, INTRODUCTION].map(code => `{"code":${code},`)
 /** First byte of a TLS handshake; no frame begins with it. */
 const TLS_HANDSHAKE = 0x16
 
@@ -58,10 +63,10 @@ export class SupervisorRelay {
   /** A load balancer's header, or its beginning. The broker reads it again when it takes over. */
   #proxyHeader = Buffer.alloc(0)
   #untilMs = 0
-  #seekMs = SEEK_MS
+  #connectTimeoutMs = CONNECT_TIMEOUT_MS
   #member: net.Socket | null = null
   #timer: NodeJS.Timeout | undefined
-  #relays: boolean = false
+  #isRelaying: boolean = false
   #handOff: HandOff | null = null
 
   /** `client` is paused. `ended` is called once, when the relay is finished. */
@@ -70,7 +75,10 @@ export class SupervisorRelay {
     this.#fallbacks = fallbacks
     this.#ended = ended
     client.once('close', this.#closed)
-    client.once('data', this.#guarded(isLoadBalancer(client) ? this.#proxied : this.#begun))
+    client.once(
+      'data',
+      this.#guarded(isLoadBalancer(client) ? this.#onProxyHeader : this.#onFirstData)
+    )
     client.resume()
   }
 
@@ -80,38 +88,39 @@ export class SupervisorRelay {
     this.#drain()
   }
 
-  readonly #proxied = (chunk: Buffer): void => {
+  readonly #onProxyHeader = (chunk: Buffer): void => {
     const bytes = Buffer.concat([this.#proxyHeader, chunk])
     const header = parseProxyHeader(bytes)
     if (header === 'invalid') throw new Error('invalid header of the PROXY protocol')
     if (header === 'incomplete') {
       this.#proxyHeader = bytes
-      this.#client.once('data', this.#guarded(this.#proxied))
+      this.#client.once('data', this.#guarded(this.#onProxyHeader))
       return
     }
     this.#proxyHeader = bytes.subarray(0, header.bytes)
     setClient(this.#client, header)
-    if (bytes.length > header.bytes) this.#begun(bytes.subarray(header.bytes))
-    else this.#client.once('data', this.#guarded(this.#begun))
+    if (bytes.length > header.bytes) this.#onFirstData(bytes.subarray(header.bytes))
+    else this.#client.once('data', this.#guarded(this.#onFirstData))
   }
 
-  readonly #begun = (chunk: Buffer): void => {
+  readonly #onFirstData = (chunk: Buffer): void => {
     this.#client.pause()
     this.#requests.push(chunk)
     // Two supervisors could otherwise relay a connection back and forth forever.
     const header = chunk.subarray(FRAME_PREFIX_BYTES)
-    if (FIRST_HEADS.some(head => header.indexOf(head) === 0)) throw new Error('relayed already')
+    if (RELAY_HEADER_PREFIXES.some(head => header.indexOf(head) === 0))
+      throw new Error('relayed already')
     this.#untilMs = performance.now() + WAIT_MS
     // Only the broker itself can complete a TLS handshake.
-    if (chunk[0] !== TLS_HANDSHAKE) this.#seek(0)
+    if (chunk[0] !== TLS_HANDSHAKE) this.#connectToFallback(0)
   }
 
-  #seek(attempt: number): void {
+  #connectToFallback(attempt: number): void {
     const fallbacks = this.#fallbacks()
     const address = fallbacks.members[attempt]
     if (address === undefined) {
       if (performance.now() > this.#untilMs) this.#client.resetAndDestroy()
-      else this.#timer = setTimeout(() => this.#seek(0), SEEK_PAUSE_MS)
+      else this.#timer = setTimeout(() => this.#connectToFallback(0), RECONNECT_PAUSE_MS)
       return
     }
     const { address: host, port } = parseHostText(address)!
@@ -121,12 +130,12 @@ export class SupervisorRelay {
     const next = (): void => {
       clearTimeout(this.#timer)
       member.off('close', next).destroy()
-      if (this.#member === member) this.#seek(attempt + 1)
+      if (this.#member === member) this.#connectToFallback(attempt + 1)
     }
     this.#timer = setTimeout(() => {
-      this.#seekMs = Math.min(SEEK_MS_MAX, 2 * this.#seekMs)
+      this.#connectTimeoutMs = Math.min(CONNECT_TIMEOUT_MS_MAX, 2 * this.#connectTimeoutMs)
       next()
-    }, this.#seekMs)
+    }, this.#connectTimeoutMs)
     member.once('close', next)
     this.#introduce(member, address, fallbacks).then(accepted => {
       if (this.#member !== member) return
@@ -148,7 +157,10 @@ export class SupervisorRelay {
     const { remoteAddress = '', remotePort = 0 } = this.#client
     const client = { host: remoteAddress, port: remotePort }
     const number = challengeOf(await this.#invoke(member, request(CHALLENGE)))
-    await this.#invoke(member, introduce(membershipProof(key, address, number, client), client))
+    await this.#invoke(
+      member,
+      introductionRequest(membershipProof(key, address, number, client), client)
+    )
     return member
   }
 
@@ -169,19 +181,19 @@ export class SupervisorRelay {
   #relay(member: net.Socket): void {
     const client = this.#client
     this.#member = member
-    this.#relays = true
+    this.#isRelaying = true
     // The client retries its in-flight requests on a new connection.
     member.once('close', () => client.resetAndDestroy())
     member.on('data', this.#guarded(this.#responded))
-    member.on('drain', () => this.#flow())
+    member.on('drain', () => this.#resumeClient())
     client.on('data', this.#guarded(this.#onRequestData))
     client.on('drain', () => member.resume())
-    this.#pass()
-    this.#flow()
+    this.#forwardRequests()
+    this.#resumeClient()
   }
 
   /** Reads the client's next requests, unless they should go to the broker. */
-  #flow(): void {
+  #resumeClient(): void {
     if (this.#handOff === null) this.#client.resume()
   }
 
@@ -197,11 +209,11 @@ export class SupervisorRelay {
 
   readonly #onRequestData = (chunk: Buffer): void => {
     this.#requests.push(chunk)
-    this.#pass()
+    this.#forwardRequests()
   }
 
   /** Forwards the client's complete frames. */
-  #pass(): void {
+  #forwardRequests(): void {
     for (let frame = this.#requests.next(); frame !== null; frame = this.#requests.next()) {
       const { code, opaque, flag, extFields } = decodeCommand(frame)
       if ((flag & (CommandFlag.response | CommandFlag.oneway)) === 0)
@@ -226,20 +238,20 @@ export class SupervisorRelay {
   #drain(): void {
     const handOff = this.#handOff
     if (handOff === null || this.#client.destroyed) return
-    if (!this.#relays) {
+    if (!this.#isRelaying) {
       this.#finish(handOff)
       return
     }
     const waiting = [...this.#pending.values()]
     if (!waiting.some(({ code }) => POPS.has(code))) this.#client.pause()
     if (waiting.some(({ code }) => !PULLS.has(code)) || this.#responses.pendingBytes > 0) return
-    const again = waiting.flatMap(pull => encodeCommand(pullAgain(pull)))
+    const retryResponses = waiting.flatMap(pull => encodeCommand(pullAgain(pull)))
     this.#client.pause()
-    this.#leave()
-    this.#client.write(Buffer.concat(again), () => this.#finish(handOff))
+    this.#disconnectMember()
+    this.#client.write(Buffer.concat(retryResponses), () => this.#finish(handOff))
   }
 
-  #leave(): void {
+  #disconnectMember(): void {
     clearTimeout(this.#timer)
     const member = this.#member
     this.#member = null
@@ -249,7 +261,7 @@ export class SupervisorRelay {
   #finish(handOff: HandOff): void {
     const client = this.#client
     if (client.destroyed) return
-    this.#leave()
+    this.#disconnectMember()
     client.off('close', this.#closed).removeAllListeners('data').removeAllListeners('drain')
     const unread = client.read() as Buffer | null
     stopReading(client)
@@ -263,7 +275,7 @@ export class SupervisorRelay {
   }
 
   readonly #closed = (): void => {
-    this.#leave()
+    this.#disconnectMember()
     this.#ended()
   }
 }

@@ -21,7 +21,7 @@ import {
 } from '../../protocol/index.ts'
 import type { QueueReader } from '../live/sourceQueues.ts'
 import { TRANSACTION_GROUP } from './loggedTransactions.ts'
-import { isOwnTopic } from './logScan.ts'
+import { isRocketMqStateTopic } from './logScan.ts'
 import { Numbering } from './numbering.ts'
 import { LIGHT_OFFSETS, type SettingsFiles } from './sourceFiles.ts'
 import { SourceError, SourceLog } from './sourceLog.ts'
@@ -67,7 +67,7 @@ export async function exportStore(options: ExportOptions): Promise<number> {
   let firstMs = Number.MAX_SAFE_INTEGER
   try {
     for (const { topicName, readQueueNums, writeQueueNums } of settings.topics.values()) {
-      if (isOwnTopic(topicName)) continue
+      if (isRocketMqStateTopic(topicName)) continue
       const ends = Array.from(
         { length: Math.max(readQueueNums, writeQueueNums) },
         (_, queueId) => before.queueEnds.get(topicName)?.get(queueId) ?? 0
@@ -91,7 +91,7 @@ export async function exportStore(options: ExportOptions): Promise<number> {
     throw error
   }
   await log.close()
-  await recoverFrom(platform, join(root, 'checkpoint'), firstMs)
+  await rewindCheckpoint(platform, join(root, 'checkpoint'), firstMs)
   const config = join(root, 'config')
   const write = (name: string, bytes: Buffer): Promise<void> =>
     disk.writeFileAtomic(join(config, name), bytes)
@@ -162,7 +162,7 @@ function offsetsFile(offsets: ReadonlyMap<string, Map<number, number>>, name: st
  * checkpoint's first two timestamps. The third specifies up to when the key index is complete:
  * files that end later would be deleted.
  */
-async function recoverFrom(
+async function rewindCheckpoint(
   { disk, clock }: Platform,
   path: string,
   firstMs: number

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import type { Logger, Platform } from '../../platform/index.ts'
 import { MessageProperty } from '../../protocol/index.ts'
 import { type DatedProposal, entryBytesMax, makeNewGroup, writeNewLog } from '../../raft/index.ts'
-import { type Command, mustBeNew, REQUEST_MODES, rebuildStore } from '../../store/index.ts'
+import { assertNoStore, type Command, REQUEST_MODES, rebuildStore } from '../../store/index.ts'
 import {
   BATCH_BYTES_TARGET,
   lockStore,
@@ -14,10 +14,10 @@ import {
   SCHEDULE_TOPIC,
   StoredMessageView
 } from '../../store/parts.ts'
-import { offsetCommands, ownOffsets } from '../live/settingsChanges.ts'
+import { clientGroupOffsets, offsetCommands } from '../live/settingsChanges.ts'
 import { commandEntries, EntryBuilder, NO_PAIR, propertyPair } from './entries.ts'
 import { LightPlacements } from './lightPlacements.ts'
-import { isOwnTopic, type LogScan, scanLog } from './logScan.ts'
+import { isRocketMqStateTopic, type LogScan, scanLog } from './logScan.ts'
 import { SourceError, SourceLog } from './sourceLog.ts'
 import { readSettings, type SourceSettings } from './sourceSettings.ts'
 
@@ -86,7 +86,7 @@ export async function planImport(source: ImportSource): Promise<ImportPlan> {
 export async function importStore(options: ImportOptions): Promise<void> {
   const { platform, directory, logger, segmentBytes, selfId, raftAddress } = options
   const { disk, clock, random } = platform
-  await mustBeNew(disk, directory)
+  await assertNoStore(disk, directory)
   await disk.makeDirectory(directory)
   const { freeBytes } = await disk.space(directory)
   const neededBytes = options.plan.scan.bytes * SPACE_FACTOR
@@ -122,20 +122,20 @@ async function* entriesOf(options: ImportOptions): AsyncGenerator<DatedProposal>
   const { segmentBytes, plan } = options
   const { scan } = plan
   const bytesMax = Math.min(BATCH_BYTES_TARGET, entryBytesMax(segmentBytes))
-  const begins = queueBegins(plan)
+  const begins = queueStartOffsets(plan)
   yield* commandEntries(settingsCommands(plan, begins), scan.firstTimeMs, bytesMax)
   yield* messageEntries(options, bytesMax)
   yield* commandEntries(progressCommands(plan, begins), scan.lastTimeMs, bytesMax)
 }
 
 /** Start offsets above 0, by topic and queue id. */
-type QueueBegins = ReadonlyMap<string, ReadonlyMap<number, number>>
+type QueueStartOffsets = ReadonlyMap<string, ReadonlyMap<number, number>>
 
 /**
  * Includes queues whose messages were all deleted: their next message must not get an offset that
  * consumers have passed.
  */
-function queueBegins({ settings, scan }: ImportPlan): QueueBegins {
+function queueStartOffsets({ settings, scan }: ImportPlan): QueueStartOffsets {
   const begins = new Map<string, Map<number, number>>()
   const consumed = new Map<string, Map<number, number>>()
   for (const { topic, queueId, offset } of settings.offsets) {
@@ -144,7 +144,7 @@ function queueBegins({ settings, scan }: ImportPlan): QueueBegins {
     consumed.set(topic, queues)
   }
   for (const topic of settings.topics.keys()) {
-    if (isOwnTopic(topic)) continue
+    if (isRocketMqStateTopic(topic)) continue
     const ends = new Map(consumed.get(topic))
     for (const [queueId, end] of settings.queueEnds.get(topic) ?? []) ends.set(queueId, end)
     for (const [queueId, { first }] of scan.queues.get(topic) ?? []) ends.set(queueId, first)
@@ -154,10 +154,13 @@ function queueBegins({ settings, scan }: ImportPlan): QueueBegins {
   return begins
 }
 
-function* settingsCommands({ settings, scan }: ImportPlan, begins: QueueBegins): Iterable<Command> {
+function* settingsCommands(
+  { settings, scan }: ImportPlan,
+  begins: QueueStartOffsets
+): Iterable<Command> {
   if (scan.hasLightQueues) yield { type: 'beginLight' }
   for (const topic of settings.topics.values())
-    if (!isOwnTopic(topic.topicName)) yield { type: 'putTopic', topic }
+    if (!isRocketMqStateTopic(topic.topicName)) yield { type: 'putTopic', topic }
   for (const group of settings.groups) yield { type: 'putGroup', group }
   for (const [key, value] of settings.modes) yield REQUEST_MODES.put(key, value)
   const queues = [...begins].flatMap(([topic, offsets]) =>
@@ -238,8 +241,11 @@ class MessageSelector {
   }
 }
 
-function* progressCommands({ settings, scan }: ImportPlan, begins: QueueBegins): Iterable<Command> {
-  yield* offsetCommands(ownOffsets(settings.offsets, scan.popped))
+function* progressCommands(
+  { settings, scan }: ImportPlan,
+  begins: QueueStartOffsets
+): Iterable<Command> {
+  yield* offsetCommands(clientGroupOffsets(settings.offsets, scan.popped))
   const delayed = begins.get(SCHEDULE_TOPIC)
   for (const [level, offset] of settings.delays)
     yield {

@@ -23,7 +23,7 @@ export interface LightPlacement {
 const UNCHANGED: LightPlacement = { pair: NO_PAIR, renewed: [] }
 
 /** A light message queue that a message names. `end` is the queue's end before it, 0 if empty. */
-interface Named {
+interface LmqRef {
   readonly name: string
   readonly offset: number
   readonly end: number
@@ -53,14 +53,14 @@ export class LightPlacements {
     const texts = (start: number, end: number): string[] =>
       Buffer.from(bytes.subarray(start, end)).toString().split(',')
     const names = texts(lightNamesStart, lightNamesEnd)
-    const queues: Named[] = []
-    let isTwice = false
+    const queues: LmqRef[] = []
+    let hasDuplicate = false
     for (const [at, text] of texts(lightOffsetsStart, lightOffsetsEnd).entries()) {
       const name = names[at] ?? ''
       if (text === '' || !isLightQueue(name)) continue
       // A queue contains the message once, even if it is named twice.
       if (names.indexOf(name) < at) {
-        isTwice = true
+        hasDuplicate = true
         continue
       }
       const offset = Number(text)
@@ -68,7 +68,7 @@ export class LightPlacements {
       this.#ends.set(name, offset + 1)
     }
     if (queues.length === 0) return null
-    if (!isTwice && queues.every(isNext)) return UNCHANGED
+    if (!hasDuplicate && queues.every(isNext)) return UNCHANGED
     const placement = placementOf(queues, REPEATS_MAX)
     const propertiesBytes = message.propertiesEnd - message.propertiesStart + placement.pair.length
     return propertiesBytes < PROPERTIES_BYTES_MAX ? placement : placementOf(queues, 0)
@@ -80,11 +80,11 @@ export class LightPlacements {
   }
 }
 
-function isNext({ offset, end }: Named): boolean {
+function isNext({ offset, end }: LmqRef): boolean {
   return end === 0 || offset === end
 }
 
-function placementOf(queues: readonly Named[], repeatsMax: number): LightPlacement {
+function placementOf(queues: readonly LmqRef[], repeatsMax: number): LightPlacement {
   const renewed: string[] = []
   const names: string[] = []
   const offsets: number[] = []

@@ -17,17 +17,17 @@ import { readTimer } from './sourceTimer.ts'
 const REVIVE_PREFIX = 'rmq_sys_REVIVE_LOG_'
 
 /** Whether the topic contains POP checkpoints. */
-export function isRevival(topic: string): boolean {
+export function isReviveTopic(topic: string): boolean {
   return topic.startsWith(REVIVE_PREFIX)
 }
 
 /** Whether RocketMQ uses the topic for state that is kept elsewhere or renumbered here. */
-export function isOwnTopic(topic: string): boolean {
+export function isRocketMqStateTopic(topic: string): boolean {
   return (
     topic === SystemTopic.TRANS_HALF ||
     topic === SystemTopic.TRANS_OP_HALF ||
     topic === TIMER_TOPIC ||
-    isRevival(topic)
+    isReviveTopic(topic)
   )
 }
 
@@ -102,7 +102,7 @@ class Scanner {
   #unknown = 0
   #hasLightQueues = false
   #endPosition = 0
-  #takenBytes = 0
+  #importedBytes = 0
   #firstTimeMs = 0
   #lastTimeMs = 0
 
@@ -122,7 +122,7 @@ class Scanner {
     this.#transactions.see(topic, message, byte)
     if (topic === SystemTopic.TRANS_HALF || topic === SystemTopic.TRANS_OP_HALF) return
     if (topic === TIMER_TOPIC) this.#seeTimer(byte)
-    else if (isRevival(topic)) this.#seePop()
+    else if (isReviveTopic(topic)) this.#seePop()
     else if (!this.#settings.topics.has(topic)) this.#unknown += 1
     else this.#seeOrdinary(topic, byte)
   }
@@ -132,7 +132,7 @@ class Scanner {
     if (!isQueued(topic, sysFlag)) return
     if (topic === SCHEDULE_TOPIC && queueOffset < (this.#settings.delays.get(queueId + 1) ?? 0))
       return
-    this.#takenBytes += this.#message.size
+    this.#importedBytes += this.#message.size
     if (this.#message.lightOffsetsEnd > 0 && feedsLightQueues(topic)) this.#hasLightQueues = true
     let queues = this.#queues.get(topic)
     if (queues === undefined) {
@@ -155,7 +155,7 @@ class Scanner {
   #seeTimer(byte: number): void {
     const { uniqueKeyStart, uniqueKeyEnd } = this.#message
     const { topic, recalls, slotMs, dueMs } = readTimer(this.#message)
-    if (isRevival(topic)) {
+    if (isReviveTopic(topic)) {
       this.#seePop()
       return
     }
@@ -206,7 +206,7 @@ class Scanner {
       timers: new Map(timers.map(({ byte, dueMs }) => [byte, dueMs])),
       popped: this.#pops.first(this.#lastTimeMs),
       messages,
-      bytes: this.#takenBytes,
+      bytes: this.#importedBytes,
       unknown: this.#unknown,
       hasLightQueues: this.#hasLightQueues,
       endPosition: this.#endPosition,

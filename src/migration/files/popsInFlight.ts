@@ -38,7 +38,7 @@ export class PopsInFlight {
     const queueId = Number(fields['q'])
     const key = [group, topic, queueId, start, fields['pt']].join('\0')
     if (tags === 'ck') {
-      const left = leftOf(fields, start)
+      const left = unackedOffsets(fields, start)
       const revivedMs = Number(fields['pt']) + Number(fields['it']) + REVIVE_LAG_MS
       if (left.size > 0) this.#batches.set(key, { group, topic, queueId, revivedMs, left })
       if (this.#batches.size >= this.#sweepSize) this.#evictRevived(timeMs)
@@ -78,7 +78,7 @@ export class PopsInFlight {
  * Returns the unacknowledged offsets. `d` contains each message's distance from the first, and `bm`
  * a bit for each message that was acknowledged before the record was written.
  */
-function leftOf(fields: JsonObject, start: number): Set<number> {
+function unackedOffsets(fields: JsonObject, start: number): Set<number> {
   const distances = fields['d']
   const count = Number(fields['n'])
   const bits = Number(fields['bm'] ?? 0)

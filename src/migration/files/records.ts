@@ -39,7 +39,7 @@ export function recordAt(bytes: Buffer, at: number, position: number): RecordSte
   if (bytes.readUInt32BE(at + 4) === MAGIC_BLANK) return { blankEnd: at + size }
   if (size < STORED_MESSAGE_FIXED_BYTES) return 'end'
   if (at + size > bytes.length) return null
-  return isWhole(bytes, at, size, position) ? { messageAt: at, next: at + size } : 'end'
+  return isIntact(bytes, at, size, position) ? { messageAt: at, next: at + size } : 'end'
 }
 
 /** Whether an entry of DLedger begins with these bytes. */
@@ -58,7 +58,7 @@ export function ledgerRecordAt(bytes: Buffer, at: number, position: number): Rec
   const next = at + size
   if (magic !== LEDGER_MESSAGE) return { messageAt: null, next }
   const messageAt = at + LEDGER_HEADER_BYTES
-  return isWhole(bytes, messageAt, next - messageAt, position + LEDGER_HEADER_BYTES)
+  return isIntact(bytes, messageAt, next - messageAt, position + LEDGER_HEADER_BYTES)
     ? { messageAt, next }
     : 'end'
 }
@@ -102,7 +102,7 @@ export function ledgerBytes(entries: readonly LedgerEntry[], position: number): 
 
 const body = new ByteRange()
 
-function isWhole(bytes: Buffer, at: number, size: number, position: number): boolean {
+function isIntact(bytes: Buffer, at: number, size: number, position: number): boolean {
   if (!isStoredMessage(bytes, at, at + size) || getInt32(bytes, at) !== size) return false
   if (getPhysicalOffset(bytes, at) !== position) return false
   getBodyRange(bytes, at, body)

@@ -5,7 +5,7 @@ import { parseLenientJson } from '../../protocol/index.ts'
 import { SourceError } from './sourceLog.ts'
 
 /** Placeholder for a missing file. */
-export const NOTHING: Buffer = Buffer.from('{}')
+export const EMPTY_JSON: Buffer = Buffer.from('{}')
 const BACKUP = '.bak'
 const OFFSETS = 'consumerOffset.json'
 /**
@@ -38,9 +38,9 @@ export async function readSettingsFiles(
   config: string
 ): Promise<SettingsFiles & { offsetsName: string }> {
   const offsetsName = await offsetsNameOf(disk, config)
-  const read = (name: string): Promise<Buffer> => readWhole(disk, join(config, name))
+  const read = (name: string): Promise<Buffer> => readWithBackup(disk, join(config, name))
   const topics = await read('topics.json')
-  if (topics === NOTHING)
+  if (topics === EMPTY_JSON)
     throw new SourceError(
       `${join(config, 'topics.json')} is missing: specify the storePathRootDir of the RocketMQ broker. If it keeps its settings in RocksDB, export them as JSON first with its mqadmin: rocksDBConfigToJson`
     )
@@ -59,7 +59,7 @@ export async function readSettingsFiles(
  * Reads a file, or its backup if a kill or a power loss has left it missing, empty or partial
  * (`ConfigManager.load`). Resolves to NOTHING if neither exists.
  */
-async function readWhole(disk: Disk, path: string): Promise<Buffer> {
+async function readWithBackup(disk: Disk, path: string): Promise<Buffer> {
   let isDamaged = false
   for (const name of [path, path + BACKUP]) {
     if (!(await disk.exists(name))) continue
@@ -67,7 +67,7 @@ async function readWhole(disk: Disk, path: string): Promise<Buffer> {
     if (isJson(bytes)) return bytes
     isDamaged = true
   }
-  if (!isDamaged) return NOTHING
+  if (!isDamaged) return EMPTY_JSON
   throw new SourceError(
     `${path} is damaged, and ${path}${BACKUP} is not usable either: restore it from a backup or another replica, or delete both to continue without these settings`
   )

@@ -27,7 +27,7 @@ import type {
   TopicSettings
 } from '../../store/index.ts'
 import { QUEUE_FILE_NAME, UNIT_BYTES } from '../../store/parts.ts'
-import { NOTHING, readSettingsFiles, type SettingsFiles } from './sourceFiles.ts'
+import { EMPTY_JSON, readSettingsFiles, type SettingsFiles } from './sourceFiles.ts'
 import { SourceError } from './sourceLog.ts'
 
 const LOCKS = '/proc/locks'
@@ -72,7 +72,7 @@ export async function readSettings(disk: Disk, root: string): Promise<SourceSett
   const files = await readSettingsFiles(disk, config)
   const shared = parseSettings(files)
   const read = async (path: string): Promise<Buffer> =>
-    (await disk.exists(path)) ? disk.readFile(path) : NOTHING
+    (await disk.exists(path)) ? disk.readFile(path) : EMPTY_JSON
   const ends = new Map<string, Map<number, number>>()
   let queuedTo = 0
   // RocketMQ has no topic configuration for the op topic.

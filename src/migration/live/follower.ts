@@ -49,7 +49,7 @@ export class Follower {
   }
 
   /** Resolves when everything before `position` is copied, and nothing follows. */
-  async until(position: number, deadlineMs: number): Promise<MasterLogCopy> {
+  async awaitCopiedTo(position: number, deadlineMs: number): Promise<MasterLogCopy> {
     const { clock } = this.#broker.platform
     while (!(await this.#endsAt(position))) {
       if (clock.monotonicMs() > deadlineMs)

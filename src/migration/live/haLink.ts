@@ -15,7 +15,7 @@ const FRAME_BYTES_MAX = 4 * 1024 * 1024
  */
 const REPORT_MS = 5_000
 /** Idle time after which the connection counts as lost, ms. */
-const SILENCE_MS = 20_000
+const IDLE_TIMEOUT_MS = 20_000
 
 /**
  * Replicates the CommitLog of a RocketMQ master as its slave, through its haListenPort
@@ -38,7 +38,7 @@ export class HaLink implements LogLink {
   #end: number
   #reported: number
   #receivedMs: number
-  readonly #arrivals = new ReceiveQueue()
+  readonly #receiveQueue = new ReceiveQueue()
 
   /** `position`: first byte to read. */
   constructor(o: { clock: Clock; network: Network; host: string; port: number; position: number }) {
@@ -49,7 +49,7 @@ export class HaLink implements LogLink {
     if (o.position === 0) {
       // Reporting 0 would request only the last file. The first byte of the log is the high byte of
       // a message's length, which is 0.
-      this.#arrivals.add(Buffer.alloc(1))
+      this.#receiveQueue.add(Buffer.alloc(1))
       this.#end = 1
     }
     this.#reported = this.#end
@@ -68,7 +68,7 @@ export class HaLink implements LogLink {
 
   /** Resolves to an empty buffer on the master's heartbeats, every 5 s. */
   async read(): Promise<Buffer> {
-    const bytes = await this.#arrivals.read()
+    const bytes = await this.#receiveQueue.read()
     this.#socket.resume()
     return bytes
   }
@@ -90,17 +90,17 @@ export class HaLink implements LogLink {
   }
 
   #checkIdle(): void {
-    if (this.#clock.monotonicMs() - this.#receivedMs > SILENCE_MS)
-      this.#fail(new Error(`the master sent nothing for ${SILENCE_MS / 1000} s`))
+    if (this.#clock.monotonicMs() - this.#receivedMs > IDLE_TIMEOUT_MS)
+      this.#fail(new Error(`the master sent nothing for ${IDLE_TIMEOUT_MS / 1000} s`))
     else this.report(this.#reported)
   }
 
   #received(bytes: Buffer): void {
     this.#receivedMs = this.#clock.monotonicMs()
-    for (let at = 0; at < bytes.length && !this.#arrivals.hasFailed; ) {
+    for (let at = 0; at < bytes.length && !this.#receiveQueue.hasFailed; ) {
       if (this.#frameBytes > 0) {
         const some = bytes.subarray(at, at + this.#frameBytes)
-        this.#arrivals.add(some)
+        this.#receiveQueue.add(some)
         this.#frameBytes -= some.length
         this.#end += some.length
         at += some.length
@@ -109,14 +109,14 @@ export class HaLink implements LogLink {
         this.#head.set(some, this.#headBytes)
         this.#headBytes += some.length
         at += some.length
-        if (this.#headBytes === HEAD_BYTES) this.#begin()
+        if (this.#headBytes === HEAD_BYTES) this.#beginFrame()
       }
     }
-    if (this.#arrivals.isFull) this.#socket.pause()
-    this.#arrivals.deliver()
+    if (this.#receiveQueue.isFull) this.#socket.pause()
+    this.#receiveQueue.deliver()
   }
 
-  #begin(): void {
+  #beginFrame(): void {
     this.#headBytes = 0
     const offset = getInt64(this.#head, 0)
     const size = getInt32(this.#head, 8)
@@ -128,9 +128,9 @@ export class HaLink implements LogLink {
   }
 
   #fail(error: Error): void {
-    if (this.#arrivals.hasFailed) return
+    if (this.#receiveQueue.hasFailed) return
     this.#timer.cancel()
     this.#socket.destroy()
-    this.#arrivals.fail(error)
+    this.#receiveQueue.fail(error)
   }
 }

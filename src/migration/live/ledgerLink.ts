@@ -32,7 +32,7 @@ export class LedgerLink implements LogLink {
   readonly #clock: Clock
   readonly #broker: RemoteBroker
   readonly #member: LedgerMember
-  readonly #arrivals = new ReceiveQueue()
+  readonly #receiveQueue = new ReceiveQueue()
   /** The next entry to request, and its log position. */
   #index: number
   #position: number
@@ -58,12 +58,12 @@ export class LedgerLink implements LogLink {
   static async open(o: LedgerLinkOptions): Promise<LedgerLink> {
     const { end } = await o.broker.log()
     const link = new LedgerLink(o, await find(o.member, o.position, end))
-    link.#run().catch((error: Error) => link.#arrivals.fail(error))
+    link.#run().catch((error: Error) => link.#receiveQueue.fail(error))
     return link
   }
 
   read(): Promise<Buffer> {
-    return this.#arrivals.read()
+    return this.#receiveQueue.read()
   }
 
   report(): void {
@@ -75,12 +75,12 @@ export class LedgerLink implements LogLink {
   }
 
   close(): void {
-    this.#arrivals.fail(new Error('closed'))
+    this.#receiveQueue.fail(new Error('closed'))
   }
 
   async #run(): Promise<void> {
-    while (!this.#arrivals.hasFailed) {
-      if (this.#arrivals.isFull) await pause(this.#clock, POLL_MS)
+    while (!this.#receiveQueue.hasFailed) {
+      if (this.#receiveQueue.isFull) await pause(this.#clock, POLL_MS)
       else if (this.#position >= this.#committed) await this.#poll()
       else await this.#fetch()
     }
@@ -90,8 +90,8 @@ export class LedgerLink implements LogLink {
     this.#requestAhead()
     // The others arrive meanwhile.
     const first = this.#inFlight.splice(0, Math.ceil(this.#inFlight.length / 2))
-    this.#arrivals.add(this.#take(await Promise.all(first)))
-    this.#arrivals.deliver()
+    this.#receiveQueue.add(this.#take(await Promise.all(first)))
+    this.#receiveQueue.deliver()
     this.#requestAhead()
   }
 
@@ -114,7 +114,7 @@ export class LedgerLink implements LogLink {
     const before = this.#committed
     this.#committed = (await this.#broker.log()).end
     if (this.#committed > before) return
-    this.#arrivals.deliver()
+    this.#receiveQueue.deliver()
     await pause(this.#clock, POLL_MS)
     // A deposed leader may miss the next leader's entries for a long time.
     const leader = await this.#member.leaderId()
@@ -153,12 +153,12 @@ export class LedgerLink implements LogLink {
       )
     // DLedger can lose committed entries: it does not wait for its disks, and may truncate old
     // terms.
-    if (this.#isOther(entry))
+    if (this.#replacesCopiedEntry(entry))
       throw new Error(`the DLedger group has lost messages that were copied: ${START_OVER}`)
   }
 
   /** Whether the entry has replaced one that was copied. */
-  #isOther({ pos, size, term }: LedgerEntry): boolean {
+  #replacesCopiedEntry({ pos, size, term }: LedgerEntry): boolean {
     const { position, term: copiedTerm } = this.#copied
     if (pos >= position) return false
     // The copy ends after a whole entry, or before a message.

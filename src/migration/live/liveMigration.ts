@@ -14,17 +14,17 @@ import type { Connection } from '../../remoting/index.ts'
 import { Follower, NOT_CONNECTED } from './follower.ts'
 import { MasterRelay } from './masterRelay.ts'
 import { Masters } from './masters.ts'
-import { changedSettings, isTaken, restoreText } from './state.ts'
-import { restoreSettings, retire, TakeOver } from './takeOver.ts'
+import { changedSettings, isCutOver, restoreText } from './state.ts'
+import { Cutover, restoreSettings, retire } from './takeOver.ts'
 
 /** Maximum replication lag at which a cutover may begin, bytes. */
 const BEHIND_BYTES_MAX = 16 * 1024 * 1024
 const RETRY_MS = 1_000
 
 /** The replication state of one leader term. */
-interface Work {
+interface LeaderState {
   readonly follower: Follower
-  takeOver: TakeOver | null
+  takeOver: Cutover | null
 }
 
 /**
@@ -37,7 +37,7 @@ class LiveMigration implements Migration {
   readonly #submit: Submit
   readonly #masters: Masters
   /** The leader's replication state; null if this node is not the leader. */
-  #work: Work | null = null
+  #leaderState: LeaderState | null = null
   /** Opened for the first client. */
   #relay: MasterRelay | null = null
   /** The reason why the last cutover failed. */
@@ -54,7 +54,7 @@ class LiveMigration implements Migration {
   }
 
   get isCopying(): boolean {
-    return !isTaken(this.#broker.store)
+    return !isCutOver(this.#broker.store)
   }
 
   lead(): void {
@@ -64,15 +64,15 @@ class LiveMigration implements Migration {
       void this.#retryWhileLeader(() => retire(this.#broker, masters))
       return
     }
-    this.#work = { follower: new Follower(this.#broker, masters), takeOver: null }
+    this.#leaderState = { follower: new Follower(this.#broker, masters), takeOver: null }
     // A cutover is aborted when the leadership ends.
     void this.#retryWhileLeader(() => restoreSettings(this.#broker, masters))
   }
 
   stop(): void {
-    void this.#work?.follower.stop()
-    this.#relay?.pass()
-    this.#work = null
+    void this.#leaderState?.follower.stop()
+    this.#relay?.resume()
+    this.#leaderState = null
   }
 
   close(): void {
@@ -93,7 +93,7 @@ class LiveMigration implements Migration {
     if (this.#relay !== null) return this.#relay
     this.#relay = new MasterRelay(this.#broker, this.#masters, this.#submit)
     // On a leader, replication already locates the master.
-    if (this.#work === null) void this.#masters.find().catch(() => {})
+    if (this.#leaderState === null) void this.#masters.find().catch(() => {})
     return this.#relay
   }
 
@@ -102,14 +102,14 @@ class LiveMigration implements Migration {
   }
 
   get problem(): string | null {
-    const reason = this.#work?.follower.problem ?? null
+    const reason = this.#leaderState?.follower.problem ?? null
     if (reason === null) return null
     const restore = reason === NOT_CONNECTED ? '' : restoreText(this.#broker.store)
     return `${this.master} is not copied: ${reason}${restore}`
   }
 
   async status(): Promise<CopyStatus | null> {
-    const follower = this.#work?.follower
+    const follower = this.#leaderState?.follower
     if (follower === undefined) return null
     const { end } = await this.#masters.current.log().catch(() => ({ end: 0 }))
     return {
@@ -123,7 +123,7 @@ class LiveMigration implements Migration {
   async takeOver(): Promise<TakeOverResult> {
     const { master } = this
     if (!this.isCopying) return { refusal: null, text: `This group has replaced ${master}.` }
-    const work = this.#work
+    const work = this.#leaderState
     if (work === null) return { refusal: 'notLeader', text: 'this broker does not lead its group' }
     if (work.takeOver !== null) return { refusal: 'running', text: work.takeOver.step }
     if (this.#failure !== null) {
@@ -140,16 +140,16 @@ class LiveMigration implements Migration {
     const behindBytes = (await this.#masters.current.log()).end - work.follower.position
     if (behindBytes > BEHIND_BYTES_MAX)
       return { refusal: 'notReady', text: `the copy of ${master} is ${behindBytes} bytes behind` }
-    if (this.#work !== work || work.takeOver !== null) return this.takeOver()
+    if (this.#leaderState !== work || work.takeOver !== null) return this.takeOver()
     const { follower } = work
     const relay = this.#openRelay()
-    const takeOver = new TakeOver(this.#broker, { masters: this.#masters, follower, relay })
+    const takeOver = new Cutover(this.#broker, { masters: this.#masters, follower, relay })
     work.takeOver = takeOver
     void this.#run(takeOver)
     return { refusal: 'running', text: takeOver.step }
   }
 
-  async #run(takeOver: TakeOver): Promise<void> {
+  async #run(takeOver: Cutover): Promise<void> {
     try {
       await takeOver.run()
     } catch (error) {
@@ -158,7 +158,7 @@ class LiveMigration implements Migration {
         await this.#broker.store.execute({ type: 'commitOffsets', offsets: [] })
       })
       // After a leader change, the command starts over.
-      if (this.#work?.takeOver !== takeOver) return
+      if (this.#leaderState?.takeOver !== takeOver) return
       this.#failure = reasonOf(error)
       this.lead()
     }

@@ -20,18 +20,18 @@ import {
 import { EntryBuilder, ImportedMessages, NO_PAIR, propertyPair } from '../files/entries.ts'
 import { type LightPlacement, LightPlacements } from '../files/lightPlacements.ts'
 import { firstOpenHalf, LoggedTransactions } from '../files/loggedTransactions.ts'
-import { isOwnTopic, isQueued, isRevival } from '../files/logScan.ts'
+import { isQueued, isReviveTopic, isRocketMqStateTopic } from '../files/logScan.ts'
 import { ledgerRecordAt, type RecordReader, recordAt } from '../files/records.ts'
 import { SourceError } from '../files/sourceLog.ts'
 import type { SharedSettings } from '../files/sourceSettings.ts'
 import { readTimer, SLOT_MS_MAX } from '../files/sourceTimer.ts'
-import { ownOffsets, settingsChanges } from './settingsChanges.ts'
+import { clientGroupOffsets, settingsChanges } from './settingsChanges.ts'
 
 /** Space reserved for a property that is added to a message, bytes. */
 const PAIR_BYTES = 64
 const TIMERS_PER_COMMAND = 1_000
 /** Maximum number of commands in flight. */
-const COMMANDS_AT_ONCE = 1_000
+const COMMANDS_IN_FLIGHT_MAX = 1_000
 /** Pause while the store applies backpressure, ms. */
 const BUSY_MS = 20
 const FIRST_TIMER: TimerRef = { dueMs: 0, position: 0 }
@@ -180,12 +180,12 @@ export class MasterLogCopy {
     popped: readonly ConsumerOffset[] = []
   ): Promise<void> {
     const settings = shared ?? (await this.#settings())
-    const offsets = ownOffsets(settings.offsets, popped)
+    const offsets = clientGroupOffsets(settings.offsets, popped)
     this.#transactions.evict(firstOpenHalf(settings))
     for (const command of settingsChanges(this.#store, { ...settings, offsets })) {
       this.#execute(command)
       if (command.type === 'deleteTopic') this.#ends.delete(command.topic)
-      if (this.#writes.length >= COMMANDS_AT_ONCE) await this.#awaitApplied()
+      if (this.#writes.length >= COMMANDS_IN_FLIGHT_MAX) await this.#awaitApplied()
     }
     await this.#awaitApplied()
   }
@@ -217,12 +217,12 @@ export class MasterLogCopy {
    * Aligns the ends of queues with the master's. Some queues have no message left in its log, and
    * others belong to a topic that was deleted and recreated.
    */
-  async endQueues(ends: readonly (QueueRef & { offset: number })[]): Promise<void> {
+  async alignQueueEnds(ends: readonly (QueueRef & { offset: number })[]): Promise<void> {
     const { queues } = this.#store
     const old = ends.filter(
       ({ topic, queueId, offset }) => offset < queues.maxOffset(topic, queueId)
     )
-    for (const topic of new Set(old.map(queue => queue.topic))) await this.#renew(topic)
+    for (const topic of new Set(old.map(queue => queue.topic))) await this.#recreateTopic(topic)
     const empty = ends.filter(
       ({ topic, queueId, offset }) => offset > queues.maxOffset(topic, queueId)
     )
@@ -237,7 +237,7 @@ export class MasterLogCopy {
     this.#transactions.see(topic, this.#message, physicalOffset)
     if (physicalOffset < this.#copiedTo) return null
     if (topic === TIMER_TOPIC) return this.#takeTimer()
-    if (isOwnTopic(topic) || !isQueued(topic, sysFlag)) return null
+    if (isRocketMqStateTopic(topic) || !isQueued(topic, sysFlag)) return null
     if (this.#timersReadMs > 0) this.#recordDelivery(topic)
     if (queueOffset === this.#next(topic, queueId) && this.#store.tables.topics.has(topic))
       return this.#addOrdinary(topic)
@@ -258,7 +258,7 @@ export class MasterLogCopy {
     if (queueOffset < this.#next(topic, queueId)) {
       // The topic was deleted and recreated.
       await this.#flush()
-      await this.#renew(topic)
+      await this.#recreateTopic(topic)
     }
     const next = this.#next(topic, queueId)
     if (next === 0 && queueOffset > 0) {
@@ -273,7 +273,7 @@ export class MasterLogCopy {
   }
 
   /** Empties all queues of a topic. Their offsets are the master's, so no epoch begins. */
-  async #renew(topic: string): Promise<void> {
+  async #recreateTopic(topic: string): Promise<void> {
     const settings = this.#store.tables.topics.get(topic)
     if (settings === undefined) return
     this.#execute({ type: 'deleteTopic', topic, endOffset: null })
@@ -292,10 +292,10 @@ export class MasterLogCopy {
     if (placement === null) return this.#add(topic, NO_PAIR)
     if (this.#store.tables.light.isOn && placement.renewed.length === 0)
       return this.#add(topic, placement.pair)
-    return this.#renewLight(topic, placement)
+    return this.#recreateLightQueues(topic, placement)
   }
 
-  async #renewLight(topic: string, { pair, renewed }: LightPlacement): Promise<void> {
+  async #recreateLightQueues(topic: string, { pair, renewed }: LightPlacement): Promise<void> {
     await this.#flush()
     await this.#store.featureLevel.require('lightQueues')
     const drops = renewed.map(name => ({ name, maxOffset: null }))
@@ -321,7 +321,7 @@ export class MasterLogCopy {
   async #takeTimer(): Promise<void> {
     const message = this.#message
     const { topic, recalls, isRolled, slotMs, dueMs } = readTimer(message)
-    if (isRevival(topic) || slotMs < this.#timersReadMs) return
+    if (isReviveTopic(topic) || slotMs < this.#timersReadMs) return
     if (recalls !== '') await this.#endTimer(topic, recalls.slice(recalls.lastIndexOf('+') + 1))
     else {
       if (isRolled) await this.#endTimer(topic, propertyOf(message, uniqueKeyName) ?? '')
@@ -404,7 +404,7 @@ export class MasterLogCopy {
 
   async #append(copies: Copies, command: Command): Promise<void> {
     for (;;) {
-      this.#mustLead()
+      this.#assertLeader()
       const rejection = this.#offer(copies, command)
       if (rejection === null) return
       if (rejection !== 'busy') {
@@ -431,17 +431,17 @@ export class MasterLogCopy {
       }
       rejection = this.#store.appendCopies(copies, command, waiter)
     })
-    if (rejection === null) this.#write(written)
+    if (rejection === null) this.#trackWrite(written)
     return rejection
   }
 
   /** Proposes a command. Call `#awaitApplied` before messages that depend on it. */
   #execute(command: Command): void {
-    this.#mustLead()
-    this.#write(this.#store.execute(command))
+    this.#assertLeader()
+    this.#trackWrite(this.#store.execute(command))
   }
 
-  #write(written: Promise<unknown>): void {
+  #trackWrite(written: Promise<unknown>): void {
     // Reported by `#awaitApplied`, which may run later.
     written.catch(() => {
       this.#isBroken = true
@@ -449,7 +449,7 @@ export class MasterLogCopy {
     this.#writes.push(written)
   }
 
-  #mustLead(): void {
+  #assertLeader(): void {
     const { leaderId, term } = this.#store.raft
     if (this.#isBroken || term !== this.#term) throw new NotLeaderError(leaderId)
   }

@@ -84,7 +84,7 @@ export class MasterRelay {
     }
     if (LOCAL_CODES.has(request.code))
       void Promise.resolve(handler.handle(request, caller, this.#broker)).catch(() => {})
-    this.#pass(handler, request, caller)
+    this.#forward(handler, request, caller)
     return null
   }
 
@@ -96,14 +96,14 @@ export class MasterRelay {
     const { connection } = caller
     try {
       const response = await handler.handle(request, caller, this.#broker)
-      let passes = !connection.closed && this.#state === 'passing'
-      if (passes && !this.#known.has(this.#linkOf(connection)))
-        passes = !(await this.#isMember(request)) && this.#state === 'passing'
+      let shouldForward = !connection.closed && this.#state === 'passing'
+      if (shouldForward && !this.#known.has(this.#linkOf(connection)))
+        shouldForward = !(await this.#isMember(request)) && this.#state === 'passing'
       // Its link is closed already, and a new one would keep the client alive at the master.
       if (connection.closed) return
-      if (passes) {
+      if (shouldForward) {
         this.#known.add(this.#linkOf(connection))
-        this.#pass(handler, request, caller)
+        this.#forward(handler, request, caller)
       } else if (response !== null) connection.respond(request, response)
     } catch (error) {
       connection.respond(request, response(ResponseCode.SYSTEM_ERROR, reasonOf(error)))
@@ -120,7 +120,7 @@ export class MasterRelay {
     return groups.length > 0 && groups.every(members => members.includes(clientID))
   }
 
-  #pass(handler: Handler, request: RemotingCommand, caller: Caller): void {
+  #forward(handler: Handler, request: RemotingCommand, caller: Caller): void {
     const link = this.#linkOf(caller.connection)
     if (isOneway(request)) link.oneway({ ...request })
     else {
@@ -136,7 +136,7 @@ export class MasterRelay {
   }
 
   /** Resumes forwarding. */
-  pass(): void {
+  resume(): void {
     if (this.#state === 'holding') this.#state = 'passing'
   }
 

@@ -3,7 +3,7 @@ import { LedgerMember, peersOf } from './ledgerMember.ts'
 import { RemoteBroker } from './remoteBroker.ts'
 import { changedSettings } from './state.ts'
 
-type Needs = Pick<ClusterContext, 'config' | 'store' | 'client'>
+type Dependencies = Pick<ClusterContext, 'config' | 'store' | 'client'>
 
 /** The broker that was found to accept writes. */
 export interface Master {
@@ -15,12 +15,12 @@ export interface Master {
 
 /** The brokers listed in rocketmqMaster: one master, or all members of a DLedger group. */
 export class Masters {
-  readonly #context: Needs
+  readonly #context: Dependencies
   readonly brokers: readonly RemoteBroker[]
   /** The master that was found last; initially the first one listed. */
   current: RemoteBroker
 
-  constructor(context: Needs) {
+  constructor(context: Dependencies) {
     this.#context = context
     this.brokers = context.config.settings.rocketmqMasters.map(address => this.#remote(address))
     this.current = this.brokers[0]!
@@ -72,8 +72,8 @@ export class Masters {
       if (leaderId === master.member.id) return master
     }
     const silent = this.brokers.filter(broker => found.every(master => master.broker !== broker))
-    const silence = silent.map(({ address }) => `, ${address} does not respond`).join('')
-    throw new Error(`the DLedger group has no leader${silence}`)
+    const unreachableText = silent.map(({ address }) => `, ${address} does not respond`).join('')
+    throw new Error(`the DLedger group has no leader${unreachableText}`)
   }
 }
 
@@ -81,7 +81,11 @@ export class Masters {
  * Throws if the master cannot be replicated into this group. `named` is the number of brokers in
  * rocketmqMaster.
  */
-function checkMaster({ settings, member }: Master, { config, store }: Needs, named: number): void {
+function checkMaster(
+  { settings, member }: Master,
+  { config, store }: Dependencies,
+  named: number
+): void {
   const { values } = config
   if (settings.get('enableControllerMode') === 'true')
     throw new Error(

@@ -7,7 +7,7 @@ import {
   type Store
 } from '../../store/index.ts'
 import { SCHEDULE_TOPIC } from '../../store/parts.ts'
-import { isOwnTopic } from '../files/logScan.ts'
+import { isRocketMqStateTopic } from '../files/logScan.ts'
 import type { SharedSettings } from '../files/sourceSettings.ts'
 
 const OFFSETS_PER_COMMAND = 5_000
@@ -21,7 +21,7 @@ export function* offsetCommands(offsets: readonly ConsumerOffset[]): Iterable<Co
  * Returns the offsets of clients' groups, rewound to the first message that each had popped but not
  * acknowledged. System groups belong to RocketMQ's own services.
  */
-export function ownOffsets(
+export function clientGroupOffsets(
   offsets: readonly ConsumerOffset[],
   popped: readonly ConsumerOffset[]
 ): ConsumerOffset[] {
@@ -43,7 +43,10 @@ export function* settingsChanges(
   { topics, groups, offsets, delays, modes }: SharedSettings
 ): Iterable<Command> {
   for (const topic of topics.values())
-    if (!isOwnTopic(topic.topicName) && !isSame(topic, tables.topics.get(topic.topicName)))
+    if (
+      !isRocketMqStateTopic(topic.topicName) &&
+      !isSame(topic, tables.topics.get(topic.topicName))
+    )
       yield { type: 'putTopic', topic }
   for (const topic of tables.topics.keys())
     if (!topics.has(topic)) yield { type: 'deleteTopic', topic, endOffset: null }

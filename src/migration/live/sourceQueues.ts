@@ -2,7 +2,7 @@
 import { decodeStoredMessages, getQueueOffset, SystemTopic } from '../../protocol/index.ts'
 import type { ConsumerOffset } from '../../store/index.ts'
 import { firstOpenHalf } from '../files/loggedTransactions.ts'
-import { isRevival } from '../files/logScan.ts'
+import { isReviveTopic } from '../files/logScan.ts'
 import { PopsInFlight } from '../files/popsInFlight.ts'
 import { offsetOf, type SharedSettings } from '../files/sourceSettings.ts'
 
@@ -51,7 +51,7 @@ export async function readPopped(
 ): Promise<readonly ConsumerOffset[]> {
   const pops = new PopsInFlight()
   for (const { topicName, readQueueNums } of settings.topics.values()) {
-    if (!isRevival(topicName)) continue
+    if (!isReviveTopic(topicName)) continue
     for (let queueId = 0; queueId < readQueueNums; queueId++) {
       const begin = offsetOf(settings, REVIVE_GROUP, topicName, queueId)
       for await (const bytes of read(topicName, queueId, begin))

@@ -25,12 +25,12 @@ export function recordTerm(term: number): Command {
 }
 
 /** Whether the group has replaced the master. */
-export function isTaken({ tables }: Store): boolean {
+export function isCutOver({ tables }: Store): boolean {
   return ADDRESSES.has(tables, TAKEN)
 }
 
 /** Returns the command that records that the group has replaced the master at this address. */
-export function recordTaken(master: string): Command {
+export function recordCutover(master: string): Command {
   return ADDRESSES.put(TAKEN, master)
 }
 

@@ -8,9 +8,9 @@ import type { Masters } from './masters.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
 import { rename } from './rename.ts'
 import { HalfMessages, readPopped } from './sourceQueues.ts'
-import { changedSettings, recordChanged, recordTaken } from './state.ts'
+import { changedSettings, recordChanged, recordCutover } from './state.ts'
 
-type Needs = Pick<
+type Dependencies = Pick<
   ClusterContext,
   'platform' | 'logger' | 'config' | 'store' | 'term' | 'client' | 'address'
 >
@@ -20,9 +20,9 @@ const RESPONSES_MS = 1_000
 /** Timeout for the last bytes of the master's log, ms. */
 const LAST_BYTES_MS = 5_000
 /** Time within which a write in progress reaches the master's log, ms. */
-const SETTLED_MS = 50
+const WRITE_QUIESCE_MS = 50
 /** Maximum number of concurrent requests to the master. */
-const AT_ONCE = 64
+const CONCURRENCY = 64
 /** Id of a master that was replaced, so that no client finds it. */
 const REPLACED_ID = '99'
 /** Value of `brokerPermission` that denies reads and writes. */
@@ -49,8 +49,8 @@ const CHANGED = [
  *       │ one entry: unresolved half messages, and the marker that the cutover is complete
  *   taken
  */
-export class TakeOver {
-  readonly #broker: Needs
+export class Cutover {
+  readonly #broker: Dependencies
   readonly #masters: Masters
   readonly #master: RemoteBroker
   readonly #follower: Follower
@@ -59,7 +59,10 @@ export class TakeOver {
   /** Current step, as a sentence. */
   step = 'the master is being reconfigured'
 
-  constructor(broker: Needs, o: { masters: Masters; follower: Follower; relay: MasterRelay }) {
+  constructor(
+    broker: Dependencies,
+    o: { masters: Masters; follower: Follower; relay: MasterRelay }
+  ) {
     this.#broker = broker
     this.#masters = o.masters
     this.#master = o.masters.current
@@ -92,7 +95,7 @@ export class TakeOver {
     const halves = new HalfMessages(read)
     const different = await this.#differentTopics()
     await pause(clock, movedMs - clock.monotonicMs())
-    await this.#mustLead()
+    await this.#assertLeader()
     for (const [address, name] of Object.entries(names))
       await rename(this.#broker, this.#masters.at(address), name + REPLACED_SUFFIX)
     await halves.poll(await master.shared())
@@ -101,24 +104,24 @@ export class TakeOver {
     const heldMs = clock.monotonicMs()
     this.#relay.hold()
     while (this.#relay.isBusy && clock.monotonicMs() - heldMs < RESPONSES_MS) await pause(clock, 1)
-    await this.#mustLead()
+    await this.#assertLeader()
     await master.configure({ brokerRole: 'SLAVE', slaveReadEnable: 'true' })
     const end = await this.#endOfLog()
-    const copy = await this.#follower.until(end, clock.monotonicMs() + LAST_BYTES_MS)
-    await this.#masterMustLead()
+    const copy = await this.#follower.awaitCopiedTo(end, clock.monotonicMs() + LAST_BYTES_MS)
+    await this.#assertMasterIsLeader()
     const shared = await master.shared()
     const [open, popped, ends] = await Promise.all([
       halves.poll(shared),
       readPopped(shared, read, clock.wallMs()),
       this.#ends(different)
     ])
-    await copy.endQueues(ends.flat())
+    await copy.alignQueueEnds(ends.flat())
     await copy.copySettings(shared, popped)
     if (hasTimers(settings)) {
       await copy.timersRead(await master.timersReadMs())
       await copy.endDelivered()
     }
-    await copy.finish(copy.unresolved(open), recordTaken(master.address))
+    await copy.finish(copy.unresolved(open), recordCutover(master.address))
     logger.info('This group has replaced a RocketMQ master', {
       master: master.address,
       brokerName: own['brokerName'] ?? '',
@@ -130,15 +133,15 @@ export class TakeOver {
    * Rejects if the leadership that began the cutover has ended: the next leader has restored the
    * master's settings, and would not do so again.
    */
-  async #mustLead(): Promise<void> {
+  async #assertLeader(): Promise<void> {
     const { store } = this.#broker
     // Only a leader can commit it.
     await store.execute({ type: 'commitOffsets', offsets: [] })
     if (!this.#term.isActive) throw new NotLeaderError(store.raft.leaderId)
-    await this.#masterMustLead()
+    await this.#assertMasterIsLeader()
   }
 
-  async #masterMustLead(): Promise<void> {
+  async #assertMasterIsLeader(): Promise<void> {
     if (this.#masters.current !== this.#master || !(await this.#masters.leads(this.#master)))
       throw new Error(
         `${this.#master.address} is no longer the leader of its DLedger group: try again`
@@ -182,10 +185,10 @@ export class TakeOver {
     topics: readonly string[]
   ): Promise<Awaited<ReturnType<RemoteBroker['queueEnds']>>[]> {
     const found = []
-    for (let at = 0; at < topics.length; at += AT_ONCE)
+    for (let at = 0; at < topics.length; at += CONCURRENCY)
       found.push(
         ...(await Promise.all(
-          topics.slice(at, at + AT_ONCE).map(topic => this.#master.queueEnds(topic))
+          topics.slice(at, at + CONCURRENCY).map(topic => this.#master.queueEnds(topic))
         ))
       )
     return found
@@ -204,7 +207,7 @@ export class TakeOver {
       if (clock.monotonicMs() > deadlineMs)
         throw new Error(`the master still has ${notQueued} bytes to dispatch to its queues`)
       before = end
-      await pause(clock, SETTLED_MS)
+      await pause(clock, WRITE_QUIESCE_MS)
     }
   }
 }

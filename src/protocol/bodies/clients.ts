@@ -3,8 +3,8 @@ import {
   absent,
   boolean,
   enumeration,
-  type Form,
   integer,
+  type JsonCodec,
   list,
   mapOf,
   type Of,
@@ -38,7 +38,7 @@ const messageModel = enumeration(messageModels, 'CLUSTERING')
 const consumeFromWhere = enumeration(consumeFromWheres, 'CONSUME_FROM_LAST_OFFSET')
 
 /** A LanguageCode, written by name. */
-const language: Form<number> = {
+const language: JsonCodec<number> = {
   read: value =>
     absent(value) ? 0 : typeof value === 'number' ? value : languageCode(String(value)),
   write: value => `"${languageName(value)}"`

@@ -220,7 +220,7 @@ export function decodeGatewayStore(bytes: Buffer | null): {
   /**
    * Returns `last` if the next bytes equal it: consecutive messages usually share topic and host.
    */
-  const partOr = (last: Buffer, length: number): Buffer => {
+  const partOrPrevious = (last: Buffer, length: number): Buffer => {
     let same = 0
     if (length === last.length) while (same < length && bytes[at + same] === last[same]) same++
     if (same === 0 || same < length) return part(length)
@@ -236,12 +236,12 @@ export function decodeGatewayStore(bytes: Buffer | null): {
   while (at < end) {
     if (head.accounts[run + 1]?.from === messages.length) run += 1
     const before = topicBytes
-    topicBytes = partOr(before, getUint16(bytes, take(2)))
+    topicBytes = partOrPrevious(before, getUint16(bytes, take(2)))
     if (topicBytes !== before) topic = topicBytes.toString('utf8')
     const numbersAt = take(13)
     const spread = getInt32(bytes, numbersAt)
     if (spread < 0) throw new ProtocolError('LMQ_BAD_BODY', 'the spread of a message is negative')
-    bornHost = partOr(bornHost, bytes[numbersAt + 12]!)
+    bornHost = partOrPrevious(bornHost, bytes[numbersAt + 12]!)
     messages.push({
       topic,
       spread,

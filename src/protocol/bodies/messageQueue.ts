@@ -1,5 +1,5 @@
 import { type Bean, bean, parseJson } from '../json/bean.ts'
-import { absent, bad, entriesOf, type Form, integer, text } from '../json/schema.ts'
+import { absent, bad, entriesOf, integer, type JsonCodec, text } from '../json/schema.ts'
 import type { JsonValue } from '../json/value.ts'
 
 /** One queue of a topic in one broker group. */
@@ -23,7 +23,7 @@ export type QueueTable<T> = [queue: MessageQueue, value: T][]
  * `{{"brokerName":"b","queueId":0,"topic":"T"}:3}` is the only form that both Java and Go clients
  * read. Keys that are such objects as text, and gson's list of pairs, are read too.
  */
-export function queueTableOf<T>(item: Form<T>): Form<QueueTable<T>> {
+export function queueTableOf<T>(item: JsonCodec<T>): JsonCodec<QueueTable<T>> {
   return {
     read(value, path) {
       return pairsOf(value, path).map(([key, entry]): [MessageQueue, T] => {

@@ -1,5 +1,5 @@
 import { bean } from '../json/bean.ts'
-import { absent, bad, type Form, integer, list, type Of, text } from '../json/schema.ts'
+import { absent, bad, integer, type JsonCodec, list, type Of, text } from '../json/schema.ts'
 import type { JsonObject, JsonValue } from '../json/value.ts'
 
 /** Acknowledgements of messages from one pop. Long field names are read too. */
@@ -8,7 +8,7 @@ export const BatchAck = {
     if (absent(value) || typeof value !== 'object' || Array.isArray(value))
       throw bad(path, 'an object')
     const fields = value as JsonObject
-    const of = <T>(form: Form<T>, short: string, long: string): T => {
+    const of = <T>(form: JsonCodec<T>, short: string, long: string): T => {
       return form.read(fields[short] ?? fields[long], path && `${path}.${short}`)
     }
     return {
@@ -36,7 +36,7 @@ export const BatchAck = {
       t: ack.topic
     })
   }
-} as const satisfies Form<BatchAck>
+} as const satisfies JsonCodec<BatchAck>
 export interface BatchAck {
   consumerGroup: string
   /** The popped topic; `retry` indicates whether the messages are in its retry topic. */

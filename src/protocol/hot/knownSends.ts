@@ -3,7 +3,7 @@
  * values: queue, time, properties and opaque, plus the signature if they are signed. If the bytes
  * between those values are unchanged, the other values are too, and are not parsed again.
  */
-import { Viewer } from '../bytes.ts'
+import { DataViewCache } from '../bytes.ts'
 import type { Frame } from '../frame.ts'
 import { RequestCode } from '../requestCodes.ts'
 import { AccessField } from '../signature.ts'
@@ -25,18 +25,18 @@ const HEADER_BYTES_MAX = 4096
  */
 const MISSES_MAX = 16
 
-type Changing = 'queueId' | 'bornTimestamp' | 'properties' | 'opaque' | 'signature'
+type VariableField = 'queueId' | 'bornTimestamp' | 'properties' | 'opaque' | 'signature'
 
 /**
  * By their keys in SEND_MESSAGE_V2 (310): those of `extFields`, then those of the header itself.
  */
-const changingFields = new Map<string, Changing>([
+const changingFields = new Map<string, VariableField>([
   ['e', 'queueId'],
   ['g', 'bornTimestamp'],
   ['i', 'properties'],
   [AccessField.SIGNATURE, 'signature']
 ])
-const changingKeys = new Map<string, Changing>([['opaque', 'opaque']])
+const changingKeys = new Map<string, VariableField>([['opaque', 'opaque']])
 
 /**
  * Signed values are sorted by name, so the changing ones always appear in this order between
@@ -70,7 +70,7 @@ class Fragment {
 interface KnownSend {
   readonly header: SendHeader
   readonly fragments: readonly Fragment[]
-  readonly values: readonly Changing[]
+  readonly values: readonly VariableField[]
   readonly accessKey: string
   readonly onBehalfOf: string
   /** The four runs of constant signed values. */
@@ -80,7 +80,7 @@ interface KnownSend {
 const slots: (KnownSend | null)[] = new Array(SLOTS).fill(null)
 const misses = new Uint8Array(SLOTS)
 /** Frames of one chunk share their bytes. */
-const viewer = new Viewer()
+const viewer = new DataViewCache()
 const learned = new SignedValues()
 
 function slotOf({ bytes, headerAt }: Frame): number {
@@ -91,7 +91,7 @@ function slotOf({ bytes, headerAt }: Frame): number {
   return (hash >>> 16) & (SLOTS - 1)
 }
 
-function isOfInterest({ headerAt, bodyAt }: Frame): boolean {
+function isCacheable({ headerAt, bodyAt }: Frame): boolean {
   return bodyAt - headerAt >= HASH_TO && bodyAt - headerAt <= HEADER_BYTES_MAX
 }
 
@@ -104,7 +104,7 @@ export function matchKnownSend(
   into: SendHeader,
   signed: SignedValues | null
 ): boolean {
-  if (!isOfInterest(frame)) return false
+  if (!isCacheable(frame)) return false
   const known = slots[slotOf(frame)]!
   if (known === null) return false
   const { bytes, bodyAt: end } = frame
@@ -138,7 +138,7 @@ function recordValue(
   bytes: Buffer,
   at: number,
   end: number,
-  what: Changing,
+  what: VariableField,
   signed: SignedValues
 ): void {
   const { fields } = signed
@@ -153,7 +153,7 @@ function readValue(
   bytes: Buffer,
   at: number,
   end: number,
-  what: Changing,
+  what: VariableField,
   into: SendHeader
 ): number {
   if (what === 'signature') return stringEnd(bytes, at, end)
@@ -183,8 +183,8 @@ function hasShortNames({ code }: SendHeader): boolean {
 }
 
 /** Caches the frame's header, which was just scanned into `header`. */
-export function learnSend(frame: Frame, header: SendHeader): void {
-  if (!isOfInterest(frame) || !hasShortNames(header)) return
+export function cacheSendHeader(frame: Frame, header: SendHeader): void {
+  if (!isCacheable(frame) || !hasShortNames(header)) return
   const slot = slotOf(frame)
   if (slots[slot] !== null && ++misses[slot]! < MISSES_MAX) return
   misses[slot] = 0
@@ -211,7 +211,7 @@ function knownSend(bytes: Buffer, header: SendHeader, signed: SignedValues): Kno
   // One character per byte.
   const json = bytes.toString('latin1')
   const fragments: Fragment[] = []
-  const values: Changing[] = []
+  const values: VariableField[] = []
   let changing = changingKeys
   let fragmentAt = 0
   let at = 1

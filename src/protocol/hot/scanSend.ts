@@ -1,6 +1,6 @@
 import { SerializeType } from '../command.ts'
 import type { Frame } from '../frame.ts'
-import { learnSend, matchKnownSend } from './knownSends.ts'
+import { cacheSendHeader, matchKnownSend } from './knownSends.ts'
 import { scanHeader } from './scanHeader.ts'
 import type { SendHeader } from './sendHeader.ts'
 import type { SignedValues } from './signedValues.ts'
@@ -17,7 +17,7 @@ export function scanSendHeader(
   const isJson = frame.serializeType === SerializeType.JSON
   if (isJson && matchKnownSend(frame, into, signed)) return true
   if (!scanHeader(frame, into)) return false
-  if (isJson) learnSend(frame, into)
+  if (isJson) cacheSendHeader(frame, into)
   // Another scan of the same bytes leaves the properties where they are.
   return signed === null || signed.scan(frame)
 }

@@ -41,7 +41,7 @@ const TRANSACTION_ID_CHARACTERS_MAX = 255
 const HEX_LONG_BYTES = 16
 
 /** The latest response, with the positions of its varying values and their numbers of digits. */
-interface Written {
+interface ResponseTemplate {
   readonly bytes: Buffer
   readonly code: number
   readonly queueIdAt: number
@@ -62,7 +62,7 @@ export class SendResponseWriter {
   readonly #jsonTail: Buffer
   readonly #binaryEnd: Buffer
   /** The latest JSON response in the plain form. */
-  #last: Written | null = null
+  #last: ResponseTemplate | null = null
 
   constructor(options: SendResponseOptions) {
     this.#version = options.version
@@ -106,8 +106,8 @@ export class SendResponseWriter {
     const { recallHandle, batchPhysicalOffsets } = response
     const isPlain = batchPhysicalOffsets === null && !hasTransactionId(response) && !recallHandle
     const last = this.#last
-    if (isPlain && last !== null && isLike(last, response))
-      return writeLike(last, target, from, response)
+    if (isPlain && last !== null && hasSameLayout(last, response))
+      return writeFromTemplate(last, target, from, response)
     let at = putBytes(target, from, JSON_CODE)
     at = writeDecimal(target, at, response.code)
     const queueIdAt = putBytes(target, at, JSON_QUEUE_ID)
@@ -206,7 +206,7 @@ function putAscii(target: Uint8Array, at: number, text: string): number {
   return at + text.length
 }
 
-function isLike(last: Written, response: SendResponse): boolean {
+function hasSameLayout(last: ResponseTemplate, response: SendResponse): boolean {
   return (
     last.code === response.code &&
     last.queueIdDigits === decimalBytes(response.queueId) &&
@@ -216,8 +216,8 @@ function isLike(last: Written, response: SendResponse): boolean {
 }
 
 /** Copies the latest response and replaces its digits, which takes a quarter of the time. */
-function writeLike(
-  last: Written,
+function writeFromTemplate(
+  last: ResponseTemplate,
   target: Uint8Array,
   from: number,
   response: SendResponse

@@ -1,25 +1,25 @@
 import { compareText } from '../compareText.ts'
 import { ProtocolError } from '../errors.ts'
 import { parseLenientJson } from './lenientJson.ts'
-import { absent, bad, type Form, type Of, type OptionalForm } from './schema.ts'
+import { absent, bad, type JsonCodec, type Of, type OptionalJsonCodec } from './schema.ts'
 import { type JsonObject, type JsonValue, ObjectKeyed } from './value.ts'
 
-type Forms = Record<string, Form<unknown>>
+type FieldCodecs = Record<string, JsonCodec<unknown>>
 
-type OptionalKeys<F extends Forms> = {
-  [K in keyof F]: F[K] extends OptionalForm<unknown> ? K : never
+type OptionalKeys<F extends FieldCodecs> = {
+  [K in keyof F]: F[K] extends OptionalJsonCodec<unknown> ? K : never
 }[keyof F]
 
 /** The properties keep the docstrings of their codecs. */
-type ValuesOf<F extends Forms, K extends keyof F> = { [P in K]: Of<F[P]> }
+type ValuesOf<F extends FieldCodecs, K extends keyof F> = { [P in K]: Of<F[P]> }
 
 /** Type of an object, derived from its fields' codecs. Optional codecs make optional fields. */
-export type BeanOf<F extends Forms> = ValuesOf<F, Exclude<keyof F, OptionalKeys<F>>> & {
+export type BeanOf<F extends FieldCodecs> = ValuesOf<F, Exclude<keyof F, OptionalKeys<F>>> & {
   [P in keyof ValuesOf<F, OptionalKeys<F>>]?: ValuesOf<F, OptionalKeys<F>>[P] | undefined
 }
 
 /** JSON codec of an object that is a body, or part of one. */
-export interface Bean<T> extends Form<T> {
+export interface Bean<T> extends JsonCodec<T> {
   /** Creates an object, with RocketMQ's defaults for missing fields. */
   of(input?: Partial<T>): T
   /** Encodes the body. */
@@ -28,24 +28,26 @@ export interface Bean<T> extends Form<T> {
   decode(body: Buffer | string | null): T
 }
 
-export function bean<F extends Forms>(name: string, forms: F): Bean<BeanOf<F>> {
+export function bean<F extends FieldCodecs>(name: string, codecs: F): Bean<BeanOf<F>> {
   type T = BeanOf<F>
-  const keys = Object.keys(forms).sort(compareText)
+  const keys = Object.keys(codecs).sort(compareText)
   const prefixes = keys.map(key => `${JSON.stringify(key)}:`)
   const write = (value: T): string => {
     const fields = value as Record<string, unknown>
     let body = ''
     for (let i = 0; i < keys.length; i++) {
-      const written = forms[keys[i]!]!.write(fields[keys[i]!])
+      const written = codecs[keys[i]!]!.write(fields[keys[i]!])
       if (written !== undefined) body += `${body === '' ? '' : ','}${prefixes[i]}${written}`
     }
     return `{${body}}`
   }
   const readFields = (input: JsonObject, path: string): T => {
     const result: Record<string, unknown> = {}
-    const value = keys.every(key => input[key] !== undefined) ? input : spelledAs(keys, input)
+    const value = keys.every(key => input[key] !== undefined)
+      ? input
+      : withCanonicalKeys(keys, input)
     for (const key of keys) {
-      const field = forms[key]!.read(value[key], path && `${path}.${key}`)
+      const field = codecs[key]!.read(value[key], path && `${path}.${key}`)
       if (field !== undefined) result[key] = field
     }
     return result as T
@@ -78,7 +80,7 @@ export function bean<F extends Forms>(name: string, forms: F): Bean<BeanOf<F>> {
  * .NET, spell them differently: RocketMQ ignores case, `_` and `-` (`smartMatch` in fastjson 1.2's
  * `JavaBeanDeserializer`). Exact names take precedence.
  */
-function spelledAs(keys: readonly string[], input: JsonObject): JsonObject {
+function withCanonicalKeys(keys: readonly string[], input: JsonObject): JsonObject {
   const others = new Map<string, string>()
   for (const name of Object.keys(input)) if (!keys.includes(name)) others.set(plain(name), name)
   if (others.size === 0) return input

@@ -7,7 +7,7 @@ import { type JsonValue, ObjectKeyed } from './value.ts'
  * alphabetical order, nulls omitted) and reads it as tolerantly as RocketMQ (missing keys have
  * defaults, numbers may be text, enumerations may be ordinals).
  */
-export interface Form<T> {
+export interface JsonCodec<T> {
   /**
    * Reads a value, which is `undefined` if the key is missing. `path` is for error messages, and is
    * empty if they are discarded. Throws ProtocolError LMQ_BAD_BODY.
@@ -18,30 +18,30 @@ export interface Form<T> {
 }
 
 /** Codec whose key may be missing. */
-export interface OptionalForm<T> extends Form<T | undefined> {
+export interface OptionalJsonCodec<T> extends JsonCodec<T | undefined> {
   readonly optional: true
 }
 
 /** The type that a codec reads and writes. */
-export type Of<F> = F extends Form<infer T> ? T : never
+export type Of<F> = F extends JsonCodec<infer T> ? T : never
 
-export const text = (byDefault = ''): Form<string> => ({
+export const text = (byDefault = ''): JsonCodec<string> => ({
   read: (value, path) => (absent(value) ? byDefault : readText(value, path)),
   write: value => JSON.stringify(value)
 })
 
 /** Integers of any width; exact within ±2^53. */
-export const integer = (byDefault = 0): Form<number> => ({
+export const integer = (byDefault = 0): JsonCodec<number> => ({
   read: (value, path) => (absent(value) ? byDefault : readNumber(value, path)),
   write: value => integerText(value)
 })
 
-export const double = (byDefault = 0): Form<number> => ({
+export const double = (byDefault = 0): JsonCodec<number> => ({
   read: (value, path) => (absent(value) ? byDefault : readNumber(value, path)),
   write: javaDouble
 })
 
-export const boolean = (byDefault = false): Form<boolean> => ({
+export const boolean = (byDefault = false): JsonCodec<boolean> => ({
   read: (value, path) => {
     if (absent(value)) return byDefault
     if (typeof value === 'boolean') return value
@@ -57,7 +57,10 @@ export const boolean = (byDefault = false): Form<boolean> => ({
  * ordinals too. An unknown name counts as missing, so that a newer client's value does not
  * invalidate the whole body.
  */
-export function enumeration<const N extends string>(names: readonly N[], byDefault: N): Form<N> {
+export function enumeration<const N extends string>(
+  names: readonly N[],
+  byDefault: N
+): JsonCodec<N> {
   const byName = new Map<JsonValue, N>()
   for (const [ordinal, name] of names.entries())
     byName.set(name, name).set(name.toLowerCase(), name).set(ordinal, name)
@@ -72,7 +75,7 @@ export function enumeration<const N extends string>(names: readonly N[], byDefau
 }
 
 /** A list or set; missing reads as empty. */
-export function list<T>(item: Form<T>): Form<T[]> {
+export function list<T>(item: JsonCodec<T>): JsonCodec<T[]> {
   return {
     read(value, path) {
       if (absent(value)) return []
@@ -84,7 +87,7 @@ export function list<T>(item: Form<T>): Form<T[]> {
 }
 
 /** A map with text keys, in its order; missing reads as empty. */
-export function mapOf<T>(item: Form<T>): Form<Map<string, T>> {
+export function mapOf<T>(item: JsonCodec<T>): JsonCodec<Map<string, T>> {
   return {
     read(value, path) {
       const map = new Map<string, T>()
@@ -109,7 +112,10 @@ export function mapOf<T>(item: Form<T>): Form<Map<string, T>> {
  * A map with integer keys, written `bare` as RocketMQ does, or `quoted` where the body must be
  * valid JSON. Both are read.
  */
-export function integerMapOf<T>(item: Form<T>, keys: 'bare' | 'quoted'): Form<Map<number, T>> {
+export function integerMapOf<T>(
+  item: JsonCodec<T>,
+  keys: 'bare' | 'quoted'
+): JsonCodec<Map<number, T>> {
   const quote = keys === 'quoted' ? '"' : ''
   return {
     read(value, path) {
@@ -131,7 +137,7 @@ export function integerMapOf<T>(item: Form<T>, keys: 'bare' | 'quoted'): Form<Ma
   }
 }
 
-export function optional<T>(form: Form<T>): OptionalForm<T> {
+export function optional<T>(form: JsonCodec<T>): OptionalJsonCodec<T> {
   return {
     optional: true,
     read: (value, path) => (absent(value) ? undefined : form.read(value, path)),

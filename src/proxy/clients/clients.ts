@@ -1,5 +1,5 @@
 import type { ClientInstance, ResolvedOptions } from '../../client/parts.ts'
-import type { AccessPass } from '../../gateway/index.ts'
+import type { GrantedPermissions } from '../../gateway/index.ts'
 import type { Timer } from '../../platform/index.ts'
 import { checkProfile, type ProxyAccess } from '../access.ts'
 import type { Call } from '../call.ts'
@@ -110,7 +110,7 @@ export class Clients {
         return
       }
       admitted
-        .then(() => this.#settle(settings, stream, call, pass))
+        .then(() => this.#applySettings(settings, stream, call, pass))
         .then(respond, error => stream.fail(error))
     })
     stream.onceClosed(() => {
@@ -120,7 +120,7 @@ export class Clients {
   }
 
   /** Handles Heartbeat. The settings decide, not the client type of the request. */
-  alive(call: Call): void {
+  recordHeartbeat(call: Call): void {
     const client = this.#clients.get(call.clientId)
     if (client === undefined)
       throw new CallRejection(
@@ -144,11 +144,11 @@ export class Clients {
     await Promise.all([...this.#clients.keys()].map(id => this.remove(id)))
   }
 
-  async #settle(
+  async #applySettings(
     settings: Settings,
     stream: TelemetryStream,
     call: Call,
-    pass: AccessPass | undefined
+    pass: GrantedPermissions | undefined
   ): Promise<SettingsDraft> {
     const nowMs = Math.round(this.#options.platform.clock.wallMs())
     const profile = profileOf(settings, nowMs)

@@ -21,14 +21,14 @@ const NO_METRICS = { on: false }
 
 /** Returns a producer's settings with the server's values. */
 export function producerSettings(
-  theirs: Settings,
+  clientSettings: Settings,
   { maxMessageSize, enableTopicMessageTypeCheck }: ProxySettings
 ): SettingsDraft {
   return {
-    ...theirs,
+    ...clientSettings,
     backoffPolicy: PRODUCER_BACKOFF,
     publishing: {
-      ...theirs.publishing,
+      ...clientSettings.publishing,
       maxBodySize: maxMessageSize > 0 ? maxMessageSize : INT_MAX,
       validateMessageType: enableTopicMessageTypeCheck
     },
@@ -37,15 +37,18 @@ export function producerSettings(
 }
 
 /** Returns a consumer's settings, which its group determines. */
-export function consumerSettings(theirs: Settings, group: SubscriptionGroupConfig): SettingsDraft {
+export function consumerSettings(
+  clientSettings: Settings,
+  group: SubscriptionGroupConfig
+): SettingsDraft {
   return {
-    ...theirs,
+    ...clientSettings,
     backoffPolicy: {
       maxAttempts: attemptsOf(group),
-      ...backoffOf(group, theirs.userAgent?.language === Language.NODE_JS)
+      ...backoffOf(group, clientSettings.userAgent?.language === Language.NODE_JS)
     },
     subscription: {
-      ...theirs.subscription,
+      ...clientSettings.subscription,
       fifo: group.consumeMessageOrderly,
       receiveBatchSize: RECEIVE_BATCH,
       longPollingTimeout: timeOf(LONG_POLLING_MS),

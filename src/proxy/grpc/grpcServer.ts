@@ -54,7 +54,7 @@ export class GrpcServer implements CallOwner {
     this.#listener = await listenForHttp2({ ...options, ...common }, (stream, peer) =>
       this.#accept(stream, peer)
     )
-    this.#sweep = this.#clock.every(SWEEP_MS, () => this.#endLate())
+    this.#sweep = this.#clock.every(SWEEP_MS, () => this.#endExpiredCalls())
   }
 
   /** Accepts no more calls. Open ones may end within `graceMs`. */
@@ -94,7 +94,7 @@ export class GrpcServer implements CallOwner {
     handler(call)
   }
 
-  #endLate(): void {
+  #endExpiredCalls(): void {
     const nowMs = this.#clock.wallMs()
     for (const call of this.#open) {
       if (call.deadlineMs <= nowMs) call.end(GrpcStatus.DEADLINE_EXCEEDED, 'Deadline exceeded')

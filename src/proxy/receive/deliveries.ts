@@ -52,12 +52,12 @@ export class Deliveries {
     withinMs = LEADER_TIMEOUT_MS
   ): Promise<void> {
     await this.#request(topic, brokerName, withinMs, () =>
-      this.#leases.acknowledged({ group, topic, brokerName, handle, liteTopic })
+      this.#leases.acknowledgeAndWait({ group, topic, brokerName, handle, liteTopic })
     )
   }
 
   /** Redelivers the message after `invisibleMs` from now. Resolves to the new receipt. */
-  hide(
+  changeInvisibility(
     owner: Owner,
     receipt: Receipt,
     invisibleMs: number,

@@ -10,7 +10,7 @@ const HANDLE_FIELDS = 8
 const RENEWED = 'R'
 /** Begins the name of the message's lite topic, the last part of its receipt. */
 const LITE = 'L'
-const MARKS_OF_RECEIPT = new RegExp(`^(${RENEWED}?)(?:${LITE}(.+))?$`)
+const RECEIPT_SUFFIX = new RegExp(`^(${RENEWED}?)(?:${LITE}(.+))?$`)
 /**
  * Largest distance of offsets in a receipt. A pop reads 800 messages of a queue by default, and an
  * acknowledgement has a bit for each, so a forged receipt must not name more.
@@ -55,18 +55,18 @@ export function readReceipt(text: string, nowMs: number): Receipt {
   const spread = (offset ?? Number.NaN) - startOffset
   if (!(spread >= 0 && spread <= SPREAD_MAX) || !MARKS.includes(mark))
     throw new CallRejection(Code.INVALID_RECEIPT_HANDLE, 'receipt handle is malformed')
-  const isOver = popTime + invisibleMs <= nowMs
+  const isExpired = popTime + invisibleMs <= nowMs
   const [, renewed = '', liteTopic = null] =
-    MARKS_OF_RECEIPT.exec(fields[HANDLE_FIELDS + 1] ?? '') ?? []
+    RECEIPT_SUFFIX.exec(fields[HANDLE_FIELDS + 1] ?? '') ?? []
   const isRenewed = renewed !== ''
-  if (isOver && !isRenewed)
+  if (isExpired && !isRenewed)
     throw new CallRejection(Code.INVALID_RECEIPT_HANDLE, 'receipt handle is expired')
   const position = Number(fields[HANDLE_FIELDS] ?? -1)
   return {
     handle: fields.slice(0, HANDLE_FIELDS).join(' '),
     brokerName,
     commitLogOffset: Number.isSafeInteger(position) && position >= 0 ? position : null,
-    isUncertain: isOver && isRenewed,
+    isUncertain: isExpired && isRenewed,
     liteTopic
   }
 }

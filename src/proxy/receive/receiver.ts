@@ -116,9 +116,9 @@ export class Receiver {
     if (last?.attemptId === requested.attemptId && !requested.isOrderly && !requested.isLite)
       this.#renewals.release(call.clientId, last.receipts)
     const popped = await this.#poll(instance, requested, waitMs, call)
-    if (popped.length === 0) return this.#nothing('no new message')
+    if (popped.length === 0) return this.#emptyResponse('no new message')
     const delivered = await this.#filter(popped, requested, settings, request.autoRenew)
-    if (delivered.length === 0) return this.#nothing('no match message')
+    if (delivered.length === 0) return this.#emptyResponse('no match message')
     if (request.autoRenew) {
       const receipts = delivered.map(({ receipt }) => receipt)
       for (const receipt of receipts) this.#renewals.add(call.clientId, requested.owner, receipt)
@@ -221,7 +221,7 @@ export class Receiver {
       )
     }
     const attempts = attemptsOf(settings)
-    const isAlive = await Promise.all(
+    const isDeliverable = await Promise.all(
       matching.map(async ({ message, receipt }) => {
         if (message.deliveryAttempt <= attempts) return true
         try {
@@ -237,10 +237,10 @@ export class Receiver {
         }
       })
     )
-    return matching.filter((_, i) => isAlive[i])
+    return matching.filter((_, i) => isDeliverable[i])
   }
 
-  #nothing(text: string): ReceiveResponse {
+  #emptyResponse(text: string): ReceiveResponse {
     return {
       parts: [{ status: { code: Code.MESSAGE_NOT_FOUND, message: text } }, this.#end()],
       lost: () => {}
@@ -254,9 +254,9 @@ export class Receiver {
   /** Releases messages that no client got, so that others receive them soon. */
   #release(delivered: readonly Delivered[], owner: Owner, clientId: string): void {
     for (const { receipt } of delivered) {
-      this.#renewals.settled(clientId, receipt, true)
+      this.#renewals.endPause(clientId, receipt, true)
       this.#deliveries
-        .hide(owner, readReceipt(receipt, 0), RELEASED_MS)
+        .changeInvisibility(owner, readReceipt(receipt, 0), RELEASED_MS)
         .catch(error =>
           this.#failed(
             'LMQ6007: Releasing an undelivered message failed, it is redelivered when its invisible time expires',

@@ -21,7 +21,7 @@ const ENTRIES_MAX = 1_024
  * Time after which a client without a stream and heartbeats counts as crashed, ms. Clients reopen a
  * broken stream within a second.
  */
-const RETURN_MS = 30_000
+const RECONNECT_GRACE_MS = 30_000
 
 /** Handles consumer calls, and keeps their state between calls. */
 export class Receiving {
@@ -38,12 +38,12 @@ export class Receiving {
       clock: backend.platform.clock,
       logger: backend.logger,
       leases,
-      hide: (owner, receipt, ms) => this.#deliveries.hide(owner, receipt, ms),
+      hide: (owner, receipt, ms) => this.#deliveries.changeInvisibility(owner, receipt, ms),
       isAlive: id => {
         const client = clients.find(id)
         if (client === undefined) return null
         const silentMs = backend.platform.clock.monotonicMs() - client.seenMs
-        return client.isConnected || silentMs < RETURN_MS
+        return client.isConnected || silentMs < RECONNECT_GRACE_MS
       }
     })
     this.#receiver = new Receiver(context, this.#deliveries, this.#renewals)
@@ -65,7 +65,7 @@ export class Receiving {
       )
     const entries = await Promise.all(
       request.entries.map(async ({ messageId, receiptHandle }) => {
-        const status = await this.#settling(owner, call, receiptHandle, receipt =>
+        const status = await this.#withRenewalPaused(owner, call, receiptHandle, receipt =>
           this.#deliveries.acknowledge(owner, receipt, this.#deliveries.timeoutOf(call))
         ).then(() => OK, failureStatus)
         return { messageId, receiptHandle, status }
@@ -81,14 +81,18 @@ export class Receiving {
   ) => {
     const owner = { group: groupOf(request.group), topic: topicOf(request.topic) }
     const invisibleMs = checkInvisible(msOf(request.invisibleDuration, 0), 0)
-    const receiptHandle = await this.#settling(owner, call, request.receiptHandle, receipt =>
-      this.#deliveries.hide(
-        owner,
-        receipt,
-        invisibleMs,
-        this.#deliveries.timeoutOf(call),
-        request.suspend === true
-      )
+    const receiptHandle = await this.#withRenewalPaused(
+      owner,
+      call,
+      request.receiptHandle,
+      receipt =>
+        this.#deliveries.changeInvisibility(
+          owner,
+          receipt,
+          invisibleMs,
+          this.#deliveries.timeoutOf(call),
+          request.suspend === true
+        )
     )
     return { status: OK, receiptHandle }
   }
@@ -96,7 +100,7 @@ export class Receiving {
   readonly ForwardMessageToDeadLetterQueue: UnaryHandler<'ForwardMessageToDeadLetterQueue'> =
     async (request, call) => {
       const owner: Owner = { group: groupOf(request.group), topic: topicOf(request.topic) }
-      await this.#settling(owner, call, request.receiptHandle, async receipt => {
+      await this.#withRenewalPaused(owner, call, request.receiptHandle, async receipt => {
         await this.#deliveries.checkPosition(owner, receipt)
         await this.#deliveries.deadLetter(owner, receipt, request.messageId)
       })
@@ -122,26 +126,26 @@ export class Receiving {
   }
 
   /** Pauses the renewal of a message while a call about it is running. */
-  async #settling<T>(
+  async #withRenewalPaused<T>(
     owner: Owner,
     call: Call,
     original: string,
     run: (receipt: Receipt) => Promise<T>
   ): Promise<T> {
-    const receipt = await this.#settle(owner, call, original)
+    const receipt = await this.#currentReceipt(owner, call, original)
     let isDone = false
     try {
       const result = await run(receipt)
       isDone = true
       return result
     } finally {
-      this.#renewals.settled(call.clientId, original, isDone)
+      this.#renewals.endPause(call.clientId, original, isDone)
     }
   }
 
   /** Returns the current receipt. Throws a CallRejection if the given one is no longer valid. */
-  async #settle(owner: Owner, call: Call, original: string): Promise<Receipt> {
-    const current = await this.#renewals.settle(call.clientId, original)
+  async #currentReceipt(owner: Owner, call: Call, original: string): Promise<Receipt> {
+    const current = await this.#renewals.pauseRenewal(call.clientId, original)
     try {
       const receipt = readReceipt(current, this.#deliveries.nowMs())
       if (!receipt.isUncertain) return receipt
@@ -150,7 +154,7 @@ export class Receiving {
       const renewed = this.#deliveries.renew(owner, receipt, RENEWED_INVISIBLE_MS, timeoutMs)
       return readReceipt(await renewed, 0)
     } catch (error) {
-      this.#renewals.settled(call.clientId, original, true)
+      this.#renewals.endPause(call.clientId, original, true)
       throw error
     }
   }

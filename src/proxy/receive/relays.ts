@@ -52,13 +52,15 @@ export class Relays {
     if (client.group === null) return
     const startedMs = Math.round(this.#backend.platform.clock.wallMs())
     const { remoting } = client.instance.caller
-    const isIts = (command: RemotingCommand): boolean =>
+    const isForClientGroup = (command: RemotingCommand): boolean =>
       command.extFields?.['consumerGroup'] === client.group
     remoting.onRequest(RequestCode.CONSUME_MESSAGE_DIRECTLY, command =>
-      isIts(command) ? this.#consume(client, command) : unknownGroup(command, 'consumerGroup')
+      isForClientGroup(command)
+        ? this.#consume(client, command)
+        : unknownGroup(command, 'consumerGroup')
     )
     remoting.onRequest(RequestCode.GET_CONSUMER_RUNNING_INFO, command =>
-      isIts(command)
+      isForClientGroup(command)
         ? this.#describe(client, command, startedMs)
         : unknownGroup(command, 'consumerGroup')
     )

@@ -10,9 +10,9 @@ const MINUTE_MS = 60_000
  */
 const LENGTHS_MS = [1, 3, 5, 10, 30, 60].map(minutes => minutes * MINUTE_MS)
 /** Remaining time at which a message is renewed, ms. */
-const LEFT_MS = 10_000
+const RENEW_AHEAD_MS = 10_000
 /** Time after which a message is no longer renewed, so that another consumer gets it, ms. */
-const WORK_MS_MAX = 3 * 60 * MINUTE_MS
+const PROCESSING_MS_MAX = 3 * 60 * MINUTE_MS
 /** Idle time after which a client whose stream is on another proxy is considered dead, ms. */
 const SILENCE_MS = 120_000
 /** Time after which released messages are delivered again, ms. */
@@ -21,7 +21,7 @@ export const RELEASED_MS = 1_000
  * Maximum number of messages held by one client, and in total. A client above the limit receives
  * nothing until it has acknowledged some.
  */
-const HELD_BY_ONE_MAX = 10_000
+const HELD_PER_CLIENT_MAX = 10_000
 const HELD_MAX = 200_000
 /** Maximum concurrent renewals, and releases, so that they do not saturate the connections. */
 const REQUESTS_MAX = 64
@@ -29,7 +29,7 @@ const REQUESTS_MAX = 64
 export const LEASE_OPTIONS = {
   checkMs: 5_000,
   renewalsMax: REQUESTS_MAX,
-  renewalRetryMs: LEFT_MS,
+  renewalRetryMs: RENEW_AHEAD_MS,
   // Clients acknowledge each message with a call of its own, and wait for the response.
   ackDelayMs: 0,
   ackLingerMs: 10,
@@ -87,7 +87,7 @@ export class Renewals {
 
   isFull(clientId: string): boolean {
     const held = this.#consumers.get(clientId)?.held.size ?? 0
-    return held >= HELD_BY_ONE_MAX || this.#count >= HELD_MAX
+    return held >= HELD_PER_CLIENT_MAX || this.#count >= HELD_MAX
   }
 
   /** Adds a message that was just delivered for `RENEWED_INVISIBLE_MS`. */
@@ -101,8 +101,9 @@ export class Renewals {
     const holder: LeaseHolder = {
       renewalMs: ({ sinceMs, untilMs, renewals }, nowMs) => {
         const isAlive = this.#options.isAlive(clientId) ?? nowMs - consumer.seenMs <= SILENCE_MS
-        if (!isAlive || nowMs - sinceMs >= WORK_MS_MAX) this.release(clientId, [text])
-        else if (untilMs - nowMs <= LEFT_MS) return LENGTHS_MS[renewals] ?? LENGTHS_MS.at(-1)!
+        if (!isAlive || nowMs - sinceMs >= PROCESSING_MS_MAX) this.release(clientId, [text])
+        else if (untilMs - nowMs <= RENEW_AHEAD_MS)
+          return LENGTHS_MS[renewals] ?? LENGTHS_MS.at(-1)!
         return null
       },
       lost: () => this.#drop(clientId, text)
@@ -118,7 +119,7 @@ export class Renewals {
    * Returns the current receipt and pauses its renewal until `settled`. Returns the given one if it
    * is unknown.
    */
-  async settle(clientId: string, text: string): Promise<string> {
+  async pauseRenewal(clientId: string, text: string): Promise<string> {
     const consumer = this.#consumers.get(clientId)
     const held = consumer?.held.get(text)
     if (consumer === undefined || held === undefined) return text
@@ -131,7 +132,7 @@ export class Renewals {
   }
 
   /** Ends `settle`: `isDone` unless the client has to try again. */
-  settled(clientId: string, text: string, isDone: boolean): void {
+  endPause(clientId: string, text: string, isDone: boolean): void {
     const held = this.#consumers.get(clientId)?.held.get(text)
     if (held === undefined) return
     held.lease.isPaused = false

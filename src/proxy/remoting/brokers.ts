@@ -7,7 +7,7 @@ import type { Connection, RemotingClient } from '../../remoting/index.ts'
 const TTL_MS = 1_000
 
 /** Requests that any broker can serve, because heartbeats go to all of them. */
-const FOR_ANY: ReadonlySet<number> = new Set([
+const ANY_BROKER_CODES: ReadonlySet<number> = new Set([
   RequestCode.GET_CONSUMER_LIST_BY_GROUP,
   RequestCode.CHECK_CLIENT_CONFIG,
   RequestCode.QUERY_ASSIGNMENT
@@ -42,7 +42,7 @@ export class Brokers {
    */
   async nameFor({ code, extFields, body }: RemotingCommand): Promise<string> {
     const names = await this.names()
-    if (FOR_ANY.has(code)) return names[0]!
+    if (ANY_BROKER_CODES.has(code)) return names[0]!
     const named = isLock(code)
       ? LockBatchRequestBody.decode(body).mqSet[0]?.brokerName
       : (extFields?.['bname'] ?? extFields?.['n'])

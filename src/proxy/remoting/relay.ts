@@ -13,7 +13,7 @@ import {
   signRequest
 } from '../../protocol/index.ts'
 import type { Connection } from '../../remoting/index.ts'
-import { demandsOf, type ProxySettings } from '../settings.ts'
+import { enforcementFieldsOf, type ProxySettings } from '../settings.ts'
 import type { Brokers } from './brokers.ts'
 
 /** Longest time that a client may long-poll a broker, plus a margin, ms. */
@@ -47,24 +47,24 @@ export class BrokerRelay {
   /** The latest complete heartbeat. A new leader must get it before other requests. */
   #heartbeat: RemotingCommand | null = null
   /** Fields of `Enforcement` to add to each request; null for none. */
-  readonly #demands: Readonly<Record<string, string>> | null
+  readonly #enforcementFields: Readonly<Record<string, string>> | null
   readonly #credentials: Credentials | undefined
 
   constructor(client: Connection, brokers: Brokers, settings: ProxySettings) {
-    const demands = demandsOf(settings)
+    const enforcementFields = enforcementFieldsOf(settings)
     this.#credentials = settings.innerClientAuthenticationCredentials
-    this.#demands = Object.keys(demands).length === 0 ? null : demands
+    this.#enforcementFields = Object.keys(enforcementFields).length === 0 ? null : enforcementFields
     this.#client = client
     this.#brokers = brokers
   }
 
   /** Resolves to null if there is no response, or only one that would mislead the client. */
   async toBroker(original: RemotingCommand): Promise<RemotingCommand | null> {
-    const demands = this.#demands
+    const enforcementFields = this.#enforcementFields
     const request =
-      demands === null
+      enforcementFields === null
         ? original
-        : { ...original, extFields: { ...original.extFields, ...demands } }
+        : { ...original, extFields: { ...original.extFields, ...enforcementFields } }
     try {
       if (request.code === RequestCode.HEART_BEAT) {
         if (!HeartbeatData.decode(request.body).withoutSub)
@@ -132,17 +132,17 @@ export class BrokerRelay {
    * would ignore the checks that the proxy requires.
    */
   async #introduce(connection: Connection): Promise<void> {
-    const demands = this.#demands
-    if (demands === null && this.#credentials === undefined) return
+    const enforcementFields = this.#enforcementFields
+    if (enforcementFields === null && this.#credentials === undefined) return
     try {
       const { remoteHost: address, remotePort: port } = this.#client
       const query = newRequest(CHECK_ACCESS, {
         client: hostText({ address, port }),
-        ...(demands === null ? {} : { demands: 'true' })
+        ...(enforcementFields === null ? {} : { enforcementFields: 'true' })
       })
       if (this.#credentials !== undefined) signRequest(query, this.#credentials)
       const { code, body, remark } = await connection.invoke(query, CLIENT_TIMEOUT_MS)
-      if (demands !== null && (code !== ResponseCode.SUCCESS || body === null))
+      if (enforcementFields !== null && (code !== ResponseCode.SUCCESS || body === null))
         throw new Error(`the broker cannot check clients for this proxy: ${remark ?? 'upgrade it'}`)
     } catch (error) {
       connection.close(reasonOf(error))

@@ -46,17 +46,17 @@ export class RemotingProxy {
   readonly #server: RemotingServer
   readonly #client: RemotingClient
   readonly #check: AccessCheck
-  readonly #isGuarded: boolean
+  readonly #hasAccessControl: boolean
 
   /** `isGuarded`: the proxy has an account, or checks clients by its own settings. */
   constructor(
     backend: ClientInstance,
     settings: ProxySettings,
     check: AccessCheck,
-    isGuarded: boolean
+    hasAccessControl: boolean
   ) {
     this.#check = check
-    this.#isGuarded = isGuarded
+    this.#hasAccessControl = hasAccessControl
     const { platform, logger } = backend
     const { clock, network } = platform
     this.#backend = backend
@@ -120,7 +120,7 @@ export class RemotingProxy {
     const { code, extFields: fields } = request
     // Without an account the proxy cannot check any client, and the brokers check all other
     // requests.
-    if (!this.#isGuarded && ROUTE_CODES.has(code)) return null
+    if (!this.#hasAccessControl && ROUTE_CODES.has(code)) return null
     const claimant = {
       accessKey: fields?.[AccessField.ACCESS_KEY] ?? '',
       address: connection.remoteHost,
@@ -135,7 +135,7 @@ export class RemotingProxy {
     } catch (error) {
       if (!(error instanceof ClientError && error.code === 'REFUSED')) throw error
       // RocketMQ's brokers do not support the query.
-      if (!this.#isGuarded && error.responseCode === ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
+      if (!this.#hasAccessControl && error.responseCode === ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
         return null
       return 'the brokers reject the proxy: set innerClientAuthenticationCredentials in its file'
     }

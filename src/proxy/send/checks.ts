@@ -148,10 +148,10 @@ export function typeOfSent({ systemProperties: system }: Message): MessageType {
 }
 
 /** Throws a CallRejection if the topic does not accept this type. */
-export function checkType(topic: string, takes: TopicType, type: TopicType): void {
-  if (takes === 'MIXED' || takes === type || topic.startsWith('%')) return
+export function checkType(topic: string, acceptedType: TopicType, type: TopicType): void {
+  if (acceptedType === 'MIXED' || acceptedType === type || topic.startsWith('%')) return
   throw new CallRejection(
     Code.MESSAGE_PROPERTY_CONFLICT_WITH_TYPE,
-    `current message type not match with topic accept message types, topicMessageType=${takes}, messageType=${type}`
+    `current message type not match with topic accept message types, topicMessageType=${acceptedType}, messageType=${type}`
   )
 }

@@ -11,7 +11,7 @@ import { type HelloFacts, type Member, type NodeId, RejectCode } from './types.t
 /**
  * Processes a Hello or HelloReply. Returns false if it is rejected; an effect contains the reason.
  */
-export function helloSeen(s: RaftState, peer: NodeId, hello: HelloFacts): boolean {
+export function receiveHello(s: RaftState, peer: NodeId, hello: HelloFacts): boolean {
   const code = checkHello(s, peer, hello)
   if (code !== RejectCode.none) {
     const remark = remarkFor(s, code, hello)
@@ -26,7 +26,7 @@ export function helloSeen(s: RaftState, peer: NodeId, hello: HelloFacts): boolea
     role.leaderIncarnation > 0 &&
     hello.incarnation > role.leaderIncarnation
   )
-    leaderIsGone(s, peer)
+    markLeaderDead(s, peer)
   if (s.joinRequests.get(peer)?.uid === hello.nodeUid) s.joinRequests.delete(peer)
   link.uid = hello.nodeUid
   link.incarnation = hello.incarnation
@@ -174,7 +174,7 @@ export function tryBootstrap(s: RaftState): void {
  * (R-E4). This applies to this leader, term and incarnation until the next append. A majority must
  * know it: a single broken connection changes nothing.
  */
-export function leaderIsGone(s: RaftState, peer: NodeId): void {
+export function markLeaderDead(s: RaftState, peer: NodeId): void {
   const role = s.role
   if (role.kind !== 'follower' || role.leaderId !== peer || role.leaderGone) return
   role.leaderGone = true

@@ -116,5 +116,5 @@ export function becomeReadyWhenApplied(s: RaftState, role: LeaderRole): void {
   if (role.ready || s.commitIndex < role.ownFirstIndex || s.appliedIndex < role.ownFirstIndex)
     return
   role.ready = true
-  s.roleEffect()
+  s.emitRoleChanged()
 }

@@ -56,10 +56,10 @@ export function receiveAppend(
     replyTo(s, role, AppendResult.diskFull, m)
     return
   }
-  const taken = acceptEntries(s, role, m.prevIndex, m.count, entries)
-  if (taken === null) return
-  if (taken !== AppendResult.ok) {
-    replyTo(s, role, taken, m)
+  const acceptResult = acceptEntries(s, role, m.prevIndex, m.count, entries)
+  if (acceptResult === null) return
+  if (acceptResult !== AppendResult.ok) {
+    replyTo(s, role, acceptResult, m)
     return
   }
   const proved = Math.min(m.prevIndex + m.count, s.provedIndex)
@@ -133,7 +133,7 @@ function check(s: RaftState, role: FollowerRole, m: AppendMessage): AppendResult
   // Trimmed entries are committed, hence equal on every leader.
   if (m.prevIndex < log.firstIndex - 1) return AppendResult.ok
   if (m.prevIndex > log.lastIndex) return AppendResult.conflict
-  if (isUnidentified(s, m.prevIndex))
+  if (isUnverified(s, m.prevIndex))
     return m.prevIndex <= role.passedIndex ? AppendResult.ok : AppendResult.conflict
   if (log.faults.get(m.prevIndex)?.term === null) return AppendResult.ok
   const ownTerm = log.terms.termAt(m.prevIndex)
@@ -151,13 +151,13 @@ function check(s: RaftState, role: FollowerRole, m: AppendMessage): AppendResult
  * Returns the index up to which this log is known to match the leader's, including entries that
  * have lost their headers.
  */
-function certainIndex(s: RaftState): number {
+function knownMatchIndex(s: RaftState): number {
   return Math.max(s.committedFloor, s.provedIndex)
 }
 
 /** Whether the entry has lost its header and is not yet known to match the leader's. */
-export function isUnidentified(s: RaftState, index: number): boolean {
-  return s.log.faults.get(index)?.term === null && index > certainIndex(s)
+export function isUnverified(s: RaftState, index: number): boolean {
+  return s.log.faults.get(index)?.term === null && index > knownMatchIndex(s)
 }
 
 /**
@@ -175,7 +175,7 @@ export function acceptEntries(
   const { log } = s
   const from = Math.max(0, log.firstIndex - 1 - prevIndex)
   // `prevIndex` itself may have been skipped without verification.
-  let proved = isUnidentified(s, prevIndex) ? 0 : prevIndex + Math.min(from, count)
+  let proved = isUnverified(s, prevIndex) ? 0 : prevIndex + Math.min(from, count)
   let at = from
   let conflict: EntrySummary | null = null
   for (; at < count && conflict === null; at++) {
@@ -211,15 +211,15 @@ function isSame(s: RaftState, entry: EntrySummary): boolean | null {
   const fault = log.faults.get(entry.index)
   if (fault === null) return log.terms.termAt(entry.index) === entry.term
   if (fault.headerCrc !== null) return fault.headerCrc === entry.headerCrc
-  if (entry.index <= certainIndex(s)) return true
-  return fits(s, entry) ? null : false
+  if (entry.index <= knownMatchIndex(s)) return true
+  return mayBeLostEntry(s, entry) ? null : false
 }
 
 /**
  * Whether the entry can be the one that lost its header: terms never decrease along a log, and the
  * term of the next known local entry is an upper bound.
  */
-function fits({ log }: RaftState, { index, term }: EntrySummary): boolean {
+function mayBeLostEntry({ log }: RaftState, { index, term }: EntrySummary): boolean {
   let known = index + 1
   while (log.faults.get(known)?.term === null) known++
   return known > log.lastIndex || term <= log.terms.termAt(known)
@@ -227,7 +227,7 @@ function fits({ log }: RaftState, { index, term }: EntrySummary): boolean {
 
 /** Overwrites a damaged entry only with an entry that is certain to be the original. */
 function repairFaults(s: RaftState, entries: readonly EntrySummary[], from: number): void {
-  const certain = certainIndex(s)
+  const certain = knownMatchIndex(s)
   for (let at = from; at < entries.length; at++) {
     const entry = entries[at] as EntrySummary
     if (entry.index > certain) return
@@ -262,7 +262,7 @@ function truncateConflict(
     return null
   }
   let fromIndex = entry.index
-  while (isUnidentified(s, fromIndex - 1)) fromIndex--
+  while (isUnverified(s, fromIndex - 1)) fromIndex--
   if (log.faults.get(fromIndex - 1)?.term === null) {
     // It is certainly the leader's but not repaired yet, so its end is unknown.
     role.passedIndex = 0
@@ -272,10 +272,10 @@ function truncateConflict(
     'info',
     `entries ${fromIndex} to ${log.lastIndex} conflict with the log of the leader: truncated`
   )
-  const forgets = fromIndex < entry.index
-  if (forgets) enterRecovery(s, fromIndex)
+  const dropsUnverified = fromIndex < entry.index
+  if (dropsUnverified) enterRecovery(s, fromIndex)
   role.passedIndex = Math.min(role.passedIndex, fromIndex - 1)
-  s.emit(log.truncateFrom(fromIndex, forgets))
+  s.emit(log.truncateFrom(fromIndex, dropsUnverified))
   s.configurationChanged()
   return AppendResult.ok
 }
@@ -369,7 +369,7 @@ function appendReply(
   // R-L3: the highest index up to prevIndex whose term is not above prevTerm. An entry without a
   // header cannot serve as a hint.
   let hintIndex = conflict ? log.terms.findAtMost(Math.min(prevIndex, log.lastIndex), prevTerm) : 0
-  while (isUnidentified(s, hintIndex)) hintIndex--
+  while (isUnverified(s, hintIndex)) hintIndex--
   return {
     type: 'appendReply',
     term: s.term,

@@ -60,7 +60,7 @@ export function sendEmpty(
 }
 
 /** Sends as much as the follower's state and window allow. */
-export function pump(s: RaftState, role: LeaderRole, p: Progress): void {
+export function sendPending(s: RaftState, role: LeaderRole, p: Progress): void {
   if (!p.linked || isLosingVote(s, p)) return
   if (p.state !== 'snapshot' && p.nextIndex < s.log.firstIndex) {
     becomeSnapshot(s, p, p.nextIndex)
@@ -158,11 +158,11 @@ export function entriesRead(
   for (let at = 0; at <= last - firstIndex; at++) bytes += sizesBytes[at] as number
   sendAppend(s, s.role, p, firstIndex - 1, last - firstIndex + 1, bytes)
   p.sent(last, bytes)
-  pump(s, s.role, p)
+  sendPending(s, s.role, p)
 }
 
-export function pumpAll(s: RaftState, role: LeaderRole): void {
-  for (const p of role.progress.values()) pump(s, role, p)
+export function sendPendingToAll(s: RaftState, role: LeaderRole): void {
+  for (const p of role.progress.values()) sendPending(s, role, p)
 }
 
 /**
@@ -189,6 +189,6 @@ export function heartbeats(s: RaftState, role: LeaderRole, count: number): void 
     snapshotTick(s, p, count)
     if (!p.linked || p.sinceSentTicks < s.ticks.heartbeat) continue
     sendEmpty(s, role, p)
-    pump(s, role, p)
+    sendPending(s, role, p)
   }
 }

@@ -40,7 +40,7 @@ export class EntryLocations {
   }
 
   /** Adds an entry that recovery found. */
-  addFound(position: number, sizeBytes: number, headerCrc: number): void {
+  addRecovered(position: number, sizeBytes: number, headerCrc: number): void {
     this.#numbers.push(position, sizeBytes, headerCrc)
     this.#last++
     this.#recentFrom = this.#last + 1

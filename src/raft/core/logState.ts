@@ -79,7 +79,7 @@ export class LogState {
    * its header, the next one with a known CRC. It determines whether any node has the first damaged
    * entry intact. Repairing that one identifies those before it, one after another.
    */
-  get decidingFault(): Fault | null {
+  get firstRepairableFault(): Fault | null {
     const faults = this.faults.values()
     let at = 0
     while (
@@ -143,7 +143,7 @@ export class LogState {
    * Truncates `fromIndex` and everything after it. Pending writes shrink accordingly, so that their
    * completion never counts for later entries with the same indexes (R-L5, ABA).
    */
-  truncateFrom(fromIndex: number, forgets: boolean): Extract<Effect, { kind: 'cut' }> {
+  truncateFrom(fromIndex: number, dropsUnverified: boolean): Extract<Effect, { kind: 'cut' }> {
     const truncation = this.index.truncateFrom(fromIndex)
     this.#durableIndex = Math.min(this.#durableIndex, fromIndex - 1)
     for (const write of this.#pending) write.lastIndex = Math.min(write.lastIndex, fromIndex - 1)
@@ -151,7 +151,7 @@ export class LogState {
     while ((this.configurations[this.configurations.length - 1]?.index ?? 0) >= fromIndex)
       this.configurations.pop()
     this.#pending.push({ seq: ++this.#writeSeq, lastIndex: 0 })
-    return { kind: 'cut', writeSeq: this.#writeSeq, forgets, ...truncation }
+    return { kind: 'cut', writeSeq: this.#writeSeq, forgets: dropsUnverified, ...truncation }
   }
 
   /**

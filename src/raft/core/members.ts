@@ -51,7 +51,7 @@ export type ConnectionFacts = Pick<
 /**
  * Adapts the followers to the leader's new configuration: adds new members and drops removed ones.
  */
-export function followMembers(s: RaftState, role: LeaderRole): void {
+export function syncProgressWithMembers(s: RaftState, role: LeaderRole): void {
   const present = new Set<string>()
   for (const member of s.configuration?.members ?? []) {
     if (member.id === s.selfId) continue
@@ -83,7 +83,7 @@ export function changeCommitted(s: RaftState, role: LeaderRole): void {
 }
 
 /** Responds to the operator when leadership ends before the change is committed. */
-export function changeLost(s: RaftState, role: LeaderRole): void {
+export function failPendingChange(s: RaftState, role: LeaderRole): void {
   if (role.change === null) return
   const { requestId } = role.change
   role.change = null

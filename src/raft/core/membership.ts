@@ -163,7 +163,7 @@ function evaluateRemove(s: RaftState, role: LeaderRole, id: NodeId): Rejected | 
       refusal: 'isLeader',
       text: `${id} is the leader and is transferring leadership now: the next leader may remove it, try again in a moment`
     }
-  if (isVoter && !mayDrop(s, role, id))
+  if (isVoter && !keepsMajorityWithout(s, role, id))
     return {
       refusal: 'majorityLost',
       text: `without ${id} there are ${s.voters.length - 1} voters, and too few of them respond to form a majority: bring them back first`
@@ -175,7 +175,7 @@ function evaluateRemove(s: RaftState, role: LeaderRole, id: NodeId): Rejected | 
 }
 
 /** Whether the voters that remain and respond are a majority of the remaining ones. */
-function mayDrop(s: RaftState, role: LeaderRole, id: NodeId): boolean {
+function keepsMajorityWithout(s: RaftState, role: LeaderRole, id: NodeId): boolean {
   const left = s.voters.filter(voter => voter.id !== id)
   const active = left.filter(voter => isActive(s, role, voter)).length
   return active >= (left.length >> 1) + 1
@@ -243,7 +243,7 @@ function promoteLearner(
   if (p === undefined || p.caughtUpBeats < CAUGHT_UP_BEATS) return false
   const old = s.voters.find(voter => voter.id === learner.id)
   if (old !== undefined) {
-    if (!mayDrop(s, role, old.id)) return false
+    if (!keepsMajorityWithout(s, role, old.id)) return false
     s.report('info', `${old.id} has caught up on its new disk: the old one is no longer a voter`)
     appendConfiguration(
       s,

@@ -22,7 +22,7 @@ export interface LastEntry {
 }
 
 /** Compares by (term, index), in that order (R-E2). */
-export function isAtLeast(a: LastEntry, b: LastEntry): boolean {
+export function isAtLeastAsUpToDate(a: LastEntry, b: LastEntry): boolean {
   return a.term > b.term || (a.term === b.term && a.index >= b.index)
 }
 
@@ -31,14 +31,14 @@ export function isAtLeast(a: LastEntry, b: LastEntry): boolean {
  * first fault, but only once all others have reported that they do not have the damaged entry.
  * Until then the log counts as intact, so that no node discards what a repair may still restore.
  */
-export function intactLast(s: RaftState): LastEntry {
+export function lastIntactEntry(s: RaftState): LastEntry {
   if (!s.damaged || !noPeerHasEntry(s)) return { index: s.log.lastIndex, term: s.log.lastTerm }
   const index = s.log.validIndex
   return { index, term: s.log.terms.termAt(index) }
 }
 
 function noPeerHasEntry(s: RaftState): boolean {
-  if (s.repairIndex !== s.log.decidingFault?.index) return false
+  if (s.repairIndex !== s.log.firstRepairableFault?.index) return false
   return votersToPoll(s).every(({ id }) => s.repairNone.has(id))
 }
 
@@ -100,11 +100,11 @@ export function ageVoterReports(s: RaftState, count: number): void {
 
 /** Logs an error if the most up-to-date log belongs to a learner, which never campaigns (R-D6x). */
 function reportWaitForLearner(s: RaftState): void {
-  const greatest = greatestLog(s)
-  if (greatest === null || isAtLeast(intactLast(s), greatest)) return
+  const greatest = mostUpToDateLog(s)
+  if (greatest === null || isAtLeastAsUpToDate(lastIntactEntry(s), greatest)) return
   const holders = votersToPoll(s).filter(({ uid }) => {
     const { intactIndex, intactTerm } = s.voterReports.get(uid) as VoterReport
-    return isAtLeast({ index: intactIndex, term: intactTerm }, greatest)
+    return isAtLeastAsUpToDate({ index: intactIndex, term: intactTerm }, greatest)
   })
   if (holders.some(({ id, uid }) => s.isVoterWith(id, uid))) return
   const ids = holders.map(({ id }) => id).join(',')
@@ -128,7 +128,7 @@ export function knowsVoters(s: RaftState): boolean {
 }
 
 /** Returns the term of an entry; 0 if it is damaged or not in the log. */
-export function certainTermAt({ log }: RaftState, index: number): number {
+export function intactTermAt({ log }: RaftState, index: number): number {
   const isIntact = index >= log.firstIndex && log.faults.get(index) === null
   return isIntact ? log.terms.termAt(index) : 0
 }
@@ -146,22 +146,22 @@ function holdsOwnDemotion(s: RaftState, uid: Uid, report: VoterReport): boolean 
   if (demotion === undefined || roleIn(demotion.configuration) !== 'learner') return false
   // Two logs with entries of one term are equal up to the lower of those entries.
   const shared = Math.min(report.configurationIndex, s.log.lastIndex)
-  const term = certainTermAt(s, shared)
+  const term = intactTermAt(s, shared)
   return shared >= demotion.index && term > 0 && term === report.configurationTerm
 }
 
 /** Returns the last entry of the most up-to-date log if R-D6w applies now, otherwise null. */
-export function greatestLog(s: RaftState): LastEntry | null {
+export function mostUpToDateLog(s: RaftState): LastEntry | null {
   if (s.intact || s.activeLeaderId !== null || !knowsVoters(s)) return null
   if (!allResponded(s)) return null
-  let greatest = intactLast(s)
+  let greatest = lastIntactEntry(s)
   const intact = new Set<Uid>()
   for (const { uid } of votersToPoll(s)) {
     const report = s.voterReports.get(uid) as VoterReport
     if (report.intact) intact.add(uid)
     if (holdsOwnDemotion(s, uid, report)) continue
     const last = { index: report.intactIndex, term: report.intactTerm }
-    if (isAtLeast(last, greatest)) greatest = last
+    if (isAtLeastAsUpToDate(last, greatest)) greatest = last
   }
   return isMajorityLost(s, intact) ? greatest : null
 }
@@ -171,10 +171,10 @@ export function greatestLog(s: RaftState): LastEntry | null {
  * known to be committed would be truncated, otherwise null.
  */
 export function recoveryCampaign(s: RaftState): LastEntry | null {
-  const greatest = greatestLog(s)
+  const greatest = mostUpToDateLog(s)
   if (greatest === null) return null
-  const own = intactLast(s)
-  if (!isAtLeast(own, greatest)) return null
+  const own = lastIntactEntry(s)
+  if (!isAtLeastAsUpToDate(own, greatest)) return null
   if (!s.damaged) return own
   const mayTruncate = own.index === s.log.validIndex && own.index >= s.committedFloor
   return mayTruncate ? own : null

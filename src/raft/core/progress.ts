@@ -130,7 +130,7 @@ export class Progress {
   }
 
   /** The follower has handled what was sent up to `index`: it is no longer in flight. */
-  settled(index: number): void {
+  releaseInFlight(index: number): void {
     let freed = 0
     for (const frame of this.#frames) {
       if (frame.lastIndex > index) break
@@ -145,7 +145,7 @@ export class Progress {
    * that is new.
    */
   acknowledged(index: number): boolean {
-    this.settled(index)
+    this.releaseInFlight(index)
     if (index <= this.matchIndex) return false
     this.matchIndex = index
     if (this.nextIndex <= index) this.nextIndex = index + 1

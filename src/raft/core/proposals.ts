@@ -1,5 +1,5 @@
-import { pumpAll } from './leaderSend.ts'
-import { followMembers } from './members.ts'
+import { sendPendingToAll } from './leaderSend.ts'
+import { syncProgressWithMembers } from './members.ts'
 import { panic } from './panic.ts'
 import { BLANK_BYTES } from './position.ts'
 import { countVoters } from './quorum.ts'
@@ -66,7 +66,7 @@ function appendOwn(
   s.log.add(s.term, positionBytes, sizeBytes, 0, configuration)
   if (configuration !== null) {
     s.configurationChanged()
-    followMembers(s, role)
+    syncProgressWithMembers(s, role)
   }
   s.emit({
     kind: 'appendOwn',
@@ -80,7 +80,7 @@ function appendOwn(
     configuration,
     isFork: entryKind === EntryKind.noop && role.isFork
   })
-  pumpAll(s, role)
+  sendPendingToAll(s, role)
 }
 
 /**
@@ -93,9 +93,9 @@ export function appendConfiguration(
   members: readonly Member[]
 ): void {
   const { voters } = s
-  const stays = (a: readonly Member[], b: readonly Member[]): number =>
+  const commonVoters = (a: readonly Member[], b: readonly Member[]): number =>
     a.filter(x => x.role === 'voter' && b.some(y => y.uid === x.uid && y.role === 'voter')).length
-  const kept = stays(voters, members)
+  const kept = commonVoters(voters, members)
   const added = members.filter(member => member.role === 'voter').length - kept
   if (voters.length - kept + added > 1) panic('a change of more than one voter')
   const configuration: Configuration = {

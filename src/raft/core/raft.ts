@@ -1,7 +1,7 @@
-import { helloRejected, helloSeen, leaderIsGone, linkOf, tryBootstrap } from './bootstrap.ts'
+import { helloRejected, linkOf, markLeaderDead, receiveHello, tryBootstrap } from './bootstrap.ts'
 import { advanceLeaderCommit, becomeReadyWhenApplied, checkRecovered } from './commit.ts'
 import { followerStorageDone, receiveAppend } from './follower.ts'
-import { entriesRead, heartbeats, pump } from './leaderSend.ts'
+import { entriesRead, heartbeats, sendPending } from './leaderSend.ts'
 import { ageJoinRequests, keepsConnection } from './members.ts'
 import { changeMembership, membershipTick } from './membership.ts'
 import { snapshotFailed, snapshotReady } from './offers.ts'
@@ -27,7 +27,7 @@ import {
 } from './snapshots.ts'
 import { type LeaderRole, RaftState } from './state.ts'
 import {
-  isBetterDue,
+  isBetterLeaderDue,
   startTransfer,
   stepDownIfStuck,
   transferIfDegraded,
@@ -138,14 +138,14 @@ export class Raft implements RaftCore {
         this.#linkDown(event.peer)
         return
       case 'hello':
-        helloSeen(s, event.peer, event.hello)
+        receiveHello(s, event.peer, event.hello)
         this.#campaignAtOnce()
         return
       case 'helloRejected':
         helloRejected(s, event.peer, event.code, event.remark)
         return
       case 'peerGone':
-        leaderIsGone(s, event.peer)
+        markLeaderDead(s, event.peer)
         return
       case 'entriesRead':
         entriesRead(s, event.peer, event.requestId, event.firstIndex, event.sizesBytes)
@@ -215,7 +215,7 @@ export class Raft implements RaftCore {
     if (s.term > s.options.hardState.term) s.saveHardState()
     s.waitFullTimeout()
     if (s.commitIndex > 0) s.emit({ kind: 'committed', index: s.commitIndex })
-    s.roleEffect()
+    s.emitRoleChanged()
     tryBootstrap(s)
     this.#campaignAtOnce()
   }
@@ -313,7 +313,7 @@ export class Raft implements RaftCore {
 
   #linkUp(peer: NodeId, hello: HelloFacts): void {
     const s = this.#s
-    if (!helloSeen(s, peer, hello)) return
+    if (!receiveHello(s, peer, hello)) return
     linkOf(s, peer).linked = true
     requestVoteOnLinkUp(s, peer)
     if (s.role.kind !== 'leader') return
@@ -323,7 +323,7 @@ export class Raft implements RaftCore {
     // First guess at the follower's log: the search of R-L3, from its last entry.
     const guess = log.terms.findAtMost(Math.min(hello.lastIndex, log.lastIndex), hello.lastTerm)
     p.linkUp(hello, guess + 1)
-    pump(s, s.role, p)
+    sendPending(s, s.role, p)
   }
 
   #linkDown(peer: NodeId): void {
@@ -386,7 +386,7 @@ export class Raft implements RaftCore {
   }
 
   mayHandOverIn(ticks: number): boolean {
-    return this.#s.role.kind === 'leader' && isBetterDue(this.#s, this.#s.role, ticks)
+    return this.#s.role.kind === 'leader' && isBetterLeaderDue(this.#s, this.#s.role, ticks)
   }
 
   get isHandingOver(): boolean {

@@ -1,5 +1,5 @@
 import { advanceFollowerCommit } from './commit.ts'
-import { acceptEntries, isUnidentified, repairInPlace } from './follower.ts'
+import { acceptEntries, isUnverified, repairInPlace } from './follower.ts'
 import { becomeFollower } from './roles.ts'
 import type { RaftState } from './state.ts'
 import {
@@ -22,24 +22,24 @@ export function repairTick(s: RaftState, count: number): void {
   s.repairTicks += count
   if (s.repairTicks < s.ticks.repair) return
   s.repairTicks = 0
-  const decidingIndex = s.log.decidingFault?.index ?? 0
+  const decidingIndex = s.log.firstRepairableFault?.index ?? 0
   if (s.repairIndex !== decidingIndex) {
     s.repairIndex = decidingIndex
     s.repairNone.clear()
   }
-  for (const fault of openFaults(s)) requestRepair(s, fault)
+  for (const fault of pendingFaults(s)) requestRepair(s, fault)
 }
 
 /**
  * Returns the first faults. If the last of these has lost its header, also the next one with a
  * known CRC, whose repair identifies those before it.
  */
-function openFaults({ log }: RaftState): Fault[] {
+function pendingFaults({ log }: RaftState): Fault[] {
   const faults = log.faults.values()
   const requested = faults.slice(0, REPAIRS_PER_ROUND)
   if (requested.at(-1)?.headerCrc === null) {
-    const named = faults.slice(REPAIRS_PER_ROUND).find(({ headerCrc }) => headerCrc !== null)
-    if (named !== undefined) requested.push(named)
+    const identified = faults.slice(REPAIRS_PER_ROUND).find(({ headerCrc }) => headerCrc !== null)
+    if (identified !== undefined) requested.push(identified)
   }
   return requested.filter(({ index }) => !log.isBeingRewritten(index))
 }
@@ -49,7 +49,7 @@ function openFaults({ log }: RaftState): Fault[] {
  * a round per entry.
  */
 export function continueRepair(s: RaftState): void {
-  const open = openFaults(s)
+  const open = pendingFaults(s)
   // The first may have been rejected until the repair completed; the last has not been
   // requested yet.
   for (const fault of new Set([open[0], open.at(-1)]))
@@ -108,7 +108,7 @@ export function receiveRepairReply(
   // (R-L2).
   if (role.kind !== 'follower' || role.leaderId !== from || m.term !== s.term) return
   const prevIndex = m.index - 1
-  if (isUnidentified(s, prevIndex) || entry.term > s.term) return
+  if (isUnverified(s, prevIndex) || entry.term > s.term) return
   if (log.faults.get(prevIndex)?.term !== null && log.terms.termAt(prevIndex) !== m.prevTerm) return
   if (acceptEntries(s, role, prevIndex, 1, entries) === AppendResult.ok)
     advanceFollowerCommit(s, role)

@@ -1,5 +1,5 @@
 import { advanceLeaderCommit } from './commit.ts'
-import { pump, sendCommitTo } from './leaderSend.ts'
+import { sendCommitTo, sendPending } from './leaderSend.ts'
 import { becomeSnapshot, updateLacksState } from './offers.ts'
 import type { Progress } from './progress.ts'
 import { confirmReads } from './reads.ts'
@@ -60,7 +60,7 @@ export function receiveAppendReply(s: RaftState, from: NodeId, m: AppendReplyMes
 function accepted(s: RaftState, role: LeaderRole, p: Progress, m: AppendReplyMessage): void {
   p.result = AppendResult.ok
   const moved = p.acknowledged(m.match)
-  p.settled(m.settled)
+  p.releaseInFlight(m.settled)
   p.lastMatch = m.match
   // A follower with a damaged entry accepts later ones, but still cannot get the damaged one from
   // here.
@@ -68,7 +68,7 @@ function accepted(s: RaftState, role: LeaderRole, p: Progress, m: AppendReplyMes
   if (p.state !== 'replicate')
     p.becomeReplicate(Math.max(p.matchIndex, Math.min(m.received, s.log.lastIndex)) + 1)
   if (moved) advanceLeaderCommit(s, role)
-  pump(s, role, p)
+  sendPending(s, role, p)
   sendCommitTo(s, role, p)
   tryTimeoutNow(s, role)
 }
@@ -87,7 +87,7 @@ function conflict(s: RaftState, role: LeaderRole, p: Progress, m: AppendReplyMes
   const found = s.log.terms.findAtMost(Math.min(m.hintIndex, s.log.lastIndex), m.hintTerm)
   const below = p.state === 'probe' ? p.nextIndex - 1 : p.nextIndex
   p.becomeProbe(Math.max(p.matchIndex + 1, Math.min(found + 1, below)))
-  pump(s, role, p)
+  sendPending(s, role, p)
 }
 
 const RESULT_TEXTS: Record<AppendResult, string> = {

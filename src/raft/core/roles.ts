@@ -1,4 +1,4 @@
-import { changeLost, newProgress } from './members.ts'
+import { failPendingChange, newProgress } from './members.ts'
 import { panic } from './panic.ts'
 import type { Progress } from './progress.ts'
 import { appendFirstOfTerm } from './proposals.ts'
@@ -12,7 +12,7 @@ function leaveRole(s: RaftState, nextTerm: number): void {
   const role = s.role
   if (role.kind !== 'leader') return
   failReads(s, role)
-  changeLost(s, role)
+  failPendingChange(s, role)
   if (role.transfer === null) return
   const ok = role.transfer.sent && nextTerm > s.term
   const reason = ok ? 'leadership was transferred' : 'leadership ended before the transfer'
@@ -43,7 +43,7 @@ export function becomeFollower(s: RaftState, term: number, leaderId: NodeId | nu
   } else if (previous !== 'follower') {
     s.waitForRetry()
   }
-  s.roleEffect()
+  s.emitRoleChanged()
 }
 
 /** Requests pre-votes, which changes nothing that others can see (R-E3). */
@@ -60,7 +60,7 @@ export function becomePreCandidate(s: RaftState, lastIndex: number, lastTerm: nu
     roundTicks: 0,
     isRecovery: false
   }
-  s.roleEffect()
+  s.emitRoleChanged()
 }
 
 /**
@@ -88,7 +88,7 @@ export function becomeCandidate(
     roundTicks: 0,
     isRecovery: false
   }
-  s.roleEffect()
+  s.emitRoleChanged()
 }
 
 export function becomeLeader(s: RaftState): void {
@@ -122,7 +122,7 @@ export function becomeLeader(s: RaftState): void {
   }
   s.role = role
   s.lostVoters = []
-  s.roleEffect()
+  s.emitRoleChanged()
   appendFirstOfTerm(s, role)
   // Non-members may have been admitted while this node could have been behind.
   s.emit({ kind: 'configurationChanged' })
@@ -150,7 +150,7 @@ export function becomeStopped(s: RaftState): void {
   if (s.role.kind === 'stopped') return
   leaveRole(s, s.term)
   s.role = { kind: 'stopped' }
-  s.roleEffect()
+  s.emitRoleChanged()
 }
 
 export function fatal(s: RaftState, reason: string, storage: boolean): void {

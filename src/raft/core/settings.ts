@@ -68,19 +68,19 @@ export interface TickTimings {
 
 export function toTicks(t: Timings): TickTimings {
   const ticks = (ms: number): number => Math.max(1, Math.ceil(ms / t.tickMs))
-  const from0 = (ms: number): number => Math.ceil(ms / t.tickMs)
+  const ticksOrZero = (ms: number): number => Math.ceil(ms / t.tickMs)
   const election = ticks(t.electionTimeoutMs)
   return {
     heartbeat: ticks(t.heartbeatMs),
     election,
     leaderLease: Math.max(1, Math.floor(election * 0.8)),
-    jitter: from0(t.electionJitterMs),
-    priorityDelay: from0(t.priorityDelayMs),
-    applyLagDelay: from0(t.applyLagDelayMs),
+    jitter: ticksOrZero(t.electionJitterMs),
+    priorityDelay: ticksOrZero(t.priorityDelayMs),
+    applyLagDelay: ticksOrZero(t.applyLagDelayMs),
     voteRound: ticks(t.voteRoundMs),
     voteRetryMin: ticks(t.voteRetryMinMs),
     voteRetryMax: ticks(t.voteRetryMaxMs),
-    goneJitter: from0(t.goneJitterMs),
+    goneJitter: ticksOrZero(t.goneJitterMs),
     transfer: ticks(t.transferTimeoutMs),
     preferredCheck: ticks(t.preferredCheckMs),
     preferredFit: ticks(t.preferredFitMs),

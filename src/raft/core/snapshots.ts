@@ -1,5 +1,5 @@
 import { followLeader } from './follower.ts'
-import { pump } from './leaderSend.ts'
+import { sendPending } from './leaderSend.ts'
 import { awaitingSnapshot } from './offers.ts'
 import { becomeStopped } from './roles.ts'
 import type { LeaderRole, RaftState } from './state.ts'
@@ -17,7 +17,7 @@ export function receiveSnapshotDone(s: RaftState, from: NodeId, m: SnapshotDoneM
   if (p === null || p.snapshot?.snapshotId !== m.snapshotId) return
   if (m.ok && p.state === 'snapshot') {
     p.becomeProbe(Math.max(p.matchIndex, p.snapshot.index) + 1)
-    pump(s, s.role as LeaderRole, p)
+    sendPending(s, s.role as LeaderRole, p)
     return
   }
   if (!m.ok) s.report('warn', `LMQ1018: ${from} rejected snapshot ${m.snapshotId}: ${m.remark}`)

@@ -208,7 +208,10 @@ export class RaftState {
   #hardStateSeq = 0
   #hardStateSaved = 0
   /** Replies that wait for the hard state; the newest for each peer and type. */
-  readonly #held = new Map<string, { to: NodeId; message: AppendReplyMessage | VoteReplyMessage }>()
+  readonly #deferredReplies = new Map<
+    string,
+    { to: NodeId; message: AppendReplyMessage | VoteReplyMessage }
+  >()
 
   /** Members that the first start was last reported to wait for. */
   waitedFor = ''
@@ -328,7 +331,7 @@ export class RaftState {
   /** Sends a reply once the newest hard state is saved, because replies promise what is in it. */
   reply(to: NodeId, message: AppendReplyMessage | VoteReplyMessage): void {
     if (this.#hardStateSaved === this.#hardStateSeq) this.send(to, message)
-    else this.#held.set(`${message.type} ${to}`, { to, message })
+    else this.#deferredReplies.set(`${message.type} ${to}`, { to, message })
   }
 
   /** Requests a save of the current hard state, at most one per step. Returns its number. */
@@ -365,10 +368,10 @@ export class RaftState {
   hardStateSaved(seq: number): void {
     this.#hardStateSaved = Math.max(this.#hardStateSaved, seq)
     if (this.#hardStateSaved < this.#hardStateSeq) return
-    for (const { to, message } of this.#held.values()) {
+    for (const { to, message } of this.#deferredReplies.values()) {
       if (message.term === this.term) this.send(to, message)
     }
-    this.#held.clear()
+    this.#deferredReplies.clear()
   }
 
   get savedSeq(): number {
@@ -526,7 +529,7 @@ export class RaftState {
     this.waitTicks(this.random.between(this.ticks.voteRetryMin, this.ticks.voteRetryMax))
   }
 
-  roleEffect(): void {
+  emitRoleChanged(): void {
     this.emit({
       kind: 'roleChanged',
       role: this.role.kind,

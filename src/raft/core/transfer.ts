@@ -31,7 +31,7 @@ export function startTransfer(s: RaftState, target: NodeId | null): void {
     transferEnded(s, target, false, 'no connected voter to transfer leadership to')
     return
   }
-  if (target !== null && isHarderToFind(s, p)) {
+  if (target !== null && isUnlistedUnlikeLeader(s, p)) {
     const reason = `clients would not find ${chosen}, which no name server lists: see its namesrvAddr`
     transferEnded(s, target, false, reason)
     return
@@ -113,11 +113,11 @@ export function transferTick(s: RaftState, role: LeaderRole, count: number): voi
   const elapsed = role.preferredCheckTicks
   role.preferredCheckTicks = 0
   if (isDegraded(s)) transferIfDegraded(s, role)
-  else checkBetter(s, role, elapsed)
+  else checkForBetterLeader(s, role, elapsed)
 }
 
 /** Whether this many ticks may start a transfer to a better leader. */
-export function isBetterDue(s: RaftState, role: LeaderRole, count: number): boolean {
+export function isBetterLeaderDue(s: RaftState, role: LeaderRole, count: number): boolean {
   const elapsed = role.preferredCheckTicks + count
   if (role.transfer !== null || elapsed < s.ticks.preferredCheck || isDegraded(s)) return false
   return role.preferredFitTicks + elapsed >= s.ticks.preferredFit && betterLeader(s, role) !== null
@@ -128,7 +128,7 @@ function isDegraded(s: RaftState): boolean {
 }
 
 /** Whether clients find this leader and would not find that follower (R-E12). */
-function isHarderToFind(s: RaftState, p: Progress): boolean {
+function isUnlistedUnlikeLeader(s: RaftState, p: Progress): boolean {
   return p.listing === Listing.unlisted && s.listing !== Listing.unlisted
 }
 
@@ -172,7 +172,7 @@ function eligibleFollowers(s: RaftState, role: LeaderRole): Progress[] {
 export function transferIfDegraded(s: RaftState, role: LeaderRole): void {
   if (role.transfer !== null || !isDegraded(s)) return
   const eligible = eligibleFollowers(s, role)
-  const found = eligible.filter(p => !isHarderToFind(s, p))
+  const found = eligible.filter(p => !isUnlistedUnlikeLeader(s, p))
   const p = nextTarget(role, found.length > 0 ? found : eligible)
   if (p === undefined) return
   role.lastTransferTarget = p.id
@@ -184,15 +184,17 @@ export function transferIfDegraded(s: RaftState, role: LeaderRole): void {
  * Chooses round robin, because the last target may be recovering or damaged, which is not known
  * here.
  */
-function nextTarget(role: LeaderRole, fit: readonly Progress[]): Progress | undefined {
-  return fit[(fit.findIndex(({ id }) => id === role.lastTransferTarget) + 1) % fit.length]
+function nextTarget(role: LeaderRole, candidates: readonly Progress[]): Progress | undefined {
+  return candidates[
+    (candidates.findIndex(({ id }) => id === role.lastTransferTarget) + 1) % candidates.length
+  ]
 }
 
 /**
  * Transfers leadership once a better leader has been available for a while. Restarted name servers
  * learn of the members one after another, and that must not trigger a transfer.
  */
-function checkBetter(s: RaftState, role: LeaderRole, elapsedTicks: number): void {
+function checkForBetterLeader(s: RaftState, role: LeaderRole, elapsedTicks: number): void {
   const better = role.ready ? betterLeader(s, role) : null
   if (better === null) {
     role.preferredFitTicks = 0
@@ -230,10 +232,10 @@ function betterLeader(s: RaftState, role: LeaderRole): Progress | null {
     if (listed.length > 0) return listed.find(p => p === preferred) ?? listed[0]!
   }
   if (s.indexing) {
-    const indexed = eligible.filter(p => !p.indexing && !isHarderToFind(s, p))
+    const indexed = eligible.filter(p => !p.indexing && !isUnlistedUnlikeLeader(s, p))
     if (indexed.length > 0) return nextTarget(role, indexed)!
   } else if (preferred?.indexing === true) return null
-  return preferred === undefined || isHarderToFind(s, preferred) ? null : preferred
+  return preferred === undefined || isUnlistedUnlikeLeader(s, preferred) ? null : preferred
 }
 
 /**
@@ -244,21 +246,22 @@ function bestPeer(s: RaftState, role: LeaderRole): Progress | null {
   let best: Progress | null = null
   for (const p of role.progress.values()) {
     if (!p.voter || !isHealthy(s, p)) continue
-    if (p.id === s.preferredLeaderId && servesAll(s, p) && !isHarderToFind(s, p)) return p
+    if (p.id === s.preferredLeaderId && canServeAllRequests(s, p) && !isUnlistedUnlikeLeader(s, p))
+      return p
     if (best === null || isBetter(s, p, best)) best = p
   }
   return best
 }
 
 /** Whether the follower could serve sends and old messages at once. */
-function servesAll(s: RaftState, p: Progress): boolean {
+function canServeAllRequests(s: RaftState, p: Progress): boolean {
   return !p.indexing && isCaughtUp(s, p)
 }
 
 function isBetter(s: RaftState, p: Progress, than: Progress): boolean {
-  const isHidden = isHarderToFind(s, p)
-  if (isHidden !== isHarderToFind(s, than)) return !isHidden
-  if (servesAll(s, p) !== servesAll(s, than)) return servesAll(s, p)
+  const isUnlisted = isUnlistedUnlikeLeader(s, p)
+  if (isUnlisted !== isUnlistedUnlikeLeader(s, than)) return !isUnlisted
+  if (canServeAllRequests(s, p) !== canServeAllRequests(s, than)) return canServeAllRequests(s, p)
   if (p.matchIndex !== than.matchIndex) return p.matchIndex > than.matchIndex
   return p.id < than.id
 }

@@ -1,9 +1,9 @@
 import {
-  certainTermAt,
-  greatestLog,
-  intactLast,
-  isAtLeast,
+  intactTermAt,
+  isAtLeastAsUpToDate,
   knowsVoters,
+  lastIntactEntry,
+  mostUpToDateLog,
   recordVoterReport,
   recoveryCampaign,
   votersToPoll
@@ -60,7 +60,7 @@ function requestPreVotes(s: RaftState, lastIndex: number, lastTerm: number): voi
 
 /** Polls the voters to learn which are intact and which have an active leader (R-D6w). */
 function pollVoters(s: RaftState): void {
-  const last = intactLast(s)
+  const last = lastIntactEntry(s)
   for (const { id, uid } of votersToPoll(s)) {
     if (s.isLinked(id) && s.links.get(id)?.uid === uid)
       s.send(id, voteMessage(s, s.term + 1, last.index, last.term, true, false))
@@ -167,16 +167,23 @@ function evaluateVote(s: RaftState, m: VoteMessage): VoteReason {
 function mayBeVoter(s: RaftState, m: VoteMessage): boolean {
   if (s.isVoterWith(m.candidateId, m.candidateUid)) return true
   const own = { index: s.log.lastIndex, term: s.log.lastTerm }
-  return !isAtLeast(own, { index: m.lastIndex, term: m.lastTerm })
+  return !isAtLeastAsUpToDate(own, { index: m.lastIndex, term: m.lastTerm })
 }
 
 /** R-E2, with the exceptions for nodes that may have lost acknowledged entries (R-D6, R-D6w). */
 function evaluateLog(s: RaftState, m: VoteMessage): VoteReason {
   const candidate = { index: m.lastIndex, term: m.lastTerm }
-  if (!s.recovering && isAtLeast(candidate, { index: s.log.lastIndex, term: s.log.lastTerm }))
+  if (
+    !s.recovering &&
+    isAtLeastAsUpToDate(candidate, { index: s.log.lastIndex, term: s.log.lastTerm })
+  )
     return VoteReason.none
-  const greatest = greatestLog(s)
-  if (greatest !== null && isAtLeast(candidate, greatest) && m.lastIndex >= s.committedFloor) {
+  const greatest = mostUpToDateLog(s)
+  if (
+    greatest !== null &&
+    isAtLeastAsUpToDate(candidate, greatest) &&
+    m.lastIndex >= s.committedFloor
+  ) {
     if (!m.pre)
       s.report(
         'error',
@@ -189,9 +196,9 @@ function evaluateLog(s: RaftState, m: VoteMessage): VoteReason {
 
 function replyToVote(s: RaftState, to: NodeId, m: VoteMessage, reason: VoteReason): void {
   const granted = reason === VoteReason.none
-  const intact = intactLast(s)
+  const intact = lastIntactEntry(s)
   const own = { index: s.log.lastIndex, term: s.log.lastTerm }
-  const losesEntries = !isAtLeast({ index: m.lastIndex, term: m.lastTerm }, own)
+  const losesEntries = !isAtLeastAsUpToDate({ index: m.lastIndex, term: m.lastTerm }, own)
   const reply: VoteReplyMessage = {
     type: 'voteReply',
     term: granted && m.pre ? m.term : s.term,
@@ -208,7 +215,7 @@ function replyToVote(s: RaftState, to: NodeId, m: VoteMessage, reason: VoteReaso
     intactIndex: intact.index,
     intactTerm: intact.term,
     configurationIndex: s.configurationIndex,
-    configurationTerm: certainTermAt(s, s.configurationIndex)
+    configurationTerm: intactTermAt(s, s.configurationIndex)
   }
   // A pre-vote promises nothing, so it need not wait for the hard state.
   if (m.pre) s.send(to, reply)

@@ -9,7 +9,7 @@ export interface LogEnd {
 }
 
 /** Throws unless `entry` continues the log: index, position, chain of CRCs, term. */
-export function mustContinue(entry: Entry, end: LogEnd, segmentBytes: number): void {
+export function assertContinuesLog(entry: Entry, end: LogEnd, segmentBytes: number): void {
   const { index, position, term, bytes } = entry
   if (index !== end.lastIndex + 1)
     throw new Error(`entry ${index} does not follow ${end.lastIndex}`)

@@ -175,10 +175,10 @@ export class LogCopy {
     return null
   }
 
-  #missingOf(file: string, wholeBytes: number, chunkBytes: number): MissingPart | null {
+  #missingOf(file: string, fileBytes: number, chunkBytes: number): MissingPart | null {
     const offset = this.#sizes.get(file) ?? 0
-    if (offset >= wholeBytes) return null
-    return { file, offset, bytes: Math.min(chunkBytes, wholeBytes - offset) }
+    if (offset >= fileBytes) return null
+    return { file, offset, bytes: Math.min(chunkBytes, fileBytes - offset) }
   }
 
   /** Writes the missing chunk, or a prefix of it. */
@@ -215,7 +215,7 @@ export class LogCopy {
     const name = fileName(segment.firstPosition)
     const file = await this.#file(name)
     await file.datasync()
-    const problem = await this.#readThrough(segment, file)
+    const problem = await this.#scanSegment(segment, file)
     if (problem !== null) {
       await file.truncate(0)
       this.#sizes.set(name, 0)
@@ -230,7 +230,7 @@ export class LogCopy {
   }
 
   /** Returns what is wrong with the segment; null if nothing is. */
-  async #readThrough(segment: CopiedSegment, file: DiskFile): Promise<string | null> {
+  async #scanSegment(segment: CopiedSegment, file: DiskFile): Promise<string | null> {
     const { segmentBytes, start, segments } = this.manifest
     const before = segments[segments.indexOf(segment) - 1]
     let prevCrc = before?.lastHeaderCrc ?? start.headerCrc

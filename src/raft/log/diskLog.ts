@@ -1,6 +1,6 @@
 import type { EntryLocation, Truncation } from '../core/index.ts'
 import { storedConfiguration } from './configurations.ts'
-import { mustContinue } from './continuity.ts'
+import { assertContinuesLog } from './continuity.ts'
 import { type Entry, EntryKind, entryHeaderCrc } from './entry.ts'
 import { LogError, LogFailedError } from './errors.ts'
 import { unitOf } from './indexFile.ts'
@@ -25,7 +25,7 @@ export class DiskLog extends ReadableLog implements RaftLog {
   readonly #options: LogOptions
   readonly #writer: SegmentWriter
   readonly #queue: StorageQueue
-  readonly #preparer: Preallocator
+  readonly #preallocator: Preallocator
   readonly #repairer: Repairer
   #listener: LogListener | null = null
   #released: number
@@ -73,7 +73,7 @@ export class DiskLog extends ReadableLog implements RaftLog {
     const watermarkMs = options.watermarkIntervalMs ?? LOG_DEFAULTS.watermarkIntervalMs
     this.#watermark = new WatermarkSaver(options.clock, parts.hardState, watermarkMs)
     this.#repairer = new Repairer(this, options.clock, options.logger)
-    this.#preparer = new Preallocator(
+    this.#preallocator = new Preallocator(
       { ...LOG_DEFAULTS.prepare, ...options.prepare },
       parts.segments,
       options.clock,
@@ -84,7 +84,7 @@ export class DiskLog extends ReadableLog implements RaftLog {
     parts.units.onFailure = error => this.fail('write', error)
     parts.units.onWritten = () => this.#evict()
     parts.hardState.onFailure = error => this.fail('hardState', error)
-    this.#preparer.wake()
+    this.#preallocator.wake()
   }
 
   get queuedBytes(): number {
@@ -96,12 +96,12 @@ export class DiskLog extends ReadableLog implements RaftLog {
   }
 
   async saveHardState(patch: HardStatePatch): Promise<void> {
-    this.mustBeWritable()
+    this.assertWritable()
     await this.files.hardState.update({ ...patch, commit: this.#commitOnDisk })
   }
 
   async markIntact(): Promise<void> {
-    this.mustBeWritable()
+    this.assertWritable()
     if (this.faults.size > 0) {
       throw new LogError(
         'LMQ_LOG_REPAIR',
@@ -112,11 +112,11 @@ export class DiskLog extends ReadableLog implements RaftLog {
   }
 
   append(entries: readonly Entry[], writeSeq: number): void {
-    this.mustBeWritable()
+    this.assertWritable()
     this.files.configurations.beforeEntries()
     const { segmentBytes } = this.#options
     for (const entry of entries) {
-      mustContinue(entry, this, segmentBytes)
+      assertContinuesLog(entry, this, segmentBytes)
       const { index, term, position, bytes } = entry
       const headerCrc = entryHeaderCrc(bytes)
       this.tail.push(entry)
@@ -135,20 +135,21 @@ export class DiskLog extends ReadableLog implements RaftLog {
   truncate(
     fromIndex: number,
     writeSeq: number,
-    forgets = false,
-    cut: Truncation | null = null
+    dropsUnverified = false,
+    truncation: Truncation | null = null
   ): void {
-    this.mustBeWritable()
+    this.assertWritable()
     if (fromIndex <= this.commitIndex || fromIndex > this.lastIndex) {
       // R-L4: committed entries are never truncated.
       throw new Error(
         `the log cannot be truncated from ${fromIndex}: it is committed up to ${this.commitIndex} and ends with ${this.lastIndex}`
       )
     }
-    const { lastTerm, lastHeaderCrc, end, positions } = cut ?? this.index.truncateFrom(fromIndex)
+    const { lastTerm, lastHeaderCrc, end, positions } =
+      truncation ?? this.index.truncateFrom(fromIndex)
     const lastIndex = fromIndex - 1
     this.tail.truncate(fromIndex)
-    if (!forgets) this.files.configurations.truncate(fromIndex)
+    if (!dropsUnverified) this.files.configurations.truncate(fromIndex)
     this.reader.evictFrom(positions[0])
     this.waits.changed()
     this.truncations += 1
@@ -160,7 +161,15 @@ export class DiskLog extends ReadableLog implements RaftLog {
     this.writtenIndex = Math.min(this.writtenIndex, lastIndex)
     this.syncedIndex = Math.min(this.syncedIndex, lastIndex)
     this.#indexed = Math.min(this.#indexed, lastIndex)
-    this.#queue.truncate({ kind: 'cut', fromIndex, writeSeq, lastTerm, end, positions, forgets })
+    this.#queue.truncate({
+      kind: 'cut',
+      fromIndex,
+      writeSeq,
+      lastTerm,
+      end,
+      positions,
+      forgets: dropsUnverified
+    })
   }
 
   /**
@@ -203,7 +212,7 @@ export class DiskLog extends ReadableLog implements RaftLog {
   }
 
   async #trim(index: number, position: number): Promise<void> {
-    this.mustBeWritable()
+    this.assertWritable()
     if (index <= this.firstIndex) return
     const keep = this.segmentFiles.at(position)
     if (keep === null || keep.firstPosition !== position || keep.firstIndex !== index) {
@@ -223,12 +232,12 @@ export class DiskLog extends ReadableLog implements RaftLog {
     this.tail.trim(index)
     this.reader.evictFrom()
     this.waits.changed()
-    await this.segmentFiles.dropBelow(position, path => this.#preparer.takeOver(path))
+    await this.segmentFiles.dropBelow(position, path => this.#preallocator.recycleOrDelete(path))
     await this.units.trimBefore(index)
   }
 
   get isFreeing(): boolean {
-    return this.#preparer.isFreeing
+    return this.#preallocator.isFreeing
   }
 
   statistics(): LogStatistics {
@@ -250,7 +259,7 @@ export class DiskLog extends ReadableLog implements RaftLog {
     this.#watermark.stop()
     this.waits.close()
     await this.#queue.idle()
-    await Promise.all([this.#repairer.idle(), this.#trims, this.#preparer.stop()])
+    await Promise.all([this.#repairer.idle(), this.#trims, this.#preallocator.stop()])
     try {
       if (orderly && this.#failure === null) await this.#saveOrderly()
     } catch (error) {
@@ -277,11 +286,11 @@ export class DiskLog extends ReadableLog implements RaftLog {
     })
     await this.units.sync()
     const everything = this.syncedIndex === this.lastIndex
-    const whole = this.faults.size === 0 && !this.hardState.recovering
+    const isIntact = this.faults.size === 0 && !this.hardState.recovering
     await this.files.hardState.update({
       watermark: this.syncedIndex,
       commit: this.#commitOnDisk,
-      clean: everything && whole
+      clean: everything && isIntact
     })
   }
 
@@ -319,7 +328,7 @@ export class DiskLog extends ReadableLog implements RaftLog {
       this.units.sync().catch(error => this.units.onFailure(error as Error))
     }
     this.#evict()
-    this.#preparer.wake()
+    this.#preallocator.wake()
   }
 
   #evict(): void {
@@ -364,8 +373,8 @@ export class DiskLog extends ReadableLog implements RaftLog {
   }
 
   /** Throws if the log is closed or has failed. */
-  mustBeWritable(): void {
-    this.mustBeOpen()
+  assertWritable(): void {
+    this.assertOpen()
     if (this.#failure !== null) throw new LogFailedError(this.#failure)
   }
 }

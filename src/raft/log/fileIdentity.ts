@@ -5,7 +5,9 @@
  */
 export function isOtherFile(saved: string, found: string): boolean {
   if (saved === '' || found === '') return false
-  const [inode, born = '0'] = saved.split('.')
-  const [inodeNow, bornNow = '0'] = found.split('.')
-  return inode !== inodeNow || (born !== '0' && bornNow !== '0' && born !== bornNow)
+  const [inode, birthtime = '0'] = saved.split('.')
+  const [inodeNow, birthtimeNow = '0'] = found.split('.')
+  return (
+    inode !== inodeNow || (birthtime !== '0' && birthtimeNow !== '0' && birthtime !== birthtimeNow)
+  )
 }

@@ -14,11 +14,11 @@ import { HardStateFile, type StoredState } from './hardState.ts'
 import { fileName, fileNumber } from './names.ts'
 import { openLog } from './open.ts'
 import type { RaftLog } from './raftLog.ts'
-import { KEPT_NAME, SPARE_NAME, SPARE_UNFINISHED_NAME } from './segments.ts'
+import { RECYCLED_NAME, SPARE_NAME, SPARE_UNFINISHED_NAME } from './segments.ts'
 import type { Fault, Recovery } from './types.ts'
 
 const STEP_BYTES = 1024 * 1024
-const ORDINARY = [SPARE_NAME, SPARE_UNFINISHED_NAME, KEPT_NAME]
+const SPARE_FILE_NAMES = [SPARE_NAME, SPARE_UNFINISHED_NAME, RECYCLED_NAME]
 
 export interface InspectOptions {
   readonly disk: Disk
@@ -185,7 +185,7 @@ async function unexpectedFiles(disk: Disk, directory: string): Promise<string[]>
   const unexpected: string[] = []
   for (const folder of ['data', 'index']) {
     for (const { name } of await disk.list(`${directory}/${folder}`)) {
-      if (fileNumber(name) === null && !ORDINARY.includes(name))
+      if (fileNumber(name) === null && !SPARE_FILE_NAMES.includes(name))
         unexpected.push(`${folder}/${name}`)
     }
   }

@@ -65,17 +65,17 @@ async function rangesAfter(
 ): Promise<Range[]> {
   const buffer = Buffer.allocUnsafe(CHUNK_BYTES + ENTRY_HEADER_BYTES)
   const found: Range[] = []
-  const scan = async (at: number, length: number, isLeft: (bytes: Buffer) => boolean) => {
+  const scan = async (at: number, length: number, hasLeftovers: (bytes: Buffer) => boolean) => {
     let bytesRead = length
     try {
       bytesRead = await segments.read(segment, buffer, length, at)
-      if (!isLeft(buffer.subarray(0, bytesRead))) return
+      if (!hasLeftovers(buffer.subarray(0, bytesRead))) return
     } catch (error) {
       ignoreUnreadable(error)
     }
     found.push({ at, length: bytesRead })
   }
-  const clearance = segments.clearance(from)
+  const clearance = segments.zeroPadding(from)
   await scan(from, clearance.length, bytes => !bytes.equals(clearance.subarray(0, bytes.length)))
   const end = Math.min(segment.preparedBytes, from + lengthMax)
   for (let at = from; at < end; at += CHUNK_BYTES) {

@@ -45,7 +45,7 @@ export class LogBytes {
   }
 
   /** Returns the bytes if the window holds all of them, else null. */
-  held(position: number, length: number): Buffer | null {
+  peek(position: number, length: number): Buffer | null {
     const at = position - this.#from
     if (at < 0 || at + length > this.#length) return null
     return this.#window.subarray(at, at + length)

@@ -7,7 +7,7 @@ import {
 } from '../../platform/index.ts'
 import { joinPath } from './names.ts'
 import { Remover } from './remover.ts'
-import { KEPT_NAME, type Segments, SPARE_NAME, SPARE_UNFINISHED_NAME } from './segments.ts'
+import { RECYCLED_NAME, type Segments, SPARE_NAME, SPARE_UNFINISHED_NAME } from './segments.ts'
 import { isShortage } from './shortage.ts'
 import type { PrepareOptions } from './types.ts'
 
@@ -25,9 +25,9 @@ const WARM_GROWTH_FRACTION = 1 / 128
 const FREE_FRACTION = 1 / 16
 const SPACE_PERIOD_MS = 5000
 /** Safety factor on the estimated need. */
-const WARM_RESERVE = 1.2
+const WARM_SAFETY_FACTOR = 1.2
 /** Bytes of zeros written per byte that the log grows by, at most. */
-const WARM_LEAD_MAX = 4
+const WARM_FILL_RATIO_MAX = 4
 
 interface SpareInProgress {
   readonly path: string
@@ -74,7 +74,7 @@ export class Preallocator {
   #growth = 0
   #spare: SpareInProgress | null = null
   /** A trimmed segment kept as the next spare; 'renamed' while it is being moved. */
-  #kept: 'there' | 'renamed' | null = null
+  #recycled: 'there' | 'renamed' | null = null
   #running: Promise<void> | null = null
   #stopped = false
   #wake: (() => void) | null = null
@@ -118,10 +118,10 @@ export class Preallocator {
   }
 
   /** Takes over the file of a trimmed segment: recycles it as the next spare, or deletes it. */
-  async takeOver(path: string): Promise<void> {
+  async recycleOrDelete(path: string): Promise<void> {
     await this.#checkSpace()
     if (this.#shouldRecycle() && this.#segments.segmentBytes <= this.#bytesMax)
-      await this.#keep(path)
+      await this.#recycle(path)
     else this.#remover.remove(path)
   }
 
@@ -145,38 +145,38 @@ export class Preallocator {
 
   #shouldRecycle(): boolean {
     const { spare, aheadBytes, warm } = this.#options
-    if (!spare || aheadBytes <= 0 || this.#stopped || this.#kept !== null) return false
+    if (!spare || aheadBytes <= 0 || this.#stopped || this.#recycled !== null) return false
     return warm || !this.#spareIsTrimmed
   }
 
-  async #keep(path: string): Promise<void> {
+  async #recycle(path: string): Promise<void> {
     const { disk, directory } = this.#segments
-    this.#kept = 'renamed'
+    this.#recycled = 'renamed'
     try {
       const file = await disk.open(path)
       try {
-        await file.writeDurably([this.#segments.clearance(0)], 0)
+        await file.writeDurably([this.#segments.zeroPadding(0)], 0)
       } finally {
         await file.close()
       }
-      await disk.rename(path, joinPath(directory, KEPT_NAME))
+      await disk.rename(path, joinPath(directory, RECYCLED_NAME))
     } catch (error) {
-      this.#kept = null
+      this.#recycled = null
       throw error
     }
-    this.#kept = 'there'
+    this.#recycled = 'there'
     this.wake()
   }
 
-  async #useKept(): Promise<void> {
+  async #useRecycled(): Promise<void> {
     const { disk, directory } = this.#segments
-    this.#kept = 'renamed'
+    this.#recycled = 'renamed'
     try {
-      await disk.rename(joinPath(directory, KEPT_NAME), joinPath(directory, SPARE_NAME))
+      await disk.rename(joinPath(directory, RECYCLED_NAME), joinPath(directory, SPARE_NAME))
       this.#spareReady = true
       this.#spareIsTrimmed = true
     } finally {
-      this.#kept = null
+      this.#recycled = null
     }
     await disk.syncDirectory(directory)
   }
@@ -218,7 +218,7 @@ export class Preallocator {
     const { warm, bytesPerSecond } = this.#options
     const isGrowing = this.#growth > bytesPerSecond * WARM_GROWTH_FRACTION
     return warm && isGrowing
-      ? Math.min(bytesPerSecond, this.#growth * this.#lead())
+      ? Math.min(bytesPerSecond, this.#growth * this.#zeroFillRatio())
       : bytesPerSecond
   }
 
@@ -226,13 +226,13 @@ export class Preallocator {
    * Returns the bytes of zeros to write per byte of the log, so that all are written by the time
    * its last segment is full. A steady rate interferes least.
    */
-  #lead(): number {
+  #zeroFillRatio(): number {
     const { segmentBytes } = this.#segments
     const { end, from } = this.#ahead()
     const ofSpare = this.#spareReady ? 0 : segmentBytes - (this.#spare?.done ?? 0)
     const missing = Math.max(segmentBytes - from, 0) + ofSpare
-    const lead = (WARM_RESERVE * missing) / Math.max(segmentBytes - end, 1)
-    return Math.min(Math.max(lead, WARM_RESERVE), WARM_LEAD_MAX)
+    const lead = (WARM_SAFETY_FACTOR * missing) / Math.max(segmentBytes - end, 1)
+    return Math.min(Math.max(lead, WARM_SAFETY_FACTOR), WARM_FILL_RATIO_MAX)
   }
 
   /** Whether the log has grown fast since the last call. */
@@ -296,8 +296,8 @@ export class Preallocator {
   /** Writes zeros into the next spare. Returns their number; 0 if it is complete. */
   async #zeroSpare(): Promise<number> {
     if (!this.#options.spare || this.#spareReady || this.#bytesMax === 0) return 0
-    if (this.#spare === null && this.#kept === 'there') {
-      await this.#useKept()
+    if (this.#spare === null && this.#recycled === 'there') {
+      await this.#useRecycled()
       return 0
     }
     const { disk, directory } = this.#segments

@@ -1,7 +1,7 @@
 import type { Fault, Faults, LogIndex, Truncation } from '../core/index.ts'
 import type { KnownConfigurations } from './configurations.ts'
 import type { Entry } from './entry.ts'
-import type { Shipping } from './shipping.ts'
+import type { SnapshotAccess } from './shipping.ts'
 import type {
   HardState,
   HardStatePatch,
@@ -99,7 +99,12 @@ export interface RaftLog {
    * node is recovering (R-D6), and their configurations are kept. `truncation` is passed if the
    * index was already truncated. Throws for committed or released entries.
    */
-  truncate(fromIndex: number, writeSeq: number, forgets?: boolean, truncation?: Truncation): void
+  truncate(
+    fromIndex: number,
+    writeSeq: number,
+    dropsUnverified?: boolean,
+    truncation?: Truncation
+  ): void
   /** Bytes of appended entries whose write has not returned. */
   readonly queuedBytes: number
 
@@ -167,7 +172,7 @@ export interface RaftLog {
   readonly isFreeing: boolean
   segments(): SegmentInfo[]
   /** For snapshots. */
-  readonly shipping: Shipping
+  readonly shipping: SnapshotAccess
   statistics(): LogStatistics
   /**
    * Returns the age in ms of the oldest pending write, sync or save of the hard state; 0 if there

@@ -9,7 +9,7 @@ import { LOG_DEFAULTS, type LogFiles, type LogParts } from './logParts.ts'
 import { EntryReader } from './reader.ts'
 import { RepairWaits } from './repairWaits.ts'
 import type { Segments } from './segments.ts'
-import { Shipping } from './shipping.ts'
+import { SnapshotAccess } from './shipping.ts'
 import { TailCache } from './tailCache.ts'
 import type {
   Fault,
@@ -30,7 +30,7 @@ export abstract class ReadableLog {
   readonly segmentFiles: Segments
   readonly units: IndexFile
   readonly tail: TailCache
-  readonly shipping: Shipping
+  readonly shipping: SnapshotAccess
   /** Configurations found at the start. */
   known: KnownConfigurations = { inLog: [], lost: [] }
   lastIndex: number
@@ -64,7 +64,7 @@ export abstract class ReadableLog {
     this.tail = new TailCache(index.lastIndex + 1, tailCacheBytes, blocks)
     this.reader = new EntryReader(this, options.readCacheBytes ?? LOG_DEFAULTS.readCacheBytes)
     this.waits = new RepairWaits(options.clock, this.faults)
-    this.shipping = new Shipping(parts.segments, this.reader)
+    this.shipping = new SnapshotAccess(parts.segments, this.reader)
   }
 
   /** Called by the reader. */
@@ -101,7 +101,7 @@ export abstract class ReadableLog {
       for (const { bytes } of recent) this.tail.blocks.keep(bytes)
       return recent
     }
-    this.mustBeOpen()
+    this.assertOpen()
     return [...(await this.reader.entriesFrom(fromIndex, maxBytes))]
   }
 
@@ -140,7 +140,7 @@ export abstract class ReadableLog {
   }
 
   async indexAt(position: number): Promise<number> {
-    this.mustBeOpen()
+    this.assertOpen()
     return (await this.reader.locateAt(position)).index
   }
 
@@ -149,12 +149,12 @@ export abstract class ReadableLog {
     maxBytes: number,
     visit: (entries: readonly Entry[]) => void = () => {}
   ): Promise<VerifiedRange> {
-    this.mustBeOpen()
+    this.assertOpen()
     return verifyRange(this, this.reader, { fromIndex, maxBytes, visit })
   }
 
   /** Throws if the log is closed. */
-  mustBeOpen(): void {
+  assertOpen(): void {
     if (this.isClosed) throw new LogError('LMQ_LOG_CLOSED', 'the log is closed')
   }
 }

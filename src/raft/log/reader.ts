@@ -30,7 +30,7 @@ const READ_BYTES = 1024 * 1024
  * Bytes per random read. A smaller read costs the same, and the following entries are seldom
  * needed.
  */
-const SCATTERED_READ_BYTES = 16 * 1024
+const RANDOM_READ_BYTES = 16 * 1024
 /** A read this close after the previous one counts as its continuation. */
 const SEQUENTIAL_BYTES = 128 * 1024
 const RECENT_BLOCKS = 8
@@ -70,7 +70,7 @@ export interface LogReaderHost {
   readonly truncations: number
   damaged(fault: Fault): void
   /** Throws if the log is closed. */
-  mustBeOpen(): void
+  assertOpen(): void
 }
 
 /**
@@ -134,19 +134,19 @@ export class EntryReader {
   }
 
   /** With `scattered` there is no read-ahead, unless the entry closely follows an earlier read. */
-  async #entryAt(position: number, scattered: boolean, hold: boolean): Promise<Entry> {
+  async #entryAt(position: number, isRandomAccess: boolean, hold: boolean): Promise<Entry> {
     const known = this.#entryInMemory(position)
     if (known !== null) return this.#lend(known, hold)
-    this.#host.mustBeOpen()
+    this.#host.assertOpen()
     const location = await this.locateAt(position)
     const pending = this.#pendingRead(location)
     if (pending !== null) {
       // That read may fail because of another entry, and the log may be truncated in the meantime.
       await pending.catch(() => {})
-      return await this.#entryAt(position, scattered, hold)
+      return await this.#entryAt(position, isRandomAccess, hold)
     }
-    const ahead = !scattered || this.#isSequential(location)
-    const block = await this.#loadKept(location, ahead)
+    const ahead = !isRandomAccess || this.#isSequential(location)
+    const block = await this.#loadAndHold(location, ahead)
     const entry = entryIn(block, position)
     if (entry !== null) this.#lend(entry, hold)
     this.#release(block)
@@ -186,11 +186,11 @@ export class EntryReader {
    * Loads a block and holds it once more for the caller, because later blocks may push it out of
    * the cache.
    */
-  async #loadKept(location: EntryLocation, ahead: boolean): Promise<Block> {
-    const bytesMax = ahead ? READ_BYTES : SCATTERED_READ_BYTES
+  async #loadAndHold(location: EntryLocation, ahead: boolean): Promise<Block> {
+    const bytesMax = ahead ? READ_BYTES : RANDOM_READ_BYTES
     const block = this.#load(location, bytesMax, ahead).then(read => {
       this.#host.tail.blocks.hold(read.memory)
-      this.#keep(read)
+      this.#addToCache(read)
       return read
     })
     const end = location.position + Math.max(location.sizeBytes, bytesMax)
@@ -318,7 +318,7 @@ export class EntryReader {
       if (memory !== null) this.#host.tail.blocks.release(memory)
       if (location.position < this.#host.startPosition) throw this.#notFound(location.position)
       if (truncations !== this.#host.truncations) {
-        if (this.#isGone(location)) throw this.#notFound(location.position)
+        if (this.#wasTruncated(location)) throw this.#notFound(location.position)
         continue
       }
       const fault = faultOf(location)
@@ -401,11 +401,11 @@ export class EntryReader {
     return recent !== null && entryHeaderCrc(recent.bytes) !== headerCrc
   }
 
-  #isGone({ index, headerCrc }: EntryLocation): boolean {
+  #wasTruncated({ index, headerCrc }: EntryLocation): boolean {
     return index > this.#host.lastIndex || this.#isReplaced(index, headerCrc)
   }
 
-  #keep(block: Block): void {
+  #addToCache(block: Block): void {
     if (block.position < this.#host.startPosition) {
       this.#release(block)
       return

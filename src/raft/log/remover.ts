@@ -2,8 +2,8 @@ import type { Clock, Disk, Logger } from '../../platform/index.ts'
 
 const STEP_BYTES = 16 * 1024 * 1024
 /** Pause after each step, as a multiple of its duration. */
-const REST_FACTOR = 4
-const REST_MS_MAX = 500
+const PAUSE_FACTOR = 4
+const PAUSE_MS_MAX = 500
 
 /**
  * Deletes files one at a time, each in steps from its end with pauses in between: about 4 s for 1
@@ -58,8 +58,8 @@ export class Remover {
         await file.truncate(bytes)
         // Otherwise the file system collects the freed blocks and discards them together after all.
         await file.datasync()
-        const restMs = (this.#clock.monotonicMs() - startedMs) * REST_FACTOR
-        await this.#rest(Math.min(Math.max(restMs, 1), REST_MS_MAX))
+        const pauseMs = (this.#clock.monotonicMs() - startedMs) * PAUSE_FACTOR
+        await this.#pause(Math.min(Math.max(pauseMs, 1), PAUSE_MS_MAX))
         if (this.#stopped) return
       }
     } finally {
@@ -68,7 +68,7 @@ export class Remover {
     await this.#disk.remove(path)
   }
 
-  #rest(ms: number): Promise<void> {
+  #pause(ms: number): Promise<void> {
     return new Promise(resolve => void this.#clock.after(ms, resolve))
   }
 }

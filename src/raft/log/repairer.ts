@@ -22,7 +22,7 @@ export interface RepairHost {
   readonly faults: Faults
   readonly firstIndex: number
   headerCrcAt(index: number): Promise<number | null>
-  mustBeWritable(): void
+  assertWritable(): void
   fail(operation: 'write', error: Error): void
   /** Called when the entry is repaired. */
   repaired(location: EntryLocation, prevCrc: number): void
@@ -56,17 +56,17 @@ export class Repairer {
   }
 
   async #repair(index: number, bytes: Buffer): Promise<void> {
-    this.#host.mustBeWritable()
+    this.#host.assertWritable()
     const fault = this.#host.faults.get(index)
     if (fault === null) return // It was truncated or trimmed while this repair was queued.
     try {
-      await this.#mustBe(fault, bytes)
+      await this.#assertMatchesFault(fault, bytes)
     } catch (error) {
-      if (!this.#isGone(fault)) throw error
+      if (!this.#wasRemoved(fault)) throw error
     }
     let isLogged = false
-    while (!this.#isGone(fault)) {
-      this.#host.mustBeWritable()
+    while (!this.#wasRemoved(fault)) {
+      this.#host.assertWritable()
       try {
         await this.#put(fault, bytes)
         return
@@ -101,7 +101,7 @@ export class Repairer {
     } finally {
       this.#host.segmentFiles.release(segment)
     }
-    if (this.#isGone(fault)) return
+    if (this.#wasRemoved(fault)) return
     const entry = decodeEntry(bytes)
     await this.#host.units.rewrite(index, unitOf(entry))
     if (position === segment.firstPosition) segment.firstIndex = index
@@ -113,13 +113,13 @@ export class Repairer {
    * Whether the entry was truncated or trimmed in the meantime, so that checks against the log
    * prove nothing.
    */
-  #isGone(fault: Fault): boolean {
+  #wasRemoved(fault: Fault): boolean {
     const { faults, firstIndex } = this.#host
     return faults.get(fault.index) !== fault || fault.index < firstIndex
   }
 
   /** Throws unless `bytes` are the damaged entry. */
-  async #mustBe({ index, headerCrc }: Fault, bytes: Buffer): Promise<void> {
+  async #assertMatchesFault({ index, headerCrc }: Fault, bytes: Buffer): Promise<void> {
     if (!isEntryValid(bytes) || entryIndex(bytes) !== index)
       throw new RepairError(index, 'they are not a valid entry of that index')
     if (this.#host.segmentFiles.at(entryPosition(bytes)) === null)

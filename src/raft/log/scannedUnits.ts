@@ -15,14 +15,14 @@ export class ScannedUnits {
   #rewriteFirst = 0
   #rewriteCount = 0
   readonly #rewrite = Buffer.alloc(UNITS_PER_READ * UNIT_BYTES)
-  readonly #late: { index: number; unit: Unit }[] = []
+  readonly #deferred: { index: number; unit: Unit }[] = []
 
   constructor(index: IndexFile) {
     this.#index = index
   }
 
   /** Returns a unit that is in memory; null if it is not, or is damaged. */
-  held(index: number): Unit | null {
+  peek(index: number): Unit | null {
     const at = (index - this.#first) * UNIT_BYTES
     return at < 0 || at >= this.#bytes.length ? null : getUnit(this.#bytes, at, index)
   }
@@ -32,7 +32,7 @@ export class ScannedUnits {
       this.#first = index
       this.#bytes = await this.#index.readRaw(index, UNITS_PER_READ)
     }
-    return this.held(index)
+    return this.peek(index)
   }
 
   /** Returns the highest index that has a unit, 0 if there is none from `fromIndex` on. */
@@ -62,13 +62,13 @@ export class ScannedUnits {
   }
 
   /** Keeps a unit until `writeLate`. */
-  rewriteLate(index: number, unit: Unit): void {
-    this.#late.push({ index, unit })
+  deferRewrite(index: number, unit: Unit): void {
+    this.#deferred.push({ index, unit })
   }
 
   /** Writes the units that were kept, except those of damaged entries. */
-  async writeLate(faults: Faults): Promise<void> {
-    for (const { index, unit } of this.#late)
+  async writeDeferred(faults: Faults): Promise<void> {
+    for (const { index, unit } of this.#deferred)
       if (!faults.has(index)) await this.rewrite(index, unit)
     await this.flush()
   }

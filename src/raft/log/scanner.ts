@@ -32,7 +32,7 @@ export const SEARCH_BYTES = 32 * 1024 * 1024
 const FAULTS_MAX = 65_536
 
 /** An entry as it was found. */
-export interface Found extends EntryLocation {
+export interface ScannedEntry extends EntryLocation {
   /** 0 if unknown. */
   readonly timeMs: number
 }
@@ -41,7 +41,7 @@ export interface ScanOptions {
   readonly segments: Segments
   readonly index: IndexFile
   /** The entry before the log's first one. */
-  readonly start: Found
+  readonly start: ScannedEntry
   readonly watermark: number
   readonly powerLoss: boolean
   readonly weakestMode: 'sync' | 'async'
@@ -53,7 +53,7 @@ interface Record {
   readonly kind: 'good' | 'bodyBad' | 'chainBroken' | 'bad'
   readonly position: number
   /** The header, if it is valid and names this index and position. */
-  readonly meta: Found | null
+  readonly meta: ScannedEntry | null
   readonly bodyCrc: number
 }
 
@@ -75,7 +75,7 @@ export class Scanner {
   /** Whether unidentified faults at the end were dropped. */
   droppedUnknown = false
   readonly #o: ScanOptions
-  #last: Found
+  #last: ScannedEntry
   #locations: EntryLocations | null = null
   /** null if unknown; then the chain is not checked. */
   #prevCrc: number | null
@@ -83,7 +83,7 @@ export class Scanner {
   /**
    * After an unexplained break in the chain, entries count only if their index units confirm them.
    */
-  #distrust = false
+  #requiresUnitMatch = false
   /** Unidentified faults that await a valid entry after them. */
   #unknown: { index: number; position: number }[] = []
   readonly #units: ScannedUnits
@@ -143,12 +143,12 @@ export class Scanner {
   /** Takes entries below `untilIndex` from the segments. Returns false if the log ends before. */
   async scan(untilIndex: number): Promise<boolean> {
     while (this.nextIndex < untilIndex) {
-      if (this.#takeHeld()) continue
+      if (this.#acceptBuffered()) continue
       const record = await this.#record()
       const unit = await this.#unitAt(this.nextIndex)
       if (
         record.kind === 'good' &&
-        (!this.#distrust || unit?.headerCrc === record.meta?.headerCrc)
+        (!this.#requiresUnitMatch || unit?.headerCrc === record.meta?.headerCrc)
       ) {
         await this.#acceptValid(record, unit)
         continue
@@ -177,9 +177,9 @@ export class Scanner {
    * Takes the next entry without a promise if it and its unit are in memory and valid: the usual
    * case.
    */
-  #takeHeld(): boolean {
-    const header = this.bytes.held(this.end, ENTRY_HEADER_BYTES)
-    if (header === null || this.#distrust || this.#unknown.length > 0) return false
+  #acceptBuffered(): boolean {
+    const header = this.bytes.peek(this.end, ENTRY_HEADER_BYTES)
+    if (header === null || this.#requiresUnitMatch || this.#unknown.length > 0) return false
     if (!isHeaderValid(header) || entryPosition(header) !== this.end) return false
     if (entryIndex(header) !== this.nextIndex || entryPrevCrc(header) !== this.#prevCrc)
       return false
@@ -187,9 +187,9 @@ export class Scanner {
     const term = entryTerm(header)
     const { segments } = this.#o
     if (positionAfter(this.end, sizeBytes, segments.segmentBytes) !== this.end) return false
-    const whole = this.bytes.held(this.end, sizeBytes)
+    const whole = this.bytes.peek(this.end, sizeBytes)
     if (term < this.#prevTerm || whole === null || !isBodyValid(whole)) return false
-    const unit = this.#units.held(this.nextIndex)
+    const unit = this.#units.peek(this.nextIndex)
     const headerCrc = entryHeaderCrc(header)
     if (unit?.headerCrc !== headerCrc || unit.position !== this.end) return false
     if (unit.bodyCrc !== entryBodyCrc(header)) return false
@@ -213,8 +213,8 @@ export class Scanner {
     const record = await this.#recordAt(this.end)
     if (record.kind !== 'bad') return record
     // The damage may be in the blank record itself.
-    const over = await this.#recordAt(this.end + span)
-    return over.kind === 'good' ? over : record
+    const inNextSegment = await this.#recordAt(this.end + span)
+    return inNextSegment.kind === 'good' ? inNextSegment : record
   }
 
   async #recordAt(position: number): Promise<Record> {
@@ -225,7 +225,7 @@ export class Scanner {
     if (entryIndex(header) !== this.nextIndex) return bad
     const sizeBytes = entrySize(header)
     if ((position % segmentBytes) + sizeBytes + BLANK_HEADER_BYTES > segmentBytes) return bad
-    const meta: Found = {
+    const meta: ScannedEntry = {
       index: this.nextIndex,
       term: entryTerm(header),
       position,
@@ -243,8 +243,8 @@ export class Scanner {
   }
 
   async #acceptValid(record: Record, unit: Unit | null): Promise<void> {
-    const meta = record.meta as Found
-    this.#distrust = false
+    const meta = record.meta as ScannedEntry
+    this.#requiresUnitMatch = false
     if (this.#unknown.length > 0) await this.#resolveUnknown(meta)
     this.#accept(meta)
     const segment = this.#o.segments.at(meta.position)
@@ -255,7 +255,7 @@ export class Scanner {
       const found = { ...meta, bodyCrc: record.bodyCrc }
       // After a power loss, a unit proves that its entry was on disk. After a kill, the entry
       // may be in the page cache only.
-      if (meta.index > this.#o.watermark) this.#units.rewriteLate(meta.index, found)
+      if (meta.index > this.#o.watermark) this.#units.deferRewrite(meta.index, found)
       else await this.#units.rewrite(meta.index, found)
     }
   }
@@ -295,7 +295,7 @@ export class Scanner {
     this.end = next.position
   }
 
-  #accept(accepted: Found): void {
+  #accept(accepted: ScannedEntry): void {
     // A damaged entry takes the time of the previous one, because time never goes backwards.
     const meta = accepted.timeMs > 0 ? accepted : { ...accepted, timeMs: this.#last.timeMs }
     const { segments, watermark, keepFrom } = this.#o
@@ -307,7 +307,7 @@ export class Scanner {
     if (meta.index > watermark && this.aboveWatermark === null) this.aboveWatermark = meta.position
     if (meta.index > keepFrom) {
       this.#locations ??= new EntryLocations(this.#last)
-      this.#locations.addFound(meta.position, meta.sizeBytes, meta.headerCrc)
+      this.#locations.addRecovered(meta.position, meta.sizeBytes, meta.headerCrc)
     }
     this.#last = meta
     this.nextIndex = meta.index + 1
@@ -321,7 +321,7 @@ export class Scanner {
    * contradict it.
    */
   async #markPreviousDamaged(record: Record, unit: Unit | null): Promise<boolean> {
-    const meta = record.meta as Found
+    const meta = record.meta as ScannedEntry
     const last = this.#last
     if (unit === null || unit.headerCrc !== meta.headerCrc) return false
     if (last.index === this.#o.start.index || this.faults.has(last.index)) return false
@@ -375,14 +375,14 @@ export class Scanner {
       this.#accept({ ...identity, index, timeMs: record.meta?.timeMs ?? 0 })
       return true
     }
-    if (record.kind === 'chainBroken') this.#distrust = true
+    if (record.kind === 'chainBroken') this.#requiresUnitMatch = true
     const next = await this.#nextKnown(record)
     if (next === null) {
       this.#unknown.push({ index, position: record.position })
       return false
     }
     for (let lost = index; lost < next.index; lost++) {
-      if (this.#unknown.length + this.faults.size > FAULTS_MAX) this.#tooMany()
+      if (this.#unknown.length + this.faults.size > FAULTS_MAX) this.#throwTooManyFaults()
       this.#unknown.push({ index: lost, position: record.position })
     }
     if (next.index > index) this.#prevCrc = null
@@ -400,8 +400,8 @@ export class Scanner {
       const follows = isHeaderValid(header) && entryPosition(header) === end
       if (follows) return { index: this.nextIndex + 1, position: end }
       const boundary = end + segmentBytes - (end % segmentBytes)
-      const over = await this.bytes.view(boundary, ENTRY_HEADER_BYTES)
-      if (isHeaderValid(over) && entryIndex(over) === this.nextIndex + 1) {
+      const inNextSegment = await this.bytes.view(boundary, ENTRY_HEADER_BYTES)
+      if (isHeaderValid(inNextSegment) && entryIndex(inNextSegment) === this.nextIndex + 1) {
         return { index: this.nextIndex + 1, position: boundary }
       }
     }
@@ -445,10 +445,10 @@ export class Scanner {
 
   #addFault(fault: Fault): void {
     this.faults.add(fault)
-    if (this.faults.size > FAULTS_MAX) this.#tooMany()
+    if (this.faults.size > FAULTS_MAX) this.#throwTooManyFaults()
   }
 
-  #tooMany(): never {
+  #throwTooManyFaults(): never {
     throw new UnusableLogError(
       `more than ${FAULTS_MAX} entries of the log are damaged, beginning with entry ${this.faults.first?.index ?? this.nextIndex}: the disk has to be replaced, and this node rejoins as a new member`
     )
@@ -464,8 +464,8 @@ export class Scanner {
   /**
    * Writes the missing units of entries above the watermark. Must be called after those are synced.
    */
-  writeLateUnits(): Promise<void> {
-    return this.#units.writeLate(this.faults)
+  writeDeferredUnits(): Promise<void> {
+    return this.#units.writeDeferred(this.faults)
   }
 }
 

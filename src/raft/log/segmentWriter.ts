@@ -69,7 +69,7 @@ export class SegmentWriter {
       try {
         this.writes.begin()
         if (durably) this.syncs.begin()
-        group.buffers.push(segments.clearance(groupEnd))
+        group.buffers.push(segments.zeroPadding(groupEnd))
         if (durably) await segments.append(file, group.buffers, group.at)
         else await file.write(group.buffers, group.at)
       } finally {

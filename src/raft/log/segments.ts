@@ -10,7 +10,7 @@ import type { SegmentInfo } from './types.ts'
 export const SPARE_NAME = 'spare'
 export const SPARE_UNFINISHED_NAME = 'spare.unfinished'
 /** A trimmed segment that becomes the next spare. */
-export const KEPT_NAME = 'spare.kept'
+export const RECYCLED_NAME = 'spare.kept'
 /** Descriptors kept open for unused segments. */
 const OPEN_FILES_MAX = 64
 const ZEROS = Buffer.alloc(2 * APPEND_BLOCK_BYTES)
@@ -200,7 +200,7 @@ export class Segments {
    * Returns the zeros to write after the end of the log: the rest of its block, and one more block
    * in case that one is lost.
    */
-  clearance(inSegment: number): Buffer {
+  zeroPadding(inSegment: number): Buffer {
     const to = Math.min(appendBlockEnd(inSegment) + APPEND_BLOCK_BYTES, this.segmentBytes)
     return ZEROS.subarray(0, to - inSegment)
   }

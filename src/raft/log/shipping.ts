@@ -3,7 +3,7 @@ import type { EntryReader } from './reader.ts'
 import type { Segments } from './segments.ts'
 
 /** Access to a running log for snapshots: entry locations, and the raw bytes of its segments. */
-export class Shipping {
+export class SnapshotAccess {
   readonly #segments: Segments
   readonly #reader: EntryReader
 

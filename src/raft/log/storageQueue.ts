@@ -29,7 +29,7 @@ export interface TruncateOperation {
 }
 
 /** The last entry that a write or sync will make durable. A truncation lowers it. */
-interface Claim {
+interface WriteExtent {
   writeSeq: number
   lastIndex: number
   term: number
@@ -72,14 +72,14 @@ export class StorageQueue {
   /** Operations that the current write consists of. */
   #current: WriteOperation[] = []
   #state: 'idle' | 'writing' | 'cutting' | 'stopped' = 'idle'
-  #running: Claim | null = null
-  #unsynced: Claim | null = null
-  #syncing: Claim | null = null
+  #running: WriteExtent | null = null
+  #unsynced: WriteExtent | null = null
+  #syncing: WriteExtent | null = null
   #syncDone: Promise<void> | null = null
   #runDone: Promise<void> | null = null
   #syncTimer: Timer | null = null
   #retry: { timer: Timer; wake: () => void } | null = null
-  #isShort = false
+  #hasShortage = false
   #drained: (() => void)[] = []
 
   constructor(options: QueueOptions, events: QueueEvents) {
@@ -151,24 +151,24 @@ export class StorageQueue {
 
   async #runWrites(): Promise<void> {
     this.#takeWrites()
-    const claim = await this.#withSpace(() => this.#writeCurrent())
+    const claim = await this.#retryOnShortage(() => this.#writeCurrent())
     if (claim !== null) {
       const { acknowledged } = this.#o
-      await this.#withSpace(async () => acknowledged.raise(claim.lastIndex))
-      if (!this.#isStopped) this.#returned(claim)
+      await this.#retryOnShortage(async () => acknowledged.raise(claim.lastIndex))
+      if (!this.#isStopped) this.#onWriteCompleted(claim)
     }
     this.#running = null
     this.#current = []
   }
 
   /** Returns null if a later truncation removed every entry of this write. */
-  async #writeCurrent(): Promise<Claim | null> {
+  async #writeCurrent(): Promise<WriteExtent | null> {
     // Omit entries that were truncated while the write waited to be retried.
     for (const later of this.#queue) {
       if (later.kind !== 'cut') continue
       for (const operation of this.#current) this.#keepBelow(operation, later.fromIndex)
     }
-    const claim = this.#claimOf(this.#current)
+    const claim = this.#extentOf(this.#current)
     this.#running = claim
     if (claim === null) return null
     const before = this.#events.beforeWrite()
@@ -178,22 +178,22 @@ export class StorageQueue {
   }
 
   /** Repeats `write` until there is space. Returns null if the queue was stopped meanwhile. */
-  async #withSpace<T>(write: () => Promise<T>): Promise<T | null> {
+  async #retryOnShortage<T>(write: () => Promise<T>): Promise<T | null> {
     for (;;) {
       try {
         const result = await write()
-        this.#setShort(null)
+        this.#setShortage(null)
         return result
       } catch (error) {
         if (!isShortage(error)) throw error
-        this.#setShort(error as Error)
+        this.#setShortage(error as Error)
       }
       await this.#waitForSpace()
       if (this.#isStopped) return null
     }
   }
 
-  #claimOf(operations: readonly WriteOperation[]): Claim | null {
+  #extentOf(operations: readonly WriteOperation[]): WriteExtent | null {
     for (let i = operations.length - 1; i >= 0; i--) {
       const last = operations[i]!.entries.at(-1)
       if (last === undefined) continue
@@ -208,7 +208,7 @@ export class StorageQueue {
     for (const { bytes } of entries) this.queuedBytes -= bytes.length
   }
 
-  #returned(claim: Claim): void {
+  #onWriteCompleted(claim: WriteExtent): void {
     this.#events.written({ ...claim })
     if (this.#o.flushMode === 'async') {
       this.#unsynced = claim
@@ -244,7 +244,7 @@ export class StorageQueue {
       })
   }
 
-  async #sync(claim: Claim): Promise<void> {
+  async #sync(claim: WriteExtent): Promise<void> {
     await this.#o.writer.sync()
     if (!this.#isStopped) this.#events.synced(claim.lastIndex)
   }
@@ -252,7 +252,7 @@ export class StorageQueue {
   async #runTruncate(operation: TruncateOperation): Promise<void> {
     while (this.#syncDone !== null) await this.#syncDone
     if (this.#isStopped) return
-    const wasTruncated = await this.#withSpace(async () => {
+    const wasTruncated = await this.#retryOnShortage(async () => {
       await this.#events.beforeTruncate(operation)
       await this.#o.acknowledged.lower(operation.fromIndex - 1)
       await this.#o.writer.zeroFrom(operation.end, operation.positions)
@@ -273,9 +273,9 @@ export class StorageQueue {
     this.#events.synced(lastIndex)
   }
 
-  #setShort(shortage: Error | null): void {
-    if (this.#isShort === (shortage !== null)) return
-    this.#isShort = shortage !== null
+  #setShortage(shortage: Error | null): void {
+    if (this.#hasShortage === (shortage !== null)) return
+    this.#hasShortage = shortage !== null
     this.#events.short(shortage)
   }
 
@@ -316,7 +316,7 @@ export class StorageQueue {
   async drain(): Promise<void> {
     while (
       !this.#isStopped &&
-      !this.#isShort &&
+      !this.#hasShortage &&
       (this.#state !== 'idle' || this.#queue.length > 0 || this.#syncing !== null)
     ) {
       await new Promise<void>(resolve => this.#drained.push(resolve))

@@ -31,14 +31,14 @@ export class WatermarkSaver {
    * Lowers the saved watermark before entries from `fromIndex` on are truncated. With `forgets` one
    * of them may have been acknowledged, so the node enters recovery (R-D6).
    */
-  async beforeTruncate(fromIndex: number, forgets: boolean): Promise<void> {
+  async beforeTruncate(fromIndex: number, dropsUnverified: boolean): Promise<void> {
     // The timer may fire before the truncation is complete.
     this.#syncedIndex = Math.min(this.#syncedIndex, fromIndex - 1)
     const { watermark } = this.#hardState.state as StoredState
-    if (watermark < fromIndex && !forgets) return
+    if (watermark < fromIndex && !dropsUnverified) return
     await this.#hardState.update({
       watermark: Math.min(watermark, fromIndex - 1),
-      ...(forgets ? { recovering: true, bootId: '' } : {})
+      ...(dropsUnverified ? { recovering: true, bootId: '' } : {})
     })
   }
 

@@ -1,5 +1,5 @@
 import type { RaftCore } from '../core/index.ts'
-import type { CommitWatch } from './commitWatch.ts'
+import type { CommitLatencyTracker } from './commitWatch.ts'
 import type { Proposer } from './proposer.ts'
 
 /**
@@ -19,7 +19,7 @@ export function mayPropose(
   core: RaftCore,
   writesInFlight: number,
   proposer: Proposer,
-  commits: CommitWatch
+  commits: CommitLatencyTracker
 ): boolean {
   if (writesInFlight >= WRITES_IN_FLIGHT) return false
   return core.commitIndex === core.lastIndex || proposer.hasEnough || !commits.quick

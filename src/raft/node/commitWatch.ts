@@ -7,7 +7,7 @@ const QUICK_COMMIT_MS = 5
 const SMOOTHING = 0.05
 
 /** Measures the time from append to commit of the leader's own entries. */
-export class CommitWatch {
+export class CommitLatencyTracker {
   readonly #clock: Clock
   #indexes: number[] = []
   #timesMs: number[] = []

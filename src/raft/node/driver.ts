@@ -12,7 +12,7 @@ import {
 } from '../wire/index.ts'
 import { Applier } from './applier.ts'
 import { CatchUp } from './catchUp.ts'
-import { CommitWatch } from './commitWatch.ts'
+import { CommitLatencyTracker } from './commitWatch.ts'
 import type { DriverHost, DriverParts } from './driverHost.ts'
 import { Effects } from './effects.ts'
 import { entriesOf } from './entries.ts'
@@ -42,7 +42,7 @@ export class Driver {
   readonly applier: Applier
   readonly proposer: Proposer
   readonly reads: Reads
-  readonly commits: CommitWatch
+  readonly commits: CommitLatencyTracker
   readonly handshakes: Handshakes
   readonly snapshots: Snapshots
   readonly outgoing: Outgoing
@@ -103,7 +103,7 @@ export class Driver {
       () => this.run()
     )
     this.reads = new Reads(platform.clock, id => this.deliver({ kind: 'readIndex', id }))
-    this.commits = new CommitWatch(platform.clock)
+    this.commits = new CommitLatencyTracker(platform.clock)
     this.catchUp = new CatchUp(log, platform.clock, {
       entriesRead: ({ peer, requestId, firstIndex }, entries) => {
         const sizesBytes = entries.map(entry => entry.bytes.length)
@@ -254,7 +254,7 @@ export class Driver {
         }
         this.#queue.length = 0
         this.#queueEntries.length = 0
-      } while (!this.#ended && this.#offer())
+      } while (!this.#ended && this.#queueNextProposal())
     } catch (error) {
       this.#logger.error('LMQ1039: Invariant broken', { stack: (error as Error).stack })
       this.end((error as Error).message)
@@ -265,7 +265,7 @@ export class Driver {
   }
 
   /** Queues the next proposal that is due. Returns false if there is none. */
-  #offer(): boolean {
+  #queueNextProposal(): boolean {
     if (!this.core.ready) return false
     const offer = this.proposer.next()
     if (offer === null) return false

@@ -6,7 +6,7 @@ import type { HandshakeRejection } from '../wire/index.ts'
 import type { Applier } from './applier.ts'
 import { mayPropose } from './batching.ts'
 import type { CatchUp } from './catchUp.ts'
-import type { CommitWatch } from './commitWatch.ts'
+import type { CommitLatencyTracker } from './commitWatch.ts'
 import { type DriverHost, ROLE_LINES, type Role } from './driverHost.ts'
 import type { EntryClock } from './entryClock.ts'
 import type { Outgoing } from './outgoing.ts'
@@ -27,7 +27,7 @@ export interface EffectParts {
   readonly applier: Applier
   readonly proposer: Proposer
   readonly reads: Reads
-  readonly commits: CommitWatch
+  readonly commits: CommitLatencyTracker
   readonly snapshots: Snapshots
   readonly outgoing: Outgoing
   readonly catchUp: CatchUp
@@ -98,7 +98,8 @@ export class Effects {
         this.#parts.commits.committed(effect.index)
         this.#parts.applier.commitTo(effect.index)
         this.#parts.snapshots.committed(effect.index)
-        if (this.#parts.proposer.holds || this.mayPropose()) this.#parts.proposer.resume()
+        if (this.#parts.proposer.hasPendingProposal || this.mayPropose())
+          this.#parts.proposer.resume()
         this.#parts.host.committed(effect.index)
         return
       case 'roleChanged':

@@ -63,15 +63,15 @@ export class EntryClock {
   }
 
   get #logMs(): number {
-    return this.#lastMs === 0 ? Number.NEGATIVE_INFINITY : this.#progressed()
+    return this.#lastMs === 0 ? Number.NEGATIVE_INFINITY : this.#extrapolatedMs()
   }
 
-  #progressed(): number {
+  #extrapolatedMs(): number {
     return this.#lastMs + this.#clock.monotonicMs() - this.#lastSeenMs
   }
 
   #time(): number {
-    if (this.#isRunning) return this.#progressed()
+    if (this.#isRunning) return this.#extrapolatedMs()
     const wallMs = this.wallMs()
     if (this.#lastMs === 0) return wallMs
     return Math.min(Math.max(wallMs, this.#lastMs), this.#lastMs + DOWNTIME_MS_MAX)

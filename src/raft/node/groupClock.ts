@@ -31,7 +31,7 @@ export class GroupClock {
   #minMs = Number.NEGATIVE_INFINITY
   #maxMs = Number.POSITIVE_INFINITY
   #comparedMs = Number.NEGATIVE_INFINITY
-  #isSettled = false
+  #hasMajorityResponded = false
 
   constructor(clock: Clock, readings: () => readonly (ClockReading | null)[]) {
     this.#clock = clock
@@ -43,19 +43,19 @@ export class GroupClock {
     const nowMs = this.#clock.monotonicMs()
     const wallMs = this.#clock.wallMs()
     const ownMs = wallMs - nowMs
-    if (!this.#isSettled || nowMs - this.#comparedMs >= PERIOD_MS)
+    if (!this.#hasMajorityResponded || nowMs - this.#comparedMs >= PERIOD_MS)
       this.#compare(nowMs, ownMs, logMs)
-    const distanceMs = this.#median(ownMs)
-    if (distanceMs === ownMs || distanceMs === Number.NEGATIVE_INFINITY) return wallMs
-    return Math.floor(nowMs + distanceMs)
+    const offsetMs = this.#median(ownMs)
+    if (offsetMs === ownMs || offsetMs === Number.NEGATIVE_INFINITY) return wallMs
+    return Math.floor(nowMs + offsetMs)
   }
 
   /** Returns how far a clock is ahead of `now`, ms; null until a majority has responded. */
   aheadMs({ minMs, maxMs }: ClockReading, logMs: number): number | null {
-    const distanceMs = this.now(logMs) - this.#clock.monotonicMs()
-    if (!this.#isSettled) return null
-    if (minMs <= distanceMs && distanceMs <= maxMs) return 0
-    return Math.round((minMs > distanceMs ? minMs : maxMs) - distanceMs)
+    const offsetMs = this.now(logMs) - this.#clock.monotonicMs()
+    if (!this.#hasMajorityResponded) return null
+    if (minMs <= offsetMs && offsetMs <= maxMs) return 0
+    return Math.round((minMs > offsetMs ? minMs : maxMs) - offsetMs)
   }
 
   /** Returns the median of this node's clock and its peers' clocks. */
@@ -64,7 +64,7 @@ export class GroupClock {
   }
 
   #compare(nowMs: number, ownMs: number, logMs: number): void {
-    const unchangedMs = this.#isSettled ? this.#median(ownMs) : logMs - nowMs
+    const unchangedMs = this.#hasMajorityResponded ? this.#median(ownMs) : logMs - nowMs
     const unchanged = { minMs: unchangedMs, maxMs: unchangedMs }
     const readings = this.#readings()
     const votes = readings.map(reading =>
@@ -81,6 +81,6 @@ export class GroupClock {
     this.#maxMs = max[half] ?? Number.POSITIVE_INFINITY
     this.#comparedMs = nowMs
     const responded = 1 + readings.filter(reading => reading !== null).length
-    if (2 * responded > 1 + readings.length) this.#isSettled = true
+    if (2 * responded > 1 + readings.length) this.#hasMajorityResponded = true
   }
 }

@@ -25,7 +25,7 @@ const BIND_RETRY_MS = 3000
 /** Timeout for the first frame. */
 const HANDSHAKE_MS = 5000
 /** A connection without a ping for this long is dead; they come every second. */
-const SILENCE_MS = 6000
+const IDLE_TIMEOUT_MS = 6000
 /**
  * Maximum connections that have not sent a Hello yet. Beyond it the oldest is closed, so that
  * unauthenticated clients cannot lock peers out.
@@ -153,7 +153,7 @@ export class Inbound {
     let isActive = true
     /** Rejected or broken: further bytes are ignored. */
     let isDiscarding = false
-    let watch: Timer = clock.after(HANDSHAKE_MS, () =>
+    let watchdog: Timer = clock.after(HANDSHAKE_MS, () =>
       socket.destroy(new Error('no Hello was received'))
     )
     const received = (bytes: number): void => {
@@ -176,8 +176,8 @@ export class Inbound {
             }
             this.#handshaking.delete(socket)
             reader.frameBytesMax = FRAME_BYTES_MAX
-            watch.cancel()
-            watch = clock.every(SILENCE_MS, () => {
+            watchdog.cancel()
+            watchdog = clock.every(IDLE_TIMEOUT_MS, () => {
               if (!isActive) socket.destroy(new Error('nothing was received, not even a ping'))
               isActive = false
             })
@@ -205,7 +205,7 @@ export class Inbound {
     }
     socket.onData({ nextSpace: () => reader.nextSpace(), received })
     socket.onClose(error => {
-      watch.cancel()
+      watchdog.cancel()
       // TLS failed, or nothing was received.
       if (traffic.receivedBytes === 0 && error !== null)
         this.#logRejection(`LMQ1044: Rejected a connection: ${error.message}`, address)

@@ -9,7 +9,7 @@ import {
   type StateMachine
 } from '../types.ts'
 import { decodeConfiguration, encodeConfiguration } from '../wire/index.ts'
-import { reportContradictions } from './peers.ts'
+import { logPeerMismatches } from './peers.ts'
 import { Node } from './raftNode.ts'
 
 const CLUSTER_ID_BYTES = 16
@@ -54,7 +54,7 @@ export async function openRaft(
     checkOwner(options, core)
     checkState(options, core)
     if (core.configuration !== null && options.part === undefined)
-      reportContradictions(core.configuration.members, options.peers, logger)
+      logPeerMismatches(core.configuration.members, options.peers, logger)
     return new Node({ options, timings, core, log, source }, machine)
   } catch (error) {
     await log.close({ orderly: false })

@@ -34,7 +34,7 @@ import { Traffic } from './traffic.ts'
  */
 const BUFFERED_BYTES_MAX = 48 * 1024 * 1024
 /** Delay between the two refused connections that prove that the process is dead (R-E4). */
-const PROOF_RETRY_MS = 20
+const DEATH_CONFIRM_DELAY_MS = 20
 /** Longer than the TCP timeout, which is too short for a busy member to read its files and sign. */
 const TLS_HANDSHAKE_MS = 5000
 /** The connection is closed after `PINGS_MISSED_MAX` periods without a pong. */
@@ -125,10 +125,10 @@ export class PeerStream {
   #isWrongPeer = false
   /** Whether either side has rejected this connection with a reason. */
   #isRejected = false
-  #rejectedInARow = 0
+  #connectFailuresInARow = 0
   /** Consecutive connections that the peer closed without replying to the Hello. */
   #resetsInARow = 0
-  #reportedGone = false
+  #reportedDead = false
   #pingsPending = 0
   /** Monotonic time of the first pending ping. */
   #pingedMs = 0
@@ -206,7 +206,7 @@ export class PeerStream {
     this.#addresses = addresses
     this.#at = 0
     this.#connectedAt = null
-    this.#rejectedInARow = 0
+    this.#connectFailuresInARow = 0
     this.#logger.info(`Address of ${this.#id} changed`, {
       addresses: addresses.map(({ host, port }) => `${host}:${port}`).join(' ')
     })
@@ -238,7 +238,7 @@ export class PeerStream {
     for (const buffer of buffers) this.traffic.sentBytes += buffer.length
     this.#sent.written(buffers)
     socket.write(buffers)
-    this.#sent.waiting(socket.bufferedBytes)
+    this.#sent.releaseSent(socket.bufferedBytes)
     if (socket.bufferedBytes > BUFFERED_BYTES_MAX) {
       socket.destroy(new Error(`${socket.bufferedBytes} bytes are waiting, the peer does not read`))
     }
@@ -282,7 +282,7 @@ export class PeerStream {
     let broken = false
     socket.onConnect(() => {
       if (this.#state !== opening) return
-      this.#rejectedInARow = 0
+      this.#connectFailuresInARow = 0
       opening.deadline = this.#platform.clock.after(this.#timings.connectTimeoutMs, () =>
         socket.destroy(new Error('no reply to the Hello'))
       )
@@ -291,11 +291,11 @@ export class PeerStream {
     const received = (bytes: number): void => {
       if (this.#state.kind === 'stopped' || broken) return
       this.traffic.receivedBytes += bytes
-      if (this.#isUpOn(socket)) this.#sent.waiting(socket.bufferedBytes)
+      if (this.#isUpOn(socket)) this.#sent.releaseSent(socket.bufferedBytes)
       try {
         reader.received(bytes)
         for (let frame = reader.next(); frame !== null; frame = reader.next()) {
-          if (frame.type === FrameType.pong) this.#ponged(frame)
+          if (frame.type === FrameType.pong) this.#onPong(frame)
           else if (frame.type !== FrameType.helloReply) {
             if (this.#isUpOn(socket)) this.#events.frame(this.#id, frame)
           } else if (this.#state === opening) {
@@ -328,8 +328,8 @@ export class PeerStream {
    * challenge.
    */
   #isChallenge(opening: Opening, reply: HelloReply): boolean {
-    const isOne = reply.refuseCode === WireRejectCode.secret && reply.nonce !== ''
-    if (!isOne || this.#secret === null || opening.challenge !== '') return false
+    const isSecretChallenge = reply.refuseCode === WireRejectCode.secret && reply.nonce !== ''
+    if (!isSecretChallenge || this.#secret === null || opening.challenge !== '') return false
     if (this.#secret.isAcceptor(reply, { opener: opening.nonce, acceptor: reply.nonce })) {
       opening.challenge = reply.nonce
       this.#sendHello(opening)
@@ -354,7 +354,7 @@ export class PeerStream {
       this.#events.rejectedBy(this.#id, rejection)
       return
     }
-    this.#reportedGone = false
+    this.#reportedDead = false
     this.#pingsPending = 0
     this.#clockReading = null
     const pings = this.#platform.clock.every(PING_PERIOD_MS, () => this.#ping(socket))
@@ -397,7 +397,7 @@ export class PeerStream {
     socket.write([PING_FRAME])
   }
 
-  #ponged({ header }: Frame): void {
+  #onPong({ header }: Frame): void {
     this.#pingsPending = 0
     const nowMs = this.#platform.clock.monotonicMs()
     if (this.#process !== null) this.#process.lastSeenMs = nowMs
@@ -414,17 +414,17 @@ export class PeerStream {
     else state.deadline?.cancel()
     this.#pending = []
     this.#sent.abandon()
-    if (!this.#isWrongPeer && !this.#isRejected) this.#logBreak(state, error)
+    if (!this.#isWrongPeer && !this.#isRejected) this.#logDisconnect(state, error)
     this.#isRejected = false
     const isPortClosed = (error as NodeJS.ErrnoException | null)?.code === 'ECONNREFUSED'
-    this.#rejectedInARow = isPortClosed ? this.#rejectedInARow + 1 : 0
+    this.#connectFailuresInARow = isPortClosed ? this.#connectFailuresInARow + 1 : 0
     // Reconnect immediately after a loss, and again soon after the first refused connection: two in
     // a row prove that the process is dead.
     let delayMs = 0
     // A refused connection proves nothing at an address that never accepted one.
-    const mayProve = this.#addresses.length === 1 || this.#connectedAt === this.#address
-    if (isPortClosed && mayProve && this.#rejectedInARow === 1 && !this.#reportedGone)
-      delayMs = PROOF_RETRY_MS
+    const canConfirmDeath = this.#addresses.length === 1 || this.#connectedAt === this.#address
+    if (isPortClosed && canConfirmDeath && this.#connectFailuresInARow === 1 && !this.#reportedDead)
+      delayMs = DEATH_CONFIRM_DELAY_MS
     else if (!wasUp || this.#isWrongPeer) {
       delayMs = this.#nextBackoff()
       this.#at = (this.#at + 1) % this.#addresses.length
@@ -433,8 +433,8 @@ export class PeerStream {
     const timer = this.#platform.clock.after(delayMs, () => this.#connect())
     this.#state = { kind: 'waiting', timer }
     if (wasUp) this.#events.streamDown(this.#id)
-    if (mayProve && this.#rejectedInARow >= 2 && !this.#reportedGone) {
-      this.#reportedGone = true
+    if (canConfirmDeath && this.#connectFailuresInARow >= 2 && !this.#reportedDead) {
+      this.#reportedDead = true
       this.#events.peerGone(this.#id)
     }
   }
@@ -446,7 +446,7 @@ export class PeerStream {
   }
 
   /** Logs each new cause once, not every attempt. */
-  #logBreak(state: State, error: Error | null): void {
+  #logDisconnect(state: State, error: Error | null): void {
     const cause = error === null ? 'closed by the peer' : error.message
     const isReset = error === null || (error as NodeJS.ErrnoException).code === 'ECONNRESET'
     const sentHello = state.kind === 'opening' && state.deadline !== null

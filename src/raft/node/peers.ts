@@ -27,9 +27,9 @@ function peersOf(
   }
   for (const { id, raftAddress } of [...core.possibleMembers].reverse())
     add(id, parseAddress(raftAddress))
-  const belongs = core.configuration !== null
+  const hasConfiguration = core.configuration !== null
   for (const { id, host, port } of peers)
-    if (!belongs || addressesById.has(id)) add(id, { host, port })
+    if (!hasConfiguration || addressesById.has(id)) add(id, { host, port })
   if (snapshotSource !== null) add(snapshotSource.id, parseAddress(snapshotSource.raftAddress))
   return [...addressesById]
     .map(([id, addresses]) => ({ id, addresses }))
@@ -73,7 +73,7 @@ export function parseAddress(text: string): Address | null {
  * Logs differences between the configuration file and the group's configuration, which wins (R-M6).
  * The file only matters at the first start.
  */
-export function reportContradictions(
+export function logPeerMismatches(
   members: readonly Member[],
   peers: readonly RaftPeer[],
   logger: Logger

@@ -28,7 +28,7 @@ export interface Placement {
 }
 
 /** A proposal as the core sees it. */
-export interface Offer {
+export interface ProposalDescriptor {
   entryKind: 1 | 2
   sizeBytes: number
   token: number
@@ -52,12 +52,12 @@ export class Proposer {
   #tickEndScheduled = false
   #due = false
   /** Whether the source must return its proposals without lingering. */
-  #atOnce = false
+  #skipsLinger = false
   #pulledBytes = 0
   /** Offered to the core or rejected for now; offered again first. */
-  #held: Proposal | null = null
+  #pending: Proposal | null = null
   /** The held proposal was rejected for lack of space and is offered like a command. */
-  #fromReserve = false
+  #usesDiskReserve = false
   #token = 0
   #tokenOffered = 0
   proposed = 0
@@ -100,9 +100,9 @@ export class Proposer {
    * propose.
    */
   resume(): void {
-    if (!this.#woken && this.#held === null) return
+    if (!this.#woken && this.#pending === null) return
     this.#due = true
-    this.#atOnce = false
+    this.#skipsLinger = false
     this.#pulledBytes = 0
   }
 
@@ -110,18 +110,18 @@ export class Proposer {
   flush(): void {
     this.#woken = true
     this.resume()
-    this.#atOnce = true
+    this.#skipsLinger = true
   }
 
   /** Whether a rejected proposal waits for space. */
-  get holds(): boolean {
-    return this.#held !== null
+  get hasPendingProposal(): boolean {
+    return this.#pending !== null
   }
 
   /** Returns the next proposal for the core; null if none is due. */
-  next(): Offer | null {
+  next(): ProposalDescriptor | null {
     if (!this.#due) return null
-    const proposal = this.#held ?? this.#source.take(this.#atOnce)
+    const proposal = this.#pending ?? this.#source.take(this.#skipsLinger)
     if (proposal === null) {
       this.#due = false
       this.#woken = false
@@ -132,23 +132,23 @@ export class Proposer {
     if (sizeBytes > this.#sizeMax) {
       throw new Error(`a proposal of ${sizeBytes} bytes, the log accepts at most ${this.#sizeMax}`)
     }
-    this.#held = proposal
+    this.#pending = proposal
     this.#pulledBytes += sizeBytes
     if (this.#pulledBytes >= PULL_BYTES) this.#due = false
     this.#token += 1
     this.#tokenOffered = this.#token
-    const entryKind = this.#fromReserve ? EntryKind.commands : proposal.kind
+    const entryKind = this.#usesDiskReserve ? EntryKind.commands : proposal.kind
     return { entryKind, sizeBytes, token: this.#token }
   }
 
   /** Keeps the proposal that the core rejected, to offer it again. */
   rejected(token: number, reason: ProposalRejection): void {
-    const proposal = this.#held
+    const proposal = this.#pending
     if (proposal === null || token !== this.#tokenOffered) return
     // The store rejects new messages as soon as `hasDiskSpace` turns false. Those accepted earlier
     // use the disk's reserve like commands: they already have their queue offsets, and commands
     // would be blocked behind them.
-    if (reason === 'diskFull' && !this.#fromReserve) this.#fromReserve = true
+    if (reason === 'diskFull' && !this.#usesDiskReserve) this.#usesDiskReserve = true
     else this.#due = false
   }
 
@@ -157,8 +157,8 @@ export class Proposer {
    * change.
    */
   drop(): void {
-    this.#held = null
-    this.#fromReserve = false
+    this.#pending = null
+    this.#usesDiskReserve = false
     this.#due = false
   }
 
@@ -169,12 +169,12 @@ export class Proposer {
   append(placement: Placement, writeSeq: number): Entry {
     const timeMs = this.#entryClock.next()
     if (placement.token === 0) return this.#appendCoreEntry(placement, timeMs, writeSeq)
-    const proposal = this.#held
+    const proposal = this.#pending
     if (proposal === null || placement.token !== this.#tokenOffered) {
       throw new Error(`entry ${placement.index} was placed, but its proposal is not there`)
     }
-    this.#held = null
-    this.#fromReserve = false
+    this.#pending = null
+    this.#usesDiskReserve = false
     this.proposed += 1
     proposal.seal(placement.positionBytes + ENTRY_HEADER_BYTES, timeMs)
     const { bytes, kind, flags, count } = proposal

@@ -166,7 +166,7 @@ export class Node implements RaftNode {
 
   spaceSeen(space: DiskSpace, trimTo: number): void {
     this.#driver.handshakes.diskBytes = space.totalBytes
-    if (this.#phase === 'running') this.#driver.watch.seen(space, trimTo)
+    if (this.#phase === 'running') this.#driver.watch.updateSpace(space, trimTo)
   }
 
   listed(isListed: boolean | null): void {
@@ -251,7 +251,7 @@ export class Node implements RaftNode {
   async handOver(targetId: string | null): Promise<{ ok: boolean; reason: string }> {
     if (this.#phase !== 'running' || this.#driver.core.role !== 'leader')
       return { ok: false, reason: 'this node is not the leader' }
-    return this.#handOverTo(targetId, this.#timings.transferTimeoutMs)
+    return this.#transferLeadershipTo(targetId, this.#timings.transferTimeoutMs)
   }
 
   expediteCommitNotices(): void {
@@ -336,7 +336,7 @@ export class Node implements RaftNode {
     if (this.#phase === 'running') {
       this.#phase = 'stopping'
       const graceMs = options.graceMs ?? DRAIN_MS + this.#timings.transferTimeoutMs
-      if (options.transfer !== false) await this.#handOver(graceMs)
+      if (options.transfer !== false) await this.#drainAndTransfer(graceMs)
       if (this.#phase === 'stopping') this.#driver.deliver({ kind: 'stop' })
     }
     await this.#close('stopped', true)
@@ -346,13 +346,13 @@ export class Node implements RaftNode {
    * R-T: waits until pending entries are committed, then transfers leadership to the best follower.
    * Times out after `graceMs`.
    */
-  async #handOver(graceMs: number): Promise<void> {
+  async #drainAndTransfer(graceMs: number): Promise<void> {
     const { core } = this.#driver
     if (core.role !== 'leader' || this.#voters() === 1) return
     const startedMs = this.#clock.monotonicMs()
     await this.#committedUpTo(core.lastIndex, Math.min(DRAIN_MS, graceMs))
     if (core.role !== 'leader') return
-    await this.#handOverTo(null, graceMs - (this.#clock.monotonicMs() - startedMs))
+    await this.#transferLeadershipTo(null, graceMs - (this.#clock.monotonicMs() - startedMs))
   }
 
   #voters(): number {
@@ -361,7 +361,7 @@ export class Node implements RaftNode {
   }
 
   /** `ok` once another node leads; until then this node's vote may be needed. */
-  async #handOverTo(
+  async #transferLeadershipTo(
     target: string | null,
     timeoutMs: number
   ): Promise<{ ok: boolean; reason: string }> {

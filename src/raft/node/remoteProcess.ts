@@ -5,7 +5,7 @@ import { type HandshakeRejection, type Hello, WireRejectCode } from '../wire/ind
  * Pings are sent every second. A process that missed two may be dead, and the new one may be its
  * restart.
  */
-const SILENT_MS = 2500
+const PING_TIMEOUT_MS = 2500
 /**
  * For smaller differences in age, the processes' random ids decide, so that all members decide
  * alike.
@@ -39,15 +39,18 @@ export function areBothRunning(
   nowMs: number
 ): boolean {
   if (known.processId === '' || incoming.processId === '') return false
-  return known.processId !== incoming.processId && nowMs - known.lastSeenMs < SILENT_MS
+  return known.processId !== incoming.processId && nowMs - known.lastSeenMs < PING_TIMEOUT_MS
 }
 
 export function isOlder(a: RemoteProcess, b: RemoteProcess): boolean {
-  const byMs = b.startedMs - a.startedMs
-  return Math.abs(byMs) < SAME_AGE_MS ? a.processId < b.processId : byMs > 0
+  const startDeltaMs = b.startedMs - a.startedMs
+  return Math.abs(startDeltaMs) < SAME_AGE_MS ? a.processId < b.processId : startDeltaMs > 0
 }
 
-export function rejectionOfCopy(id: string, { socket }: RemoteProcess): HandshakeRejection {
+export function duplicateProcessRejection(
+  id: string,
+  { socket }: RemoteProcess
+): HandshakeRejection {
   const remark = `an older process runs as ${id} already, at ${socket?.remoteAddress}: two machines have one dLegerSelfId and its data, as after a copy. Stop this one, and start it with an id and an empty store of its own`
   return { code: WireRejectCode.copy, remark }
 }

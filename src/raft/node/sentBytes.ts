@@ -25,7 +25,7 @@ export class SentBytes {
    * Releases the buffers that were sent. `bytes` is how much is still buffered in the socket,
    * including other writes.
    */
-  waiting(bytes: number): void {
+  releaseSent(bytes: number): void {
     const takenBytes = this.#writtenBytes - bytes
     let count = 0
     while (count < this.#ends.length && this.#ends[count]! <= takenBytes) {

@@ -23,7 +23,7 @@ const CHUNK_BYTES = 1024 * 1024
 const CHUNK_TIMEOUT_MS = 3000
 const PROGRESS_MS = 10_000
 /** Maximum attempts to fetch a file that fails verification. */
-const DAMAGES_MAX = 3
+const VERIFY_FAILURES_MAX = 3
 /** Space left free on disk beside the copy. */
 const RESERVE_BYTES = 256 * 1024 * 1024
 const ABANDONED = Symbol('abandoned')
@@ -41,7 +41,7 @@ interface Fetch {
   copy: LogCopy | null
 }
 
-interface Awaited {
+interface PendingChunk {
   readonly part: MissingPart
   resolve(bytes: Buffer | typeof ABANDONED): void
   readonly timer: Timer
@@ -59,7 +59,7 @@ export class SnapshotReceiver {
   readonly #segmentBytes: number
   readonly #host: ReceiverHost
   #current: Fetch | null = null
-  #awaited: Awaited | null = null
+  #pendingChunk: PendingChunk | null = null
   /** Fetches run one after another, because two must not write into one directory. */
   #run: Promise<void> = Promise.resolve()
   #stopped = false
@@ -169,19 +169,19 @@ export class SnapshotReceiver {
     const beganMs = this.#clock.monotonicMs()
     let loggedMs = beganMs
     let loggedBytes = copy.doneBytes
-    let damages = 0
+    let verifyFailures = 0
     while (this.#current === current && !this.#stopped) {
       let part: MissingPart | null
       try {
         part = await copy.nextMissing(CHUNK_BYTES)
       } catch (error) {
         if (!(error instanceof CopyDamagedError)) throw error
-        damages += 1
+        verifyFailures += 1
         this.#logger.warn('LMQ1053: A snapshot part differs from the offer; fetching it again', {
           snapshotId,
           cause: error.message
         })
-        if (damages >= DAMAGES_MAX) return error.message
+        if (verifyFailures >= VERIFY_FAILURES_MAX) return error.message
         continue
       }
       if (part === null) {
@@ -215,14 +215,18 @@ export class SnapshotReceiver {
     const requestChunk = (): void =>
       this.#host.requestChunk(current.source, { snapshotId, name, offset, length })
     return new Promise(resolve => {
-      this.#awaited = { part, resolve, timer: this.#clock.every(CHUNK_TIMEOUT_MS, requestChunk) }
+      this.#pendingChunk = {
+        part,
+        resolve,
+        timer: this.#clock.every(CHUNK_TIMEOUT_MS, requestChunk)
+      }
       requestChunk()
     })
   }
 
   /** Accepts a chunk, or drops it if it is not awaited. */
   reply(source: string, reply: FileRangeReply, payload: Buffer): void {
-    const awaited = this.#awaited
+    const awaited = this.#pendingChunk
     const current = this.#current
     if (awaited === null || current === null || source !== current.source) return
     if (reply.snapshotId !== current.manifest.snapshotId) return
@@ -232,8 +236,8 @@ export class SnapshotReceiver {
       this.#resolveChunk(ABANDONED)
       return
     }
-    const isWhole = payload.length > 0 && payload.length <= part.bytes
-    if (!isWhole || crc32(payload) !== reply.crc) {
+    const hasValidLength = payload.length > 0 && payload.length <= part.bytes
+    if (!hasValidLength || crc32(payload) !== reply.crc) {
       this.#logger.warn('LMQ1054: Received a damaged chunk of a snapshot; requesting it again', {
         snapshotId: reply.snapshotId,
         file: reply.name,
@@ -246,8 +250,8 @@ export class SnapshotReceiver {
   }
 
   #resolveChunk(bytes: Buffer | typeof ABANDONED): void {
-    const awaited = this.#awaited
-    this.#awaited = null
+    const awaited = this.#pendingChunk
+    this.#pendingChunk = null
     awaited?.timer.cancel()
     awaited?.resolve(bytes)
   }

@@ -30,7 +30,7 @@ const SWEEP_MS = 5000
  * After this time a new follower gets a fresh snapshot, so that fewer entries remain to be
  * appended.
  */
-const FRESH_MS = 600_000
+const REUSE_MAX_AGE_MS = 600_000
 /** Number of offers to members that are kept, newest first. Backups have one more. */
 const OFFERS_MAX = 2
 /** Fraction of the configured rate used while commits are slow. */
@@ -96,7 +96,7 @@ export class SnapshotSender {
   /** Backups whose state is being saved. */
   #backups = 0
   #sequence = 0
-  #emptied: Promise<void> | null = null
+  #leftoversRemoved: Promise<void> | null = null
   #nextMs = 0
   #timer: Timer | null = null
   #stopped = false
@@ -129,7 +129,7 @@ export class SnapshotSender {
     this.#waitingPeers.add(peer)
     if (this.#isCreating) return
     this.#isCreating = true
-    this.#make(false).then(
+    this.#createOffer(false).then(
       offer => this.#onCreated(offer, null),
       (error: Error) => this.#onCreated(null, error)
     )
@@ -143,7 +143,7 @@ export class SnapshotSender {
     this.#backups += 1
     let offer: Offer
     try {
-      offer = await this.#makeWhole()
+      offer = await this.#createForBackup()
     } finally {
       this.#backups -= 1
     }
@@ -157,10 +157,10 @@ export class SnapshotSender {
    * gets their relocated copies with later entries; a backup does not. A trim may be in progress
    * during the first attempt.
    */
-  async #makeWhole(): Promise<Offer> {
+  async #createForBackup(): Promise<Offer> {
     for (let tries = 0; tries < 2; tries++) {
       const { startPosition } = this.#log
-      const offer = await this.#make(true)
+      const offer = await this.#createOffer(true)
       if (offer.manifest.start.position <= startPosition) return offer
       await this.#disk.remove(offer.statePath)
     }
@@ -169,7 +169,7 @@ export class SnapshotSender {
 
   /** Resolves to a chunk for a backup, or null if the snapshot is no longer kept. */
   async readForBackup(range: FileRange): Promise<Buffer | null> {
-    const bytes = await this.#atRate(BACKUP, range)
+    const bytes = await this.#readThrottled(BACKUP, range)
     if (bytes === 'refused') throw new Error('too many requests at a time, or the node is stopping')
     return bytes
   }
@@ -179,16 +179,16 @@ export class SnapshotSender {
     const progress = offer.pullers.get(peer)
     const needed = progress?.position ?? offer.manifest.start.position
     if (needed < this.#log.startPosition) return false
-    return progress !== undefined || this.#clock.monotonicMs() - offer.createdMs < FRESH_MS
+    return progress !== undefined || this.#clock.monotonicMs() - offer.createdMs < REUSE_MAX_AGE_MS
   }
 
-  async #make(forBackup: boolean): Promise<Offer> {
+  async #createOffer(forBackup: boolean): Promise<Offer> {
     this.#sequence += 1
     const snapshotId = `${this.#name}-${this.#sequence}`
     const statePath = `${this.#directory}/${snapshotId}`
     // Remove leftovers of earlier processes here, where they delay no start.
-    this.#emptied ??= this.#disk.remove(this.#directory).catch(() => {})
-    await this.#emptied
+    this.#leftoversRemoved ??= this.#disk.remove(this.#directory).catch(() => {})
+    await this.#leftoversRemoved
     await this.#disk.makeDirectory(this.#directory)
     const manifest = await this.describe(snapshotId, await this.#host.saveState(statePath))
     const createdMs = this.#clock.monotonicMs()
@@ -283,7 +283,7 @@ export class SnapshotSender {
 
   /** Responds to a follower's request as soon as the rate limit allows. */
   pull(peer: string, range: FileRange): void {
-    void this.#atRate(peer, range).then(bytes => {
+    void this.#readThrottled(peer, range).then(bytes => {
       if (bytes === 'refused') return
       this.#host.reply(peer, range, bytes === null ? 0 : crc32(bytes), bytes)
     })
@@ -293,7 +293,7 @@ export class SnapshotSender {
    * Reads a chunk as soon as the rate limit allows. Resolves to null if it is no longer kept, and
    * to `refused` if too many requests are pending or this node is stopping.
    */
-  async #atRate(peer: string, range: FileRange): Promise<Buffer | null | 'refused'> {
+  async #readThrottled(peer: string, range: FileRange): Promise<Buffer | null | 'refused'> {
     const waiting = this.#waitingRanges.get(peer) ?? 0
     if (this.#stopped || waiting >= WAITING_MAX) return 'refused'
     this.#waitingRanges.set(peer, waiting + 1)

@@ -24,7 +24,7 @@ export class Ticker {
 
   start(): void {
     this.#lastMs = this.#clock.monotonicMs()
-    this.#timer = this.#clock.every(this.#tickMs, () => this.#called())
+    this.#timer = this.#clock.every(this.#tickMs, () => this.#onTimer())
   }
 
   stop(): void {
@@ -32,7 +32,7 @@ export class Ticker {
     this.#timer = null
   }
 
-  #called(): void {
+  #onTimer(): void {
     const nowMs = this.#clock.monotonicMs()
     const passed = Math.floor((nowMs - this.#lastMs) / this.#tickMs)
     if (passed === 0) return

@@ -10,7 +10,12 @@ import {
 import type { ClockReading } from './groupClock.ts'
 import { Inbound, type InboundEvents } from './inbound.ts'
 import { type Bytes, type PeerAddresses, PeerStream, type PeerStreamEvents } from './peerStream.ts'
-import { areBothRunning, isOlder, rejectionOfCopy, remoteProcessOf } from './remoteProcess.ts'
+import {
+  areBothRunning,
+  duplicateProcessRejection,
+  isOlder,
+  remoteProcessOf
+} from './remoteProcess.ts'
 import type { SharedSecret } from './sharedSecret.ts'
 
 export type TransportEvents = InboundEvents & PeerStreamEvents
@@ -108,7 +113,7 @@ export class Transport {
     const id = hello.nodeId
     for (const other of [this.#inbound.connectionOf(id)?.process, this.#streams.get(id)?.process]) {
       if (other == null || !areBothRunning(other, incoming, nowMs)) continue
-      if (isOlder(other, incoming)) return rejectionOfCopy(id, other)
+      if (isOlder(other, incoming)) return duplicateProcessRejection(id, other)
       other.socket?.destroy(new Error(`an older process runs as ${id}`))
     }
     return null

@@ -68,7 +68,7 @@ export class DiskWatch {
     if (nowMs < this.#nextSpaceMs) return
     this.#nextSpaceMs = nowMs + SPACE_PERIOD_MS
     this.#platform.disk.space(this.#directory).then(
-      space => this.seen(space),
+      space => this.updateSpace(space),
       () => {} // Real disk failures are reported by its writes.
     )
   }
@@ -77,7 +77,7 @@ export class DiskWatch {
    * `trimTo` is the position to which the log would have to be trimmed to free enough space; 0 if
    * there is enough.
    */
-  seen({ totalBytes, freeBytes }: DiskSpace, trimTo = this.#trimTo): void {
+  updateSpace({ totalBytes, freeBytes }: DiskSpace, trimTo = this.#trimTo): void {
     const isNew = trimTo !== this.#trimTo
     this.#trimTo = trimTo
     // Some file systems do not report their size. Then only a failed write shows that the disk is

@@ -123,7 +123,7 @@ export class FieldReader {
 
   string(): string {
     this.#expect(LENGTH)
-    const start = this.#lengthThenStart()
+    const start = this.#skipLengthDelimited()
     const value = this.#bytes.toString('utf8', start, this.#at)
     if (value.length > STRING_CHARS_MAX) throw new WireError('a string is too long')
     return value
@@ -132,21 +132,21 @@ export class FieldReader {
   /** Skips a field of a later version. */
   skip(): void {
     if (this.#type === VARINT) this.#varint()
-    else if (this.#type === FIXED64) this.#pass(8)
-    else if (this.#type === LENGTH) this.#lengthThenStart()
-    else if (this.#type === FIXED32) this.#pass(4)
+    else if (this.#type === FIXED64) this.#advance(8)
+    else if (this.#type === LENGTH) this.#skipLengthDelimited()
+    else if (this.#type === FIXED32) this.#advance(4)
     else throw new WireError(`a field has the type ${this.#type}`)
   }
 
   /** Skips a value with a length. Returns its start. */
-  #lengthThenStart(): number {
+  #skipLengthDelimited(): number {
     const length = this.#varint()
     const start = this.#at
-    this.#pass(length)
+    this.#advance(length)
     return start
   }
 
-  #pass(bytes: number): void {
+  #advance(bytes: number): void {
     this.#at += bytes
     if (this.#at > this.#bytes.length) throw new WireError('the header ends in a field')
   }

@@ -103,7 +103,7 @@ export class Appender implements ProposalSource {
   #ready = false
   #term = 0
   /** First offset of the epoch that this leader has proposed; 0 if there is none. */
-  #proposedFloor = 0
+  #proposedBaseOffset = 0
   #stopped = false
   #pendingSends = 0
   #pendingBytes = 0
@@ -293,7 +293,7 @@ export class Appender implements ProposalSource {
   }
 
   take(atOnce = false): Proposal | null {
-    if (!this.#ready || !this.#host.gate.passes()) return null
+    if (!this.#ready || !this.#host.gate.tryPass()) return null
     if (!this.#pending.hasClosed) {
       const open = this.#open
       if (open === null) return null
@@ -320,8 +320,8 @@ export class Appender implements ProposalSource {
     this.#linger.responding(this.#pendingSends)
     this.#release(batch)
     this.#releaseBytes(batch)
-    this.#notifying(() => batch.stored())
-    this.#notifying(() => batch.commandsApplied(results))
+    this.#notifySafely(() => batch.stored())
+    this.#notifySafely(() => batch.commandsApplied(results))
     this.#notifyIdle()
   }
 
@@ -335,7 +335,7 @@ export class Appender implements ProposalSource {
     this.failAll('notLeader')
     this.#host.gate.emptied()
     this.#cursors.clear()
-    this.#proposedFloor = 0
+    this.#proposedBaseOffset = 0
     if (ready) this.#host.dates.begin()
     this.#light.begin()
     this.#ready = ready
@@ -344,12 +344,12 @@ export class Appender implements ProposalSource {
 
   /** Proposes the epoch unless this leader has one. Call it before the term's first message. */
   beginEpoch(next: () => Epoch): void {
-    if (this.#proposedFloor > 0) return
+    if (this.#proposedBaseOffset > 0) return
     const epoch = next()
     if (this.addCommand(encodeCommand({ type: 'beginEpoch', ...epoch }), null) !== null) return
     // Commands are applied after the messages of their entry.
     this.#closeOpen()
-    this.#proposedFloor = epoch.firstOffset
+    this.#proposedBaseOffset = epoch.firstOffset
   }
 
   /** Visits all pending sends, also those that timed out. */
@@ -393,7 +393,7 @@ export class Appender implements ProposalSource {
     if (belongsToQueue(message.sysFlag)) {
       queueOffset = Math.max(
         cursor.nextOffset(this.#host.queues, message.queueId),
-        this.#floorOf(message.topic)
+        this.#epochBaseOffset(message.topic)
       )
       cursor.next.set(message.queueId, queueOffset + 1)
     }
@@ -410,15 +410,15 @@ export class Appender implements ProposalSource {
   }
 
   #lightOffset(queue: LightQueue): number {
-    if (this.#proposedFloor === 0 && this.#host.tables.epochs.current === null)
+    if (this.#proposedBaseOffset === 0 && this.#host.tables.epochs.current === null)
       return queue.maxOffset
-    return Math.max(this.#host.queues.maxOffset(queue.name, 0), this.#floorOf(queue.name))
+    return Math.max(this.#host.queues.maxOffset(queue.name, 0), this.#epochBaseOffset(queue.name))
   }
 
-  #floorOf(topic: string): number {
+  #epochBaseOffset(topic: string): number {
     return Math.max(
-      this.#host.tables.epochs.floorOf(topic),
-      followsEpochs(topic) ? this.#proposedFloor : 0
+      this.#host.tables.epochs.epochBaseOffset(topic),
+      followsEpochs(topic) ? this.#proposedBaseOffset : 0
     )
   }
 
@@ -511,11 +511,11 @@ export class Appender implements ProposalSource {
   #fail(batch: MessageBatch | CommandBatch, reason: AppendFailure): void {
     this.#host.counters.putFailed += batch.waiting
     this.#release(batch)
-    this.#notifying(() => batch.failed(reason))
+    this.#notifySafely(() => batch.failed(reason))
   }
 
   /** Waiters are caller code. If one throws, log the error and keep notifying the rest. */
-  #notifying(notify: () => void): void {
+  #notifySafely(notify: () => void): void {
     for (;;) {
       try {
         notify()

@@ -22,9 +22,9 @@ export class LightOffsets {
   #generation = 0
   /** Queues of the messages that are being appended. */
   readonly #assigned: LightQueue[] = []
-  #memory = memoryOf(4_096)
+  #memory = allocateBuffer(4_096)
   /** Prefixes of `#memory`, by length. Allocating one per message would add garbage collections. */
-  #starts: Uint8Array[] = []
+  #prefixViews: Uint8Array[] = []
 
   readonly #firstOffset: (queue: LightQueue) => number
 
@@ -65,15 +65,15 @@ export class LightOffsets {
     } while (properties[end] === COMMA)
     // The last offset has no comma.
     this.#memory[to - 1] = PAIR_END
-    this.#starts[to] ??= this.#memory.subarray(0, to)
-    return this.#starts[to]!
+    this.#prefixViews[to] ??= this.#memory.subarray(0, to)
+    return this.#prefixViews[to]!
   }
 
   #enlarge(): void {
-    const larger = memoryOf(2 * this.#memory.length)
+    const larger = allocateBuffer(2 * this.#memory.length)
     larger.set(this.#memory)
     this.#memory = larger
-    this.#starts = []
+    this.#prefixViews = []
   }
 
   /** Writes an offset in decimal digits. Returns their end. */
@@ -125,7 +125,7 @@ export class LightOffsets {
   }
 }
 
-function memoryOf(bytes: number): Uint8Array {
+function allocateBuffer(bytes: number): Uint8Array {
   const memory = new Uint8Array(bytes)
   memory.set(NAME)
   return memory

@@ -18,16 +18,16 @@ const FLUSH_WAITERS_MAX = 50_000
 /** Offsets are proposed at once when this many are collected. */
 const OFFSETS_COMMAND_MAX = 5_000
 /** Forwarding brokers hold a request for at most 2 s. */
-const BACK_REMEMBERED_MS = 10_000
+const REWIND_RETENTION_MS = 10_000
 
-interface Waiting extends ConsumerOffset {
+interface PendingOffset extends ConsumerOffset {
   mayGoBack: boolean
 }
 
 /** Offsets of one flush. */
-interface Sent {
+interface InFlightFlush {
   readonly seq: number
-  readonly entries: ReadonlyMap<string, Waiting>
+  readonly entries: ReadonlyMap<string, PendingOffset>
 }
 
 interface OffsetWaiter {
@@ -60,12 +60,12 @@ export interface OffsetCommitOptions {
 export class OffsetCommits {
   readonly #host: OffsetCommitsHost
   readonly #intervalMs: number
-  #waiting = new Map<string, Waiting>()
+  #waiting = new Map<string, PendingOffset>()
   #waiters: OffsetWaiter[] = []
   /** Proposed and not applied yet, newest last. */
-  readonly #inFlight: Sent[] = []
+  readonly #inFlight: InFlightFlush[] = []
   /** Monotonic time at which a queue's offset was last rewound, ms. */
-  readonly #backMs = new Map<string, number>()
+  readonly #rewoundAtMs = new Map<string, number>()
   #timer: Timer | null = null
   #sentSeq = 0
   /** Each waits until nothing up to `seq` is in flight. */
@@ -107,16 +107,16 @@ export class OffsetCommits {
     if (this.#waiting.size >= OFFSETS_PENDING_MAX && !this.#waiting.has(key)) return false
     if (this.#waiters.length >= OFFSETS_PENDING_MAX) return false
     const nowMs = this.#host.clock.monotonicMs()
-    const backMs = this.#backMs.get(key)
+    const backMs = this.#rewoundAtMs.get(key)
     if (backMs !== undefined && backMs > nowMs - ageMs) {
       // The offset counts as committed before the reset.
       waiter?.done()
       return true
     }
-    if (nowMs - this.#prunedMs > BACK_REMEMBERED_MS) this.#prune(nowMs)
+    if (nowMs - this.#prunedMs > REWIND_RETENTION_MS) this.#prune(nowMs)
     const before = this.#lastValue(key, offset)
     const goesBack = mayGoBack && offset.offset < before
-    if (goesBack) this.#backMs.set(key, nowMs)
+    if (goesBack) this.#rewoundAtMs.set(key, nowMs)
     const changes = goesBack || offset.offset > before
     if (changes) {
       const waiting = this.#waiting.get(key)
@@ -154,7 +154,7 @@ export class OffsetCommits {
     if (overwriting.length > 0) commands.push({ type: 'setOffsets', offsets: overwriting })
     if (forward.length > 0 || overwriting.length === 0)
       commands.push({ type: 'commitOffsets', offsets: forward })
-    const sent: Sent = { seq: ++this.#sentSeq, entries: waiting }
+    const sent: InFlightFlush = { seq: ++this.#sentSeq, entries: waiting }
     this.#inFlight.push(sent)
     const flight = new FlushWaiter(commands.length, failure =>
       this.#completed(sent, waiters, failure)
@@ -183,16 +183,16 @@ export class OffsetCommits {
     this.#timer?.cancel()
     this.#timer = null
     this.#waiting = new Map()
-    this.#backMs.clear()
+    this.#rewoundAtMs.clear()
     const waiters = this.#waiters
     this.#waiters = []
     for (const waiter of waiters) waiter.failed(reason)
-    const settling = this.#flushWaiters
+    const flushWaiters = this.#flushWaiters
     this.#flushWaiters = []
-    for (const wait of settling) wait.resolve()
+    for (const wait of flushWaiters) wait.resolve()
   }
 
-  #completed(sent: Sent, waiters: OffsetWaiter[], failure: string | null): void {
+  #completed(sent: InFlightFlush, waiters: OffsetWaiter[], failure: string | null): void {
     this.#inFlight.splice(this.#inFlight.indexOf(sent), 1)
     for (const waiter of waiters) {
       if (failure === null) waiter.done()
@@ -216,7 +216,7 @@ export class OffsetCommits {
    * Requeues offsets for the next flush, unless they would rewind a newer value. Returns whether
    * any were requeued.
    */
-  #retry({ seq, entries }: Sent): boolean {
+  #retry({ seq, entries }: InFlightFlush): boolean {
     let any = false
     for (const [key, entry] of entries) {
       if (this.#waiting.has(key)) continue
@@ -245,8 +245,8 @@ export class OffsetCommits {
 
   #prune(nowMs: number): void {
     this.#prunedMs = nowMs
-    for (const [key, backMs] of this.#backMs) {
-      if (nowMs - backMs > BACK_REMEMBERED_MS) this.#backMs.delete(key)
+    for (const [key, backMs] of this.#rewoundAtMs) {
+      if (nowMs - backMs > REWIND_RETENTION_MS) this.#rewoundAtMs.delete(key)
     }
   }
 }
@@ -263,15 +263,15 @@ class FlushWaiter implements CommandWaiter {
   }
 
   applied(_result: CommandResult): void {
-    this.#one()
+    this.#countDown()
   }
 
   failed(reason: string): void {
     this.#failure = reason
-    this.#one()
+    this.#countDown()
   }
 
-  #one(): void {
+  #countDown(): void {
     this.#left -= 1
     if (this.#left === 0) this.#completed(this.#failure)
   }

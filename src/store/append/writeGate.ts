@@ -21,7 +21,7 @@ export class WriteGate {
   }
 
   /** Returns whether an entry may be appended to the log now. */
-  passes(): boolean {
+  tryPass(): boolean {
     if (this.isOpen()) return true
     this.#closedMs ??= this.#clock.monotonicMs()
     return false

@@ -24,7 +24,7 @@ import type { StoreOptions } from '../options.ts'
 import { percentOf } from '../repair/percent.ts'
 import { readStoreTime, STORE_TIME_PREFIX_BYTES } from '../storedMessageView.ts'
 import { lockStore } from '../storeLock.ts'
-import { mustBeNew } from '../storeOwner.ts'
+import { assertNoStore } from '../storeOwner.ts'
 import type { BackupPoint } from './backupFiles.ts'
 import { pointsFrom, readIfIntact, readManifest, readPoints } from './backupPoints.ts'
 import type { BackupTarget } from './backupTarget.ts'
@@ -165,7 +165,7 @@ async function truncateAfter(
 ): Promise<Manifest> {
   let end: Pick<Manifest, 'index' | 'indexTerm' | 'headerCrc' | 'endPosition'> | null = before
   /** Wall-clock time minus log time, ms. */
-  let distanceMs: number | null = null
+  let clockOffsetMs: number | null = null
   let cut: Manifest | null = null
   for (const [at, segment] of whole.segments.entries()) {
     if (end !== null && segment.lastIndex <= end.index) continue
@@ -180,11 +180,11 @@ async function truncateAfter(
         const head = await log.readAll(position + ENTRY_HEADER_BYTES, STORE_TIME_PREFIX_BYTES)
         const storeMs = readStoreTime(head, 0)
         if (storeMs > untilMs) return cut ?? endingWith(whole, end, at)
-        distanceMs = storeMs - entry.timeMs
+        clockOffsetMs = storeMs - entry.timeMs
         cut = null
       } else {
-        distanceMs ??= beforeMs === undefined ? null : beforeMs - entry.timeMs
-        if (distanceMs !== null && entry.timeMs + distanceMs > untilMs)
+        clockOffsetMs ??= beforeMs === undefined ? null : beforeMs - entry.timeMs
+        if (clockOffsetMs !== null && entry.timeMs + clockOffsetMs > untilMs)
           cut ??= endingWith(whole, end, at)
       }
       position += entrySize(header)
@@ -222,7 +222,7 @@ export async function restoreBackup(options: RestoreBackupOptions): Promise<NewG
   const { platform, directory, logger, selfId, raftAddress, plan } = options
   const { disk, clock, random } = platform
   const { manifest } = plan
-  await mustBeNew(disk, directory)
+  await assertNoStore(disk, directory)
   await disk.makeDirectory(directory)
   const { freeBytes } = await disk.space(directory)
   const neededBytes = manifestBytes(manifest) * SPACE_FACTOR

@@ -58,10 +58,10 @@ export async function takeBackup(options: BackupOptions): Promise<BackupReport> 
   const point = { index: manifest.index, timeMs: snapshot.timeMs }
   const newest = await pointsFrom(target, await readPoints(target)).next()
   const last = newest.done === true ? null : newest.value
-  if (last !== null) await mustContinue(source, manifest, last.manifest)
+  if (last !== null) await assertSameLog(source, manifest, last.manifest)
   const copy = new BackupCopy(options, manifest, point)
   const catalog = await copy.run(last === null ? null : await readCatalog(target, last.point))
-  await mustHaveParts(target, manifest, catalog)
+  await assertPartsExist(target, manifest, catalog)
   await copy.write(catalogName(point), encodeCatalog(catalog))
   await publishPoint(target, (name, bytes) => copy.write(name, bytes), point, {
     ...manifest,
@@ -81,7 +81,7 @@ export async function takeBackup(options: BackupOptions): Promise<BackupReport> 
 }
 
 /** Rejects if the member's log is not that of the last backup. */
-async function mustContinue(source: BackupSource, now: Manifest, before: Manifest): Promise<void> {
+async function assertSameLog(source: BackupSource, now: Manifest, before: Manifest): Promise<void> {
   const another = 'back up to an empty location'
   if (now.configuration.clusterId !== before.configuration.clusterId)
     throw new Error(`the location contains backups of another group: ${another}`)
@@ -104,7 +104,7 @@ async function mustContinue(source: BackupSource, now: Manifest, before: Manifes
 }
 
 /** Rejects if a run at another member has removed parts of this backup meanwhile. */
-async function mustHaveParts(
+async function assertPartsExist(
   target: BackupTarget,
   { segmentBytes }: Manifest,
   { log, state }: Catalog

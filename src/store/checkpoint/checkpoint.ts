@@ -37,22 +37,22 @@ const DURABLE_POLL_MS = 10
  * with its own file, one takes more than a second. When they ran a fifth of the time, they reduced
  * sends by two thirds (bench/usage.md, row `queues`).
  */
-const REST_FACTOR = 19
-const REST_MAX_MS = 30_000
+const PAUSE_FACTOR = 19
+const PAUSE_MAX_MS = 30_000
 /** For rebuilt queues, which grow as fast as the log is read, and for busy compacted topics. */
-const SHORT_REST_MS = 100
+const SHORT_PAUSE_MS = 100
 const LOG_INTERVAL_MS = 30_000
 /** Limit of flushed units that stay in memory, over all active queues: 32 MiB. */
 const HOT_UNITS_ALL = (32 * 1024 * 1024) / 20
 /** Corresponds to 80 MB of units. */
 const UNFLUSHED_MESSAGES_MAX = 4_000_000
 /** Above this limit, no pause is longer than the checkpoint interval. */
-const UNFLUSHED_MESSAGES_REST = UNFLUSHED_MESSAGES_MAX / 4
+const UNFLUSHED_MESSAGES_URGENT = UNFLUSHED_MESSAGES_MAX / 4
 /**
  * The same for light message queues, whose records are encoded in one event loop tick, at 2 µs
  * each.
  */
-const LIGHT_CHANGES_REST = 20_000
+const LIGHT_CHANGES_URGENT = 20_000
 const HOT_UNITS_MIN = 32
 const HOT_UNITS_MAX = 4096
 
@@ -201,15 +201,15 @@ export class Checkpoints {
     this.#timer = this.#host.clock.after(waitMs, () => {
       const isOver =
         restMs === waitMs ||
-        this.#unflushedMessages >= UNFLUSHED_MESSAGES_REST ||
+        this.#unflushedMessages >= UNFLUSHED_MESSAGES_URGENT ||
         this.#host.tables.compacted.isUrgent ||
-        this.#host.tables.light.changes >= LIGHT_CHANGES_REST
-      if (isOver) this.#runOnTime()
+        this.#host.tables.light.changes >= LIGHT_CHANGES_URGENT
+      if (isOver) this.#runScheduled()
       else this.#schedule(restMs - waitMs)
     })
   }
 
-  #runOnTime(): void {
+  #runScheduled(): void {
     const { clock, machine, tables } = this.#host
     const startedMs = clock.monotonicMs()
     const sync = startedMs >= this.#syncDueMs
@@ -217,10 +217,10 @@ export class Checkpoints {
       .catch((error: unknown) => this.#failed(error))
       .finally(() => {
         const tookMs = clock.monotonicMs() - startedMs
-        const restMs = Math.min(tookMs * REST_FACTOR, REST_MAX_MS)
+        const restMs = Math.min(tookMs * PAUSE_FACTOR, PAUSE_MAX_MS)
         const isUrgent = machine.isRebuilding || tables.compacted.isUrgent
         this.#schedule(
-          isUrgent && this.#capture === null ? SHORT_REST_MS : Math.max(this.#intervalMs, restMs)
+          isUrgent && this.#capture === null ? SHORT_PAUSE_MS : Math.max(this.#intervalMs, restMs)
         )
       })
   }
@@ -324,7 +324,7 @@ export class Checkpoints {
       await files.removeTopicDirectory(topic)
     }
     // This must happen only once, before recreated queues with the same names have checksums.
-    capture.removedChecks ??= await this.#checksOf(capture.removed)
+    capture.removedChecks ??= await this.#checksumRemovalsOf(capture.removed)
     const yieldTick = (): Promise<void> => endOfTick(clock)
     capture.compactedRecords ??= (await capture.compacted?.records(state, yieldTick)) ?? []
     for (let i = 0; i < capture.queues.length; i++) {
@@ -376,7 +376,7 @@ export class Checkpoints {
       this.#unsynced.delete(queue)
     }
     if (capture.sync) this.#syncDueMs = clock.monotonicMs() + SYNC_INTERVAL_MS
-    this.#cool(capture.queues)
+    this.#shrinkCaches(capture.queues)
   }
 
   /** Compacts the range of deleted timers in the background. */
@@ -389,7 +389,7 @@ export class Checkpoints {
     })
   }
 
-  async #checksOf(removed: readonly ConsumeQueue[]): Promise<KeyValueChange[]> {
+  async #checksumRemovalsOf(removed: readonly ConsumeQueue[]): Promise<KeyValueChange[]> {
     const changes: KeyValueChange[] = []
     for (const { topic, queueId } of removed) {
       await this.#host.files.checks.remove(topic, queueId, changes)
@@ -398,7 +398,7 @@ export class Checkpoints {
   }
 
   /** Frees memory: active queues keep an equal portion of the budget, idle ones a few units. */
-  #cool(active: readonly ConsumeQueue[]): void {
+  #shrinkCaches(active: readonly ConsumeQueue[]): void {
     const share = Math.floor(HOT_UNITS_ALL / Math.max(1, active.length))
     const hotUnits = Math.max(HOT_UNITS_MIN, Math.min(HOT_UNITS_MAX, share))
     const warm = this.#warm

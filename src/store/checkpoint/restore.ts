@@ -23,9 +23,12 @@ export const LAST_KEY = Buffer.from([255])
  * Record kinds that must be deleted before the log is replayed, because entries would not overwrite
  * them.
  */
-const LEFT_OVER = kindsWith(({ isCumulative }) => isCumulative === true)
+const CUMULATIVE_KINDS = kindsWith(({ isCumulative }) => isCumulative === true)
 /** Record kinds of which there may be millions, in key order. Startup skips them. */
-const MANY = [RecordKind.queueBlock, ...kindsWith(({ load }) => load === undefined)].sort()
+const UNLOADED_KINDS = [
+  RecordKind.queueBlock,
+  ...kindsWith(({ load }) => load === undefined)
+].sort()
 
 function kindsWith(matches: (type: RecordType<Tables>) => boolean): string[] {
   return [...RECORD_TYPES].flatMap(([kind, type]) => (matches(type) ? kind : [])).sort()
@@ -70,7 +73,7 @@ export async function restore(
     for (const [key, value] of block) {
       const kind = String.fromCharCode(key[0]!)
       // The meta record comes before these kinds. Without it they are leftovers, deleted below.
-      if (meta === null && LEFT_OVER.includes(kind)) continue
+      if (meta === null && CUMULATIVE_KINDS.includes(kind)) continue
       if (kind === RecordKind.meta) meta = JSON.parse(value.toString('utf8')) as MetaRecord
       else if (kind === RecordKind.queue) queueRecords.push(decodeQueue(key, value))
       else if (kind === RecordKind.run) runs.push(JSON.parse(value.toString('utf8')) as RunRecord)
@@ -83,7 +86,7 @@ export async function restore(
   if (meta === null) {
     // An interrupted removal left these. Applying the log overwrites the other kinds.
     const own = [RecordKind.keysSaved, RecordKind.unindexed]
-    for (const kind of [...LEFT_OVER, ...MANY, ...own]) await clear(state, kind)
+    for (const kind of [...CUMULATIVE_KINDS, ...UNLOADED_KINDS, ...own]) await clear(state, kind)
     return {
       indexes: { tables: 0, queues: 0, keys: 0, isRebuilding: false, ends: [] },
       syncedIndex: 0,
@@ -112,8 +115,8 @@ export async function restore(
   tables.timeMs = meta.timeMs
   tables.stored = meta.stored ?? { storeMs: meta.timeMs, logMs: meta.timeMs }
   // After another boot, queue units that were only in the page cache may be lost.
-  const filesWhole = meta.clean || (bootId !== '' && meta.bootId === bootId)
-  if (!filesWhole) {
+  const filesIntact = meta.clean || (bootId !== '' && meta.bootId === bootId)
+  if (!filesIntact) {
     logger.warn(
       'LMQ2012: Unclean machine shutdown; rebuilding consume queues from the last synced entry',
       {
@@ -125,8 +128,8 @@ export async function restore(
   const isRebuilding = meta.queuesIndex !== undefined
   const ends: QueueEnd[] = []
   for (const record of queueRecords) {
-    const maxOffset = filesWhole ? record.maxOffset : record.syncedOffset
-    const maxCrc = filesWhole ? record.maxCrc : record.syncedCrc
+    const maxOffset = filesIntact ? record.maxOffset : record.syncedOffset
+    const maxCrc = filesIntact ? record.maxCrc : record.syncedCrc
     const minOffset = Math.min(record.minOffset, maxOffset)
     const queue = queues.obtain(record.topic, record.queueId)
     if (!tables.compacted.has(record.topic)) queue.lacksFrom = record.lacksFrom ?? -1
@@ -139,7 +142,7 @@ export async function restore(
   const keysDone = Math.max((tables.tiered.head?.firstIndex ?? meta.trim.index) - 1, keysSaved)
   const indexes = {
     tables: meta.appliedIndex,
-    queues: filesWhole ? (meta.queuesIndex ?? meta.appliedIndex) : meta.syncedIndex,
+    queues: filesIntact ? (meta.queuesIndex ?? meta.appliedIndex) : meta.syncedIndex,
     keys: Math.max(meta.indexedIndex, keysDone, ...runs.map(run => run.completeIndex)),
     isRebuilding,
     ends
@@ -164,7 +167,7 @@ async function* startRecords(
   state: KeyValueStore
 ): AsyncGenerator<readonly (readonly [Buffer, Buffer])[]> {
   let from: Buffer = FIRST_KEY
-  for (const kind of MANY) {
+  for (const kind of UNLOADED_KINDS) {
     const skipped = kindRange(kind)
     yield* state.entries(from, skipped.from)
     from = skipped.to

@@ -41,7 +41,7 @@ const BATCH_RECORDS = 1000
 const RECORD_BYTES_MAX = 64 * 1024 * 1024
 
 /** Record kinds that describe this node's files only. */
-const OWN_KINDS: ReadonlySet<string> = new Set([
+const NODE_LOCAL_KINDS: ReadonlySet<string> = new Set([
   RecordKind.run,
   RecordKind.queueBlock,
   RecordKind.scrub,
@@ -116,7 +116,7 @@ async function writeDump(
     for await (const block of state.entries(FIRST_KEY, LAST_KEY)) {
       for (const [key, value] of block) {
         const kind = String.fromCharCode(key[0]!)
-        if (OWN_KINDS.has(kind)) continue
+        if (NODE_LOCAL_KINDS.has(kind)) continue
         if (version < COPIES_VERSION && RECORD_TYPES.get(kind)?.namesCopy?.(key, value)) return null
         if (kind === RecordKind.meta) {
           meta = JSON.parse(value.toString('utf8')) as MetaRecord

@@ -47,15 +47,15 @@ export class CompactedReader extends Reader {
     const { offset } = request
     if (queue === undefined) return super.pull(request)
     if (!Number.isSafeInteger(offset) || offset < 0)
-      return fromZero(emptyResult(PullStatus.OFFSET_TOO_SMALL, queue, 0))
+      return withZeroMinOffset(emptyResult(PullStatus.OFFSET_TOO_SMALL, queue, 0))
     if (offset < queue.minOffset) return this.#pullRelocated(request, queue, queue.minOffset)
     const result = super.pull(request)
-    if (!(result instanceof Promise)) return fromZero(result)
+    if (!(result instanceof Promise)) return withZeroMinOffset(result)
     // The client would skip messages that were relocated and then trimmed during the read.
     return result.then(read =>
       SKIPPING.includes(read.status) && !queue.removed
         ? this.#pullRelocated(request, queue, read.nextBeginOffset)
-        : fromZero(read)
+        : withZeroMinOffset(read)
     )
   }
 
@@ -71,12 +71,12 @@ export class CompactedReader extends Reader {
     const count = Math.min(request.maxMessages, request.isBulk ? Infinity : limits.memoryCount)
     const scanned = tagHashes !== null ? limits.filterUnits : filter !== null ? FILTER_READS_MAX : 0
     const max = Math.max(count, scanned)
-    const lasts = await lastMessages.relocated(queue, offset, start, max)
+    const latestMessages = await lastMessages.relocated(queue, offset, start, max)
     if (queue.removed) return await this.pull(request)
-    const first = lasts[0]?.offset ?? start
+    const first = latestMessages[0]?.offset ?? start
     if (first - offset >= maxSpan)
-      return fromZero(emptyResult(PullStatus.OFFSET_TOO_SMALL, queue, first))
-    if (lasts.length === 0 && start > offset && start < queue.maxOffset)
+      return withZeroMinOffset(emptyResult(PullStatus.OFFSET_TOO_SMALL, queue, first))
+    if (latestMessages.length === 0 && start > offset && start < queue.maxOffset)
       return await this.pull({ ...request, offset: start })
 
     const bytesMax = Math.min(
@@ -86,12 +86,12 @@ export class CompactedReader extends Reader {
     const workMax = (filter?.work ?? 0) + FILTER_WORK_MAX
     const chunks: Buffer[] = []
     let bytes = 0
-    let next = lasts.length < max ? start : lasts.at(-1)!.offset + 1
+    let next = latestMessages.length < max ? start : latestMessages.at(-1)!.offset + 1
     let position = this.#host.log().committedPosition
-    for (const last of lasts) {
+    for (const last of latestMessages) {
       if (tagHashes !== null && !tagHashes.has(last.tags)) continue
       const isFull = chunks.length >= count || (bytes > 0 && bytes + last.size > bytesMax)
-      const isFirst = last === lasts[0]
+      const isFirst = last === latestMessages[0]
       const ends = isFull || last.offset - offset >= maxSpan || (filter?.work ?? 0) > workMax
       const message = ends && !isFirst ? null : await this.#read(request, queue, last, bytes === 0)
       if (message === null) {
@@ -104,9 +104,9 @@ export class CompactedReader extends Reader {
       position = last.position
     }
     // The first copy was relocated again and trimmed during the read.
-    if (queue.removed || (chunks.length === 0 && next === lasts[0]?.offset))
+    if (queue.removed || (chunks.length === 0 && next === latestMessages[0]?.offset))
       return await this.pull(request)
-    const empty = fromZero(emptyResult(PullStatus.NO_MATCHED_MESSAGE, queue, next))
+    const empty = withZeroMinOffset(emptyResult(PullStatus.NO_MATCHED_MESSAGE, queue, next))
     counters.getFromDisk += 1
     if (chunks.length === 0) {
       counters.getMissed += 1
@@ -156,7 +156,7 @@ export class CompactedReader extends Reader {
   }
 }
 
-function fromZero(result: PullResult): PullResult {
+function withZeroMinOffset(result: PullResult): PullResult {
   result.minOffset = 0
   return result
 }

@@ -40,8 +40,11 @@ export const compactionTable = {
     /** Removes keys of a compacted topic if these tombstones are still their last messages. */
     forgetKeys: command({
       number: 60,
-      apply({ compacted }: Own, { topic, lasts }: { topic: string; lasts: readonly LastRef[] }) {
-        compacted.removeKeys(topic, lasts)
+      apply(
+        { compacted }: Own,
+        { topic, keysToRemove }: { topic: string; keysToRemove: readonly LastRef[] }
+      ) {
+        compacted.removeKeys(topic, keysToRemove)
         return true
       }
     })

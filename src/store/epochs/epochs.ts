@@ -20,8 +20,8 @@ const EPOCH_OFFSET_MAX = 2 ** 52
 /**
  * The jump if the clock lags behind the offsets: at least the first value, plus up to the second.
  */
-const RANDOM_LEAP_MIN = 2 ** 36
-const RANDOM_LEAP_SPREAD = 2 ** 40
+const RANDOM_JUMP_MIN = 2 ** 36
+const RANDOM_JUMP_SPREAD = 2 ** 40
 
 export interface Epoch {
   /** Offset of each queue's first message in the epoch. */
@@ -37,7 +37,7 @@ export interface EpochsView {
   /** Whether the log has forked and no leader has begun the next epoch yet. */
   readonly isDue: boolean
   /** Returns the lowest offset that a new message of the topic may get. */
-  floorOf(topic: string): number
+  epochBaseOffset(topic: string): number
   /** Returns the first offset of the epoch that the offset belongs to; 0 before the first fork. */
   startOf(offset: number): number
 }
@@ -72,7 +72,7 @@ export class EpochTable implements EpochsView {
     this.#put(DUE_KEY, null)
   }
 
-  floorOf(topic: string): number {
+  epochBaseOffset(topic: string): number {
     return this.current !== null && followsEpochs(topic) ? this.current.firstOffset : 0
   }
 
@@ -95,8 +95,8 @@ export function nextEpoch(timeMs: number, highest: number): Epoch {
   const byClock = Math.floor(timeMs - ORIGIN_MS) * OFFSETS_PER_MS
   const isPlausible = byClock > Math.max(highest, EPOCH_OFFSET_MIN) && byClock < EPOCH_OFFSET_MAX
   if (isPlausible) return { firstOffset: byClock, timeMs }
-  const spread = (Math.floor(timeMs) * OFFSETS_PER_MS) % RANDOM_LEAP_SPREAD
-  return { firstOffset: Math.max(highest, EPOCH_OFFSET_MIN) + RANDOM_LEAP_MIN + spread, timeMs }
+  const spread = (Math.floor(timeMs) * OFFSETS_PER_MS) % RANDOM_JUMP_SPREAD
+  return { firstOffset: Math.max(highest, EPOCH_OFFSET_MIN) + RANDOM_JUMP_MIN + spread, timeMs }
 }
 
 /** Returns whether only a log that has forked can have assigned this offset. */

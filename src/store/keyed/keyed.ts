@@ -237,7 +237,7 @@ export function failureBytes(failure: Failure): number {
 }
 
 /** Returns the position of a key's first unacknowledged message, or a lower bound for it. */
-export function firstOpen({ next, waiting, out }: KeyState): number {
+export function firstUnackedPosition({ next, waiting, out }: KeyState): number {
   if (out === undefined || out.isVoid === true) return next
   // A resent message is newer than the waiting ones, and precedes them.
   const { position } = out.messages[0]!
@@ -245,6 +245,6 @@ export function firstOpen({ next, waiting, out }: KeyState): number {
 }
 
 /** Returns the number of a key's unacknowledged messages before the cursor. */
-export function openMessages({ waiting, out }: KeyState): number {
+export function unackedCount({ waiting, out }: KeyState): number {
   return waiting + (out === undefined || out.isVoid === true ? 0 : out.messages.length)
 }

@@ -3,10 +3,16 @@ import type { LocksView } from '../locks/table.ts'
 import type { GroupsView } from '../metadata/groups.ts'
 import { type OffsetTables, offsetOf, putOffset } from '../metadata/offsets.ts'
 import type { TopicsView } from '../metadata/topics.ts'
-import { orderFreeMs, type PopOrderTable } from '../pop/popOrders.ts'
+import { orderUnblockAtMs, type PopOrderTable } from '../pop/popOrders.ts'
 import { type Backlog, command, type EntryInfo, type Table } from '../state/table.ts'
 import { type Change, decodeChange, encodeChange } from './changeCodec.ts'
-import { firstOpen, KEYED_RECORD, type KeyedProgress, KeyedTable, type KeyedView } from './keyed.ts'
+import {
+  firstUnackedPosition,
+  KEYED_RECORD,
+  type KeyedProgress,
+  KeyedTable,
+  type KeyedView
+} from './keyed.ts'
 
 export interface Own {
   readonly keyed: KeyedTable
@@ -36,7 +42,7 @@ function apply(tables: Needs, { change }: Change, { timeMs }: EntryInfo): boolea
   for (const [queueId, offset] of change.expected) {
     const queue = { group, topic, queueId }
     const isBlocked =
-      orderFreeMs(tables.orders.find(queue)) > timeMs ||
+      orderUnblockAtMs(tables.orders.find(queue)) > timeMs ||
       tables.lockOwner(group, queue, timeMs) !== null
     if (isBlocked || offsetOf(tables, queue) !== offset) return false
   }
@@ -56,7 +62,7 @@ function backlogOf({ topic, group, keys }: KeyedProgress, from: number, to: numb
     const waiting = key.next < to ? Math.max(key.waiting, key.isRewound ? 1 : 0) : 0
     messages += out.length + waiting
     if (out.length + waiting > 0)
-      firstPosition = Math.min(firstPosition, Math.max(from, firstOpen(key)))
+      firstPosition = Math.min(firstPosition, Math.max(from, firstUnackedPosition(key)))
   }
   return { topic, group, messages, firstPosition }
 }

@@ -288,9 +288,9 @@ export class KeyIndex implements KeySink {
    * Reads and verifies a run. Returns false if it is damaged (after `onDamage`), true even if it
    * was removed meanwhile.
    */
-  async verify(run: RunRecord, paused: (bytes: number) => Promise<void>): Promise<boolean> {
+  async verify(run: RunRecord, throttle: (bytes: number) => Promise<void>): Promise<boolean> {
     try {
-      await this.#use(run, file => scanRun(file, run, records => paused(records.length)))
+      await this.#use(run, file => scanRun(file, run, records => throttle(records.length)))
       return true
     } catch (error) {
       if (!this.#runs.includes(run)) return true

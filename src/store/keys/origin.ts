@@ -5,9 +5,9 @@
 import {
   ByteRange,
   findProperty,
+  HOLDING_TOPICS,
   MessageProperty,
-  RETRY_PREFIX,
-  WAITING_TOPICS
+  RETRY_PREFIX
 } from '../../protocol/index.ts'
 import type { StoredMessageView } from '../storedMessageView.ts'
 import { topicSeed } from './keyHash.ts'
@@ -15,7 +15,7 @@ import { topicSeed } from './keyHash.ts'
 const REAL_TOPIC = Buffer.from(MessageProperty.REAL_TOPIC)
 const RETRY_TOPIC = Buffer.from(MessageProperty.RETRY_TOPIC)
 const RETRY = Buffer.from(RETRY_PREFIX)
-const NAMES = WAITING_TOPICS.map(topic => Buffer.from(topic))
+const NAMES = HOLDING_TOPICS.map(topic => Buffer.from(topic))
 const SEEDS = NAMES.map(name => topicSeed(name))
 const range = new ByteRange()
 

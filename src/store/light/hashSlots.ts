@@ -13,7 +13,7 @@ export class HashSlots {
   /** Pairs of a hash and a record + 1, which is 0 in free slots. Their number is a power of two. */
   #slots = new Int32Array(2 * SLOTS_MIN)
   #mask = SLOTS_MIN - 1
-  #taken = 0
+  #size = 0
 
   /**
    * Returns the first slot from `slot` on whose record may have the hash, or -1. Start with the
@@ -32,8 +32,8 @@ export class HashSlots {
   }
 
   add(hash: number, record: number): void {
-    if (this.#taken >= LOAD_MAX * (this.#mask + 1)) this.#grow()
-    this.#taken += 1
+    if (this.#size >= LOAD_MAX * (this.#mask + 1)) this.#grow()
+    this.#size += 1
     this.#put(hash, record + 1)
   }
 
@@ -68,6 +68,6 @@ export class HashSlots {
       free = at
     }
     slots[2 * free + 1] = 0
-    this.#taken -= 1
+    this.#size -= 1
   }
 }

@@ -26,14 +26,14 @@ export class LightCheckpoint {
   readonly #journal = new LightJournal()
   #changed: LightQueue[] = []
   /** The next record in the round robin that rewrites the queues in the journal. */
-  #renewing = 0
+  #rewriteCursor = 0
   /** End of this round. Later queues are in later records of the journal. */
-  #renewingUntil = 0
+  #rewriteEnd = 0
   /** First record of the journal that this round does not replace. */
-  #renewedUntil = 0
+  #rewrittenUntil = 0
   /** Number of messages until the next queue is rewritten. */
-  #untilRenewal = 1
-  #renewed: KeyValueChange[] = []
+  #messagesUntilRewrite = 1
+  #rewritten: KeyValueChange[] = []
   /** Keys of queues and blocks to delete. */
   #deletedKeys: Buffer[] = []
   /** Queues whose units up to `until` are in blocks that are being written. */
@@ -47,7 +47,7 @@ export class LightCheckpoint {
 
   /** Queues that the next checkpoint writes. */
   get changes(): number {
-    return this.#changed.length + this.#renewed.length
+    return this.#changed.length + this.#rewritten.length
   }
 
   /** Marks the queue for the next checkpoint. */
@@ -64,7 +64,7 @@ export class LightCheckpoint {
     else if (queue.saved !== Saved.soon) {
       queue.saved = Saved.inJournal
       this.#journal.add(queue, position, size, tags)
-      if (--this.#untilRenewal === 0) this.#renewNext()
+      if (--this.#messagesUntilRewrite === 0) this.#rewriteNext()
     }
   }
 
@@ -83,33 +83,34 @@ export class LightCheckpoint {
    * Encodes the record of one queue that is in the journal. After a full round, the older part of
    * the journal is no longer needed.
    */
-  #renewNext(): void {
+  #rewriteNext(): void {
     const records = this.#records
-    this.#untilRenewal = Math.max(JOURNAL_PER_QUEUE, Math.ceil(JOURNAL_MIN / records.count))
-    if (this.#renewing === this.#renewingUntil) {
-      this.#journal.trim(this.#renewedUntil)
-      this.#renewedUntil = this.#journal.sequence
-      this.#renewing = 0
-      this.#renewingUntil = records.queues.end
+    this.#messagesUntilRewrite = Math.max(JOURNAL_PER_QUEUE, Math.ceil(JOURNAL_MIN / records.count))
+    if (this.#rewriteCursor === this.#rewriteEnd) {
+      this.#journal.trim(this.#rewrittenUntil)
+      this.#rewrittenUntil = this.#journal.sequence
+      this.#rewriteCursor = 0
+      this.#rewriteEnd = records.queues.end
     }
-    while (this.#renewing < this.#renewingUntil && !records.has(this.#renewing)) this.#renewing += 1
-    if (this.#renewing === this.#renewingUntil) return
-    const queue = new LightQueue(records, this.#renewing++)
+    while (this.#rewriteCursor < this.#rewriteEnd && !records.has(this.#rewriteCursor))
+      this.#rewriteCursor += 1
+    if (this.#rewriteCursor === this.#rewriteEnd) return
+    const queue = new LightQueue(records, this.#rewriteCursor++)
     if (queue.saved !== Saved.inJournal) return
     queue.saved = Saved.inRecord
     const value = this.#encoder.queue(queue, queue.memoryFrom, records.units)
-    this.#renewed.push({ key: lightKey(queue), value })
+    this.#rewritten.push({ key: lightKey(queue), value })
   }
 
   /** Adds records of all changes since the last call. */
   capture(into: KeyValueChange[]): void {
     const changed = this.#changed
-    const gone = this.#deletedKeys
-    for (const record of this.#renewed) into.push(record)
-    this.#renewed = []
+    const deletedKeys = this.#deletedKeys
+    for (const record of this.#rewritten) into.push(record)
+    this.#rewritten = []
     this.#changed = []
     this.#deletedKeys = []
-    for (const key of gone) into.push({ key, value: null })
+    for (const key of deletedKeys) into.push({ key, value: null })
     for (const queue of changed) {
       if (queue.isRemoved) continue
       queue.saved = queue.isEmpty ? Saved.nowhere : Saved.inRecord
@@ -142,7 +143,7 @@ export class LightCheckpoint {
     const spilled = this.#spilled
     this.#spilled = []
     for (const { queue, until } of spilled)
-      while (queue.first !== NO_UNIT && queue.memoryFrom < until) queue.drop()
+      while (queue.first !== NO_UNIT && queue.memoryFrom < until) queue.dropFirstUnit()
   }
 
   /** Adds the queue of a record, to be filled in. */
@@ -167,7 +168,7 @@ export class LightCheckpoint {
       if (ahead < 0) return
       if (ahead > 0)
         throw new Error(`light queue ${queue.name}: the journal lacks message ${queue.maxOffset}`)
-      queue.take(position, size, tags)
+      queue.appendUnit(position, size, tags)
       queue.maxOffset += 1
       queue.storedS = storedS
       queue.saved = Saved.inJournal

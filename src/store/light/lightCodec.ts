@@ -151,7 +151,7 @@ export function decodeLightQueue(
   queue.storedS = getUint32(value, 24)
   let at = HEAD_BYTES
   for (let left = getUint32(value, 34); left > 0; left--) {
-    queue.take(getUint48(value, at), getUint32(value, at + 6), getInt32(value, at + 10))
+    queue.appendUnit(getUint48(value, at), getUint32(value, at + 6), getInt32(value, at + 10))
     at += LIGHT_UNIT_BYTES
   }
   while (at < value.length) {

@@ -174,7 +174,7 @@ export class LightQueue {
   }
 
   /** Adds a unit in memory. */
-  take(position: number, size: number, tags: number): void {
+  appendUnit(position: number, size: number, tags: number): void {
     const { units } = this.#records
     const unit = units.add(position, size, tags)
     if (this.#getHalf(Half.first) === NO_UNIT) this.#setHalf(Half.first, unit)
@@ -183,7 +183,7 @@ export class LightQueue {
   }
 
   /** Frees the first unit in memory. */
-  drop(): void {
+  dropFirstUnit(): void {
     this.#setHalf(Half.first, this.#records.units.remove(this.first))
     this.memoryFrom += 1
   }
@@ -221,7 +221,7 @@ export class LightQueue {
 
   /** Clears messages and readers, and assigns a new number. Keeps `nextOffset`. */
   reset(number: number): void {
-    while (this.first !== NO_UNIT) this.drop()
+    while (this.first !== NO_UNIT) this.dropFirstUnit()
     for (let reader = this.readers; reader !== null; ) {
       const { record, next } = reader
       this.#records.removeReader(record)

@@ -158,7 +158,7 @@ export class LightTable implements LightView {
       throw new Error(
         `light queue ${queue.name} has ${queue.maxOffset} messages, but the next has offset ${offset}`
       )
-    queue.take(message.physicalOffset, message.size, tags)
+    queue.appendUnit(message.physicalOffset, message.size, tags)
     queue.maxOffset += 1
     queue.storedS = Math.floor(message.storeTimestamp / 1_000)
     // The journal does not record where a queue begins.
@@ -176,7 +176,8 @@ export class LightTable implements LightView {
   putOffset(group: string, name: string, offset: number): boolean {
     const queue = this.#applied(name)
     const reader =
-      queue?.readerOf(group) ?? (offset < 0 ? undefined : queue?.addReader(this.#shared(group)))
+      queue?.readerOf(group) ??
+      (offset < 0 ? undefined : queue?.addReader(this.#internGroup(group)))
     if (queue === undefined || reader === undefined || reader === null) return false
     reader.offset = offset
     if (offset < 0) this.#prune(queue)
@@ -206,7 +207,8 @@ export class LightTable implements LightView {
     let any = false
     for (const name of remove) {
       const queue = this.#find(name)
-      if (queue !== undefined && client.queues.has(queue)) any = this.#leave(client, queue) || any
+      if (queue !== undefined && client.queues.has(queue))
+        any = this.#unsubscribe(client, queue) || any
     }
     for (const name of add) {
       const queue = this.obtain(name)
@@ -215,7 +217,7 @@ export class LightTable implements LightView {
         for (const other of reader.clients) {
           if (other === client) continue
           this.#takenOver.push({ clientId: other.id, group, name })
-          any = this.#leave(other, queue, false) || any
+          any = this.#unsubscribe(other, queue, false) || any
         }
       if (client.queues.has(queue)) continue
       client.queues.add(queue)
@@ -230,13 +232,13 @@ export class LightTable implements LightView {
   }
 
   /** Returns the clients that lost a queue since the last call. */
-  takeTakenOver(): readonly TakenOver[] {
+  drainRevocations(): readonly TakenOver[] {
     const taken = this.#takenOver
     if (taken.length > 0) this.#takenOver = []
     return taken
   }
 
-  #leave(client: LightClient, queue: LightQueue, prunes = true): boolean {
+  #unsubscribe(client: LightClient, queue: LightQueue, prunes = true): boolean {
     const reader = queue.readerOf(client.group)
     if (reader === null || !client.queues.delete(queue)) return false
     const left = reader.clients.filter(each => each !== client)
@@ -251,7 +253,8 @@ export class LightTable implements LightView {
   /** Ends the subscriptions of the group's clients. */
   endGroup(group: string): void {
     for (const client of this.#clients.values())
-      if (client.group === group) for (const queue of client.queues) this.#leave(client, queue)
+      if (client.group === group)
+        for (const queue of client.queues) this.#unsubscribe(client, queue)
   }
 
   /** Deletes all offsets of the group. */
@@ -283,7 +286,7 @@ export class LightTable implements LightView {
     const end = this.#gaps.of(queue.name, 0).offsetOf(queue.maxOffset)
     this.#gaps.remove(queue.name)
     for (let reader = queue.readers; reader !== null; reader = reader.next)
-      for (const client of reader.clients) this.#leave(client, queue, false)
+      for (const client of reader.clients) this.#unsubscribe(client, queue, false)
     this.#checkpoint.deleteBlocks(queue, queue.maxOffset)
     this.#checkpoint.deleteRecord(queue)
     if (queue.nextOffset <= end) queue.nextOffset = 0
@@ -302,7 +305,7 @@ export class LightTable implements LightView {
     const { units } = this.#records
     const start = this.startPosition
     if (queue.first === NO_UNIT || units.position(queue.first) >= start) return
-    while (queue.first !== NO_UNIT && units.position(queue.first) < start) queue.drop()
+    while (queue.first !== NO_UNIT && units.position(queue.first) < start) queue.dropFirstUnit()
     this.#checkpoint.deleteBlocks(queue, queue.memoryFrom)
     queue.minOffset = queue.memoryFrom
     this.#checkpoint.markDirty(queue)
@@ -346,7 +349,7 @@ export class LightTable implements LightView {
   }
 
   load(key: Buffer, value: Buffer): void {
-    decodeLightQueue(this.#checkpoint.load(key, value), value, this.#subscriber, this.#shared)
+    decodeLightQueue(this.#checkpoint.load(key, value), value, this.#subscriber, this.#internGroup)
   }
 
   loadJournal(key: Buffer, value: Buffer): void {
@@ -369,10 +372,10 @@ export class LightTable implements LightView {
   }
 
   #newClient(group: string, id: string): LightClient {
-    return new LightClient(this.#shared(group), id, this.#records)
+    return new LightClient(this.#internGroup(group), id, this.#records)
   }
 
-  readonly #shared = (group: string): string => {
+  readonly #internGroup = (group: string): string => {
     const known = this.#groups.get(group)
     if (known === undefined) this.#groups.set(group, group)
     return known ?? group
@@ -383,8 +386,8 @@ export class LightTable implements LightView {
     if (queue.isRemoved) return
     // A message that this leader has appended, and that is not applied yet, decides where the queue
     // begins; the next one must follow it.
-    const isAwaited = queue.nextOffset > queue.maxOffset
-    if (!queue.isEmpty || isAwaited) return
+    const hasPendingMessage = queue.nextOffset > queue.maxOffset
+    if (!queue.isEmpty || hasPendingMessage) return
     this.#checkpoint.deleteRecord(queue)
     this.#records.remove(queue.record)
   }

@@ -69,7 +69,7 @@ export const lightTable = {
   loaded: ({ light }) => light.loaded(),
   changes: {
     /** Clients that lost a light message queue to another client. */
-    takenOver: ({ light }): readonly TakenOver[] => light.takeTakenOver()
+    takenOver: ({ light }): readonly TakenOver[] => light.drainRevocations()
   },
   deletingTopic({ topics, light, orders }, topic) {
     if (topicTypeOf(topics.get(topic)) !== 'LITE') return

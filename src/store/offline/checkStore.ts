@@ -9,7 +9,7 @@ import { openLevelStore } from '../database/levelStore.ts'
 import type { RunRecord } from '../keys/indexRun.ts'
 import { KeyIndex } from '../keys/keyIndex.ts'
 import { UNIT_BYTES } from '../queues/consumeQueue.ts'
-import { BlockGeometry, QueueChecks } from '../queues/queueChecks.ts'
+import { BlockGeometry, QueueChecksums } from '../queues/queueChecks.ts'
 import { QueueFiles } from '../queues/queueFiles.ts'
 import { QueueTable } from '../queues/queueTable.ts'
 import { percentOf } from '../repair/percent.ts'
@@ -60,7 +60,7 @@ export interface StoreReport {
 export async function checkStore(options: CheckOptions): Promise<StoreReport> {
   const { platform, directory, progress } = options
   const { disk } = platform
-  await mustBeStore(platform, directory)
+  await assertIsStore(platform, directory)
   const lock = await lockStore(disk, directory)
   try {
     const { log, logProblem } = await checkLog(options)
@@ -74,7 +74,7 @@ export async function checkStore(options: CheckOptions): Promise<StoreReport> {
   }
 }
 
-export async function mustBeStore({ disk }: Platform, directory: string): Promise<void> {
+export async function assertIsStore({ disk }: Platform, directory: string): Promise<void> {
   if (await disk.exists(join(directory, 'raft'))) return
   throw new StateOpenError(
     `${directory} is not a store: it lacks the directory raft. Specify the storePathRootDir from the broker's configuration`
@@ -113,7 +113,7 @@ async function checkDerived({
     const bootId = await platform.host.bootId()
     const restored = await restore(state, createTables(), queues, bootId, silentLogger)
     const fileUnits = restored.queueFileUnits ?? QUEUE_FILE_UNITS
-    const checks = new QueueChecks(state, new BlockGeometry(fileUnits * UNIT_BYTES))
+    const checks = new QueueChecksums(state, new BlockGeometry(fileUnits * UNIT_BYTES))
     const files = new QueueFiles(platform, join(directory, 'consumequeue'), checks)
     const index = new KeyIndex(disk, join(directory, 'index'), state, silentLogger)
     const queueReports: QueueReport[] = []

@@ -8,7 +8,7 @@ import { openForReading, readHardState, UnusableLogError } from '../../raft/inde
 import { openOffline } from '../openStore.ts'
 import type { StoreOptions } from '../options.ts'
 import { lockStore } from '../storeLock.ts'
-import { mustBeStore } from './checkStore.ts'
+import { assertIsStore } from './checkStore.ts'
 import { OfflineNode } from './offlineNode.ts'
 
 /** Directories of the store with derived files. */
@@ -39,7 +39,7 @@ export interface RebuildReport {
 export async function rebuildStore(options: RebuildOptions): Promise<RebuildReport> {
   const { platform, logger, directory, progress } = options
   const { disk, clock, random } = platform
-  await mustBeStore(platform, directory)
+  await assertIsStore(platform, directory)
   const bootId = await platform.host.bootId()
   const inspect = { disk, clock, random, directory: join(directory, 'raft'), bootId }
   const hardState = await readHardState(inspect)

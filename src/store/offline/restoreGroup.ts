@@ -63,7 +63,7 @@ export async function planRestore(options: CheckOptions): Promise<RestorePlan> {
     faults,
     cutFrom
   }
-  mustHaveState(plan)
+  assertHasState(plan)
   return plan
 }
 
@@ -71,7 +71,7 @@ export async function planRestore(options: CheckOptions): Promise<RestorePlan> {
  * Rejects a restore without the state database if the log does not start at its first entry: only
  * that database has the effects of the earlier ones.
  */
-function mustHaveState({ report, firstIndex, cutFrom }: RestorePlan): void {
+function assertHasState({ report, firstIndex, cutFrom }: RestorePlan): void {
   if (firstIndex === 1) return
   const { derived } = report
   if (derived === null) {

@@ -4,13 +4,13 @@ import type { TopicsView } from '../metadata/topics.ts'
 import { command, type Table } from '../state/table.ts'
 import {
   type LightAcks,
-  type LightTakes,
+  type LightPopBatches,
+  type OrderedPopBatch,
   POP_ORDER_RECORD,
   type PopOrder,
   type PopOrderAck,
   type PopOrderChange,
-  PopOrderTable,
-  type PopOrderTake
+  PopOrderTable
 } from './popOrders.ts'
 import type { PopQueueRef } from './popTypes.ts'
 
@@ -25,7 +25,7 @@ export interface Own {
 
 export interface Needs extends Own, OffsetTables, TopicsView, GroupsView {}
 
-function take(tables: Needs, { take }: { take: PopOrderTake }): boolean {
+function take(tables: Needs, { take }: { take: OrderedPopBatch }): boolean {
   const exists = tables.light.has(take.topic) || tables.topics.has(take.topic)
   if (!exists || !tables.groups.has(take.group)) return false
   if (tables.notify('ordersTopic', take.topic)) return false
@@ -43,7 +43,7 @@ function acknowledge(tables: Needs, { ack }: { ack: PopOrderAck }): boolean {
 }
 
 /** Returns whether every batch was applied. */
-function takeLight(tables: Needs, { takes }: { takes: LightTakes }): boolean {
+function applyLightPops(tables: Needs, { takes }: { takes: LightPopBatches }): boolean {
   const { group, popTime, invisibleMs, attemptId } = takes
   let all = true
   for (const [topic, expectedOffset, startOffset, count] of takes.queues) {
@@ -85,7 +85,7 @@ export const popOrderTable = {
     popOrderAck: command({ number: 44, apply: acknowledge }),
     popOrderChange: command({ number: 45, apply: change }),
     /** These two need no gate: a light message queue exists only from its feature level on. */
-    lightTakes: command({ number: 47, apply: takeLight }),
+    lightTakes: command({ number: 47, apply: applyLightPops }),
     lightAcks: command({ number: 48, apply: acknowledgeLight })
   },
   records: {

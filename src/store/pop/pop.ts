@@ -17,14 +17,14 @@ import type {
   PopChange,
   PopCheckpointRecord,
   PopCheckpointRef,
-  PopQueueRef,
-  PopTake
+  PoppedBatch,
+  PopQueueRef
 } from './popTypes.ts'
 import { POP_MESSAGES_MAX } from './popTypes.ts'
 import { popQueueName } from './queueName.ts'
 
 /** Maximum number of messages that `PopView.ranges` reports for one queue. */
-const RANGED_MAX = 100_000
+const RANGE_MESSAGES_MAX = 100_000
 
 /** A popped batch in flight. */
 export class PopCheckpoint implements PopCheckpointRef {
@@ -39,7 +39,7 @@ export class PopCheckpoint implements PopCheckpointRef {
   readonly #first: number
   readonly #count: number
   /** Bit i is set while message i is not acknowledged. */
-  #left: number
+  #unackedBits: number
   /** Log positions of copies, by offset; null if there are none. */
   #copies: Map<number, number> | null
   /**
@@ -65,7 +65,7 @@ export class PopCheckpoint implements PopCheckpointRef {
     const last = offsets[offsets.length - 1] ?? 0
     const isDense = last - this.#first === offsets.length - 1
     this.#distances = isDense ? null : offsets.map(offset => offset - this.#first)
-    this.#left = record.left
+    this.#unackedBits = record.left
     this.failures = record.failures ?? 1
     this.#copies = record.copies === undefined ? null : new Map(record.copies)
   }
@@ -88,13 +88,13 @@ export class PopCheckpoint implements PopCheckpointRef {
   }
 
   /** Whether no message of the batch was acknowledged or had its invisible time changed. */
-  get isWhole(): boolean {
+  get isUntouched(): boolean {
     return this.remaining === this.#count
   }
 
   /** Number of unacknowledged messages. At 0 the checkpoint leaves the table. */
   get remaining(): number {
-    let bits = this.#left
+    let bits = this.#unackedBits
     let count = 0
     for (; bits !== 0; bits &= bits - 1) count++
     return count
@@ -130,25 +130,25 @@ export class PopCheckpoint implements PopCheckpointRef {
   remainingOffsets(): number[] {
     const offsets: number[] = []
     for (let i = 0; i < this.#count; i++)
-      if ((this.#left & (1 << i)) !== 0) offsets.push(this.#offsetAt(i))
+      if ((this.#unackedBits & (1 << i)) !== 0) offsets.push(this.#offsetAt(i))
     return offsets
   }
 
   has(offset: number): boolean {
     const i = this.#indexOf(offset)
-    return i >= 0 && (this.#left & (1 << i)) !== 0
+    return i >= 0 && (this.#unackedBits & (1 << i)) !== 0
   }
 
   /** Acknowledges a message. Returns false if it was not in flight. */
   take(offset: number): boolean {
     if (!this.has(offset)) return false
-    this.#left &= ~(1 << this.#indexOf(offset))
+    this.#unackedBits &= ~(1 << this.#indexOf(offset))
     return true
   }
 
   get record(): PopCheckpointRecord {
     const { group, topic, queueId, startOffset, popTime, invisibleMs, position } = this
-    const left = this.#left >>> 0
+    const left = this.#unackedBits >>> 0
     return {
       group,
       topic,
@@ -160,11 +160,11 @@ export class PopCheckpoint implements PopCheckpointRef {
       left,
       offsets: this.offsets(),
       ...(this.failures === 1 ? {} : { failures: this.failures }),
-      ...this.#copiesLeft()
+      ...this.#unackedCopies()
     }
   }
 
-  #copiesLeft(): { copies?: readonly [number, number][] } {
+  #unackedCopies(): { copies?: readonly [number, number][] } {
     if (this.#copies === null) return {}
     return { copies: [...this.#copies].filter(([offset]) => this.has(offset)) }
   }
@@ -208,7 +208,7 @@ export interface PopView {
    * Returns the checkpoint in which this receipt handle's message is in flight: the one that the
    * handle names, or the message's own if its invisible time was extended.
    */
-  holding(ref: PopCheckpointRef, offset: number): PopCheckpoint | undefined
+  findByHandle(ref: PopCheckpointRef, offset: number): PopCheckpoint | undefined
   /** Returns the number of the queue's messages that the group has in flight. */
   inFlight(queue: PopQueueRef): number
   /**
@@ -240,7 +240,7 @@ export class PopTable implements PopView {
     return this.#queues.get(popQueueName(ref))?.checkpoints.get(checkpointName(ref))
   }
 
-  holding(ref: PopCheckpointRef, offset: number): PopCheckpoint | undefined {
+  findByHandle(ref: PopCheckpointRef, offset: number): PopCheckpoint | undefined {
     const named = this.find(ref)
     if (named?.has(offset) === true) return named
     const { group, topic, queueId, popTime } = ref
@@ -256,7 +256,7 @@ export class PopTable implements PopView {
     const offsets: number[] = []
     for (const checkpoint of this.#queues.get(popQueueName(queue))?.checkpoints.values() ?? []) {
       offsets.push(...checkpoint.remainingOffsets())
-      if (offsets.length >= RANGED_MAX) break
+      if (offsets.length >= RANGE_MESSAGES_MAX) break
     }
     const ranges: [number, number][] = []
     for (const offset of Float64Array.from(offsets).sort()) {
@@ -286,7 +286,7 @@ export class PopTable implements PopView {
 
   /** Puts the messages of a pop in flight. */
   add(
-    take: Omit<PopTake, 'expectedOffset' | 'nextOffset'> &
+    take: Omit<PoppedBatch, 'expectedOffset' | 'nextOffset'> &
       Pick<PopCheckpointRecord, 'copies' | 'failures'>
   ): void {
     const left = take.offsets.length === POP_MESSAGES_MAX ? -1 : (1 << take.offsets.length) - 1
@@ -308,14 +308,14 @@ export class PopTable implements PopView {
     const checkpoint = this.find(ack)
     if (checkpoint === undefined) return false
     let any = false
-    for (const offset of ack.offsets) any = this.#takeOne(checkpoint, offset) || any
+    for (const offset of ack.offsets) any = this.#acknowledgeOne(checkpoint, offset) || any
     return any
   }
 
   /** Returns false if the message was not in flight; nothing changes then. */
   change(change: PopChange): boolean {
     const checkpoint = this.find(change)
-    if (checkpoint === undefined || !this.#takeOne(checkpoint, change.offset)) return false
+    if (checkpoint === undefined || !this.#acknowledgeOne(checkpoint, change.offset)) return false
     const { group, topic, queueId, offset } = change
     const copy = checkpoint.copyOf(offset)
     this.add({
@@ -360,9 +360,9 @@ export class PopTable implements PopView {
     const dirty = this.#dirty
     this.#dirty = new Set()
     for (const checkpoint of dirty) {
-      const isGone = checkpoint.remaining === 0
-      checkpoint.written = !isGone
-      into.push(encodeCheckpointRecord(checkpoint.record, isGone))
+      const isRemoved = checkpoint.remaining === 0
+      checkpoint.written = !isRemoved
+      into.push(encodeCheckpointRecord(checkpoint.record, isRemoved))
     }
   }
 
@@ -397,18 +397,18 @@ export class PopTable implements PopView {
     const offsets = [...new Set([...record.offsets, ...before.remainingOffsets()])]
       .slice(0, POP_MESSAGES_MAX)
       .sort((a, b) => a - b)
-    const kept = new Set([...leftOf(record), ...before.remainingOffsets()])
+    const kept = new Set([...unackedOffsetsOf(record), ...before.remainingOffsets()])
     let left = 0
     for (let i = 0; i < offsets.length; i++) if (kept.has(offsets[i]!)) left |= 1 << i
     const invisibleMs = Math.max(record.invisibleMs, before.invisibleMs)
     const position = Math.min(record.position, before.position)
     const copies = [...(before.record.copies ?? []), ...(record.copies ?? [])]
-    for (const offset of before.remainingOffsets()) this.#takeOne(before, offset)
+    for (const offset of before.remainingOffsets()) this.#acknowledgeOne(before, offset)
     const relocated = copies.length === 0 ? {} : { copies }
     return { ...record, offsets, left, invisibleMs, position, ...relocated }
   }
 
-  #takeOne(checkpoint: PopCheckpoint, offset: number): boolean {
+  #acknowledgeOne(checkpoint: PopCheckpoint, offset: number): boolean {
     if (!checkpoint.take(offset)) return false
     const { queue } = checkpoint
     queue.inFlight -= 1
@@ -428,7 +428,7 @@ export class PopTable implements PopView {
   }
 }
 
-function leftOf({ offsets, left }: PopCheckpointRecord): number[] {
+function unackedOffsetsOf({ offsets, left }: PopCheckpointRecord): number[] {
   return offsets.filter((_, i) => (left & (1 << i)) !== 0)
 }
 

@@ -20,7 +20,7 @@ import type {
   PopChange,
   PopCheckpointRecord,
   PopCheckpointRef,
-  PopTake
+  PoppedBatch
 } from './popTypes.ts'
 
 export const POP_RECORD = 'P'
@@ -133,7 +133,7 @@ class PopReader {
   }
 }
 
-export function encodeTake(take: PopTake): Buffer {
+export function encodePoppedBatch(take: PoppedBatch): Buffer {
   const writer = new PopWriter()
   writer.name(take)
   writer.i64(take.invisibleMs)
@@ -147,7 +147,7 @@ export function encodeTake(take: PopTake): Buffer {
   return writer.end()
 }
 
-export function decodeTake(bytes: Buffer): PopTake {
+export function decodePoppedBatch(bytes: Buffer): PoppedBatch {
   const reader = new PopReader(bytes)
   const name = reader.name()
   const invisibleMs = reader.i64()

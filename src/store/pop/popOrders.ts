@@ -14,7 +14,7 @@ import { popQueueName } from './queueName.ts'
 export const POP_ORDER_RECORD = 'S'
 
 /** Messages of an ordered pop. They replace the previous batch. */
-export interface PopOrderTake extends PopQueueRef {
+export interface OrderedPopBatch extends PopQueueRef {
   /** Wall-clock time, ms. */
   readonly popTime: number
   /** As in `PopTake`. */
@@ -38,8 +38,8 @@ export interface PopOrderAck extends PopQueueRef {
 }
 
 /** The `PopOrderTake` of each light message queue of one pop. */
-export interface LightTakes
-  extends Pick<PopOrderTake, 'group' | 'popTime' | 'invisibleMs' | 'attemptId'> {
+export interface LightPopBatches
+  extends Pick<OrderedPopBatch, 'group' | 'popTime' | 'invisibleMs' | 'attemptId'> {
   /** Each has `count` consecutive messages. */
   readonly queues: (readonly [
     topic: string,
@@ -89,13 +89,13 @@ type Mutable<T> = { -readonly [K in keyof T]: T[K] }
 type State = Omit<PopOrder, 'messages'> & { readonly messages: Mutable<PopOrderMessage>[] }
 
 /** Returns the log time at which the queue can be popped again; 0 if nothing blocks it. */
-export function orderFreeMs(order: PopOrder | undefined): number {
-  let freeMs = 0
+export function orderUnblockAtMs(order: PopOrder | undefined): number {
+  let unblockAtMs = 0
   for (const message of order?.messages ?? []) {
     if (message.acknowledged) continue
-    freeMs = Math.max(freeMs, message.visibleMs ?? order!.popTime + order!.invisibleMs)
+    unblockAtMs = Math.max(unblockAtMs, message.visibleMs ?? order!.popTime + order!.invisibleMs)
   }
-  return freeMs
+  return unblockAtMs
 }
 
 export class PopOrderTable {
@@ -110,7 +110,7 @@ export class PopOrderTable {
     return new Set(Array.from(this.#orders.keys(), name => name.split('@')[1]!))
   }
 
-  take(take: PopOrderTake): void {
+  take(take: OrderedPopBatch): void {
     if (take.offsets.length === 0) return
     const name = popQueueName(take)
     const before = this.#orders.get(name)

@@ -24,7 +24,7 @@ export interface PopCheckpointRef extends PopQueueRef {
 }
 
 /** Messages that a pop took from one queue. */
-export interface PopTake extends PopCheckpointRef {
+export interface PoppedBatch extends PopCheckpointRef {
   /**
    * The messages become visible at log time `popTime` + `invisibleMs`. This can be negative,
    * because the pop time is wall-clock time and the log has its own clock (`store.raft.timeMs()`,

@@ -10,13 +10,13 @@ import {
   decodeAcks,
   decodeChange,
   decodeCheckpointRecord,
-  decodeTake,
+  decodePoppedBatch,
   encodeAcks,
   encodeChange,
-  encodeTake,
+  encodePoppedBatch,
   POP_RECORD
 } from './popCodec.ts'
-import type { PopAck, PopChange, PopTake } from './popTypes.ts'
+import type { PopAck, PopChange, PoppedBatch } from './popTypes.ts'
 
 export interface Own {
   readonly pops: PopTable
@@ -31,7 +31,7 @@ export interface Needs extends Own, OffsetTables, TopicsView, GroupsView, TrimVi
   readonly tiered: TieredView
 }
 
-function popTake(tables: Needs, { take }: { take: PopTake }): boolean {
+function popTake(tables: Needs, { take }: { take: PoppedBatch }): boolean {
   // The topic or group was deleted meanwhile, and its messages in flight with it.
   if (!tables.topics.has(take.topic) || !tables.groups.has(take.group)) return false
   // The topic received its ordering attribute while the pop was in flight.
@@ -68,7 +68,10 @@ export const popTable = {
     popTake: command({
       number: 40,
       apply: popTake,
-      codec: { encode: ({ take }) => encodeTake(take), decode: b => ({ take: decodeTake(b) }) }
+      codec: {
+        encode: ({ take }) => encodePoppedBatch(take),
+        decode: b => ({ take: decodePoppedBatch(b) })
+      }
     }),
     /**
      * Completes in-flight messages that were consumed, or stored again in the same entry. Ignores

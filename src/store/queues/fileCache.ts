@@ -4,7 +4,7 @@
  */
 import type { Disk, DiskFile } from '../../platform/index.ts'
 
-interface Held {
+interface CachedFile {
   readonly file: Promise<DiskFile>
   users: number
   evicted: boolean
@@ -13,7 +13,7 @@ interface Held {
 export class FileCache {
   readonly #disk: Disk
   readonly #filesMax: number
-  readonly #held = new Map<string, Held>()
+  readonly #cached = new Map<string, CachedFile>()
 
   constructor(disk: Disk, filesMax: number) {
     this.#disk = disk
@@ -30,7 +30,7 @@ export class FileCache {
       return await work(await held.file)
     } catch (error) {
       // Evict a handle that failed to open, because the file may be created later.
-      if (this.#held.get(path) === held && !(await isOpen(held))) this.#held.delete(path)
+      if (this.#cached.get(path) === held && !(await isOpen(held))) this.#cached.delete(path)
       throw error
     } finally {
       held.users -= 1
@@ -40,47 +40,47 @@ export class FileCache {
 
   /** Closes the file, so that it can be deleted. */
   async drop(path: string): Promise<void> {
-    const held = this.#held.get(path)
+    const held = this.#cached.get(path)
     if (held === undefined) return
-    this.#held.delete(path)
+    this.#cached.delete(path)
     await this.#evict(held)
   }
 
   async closeAll(): Promise<void> {
-    const all = [...this.#held.values()]
-    this.#held.clear()
+    const all = [...this.#cached.values()]
+    this.#cached.clear()
     for (const held of all) await this.#evict(held)
   }
 
-  #borrow(path: string, create: boolean): Held {
-    let held = this.#held.get(path)
+  #borrow(path: string, create: boolean): CachedFile {
+    let held = this.#cached.get(path)
     if (held === undefined) {
       const open = (): Promise<DiskFile> => this.#disk.open(path, { create })
       // The open must not overtake the close that frees a file descriptor for it.
-      const file = this.#held.size < this.#filesMax ? open() : this.#evictOldest().then(open)
+      const file = this.#cached.size < this.#filesMax ? open() : this.#evictOldest().then(open)
       held = { file, users: 0, evicted: false }
       // Each user receives the error. Without users, it can be ignored.
       held.file.catch(() => {})
     } else {
-      this.#held.delete(path)
+      this.#cached.delete(path)
     }
     held.users += 1
-    this.#held.set(path, held)
+    this.#cached.set(path, held)
     return held
   }
 
   async #evictOldest(): Promise<void> {
-    for (const [path, { users }] of this.#held) if (users === 0) return this.drop(path)
-    for (const path of this.#held.keys()) return this.drop(path)
+    for (const [path, { users }] of this.#cached) if (users === 0) return this.drop(path)
+    for (const path of this.#cached.keys()) return this.drop(path)
   }
 
-  async #evict(held: Held): Promise<void> {
+  async #evict(held: CachedFile): Promise<void> {
     held.evicted = true
     if (held.users === 0) await closeQuietly(held)
   }
 }
 
-async function isOpen(held: Held): Promise<boolean> {
+async function isOpen(held: CachedFile): Promise<boolean> {
   try {
     await held.file
     return true
@@ -89,7 +89,7 @@ async function isOpen(held: Held): Promise<boolean> {
   }
 }
 
-async function closeQuietly(held: Held): Promise<void> {
+async function closeQuietly(held: CachedFile): Promise<void> {
   try {
     await (await held.file).close()
   } catch {

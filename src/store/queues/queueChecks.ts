@@ -53,7 +53,7 @@ export class BlockGeometry {
   }
 }
 
-export class QueueChecks {
+export class QueueChecksums {
   readonly geometry: BlockGeometry
   readonly #state: KeyValueStore
   /** CRCs of written blocks whose records are not yet in the state database. */

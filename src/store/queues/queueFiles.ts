@@ -8,7 +8,7 @@ import { dirname, join } from 'node:path'
 import { type Disk, type Host, QUEUE_FILES_SHARE } from '../../platform/index.ts'
 import { type ConsumeQueue, UNIT_BYTES, type UnitSpan } from './consumeQueue.ts'
 import { FileCache } from './fileCache.ts'
-import { type BlockGeometry, checkedCrc, type QueueChecks } from './queueChecks.ts'
+import { type BlockGeometry, checkedCrc, type QueueChecksums } from './queueChecks.ts'
 
 /** 10 MiB. */
 const BLOCKS_MAX = 512
@@ -43,7 +43,7 @@ export const QUEUE_FILE_NAME = /^\d{20}$/
 export class QueueFiles {
   /** Called for each damaged block that a read finds. */
   onDamage: (queue: ConsumeQueue, first: number) => void = () => {}
-  readonly checks: QueueChecks
+  readonly checks: QueueChecksums
   readonly #disk: Disk
   readonly #directory: string
   readonly #geometry: BlockGeometry
@@ -55,9 +55,13 @@ export class QueueFiles {
   /** Written since the last `syncAll`. */
   readonly #unsynced = new Set<string>()
   /** Files whose directory entries are durable. */
-  readonly #named = new Set<string>()
+  readonly #dirSynced = new Set<string>()
 
-  constructor({ disk, host }: { disk: Disk; host: Host }, directory: string, checks: QueueChecks) {
+  constructor(
+    { disk, host }: { disk: Disk; host: Host },
+    directory: string,
+    checks: QueueChecksums
+  ) {
     this.#disk = disk
     this.#directory = directory
     this.checks = checks
@@ -91,7 +95,7 @@ export class QueueFiles {
     if (!(await this.#disk.exists(path))) {
       await this.#files.drop(path)
       this.#directories.delete(directory)
-      this.#named.delete(path)
+      this.#dirSynced.delete(path)
     }
     await this.write(queue, firstUnit, bytes)
     this.evictBlock(queue, firstUnit)
@@ -109,16 +113,18 @@ export class QueueFiles {
   /** Resolves when everything written so far is fdatasynced. */
   async syncAll(): Promise<void> {
     const directories = new Set<string>()
-    await each([...this.#unsynced], SYNCS_AT_ONCE, async path => {
+    await forEachConcurrently([...this.#unsynced], SYNCS_AT_ONCE, async path => {
       const found = await this.#syncFile(path)
       this.#unsynced.delete(path)
-      if (!found || this.#named.has(path)) return
-      this.#named.add(path)
+      if (!found || this.#dirSynced.has(path)) return
+      this.#dirSynced.add(path)
       const queue = dirname(path)
       const topic = dirname(queue)
       directories.add(queue).add(topic).add(dirname(topic))
     })
-    await each([...directories], SYNCS_AT_ONCE, directory => this.#disk.syncDirectory(directory))
+    await forEachConcurrently([...directories], SYNCS_AT_ONCE, directory =>
+      this.#disk.syncDirectory(directory)
+    )
   }
 
   /** Returns false if an earlier process removed the file with its topic. */
@@ -225,7 +231,7 @@ export class QueueFiles {
       const path = join(directory, info.name)
       await this.#files.drop(path)
       this.#unsynced.delete(path)
-      this.#named.delete(path)
+      this.#dirSynced.delete(path)
       await this.#disk.remove(path)
     }
     await this.checks.trim(queue, minUnit)
@@ -238,7 +244,7 @@ export class QueueFiles {
       const path = join(directory, info.name)
       await this.#files.drop(path)
       this.#unsynced.delete(path)
-      this.#named.delete(path)
+      this.#dirSynced.delete(path)
     }
     this.#directories.delete(directory)
     await this.#disk.remove(directory)
@@ -314,15 +320,15 @@ function asBuffer(bytes: Uint8Array): Buffer {
  * Runs the work for all items, `width` at a time. Rejects with the first error, after the others
  * have ended.
  */
-async function each<T>(
+async function forEachConcurrently<T>(
   items: readonly T[],
-  width: number,
+  concurrency: number,
   work: (item: T) => Promise<void>
 ): Promise<void> {
   let next = 0
   const worker = async (): Promise<void> => {
     while (next < items.length) await work(items[next++]!)
   }
-  const workers = await Promise.allSettled(Array.from({ length: width }, worker))
+  const workers = await Promise.allSettled(Array.from({ length: concurrency }, worker))
   for (const ended of workers) if (ended.status === 'rejected') throw ended.reason
 }

@@ -1,5 +1,5 @@
 /** Finds the positions of messages that may have a key. Only reading a message confirms it. */
-import { holdsWaitingMessages } from '../../protocol/index.ts'
+import { isHoldingTopic } from '../../protocol/index.ts'
 import { keyHash, topicSeed } from '../keys/keyHash.ts'
 import type { KeyIndex } from '../keys/keyIndex.ts'
 import { originOf } from '../keys/origin.ts'
@@ -30,7 +30,7 @@ export class KeyCandidates {
   /** `topics` lists all origins, for a selection of undelivered messages without one. */
   constructor(selection: KeySelection, topics: () => Iterable<string>) {
     const key = Buffer.from(selection.key)
-    const waits = holdsWaitingMessages(selection.topic)
+    const waits = isHoldingTopic(selection.topic)
     this.#selection = selection
     this.#topic = Buffer.from(selection.topic)
     this.#key = key

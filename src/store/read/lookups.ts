@@ -24,7 +24,7 @@ import { BucketWait, limited } from './bucketWait.ts'
 import { KeyCandidates, type KeySelection } from './keyCandidates.ts'
 import { type PullLimits, REPAIR_TIMEOUT_MS } from './pull.ts'
 import { NOT_INDEXED, type ReadableQueue, type ReadableQueues } from './readableQueues.ts'
-import { rangeOfTime, roughStoreTime } from './tieredTimes.ts'
+import { estimateStoreTime, rangeOfTime } from './tieredTimes.ts'
 import type { WholeLog } from './wholeLog.ts'
 
 const MESSAGE_HEAD_BYTES = 40
@@ -109,7 +109,7 @@ export class Lookups {
   messageAt(position: number, wait?: BucketWait): Promise<Buffer | null> {
     const recent = this.#peekMessage(position)
     if (recent !== null) return Promise.resolve(recent)
-    return this.namedMessage(position, wait).catch(() => null)
+    return this.messageAtOrThrow(position, wait).catch(() => null)
   }
 
   /** Returns null if the message is not in memory. Saves most deliveries five promises. */
@@ -130,7 +130,7 @@ export class Lookups {
    * Like `messageAt`, but rejects if tiered storage cannot be read, because a client would
    * otherwise assume that the message was deleted.
    */
-  async namedMessage(position: number, wait?: BucketWait): Promise<Buffer | null> {
+  async messageAtOrThrow(position: number, wait?: BucketWait): Promise<Buffer | null> {
     const [current = position] = this.#host.tables.collect('copyOf', position)
     try {
       const message = await this.#message(current, REPAIR_TIMEOUT_MS, wait)
@@ -290,18 +290,18 @@ export class Lookups {
     topic: string,
     queueId: number,
     offset: number,
-    isRough = false
+    isEstimate = false
   ): Promise<number> {
     const { readable, whole, tables } = this.#host
     const queue = readable.find(topic, queueId)
-    if (isUnbuilt(queue, offset)) return roughStoreTime(tables.tiered, 0)
+    if (isUnbuilt(queue, offset)) return estimateStoreTime(tables.tiered, 0)
     const unit = queue === undefined ? null : await this.unitOf(queue, offset)
     if (unit === null) return -1
     const position = unit.physicalOffset
     if (!whole.isRemote(position)) return await this.#storeTimeOf(position)
-    const roughMs = roughStoreTime(tables.tiered, position)
-    if (isRough || whole.isFailing) return roughMs
-    return await this.#storeTimeOf(position).catch(() => roughMs)
+    const estimatedMs = estimateStoreTime(tables.tiered, position)
+    if (isEstimate || whole.isFailing) return estimatedMs
+    return await this.#storeTimeOf(position).catch(() => estimatedMs)
   }
 
   /** Returns the store time of the queue's first message; -1 for an empty queue. */
@@ -332,7 +332,7 @@ export class Lookups {
   async earliestLogTime(): Promise<number> {
     const { trim, tiered } = this.#host.tables
     const { position } = trim
-    if (this.#host.tables.keptFrom(0) < position) return roughStoreTime(tiered, 0)
+    if (this.#host.tables.keptFrom(0) < position) return estimateStoreTime(tiered, 0)
     if (this.#earliest.timeMs < 0 || this.#earliest.position !== position)
       this.#earliest = { position, timeMs: await this.#earliestTime() }
     return this.#earliest.timeMs
@@ -476,7 +476,7 @@ export class Lookups {
         for (const older of await candidates.search(index, max, fromPosition, endPosition))
           if (older < position) positions.push(older)
       }
-      if (whole.isRemote(position)) whole.expect(positions.slice(at), 'lookUp')
+      if (whole.isRemote(position)) whole.prefetch(positions.slice(at), 'lookUp')
       // Wait for the repair of one damaged message per query at most.
       const timeoutMs = unreadable === 0 ? REPAIR_TIMEOUT_MS : 0
       const message = await this.#message(position, timeoutMs).catch((error: unknown) => {
@@ -514,7 +514,7 @@ export class Lookups {
    */
   #startOf(topic: string): number {
     const { topicEpochs, tiered } = this.#host.tables
-    return Math.max(topicEpochs.startOf(topic), tiered.bornAt(topic))
+    return Math.max(topicEpochs.startOf(topic), tiered.topicStartPosition(topic))
   }
 
   async #span(queue: ReadableQueue, offset: number, into: UnitSpan): Promise<boolean> {

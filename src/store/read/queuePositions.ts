@@ -63,7 +63,7 @@ export abstract class QueuePositions {
    */
   resolve(topic: string, queueId: number, offset: number): number {
     const { epochs, gaps } = this.#tables
-    const floor = epochs.floorOf(topic)
+    const floor = epochs.epochBaseOffset(topic)
     if (floor === 0 && gaps.isEmpty && !isEpochOffset(offset)) return offset
     if (!Number.isSafeInteger(offset) || offset < 0) return offset
     const end = this.maxOffset(topic, queueId)
@@ -77,7 +77,7 @@ export abstract class QueuePositions {
   /**
    * Returns whether a reader can only have obtained this offset from messages that this log lacks.
    */
-  isUnused(topic: string, queueId: number, offset: number): boolean {
+  isUnassigned(topic: string, queueId: number, offset: number): boolean {
     if (!(offset > 0) || this.resolve(topic, queueId, offset) === offset) return false
     // The start of a gap follows a message, and servers are redirected to the floor to wait there.
     return (
@@ -88,7 +88,7 @@ export abstract class QueuePositions {
 
   /** Returns whether the offset belongs to an epoch that this log never had. */
   isOfOtherBranch(topic: string, queueId: number, offset: number): boolean {
-    if (!isEpochOffset(offset) || !this.isUnused(topic, queueId, offset)) return false
+    if (!isEpochOffset(offset) || !this.isUnassigned(topic, queueId, offset)) return false
     const earlier = offset - FOREIGN_DISTANCE
     return (
       earlier > this.#tables.epochs.startOf(offset) &&
@@ -110,7 +110,7 @@ export abstract class QueuePositions {
 
   /** Returns the offset of the queue's oldest message of the current epoch, or else its end. */
   epochStart(topic: string, queueId: number): number {
-    const floor = this.#tables.epochs.floorOf(topic)
+    const floor = this.#tables.epochs.epochBaseOffset(topic)
     const first = Math.max(floor, this.minOffset(topic, queueId))
     return Math.min(first, this.maxOffset(topic, queueId))
   }

@@ -16,7 +16,7 @@ export type { ReadableQueue }
  * A queue whose oldest units are still being built from the bucket. It must not report to readers
  * that their messages were deleted.
  */
-class UnfinishedQueue implements ReadableQueue {
+class BackfillingQueue implements ReadableQueue {
   readonly queue: ConsumeQueue
   readonly topic: string
   readonly queueId: number
@@ -134,7 +134,7 @@ export class ReadableQueues extends QueuePositions {
     if (!light.has(topic)) {
       const queue = this.#queues.find(topic, queueId)
       const isWhole = !tiered.isOn || queue === undefined || queue.lacksFrom < 0
-      return isWhole ? queue : new UnfinishedQueue(queue)
+      return isWhole ? queue : new BackfillingQueue(queue)
     }
     const queue = queueId === 0 ? light.find(topic) : undefined
     return queue === undefined ? undefined : new ReadableLightQueue(queue, light)
@@ -164,7 +164,7 @@ export class ReadableQueues extends QueuePositions {
       return (
         this.spanInCache(queue.units, queue.gaps.unitOf(offset), into) && queue.clip(offset, into)
       )
-    if (queue instanceof UnfinishedQueue)
+    if (queue instanceof BackfillingQueue)
       return offset >= queue.builtOffset && this.spanInCache(queue.queue, offset, into)
     return queue instanceof ConsumeQueue && this.#files.spanInCache(queue, offset, into)
   }
@@ -175,7 +175,7 @@ export class ReadableQueues extends QueuePositions {
       return this.loadSpan(queue.units, queue.gaps.unitOf(offset), into).then(
         isFound => isFound && queue.clip(offset, into)
       )
-    if (queue instanceof UnfinishedQueue)
+    if (queue instanceof BackfillingQueue)
       return offset >= queue.minOffset && offset < queue.builtOffset
         ? Promise.reject(new Error(NOT_INDEXED))
         : this.loadSpan(queue.queue, offset, into)
@@ -188,7 +188,7 @@ export class ReadableQueues extends QueuePositions {
   damaged(queue: ReadableQueue, offset: number, what: string): Error {
     if (queue instanceof GappedQueue)
       return this.damaged(queue.units, queue.gaps.unitOf(offset), what)
-    if (queue instanceof UnfinishedQueue) return this.damaged(queue.queue, offset, what)
+    if (queue instanceof BackfillingQueue) return this.damaged(queue.queue, offset, what)
     if (queue instanceof ConsumeQueue) return this.#files.damaged(queue, offset, what)
     return new Error(`light queue ${queue.topic}: unit ${offset} ${what}`)
   }

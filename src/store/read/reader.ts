@@ -61,7 +61,7 @@ export class Reader {
   }
 
   /** How long `deliveredOffset` has been tracked, ms. */
-  get countedMs(): number {
+  get trackedMs(): number {
     return this.#host.clock.monotonicMs() - this.#openedMs
   }
 
@@ -97,11 +97,12 @@ export class Reader {
   #pull(request: PullRequest): PullResult | Promise<PullResult> {
     const queue = this.#host.queues.find(request.topic, request.queueId)
     const offset = this.#host.queues.resolve(request.topic, request.queueId, request.offset)
-    if (!Object.is(offset, request.offset)) return this.#pullUnused(request, queue, offset)
+    if (!Object.is(offset, request.offset))
+      return this.#pullAtUnassignedOffset(request, queue, offset)
     const boundary = boundaryStatus(queue, offset)
     if (queue === undefined || boundary !== null) {
       this.#host.counters.getMissed += 1
-      if (offset === (queue?.maxOffset ?? 0) && this.#floorOf(request) > offset)
+      if (offset === (queue?.maxOffset ?? 0) && this.#epochBaseOffset(request) > offset)
         return this.#atEnd(request, queue)
       return boundaryResult(boundary ?? PullStatus.NO_MESSAGE_IN_QUEUE, queue, offset)
     }
@@ -111,7 +112,7 @@ export class Reader {
   }
 
   /** Serves a pull at an offset that no message has. The reader continues at `offset` (R-F3). */
-  #pullUnused(
+  #pullAtUnassignedOffset(
     request: PullRequest,
     queue: ReadableQueue | undefined,
     offset: number
@@ -122,7 +123,7 @@ export class Reader {
     if (!isBeyond && !mustReport) return this.#pull({ ...request, offset })
     this.#host.counters.getMissed += 1
     if (!isBeyond) return emptyResult(PullStatus.OFFSET_TOO_SMALL, queue, offset)
-    if (mustReport || request.offset > this.#floorOf(request))
+    if (mustReport || request.offset > this.#epochBaseOffset(request))
       return emptyResult(PullStatus.OFFSET_OVERFLOW_BADLY, queue, offset)
     return this.#atEnd(request, queue)
   }
@@ -133,14 +134,14 @@ export class Reader {
    * its own position, which may lie in the gap.
    */
   #atEnd(request: PullRequest, queue: ReadableQueue | undefined): PullResult {
-    const next = request.isBulk === true ? this.#floorOf(request) : request.offset
+    const next = request.isBulk === true ? this.#epochBaseOffset(request) : request.offset
     const status =
       next > request.offset ? PullStatus.NO_MATCHED_MESSAGE : PullStatus.OFFSET_OVERFLOW_ONE
     return emptyResult(status, queue, next)
   }
 
-  #floorOf({ topic }: PullRequest): number {
-    return this.#host.tables.epochs.floorOf(topic)
+  #epochBaseOffset({ topic }: PullRequest): number {
+    return this.#host.tables.epochs.epochBaseOffset(topic)
   }
 
   /**
@@ -193,7 +194,7 @@ export class Reader {
     const span = new UnitSpan()
     if (await this.#host.queues.loadSpan(queue, selection.next, span)) {
       selection.cold = true
-      if (!queue.removed) this.#take(request, queue, span, selection)
+      if (!queue.removed) this.#selectFromSpan(request, queue, span, selection)
       return null
     }
     // The unit was trimmed during the read. The client pulls again from the first remaining
@@ -261,13 +262,18 @@ export class Reader {
           return selection.next > selection.first
         selection.cold = true
       }
-      this.#take(request, queue, span, selection)
+      this.#selectFromSpan(request, queue, span, selection)
     }
     return selection.lackedSize === 0
   }
 
   /** Selects units until the response is full, the span ends, or a message must be read. */
-  #take(request: PullRequest, queue: ReadableQueue, span: UnitSpan, selection: Selection): void {
+  #selectFromSpan(
+    request: PullRequest,
+    queue: ReadableQueue,
+    span: UnitSpan,
+    selection: Selection
+  ): void {
     const { tagHashes, filter = null, isPeek = false } = request
     const cancelled = cancelledOf(queue.topic).encoded(this.#host.tables)
     const hides = cancelled.size > 0 && !isPeek
@@ -293,7 +299,7 @@ export class Reader {
       ) {
         // The filter may have had it read before it was cancelled.
         selection.read = null
-        selection.pass(position)
+        selection.skip(position)
         continue
       }
       const size = unitSize(span.bytes, at)
@@ -305,7 +311,7 @@ export class Reader {
         const passes = this.#passes(filter, position, size, selection)
         if (passes === null) return
         if (!passes) {
-          selection.pass(position)
+          selection.skip(position)
           continue
         }
       }
@@ -384,7 +390,7 @@ export class Reader {
     const { whole } = this.#host
     const hold = request.holdsChunks
     this.#host.counters.getFromDisk += 1
-    whole.expect(selection.positions, 'consume')
+    whole.prefetch(selection.positions, 'consume')
     while (chunks.length < selection.positions.length) {
       const position = selection.positions[chunks.length]!
       const length = selection.lengths[chunks.length]!
@@ -413,7 +419,11 @@ export class Reader {
    * Units without checksums (`checkedFrom`) may be wrong, so verify that the messages belong to the
    * queue.
    */
-  #mustBelong(queue: ReadableQueue, selection: Selection, chunks: readonly Buffer[]): void {
+  #assertBelongToQueue(
+    queue: ReadableQueue,
+    selection: Selection,
+    chunks: readonly Buffer[]
+  ): void {
     for (let i = 0; i < chunks.length; i++) {
       const count = selection.counts[i]! - (i === 0 ? 0 : selection.counts[i - 1]!)
       const problem = firstMismatch(chunks[i]!, queue, selection.nexts[i]! - count)
@@ -424,7 +434,7 @@ export class Reader {
 
   #found(queue: ReadableQueue, selection: Selection, chunks: Buffer[]): PullResult {
     if (selection.cold && selection.first < queue.checkedFrom)
-      this.#mustBelong(queue, selection, chunks)
+      this.#assertBelongToQueue(queue, selection, chunks)
     const last = chunks.length - 1
     const whole = chunks.length === selection.positions.length
     let bytes = 0

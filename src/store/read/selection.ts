@@ -52,7 +52,7 @@ export class Selection {
   }
 
   /** Skips the message of the next unit, which does not match. */
-  pass(position: number): void {
+  skip(position: number): void {
     this.next += 1
     this.units += 1
     this.passedPosition = position

@@ -19,7 +19,7 @@ export function rangeOfTime(
 }
 
 /** Estimates the store time at a position, or at the next one that is stored; -1 if none is. */
-export function roughStoreTime(tiered: TieredView, position: number): number {
+export function estimateStoreTime(tiered: TieredView, position: number): number {
   const segment = tiered.segmentAt(position)
   if (segment === undefined || segment.lastStoreMs === 0) {
     const next = tiered.segments.find(

@@ -18,7 +18,7 @@ export interface BucketReader {
   /** Rejects if the bucket does not deliver them within a few seconds. */
   read(position: number, length: number, purpose: Purpose, hold?: boolean): Promise<Buffer>
   /** Starts to fetch the first few of these positions. */
-  expect(positions: readonly number[], purpose: Purpose): void
+  prefetch(positions: readonly number[], purpose: Purpose): void
   /** Yields the stored entries that overlap [from, until), bypassing the cache. */
   entries(from: number, until: number): AsyncGenerator<readonly Entry[]>
   /** Whether a read has failed in the last seconds. */
@@ -102,10 +102,10 @@ export class WholeLog implements MessageLog {
   }
 
   /** See `BucketReader`. */
-  expect(positions: readonly number[], purpose: Purpose): void {
+  prefetch(positions: readonly number[], purpose: Purpose): void {
     if (!this.#host.tables.tiered.isOn) return
     const remote = positions.filter(position => this.isRemote(position))
-    this.#host.bucket()?.expect(remote, purpose)
+    this.#host.bucket()?.prefetch(remote, purpose)
   }
 
   /** See `BucketReader`. */

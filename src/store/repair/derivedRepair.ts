@@ -46,7 +46,7 @@ interface Waiter {
   readonly queue: ConsumeQueue
   readonly first: number
   readonly timer: Timer
-  resolve(back: boolean): void
+  resolve(isRebuilt: boolean): void
 }
 
 export class DerivedRepair {
@@ -142,10 +142,10 @@ export class DerivedRepair {
     })
   }
 
-  #release(waiter: Waiter, back: boolean): void {
+  #release(waiter: Waiter, isRebuilt: boolean): void {
     this.#waiters.delete(waiter)
     waiter.timer.cancel()
-    waiter.resolve(back)
+    waiter.resolve(isRebuilt)
   }
 
   /** Called when the log can be read. */

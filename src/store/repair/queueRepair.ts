@@ -133,7 +133,7 @@ export class QueueRepair {
       await visitor.chunkDone(bytes)
       const ready = new Set<Job>()
       for (const job of open) {
-        if (job.endPosition <= seenPosition || (await this.#isProved(job))) ready.add(job)
+        if (job.endPosition <= seenPosition || (await this.#matchesChecksum(job))) ready.add(job)
       }
       if (ready.size === 0) return true
       open = open.filter(job => !ready.has(job))
@@ -155,7 +155,7 @@ export class QueueRepair {
   /**
    * Whether all units are found and match the checksum. Later messages cannot change such a block.
    */
-  async #isProved(job: Job): Promise<boolean> {
+  async #matchesChecksum(job: Job): Promise<boolean> {
     const { queue, first, units, bytes } = job
     if (job.missing > 0 || job.refuted) return false
     if (Math.max(first, queue.minOffset) < queue.checkedFrom) return false
@@ -186,7 +186,7 @@ export class QueueRepair {
       const unit = number - (job?.first ?? 0)
       if (job === undefined || unit >= job.units) return
       if (view.physicalOffset < job.fromPosition || view.physicalOffset >= job.endPosition) return
-      if (view.physicalOffset < tables.tiered.bornAt(queue.topic)) return
+      if (view.physicalOffset < tables.tiered.topicStartPosition(queue.topic)) return
       view.scanProperties()
       // If a topic was deleted and recreated, the log contains several messages with this offset.
       // The last one wins.
@@ -270,10 +270,10 @@ export class QueueRepair {
     const isWhole = end === files.checks.geometry.blockEnd(first)
     const crc = checkedCrc(queue, first, bytes)
     const expected = isWhole ? await files.checks.expected(queue, first) : queue.flushedCrc
-    const isAsBefore = crc === expected || end <= queue.checkedFrom
-    if (!isAsBefore && !appended.isCertain) throw new Error('the block grew concurrently')
+    const isUnchanged = crc === expected || end <= queue.checkedFrom
+    if (!isUnchanged && !appended.isCertain) throw new Error('the block grew concurrently')
     await files.rewrite(queue, first, bytes)
-    if (!isAsBefore) await this.#adopt(queue, first, bytes, isWhole)
+    if (!isUnchanged) await this.#acceptNewChecksum(queue, first, bytes, isWhole)
     this.#host.done(queue, first, true)
   }
 
@@ -317,7 +317,7 @@ export class QueueRepair {
    * Accepts a block with another checksum: units of trimmed messages are zero now, and due times
    * follow the current delay levels.
    */
-  async #adopt(
+  async #acceptNewChecksum(
     queue: ConsumeQueue,
     first: number,
     bytes: Uint8Array,

@@ -74,11 +74,11 @@ export class DiskUsage implements DiskUsageView {
   #measureMs = { may: 0, must: 0 }
   #totalBytes = 0
   /** Bytes of other files that count against the disk's capacity. */
-  #persistent = 0
+  #baselineBytes = 0
   /** Bytes of other files that were added later. */
-  #added = 0
+  #addedBytes = 0
   /** Size of the disks of a majority; 0 if it is unknown. */
-  #usualBytes = 0
+  #majorityDiskBytes = 0
   /** Content of OTHER_FILES while it cannot be written. */
   #unsavedBytes: number | null = null
 
@@ -89,7 +89,10 @@ export class DiskUsage implements DiskUsageView {
 
   get capacityBytes(): number {
     if (this.#totalBytes === 0) return Number.POSITIVE_INFINITY
-    return Math.max(0, (this.#totalBytes * this.#settings.diskFullPercent) / 100 - this.#persistent)
+    return Math.max(
+      0,
+      (this.#totalBytes * this.#settings.diskFullPercent) / 100 - this.#baselineBytes
+    )
   }
 
   get mustTrim(): boolean {
@@ -117,16 +120,16 @@ export class DiskUsage implements DiskUsageView {
     if (thorough && totalBytes > 0) {
       this.#compareSize(totalBytes)
       const { startPosition, committedPosition } = node().log
-      const isSettled = this.#isSettledAt(startPosition)
+      const isTrimComplete = this.#isTrimCompleteAt(startPosition)
       await this.#evaluateLog(space)
-      if (isSettled) this.#measureCapacity(space, committedPosition - startPosition)
+      if (isTrimComplete) this.#measureCapacity(space, committedPosition - startPosition)
     }
     node().spaceSeen(space, this.trimTo)
   }
 
   #measureCapacity({ totalBytes, freeBytes }: DiskSpace, logBytes: number): void {
-    const smallestBytes = Math.min(totalBytes, this.#usualBytes || totalBytes)
-    const otherBytes = totalBytes - freeBytes - this.#added - logBytes
+    const smallestBytes = Math.min(totalBytes, this.#majorityDiskBytes || totalBytes)
+    const otherBytes = totalBytes - freeBytes - this.#addedBytes - logBytes
     this.logCapacityBytes = (smallestBytes * this.#settings.diskForcePercent) / 100 - otherBytes
   }
 
@@ -147,11 +150,11 @@ export class DiskUsage implements DiskUsageView {
 
   #compareSize(ownBytes: number): void {
     const status = this.#host.node().status()
-    const usualBytes = ofMajority(status, ownBytes, ({ diskBytes }) => diskBytes)
-    this.#usualBytes = usualBytes
+    const majorityBytes = majorityValue(status, ownBytes, ({ diskBytes }) => diskBytes)
+    this.#majorityDiskBytes = majorityBytes
     const wasSmaller = this.smaller !== null
-    const [own, usual] = [ownBytes, usualBytes].map(bytes => Math.round(bytes / MIB))
-    const isSmaller = ownBytes < usualBytes * SMALLER_FRACTION
+    const [own, usual] = [ownBytes, majorityBytes].map(bytes => Math.round(bytes / MIB))
+    const isSmaller = ownBytes < majorityBytes * SMALLER_FRACTION
     this.smaller = isSmaller ? `${own} MiB, most voters have ${usual} MiB` : null
     if (!isSmaller || wasSmaller) return
     this.#host.logger.warn(
@@ -165,20 +168,20 @@ export class DiskUsage implements DiskUsageView {
     const beganMs = clock.monotonicMs()
     if (beganMs < (this.#isLowOnSpace ? this.#measureMs.may : this.#measureMs.must)) return
     const { startPosition } = node().log
-    if (!this.#isSettledAt(startPosition)) return
-    const ownBytes = await bytesBelow(disk, directory, OWN_NAMES)
+    if (!this.#isTrimCompleteAt(startPosition)) return
+    const ownBytes = await directoryBytes(disk, directory, OWN_NAMES)
     const after = await disk.space(directory)
     const nowMs = clock.monotonicMs()
     const pauseMs = Math.min(PAUSE_MS_MAX, PAUSE_FACTOR * (nowMs - beganMs))
     this.#measureMs = { may: nowMs + pauseMs, must: nowMs + MEASURE_MS }
-    if (!this.#isSettledAt(startPosition)) return
+    if (!this.#isTrimCompleteAt(startPosition)) return
     // Whatever changed meanwhile counts as foreign, which deletes nothing.
     const usedBytes = Math.max(...[before, after].map(each => each.totalBytes - each.freeBytes))
     const otherBytes = Math.max(0, usedBytes - ownBytes)
     const noiseBytes = after.totalBytes * NOISE_FRACTION
-    this.#persistent = await this.#persistentBytes(otherBytes, noiseBytes)
-    const newBytes = otherBytes - this.#persistent
-    this.#added = newBytes
+    this.#baselineBytes = await this.#persistentBytes(otherBytes, noiseBytes)
+    const newBytes = otherBytes - this.#baselineBytes
+    this.#addedBytes = newBytes
     if (!this.#isLowOnSpace) return
     const limitBytes = (after.totalBytes * this.#settings.diskForcePercent) / 100
     const missingBytes = Math.ceil(usedBytes - newBytes - limitBytes)
@@ -190,7 +193,7 @@ export class DiskUsage implements DiskUsageView {
   }
 
   /** Whether no trim is in progress. While its segments occupy space, its effect is unknown. */
-  #isSettledAt(startPosition: number): boolean {
+  #isTrimCompleteAt(startPosition: number): boolean {
     const { node, tables } = this.#host
     return !node().isFreeing && tables.trim.position <= startPosition
   }
@@ -216,7 +219,7 @@ export class DiskUsage implements DiskUsageView {
 }
 
 /** Returns the highest value that a majority of the voters reach. `own` is this node's. */
-export function ofMajority(
+export function majorityValue(
   { peers, membership }: RaftStatus,
   own: number,
   valueAt: (peer: RaftStatus['peers'][number]) => number
@@ -227,12 +230,16 @@ export function ofMajority(
 }
 
 /** Sums the space used by the entries of a directory, or only by those in `names`. */
-async function bytesBelow(disk: Disk, path: string, names?: ReadonlySet<string>): Promise<number> {
+async function directoryBytes(
+  disk: Disk,
+  path: string,
+  names?: ReadonlySet<string>
+): Promise<number> {
   let sum = 0
   for (const { name, isDirectory, bytes, takenBytes } of await disk.list(path)) {
     if (names?.has(name) === false) continue
     sum += takenBytes ?? bytes
-    if (isDirectory) sum += await bytesBelow(disk, join(path, name))
+    if (isDirectory) sum += await directoryBytes(disk, join(path, name))
   }
   return sum
 }

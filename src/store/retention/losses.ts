@@ -10,7 +10,7 @@ import type { CommandResult } from '../state/types.ts'
 import { jsonValues, ValueMap } from '../values/valueMap.ts'
 
 /** By cause. */
-const ACCOUNTS = new ValueMap('losses', jsonValues<LossAccount>())
+const LOSS_STATS = new ValueMap('losses', jsonValues<LossStats>())
 /** Maximum number of topics that are kept for each cause, and logged at a time. */
 const TOPICS_MAX = 20
 /** Groups that are named for each topic. */
@@ -48,7 +48,7 @@ export interface Loss {
 }
 
 /** A broker group's total losses from one cause. */
-export interface LossAccount {
+export interface LossStats {
   /** Messages lost since the group was bootstrapped. */
   readonly total: number
   /** Log time of the latest loss, ms. */
@@ -76,8 +76,8 @@ export class Losses {
   }
 
   /** Returns null if nothing was ever lost by this cause. */
-  of(cause: LossCause): LossAccount | null {
-    return ACCOUNTS.get(this.#host.tables, cause) ?? null
+  of(cause: LossCause): LossStats | null {
+    return LOSS_STATS.get(this.#host.tables, cause) ?? null
   }
 
   /**
@@ -120,13 +120,13 @@ export class Losses {
     return byCause(losses).map(([cause, added]) => {
       const before = this.of(cause)
       const continues = before !== null && lastMs - before.lastMs < RECENT_WINDOW_MS
-      const account: LossAccount = {
+      const stats: LossStats = {
         total: (before?.total ?? 0) + messagesOf(added),
         lastMs,
         recent: (continues ? before.recent : 0) + messagesOf(added),
         topics: byTopic([...(continues ? before.topics : []), ...added]).slice(0, TOPICS_MAX)
       }
-      return ACCOUNTS.put(cause, account)
+      return LOSS_STATS.put(cause, stats)
     })
   }
 
@@ -155,8 +155,8 @@ function byCause(losses: readonly Loss[]): [LossCause, Loss[]][] {
 }
 
 /** Adds up the losses of each topic. The largest comes first. */
-function byTopic(losses: LossAccount['topics']): LossAccount['topics'] {
-  const sums = new Map<string, LossAccount['topics'][number]>()
+function byTopic(losses: LossStats['topics']): LossStats['topics'] {
+  const sums = new Map<string, LossStats['topics'][number]>()
   for (const { topic, groups, messages } of losses) {
     const sum = sums.get(topic)
     const names = [...new Set([...(sum?.groups ?? []), ...groups])].slice(0, GROUPS_MAX)
@@ -165,6 +165,6 @@ function byTopic(losses: LossAccount['topics']): LossAccount['topics'] {
   return [...sums.values()].sort((a, b) => b.messages - a.messages)
 }
 
-function messagesOf(losses: LossAccount['topics']): number {
+function messagesOf(losses: LossStats['topics']): number {
   return losses.reduce((sum, { messages }) => sum + messages, 0)
 }

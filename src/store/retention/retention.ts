@@ -13,7 +13,12 @@ import type { QueueTable } from '../queues/queueTable.ts'
 import type { Table } from '../state/table.ts'
 import { TABLES } from '../state/tableList.ts'
 import type { Tables } from '../state/tables.ts'
-import { DiskUsage, type DiskUsageHost, type DiskUsageSettings, ofMajority } from './diskUsage.ts'
+import {
+  DiskUsage,
+  type DiskUsageHost,
+  type DiskUsageSettings,
+  majorityValue
+} from './diskUsage.ts'
 import { firstHeld } from './holds.ts'
 import {
   TieredRetention,
@@ -30,7 +35,7 @@ const SEGMENTS_PER_PASS = 10
  * Expiry by wall-clock time requires that no clock has stepped for this long, because a clock may
  * be wrong for a while.
  */
-const SETTLED_MS = 3_600_000
+const CLOCK_STABLE_MS = 3_600_000
 const STEP_MS = 1_000
 /**
  * Maximum range that is reported as pinned at once, but at least one segment. The disk must hold
@@ -71,12 +76,12 @@ export class Retention {
   #timer: Timer | null = null
   readonly #passes: PeriodicTask
   #checking: Promise<unknown> = Promise.resolve()
-  readonly #cleanings = new Mutex()
+  readonly #cleanupMutex = new Mutex()
   #cleanDueMs: number
   /**
    * Wall-clock time minus log time, and the monotonic time since which that has been constant, ms.
    */
-  #distance = { ms: 0, sinceMs: 0 }
+  #clockOffset = { ms: 0, sinceMs: 0 }
   readonly diskUsage: DiskUsage
   readonly tiered: TieredRetention
 
@@ -88,7 +93,7 @@ export class Retention {
     this.tiered = new TieredRetention(host, settings)
     const nowMs = host.clock.monotonicMs()
     this.#cleanDueMs = nowMs + settings.cleanIntervalMs
-    this.#distance.sinceMs = nowMs
+    this.#clockOffset.sinceMs = nowMs
   }
 
   async start(): Promise<void> {
@@ -144,10 +149,10 @@ export class Retention {
 
   #watchClocks(): void {
     const { clock, node } = this.#host
-    const { ms, sinceMs } = this.#distance
+    const { ms, sinceMs } = this.#clockOffset
     const nextMs = node().wallMs() - node().timeMs()
     const stepped = Math.abs(nextMs - ms) > STEP_MS
-    this.#distance = { ms: nextMs, sinceMs: stepped ? clock.monotonicMs() : sinceMs }
+    this.#clockOffset = { ms: nextMs, sinceMs: stepped ? clock.monotonicMs() : sinceMs }
   }
 
   /**
@@ -162,13 +167,13 @@ export class Retention {
     // With tiered storage, held records are read from the bucket.
     if (!tables.tiered.isOn && next.firstPosition > firstHeld(tables, node().timeMs())) return false
     if (segment.lastTimeMs + fileReservedMs < node().timeMs()) return true
-    if (!manual && !this.#areClocksSettled) return false
+    if (!manual && !this.#areClocksStable) return false
     const storedMs = await lookups.storeTimeFrom(next.firstIndex)
     return storedMs >= 0 && storedMs + fileReservedMs < node().wallMs()
   }
 
-  get #areClocksSettled(): boolean {
-    return this.#host.clock.monotonicMs() - this.#distance.sinceMs >= SETTLED_MS
+  get #areClocksStable(): boolean {
+    return this.#host.clock.monotonicMs() - this.#clockOffset.sinceMs >= CLOCK_STABLE_MS
   }
 
   async #pass(): Promise<void> {
@@ -191,17 +196,17 @@ export class Retention {
     const node = this.#host.node()
     // While trimmed segments still occupy space, it is unknown whether more must be deleted.
     const own = node.isFreeing ? 0 : this.diskUsage.trimTo
-    return ofMajority(node.status(), own, ({ active, trimTo }) => (active ? trimTo : 0))
+    return majorityValue(node.status(), own, ({ active, trimTo }) => (active ? trimTo : 0))
   }
 
   /** Runs one deletion at a time, so that no message is counted twice. */
   #clean(manual: boolean): Promise<boolean> {
-    return this.#cleanings.run(async () => {
+    return this.#cleanupMutex.run(async () => {
       const { node, tables } = this.#host
       try {
         const isTrimmed = await this.#deleteSegments(manual)
         if (!tables.tiered.isOn || !node().ready) return isTrimmed
-        return (await this.tiered.expire(manual || this.#areClocksSettled)) || isTrimmed
+        return (await this.tiered.expire(manual || this.#areClocksStable)) || isTrimmed
       } catch (error) {
         if (error instanceof NotLeaderError) return false
         throw error

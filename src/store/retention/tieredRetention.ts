@@ -68,7 +68,7 @@ export class TieredRetention {
    * Expires the oldest segments in tiered storage. `byDate` means that the wall clock can be
    * trusted. Returns whether there were any.
    */
-  async expire(byDate: boolean): Promise<boolean> {
+  async expire(byWallClock: boolean): Promise<boolean> {
     const { tables, losses, logger, whole } = this.#host
     const from = tables.keptFrom(0)
     if (this.#settings.tieredEnds && from === tables.trim.position) {
@@ -77,7 +77,7 @@ export class TieredRetention {
         logger.warn('LMQ2034: Tiered storage is turned off. Its objects remain in the bucket')
       return changed
     }
-    const to = this.#expiredUntil(from, byDate)
+    const to = this.#expiredUntil(from, byWallClock)
     // Losses are counted in the queues. With `tieredEnds`, those are no longer built.
     if (to === from || (to < whole.indexedPosition && !this.#settings.tieredEnds)) return false
     if (!this.#isUnpinned(to)) return false
@@ -88,13 +88,13 @@ export class TieredRetention {
   }
 
   /** Ends at a gap, whose messages were counted when they were lost. */
-  #expiredUntil(from: number, byDate: boolean): number {
+  #expiredUntil(from: number, byWallClock: boolean): number {
     const { tiered, trim } = this.#host.tables
     const { tieredEnds, tieredReservedMs: reservedMs } = this.#settings
     const node = this.#host.node()
     const isExpired = ({ lastTimeMs, lastStoreMs }: StoredSegment): boolean =>
       lastTimeMs + reservedMs < node.timeMs() ||
-      (byDate && lastStoreMs + reservedMs < node.wallMs())
+      (byWallClock && lastStoreMs + reservedMs < node.wallMs())
     // R-H5: the latest point stays restorable.
     const needed = tieredEnds ? undefined : tiered.head?.point?.start
     const limit = Math.min(trim.position, needed ?? trim.position)

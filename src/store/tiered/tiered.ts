@@ -100,7 +100,7 @@ export type TieredView = Readonly<
     | 'storedFrom'
     | 'storedUntil'
     | 'endOf'
-    | 'bornAt'
+    | 'topicStartPosition'
     | 'gapFrom'
   >
 >
@@ -161,7 +161,7 @@ export class TieredTable {
    * Returns the position before which the topic's messages belong to a deleted topic of the same
    * name.
    */
-  bornAt(topic: string): number {
+  topicStartPosition(topic: string): number {
     const recorded = DELETED.get(this.#values, topic)
     if (recorded !== undefined) return recorded
     // Any name that is not in use may have had its record evicted. These two kinds need no
@@ -179,7 +179,7 @@ export class TieredTable {
    * evicted one.
    */
   topicPut(topic: string): void {
-    const position = this.bornAt(topic)
+    const position = this.topicStartPosition(topic)
     if (position > 0) this.#values.apply(DELETED.put(topic, position))
   }
 
@@ -187,7 +187,7 @@ export class TieredTable {
    * Called after the topic's settings were removed, unless the deletion predates tiered storage.
    */
   topicDeleted(topic: string, position: number): void {
-    if (!this.isOn || position <= this.bornAt(topic)) return
+    if (!this.isOn || position <= this.topicStartPosition(topic)) return
     this.#values.apply(DELETED.put(topic, position))
     this.#evictOldest()
   }

@@ -137,7 +137,7 @@ export class TimerTable {
   }
 
   /** Whether the message is in memory and may be missing from the state database. */
-  isFresh(position: number): boolean {
+  isUnflushed(position: number): boolean {
     return this.#recent.added.has(position) || this.#capturing?.added.has(position) === true
   }
 
@@ -149,7 +149,7 @@ export class TimerTable {
    * Adds timers from memory that are due by `untilMs`, from `from` on. Keeps the first `max` of
    * all, in order.
    */
-  mergeFresh(timers: TimerRef[], from: TimerRef, untilMs: number, max: number): void {
+  mergeUnflushed(timers: TimerRef[], from: TimerRef, untilMs: number, max: number): void {
     let lastMs = untilMs
     for (const changes of [this.#capturing, this.#recent]) {
       if (changes === null) continue
@@ -260,7 +260,7 @@ export async function readTimers(
     // A relocation checks thousands of single timers, and no other timer can precede an exact
     // match.
     if (max === 1 && timers.length === 1 && compareTimers(timers[0]!, from) === 0) return timers
-    table.mergeFresh(timers, from, untilMs, max)
+    table.mergeUnflushed(timers, from, untilMs, max)
     return timers
   }
 }
@@ -295,7 +295,7 @@ async function readWritten(
   for await (const block of state.entries(start, end, max)) {
     for (const [key] of block) {
       const timer = { dueMs: getInt64(key, 1), position: getInt64(key, 9) }
-      if (table.isFresh(timer.position) || table.isRemoved(timer.position)) continue
+      if (table.isUnflushed(timer.position) || table.isRemoved(timer.position)) continue
       found.push(timer)
       if (found.length === max) return found
     }

@@ -39,8 +39,8 @@ export class ValueTable {
 
   save(into: KeyValueChange[]): void {
     for (const name of this.#dirty) {
-      const cut = name.indexOf('\0')
-      const value = this.of(name.slice(0, cut)).get(name.slice(cut + 1))
+      const separatorAt = name.indexOf('\0')
+      const value = this.of(name.slice(0, separatorAt)).get(name.slice(separatorAt + 1))
       into.push({
         key: Buffer.from(VALUE_RECORD + name),
         value: value === undefined ? null : Buffer.from(value)
@@ -51,8 +51,8 @@ export class ValueTable {
 
   load(key: Buffer, value: Buffer): void {
     const name = key.toString('utf8', 1)
-    const cut = name.indexOf('\0')
-    this.#set(name.slice(0, cut), name.slice(cut + 1), value.toString('utf8'))
+    const separatorAt = name.indexOf('\0')
+    this.#set(name.slice(0, separatorAt), name.slice(separatorAt + 1), value.toString('utf8'))
   }
 
   #set(namespace: string, key: string, value: string | null): boolean {

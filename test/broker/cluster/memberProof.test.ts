@@ -4,7 +4,7 @@ import { silentLogger } from '../../../src/platform/index.ts'
 import {
   CHALLENGE,
   challengeOf,
-  introduce,
+  introductionRequest,
   membershipProof,
   type RemotingCommand,
   RequestCode,
@@ -66,7 +66,10 @@ t.test('the key of the members proves membership, once and to one broker', async
     const link = client.open(leader.address)
     const number = challengeOf(await link.invoke(request(CHALLENGE), TIMEOUT_MS))
     const proof = membershipProof(key, leader.address, number, null)
-    t.equal((await link.invoke(introduce(proof, null), TIMEOUT_MS)).code, ResponseCode.SUCCESS)
+    t.equal(
+      (await link.invoke(introductionRequest(proof, null), TIMEOUT_MS)).code,
+      ResponseCode.SUCCESS
+    )
     const unsigned = await link.invoke(forwarded(newTopic('Unsigned')), TIMEOUT_MS)
     t.equal(unsigned.code, ResponseCode.NO_PERMISSION)
     t.equal(leader.topics.find('Unsigned'), undefined)
@@ -78,15 +81,15 @@ t.test('the key of the members proves membership, once and to one broker', async
     const first = client.open(leader.address)
     const number = challengeOf(await first.invoke(request(CHALLENGE), TIMEOUT_MS))
     const proof = membershipProof(key, leader.address, number, null)
-    await first.invoke(introduce(proof, null), TIMEOUT_MS)
+    await first.invoke(introductionRequest(proof, null), TIMEOUT_MS)
     const second = client.open(leader.address)
     t.equal(
-      (await second.invoke(introduce(proof, null), TIMEOUT_MS)).code,
+      (await second.invoke(introductionRequest(proof, null), TIMEOUT_MS)).code,
       ResponseCode.NO_PERMISSION
     )
     await second.invoke(request(CHALLENGE), TIMEOUT_MS)
     t.equal(
-      (await second.invoke(introduce(proof, null), TIMEOUT_MS)).code,
+      (await second.invoke(introductionRequest(proof, null), TIMEOUT_MS)).code,
       ResponseCode.NO_PERMISSION
     )
     const response = await second.invoke(forwarded(signed(newTopic('Again'))), TIMEOUT_MS)

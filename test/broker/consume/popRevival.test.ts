@@ -21,7 +21,7 @@ import type {
   PopCheckpoint
 } from '../../../src/store/index.ts'
 import { PopTable } from '../../../src/store/pop/pop.ts'
-import type { PopTake } from '../../../src/store/pop/popTypes.ts'
+import type { PoppedBatch } from '../../../src/store/pop/popTypes.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
 import { nextTerm } from '../fakeTerm.ts'
 
@@ -146,7 +146,7 @@ class Stage {
 
   /** Messages that are redelivered after `invisibleMs`; notifies as the store does. */
   take(offsets: readonly number[], invisibleMs: number, gateway?: string): void {
-    const take: PopTake = {
+    const take: PoppedBatch = {
       ...queue,
       startOffset: offsets[0]!,
       popTime: this.clock.wallMs(),
@@ -380,10 +380,10 @@ t.test('messages popped by a dead gateway are redelivered immediately', async t 
     stage.term,
     ['alive', 'killed', 'cut off'].map(name => crc32(name))
   )
-  stage.gateways.reported(crc32('killed'), { closed: true } as Connection)
+  stage.gateways.recordHeartbeat(crc32('killed'), { closed: true } as Connection)
   const pass = async (seconds: number): Promise<void> => {
     for (let i = 0; i < seconds; i++) {
-      stage.gateways.reported(crc32('alive'), connection)
+      stage.gateways.recordHeartbeat(crc32('alive'), connection)
       await stage.pass(1_000)
     }
   }

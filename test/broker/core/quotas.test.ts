@@ -267,13 +267,13 @@ t.test('connections without an account make way for those with one, and do not l
   const { broker, as } = await teams(t)
   const port = Number(broker.address.split(':')[1])
   broker.server.limits.connectionsMax = 8
-  const strangers = Array.from({ length: 8 }, () => connect(port, '127.0.0.1').resume())
-  for (const socket of strangers) socket.on('error', () => {})
-  await Promise.all(strangers.map(socket => once(socket, 'connect')))
+  const outsiders = Array.from({ length: 8 }, () => connect(port, '127.0.0.1').resume())
+  for (const socket of outsiders) socket.on('error', () => {})
+  await Promise.all(outsiders.map(socket => once(socket, 'connect')))
   await until(() => broker.server.connections.size === 8)
   await as('bank').put('Payments', 'm')
   broker.server.limits.anonymousMs = 1
-  await until(() => strangers.every(socket => socket.closed))
+  await until(() => outsiders.every(socket => socket.closed))
   t.same(
     Array.from(broker.server.connections, ({ account }) => account),
     ['bank']

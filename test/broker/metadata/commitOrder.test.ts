@@ -16,7 +16,7 @@ t.test('a commit is known to be in order when no older one can arrive after it',
   const first = clock.monotonicMs()
   clock.advance(1_000)
   t.equal(by(false, first), true, 'there was no other leader')
-  order.led()
+  order.onBecameLeader()
   t.equal(by(false, first), false, 'sent to this member when it did not lead yet, perhaps')
   const waited = clock.monotonicMs() + 1
   clock.advance(1)

@@ -6,7 +6,7 @@ import {
   generalEqual,
   generalOrder
 } from '../../../src/broker/metadata/filter/comparisons.ts'
-import { compileCondition, compiling } from '../../../src/broker/metadata/filter/compile.ts'
+import { compileCondition, compileContext } from '../../../src/broker/metadata/filter/compile.ts'
 import {
   FilterCache,
   FilterSyntaxError,
@@ -504,7 +504,7 @@ t.test('the fast paths agree with the general path', async t => {
   const seen = new Set<number>()
   for (let i = 0; i < ROUNDS; i++) {
     const scan = new PropertyLookup()
-    const within = compiling(scan)
+    const within = compileContext(scan)
     const equalNodes = [anything(), anything()] as const
     const orderNodes = [dice.pick([number, property])(), dice.pick([number, property])()] as const
     const operator = dice.pick(operators)

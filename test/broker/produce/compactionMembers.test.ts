@@ -68,7 +68,10 @@ t.test('last values survive a backup, and the loss of all queue files', async t 
   const { raft, dates } = broker.store
   const target = folderTarget(disk, newDirectory())
   const source = {
-    make: async () => ({ manifest: await raft.snapshotForBackup(), timeMs: dates.reachedMs() }),
+    make: async () => ({
+      manifest: await raft.snapshotForBackup(),
+      timeMs: dates.maxStoreTimeMs()
+    }),
     read: async (snapshotId: string, name: string, offset: number, length: number) =>
       (await raft.readForBackup({ snapshotId, name, offset, length }))!
   }

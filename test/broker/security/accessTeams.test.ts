@@ -213,7 +213,7 @@ t.test('a lite client at a follower has its id too', async t => {
 
 t.test('only operators report for a gateway', async t => {
   const { shop, operator } = await teams(t)
-  const reported = t.capture(Gateways.prototype, 'reported')
+  const reported = t.capture(Gateways.prototype, 'recordHeartbeat')
   await popper(t, shop).popped('Orders', { group: 'shop', gateway: 'g' })
   t.equal(reported().length, 0)
   await popper(t, operator).popped('Orders', { gateway: 'g' })

@@ -12,7 +12,7 @@ import {
 import {
   CHALLENGE,
   challengeOf,
-  introduce,
+  introductionRequest,
   membershipProof,
   RequestCode,
   ResponseCode,
@@ -68,7 +68,7 @@ function adminOf(t: Test, accessKey: string, secretKey = secretOf(accessKey), tl
 async function admitsMember(t: Test, { address }: Broker, key: string): Promise<boolean> {
   const link = new TestClient(t, address).remoting.open(address)
   const number = challengeOf(await link.invoke(request(CHALLENGE), 30_000))
-  const proof = introduce(membershipProof(key, address, number, null), null)
+  const proof = introductionRequest(membershipProof(key, address, number, null), null)
   return (await link.invoke(proof, 30_000)).code === ResponseCode.SUCCESS
 }
 

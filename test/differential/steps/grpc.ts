@@ -312,7 +312,7 @@ async function deadLetter(world: GrpcWorld): Promise<void> {
   })
 }
 
-async function look(world: GrpcWorld): Promise<void> {
+async function check(world: GrpcWorld): Promise<void> {
   const { dice, topic, group, consumers } = world
   const absent = { name: world.session.newName('absent') }
   const at = (side: Side): object => ({ topic, endpoints: world.endpoints(side) })
@@ -334,5 +334,5 @@ export const grpcSteps: Steps<GrpcWorld> = [
   [30, extend],
   [2, redeliver],
   [5, deadLetter],
-  [50, look]
+  [50, check]
 ]

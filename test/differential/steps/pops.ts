@@ -169,7 +169,7 @@ async function redeliver(world: PopWorld): Promise<void> {
   }
 }
 
-async function look(world: PopWorld): Promise<void> {
+async function check(world: PopWorld): Promise<void> {
   const { dice, session, filter } = world
   // LedgerMQ responds to an empty pop before it has stored the new offset. A send waits for that.
   if (world.hasSkipped) await sendOne(world)
@@ -220,6 +220,6 @@ export const popSteps: Steps<PopWorld> = [
   [30, ackBatch],
   [40, extend],
   [2, redeliver],
-  [100, look],
+  [100, check],
   [10, rejected]
 ]

@@ -89,15 +89,15 @@ async function viewById(world: World): Promise<void> {
 
 /** Filters and sorts as RocketMQ's client does. The index's last update may be by any session. */
 export function found(topic: string, key: string): CallOptions {
-  const isWanted = ({ topic: its, properties: { KEYS = '', TAGS, UNIQ_KEY } }: View): boolean =>
+  const isExpected = ({ topic: its, properties: { KEYS = '', TAGS, UNIQ_KEY } }: View): boolean =>
     its === topic && [...KEYS.split(' '), TAGS, UNIQ_KEY].includes(key)
   return {
     select: (view, side) => {
       for (const name of ['indexLastUpdatePhyoffset', 'indexLastUpdateTimestamp'])
         if (view.header[name] > 0) view.header[name] = 'shared'
-      if (side === 'theirs' && !view.messages.every(isWanted)) {
+      if (side === 'theirs' && !view.messages.every(isExpected)) {
         view.hasHashCollision = true
-        view.messages = view.messages.filter(isWanted)
+        view.messages = view.messages.filter(isExpected)
       }
       view.messages.sort((a: View, b: View) => a.physicalOffset - b.physicalOffset)
     }

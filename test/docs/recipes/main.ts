@@ -55,8 +55,8 @@ t.test('three machines, step by step', RECIPE, async t => {
   await cluster.setUp()
   await cluster.send('first')
   t.strictSame(await cluster.bodies(), ['first'])
-  const stranger = 'XDG_CONFIG_HOME=/none mqadmin sendMessage -n 10.0.0.11:9876 -t Orders -p no'
-  t.not((await workstation.attempt(stranger)).status, 0, 'accounts are enforced')
+  const outsider = 'XDG_CONFIG_HOME=/none mqadmin sendMessage -n 10.0.0.11:9876 -t Orders -p no'
+  t.not((await workstation.attempt(outsider)).status, 0, 'accounts are enforced')
   const plain = await workstation.attempt('JAVA_OPT_EXT= mqadmin check')
   t.match(plain.output, /TLS/, 'TLS is enforced')
   await run(new Page('monitoring').line('mqadmin check'))

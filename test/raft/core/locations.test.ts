@@ -44,8 +44,8 @@ t.test(
 
 t.test('entries that recovery found are known, and none of them is recent', async t => {
   const known = new EntryLocations({ index: 0, position: 0, sizeBytes: 0, headerCrc: 0 })
-  known.addFound(0, 70, 7)
-  known.addFound(70, 70, 8)
+  known.addRecovered(0, 70, 7)
+  known.addRecovered(70, 70, 8)
   known.limitRecent(1000, 10)
   t.same([known.recentFrom, known.endAt(2)], [3, 140])
   known.correct(1, 5, 65, 9)

@@ -180,7 +180,7 @@ export class TestNode {
       // An unknown term is assumed to be the previous one, and the position is uncertain.
       const isKnown = !this.headless.has(index)
       terms.append(index, isKnown || index === this.startIndex + 1 ? term : terms.lastTerm)
-      positions.addFound(positionBytes, isKnown ? sizeBytes : 0, isKnown ? headerCrc : 0)
+      positions.addRecovered(positionBytes, isKnown ? sizeBytes : 0, isKnown ? headerCrc : 0)
     }
     let position = 0
     const faults = [...this.bad]

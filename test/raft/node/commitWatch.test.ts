@@ -1,10 +1,10 @@
 import t from 'tap'
-import { CommitWatch } from '../../../src/raft/node/commitWatch.ts'
+import { CommitLatencyTracker } from '../../../src/raft/node/commitWatch.ts'
 import { HandClock } from '../../helpers/manualClock.ts'
 
 t.test('commit times count each own entry once', async t => {
   const clock = new HandClock()
-  const watch = new CommitWatch(clock)
+  const watch = new CommitLatencyTracker(clock)
   for (let index = 5; index <= 8; index += 1) {
     watch.appended(index)
     clock.nowMs += 10

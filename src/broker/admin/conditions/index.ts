@@ -1,4 +1,4 @@
 export { backupAgeMs, recordBackup } from './backups.ts'
 export { conditions } from './list.ts'
-export { unstoredBytes } from './tieredStorage.ts'
+export { pendingUploadBytes } from './tieredStorage.ts'
 export { ConditionLog, findings } from './watch.ts'

@@ -44,9 +44,9 @@ export interface Condition {
 const HOUR_MS = 3_600_000
 const MIB = 1024 * 1024
 /** Maximum number of topics with lost messages in a finding. The broker's log lists more. */
-const TOPICS_NAMED = 3
+const LISTED_TOPICS_MAX = 3
 /** Clock skew below this is ignored, in ms. */
-const CLOCK_OFF_MS = 1_000
+const CLOCK_SKEW_MIN_MS = 1_000
 
 export const conditions: readonly Condition[] = [
   {
@@ -285,7 +285,7 @@ export const conditions: readonly Condition[] = [
     says: 'The clock differs from those of most members',
     find({ store }) {
       const aheadMs = ownStatus(store)?.clockAheadMs ?? 0
-      if (Math.abs(aheadMs) < CLOCK_OFF_MS) return null
+      if (Math.abs(aheadMs) < CLOCK_SKEW_MIN_MS) return null
       const seconds = Math.round(Math.abs(aheadMs) / 1000)
       return `${seconds} s ${aheadMs > 0 ? 'ahead' : 'behind'}`
     }
@@ -393,13 +393,13 @@ function isFull(store: ClusterContext['store']): boolean {
 
 /** Describes the group's losses if the last one is younger than `lossWarningHours`; else null. */
 function recentLosses({ store, config }: ClusterContext, cause: LossCause): string | null {
-  const account = store.losses.of(cause)
-  if (account === null) return null
-  const ageMs = Math.max(0, store.raft.timeMs() - account.lastMs)
+  const lossStats = store.losses.of(cause)
+  if (lossStats === null) return null
+  const ageMs = Math.max(0, store.raft.timeMs() - lossStats.lastMs)
   if (ageMs >= config.values.lossWarningHours * HOUR_MS) return null
-  const topics = account.topics.slice(0, TOPICS_NAMED).map(({ topic, groups, messages }) => {
+  const topics = lossStats.topics.slice(0, LISTED_TOPICS_MAX).map(({ topic, groups, messages }) => {
     const groupNames = groups.length > 0 ? ` (${groups.join(', ')})` : ''
     return `${messages} of ${topic || 'unknown topics'}${groupNames}`
   })
-  return `${account.recent} messages, such as ${topics.join(', ')}`
+  return `${lossStats.recent} messages, such as ${topics.join(', ')}`
 }

@@ -7,7 +7,7 @@ const FAILING_MS = 30_000
 const LAGGING_MS = 900_000
 
 /** Returns the bytes of the log that are not uploaded yet, including the active segment. */
-export function unstoredBytes(store: Store): number {
+export function pendingUploadBytes(store: Store): number {
   const { logStartPosition, logEndPosition } = store.runtime()
   return Math.max(0, logEndPosition - (store.tables.tiered.head?.stored ?? logStartPosition))
 }
@@ -15,7 +15,7 @@ export function unstoredBytes(store: Store): number {
 export function uploadLag(store: Store): string | null {
   const { behindMs = 0, uploadProblem = null } = store.tiered.status ?? {}
   if (behindMs < (uploadProblem === null ? LAGGING_MS : FAILING_MS)) return null
-  const lag = `${Math.ceil(unstoredBytes(store) / MIB)} MiB, for ${Math.floor(behindMs / 1000)} s`
+  const lag = `${Math.ceil(pendingUploadBytes(store) / MIB)} MiB, for ${Math.floor(behindMs / 1000)} s`
   return `${lag}: ${uploadProblem ?? 'the upload is slower than the log grows'}`
 }
 

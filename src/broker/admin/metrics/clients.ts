@@ -1,5 +1,5 @@
 import { isSystemGroup, languageName, versionName } from '../../../protocol/index.ts'
-import type { Families, Labels } from '../../core/families.ts'
+import type { Labels, MetricFamilies } from '../../core/families.ts'
 import type { ClientInfo } from '../../metadata/clients/index.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
 
@@ -11,7 +11,7 @@ const consumeModes: Readonly<Record<string, string>> = {
 }
 
 /** Adds the numbers of connected clients. */
-export function clientMetrics(broker: MetadataContext, families: Families): void {
+export function clientMetrics(broker: MetadataContext, families: MetricFamilies): void {
   const producers = new Counts()
   for (const group of broker.producers.groups())
     for (const client of broker.producers.members(group)) producers.add(labelsOf(client))

@@ -1,10 +1,13 @@
 import { LOSS_CAUSES, type LossCause } from '../../../store/index.ts'
 import type { ClusterContext } from '../../cluster/context.ts'
-import type { Families } from '../../core/families.ts'
+import type { MetricFamilies } from '../../core/families.ts'
 import { backupAgeMs, conditions, findings } from '../conditions/index.ts'
 
 /** Adds the health conditions. The alert `LedgerMQCondition` fires for each active one. */
-export async function conditionMetrics(broker: ClusterContext, families: Families): Promise<void> {
+export async function conditionMetrics(
+  broker: ClusterContext,
+  families: MetricFamilies
+): Promise<void> {
   const found = new Set((await findings(broker)).map(({ condition }) => condition))
   families.gauge(
     'ledgermq_condition',
@@ -28,7 +31,7 @@ export async function conditionMetrics(broker: ClusterContext, families: Familie
 }
 
 /** Adds the group's lost messages. All members report the same values, even after a restart. */
-export function lossMetrics({ store }: ClusterContext, families: Families): void {
+export function lossMetrics({ store }: ClusterContext, families: MetricFamilies): void {
   const total = (cause: LossCause): number => store.losses.of(cause)?.total ?? 0
   families.counter(
     'ledgermq_messages_deleted_early_total',

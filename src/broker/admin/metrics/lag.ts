@@ -1,10 +1,10 @@
 import { DLQ_PREFIX, popRetryTopics, RETRY_PREFIX, retryTopic } from '../../../protocol/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
 import { type Lag, noLag } from '../../consume/delivery/index.ts'
-import type { Families, Labels } from '../../core/families.ts'
+import type { Labels, MetricFamilies } from '../../core/families.ts'
 import { groupLabels } from '../../core/families.ts'
 import { Yielder } from '../../core/largeResponses.ts'
-import { awaitedTopics } from '../../metadata/groups/index.ts'
+import { preSubscriptions } from '../../metadata/groups/index.ts'
 
 interface LabelledLag extends Lag {
   readonly labels: Labels
@@ -14,7 +14,7 @@ interface LabelledLag extends Lag {
  * Adds the lag of all groups, connected or not. Leader only: it knows what was committed, and a sum
  * over all members would count it several times.
  */
-export async function lagMetrics(broker: ConsumeContext, families: Families): Promise<void> {
+export async function lagMetrics(broker: ConsumeContext, families: MetricFamilies): Promise<void> {
   const lags = broker.isLeader() ? await collect(broker) : []
   const nowMs = broker.store.dates.wallMs()
   const gauge = (name: string, help: string, value: (lag: Lag) => number): void =>
@@ -64,7 +64,7 @@ function consumed({ consumers, groups, store }: ConsumeContext): Set<string> {
   const keys = new Set<string>()
   for (const { name, subscriptions } of consumers.groups())
     for (const topic of subscriptions.keys()) keys.add(`${topic}@${name}`)
-  for (const key of [...store.tables.offsets.keys(), ...awaitedTopics(store)]) {
+  for (const key of [...store.tables.offsets.keys(), ...preSubscriptions(store)]) {
     const [topic, group] = key.split('@') as [string, string]
     const isConnected = (consumers.find(group)?.subscriptions.size ?? 0) > 0
     // A deleted group may keep its offsets.

@@ -1,9 +1,9 @@
 import type { CoreContext } from '../../core/context.ts'
-import type { Families, Labels, Values } from '../../core/families.ts'
+import type { Labels, MetricFamilies, Values } from '../../core/families.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 
 /** Adds the usage of the shared quotas and their top owners. RocketMQ has no such quotas. */
-export function limitMetrics({ limits }: CoreContext, families: Families): void {
+export function limitMetrics({ limits }: CoreContext, families: MetricFamilies): void {
   const each = (value: (limit: FairLimit) => number): Values =>
     limits.all.map(limit => [{ limit: limit.name }, value(limit)])
   families.gauge(
@@ -27,8 +27,8 @@ export function limitMetrics({ limits }: CoreContext, families: Families): void 
 function largest(limits: readonly FairLimit[]): Values {
   const values: [Labels, number][] = []
   for (const { name, ownedBy, usage } of limits) {
-    const share = usage.largest()
-    if (share !== null) values.push([{ limit: name, [ownedBy]: share.owner }, share.count])
+    const top = usage.largest()
+    if (top !== null) values.push([{ limit: name, [ownedBy]: top.owner }, top.count])
   }
   return values
 }

@@ -6,13 +6,13 @@ import {
   SystemTopic,
   topicTypeOf
 } from '../../../protocol/index.ts'
-import type { Families, Labels, Values } from '../../core/families.ts'
+import type { Labels, MetricFamilies, Values } from '../../core/families.ts'
 import { groupLabels } from '../../core/families.ts'
 import { type Histogram, StatName } from '../../core/stats/index.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
 
 /** Adds messages stored and delivered, by topic and group, as counted by this node. */
-export function messageMetrics(broker: MetadataContext, families: Families): void {
+export function messageMetrics(broker: MetadataContext, families: MetricFamilies): void {
   const { stats } = broker
   const byTopic = (name: StatName): Values =>
     Array.from(stats.items(name), ([topic, { value }]) => [incoming(topic, broker), value])

@@ -1,9 +1,9 @@
 import { ownVersion } from '../../../platform/index.ts'
 import type { CoreContext } from '../../core/context.ts'
-import type { Families, Values } from '../../core/families.ts'
+import type { MetricFamilies, Values } from '../../core/families.ts'
 
 /** Adds the state of the Raft group, as this member sees it. RocketMQ has no such metrics. */
-export async function raftMetrics({ store }: CoreContext, families: Families): Promise<void> {
+export async function raftMetrics({ store }: CoreContext, families: MetricFamilies): Promise<void> {
   const status = store.raft.status()
   const { counters, members } = status
   const flag = (name: string, help: string, isTrue: boolean): void =>

@@ -1,13 +1,13 @@
 import { RequestCode, ResponseCode } from '../../../protocol/index.ts'
 import type { CoreContext } from '../../core/context.ts'
-import type { Families, Labels } from '../../core/families.ts'
+import type { Labels, MetricFamilies } from '../../core/families.ts'
 import type { Histogram } from '../../core/stats/index.ts'
 
 const requestNames = namesOf(RequestCode)
 const responseNames = namesOf(ResponseCode)
 
 /** Adds response times. One-way requests have none. */
-export function requestMetrics({ stats }: CoreContext, families: Families): void {
+export function requestMetrics({ stats }: CoreContext, families: MetricFamilies): void {
   const histograms: [Labels, Histogram][] = []
   for (const { requestCode, responseCode, polled, histogram } of stats.latencies?.values() ?? [])
     histograms.push([

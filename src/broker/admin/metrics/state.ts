@@ -1,9 +1,9 @@
 import type { CoreContext } from '../../core/context.ts'
-import type { Families } from '../../core/families.ts'
+import type { MetricFamilies } from '../../core/families.ts'
 import { ON_DISK } from '../../core/families.ts'
 
 /** Adds the state of the broker and of its disk. */
-export async function stateMetrics(broker: CoreContext, families: Families): Promise<void> {
+export async function stateMetrics(broker: CoreContext, families: MetricFamilies): Promise<void> {
   const { store, config, platform } = broker
   const { tables } = store
   families.gauge('rocketmq_topic_number', 'Topics', tables.topics.size)

@@ -1,16 +1,16 @@
 import type { CoreContext } from '../../core/context.ts'
-import type { Families } from '../../core/families.ts'
-import { unstoredBytes } from '../conditions/index.ts'
+import type { MetricFamilies } from '../../core/families.ts'
+import { pendingUploadBytes } from '../conditions/index.ts'
 
 /** Adds the state of tiered storage, if the group uses it. */
-export function tieredMetrics({ store }: CoreContext, families: Families): void {
+export function tieredMetrics({ store }: CoreContext, families: MetricFamilies): void {
   const { head, segments } = store.tables.tiered
   if (head === null) return
   const { status, unindexedBytes } = store.tiered
   const gauge = (name: string, help: string, value: number): void =>
     families.gauge(`ledgermq_history_${name}`, help, value)
   gauge('bytes', 'Sealed segments in the bucket', segments.length * head.segmentBytes)
-  gauge('unstored_bytes', 'Bytes of the log that are not uploaded yet', unstoredBytes(store))
+  gauge('unstored_bytes', 'Bytes of the log that are not uploaded yet', pendingUploadBytes(store))
   gauge(
     'unindexed_bytes',
     'Bytes in tiered storage that this member has not indexed yet',

@@ -58,7 +58,7 @@ export async function* lastCopies(
     const positions = await store.lookups.lastMessages.positions(topic, from, before, POSITIONS_MAX)
     from = positions.length < POSITIONS_MAX ? before : positions.at(-1)! + 1
     const all = store.tables.groupsOf(topic)
-    const lasts: LastRef[] = []
+    const keysToRemove: LastRef[] = []
     const unread = { groups: new Set<string>(), messages: 0 }
     for (const position of positions) {
       const stored = await store.lookups.messageAt(position)
@@ -70,24 +70,28 @@ export async function* lastCopies(
         continue
       }
       const groups = all.filter(group => isBehind(store, group, topic, stored))
-      const isYoung = store.dates.wallMs() - getStoreTimestamp(stored, 0) < TOMBSTONE_MS_MAX
+      const isRecent = store.dates.wallMs() - getStoreTimestamp(stored, 0) < TOMBSTONE_MS_MAX
       const isCopy = await isRelocated(store, topic, stored)
       const bytes = stored.length + COPY_BYTES
-      if (isCopy ? groups.length > 0 && isYoung : bytes <= freeBytes) {
+      if (isCopy ? groups.length > 0 && isRecent : bytes <= freeBytes) {
         if (!isCopy) freeBytes -= bytes
         yield lastCopy(stored, storeHost)
         continue
       }
-      lasts.push({ name, place: position })
+      keysToRemove.push({ name, place: position })
       for (const group of groups) unread.groups.add(group)
       if (groups.length > 0) unread.messages += 1
     }
     if (unread.messages > 0)
       store.losses.report({ ...unread, cause: 'expired', topic, groups: [...unread.groups] })
     const commands = []
-    while (lasts.length > 0)
+    while (keysToRemove.length > 0)
       commands.push(
-        store.execute({ type: 'forgetKeys', topic, lasts: lasts.splice(0, EVICTIONS_MAX) })
+        store.execute({
+          type: 'forgetKeys',
+          topic,
+          keysToRemove: keysToRemove.splice(0, EVICTIONS_MAX)
+        })
       )
     await Promise.all(commands)
   }

@@ -1,8 +1,8 @@
 import {
   accessQueryRules,
   type Origin,
-  type Proof,
   protocolPermissions,
+  type SecretVerifier,
   type Sender,
   senderOf
 } from '../../../access/index.ts'
@@ -43,7 +43,7 @@ const ACL_DISABLED = 'this broker has no access control: aclEnable is false'
  * Creates a handler that changes all members' files. `changeOf` may throw ProtocolError for a
  * missing field.
  */
-function changing(
+function aclChangeHandler(
   code: number,
   failedCode: number,
   changeOf: (request: RemotingCommand) => AclChange
@@ -72,7 +72,7 @@ function list(request: RemotingCommand, name: string): string[] | null {
   return text === null ? null : text.split(',').filter(part => part.trim() !== '')
 }
 
-const updateAccount = changing(
+const updateAccount = aclChangeHandler(
   RequestCode.UPDATE_AND_CREATE_ACL_CONFIG,
   FAILED.updateAccount,
   request => {
@@ -93,12 +93,16 @@ const updateAccount = changing(
   }
 )
 
-const deleteAccount = changing(RequestCode.DELETE_ACL_CONFIG, FAILED.deleteAccount, request => ({
-  type: 'deleteAccount',
-  accessKey: requiredText(request.extFields, 'accessKey')
-}))
+const deleteAccount = aclChangeHandler(
+  RequestCode.DELETE_ACL_CONFIG,
+  FAILED.deleteAccount,
+  request => ({
+    type: 'deleteAccount',
+    accessKey: requiredText(request.extFields, 'accessKey')
+  })
+)
 
-const updateWhiteAddresses = changing(
+const updateWhiteAddresses = aclChangeHandler(
   RequestCode.UPDATE_GLOBAL_WHITE_ADDRS_CONFIG,
   FAILED.updateWhiteAddresses,
   request => ({
@@ -146,11 +150,11 @@ export const checkAccess: Handler<SecurityContext> = {
     const { extFields, body } = request
     const client = parseHostText(extFields?.['client'] ?? '')
     if (client !== null) {
-      const lack = broker.gate.checkPermissions(
+      const denial = broker.gate.checkPermissions(
         senderOf(request, connection),
         broker.gate.operating
       )
-      if (lack !== null) return lack
+      if (denial !== null) return denial
       connection.actFor(client.address, client.port, false)
     }
     if (extFields?.['demands'] !== undefined) broker.gate.expectEnforcement()
@@ -188,7 +192,7 @@ function rejectionOf(
     ...Object.fromEntries(fields),
     ...(accessKey === '' ? {} : { [AccessField.ACCESS_KEY]: accessKey })
   })
-  const proof: Proof = secretKey =>
+  const proof: SecretVerifier = secretKey =>
     isProven === true ||
     [query.signature, query.otherSignature ?? ''].some(signature =>
       isTextSignedWith(secretKey, signedText, signature)

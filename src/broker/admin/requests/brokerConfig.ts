@@ -80,12 +80,12 @@ const updateConfig: Handler<ClusterContext> = {
  * Returns why parts of a change are not in effect yet; null if all are. Our mqadmin shows it,
  * RocketMQ's does not.
  */
-function describeUnapplied(update: ConfigUpdate, isKept: boolean): string | null {
+function describeUnapplied(update: ConfigUpdate, isPersisted: boolean): string | null {
   const { atNextStart, atFirstStart, withoutEffect, unknown } = update
   const left: string[] = []
   if (atNextStart.length > 0)
     left.push(
-      isKept
+      isPersisted
         ? `${atNextStart.join(', ')}: takes effect after a restart`
         : `${atNextStart.join(', ')}: only read at startup, and this broker has no configuration file to save it in; start it with -c FILE`
     )

@@ -133,7 +133,7 @@ const consumeDirectly: Handler<MetadataContext> = {
     const messageId = requiredText(fields, 'msgId')
     const parsed = parseOffsetMessageId(messageId)
     const body =
-      parsed === null ? null : await broker.store.lookups.namedMessage(parsed.physicalOffset)
+      parsed === null ? null : await broker.store.lookups.messageAtOrThrow(parsed.physicalOffset)
     if (body === null) return systemError(`can not find message by the id, ${messageId}`)
     const sender = clientOf(request, caller)
     const rejection = await messageRejection(body, sender, broker, topic =>

@@ -17,7 +17,7 @@ import { type GroupSettings, POP_MESSAGES_MAX } from '../../../store/index.ts'
 import { gatewayValues } from '../../consume/gateways/quotas.ts'
 import { liteGroupOf } from '../../consume/lite/index.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
-import { removeAwaited } from '../../metadata/groups/index.ts'
+import { removePreSubscriptions } from '../../metadata/groups/index.ts'
 import { TOPIC_QUEUES_MAX } from '../../metadata/topics/index.ts'
 import type { AdminContext } from '../context.ts'
 import {
@@ -130,7 +130,7 @@ export async function removeGroup(
   if (sharedSubscriptions.has(broker.store.tables, group))
     await broker.store.execute(sharedSubscriptions.put(group, null))
   await broker.forbidden.remove({ group })
-  await removeAwaited(broker.store, (_, waiting) => waiting === group)
+  await removePreSubscriptions(broker.store, (_, waiting) => waiting === group)
   if (broker.config.values.autoDeleteUnusedStats) broker.stats.removeGroup(group)
   if (changed)
     broker.logger.info('Subscription group deleted', { group, cleanOffsets, by: caller.address })
@@ -263,11 +263,11 @@ function groupRejection(
  * Validates a retry policy, which 5.x clients use for their backoff. Returns the problem, or null.
  */
 function policyProblem(policy: GroupRetryPolicy): string | null {
-  const { exponentialRetryPolicy: growing, customizedRetryPolicy: listed } = policy
-  for (const delayMs of listed?.next ?? [])
+  const { exponentialRetryPolicy: exponential, customizedRetryPolicy: customized } = policy
+  for (const delayMs of customized?.next ?? [])
     if (!isDelay(delayMs)) return `cannot have a retry delay of ${delayMs} ms: use 1 to ${INT_MAX}`
-  if (growing === undefined) return null
-  const { initial, max, multiplier } = growing
+  if (exponential === undefined) return null
+  const { initial, max, multiplier } = exponential
   if (!isDelay(initial) || !isDelay(max) || max < initial)
     return `cannot have retry delays from ${initial} to ${max} ms: use 1 to ${INT_MAX}, the smaller one first`
   return multiplier >= 1 ? null : `cannot have a retry multiplier of ${multiplier}: use 1 or more`

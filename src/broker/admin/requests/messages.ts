@@ -31,7 +31,7 @@ const viewMessage: Handler<MetadataContext> = {
   needsLeader: false,
   async handle(request, caller, broker) {
     const offset = requiredLong(request.extFields, 'offset')
-    const message = await broker.store.lookups.namedMessage(offset)
+    const message = await broker.store.lookups.messageAtOrThrow(offset)
     if (message === null) return systemError(`can not find message by the offset, ${offset}`)
     const sender = clientOf(request, caller)
     const rejection = await messageRejection(message, sender, broker, topic => [

@@ -169,13 +169,13 @@ async function byTime(
   const topic = reset.topic.topicName
   const { store } = broker
   const { brokerName } = broker.config.settings
-  const mayBegin = version >= Version.V5_0_0 && broker.groups.find(reset.group) !== undefined
+  const allowsNewGroup = version >= Version.V5_0_0 && broker.groups.find(reset.group) !== undefined
   const table: QueueTable<number> = []
   for (let queueId = 0; queueId < reset.topic.writeQueueNums; queueId++) {
     if (only >= 0 && queueId !== only) continue
     const current = store.tables.consumerOffset(reset.group, topic, queueId)
     // A group that has not consumed yet may begin anywhere, as with RocketMQ 5.
-    if (current < 0 && !mayBegin)
+    if (current < 0 && !allowsNewGroup)
       return systemError(`THe consumer group <${reset.group}> not exist`)
     const target =
       reset.timestamp === -1

@@ -22,7 +22,7 @@ import { invalidParameter, success, systemError } from './rejections.ts'
 const ID = /^[a-zA-Z0-9_]{1,32}$/
 const ADDRESS = /^[^\s:;]{1,255}:\d{1,5}$/
 const PRIORITY_MAX = 1000
-const WHOLE = /^\d{1,15}$/
+const WHOLE_NUMBER = /^\d{1,15}$/
 const IDS_MAX = 16
 
 interface RaftResult {
@@ -165,7 +165,7 @@ const createBackup: Handler<ClusterContext> = {
   async handle(_request, caller, broker) {
     broker.logger.info('Backup requested', { by: caller.address })
     const manifest = await broker.store.raft.snapshotForBackup()
-    const storeTime = String(broker.store.dates.reachedMs())
+    const storeTime = String(broker.store.dates.maxStoreTimeMs())
     return response(ResponseCode.SUCCESS, null, { storeTime }, manifest)
   }
 }
@@ -176,7 +176,7 @@ const readBackup: Handler<ClusterContext> = {
   needsLeader: false,
   async handle(request, _caller, broker) {
     const { snapshotId = '', name = '', offset = '', length = '' } = request.extFields ?? {}
-    if (!WHOLE.test(offset) || !WHOLE.test(length))
+    if (!WHOLE_NUMBER.test(offset) || !WHOLE_NUMBER.test(length))
       return invalidParameter(request, `offset = ${offset}, length = ${length}: use whole numbers`)
     const range = { snapshotId, name, offset: Number(offset), length: Number(length) }
     const bytes = await broker.store.raft.readForBackup(range)
@@ -192,7 +192,7 @@ const backupDone: Handler<ClusterContext> = {
   repeatable: true,
   async handle(request, _caller, broker) {
     const { storeTime = '' } = request.extFields ?? {}
-    if (!WHOLE.test(storeTime))
+    if (!WHOLE_NUMBER.test(storeTime))
       return invalidParameter(request, `storeTime = ${storeTime}: use ms since 1970`)
     await recordBackup(broker, Number(storeTime))
     return success()

@@ -9,9 +9,9 @@ import {
 import type { Caller } from '../../core/handler.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
 import { offsetHandlers } from '../../metadata/offsets/index.ts'
-import { overLogicalQueues, type StaticTopic } from '../../metadata/staticTopics/index.ts'
+import { type StaticTopic, withStaticTopics } from '../../metadata/staticTopics/index.ts'
 
-const handlers = new Map(overLogicalQueues(offsetHandlers).map(each => [each.code, each]))
+const handlers = new Map(withStaticTopics(offsetHandlers).map(each => [each.code, each]))
 
 /**
  * Returns the offsets to which a group is reset in the logical queues that this group leads.

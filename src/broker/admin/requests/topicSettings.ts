@@ -164,7 +164,7 @@ export async function putTopic(
   } else if (sameTopic(present, settings)) return
   // A new queue of a static topic continues a logical queue: it keeps the offsets of the previous
   // segment.
-  else if (!isStatic(settings)) await beginNewQueues(present, settings, broker)
+  else if (!isStatic(settings)) await initNewQueueOffsets(present, settings, broker)
   await requireFeatures(settings, broker)
   // Its groups continue at their offsets, which lag the keys that have advanced.
   if (isOrderedByKey(present?.attributes) && !isOrderedByKey(settings.attributes))
@@ -197,7 +197,7 @@ export async function requireFeatures(
  * finds them later. In RocketMQ the group has no offset and starts at the end, unless the queue is
  * new.
  */
-async function beginNewQueues(
+async function initNewQueueOffsets(
   present: TopicSettings,
   settings: TopicSettings,
   { store }: ConsumeContext

@@ -23,7 +23,7 @@ import {
 import { gatewayValues } from '../../consume/gateways/quotas.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import { StatName } from '../../core/stats/index.ts'
-import { removeAwaited } from '../../metadata/groups/index.ts'
+import { removePreSubscriptions } from '../../metadata/groups/index.ts'
 import { isStatic, mappingDetailOf, type StaticTopic } from '../../metadata/staticTopics/index.ts'
 import { isLiteParent, ownerOfGroupName, queueCount } from '../../metadata/topics/index.ts'
 import type { AdminContext } from '../context.ts'
@@ -147,7 +147,7 @@ export async function removeTopic(
   await deleteRetained(topic, broker)
   broker.resets.remove({ topic })
   await broker.forbidden.remove({ topic })
-  await removeAwaited(broker.store, awaited => awaited === topic)
+  await removePreSubscriptions(broker.store, awaited => awaited === topic)
   if (broker.config.values.autoDeleteUnusedStats) broker.stats.removeTopic(topic)
   if (changed) broker.logger.info('Topic deleted', { topic, by: caller.address })
 }

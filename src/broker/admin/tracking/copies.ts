@@ -5,8 +5,8 @@ import {
   DLQ_PREFIX,
   decodeStoredMessage,
   getPhysicalOffset,
-  holdsWaitingMessages,
   isGroupTopic,
+  isHoldingTopic,
   MessageProperty,
   offsetIdOf,
   poppedTopicOf,
@@ -18,7 +18,12 @@ import { NOT_INDEXED, type Store } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import { Yielder } from '../../core/largeResponses.ts'
 import { ownerOfGroupName } from '../../metadata/topics/index.ts'
-import { markerName, mayHaveMarker, movedName, newestMarkers } from '../../produce/jobs/markers.ts'
+import {
+  markerName,
+  mayHaveMarker,
+  newestMarkers,
+  relocatedName
+} from '../../produce/jobs/markers.ts'
 
 /** Internal topics that contain messages until they are delivered to their real topic. */
 export const STAGING_TOPICS: readonly string[] = [
@@ -32,8 +37,8 @@ const READ_BYTES_MAX = 64 * 1024 * 1024
 /** Number of a key's positions beyond which a search is abandoned. */
 const CANDIDATES_MAX = 10_000
 /** Cost of a key index search in yield steps, and the bytes that count as one step. */
-const STEPS_OF_SEARCH = 20
-const BYTES_OF_STEP = 1_024
+const STEPS_PER_SEARCH = 20
+const BYTES_PER_STEP = 1_024
 
 /** A stored message without its body. */
 export interface Copy extends Omit<StoredMessage, 'body'> {
@@ -88,7 +93,7 @@ export class CopyReader {
     this.#bytes += bytes?.length ?? 0
     const copy = bytes === null ? null : copyOf(bytes, this.#store)
     this.#read.set(position, copy)
-    await this.#yielder.step(1 + (bytes?.length ?? 0) / BYTES_OF_STEP)
+    await this.#yielder.step(1 + (bytes?.length ?? 0) / BYTES_PER_STEP)
     return copy
   }
 
@@ -96,7 +101,7 @@ export class CopyReader {
     const { lookups, raft } = this.#store
     // Each failing read of the bucket may take seconds.
     if (this.#tieredFailure !== null && position < raft.log.startPosition) return null
-    return await lookups.namedMessage(position).catch((error: unknown) => {
+    return await lookups.messageAtOrThrow(position).catch((error: unknown) => {
       this.#tieredFailure = reasonOf(error)
       return null
     })
@@ -108,7 +113,7 @@ export class CopyReader {
    */
   async withKey(topic: string, key: string, max: number, origin = topic): Promise<Copy[]> {
     const { lookups, tiered, tables } = this.#store
-    const isStaging = holdsWaitingMessages(topic)
+    const isStaging = isHoldingTopic(topic)
     const isSelected = (copy: Copy): boolean =>
       copy.topic === topic &&
       (!isStaging || copy.origin === origin) &&
@@ -119,18 +124,19 @@ export class CopyReader {
     if (tiered.unindexedBytes > 0) this.isComplete = false
     // Messages of other topics with the same hash must not change the result.
     for (let candidates = max + 1; ; candidates *= 4) {
-      await this.#yielder.step(STEPS_OF_SEARCH)
+      await this.#yielder.step(STEPS_PER_SEARCH)
       const positions = await lookups.positionsOfKey(topic, key, candidates, origin)
       const copies: Copy[] = []
       for (const position of positions ?? []) {
         const copy = await this.at(position)
         if (copy !== null && isSelected(copy) && copies.push(copy) > max) break
       }
-      const isAll = positions !== null && positions.length < candidates && copies.length <= max
-      const isOver =
+      const isExhaustive =
+        positions !== null && positions.length < candidates && copies.length <= max
+      const isAtLimit =
         positions === null || copies.length > max || this.isFull || candidates > CANDIDATES_MAX
-      if (!isAll && !isOver) continue
-      this.isComplete &&= isAll
+      if (!isExhaustive && !isAtLimit) continue
+      this.isComplete &&= isExhaustive
       return copies.slice(0, max)
     }
   }
@@ -144,7 +150,7 @@ export class CopyReader {
     await this.#yielder.step()
     const name = markerName('sent', topic, key)
     const copies: Copy[] = []
-    const names = [name, movedName(name), markerName('unique', topic, key)]
+    const names = [name, relocatedName(name), markerName('unique', topic, key)]
     for (const each of names.filter(one => mayHaveMarker(store, one, 0))) {
       const markers = await newestMarkers(store, each, max).catch(() => null)
       if (markers === null || markers.length === max) this.isComplete = false
@@ -164,7 +170,7 @@ function copyOf(bytes: Buffer, store: Store): Copy {
   const { body: _, ...message } = decodeStoredMessage(bytes)
   const { topic, properties } = message
   const target =
-    (holdsWaitingMessages(topic) ? properties.get(MessageProperty.REAL_TOPIC) : null) ?? topic
+    (isHoldingTopic(topic) ? properties.get(MessageProperty.REAL_TOPIC) : null) ?? topic
   const group = groupOf(target, store)
   const named = properties.get(MessageProperty.RETRY_TOPIC) ?? target
   return {
@@ -178,7 +184,7 @@ function copyOf(bytes: Buffer, store: Store): Copy {
 }
 
 function isPending({ topic }: Copy): boolean {
-  return holdsWaitingMessages(topic) || topic.startsWith(RETRY_PREFIX)
+  return isHoldingTopic(topic) || topic.startsWith(RETRY_PREFIX)
 }
 
 function groupOf(topic: string, store: Store): string {

@@ -1,8 +1,4 @@
-import {
-  holdsWaitingMessages,
-  type MessageCopy,
-  type TrackedEvent
-} from '../../../protocol/index.ts'
+import { isHoldingTopic, type MessageCopy, type TrackedEvent } from '../../../protocol/index.ts'
 import type { Store } from '../../../store/index.ts'
 import { markedTimes, recordedFailures } from '../../produce/jobs/traceMarkers.ts'
 import type { Copy } from './copies.ts'
@@ -18,7 +14,7 @@ export async function eventsOf(
   const plain = { group: '', retries: 0, reason: '' }
   for (const storeTimestamp of await markedTimes(store, 'duplicate', topic, uniqueKey))
     events.push({ ...plain, kind: 'DUPLICATE', storeTimestamp })
-  const pending = copies.filter(copy => holdsWaitingMessages(copy.topic))
+  const pending = copies.filter(copy => isHoldingTopic(copy.topic))
   const groups = new Map([[topic, ''], ...pending.map(copy => [copy.target, copy.group] as const)])
   for (const [target, group] of groups) {
     // The sender may not read the other groups.

@@ -21,8 +21,8 @@ import { type Copy, CopyReader, STAGING_TOPICS } from './copies.ts'
 const TOPICS_MAX = 5_000
 const SEARCH_MS_MAX = 2_000
 /** Maximum number of a topic's messages that are read from its queues, and from a staging topic. */
-const OF_TOPIC_MAX = 32
-const OF_WAITING_MAX = 256
+const PER_TOPIC_MAX = 32
+const PER_STAGING_TOPIC_MAX = 256
 /** Maximum number of messages in a response. */
 const FOUND_MAX = 32
 
@@ -42,7 +42,7 @@ export const findMessages: Handler<ConsumeContext> = {
     const key = requiredText(request.extFields, 'key')
     const after = optionalText(request.extFields, 'after') ?? ''
     const ranks = readable
-      .map(rankOf)
+      .map(sortKeyOf)
       .filter(rank => rank > after)
       .sort(compareText)
     const found = await search(broker, { sender, key, ranks })
@@ -51,7 +51,7 @@ export const findMessages: Handler<ConsumeContext> = {
 }
 
 /** Returns a sort key, a digit and the name: retries and dead letters are searched last. */
-function rankOf(topic: string): string {
+function sortKeyOf(topic: string): string {
   return `${isGroupTopic(topic) ? 2 : 1}${topic}`
 }
 
@@ -76,11 +76,11 @@ async function search(
     const topic = rank.slice(1)
     for (const where of [...STAGING_TOPICS, topic]) {
       if (store.queues.queueIds(where).length === 0) continue
-      const max = where === topic ? OF_TOPIC_MAX : OF_WAITING_MAX
+      const max = where === topic ? PER_TOPIC_MAX : PER_STAGING_TOPIC_MAX
       for (const copy of await reader.withKey(where, key, max, topic)) add(copy)
     }
     if (!isGroupTopic(topic))
-      for (const copy of await reader.withDeduplicationKey(topic, key, OF_TOPIC_MAX)) add(copy)
+      for (const copy of await reader.withDeduplicationKey(topic, key, PER_TOPIC_MAX)) add(copy)
     searched += 1
     if (reader.isFull || clock.monotonicMs() >= untilMs) break
   }

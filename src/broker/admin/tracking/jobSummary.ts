@@ -99,8 +99,8 @@ async function countQueued(
     const mode = modes.forGroup(topic, group)
     const lag = await mode.lag(topic, group, yielder)
     // A group without offsets has no lag, but would start at the first message.
-    const hasBegun = mode.readAt !== undefined || tables.offsets.has(`${topic}@${group}`)
-    let open = hasBegun ? lag.messages : Math.max(lag.messages, unconsumed(topic))
+    const hasStarted = mode.readAt !== undefined || tables.offsets.has(`${topic}@${group}`)
+    let open = hasStarted ? lag.messages : Math.max(lag.messages, unconsumed(topic))
     let running =
       held === undefined || held.size === 0 ? Math.max(0, lag.inFlight - poppedWaiting) : 0
     // What a member pulled before it left is waiting again.
@@ -113,10 +113,10 @@ async function countQueued(
       running += queue.running
       summary.retrying += queue.retrying
     }
-    const firstOpen = (queueId: number): number =>
+    const firstUnconsumed = (queueId: number): number =>
       Math.max(committed(topic, queueId), held?.get(queueId)?.offset ?? 0)
     summary.running += running
-    summary.waiting += open - running - (await countCancelled(topic, firstOpen, broker))
+    summary.waiting += open - running - (await countCancelled(topic, firstUnconsumed, broker))
   }
   summary.waiting = Math.max(0, summary.waiting)
   summary.dead += unconsumed(dlqTopic(group))
@@ -125,7 +125,7 @@ async function countQueued(
 /** Counts the cancelled messages that the group has not passed. They stay in their queues. */
 async function countCancelled(
   topic: string,
-  firstOpen: (queueId: number) => number,
+  firstUnconsumed: (queueId: number) => number,
   broker: ConsumeContext
 ): Promise<number> {
   const reader = new CopyReader(broker)
@@ -133,7 +133,7 @@ async function countCancelled(
   let count = 0
   for (const position of marks.sort((a, b) => b - a).slice(0, CANCELLED_MAX)) {
     const copy = await reader.at(position)
-    if (copy?.topic === topic && copy.queueOffset >= firstOpen(copy.queueId)) count += 1
+    if (copy?.topic === topic && copy.queueOffset >= firstUnconsumed(copy.queueId)) count += 1
   }
   return count
 }
@@ -146,7 +146,7 @@ async function entriesOf(
   const entries: PendingEntry[] = []
   let responseBytes = 0
   for (const { position, dueMs, failures, reason } of listed) {
-    const bytes = await store.lookups.namedMessage(position)
+    const bytes = await store.lookups.messageAtOrThrow(position)
     if (bytes === null) continue
     const message = decodeStoredMessage(bytes)
     const { properties } = message

@@ -16,7 +16,7 @@ import type { Pops } from './track.ts'
 /** Maximum number of messages inspected per delay level and among timer messages. */
 const PER_SOURCE_MAX = 10_000
 /** Maximum number of retries that a response lists per group. */
-const NAMED_MAX = 5
+const LISTED_RETRIES_MAX = 5
 
 /** GET_OPEN_MESSAGES. */
 export function openMessages(pops: Pops, index: PendingIndex): Handler<ConsumeContext> {
@@ -40,7 +40,7 @@ export function openMessages(pops: Pops, index: PendingIndex): Handler<ConsumeCo
         }
         const open = of(retry.group)
         open.retries += 1
-        if (open.nextIds.length < NAMED_MAX) open.nextIds.push(retry.id)
+        if (open.nextIds.length < LISTED_RETRIES_MAX) open.nextIds.push(retry.id)
       }
       for (const { group, remaining } of store.tables.pops.all()) of(group).popped += remaining
       for (const group of store.tables.groups.keys())

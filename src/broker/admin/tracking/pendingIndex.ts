@@ -64,10 +64,10 @@ export class PendingIndex {
         continue
       }
       known.set(position, each)
-      const isGone =
+      const isCancelledOrDeleted =
         isCancelled(store.tables, each.target, position) ||
         store.tables.topicEpochs.isDeleted(each.origin, position)
-      if (!isGone) pending.push(each.dueMs === dueMs ? each : { ...each, dueMs })
+      if (!isCancelledOrDeleted) pending.push(each.dueMs === dueMs ? each : { ...each, dueMs })
     }
     this.#known = known
     return { pending, unread, isCut }

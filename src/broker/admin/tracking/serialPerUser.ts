@@ -6,7 +6,7 @@ import type { Handler } from '../../core/handler.ts'
 import { hostOf } from '../../core/limits/index.ts'
 
 /** Maximum number of running or queued requests per user. */
-const OF_USER_MAX = 64
+const PER_USER_MAX = 64
 
 /**
  * Serializes the requests of each user, or of each host without access control. A search may read
@@ -21,10 +21,10 @@ export function serialPerUser<Context extends CoreContext>(
     handle(request, caller, broker) {
       const user = broker.gate.isOn ? clientOf(request, caller).user : ''
       const mutexKey = user === '' ? `host ${hostOf(caller.address)}` : `user ${user}`
-      if (mutex.pending(mutexKey) >= OF_USER_MAX)
+      if (mutex.pending(mutexKey) >= PER_USER_MAX)
         return response(
           ResponseCode.SYSTEM_BUSY,
-          `you already have ${OF_USER_MAX} pending searches`
+          `you already have ${PER_USER_MAX} pending searches`
         )
       return mutex.run(mutexKey, async () => {
         // In-memory searches would otherwise run back to back without yielding to other requests.

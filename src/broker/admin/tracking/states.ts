@@ -3,7 +3,7 @@
 import {
   dlqTopic,
   encodeProperties,
-  holdsWaitingMessages,
+  isHoldingTopic,
   MessageProperty,
   poppedTopicOf,
   SystemTopic
@@ -16,7 +16,7 @@ import type { Copy } from './copies.ts'
 type Needs = Pick<ConsumeContext, 'store' | 'consumers' | 'modes'>
 
 /** States that are meaningless if reads skip the message. */
-const UNLESS_LEFT_OUT: readonly MessageState['state'][] = [
+const STATES_UNLESS_SKIPPED: readonly MessageState['state'][] = [
   'QUEUED',
   'BEHIND',
   'FETCHED',
@@ -26,7 +26,7 @@ const UNLESS_LEFT_OUT: readonly MessageState['state'][] = [
 
 /** Returns the copy's state for a group, or the state of the message itself if `group` is empty. */
 export async function stateOf(copy: Copy, group: string, broker: Needs): Promise<MessageState> {
-  if (holdsWaitingMessages(copy.topic)) return await ofWaiting(copy, broker)
+  if (isHoldingTopic(copy.topic)) return await stagedStateOf(copy, broker)
   if (group === '') return { state: 'STORED' }
   const location = { group, topic: copy.topic, queueId: copy.queueId, offset: copy.queueOffset }
   if (copy.topic === dlqTopic(group)) {
@@ -39,7 +39,7 @@ export async function stateOf(copy: Copy, group: string, broker: Needs): Promise
   const hasMoved = own.state === 'PASSED' && poppedTopicOf(copy.topic, group) !== copy.topic
   const at = { ...location, topic: copy.origin }
   const found = (hasMoved ? await mode.stateOfResent?.(copy, at) : null) ?? own
-  if (!UNLESS_LEFT_OUT.includes(found.state)) return found
+  if (!STATES_UNLESS_SKIPPED.includes(found.state)) return found
   const unit = await broker.store.lookups.unit(copy.topic, copy.queueId, copy.queueOffset)
   // The index still contains the messages of a topic that was deleted and recreated.
   if (unit?.physicalOffset !== copy.physicalOffset) return { state: 'UNKNOWN' }
@@ -48,7 +48,7 @@ export async function stateOf(copy: Copy, group: string, broker: Needs): Promise
   return isFiltered(copy, group, broker) ? { state: 'FILTERED' } : found
 }
 
-async function ofWaiting(copy: Copy, { store }: Needs): Promise<MessageState> {
+async function stagedStateOf(copy: Copy, { store }: Needs): Promise<MessageState> {
   const { topic, queueId, queueOffset, physicalOffset: position } = copy
   if (topic === SystemTopic.SCHEDULE) {
     const unit = await store.lookups.unit(topic, queueId, queueOffset)

@@ -34,10 +34,10 @@ const GROUPS_MAX = 100
  * Maximum number of copies read from a normal topic, and from one that contains the retries of all
  * groups.
  */
-const OF_TOPIC_MAX = 256
-const OF_WAITING_MAX = 2_048
+const PER_TOPIC_MAX = 256
+const PER_STAGING_TOPIC_MAX = 2_048
 /** Maximum number of copies per group in a response; the newest are kept. */
-const OF_GROUP_MAX = 40
+const PER_GROUP_MAX = 40
 /** Maximum number of searches for the copies of a message that keeps moving. */
 const ROUNDS_MAX = 4
 
@@ -112,7 +112,7 @@ async function targetOf(
     const [topic, uniqueKey] = [requiredText(fields, 'topic'), requiredText(fields, 'uniqueKey')]
     return broker.gate.checkPermissions(sender, needsOf(topic)) ?? { topic, uniqueKey, named: null }
   }
-  const bytes = await broker.store.lookups.namedMessage(offset)
+  const bytes = await broker.store.lookups.messageAtOrThrow(offset)
   const named = bytes === null ? null : await reader.at(offset)
   if (bytes === null || named === null)
     return response(ResponseCode.SYSTEM_ERROR, `can not find message by the offset, ${offset}`)
@@ -149,7 +149,7 @@ async function copiesOf(
   const found = new Set(named === null ? [] : [named])
   for (const searchedTopic of uniqueKey === '' ? [] : [...STAGING_TOPICS, topic, ...ofGroups]) {
     if (store.queues.queueIds(searchedTopic).length === 0) continue
-    const max = STAGING_TOPICS.includes(searchedTopic) ? OF_WAITING_MAX : OF_TOPIC_MAX
+    const max = STAGING_TOPICS.includes(searchedTopic) ? PER_STAGING_TOPIC_MAX : PER_TOPIC_MAX
     for (const copy of await reader.withKey(searchedTopic, uniqueKey, max, topic))
       if (copy.uniqueKey === uniqueKey && copy.origin === topic) found.add(copy)
   }
@@ -170,7 +170,7 @@ async function entriesOf(
   const entries: MessageCopy[] = []
   for (const group of ['', ...groups]) {
     const own = copies.filter(copy => copy.group === group && copy.topic !== copy.origin)
-    const seen = [...(original === undefined ? [] : [original]), ...own.slice(-OF_GROUP_MAX)]
+    const seen = [...(original === undefined ? [] : [original]), ...own.slice(-PER_GROUP_MAX)]
     for (const copy of seen) {
       const entry = { ...entryOf(copy, group), ...(await stateOf(copy, group, broker)) }
       entries.push(copy === seen.at(-1) ? entry : { ...entry, stack: '' })

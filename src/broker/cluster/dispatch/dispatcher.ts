@@ -49,7 +49,7 @@ export class Dispatcher {
   readonly #acceptsWrites: () => boolean
   readonly #handlers = new Map<number, Handler>()
   #forwarder: Forwarder | null = null
-  readonly #introductions: MemberHandshakes
+  readonly #handshakes: MemberHandshakes
   /** Why this node serves no clients, or null if it does. */
   rejectionReason: string | null = null
   /** Forwards requests to the RocketMQ master while this group copies it; else null. */
@@ -61,7 +61,7 @@ export class Dispatcher {
     this.#broker = broker
     this.#acceptsWrites = acceptsWrites
     const { secrets, platform, address } = broker
-    this.#introductions = new MemberHandshakes(secrets, platform.random, address)
+    this.#handshakes = new MemberHandshakes(secrets, platform.random, address)
   }
 
   /** Registers the handlers with the server. Throws if a code has two. */
@@ -80,20 +80,20 @@ export class Dispatcher {
             this.#dispatch(
               handler,
               request,
-              directCaller(connection, gate.payerOf(request, connection))
+              directCaller(connection, gate.quotaAccountOf(request, connection))
             )
           )
         )
       )
     }
     server.handle(FORWARDED_REQUEST, (request, connection) => this.#unwrap(request, connection))
-    server.handle(CHALLENGE, (_, connection) => this.#introductions.challenge(connection))
-    server.handle(INTRODUCTION, (request, connection) => this.#introduced(request, connection))
+    server.handle(CHALLENGE, (_, connection) => this.#handshakes.challenge(connection))
+    server.handle(INTRODUCTION, (request, connection) => this.#onIntroduction(request, connection))
   }
 
   /** Accepts a member's connection, or one of a client that a member's supervisor relays. */
-  #introduced(request: RemotingCommand, connection: Connection): RemotingCommand {
-    const client = this.#introductions.verify(request, connection)
+  #onIntroduction(request: RemotingCommand, connection: Connection): RemotingCommand {
+    const client = this.#handshakes.verify(request, connection)
     if (client === null)
       return this.#denyNonMember(
         'INTRODUCTION',
@@ -175,9 +175,9 @@ export class Dispatcher {
     connection: Connection
   ): RemotingCommand | null | Promise<RemotingCommand | null> {
     const opened = unwrapForwarded(wrapped, connection)
-    const isOfMember =
-      this.#introductions.isMember(connection) || isOldKey(this.#broker.secrets, opened?.oldKey)
-    if (opened === null || !isOfMember)
+    const isFromMember =
+      this.#handshakes.isMember(connection) || isOldKey(this.#broker.secrets, opened?.oldKey)
+    if (opened === null || !isFromMember)
       // A member that has yet to apply a new key holds the request, as during an election.
       return markNotLeader(
         this.#denyNonMember(
@@ -189,7 +189,10 @@ export class Dispatcher {
     const { gate, server } = this.#broker
     const { request } = opened
     if (connection.account === null) server.identify(connection, '')
-    const caller = { ...opened.caller, account: gate.payerOf(request, originOf(opened.caller)) }
+    const caller = {
+      ...opened.caller,
+      account: gate.quotaAccountOf(request, originOf(opened.caller))
+    }
     const rejection = this.#rejectionOfForwarded(request, caller)
     if (rejection !== null) return rejection
     this.#broker.store.raft.expediteCommitNotices()
@@ -221,10 +224,12 @@ export class Dispatcher {
       if (!isLocal) return this.#forwardToLeader(handler, request, caller)
     }
     const reply = this.#call(handler, request, caller)
-    return reply instanceof Promise ? this.#caught(handler, request, caller, reply) : reply
+    return reply instanceof Promise
+      ? this.#withErrorHandling(handler, request, caller, reply)
+      : reply
   }
 
-  #caught(
+  #withErrorHandling(
     handler: Handler,
     request: RemotingCommand,
     caller: Caller,
@@ -301,7 +306,7 @@ export class Dispatcher {
     try {
       const response = this.#call(handler, request, caller)
       if (!(response instanceof Promise)) respond(response)
-      else this.#caught(handler, request, caller, response).then(respond, fail)
+      else this.#withErrorHandling(handler, request, caller, response).then(respond, fail)
     } catch (error) {
       fail(error)
     }

@@ -1,9 +1,9 @@
 import type { Random } from '../../../platform/index.ts'
 import {
   challenge,
-  introduced,
   isSameSecret,
   membershipProof,
+  parseIntroduction,
   type RelayedClient,
   type RemotingCommand,
   ResponseCode,
@@ -54,7 +54,7 @@ export class MemberHandshakes {
     const nonce = this.#nonces.get(connection)
     this.#nonces.delete(connection)
     if (nonce === undefined) return null
-    const { proof, client } = introduced(request)
+    const { proof, client } = parseIntroduction(request)
     const key = acceptedKeysOf(this.#secrets).find(each =>
       isSameSecret(proof, membershipProof(each, this.#address, nonce, client))
     )

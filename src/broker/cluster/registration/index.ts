@@ -1,2 +1,2 @@
-export { listedLeaders, mustHaveOwnName } from './ownName.ts'
+export { assertUniqueBrokerName, listedLeaders } from './ownName.ts'
 export { Registration } from './registration.ts'

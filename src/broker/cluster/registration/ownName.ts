@@ -13,7 +13,7 @@ const LEADER_ID = 0
  * its name. This also works with RocketMQ's name servers. LedgerMQ's additionally reject it at
  * registration (`NameHolders`).
  */
-export async function mustHaveOwnName(
+export async function assertUniqueBrokerName(
   settings: Settings,
   address: string,
   disk: Disk,
@@ -23,7 +23,7 @@ export async function mustHaveOwnName(
   if (part !== 'master' || rocketmqMasters.length > 0) return
   if (await disk.exists(join(rootDirectory, 'raft'))) return
   const holder = (await listedLeaders(settings, client)).find(listed => listed !== address)
-  if (holder !== undefined) throw new Error(nameIsHeld(settings, holder))
+  if (holder !== undefined) throw new Error(nameConflictText(settings, holder))
 }
 
 /** Returns the addresses that name servers list as id 0 of this broker's name. */
@@ -45,7 +45,7 @@ export async function listedLeaders(
 }
 
 /** Returns why this broker is rejected, and the settings that fix it. */
-export function nameIsHeld({ brokerName, peers, part }: Settings, holder: string): string {
+export function nameConflictText({ brokerName, peers, part }: Settings, holder: string): string {
   const rejection = `${holder} has the same brokerName, ${brokerName}. This broker is empty and would hide its messages.`
   const otherwise = `For a broker of its own, set another brokerName. To replace ${holder} without its messages, stop it, remove enableControllerMode, and start this one when the name servers have dropped it (two minutes at most).`
   const first = parseHostText(holder)

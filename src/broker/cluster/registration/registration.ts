@@ -4,7 +4,7 @@ import type { RemotingClient } from '../../../remoting/index.ts'
 import type { Store } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 import { type NameServerHost, NameServerLink } from './nameServerLink.ts'
-import { nameIsHeld } from './ownName.ts'
+import { nameConflictText } from './ownName.ts'
 import { RegistrationRequests } from './requests.ts'
 
 /** Changes within this time are registered together, ms. */
@@ -135,7 +135,7 @@ export class Registration {
     if (!isRejected || this.#rejectedFor !== null) return
     this.#rejectedFor = address
     this.#logger.error(
-      `LMQ3014: Name servers reject this broker: ${nameIsHeld(this.#config.settings, address)}`
+      `LMQ3014: Name servers reject this broker: ${nameConflictText(this.#config.settings, address)}`
     )
     this.registerNow()
   }

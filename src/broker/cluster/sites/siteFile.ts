@@ -18,7 +18,7 @@ import { moveStore } from '../slaves/index.ts'
 const NAME = 'sites.json'
 const QUERY_TIMEOUT_MS = 1_000
 
-interface Opening {
+interface OpenOptions {
   readonly settings: Settings
   readonly platform: Platform
   readonly logger: Logger
@@ -34,13 +34,13 @@ export class SiteFile {
   readonly #path: string
   #content = SiteFileBody.of()
 
-  private constructor({ settings, platform }: Opening) {
+  private constructor({ settings, platform }: OpenOptions) {
     this.#platform = platform
     this.#path = join(settings.rootDirectory, NAME)
   }
 
   /** Reads the file and executes the recorded step. The store must be closed. */
-  static async open(opening: Opening, brokerAddress: string): Promise<SiteFile> {
+  static async open(opening: OpenOptions, brokerAddress: string): Promise<SiteFile> {
     const { settings, platform, logger } = opening
     const { disk } = platform
     const file = new SiteFile(opening)
@@ -57,7 +57,7 @@ export class SiteFile {
     else if (step === 'setAside') {
       await moveStore(disk, settings.rootDirectory, setAside.at(-1)!.directory)
       await file.change({ step: '', follows: true })
-    } else if (!follows && (await isEmptyBesideOtherSite(opening))) {
+    } else if (!follows && (await isEmptyWhileOtherSiteLeads(opening))) {
       logger.info('Another site leads: this empty broker joins it as a slave')
       await disk.makeDirectory(settings.rootDirectory)
       await file.change({ follows: true })
@@ -76,7 +76,10 @@ export class SiteFile {
     this.#content = content
   }
 
-  async #takeOver({ settings, platform, logger }: Opening, brokerAddress: string): Promise<void> {
+  async #takeOver(
+    { settings, platform, logger }: OpenOptions,
+    brokerAddress: string
+  ): Promise<void> {
     const { selfId, peers, rootDirectory: directory } = settings
     const self = peers.find(({ id }) => id === selfId)!
     const raftAddress = `${self.host}:${self.port}`
@@ -118,7 +121,11 @@ export async function recordRestore(
  * Returns whether this broker has no store while its slaves hold all votes. Machines that were
  * rebuilt after a disaster must not bootstrap a second group.
  */
-async function isEmptyBesideOtherSite({ settings, platform, client }: Opening): Promise<boolean> {
+async function isEmptyWhileOtherSiteLeads({
+  settings,
+  platform,
+  client
+}: OpenOptions): Promise<boolean> {
   const { selfId, rootDirectory, raftGroup, innerCredentials } = settings
   if (isSlaveId(selfId) || (await platform.disk.exists(join(rootDirectory, 'raft')))) return false
   for (const address of await listedLeaders(settings, client)) {

@@ -37,7 +37,7 @@ const LEASE_MARGIN_MS = 3_000
 /** Namespace in the witness' KV table. Keys are ids of logs that were taken over. */
 const WITNESS_NAMESPACE = 'LEDGERMQ_TAKEN_OVER'
 /** Maximum number of entries in each list of the file. */
-const REMEMBERED_MAX = 16
+const LIST_ENTRIES_MAX = 16
 
 /**
  * Fails over to a slave without its group, and fences the old group
@@ -202,7 +202,7 @@ export class Sites {
     if (status.logId === logId) return !status.isTakingOver
     const fork = status.forks.find(known => known.logId === logId)
     if (fork === undefined) return false
-    const distrustReason = this.#distrustReason(status, fork)
+    const distrustReason = this.#failoverRejection(status, fork)
     if (distrustReason === null) await this.#yieldTo(address, fork, 'Another site has taken over')
     else if (this.#ignoredTakeover.hasChanged(distrustReason)) {
       this.#broker.logger.warn(`LMQ3021: Ignoring a failover: the broker ${distrustReason}`, {
@@ -213,7 +213,7 @@ export class Sites {
   }
 
   /** Returns why this store must not be quarantined in favor of that broker, or null if it must. */
-  #distrustReason(newPrimary: SiteStatusBody, fork: Fork): string | null {
+  #failoverRejection(newPrimary: SiteStatusBody, fork: Fork): string | null {
     // Any process may respond at a slave's address. A member without the key has no state to lose.
     const { secrets } = this.#broker
     const isProven = knownKeysOf(secrets).some(key => fork.proof === this.#proof(fork.logId, key))
@@ -232,8 +232,8 @@ export class Sites {
     const { config, platform, logger } = this.#broker
     const name = `ahead-${Math.floor(platform.clock.wallMs())}`
     const directory = join(config.settings.rootDirectory, name)
-    const quarantinedStore = { ...(await this.#countedWhenQuiet(fork)), directory }
-    const quarantined = [...this.#file.content.setAside, quarantinedStore].slice(-REMEMBERED_MAX)
+    const quarantinedStore = { ...(await this.#countWhenStable(fork)), directory }
+    const quarantined = [...this.#file.content.setAside, quarantinedStore].slice(-LIST_ENTRIES_MAX)
     logger.warn(`LMQ3022: ${reason}. Quarantining this store and copying that site`, {
       newPrimary,
       unreplicated: quarantinedText(quarantinedStore),
@@ -244,7 +244,7 @@ export class Sites {
   }
 
   /** Counts again while entries arrive: the leader may learn of the failover a moment later. */
-  async #countedWhenQuiet(fork: Fork): Promise<Omit<QuarantinedStore, 'directory'>> {
+  async #countWhenStable(fork: Fork): Promise<Omit<QuarantinedStore, 'directory'>> {
     const { store, platform } = this.#broker
     const endMs = platform.clock.monotonicMs() + LEASE_MS
     for (;;) {
@@ -304,7 +304,7 @@ export class Sites {
       throw new Error('this broker is no longer a slave of its group')
     const fork = { logId, lastIndex, lastTerm, commitIndex, proof: this.#proof(logId) }
     const forks = [...this.#file.content.forks, fork]
-    await this.#file.change({ step: 'takeOver', forks: forks.slice(-REMEMBERED_MAX) })
+    await this.#file.change({ step: 'takeOver', forks: forks.slice(-LIST_ENTRIES_MAX) })
     this.#restart('Taking over: restarting as the leader.')
   }
 

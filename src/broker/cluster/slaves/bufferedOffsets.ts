@@ -17,7 +17,7 @@ type Needs = Pick<CoreContext, 'platform' | 'logger' | 'config' | 'store' | 'mem
 const WRITE_MS = 1_000
 /** Maximum number of queues whose offsets are buffered, at about 200 bytes each. */
 const QUEUES_MAX = 200_000
-const HAND_BACK_TIMEOUT_MS = 3_000
+const FLUSH_TIMEOUT_MS = 3_000
 /** Maximum number of offsets in flight to the master. */
 const IN_FLIGHT_MAX = 64
 
@@ -36,7 +36,7 @@ export class BufferedOffsets {
   readonly #offsets = new Map<string, ConsumerOffset>()
   #timer: Timer | null = null
   readonly #writes = new Mutex()
-  #isHandingBack: boolean = false
+  #isFlushing: boolean = false
 
   /** Returns null for a member of a group defined by dLegerPeers, which has no master to lose. */
   static of(broker: Needs): BufferedOffsets | null {
@@ -81,9 +81,9 @@ export class BufferedOffsets {
   }
 
   /** Buffers an offset. Returns false if the buffer is full. */
-  put(offset: ConsumerOffset, mayGoBack: boolean): boolean {
+  put(offset: ConsumerOffset, allowsRewind: boolean): boolean {
     const before = this.find(offset.group, offset.topic, offset.queueId)
-    if (offset.offset === before || (offset.offset < before && !mayGoBack)) return true
+    if (offset.offset === before || (offset.offset < before && !allowsRewind)) return true
     const key = keyOf(offset)
     if (this.#offsets.size >= QUEUES_MAX && !this.#offsets.has(key)) return false
     this.#offsets.set(key, offset)
@@ -116,10 +116,10 @@ export class BufferedOffsets {
   }
 
   /** Sends all buffered offsets to the master, if there is one. */
-  async handBack(): Promise<void> {
+  async flushToMaster(): Promise<void> {
     const { leaderBrokerAddress: master } = this.#store.raft.status()
-    if (this.#offsets.size === 0 || this.#isHandingBack || master === null) return
-    this.#isHandingBack = true
+    if (this.#offsets.size === 0 || this.#isFlushing || master === null) return
+    this.#isFlushing = true
     const kept = [...this.#offsets]
     try {
       for (let at = 0; at < kept.length; at += IN_FLIGHT_MAX)
@@ -137,7 +137,7 @@ export class BufferedOffsets {
         reason: reasonOf(error)
       })
     } finally {
-      this.#isHandingBack = false
+      this.#isFlushing = false
       await this.write()
     }
   }
@@ -149,7 +149,7 @@ export class BufferedOffsets {
       ...fields,
       commitOffset: String(offset.offset)
     })
-    const { code, remark } = await this.#members.invoke(master, command, HAND_BACK_TIMEOUT_MS)
+    const { code, remark } = await this.#members.invoke(master, command, FLUSH_TIMEOUT_MS)
     // Other codes are final: the topic or the group was deleted.
     if (code !== ResponseCode.SERVICE_NOT_AVAILABLE && code !== ResponseCode.SYSTEM_BUSY) return
     // Consumers have already advanced further at the master.

@@ -1,5 +1,5 @@
 export { BufferedOffsets } from './bufferedOffsets.ts'
 export { MasterLink } from './masterLink.ts'
 export { markAheadOfMaster, moveStore, quarantineStore } from './quarantine.ts'
-export { SlaveCopies } from './slaveCopies.ts'
+export { SlaveAckWaiter } from './slaveCopies.ts'
 export { openAsMaster } from './takeOver.ts'

@@ -37,7 +37,7 @@ const CALL_TIMEOUT_MS = 3_000
  * Time without a master after which a slave acts as one, ms. A master that its supervisor restarts
  * is back sooner.
  */
-const ACT_AFTER_MS = 3_000
+const ACTING_MASTER_DELAY_MS = 3_000
 /** How long joining is retried while the master has not seen this slave's connection yet, in ms. */
 const JOIN_RETRY_MS = 2_000
 const RETRY_INTERVAL_MS = 50
@@ -63,13 +63,13 @@ export class MasterLink {
   readonly #connected: () => void
   readonly #poll: PeriodicTask
   /** Monotonic time since which no name server lists a master, ms; null if one does. */
-  #missedSinceMs: number | null = null
+  #masterMissingSinceMs: number | null = null
   #isActing: boolean = false
   readonly #missingMaster = new LogOnce()
   /**
    * Whether this process has been a member of the group: if it is removed then, it does not rejoin.
    */
-  #hasBelonged: boolean = false
+  #wasMember: boolean = false
 
   /** `connected` is called with each check that finds the master. */
   constructor(broker: Needs, connected: () => void) {
@@ -95,7 +95,7 @@ export class MasterLink {
     } catch (error) {
       this.#logMissingMaster(reasonOf(error))
     }
-    this.#act()
+    this.#updateActingMaster()
   }
 
   /**
@@ -105,13 +105,13 @@ export class MasterLink {
     return this.#isActing && this.#broker.lacksMaster()
   }
 
-  #act(): void {
+  #updateActingMaster(): void {
     const { config, logger, platform, registration } = this.#broker
     const isDue =
       config.values.enableSlaveActingMaster &&
       this.#broker.lacksMaster() &&
-      this.#missedSinceMs !== null &&
-      platform.clock.monotonicMs() - this.#missedSinceMs >= ACT_AFTER_MS
+      this.#masterMissingSinceMs !== null &&
+      platform.clock.monotonicMs() - this.#masterMissingSinceMs >= ACTING_MASTER_DELAY_MS
     if (isDue === this.#isActing) return
     this.#isActing = isDue
     const { brokerName } = config.settings
@@ -122,7 +122,7 @@ export class MasterLink {
   async #reconcile(status: RaftStatus): Promise<void> {
     const { part, joins } = this.#broker.config.settings
     const { membership } = status
-    const isOut = membership === 'removed' && (this.#hasBelonged || !joins)
+    const isOut = membership === 'removed' && (this.#wasMember || !joins)
     if (isOut || status.role === 'stopped') return
     if (status.leaderId === null) {
       // Members elect a leader; the configuration has their addresses.
@@ -131,8 +131,8 @@ export class MasterLink {
       if (requestsJoin && !isMember) await this.#join(status)
       return
     }
-    this.#hasBelonged = true
-    this.#missedSinceMs = null
+    this.#wasMember = true
+    this.#masterMissingSinceMs = null
     this.#connected()
     if (this.#hasMoved(status)) await this.#reportAddress(status)
   }
@@ -269,7 +269,7 @@ export class MasterLink {
         const { brokerAddrTable } = ClusterInfo.decode(response.body)
         const address = brokerAddrTable.get(brokerName)?.brokerAddrs.get(LEADER_ID)
         if (address !== undefined && address !== this.#broker.address) {
-          this.#missedSinceMs = null
+          this.#masterMissingSinceMs = null
           return address
         }
       } catch (error) {
@@ -277,8 +277,8 @@ export class MasterLink {
       }
     }
     // The master may be alive unless all name servers report it missing.
-    if (failures.length > 0 || nameServers.length === 0) this.#missedSinceMs = null
-    else this.#missedSinceMs ??= this.#broker.platform.clock.monotonicMs()
+    if (failures.length > 0 || nameServers.length === 0) this.#masterMissingSinceMs = null
+    else this.#masterMissingSinceMs ??= this.#broker.platform.clock.monotonicMs()
     const endpoint = parseHostText(masterAddress ?? '')
     // By default haListenPort is the port after listenPort.
     if (endpoint !== null) return hostText({ ...endpoint, port: endpoint.port - 1 })

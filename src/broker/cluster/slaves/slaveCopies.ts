@@ -33,7 +33,7 @@ interface Waiting<T> {
  * FLUSH_SLAVE_TIMEOUT after `slaveTimeout`. With `inSyncReplicas` above 0 it counts like 5.x: that
  * many replicas, including the master.
  */
-export class SlaveCopies<T extends ReplicatedSend> {
+export class SlaveAckWaiter<T extends ReplicatedSend> {
   readonly #platform: Platform
   readonly #logger: Logger
   readonly #config: LiveConfig
@@ -82,15 +82,15 @@ export class SlaveCopies<T extends ReplicatedSend> {
     const { inSyncReplicas, slaveTimeout } = this.#config.values
     if (!send.waits || inSyncReplicas === 1) return false
     const { raft } = this.#store
-    const matches = raft.copies()
+    const matchIndexes = raft.copies()
     // Slaves that have become voters are counted before a message is stored.
-    if (matches === null) return false
-    if (inSyncReplicas === 0 && (matches.length === 0 || this.#isInSync === false)) {
+    if (matchIndexes === null) return false
+    if (inSyncReplicas === 0 && (matchIndexes.length === 0 || this.#isInSync === false)) {
       send.code = ResponseCode.SLAVE_NOT_AVAILABLE
       return false
     }
     const index = raft.commitIndex
-    if (this.#waiting.length === 0 && this.#copiedTo(matches) >= index) return false
+    if (this.#waiting.length === 0 && this.#replicatedIndex(matchIndexes) >= index) return false
     const nowMs = this.#platform.clock.monotonicMs()
     this.#waiting.push({ send, index, untilMs: nowMs + slaveTimeout })
     this.#timer ??= this.#platform.clock.after(slaveTimeout, () => this.#expire())
@@ -98,14 +98,15 @@ export class SlaveCopies<T extends ReplicatedSend> {
   }
 
   /** Returns the last entry that enough slaves have. `matches` is sorted, the greatest first. */
-  #copiedTo(matches: readonly number[]): number {
-    return matches[Math.max(1, this.#config.values.inSyncReplicas - 1) - 1] ?? 0
+  #replicatedIndex(matchIndexes: readonly number[]): number {
+    return matchIndexes[Math.max(1, this.#config.values.inSyncReplicas - 1) - 1] ?? 0
   }
 
   #release(): void {
-    const matches = this.#store.raft.copies()
-    const copiedTo = matches === null ? Number.POSITIVE_INFINITY : this.#copiedTo(matches)
-    const first = this.#waiting.findIndex(({ index }) => index > copiedTo)
+    const matchIndexes = this.#store.raft.copies()
+    const replicatedIndex =
+      matchIndexes === null ? Number.POSITIVE_INFINITY : this.#replicatedIndex(matchIndexes)
+    const first = this.#waiting.findIndex(({ index }) => index > replicatedIndex)
     const done = this.#waiting.splice(0, first < 0 ? this.#waiting.length : first)
     for (const { send } of done) this.#response(send)
   }

@@ -91,7 +91,7 @@ export class CompletionService implements Feature<ConsumeContext> {
 
   /** Resolves to null unless the group can have received a message of the topic from there. */
   async #messageAt(position: number, topic: string, group: string): Promise<StoredMessage | null> {
-    const bytes = await this.#broker.store.lookups.namedMessage(position)
+    const bytes = await this.#broker.store.lookups.messageAtOrThrow(position)
     const message = bytes === null ? null : decodeStoredMessage(bytes)
     const sources = [topic, retryTopic(group), ...retryTopicsOfPop(topic, group, this.#broker)]
     return message !== null && sources.includes(message.topic) ? message : null

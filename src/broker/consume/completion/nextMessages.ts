@@ -20,7 +20,7 @@ import { storedBytes } from '../../core/stats/index.ts'
 import {
   forbidden,
   ILLEGAL,
-  LIGHT_OFF,
+  LIGHT_QUEUES_DISABLED,
   noTopic,
   SENT,
   type SendRejection
@@ -78,7 +78,7 @@ export class NextMessages {
       if ('remark' in found) return found
     }
     const inputs = this.#read()
-    if (inputs !== LIGHT_OFF) return inputs
+    if (inputs !== LIGHT_QUEUES_DISABLED) return inputs
     await this.#broker.store.featureLevel.require('lightQueues')
     return this.#read()
   }
@@ -142,7 +142,7 @@ export class NextMessages {
     if (typeof lightAt !== 'number') return lightAt
     const bornTimestamp = Math.round(this.#broker.store.dates.wallMs())
     const head = { flag, sysFlag: 0, bornTimestamp, reconsumeTimes: 0 }
-    return intake.keptInput(topic, head, caller.hostBytes, body, lightAt)
+    return intake.copiedInput(topic, head, caller.hostBytes, body, lightAt)
   }
 }
 

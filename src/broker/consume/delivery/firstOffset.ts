@@ -1,6 +1,6 @@
 import { RETRY_PREFIX } from '../../../protocol/index.ts'
 import type { PopQueueRef } from '../../../store/index.ts'
-import { isYoungQueue, precedesTopic, recentForkOffset } from '../../metadata/groups/index.ts'
+import { isHeadInMemory, precedesTopic, recentForkOffset } from '../../metadata/groups/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { FromMax } from './fromMax.ts'
 
@@ -18,7 +18,7 @@ export async function firstOffset(
   if (store.tables.compacted.has(topic)) return minOffset
   if (fromMax === 'ifTrimmed' && store.queues.isUntrimmed(topic, queueId)) return minOffset
   const queue = { topic, queueId }
-  if (config.values.initPopOffsetByCheckMsgInMem && (await isYoungQueue(store, queue)))
+  if (config.values.initPopOffsetByCheckMsgInMem && (await isHeadInMemory(store, queue)))
     return minOffset
   const afterFork = fromNext ? null : await recentForkOffset(store, queue)
   return (

@@ -17,7 +17,7 @@ const DISCONNECTED_MS = 3_000
 /** Heartbeat timeout after which other gateways no longer wait for its messages, ms. */
 const EVICT_MS = 15_000
 
-interface Report {
+interface Heartbeat {
   atMs: number
   connection: Connection | null
   isStopping?: boolean
@@ -33,7 +33,7 @@ export class Gateways {
   readonly #broker: Needs
   readonly #release: (gateway: number) => void
   /** The last heartbeat of each gateway, identified as in `PopTake`. */
-  readonly #reports = new Map<number, Report>()
+  readonly #heartbeats = new Map<number, Heartbeat>()
   #lastCheckMs = 0
   /** Monotonic time since which this leader has listened for heartbeats, in ms. */
   #startedMs = 0
@@ -50,17 +50,17 @@ export class Gateways {
     const atMs = platform.clock.monotonicMs()
     this.#lastCheckMs = atMs
     this.#startedMs = atMs
-    for (const gateway of known) this.#reports.set(gateway, { atMs, connection: null })
+    for (const gateway of known) this.#heartbeats.set(gateway, { atMs, connection: null })
     term.every(CHECK_INTERVAL_MS, () => this.#check())
-    term.onEnd(() => this.#reports.clear())
+    term.onEnd(() => this.#heartbeats.clear())
   }
 
   /** Records a heartbeat of the gateway. */
-  reported(gateway: number, connection: Connection, stops = false): void {
+  recordHeartbeat(gateway: number, connection: Connection, stops = false): void {
     if (!this.#broker.term.isActive) return
     const atMs = this.#broker.platform.clock.monotonicMs()
-    const isStopping = stops || this.#reports.get(gateway)?.isStopping === true
-    this.#reports.set(gateway, { atMs, connection, isStopping })
+    const isStopping = stops || this.#heartbeats.get(gateway)?.isStopping === true
+    this.#heartbeats.set(gateway, { atMs, connection, isStopping })
   }
 
   /**
@@ -68,7 +68,7 @@ export class Gateways {
    * the time: a mistake would disconnect all its clients.
    */
   isDead(gateway: number): boolean {
-    const atMs = this.#reports.get(gateway)?.atMs ?? this.#startedMs
+    const atMs = this.#heartbeats.get(gateway)?.atMs ?? this.#startedMs
     // Using the time of the last check excludes a stall of this node that has just ended.
     return this.#broker.term.isActive && this.#lastCheckMs - atMs >= SILENT_MS
   }
@@ -81,7 +81,7 @@ export class Gateways {
     const { platform, store } = this.#broker
     const nowMs = platform.clock.monotonicMs()
     const leaving = new Set<number | undefined>()
-    for (const [gateway, { atMs, connection, isStopping }] of this.#reports)
+    for (const [gateway, { atMs, connection, isStopping }] of this.#heartbeats)
       if (isStopping || connection?.closed || nowMs - atMs >= DISCONNECTED_MS) leaving.add(gateway)
     if (leaving.size === 0) return false
     const queues = popRetryTopics(topicName, group).map(topic => ({ group, topic, queueId: 0 }))
@@ -98,13 +98,13 @@ export class Gateways {
     const pausedMs = nowMs - this.#lastCheckMs - CHECK_INTERVAL_MS
     this.#lastCheckMs = nowMs
     if (pausedMs > CHECK_INTERVAL_MS) this.#startedMs += pausedMs
-    for (const [gateway, report] of this.#reports) {
+    for (const [gateway, report] of this.#heartbeats) {
       if (pausedMs > CHECK_INTERVAL_MS) report.atMs += pausedMs
       const silentMs = nowMs - report.atMs
       if (silentMs < (report.connection?.closed === true ? DISCONNECTED_MS : SILENT_MS)) continue
       if (report.isReleased !== true) this.#release(gateway)
       report.isReleased = true
-      if (silentMs >= EVICT_MS) this.#reports.delete(gateway)
+      if (silentMs >= EVICT_MS) this.#heartbeats.delete(gateway)
     }
   }
 }

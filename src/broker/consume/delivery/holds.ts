@@ -37,12 +37,12 @@ export class PopHolds {
       checkIntervalMs: POLL_CHECK_MS,
       isOver: (pop, nowMs) =>
         pop.isOver(nowMs) ||
-        (pop.freeMs !== Number.POSITIVE_INFINITY && pop.freeMs <= store.raft.timeMs()),
+        (pop.unblockAtMs !== Number.POSITIVE_INFINITY && pop.unblockAtMs <= store.raft.timeMs()),
       onRemoved: pop => this.#prune(pop),
       rerun
     })
     store.onApplied(({ arrivals }) => {
-      if (this.#scanning.size > 0) this.#miss(arrivals)
+      if (this.#scanning.size > 0) this.#markMissedArrivals(arrivals)
       this.#polls.arrived(arrivals, this.#onArrival)
     })
   }
@@ -86,14 +86,14 @@ export class PopHolds {
    * Holds a pop. Returns `over` if it may not wait (any longer), and `full` if a limit is reached.
    * `freeMs` is the log time at which a queue that is blocked for it becomes free.
    */
-  hold(pop: PopRequest, freeMs: number): 'held' | 'over' | 'full' {
+  hold(pop: PopRequest, unblockAtMs: number): 'held' | 'over' | 'full' {
     const { config, platform } = this.#broker
     if (!this.#accepts || pop.isOver(platform.clock.monotonicMs())) return 'over'
     const { topic, group, queueId } = pop
     const { popPollingSize } = config.values
     if (this.waitingOf(topic, group, Math.max(-1, queueId)) > popPollingSize) return 'full'
     if (!this.#polls.add(pop)) return 'full'
-    pop.freeMs = freeMs
+    pop.unblockAtMs = unblockAtMs
     this.#insert(pop)
     return 'held'
   }
@@ -154,7 +154,7 @@ export class PopHolds {
       if (this.#wakeMatching(waiting, arrival)) return
   }
 
-  #miss(arrivals: readonly Arrival[]): void {
+  #markMissedArrivals(arrivals: readonly Arrival[]): void {
     for (const pop of this.#scanning.keys()) {
       const names = [pop.topic, ...popRetryTopics(pop.topic, pop.group)]
       if (arrivals.some(({ topic }) => names.includes(topic))) this.#scanning.set(pop, true)

@@ -29,29 +29,29 @@ export const peekMessage: Handler<ConsumeContext> = {
   repeatable: true,
   async handle(request, caller, broker) {
     const fields = request.extFields
-    const asked = {
+    const requested = {
       group: requiredText(fields, 'consumerGroup'),
       topic: requiredText(fields, 'topic'),
       queueId: requiredInt(fields, 'queueId')
     }
     const maxMessages = Math.min(MESSAGES_MAX, requiredInt(fields, 'maxMsgNums'))
-    const topic = checkRead(asked, broker, caller.connection.remoteAddress)
+    const topic = checkRead(requested, broker, caller.connection.remoteAddress)
     if ('code' in topic) return topic
     const { platform, topics } = broker
     const chance = platform.random.below(100)
     const retryFirst = chance % 5 === 0
-    const retry = topics.find(retryTopicsOfPop(asked.topic, asked.group, broker)[0])
+    const retry = topics.find(retryTopicsOfPop(requested.topic, requested.group, broker)[0])
     const queues: [string, number][] = []
     const addAll = (name: string, count: number): void => {
       for (let i = 0; i < count; i++) queues.push([name, (chance + i) % count])
     }
     if (retryFirst && retry !== undefined) addAll(retry.topicName, retry.readQueueNums)
-    if (asked.queueId < 0) addAll(topic.topicName, topic.readQueueNums)
-    else queues.push([topic.topicName, asked.queueId])
+    if (requested.queueId < 0) addAll(topic.topicName, topic.readQueueNums)
+    else queues.push([topic.topicName, requested.queueId])
     if (!retryFirst && retry !== undefined) addAll(retry.topicName, retry.readQueueNums)
     const peeked: Peeked = { chunks: [], count: 0, bytes: 0, restNum: 0 }
     for (const [name, queueId] of queues)
-      await peek(broker, asked.group, name, queueId, maxMessages, peeked)
+      await peek(broker, requested.group, name, queueId, maxMessages, peeked)
     const restNum = { restNum: String(peeked.restNum) }
     if (peeked.count === 0)
       return response(ResponseCode.PULL_NOT_FOUND, PullStatus.NO_MESSAGE_IN_QUEUE, restNum)

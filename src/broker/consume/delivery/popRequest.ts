@@ -73,7 +73,7 @@ export class PopRequest implements RequestHead {
   /** End of the hold, monotonic, ms. A client whose clock is ahead does not extend it. */
   readonly deadlineMs: number
   /** Set while it is held: the log time at which a blocked queue is unblocked. */
-  freeMs = Number.POSITIVE_INFINITY
+  unblockAtMs = Number.POSITIVE_INFINITY
 
   constructor(request: RemotingCommand, caller: Caller, nowMs: number, wallMs: number) {
     const fields = request.extFields

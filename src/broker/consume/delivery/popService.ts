@@ -100,7 +100,7 @@ export class PopService implements Feature<ConsumeContext> {
     if (!takes || pop.gateway === undefined) return pop
     // Heartbeats decide when the gateway's messages are redelivered, so they need permission.
     if (gate.allows(clientOf(request, caller), gate.operating[0]!))
-      this.gateways.reported(pop.gateway, pop.connection)
+      this.gateways.recordHeartbeat(pop.gateway, pop.connection)
     return pop
   }
 

@@ -6,8 +6,8 @@ import {
 } from '../../../protocol/index.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
 import { queryPrefetched } from '../../metadata/clients/prefetched.ts'
-import { isHandedBack, mayHaveRun } from '../../metadata/clients/redeliveries.ts'
-import { isAwaited } from '../../metadata/groups/index.ts'
+import { hasLeftCleanly, mayHaveRun } from '../../metadata/clients/redeliveries.ts'
+import { isPreSubscribed } from '../../metadata/groups/index.ts'
 import { isStatic } from '../../metadata/staticTopics/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import {
@@ -46,7 +46,7 @@ export abstract class QueueProgress implements GroupProgress {
     const lag = noLag()
     const settings = topics.find(topic)
     if (settings === undefined) return lag
-    const readsAll = topic.startsWith(RETRY_PREFIX) || isAwaited(store, group, topic)
+    const readsAll = topic.startsWith(RETRY_PREFIX) || isPreSubscribed(store, group, topic)
     // As in 5.3, a group that has consumed nothing yet has no lag: it may start at the end.
     if (!readsAll && !tables.offsets.has(`${topic}@${group}`)) return lag
     for (let queueId = 0; queueId < settings.readQueueNums; queueId++) {
@@ -92,7 +92,7 @@ export abstract class QueueProgress implements GroupProgress {
       if (passed[i]) return true
       if (known === null) {
         const isNew = !mayHaveRun(broker.store.tables, group, messages[i]!.physicalOffset)
-        return isNew && isHandedBack(broker, at) ? false : null
+        return isNew && hasLeftCleanly(broker, at) ? false : null
       }
       const { state } = known.messages[i]!
       return state === 'NONE' ? null : state !== 'WAITING'

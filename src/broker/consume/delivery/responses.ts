@@ -76,10 +76,10 @@ function fieldsOf(
 /** Returns the delivery count of each message, and their minimum for old clients. */
 function orderCountsOf({ mark, queueId, offsets, retries }: DeliveredQueue): string[] {
   if (retries === undefined) return []
-  const again = retries.flatMap((count, i) =>
+  const redelivered = retries.flatMap((count, i) =>
     count > 0 ? `${mark} qo${queueId}%${offsets[i]} ${count}` : []
   )
-  return [...again, `${mark} ${queueId} ${Math.min(...retries)}`]
+  return [...redelivered, `${mark} ${queueId} ${Math.min(...retries)}`]
 }
 
 export function logBusyResponse(): RemotingCommand {

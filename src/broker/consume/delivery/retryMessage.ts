@@ -21,7 +21,7 @@ import {
   writeStoredMessage
 } from '../../../protocol/index.ts'
 import type { MessageInput, PopCheckpoint } from '../../../store/index.ts'
-import { hostBits, storedAgain } from '../../produce/intake/delivery.ts'
+import { copyForTopic, hostBits } from '../../produce/intake/delivery.ts'
 
 /** Returns an unacknowledged message as it is stored in its retry topic. */
 export function revivedMessage(
@@ -79,7 +79,7 @@ function retried(
   failures: number,
   storeHost: Buffer
 ): MessageInput {
-  const message = storedAgain(stored, topic, 0, storeHost)
+  const message = copyForTopic(stored, topic, 0, storeHost)
   const encoded = encodeProperties(properties)
   return {
     ...message,

@@ -64,7 +64,7 @@ const SEQUENCES = new ValueMap(
  */
 const CONFLICTS_LENGTH = 1024 * 1024
 /** Deduplication window for a message that a client resends through another gateway, in ms. */
-const REPEATED_WITHIN_MS = 600_000
+const DEDUPLICATION_WINDOW_MS = 600_000
 /** Settings of topics that a gateway's message auto-creates. */
 const NEW_TOPIC: NewTopic = { template: SystemTopic.AUTO_CREATE, queues: 4, sysFlag: 0 }
 
@@ -120,7 +120,7 @@ export function gatewayStore(
     repeatable: true,
     async handle({ body }, { address, connection }, broker) {
       const { head, messages } = decodeGatewayStore(body)
-      pops.gateways.reported(crc32(head.gateway), connection, head.isStopping)
+      pops.gateways.recordHeartbeat(crc32(head.gateway), connection, head.isStopping)
       const problem = changesProblem(head.changes)
       if (problem !== null) return response(ResponseCode.SYSTEM_ERROR, problem)
       let result: RemotingCommand | null = null
@@ -237,7 +237,7 @@ class GatewayRequest {
     const topics = await this.#topics(messages)
     const isStored = (): boolean => storedRequest(broker.store.tables, gateway).sequence >= sequence
     const stored = await this.#stored(isStored() ? [] : repeated, messages)
-    const again = new Set(repeated)
+    const possibleDuplicates = new Set(repeated)
     /** Topics and ids of this request's messages, tracked if it may contain duplicates. */
     const ids = new Set<string>()
     const result = GatewayStored.of()
@@ -258,11 +258,11 @@ class GatewayRequest {
         rejected.add(at)
         continue
       }
-      const key = again.size === 0 ? null : keyOf(message)
+      const key = possibleDuplicates.size === 0 ? null : keyOf(message)
       if (key !== null) {
         const id = `${message.topic} ${key}`
         // The client lost its connection to the gateway, and sent the message again on another one.
-        if (again.has(at) && ids.has(id)) continue
+        if (possibleDuplicates.has(at) && ids.has(id)) continue
         ids.add(id)
       }
       inputs.push(input)
@@ -319,7 +319,7 @@ class GatewayRequest {
     if (repeated.length === 0) return stored
     const { store } = this.#broker
     await untilLogApplied(this.#broker)
-    const beginTimestamp = store.dates.wallMs() - REPEATED_WITHIN_MS
+    const beginTimestamp = store.dates.wallMs() - DEDUPLICATION_WINDOW_MS
     const query = { beginTimestamp, endTimestamp: Number.MAX_SAFE_INTEGER, maxMessages: 1 }
     for (const at of repeated) {
       const message = messages[at]
@@ -378,7 +378,7 @@ class GatewayRequest {
     const input =
       intake.rejection(topic, queueId, this.#address) ??
       intake.check(topic, queueId, false, IN_CHOSEN_QUEUE, usage) ??
-      intake.keptInput(topic, head, bornHost, body)
+      intake.copiedInput(topic, head, bornHost, body)
     return usage === null ? input : senders!.count(usage, topic, input)
   }
 }

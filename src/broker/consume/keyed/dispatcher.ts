@@ -143,7 +143,7 @@ export class Dispatcher {
       return
     }
     reading.registry.advance(host.timeMs())
-    await this.#operate(reading, deferred)
+    await this.#runOperations(reading, deferred)
     const isRequested = this.hasPops
     const fresh = [...this.#fresh.keys()]
     const isFull = isRequested && (await this.#serve(reading, fresh, deferred))
@@ -182,7 +182,7 @@ export class Dispatcher {
     return (this.#host.tables().keyed.find(topic, group)?.serial ?? 0) !== serial
   }
 
-  async #operate(reading: KeyReader, deferred: DeferredResponses): Promise<void> {
+  async #runOperations(reading: KeyReader, deferred: DeferredResponses): Promise<void> {
     const { round } = this.#host.limits
     const pending = this.#operations.splice(0, round)
     for (const [i, each] of pending.entries()) {

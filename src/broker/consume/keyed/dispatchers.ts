@@ -65,7 +65,7 @@ const FAILURE_BYTES_MAX = 4 * 1_048_576
  * A group that uses less than this may exceed the quota fourfold, because nine groups could exhaust
  * it.
  */
-const FEW_FAILURE_BYTES = 32_768
+const SMALL_GROUP_FAILURE_BYTES = 32_768
 /** Idle time after which a dispatcher frees its memory, in ms. */
 const UNUSED_MS = 300_000
 /** Minimum interval between two log lines about one group and topic, in ms. */
@@ -143,7 +143,7 @@ export class Dispatchers {
    * `Store.execute`.
    */
   async run(topic: string, group: string, operation: Operation): Promise<boolean> {
-    return await this.#obtain(topic, group).dispatcher.run(operation)
+    return await this.#getOrCreate(topic, group).dispatcher.run(operation)
   }
 
   /**
@@ -162,7 +162,7 @@ export class Dispatchers {
     const bytes = failureBytes(failure)
     const own = usage.of(group) + pending.of(group) + bytes
     const total = usage.total + pending.total + bytes
-    if (own + total > (own <= FEW_FAILURE_BYTES ? 4 : 1) * FAILURE_BYTES_MAX) {
+    if (own + total > (own <= SMALL_GROUP_FAILURE_BYTES ? 4 : 1) * FAILURE_BYTES_MAX) {
       const short = boundedFailure(failure.reason.slice(0, SHORT_REASON))
       return await this.run(topic, group, operationOf(short))
     }
@@ -203,7 +203,7 @@ export class Dispatchers {
   pop(pop: PopRequest): Promise<RemotingCommand | null> {
     const { store, platform } = this.#broker
     const { connection } = pop
-    const entry = this.#obtain(pop.topic, pop.group)
+    const entry = this.#getOrCreate(pop.topic, pop.group)
     let isHeld = false
     let isFull = false
     return new Promise((resolve, reject) => {
@@ -288,7 +288,7 @@ export class Dispatchers {
   }
 
   /** Throws NotLeaderError. */
-  #obtain(topic: string, group: string): Entry {
+  #getOrCreate(topic: string, group: string): Entry {
     this.#term.throwIfEnded()
     const groups = this.#topics.get(topic) ?? new Map<string, Entry>()
     const entry = groups.get(group) ?? {

@@ -36,7 +36,7 @@ export class Key {
   }
 
   /** Log time from which it may be delivered, in ms. */
-  get freeMs(): number {
+  get unblockAtMs(): number {
     const { out } = this
     if (out?.state === 'held') return Number.POSITIVE_INFINITY
     return Math.max(this.notBeforeMs, out === undefined || out.given === 0 ? 0 : out.visibleMs)

@@ -1,5 +1,5 @@
 import { isOrderedByKey } from '../../../protocol/index.ts'
-import { type KeyedChange, orderFreeMs } from '../../../store/index.ts'
+import { type KeyedChange, orderUnblockAtMs } from '../../../store/index.ts'
 import type { FromMax } from '../delivery/fromMax.ts'
 import type { KeyedHost } from './host.ts'
 import { KeyRegistry } from './keyRegistry.ts'
@@ -25,7 +25,7 @@ export class KeyReader {
   /** Log time at which the consumer offsets must be moved; infinite if they are up to date. */
   offsetsDueMs = Number.POSITIVE_INFINITY
   /** Log time before which a read at the cursor is not retried. */
-  #aheadMs = 0
+  #readAheadRetryAtMs = 0
   readonly #host: KeyedHost
   /** Offsets at the cursor. */
   readonly #ahead: Offsets
@@ -46,7 +46,7 @@ export class KeyReader {
     const progress = tables.keyed.find(topic, group)
     const committed: Offsets = new Map()
     for (const queueId of new Set([...Array(settings.readQueueNums).keys(), ...log.queueIds()])) {
-      if (orderFreeMs(tables.popOrder({ group, topic, queueId })) > host.timeMs()) return null
+      if (orderUnblockAtMs(tables.popOrder({ group, topic, queueId })) > host.timeMs()) return null
       if (tables.lockOwner(group, { topic, queueId }, host.timeMs()) !== null) return null
       committed.set(queueId, tables.consumerOffset(group, topic, queueId))
     }
@@ -83,7 +83,7 @@ export class KeyReader {
     const never = Number.POSITIVE_INFINITY
     return Math.min(
       this.registry.starving.size > 0 ? 0 : never,
-      this.#needsAhead ? this.#aheadMs : never
+      this.#needsAhead ? this.#readAheadRetryAtMs : never
     )
   }
 
@@ -102,16 +102,16 @@ export class KeyReader {
         // Starving keys are served round robin: one may be far behind the others.
         registry.starving.delete(key)
         registry.starving.add(key)
-        if (!(await this.#tried(this.refill(key.resume)))) {
+        if (!(await this.#tryRead(this.refill(key.resume)))) {
           // Only this key pauses: the messages of others may be readable.
           const pauseMs = RETRY_MS * Math.ceil(registry.starving.size / SLICES_MAX)
           key.notBeforeMs = registry.nowMs + Math.min(pauseMs, PAUSE_MS_MAX)
           registry.classify(key)
         }
       }
-      if (this.#needsAhead && this.#aheadMs <= registry.nowMs) {
-        const isRead = host.admitsKeys() && (await this.#tried(this.#readAhead()))
-        if (!isRead) this.#aheadMs = registry.nowMs + RETRY_MS
+      if (this.#needsAhead && this.#readAheadRetryAtMs <= registry.nowMs) {
+        const isRead = host.admitsKeys() && (await this.#tryRead(this.#readAhead()))
+        if (!isRead) this.#readAheadRetryAtMs = registry.nowMs + RETRY_MS
       }
       if (registry.ready.size > 0 || registry.changes >= host.limits.round) return
     }
@@ -167,9 +167,9 @@ export class KeyReader {
       this.offsetsDueMs = Number.POSITIVE_INFINITY
     } else if (this.offsetsDueMs <= registry.nowMs) {
       const move = async (): Promise<void> => {
-        this.#offsets = await offsetsAt(this.#host.log, registry.floor(), this.#offsets)
+        this.#offsets = await offsetsAt(this.#host.log, registry.firstOpenPosition(), this.#offsets)
       }
-      const isMoved = await this.#tried(move())
+      const isMoved = await this.#tryRead(move())
       this.offsetsDueMs = isMoved ? Number.POSITIVE_INFINITY : registry.nowMs + RETRY_MS
     } else if (hasChanged)
       this.offsetsDueMs = Math.min(this.offsetsDueMs, registry.nowMs + OFFSETS_MS)
@@ -181,7 +181,7 @@ export class KeyReader {
   }
 
   /** Resolves to false if a read failed. Keys that do not depend on it continue. */
-  async #tried(read: Promise<void>): Promise<boolean> {
+  async #tryRead(read: Promise<void>): Promise<boolean> {
     try {
       await read
       return true

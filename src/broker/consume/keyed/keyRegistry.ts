@@ -1,5 +1,5 @@
 import {
-  firstOpen,
+  firstUnackedPosition,
   type KeyedChange,
   type KeyedProgress,
   type KeyMessage,
@@ -8,7 +8,7 @@ import {
 import { DueQueue } from '../../core/due/index.ts'
 import { Key, type Worker } from './key.ts'
 import { ReadyKeys } from './readyKeys.ts'
-import { type Slice, soleKey } from './topicLog.ts'
+import { type Slice, syntheticKey } from './topicLog.ts'
 
 /** Bounds on the leader's memory for one group and topic. */
 export interface RegistryLimits {
@@ -71,7 +71,7 @@ export class KeyRegistry {
     this.nowMs = nowMs
     this.cursor = progress?.cursor ?? 0
     for (const [name, { next, waiting, isRewound, out }] of progress?.keys ?? []) {
-      const key = this.#obtain(name)
+      const key = this.#getOrCreate(name)
       key.resume = next
       key.waiting = waiting
       key.isRewound = isRewound === true
@@ -116,7 +116,7 @@ export class KeyRegistry {
   /** Adds the messages at the cursor to their keys, and advances the cursor past them. */
   append({ messages, end }: Slice): void {
     for (const { position, key: name } of messages) {
-      const key = this.#obtain(name)
+      const key = this.#getOrCreate(name)
       if (key.isComplete && !this.#list(key, position)) key.resume = position
       key.waiting += 1
       this.#changed(key)
@@ -134,7 +134,7 @@ export class KeyRegistry {
     const full = new Set<Key>()
     for (const { position, key: name } of messages) {
       // Older versions recorded a message under its own key unless it had `__SHARDINGKEY`.
-      const key = this.#keys.get(soleKey(position)) ?? this.#keys.get(name)
+      const key = this.#keys.get(syntheticKey(position)) ?? this.#keys.get(name)
       if (key === undefined || !resuming.has(key) || full.has(key) || position < key.resume)
         continue
       if (this.#list(key, position)) continue
@@ -161,7 +161,7 @@ export class KeyRegistry {
     for (;;) {
       const key = this.ready.take(worker, isEmpty, beforeMs)
       // It may have changed since it became ready.
-      if (key === null || (key.freeMs <= this.nowMs && key.out?.isVoid !== true)) return key
+      if (key === null || (key.unblockAtMs <= this.nowMs && key.out?.isVoid !== true)) return key
       this.classify(key)
     }
   }
@@ -173,17 +173,17 @@ export class KeyRegistry {
 
   /** Makes a key's first waiting message outstanding. */
   checkOut(key: Key, queueId: number, offset: number): void {
-    this.#addOut(key, { position: this.#shift(key), queueId, offset, deliveries: 0 })
+    this.#addOutstanding(key, { position: this.#shift(key), queueId, offset, deliveries: 0 })
   }
 
   /** Makes a message of a retry topic outstanding, ahead of its key's waiting ones. */
   reopen(name: string, message: MessageRef): void {
-    const key = this.#obtain(name)
-    this.#addOut(key, { ...message, deliveries: 0 })
+    const key = this.#getOrCreate(name)
+    this.#addOutstanding(key, { ...message, deliveries: 0 })
     this.#changed(key)
   }
 
-  #addOut(key: Key, message: KeyMessage): void {
+  #addOutstanding(key: Key, message: KeyMessage): void {
     if (key.out === undefined) {
       key.out = {
         messages: [message],
@@ -273,8 +273,8 @@ export class KeyRegistry {
   /** Rewinds a key to a position. Returns false if none of its messages from there on is done. */
   rewind(name: string, position: number): boolean {
     const state = this.#keys.get(name)?.state ?? null
-    if (position >= (state === null ? this.cursor : firstOpen(state))) return false
-    const key = this.#obtain(name)
+    if (position >= (state === null ? this.cursor : firstUnackedPosition(state))) return false
+    const key = this.#getOrCreate(name)
     this.#listed -= key.list.length
     key.list = []
     key.resume = position
@@ -289,31 +289,32 @@ export class KeyRegistry {
   /** Moves a key into the collection that matches its state. */
   classify(key: Key): void {
     const { nowMs } = this
-    const { freeMs } = key
-    if (key.out?.isVoid === true && freeMs <= nowMs)
+    const { unblockAtMs } = key
+    if (key.out?.isVoid === true && unblockAtMs <= nowMs)
       while (key.out !== undefined) this.finish(key, 0)
     const { out } = key
     this.#setLoad(key, out?.state === 'given' && out.given > 0 && out.visibleMs > nowMs)
     if (key.isComplete) this.#incomplete.delete(key)
     else this.#incomplete.add(key)
     const hasNext = out !== undefined || key.list.length > 0
-    const isFree = freeMs <= nowMs
+    const isFree = unblockAtMs <= nowMs
     if (isFree && !hasNext && !key.isComplete) this.starving.add(key)
     else this.starving.delete(key)
     if (isFree && !hasNext && key.isComplete) this.#idle.add(key)
     else this.#idle.delete(key)
     if (isFree && hasNext && key.readyMs < 0) this.ready.add(key, nowMs)
-    if (isFree || freeMs >= key.dueMs) return
-    key.dueMs = freeMs
-    this.#due.add(freeMs, key)
+    if (isFree || unblockAtMs >= key.dueMs) return
+    key.dueMs = unblockAtMs
+    this.#due.add(unblockAtMs, key)
   }
 
   /** Returns a position before which all messages are done. */
-  floor(): number {
-    let floor = this.cursor
+  firstOpenPosition(): number {
+    let firstOpenPosition = this.cursor
     for (const { state } of this.#keys.values())
-      if (state !== null) floor = Math.min(floor, firstOpen(state))
-    return floor
+      if (state !== null)
+        firstOpenPosition = Math.min(firstOpenPosition, firstUnackedPosition(state))
+    return firstOpenPosition
   }
 
   /** Returns a position before which no message waits, apart from those of one key. */
@@ -358,7 +359,7 @@ export class KeyRegistry {
       if (key.dueMs !== Number.POSITIVE_INFINITY) this.#due.add(key.dueMs, key)
   }
 
-  #obtain(name: string): Key {
+  #getOrCreate(name: string): Key {
     let key = this.#keys.get(name)
     if (key === undefined) {
       key = new Key(name)

@@ -12,7 +12,7 @@ import {
   type StoredMessage
 } from '../../../protocol/index.ts'
 import type { PopAck, PopQueueRef, TopicSettings } from '../../../store/index.ts'
-import type { Families } from '../../core/families.ts'
+import type { MetricFamilies } from '../../core/families.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { Handler } from '../../core/handler.ts'
 import { Yielder } from '../../core/largeResponses.ts'
@@ -107,7 +107,7 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
    * Only the leader exports these, like the lag: a sum over all members would count keys several
    * times.
    */
-  metrics(families: Families): Promise<void> {
+  metrics(families: MetricFamilies): Promise<void> {
     const { store, platform, term } = this.#broker
     const groups = term.isActive ? [...this.#table.all()] : []
     return keyMetrics(families, groups, store, new Yielder(platform.clock))

@@ -4,7 +4,7 @@ import { queryPrefetched } from '../../metadata/clients/prefetched.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { MessageState, QueuePosition, Tracked } from '../delivery/mode.ts'
 import { isPassed, messageIdAt, queuePositionOf, wallMsOf } from '../delivery/queueProgress.ts'
-import { keyOf, soleKey } from './topicLog.ts'
+import { keyOf, syntheticKey } from './topicLog.ts'
 
 /** Returns the state of a message of a retry topic; null unless its key has it. */
 export function resentState(
@@ -27,8 +27,8 @@ export function messageState(
 ): MessageState {
   const position = message.physicalOffset
   const isByQueue = ordersKeylessByQueue(broker.store.tables.topics.get(at.topic)?.attributes)
-  const key = keys.has(soleKey(position))
-    ? soleKey(position)
+  const key = keys.has(syntheticKey(position))
+    ? syntheticKey(position)
     : keyOf(name => message.properties.get(name), isByQueue, at.queueId, position)
   const record = keys.get(key)
   const out = record?.out?.isVoid === true ? undefined : record?.out

@@ -2,13 +2,13 @@
 
 import { getStoreTimestamp, type KeyInfo, type KeyProgress } from '../../../protocol/index.ts'
 import {
-  firstOpen,
+  firstUnackedPosition,
   type KeyedProgress,
   type KeyState,
-  openMessages,
-  type Store
+  type Store,
+  unackedCount
 } from '../../../store/index.ts'
-import { type Families, groupLabels, type Labels } from '../../core/families.ts'
+import { groupLabels, type Labels, type MetricFamilies } from '../../core/families.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
 import type { StuckKeys } from '../delivery/mode.ts'
 import { countFrom, type Offsets, offsetsAt, topicLog } from './topicLog.ts'
@@ -33,7 +33,7 @@ interface Listed {
 export async function keyLag(store: Store, topic: string, group: string): Promise<number> {
   const { cursor = 0, keys } = store.tables.keyed.find(topic, group) ?? {}
   let lag = 0
-  for (const record of keys?.values() ?? []) lag += openMessages(record)
+  for (const record of keys?.values() ?? []) lag += unackedCount(record)
   const consumed: Offsets = new Map(store.tables.offsets.get(`${topic}@${group}`))
   return lag + (await countAfterCursor(store, topic, cursor, consumed))
 }
@@ -73,8 +73,8 @@ export async function keyProgress(
     if (out?.state === 'given' && out.visibleMs > nowMs && out.isVoid !== true)
       sums.inFlight += out.given
     sums.stuckKeys += Number(isStuck)
-    open += openMessages(record)
-    floor = Math.min(floor, firstOpen(record))
+    open += unackedCount(record)
+    floor = Math.min(floor, firstUnackedPosition(record))
     if (record.waiting > 0) unread = Math.min(unread, record.next)
     if (limit === 0 || (only !== null && key !== only)) continue
     const each = { key, record, state, isStuck }
@@ -89,16 +89,18 @@ export async function keyProgress(
   const list: KeyInfo[] = []
   const wait = store.lookups.bucketWait()
   for (const { record, ...each } of listed.sort(byUrgency).slice(0, limit)) {
-    const stored = await store.lookups.messageAt(firstOpen(record), wait)
+    const stored = await store.lookups.messageAt(firstUnackedPosition(record), wait)
     const { out } = record
     const first = out?.isVoid === true ? undefined : out?.messages[0]
     const leftMs = out === undefined || out.given === 0 ? 0 : out.visibleMs - nowMs
     list.push({
       ...each,
-      messages: openMessages(record),
+      messages: unackedCount(record),
       deliveries: first?.deliveries ?? 0,
       oldestTimestamp:
-        stored === null ? await timeFrom(firstOpen(record)) : getStoreTimestamp(stored, 0),
+        stored === null
+          ? await timeFrom(firstUnackedPosition(record))
+          : getStoreTimestamp(stored, 0),
       queueId: first?.queueId ?? -1,
       queueOffset: first?.offset ?? -1,
       nextDeliveryTimestamp: leftMs > 0 ? Math.round(store.dates.wallMs() + leftMs) : 0,
@@ -113,7 +115,7 @@ export async function keyProgress(
 
 /** Adds the open and the stuck keys of these groups to a scrape. */
 export async function keyMetrics(
-  families: Families,
+  families: MetricFamilies,
   groups: readonly KeyedProgress[],
   store: Store,
   yielder: Yielder
@@ -166,7 +168,10 @@ function stateOf({ out }: KeyState, nowMs: number): KeyInfo['state'] {
 }
 
 function byUrgency(a: Listed, b: Listed): number {
-  return Number(b.isStuck) - Number(a.isStuck) || firstOpen(a.record) - firstOpen(b.record)
+  return (
+    Number(b.isStuck) - Number(a.isStuck) ||
+    firstUnackedPosition(a.record) - firstUnackedPosition(b.record)
+  )
 }
 
 /**

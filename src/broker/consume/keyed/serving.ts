@@ -128,7 +128,7 @@ export class RoundSelector {
   /** Holds the exhausted keys, or dead-letters their first messages. */
   async end(): Promise<void> {
     const registry = this.#registry
-    const settle = async (key: Key): Promise<void> => {
+    const holdOrDeadLetter = async (key: Key): Promise<void> => {
       if (this.#policy.holds) return registry.update(key, { state: 'held', given: 0 })
       try {
         await deadLetter(this.#host, registry, key)
@@ -137,7 +137,7 @@ export class RoundSelector {
         registry.classify(key)
       }
     }
-    await Promise.all(this.#exhausted.map(settle))
+    await Promise.all(this.#exhausted.map(holdOrDeadLetter))
   }
 
   /**
@@ -153,14 +153,14 @@ export class RoundSelector {
     while (stored.length < max && this.#bytes < bytesMax && !this.isFull) {
       const i = stored.length
       const position = registry.positionOf(key, i)
-      const again = key.out?.messages[i]
+      const outstanding = key.out?.messages[i]
       // A failed message is redelivered on its own; otherwise it would use up the retries of those
       // after it.
       if (position === undefined || (i > 0 && key.out!.messages[0]!.deliveries > 0)) break
       // A response is in log order, which would deliver a resent message too early.
       if (i > 0 && position < key.out!.messages[i - 1]!.position) break
       this.#reads += 1
-      if (again !== undefined && again.deliveries > this.#policy.retries) {
+      if (outstanding !== undefined && outstanding.deliveries > this.#policy.retries) {
         if (i > 0) break
         this.#exhausted.push(key)
         return stored
@@ -169,7 +169,7 @@ export class RoundSelector {
         const message = await this.#host.log.message(position)
         if (message === null || !request.accepts(message)) registry.finish(key, i)
         else {
-          if (again === undefined)
+          if (outstanding === undefined)
             registry.checkOut(key, getQueueId(message, 0), getQueueOffset(message, 0))
           stored.push(this.#copy(message))
         }

@@ -202,10 +202,10 @@ export function keyOf(
 ): string {
   const key = orderKeyOf(property)
   if (key !== undefined) return shortName(key)
-  return isByQueue ? `${QUEUE_KEY_PREFIX}${queueId}` : soleKey(position)
+  return isByQueue ? `${QUEUE_KEY_PREFIX}${queueId}` : syntheticKey(position)
 }
 
 /** Returns the key that only the message at this position has. */
-export function soleKey(position: number): string {
+export function syntheticKey(position: number): string {
   return `@${position}`
 }

@@ -15,7 +15,7 @@ const CHECK_MS = 120_000
 /** Minimum TTL of a lite topic after its last message (minLiteTTl), in ms. */
 const TTL_MS_MIN = 900_000
 /** Subscription timeout (liteSubscriptionCheckTimeoutMills), in ms. Clients renew every 30 s. */
-const SILENCE_MS = 180_000
+const SUBSCRIPTION_TIMEOUT_MS = 180_000
 /** Maximum number of lite topics scanned in one event loop tick, and removed by one command. */
 const SLICE = 10_000
 const DROPS_MAX = 1_000
@@ -67,7 +67,7 @@ export class LiteExpiry {
   }
 
   async #run(term: LeaderTerm): Promise<void> {
-    await this.#endSilent()
+    await this.#expireSubscriptions()
     const { store } = this.#broker
     const lifetimes = this.#lifetimes()
     const { tiered, trim } = store.tables
@@ -83,7 +83,7 @@ export class LiteExpiry {
       this.#broker.logger.info('Lite topics removed', { count: dropped.length })
     }
     for (const queue of store.tables.light.all()) {
-      if (this.#isOver(queue, lifetimes, offloaded?.lastStoreMs ?? 0)) {
+      if (this.#isRemovable(queue, lifetimes, offloaded?.lastStoreMs ?? 0)) {
         const { name, minOffset, maxOffset, readers } = queue
         drops.push({ name, maxOffset })
         const topic = liteTopicOf(name)?.parent ?? name
@@ -97,8 +97,8 @@ export class LiteExpiry {
     await flush()
   }
 
-  async #endSilent(): Promise<void> {
-    const beforeMs = this.#clock.monotonicMs() - SILENCE_MS
+  async #expireSubscriptions(): Promise<void> {
+    const beforeMs = this.#clock.monotonicMs() - SUBSCRIPTION_TIMEOUT_MS
     for (const { group, id } of [...this.#broker.store.tables.light.clients()]) {
       const seenMs = this.#subscribers().find(group, id)?.seenMs ?? 0
       // A new leader has seen no renewals from before its term.
@@ -125,7 +125,7 @@ export class LiteExpiry {
   }
 
   /** `offloadedMs` is the store time of the last message that is only in tiered storage. */
-  #isOver(
+  #isRemovable(
     queue: LightQueue,
     lifetimes: ReadonlyMap<string, Lifetime>,
     offloadedMs: number

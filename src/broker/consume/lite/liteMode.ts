@@ -131,7 +131,7 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     const scanned = new Map<string, LightQueue>()
     const { taken, delivered } = await this.#take(pop, subscriber, scanned)
     if (delivered.length === 0)
-      return taken.busy ? logBusyResponse() : this.#holdOr(pop, subscriber)
+      return taken.busy ? logBusyResponse() : this.#holdOrRespond(pop, subscriber)
     subscriber.last = {
       attemptId: pop.attemptId,
       queues: delivered.map(({ topic }) => scanned.get(topic)!)
@@ -155,7 +155,7 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
       }
       this.#subscribers().block(queue, group)
     }
-    return this.#holdOr(notification, subscriber)
+    return this.#holdOrRespond(notification, subscriber)
   }
 
   queueOf(request: RemotingCommand, named: PopQueueRef): Promise<PopQueueRef | null> {
@@ -258,7 +258,7 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     }
   }
 
-  #holdOr(pop: LitePopRequest, subscriber: Subscriber): RemotingCommand | null {
+  #holdOrRespond(pop: LitePopRequest, subscriber: Subscriber): RemotingCommand | null {
     const { store, platform } = this.broker
     if (pop.isOver(platform.clock.monotonicMs()) || !store.ready) return this.#empty(pop, false)
     if (!this.#held.add(pop)) return this.#empty(pop, true)

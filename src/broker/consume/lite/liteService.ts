@@ -1,4 +1,4 @@
-import type { Families } from '../../core/families.ts'
+import type { MetricFamilies } from '../../core/families.ts'
 import type { Handler } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { ConsumeContext, LightUse } from '../context.ts'
@@ -61,7 +61,7 @@ export class LiteService implements LightUse {
     })
   }
 
-  metrics(families: Families): void {
+  metrics(families: MetricFamilies): void {
     const { count } = this.#broker.store.tables.light
     families.gauge(
       'rocketmq_lmq_number',

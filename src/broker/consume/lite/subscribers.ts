@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../../../platform/index.ts'
 import { lightQueueOf } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
-import { type LightQueue, orderFreeMs, type Store } from '../../../store/index.ts'
+import { type LightQueue, orderUnblockAtMs, type Store } from '../../../store/index.ts'
 import { DueQueue } from '../../core/due/index.ts'
 import type { LitePopRequest } from './litePopRequest.ts'
 
@@ -20,7 +20,7 @@ const FORWARDED_OWNER_MS = 60_000
  */
 const SEARCH_MAX = 20_000
 /** Number of stale entries that the due queue may contain. */
-const DONE_MAX = 10_000
+const STALE_ENTRIES_MAX = 10_000
 
 /** A client of a lite group, or all clients of a wildcard group together. */
 export class Subscriber {
@@ -244,12 +244,12 @@ export class Subscribers {
     if (this.#blocked.has(key)) return
     const blocked = { name, group }
     this.#blocked.set(key, blocked)
-    this.#due.add(this.#freeMs(blocked), blocked)
+    this.#due.add(this.#unblockAtMs(blocked), blocked)
     this.#timer ??= this.#clock.every(CHECK_INTERVAL_MS, () => this.#checkBlocked())
   }
 
-  #freeMs({ name, group }: Blocked): number {
-    return orderFreeMs(this.#store.tables.popOrder({ group, topic: name, queueId: 0 }))
+  #unblockAtMs({ name, group }: Blocked): number {
+    return orderUnblockAtMs(this.#store.tables.popOrder({ group, topic: name, queueId: 0 }))
   }
 
   #notify(subscriber: Subscriber | undefined, queue: LightQueue): void {
@@ -271,9 +271,9 @@ export class Subscribers {
       const blocked = this.#due.take()!
       const key = keyOf(blocked.group, blocked.name)
       if (this.#blocked.get(key) !== blocked) continue
-      const freeMs = this.#freeMs(blocked)
+      const unblockAtMs = this.#unblockAtMs(blocked)
       // Its invisible time was extended meanwhile.
-      if (freeMs > nowMs) this.#due.add(freeMs, blocked)
+      if (unblockAtMs > nowMs) this.#due.add(unblockAtMs, blocked)
       else {
         this.#blocked.delete(key)
         const queue = this.#store.tables.light.find(blocked.name)
@@ -281,9 +281,9 @@ export class Subscribers {
       }
     }
     if (this.#due.size === 0) this.stop()
-    if (this.#due.size <= 2 * this.#blocked.size + DONE_MAX) return
+    if (this.#due.size <= 2 * this.#blocked.size + STALE_ENTRIES_MAX) return
     this.#due.clear()
-    for (const blocked of this.#blocked.values()) this.#due.add(this.#freeMs(blocked), blocked)
+    for (const blocked of this.#blocked.values()) this.#due.add(this.#unblockAtMs(blocked), blocked)
   }
 }
 

@@ -132,7 +132,7 @@ export class LiteSubscriptions {
           : []
     if (lite.isExclusive && action === 'COMPLETE_ADD') {
       // The client does not know yet that another client took them over.
-      const lost = add.filter(name => this.#others(group, name) > 0)
+      const lost = add.filter(name => this.#subscriberCount(group, name) > 0)
       for (const name of lost) this.notify({ clientId, group, name })
       add = add.filter(name => !lost.includes(name))
     }
@@ -151,7 +151,7 @@ export class LiteSubscriptions {
     return null
   }
 
-  #others(group: string, name: string): number {
+  #subscriberCount(group: string, name: string): number {
     return this.#broker.store.tables.light.find(name)?.readerOf(group)?.clients.length ?? 0
   }
 
@@ -168,7 +168,7 @@ export class LiteSubscriptions {
     if (action !== 'PARTIAL_ADD') return []
     const offsets: [string, number][] = []
     if (lite.isExclusive && lite.resetsOnTakeover)
-      for (const name of add) if (this.#others(group, name) > 0) offsets.push([name, 0])
+      for (const name of add) if (this.#subscriberCount(group, name) > 0) offsets.push([name, 0])
     if (offsetOption === undefined) return offsets
     for (const name of named) {
       const offset = await this.#offsetOf(name, offsetOption)

@@ -20,7 +20,7 @@ import type { PopPolls } from '../delivery/polls.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { remainingRetryTopic, type TakeRetries } from '../delivery/remainingRetries.ts'
 import { changedResponse, notInFlightResponse } from '../delivery/responses.ts'
-import { FormerPops } from './formerPops.ts'
+import { PopReplayer } from './formerPops.ts'
 import { InFlight } from './inFlight.ts'
 import { PopMode } from './popMode.ts'
 import { PopReader } from './popReader.ts'
@@ -62,7 +62,7 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
     term.onEnd(() => positions.end())
     term.hold(new PopReader(broker, positions, this.#limit))
     const inFlight = term.hold(new InFlight(broker))
-    term.hold(new FormerPops(broker, inFlight))
+    term.hold(new PopReplayer(broker, inFlight))
     term.hold(new Revival(broker, term, inFlight))
   }
 
@@ -104,8 +104,8 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
   async take(pop: PopRequest, topic: TopicSettings): Promise<RemotingCommand | null> {
     if (!pop.pullsRetries) this.#pullRetries.check(pop.group)
     const reviveQueueId = this.#nextReviveQueue()
-    const again = await this.broker.term.get(FormerPops).replay(pop, reviveQueueId)
-    if (again !== null) return this.found(pop, again, again.queues)
+    const replayed = await this.broker.term.get(PopReplayer).replay(pop, reviveQueueId)
+    if (replayed !== null) return this.found(pop, replayed, replayed.queues)
     return await this.takeFromQueues(pop, topic, reviveQueueId)
   }
 
@@ -134,14 +134,14 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
 
   /** Messages in flight are kept separately. */
   outlivesLog(queue: PopQueueRef, offset: number, handle: PopHandle): boolean {
-    return this.broker.store.tables.pops.holding({ ...handle, ...queue }, offset) !== undefined
+    return this.broker.store.tables.pops.findByHandle({ ...handle, ...queue }, offset) !== undefined
   }
 
   inFlight(ack: PopAck): number[] {
     const { pops } = this.broker.store.tables
     const named = pops.find(ack)
     return ack.offsets.filter(
-      offset => named?.has(offset) === true || pops.holding(ack, offset) !== undefined
+      offset => named?.has(offset) === true || pops.findByHandle(ack, offset) !== undefined
     )
   }
 

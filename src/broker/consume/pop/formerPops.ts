@@ -9,12 +9,12 @@ import { PopResult } from './popResult.ts'
 type Needs = Pick<ConsumeContext, 'platform' | 'config' | 'store'>
 
 /** How long after an election clients may retry pops of the former leader, in ms. */
-const REPEATED_MS = 60_000
+const REPLAY_WINDOW_MS = 60_000
 /**
  * Fraction of the invisible time that must remain: the client counts it from the response, and must
  * acknowledge or extend before it expires.
  */
-const LEFT_MIN = 0.9
+const REMAINING_FRACTION_MIN = 0.9
 
 /**
  * Replays pops of former leaders. If a leader died between the commit and the response, the
@@ -22,7 +22,7 @@ const LEFT_MIN = 0.9
  * them immediately instead of after their invisible time. Ordered pops do not need this: their
  * queue is read again.
  */
-export class FormerPops {
+export class PopReplayer {
   readonly #broker: Needs
   readonly #inFlight: InFlight
   readonly #attempts = new Map<number, PopCheckpoint[]>()
@@ -33,7 +33,7 @@ export class FormerPops {
     this.#broker = broker
     this.#inFlight = inFlight
     const { platform, store } = broker
-    this.#untilMs = platform.clock.monotonicMs() + REPEATED_MS
+    this.#untilMs = platform.clock.monotonicMs() + REPLAY_WINDOW_MS
     for (const checkpoint of store.tables.pops.all()) {
       const { attempt } = checkpoint
       if (attempt === undefined) continue
@@ -52,14 +52,14 @@ export class FormerPops {
     if (this.#broker.platform.clock.monotonicMs() > this.#untilMs) this.#attempts.clear()
     const { attempt } = pop
     const batches = attempt === undefined ? undefined : this.#attempts.get(attempt)
-    const own = batches?.filter(batch => isOf(batch, pop)) ?? []
+    const own = batches?.filter(batch => isRequestedBy(batch, pop)) ?? []
     const popTime = Math.max(...own.map(batch => batch.popTime))
     const last = own.filter(batch => batch.popTime === popTime)
     if (last.length === 0) return null
     // The client may have released the messages just before retrying the attempt.
     await this.#inFlight.awaitApplied()
-    const dueMs = this.#broker.store.dates.wallMs() + pop.invisibleMs * LEFT_MIN
-    if (!last.every(batch => batch.isWhole && batch.dueMs >= dueMs)) return null
+    const dueMs = this.#broker.store.dates.wallMs() + pop.invisibleMs * REMAINING_FRACTION_MIN
+    if (!last.every(batch => batch.isUntouched && batch.dueMs >= dueMs)) return null
     const taken = new PopResult(popTime, reviveQueueId)
     for (const batch of last) await this.#read(pop, taken, batch)
     return taken.queues.length === 0 ? null : taken
@@ -99,7 +99,7 @@ export class FormerPops {
 }
 
 /** Returns whether the pop requests the batch's queue. */
-function isOf({ group, topic, queueId }: PopCheckpoint, pop: PopRequest): boolean {
+function isRequestedBy({ group, topic, queueId }: PopCheckpoint, pop: PopRequest): boolean {
   if (group !== pop.group) return false
   if (topic === pop.topic) return pop.queueId < 0 || pop.queueId === queueId
   return popRetryTopics(pop.topic, group).includes(topic)

@@ -57,7 +57,7 @@ export class InFlight {
    * acknowledged.
    */
   holding(ref: PopCheckpointRef, offset: number): PopCheckpoint | undefined {
-    const checkpoint = this.#broker.store.tables.pops.holding(ref, offset)
+    const checkpoint = this.#broker.store.tables.pops.findByHandle(ref, offset)
     return checkpoint === undefined || this.#reviving.has(checkpoint) ? undefined : checkpoint
   }
 
@@ -82,7 +82,7 @@ export class InFlight {
     const { pops } = this.#broker.store.tables
     const named = pops.find(ref)
     for (const offset of offsets) {
-      const batch = named?.has(offset) === true ? named : pops.holding(ref, offset)
+      const batch = named?.has(offset) === true ? named : pops.findByHandle(ref, offset)
       if (batch === undefined || this.#reviving.has(batch)) continue
       const others = byBatch.get(batch)
       if (others === undefined) byBatch.set(batch, [offset])

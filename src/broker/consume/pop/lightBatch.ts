@@ -1,4 +1,4 @@
-import type { LightTakes, PopQueueRef } from '../../../store/index.ts'
+import type { LightPopBatches, PopQueueRef } from '../../../store/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import type { PopPositions, Position } from './positions.ts'
@@ -14,11 +14,11 @@ export class LightBatch {
   readonly #positions: PopPositions
   readonly #pop: PopRequest
   readonly #popTime: number
-  readonly #queues: LightTakes['queues'] = []
+  readonly #queues: LightPopBatches['queues'] = []
   readonly #reserved: Position[] = []
   readonly #done: Promise<boolean>
   #resolve: (done: Promise<boolean>) => void = () => {}
-  #isWhole = true
+  #isFullyApplied = true
 
   constructor(broker: Needs, positions: PopPositions, pop: PopRequest, popTime: number) {
     this.#broker = broker
@@ -47,7 +47,7 @@ export class LightBatch {
   /** Returns whether the applied command took a queue: not if its offset was set meanwhile. */
   isTaken(queue: PopQueueRef & { readonly startOffset: number }): boolean {
     return (
-      this.#isWhole ||
+      this.#isFullyApplied ||
       (this.#broker.store.tables.popOrder(queue)?.popTime === this.#popTime &&
         this.#positions.committed(queue) === queue.startOffset)
     )
@@ -60,7 +60,10 @@ export class LightBatch {
     const popTime = this.#popTime
     const invisibleMs = store.raft.timeMs() + this.#pop.invisibleMs - popTime
     const takes = { group, popTime, invisibleMs, attemptId, queues: this.#queues }
-    this.#isWhole = await this.#positions.propose(this.#reserved, { type: 'lightTakes', takes })
+    this.#isFullyApplied = await this.#positions.propose(this.#reserved, {
+      type: 'lightTakes',
+      takes
+    })
     return true
   }
 }

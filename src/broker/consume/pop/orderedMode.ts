@@ -6,7 +6,7 @@ import {
   response
 } from '../../../protocol/index.ts'
 import {
-  orderFreeMs,
+  orderUnblockAtMs,
   type PopAck,
   type PopQueueRef,
   type TopicSettings
@@ -139,7 +139,7 @@ export class OrderedMode extends PopMode implements DeliveryMode {
   /** Returns whether no batch blocks the queue. */
   protected isFree(queue: PopQueueRef): boolean {
     const { store } = this.broker
-    return orderFreeMs(store.tables.popOrder(queue)) <= store.raft.timeMs()
+    return orderUnblockAtMs(store.tables.popOrder(queue)) <= store.raft.timeMs()
   }
 
   /** Wakes pops that wait for a queue that became free, or whose unblock time changed. */

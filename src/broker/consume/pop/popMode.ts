@@ -61,10 +61,10 @@ export abstract class PopMode extends QueueProgress {
     const { found: taken, missed } = await pops.scanning(pop, () =>
       this.#read(pop, topic, reviveQueueId)
     )
-    if (taken.queues.length === 0) return this.#holdOr(pop, taken, missed)
+    if (taken.queues.length === 0) return this.#holdOrRespond(pop, taken, missed)
     if (taken.restNum > 0) pops.wakeOne(pop.topic, pop.group, Math.max(-1, pop.queueId))
     const delivered = await commits.wait(pop.account, taken)
-    if (delivered.length === 0) return this.#holdOr(pop, taken, missed)
+    if (delivered.length === 0) return this.#holdOrRespond(pop, taken, missed)
     return this.found(pop, taken, delivered)
   }
 
@@ -114,25 +114,25 @@ export abstract class PopMode extends QueueProgress {
   async #read(pop: PopRequest, topic: TopicSettings, reviveQueueId: number): Promise<PopResult> {
     const reader = this.broker.term.get(PopReader)
     let taken = await reader.take(pop, topic, reviveQueueId)
-    for (let i = 1; i < PASSES_MAX && isPassing(taken); i++)
+    for (let i = 1; i < PASSES_MAX && onlySkipped(taken); i++)
       taken = await reader.take(pop, topic, reviveQueueId)
     return taken
   }
 
-  #holdOr(pop: PopRequest, taken: PopResult, missed: boolean): RemotingCommand | null {
+  #holdOrRespond(pop: PopRequest, taken: PopResult, missed: boolean): RemotingCommand | null {
     if (taken.busy) return logBusyResponse()
     const { pops } = this.polls
-    const limitMs = taken.limited ? this.broker.store.raft.timeMs() + LIMITED_MS : taken.freeMs
-    const held = pops.hold(pop, Math.min(taken.freeMs, limitMs))
+    const limitMs = taken.limited ? this.broker.store.raft.timeMs() + LIMITED_MS : taken.unblockAtMs
+    const held = pops.hold(pop, Math.min(taken.unblockAtMs, limitMs))
     if (held !== 'held') return emptyResponse(pop, taken, held === 'full')
     // A message arrived during the read, or messages remain after many that do not match.
-    if (missed || isPassing(taken)) pops.wakeOne(pop.topic, pop.group, Math.max(-1, pop.queueId))
+    if (missed || onlySkipped(taken)) pops.wakeOne(pop.topic, pop.group, Math.max(-1, pop.queueId))
     return null
   }
 }
 
 /** Returns whether nothing was found although messages remain after those read. */
-function isPassing({ queues, moved, restNum, busy }: PopResult): boolean {
+function onlySkipped({ queues, moved, restNum, busy }: PopResult): boolean {
   return queues.length === 0 && moved && restNum > 0 && !busy
 }
 

@@ -9,7 +9,7 @@ import {
 import { NotLeaderError } from '../../../raft/index.ts'
 import {
   type Command,
-  orderFreeMs,
+  orderUnblockAtMs,
   POP_MESSAGES_MAX,
   type PopQueueRef,
   type PullResult,
@@ -25,7 +25,7 @@ import { firstOffset } from '../delivery/firstOffset.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { nextOffsetOf, retryQueuesOf } from '../delivery/remainingRetries.ts'
 import { LightBatch } from './lightBatch.ts'
-import { asDelivered, leadingOwn, messagesIn } from './poppedMessages.ts'
+import { asDelivered, deliverablePrefix, messagesIn } from './poppedMessages.ts'
 import { PopResult } from './popResult.ts'
 import type { PopPositions } from './positions.ts'
 import { queueOrderOf } from './queueOrder.ts'
@@ -61,7 +61,7 @@ interface QueueRead {
 }
 
 /** Read results after which a group's offset advances although nothing is delivered. */
-const passing: readonly PullStatus[] = [
+const skippingStatuses: readonly PullStatus[] = [
   PullStatus.NO_MATCHED_MESSAGE,
   PullStatus.OFFSET_FOUND_NULL,
   PullStatus.MESSAGE_WAS_REMOVING,
@@ -157,7 +157,7 @@ export class PopReader {
           () => null
         )
         if (first === null || this.#positions.next(queue) >= 0) return
-        this.#move(pop, taken, queue, -1, first)
+        this.#advanceOffset(pop, taken, queue, -1, first)
       })
     }
   }
@@ -223,7 +223,7 @@ export class PopReader {
       if (result instanceof Promise) result.catch(() => {})
       return positions.exclusively(queue, () => this.#read(pop, taken, queue, known, result))
     }
-    this.#took(pop, taken, queue, { known, offset: known, result })
+    this.#applyRead(pop, taken, queue, { known, offset: known, result })
     return null
   }
 
@@ -236,7 +236,7 @@ export class PopReader {
   ): Promise<boolean> {
     const { store } = this.#broker
     // This is the retry of a pop whose response was lost.
-    if (orderFreeMs(store.tables.popOrder(queue)) > store.raft.timeMs()) return false
+    if (orderUnblockAtMs(store.tables.popOrder(queue)) > store.raft.timeMs()) return false
     const retry = retries.find(each => nextOffsetOf(store, each) !== null)
     const { count } = taken
     if (retry !== undefined)
@@ -271,9 +271,9 @@ export class PopReader {
     const order = this.#broker.store.tables.popOrder(queue)
     if (order === undefined) return false
     if (order.attemptId !== null && order.attemptId === pop.attemptId) return false
-    const freeMs = orderFreeMs(order)
-    if (freeMs <= this.#broker.store.raft.timeMs()) return false
-    taken.freeMs = Math.min(taken.freeMs, freeMs)
+    const unblockAtMs = orderUnblockAtMs(order)
+    if (unblockAtMs <= this.#broker.store.raft.timeMs()) return false
+    taken.unblockAtMs = Math.min(taken.unblockAtMs, unblockAtMs)
     return true
   }
 
@@ -312,16 +312,18 @@ export class PopReader {
       this.#skip(taken, queue)
       return
     }
-    this.#took(pop, taken, queue, { known, offset, result })
+    this.#applyRead(pop, taken, queue, { known, offset, result })
   }
 
-  #took(pop: PopRequest, taken: PopResult, queue: PopQueueRef, read: QueueRead): void {
+  #applyRead(pop: PopRequest, taken: PopResult, queue: PopQueueRef, read: QueueRead): void {
     const { known, offset, result } = read
-    const next = passing.includes(result.status) ? Math.max(offset, result.nextBeginOffset) : offset
-    if (result.messageCount > 0) this.#found(pop, taken, queue, read)
+    const next = skippingStatuses.includes(result.status)
+      ? Math.max(offset, result.nextBeginOffset)
+      : offset
+    if (result.messageCount > 0) this.#addMessages(pop, taken, queue, read)
     else if (next !== known) {
       taken.moved ||= next > offset
-      this.#move(pop, taken, queue, known, next)
+      this.#advanceOffset(pop, taken, queue, known, next)
     }
     const seen = result.messageCount > 0 ? result.nextBeginOffset : next
     const { queues } = this.#broker.store
@@ -357,14 +359,14 @@ export class PopReader {
     })
   }
 
-  #found(pop: PopRequest, taken: PopResult, queue: PopQueueRef, read: QueueRead): void {
+  #addMessages(pop: PopRequest, taken: PopResult, queue: PopQueueRef, read: QueueRead): void {
     const { offset: startOffset, result } = read
     const { group, topic, queueId } = queue
     const all = messagesIn(result)
-    const stored = isLightQueue(topic) ? leadingOwn(all, pop, this.#broker.store) : all
+    const stored = isLightQueue(topic) ? deliverablePrefix(all, pop, this.#broker.store) : all
     if (stored.length === 0) {
       taken.moved = true
-      this.#move(pop, taken, queue, read.known, startOffset + 1)
+      this.#advanceOffset(pop, taken, queue, read.known, startOffset + 1)
       return
     }
     // A message in an LMQ contains the offset of its regular queue.
@@ -423,7 +425,13 @@ export class PopReader {
   }
 
   /** Moves the group's offset without delivering anything. */
-  #move(pop: PopRequest, taken: PopResult, queue: PopQueueRef, known: number, next: number): void {
+  #advanceOffset(
+    pop: PopRequest,
+    taken: PopResult,
+    queue: PopQueueRef,
+    known: number,
+    next: number
+  ): void {
     const read = { known, offset: next, next, offsets: [], position: 0 }
     this.#propose(
       taken,

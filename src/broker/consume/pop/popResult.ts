@@ -42,7 +42,7 @@ export class PopResult {
   /** Collects the batches of a pop of lite topics; null for other pops. */
   light: LightBatch | null = null
   /** Log time at which the first blocked queue becomes free, in ms. */
-  freeMs = Number.POSITIVE_INFINITY
+  unblockAtMs = Number.POSITIVE_INFINITY
 
   constructor(popTime: number, reviveQueueId: number) {
     this.popTime = popTime

@@ -42,7 +42,7 @@ function retryTopicOf(stored: Buffer): string | null {
  * Returns the messages of a light message queue up to the first that the group has completed, or
  * that was resent to another group.
  */
-export function leadingOwn(
+export function deliverablePrefix(
   stored: Buffer[],
   { topic, group }: PopRequest,
   { tables }: Store

@@ -3,7 +3,7 @@ import { decodeStoredMessage, MessageProperty, retryTopic } from '../../../proto
 import type { MessageInput } from '../../../store/index.ts'
 import { storeOnce } from '../../core/due/index.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
-import { storedAgain } from '../../produce/intake/delivery.ts'
+import { copyForTopic } from '../../produce/intake/delivery.ts'
 import type { ConsumeContext } from '../context.ts'
 
 type Needs = Pick<
@@ -41,7 +41,7 @@ export class PullRetries {
     const topic = retryTopic(group)
     const queues = this.#broker.topics.find(topic)?.readQueueNums ?? 0
     for (let queueId = 0; queueId < queues; queueId++) {
-      if (!this.#isLeft(group, topic, queueId) || this.#moving.has(group)) continue
+      if (!this.#hasOrphanedRetries(group, topic, queueId) || this.#moving.has(group)) continue
       this.#moving.add(group)
       this.#move(group, topic, queueId)
         .catch((error: unknown) => {
@@ -65,7 +65,7 @@ export class PullRetries {
     )
   }
 
-  #isLeft(group: string, topic: string, queueId: number): boolean {
+  #hasOrphanedRetries(group: string, topic: string, queueId: number): boolean {
     const { store, consumers } = this.#broker
     return (
       store.ready &&
@@ -77,7 +77,7 @@ export class PullRetries {
   async #move(group: string, topic: string, queueId: number): Promise<void> {
     const { logger, term } = this.#broker
     let moved = 0
-    while (this.#isLeft(group, topic, queueId)) {
+    while (this.#hasOrphanedRetries(group, topic, queueId)) {
       const offset = this.#next(group, topic, queueId)
       const message = await this.#messageAt(group, topic, queueId, offset)
       const offsets = [{ group, topic, queueId, offset: offset + 1 }]
@@ -115,6 +115,6 @@ export class PullRetries {
     if (origin === undefined || topics.find(origin) === undefined) return null
     const [target] = retryTopicsOfPop(origin, group, this.#broker)
     await topics.ensure(newTopic(target, 1))
-    return storedAgain(stored, target, 0, storeHost)
+    return copyForTopic(stored, target, 0, storeHost)
   }
 }

@@ -9,7 +9,7 @@ type Needs = Pick<ConsumeContext, 'platform' | 'config' | 'groups'>
 export function queueOrderOf(broker: Needs, pop: PopRequest, topic: TopicSettings) {
   const { values } = broker.config
   const chance = broker.platform.random.below(100)
-  const byPriority = goesByPriority(broker, pop, topic, chance)
+  const byPriority = readsByPriority(broker, pop, topic, chance)
   const retryPercent = byPriority
     ? values.popFromRetryProbabilityForPriority
     : values.popFromRetryProbability
@@ -23,7 +23,7 @@ export function queueOrderOf(broker: Needs, pop: PopRequest, topic: TopicSetting
 }
 
 /** Returns whether the pop reads its queues by their number, which is a priority (5.5). */
-function goesByPriority(
+function readsByPriority(
   broker: Needs,
   { group, order }: PopRequest,
   topic: TopicSettings,

@@ -1,5 +1,5 @@
 import {
-  orderFreeMs,
+  orderUnblockAtMs,
   type PopQueueRef,
   type Store,
   type TopicSettings
@@ -44,8 +44,8 @@ function queuesReadyMs(store: Store, pop: PopRequest, queues: readonly PopQueueR
     const order = store.tables.popOrder(queue)
     if (order === undefined || (order.attemptId !== null && order.attemptId === pop.attemptId))
       continue
-    const freeMs = orderFreeMs(order)
-    if (freeMs > store.raft.timeMs()) return freeMs
+    const unblockAtMs = orderUnblockAtMs(order)
+    if (unblockAtMs > store.raft.timeMs()) return unblockAtMs
   }
   return queues.some(queue => hasMessage(store, pop, queue)) ? 0 : Number.POSITIVE_INFINITY
 }

@@ -31,7 +31,7 @@ type Needs = Pick<
 >
 
 const BROADCASTING = 'BROADCASTING'
-const PULLS_ITSELF = 'CONSUME_ACTIVELY'
+const CONSUME_ACTIVELY = 'CONSUME_ACTIVELY'
 /** Maximum number of cached pull expressions; long ones are not worth the memory. */
 const EXPRESSIONS_MAX = 1_000
 const KEPT_EXPRESSION_CHARACTERS_MAX = 1_024
@@ -94,7 +94,7 @@ export class PullChecks {
     pull.tagHashes = null
     pull.filter = null
     if ((pull.sysFlag & PullSysFlag.classFilter) !== 0) return notSupported(CLASS_FILTER)
-    const rejected = this.#decide(pull, group) ?? this.#rejected(pull)
+    const rejected = this.#resolveSubscription(pull, group) ?? this.#rejected(pull)
     if (rejected === null && this.#broker.config.values.filterSupportRetry)
       pull.filter = this.#retryFilter(pull) ?? pull.filter
     const { tables } = this.#broker.store
@@ -112,7 +112,7 @@ export class PullChecks {
     if (!this.#broker.config.values.rejectPullConsumerEnable || isSystemGroup(pull.group))
       return null
     const consumers = this.#broker.consumers.find(pull.group)
-    const isPushed = consumers !== undefined && consumers.consumeType !== PULLS_ITSELF
+    const isPushed = consumers !== undefined && consumers.consumeType !== CONSUME_ACTIVELY
     if (isPushed || consumers?.members.has(pull.connection.id) === true) return null
     return response(
       ResponseCode.SUBSCRIPTION_NOT_EXIST,
@@ -120,7 +120,7 @@ export class PullChecks {
     )
   }
 
-  #decide(pull: Pull, group: GroupSettings): RemotingCommand | null {
+  #resolveSubscription(pull: Pull, group: GroupSettings): RemotingCommand | null {
     if ((pull.sysFlag & PullSysFlag.subscription) !== 0) return this.#ownFilter(pull, pull)
     const consumers = this.#broker.consumers.find(pull.group)
     if (!group.consumeBroadcastEnable) {
@@ -166,13 +166,13 @@ export class PullChecks {
 
   #groupFilter(pull: Pull, subscription: Subscription): RemotingCommand | null {
     if (subscription.classFilterMode) return notSupported(CLASS_FILTER)
-    if (!isTagType(subscription.expressionType)) return this.#properties(pull, subscription)
+    if (!isTagType(subscription.expressionType)) return this.#groupSqlFilter(pull, subscription)
     pull.tagHashes = subscription.codes
     return null
   }
 
   /** Sets the SQL92 filter of a heartbeat. */
-  #properties(pull: Pull, { expressionType, filter }: Subscription): RemotingCommand | null {
+  #groupSqlFilter(pull: Pull, { expressionType, filter }: Subscription): RemotingCommand | null {
     if (filter === null)
       return response(
         ResponseCode.FILTER_DATA_NOT_EXIST,
@@ -203,7 +203,7 @@ export class PullChecks {
   ): RemotingCommand | null {
     if (!isTagType(expressionType)) {
       if (expression === null || expression === '') return parseFailed()
-      return this.#ownProperties(pull, expression, expressionType)
+      return this.#ownSqlFilter(pull, expression, expressionType)
     }
     const known = this.#expressions.get(expression ?? '')
     if (known !== undefined) {
@@ -227,7 +227,7 @@ export class PullChecks {
    * Sets the consumer's own SQL92 filter. If it does not compile, RocketMQ lets all messages pass
    * (docs/reference/compatibility.md).
    */
-  #ownProperties(pull: Pull, expression: string, expressionType: string): RemotingCommand | null {
+  #ownSqlFilter(pull: Pull, expression: string, expressionType: string): RemotingCommand | null {
     if (!this.#broker.config.values.enablePropertyFilter) return notSupported(expressionType)
     if (expressionType !== SQL92) return parseFailed()
     const filter = this.#broker.filters.compile(expression)

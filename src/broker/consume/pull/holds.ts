@@ -7,7 +7,7 @@ import { LongPolls, PollQuota } from '../../core/longPolling/index.ts'
 import type { Pull } from './pull.ts'
 
 /** Number of pulls that may be held regardless of the settings. One takes about 0.5 KB. */
-const HOLDS = 100_000
+const HOLD_CAPACITY_MIN = 100_000
 /** Precision of the long-polling timeout, in ms. */
 const CHECK_INTERVAL_MS = 500
 /** Upper bound for the duration of any client's call, in ms. */
@@ -39,7 +39,7 @@ export class PullHolds {
       'pullThreadPoolQueueCapacity',
       // In RocketMQ this key has nothing to do with held pulls: files that lower it must not limit
       // them.
-      () => Math.max(HOLDS, config.values.pullThreadPoolQueueCapacity)
+      () => Math.max(HOLD_CAPACITY_MIN, config.values.pullThreadPoolQueueCapacity)
     )
     this.#polls = new LongPolls(clock, store, quota, {
       checkIntervalMs: CHECK_INTERVAL_MS,

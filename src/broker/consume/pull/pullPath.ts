@@ -226,7 +226,7 @@ export class PullPath {
     const reset = this.#broker.resets.find(pull.group, pull.topic, pull.queueId)
     if (reset !== null && this.#isReset(pull, reset)) return
     if (first && !pull.wasSlowed) this.#commit(pull)
-    if (first && pull.group !== TOOLS_GROUP && this.#fallsBack(pull)) return
+    if (first && pull.group !== TOOLS_GROUP && this.#redirectAfterFork(pull)) return
     if (pull.connection.closed) return
     if (pull.connection.bufferedBytes > UNREAD_BYTES_MAX) {
       this.#redirect(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, 'ANSWERS_NOT_READ', pull.offset)
@@ -279,7 +279,7 @@ export class PullPath {
   }
 
   /** Reports an offset that this log never assigned. Returns true if the pull was redirected. */
-  #fallsBack(pull: Pull): boolean {
+  #redirectAfterFork(pull: Pull): boolean {
     const { offsets } = this.#broker
     const stored = offsets.fallback(pull)
     if (stored === null) offsets.moved.check(pull, pull.connection.remoteAddress)
@@ -345,7 +345,7 @@ export class PullPath {
   #finish(pull: Pull, result: PullResult, first: boolean): void {
     pull.wasSlowed = false
     if (pull.connection.closed) return
-    if (result.status === PullStatus.OFFSET_TOO_SMALL && this.#leavesDeletedTopic(pull)) {
+    if (result.status === PullStatus.OFFSET_TOO_SMALL && this.#skipDeletedTopicOffsets(pull)) {
       this.#evaluate(pull, first)
       return
     }
@@ -385,7 +385,7 @@ export class PullPath {
    * Moves a pull with an offset of a deleted topic to the start of its successor. After
    * PULL_OFFSET_MOVED, Java clients would pause for half a minute.
    */
-  #leavesDeletedTopic(pull: Pull): boolean {
+  #skipDeletedTopicOffsets(pull: Pull): boolean {
     const { group, topic, queueId, offset } = pull
     const first = this.#broker.store.queues.firstOffset(topic, queueId)
     if (offset < 0 || offset >= first) return false

@@ -26,7 +26,7 @@ interface WaitingPull {
 }
 
 /** The waiting pulls of one account. */
-interface Line {
+interface AccountQueue {
   head: WaitingPull
   tail: WaitingPull
 }
@@ -41,7 +41,7 @@ export class PullScheduler {
   readonly #clock: Clock
   readonly #run: RunPull
   /** By account, in round-robin order. */
-  readonly #lines = new Map<string, Line>()
+  readonly #accountQueues = new Map<string, AccountQueue>()
   #waiting = 0
   #waitingCharacters = 0
   /** Time used in this tick, in ms. */
@@ -58,8 +58,9 @@ export class PullScheduler {
     this.#scheduleTickEnd()
     if (this.#mustWait(pull) && this.#hasCapacity()) {
       const waiting = { pull, first, next: null }
-      const line = this.#lines.get(pull.account)
-      if (line === undefined) this.#lines.set(pull.account, { head: waiting, tail: waiting })
+      const line = this.#accountQueues.get(pull.account)
+      if (line === undefined)
+        this.#accountQueues.set(pull.account, { head: waiting, tail: waiting })
       else {
         line.tail.next = waiting
         line.tail = waiting
@@ -99,13 +100,13 @@ export class PullScheduler {
 
   #runWaiting(): void {
     // An account that is added again comes last, in this loop too.
-    for (const [account, line] of this.#lines) {
+    for (const [account, line] of this.#accountQueues) {
       const { pull, first, next } = line.head
       if (this.#usedMs >= budgetOf(pull) && !this.#ended) return
-      this.#lines.delete(account)
+      this.#accountQueues.delete(account)
       if (next !== null) {
         line.head = next
-        this.#lines.set(account, line)
+        this.#accountQueues.set(account, line)
       }
       this.#waiting -= 1
       this.#waitingCharacters -= charactersOf(pull)

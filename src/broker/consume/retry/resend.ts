@@ -118,7 +118,8 @@ async function originalQueueOf(
 ): Promise<number> {
   const originId = optionalText(fields, 'originId') ?? ''
   const position = parseOffsetMessageId(originId)?.physicalOffset
-  const bytes = position === undefined ? null : await broker.store.lookups.namedMessage(position)
+  const bytes =
+    position === undefined ? null : await broker.store.lookups.messageAtOrThrow(position)
   if (bytes === null) return 0
   const found = decodeStoredMessage(bytes)
   // The origin of a copy that failed again is that copy.

@@ -82,7 +82,7 @@ export function consumerSendBack(intake: Intake): Handler<ConsumeContext> {
           ResponseCode.NO_PERMISSION,
           `the broker[${settings.publicHost}] sending message is forbidden`
         )
-      const bytes = await broker.store.lookups.namedMessage(offset)
+      const bytes = await broker.store.lookups.messageAtOrThrow(offset)
       const message = bytes === null ? null : decodeStoredMessage(bytes)
       const isAbandoned = delayLevel < 0 && message !== null
       const mode = isAbandoned
@@ -185,15 +185,15 @@ async function putBack(
     Math.min(level, broker.config.settings.delayLevelsMs.length)
   )
   // The properties already include those that the broker adds.
-  const isWhole = intake.properties.scan(properties, 0, properties.length, true)
-  const rejection = isWhole
+  const propertiesFit = intake.properties.scan(properties, 0, properties.length, true)
+  const rejection = propertiesFit
     ? intake.check(target, queueId, false, dead ? IN_BATCH : IN_CHOSEN_QUEUE)
     : ILLEGAL
   if (rejection === ILLEGAL) return response(ResponseCode.SYSTEM_ERROR, 'PROPERTIES_SIZE_EXCEEDED')
   if (rejection !== null) return response(rejection.code, rejection.remark)
   const { address, port } = message.bornHost
   const head = { ...message, reconsumeTimes: message.reconsumeTimes + 1 }
-  const input = intake.keptInput(target, head, encodeHost(address, port), message.body)
+  const input = intake.copiedInput(target, head, encodeHost(address, port), message.body)
   const result = broker.term.tryAppend([input])
   if (result === 'notLeader') throw broker.term.notLeader()
   if (typeof result === 'string') return response(ResponseCode.SYSTEM_ERROR, result)

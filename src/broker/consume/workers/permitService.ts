@@ -19,7 +19,7 @@ import type { FairLimit } from '../../core/limits/index.ts'
 import { shortName } from '../../core/shortName.ts'
 import type { ConsumeContext } from '../context.ts'
 import { RateLimiter, SLACK_MS } from './rateLimiter.ts'
-import { teamOf } from './team.ts'
+import { tenantOf } from './team.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'term' | 'groups' | 'limits' | 'gate'>
 
@@ -32,8 +32,8 @@ const ENTRIES_MAX = 600_000
  * A group with fewer entries than this may exceed that limit by a quarter, even next to large
  * groups.
  */
-const FEW_ENTRIES = 256
-const FEW_FACTOR = 1.25
+const SMALL_GROUP_ENTRIES = 256
+const SMALL_GROUP_FACTOR = 1.25
 /** Maximum number of waiting requests per group. */
 const WAITERS_MAX = 4_096
 /** Interval at which held requests are completed and unused limiters are evicted, in ms. */
@@ -50,7 +50,7 @@ interface Waiter {
   respond(permits: number): void
 }
 
-interface Limited {
+interface GroupLimiters {
   /** Owner of its entries: the tenant that made the first request. */
   readonly team: string
   /** Null until a member requests permits for the group as a whole. */
@@ -67,12 +67,12 @@ interface Limited {
  */
 export class PermitService {
   readonly #broker: Needs
-  readonly #groups = new Map<string, Limited>()
+  readonly #groups = new Map<string, GroupLimiters>()
   /** Entries by tenant. */
   readonly #usage = new QuotaUsage()
   readonly #limit: FairLimit
   /** Log time at which this node began to lead, ms. */
-  #ledMs = 0
+  #leaderSinceMs = 0
 
   constructor(broker: Needs, entriesMax = ENTRIES_MAX) {
     this.#broker = broker
@@ -86,7 +86,7 @@ export class PermitService {
 
   lead(term: LeaderTerm): void {
     const { store } = this.#broker
-    this.#ledMs = store.raft.timeMs()
+    this.#leaderSinceMs = store.raft.timeMs()
     term.every(SWEEP_MS, () => this.#sweep(store.raft.timeMs()))
     term.onEnd(() => this.#sweep(Number.POSITIVE_INFINITY))
   }
@@ -122,7 +122,7 @@ export class PermitService {
     if (groups.find(group) === undefined)
       return response(ResponseCode.SYSTEM_BUSY, `Group ${group} is not stored yet, try again`)
     const intervalMs = 1_000 / rate
-    const limited = this.#obtain(group, teamOf(group, caller))
+    const limited = this.#getOrCreate(group, tenantOf(group, caller))
     if (keys === null)
       return this.#take(limited, count, intervalMs, optionalInt(fields, 'waitedMs'), caller)
     const isInLine = fields?.['inLine'] === 'true'
@@ -131,7 +131,7 @@ export class PermitService {
   }
 
   #take(
-    limited: Limited,
+    limited: GroupLimiters,
     count: number,
     intervalMs: number,
     waitedMs: number | null,
@@ -159,7 +159,7 @@ export class PermitService {
   }
 
   /** Responds to the waiters whose permits are due, and sets the timer for the next one. */
-  #serve(limited: Limited, sinceMs: number): void {
+  #serve(limited: GroupLimiters, sinceMs: number): void {
     const { store, platform } = this.#broker
     const { clock } = platform
     const { waiters } = limited
@@ -186,7 +186,7 @@ export class PermitService {
   }
 
   /** Returns 0 if a permit is granted, otherwise the retry delay in ms. */
-  #takeOfKey(limited: Limited, key: string, intervalMs: number, isInLine: boolean): number {
+  #takeOfKey(limited: GroupLimiters, key: string, intervalMs: number, isInLine: boolean): number {
     const nowMs = this.#broker.store.raft.timeMs()
     const { keys, team } = limited
     let limiter = keys.get(key)
@@ -209,16 +209,16 @@ export class PermitService {
    * Counts the group's entries twice, so that it leaves capacity for the other groups of its
    * tenant.
    */
-  #admits({ team, keys, waiters }: Limited): boolean {
+  #admits({ team, keys, waiters }: GroupLimiters): boolean {
     const own = keys.size + waiters.length
-    return this.#limit.admits(team, own + 1, own < FEW_ENTRIES ? FEW_FACTOR : 1)
+    return this.#limit.admits(team, own + 1, own < SMALL_GROUP_ENTRIES ? SMALL_GROUP_FACTOR : 1)
   }
 
   #newLimiter(intervalMs: number): RateLimiter {
-    return new RateLimiter(this.#ledMs + Math.min(intervalMs, TAKEOVER_MS), intervalMs)
+    return new RateLimiter(this.#leaderSinceMs + Math.min(intervalMs, TAKEOVER_MS), intervalMs)
   }
 
-  #obtain(group: string, team: string): Limited {
+  #getOrCreate(group: string, team: string): GroupLimiters {
     let limited = this.#groups.get(group)
     if (limited === undefined) {
       limited = { team, limiter: null, keys: new Map(), waiters: [], timer: null }

@@ -20,7 +20,7 @@ import type { Caller, Handler } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { shortName } from '../../core/shortName.ts'
 import type { ConsumeContext } from '../context.ts'
-import { teamOf } from './team.ts'
+import { tenantOf } from './team.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'groups' | 'gate'>
 
@@ -36,18 +36,18 @@ const RUNNING_KEPT_MS = 30_000
 const KEPT_MS = 3_600_000
 const SWEEP_MS = 60_000
 
-interface Kept {
+interface StoredReport {
   readonly report: HandlerReport
   readonly characters: number
   /** Monotonic time, ms. */
   readonly untilMs: number
 }
 
-interface OfGroup {
+interface GroupReports {
   /** The tenant that reported first. */
   readonly team: string
   /** By topic and message id; the oldest first. */
-  readonly reports: Map<string, Kept>
+  readonly reports: Map<string, StoredReport>
 }
 
 /**
@@ -57,7 +57,7 @@ interface OfGroup {
  */
 export class ReportService {
   readonly #broker: Needs
-  readonly #groups = new Map<string, OfGroup>()
+  readonly #groups = new Map<string, GroupReports>()
   /** Characters by group. */
   readonly #usage = new QuotaUsage()
   readonly #charactersMax: number
@@ -107,7 +107,7 @@ export class ReportService {
       )
     if (this.#broker.groups.findOrDefault(group) === undefined)
       return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} does not exist`)
-    const team = teamOf(group, caller)
+    const team = tenantOf(group, caller)
     for (const report of reports) this.#keep(team, { group, topic, clientId }, report)
     return response(ResponseCode.SUCCESS)
   }
@@ -120,7 +120,7 @@ export class ReportService {
     const { platform, store } = this.#broker
     const { group } = from
     const name = nameOf(from.topic, given.messageId)
-    const ofGroup = this.#groups.get(group) ?? { team, reports: new Map<string, Kept>() }
+    const ofGroup = this.#groups.get(group) ?? { team, reports: new Map<string, StoredReport>() }
     const { reports } = ofGroup
     const before = reports.get(name)?.report
     // The end of a retry only matters as the correction of an earlier report.
@@ -152,11 +152,11 @@ export class ReportService {
    */
   #evict(): void {
     const usage = this.#usage
-    const groupsByTeam = new QuotaUsage()
-    for (const { team } of this.#groups.values()) groupsByTeam.add(team)
-    const ofTeam = (0.9 * this.#charactersMax) / [...groupsByTeam.owners()].length
+    const groupsByTenant = new QuotaUsage()
+    for (const { team } of this.#groups.values()) groupsByTenant.add(team)
+    const tenantQuota = (0.9 * this.#charactersMax) / [...groupsByTenant.owners()].length
     for (const [group, { team, reports }] of this.#groups) {
-      const keep = Math.max(ofTeam / groupsByTeam.of(team), 0.9 * usage.of(group))
+      const keep = Math.max(tenantQuota / groupsByTenant.of(team), 0.9 * usage.of(group))
       for (const oldest of reports.keys()) {
         if (usage.of(group) <= keep) break
         this.#remove(group, reports, oldest)
@@ -181,7 +181,7 @@ export class ReportService {
     return response(ResponseCode.SUCCESS, null, null, HandlerReports.encode({ reports }))
   }
 
-  #remove(group: string, reports: Map<string, Kept>, name: string): void {
+  #remove(group: string, reports: Map<string, StoredReport>, name: string): void {
     this.#usage.remove(group, reports.get(name)?.characters ?? 0)
     reports.delete(name)
   }

@@ -16,7 +16,7 @@ import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { shortName } from '../../core/shortName.ts'
 import type { ConsumeContext } from '../context.ts'
-import { teamOf } from './team.ts'
+import { tenantOf } from './team.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'term' | 'groups' | 'limits' | 'gate'>
 
@@ -119,7 +119,7 @@ export class SlotService {
     }
     let member = this.#groups.get(name)?.members.get(key)
     if (member === undefined) {
-      const team = teamOf(name, caller)
+      const team = tenantOf(name, caller)
       if (!this.#limit.admits(team))
         return response(ResponseCode.SYSTEM_BUSY, 'too many consumers have a concurrency limit')
       member = this.#add(name, key, team)
@@ -128,9 +128,9 @@ export class SlotService {
     // A forwarded request may have been overtaken.
     if (sequence <= member.sequence) return granted(0)
     const { lastGrant } = member
-    const isUnderWay = lastGrant?.sequence === optionalLong(fields, 'pending')
+    const isGrantInFlight = lastGrant?.sequence === optionalLong(fields, 'pending')
     member.sequence = sequence
-    member.held = held + (isUnderWay ? lastGrant!.count : 0)
+    member.held = held + (isGrantInFlight ? lastGrant!.count : 0)
     if (!HOLDERS.has(store.tables, key)) await term.execute(HOLDERS.put(key, true))
     const group = this.#groups.get(name)
     if (group?.members.get(key) !== member) return granted(0)

@@ -81,19 +81,19 @@ function append(
   options: StoreOnceOptions
 ): AppendRejection | Promise<boolean> {
   if (messages.length === 0)
-    return settled(broker, term, messages, mark, options, execute(term, mark))
+    return awaitOutcome(broker, term, messages, mark, options, execute(term, mark))
   // The logical queue has moved since the message was built. A later attempt sends it there.
   if (messages.some(({ topic, queueId }) => broker.topics.isQueueClosed(topic, queueId)))
     return 'busy'
   const result = term.tryAppend(messages, { commands: mark.commands, freesSpace: options.moves })
   return typeof result === 'string'
     ? result
-    : settled(broker, term, messages, mark, options, result)
+    : awaitOutcome(broker, term, messages, mark, options, result)
 }
 
 type Outcome = { readonly stored: true } | (AppendResult & { readonly stored: false })
 
-async function settled(
+async function awaitOutcome(
   { platform, stats }: DueContext,
   term: LeaderTerm,
   messages: readonly MessageInput[],

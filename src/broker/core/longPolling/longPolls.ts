@@ -40,7 +40,7 @@ export class LongPolls<T extends LongPoll> {
   #timer: Timer | null = null
   #workLeft = 0
   /** Polls with the same filter share its result for an arrival. */
-  readonly #responses = new Map<MessageFilter, boolean>()
+  readonly #filterResults = new Map<MessageFilter, boolean>()
 
   constructor(clock: Clock, store: Store, quota: PollQuota, options: LongPollsOptions<T>) {
     this.#clock = clock
@@ -77,7 +77,7 @@ export class LongPolls<T extends LongPoll> {
     if (this.#waiting.size === 0) return
     this.#workLeft = ARRIVAL_WORK_MAX
     for (const arrival of arrivals) {
-      this.#responses.clear()
+      this.#filterResults.clear()
       onArrival(arrival)
     }
   }
@@ -89,13 +89,13 @@ export class LongPolls<T extends LongPoll> {
   matches({ tagHashes, filter }: T, arrival: Arrival): boolean | null {
     if (tagHashes !== null && !arrival.arrivedMatches(tagHashes)) return false
     if (filter === null) return true
-    const known = this.#responses.get(filter)
+    const known = this.#filterResults.get(filter)
     if (known !== undefined) return known
     if (this.#workLeft <= 0) return null
     const before = filter.work
     const isMatch = this.#store.reader.arrivedMatches(arrival, filter)
     this.#workLeft -= filter.work - before
-    this.#responses.set(filter, isMatch)
+    this.#filterResults.set(filter, isMatch)
     return isMatch
   }
 

@@ -3,7 +3,7 @@ import { type MessageFilter, QuotaUsage } from '../../../store/index.ts'
 import { type FairLimit, type FairLimits, hostOf } from '../limits/index.ts'
 
 /** Maximum number of waiting polls per connection and account. */
-const OF_CONNECTION_MAX = 16_384
+const POLLS_PER_CONNECTION_MAX = 16_384
 /** Maximum total characters in the expressions of waiting polls. One client may use half. */
 const CHARACTERS_MAX = 33_554_432
 /** A compiled filter takes this many times the memory of its text. */
@@ -52,7 +52,7 @@ export class PollQuota {
     }
     const weight = weightOf(poll)
     if (
-      client.polls >= OF_CONNECTION_MAX ||
+      client.polls >= POLLS_PER_CONNECTION_MAX ||
       (weight > 0 && !this.#characterLimit.admitsAll(client.owner, weight)) ||
       !this.#pollLimit.admits(client.owner)
     )

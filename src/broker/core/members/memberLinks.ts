@@ -1,7 +1,7 @@
 import {
   CHALLENGE,
   challengeOf,
-  introduce,
+  introductionRequest,
   membershipProof,
   type RemotingCommand,
   ResponseCode,
@@ -70,7 +70,7 @@ export class MemberLinks {
   }
 
   #open(address: string, connection: Connection | null): Promise<MemberLink> {
-    const opening = this.#prove(address, connection)
+    const opening = this.#authenticate(address, connection)
       .then(link => {
         this.#links.set(address, link)
         return link
@@ -80,7 +80,7 @@ export class MemberLinks {
     return opening
   }
 
-  async #prove(address: string, open: Connection | null): Promise<MemberLink> {
+  async #authenticate(address: string, open: Connection | null): Promise<MemberLink> {
     const connection = open ?? this.#client.open(address)
     try {
       const challengeResponse = await connection.invoke(request(CHALLENGE), OPEN_TIMEOUT_MS)
@@ -88,7 +88,10 @@ export class MemberLinks {
       if (challengeResponse.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
         return { connection, key, oldKey: oldKeyOf(this.#secrets) ?? '' }
       const proof = membershipProof(key, address, challengeOf(challengeResponse), null)
-      const { code, remark } = await connection.invoke(introduce(proof, null), OPEN_TIMEOUT_MS)
+      const { code, remark } = await connection.invoke(
+        introductionRequest(proof, null),
+        OPEN_TIMEOUT_MS
+      )
       if (code !== ResponseCode.SUCCESS)
         throw new Error(`${address} rejects this member: ${remark}`)
       return { connection, key, oldKey: null }

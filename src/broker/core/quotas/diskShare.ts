@@ -56,7 +56,7 @@ export class DiskShare {
   }
 
   /** Records that an account stores its first message. */
-  begins(account: string): void {
+  recordFirstMessage(account: string): void {
     if (this.#unconsumed.has(account)) return
     const { raft, segmentBytes } = this.#host.store
     const { startPosition, committedPosition } = raft.log

@@ -97,10 +97,10 @@ export class Ledger {
     const { tables, raft } = this.#store
     const nowMs = this.#clock.monotonicMs()
     const saveMs = Math.max(SAVE_MS, SAVE_MS_PER_ACCOUNT * this.#entries.size)
-    const isGone = ([endPosition, untilMs]: Part): boolean =>
+    const isExpired = ([endPosition, untilMs]: Part): boolean =>
       endPosition <= tables.trim.position || untilMs + reservedMs < raft.timeMs()
     for (const entry of this.#entries.values()) {
-      while (entry.parts.length > 0 && isGone(entry.parts[0]!)) {
+      while (entry.parts.length > 0 && isExpired(entry.parts[0]!)) {
         entry.bytes -= entry.parts.shift()![2]
         entry.isStale = true
       }

@@ -5,8 +5,8 @@ import {
   getPhysicalOffset,
   getStoreTimestamp,
   getTopicRange,
-  holdsWaitingMessages,
   isGroupTopic,
+  isHoldingTopic,
   MessageProperty,
   SENT_BY,
   SENT_FOR
@@ -106,7 +106,7 @@ export class AccountStorage {
   /** Counts bytes that the log has accepted for an account. */
   add(usage: AccountUsage, bytes: number): void {
     this.ledger.add(usage.name, bytes, usage.limits.storedBytes)
-    this.#disk.begins(usage.name)
+    this.#disk.recordFirstMessage(usage.name)
   }
 
   ownerOfTopic(topic: string): string | undefined {
@@ -131,8 +131,8 @@ export class AccountStorage {
    */
   #appended(message: MessageInput, bytes: number): void {
     const { topic, original } = message
-    const waits = holdsWaitingMessages(topic)
-    const hasWaited = original !== undefined && holdsWaitingMessages(this.#topicOf(original))
+    const waits = isHoldingTopic(topic)
+    const hasWaited = original !== undefined && isHoldingTopic(this.#topicOf(original))
     const usage = this.#usageOf(message.account || this.#payerOf(message, waits) || '')
     if (usage === null) return
     if (hasWaited && this.#isCounted(original))

@@ -34,7 +34,7 @@ const ITEMS_MAX = 200_000
 /** Limit for per-queue items, which leaves capacity for topics and groups. */
 const QUEUE_ITEMS_END = ITEMS_MAX / 2
 /** Per-queue statistics, of which a topic has about ten for each queue and group. */
-const OF_QUEUES: readonly string[] = [
+const PER_QUEUE_STATS: readonly string[] = [
   StatName.QUEUE_PUT_NUMS,
   StatName.QUEUE_PUT_SIZE,
   StatName.QUEUE_GET_NUMS,
@@ -222,7 +222,7 @@ export class BrokerStats {
     }
     let item = items.get(key)
     if (item === undefined) {
-      const max = OF_QUEUES.includes(name) ? QUEUE_ITEMS_END : ITEMS_MAX
+      const max = PER_QUEUE_STATS.includes(name) ? QUEUE_ITEMS_END : ITEMS_MAX
       if (this.#count >= max) return this.#overflow
       item = new StatItem()
       items.set(key, item)

@@ -55,7 +55,7 @@ export class ChangeNotifier {
    * owner are the offsets that RocketMQ's client writes every 5 s, one request per queue, the RST
    * hits a write: the client then does not fail its pulls, and waits for 30 s.
    */
-  leads(leaderId: string | null, consumers: ConsumerTable): void {
+  onLeaderChanged(leaderId: string | null, consumers: ConsumerTable): void {
     if (leaderId === null || leaderId === this.#leaderId) return
     this.#leaderId = leaderId
     if (this.#config.settings.leaderAddress === null) return

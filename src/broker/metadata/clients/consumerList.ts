@@ -20,8 +20,8 @@ export const consumerList: Handler<MetadataContext> = {
   servedWithoutMaster: true,
   async handle(request, caller, broker) {
     const name = requiredText(request.extFields, 'consumerGroup')
-    const isMembers = caller.forwarded && request.extFields?.[OWN_CONSUMERS_ONLY] !== undefined
-    const consumerIdList = isMembers
+    const isLocalOnly = caller.forwarded && request.extFields?.[OWN_CONSUMERS_ONLY] !== undefined
+    const consumerIdList = isLocalOnly
       ? localConsumerIds(broker, name)
       : await consumerIds(broker, name)
     if (consumerIdList.length === 0)

@@ -17,7 +17,7 @@ type Needs = Pick<MetadataContext, 'term' | 'store' | 'consumers'>
 /** The end of the log at each group's last crash, reset or incomplete handover. */
 const BEGUN_BEFORE = new ValueMap('begunBefore', NUMBER_VALUES)
 /** The groups whose queues were last unlocked by our own client, by leader term. */
-const handedBack = new WeakMap<object, Set<string>>()
+const cleanlyUnlocked = new WeakMap<object, Set<string>>()
 
 /** Records that the group may receive messages again. Leader only; rejects like `Store.execute`. */
 export async function recordRedelivery({ store }: Needs, group: string): Promise<void> {
@@ -44,17 +44,18 @@ export async function recordUnlock(
 ): Promise<void> {
   const { groups } = broker.store.tables
   if (request.extFields?.['hasBegun'] === 'true') await recordRedelivery(broker, group)
-  const known = handedBack.get(broker.term) ?? new Set()
-  handedBack.set(broker.term, known)
+  const known = cleanlyUnlocked.get(broker.term) ?? new Set()
+  cleanlyUnlocked.set(broker.term, known)
   if (isOwnClient(request) && groups.has(group)) known.add(group)
   else known.delete(group)
   if (known.size > groups.size) for (const name of known) if (!groups.has(name)) known.delete(name)
 }
 
 /** Returns whether a group has no members, because our own clients have left in an orderly way. */
-export function isHandedBack({ term, consumers, store }: Needs, queue: PopQueueRef): boolean {
+export function hasLeftCleanly({ term, consumers, store }: Needs, queue: PopQueueRef): boolean {
   const { group } = queue
-  if (consumers.find(group) !== undefined || handedBack.get(term)?.has(group) !== true) return false
+  if (consumers.find(group) !== undefined || cleanlyUnlocked.get(term)?.has(group) !== true)
+    return false
   // At time 0, the lock of a crashed member has not expired.
   return [group, handoverName(group)].every(name => store.tables.lockOwner(name, queue, 0) === null)
 }

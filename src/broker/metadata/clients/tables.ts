@@ -33,7 +33,7 @@ export function clientTables({
       housekeeping.stop()
       notices.stop()
     },
-    roleChanged: ({ leaderId }) => notices.leads(leaderId, consumers),
+    roleChanged: ({ leaderId }) => notices.onLeaderChanged(leaderId, consumers),
     closed(connection) {
       producers.closed(connection)
       consumers.closed(connection)

@@ -22,19 +22,19 @@ import {
 } from './values.ts'
 
 /** Compiles the operands of a comparison. */
-export interface Compiling {
+export interface CompileContext {
   readonly scan: PropertyLookup
   /** Compiles an operand that is a condition itself. */
   condition(node: ConditionNode): Test
 }
 
 /** Compiles `=`: TRUE if both are null, null if only the left is, FALSE if only the right is. */
-export function compileEqual(left: Node, right: Node, within: Compiling): Test {
+export function compileEqual(left: Node, right: Node, within: CompileContext): Test {
   return fastEqual(left, right, within.scan) ?? generalEqual(left, right, within)
 }
 
 /** Compiles `=` without the fast paths for common shapes; their results must be the same. */
-export function generalEqual(left: Node, right: Node, within: Compiling): Test {
+export function generalEqual(left: Node, right: Node, within: CompileContext): Test {
   const leftOf = operand(left, within)
   const rightOf = operand(right, within)
   return at => {
@@ -115,7 +115,7 @@ export function compileOrder(
   operator: OrderOperator,
   left: Node,
   right: Node,
-  within: Compiling
+  within: CompileContext
 ): Test {
   const isSatisfied = orderTests[operator]
   if (left.kind === 'property' && isNumber(right)) {
@@ -135,7 +135,7 @@ export function generalOrder(
   operator: OrderOperator,
   left: Node,
   right: Node,
-  within: Compiling
+  within: CompileContext
 ): Test {
   const isSatisfied = orderTests[operator]
   const leftOf = operand(left, within)
@@ -153,7 +153,10 @@ export function generalOrder(
 }
 
 /** Returns the value of an operand, null if it has none. */
-function operand(node: Node, within: Compiling): (at: PropertyLookup) => Value | null | Failed {
+function operand(
+  node: Node,
+  within: CompileContext
+): (at: PropertyLookup) => Value | null | Failed {
   if (isNumber(node)) return () => node
   switch (node.kind) {
     case 'property': {

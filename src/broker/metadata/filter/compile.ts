@@ -1,4 +1,4 @@
-import { type Compiling, compileEqual, compileOrder } from './comparisons.ts'
+import { type CompileContext, compileEqual, compileOrder } from './comparisons.ts'
 import { Outcome, outcomeOf, type Test } from './outcome.ts'
 import { type PropertyLookup, startsWith } from './propertyLookup.ts'
 import { Searcher } from './searcher.ts'
@@ -7,7 +7,7 @@ import { type ConditionNode, isCondition, type Node } from './syntax.ts'
 /** Maximum length of an IN list that is compared byte by byte; longer ones use a set. */
 const SHORT_LIST_MAX = 8
 
-export function compiling(scan: PropertyLookup): Compiling {
+export function compileContext(scan: PropertyLookup): CompileContext {
   return { scan, condition: node => compileCondition(node, scan) }
 }
 
@@ -36,11 +36,11 @@ export function compileCondition(node: ConditionNode, scan: PropertyLookup): Tes
     case 'or':
       return compileLogic(node.operands, scan, Outcome.true, Outcome.false)
     case 'equal':
-      return compileEqual(node.left, node.right, compiling(scan))
+      return compileEqual(node.left, node.right, compileContext(scan))
     case 'isNull':
       return compileIsNull(node.operand, scan)
     case 'order':
-      return compileOrder(node.operator, node.left, node.right, compiling(scan))
+      return compileOrder(node.operator, node.left, node.right, compileContext(scan))
     case 'in':
       return compileIn(node, scan)
     case 'text':

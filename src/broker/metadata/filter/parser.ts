@@ -144,7 +144,7 @@ class Parser {
     return false
   }
 
-  #must(kind: Kind): Token {
+  #expect(kind: Kind): Token {
     if (this.#has(kind)) return this.#take()
     throw this.#unexpected()
   }
@@ -207,8 +207,8 @@ class Parser {
       if (kind === Kind.is) {
         const negated = this.#has(Kind.not)
         if (negated) this.#take()
-        this.#must(Kind.null)
-        const test: ConditionNode = { kind: 'isNull', operand: left, depth: above(left) }
+        this.#expect(Kind.null)
+        const test: ConditionNode = { kind: 'isNull', operand: left, depth: parentDepth(left) }
         left = negated ? not(test) : test
       } else {
         const test = equal(left, this.#comparison())
@@ -238,30 +238,30 @@ class Parser {
     if (operator !== undefined) return order(operator, left, this.#unary())
     const textOperator = textOperators.get(kind)
     if (textOperator !== undefined) {
-      const search = stringValue(this.#must(Kind.string))
+      const search = stringValue(this.#expect(Kind.string))
       return {
         kind: 'text',
         operator: textOperator,
         negated,
         operand: left,
         search,
-        depth: above(left)
+        depth: parentDepth(left)
       }
     }
     if (kind === Kind.in) return this.#in(left, negated)
     const low = this.#unary()
-    this.#must(Kind.and)
+    this.#expect(Kind.and)
     return between(left, low, this.#unary(), negated)
   }
 
   #in(left: Node, negated: boolean): ConditionNode {
-    this.#must(Kind.open)
-    const values = [stringValue(this.#must(Kind.string))]
+    this.#expect(Kind.open)
+    const values = [stringValue(this.#expect(Kind.string))]
     while (this.#has(Kind.comma)) {
       this.#take()
-      values.push(stringValue(this.#must(Kind.string)))
+      values.push(stringValue(this.#expect(Kind.string)))
     }
-    this.#must(Kind.close)
+    this.#expect(Kind.close)
     if (left.kind !== 'property')
       throw runtimeError(`Expected a property for In expression, got: ${nodeText(left)}`)
     return { kind: 'in', name: left.name, values, negated, depth: 1 }
@@ -289,7 +289,7 @@ class Parser {
         return not(condition(this.#unary()))
       case Kind.open: {
         const node = this.#or()
-        this.#must(Kind.close)
+        this.#expect(Kind.close)
         return node
       }
       case Kind.name:
@@ -300,7 +300,7 @@ class Parser {
   }
 }
 
-function above(...nodes: readonly Node[]): number {
+function parentDepth(...nodes: readonly Node[]): number {
   let depth = 0
   for (const node of nodes) depth = Math.max(depth, node.depth)
   if (depth >= DEPTH_MAX) throw tooDeep()
@@ -354,15 +354,15 @@ function condition(node: Node): ConditionNode {
 }
 
 function logic(kind: 'and' | 'or', parts: readonly ConditionNode[]): ConditionNode {
-  return { kind, operands: parts, depth: above(...parts) }
+  return { kind, operands: parts, depth: parentDepth(...parts) }
 }
 
 function not(operand: ConditionNode): ConditionNode {
-  return { kind: 'not', operand, depth: above(operand) }
+  return { kind: 'not', operand, depth: parentDepth(operand) }
 }
 
 function negate(node: Node): Node {
-  if (!isNumber(node)) return { kind: 'nothing', operand: node, depth: above(node) }
+  if (!isNumber(node)) return { kind: 'nothing', operand: node, depth: parentDepth(node) }
   return { ...node, value: -node.value, minuses: node.minuses + 1 }
 }
 
@@ -372,14 +372,14 @@ function equal(left: Node, right: Node): ConditionNode {
       throw runtimeError(`'${nodeText(node)}' cannot be compared.`)
   if (left.kind === 'boolean' && isConstant(right) && right.kind !== 'boolean')
     throw runtimeError(`'${nodeText(left)}' cannot be compared with '${nodeText(right)}'`)
-  return { kind: 'equal', left, right, depth: above(left, right) }
+  return { kind: 'equal', left, right, depth: parentDepth(left, right) }
 }
 
 function order(operator: OrderOperator, left: Node, right: Node): ConditionNode {
   for (const node of [left, right])
     if (isCondition(node) || node.kind === 'string')
       throw runtimeError(`Value '${nodeText(node)}' cannot be compared.`)
-  return { kind: 'order', operator, left, right, depth: above(left, right) }
+  return { kind: 'order', operator, left, right, depth: parentDepth(left, right) }
 }
 
 function between(value: Node, low: Node, high: Node, negated: boolean): ConditionNode {

@@ -7,7 +7,7 @@ import {
 import type { MessageFilter } from '../../../store/index.ts'
 
 const ORIGINAL_TOPIC = Buffer.from(MessageProperty.RETRY_TOPIC)
-const BYTES_OF_ONE_WORK = 32
+const BYTES_PER_WORK_UNIT = 32
 
 /**
  * Filters a retry topic (filterSupportRetry): each message must pass the group's present filter for
@@ -32,7 +32,7 @@ export class RetryFilter implements MessageFilter {
   matches(bytes: Uint8Array, at: number): boolean {
     const range = this.#range
     getPropertiesRange(bytes, at, range)
-    this.#ownWork += Math.ceil((range.end - range.start) / BYTES_OF_ONE_WORK)
+    this.#ownWork += Math.ceil((range.end - range.start) / BYTES_PER_WORK_UNIT)
     if (!findProperty(bytes, range.start, range.end, ORIGINAL_TOPIC, range)) return true
     const topic = Buffer.from(bytes.buffer, bytes.byteOffset + range.start, range.end - range.start)
     return this.#filters.get(topic.toString('utf8'))?.matches(bytes, at) ?? true

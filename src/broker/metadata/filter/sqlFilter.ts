@@ -7,7 +7,7 @@ import { PropertyLookup } from './propertyLookup.ts'
 import type { Node } from './syntax.ts'
 
 /** Bytes that are read in about the time of one comparison. */
-const BYTES_OF_ONE_WORK = 32
+const BYTES_PER_WORK_UNIT = 32
 
 /** One SQL92 expression, compiled once and evaluated on the bytes of stored messages. */
 export class SqlFilter implements MessageFilter {
@@ -39,7 +39,7 @@ export class SqlFilter implements MessageFilter {
 
   /** Evaluates the expression on encoded properties, without a message. */
   matchesProperties(bytes: Uint8Array, start: number, end: number): boolean {
-    this.work += this.#terms + Math.ceil(((end - start) * this.#passes) / BYTES_OF_ONE_WORK)
+    this.work += this.#terms + Math.ceil(((end - start) * this.#passes) / BYTES_PER_WORK_UNIT)
     this.#scan.read(bytes, start, end)
     return this.#test(this.#scan) === Outcome.true
   }

@@ -7,42 +7,48 @@ import { RETRY_PREFIX, topicProblem } from '../../../protocol/index.ts'
 import { FLAG_VALUES, type Store, ValueMap } from '../../../store/index.ts'
 
 /** Keys are `topic@group`, as those of offsets. */
-const AWAITED = new ValueMap('awaitedTopics', FLAG_VALUES)
+const PRE_SUBSCRIPTIONS = new ValueMap('awaitedTopics', FLAG_VALUES)
 /** Maximum number of topic and group pairs. Further ones start as in RocketMQ. */
-const AWAITED_MAX = 50_000
+const PRE_SUBSCRIPTIONS_MAX = 50_000
 
 /** Returns the pairs, as `topic@group`. */
-export function awaitedTopics(store: Store): Iterable<string> {
-  return AWAITED.keys(store.tables)
+export function preSubscriptions(store: Store): Iterable<string> {
+  return PRE_SUBSCRIPTIONS.keys(store.tables)
 }
 
 /** Returns whether the group subscribed to the topic before it existed here. */
-export function isAwaited(store: Store, group: string, topic: string): boolean {
-  return AWAITED.has(store.tables, `${topic}@${group}`)
+export function isPreSubscribed(store: Store, group: string, topic: string): boolean {
+  return PRE_SUBSCRIPTIONS.has(store.tables, `${topic}@${group}`)
 }
 
 /** Records those of a group's topics that do not exist. Rejects like `Store.execute`. */
-export async function awaitTopics(store: Store, group: string, topics: string[]): Promise<void> {
+export async function recordPreSubscriptions(
+  store: Store,
+  group: string,
+  topics: string[]
+): Promise<void> {
   const missing = topics.filter(
     topic =>
       !store.tables.topics.has(topic) &&
       !topic.startsWith(RETRY_PREFIX) &&
       topicProblem(topic) === null &&
-      !isAwaited(store, group, topic)
+      !isPreSubscribed(store, group, topic)
   )
-  const free = Math.max(0, AWAITED_MAX - AWAITED.size(store.tables))
+  const free = Math.max(0, PRE_SUBSCRIPTIONS_MAX - PRE_SUBSCRIPTIONS.size(store.tables))
   await Promise.all(
-    missing.slice(0, free).map(topic => store.execute(AWAITED.put(`${topic}@${group}`, true)))
+    missing
+      .slice(0, free)
+      .map(topic => store.execute(PRE_SUBSCRIPTIONS.put(`${topic}@${group}`, true)))
   )
 }
 
 /** Removes the pairs of deleted topics or groups. Rejects like `Store.execute`. */
-export async function removeAwaited(
+export async function removePreSubscriptions(
   store: Store,
   isDeleted: (topic: string, group: string) => boolean
 ): Promise<void> {
-  const keys = [...awaitedTopics(store)].filter(key =>
+  const keys = [...preSubscriptions(store)].filter(key =>
     isDeleted(...(key.split('@') as [string, string]))
   )
-  await Promise.all(keys.map(key => store.execute(AWAITED.put(key, null))))
+  await Promise.all(keys.map(key => store.execute(PRE_SUBSCRIPTIONS.put(key, null))))
 }

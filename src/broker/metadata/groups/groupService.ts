@@ -9,7 +9,7 @@ import { NotLeaderError } from '../../../raft/index.ts'
 import type { GroupSettings, Store } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
-import { removeAwaited } from './awaitedTopics.ts'
+import { removePreSubscriptions } from './awaitedTopics.ts'
 import { isDefault, newGroup, UnusedGroups } from './unusedGroups.ts'
 
 /** Pause after a search that found no unused group, ms. */
@@ -161,7 +161,7 @@ export class GroupService {
       // intervene.
       const unused = found.filter(group => this.#unused.isUnused(group))
       await Promise.all(unused.map(group => this.#remove(group, cleanOffsets)))
-      await removeAwaited(this.#store, (_, group) => this.find(group) === undefined)
+      await removePreSubscriptions(this.#store, (_, group) => this.find(group) === undefined)
       if (unused.length > 0)
         this.#logger.info('Evicted unused groups to free capacity', { groups: unused.length })
       else this.#nextCleanupMs = this.#clock.monotonicMs() + RESCAN_MS

@@ -1,4 +1,9 @@
-export { awaitedTopics, awaitTopics, isAwaited, removeAwaited } from './awaitedTopics.ts'
+export {
+  isPreSubscribed,
+  preSubscriptions,
+  recordPreSubscriptions,
+  removePreSubscriptions
+} from './awaitedTopics.ts'
 export { ForbiddenReads } from './forbiddenReads.ts'
 export { GroupService } from './groupService.ts'
-export { isYoungQueue, precedesTopic, recentForkOffset } from './startOffset.ts'
+export { isHeadInMemory, precedesTopic, recentForkOffset } from './startOffset.ts'

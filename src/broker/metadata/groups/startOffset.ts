@@ -1,5 +1,5 @@
 import type { PopQueueRef, Store } from '../../../store/index.ts'
-import { isAwaited } from './awaitedTopics.ts'
+import { isPreSubscribed } from './awaitedTopics.ts'
 
 /**
  * Returns whether a group without an offset starts at the oldest message, regardless of what its
@@ -7,11 +7,11 @@ import { isAwaited } from './awaitedTopics.ts'
  * same name.
  */
 export function precedesTopic(store: Store, group: string, topic: string): boolean {
-  return isAwaited(store, group, topic) || store.tables.topicEpochs.hadReader(topic, group)
+  return isPreSubscribed(store, group, topic) || store.tables.topicEpochs.hadReader(topic, group)
 }
 
 /** Resolves to whether the queue still has its first message, and has it in memory. */
-export async function isYoungQueue(
+export async function isHeadInMemory(
   { queues, lookups }: Store,
   { topic, queueId }: Omit<PopQueueRef, 'group'>
 ): Promise<boolean> {
@@ -28,7 +28,7 @@ export async function recentForkOffset(
   { queues, lookups, tables }: Store,
   { topic, queueId }: Omit<PopQueueRef, 'group'>
 ): Promise<number | null> {
-  const floor = tables.epochs.floorOf(topic)
-  if (floor === 0 || queues.epochStart(topic, queueId) !== floor) return null
-  return (await lookups.isInDisk(topic, queueId, floor)) ? null : floor
+  const baseOffset = tables.epochs.epochBaseOffset(topic)
+  if (baseOffset === 0 || queues.epochStart(topic, queueId) !== baseOffset) return null
+  return (await lookups.isInDisk(topic, queueId, baseOffset)) ? null : baseOffset
 }

@@ -57,19 +57,19 @@ export class UnusedGroups {
     const { groups, offsets } = this.#store.tables
     const reading = new Set<string>()
     for (const key of offsets.keys()) reading.add(key.slice(key.indexOf('@') + 1))
-    const silent: string[] = []
-    const former: string[] = []
+    const withoutOffsets: string[] = []
+    const withOffsets: string[] = []
     for (const name of groups.keys()) {
-      const found = reading.has(name) ? former : silent
+      const found = reading.has(name) ? withOffsets : withoutOffsets
       if (found.length >= CANDIDATES_MAX || !this.isUnused(name)) continue
       found.push(name)
-      if (silent.length >= CANDIDATES_MAX) break
+      if (withoutOffsets.length >= CANDIDATES_MAX) break
     }
-    if (silent.length > 0) return { groups: silent, cleanOffsets: false }
+    if (withoutOffsets.length > 0) return { groups: withoutOffsets, cleanOffsets: false }
     if (offsets.size >= OFFSETS_PER_GROUP * groupsMax)
       return { groups: this.#outdated(), cleanOffsets: true }
     const ordering = this.#store.tables.groupsWithOrders()
-    return { groups: former.filter(name => !ordering.has(name)), cleanOffsets: false }
+    return { groups: withOffsets.filter(name => !ordering.has(name)), cleanOffsets: false }
   }
 
   /**

@@ -13,7 +13,7 @@ import type { Handler } from '../../core/handler.ts'
 import { idRejection } from '../clients/index.ts'
 import { recordRedelivery, recordUnlock } from '../clients/redeliveries.ts'
 import type { MetadataContext } from '../context.ts'
-import { leaderOfNamed } from '../staticTopics/index.ts'
+import { writableSegmentOf } from '../staticTopics/index.ts'
 import { queueCount } from '../topics/index.ts'
 
 /**
@@ -43,7 +43,7 @@ function requestedOf(
     const { topic } = named
     const settings = broker.topics.find(topic)
     if (settings === undefined) continue
-    const segment = leaderOfNamed(settings, named)
+    const segment = writableSegmentOf(settings, named)
     if (segment !== null && segment?.bname !== broker.config.settings.brokerName) continue
     const queueId = segment === null ? named.queueId : segment.queueId
     if (!Number.isInteger(queueId) || queueId < 0) continue
@@ -76,7 +76,7 @@ export const lockQueues: Handler<MetadataContext> = {
       await broker.groups.ensure(group)
     }
     const onlyFromMembers = isHandover && broker.actingLocks === null
-    if (broker.actingLocks === null && isInherited(body, group, broker))
+    if (broker.actingLocks === null && isLockedByDeparted(body, group, broker))
       await recordRedelivery(broker, group)
     if (onlyFromMembers) await unlockDeparted(body, group, broker)
     const requested = requestedOf(body, broker)
@@ -91,7 +91,11 @@ export const lockQueues: Handler<MetadataContext> = {
 }
 
 /** Returns whether a client that has left the group still has the lock of a requested queue. */
-function isInherited(body: LockBatchRequestBody, group: string, broker: MetadataContext): boolean {
+function isLockedByDeparted(
+  body: LockBatchRequestBody,
+  group: string,
+  broker: MetadataContext
+): boolean {
   return queuesOf(body, broker).some(queue => {
     // At time 0, no lock has expired.
     const owner = broker.store.tables.lockOwner(body.consumerGroup, queue, 0)
@@ -114,16 +118,16 @@ async function unlockDeparted(
   broker: MetadataContext
 ): Promise<void> {
   const nowMs = broker.store.raft.timeMs()
-  const queuesOfGone = new Map<string, QueueRef[]>()
+  const queuesOfDeparted = new Map<string, QueueRef[]>()
   for (const queue of queuesOf(body, broker)) {
     const owner = broker.store.tables.lockOwner(name, queue, nowMs)
     if (owner === null || owner === clientId) continue
-    const queues = queuesOfGone.get(owner)
+    const queues = queuesOfDeparted.get(owner)
     if (queues !== undefined) queues.push(queue)
     else if (broker.consumers.findMember(group, owner) === undefined)
-      queuesOfGone.set(owner, [queue])
+      queuesOfDeparted.set(owner, [queue])
   }
-  for (const [owner, queues] of queuesOfGone)
+  for (const [owner, queues] of queuesOfDeparted)
     await broker.store.execute({ type: 'unlockQueues', group: name, clientId: owner, queues })
 }
 

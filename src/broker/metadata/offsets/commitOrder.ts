@@ -35,8 +35,8 @@ export class CommitOrder {
    */
   readonly #uncertainMs = new Map<string, number>()
   /** Entries of `#uncertainMs` from this event loop tick, and from the previous one. */
-  #young = new Set<string>()
-  #old = new Set<string>()
+  #currentTickKeys = new Set<string>()
+  #previousTickKeys = new Set<string>()
   #prunedMs = Number.NEGATIVE_INFINITY
   /** Offsets that consumers were instructed to commit, by queue. */
   readonly #resets = new Map<string, { offset: number; untilMs: number }>()
@@ -48,7 +48,7 @@ export class CommitOrder {
   }
 
   /** Starts a leader term. */
-  led(): void {
+  onBecameLeader(): void {
     this.#uncertainMs.clear()
     this.#markUncertain(LEADERSHIP)
   }
@@ -93,17 +93,19 @@ export class CommitOrder {
 
   #markUncertain(key: string): void {
     this.#uncertainMs.set(key, Number.POSITIVE_INFINITY)
-    if (this.#young.size + this.#old.size === 0) this.#clock.atTickEnd(() => this.#tickEnded())
-    this.#young.add(key)
+    if (this.#currentTickKeys.size + this.#previousTickKeys.size === 0)
+      this.#clock.atTickEnd(() => this.#tickEnded())
+    this.#currentTickKeys.add(key)
   }
 
   /** Ends a tick: connections that were pending at the last call have been accepted by now. */
   #tickEnded(): void {
     const nowMs = this.#clock.monotonicMs()
-    for (const key of this.#old) if (!this.#young.has(key)) this.#uncertainMs.set(key, nowMs)
-    this.#old = this.#young
-    this.#young = new Set()
-    if (this.#old.size > 0) this.#clock.atTickEnd(() => this.#tickEnded())
+    for (const key of this.#previousTickKeys)
+      if (!this.#currentTickKeys.has(key)) this.#uncertainMs.set(key, nowMs)
+    this.#previousTickKeys = this.#currentTickKeys
+    this.#currentTickKeys = new Set()
+    if (this.#previousTickKeys.size > 0) this.#clock.atTickEnd(() => this.#tickEnded())
   }
 
   #prune(nowMs: number): void {

@@ -35,7 +35,7 @@ export class MovedReaders {
   check(reader: ConsumerOffset, address: string): void {
     const { queues } = this.#store
     const { topic, queueId, offset } = reader
-    if (queues.isUnused(topic, queueId, offset))
+    if (queues.isUnassigned(topic, queueId, offset))
       this.record(reader, address, queues.resolve(topic, queueId, offset), 'fork')
   }
 

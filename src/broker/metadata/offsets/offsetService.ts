@@ -122,7 +122,7 @@ export class OffsetService {
     const { topic, queueId, offset } = commit
     const next = this.fallback(commit) ?? queues.resolve(topic, queueId, offset)
     // The start of a gap is a position like any other: the one after the message before it.
-    const isValid = next >= offset && !queues.isUnused(topic, queueId, offset)
+    const isValid = next >= offset && !queues.isUnassigned(topic, queueId, offset)
     return isValid ? commit : { ...commit, offset: next }
   }
 
@@ -130,7 +130,7 @@ export class OffsetService {
    * Resolves when this node knows the ends of all queues. A slave whose master is down reports its
    * local ones. Rejects with NotLeaderError.
    */
-  async endsAreKnown(): Promise<void> {
+  async awaitEndOffsets(): Promise<void> {
     if (this.#buffered?.lacksMaster !== true) await this.#store.raft.readIndex()
   }
 }

@@ -11,7 +11,7 @@ import {
 import { NotLeaderError } from '../../../raft/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
-import { isYoungQueue, precedesTopic, recentForkOffset } from '../groups/index.ts'
+import { isHeadInMemory, precedesTopic, recentForkOffset } from '../groups/index.ts'
 
 /**
  * QUERY_CONSUMER_OFFSET (14). Sends no response without a leader: 4.9 Java clients interpret every
@@ -43,7 +43,7 @@ export const queryConsumerOffset: Handler<MetadataContext> = {
         !reportsNotFound &&
         (store.tables.compacted.has(topic) ||
           (prefersFirst && store.queues.isUntrimmed(topic, queueId)) ||
-          (await isYoungQueue(store, { topic, queueId })))
+          (await isHeadInMemory(store, { topic, queueId })))
       const from = broker.consumers.find(group)?.consumeFromWhere
       if (offset < 0 && !reportsNotFound && from === 'CONSUME_FROM_LAST_OFFSET')
         afterFork = await recentForkOffset(broker.store, { topic, queueId })

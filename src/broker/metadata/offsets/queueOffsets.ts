@@ -21,7 +21,7 @@ export const getMaxOffset: Handler<MetadataContext> = {
   async handle(request, _caller, broker) {
     const topic = requiredText(request.extFields, 'topic')
     const queueId = requiredInt(request.extFields, 'queueId')
-    await broker.offsets.endsAreKnown()
+    await broker.offsets.awaitEndOffsets()
     return response(ResponseCode.SUCCESS, null, {
       offset: String(broker.store.queues.maxOffset(topic, queueId))
     })
@@ -54,7 +54,7 @@ export const searchOffset: Handler<MetadataContext> = {
     const queueId = requiredInt(request.extFields, 'queueId')
     const timestamp = requiredLong(request.extFields, 'timestamp')
     const upper = optionalText(request.extFields, 'boundaryType')?.toLowerCase() === 'upper'
-    await broker.offsets.endsAreKnown()
+    await broker.offsets.awaitEndOffsets()
     const offset = await broker.store.lookups.offsetByTime(
       topic,
       queueId,

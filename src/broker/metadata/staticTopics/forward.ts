@@ -17,7 +17,7 @@ import type { InvokeOptions } from './otherGroups.ts'
  * Remark prefix of a request that another group forwarded, followed by the generation of its queue.
  * Clients sign header fields, but not the remark.
  */
-const PASSED_ON = 'passed on for generation '
+const FORWARDED_REMARK = 'passed on for generation '
 
 /**
  * Forwards a client's request to the group that leads its logical queue: clients notice that a
@@ -31,11 +31,13 @@ export async function forwardToOwner(
   options: InvokeOptions = {}
 ): Promise<RemotingCommand | null> {
   const { remark } = command
-  const passedFor = remark?.startsWith(PASSED_ON) ? Number(remark.slice(PASSED_ON.length)) : -1
-  if (gen <= passedFor)
+  const forwardedGeneration = remark?.startsWith(FORWARDED_REMARK)
+    ? Number(remark.slice(FORWARDED_REMARK.length))
+    : -1
+  if (gen <= forwardedGeneration)
     return response(ResponseCode.SERVICE_NOT_AVAILABLE, 'the queue is moving, try again')
   try {
-    const passed = { ...command, remark: `${PASSED_ON}${gen}` }
+    const passed = { ...command, remark: `${FORWARDED_REMARK}${gen}` }
     return await broker.otherGroups.invoke(bname, passed, options)
   } catch (error) {
     return response(

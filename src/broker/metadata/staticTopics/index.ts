@@ -1,15 +1,15 @@
-export { LateArrivals, lateArrivalOf } from './lateArrivals.ts'
+export { ForwardDeduplicator, forwardedMessageOf } from './lateArrivals.ts'
 export {
   isLogical,
   isStatic,
-  leaderOfNamed,
   mappingDetailOf,
   mappingProblem,
   mergedMapping,
   queuesUsed,
-  type StaticTopic
+  type StaticTopic,
+  writableSegmentOf
 } from './mapping.ts'
-export { overLogicalQueues } from './offsets.ts'
+export { withStaticTopics } from './offsets.ts'
 export { OtherGroups } from './otherGroups.ts'
 export { StaticPulls } from './pulls.ts'
 export { logicalResponse, type QueuePart } from './queuePart.ts'

@@ -20,7 +20,7 @@ type Needs = Pick<MetadataContext, 'store'>
  */
 export const FORWARDED_FROM = 'LMQ_SENT_ON'
 /** Producer group of messages that another group forwards. */
-export const SENDERS = 'CLIENT_INNER_PRODUCER'
+export const FORWARDER_GROUP = 'CLIENT_INNER_PRODUCER'
 const FORWARDED_FROM_NAME = Buffer.from(FORWARDED_FROM)
 const UNIQUE_KEY_NAME = Buffer.from(MessageProperty.UNIQ_KEY)
 /**
@@ -30,15 +30,15 @@ const UNIQUE_KEY_NAME = Buffer.from(MessageProperty.UNIQ_KEY)
 const CANDIDATES_MAX = 100
 
 /** A message that another group has forwarded. */
-export interface LateArrival {
+export interface ForwardedMessage {
   readonly topic: string
   readonly key: string
   readonly sentOn: string
 }
 
 /** Returns null if the message comes from a client, which may have received it before. */
-export function lateArrivalOf(header: SendHeader): LateArrival | null {
-  if (header.producerGroup !== SENDERS) return null
+export function forwardedMessageOf(header: SendHeader): ForwardedMessage | null {
+  if (header.producerGroup !== FORWARDER_GROUP) return null
   const { topic, propertiesSource, propertiesAt, propertiesBytes } = header
   const range = new ByteRange()
   const property = (name: Buffer): string =>
@@ -54,12 +54,12 @@ export function lateArrivalOf(header: SendHeader): LateArrival | null {
  * done forwards it again, at any later time. The stored message itself is used to detect
  * duplicates.
  */
-export class LateArrivals {
+export class ForwardDeduplicator {
   readonly #mutex = new KeyedMutex()
 
   /** Calls `put` unless the log contains the message. Resolves to the response. */
   async once(
-    arrival: LateArrival,
+    arrival: ForwardedMessage,
     broker: Needs,
     put: () => HandlerResult
   ): Promise<RemotingCommand | null> {
@@ -72,7 +72,7 @@ export class LateArrivals {
 }
 
 async function isStored(
-  { topic, key, sentOn }: LateArrival,
+  { topic, key, sentOn }: ForwardedMessage,
   { store }: Pick<MetadataContext, 'store'>
 ): Promise<boolean> {
   // This is a barrier: once it is applied, so is any earlier attempt in flight.

@@ -12,7 +12,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { MessageInput } from '../../../store/index.ts'
 import type { MetadataContext } from '../context.ts'
-import { FORWARDED_FROM, SENDERS } from './lateArrivals.ts'
+import { FORWARDED_FROM, FORWARDER_GROUP } from './lateArrivals.ts'
 import { ownersOf, type StaticTopic } from './mapping.ts'
 
 type Needs = Pick<MetadataContext, 'logger' | 'config' | 'topics' | 'otherGroups'>
@@ -38,9 +38,9 @@ const STORED: readonly number[] = [
  * was sent, otherwise to the message to store here: for the same queue, or for another one if the
  * next group does not respond, since it blocks later messages. Rejects if there is no other queue.
  */
-export async function storedElsewhere(
+export async function forwardIfQueueMoved(
   message: MessageInput,
-  waitedAt: number,
+  pendingPosition: number,
   broker: Needs
 ): Promise<MessageInput | null> {
   if (!broker.topics.isQueueClosed(message.topic, message.queueId)) return message
@@ -50,7 +50,7 @@ export async function storedElsewhere(
   const owner = owners.get(message.queueId)!
   const group = owner.next!.bname
   try {
-    const send = sendOf(message, owner.queueId, `${brokerName}/${waitedAt}`)
+    const send = sendOf(message, owner.queueId, `${brokerName}/${pendingPosition}`)
     const response = await broker.otherGroups.invoke(group, send, { repeatable: true, signs: true })
     if (response !== null && STORED.includes(response.code)) return null
     throw new Error(response?.remark ?? `code ${response?.code}`)
@@ -69,7 +69,7 @@ function sendOf(message: MessageInput, queueId: number, sentOn: string): Remotin
   properties.set(FORWARDED_FROM, sentOn)
   if (!properties.has(MessageProperty.UNIQ_KEY)) properties.set(MessageProperty.UNIQ_KEY, sentOn)
   const fields = sendExtFields({
-    producerGroup: SENDERS,
+    producerGroup: FORWARDER_GROUP,
     topic: message.topic,
     defaultTopic: '',
     defaultTopicQueueNums: 0,

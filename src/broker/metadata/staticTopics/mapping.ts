@@ -50,7 +50,7 @@ export function segmentsOf({ mapping }: StaticTopic, queueId: number): readonly 
  * Returns the segment that accepts the writes of a logical queue, as clients name it; null if they
  * name a physical queue, undefined for an unknown one.
  */
-export function leaderOfNamed(
+export function writableSegmentOf(
   topic: TopicSettings,
   { brokerName, queueId }: MessageQueue
 ): Segment | null | undefined {

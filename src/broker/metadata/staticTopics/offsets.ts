@@ -42,16 +42,16 @@ type LogicalHandler = (request: LogicalRequest) => Promise<RemotingCommand | nul
  * Adds static topics to handlers of requests for offsets. The handlers themselves know physical
  * queues only.
  */
-export function overLogicalQueues(
+export function withStaticTopics(
   handlers: readonly Handler<MetadataContext>[]
 ): Handler<MetadataContext>[] {
   return handlers.map(handler => {
     const logicalHandler = handlersByCode.get(handler.code)
-    return logicalHandler === undefined ? handler : overLogicalQueue(handler, logicalHandler)
+    return logicalHandler === undefined ? handler : withStaticTopic(handler, logicalHandler)
   })
 }
 
-function overLogicalQueue(
+function withStaticTopic(
   handler: Handler<MetadataContext>,
   logicalHandler: LogicalHandler
 ): Handler<MetadataContext> {
@@ -152,7 +152,7 @@ const searchOffset: LogicalHandler = async ({ request, broker, topic, segments, 
  * Returns the marker offset that a group has at the last segment after it was reset to the given
  * older segment. Without any offset there, older segments are queried.
  */
-function setBackTo({ gen }: Segment): number {
+function resetMarkerOf({ gen }: Segment): number {
   return -2 - gen
 }
 
@@ -166,7 +166,7 @@ const queryConsumerOffset: LogicalHandler = async ({ request, broker, topic, seg
     const group = requiredText(request.extFields, 'consumerGroup')
     const { queueId } = segments.at(-1)!
     const known = await broker.offsets.query(group, topic.topicName, queueId)
-    const named = positioned.find(segment => setBackTo(segment) === known)
+    const named = positioned.find(segment => resetMarkerOf(segment) === known)
     if (named !== undefined)
       return atOffset(await query(named, { setZeroIfNotFound: false }), named)
   }
@@ -200,11 +200,11 @@ const updateConsumerOffset: LogicalHandler = async ({
         await endOf(before, topic.topicName, broker)
           .then(commitOffset => query(before, { commitOffset }))
           .catch(() => null)
-  } else if (known !== -1 && known !== setBackTo(segment)) {
+  } else if (known !== -1 && known !== resetMarkerOf(segment)) {
     const key = `${queue.topic}@${group}@${queue.queueId}`
     if (!broker.offsets.order.isInOrder(caller, key))
       return response(ResponseCode.SERVICE_NOT_AVAILABLE, 'the group has a larger offset')
-    const mark = { ...queue, offset: setBackTo(segment) }
+    const mark = { ...queue, offset: resetMarkerOf(segment) }
     await broker.store.execute({ type: 'setOffsets', offsets: [mark] })
   }
   return await query(segment, { commitOffset: segmentOffset(segment, offset) })

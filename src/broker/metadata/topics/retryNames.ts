@@ -9,7 +9,7 @@ import type { Store } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 
 /** Returns the existing groups whose POP retries `%RETRY%name` could hold. */
-function poppersOf(name: string, { tables }: Store): string[] {
+function popGroupsOf(name: string, { tables }: Store): string[] {
   const groups: string[] = []
   for (let at = name.indexOf('_'); at >= 0; at = name.indexOf('_', at + 1)) {
     const group = name.slice(0, at)
@@ -27,7 +27,7 @@ export function ownerOfGroupName(name: string, store: Store): string {
   if (store.tables.groups.has(name)) return name
   const topic = retryTopic(name)
   if (!store.tables.topics.has(topic)) return name
-  const groups = poppersOf(name, store)
+  const groups = popGroupsOf(name, store)
   return groups.find(group => groups.length === 1 || hasRead(group, topic, store)) ?? name
 }
 
@@ -43,7 +43,7 @@ export function retryTopicsOfPop(
   if (!gate.isOn) return enableRetryTopicV2 ? [v2, v1] : [v1]
   const name = `${group}_${topic}`
   const isAmbiguous =
-    store.tables.groups.has(name) || poppersOf(name, store).some(other => other !== group)
+    store.tables.groups.has(name) || popGroupsOf(name, store).some(other => other !== group)
   if (isAmbiguous) return hasRead(group, v1, store) ? [v2, v1] : [v2]
   return enableRetryTopicV2 || store.tables.topics.has(v2) ? [v2, v1] : [v1]
 }

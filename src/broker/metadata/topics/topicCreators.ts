@@ -42,7 +42,7 @@ export class TopicCreators implements QuotaUsageView {
   }
 
   /** Ends a creation, successful or not. */
-  settled(topic: string): void {
+  endCreation(topic: string): void {
     this.#pending.delete(topic)
     this.#removeIfMissing(topic)
   }

@@ -252,7 +252,7 @@ export class TopicService {
       return created
     } finally {
       this.#creating.delete(name)
-      this.#creators.settled(name)
+      this.#creators.endCreation(name)
     }
   }
 

@@ -19,7 +19,7 @@ import {
 } from '../../../protocol/index.ts'
 import { isCancelled, type MessageInput } from '../../../store/index.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
-import { storedElsewhere } from '../../metadata/staticTopics/lateMessages.ts'
+import { forwardIfQueueMoved } from '../../metadata/staticTopics/lateMessages.ts'
 import type { ProduceContext } from '../context.ts'
 import { encodePair } from './propertyScan.ts'
 
@@ -50,14 +50,14 @@ function deliveryOf(stored: Buffer, broker: Needs): MessageInput | null {
   const queueId = Number(stored.toString('latin1', value.start, value.end))
   if (!Number.isInteger(queueId) || queueId < 0) return null
   if (topic === SystemTopic.SCHEDULE || topic === SystemTopic.TIMER) return null
-  return storedAgain(stored, topic, broker.topics.presentQueue(topic, queueId), broker.storeHost)
+  return copyForTopic(stored, topic, broker.topics.presentQueue(topic, queueId), broker.storeHost)
 }
 
 /**
  * Reads a pending message. Resolves to null if retention has deleted it, and to `unreadable` if it
  * is damaged; other members repair it.
  */
-export async function readWaiting(
+export async function readPending(
   { store, logger }: Pick<ProduceContext, 'logger' | 'store'>,
   physicalOffset: number
 ): Promise<Buffer | null | 'unreadable'> {
@@ -78,7 +78,7 @@ export async function deliveryAt(
   physicalOffset: number,
   finish = (message: MessageInput, _stored: Buffer): MessageInput => message
 ): Promise<MessageInput | null | 'unreadable'> {
-  const stored = await readWaiting(broker, physicalOffset)
+  const stored = await readPending(broker, physicalOffset)
   if (stored === null || stored === 'unreadable') return stored
   const message = deliveryOf(stored, broker)
   if (message !== null && isCancelled(broker.store.tables, message.topic, physicalOffset))
@@ -86,7 +86,7 @@ export async function deliveryAt(
   // `storeOnce` drops it. It must not reach another group's part of a static topic before that.
   if (message !== null && deletedTopicOf(broker.store.tables, stored) !== null) return message
   if (message !== null)
-    return await storedElsewhere(finish(message, stored), physicalOffset, broker)
+    return await forwardIfQueueMoved(finish(message, stored), physicalOffset, broker)
   broker.logger.warn('LMQ3064: Delayed message dropped: it names no topic', { physicalOffset })
   broker.store.losses.report({ cause: 'dropped', topic: '', groups: [], messages: 1 })
   return null
@@ -99,8 +99,8 @@ export function hasEndedEarly(stored: Buffer, physicalOffset: number, broker: Ne
 }
 
 /** Returns a copy of a timer message that stays pending at another log position. */
-export function stillWaiting(stored: Buffer, storeHost: Buffer): MessageInput {
-  return storedAgain(stored, SystemTopic.TIMER, 0, storeHost)
+export function relocatedTimerMessage(stored: Buffer, storeHost: Buffer): MessageInput {
+  return copyForTopic(stored, SystemTopic.TIMER, 0, storeHost)
 }
 
 /**
@@ -108,12 +108,12 @@ export function stillWaiting(stored: Buffer, storeHost: Buffer): MessageInput {
  * the due time, which is how `withoutLevelTime` recognizes it. Returns null if that property does
  * not fit.
  */
-export function waitingByTime(
+export function asTimerMessage(
   stored: Buffer,
   dueMs: number,
   storeHost: Buffer
 ): MessageInput | null {
-  const message = stillWaiting(stored, storeHost)
+  const message = relocatedTimerMessage(stored, storeHost)
   const time = encodePair(MessageProperty.TIMER_DELIVER_MS, String(dueMs))
   const properties = Buffer.concat([message.properties, time])
   return properties.length <= PROPERTIES_BYTES_MAX ? { ...message, properties } : null
@@ -127,7 +127,7 @@ export function withoutLevelTime(properties: Uint8Array): Uint8Array | null {
   return properties.subarray(0, at)
 }
 
-export function storedAgain(
+export function copyForTopic(
   stored: Buffer,
   topic: string,
   queueId: number,

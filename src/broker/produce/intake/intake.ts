@@ -23,8 +23,8 @@ import { CompactedIntake } from './compaction.ts'
 import { typeOf, typeProblem } from './messageType.ts'
 import { encodePair, PropertyScan, pairText } from './propertyScan.ts'
 import { BUSY, forbidden, ILLEGAL, type SendRejection } from './rejection.ts'
-import { steeringRejection } from './steering.ts'
-import { timeMessage } from './timedSend.ts'
+import { destinationRejection } from './steering.ts'
+import { scheduleTimerMessage } from './timedSend.ts'
 
 type Needs = Pick<
   ProduceContext,
@@ -262,7 +262,7 @@ export class Intake {
       if (hasAccount && !properties.appendText(SENT_BY_NAME, sender.user)) return ILLEGAL
       if (properties.dispatch === '') return null
     }
-    return steeringRejection(properties, topicName, sender, this.#broker.gate)
+    return destinationRejection(properties, topicName, sender, this.#broker.gate)
   }
 
   /**
@@ -325,10 +325,10 @@ export class Intake {
     target.queueId = target.storedQueueId = queueId
     target.transactionId = null
     target.recallHandle = null
-    if (isHalf) return this.#half()
+    if (isHalf) return this.#routeAsHalf()
     if (!delays) return null
-    if (properties.delayLevel > 0) return this.#delay(properties.delayLevel)
-    return properties.isTimer ? this.#time() : null
+    if (properties.delayLevel > 0) return this.#routeAsDelayed(properties.delayLevel)
+    return properties.isTimer ? this.#routeAsTimer() : null
   }
 
   /**
@@ -346,7 +346,7 @@ export class Intake {
   }
 
   /** Like `input`, but returns a copy that stays valid. */
-  keptInput(
+  copiedInput(
     topic: TopicSettings,
     head: MessageHead,
     bornHost: Buffer,
@@ -419,7 +419,7 @@ export class Intake {
   }
 
   /** Turns it into a half message, whatever its delay. */
-  #half(): SendRejection | null {
+  #routeAsHalf(): SendRejection | null {
     const { target, properties } = this
     target.transactionId = appendHalfPairs(
       properties,
@@ -431,7 +431,7 @@ export class Intake {
   }
 
   /** Turns it into a delayed message. */
-  #delay(level: number): SendRejection | null {
+  #routeAsDelayed(level: number): SendRejection | null {
     const { target, properties } = this
     const levels = this.#broker.config.settings.delayLevelsMs.length
     if (levels === 0) return null
@@ -442,14 +442,14 @@ export class Intake {
   }
 
   /** Turns it into a timer message, unless its delivery time has passed. */
-  #time(): SendRejection | null {
+  #routeAsTimer(): SendRejection | null {
     const { target: destination, properties } = this
     const { config, store } = this.#broker
     const target = {
       topic: destination.topic,
       realTargetPairs: realTargetPairs(destination.topic, destination.queueId)
     }
-    const timing = timeMessage(properties, target, config, store.dates.wallMs())
+    const timing = scheduleTimerMessage(properties, target, config, store.dates.wallMs())
     if (timing.kind === 'tooLong') return ILLEGAL
     if (timing.kind === 'refused') return timing
     if (timing.kind === 'now') return null
@@ -465,8 +465,8 @@ export class Intake {
    */
   #queueByPriority(topic: TopicSettings, requestedQueue: number, delays: boolean): number {
     const { properties } = this
-    const isFree = delays && topic.mapping === undefined
-    if (typeOf(properties) === 'PRIORITY' && isFree)
+    const mayChooseQueue = delays && topic.mapping === undefined
+    if (typeOf(properties) === 'PRIORITY' && mayChooseQueue)
       return queueOfPriority(properties.priority, topic.writeQueueNums)
     properties.dropPriority()
     return this.queueOf(topic, requestedQueue)

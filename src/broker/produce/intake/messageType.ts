@@ -35,12 +35,12 @@ export function typeOf(properties: PropertyScan): MessageType {
 export function typeProblem(
   properties: PropertyScan,
   topic: TopicSettings,
-  hasMeaning: boolean
+  isPriorityExplicit: boolean
 ): string | null {
   const expected = topicTypeOf(topic)
   if (expected === undefined || expected === 'MIXED' || expected === 'UNSPECIFIED') return null
   const actual = typeOf(properties)
   if (actual === expected) return null
-  if (actual === 'PRIORITY' && expected === 'NORMAL' && !hasMeaning) return null
+  if (actual === 'PRIORITY' && expected === 'NORMAL' && !isPriorityExplicit) return null
   return `TopicMessageType validate failed, the expected type is ${expected}, but actual type is ${actual}`
 }

@@ -1,6 +1,6 @@
 import {
   type AccessGate,
-  type Need,
+  type AccessRequirement,
   PUB,
   type Sender,
   SUB,
@@ -24,17 +24,17 @@ import type { SendRejection } from './rejection.ts'
  *
  * REAL_TOPIC and REAL_QID need no check: the broker appends its own, and the last ones count.
  */
-export function steeringRejection(
+export function destinationRejection(
   scan: PropertyScan,
   topic: string,
   sender: Sender,
   gate: AccessGate
 ): SendRejection | null {
-  const lack = gate.isOn ? gate.checkPermissions(sender, needsOf(scan, topic)) : null
-  return lack === null ? null : { code: lack.code, remark: lack.remark ?? '' }
+  const denial = gate.isOn ? gate.checkPermissions(sender, needsOf(scan, topic)) : null
+  return denial === null ? null : { code: denial.code, remark: denial.remark ?? '' }
 }
 
-function needsOf(scan: PropertyScan, topic: string): Need[] {
+function needsOf(scan: PropertyScan, topic: string): AccessRequirement[] {
   if (!isGroupTopic(topic))
     return scan.dispatch
       .split(',')

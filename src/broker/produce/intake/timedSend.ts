@@ -57,7 +57,7 @@ export function slotTime(dueMs: number, precisionMs: number): number {
  * Handles a scanned timer message. One that must wait gets its real topic and queue, RocketMQ's
  * TIMER_OUT_MS, and TIMER_DELIVER_MS, the millisecond of its delivery.
  */
-export function timeMessage(
+export function scheduleTimerMessage(
   scan: PropertyScan,
   target: { topic: string; realTargetPairs: string },
   config: LiveConfig,

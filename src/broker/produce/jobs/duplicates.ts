@@ -2,10 +2,10 @@
 import { getPhysicalOffset } from '../../../protocol/index.ts'
 import type { Store } from '../../../store/index.ts'
 import { type StoredSend, storedSend } from '../send/index.ts'
-import { findMarker, movedName, unreadableError, wasCancelled } from './markers.ts'
+import { findMarker, relocatedName, unreadableError, wasCancelled } from './markers.ts'
 
 /** How long a client may retry its own send, however short its `withinMs` is, in ms. */
-const REPEATED_WITHIN_MS = 120_000
+const CLIENT_RETRY_WINDOW_MS = 120_000
 
 /** A deduplication key of a topic. */
 export interface DeduplicationKey {
@@ -16,7 +16,7 @@ export interface DeduplicationKey {
 
 /** Returns how long the marker of a send is needed, in ms. */
 export function markerLifeMs(withinMs: number): number {
-  return Math.max(withinMs, REPEATED_WITHIN_MS)
+  return Math.max(withinMs, CLIENT_RETRY_WINDOW_MS)
 }
 
 export function searchStartMs(store: Store, withinMs: number): number {
@@ -24,7 +24,7 @@ export function searchStartMs(store: Store, withinMs: number): number {
 }
 
 /** Resolves to the message that a deduplication key's marker belongs to. */
-export async function sentAfter(store: Store, marker: Buffer): Promise<StoredSend | null> {
+export async function sendOfMarker(store: Store, marker: Buffer): Promise<StoredSend | null> {
   const message = await store.lookups.messageAt(getPhysicalOffset(marker, 0) + marker.length)
   if (message === null) throw unreadableError()
   return storedSend(message, 0)
@@ -37,7 +37,7 @@ export async function lastSent(
   sinceMs: number
 ): Promise<StoredSend | null> {
   let newest: Buffer | null = null
-  for (const each of [name, movedName(name)]) {
+  for (const each of [name, relocatedName(name)]) {
     const marker = await findMarker(store, each, sinceMs)
     if (
       marker !== null &&
@@ -45,7 +45,7 @@ export async function lastSent(
     )
       newest = marker
   }
-  const sent = newest === null ? null : await sentAfter(store, newest)
+  const sent = newest === null ? null : await sendOfMarker(store, newest)
   return sent === null || store.tables.topicEpochs.isDeleted(sent.topic, sent.physicalOffset)
     ? null
     : sent
@@ -59,7 +59,7 @@ export async function duplicateOf(
 ): Promise<StoredSend | null> {
   const nowMs = store.dates.storeMs()
   const marker = await findMarker(store, name, searchStartMs(store, withinMs))
-  const first = marker === null ? null : await sentAfter(store, marker)
+  const first = marker === null ? null : await sendOfMarker(store, marker)
   // Markers remain when their topic is deleted.
   if (first === null || store.tables.topicEpochs.isDeleted(first.topic, first.physicalOffset))
     return null

@@ -40,7 +40,7 @@ export class MarkedSends {
   }
 
   /** Resolves when the outcome of the pending send with this marker, if any, is known. */
-  async settled(name: string): Promise<void> {
+  async awaitOutcome(name: string): Promise<void> {
     const send = this.#pending.get(name)
     if (send !== undefined) await new Promise<void>(resolve => (send.onSettled = resolve))
   }
@@ -65,20 +65,20 @@ export class MarkedSends {
     return rejection
   }
 
-  settle(send: MarkedSend): void {
+  complete(send: MarkedSend): void {
     this.#pending.delete(send.name)
     send.onSettled?.()
   }
 
   /** After a timeout, the entry will still be committed if this node stays leader. */
-  async settleLate(send: MarkedSend): Promise<void> {
+  async completeAfterTimeout(send: MarkedSend): Promise<void> {
     const { store, platform } = this.#broker
     while (send.term.isActive) {
       const marker = await findMarker(store, send.name).catch(() => null)
       if (marker !== null && getPhysicalOffset(marker, 0) >= send.fromPosition) break
       await pause(platform.clock, OUTCOME_POLL_MS)
     }
-    this.settle(send)
+    this.complete(send)
   }
 }
 
@@ -114,7 +114,7 @@ class MarkedSend implements BatchAppendWaiter {
 
   stored(): void {
     const waiter = this.#waiter
-    this.#sends.settle(this)
+    this.#sends.complete(this)
     waiter.queueOffset = this.queueOffsets.at(-1)!
     waiter.physicalOffset = this.physicalOffsets.at(-1)!
     waiter.storeTimestamp = this.storeTimestamp
@@ -122,8 +122,8 @@ class MarkedSend implements BatchAppendWaiter {
   }
 
   failed(reason: AppendFailure): void {
-    if (reason === 'timeout') void this.#sends.settleLate(this)
-    else this.#sends.settle(this)
+    if (reason === 'timeout') void this.#sends.completeAfterTimeout(this)
+    else this.#sends.complete(this)
     this.#waiter.failed(reason)
   }
 }

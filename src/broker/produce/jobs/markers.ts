@@ -117,7 +117,7 @@ export async function newestMarkers(store: Store, name: string, max: number): Pr
  * Returns the name that a `sent` marker has after a relocation. It differs, or the relocation would
  * restart the deduplication window.
  */
-export function movedName(name: string): string {
+export function relocatedName(name: string): string {
   return `${name.slice(0, -1)}~`
 }
 
@@ -125,7 +125,7 @@ export function movedName(name: string): string {
  * Resolves to the marker that must precede the relocated copy of a message, so that its
  * deduplication key still finds it; null if it has no such key.
  */
-export async function movedMarker(
+export async function relocatedMarker(
   { store, storeHost }: Pick<ProduceContext, 'store' | 'storeHost'>,
   { original: stored }: MessageInput
 ): Promise<MessageInput | null> {
@@ -139,7 +139,7 @@ export async function movedMarker(
   const name = properties.get(MessageProperty.KEYS)
   if (topic !== MARKERS_TOPIC || name === undefined) return null
   // With `original`, it is dropped whenever the message is.
-  return { ...markerRecord(movedName(name), storeHost), original: stored }
+  return { ...markerRecord(relocatedName(name), storeHost), original: stored }
 }
 
 function markerBytes(host: string): number {

@@ -117,7 +117,7 @@ export class JobSends {
     if (deduplicationKey === null) return sendWith(path, request, caller, this.#broker, null)
     const key = { name: markerName('sent', topic, deduplicationKey), withinMs }
     return this.#mutex.run(key.name, async () => {
-      await this.#marked.settled(key.name)
+      await this.#marked.awaitOutcome(key.name)
       const isLookup = optionalText(fields, 'lookUpOnly') === 'true'
       return await (isLookup ? this.#lookUp(key) : this.#sendOnce(request, caller, key))
     })
@@ -147,7 +147,7 @@ export class JobSends {
     if (rejection !== null) return path.responses.rejection(rejection, original.version)
     const name = markerName('unique', topic, key)
     return await this.#mutex.run(name, async () => {
-      await this.#marked.settled(name)
+      await this.#marked.awaitOutcome(name)
       const { store, term, config } = broker
       term.throwIfEnded()
       // The bound avoids a search in tiered storage for each new key.
@@ -163,7 +163,7 @@ export class JobSends {
         result = await sendWith(path, request, caller, broker, (message, waiter) =>
           this.#marked.append(term, name, message, waiter, replaced)
         )
-        await this.#marked.settled(name)
+        await this.#marked.awaitOutcome(name)
       }
       if (last === null) await storeUnique(null)
       else if (last.key !== ownId) await decide(last, storeUnique)

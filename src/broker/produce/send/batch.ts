@@ -24,8 +24,8 @@ import type { ProduceContext } from '../context.ts'
 import {
   IN_BATCH,
   type Intake,
-  LIGHT_OFF,
-  type LightNames,
+  LIGHT_QUEUES_DISABLED,
+  type LightQueueNamer,
   type SendRejection
 } from '../intake/index.ts'
 import type { OpenSends } from './openSends.ts'
@@ -76,7 +76,7 @@ export type NotPut = 'notLeader' | 'lightOff'
 export interface BatchSender extends SendOutcome {
   readonly responses: SendResponses
   readonly open: OpenSends
-  readonly light: LightNames
+  readonly light: LightQueueNamer
   readonly intake: Intake
   arrived(send: SendWaiter): void
 }
@@ -104,7 +104,7 @@ export function putBatch(
     if (!(error instanceof ProtocolError)) throw error
     return path.responses.error(ResponseCode.MESSAGE_ILLEGAL, error.message)
   }
-  if (messages === LIGHT_OFF) return 'lightOff'
+  if (messages === LIGHT_QUEUES_DISABLED) return 'lightOff'
   if ('remark' in messages) return path.responses.rejection(messages, header.version)
   const { queueId } = messages[0]!
   const waiter = new BatchSendWaiter(
@@ -173,7 +173,7 @@ function readBatch(
         `the batch with its properties on each message has more than ${BATCH_BYTES_MAX} bytes`
       )
     const head = { flag: reader.flag, sysFlag, bornTimestamp, reconsumeTimes }
-    messages.push(intake.keptInput(topic, head, bornHost, reader.body, lightAt))
+    messages.push(intake.copiedInput(topic, head, bornHost, reader.body, lightAt))
   }
   return messages.length > 0 ? messages : illegal('the batch is empty')
 }

@@ -28,7 +28,7 @@ const UNSTORED = {
 }
 
 /** Responds to a retried send. */
-export interface RepeatedSendOutcome {
+export interface RetriedSendOutcome {
   respond(send: SendWaiter): void
   fail(send: SendWaiter, reason: AppendFailure): void
   recallHandle(message: StoredSend): string | null
@@ -61,7 +61,7 @@ export class OpenSends {
   readonly #stalls: Stalls
   /** Id of the connection that sent last. */
   #lastSender = -1
-  readonly #outcome: RepeatedSendOutcome
+  readonly #outcome: RetriedSendOutcome
   readonly #windowMs: () => number
   /** Open sends by topic and UNIQ_KEY; a batch by those of its first message. */
   readonly #byName = new Map<string, OpenSend[]>()
@@ -78,7 +78,7 @@ export class OpenSends {
     logger: Logger
     store: Store
     stalls: Stalls
-    outcome: RepeatedSendOutcome
+    outcome: RetriedSendOutcome
     /** Returns how long a send is remembered, ms; 0 for not at all. */
     windowMs: () => number
   }) {
@@ -141,7 +141,7 @@ export class OpenSends {
 
   /** Opens a send that was just appended, if it may belong to the backlog of a stall. */
   appended(header: SendHeader, body: Buffer, waiter: SendWaiter): void {
-    if (!this.#stalls.endedWithin(BACKLOG_MS) || !mayBeRepeated(header)) return
+    if (!this.#stalls.endedWithin(BACKLOG_MS) || !mayBeRetried(header)) return
     const messages = messagesOf(header, body)?.map(
       ({ name, bodyBytes, bodyCrc }): StoredSend => ({
         ...UNSTORED,
@@ -201,7 +201,7 @@ export class OpenSends {
       this.#lastSender = connection.id
       this.#stalls.check()
     }
-    if (this.#messages === 0 || !mayBeRepeated(header)) return false
+    if (this.#messages === 0 || !mayBeRetried(header)) return false
     const sent = messagesOf(header, body)
     const found = sent === null ? null : this.#find(sent, connection)
     if (found === null) return false
@@ -248,7 +248,7 @@ export class OpenSends {
 
   #find(sent: readonly MessageIdentity[], connection: Connection): OpenSend[] | null {
     for (const open of this.#byName.get(sent[0]!.name) ?? []) {
-      if (!open.isRepeatedBy(connection) || !isSame(open.messages[0]!, sent[0]!)) continue
+      if (!open.isRetryFrom(connection) || !isSame(open.messages[0]!, sent[0]!)) continue
       if (open.messages.length === sent.length) {
         if (open.messages.every((message, i) => isSame(message, sent[i]!))) return [open]
       } else if (open.messages.length === 1 && open.isStored && open.senders === null) {
@@ -371,7 +371,7 @@ export class OpenSends {
   }
 }
 
-function mayBeRepeated({ commandFlag, topic }: SendHeader): boolean {
+function mayBeRetried({ commandFlag, topic }: SendHeader): boolean {
   return (commandFlag & CommandFlag.oneway) === 0 && !topic.startsWith(RETRY_PREFIX)
 }
 

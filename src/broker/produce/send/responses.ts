@@ -125,7 +125,7 @@ export class SendResponses {
 /**
  * Returns a remark about compacted values if they keep the log from being trimmed; otherwise ''.
  */
-export function keptRemark(store: Store): string {
+export function compactedDiskRemark(store: Store): string {
   const { total } = store.tables.compacted.usage
   if (total === 0) return ''
   const { logStartPosition, logEndPosition } = store.runtime()

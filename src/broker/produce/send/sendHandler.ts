@@ -13,9 +13,9 @@ import type { TopicSettings } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handler, HandlerResult } from '../../core/handler.ts'
 import {
+  ForwardDeduplicator,
+  forwardedMessageOf,
   isStatic,
-  LateArrivals,
-  lateArrivalOf,
   type SentTo,
   type StaticTopic,
   targetOfSend
@@ -44,7 +44,7 @@ export function sendHandlers(path: SendPath): Handler<ProduceContext>[] {
     RequestCode.SEND_MESSAGE_V2,
     RequestCode.SEND_BATCH_MESSAGE
   ]
-  const arrivals = new LateArrivals()
+  const arrivals = new ForwardDeduplicator()
   return codes.map(code => ({
     code,
     needsLeader: true,
@@ -61,13 +61,13 @@ export function sendWith(
   broker: Needs,
   append: Append | null
 ): HandlerResult {
-  return new GeneralSend(path, new LateArrivals(), request, caller, broker, append).run()
+  return new GeneralSend(path, new ForwardDeduplicator(), request, caller, broker, append).run()
 }
 
 /** A send on the general path. Lives until the message is passed to the store. */
 class GeneralSend {
   readonly #path: SendPath
-  readonly #arrivals: LateArrivals
+  readonly #arrivals: ForwardDeduplicator
   readonly #request: RemotingCommand
   readonly #caller: Caller
   readonly #broker: Needs
@@ -77,7 +77,7 @@ class GeneralSend {
 
   constructor(
     path: SendPath,
-    arrivals: LateArrivals,
+    arrivals: ForwardDeduplicator,
     request: RemotingCommand,
     caller: Caller,
     broker: Needs,
@@ -153,7 +153,7 @@ class GeneralSend {
 
   #put(topic: TopicSettings): HandlerResult {
     if (!isStatic(topic)) return this.#putLocally(topic)
-    const arrival = lateArrivalOf(this.#header)
+    const arrival = forwardedMessageOf(this.#header)
     if (arrival === null) return this.#putStatic(topic)
     return this.#arrivals.once(arrival, this.#broker, () => {
       // Its queues may have moved while the log was searched.

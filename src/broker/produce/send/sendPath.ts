@@ -13,18 +13,18 @@ import {
 } from '../../../protocol/index.ts'
 import type { Connection, RequestHead } from '../../../remoting/index.ts'
 import type { AppendFailure } from '../../../store/index.ts'
-import { SlaveCopies } from '../../cluster/slaves/index.ts'
+import { SlaveAckWaiter } from '../../cluster/slaves/index.ts'
 import { REJECTION_DELAY_MS } from '../../core/quotas/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { logicalQueueOf, offsetSentTo } from '../../metadata/staticTopics/index.ts'
 import type { ProduceContext } from '../context.ts'
-import { AT_ONCE, Intake, LIGHT_OFF, LightNames, SENT } from '../intake/index.ts'
+import { AT_ONCE, Intake, LIGHT_QUEUES_DISABLED, LightQueueNamer, SENT } from '../intake/index.ts'
 import { recallHandle } from '../intake/recallHandle.ts'
 import { isHalf } from '../transaction/half.ts'
 import { type Append, type BatchSender, type NotPut, putBatch, type SendTarget } from './batch.ts'
 import { OpenSends } from './openSends.ts'
 import { hasLowestPriority, liteTopicRejection } from './ownClient.ts'
-import { keptRemark, SendResponses } from './responses.ts'
+import { compactedDiskRemark, SendResponses } from './responses.ts'
 import type { StoredSend } from './storedSend.ts'
 import { SendWaiter } from './waiters.ts'
 
@@ -54,13 +54,13 @@ export class SendPath implements BatchSender {
   readonly intake: Intake
   /** Sends that clients may retry even though they are already stored. */
   readonly open: OpenSends
-  readonly light: LightNames
+  readonly light: LightQueueNamer
   readonly #broker: Needs
   readonly #acceptsWrites: () => boolean
   /**
    * Slaves of a SYNC_MASTER, for which responses wait; null if this broker is not a SYNC_MASTER.
    */
-  readonly copies: SlaveCopies<SendWaiter> | null
+  readonly copies: SlaveAckWaiter<SendWaiter> | null
   readonly #header = new SendHeader()
   /** null without access control. */
   readonly #signed: SignedValues | null
@@ -69,13 +69,13 @@ export class SendPath implements BatchSender {
     this.#broker = broker
     this.#signed = broker.gate.isOn ? new SignedValues() : null
     this.intake = new Intake(broker)
-    this.light = new LightNames(broker.store, broker.config, broker.limits)
+    this.light = new LightQueueNamer(broker.store, broker.config, broker.limits)
     this.#acceptsWrites = acceptsWrites
     const isSync =
       broker.config.settings.part === 'master' && broker.config.values.brokerRole === 'SYNC_MASTER'
-    this.copies = isSync ? new SlaveCopies(broker, send => this.#copied(send)) : null
+    this.copies = isSync ? new SlaveAckWaiter(broker, send => this.#writeIfConnected(send)) : null
     this.responses = new SendResponses(broker.config, broker.storeHost, () =>
-      keptRemark(broker.store)
+      compactedDiskRemark(broker.store)
     )
     this.open = new OpenSends({
       clock: broker.platform.clock,
@@ -183,7 +183,7 @@ export class SendPath implements BatchSender {
       intake.check(topic, queueId, isHalf(header, properties), rules, target.usage)
     if (rejection !== null) return this.responses.rejection(rejection, header.version)
     const lightAt = this.light.name(properties, topic)
-    if (lightAt === LIGHT_OFF) return 'lightOff'
+    if (lightAt === LIGHT_QUEUES_DISABLED) return 'lightOff'
     if (typeof lightAt !== 'number') return this.responses.rejection(lightAt, header.version)
     const message = intake.input(topic, header, bornHost, body, lightAt)
     const waiter = new SendWaiter(
@@ -243,7 +243,7 @@ export class SendPath implements BatchSender {
     if (this.copies?.holds(send) !== true) this.#write(send)
   }
 
-  #copied(send: SendWaiter): void {
+  #writeIfConnected(send: SendWaiter): void {
     if (send.connection.closed) this.open.undelivered(send)
     else this.#write(send)
   }
@@ -267,7 +267,7 @@ export class SendPath implements BatchSender {
   }
 
   #delay(send: SendWaiter): void {
-    this.#broker.platform.clock.after(send.delayMs, () => this.#copied(send))
+    this.#broker.platform.clock.after(send.delayMs, () => this.#writeIfConnected(send))
     send.delayMs = 0
   }
 

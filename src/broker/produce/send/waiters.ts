@@ -135,7 +135,7 @@ export class OpenSend {
   }
 
   /** Returns whether the same message from this connection is a retry. */
-  isRepeatedBy(connection: Connection): boolean {
+  isRetryFrom(connection: Connection): boolean {
     if (this.senders !== null) return !this.senders.includes(connection)
     return this.waiting.every(send => send.connection.closed)
   }

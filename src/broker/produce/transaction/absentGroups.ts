@@ -10,7 +10,7 @@ const POLL_INTERVAL_MS = 500
  * checked and no check is counted, so a producer that connects gets the next one. Each is released
  * when a producer connects, or at its deadline.
  */
-export class AbsentGroups {
+export class OfflineProducerGroups {
   readonly #clock: Pick<Clock, 'every'>
   readonly #timeMs: () => number
   readonly #hasProducer: (target: CheckTarget) => boolean

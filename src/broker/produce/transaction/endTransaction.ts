@@ -15,15 +15,15 @@ import { type AppendRejection, QuotaUsage } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
 import type { Handler } from '../../core/handler.ts'
-import { storedElsewhere } from '../../metadata/staticTopics/lateMessages.ts'
+import { forwardIfQueueMoved } from '../../metadata/staticTopics/lateMessages.ts'
 import type { ProduceContext } from '../context.ts'
-import type { Endings } from './endings.ts'
+import type { TransactionCloser } from './endings.ts'
 import { committedMessage, type HalfMessage, readHalf } from './halfMessage.ts'
 import { countEnded } from './metrics.ts'
 
 const NOT_FOUND = 'Find prepared transaction message failed'
 
-interface End {
+interface EndRequest {
   sender: Sender
   group: string
   halfQueueOffset: number
@@ -40,7 +40,7 @@ interface End {
  * RocketMQ, a transaction ends only once: a second request finds it closed.
  */
 export function endTransaction(
-  endings: Endings,
+  endings: TransactionCloser,
   { limits, config }: Pick<ProduceContext, 'limits' | 'config'>
 ): Handler<ProduceContext> {
   const running = new QuotaUsage()
@@ -82,8 +82,8 @@ export function endTransaction(
 }
 
 async function applyDecision(
-  end: End,
-  endings: Endings,
+  end: EndRequest,
+  endings: TransactionCloser,
   broker: ProduceContext
 ): Promise<RemotingCommand> {
   const bytes = await broker.store.lookups.messageAt(end.physicalOffset)
@@ -100,7 +100,7 @@ async function applyDecision(
   const isDeleted = (): boolean => deletedTopicOf(broker.store.tables, half.bytes) !== null
   let message = end.commits && isOpen ? committedMessage(half, broker) : null
   if (message !== null && !isDeleted())
-    message = await storedElsewhere(message, physicalOffset, broker)
+    message = await forwardIfQueueMoved(message, physicalOffset, broker)
   const ending = await endings.close(physicalOffset, message)
   if (ending === 'ended' && end.commits && isDeleted())
     return response(
@@ -115,7 +115,11 @@ async function applyDecision(
   return rejected(ending.open)
 }
 
-function rejectionOf(end: End, half: HalfMessage, broker: ProduceContext): RemotingCommand | null {
+function rejectionOf(
+  end: EndRequest,
+  half: HalfMessage,
+  broker: ProduceContext
+): RemotingCommand | null {
   const { stored } = half
   const immunityMs = immunityOf(half, broker.config.values.transactionTimeOut)
   const nowMs = broker.store.raft.timeMs()

@@ -12,13 +12,13 @@ type Needs = Pick<
 const BUSY_PAUSE_MS = 20
 
 /** `open`: the transaction did not end, for this reason. */
-export type Ending = 'ended' | 'notInDoubt' | { open: AppendRejection }
+export type CloseResult = 'ended' | 'notInDoubt' | { open: AppendRejection }
 
 /**
  * Ends transactions, with one attempt at a time for each. A second attempt finds the transaction
  * closed; while it is unknown whether the first one succeeded, it waits.
  */
-export class Endings {
+export class TransactionCloser {
   readonly #broker: Needs
   readonly #mutex = new KeyedMutex<number>()
 
@@ -40,7 +40,7 @@ export class Endings {
    * `exclusively`. Rejects with NotLeaderError if the leadership was lost: the next leader knows
    * whether it was done.
    */
-  async close(physicalOffset: number, message: MessageInput | null): Promise<Ending> {
+  async close(physicalOffset: number, message: MessageInput | null): Promise<CloseResult> {
     const { store, term, platform, config } = this.#broker
     const { clock } = platform
     const untilMs = clock.monotonicMs() + config.values.waitTimeMillsInTransactionQueue

@@ -15,7 +15,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { MessageInput } from '../../../store/index.ts'
 import type { ProduceContext } from '../context.ts'
-import { storedAgain } from '../intake/delivery.ts'
+import { copyForTopic } from '../intake/delivery.ts'
 
 /** A half message as stored in the log, with its routing properties. */
 export interface HalfMessage {
@@ -47,7 +47,7 @@ export function readHalf(bytes: Buffer): HalfMessage | null {
 export function committedMessage(half: HalfMessage, broker: ProduceContext): MessageInput {
   const { bytes, stored, realTopic, realQueueId } = half
   const queueId = broker.topics.presentQueue(realTopic, realQueueId)
-  const message = storedAgain(bytes, realTopic, queueId, broker.storeHost)
+  const message = copyForTopic(bytes, realTopic, queueId, broker.storeHost)
   const plain = message.sysFlag & ~MessageSysFlag.transactionMask
   return Object.assign(message, {
     sysFlag: plain | MessageSysFlag.transactionCommit,
@@ -62,7 +62,7 @@ export function abandonedMessage(
   checks: number
 ): MessageInput {
   return {
-    ...storedAgain(half.bytes, SystemTopic.TRANS_CHECK_MAX_TIME, 0, storeHost),
+    ...copyForTopic(half.bytes, SystemTopic.TRANS_CHECK_MAX_TIME, 0, storeHost),
     properties: withCheckTimes(half.stored, checks)
   }
 }
@@ -75,7 +75,7 @@ export function resumedMessage(bytes: Buffer, storeHost: Buffer): MessageInput |
   const stored = decodeStoredMessage(bytes)
   if (stored.topic !== SystemTopic.TRANS_CHECK_MAX_TIME) return null
   return {
-    ...storedAgain(bytes, SystemTopic.TRANS_HALF, 0, storeHost),
+    ...copyForTopic(bytes, SystemTopic.TRANS_HALF, 0, storeHost),
     properties: withCheckTimes(stored, 0)
   }
 }

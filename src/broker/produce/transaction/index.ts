@@ -1,15 +1,15 @@
 import type { Feature } from '../../core/feature.ts'
 import type { ProduceContext } from '../context.ts'
-import { Endings } from './endings.ts'
+import { TransactionCloser } from './endings.ts'
 import { endTransaction } from './endTransaction.ts'
 import { transactionMetrics } from './metrics.ts'
-import { pinnedHalves } from './pinned.ts'
+import { pinnedHalfMessages } from './pinned.ts'
 import { resumeCheck } from './resumeCheck.ts'
 import { TransactionChecks } from './transactionChecks.ts'
 
 /** Transactional messages: commit, rollback, and checks of unresolved transactions. */
 export function transactions(broker: ProduceContext): Feature<ProduceContext> {
-  const endings = new Endings(broker)
+  const endings = new TransactionCloser(broker)
   broker.config.onChange(changed => {
     if (changed.some(name => name.startsWith('transaction')))
       broker.term.find(TransactionChecks)?.refill()
@@ -17,7 +17,7 @@ export function transactions(broker: ProduceContext): Feature<ProduceContext> {
   return {
     handlers: () => [endTransaction(endings, broker), resumeCheck],
     lead: term => term.hold(new TransactionChecks(broker, term, endings)),
-    pinned: pinnedHalves(broker),
+    pinned: pinnedHalfMessages(broker),
     metrics: families => transactionMetrics(broker, families)
   }
 }

@@ -1,5 +1,5 @@
 import type { CoreContext } from '../../core/context.ts'
-import type { Families, Values } from '../../core/families.ts'
+import type { MetricFamilies, Values } from '../../core/families.ts'
 
 /** Statistics by topic. RocketMQ has no such items. */
 const COMMITS = 'TRANSACTION_COMMIT_NUMS'
@@ -10,7 +10,7 @@ export function countEnded({ stats }: CoreContext, topic: string, commits: boole
   stats.item(commits ? COMMITS : ROLLBACKS, topic).add(1, 1)
 }
 
-export function transactionMetrics({ store, stats }: CoreContext, families: Families): void {
+export function transactionMetrics({ store, stats }: CoreContext, families: MetricFamilies): void {
   const byTopic = (name: string): Values =>
     Array.from(stats.items(name), ([topic, { value }]) => [{ topic }, value])
   families.gauge('rocketmq_half_messages', 'Transactions in doubt', store.tables.transactions.size)

@@ -3,7 +3,7 @@ import type { CoreContext } from '../../core/context.ts'
 import { meanSize, type PinnedMessages, SIZE_SAMPLES } from '../../core/pinned.ts'
 
 /** Pins unresolved half messages. After relocation the transaction refers to the copy. */
-export function pinnedHalves({ store, storeHost }: CoreContext): PinnedMessages {
+export function pinnedHalfMessages({ store, storeHost }: CoreContext): PinnedMessages {
   async function* copiesBefore(before: number): AsyncGenerator<MessageInput> {
     const blocking = [...store.tables.transactions.values()].filter(
       ({ physicalOffset, copyPosition = physicalOffset }) => copyPosition < before

@@ -6,9 +6,9 @@ import { AT_ONCE, DueQueue, DueWork } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { newTopic } from '../../metadata/topics/index.ts'
 import type { ProduceContext } from '../context.ts'
-import { AbsentGroups } from './absentGroups.ts'
+import { OfflineProducerGroups } from './absentGroups.ts'
 import { CheckProducers, checkCommand } from './checkProducers.ts'
-import type { Endings } from './endings.ts'
+import type { TransactionCloser } from './endings.ts'
 import { abandonedMessage, type HalfMessage, readHalf } from './halfMessage.ts'
 
 type Needs = Pick<
@@ -59,10 +59,10 @@ interface DueCheck {
  */
 export class TransactionChecks {
   readonly #broker: Needs
-  readonly #endings: Endings
+  readonly #endings: TransactionCloser
   readonly #producers: CheckProducers
   readonly #due = new DueQueue()
-  readonly #absent: AbsentGroups
+  readonly #absent: OfflineProducerGroups
   readonly #work: DueWork<never>
   /** Log time since which producers can connect to this leader. */
   readonly #leadsSinceMs: number
@@ -72,12 +72,12 @@ export class TransactionChecks {
    */
   readonly #notBeforeMs: number
 
-  constructor(broker: Needs, term: LeaderTerm, endings: Endings) {
+  constructor(broker: Needs, term: LeaderTerm, endings: TransactionCloser) {
     this.#broker = broker
     this.#endings = endings
     this.#producers = new CheckProducers(broker)
     const { store, config } = broker
-    this.#absent = new AbsentGroups(term, {
+    this.#absent = new OfflineProducerGroups(term, {
       timeMs: () => store.raft.timeMs(),
       hasProducer: half => this.#producers.hasProducer(half),
       release: physicalOffset => this.#due.add(store.raft.timeMs(), physicalOffset),

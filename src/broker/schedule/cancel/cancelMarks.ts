@@ -31,8 +31,8 @@ const MARKS_LENGTH_MAX = 6_000_000
  * A topic that uses fewer characters than this may exceed the quota by half, because twenty topics
  * could exhaust it.
  */
-const FEW_LENGTH = 1_200
-const FEW_FACTOR = 1.5
+const SMALL_USAGE_LENGTH = 1_200
+const SMALL_USAGE_FACTOR = 1.5
 /**
  * Maximum number of marks removed at once, and the pause after all removable ones are removed, in
  * ms.
@@ -78,7 +78,7 @@ export class CancelMarks {
   readonly #deliveriesOf: DeliveriesOf
   readonly #limit: FairLimit
   /** End of the log when this node last began to lead. */
-  #ledFrom = 0
+  #termStartPosition = 0
   /** Log time of the next sweep, ms. */
   #sweepMs = 0
 
@@ -94,8 +94,8 @@ export class CancelMarks {
   }
 
   /** Records the end of the log at the beginning of a term. */
-  led(): void {
-    this.#ledFrom = this.#broker.store.lookups.endPosition
+  onBecameLeader(): void {
+    this.#termStartPosition = this.#broker.store.lookups.endPosition
   }
 
   /**
@@ -105,8 +105,8 @@ export class CancelMarks {
     await this.#sweep()
     const length = copies.length * String(this.#broker.store.lookups.endPosition).length
     for (const topic of new Set(copies.map(copy => copy.topic))) {
-      const isFew = this.#limit.usage.of(topic) + length <= FEW_LENGTH
-      if (!this.#limit.admits(topic, length, isFew ? FEW_FACTOR : 1))
+      const isSmallUsage = this.#limit.usage.of(topic) + length <= SMALL_USAGE_LENGTH
+      if (!this.#limit.admits(topic, length, isSmallUsage ? SMALL_USAGE_FACTOR : 1))
         throw new TooManyMarksError(
           `too many messages of ${topic} were cancelled in their queues: wait until retention has removed some`
         )
@@ -243,7 +243,7 @@ export class CancelMarks {
     return copies.filter(copy => {
       const ageMs = nowMs - copy.storeTimestamp
       return (
-        (own.countedMs > ageMs || copy.physicalOffset >= this.#ledFrom) &&
+        (own.countedMs > ageMs || copy.physicalOffset >= this.#termStartPosition) &&
         others.every(({ countedMs }) => countedMs > ageMs) &&
         ![own, ...others].some(offsets => isRead(copy, offsets))
       )
@@ -283,8 +283,9 @@ export class CancelMarks {
     for (const topic of tables.valueUsage(CANCELLED).owners())
       for (const [key, [level, offset]] of cancelledOf(topic).entries(tables)) {
         const hasLeft = level !== undefined && tables.delayProgress(level) > offset!
-        const isGone = Number(key) < Math.max(tables.keptFrom(0), tables.topicEpochs.startOf(topic))
-        if (removed.length < SWEEP_MAX && (hasLeft || isGone))
+        const isDeleted =
+          Number(key) < Math.max(tables.keptFrom(0), tables.topicEpochs.startOf(topic))
+        if (removed.length < SWEEP_MAX && (hasLeft || isDeleted))
           removed.push(store.execute(cancelledOf(topic).put(key, null)))
       }
     await Promise.all(removed)
@@ -300,7 +301,7 @@ function isRead({ stored }: Copy, { queues }: ReadOffsets): boolean {
 
 function readOffsets({ reader, queues }: Store, topic: string): ReadOffsets {
   return {
-    countedMs: Math.floor(reader.countedMs),
+    countedMs: Math.floor(reader.trackedMs),
     queues: queues
       .queueIds(topic)
       .map(queueId => ({ queueId, offset: reader.deliveredOffset(topic, queueId) }))

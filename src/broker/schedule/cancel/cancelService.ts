@@ -43,13 +43,13 @@ import {
   consumersOf,
   findAll,
   findCopies,
+  isAwaitingDelivery,
   isPassed,
   isPending,
   type Selection,
   sentWith,
   TooManyCopiesError,
-  timerOf,
-  waits
+  timerOf
 } from './copies.ts'
 import { discardDeadLetters } from './discard.ts'
 import { UniqueSends } from './uniqueSends.ts'
@@ -86,7 +86,7 @@ export class CancelService implements Feature<ScheduleContext> {
   }
 
   lead(): void {
-    this.#marks.led()
+    this.#marks.onBecameLeader()
   }
 
   handlers(): Handler<ScheduleContext>[] {
@@ -121,11 +121,12 @@ export class CancelService implements Feature<ScheduleContext> {
     const topic = requiredText(fields, 'topic')
     const key = optionalText(fields, 'key')
     if (key !== null) return [{ topic, key, isId: false }]
-    const once = optionalText(fields, 'deduplicationKey')
-    if (once === null) return [{ topic, key: requiredText(fields, 'messageId'), isId: true }]
+    const deduplicationKey = optionalText(fields, 'deduplicationKey')
+    if (deduplicationKey === null)
+      return [{ topic, key: requiredText(fields, 'messageId'), isId: true }]
     const selections: Selection[] = []
     // Earlier uses of the key that are done would make every cancellation too late.
-    for (const selection of await sentWith(store, topic, once))
+    for (const selection of await sentWith(store, topic, deduplicationKey))
       if (selections.length === 0 || (await isPending(store, selection))) selections.push(selection)
     return selections
   }
@@ -148,7 +149,7 @@ export class CancelService implements Feature<ScheduleContext> {
       }
     const result = WaitingList.of()
     for (const copy of last.values()) {
-      const isWaiting = await waits(store, copy)
+      const isWaiting = await isAwaitingDelivery(store, copy)
       if (!isWaiting && !(await wasCancelled(store, copy))) continue
       const { messageId, group, stored } = copy
       const { topic, queueId, queueOffset, reconsumeTimes } = stored
@@ -291,7 +292,7 @@ export class CancelService implements Feature<ScheduleContext> {
     const jobOf = (markOf: DueJob<Copy>['markOf']): DueJob<Copy> => ({
       moves: ending === 'cancel',
       messageOf: async copy =>
-        (await waits(store, copy)) ? this.#replacement(copy, ending) : 'skip',
+        (await isAwaitingDelivery(store, copy)) ? this.#replacement(copy, ending) : 'skip',
       markOf: (copies, messages) => {
         ended += copies.length
         return markOf(copies, messages)
@@ -308,7 +309,7 @@ export class CancelService implements Feature<ScheduleContext> {
     }
     const timedJob = jobOf(copies => ({
       commands: [{ type: 'timersDone', timers: copies.map(timerOf) }],
-      isSet: async () => !(await waits(store, copies[0]!).catch(() => true))
+      isSet: async () => !(await isAwaitingDelivery(store, copies[0]!).catch(() => true))
     }))
     for (;;) {
       const { moves } = this.#timers
@@ -321,7 +322,9 @@ export class CancelService implements Feature<ScheduleContext> {
   }
 
   async #waiting(copies: readonly Copy[]): Promise<Copy[]> {
-    const isWaiting = await Promise.all(copies.map(copy => waits(this.#broker.store, copy)))
+    const isWaiting = await Promise.all(
+      copies.map(copy => isAwaitingDelivery(this.#broker.store, copy))
+    )
     return copies.filter((_, at) => isWaiting[at])
   }
 

@@ -10,8 +10,13 @@ import {
 } from '../../../protocol/index.ts'
 import { isCancelled, type Store, type TimerRef } from '../../../store/index.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
-import { lastSent, sentAfter } from '../../produce/jobs/duplicates.ts'
-import { findMarkers, markerName, movedName, unreadableError } from '../../produce/jobs/markers.ts'
+import { lastSent, sendOfMarker } from '../../produce/jobs/duplicates.ts'
+import {
+  findMarkers,
+  markerName,
+  relocatedName,
+  unreadableError
+} from '../../produce/jobs/markers.ts'
 
 /** Maximum number of a topic's messages with one key that a request inspects. */
 const COPIES_MAX = 1_000
@@ -104,7 +109,7 @@ export function timerOf({ stored, physicalOffset }: Copy): TimerRef {
 }
 
 /** Resolves to whether a delayed or timer copy is neither delivered nor cancelled. */
-export async function waits({ tables, lookups }: Store, copy: Copy): Promise<boolean> {
+export async function isAwaitingDelivery({ tables, lookups }: Store, copy: Copy): Promise<boolean> {
   const { topic, queueId, queueOffset } = copy.stored
   if (topic === SystemTopic.SCHEDULE)
     return (
@@ -131,7 +136,7 @@ export async function isPending(store: Store, selection: Selection): Promise<boo
   // In the order in which a message moves, so that it cannot slip through.
   for (const where of [SystemTopic.SCHEDULE, SystemTopic.TIMER])
     for (const copy of await findCopies(store, where, selection))
-      if (await waits(store, copy)) return true
+      if (await isAwaitingDelivery(store, copy)) return true
   const groups = consumersOf(store, selection.topic)
   return (await findCopies(store, selection.topic, selection)).some(
     copy => groups.length === 0 || !groups.every(group => isPassed(store, copy, group))
@@ -142,7 +147,7 @@ export async function isPending(store: Store, selection: Selection): Promise<boo
 export async function sentWith(store: Store, topic: string, key: string): Promise<Selection[]> {
   const name = markerName('sent', topic, key)
   const markers = []
-  for (const each of [name, movedName(name)]) {
+  for (const each of [name, relocatedName(name)]) {
     const found = await findMarkers(store, each, COPIES_MAX)
     if (found === null)
       throw new TooManyCopiesError(`too many messages have the key ${key}: use their ids`)
@@ -152,7 +157,7 @@ export async function sentWith(store: Store, topic: string, key: string): Promis
   const unique = await lastSent(store, markerName('unique', topic, key), 0)
   if (unique !== null) ids.add(unique.key)
   for (const marker of markers) {
-    const sent = await sentAfter(store, marker).catch((error: unknown) => {
+    const sent = await sendOfMarker(store, marker).catch((error: unknown) => {
       // A message that was still pending when its segment was trimmed has a newer marker.
       if (getPhysicalOffset(marker, 0) < store.runtime().logStartPosition) return null
       throw error

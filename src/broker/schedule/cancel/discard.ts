@@ -28,7 +28,7 @@ export async function discardDeadLetters(
     return response(ResponseCode.INVALID_PARAMETER, `pass 1 to ${DISCARDED_MAX} log positions`)
   const copies: Copy[] = []
   for (const physicalOffset of new Set(positions)) {
-    const bytes = await store.lookups.namedMessage(physicalOffset)
+    const bytes = await store.lookups.messageAtOrThrow(physicalOffset)
     const stored = bytes === null ? null : { ...decodeStoredMessage(bytes), body: NO_BODY }
     if (stored?.topic !== topic)
       return response(

@@ -14,7 +14,7 @@ import type { StoredSend } from '../../produce/send/index.ts'
 import type { ScheduleContext } from '../context.ts'
 import type { TimerService } from '../timer/index.ts'
 import type { CancelMarks } from './cancelMarks.ts'
-import { type Copy, findCopies, type Selection, timerOf, waits } from './copies.ts'
+import { type Copy, findCopies, isAwaitingDelivery, type Selection, timerOf } from './copies.ts'
 
 /** SEND_UNIQUE: sends that depend on whether the last message with their key still waits. */
 export class UniqueSends {
@@ -84,7 +84,7 @@ export class UniqueSends {
         commands: [{ type: 'timersDone', timers: [timerOf(copy)] } as const]
       }
       const replace = async (): Promise<void> =>
-        await store((await waits(this.#broker.store, copy)) ? replaced : null)
+        await store((await isAwaitingDelivery(this.#broker.store, copy)) ? replaced : null)
       if (await this.#timers.replace(replace, moves)) return
     }
   }
@@ -93,7 +93,7 @@ export class UniqueSends {
   async #delayed(where: string, selection: Selection): Promise<Copy | null> {
     const { store } = this.#broker
     for (const copy of await findCopies(store, where, selection))
-      if (copy.group === '' && (await waits(store, copy))) return copy
+      if (copy.group === '' && (await isAwaitingDelivery(store, copy))) return copy
     return null
   }
 }

@@ -108,7 +108,7 @@ export class RecurringJobs implements Feature<ScheduleContext> {
       {
         ...common,
         code: JobRequestCode.PUT_REPEATING_JOB,
-        handle: this.#denying(async (request, caller) => {
+        handle: this.#withAuthDenial(async (request, caller) => {
           const next = await this.#put(request, caller).catch((error: unknown) => {
             if (error instanceof ScheduleError) return illegal(error.message)
             throw error
@@ -132,7 +132,7 @@ export class RecurringJobs implements Feature<ScheduleContext> {
       {
         ...common,
         code: JobRequestCode.REMOVE_REPEATING_JOB,
-        handle: this.#denying(async (request, caller) => {
+        handle: this.#withAuthDenial(async (request, caller) => {
           const fields = request.extFields
           const topic = requiredText(fields, 'topic')
           const key = requiredText(fields, 'key')
@@ -151,7 +151,7 @@ export class RecurringJobs implements Feature<ScheduleContext> {
   }
 
   /** Wraps a handler so that its AuthError becomes a denial. */
-  #denying(
+  #withAuthDenial(
     handle: (request: RemotingCommand, caller: Caller) => Promise<RemotingCommand>
   ): Handler['handle'] {
     return (request, caller) =>
@@ -288,7 +288,7 @@ export class RecurringJobs implements Feature<ScheduleContext> {
     const message =
       intake.rejection(topic, queueId, address) ??
       intake.check(topic, queueId, false, SENT, usage) ??
-      intake.keptInput(topic, head, storeHost, body)
+      intake.copiedInput(topic, head, storeHost, body)
     if (!('remark' in message)) usage?.sent(1, storedBytes(message))
     return message
   }

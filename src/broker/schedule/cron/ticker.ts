@@ -75,7 +75,7 @@ export class Ticker {
   /** Latest wall clock time since the schedules were last reviewed, in ms. */
   #latestMs: number
   /** Jobs that may have been scheduled by a clock that was ahead. */
-  #unreviewed: string[] = []
+  #jobsToReschedule: string[] = []
 
   constructor(
     broker: Needs,
@@ -168,7 +168,7 @@ export class Ticker {
       job === null ? removalOf(name) : [putDefinition(name, job), putTime(name, nextMs)]
     if (areSet(store.tables, commands)) return false
     const before = definitionOf(store.tables, name)
-    await this.#work.deliverAll(this.#changing, [{ name, commands }])
+    await this.#work.deliverAll(this.#changeJob, [{ name, commands }])
     if (before !== null) this.#removed(name, before)
     if (job !== null) this.usage.add(job.owner, job.weight)
     if (nextMs !== null) this.#due.add(nextMs, name)
@@ -193,24 +193,24 @@ export class Ticker {
     const { tables, dates } = this.#broker.store
     const nowMs = dates.wallMs()
     if (nowMs < this.#latestMs - SLACK_MS) {
-      this.#unreviewed = jobNames(tables)
+      this.#jobsToReschedule = jobNames(tables)
       this.#latestMs = nowMs
       this.#fill()
     }
     this.#latestMs = Math.max(this.#latestMs, nowMs)
-    if (this.#unreviewed.length > 0) await this.#review(nowMs)
+    if (this.#jobsToReschedule.length > 0) await this.#reschedule(nowMs)
     const times = new Map<string, number>()
     while (times.size < TICKS_MAX && this.#due.nextDueMs <= nowMs) {
       const name = this.#due.take()!
       if (tickMsOf(tables, name) <= nowMs) times.set(name, tickMsOf(tables, name))
     }
-    if (times.size === 0) return this.#unreviewed.length > 0 ? nowMs + 1 : this.#due.nextDueMs
+    if (times.size === 0) return this.#jobsToReschedule.length > 0 ? nowMs + 1 : this.#due.nextDueMs
     const ending = [...times.keys()].map(name => [name, definitionOf(tables, name)!] as const)
     try {
       const names = await this.#skip([...times.keys()], nowMs)
       if (names.length === 0) return AT_ONCE
       const ticks = names.map((name): Change => ({ name, commands: [] }))
-      if (typeof (await this.#work.deliver(this.#ticking, ticks)) === 'string')
+      if (typeof (await this.#work.deliver(this.#tickJob, ticks)) === 'string')
         return nowMs + RETRY_MS
       await this.#work.drained()
       return AT_ONCE
@@ -242,7 +242,7 @@ export class Ticker {
       const nextMs = nextTickMs(job, nowMs)
       skipped.push({ name, commands: nextMs === null ? removalOf(name) : [putTime(name, nextMs)] })
     }
-    if (skipped.length > 0) await this.#work.deliverAll(this.#changing, skipped)
+    if (skipped.length > 0) await this.#work.deliverAll(this.#changeJob, skipped)
     return names.filter(name => skipped.every(change => change.name !== name))
   }
 
@@ -260,14 +260,14 @@ export class Ticker {
   }
 
   /** Reschedules some jobs after the clocks went back. */
-  async #review(nowMs: number): Promise<void> {
-    const names = this.#unreviewed.slice(-TICKS_MAX)
+  async #reschedule(nowMs: number): Promise<void> {
+    const names = this.#jobsToReschedule.slice(-TICKS_MAX)
     const changes = names.flatMap((name): Change[] => {
       const nextMs = this.#correctedMs(name, nowMs)
       return nextMs === null ? [] : [{ name, commands: [putTime(name, nextMs)] }]
     })
-    await this.#work.deliverAll(this.#changing, changes)
-    this.#unreviewed.length -= names.length
+    await this.#work.deliverAll(this.#changeJob, changes)
+    this.#jobsToReschedule.length -= names.length
     const { store, logger } = this.#broker
     for (const { name } of changes) this.#due.add(tickMsOf(store.tables, name), name)
     if (changes.length > 0)
@@ -314,7 +314,7 @@ export class Ticker {
     return { commands, isSet: () => areSet(this.#broker.store.tables, commands) }
   }
 
-  readonly #ticking: DueJob<Change> = {
+  readonly #tickJob: DueJob<Change> = {
     markOf: this.#markOf,
     messageOf: async change => {
       const { name } = change
@@ -333,7 +333,7 @@ export class Ticker {
   }
 
   /** Commands are only guaranteed to share an entry if they follow a message. */
-  readonly #changing: DueJob<Change> = {
+  readonly #changeJob: DueJob<Change> = {
     moves: true,
     markOf: this.#markOf,
     messageOf: async ({ name }) =>

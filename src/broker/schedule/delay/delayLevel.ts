@@ -3,12 +3,12 @@ import type { MessageInput, QueueUnit } from '../../../store/index.ts'
 import { AT_ONCE, type DueJob, DueWork, NEVER, RETRY_MS } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import {
+  asTimerMessage,
   deliveryAt,
   hasEndedEarly,
-  readWaiting,
-  waitingByTime
+  readPending
 } from '../../produce/intake/delivery.ts'
-import { movedMarker } from '../../produce/jobs/markers.ts'
+import { relocatedMarker } from '../../produce/jobs/markers.ts'
 import type { ScheduleContext } from '../context.ts'
 import type { PostponedDelays } from './postponed.ts'
 
@@ -19,7 +19,7 @@ type Needs = Pick<
 
 /** Maximum number of queue units read at once, and of messages in one entry. */
 const UNITS_MAX = 512
-const FLIGHTS_MAX = 4
+const IN_FLIGHT_ENTRIES_MAX = 4
 /** Pause after an entry of relocated messages, in ms. */
 const MOVE_PAUSE_MS = 20
 const SLEEP_MS_MAX = 500
@@ -48,7 +48,7 @@ export class DelayLevel {
   /** Offset of the next message to deliver. */
   #next = 0
   /** Messages before this log position are relocated out of the level. */
-  #leaveBefore = 0
+  #relocateBefore = 0
   /** A message that cannot be read, and the log time of the first failure, ms. */
   #unreadable = { physicalOffset: -1, sinceMs: 0 }
 
@@ -67,7 +67,7 @@ export class DelayLevel {
       name: `delay level ${level}`,
       timeMs: () => broker.store.dates.storeMs(),
       sleepMsMax: SLEEP_MS_MAX,
-      flightsMax: FLIGHTS_MAX,
+      flightsMax: IN_FLIGHT_ENTRIES_MAX,
       round: () => this.#round(),
       rewind: () => this.#rewind()
     })
@@ -80,7 +80,7 @@ export class DelayLevel {
   }
 
   relocate(before: number): void {
-    this.#leaveBefore = before
+    this.#relocateBefore = before
     this.#work.wake()
   }
 
@@ -104,7 +104,7 @@ export class DelayLevel {
     if (first === undefined) return NEVER
     const nowMs = store.dates.storeMs()
     const due = this.#dueCount(units, nowMs)
-    const leaving = this.#leavingCount(units)
+    const leaving = this.#relocationCount(units)
     if (due + leaving === 0) return first.tagsCode
     const delayed = units
       .slice(0, Math.max(due, leaving))
@@ -114,7 +114,7 @@ export class DelayLevel {
     // On a full disk due messages are relocated too: that frees log space, and they are delivered
     // afterwards.
     if (moves) taken = await this.#work.deliver(this.#move, delayed.slice(0, leaving))
-    if (taken === 'tooLarge' || taken === 'illegal') this.#leaveBefore = 0
+    if (taken === 'tooLarge' || taken === 'illegal') this.#relocateBefore = 0
     if (typeof taken !== 'number' || taken === 0) return nowMs + RETRY_MS
     this.#next += taken
     return moves ? nowMs + MOVE_PAUSE_MS : AT_ONCE
@@ -131,10 +131,10 @@ export class DelayLevel {
   }
 
   /** Includes all that are due in the same millisecond, so that they keep their order. */
-  #leavingCount(units: readonly QueueUnit[]): number {
+  #relocationCount(units: readonly QueueUnit[]): number {
     const staying = units.findIndex(
       ({ physicalOffset, tagsCode }, i) =>
-        physicalOffset >= this.#leaveBefore && tagsCode !== units[i - 1]?.tagsCode
+        physicalOffset >= this.#relocateBefore && tagsCode !== units[i - 1]?.tagsCode
     )
     return staying < 0 ? units.length : staying
   }
@@ -161,21 +161,21 @@ export class DelayLevel {
 
   readonly #move: DueJob<Delayed> = {
     moves: true,
-    markerOf: message => movedMarker(this.#broker, message),
+    markerOf: message => relocatedMarker(this.#broker, message),
     markOf: delayed => this.#markOf(delayed),
     messageOf: async ({ physicalOffset, tagsCode }) => {
       const { store, storeHost } = this.#broker
-      const stored = await readWaiting(this.#broker, physicalOffset)
+      const stored = await readPending(this.#broker, physicalOffset)
       if (stored === null) return null
       if (stored !== 'unreadable' && hasEndedEarly(stored, physicalOffset, this.#broker))
         return null
       // Delay levels use the store clock, whereas timer messages use the wall clock.
       const dueMs = tagsCode + Math.round(store.dates.wallMs() - store.dates.storeMs())
       const message: MessageInput | null =
-        stored === 'unreadable' ? null : waitingByTime(stored, dueMs, storeHost)
+        stored === 'unreadable' ? null : asTimerMessage(stored, dueMs, storeHost)
       if (message !== null) return message
       // It stays where it is, and so do those after it.
-      this.#leaveBefore = 0
+      this.#relocateBefore = 0
       return 'stop'
     }
   }

@@ -6,9 +6,13 @@ import {
 import type { MessageInput, TimerRef } from '../../../store/index.ts'
 import { AT_ONCE, type DueJob, DueWork, RETRY_MS } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { deliveryAt, stillWaiting, withoutLevelTime } from '../../produce/intake/delivery.ts'
+import {
+  deliveryAt,
+  relocatedTimerMessage,
+  withoutLevelTime
+} from '../../produce/intake/delivery.ts'
 import { pairText } from '../../produce/intake/propertyScan.ts'
-import { movedMarker } from '../../produce/jobs/markers.ts'
+import { relocatedMarker } from '../../produce/jobs/markers.ts'
 import type { ScheduleContext } from '../context.ts'
 import { MisdatedTimers } from './misdatedTimers.ts'
 import { TimerCursor } from './timerCursor.ts'
@@ -18,7 +22,7 @@ type Needs = Pick<
   'platform' | 'logger' | 'config' | 'store' | 'topics' | 'stats' | 'otherGroups' | 'storeHost'
 >
 
-const FLIGHTS_MAX = 8
+const IN_FLIGHT_ENTRIES_MAX = 8
 const READS_MAX = 64
 /** Maximum number of relocated messages in one entry. */
 const MOVES_MAX = 256
@@ -43,7 +47,7 @@ export class TimedDeliveries {
       name: 'timer messages',
       timeMs: () => store.dates.wallMs(),
       sleepMsMax: SLEEP_MS_MAX,
-      flightsMax: FLIGHTS_MAX,
+      flightsMax: IN_FLIGHT_ENTRIES_MAX,
       round: () => this.#round(),
       rewind: () => this.#cursor.rewind()
     })
@@ -67,7 +71,7 @@ export class TimedDeliveries {
    */
   async recall(timers: readonly TimerRef[]): Promise<boolean> {
     const waiting: TimerRef[] = []
-    for (const timer of timers) if (await this.#waits(timer)) waiting.push(timer)
+    for (const timer of timers) if (await this.#isPending(timer)) waiting.push(timer)
     this.#work.signal.throwIfAborted()
     // They were recalled before, or else delivered.
     const { dates } = this.#broker.store
@@ -120,18 +124,18 @@ export class TimedDeliveries {
   readonly #deliverMisdated = async (timers: readonly TimerRef[]): Promise<void> => {
     await this.#work.drained()
     const waiting: TimerRef[] = []
-    for (const timer of timers) if (await this.#waits(timer)) waiting.push(timer)
+    for (const timer of timers) if (await this.#isPending(timer)) waiting.push(timer)
     await this.end(this.#delivery, waiting)
   }
 
-  async #waits(timer: TimerRef): Promise<boolean> {
+  async #isPending(timer: TimerRef): Promise<boolean> {
     const [found] = await this.#broker.store.lookups.timers(timer, timer.dueMs, 1)
     return found?.position === timer.position
   }
 
   readonly #markOf: DueJob<TimerRef>['markOf'] = timers => ({
     commands: [{ type: 'timersDone', timers }],
-    isSet: async () => !(await this.#waits(timers[0]!).catch(() => true))
+    isSet: async () => !(await this.#isPending(timers[0]!).catch(() => true))
   })
 
   readonly #delivery: DueJob<TimerRef> = {
@@ -154,16 +158,16 @@ export class TimedDeliveries {
 
   readonly #relocated: DueJob<TimerRef> = {
     moves: true,
-    markerOf: message => movedMarker(this.#broker, message),
+    markerOf: message => relocatedMarker(this.#broker, message),
     readsMax: READS_MAX,
     markOf: this.#markOf,
     messageOf: async timer => {
       const { store, storeHost } = this.#broker
-      const stored = (await this.#waits(timer))
+      const stored = (await this.#isPending(timer))
         ? await store.lookups.messageAt(timer.position)
         : null
       // An unreadable message stays where it is, and keeps pinning the log.
-      return stored === null ? 'skip' : stillWaiting(stored, storeHost)
+      return stored === null ? 'skip' : relocatedTimerMessage(stored, storeHost)
     }
   }
 }
@@ -173,7 +177,7 @@ export class TimedDeliveries {
  * that, because it may have been set back since the delivery; store times never decrease.
  */
 export function mayHaveBeenDue(dates: Needs['store']['dates'], dueMs: number): boolean {
-  return dueMs <= dates.reachedMs()
+  return dueMs <= dates.maxStoreTimeMs()
 }
 
 /** Adds RocketMQ's properties for when a message was enqueued and dequeued, if they fit. */

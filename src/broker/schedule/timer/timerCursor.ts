@@ -18,7 +18,7 @@ const START: TimerRef = { dueMs: 0, position: 0 }
 export class TimerCursor {
   readonly #store: Store
   readonly #signal: AbortSignal
-  readonly #flights: ReadonlySet<readonly TimerRef[]>
+  readonly #inFlightEntries: ReadonlySet<readonly TimerRef[]>
   #from = START
   /** The first pending timers from there on; empty if they must be read. */
   #ahead: readonly TimerRef[] = []
@@ -33,7 +33,7 @@ export class TimerCursor {
   constructor(store: Store, signal: AbortSignal, flights: ReadonlySet<readonly TimerRef[]>) {
     this.#store = store
     this.#signal = signal
-    this.#flights = flights
+    this.#inFlightEntries = flights
   }
 
   /** Returns when the next message is due, as of the last scan. */
@@ -113,7 +113,8 @@ export class TimerCursor {
     const max = this.#aheadMax
     this.#aheadMax = Math.min(TIMERS_MAX, 2 * max)
     const passed = new Set(this.#deferred.keys())
-    for (const flight of this.#flights) for (const { position } of flight) passed.add(position)
+    for (const flight of this.#inFlightEntries)
+      for (const { position } of flight) passed.add(position)
     for (let from = this.#from; ; ) {
       const timers = await this.#store.lookups.timers(from, Number.MAX_SAFE_INTEGER - 1, max)
       this.#signal.throwIfAborted()

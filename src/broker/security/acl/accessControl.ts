@@ -67,9 +67,9 @@ export class AccessControl implements Accounts {
   /** Starts to follow the files and their changes in the log. */
   start(secrets: Secrets): void {
     this.#secrets = secrets
-    this.#adopt()
+    this.#applyLoggedChanges()
     secrets.store.onApplied(({ tables }) => {
-      if (tables.values) this.#adopt()
+      if (tables.values) this.#applyLoggedChanges()
     })
     this.#reload.every(POLL_INTERVAL_MS)
   }
@@ -117,7 +117,7 @@ export class AccessControl implements Accounts {
       // An invalid address would make the file unusable for every member.
       parseAclFile(changed, this.#files.yaml)
       await this.#secrets!.put(LOGGED_FILES, path, changed)
-      this.#adopt()
+      this.#applyLoggedChanges()
     }
     await this.#reload.run()
     if (change.type === 'deleteAccount') this.#lastDeleted = change.accessKey
@@ -163,9 +163,9 @@ export class AccessControl implements Accounts {
   }
 
   /** Runs while the log is applied, so it must not throw. */
-  #adopt(): void {
+  #applyLoggedChanges(): void {
     try {
-      if (this.#files.adopt(this.#secrets!.all(LOGGED_FILES))) this.#renew()
+      if (this.#files.applyLoggedChanges(this.#secrets!.all(LOGGED_FILES))) this.#rebuildRules()
     } catch (error) {
       const reason = reasonOf(error)
       this.#logger.error('LMQ3077: Invalid access control change in the log, not applied here', {
@@ -176,7 +176,7 @@ export class AccessControl implements Accounts {
 
   async #reloadFiles(): Promise<void> {
     try {
-      if (await this.#files.refresh()) this.#renew()
+      if (await this.#files.refresh()) this.#rebuildRules()
     } catch (error) {
       this.#logger.error('LMQ3078: Access control files cannot be read', {
         reason: reasonOf(error)
@@ -184,7 +184,7 @@ export class AccessControl implements Accounts {
     }
   }
 
-  #renew(): void {
+  #rebuildRules(): void {
     this.#rules = this.#files.rules()
     this.#logRules()
     for (const listener of this.#listeners) listener()
@@ -192,13 +192,10 @@ export class AccessControl implements Accounts {
 
   #logRules(): void {
     const { accounts, whiteAddresses } = this.#rules
-    const figures = { accounts: accounts.size, whiteAddresses: whiteAddresses.length }
+    const stats = { accounts: accounts.size, whiteAddresses: whiteAddresses.length }
     if (accounts.size + whiteAddresses.length > 0)
-      this.#logger.info('Access control is in effect', figures)
+      this.#logger.info('Access control is in effect', stats)
     else
-      this.#logger.warn(
-        'LMQ3079: Access control has no accounts: all clients are rejected',
-        figures
-      )
+      this.#logger.warn('LMQ3079: Access control has no accounts: all clients are rejected', stats)
   }
 }

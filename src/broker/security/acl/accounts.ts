@@ -5,7 +5,7 @@ import { AclError } from './error.ts'
 import { type Granted, policiesOf } from './permissions.ts'
 
 /** Keys must be longer than this, characters. */
-export const KEY_CHARACTERS_TOO_FEW = 6
+export const KEY_LENGTH_EXCLUSIVE_MIN = 6
 
 /** Content of one access control file. */
 export interface AclFile {
@@ -23,7 +23,7 @@ type Fields = Readonly<Record<string, unknown>>
  */
 export function parseAclFile(text: string, yaml: Yaml): AclFile | null {
   const read = yaml.read(text)
-  if (isNothing(read)) return null
+  if (isYamlNull(read)) return null
   const file = fieldsOf(read, 'the file')
   return {
     whiteAddresses: textsOf(file, 'globalWhiteRemoteAddresses').map(parseAddressRule),
@@ -45,7 +45,7 @@ function parseAccount(fields: Fields): Account {
     allTopics: textOf(fields, 'defaultTopicPerm'),
     allGroups: textOf(fields, 'defaultGroupPerm')
   }
-  const white = parseAddressRule(textOf(fields, 'whiteRemoteAddress'))
+  const whitelist = parseAddressRule(textOf(fields, 'whiteRemoteAddress'))
   return new Account({
     name,
     secretKey,
@@ -53,16 +53,17 @@ function parseAccount(fields: Fields): Account {
     isSuper: granted.isAdmin && granted.topics.length + granted.groups.length === 0,
     enabled: true,
     policies: policiesOf(granted),
-    isTrustedFrom: host => isListed(host, white)
+    isTrustedFrom: host => isListed(host, whitelist)
   })
 }
 
 /** @throws AclError */
 export function checkKeys(accessKey: string, secretKey: string): void {
-  if (accessKey.length > KEY_CHARACTERS_TOO_FEW && secretKey.length > KEY_CHARACTERS_TOO_FEW) return
+  if (accessKey.length > KEY_LENGTH_EXCLUSIVE_MIN && secretKey.length > KEY_LENGTH_EXCLUSIVE_MIN)
+    return
   // RocketMQ's message includes the secret key.
   throw new AclError(
-    `The accessKey=${accessKey} and secretKey cannot be null and length should longer than ${KEY_CHARACTERS_TOO_FEW}`
+    `The accessKey=${accessKey} and secretKey cannot be null and length should longer than ${KEY_LENGTH_EXCLUSIVE_MIN}`
   )
 }
 
@@ -81,7 +82,7 @@ export function splitEntry(entry: string): readonly [string, string] | null {
 }
 
 function parseVersion(rawVersion: unknown): DataVersion {
-  const fields = isNothing(rawVersion) ? {} : fieldsOf(rawVersion, 'dataVersion')
+  const fields = isYamlNull(rawVersion) ? {} : fieldsOf(rawVersion, 'dataVersion')
   const number = (name: string): number => {
     const value = Number(textOf(fields, name))
     if (!Number.isSafeInteger(value)) throw new AclError(`${name} of dataVersion is not a number`)
@@ -94,7 +95,7 @@ function parseVersion(rawVersion: unknown): DataVersion {
   }
 }
 
-function isNothing(value: unknown): boolean {
+function isYamlNull(value: unknown): boolean {
   return value === null || value === undefined || value === '' || value === '~' || value === 'null'
 }
 
@@ -105,7 +106,7 @@ function fieldsOf(value: unknown, what: string): Fields {
 
 function listOf(fields: Fields, name: string): readonly unknown[] {
   const value = fields[name]
-  if (isNothing(value)) return []
+  if (isYamlNull(value)) return []
   if (Array.isArray(value)) return value
   throw new AclError(`${name} must be a list`)
 }
@@ -119,7 +120,7 @@ function textOf(fields: Fields, name: string): string {
 }
 
 function plainText(value: unknown, name: string): string {
-  if (isNothing(value)) return ''
+  if (isYamlNull(value)) return ''
   if (typeof value === 'string') return value
   throw new AclError(`${name} must be a string`)
 }

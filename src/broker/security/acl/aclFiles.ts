@@ -120,7 +120,7 @@ export class AclFiles {
   /**
    * Applies the log's changes that this member has not applied yet. Returns whether a file changed.
    */
-  adopt(texts: ReadonlyMap<string, string>): boolean {
+  applyLoggedChanges(texts: ReadonlyMap<string, string>): boolean {
     let changed = false
     for (const [path, text] of texts) {
       if (this.#examined.get(path) === text) continue
@@ -159,7 +159,7 @@ export class AclFiles {
   async #scanFile(path: string): Promise<boolean> {
     const text = await this.#read(`${this.#options.home}/${path}`)
     const known = this.#known.get(path) ?? { seen: null, text: '', file: null, unwritten: false }
-    if (known.unwritten && !this.#isAsNew(text, known)) {
+    if (known.unwritten && !this.#isUpToDate(text, known)) {
       await this.#write(path, known)
       return false
     }
@@ -182,11 +182,11 @@ export class AclFiles {
    * Returns whether the disk has this change or a later one, written by another member that shares
    * the folder.
    */
-  #isAsNew(text: string | null, { file }: KnownFile): boolean {
+  #isUpToDate(text: string | null, { file }: KnownFile): boolean {
     if (text === null) return false
     try {
-      const there = parseAclFile(text, this.yaml)
-      return (there?.version.timestamp ?? 0) >= (file?.version.timestamp ?? 0)
+      const onDisk = parseAclFile(text, this.yaml)
+      return (onDisk?.version.timestamp ?? 0) >= (file?.version.timestamp ?? 0)
     } catch {
       return false
     }

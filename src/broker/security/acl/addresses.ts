@@ -30,10 +30,10 @@ export function parseAddressRule(text: string): AddressRule {
   const set = /^([^{},]*)\{([^{}]*)\}$/.exec(entry)
   const single =
     set === null ? entry.split(',') : set[2]!.split(',').map(end => set[1] + end.trim())
-  return single.map(address => parseForm(address.trim(), text))
+  return single.map(address => parsePattern(address.trim(), text))
 }
 
-function parseForm(address: string, entry: string): readonly Range[] {
+function parsePattern(address: string, entry: string): readonly Range[] {
   const kind = address.includes(':') ? V6 : V4
   const parts = kind === V6 ? expand(address) : address.split('.')
   const ranges = parts.map(part => parseRange(part, kind))
@@ -67,8 +67,8 @@ export function isListed(host: Buffer, rule: AddressRule): boolean {
   const isV4 = host.length === IPV4_HOST_BYTES
   const partOf = (at: number): number => (isV4 ? host[at]! : host.readUInt16BE(at * 2))
   return rule.some(
-    form =>
-      form.length === (isV4 ? V4.parts : V6.parts) &&
-      form.every(({ from, to }, at) => from <= partOf(at) && partOf(at) <= to)
+    pattern =>
+      pattern.length === (isV4 ? V4.parts : V6.parts) &&
+      pattern.every(({ from, to }, at) => from <= partOf(at) && partOf(at) <= to)
   )
 }

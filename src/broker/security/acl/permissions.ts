@@ -21,7 +21,7 @@ const BOTH = [...PUB, ...SUB]
 /** Further actions of an admin account that has lists of topics or groups. */
 const ADMIN = ['Create', 'Delete', 'Get', 'List', 'Update', 'Backup']
 
-const actionsByWord: Readonly<Record<string, readonly string[]>> = {
+const actionsByPermission: Readonly<Record<string, readonly string[]>> = {
   PUB,
   SUB,
   'PUB|SUB': BOTH,
@@ -29,12 +29,12 @@ const actionsByWord: Readonly<Record<string, readonly string[]>> = {
 }
 
 export function isPermission(word: string): boolean {
-  return word.trim() === 'DENY' || word.trim() in actionsByWord
+  return word.trim() === 'DENY' || word.trim() in actionsByPermission
 }
 
 /** Returns the actions that a permission string allows. Unknown ones mean DENY. */
 function allowedBy(word: string): readonly string[] {
-  return actionsByWord[word.trim()] ?? []
+  return actionsByPermission[word.trim()] ?? []
 }
 
 /**

@@ -48,7 +48,11 @@ export function eventAt(
 }
 
 /** Returns the commands that add an event, in the order in which they must be applied. */
-export function additionOf(stream: AuditStream, sequence: number, event: AuditEvent): PutValue[] {
+export function appendCommandsOf(
+  stream: AuditStream,
+  sequence: number,
+  event: AuditEvent
+): PutValue[] {
   return [
     SLOTS.put(keyOf(stream, sequence), { sequence, event: replicated(event, stream) }),
     HEADS.put(stream, sequence)

@@ -9,7 +9,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { additionOf, headOf, OPEN_EVENTS, replicated } from './auditLog.ts'
+import { appendCommandsOf, headOf, OPEN_EVENTS, replicated } from './auditLog.ts'
 
 /** Maximum number of a stream's events that wait for a leader. */
 const UNSENT_MAX = 10_000
@@ -84,7 +84,7 @@ export class AuditReplication implements AuditCopies {
     const last = sequences.get(stream) ?? headOf(store.tables, stream)
     sequences.set(stream, last + events.length)
     const commands = events.flatMap((event, at) => [
-      ...additionOf(stream, last + 1 + at, event),
+      ...appendCommandsOf(stream, last + 1 + at, event),
       ...(stream === 'bulk' ? [] : [OPEN_EVENTS.put(event.id, null)])
     ])
     await Promise.all(commands.map(command => term.execute(command)))

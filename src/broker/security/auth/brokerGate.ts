@@ -13,7 +13,7 @@ import type { LiveConfig } from '../../config/index.ts'
 import { ownerOfGroupName } from '../../metadata/topics/index.ts'
 import type { AccessControl } from '../acl/index.ts'
 import type { AuthService } from './authService.ts'
-import { UsedAccess } from './usedAccess.ts'
+import { UsedPermissions } from './usedAccess.ts'
 
 /**
  * Creates a broker's access control: with the 4.x accounts if there are any, otherwise with the 5.3
@@ -32,13 +32,13 @@ export function brokerGate(broker: {
   const { logger, access } = broker
   const { settings, values } = broker.config
   const accounts = access ?? broker.auth
-  const used = new UsedAccess(broker.platform.clock, logger, accounts, broker.server)
+  const used = new UsedPermissions(broker.platform.clock, logger, accounts, broker.server)
   const codes = (list: string): Set<number> =>
     new Set(list === '' ? [] : list.split(',').map(Number))
-  const isOf4 = access !== null
+  const usesV4Acl = access !== null
   const unsigned = values.authenticationEnabled ? codes(values.authenticationWhitelist) : null
   const exemptCodes = values.authorizationEnabled ? codes(values.authorizationWhitelist) : null
-  if (!isOf4 && exemptCodes !== null && unsigned === null)
+  if (!usesV4Acl && exemptCodes !== null && unsigned === null)
     logger.warn(
       'LMQ3083: authorizationEnabled without authenticationEnabled: clients can claim to be any user'
     )
@@ -46,10 +46,10 @@ export function brokerGate(broker: {
     accounts,
     rules: brokerRules,
     cluster: settings.clusterName,
-    words: isOf4 ? rejectionTexts4 : rejectionTexts5,
+    words: usesV4Acl ? rejectionTexts4 : rejectionTexts5,
     logger,
-    unsigned: isOf4 ? new Set() : unsigned,
-    exemptCodes: isOf4 ? new Set() : exemptCodes,
+    unsigned: usesV4Acl ? new Set() : unsigned,
+    exemptCodes: usesV4Acl ? new Set() : exemptCodes,
     used: (origin, decision) => used.add(origin, decision),
     trusted: (origin, user) => used.addTrusted(origin, user),
     guesses: new PasswordGuesses(broker.platform.clock),

@@ -1,7 +1,7 @@
-import type { AccessGate, Need, Sender } from '../../../access/index.ts'
+import type { AccessGate, AccessRequirement, Sender } from '../../../access/index.ts'
 import {
   decodeStoredMessage,
-  holdsWaitingMessages,
+  isHoldingTopic,
   MessageProperty,
   type RemotingCommand,
   type StoredMessage
@@ -16,7 +16,7 @@ export async function messageRejection(
   bytes: Buffer,
   sender: Sender,
   { gate, store }: { readonly gate: AccessGate; readonly store: Store },
-  needsOf: (topic: string) => readonly Need[]
+  needsOf: (topic: string) => readonly AccessRequirement[]
 ): Promise<RemotingCommand | null> {
   if (!gate.isOn) return null
   const message = decodeStoredMessage(bytes)
@@ -28,5 +28,5 @@ export async function messageRejection(
 }
 
 function sentTo({ topic, properties }: StoredMessage): string {
-  return holdsWaitingMessages(topic) ? (properties.get(MessageProperty.REAL_TOPIC) ?? topic) : topic
+  return isHoldingTopic(topic) ? (properties.get(MessageProperty.REAL_TOPIC) ?? topic) : topic
 }

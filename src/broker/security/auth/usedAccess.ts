@@ -15,7 +15,7 @@ const USED_MAX = 10_000
  * which ends its held requests, its registrations as consumer or producer, and everything that the
  * broker would send it. Its client reconnects, and finds out what it may still do.
  */
-export class UsedAccess {
+export class UsedPermissions {
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #accounts: Accounts
