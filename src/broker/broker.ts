@@ -100,7 +100,7 @@ export class Broker implements AdminContext {
     this.gate = brokerGate(this)
     this.limits = new FairLimits(platform.clock, logger, {
       isOn: () => this.gate.isOn,
-      owners: kind => this.quotas.storage?.[kind] ?? null
+      owners: kind => this.quotas.storage?.ownersOf(kind) ?? null
     })
     this.quotas = new Quotas(this)
     this.topics = new TopicService({

@@ -51,7 +51,7 @@ export interface KeyQuery extends KeySelection {
   /** Whether to search tiered storage too. By default, only the local log is searched. */
   includeTiered?: boolean
   /** Receives the messages one by one, newest first, instead of the result. */
-  visit?: (message: Buffer) => void
+  visit?: (message: Buffer) => unknown
 }
 
 export interface KeyQueryResult {
@@ -492,8 +492,8 @@ export class Lookups {
       bytes += message.length
       isCut = bytes > bytesMax && count > 0
       if (isCut) break
-      count += 1
-      visit(message)
+      // A visitor returns false for a message that is not to count for `maxMessages`.
+      if (visit(message) !== false) count += 1
     }
     if (includeTiered && count < query.maxMessages) {
       const [from] = rangeOfTime(tables.tiered, tables.trim.position, query.beginTimestamp)

@@ -9,7 +9,8 @@ import {
   type QuotaLimits,
   type RemotingCommand,
   RequestCode,
-  ResponseCode
+  ResponseCode,
+  TAKE_SLOTS
 } from '../../../src/protocol/index.ts'
 import { thorough } from '../../helpers/needs.ts'
 import {
@@ -193,6 +194,36 @@ t.test('quotas of one broker', async t => {
     }
     t.same([await lock(1), storedBy(broker, name)], [SUCCESS, 0])
     t.same([await lock(6_000), await lock(1)], [FLOW_CONTROL, SUCCESS])
+  })
+
+  await t.test('nor can resent messages or concurrency slots', async t => {
+    const [client, name] = await team({ storedBytes: 20 * KB })
+    await client.put(name, 'first')
+    await popper(t, client).popped(name, { group: name, order: true })
+    const resend = {
+      topic: name,
+      group: name,
+      properties: 'KEYS\u0001k\u0002',
+      flag: 0,
+      sysFlag: 0,
+      bornTimestamp: 0
+    }
+    const resent = await client.ask(JobRequestCode.RESEND_MESSAGE, resend, Buffer.alloc(100 * KB))
+    t.equal(resent.code, FLOW_CONTROL)
+    const slots = {
+      consumerGroup: name,
+      clientId: 'c'.repeat(100),
+      limit: 1,
+      held: 0,
+      count: 0,
+      sequence: 1
+    }
+    let code: number = SUCCESS
+    for (let joins = 0; joins < 5_000 && code === SUCCESS; joins++) {
+      code = await codeOf(client.ask(TAKE_SLOTS, slots))
+      await client.ask(TAKE_SLOTS, { ...slots, leaves: 'true' })
+    }
+    t.equal(code, FLOW_CONTROL)
   })
 
   await t.test('an account creates no more topics and groups than its quotas allow', async t => {

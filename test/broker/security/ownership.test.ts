@@ -110,3 +110,11 @@ t.test('a job skips its ticks while its account may not publish', async t => {
   await passTick()
   t.equal(end(), before + 1)
 })
+
+t.test("another account's messages with the same key do not block a cancel", async t => {
+  const waiting = { TIMER_DELAY_SEC: '3600', KEYS: 'crowded' }
+  await first.put(topic, 'own', { ...waiting, UNIQ_KEY: 'OWN' })
+  await Promise.all(Array.from({ length: 1_100 }, () => second.put(topic, 'x', waiting)))
+  const { body } = await first.ask(JobRequestCode.CANCEL_MESSAGES, { topic, key: 'crowded' })
+  t.match(CancelList.decode(body).messages, [{ messageId: 'OWN', outcome: 'cancelled' }])
+})

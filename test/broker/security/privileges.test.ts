@@ -1,5 +1,6 @@
 import t from 'tap'
 import { type Origin, PasswordGuesses } from '../../../src/access/index.ts'
+import { memberKeyOf } from '../../../src/broker/index.ts'
 import {
   AclInfo,
   RaftRequestCode,
@@ -56,6 +57,13 @@ t.test('Update on the cluster reaches neither dangerous settings nor backups', a
     UserInfo.encode(stolen)
   )
   t.equal((await update).code, NO_PERMISSION)
+  t.equal(
+    (await tuner.ask(RequestCode.AUTH_DELETE_USER, { username: 'archive' })).code,
+    NO_PERMISSION
+  )
+  const key = memberKeyOf(broker.secrets)
+  await operator.ask(RequestCode.AUTH_DELETE_ACL, { subject: 'User:archive' })
+  t.not(memberKeyOf(broker.secrets), key, "whoever loses Backup loses the members' key")
 })
 
 t.test('a deleted initial user stays deleted, and a new name recovers access', async t => {

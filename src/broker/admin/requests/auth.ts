@@ -107,7 +107,8 @@ async function changeUser(
   const hadKey = old !== undefined && (old.isSuper || mayBackUp(username, broker))
   await change()
   const now = broker.auth.user(username)
-  if (hadKey && (now === undefined || !isSameUser(old, now)))
+  const hasKey = now !== undefined && (now.isSuper || mayBackUp(username, broker))
+  if (hadKey && (!hasKey || !isSameUser(old, now)))
     await renewMemberKey(broker, subjectOf(username))
 }
 
@@ -155,6 +156,7 @@ const updateUser = userRequest(RequestCode.AUTH_UPDATE_USER, (old, requested) =>
 const deleteUser = handler(RequestCode.AUTH_DELETE_USER, true, async (request, broker) => {
   const username = field(request, 'username')
   if (broker.auth.user(username)?.isSuper === true) checkSuper(request, broker, 'update')
+  checkBackups(request, broker, username)
   await changeUser(broker, username, () => broker.auth.deleteUser(username))
   if (username !== DEFAULT_QUOTAS) await broker.quotas.change(username, () => ({}))
   return success()
@@ -180,7 +182,7 @@ const putAcls = [RequestCode.AUTH_CREATE_ACL, RequestCode.AUTH_UPDATE_ACL].map(c
   handler(code, true, async (request, broker) => {
     const [subject, acl] = [field(request, 'subject'), AclInfo.decode(request.body)]
     checkBackups(request, broker, usernameOf(subject) ?? '', acl)
-    await broker.auth.putAcl(subject, acl)
+    await changeUser(broker, usernameOf(subject) ?? '', () => broker.auth.putAcl(subject, acl))
     return success()
   })
 )
@@ -190,7 +192,9 @@ const deleteAcl = handler(RequestCode.AUTH_DELETE_ACL, true, async (request, bro
     field(request, name)
   )
   checkBackups(request, broker, usernameOf(subject!) ?? '')
-  await broker.auth.deleteAcl(subject!, type!, resource!)
+  await changeUser(broker, usernameOf(subject!) ?? '', () =>
+    broker.auth.deleteAcl(subject!, type!, resource!)
+  )
   return success()
 })
 

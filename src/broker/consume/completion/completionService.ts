@@ -12,12 +12,14 @@ import {
   response,
   retryTopic,
   SENT_BY,
+  SENT_FOR,
   type StoredMessage
 } from '../../../protocol/index.ts'
 import { storeOnce } from '../../core/due/index.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import { meterCommand, quotaResponse } from '../../core/quotas/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import { findMarker, markerName, markerRecord } from '../../produce/jobs/markers.ts'
 import type { SendPath } from '../../produce/send/index.ts'
@@ -83,7 +85,12 @@ export class CompletionService implements Feature<ConsumeContext> {
     const { properties } = message
     const id = ownId ?? properties.get(MessageProperty.ORIGIN_MESSAGE_ID) ?? messageId
     // Producers choose their ids, and one account must not suppress the steps of another.
-    const identity = JSON.stringify([group, properties.get(SENT_BY) ?? '', id])
+    const identity = JSON.stringify([
+      group,
+      properties.get(SENT_BY) ?? '',
+      properties.get(SENT_FOR) ?? '',
+      id
+    ])
     const name = markerName('completed', topic, identity)
     const step = { name, topic, group, attemptId, message }
     return await this.#mutex.run(name, () => this.#complete(step, request, caller))
@@ -111,6 +118,8 @@ export class CompletionService implements Feature<ConsumeContext> {
     const sinceMs = Math.max(0, message.storeTimestamp - earlierMs)
     const first = await findMarker(store, name, sinceMs)
     if (first !== null) return responseOf(decodeStoredMessage(first).body.toString())
+    const overQuota = meterCommand(caller.account, name.length + attemptId.length, broker)
+    if (overQuota !== null) return quotaResponse(overQuota)
     const next = new NextMessages(this.#path, broker, request, caller)
     const inputs = await next.inputs()
     if ('remark' in inputs) return responses.rejection(inputs, request.version)

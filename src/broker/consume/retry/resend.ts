@@ -20,6 +20,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { MessageInput, TopicSettings } from '../../../store/index.ts'
 import type { Handler } from '../../core/handler.ts'
+import { quotaResponse } from '../../core/quotas/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import { hostBits } from '../../produce/intake/delivery.ts'
@@ -58,6 +59,8 @@ export const resendMessage: Handler<ConsumeContext> = {
       return response(ResponseCode.MESSAGE_ILLEGAL, `the body needs 1 to ${maxMessageSize} bytes`)
     if (text.length > PROPERTIES_BYTES_MAX - ADDED_BYTES)
       return response(ResponseCode.MESSAGE_ILLEGAL, 'the properties are too long')
+    const overQuota = broker.quotas.retryRejection(group, name, body.length + text.length)
+    if (overQuota !== null) return quotaResponse(overQuota)
     const store = (lightQueue?: string) =>
       storeCopy({ topic, group, fields, body, properties, lightQueue }, broker)
     return (await mode.resend({ topic: name, group, properties, store })) ?? done(true)

@@ -14,11 +14,15 @@ import { FLAG_VALUES, QuotaUsage, ValueMap } from '../../../store/index.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
+import { meterCommand, quotaResponse } from '../../core/quotas/index.ts'
 import { shortName } from '../../core/shortName.ts'
 import type { ConsumeContext } from '../context.ts'
 import { tenantOf } from './team.ts'
 
-type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'term' | 'groups' | 'limits' | 'gate'>
+type Needs = Pick<
+  ConsumeContext,
+  'platform' | 'store' | 'term' | 'groups' | 'limits' | 'gate' | 'quotas'
+>
 
 /** The members that may hold slots, by `group member`. */
 const HOLDERS = new ValueMap('slotHolders', FLAG_VALUES)
@@ -119,6 +123,9 @@ export class SlotService {
     }
     let member = this.#groups.get(name)?.members.get(key)
     if (member === undefined) {
+      // Joining and leaving are written to the log.
+      const overQuota = meterCommand(caller.account, 2 * key.length, this.#broker)
+      if (overQuota !== null) return quotaResponse(overQuota)
       const team = tenantOf(name, caller)
       if (!this.#limit.admits(team))
         return response(ResponseCode.SYSTEM_BUSY, 'too many consumers have a concurrency limit')

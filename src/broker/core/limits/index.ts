@@ -1,1 +1,1 @@
-export { type FairLimit, FairLimits, hostOf } from './fairLimit.ts'
+export { type FairLimit, FairLimits, hostOf, type OwnersView } from './fairLimit.ts'

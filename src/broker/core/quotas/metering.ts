@@ -19,6 +19,7 @@ const READING: ReadonlySet<number> = new Set([
   RequestCode.QUERY_MESSAGE,
   RequestCode.VIEW_MESSAGE_BY_ID,
   JobRequestCode.LIST_WAITING_MESSAGES,
+  JobRequestCode.LIST_REPEATING_JOBS,
   GET_JOB_SUMMARY,
   FIND_MESSAGES
 ])
@@ -148,14 +149,27 @@ function countCommand(
       Number(commitOffset)
   )
     return null
-  const bytes = COMMAND_BYTES + consumerGroup.length + topic.length + (body?.length ?? 0)
-  return usage.writesFreely(bytes) ? null : store(bytes, usage, broker)
+  return meterCommand(usage.name, consumerGroup.length + topic.length + (body?.length ?? 0), broker)
+}
+
+/**
+ * Counts a command with this many bytes of names and content, which an account makes the leader
+ * write to the log. Returns why it may not be written; null if it may.
+ */
+export function meterCommand(
+  account: string,
+  contentBytes: number,
+  broker: Pick<CoreContext, 'quotas'>
+): QuotaRejection | null {
+  const usage = broker.quotas.of(account)
+  const bytes = COMMAND_BYTES + contentBytes
+  return usage === null || usage.writesFreely(bytes) ? null : store(bytes, usage, broker)
 }
 
 function store(
   bytes: number,
   usage: AccountUsage,
-  { quotas: { storage } }: CoreContext
+  { quotas: { storage } }: Pick<CoreContext, 'quotas'>
 ): QuotaRejection | null {
   const rejection = storage?.rejection(usage, bytes, true) ?? null
   if (rejection === null) storage?.add(usage, bytes)

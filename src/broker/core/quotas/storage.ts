@@ -1,6 +1,7 @@
 import type { Platform } from '../../../platform/index.ts'
 import {
   ByteRange,
+  dlqTopic,
   findProperty,
   getPhysicalOffset,
   getStoreTimestamp,
@@ -8,12 +9,14 @@ import {
   isGroupTopic,
   isHoldingTopic,
   MessageProperty,
+  retryTopic,
   SENT_BY,
   SENT_FOR
 } from '../../../protocol/index.ts'
 import { type MessageInput, QuotaUsage, type Store } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 import type { LeaderTerm } from '../leaderTerm.ts'
+import type { OwnersView } from '../limits/index.ts'
 import type { AccountUsage, QuotaRejection } from './accountUsage.ts'
 import { DiskShare, SHARE_FACTOR } from './diskShare.ts'
 import { Ledger } from './ledger.ts'
@@ -107,6 +110,18 @@ export class AccountStorage {
   add(usage: AccountUsage, bytes: number): void {
     this.ledger.add(usage.name, bytes, usage.limits.storedBytes)
     this.#disk.recordFirstMessage(usage.name)
+  }
+
+  /** Returns the owners of groups, or of topics including retry and dead-letter topics. */
+  ownersOf(kind: 'topics' | 'groups'): OwnersView {
+    if (kind === 'groups') return this.groups
+    return {
+      of: topic => this.ownerOfTopic(topic),
+      namesOf: account => [
+        ...this.topics.namesOf(account),
+        ...[...this.groups.namesOf(account)].flatMap(group => [dlqTopic(group), retryTopic(group)])
+      ]
+    }
   }
 
   ownerOfTopic(topic: string): string | undefined {

@@ -191,7 +191,7 @@ export class CancelService implements Feature<ScheduleContext> {
   ): Promise<CancelList['messages']> {
     const { store } = this.#broker
     const { copies } = await this.#end(selection, mayEnd, 'cancel')
-    const queued = (await findCopies(store, selection.topic, selection)).filter(mayEnd)
+    const queued = await findCopies(store, selection.topic, selection, mayEnd)
     await this.#keepRecords([...copies, ...queued])
     const outcomes = await this.#marks.cancel(selection.topic, queued)
     const results = new Map<string, CancelList['messages'][number]>()
@@ -286,8 +286,7 @@ export class CancelService implements Feature<ScheduleContext> {
     ending: Ending
   ): Promise<{ copies: Copy[]; ended: number }> {
     const { store } = this.#broker
-    const find = async (where: string): Promise<Copy[]> =>
-      (await findCopies(store, where, selection)).filter(isChosen)
+    const find = (where: string): Promise<Copy[]> => findCopies(store, where, selection, isChosen)
     let ended = 0
     const jobOf = (markOf: DueJob<Copy>['markOf']): DueJob<Copy> => ({
       moves: ending === 'cancel',

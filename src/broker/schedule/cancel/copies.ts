@@ -51,17 +51,18 @@ export class TooManyCopiesError extends Error {
 
 /**
  * Finds the selected messages in the topic `where`, oldest first, whether or not they are still
- * pending. Rejects if it cannot find all.
+ * pending. Only those that are chosen count for the limits. Rejects if it cannot find all.
  */
 export async function findCopies(
   store: Store,
   where: string,
-  selection: Selection
+  selection: Selection,
+  isChosen: (copy: Copy) => boolean = () => true
 ): Promise<Copy[]> {
   const isWaiting = where === SystemTopic.SCHEDULE || where === SystemTopic.TIMER
   const copies: Copy[] = []
-  const visit = (bytes: Buffer): void => {
-    if (deletedTopicOf(store.tables, bytes) !== null) return
+  const visit = (bytes: Buffer): boolean => {
+    if (deletedTopicOf(store.tables, bytes) !== null) return true
     const stored = { ...decodeStoredMessage(bytes), body: NO_BODY }
     const { properties, physicalOffset, storeTimestamp } = stored
     const topic = isWaiting ? (properties.get(MessageProperty.REAL_TOPIC) ?? '') : where
@@ -69,8 +70,11 @@ export async function findCopies(
     const group = isRetry ? topic.slice(RETRY_PREFIX.length) : ''
     const origin = group === '' ? topic : properties.get(MessageProperty.RETRY_TOPIC)
     const messageId = properties.get(MessageProperty.UNIQ_KEY) ?? offsetIdOf(stored)
-    if (origin === selection.topic && (messageId === selection.key) === selection.isId)
-      copies.push({ messageId, topic, group, physicalOffset, storeTimestamp, stored })
+    if (origin !== selection.topic || (messageId === selection.key) !== selection.isId) return true
+    const copy = { messageId, topic, group, physicalOffset, storeTimestamp, stored }
+    if (!isChosen(copy)) return false
+    copies.push(copy)
+    return true
   }
   const { unreadable, isCut } = await store.lookups.query({
     topic: where,

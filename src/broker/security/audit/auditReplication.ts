@@ -9,6 +9,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import { meterCommand } from '../../core/quotas/index.ts'
 import { appendCommandsOf, headOf, OPEN_EVENTS, replicated } from './auditLog.ts'
 
 /** Maximum number of a stream's events that wait for a leader. */
@@ -19,7 +20,10 @@ const REPORT_TIMEOUT_MS = 3_000
 /** Time in which a former leader may still report the outcomes of its requests, ms. */
 const LATE_OUTCOME_MS = 5_000
 
-type Context = Pick<CoreContext, 'platform' | 'logger' | 'store' | 'members' | 'gate' | 'term'>
+type Context = Pick<
+  CoreContext,
+  'platform' | 'logger' | 'store' | 'members' | 'gate' | 'term' | 'quotas'
+>
 
 /** The last sequence numbers that a leader has assigned. */
 class Sequences extends Map<AuditStream, number> {}
@@ -54,7 +58,15 @@ export class AuditReplication implements AuditCopies {
   ended(event: AuditEvent, stream: AuditStream, isKept: boolean): void {
     const { gate, term } = this.#broker
     if (!gate.isOn) return
-    if (isKept) this.#enqueue(replicated(event, stream), stream)
+    const copy = replicated(event, stream)
+    // An account that has filled its storage must not go on with events. They stay in the file.
+    if (
+      isKept &&
+      stream === 'bulk' &&
+      meterCommand(event.account, JSON.stringify(copy).length, this.#broker) !== null
+    )
+      return
+    if (isKept) this.#enqueue(copy, stream)
     else if (stream !== 'bulk') term.execute(OPEN_EVENTS.put(event.id, null)).catch(() => {})
   }
 
