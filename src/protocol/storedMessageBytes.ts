@@ -172,9 +172,8 @@ export function isStoredMessage(bytes: Uint8Array, at: number, end: number): boo
   return propertiesBytes <= 32_767 && propertiesLengthAt + 2 + propertiesBytes === messageEnd
 }
 
-/** Returns whether the message was born at the address of the broker that stored it. */
-export function isBornAtStoreHost(bytes: Uint8Array, at: number, sysFlag: number): boolean {
-  const host = (start: number, length: number) => bytes.subarray(at + start, at + start + length)
-  const born = host(BORN_HOST_AT, bornHostBytes(sysFlag))
-  return Buffer.compare(born, host(storeHostAt(sysFlag), storeHostBytes(sysFlag))) === 0
-}
+/**
+ * `preparedTransactionOffset` of a dead letter that the broker has resent. Clients cannot set this
+ * field, no half message has this position, and further copies do not inherit it.
+ */
+export const RESENT_MARK = 1

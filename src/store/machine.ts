@@ -4,7 +4,12 @@
  * from any earlier entry produces the same state.
  */
 
-import { isBornAtStoreHost, isLightQueueAt, NO_GAPS } from '../protocol/index.ts'
+import {
+  getPreparedTransactionOffset,
+  isLightQueueAt,
+  NO_GAPS,
+  RESENT_MARK
+} from '../protocol/index.ts'
 import {
   ENTRY_HEADER_BYTES,
   type Entry,
@@ -290,7 +295,10 @@ export class Machine {
     const message = this.#message
     const feeds =
       feedsLightQueues(topic) ||
-      feedsLightQueues(topic, isBornAtStoreHost(message.bytes, message.at, message.sysFlag))
+      feedsLightQueues(
+        topic,
+        getPreparedTransactionOffset(message.bytes, message.at) === RESENT_MARK
+      )
     if (!feeds) return
     const { bytes, lightNamesStart, lightNamesEnd, lightOffsetsStart, lightOffsetsEnd } = message
     const tags = tagsHash(message)

@@ -1,4 +1,4 @@
-import { isLightQueueAt, MessageProperty } from '../../protocol/index.ts'
+import { isLightQueueAt, MessageProperty, RESENT_MARK } from '../../protocol/index.ts'
 import { feedsLightQueues, type LightQueue } from '../light/lightQueue.ts'
 import type { LightTable } from '../light/lightTable.ts'
 import { PAIR_END } from '../storedMessageView.ts'
@@ -46,11 +46,10 @@ export class LightOffsets {
    * Returns the property to append to the message's own, or an empty array. It is valid until the
    * next call. Must be followed by `accepted` or `rejected`.
    */
-  assign({ topic, properties, lightAt, bornHost, storeHost }: MessageInput): Uint8Array {
+  assign({ topic, properties, lightAt, preparedTransactionOffset }: MessageInput): Uint8Array {
     if (lightAt === undefined || lightAt < 0) return NO_OFFSETS
     if (!this.#table.isOn) return NO_OFFSETS
-    // Only messages that the broker itself creates use the same buffer for both hosts.
-    if (!feedsLightQueues(topic, bornHost === storeHost)) return NO_OFFSETS
+    if (!feedsLightQueues(topic, preparedTransactionOffset === RESENT_MARK)) return NO_OFFSETS
     let to = NAME.length
     let end = lightAt - 1
     do {

@@ -6,11 +6,11 @@ import { NO_UNIT } from './unitPool.ts'
 /**
  * Returns whether messages of this topic are added to the light message queues that they name.
  * Delayed and failed messages are not: they name the queues from which they came, or to which they
- * will be delivered. The exception is a dead letter that the broker itself has resent. It is
- * recognized by its born host, which no client can choose, unlike a property.
+ * will be delivered. The exception is a dead letter that the broker itself has resent, which has
+ * `RESENT_MARK`.
  */
-export function feedsLightQueues(topic: string, isBornAtBroker = false): boolean {
-  if (isBornAtBroker && topic.startsWith(RETRY_PREFIX)) return true
+export function feedsLightQueues(topic: string, isResent = false): boolean {
+  if (isResent && topic.startsWith(RETRY_PREFIX)) return true
   return !isSystemTopic(topic) && !isGroupTopic(topic)
 }
 

@@ -7,6 +7,7 @@ import { FakeClock } from '../../helpers/fakeClock.ts'
 import { nextTerm } from '../fakeTerm.ts'
 import { halt, platform, serving, startBroker, until } from '../helpers.ts'
 import { LiteClient } from '../liteClient.ts'
+import { PopClient } from '../popClient.ts'
 import { Group } from '../threeMembers.ts'
 
 t.test('lite topics', async t => {
@@ -48,6 +49,20 @@ t.test('lite topics', async t => {
     t.strictSame(await one.drain(), [])
     await one.subscribe(['a'])
     t.strictSame(await one.drain(), ['a3'], 'goes on where it was')
+  })
+
+  t.test('get no copy of a message that a group of the parent topic retries', async t => {
+    const one = await join()
+    await one.sendLite('retried', 'only')
+    const parent = new PopClient(t, broker.address)
+    const pop = async (invisibleMs: number) => {
+      const all = await parent.popped('P', { group: 'ofParent', invisibleMs, pollMs: 1_000 })
+      return all.some(({ body }) => body === 'only')
+    }
+    while (!(await pop(100)));
+    while (!(await pop(60_000)));
+    await one.subscribe(['retried'])
+    t.strictSame(await one.drain(), ['only'])
   })
 
   t.test('wake a client that waits', async t => {

@@ -11,6 +11,7 @@ import {
   optionalText,
   PROPERTIES_BYTES_MAX,
   parseOffsetMessageId,
+  RESENT_MARK,
   ResponseCode,
   requiredInt,
   requiredLong,
@@ -95,11 +96,11 @@ async function storeCopy(copy: Copy, broker: ConsumeContext): Promise<void> {
     flag: requiredInt(fields, 'flag'),
     sysFlag: hostBits(sysFlag, storeHost, storeHost),
     bornTimestamp: requiredLong(fields, 'bornTimestamp'),
-    // This allows the copy to be dispatched to an LMQ: see `feedsLightQueues`.
     bornHost: storeHost,
     storeHost,
     reconsumeTimes: 0,
-    preparedTransactionOffset: 0,
+    // This allows the copy to be dispatched to an LMQ: see `feedsLightQueues`.
+    preparedTransactionOffset: lightQueue === undefined ? 0 : RESENT_MARK,
     body: copy.body,
     properties,
     lightAt:

@@ -15,6 +15,7 @@ import {
   MessageProperty,
   MessageSysFlag,
   PROPERTIES_BYTES_MAX,
+  RESENT_MARK,
   SystemTopic
 } from '../../../protocol/index.ts'
 import { isCancelled, type MessageInput } from '../../../store/index.ts'
@@ -148,7 +149,7 @@ export function copyForTopic(
     bornHost,
     storeHost,
     reconsumeTimes: getReconsumeTimes(stored, 0),
-    preparedTransactionOffset: getPreparedTransactionOffset(stored, 0),
+    preparedTransactionOffset: halfPositionOf(stored),
     body: stored.subarray(body.start, body.end),
     properties: stored.subarray(properties.start, properties.end),
     // A failed message only names the light message queues from which it came.
@@ -170,4 +171,10 @@ export function hostBits(sysFlag: number, bornHost: Uint8Array, storeHost: Uint8
   const plain = sysFlag & ~(MessageSysFlag.bornHostV6 | MessageSysFlag.storeHostV6)
   const born = bornHost.length === IPV6_HOST_BYTES ? MessageSysFlag.bornHostV6 : 0
   return plain | born | (storeHost.length === IPV6_HOST_BYTES ? MessageSysFlag.storeHostV6 : 0)
+}
+
+/** Returns the position of a committed message's half message; 0 for other messages. */
+function halfPositionOf(stored: Buffer): number {
+  const position = getPreparedTransactionOffset(stored, 0)
+  return position === RESENT_MARK ? 0 : position
 }
