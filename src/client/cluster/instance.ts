@@ -240,18 +240,20 @@ export class ClientInstance {
    * Sends a heartbeat, with at most one in flight per broker. All topics of a new consumer get
    * their routes at once, and each heartbeat lists all of them.
    */
-  #register(address: string): Promise<void> {
+  #register(address: string, isQuiet = false): Promise<void> {
     const running = this.#registering.get(address)
     if (running !== undefined) {
       running.next ??= running.done.then(() => this.#register(address))
       return running.next
     }
-    const done = this.#sendHeartbeat(address).finally(() => this.#registering.delete(address))
+    const done = this.#sendHeartbeat(address, isQuiet).finally(() =>
+      this.#registering.delete(address)
+    )
     this.#registering.set(address, { done, next: null })
     return done
   }
 
-  async #sendHeartbeat(address: string): Promise<void> {
+  async #sendHeartbeat(address: string, isQuiet: boolean): Promise<void> {
     const { producerGroups, consumer } = this.#membership
     if (this.#closed || (producerGroups.length === 0 && consumer === null)) return
     const body = HeartbeatData.encode({
@@ -280,7 +282,7 @@ export class ClientInstance {
       this.#registered.set(address, response.version)
       if (isNew && !this.#closed) this.events.emit('connected', { address })
     } catch (error) {
-      if (!this.#closed)
+      if (!this.#closed && !isQuiet)
         this.outages.failed(address, 'LMQ5006: A heartbeat failed', error, { address })
     }
   }
@@ -301,7 +303,8 @@ export class ClientInstance {
     const isMissing = (): boolean =>
       !this.#closed && this.#addresses().includes(address) && !this.#registered.has(address)
     this.platform.clock.after(REREGISTER_MS, async () => {
-      if (isMissing()) await this.#register(address)
+      // The outage is already reported by pulls and by the periodic heartbeats.
+      if (isMissing()) await this.#register(address, attempts < REREGISTER_ATTEMPTS)
       if (attempts > 1 && isMissing()) this.#reregister(address, attempts - 1)
     })
   }
