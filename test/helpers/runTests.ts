@@ -75,6 +75,21 @@ const ALL_ONLY = [
   'launch/disks.',
   'launch/mastersAndSlaves.',
   'launch/membership.',
+  // Long simulations. sim.regressions, the core's simulation and the table's sample stay.
+  'sim/sim.test',
+  'model/',
+  // They start many programs; fastTry and launchers cover starting and stopping.
+  ...'auth backup container counts exportStore metrics mqtt proxy servers storeTools supervisor'
+    .split(' ')
+    .map(name => `launch/${name}.`),
+  // Long series of cases, whose features have shorter tests too.
+  'access/protocolMatrix.',
+  'broker/cluster/forks.',
+  'broker/cluster/nameServerLost.',
+  'broker/cluster/twoLogs.',
+  'broker/security/accessCases.',
+  'migration/source.',
+  'tiered/verification.',
   // It waits for ticks and an election in real time.
   'client/mq/jobsInGroups.'
 ]
