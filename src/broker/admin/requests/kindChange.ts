@@ -8,6 +8,7 @@ import {
   topicKindOf
 } from '../../../protocol/index.ts'
 import type { Store, TopicSettings } from '../../../store/index.ts'
+import { RETRY_QUEUE_ID } from '../../consume/keyed/index.ts'
 import { isStatic } from '../../metadata/staticTopics/index.ts'
 import { jobNames } from '../../schedule/cron/index.ts'
 
@@ -24,6 +25,7 @@ export function kindProblem(
   return (
     queuesProblem(settings, present, store) ??
     jobsProblem(settings, present, store) ??
+    resentProblem(settings, present, store) ??
     keylessProblem(settings, present)
   )
 }
@@ -51,6 +53,20 @@ function jobsProblem(settings: TopicSettings, present: TopicSettings, store: Sto
   const problem = featureProblem(settings, 'recurringJob')
   if (problem === null || jobNames(store.tables, settings.topicName).length === 0) return null
   return `remove the topic's recurring jobs first. With this change, ${problem}`
+}
+
+/** Only its key's record refers to a resent dead letter, and the records end with the order. */
+function resentProblem(
+  settings: TopicSettings,
+  present: TopicSettings,
+  { tables }: Store
+): string | null {
+  if (!isOrderedByKey(present.attributes) || isOrderedByKey(settings.attributes)) return null
+  for (const group of tables.groupsOf(settings.topicName))
+    for (const { out } of tables.keyed.find(settings.topicName, group)?.keys.values() ?? [])
+      if (out?.messages.some(({ queueId }) => queueId === RETRY_QUEUE_ID))
+        return `the group ${group} has retries or resent messages in its keys: consume or skip them first`
+  return null
 }
 
 /** The groups' records name the keys, and would no longer match their waiting messages. */

@@ -115,7 +115,7 @@ export class CompletionService implements Feature<ConsumeContext> {
     term.throwIfEnded()
     // Another copy of the message may have been completed before this one was stored.
     const earlierMs = config.values.deduplicationReservedTime * MS_PER_HOUR
-    const sinceMs = Math.max(0, message.storeTimestamp - earlierMs)
+    const sinceMs = Math.max(0, Math.min(message.storeTimestamp, message.bornTimestamp) - earlierMs)
     const first = await findMarker(store, name, sinceMs)
     if (first !== null) return responseOf(decodeStoredMessage(first).body.toString())
     const overQuota = meterCommand(caller.account, name.length + attemptId.length, broker)

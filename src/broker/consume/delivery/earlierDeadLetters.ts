@@ -1,6 +1,7 @@
 import {
   decodeStoredMessage,
   dlqTopic,
+  isGroupTopic,
   MessageProperty,
   type StoredMessage
 } from '../../../protocol/index.ts'
@@ -54,11 +55,16 @@ export class EarlierDeadLetters {
     const [bytes] = found?.messages ?? []
     if (bytes === undefined || this.#hasResent) return false
     const { physicalOffset, queueId, queueOffset, properties, body } = decodeStoredMessage(bytes)
-    // A producer may reuse an id, but then the later message has a later position or another body.
+    // A producer may reuse an id, but then the later message has a later position, another body
+    // or another topic.
     return (
       physicalOffset > message.physicalOffset &&
       physicalOffset < this.#startPosition &&
       properties.get(MessageProperty.UNIQ_KEY) === key &&
+      properties.get(MessageProperty.RETRY_TOPIC) ===
+        (isGroupTopic(message.topic)
+          ? message.properties.get(MessageProperty.RETRY_TOPIC)
+          : message.topic) &&
       body.equals(message.body) &&
       tables.consumerOffset(group, topic, queueId) <= queueOffset
     )

@@ -1,1 +1,2 @@
 export { KeyedMode } from './keyedMode.ts'
+export { RETRY_QUEUE_ID } from './topicLog.ts'

@@ -3,6 +3,7 @@ import {
   isLiteTopicNameAt,
   lightQueueOf,
   MessageProperty,
+  poppedTopicOf,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
@@ -86,7 +87,9 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
 
   /** The group reads the queue of the message's lite topic. */
   readAt({ properties }: Tracked, at: QueuePosition): QueuePosition {
-    const topic = lightQueueOf(at.topic, properties.get(MessageProperty.LITE_TOPIC) ?? '')
+    // A resent dead letter is stored in the group's retry topic.
+    const parent = poppedTopicOf(at.topic, at.group)
+    const topic = lightQueueOf(parent, properties.get(MessageProperty.LITE_TOPIC) ?? '')
     const index = properties.get(MessageProperty.INNER_MULTI_DISPATCH)?.split(',').indexOf(topic)
     const offset = properties.get(MessageProperty.INNER_MULTI_QUEUE_OFFSET)?.split(',')[index ?? -1]
     return offset === undefined

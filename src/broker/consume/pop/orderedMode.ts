@@ -3,7 +3,8 @@ import {
   poppedTopicOf,
   type RemotingCommand,
   ResponseCode,
-  response
+  response,
+  retryTopic
 } from '../../../protocol/index.ts'
 import {
   orderUnblockAtMs,
@@ -11,6 +12,7 @@ import {
   type PopQueueRef,
   type TopicSettings
 } from '../../../store/index.ts'
+import { readsByPop } from '../../metadata/assignment/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { DeliveryMode, InvisibleChange, Resend } from '../delivery/mode.ts'
 import type { PopPolls } from '../delivery/polls.ts'
@@ -59,6 +61,10 @@ export class OrderedMode extends PopMode implements DeliveryMode {
 
   /** The copy comes after the batch in flight of its queue, and before the waiting messages. */
   async resend({ topic, group, store }: Resend): Promise<RemotingCommand | null> {
+    // Order records outlive a group's move to pulling consumers, which read only %RETRY%group.
+    const pulls = this.broker.consumers.find(group)?.subscriptions.has(retryTopic(group)) === true
+    if (pulls && !readsByPop(this.broker, topic, group))
+      return response(ResponseCode.SUCCESS, null, { resent: 'false' })
     await store()
     // An arrival in the retry topic wakes only one pop, which may be for another queue.
     this.polls.pops.wakeAll(topic, group)

@@ -366,7 +366,11 @@ export class PopReader {
     const stored = isLightQueue(topic) ? deliverablePrefix(all, pop, this.#broker.store) : all
     if (stored.length === 0) {
       taken.moved = true
-      this.#advanceOffset(pop, taken, queue, read.known, startOffset + 1)
+      const own = all.findIndex(
+        each => deliverablePrefix([each], pop, this.#broker.store).length > 0
+      )
+      const skipped = Math.max(1, own < 0 ? all.length : own)
+      this.#advanceOffset(pop, taken, queue, read.known, startOffset + skipped)
       return
     }
     // A message in an LMQ contains the offset of its regular queue.

@@ -33,7 +33,7 @@ import {
 } from './duplicates.ts'
 import { holdLog, isLogHeld } from './holdLog.ts'
 import { MarkedSends, type Replaced } from './markedSends.ts'
-import { markerName, mayHaveMarker } from './markers.ts'
+import { findMarker, markerName, mayHaveMarker } from './markers.ts'
 import { recordDuplicate } from './traceMarkers.ts'
 
 /** Shortest time between two recorded duplicates of a message, in ms. */
@@ -166,7 +166,12 @@ export class JobSends {
         await this.#marked.awaitOutcome(name)
       }
       if (last === null) await storeUnique(null)
-      else if (last.key !== ownId) await decide(last, storeUnique)
+      // The retry of a send that a later one has replaced must not replace that one in turn.
+      else if (
+        last.key !== ownId &&
+        (await findMarker(store, markerName('cancelled', topic, ownId!), sinceMs)) === null
+      )
+        await decide(last, storeUnique)
       return result === undefined ? responseOf(last!, path, broker) : result
     })
   }
