@@ -31,7 +31,7 @@ t.test('a connection that ends during its commit rolls back, and no more', async
       arrived = resolve
     })
   )
-  const feed = { returned: (items: readonly Item[]) => returned.push(...items) } as unknown as Feed
+  const feed = { requeue: (items: readonly Item[]) => returned.push(...items) } as unknown as Feed
   const item = { message: { handle: 'h', queue: { brokerName: 'b' } } } as unknown as Item
   const state = types.described(
     types.wrap_ulong(Descriptor.transactionalState),

@@ -14,7 +14,7 @@ const KEPT = {
   "the console's API and the metrics": 'answerMs places says',
   "RocketMQ's machine rooms":
     'byRoom clientsByRoom machineRoom machineRoomAllocation MachineRooms queuesByRoom roomOf rooms',
-  'the idiom "in place"': 'putInPlace repairInPlace'
+  'the idiom "in place"': 'repairInPlace'
 }
 
 /** Matches comments, strings and regular expressions, which may use any word. */

@@ -107,8 +107,10 @@ function keyList(entries: readonly Entry[]): string {
 /** Formats the keys of zod schemas. Their descriptions are their doc comments. */
 function schemaItems(defaults: Readonly<Record<string, unknown>>, ...files: string[]): string {
   const items = files.flatMap(file => {
-    const schema = /[fF]orm = [\w.]+\(\{\n([\s\S]*?)\n\}\)/.exec(readFileSync(file, 'utf8'))?.[1]
-    if (schema === undefined) throw new Error(`${file} has no schema whose name ends in "form"`)
+    const schema = /(?:[fF]orm|[sS]chema) = [\w.]+\(\{\n([\s\S]*?)\n\}\)/.exec(
+      readFileSync(file, 'utf8')
+    )?.[1]
+    if (schema === undefined) throw new Error(`${file} has no schema whose name ends in "schema"`)
     const keys = schema.matchAll(/^(?: {2}\/\*\*((?:(?!\*\/)[\s\S])*)\*\/\n)? {2}(\w+):/gm)
     return Array.from(keys, ([, comment, name = '']) => {
       if (comment === undefined) throw new Error(`${file}: add a doc comment to ${name}`)

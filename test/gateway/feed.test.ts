@@ -152,7 +152,7 @@ async function shared(brokerNames: string[]) {
   const pops = {
     clock,
     leases: { hold: () => ({}), end() {} },
-    holds() {},
+    addHolder() {},
     pop,
     notified: never,
     ordersByKey: async () => false

@@ -269,7 +269,7 @@ t.test('a search doubles its pops while they are full, and needs few round trips
   const pops = {
     clock: new FakeClock(),
     leases: { hold: () => ({}), end() {} },
-    holds() {},
+    addHolder() {},
     pop,
     notified: no,
     ordersByKey: no

@@ -14,7 +14,8 @@ t.test('messages keep their own topics and hosts, and a cut body is rejected', a
     bornTimestamp: 1_800_000_000_000 + n,
     bornHost: encodeHost(hosts[n]!, 1),
     properties: Buffer.from('p'.repeat(n)),
-    body: Buffer.from(String(n))
+    body: Buffer.from(String(n)),
+    account: undefined
   }))
   const bytes = encodeGatewayStore(GatewayHead.of({ gateway: 'g' }), messages)
   t.strictSame(decodeGatewayStore(bytes).messages, messages)

@@ -223,8 +223,8 @@ export const MUTANTS: readonly Mutant[] = [
     'a node votes while it is recovering from a power loss',
     'core',
     `${CORE}/votes.js`,
-    'if (!s.recovering && isAtLeast(candidate',
-    'if (isAtLeast(candidate'
+    'if (!s.recovering && isAtLeastAsUpToDate(candidate',
+    'if (isAtLeastAsUpToDate(candidate'
   ),
   one(
     'M22',
@@ -326,8 +326,8 @@ export const MUTANTS: readonly Mutant[] = [
       { file: `${CORE}/transfer.js`, from: ' || p.matchIndex !== s.log.lastIndex)', to: ')' },
       {
         file: `${CORE}/votes.js`,
-        from: 'if (!s.recovering && isAtLeast(candidate',
-        to: 'if (m.force || !s.recovering && isAtLeast(candidate'
+        from: 'if (!s.recovering && isAtLeastAsUpToDate(candidate',
+        to: 'if (m.force || !s.recovering && isAtLeastAsUpToDate(candidate'
       }
     ]
   },
@@ -535,8 +535,8 @@ export const MUTANTS: readonly Mutant[] = [
       },
       {
         file: `${CORE}/votes.js`,
-        from: 'return !isAtLeast(own, {',
-        to: 'return s.configuration === null || !isAtLeast(own, {'
+        from: 'return !isAtLeastAsUpToDate(own, {',
+        to: 'return s.configuration === null || !isAtLeastAsUpToDate(own, {'
       }
     ]
   },
@@ -577,7 +577,7 @@ export const MUTANTS: readonly Mutant[] = [
     'what the leader has is written over a damaged entry of which nothing is known',
     'core',
     `${CORE}/follower.js`,
-    'return fits(s, entry) ? null : false;',
+    'return mayBeLostEntry(s, entry) ? null : false;',
     'return true;'
   ),
   one(
@@ -585,8 +585,8 @@ export const MUTANTS: readonly Mutant[] = [
     'nothing remembers that what was cut unrecognized may have been acknowledged',
     'golden',
     `${CORE}/follower.js`,
-    'const forgets = fromIndex < entry.index;',
-    'const forgets = false;'
+    'const dropsUnverified = fromIndex < entry.index;',
+    'const dropsUnverified = false;'
   ),
   one(
     'R-E8',
@@ -720,7 +720,7 @@ export const MUTANTS: readonly Mutant[] = [
     'a node tells of entries before its mark says so',
     'cluster',
     'raft/log/storageQueue.js',
-    'await this.#withSpace(async () => acknowledged.raise(claim.lastIndex));',
+    'await this.#retryOnShortage(async () => acknowledged.raise(claim.lastIndex));',
     '',
     { with: ['bitRot', 'hardCase'] }
   ),
@@ -738,7 +738,7 @@ export const MUTANTS: readonly Mutant[] = [
     'an append leaves what a trimmed segment held directly behind it',
     'test',
     'raft/log/segmentWriter.js',
-    'group.buffers.push(segments.clearance(groupEnd));',
+    'group.buffers.push(segments.zeroPadding(groupEnd));',
     '',
     { test: 'raft/log/recycled.test.js' }
   ),
@@ -852,14 +852,14 @@ export const MUTANTS: readonly Mutant[] = [
     'K11',
     'a rewound key is free while a consumer has it',
     'broker/consume/keyed/keyRegistry.js',
-    'key.out?.isVoid === true && freeMs <= nowMs',
+    'key.out?.isVoid === true && unblockAtMs <= nowMs',
     'key.out?.isVoid === true'
   ),
   keyOrder(
     'K12',
     'consumer offsets follow the cursor',
     'broker/consume/keyed/keyReader.js',
-    'registry.floor()',
+    'registry.firstOpenPosition()',
     'registry.cursor'
   ),
   keyOrder(
@@ -893,7 +893,7 @@ export const MUTANTS: readonly Mutant[] = [
     'forks',
     'store/epochs/epochs.js',
     'export function nextEpoch(timeMs, highest) {',
-    'export function nextEpoch(timeMs, highest) { return { firstOffset: Math.max(highest, EPOCH_OFFSET_MIN) + RANDOM_LEAP_MIN, timeMs };',
+    'export function nextEpoch(timeMs, highest) { return { firstOffset: Math.max(highest, EPOCH_OFFSET_MIN) + RANDOM_JUMP_MIN, timeMs };',
     { with: ['restore'] }
   ),
   one(

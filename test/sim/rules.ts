@@ -285,7 +285,7 @@ export const RULES: readonly Rule[] = [
     'begin(s, role, p.id);'
   ),
   rule('R-D9', 'a slow disk is noticed', `${NODE}/watch.js`, 'storageSlow('),
-  rule('R-D10', 'a full disk is told', `${LOG}/storageQueue.js`, 'this.#setShort(error);'),
+  rule('R-D10', 'a full disk is told', `${LOG}/storageQueue.js`, 'this.#setShortage(error);'),
   rule('R-D11', 'segments are prepared with zeros', `${LOG}/preallocator.js`, 'Buffer.alloc('),
   rule(
     'R-T',

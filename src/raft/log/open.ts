@@ -20,7 +20,7 @@ import { fileName, fileNumber, joinPath } from './names.ts'
 import type { RaftLog } from './raftLog.ts'
 import { Scanner } from './scanner.ts'
 import { Segment, Segments, SPARE_NAME } from './segments.ts'
-import { moveCopyIntoPlace, removeStaleCopy } from './switchLog.ts'
+import { installCopy, removeStaleCopy } from './switchLog.ts'
 import type { LogOptions, Recovery } from './types.ts'
 import { ignoreUnreadable } from './unreadable.ts'
 
@@ -45,7 +45,7 @@ export async function openLog(options: LogOptions): Promise<RaftLog> {
   try {
     const { install = '', commit = 0 } = hardState.state ?? {}
     if (install === '') await removeStaleCopy(options.disk, options.directory, commit)
-    else await moveCopyIntoPlace(options.disk, options.directory)
+    else await installCopy(options.disk, options.directory)
   } catch (error) {
     await hardState.close()
     throw error

@@ -142,7 +142,7 @@ function indexIn({ disk, clock, unitsPerIndexFile }: SwitchOptions, directory: s
 }
 
 /** Moves the copy's files over the log's. Idempotent, even after an interruption. */
-export async function moveCopyIntoPlace(disk: Disk, directory: string): Promise<void> {
+export async function installCopy(disk: Disk, directory: string): Promise<void> {
   const copy = joinPath(directory, COPY_NAME)
   for (const name of ['data', 'index']) {
     const from = joinPath(copy, name)

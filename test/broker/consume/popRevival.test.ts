@@ -85,6 +85,7 @@ class Stage {
       tables: {
         pops: this.pops,
         compacted: new Set(),
+        values: () => new Map(),
         topicEpochs: { isUsed: false },
         consumerOffset: () => -1
       },
@@ -125,6 +126,7 @@ class Stage {
       logger: silentLogger,
       stats: { put: (topic: string) => this.counted.push(topic), deadLetter: () => {} },
       gate: { isOn: false },
+      quotas: { retryRejection: () => null },
       config: { values: { enableRetryTopicV2: false } },
       groups: { find: () => ({ groupName: 'G', retryMaxTimes: 2 }) },
       topics: {

@@ -151,7 +151,7 @@ t.test('groups that fill the table of keys stop no other one', async t => {
 
 t.test('a team with hundreds of groups leaves keys for the other teams', async t => {
   const teams = {
-    'by account': (team: string, group: string) => ({ consumerGroup: group, AccessKey: team }),
+    'by account': (_team: string, group: string) => ({ consumerGroup: group }),
     'by namespace': (team: string, group: string) => ({ consumerGroup: `${team}%${group}` })
   }
   for (const [name, fieldsOf] of Object.entries(teams)) {
@@ -164,7 +164,11 @@ t.test('a team with hundreds of groups leaves keys for the other teams', async t
       const command = request(0, { ...fieldsOf(team, group), rate: '0.0001' }, body)
       const { extFields } = service
         .handlers()[0]!
-        .handle(command, caller, broker) as RemotingCommand
+        .handle(
+          command,
+          { ...caller, account: broker.gate.isOn ? team : '' },
+          broker
+        ) as RemotingCommand
       return extFields!['waits']!.split(',').filter(wait => wait === '0').length
     }
     service.lead(nextTerm(broker))
@@ -178,11 +182,11 @@ t.test('a team with hundreds of groups leaves keys for the other teams', async t
 t.test('a team with hundreds of groups takes no reports from another team', async t => {
   const { broker, caller } = leader()
   const service = new ReportService(broker, 20_000)
-  const put = (AccessKey: string, consumerGroup: string, messageId: string) => {
+  const put = (account: string, consumerGroup: string, messageId: string) => {
     const report = { messageId, state: 'DONE', attempt: 1, progress: '1', pauseMs: -1 } as const
     const body = CallReports.encode({ reports: [{ ...report, reason: '', stack: '' }] })
-    const fields = { consumerGroup, topic: 'T', clientId: 'c', AccessKey }
-    return service.handlers()[0]!.handle(request(0, fields, body), caller, broker)
+    const fields = { consumerGroup, topic: 'T', clientId: 'c' }
+    return service.handlers()[0]!.handle(request(0, fields, body), { ...caller, account }, broker)
   }
   const ids = [...'abcdefghij']
   for (const id of ids) await put('bank', 'payments', id)

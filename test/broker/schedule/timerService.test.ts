@@ -79,7 +79,7 @@ class Stage {
       raft: { timeMs: () => this.clock.wallMs(), leaderId: 'n1' },
       dates: {
         wallMs: () => this.clock.wallMs() - this.setBackMs,
-        reachedMs: () => this.clock.wallMs(),
+        maxStoreTimeMs: () => this.clock.wallMs(),
         correction: () => null
       },
       appendAtomic: (
@@ -357,7 +357,10 @@ function withoutMessage() {
   const broker = {
     platform: { clock },
     store: {
-      dates: { wallMs: () => clock.wallMs(), reachedMs: () => clock.wallMs() + state.storeAheadMs },
+      dates: {
+        wallMs: () => clock.wallMs(),
+        maxStoreTimeMs: () => clock.wallMs() + state.storeAheadMs
+      },
       lookups: { query: async () => ({ messages: [], unreadable: state.unreadable }) },
       raft: {
         readIndex: async () => {
