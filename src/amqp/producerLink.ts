@@ -135,9 +135,10 @@ export class ProducerLink {
     const window = quota?.sendWindow(CREDIT, this.#lastBytes) ?? CREDIT
     const missing = window - this.#credit
     if (missing < window / CREDIT_STEPS || this.#waitsForQuota) return
-    if (quota?.slowed) {
+    const slowed = quota?.slowed ?? null
+    if (slowed !== null) {
       this.#waitsForQuota = true
-      void quota.slowed.then(() => {
+      void slowed.then(() => {
         this.#waitsForQuota = false
         this.#grant()
       })

@@ -1,6 +1,7 @@
 /** Keeps the table of test/combinations complete when a kind of topic or a command is added. */
 import t from 'tap'
 import { COMMANDS as TOOL_COMMANDS } from '../../src/admin/index.ts'
+import { compareText } from '../../src/protocol/index.ts'
 import { TOPIC_KINDS } from '../../src/protocol/topicKinds.ts'
 import { KINDS } from '../combinations/cell.ts'
 import { COMMANDS } from '../combinations/commands.ts'
@@ -19,11 +20,11 @@ const WITHOUT_COLUMN = {
 }
 
 t.test('each kind of topic has a row for our client and for gRPC, with all its cells', async t => {
-  const kinds = Object.keys(TOPIC_KINDS).sort()
-  t.strictSame(Object.keys(KINDS).sort(), kinds)
+  const kinds = Object.keys(TOPIC_KINDS).sort(compareText)
+  t.strictSame(Object.keys(KINDS).sort(compareText), kinds)
   for (const [kind, { ways }] of Object.entries(KINDS)) t.match(String(ways), /client.*gRPC/, kind)
   for (const [name, { outcomes }] of Object.entries(COMMANDS))
-    t.strictSame(Object.keys(outcomes).sort(), kinds, name)
+    t.strictSame(Object.keys(outcomes).sort(compareText), kinds, name)
 })
 
 t.test('each mqadmin command that takes a topic has a column, or a reason for none', async t => {

@@ -4,6 +4,7 @@
  */
 import t, { type Test } from 'tap'
 import { reasonOf } from '../../src/platform/index.ts'
+import { compareText } from '../../src/protocol/index.ts'
 import { TOPIC_KINDS, type TopicKind } from '../../src/protocol/topicKinds.ts'
 import { sized, thorough } from '../helpers/needs.ts'
 import { Cell, KINDS, OLD, STATES } from './cell.ts'
@@ -45,7 +46,9 @@ async function checkDeliveries(cell: Cell, outcome: Outcome): Promise<void> {
   for (const value of outcome.fetched ?? [])
     if (count(found, value) > count(expected, value)) found.splice(found.indexOf(value), 1)
   const textOf = (values: string[]): string =>
-    String(cell.isOrdered ? values.sort((a, b) => a[0]!.localeCompare(b[0]!)) : values.sort())
+    String(
+      cell.isOrdered ? values.sort((a, b) => a[0]!.localeCompare(b[0]!)) : values.sort(compareText)
+    )
   const inOrder = (values: string[]): string =>
     textOf(values.filter(value => outcome.unordered?.includes(value) !== true))
   const isSame = `${found.toSorted()}` === `${expected.toSorted()}`
@@ -81,7 +84,7 @@ async function faultsOf(
   } finally {
     await Promise.all(cells.map(cell => cell.close()))
   }
-  return [...faults.values()].sort()
+  return [...faults.values()].sort(compareText)
 }
 
 /** Returns one in `every` rows. Each column gets different ones. */

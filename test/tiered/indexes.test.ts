@@ -1,4 +1,5 @@
 import t from 'tap'
+import { compareText } from '../../src/protocol/index.ts'
 import type { Store } from '../../src/store/index.ts'
 import { message, messagesOf, pull, send } from '../store/helpers.ts'
 import { byKey, onCluster, type Scene, SEGMENT_BYTES } from './onCluster.ts'
@@ -31,7 +32,7 @@ function unitsOf({ lookups }: Store): Promise<unknown[]> {
 const downloaded = (store: Store): number => store.tiered.status!.requests.get('GET')!.bytes
 
 const indexNames = ({ bucket }: Scene): string[] =>
-  [...bucket.objects.keys()].filter(name => name.includes('/index/')).sort()
+  [...bucket.objects.keys()].filter(name => name.includes('/index/')).sort(compareText)
 
 t.test('a new member downloads only the indexes (R-H13)', t =>
   onCluster(t, {}, async scene => {

@@ -302,11 +302,12 @@ export class ClientInstance {
   #reregister(address: string, attempts: number): void {
     const isMissing = (): boolean =>
       !this.#closed && this.#addresses().includes(address) && !this.#registered.has(address)
-    this.platform.clock.after(REREGISTER_MS, async () => {
+    const retry = async (): Promise<void> => {
       // The outage is already reported by pulls and by the periodic heartbeats.
       if (isMissing()) await this.#register(address, attempts < REREGISTER_ATTEMPTS)
       if (attempts > 1 && isMissing()) this.#reregister(address, attempts - 1)
-    })
+    }
+    this.platform.clock.after(REREGISTER_MS, () => void retry())
   }
 
   #routeChanged(route: TopicRoute, before: TopicRoute | null): void {

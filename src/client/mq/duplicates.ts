@@ -1,5 +1,5 @@
 import { BoundedMap } from '../../platform/index.ts'
-import { JobRequestCode, ResponseCode } from '../../protocol/index.ts'
+import { compareText, JobRequestCode, ResponseCode } from '../../protocol/index.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
@@ -31,7 +31,7 @@ export class GroupChanges {
       this.#seen.delete(topic)
       return false
     }
-    const groups = publishGroups(route).sort().join()
+    const groups = publishGroups(route).sort(compareText).join()
     const nowMs = platform.clock.monotonicMs()
     const seen = this.#seen.get(topic)
     if (seen?.groups === groups) return nowMs - seen.sinceMs < withinMs

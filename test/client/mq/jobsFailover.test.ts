@@ -1,5 +1,6 @@
 import t from 'tap'
 import { connect, topic } from '../../../src/client/index.ts'
+import { compareText } from '../../../src/protocol/index.ts'
 import { COMPLETED } from '../../../src/store/index.ts'
 import { kill } from '../../broker/helpers.ts'
 import { thorough } from '../../helpers/needs.ts'
@@ -74,7 +75,7 @@ t.test('a step stays in the broker group of its message', thorough, async t => {
       outcomes.add(`${message.queue.brokerName}: ${outcome}`)
     }
   )
-  t.strictSame((await outcomes.reach(2)).sort(), [
+  t.strictSame((await outcomes.reach(2)).sort(compareText), [
     'a: OnlyB has no writable queue in a, and one step is atomic only within the broker group of its message, a',
     'b: stored'
   ])

@@ -3,7 +3,7 @@ import type { View } from '../comparison.ts'
 import { ALL, anyContent } from '../contents.ts'
 import type { CallOptions, Fields } from '../session.ts'
 import { type Steps, topicFields, type World } from '../world.ts'
-import { pullFields, pullFrom } from './pulls.ts'
+import { pullFields, pullFrom } from './pullRequest.ts'
 import { send } from './sends.ts'
 
 const NAME_SERVER = { to: 'nameServer' } as const

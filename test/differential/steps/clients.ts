@@ -2,7 +2,8 @@
 import { javaHash, retryTopic } from '../../../src/protocol/index.ts'
 import { anyContent, anyFilter, type Filter } from '../contents.ts'
 import { queueOf, type Steps, type World } from '../world.ts'
-import { checkSkipped, pullFields } from './pulls.ts'
+import { pullFields } from './pullRequest.ts'
+import { checkSkipped } from './pulls.ts'
 import { sendFields, withProperties } from './sends.ts'
 
 function subscription(topic: string, { type, expression }: Filter, subVersion: number): object {

@@ -1,7 +1,8 @@
 /** Requests that provoke listed differences, so that the list stays true. */
 import { ALL, anyContent } from '../contents.ts'
 import type { Steps, World } from '../world.ts'
-import { found, pullFields, pullFrom } from './pulls.ts'
+import { pullFields, pullFrom } from './pullRequest.ts'
+import { found } from './pulls.ts'
 import { sendOne, withProperties } from './sends.ts'
 
 /** Returns a queue of a topic that has two more messages. */

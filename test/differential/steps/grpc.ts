@@ -24,7 +24,7 @@ import {
 import { type Session, TIMEOUT_MS } from '../session.ts'
 import { type Steps, World } from '../world.ts'
 import { routed } from './administration.ts'
-import { pullFrom } from './pulls.ts'
+import { pullFrom } from './pullRequest.ts'
 
 const HEADERS = { 'x-mq-client-version': '5.2.2', 'grpc-timeout': `${TIMEOUT_MS}m` }
 const LONG = { seconds: 36_000 }

@@ -1,7 +1,7 @@
 /** Consumer offsets, and the statistics that follow from them. */
 import { ALL } from '../contents.ts'
 import type { Steps, World } from '../world.ts'
-import { Pull, pullFields } from './pulls.ts'
+import { Pull, pullFields } from './pullRequest.ts'
 
 async function commit(world: World): Promise<void> {
   const { topic, queueId, end } = world.anyQueue()

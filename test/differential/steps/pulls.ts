@@ -1,40 +1,13 @@
 /** Pulls and queries for messages. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Both, both, type View } from '../comparison.ts'
-import { ALL, anyContent, anyFilter, type Filter, KEYS, TAGS } from '../contents.ts'
+import { ALL, anyContent, anyFilter, KEYS, TAGS } from '../contents.ts'
 import type { CallOptions, Fields } from '../session.ts'
 import type { Steps, World } from '../world.ts'
+import { Pull, pullFields, pullFrom } from './pullRequest.ts'
 import { send, sendOne } from './sends.ts'
 
-export const Pull = { commit: 1, suspend: 2, subscription: 4, lite: 16 } as const
 const FAR_FUTURE_MS = 4_000_000_000_000
-
-export function pullFields(consumerGroup: string, filter: Filter, more: Fields): Fields {
-  return {
-    consumerGroup,
-    maxMsgNums: 32,
-    sysFlag: Pull.subscription,
-    commitOffset: 0,
-    suspendTimeoutMillis: 0,
-    subscription: filter.expression,
-    subVersion: 0,
-    expressionType: filter.type,
-    ...more
-  }
-}
-
-/** Reads without a filter, as the first group, which is never reset. */
-export async function pullFrom(
-  world: World,
-  topic: string,
-  queueId: number,
-  queueOffset: number,
-  options?: CallOptions
-): Promise<Both<View>> {
-  await world.dispatched()
-  const fields = pullFields(world.groups[0]!, ALL, { topic, queueId, queueOffset })
-  return world.session.read('PULL_MESSAGE', fields, options)
-}
 
 /** Fails if LedgerMQ's next offset is beyond a message that RocketMQ's next pull would return. */
 export async function checkSkipped(

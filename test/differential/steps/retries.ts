@@ -3,7 +3,7 @@ import { dlqTopic, retryTopic } from '../../../src/protocol/index.ts'
 import { both } from '../comparison.ts'
 import { anyContent } from '../contents.ts'
 import type { Steps, World } from '../world.ts'
-import { pullFrom } from './pulls.ts'
+import { pullFrom } from './pullRequest.ts'
 import { send, WAITS, withProperties } from './sends.ts'
 
 async function retryingGroup(world: World, retryMaxTimes: number): Promise<string> {

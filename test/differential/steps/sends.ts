@@ -5,7 +5,7 @@ import { anyContent, type Content } from '../contents.ts'
 import { SHORT_LEVEL_MAX } from '../servers.ts'
 import type { CallOptions, Fields } from '../session.ts'
 import type { Steps, Topic, World } from '../world.ts'
-import { pullFrom } from './pulls.ts'
+import { pullFrom } from './pullRequest.ts'
 
 export const PRODUCERS = 'producers'
 const Transaction = { prepared: 4, commit: 8, rollback: 12 } as const

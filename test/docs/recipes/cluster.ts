@@ -1,5 +1,6 @@
 /** The cluster of "Three machines, step by step", set up with the lines of that page. */
 import { readFileSync } from 'node:fs'
+import { compareText } from '../../../src/protocol/index.ts'
 import { Links } from '../../chaos/links.ts'
 import { installRemoteShell, Machine, until } from './machines.ts'
 import type { Page } from './pages.ts'
@@ -113,6 +114,6 @@ export class Cluster {
   /** Returns the bodies in the topic Orders. */
   async bodies(): Promise<string[]> {
     const text = await this.workstation.run('mqadmin printMsg -t Orders')
-    return [...text.matchAll(/BODY: "(\S+)"/g)].map(([, body]) => body!).sort()
+    return [...text.matchAll(/BODY: "(\S+)"/g)].map(([, body]) => body!).sort(compareText)
   }
 }

@@ -1,0 +1,33 @@
+import type { Both, View } from '../comparison.ts'
+import { ALL, type Filter } from '../contents.ts'
+import type { CallOptions, Fields } from '../session.ts'
+import type { World } from '../world.ts'
+
+export const Pull = { commit: 1, suspend: 2, subscription: 4, lite: 16 } as const
+
+export function pullFields(consumerGroup: string, filter: Filter, more: Fields): Fields {
+  return {
+    consumerGroup,
+    maxMsgNums: 32,
+    sysFlag: Pull.subscription,
+    commitOffset: 0,
+    suspendTimeoutMillis: 0,
+    subscription: filter.expression,
+    subVersion: 0,
+    expressionType: filter.type,
+    ...more
+  }
+}
+
+/** Reads without a filter, as the first group, which is never reset. */
+export async function pullFrom(
+  world: World,
+  topic: string,
+  queueId: number,
+  queueOffset: number,
+  options?: CallOptions
+): Promise<Both<View>> {
+  await world.dispatched()
+  const fields = pullFields(world.groups[0]!, ALL, { topic, queueId, queueOffset })
+  return world.session.read('PULL_MESSAGE', fields, options)
+}
