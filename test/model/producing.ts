@@ -162,7 +162,13 @@ export const cancel = command(
       const results = messages.filter(({ messageId }) => messageId === message.id)
       const isSelected = message === target || ('key' in selector && message.key === target.key)
       const outcome = results.find(({ group }) => group === null)?.outcome
-      if (isSelected && message.state === 'stored' && message.fromMs > world.nowMs)
+      // Retention may have deleted a message that an earlier call cancelled.
+      if (
+        isSelected &&
+        message.state === 'stored' &&
+        !message.mayBeGone &&
+        message.fromMs > world.nowMs
+      )
         check(outcome === 'cancelled', `${message.name} is not due, but its cancel is ${outcome}`)
       if (!isSelected && !('deduplicationKey' in selector))
         check(results.length === 0, `${message.name} was not selected, but cancelled`)
