@@ -198,7 +198,7 @@ t.test('rejections are one sentence and a status', async t => {
     t.equal(status, 1)
     t.equal(
       stderr,
-      'Unknown name n7: use namesrv, n0, n1, n2, n3, n4, proxy, mqtt, amqp, dashboard, history or leader.\n'
+      'Unknown name n7: use namesrv, n0, n1, n2, n3, n4, proxy, mqtt, amqp, dashboard, s3 or leader.\n'
     )
   })
 

@@ -99,7 +99,7 @@ export class LightWork {
       preparedTransactionOffset: 0,
       body: Buffer.from(names),
       properties,
-      lightAt: properties.indexOf(names)
+      lmqNamesAt: properties.indexOf(names)
     }
     const waiter = { queueOffset: 0, physicalOffset: 0, storeTimestamp: 0, ...NOBODY }
     this.#count(store.append(message, waiter) ?? 'taken')

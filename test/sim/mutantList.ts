@@ -223,7 +223,7 @@ export const MUTANTS: readonly Mutant[] = [
     'a node votes while it is recovering from a power loss',
     'core',
     `${CORE}/votes.js`,
-    'if (!s.recovering && isAtLeastAsUpToDate(candidate',
+    'if (!s.recovering &&\n        isAtLeastAsUpToDate(candidate',
     'if (isAtLeastAsUpToDate(candidate'
   ),
   one(
@@ -326,7 +326,7 @@ export const MUTANTS: readonly Mutant[] = [
       { file: `${CORE}/transfer.js`, from: ' || p.matchIndex !== s.log.lastIndex)', to: ')' },
       {
         file: `${CORE}/votes.js`,
-        from: 'if (!s.recovering && isAtLeastAsUpToDate(candidate',
+        from: 'if (!s.recovering &&\n        isAtLeastAsUpToDate(candidate',
         to: 'if (m.force || !s.recovering && isAtLeastAsUpToDate(candidate'
       }
     ]
