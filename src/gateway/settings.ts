@@ -24,16 +24,16 @@ export type GatewaySettings = z.output<typeof gatewaySettingsSchema>
  * Parses a gateway's configuration file. `others` contains the entries that the schema does not
  * define. Throws for an invalid value.
  */
-export function parseSettings<Form extends z.ZodObject>(
-  form: Form,
+export function parseSettings<Schema extends z.ZodObject>(
+  schema: Schema,
   text: string
-): { settings: z.output<Form>; others: readonly (readonly [string, string])[] } {
+): { settings: z.output<Schema>; others: readonly (readonly [string, string])[] } {
   const { entries } = parsePropertiesFile(text)
-  const read = form.safeParse(Object.fromEntries(entries))
+  const read = schema.safeParse(Object.fromEntries(entries))
   if (!read.success) {
     const [issue] = read.error.issues
     throw new Error(`${issue?.path.join('.') || 'it'}: ${issue?.message}`)
   }
-  const others = [...entries].filter(([key]) => !Object.hasOwn(form.shape, key))
+  const others = [...entries].filter(([key]) => !Object.hasOwn(schema.shape, key))
   return { settings: read.data, others }
 }

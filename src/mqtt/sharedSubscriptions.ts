@@ -7,7 +7,7 @@ import {
   type GatewayStorage,
   GroupOrigin
 } from '../gateway/index.ts'
-import { groupProblem, SHARED_SUBSCRIPTIONS_SPACE } from '../protocol/index.ts'
+import { groupProblem, SHARED_SUBSCRIPTIONS_NAMESPACE } from '../protocol/index.ts'
 import { matches } from './levelTree.ts'
 import { readMessage } from './message.ts'
 import { mqttTopicOf, rocketTopicOf } from './names.ts'
@@ -86,7 +86,7 @@ export class SharedSubscriptions {
     // The log stores the time of the first subscription, because queues may appear while no client
     // is connected.
     const subscribed = this.#home
-      .read(SHARED_SUBSCRIPTIONS_SPACE, group)
+      .read(SHARED_SUBSCRIPTIONS_NAMESPACE, group)
       .then(stored => (stored === undefined ? ('now' as const) : Number.parseInt(stored, 10)))
     const origin = new GroupOrigin(this.#engine, { group, topic, subscribed })
     const members = new Map<MqttSession, Consumer>()
@@ -102,7 +102,7 @@ export class SharedSubscriptions {
       // exact.
       if (since === 'now' && members.size > 0)
         await this.#home.change({
-          space: SHARED_SUBSCRIPTIONS_SPACE,
+          space: SHARED_SUBSCRIPTIONS_NAMESPACE,
           key: group,
           value,
           version: ''

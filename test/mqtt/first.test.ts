@@ -2,7 +2,7 @@
 import t from 'tap'
 import { groupOfShare } from '../../src/mqtt/sharedSubscriptions.ts'
 import { createRealPlatform, type Network } from '../../src/platform/index.ts'
-import { SHARED_SUBSCRIPTIONS_SPACE } from '../../src/protocol/index.ts'
+import { SHARED_SUBSCRIPTIONS_NAMESPACE } from '../../src/protocol/index.ts'
 import { type Cluster, producerOf, startCluster } from '../client/cluster.ts'
 import { MqttClient, startGateway } from './mqttClient.ts'
 
@@ -40,7 +40,7 @@ for (const [topic, filter, restarts] of [
 t.test('a shared subscription ends with its consumer group', async t => {
   const group = groupOfShare('workers', 'Orders/#')
   const isKnown = (): boolean =>
-    cluster.leader().store.tables.values(SHARED_SUBSCRIPTIONS_SPACE).has(group)
+    cluster.leader().store.tables.values(SHARED_SUBSCRIPTIONS_NAMESPACE).has(group)
   t.equal(isKnown(), true)
   await cluster.admin.topics.deleteGroup(cluster.leader().address, group, true)
   t.equal(isKnown(), false)

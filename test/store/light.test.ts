@@ -19,7 +19,7 @@ const B = '%LMQ%b'
 /** A message that names light message queues. */
 function named(body: string, queues: string, topic = 'T'): MessageInput {
   const input = message(topic, 0, body, { INNER_MULTI_DISPATCH: queues, TAGS: body })
-  return { ...input, lightAt: Buffer.from(input.properties).indexOf(queues) }
+  return { ...input, lmqNamesAt: Buffer.from(input.properties).indexOf(queues) }
 }
 
 async function read(store: Store, topic: string, offset = 0): Promise<string[]> {

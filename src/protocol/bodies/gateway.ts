@@ -21,7 +21,7 @@ export const GATEWAY_SPACE = 'gateway:'
 /** Prefix of the namespaces with retained messages. */
 export const RETAINED_SPACES = `${GATEWAY_SPACE}retained:`
 /** Namespace with the time at which each shared subscription of MQTT began, by consumer group. */
-export const SHARED_SUBSCRIPTIONS_SPACE = `${GATEWAY_SPACE}shares`
+export const SHARED_SUBSCRIPTIONS_NAMESPACE = `${GATEWAY_SPACE}shares`
 /**
  * Returns the namespace of the retained messages that MQTT clients published to a RocketMQ topic.
  */

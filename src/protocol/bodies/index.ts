@@ -96,7 +96,7 @@ export {
   GatewayValues,
   RETAINED_SPACES,
   retainedSpace,
-  SHARED_SUBSCRIPTIONS_SPACE
+  SHARED_SUBSCRIPTIONS_NAMESPACE
 } from './gateway.ts'
 export {
   DeleteSubscriptionGroupListRequestBody,

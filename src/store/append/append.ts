@@ -25,7 +25,7 @@ export interface MessageInput {
    * otherwise -1 or undefined. The store adds the message's offsets in those queues to the
    * properties.
    */
-  lightAt?: number | undefined
+  lmqNamesAt?: number | undefined
   /** The stored message of which this is a copy. The store ignores it. */
   original?: Uint8Array | undefined
   /** The account that sent it, for `Store.onAppend`. It is not stored. */

@@ -46,12 +46,12 @@ export class LightOffsets {
    * Returns the property to append to the message's own, or an empty array. It is valid until the
    * next call. Must be followed by `accepted` or `rejected`.
    */
-  assign({ topic, properties, lightAt, preparedTransactionOffset }: MessageInput): Uint8Array {
-    if (lightAt === undefined || lightAt < 0) return NO_OFFSETS
+  assign({ topic, properties, lmqNamesAt, preparedTransactionOffset }: MessageInput): Uint8Array {
+    if (lmqNamesAt === undefined || lmqNamesAt < 0) return NO_OFFSETS
     if (!this.#table.isOn) return NO_OFFSETS
     if (!feedsLightQueues(topic, preparedTransactionOffset === RESENT_MARK)) return NO_OFFSETS
     let to = NAME.length
-    let end = lightAt - 1
+    let end = lmqNamesAt - 1
     do {
       const start = end + 1
       end = start

@@ -8,7 +8,7 @@ import {
   ResponseCode,
   requiredText,
   response,
-  SHARED_SUBSCRIPTIONS_SPACE,
+  SHARED_SUBSCRIPTIONS_NAMESPACE,
   SubscriptionGroupConfig,
   SubscriptionGroupList,
   SubscriptionGroupWrapper
@@ -126,7 +126,7 @@ export async function removeGroup(
   const { changed } = await store.losses.execute(command, lost)
   if (cleanOffsets) broker.resets.remove({ group })
   // Otherwise the next member of a shared subscription would get all messages since its start.
-  const sharedSubscriptions = gatewayValues(SHARED_SUBSCRIPTIONS_SPACE)
+  const sharedSubscriptions = gatewayValues(SHARED_SUBSCRIPTIONS_NAMESPACE)
   if (sharedSubscriptions.has(broker.store.tables, group))
     await broker.store.execute(sharedSubscriptions.put(group, null))
   await broker.forbidden.remove({ group })

@@ -20,7 +20,7 @@ import { storedBytes } from '../../core/stats/index.ts'
 import {
   forbidden,
   ILLEGAL,
-  LIGHT_QUEUES_DISABLED,
+  LMQ_DISABLED,
   noTopic,
   SENT,
   type SendRejection
@@ -78,7 +78,7 @@ export class NextMessages {
       if ('remark' in found) return found
     }
     const inputs = this.#read()
-    if (inputs !== LIGHT_QUEUES_DISABLED) return inputs
+    if (inputs !== LMQ_DISABLED) return inputs
     await this.#broker.store.featureLevel.require('lightQueues')
     return this.#read()
   }
@@ -138,11 +138,11 @@ export class NextMessages {
       intake.senderRejection(topic, clientOf(this.#request, caller)) ??
       intake.check(topic, queueId, false, SENT, this.#usage)
     if (rejection !== null) return rejection
-    const lightAt = light.name(intake.properties, topic)
-    if (typeof lightAt !== 'number') return lightAt
+    const lmqNamesAt = light.name(intake.properties, topic)
+    if (typeof lmqNamesAt !== 'number') return lmqNamesAt
     const bornTimestamp = Math.round(this.#broker.store.dates.wallMs())
     const head = { flag, sysFlag: 0, bornTimestamp, reconsumeTimes: 0 }
-    return intake.copiedInput(topic, head, caller.hostBytes, body, lightAt)
+    return intake.copiedInput(topic, head, caller.hostBytes, body, lmqNamesAt)
   }
 }
 

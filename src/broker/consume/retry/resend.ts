@@ -103,7 +103,7 @@ async function storeCopy(copy: Copy, broker: ConsumeContext): Promise<void> {
     preparedTransactionOffset: lightQueue === undefined ? 0 : RESENT_MARK,
     body: copy.body,
     properties,
-    lightAt:
+    lmqNamesAt:
       lightQueue === undefined ? -1 : properties.lastIndexOf(DISPATCH_NAME) + DISPATCH_NAME.length
   }
   const outcome = await term.append([message])

@@ -153,12 +153,12 @@ export function copyForTopic(
     body: stored.subarray(body.start, body.end),
     properties: stored.subarray(properties.start, properties.end),
     // A failed message only names the light message queues from which it came.
-    lightAt: isGroupTopic(topic) ? -1 : lightAtOf(stored, properties),
+    lmqNamesAt: isGroupTopic(topic) ? -1 : lightAtOf(stored, properties),
     original: stored
   }
 }
 
-/** See `MessageInput.lightAt`. */
+/** See `MessageInput.lmqNamesAt`. */
 function lightAtOf(stored: Buffer, properties: ByteRange): number {
   const value = new ByteRange()
   if (!findProperty(stored, properties.start, properties.end, DISPATCH_NAME, value)) return -1

@@ -8,6 +8,6 @@ export {
   noTopic,
   SENT
 } from './intake.ts'
-export { LIGHT_QUEUES_DISABLED, LightQueueNamer } from './lightQueues.ts'
+export { LMQ_DISABLED, LmqNamer } from './lightQueues.ts'
 export { encodePair, PropertyScan } from './propertyScan.ts'
 export { BUSY, forbidden, ILLEGAL, type SendRejection } from './rejection.ts'

@@ -332,7 +332,7 @@ export class Intake {
   }
 
   /**
-   * Returns the checked message for the store, valid until the next one. `lightAt` is as in
+   * Returns the checked message for the store, valid until the next one. `lmqNamesAt` is as in
    * MessageInput.
    */
   input(
@@ -340,9 +340,9 @@ export class Intake {
     head: MessageHead,
     bornHost: Buffer,
     body: Buffer,
-    lightAt: number = -1
+    lmqNamesAt: number = -1
   ): MessageInput {
-    return this.#fill(this.#message, topic, head, bornHost, body, lightAt)
+    return this.#fill(this.#message, topic, head, bornHost, body, lmqNamesAt)
   }
 
   /** Like `input`, but returns a copy that stays valid. */
@@ -351,10 +351,10 @@ export class Intake {
     head: MessageHead,
     bornHost: Buffer,
     body: Buffer,
-    lightAt: number = -1
+    lmqNamesAt: number = -1
   ): MessageInput {
     const message = blank(this.#broker.storeHost)
-    this.#fill(message, topic, head, bornHost, body, lightAt)
+    this.#fill(message, topic, head, bornHost, body, lmqNamesAt)
     message.properties = Buffer.from(message.properties)
     return message
   }
@@ -365,7 +365,7 @@ export class Intake {
     head: MessageHead,
     bornHost: Buffer,
     body: Buffer,
-    lightAt: number
+    lmqNamesAt: number
   ): MessageInput {
     message.topic = this.target.topic
     message.queueId = this.target.storedQueueId
@@ -376,7 +376,7 @@ export class Intake {
     message.reconsumeTimes = head.reconsumeTimes
     message.body = body
     message.properties = this.properties.stored
-    message.lightAt = lightAt
+    message.lmqNamesAt = lmqNamesAt
     message.account = this.#account
     return message
   }
@@ -486,7 +486,7 @@ function blank(storeHost: Buffer): MessageInput {
     preparedTransactionOffset: 0,
     body: EMPTY,
     properties: EMPTY,
-    lightAt: -1,
+    lmqNamesAt: -1,
     account: undefined
   }
 }

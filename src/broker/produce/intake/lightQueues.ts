@@ -32,13 +32,13 @@ const OFFSET_BYTES = 16
  * The group does not use light message queues yet: require their feature level, then retry the
  * message.
  */
-export const LIGHT_QUEUES_DISABLED: SendRejection = {
+export const LMQ_DISABLED: SendRejection = {
   code: ResponseCode.SYSTEM_ERROR,
   remark: 'light queues are not in use yet, try again'
 }
 
 /** Adds the names of their light message queues (LMQ) to messages. */
-export class LightQueueNamer {
+export class LmqNamer {
   readonly #store: Store
   readonly #config: LiveConfig
   readonly #limit: FairLimit
@@ -89,7 +89,7 @@ export class LightQueueNamer {
       this.#parentPair = Buffer.concat([DISPATCH_NAME, Buffer.from(lightQueueOf(parent, ''))])
     }
     const { light } = this.#store.tables
-    if (!light.isOn) return LIGHT_QUEUES_DISABLED
+    if (!light.isOn) return LMQ_DISABLED
     const at = scan.length + DISPATCH_NAME.length
     const isWritten = scan.append(this.#parentPair) && scan.appendCopy(lite)
     if (!isWritten || scan.freeBytes < OFFSETS_BYTES + OFFSET_BYTES) return TOO_LONG
@@ -105,7 +105,7 @@ export class LightQueueNamer {
 
   #rejection(names: readonly string[]): SendRejection | null {
     const { light } = this.#store.tables
-    if (!light.isOn) return LIGHT_QUEUES_DISABLED
+    if (!light.isOn) return LMQ_DISABLED
     if (names.length > QUEUES_OF_MESSAGE_MAX)
       return illegal(
         `a message can be in ${QUEUES_OF_MESSAGE_MAX} light queues, not ${names.length}`

@@ -107,7 +107,7 @@ export class PropertyScan {
   timers: Map<string, string> | null = null
 
   /** Whether the message is deferred before it reaches its queue, for any reason. */
-  get isDeferred(): boolean {
+  get isDelayedOrHalf(): boolean {
     return this.isTransaction || this.isTimer || !(this.delayLevel <= 0)
   }
 

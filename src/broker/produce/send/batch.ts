@@ -24,8 +24,8 @@ import type { ProduceContext } from '../context.ts'
 import {
   IN_BATCH,
   type Intake,
-  LIGHT_QUEUES_DISABLED,
-  type LightQueueNamer,
+  LMQ_DISABLED,
+  type LmqNamer,
   type SendRejection
 } from '../intake/index.ts'
 import type { OpenSends } from './openSends.ts'
@@ -70,13 +70,13 @@ export interface SendTarget extends Sender {
  * Why a send was not processed: this node does not lead, or light message queues must be enabled
  * first.
  */
-export type NotPut = 'notLeader' | 'lightOff'
+export type NotPut = 'notLeader' | 'lmqDisabled'
 
 /** The parts of `SendPath` that a batch needs. */
 export interface BatchSender extends SendOutcome {
   readonly responses: SendResponses
   readonly open: OpenSends
-  readonly light: LightQueueNamer
+  readonly light: LmqNamer
   readonly intake: Intake
   arrived(send: SendWaiter): void
 }
@@ -104,7 +104,7 @@ export function putBatch(
     if (!(error instanceof ProtocolError)) throw error
     return path.responses.error(ResponseCode.MESSAGE_ILLEGAL, error.message)
   }
-  if (messages === LIGHT_QUEUES_DISABLED) return 'lightOff'
+  if (messages === LMQ_DISABLED) return 'lmqDisabled'
   if ('remark' in messages) return path.responses.rejection(messages, header.version)
   const { queueId } = messages[0]!
   const waiter = new BatchSendWaiter(
@@ -153,7 +153,7 @@ function readBatch(
       return illegal(
         `message ${messages.length + 1} of the batch has properties longer than ${PROPERTIES_BYTES_MAX} bytes`
       )
-    if (properties.isDeferred)
+    if (properties.isDelayedOrHalf)
       return illegal(
         `message ${messages.length + 1} of the batch is delayed or transactional, which batches can not be`
       )
@@ -165,15 +165,15 @@ function readBatch(
       intake.typeRejection(topic) ??
       intake.check(topic, queueId, false, IN_BATCH, target.usage)
     if (rejection !== null) return rejection
-    const lightAt = light.name(properties, topic)
-    if (typeof lightAt !== 'number') return lightAt
+    const lmqNamesAt = light.name(properties, topic)
+    if (typeof lmqNamesAt !== 'number') return lmqNamesAt
     bytes += properties.length + reader.bodyEnd - reader.bodyStart
     if (bytes > BATCH_BYTES_MAX)
       return illegal(
         `the batch with its properties on each message has more than ${BATCH_BYTES_MAX} bytes`
       )
     const head = { flag: reader.flag, sysFlag, bornTimestamp, reconsumeTimes }
-    messages.push(intake.copiedInput(topic, head, bornHost, reader.body, lightAt))
+    messages.push(intake.copiedInput(topic, head, bornHost, reader.body, lmqNamesAt))
   }
   return messages.length > 0 ? messages : illegal('the batch is empty')
 }

@@ -201,7 +201,7 @@ class GeneralSend {
       ? putBatch(this.#path, this.#broker, header, body, target)
       : this.#path.put(header, body, target)
     if (rejected === 'notLeader') throw this.#broker.term.notLeader()
-    if (rejected !== 'lightOff')
+    if (rejected !== 'lmqDisabled')
       return rejected === null || this.#path.delays(header, target, rejected) ? null : rejected
     return this.#broker.store.featureLevel
       .require('lightQueues')

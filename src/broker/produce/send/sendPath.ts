@@ -18,7 +18,7 @@ import { REJECTION_DELAY_MS } from '../../core/quotas/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { logicalQueueOf, offsetSentTo } from '../../metadata/staticTopics/index.ts'
 import type { ProduceContext } from '../context.ts'
-import { AT_ONCE, Intake, LIGHT_QUEUES_DISABLED, LightQueueNamer, SENT } from '../intake/index.ts'
+import { AT_ONCE, Intake, LMQ_DISABLED, LmqNamer, SENT } from '../intake/index.ts'
 import { recallHandle } from '../intake/recallHandle.ts'
 import { isHalf } from '../transaction/half.ts'
 import { type Append, type BatchSender, type NotPut, putBatch, type SendTarget } from './batch.ts'
@@ -54,7 +54,7 @@ export class SendPath implements BatchSender {
   readonly intake: Intake
   /** Sends that clients may retry even though they are already stored. */
   readonly open: OpenSends
-  readonly light: LightQueueNamer
+  readonly light: LmqNamer
   readonly #broker: Needs
   readonly #acceptsWrites: () => boolean
   /**
@@ -69,7 +69,7 @@ export class SendPath implements BatchSender {
     this.#broker = broker
     this.#signed = broker.gate.isOn ? new SignedValues() : null
     this.intake = new Intake(broker)
-    this.light = new LightQueueNamer(broker.store, broker.config, broker.limits)
+    this.light = new LmqNamer(broker.store, broker.config, broker.limits)
     this.#acceptsWrites = acceptsWrites
     const isSync =
       broker.config.settings.part === 'master' && broker.config.values.brokerRole === 'SYNC_MASTER'
@@ -144,7 +144,7 @@ export class SendPath implements BatchSender {
     const rejected = header.batch
       ? putBatch(this, this.#broker, header, body, target)
       : this.put(header, body, target)
-    if (rejected === 'notLeader' || rejected === 'lightOff') return false
+    if (rejected === 'notLeader' || rejected === 'lmqDisabled') return false
     if (rejected === null) return true
     this.#broker.stats.latencies?.add(header.code, rejected.code, 0)
     if (!this.delays(header, target, rejected)) connection.respond(headOf(header), rejected)
@@ -182,10 +182,10 @@ export class SendPath implements BatchSender {
       liteTopicRejection(header, topic, properties) ??
       intake.check(topic, queueId, isHalf(header, properties), rules, target.usage)
     if (rejection !== null) return this.responses.rejection(rejection, header.version)
-    const lightAt = this.light.name(properties, topic)
-    if (lightAt === LIGHT_QUEUES_DISABLED) return 'lightOff'
-    if (typeof lightAt !== 'number') return this.responses.rejection(lightAt, header.version)
-    const message = intake.input(topic, header, bornHost, body, lightAt)
+    const lmqNamesAt = this.light.name(properties, topic)
+    if (lmqNamesAt === LMQ_DISABLED) return 'lmqDisabled'
+    if (typeof lmqNamesAt !== 'number') return this.responses.rejection(lmqNamesAt, header.version)
+    const message = intake.input(topic, header, bornHost, body, lmqNamesAt)
     const waiter = new SendWaiter(
       this,
       target.connection,

@@ -274,8 +274,8 @@ export class RecurringJobs implements Feature<ScheduleContext> {
     ])
     const properties = Buffer.from(job.properties + own)
     if (!intake.scan(properties, 0, properties.length, body.length)) return ILLEGAL
-    const { delayLevel, isDeferred, isLite, dispatch } = intake.properties
-    if (delayLevel !== 0 || isDeferred || isLite || dispatch !== '')
+    const { delayLevel, isDelayedOrHalf, isLite, dispatch } = intake.properties
+    if (delayLevel !== 0 || isDelayedOrHalf || isLite || dispatch !== '')
       return illegal(
         'a recurring job cannot have a delay, transaction, lite topic or light message queue'
       )
