@@ -1,4 +1,4 @@
-import { type MessageInput, relocatedCopy } from '../../../store/index.ts'
+import { isCompleted, type MessageInput, relocatedCopy } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import { meanSize, type PinnedMessages, SIZE_SAMPLES } from '../../core/pinned.ts'
 import { positionOf } from './inFlight.ts'
@@ -36,11 +36,15 @@ async function* copiesBefore(
     .flatMap(checkpoint => checkpoint.remainingOffsets().map(offset => ({ checkpoint, offset })))
   for (const { checkpoint, offset } of blocking) {
     const position = await positionOf(store, checkpoint, offset)
-    const stored = position === null ? null : await store.lookups.messageAt(position)
+    // A completed message must not outlive the markers of its step. And if compaction has replaced
+    // a message with a newer one of its key, the group receives that instead.
+    const isObsolete =
+      position === null
+        ? store.tables.compacted.has(checkpoint.topic)
+        : isCompleted(store.tables, checkpoint.group, position)
+    const stored = position === null || isObsolete ? null : await store.lookups.messageAt(position)
     if (stored !== null) yield relocatedCopy(stored, checkpoint, storeHost)
-    else if (position === null && store.tables.compacted.has(checkpoint.topic)) {
-      // Compaction has replaced it with a newer message of its key, which the group receives
-      // instead.
+    else if (isObsolete) {
       const { group, topic, queueId, startOffset, popTime } = checkpoint
       const ack = { group, topic, queueId, startOffset, popTime, offsets: [offset] }
       await store.execute({ type: 'popAcks', acks: [ack] })
