@@ -88,7 +88,8 @@ export class KeyedTopics {
       const order = await topicOrder(instance, options.group, { topic, brokerName }, retries =>
         this.#service.limitRetries(retries)
       ).catch(() => null)
-      if (order === null) continue
+      // A topic that is being recreated must not be pulled first and popped afterwards.
+      if (order === null || order === ResponseCode.TOPIC_NOT_EXIST) continue
       if (order === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) this.#mayQuery = false
       if (typeof order === 'number') return this.#isKeyed.get(topic) ?? false
       const fits = order === 'KEY' ? options.byKey : order === 'PRIORITY' && !options.orderly

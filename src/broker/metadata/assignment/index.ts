@@ -1,5 +1,6 @@
 import {
   hasPriorities,
+  isLightQueue,
   MessageRequestModeSerializeWrapper,
   ORDER_BY,
   QueryAssignmentRequestBody,
@@ -44,6 +45,8 @@ function queryAssignment(routes: SubscribeRoutes): Handler<MetadataContext> {
       const body = QueryAssignmentRequestBody.decode(request.body)
       if (request.extFields?.['orderOnly'] === 'true') {
         const topic = broker.topics.find(body.topic)
+        if (topic === undefined && !isLightQueue(body.topic))
+          return response(ResponseCode.TOPIC_NOT_EXIST, `topic[${body.topic}] not exist`)
         const orderBy = topic?.attributes?.[ORDER_BY] ?? 'QUEUE'
         const more = hasPriorities(topic) ? { priorities: 'true' } : {}
         const group =
