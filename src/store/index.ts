@@ -32,6 +32,7 @@ export {
   type KeyMessage,
   type KeyOut,
   type KeyState,
+  RETRY_QUEUE_ID,
   SHORT_REASON,
   unackedCount
 } from './keyed/keyed.ts'

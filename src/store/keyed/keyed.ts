@@ -248,3 +248,6 @@ export function firstUnackedPosition({ next, waiting, out }: KeyState): number {
 export function unackedCount({ waiting, out }: KeyState): number {
   return waiting + (out === undefined || out.isVoid === true ? 0 : out.messages.length)
 }
+
+/** The queue id under which messages of retry topics are delivered. No topic has such a queue. */
+export const RETRY_QUEUE_ID = 65_535

@@ -7,8 +7,7 @@ import {
   ordersKeylessByQueue,
   topicKindOf
 } from '../../../protocol/index.ts'
-import type { Store, TopicSettings } from '../../../store/index.ts'
-import { RETRY_QUEUE_ID } from '../../consume/keyed/index.ts'
+import { RETRY_QUEUE_ID, type Store, type TopicSettings } from '../../../store/index.ts'
 import { isStatic } from '../../metadata/staticTopics/index.ts'
 import { jobNames } from '../../schedule/cron/index.ts'
 

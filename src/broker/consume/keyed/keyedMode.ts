@@ -11,7 +11,12 @@ import {
   response,
   type StoredMessage
 } from '../../../protocol/index.ts'
-import type { PopAck, PopQueueRef, TopicSettings } from '../../../store/index.ts'
+import {
+  type PopAck,
+  type PopQueueRef,
+  RETRY_QUEUE_ID,
+  type TopicSettings
+} from '../../../store/index.ts'
 import type { MetricFamilies } from '../../core/families.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { Handler } from '../../core/handler.ts'
@@ -52,7 +57,7 @@ import { begunByKey, messageState, resentState } from './messageState.ts'
 import { acknowledge, endPause, hold, type Operation, pause, renew } from './operations.ts'
 import { keyLag, keyMetrics, keyProgress, stuckKeys } from './progress.ts'
 import { KeyedRetries } from './retries.ts'
-import { RETRY_QUEUE_ID, retryRef } from './topicLog.ts'
+import { retryRef } from './topicLog.ts'
 
 /**
  * Maximum number of keys with open (unacknowledged) messages across all groups. A new leader loads

@@ -1,9 +1,9 @@
 import { POP_ORDER_REVIVE_QUEUE, type RemotingCommand, RetryMark } from '../../../protocol/index.ts'
+import { RETRY_QUEUE_ID } from '../../../store/index.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { type DeliveredQueue, foundResponse, orderedHead } from '../delivery/responses.ts'
 import { underOwnTopic } from '../delivery/retryMessage.ts'
 import type { KeyedDelivery } from './serving.ts'
-import { RETRY_QUEUE_ID } from './topicLog.ts'
 
 /**
  * Maximum distance of a message from its queue's first one in the response. Clients acknowledge

@@ -5,7 +5,13 @@ import {
   orderKeyOf,
   ordersKeylessByQueue
 } from '../../../protocol/index.ts'
-import { isCancelled, isCompleted, type QueueUnit, type Store } from '../../../store/index.ts'
+import {
+  isCancelled,
+  isCompleted,
+  type QueueUnit,
+  RETRY_QUEUE_ID,
+  type Store
+} from '../../../store/index.ts'
 import { shortName } from '../../core/shortName.ts'
 
 /** Maximum bytes of messages in a slice. */
@@ -178,9 +184,6 @@ export function propertyOf(stored: Buffer): (name: string) => string | undefined
       ? stored.toString('utf8', range.start, range.end)
       : undefined
 }
-
-/** The queue id under which messages of retry topics are delivered. No topic has such a queue. */
-export const RETRY_QUEUE_ID = 65_535
 
 /** Returns the reference to a message of a retry topic. Its position serves as its offset. */
 export function retryRef(position: number): { position: number; queueId: number; offset: number } {
