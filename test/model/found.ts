@@ -1,5 +1,5 @@
 /** Shrunk scenarios that have found a bug. Seeds would change whenever a command is added. */
-import type { Scenario, Step } from './run.ts'
+import { type Scenario, type Step, scenarioOf } from './run.ts'
 
 function send(fields: Partial<Extract<Step, ['send', unknown]>[1]> = {}): Step {
   const plain = { topic: 0, key: 'k0', priority: 0, failures: 0, delay: 'none' } as const
@@ -7,6 +7,8 @@ function send(fields: Partial<Extract<Step, ['send', unknown]>[1]> = {}): Step {
 }
 
 export const FOUND: Readonly<Record<string, Scenario>> = {
+  'a consumer that starts while its topic is recreated does not pull and pop it': scenarioOf(73),
+  'retention does not relocate a completed message beyond the markers of its step': scenarioOf(92),
   'a reset reaches a running consumer soon after its broker has restarted': {
     kinds: ['ordinary'],
     members: 1,

@@ -130,6 +130,10 @@ export const recreateTopic = command(1, { topic: index }, async (world, args) =>
   const topic = topicAt(world, args.topic)
   await world.mqadmin('deleteTopic', '-c', CLUSTER, '-t', topic.name)
   for (const message of topic.messages.values()) topic.remove(message, 'deleted with its topic')
+  // An orderly consumer retries in place, so it may still hold a message that it has just failed.
+  for (const group of topic.groups.filter(({ isOrderly }) => isOrderly))
+    for (const expectation of group.expected.values())
+      if (world.nowMs - expectation.lastDeliveryMs < 1_500) expectation.mayRepeat = true
   topic.jobs.clear()
   for (const group of topic.groups) group.keys.clear()
   topic.deduplicated.clear()
