@@ -227,7 +227,10 @@ async function moveTo(context: CommandContext, target: Target): Promise<void> {
   for (;;) {
     let step: Step
     try {
-      const { leaderAddr, selfId } = await brokers.raftStatus(address)
+      // The target has accepted this account before. It has no users while it replaces its store.
+      const { leaderAddr, selfId } = await brokers.raftStatus(address).catch(cause => {
+        throw new Error(reasonOf(cause), { cause })
+      })
       if (leaderAddr === '') throw new Error(`${selfId} has no leader`)
       const status = await brokers.raftStatus(leaderAddr)
       if (status.role !== 'leader') throw new Error('the leader is changing')
