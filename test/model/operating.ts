@@ -102,10 +102,12 @@ function moveGroup(world: World, group: Group, timeMs: number): void {
     // Retries and resent messages may wait outside the topic, where a reset does not affect them.
     const mayWait =
       mayRepeat || (delivery !== 'forbidden' && (attempt > 1 || isResent || mayBeReturned))
+    // In a lite topic, the resent copy is a later message of the topic itself.
+    const isCopyInTopic = isResent && group.topic.kind === 'lite'
     if (message.fromMs >= timeMs) {
       const isKept = !message.mayBeGone || isLatestValue(group.topic, message)
       group.expect(message, isKept ? 'required' : 'optional', mayWait || message.mayBeTwice)
-    } else if (mayWait) group.expect(message, 'optional', true)
+    } else if (mayWait || isCopyInTopic) group.expect(message, 'optional', true)
     else if (isUnread(group, message)) group.excuse(message)
     else if (delivery !== 'forbidden') group.forbid(message, 'skipped')
   }
