@@ -1,8 +1,51 @@
+import { gunzipSync, inflateSync } from 'node:zlib'
 import { MessageType } from '../../../src/proxy/wire/index.ts'
-import type { Difference } from '../comparison.ts'
+import type { Difference, Mismatch, View } from '../comparison.ts'
 import { present, property } from './terms.ts'
 
+const isGzip = ({ body }: View): boolean => body?.[0] === 0x1f && body[1] === 0x8b
+const hasGzip = ({ exchange }: Mismatch): boolean => exchange.theirs.messages.some(isGzip)
+
 export const GRPC: readonly Difference[] = [
+  {
+    subject: 'a body that a gRPC producer compressed with gzip',
+    rocketmq: 'stored and delivered in gzip',
+    ledgermq: 'stored in zlib, and delivered uncompressed by gRPC',
+    reason: 'Remoting clients cannot read gzip',
+    rules: [
+      {
+        requests: ['ReceiveMessage'],
+        field: 'messages.*.body',
+        theirs: present,
+        ours: present,
+        when: ({ parent, theirs, ours }) => isGzip(parent.theirs) && gunzipSync(theirs).equals(ours)
+      },
+      {
+        field: 'messages.*.body',
+        theirs: present,
+        ours: present,
+        when: ({ parent, theirs, ours, exchange }) =>
+          exchange.request !== 'ReceiveMessage' &&
+          isGzip(parent.theirs) &&
+          gunzipSync(theirs).equals(inflateSync(ours))
+      },
+      {
+        field: ['messages.*.bodyCrc', 'messages.*.sysFlag'],
+        theirs: present,
+        ours: present,
+        when: ({ parent }) => isGzip(parent.theirs)
+      },
+      {
+        requests: ['ReceiveMessage'],
+        field: ['bodyEncoding', 'bodyDigest.checksum'].map(
+          name => `messages.*.systemProperties.${name}`
+        ),
+        theirs: present,
+        ours: present,
+        when: hasGzip
+      }
+    ]
+  },
   {
     subject: 'the text of a status',
     rocketmq: 'often that of an exception, or a code of the broker',
