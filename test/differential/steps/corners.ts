@@ -25,7 +25,8 @@ async function repeatedKey(world: World): Promise<void> {
 }
 
 async function unknownGroup(world: World): Promise<void> {
-  const { topic, queueId } = world.anyQueue()
+  // Only LedgerMQ stores this offset, so later steps must not list the topic's groups.
+  const [{ name: topic }, queueId] = [await world.newTopic(1), 0]
   const consumerGroup = world.session.newName('G')
   world.created.groups.add(consumerGroup)
   const fields = { consumerGroup, topic, queueId, commitOffset: 0 }
