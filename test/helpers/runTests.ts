@@ -75,20 +75,33 @@ const ALL_ONLY = [
   'launch/disks.',
   'launch/mastersAndSlaves.',
   'launch/membership.',
-  // Long simulations. sim.regressions, the core's simulation and the table's sample stay.
+  // Long simulations. sim.regressions and the core's simulation stay.
   'sim/sim.test',
+  'sim/forks.',
+  'combinations/',
   'model/',
-  // They start many programs; fastTry and launchers cover starting and stopping.
+  // They start many programs; fastTry covers starting and stopping.
   ...'auth backup container counts exportStore metrics mqtt proxy servers storeTools supervisor'
     .split(' ')
     .map(name => `launch/${name}.`),
+  ...['dashboard', 'launchers', 'lifetime', 'privateFiles', 'tls'].map(name => `launch/${name}.`),
   // Long series of cases, whose features have shorter tests too.
   'access/protocolMatrix.',
   'broker/cluster/forks.',
   'broker/cluster/nameServerLost.',
   'broker/cluster/twoLogs.',
   'broker/security/accessCases.',
+  'broker/cluster/clocks.',
+  'broker/cluster/takeOver.',
+  'broker/metadata/staticTopics.',
+  'broker/security/accessMatrix.',
+  'broker/security/accessTeams.',
+  'client/telemetry.',
+  ...['access', 'find', 'operation', 'schemas'].map(name => `dashboard/${name}.`),
   'migration/source.',
+  'migration/sourceDledger.',
+  'robustness/neighbour.',
+  'tiered/s3Bucket.',
   'tiered/verification.',
   // It waits for ticks and an election in real time.
   'client/mq/jobsInGroups.'
