@@ -1,6 +1,7 @@
 /** Sends with a new deduplication key bypass the handlers, and must still obey all their rules. */
 import t, { type Test } from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'
+import { holdLog } from '../../../src/broker/produce/jobs/holdLog.ts'
 import { JobRequestCode, type RemotingCommand, ResponseCode } from '../../../src/protocol/index.ts'
 import { thorough } from '../../helpers/needs.ts'
 import { Forking } from '../cluster/forking.ts'
@@ -10,14 +11,18 @@ import { smallSegments, TableClient } from '../compacted.ts'
 import { serving, startBroker, TestClient, until } from '../helpers.ts'
 import { LiteClient } from '../liteClient.ts'
 
+const DAY_MS = 86_400_000
 let ids = 0
 
 /** Sends jobs to one broker, and notices which path they take. */
 class Jobs {
   readonly client: TestClient
+  readonly #store: Broker['store']
   #searches = 0
 
-  constructor(t: Test, { address, store: { lookups } }: Broker) {
+  constructor(t: Test, { address, store }: Broker) {
+    const { lookups } = store
+    this.#store = store
     this.client = new TestClient(t, address)
     const query = lookups.query.bind(lookups)
     lookups.query = given => {
@@ -47,6 +52,8 @@ class Jobs {
       const { code, remark } = await this.send('Warm', `warm${ids}`)
       if (code !== ResponseCode.SUCCESS) throw new Error(`${code} ${remark}`)
     }
+    // A send's own hold is renewed on the general path whenever the clock passes a step.
+    await holdLog(this.#store, this.#store.lookups.endPosition, DAY_MS)
   }
 
   async bodies(topic: string): Promise<string[]> {
@@ -80,6 +87,7 @@ t.test('after a takeover, only the second site accepts a key', thorough, async t
   await until(() => sites.of('n0').member.acceptsWrites())
   const first = new Jobs(t, sites.of('n0'))
   await first.send('T', 'kept')
+  await first.warmUp()
   await caughtUp(sites.of(SLAVE), sites.of('n0'))
   sites.cut(true)
   await first.sendHot('T', 'lost')
