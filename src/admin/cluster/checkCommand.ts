@@ -1,5 +1,5 @@
 import { type BrokerData, ClientError, isRejection, type RaftStatus } from '../../client/index.ts'
-import { pause, reasonOf } from '../../platform/index.ts'
+import { isConnectionReset, pause, reasonOf } from '../../platform/index.ts'
 import { isSlave, ResponseCode } from '../../protocol/index.ts'
 import { type Command, type CommandContext, value } from '../cli/command.ts'
 import { memberState, NoStatusError, statusOfGroup } from './raftCommands.ts'
@@ -84,8 +84,7 @@ async function queryNameServers(context: CommandContext, findings: Finding[]): P
   if (listings.size === 0 && unknown !== null) throw unknown
   if (listings.size === 0) {
     const reasons = findings.splice(0).map(({ text }) => text.replace('the name server ', ''))
-    const isReset = reasons.every(reason => /ECONNRESET|closed by the peer/.test(reason))
-    const hint = isReset ? ': does it require TLS?' : ''
+    const hint = reasons.every(isConnectionReset) ? ': does it require TLS?' : ''
     findings.push({ level: 2, text: `no name server is reachable: ${reasons.join('; ')}${hint}` })
   }
   return listings

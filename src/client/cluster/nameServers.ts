@@ -1,3 +1,4 @@
+import { isConnectionReset } from '../../platform/index.ts'
 import type { RemotingCommand } from '../../protocol/index.ts'
 import { ClientError } from '../errors.ts'
 import type { ResolvedOptions } from '../options.ts'
@@ -47,10 +48,7 @@ export class NameServers {
     }
     const where = this.addresses.join(', ')
     const reason = last?.message ?? ''
-    // A server resets the connection if it requires TLS and the client does not use it, or when it
-    // shuts down.
-    const isReset = /ECONNRESET|closed by the peer/.test(reason)
-    const hint = isReset && !this.#hasResponded ? ': does it require TLS?' : ''
+    const hint = isConnectionReset(reason) && !this.#hasResponded ? ': does it require TLS?' : ''
     throw new ClientError(
       'NO_NAME_SERVER',
       `no name server is reachable (${where}): ${reason}${hint}`,
