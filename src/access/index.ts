@@ -18,6 +18,7 @@ export {
   innerCredentials
 } from './initialUsers.ts'
 export {
+  ACTIONS,
   type AccessRequirement,
   checkedAcl,
   isSameUser,

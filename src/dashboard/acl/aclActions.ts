@@ -1,4 +1,5 @@
 import { z } from 'zod'
+import { ACTIONS } from '../../access/index.ts'
 import {
   type Action,
   action,
@@ -121,17 +122,7 @@ export const deleteUser = action({
   next
 })
 
-const PERMISSIONS = [
-  'All',
-  'Pub',
-  'Sub',
-  'Create',
-  'Update',
-  'Delete',
-  'Get',
-  'List',
-  'Backup'
-] as const
+const PERMISSIONS = ['All', ...ACTIONS] as const
 const DECISIONS = ['Allow', 'Deny'] as const
 const ADDRESSES = /^[\da-fA-F.:/]+(,[\da-fA-F.:/]+)*$/
 
