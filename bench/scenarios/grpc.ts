@@ -175,12 +175,12 @@ async function measureAll(start: () => Promise<Cluster>): Promise<number[]> {
 
 try {
   await buildJava(JAVA_SOURCES, interopFolder('grpc/java'))
-  const our = await measureAll(ours)
-  const their = await measureAll(() =>
+  const rates = await measureAll(ours)
+  const baselineRates = await measureAll(() =>
     options.against === undefined ? theirs(options.rocketmq, directory) : ours(options.against)
   )
   for (const [i, [call, threads]] of TASKS.entries())
-    console.log(`${call}, threads: ${threads}: × ${(our[i]! / their[i]!).toFixed(1)}`)
+    console.log(`${call}, threads: ${threads}: × ${(rates[i]! / baselineRates[i]!).toFixed(1)}`)
 } finally {
   await rm(directory, { recursive: true, force: true })
 }

@@ -28,7 +28,7 @@ export interface KeyQuery {
   readonly topic: string
   /** One of the message's keys; must match exactly. */
   readonly key: string
-  /** What `key` is. Default `key`. A search by tag reads the newest messages of the time range. */
+  /** Type of `key`. Default `key`. A search by tag reads the newest messages of the time range. */
   readonly keyType?: 'key' | 'tag'
   /**
    * Topic or cluster whose brokers are queried. Defaults to the topic. Light message queues need it

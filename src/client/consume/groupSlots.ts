@@ -22,7 +22,7 @@ export class GroupSlots {
   /** Slots of this member, including the spare ones. */
   #held = 0
   #spare = 0
-  /** What the leader counts, as far as this member knows. */
+  /** The leader's count, as far as this member knows it. */
   #reported = 0
   #sequence = 0
   /** The slot request in flight. */

@@ -7,7 +7,7 @@ import { checkKnown, type Names } from './knownNames.ts'
 import { type StandardSchema, validateWith } from './standardSchema.ts'
 
 /**
- * What a topic can do. A client creates the topic this way at first use, or rejects an existing one
+ * A topic's features. A client creates the topic with them at first use, or rejects an existing one
  * that differs. `priorities`, `orderBy: 'key'` and `compacted` exclude each other.
  */
 export interface TopicFeatures {

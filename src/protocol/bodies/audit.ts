@@ -32,7 +32,7 @@ const eventFields = {
   outcome: enumeration(['done', 'failed', 'unknown', 'denied', 'unauthenticated'], 'unknown'),
   /** Why it failed or was denied. */
   reason: optional(text()),
-  /** What was requested, as `name=value` pairs, without secrets and message contents. */
+  /** Request parameters, as `name=value` pairs, without secrets and message contents. */
   details: optional(text()),
   /** Number of denials that this event stands for, if more than one. */
   count: optional(integer()),

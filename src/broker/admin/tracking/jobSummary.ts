@@ -103,7 +103,7 @@ async function countQueued(
     let open = hasStarted ? lag.messages : Math.max(lag.messages, unconsumed(topic))
     let running =
       held === undefined || held.size === 0 ? Math.max(0, lag.inFlight - poppedWaiting) : 0
-    // What a member pulled before it left is waiting again.
+    // Messages that a departed member had pulled count as waiting.
     if (broker.consumers.find(group) === undefined && tables.pops.usage.of(group) === 0)
       running = mode.failed === undefined ? 0 : running
     for (const queue of held?.values() ?? []) {

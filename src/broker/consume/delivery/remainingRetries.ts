@@ -10,7 +10,7 @@ type Needs = Pick<ConsumeContext, 'store' | 'config' | 'gate'>
 /** Delivers from a retry topic, unordered. Returns or resolves to null if it has no messages. */
 export type TakeRetries = (pop: PopRequest) => Promise<RemotingCommand | null> | null
 
-/** What the ordered modes need from the unordered one. */
+/** The part of the unordered mode that the ordered modes use. */
 export interface UnorderedRetries {
   readonly takeRetries: TakeRetries
   /** Starts moving the group's pull retries to its POP retry topics, if no member pulls them. */

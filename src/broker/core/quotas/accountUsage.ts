@@ -31,7 +31,7 @@ export interface UsageHost {
   readonly warnings: LogThrottle
 }
 
-/** What one account uses on this member, and its limits. Get it from `Quotas.of`. */
+/** The usage and limits of one account on this member. Get it from `Quotas.of`. */
 export class AccountUsage {
   readonly name: string
   limits: QuotaValues

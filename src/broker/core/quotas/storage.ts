@@ -41,7 +41,7 @@ const RETRY_SHARE_FACTOR = 4 * SHARE_FACTOR
 const REVIEW_MS = 1_000
 const MS_PER_HOUR = 3_600_000
 
-/** What accounts keep in the log, during one leader term. */
+/** The log usage of all accounts during one leader term. */
 export class AccountStorage {
   readonly topics: Owners
   readonly groups: Owners
