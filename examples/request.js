@@ -6,7 +6,7 @@ const PriceAsked = topic('ExamplePrices', z.object({ article: z.string() }))
 const Price = z.object({ price: z.number() })
 
 const mq = await connect()
-await mq.answer(PriceAsked, { group: 'example_prices', answers: Price }, ({ article }) => {
+await mq.respond(PriceAsked, { group: 'example_prices', replySchema: Price }, ({ article }) => {
   if (article !== 'tea') throw new Error(`there is no ${article}`)
   return { price: 5 }
 })

@@ -16,8 +16,8 @@ for (const bill of ['good', 'late', 'wrong']) await mq.send('ExampleBills', bill
 
 async function sendDeadLettersAgain() {
   isRepaired = true
-  for await (const { message, reason, sendAgain } of mq.deadLetters('example_bills')) {
+  for await (const { message, reason, resend } of mq.deadLetters('example_bills')) {
     console.log(`dead letter ${message.json()}: ${reason}`)
-    await sendAgain()
+    await resend()
   }
 }

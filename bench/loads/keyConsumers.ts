@@ -151,7 +151,7 @@ async function fill(
   // RocketMQ may let a new group begin at the end.
   for (let queueId = 0; queueId < queues; queueId++) {
     const fields = { consumerGroup: `${topic}Workers`, topic, queueId, commitOffset: 0 }
-    await admin.ask(address, RequestCode.UPDATE_CONSUMER_OFFSET, fields)
+    await admin.invoke(address, RequestCode.UPDATE_CONSUMER_OFFSET, fields)
   }
   await using producer = new Producer({ nameServers: nameServer, group: 'KeySenders' })
   await producer.start()
@@ -160,7 +160,7 @@ async function fill(
       Array.from({ length: keys }, (_, key) =>
         producer.send(
           { topic, body: `${key} ${round}`, shardingKey: `key-${key}` },
-          { selectQueue: all => all[queueOf(key, all.length)]!, withinMs: 60_000 }
+          { selectQueue: all => all[queueOf(key, all.length)]!, retryWithinMs: 60_000 }
         )
       )
     )

@@ -179,7 +179,7 @@ async function besideNats(mq: Client, directory: string): Promise<void> {
       ),
     'NATS'
   )
-  await mq.answer('PriceAsked', { group: 'prices' }, () => ({ price: 5 }))
+  await mq.respond('PriceAsked', { group: 'prices' }, () => ({ price: 5 }))
   await compare(
     'request and reply, one at a time',
     () => asks(() => nats.ask({ id: 1 })),

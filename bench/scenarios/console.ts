@@ -116,7 +116,7 @@ async function fill(leader: string): Promise<void> {
   const groups = names('group', options.groups)
   const put = async <T>(code: number, all: readonly T[], encode: (part: T[]) => Buffer) => {
     for (let at = 0; at < all.length; at += LIST_MAX)
-      await admin.ask(leader, code, {}, encode(all.slice(at, at + LIST_MAX)))
+      await admin.invoke(leader, code, {}, encode(all.slice(at, at + LIST_MAX)))
   }
   await put(RequestCode.UPDATE_AND_CREATE_TOPIC_LIST, topics, part =>
     CreateTopicListRequestBody.encode({

@@ -163,7 +163,7 @@ async function measure(link: ReturnType<typeof spawn>): Promise<boolean> {
 
   for (const [command, id] of [
     ['siteTakeOver', 's10'],
-    ['siteLeadBack', 'n0']
+    ['siteFailback', 'n0']
   ] as const) {
     const beganMs = performance.now()
     await mqadmin(command, '-c', 'C', '-i', id)
@@ -183,7 +183,7 @@ async function measure(link: ReturnType<typeof spawn>): Promise<boolean> {
 
   link.kill('SIGUSR2')
   const repairedMs = performance.now()
-  const report = await mqadmin('siteLeadBack', '-c', 'C', '-i', 'n0')
+  const report = await mqadmin('siteFailback', '-c', 'C', '-i', 'n0')
   show('from the repair until the first site leads', secondsSince(repairedMs))
   load.isOn = false
   await eventually(() => load.open === 0)

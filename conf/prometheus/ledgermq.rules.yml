@@ -38,9 +38,9 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} does not respond to Prometheus, so it is not monitored'
 
-      # Members compare their clocks with each other (the condition clockOff). This alert detects a wrong
+      # Members compare their clocks with each other (the condition clockSkew). This alert detects a wrong
       # clock on a standalone broker, or on a majority of members.
-      - alert: LedgerMQClockOff
+      - alert: LedgerMQClockSkew
         expr: max by (namespace, cluster, node_id) (abs(ledgermq_time_seconds - timestamp(ledgermq_time_seconds))) > 30
         for: 2m
         labels: { severity: warning }
@@ -74,8 +74,8 @@ groups:
         annotations:
           summary: 'Member {{ $labels.member }} of {{ $labels.node_id }} does not respond to its leader'
 
-      - alert: LedgerMQMemberBehind
-        expr: ledgermq_raft_member_behind_bytes > 256 * 1024 * 1024
+      - alert: LedgerMQMemberLag
+        expr: ledgermq_raft_member_lag_bytes > 256 * 1024 * 1024
         for: 10m
         labels: { severity: warning }
         annotations:
@@ -133,7 +133,7 @@ groups:
           action: 'The label response_code of rocketmq_rpc_latency_milliseconds_count says why; see "Failed sends" in docs/operating/raft.md.'
 
       # Only leaders report lag. The range spans an election, which would otherwise resolve the alert.
-      - alert: LedgerMQConsumersBehind
+      - alert: LedgerMQConsumerLag
         expr: |
           max by (namespace, cluster, consumer_group, topic) (max_over_time(rocketmq_consumer_lag_latency_milliseconds[2m]))
             > 10 * 60 * 1000

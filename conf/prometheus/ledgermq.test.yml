@@ -86,7 +86,7 @@ tests:
       - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="deletedUnconsumed", severity="warning", says="Unconsumed messages were deleted to free disk space"}', values: '0x8 1x20 0x20' }
       - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="expiredUnconsumed", severity="warning", says="Unconsumed messages have expired"}', values: '0x8 1x20 0x20' }
       - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="messagesDropped", severity="warning", says="Delayed or retried messages could not be delivered and were dropped"}', values: '0x8 1x20 0x20' }
-      - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="transactionsGivenUp", severity="warning", says="Transactions were abandoned because no producer committed or rolled them back"}', values: '0x8 1x20 0x20' }
+      - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="transactionsDiscarded", severity="warning", says="Transactions were abandoned because no producer committed or rolled them back"}', values: '0x8 1x20 0x20' }
       - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="nameHeldByOther", severity="critical", says="Another broker has the same brokerName, so clients do not find this one"}', values: '0x8 1x20 0x20' }
       - { series: 'ledgermq_condition{cluster="C", node_id="b", instance="n0", condition="nameTakenOver", severity="warning", says="This broker started empty and took over the name of one whose messages it lacks"}', values: '0x8 1x20 0x20' }
     alert_rule_test:
@@ -118,7 +118,7 @@ tests:
             exp_annotations:
               summary: 'n0: Delayed or retried messages could not be delivered and were dropped'
               action: *remedy
-          - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0, condition: transactionsGivenUp, says: 'Transactions were abandoned because no producer committed or rolled them back' }
+          - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0, condition: transactionsDiscarded, says: 'Transactions were abandoned because no producer committed or rolled them back' }
             exp_annotations:
               summary: 'n0: Transactions were abandoned because no producer committed or rolled them back'
               action: *remedy
@@ -191,15 +191,15 @@ tests:
     input_series:
       - { series: 'ledgermq_time_seconds{cluster="C", node_id="b", instance="n0"}', values: '0+60x4 3900+60x4 600+60x9' }
     alert_rule_test:
-      - { eval_time: 4m, alertname: LedgerMQClockOff, exp_alerts: [] }
+      - { eval_time: 4m, alertname: LedgerMQClockSkew, exp_alerts: [] }
       - eval_time: 9m
-        alertname: LedgerMQClockOff
+        alertname: LedgerMQClockSkew
         exp_alerts:
           - exp_labels: { severity: warning, cluster: C, node_id: b }
             exp_annotations:
               summary: 'The clock of group b is 1h 0m 0s off from Prometheus'
               action: 'Repair NTP on the brokers, or on the machine of Prometheus.'
-      - { eval_time: 12m, alertname: LedgerMQClockOff, exp_alerts: [] }
+      - { eval_time: 12m, alertname: LedgerMQClockSkew, exp_alerts: [] }
 
   - name: lag stays an alert while the leader changes
     interval: 1m
@@ -208,20 +208,20 @@ tests:
       - { series: 'rocketmq_consumer_lag_latency_milliseconds{consumer_group="g", topic="T", cluster="C", node_id="b", instance="n1"}', values: '_x11 900000x3 0x9' }
     alert_rule_test:
       - eval_time: 10m30s
-        alertname: LedgerMQConsumersBehind
+        alertname: LedgerMQConsumerLag
         exp_alerts:
           - exp_labels: { severity: warning, cluster: C, consumer_group: g, topic: T }
             exp_annotations:
               summary: 'Group g has not consumed messages of T for 900k ms'
               action: 'Start its consumers, or find the message that blocks an orderly one. Delete a group that is no longer used.'
       - eval_time: 12m
-        alertname: LedgerMQConsumersBehind
+        alertname: LedgerMQConsumerLag
         exp_alerts:
           - exp_labels: { severity: warning, cluster: C, consumer_group: g, topic: T }
             exp_annotations:
               summary: 'Group g has not consumed messages of T for 900k ms'
               action: 'Start its consumers, or find the message that blocks an orderly one. Delete a group that is no longer used.'
-      - { eval_time: 18m, alertname: LedgerMQConsumersBehind, exp_alerts: [] }
+      - { eval_time: 18m, alertname: LedgerMQConsumerLag, exp_alerts: [] }
 
   - name: the first dead letter of a group is an alert, as later ones are
     interval: 1m
@@ -246,12 +246,12 @@ tests:
   - name: a member falls behind, is impaired and stalls
     interval: 1m
     input_series:
-      - { series: 'ledgermq_raft_member_behind_bytes{cluster="C", node_id="b", instance="n0", member="n1"}', values: '536870912x14 0x9' }
+      - { series: 'ledgermq_raft_member_lag_bytes{cluster="C", node_id="b", instance="n0", member="n1"}', values: '536870912x14 0x9' }
       - { series: 'ledgermq_raft_impaired{cluster="C", node_id="b", instance="n0"}', values: '1x14 0x9' }
       - { series: 'nodejs_eventloop_lag_p99_seconds{cluster="C", node_id="b", instance="n0", node_type="broker"}', values: '0.5x14 0.01x9' }
     alert_rule_test:
       - eval_time: 12m
-        alertname: LedgerMQMemberBehind
+        alertname: LedgerMQMemberLag
         exp_alerts:
           - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0, member: n1 }
             exp_annotations:
@@ -270,7 +270,7 @@ tests:
           - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0, node_type: broker }
             exp_annotations:
               summary: 'n0 stalls for 500ms: it is short of CPU'
-      - { eval_time: 16m, alertname: LedgerMQMemberBehind, exp_alerts: [] }
+      - { eval_time: 16m, alertname: LedgerMQMemberLag, exp_alerts: [] }
       - { eval_time: 16m, alertname: LedgerMQMemberImpaired, exp_alerts: [] }
       - { eval_time: 16m, alertname: LedgerMQBrokerStalls, exp_alerts: [] }
 

@@ -93,7 +93,7 @@ export class LedgerMQServer extends Server<Listeners> implements CustomTransport
             this.#handle(handler, value, delivery)
           return handler.isEventHandler === true
             ? client.consume(topic, consumeOptions, run)
-            : client.answer(topic, consumeOptions, run)
+            : client.respond(topic, consumeOptions, run)
         })
       )
       callback()

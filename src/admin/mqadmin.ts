@@ -1,6 +1,6 @@
 import { ClientError, isRejection } from '../client/index.ts'
 import { fileProblem, reasonOf } from '../platform/index.ts'
-import { nearestName, ResponseCode } from '../protocol/index.ts'
+import { nearestName, ResponseCode, renamedProblem } from '../protocol/index.ts'
 import * as access from './access/accessCommands.ts'
 import { auditTrail } from './access/auditCommand.ts'
 import * as auth from './access/authCommands.ts'
@@ -31,7 +31,7 @@ import * as nameServers from './cluster/nameServerCommands.ts'
 import * as raft from './cluster/raftCommands.ts'
 import { report } from './cluster/reportCommand.ts'
 import * as roundTrips from './cluster/roundTripCommands.ts'
-import { siteLeadBack, siteTakeOver } from './cluster/siteCommands.ts'
+import { siteFailback, siteTakeOver } from './cluster/siteCommands.ts'
 import * as statistics from './cluster/statisticsCommands.ts'
 import { explainCode } from './codes/explainCommand.ts'
 import { setConsumeMode } from './groups/consumeModeCommand.ts'
@@ -169,7 +169,7 @@ export const COMMANDS: readonly Command[] = [
   raft.raftForceRecover,
   raftCertificates,
   siteTakeOver,
-  siteLeadBack,
+  siteFailback,
   resendDeadLetters,
   discardDeadLetters,
   copyMessages,
@@ -269,8 +269,9 @@ function unknown(commands: readonly Command[], name: string, io: CommandIo): num
   const nearest = nearestName(name, names)
   const containing = names.filter(known => known.toLowerCase().includes(name.toLowerCase()))
   const suggestions = nearest === null ? containing.slice(0, SUGGESTIONS_MAX) : [nearest]
+  const renamed = renamedProblem(name)
   const hint = suggestions.length === 0 ? '' : ` Did you mean ${suggestions.join(', ')}?`
-  io.stderr(`The sub command ${name} not exist.${hint}\n`)
+  io.stderr(`The sub command ${name} not exist.${renamed === null ? hint : ` ${renamed}.`}\n`)
   return 1
 }
 

@@ -24,7 +24,7 @@ export interface BrokerOptions {
   raftTimings?: Partial<RaftTimings>
   /** Replaces fileReservedTime, which is in hours; for simulations. */
   fileReservedMs?: number
-  /** Replaces historyReservedTime in the same way. */
+  /** Replaces tieredStoreFileReservedTime in the same way. */
   tieredReservedMs?: number
   /** Receives the lines of the audit trail. */
   auditFiles?: AuditFiles
@@ -34,7 +34,7 @@ export interface BrokerOptions {
   onRestart?: (reason: string) => void
   /** Required if the configuration has `rocketmqMaster`, else unused. */
   openMigration?: OpenMigration | undefined
-  /** Required if the configuration has `historyBucket`. */
+  /** Required if the configuration has `objectStoreBucket`. */
   openTieredStore?: StoreOptions['openTieredStore']
   /** Replaces LevelDB and the connection to the Raft node, for simulations. */
   adapters?: Pick<StoreOptions, 'openState' | 'openNode'>
@@ -61,7 +61,7 @@ export async function openBroker(
   if (migrates && options.openMigration === undefined)
     throw new Error('rocketmqMaster needs a broker that bin/mqbroker starts')
   if (settings.tiered !== null && options.openTieredStore === undefined)
-    throw new Error('historyBucket needs a broker that bin/mqbroker starts')
+    throw new Error('objectStoreBucket needs a broker that bin/mqbroker starts')
   if (settings.memberTls !== null) await checkTls(memberTlsSettings(settings.memberTls))
   const keyFile = await readKeyFile(platform.disk, values.secretsKeyPath)
   // As RocketMQ 5.3.3, which knows only users: files from 4.x may have both keys.
@@ -150,7 +150,7 @@ function storeSettings({ settings, values }: LiveConfig, options: BrokerOptions)
     cleanFileForcibly: values.cleanFileForciblyEnable,
     tieredEnds: settings.tieredEnds,
     tieredReservedMs: options.tieredReservedMs ?? settings.tieredReservedMs,
-    historyWhenDiskFull: values.historyWhenDiskFull,
+    tieredStoreDiskFullPolicy: values.tieredStoreDiskFullPolicy,
     pullLimits: {
       memoryBytes: values.maxTransferBytesOnMessageInMemory,
       memoryCount: values.maxTransferCountOnMessageInMemory,

@@ -16,7 +16,7 @@
  * | `TOO_MANY_IN_FLIGHT` | a limit of this client was reached |
  * | `ABORTED` | the caller's `signal` fired; the request may have arrived |
  * | `INVALID_MESSAGE` | a received message is not JSON, or does not match its schema |
- * | `ANSWER_FAILED` | the consumer that handled the request failed; the message has the reason |
+ * | `RESPONDER_FAILED` | the consumer that handled the request failed; the message has the reason |
  */
 export type ClientErrorCode =
   | 'BAD_ARGUMENT'
@@ -33,7 +33,7 @@ export type ClientErrorCode =
   | 'TOO_MANY_IN_FLIGHT'
   | 'ABORTED'
   | 'INVALID_MESSAGE'
-  | 'ANSWER_FAILED'
+  | 'RESPONDER_FAILED'
 
 /** Details of a `ClientError`. */
 export interface ClientErrorDetails {

@@ -85,15 +85,15 @@ export type {
   EveryOptions,
   Interval,
   JobOptions,
-  QuestionOptions,
+  RequestValueOptions,
   ValueOptions
 } from './mq/clientOptions.ts'
 export type { CompleteOptions, Completion, NextMessage } from './mq/completing.ts'
 export { connect } from './mq/connect.ts'
 export type { ConsumeOptions, Delivery, Handler } from './mq/consuming.ts'
-export type { BuriedMessage, BuriedValue, DeadLetterOptions } from './mq/deadLetters.ts'
+export type { DeadLetterMessage, DeadLetterOptions, DeadLetterValue } from './mq/deadLetters.ts'
 export type { PendingValue } from './mq/pending.ts'
-export type { Answerer, ResponseOptions } from './mq/replying.ts'
+export type { Responder, ResponseOptions } from './mq/replying.ts'
 export type { SchemaIssue, SchemaResult, StandardSchema } from './mq/standardSchema.ts'
 export {
   type AnyTopic,

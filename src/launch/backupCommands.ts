@@ -27,7 +27,7 @@ const S3_RETRIES = 10
 const LOCATION_HELP = 'a directory, or s3://bucket/path'
 
 /**
- * Returns the location of one group's backups under `-d`. If that is the `historyBucket` of
+ * Returns the location of one group's backups under `-d`. If that is the `objectStoreBucket` of
  * `config`, its endpoint and keys are used.
  */
 async function openTarget(
@@ -165,7 +165,7 @@ const restore: Command = {
   description:
     'Create a new broker from a backup. It is the first member of a new group: see docs/operating/backup.md.',
   options: [
-    required('d', 'directory', `the backup location, or historyBucket: ${LOCATION_HELP}`),
+    required('d', 'directory', `the backup location, or objectStoreBucket: ${LOCATION_HELP}`),
     required(
       'c',
       'configFile',
@@ -212,7 +212,7 @@ const restore: Command = {
     const isTieredSource = isTieredBucket(args.required('d'), config)
     if (!isTieredSource && settings.tiered !== null && args.required('d').startsWith('s3://'))
       context.warn(
-        `-d is not the historyBucket of ${configFile}: its endpoint and keys are not used`
+        `-d is not the objectStoreBucket of ${configFile}: its endpoint and keys are not used`
       )
     const open = (folder: string) => openTarget(context, folder, config)
     const sourceFolder = await folderToRestore(args.get('g') ?? raftGroup, untilMs, open)
@@ -224,7 +224,7 @@ const restore: Command = {
     // Only a tiered storage folder contains a slash.
     if (sourceFolder.includes('/') && plan.manifest.start.index > 0)
       context.write(
-        `Older messages stay in the bucket${isTieredSource ? '' : ': the broker needs it as its historyBucket'}.\n`
+        `Older messages stay in the bucket${isTieredSource ? '' : ': the broker needs it as its objectStoreBucket'}.\n`
       )
     assertConfirmed(context)
     const { recordRestore } = await import('../broker/index.ts')

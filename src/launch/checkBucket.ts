@@ -10,7 +10,7 @@ export const checkBucket: Command = {
   description:
     'Probe whether an object store is suitable for tiered storage or backups. Writes and deletes a few small objects.',
   options: [
-    value('c', 'configFile', "A broker's configuration file: probe its historyBucket."),
+    value('c', 'configFile', "A broker's configuration file: probe its objectStoreBucket."),
     value('d', 'directory', "s3://bucket/path, with the variables of AWS' tools, as for backup")
   ],
   oneOf: ['c', 'd'],
@@ -45,6 +45,6 @@ async function optionsOf({
   const { openBrokerConfig } = await import('./brokerConfig.ts')
   const { bucketOptions } = await import('../tiered/index.ts')
   const config = await openBrokerConfig(file, undefined, readEnvironment(), platform)
-  if (config.settings.tiered === null) throw new CommandError(`${file} has no historyBucket`)
+  if (config.settings.tiered === null) throw new CommandError(`${file} has no objectStoreBucket`)
   return { ...bucketOptions(config, platform.clock), folder: `${config.settings.raftGroup}/probes` }
 }

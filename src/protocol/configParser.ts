@@ -1,4 +1,5 @@
 import type { KeySpec } from './configKeys.ts'
+import { renamedProblem } from './renamed.ts'
 
 /** Invalid values in a properties file; `problems` has a sentence for each. */
 export class ConfigError extends Error {
@@ -136,7 +137,9 @@ export function parseEntries(
   for (const [name, written] of entries) {
     const spec = specOf(name)
     if (spec === undefined) {
-      unknown.push(name)
+      const renamed = renamedProblem(name)
+      if (renamed === null) unknown.push(name)
+      else problems.push(renamed)
       continue
     }
     const text = withoutComment(written)

@@ -229,6 +229,7 @@ export {
   SLAVE_PRIORITY,
   TRANSIENT_REJECTIONS
 } from './raftCodes.ts'
+export { renamedProblem } from './renamed.ts'
 export { RequestCode } from './requestCodes.ts'
 export { ResponseCode } from './responseCodes.ts'
 export {

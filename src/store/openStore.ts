@@ -105,7 +105,7 @@ function liveSettings(options: StoreOptions): Pick<Persistent, 'retention' | 'pu
       cleanFileForcibly: options.cleanFileForcibly ?? true,
       tieredEnds: options.tieredEnds ?? false,
       tieredReservedMs: options.tieredReservedMs ?? Number.POSITIVE_INFINITY,
-      historyWhenDiskFull: options.historyWhenDiskFull ?? 'DELETE_CONSUMED',
+      tieredStoreDiskFullPolicy: options.tieredStoreDiskFullPolicy ?? 'DELETE_CONSUMED',
       cleanIntervalMs: options.cleanIntervalMs ?? 10_000
     }
   }

@@ -34,14 +34,14 @@ export interface StoreOptions {
   diskFullPercent?: number
   /** [cleanFileForciblyEnable] Default true. */
   cleanFileForcibly?: boolean
-  /** [historyBucket] Default: this member has no bucket. */
+  /** [objectStoreBucket] Default: this member has no bucket. */
   openTieredStore?: OpenTieredStore | undefined
-  /** [historyBucket=none] Default false. */
+  /** [objectStoreBucket=none] Default false. */
   tieredEnds?: boolean
-  /** [historyReservedTime] Default: no limit. */
+  /** [tieredStoreFileReservedTime] Default: no limit. */
   tieredReservedMs?: number
-  /** [historyWhenDiskFull] Default DELETE_CONSUMED. */
-  historyWhenDiskFull?: WhenDiskFull
+  /** [tieredStoreDiskFullPolicy] Default DELETE_CONSUMED. */
+  tieredStoreDiskFullPolicy?: WhenDiskFull
   /** [cleanResourceInterval] Default 10 000. */
   cleanIntervalMs?: number
   /**
@@ -86,6 +86,6 @@ export type StoreSettings = Pick<
   | 'cleanFileForcibly'
   | 'tieredEnds'
   | 'tieredReservedMs'
-  | 'historyWhenDiskFull'
+  | 'tieredStoreDiskFullPolicy'
   | 'pullLimits'
 >

@@ -7,15 +7,15 @@ import type { S3Options } from './s3Client.ts'
 
 const MINUTE_MS = 60_000
 
-/** Returns the tiered storage of a broker that has `historyBucket` set. */
+/** Returns the tiered storage of a broker that has `objectStoreBucket` set. */
 export function brokerTieredStore(config: LiveConfig, clock: Clock): OpenTieredStore {
   const { settings, values } = config
   return createTieredStoreOpener({
     group: settings.raftGroup,
     description: `cluster ${settings.clusterName}, broker ${settings.brokerName}`,
-    cacheBytes: values.historyCacheBytes,
-    readBytesPerSecond: () => values.historyReadBytesPerSecond,
-    pointIntervalMs: () => values.historyPointMinutes * MINUTE_MS,
+    cacheBytes: values.tieredStoreCacheBytes,
+    readBytesPerSecond: () => values.tieredStoreReadBytesPerSecond,
+    pointIntervalMs: () => values.tieredStoreRestorePointMinutes * MINUTE_MS,
     openBucket: () => new S3Bucket(bucketOptions(config, clock))
   })
 }
@@ -26,6 +26,9 @@ export function bucketOptions({ settings, values }: LiveConfig, clock: Clock): S
     clock,
     ...settings.tiered!,
     variables: environment,
-    keys: () => ({ accessKeyId: values.historyAccessKey, secretAccessKey: values.historySecretKey })
+    keys: () => ({
+      accessKeyId: values.objectStoreAccessKey,
+      secretAccessKey: values.objectStoreSecretKey
+    })
   }
 }

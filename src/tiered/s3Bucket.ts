@@ -114,7 +114,7 @@ export class S3Bucket implements Bucket {
     )
     if (!encryption || output.ServerSideEncryption === encryption) return
     await this.remove(name).catch(() => {})
-    const reason = `the store has not confirmed the encryption ${encryption}: enable it there, or remove historyEncryption`
+    const reason = `the store has not confirmed the encryption ${encryption}: enable it there, or remove objectStoreEncryption`
     throw new BucketError(reason, 200, NOT_ENCRYPTED)
   }
 

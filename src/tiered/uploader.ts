@@ -163,7 +163,7 @@ export class Uploader {
     // The right bucket may have lost that one object.
     const latest = await readLatest(inFolder(this.#bucket, folder))
     if (latest === null || point === null || latest.index < point.index)
-      throw new Error(`the bucket lacks ${name}: do all members have the same historyBucket?`)
+      throw new Error(`the bucket lacks ${name}: do all members have the same objectStoreBucket?`)
   }
 
   /** Returns the first segment that the bucket lacks; null if it may still change. */

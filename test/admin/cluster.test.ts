@@ -139,7 +139,7 @@ t.test('mqadmin and the quick start against a real cluster (1 broker)', async t 
     const others = { defaultTopic: 'TBW102', defaultTopicQueueNums: 4, bornTimestamp: 1 }
     const properties = 'INNER_MULTI_DISPATCH\u0001%LMQ%light\u0002'
     const header = { ...fields, ...others, properties }
-    await cluster.admin.ask(address, RequestCode.SEND_MESSAGE, header, Buffer.from('shines'))
+    await cluster.admin.invoke(address, RequestCode.SEND_MESSAGE, header, Buffer.from('shines'))
     t.match(
       await output('printMsg -t %LMQ%light -l Parent'),
       /^minOffset=0, .* BODY: shines\n-+\n$/s

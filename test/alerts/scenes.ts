@@ -119,7 +119,7 @@ export const scenes: Record<string, (stage: Stage) => Promise<void>> = {
     const own = { key: read('key'), cert: read('pem') }
     const other = IDS.find(id => id !== follower)!
     await fire(
-      [condition('memberRefused', follower), condition('memberRefused', other)],
+      [condition('memberRejected', follower), condition('memberRejected', other)],
       async () => {
         await cluster.kill(follower)
         cluster.writeCertificate(follower, await makeCertificate({ name: follower }))
@@ -133,11 +133,11 @@ export const scenes: Record<string, (stage: Stage) => Promise<void>> = {
 
   async "the leader's clock is an hour ahead"({ cluster, leader, fire, condition }) {
     const ahead = () => cluster.inject([leader], { clockOffsetMs: HOUR_MS })
-    await fire([condition('clockOff', leader)], ahead)
+    await fire([condition('clockSkew', leader)], ahead)
     const status = await cluster.mqadmin('raftStatus', '-c', 'C')
     assert.match(status, new RegExp(`${leader}.*ahead`))
     const names = (await cluster.firing()).map(({ labels }) => labels['alertname'])
-    assert.ok(!names.includes('LedgerMQClockOff'), 'the time of the group is right')
+    assert.ok(!names.includes('LedgerMQClockSkew'), 'the time of the group is right')
     await cluster.inject([leader], { clockOffsetMs: 0 })
   },
 
@@ -160,13 +160,13 @@ export const scenes: Record<string, (stage: Stage) => Promise<void>> = {
     await using mq = await client()
     const send = mq.transactional('T', () => undefined, { group: 'unsure' })
     const fail = () => send(1, () => Promise.reject(new Error('lost'))).catch(() => {})
-    await fire([condition('transactionsGivenUp')], fail)
+    await fire([condition('transactionsDiscarded')], fail)
     await cluster.set('lossWarningHours', 0)
   },
 
   async 'sends are rejected'({ cluster, fire }) {
     const body = Buffer.alloc(100_000)
-    const send = () => cluster.producer.send({ topic: 'T', body }, { withinMs: 1_000 })
+    const send = () => cluster.producer.send({ topic: 'T', body }, { retryWithinMs: 1_000 })
     await fire([['SendsFail']], () => cluster.set('maxMessageSize', 65_536), send)
     await cluster.set('maxMessageSize', 4_194_304)
   },
@@ -236,17 +236,19 @@ export const scenes: Record<string, (stage: Stage) => Promise<void>> = {
     const position = await logOffset('Max')
     await write(cluster, 20)
     await until('the upload', async () => (await logOffset('Min')) > position)
-    await fire([condition('historyBehind', leader)], async () => {
+    await fire([condition('tieredUploadLag', leader)], async () => {
       await objects.kill()
       await write(cluster, 100)
     })
     const read = () => admin.messages.pull(queue, queueOffset)
-    await fire([condition('historyBucketFails', leader)], () => {}, read)
-    await fire([condition('historyIndexing', follower)], () => cluster.run(follower))
+    await fire([condition('objectStoreUnavailable', leader)], () => {}, read)
+    await fire([condition('tieredIndexing', follower)], () => cluster.run(follower))
     await cluster.whole()
     const shrink = () => resize(cluster, IDS, tightMib(cluster, leader))
-    await fire([condition('historyFillsDisk', leader)], shrink)
-    await fire([condition('historyGap')], () => cluster.set('historyWhenDiskFull', 'DELETE_ANY'))
+    await fire([condition('tieredBacklogFillsDisk', leader)], shrink)
+    await fire([condition('tieredGap')], () =>
+      cluster.set('tieredStoreDiskFullPolicy', 'DELETE_ANY')
+    )
     resize(cluster, IDS, DISK_MIB)
     await objects.start()
     assert.equal(String((await read()).messages[0]?.body), 'old')
@@ -285,7 +287,7 @@ export const scenes: Record<string, (stage: Stage) => Promise<void>> = {
     }
     await backUp()
     const nextDay = () => cluster.inject(IDS, { clockOffsetMs: 28 * HOUR_MS })
-    await fire([condition('backupOld')], nextDay)
+    await fire([condition('backupStale')], nextDay)
     await backUp()
   }
 }

@@ -8,7 +8,7 @@ const RETIRED =
 
 /** Identifiers that keep a retired word, by the reason. */
 const KEPT = {
-  'the public client': 'answer answers Answerer BuriedMessage BuriedValue',
+  'deprecated names of the public client': 'answer answers',
   'stored formats': 'forgetKeys founders given place room WITHDRAWN',
   'wire names': 'aside heir refusal refuseCode refused retriesAlone setAside strangers',
   "the console's API and the metrics": 'answerMs places says',

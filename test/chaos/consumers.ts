@@ -178,7 +178,7 @@ export class Consumers {
   async #sampleAt(address: string): Promise<void> {
     for (const topic of RULES.groups.get(CONCURRENT_GROUP) ?? []) {
       for (let queue = 0; queue < QUEUES; queue += 1) {
-        const { fields } = await this.#admin.ask(address, RequestCode.QUERY_CONSUMER_OFFSET, {
+        const { fields } = await this.#admin.invoke(address, RequestCode.QUERY_CONSUMER_OFFSET, {
           consumerGroup: CONCURRENT_GROUP,
           topic,
           queueId: queue

@@ -23,7 +23,7 @@ export const BUCKET_PORT = 9000
 const HISTORY = {
   ...tieredKeys(`http://${HARNESS_ADDRESS}:${BUCKET_PORT}`),
   fileReservedTime: 0,
-  historyPointMinutes: 1
+  tieredStoreRestorePointMinutes: 1
 }
 
 export interface Position {

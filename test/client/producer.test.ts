@@ -329,7 +329,7 @@ t.test('no route, no leader and no name server each have an error of their own',
   const { nameServer } = await scripted(t, 1)
   nameServer.leader = null
   const producer = await start(t, nameServer)
-  await t.rejects(producer.send({ topic: 'New', body: 'x' }, { withinMs: 50 }), {
+  await t.rejects(producer.send({ topic: 'New', body: 'x' }, { retryWithinMs: 50 }), {
     code: 'NO_LEADER',
     retryable: true
   })

@@ -110,7 +110,7 @@ t.test('the console shows what needs a person, and resolves it exactly once', as
     const values: unknown[] = []
     for await (const letter of mq.deadLetters('Orders', 'billing')) {
       values.push(letter.value)
-      if (values.length <= 2) await letter.sendAgain()
+      if (values.length <= 2) await letter.resend()
     }
     t.strictSame(values.slice(0, 2), [1, 3], 'applications skip a discarded one')
     const queue = { topic: '%DLQ%billing', brokerName: rows[0]!.broker, queueId: 0 }

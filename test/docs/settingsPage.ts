@@ -11,6 +11,9 @@ import type { KeySpec, Keys } from '../../src/protocol/index.ts'
 import { parseProxySettings } from '../../src/proxy/settings.ts'
 import { code, page, text } from './markdown.ts'
 
+const ROCKETMQ_TIERED_KEY =
+  /^(objectStore(Endpoint|Bucket|AccessKey|SecretKey)|tieredStoreFileReservedTime)$/
+
 type Entry = readonly [name: string, spec: KeySpec]
 
 const named =
@@ -88,7 +91,7 @@ function item(name: string, value: unknown, facts: string[], description: string
 
 function keyItems(entries: readonly Entry[]): string {
   const items = entries.map(([name, spec]) => {
-    const isOwn = name in ownKeys || name in tieredKeys
+    const isOwn = name in ownKeys || (name in tieredKeys && !ROCKETMQ_TIERED_KEY.test(name))
     const facts = [APPLIES[spec.effect]!, ...(isOwn ? ['LedgerMQ only'] : [])]
     return item(name, spec.default, facts, text(spec.doc) + allowedValues(spec))
   })

@@ -28,10 +28,10 @@ const SLOW_MS = 4_000
 /** Returns a broker's keys for a store at this address. */
 export function tieredKeys(endpoint: string): Record<string, string> {
   return {
-    historyBucket: LOCATION,
-    historyEndpoint: endpoint,
-    historyAccessKey: KEYS.accessKeyId,
-    historySecretKey: KEYS.secretAccessKey
+    objectStoreBucket: LOCATION,
+    objectStoreEndpoint: endpoint,
+    objectStoreAccessKey: KEYS.accessKeyId,
+    objectStoreSecretKey: KEYS.secretAccessKey
   }
 }
 

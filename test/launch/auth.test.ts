@@ -61,7 +61,7 @@ t.test('a cluster with users and policies', { timeout: 480_000 }, async t => {
 
   await group.kill(await group.leader())
   await group.leader()
-  await producer.send({ topic: TOPIC, body: 'two' }, { withinMs: 30_000 })
+  await producer.send({ topic: TOPIC, body: 'two' }, { retryWithinMs: 30_000 })
   await group.until('the second message', async () => got.includes('two'))
 
   await run('deleteAcl -c RaftCluster -s User:app -r Topic:Disks', /delete acl to/)

@@ -245,8 +245,8 @@ export class BrokerGroup {
     const deadlineMs = performance.now() + WAIT_MS
     for (;;) {
       try {
-        const withinMs = Math.max(1, deadlineMs - performance.now())
-        return await this.producer.send({ topic: TOPIC, body }, { withinMs })
+        const retryWithinMs = Math.max(1, deadlineMs - performance.now())
+        return await this.producer.send({ topic: TOPIC, body }, { retryWithinMs })
       } catch (error) {
         if (performance.now() > deadlineMs) throw error
         await new Promise(resolve => setTimeout(resolve, POLL_MS))

@@ -73,7 +73,10 @@ export class Chains {
     const chain = world.nextName()
     this.#open.add(chain)
     await world.mq
-      .send(STEP_TOPICS[0][0], [chain, habit], { deduplicationKey: chain, withinMs: 1 })
+      .send(STEP_TOPICS[0][0], [chain, habit], {
+        deduplicationKey: chain,
+        deduplicationWindowMs: 1
+      })
       .catch(error => {
         if (!world.isUnrouted(error)) throw error
         this.#open.delete(chain)

@@ -65,7 +65,7 @@ export async function resendDeadLetters(world: World, group: Group): Promise<voi
     }
     group.expect(message, 'required', false).isResent = true
     world.count('resent dead letters')
-    await deadLetter.sendAgain()
+    await deadLetter.resend()
   }
 }
 

@@ -66,7 +66,9 @@ export const send = command(
       ...(topic.kind === 'priority' ? { priority } : {}),
       ...(timerMs === null ? {} : { deliverAtMs: timerMs }),
       ...(delay === 'level' ? { delayLevel: 2 } : {}),
-      ...(deduplication === null ? {} : { deduplicationKey: deduplication, withinMs })
+      ...(deduplication === null
+        ? {}
+        : { deduplicationKey: deduplication, deduplicationWindowMs: withinMs })
     })
     const result = await sending.catch(error => unrouted(world, topic, message, error))
     if (result === null) return

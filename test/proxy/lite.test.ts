@@ -25,7 +25,7 @@ t.test('lite topics through the proxy', async t => {
     const settings = new Map([['+lite.bind.topic', 'P'], ...more])
     const body = SubscriptionGroupConfig.of({ groupName, attributes: settings })
     const encoded = SubscriptionGroupConfig.encode(body)
-    await admin.ask(address, RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, encoded)
+    await admin.invoke(address, RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, encoded)
   }
   const client = (id: string): RpcClient => {
     const made = new RpcClient(proxy.port, id)

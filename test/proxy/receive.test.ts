@@ -65,7 +65,7 @@ function asking(
 async function untilHeld({ admin, leader }: Cluster, topic: string): Promise<void> {
   const fields = { consumerGroup: 'G', topic, queueId: -1 }
   for (;;) {
-    const held = await admin.ask(leader().address, RequestCode.POLLING_INFO, fields)
+    const held = await admin.invoke(leader().address, RequestCode.POLLING_INFO, fields)
     if (held.fields['pollingNum'] === '1') return
   }
 }

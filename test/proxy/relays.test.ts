@@ -68,7 +68,7 @@ t.test('operators reach a consumer over its stream of telemetry', async t => {
   })
 
   const threads = () =>
-    cluster.admin.ask(address, RequestCode.GET_CONSUMER_RUNNING_INFO, {
+    cluster.admin.invoke(address, RequestCode.GET_CONSUMER_RUNNING_INFO, {
       consumerGroup: 'G',
       clientId: 'me',
       jstackEnable: true

@@ -103,7 +103,11 @@ export class JobClient {
       }
       this.#jobs.set(name, job)
       const delay = job.isDelayed ? { delayMs: Math.ceil(dice.skewed(...DELAY_MS)) } : {}
-      const options = { priority: job.priority, deduplicationKey: name, withinMs: WINDOW_MS }
+      const options = {
+        priority: job.priority,
+        deduplicationKey: name,
+        deduplicationWindowMs: WINDOW_MS
+      }
       const send = () => this.#patiently(() => this.#mq.send(JOBS, name, { ...options, ...delay }))
       await send()
       await this.#pause(dice.between(0, 8 * this.#cluster.plan.pauseMs))

@@ -53,7 +53,7 @@ t.test('both branches go on in one bucket, and each reads its own messages', asy
 t.test('a full disk costs no segment that the folder before has', t =>
   onCluster(t, {}, async scene => {
     const { cluster, bucket, store } = scene
-    scene.leader.config.update([['historyWhenDiskFull', 'DELETE_ANY']])
+    scene.leader.config.update([['tieredStoreDiskFullPolicy', 'DELETE_ANY']])
     await scene.send('T', MANY)
     await scene.until('stored', () => store.tables.tiered.head!.stored >= 3 * SEGMENT_BYTES)
     bucket.faults.add('away')

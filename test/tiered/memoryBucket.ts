@@ -9,7 +9,7 @@ import { message, send } from '../store/helpers.ts'
 import { SEGMENT_BYTES } from './onCluster.ts'
 
 export const SMALL_TIERED_STORE: Settings = {
-  historyBucket: 's3://unused',
+  objectStoreBucket: 's3://unused',
   mappedFileSizeCommitLog: String(SEGMENT_BYTES)
 }
 

@@ -59,7 +59,7 @@ t.test('tiered storage follows a failover and the failback', async t => {
   t.strictSame(await bodies(() => sites.of('n0')), ['both', 'first site only'])
 
   sites.cut(false)
-  const back = await sites.mqadmin('siteLeadBack', '-b', sites.of('n0').address)
+  const back = await sites.mqadmin('siteFailback', '-b', sites.of('n0').address)
   t.equal(back.status, 0, back.text)
   await offload(sites.of('n0'), 'back')
   t.equal(folderOf(sites.of('n0')), successor)
@@ -148,7 +148,7 @@ t.test('a restored group drops what the old one has expired since the restore po
   const bucket = new MemoryBucket()
   const platform = movedPlatform()
   const options = { platform, openTieredStore: bucket.history() }
-  const settings = { ...SMALL_TIERED_STORE, historyReservedTime: '2' }
+  const settings = { ...SMALL_TIERED_STORE, tieredStoreFileReservedTime: '2' }
   const old = await startBroker(t, settings, options)
   await serving(old)
   await offload(old, 'expired')
@@ -158,12 +158,12 @@ t.test('a restored group drops what the old one has expired since the restore po
   await offload(old, 'kept')
   await offload(old, 'kept too')
   const { index } = old.store.tables.tiered.head!.point!
-  old.config.update([['historyReservedTime', '0']])
+  old.config.update([['tieredStoreFileReservedTime', '0']])
   platform.advance(HOUR_MS)
   await until(() => old.store.tables.tiered.head!.point!.index > index)
   const target = targetOf(bucket, folderOf(old))
   const plan = await planBackupRestore(target, null)
-  old.config.update([['historyReservedTime', '2']])
+  old.config.update([['tieredStoreFileReservedTime', '2']])
   await old.store.cleanExpired()
   await until(() => Number.parseInt(bucket.names(`${folderOf(old)}/sums`)[0]!, 10) > 0)
   const { selfId } = old.store.raft.status()
@@ -186,7 +186,7 @@ t.test('a restored group drops what the old one has expired since the restore po
   await serving(successor)
   await until(() => /is missing/.test(successor.store.tiered.status?.indexProblem ?? ''))
   await t.rejects(readAll(successor.store, 'T'), /still indexing/)
-  successor.config.update([['historyReservedTime', '2']])
+  successor.config.update([['tieredStoreFileReservedTime', '2']])
   await successor.store.cleanExpired()
   await until(() => successor.store.tiered.status?.indexProblem === null)
   t.strictSame(await bodies(() => successor), ['kept', 'kept too'])

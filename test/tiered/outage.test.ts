@@ -51,7 +51,7 @@ t.test('an hour of 503 with killed leaders fails no send and loses no message', 
         t.equal(await scene.store.cleanExpired(), false, 'segments wait for the bucket')
       }
       t.equal(scene.store.runtime().logStartPosition, start)
-      t.match(await scene.conditions(), { historyBehind: /503/ })
+      t.match(await scene.conditions(), { tieredUploadLag: /503/ })
       t.ok(bucket.requests.length - requests < HOUR_MS / 1000, 'less than a request a second')
       await producer.close()
 

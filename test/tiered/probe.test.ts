@@ -55,13 +55,13 @@ for (const [title, { says, page, encryption = '' }] of Object.entries(UNFIT))
       if (page !== undefined) response.end(page)
       return page !== undefined
     }
-    const settings = { ...tieredKeys(aws.url), historyEncryption: encryption }
+    const settings = { ...tieredKeys(aws.url), objectStoreEncryption: encryption }
     const broker = await startBroker(t, settings)
     await serving(broker)
     await eventually(async () => says.test(broker.store.tiered.status!.uploadProblem ?? ''))
     await eventually(async () =>
       (await findings(broker)).some(
-        ({ condition, details }) => condition.name === 'historyStoreUnfit' && says.test(details)
+        ({ condition, details }) => condition.name === 'objectStoreUnsuitable' && says.test(details)
       )
     )
     t.strictSame(written, [])

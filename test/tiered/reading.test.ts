@@ -24,7 +24,7 @@ t.test('every member serves tiered messages, also after a snapshot and a power l
     await t.rejects(pull(late, {}), /still indexing/, 'a consumer is not moved on')
     await t.rejects(late.lookups.offsetByTime('T', 0, 0), /still indexing/)
     t.match(await byKey(late, 'T', 'T0'), { incomplete: /still indexing/ })
-    t.ok('historyIndexing' in (await scene.conditions(cluster.running.get(joined)!)))
+    t.ok('tieredIndexing' in (await scene.conditions(cluster.running.get(joined)!)))
     bucket.faults.clear()
     await scene.indexed(joined)
     for (const machine of cluster.brokers) cluster.powerLoss(machine)
@@ -100,9 +100,9 @@ t.test('a damaged object is never delivered or skipped, and statistics do withou
     object[30_000]! ^= 1
     await t.rejects(pull(store, {}), /is damaged/)
     t.match(await byKey(store, 'T', 'T0'), { incomplete: /is damaged/ })
-    t.match(await scene.conditions(), { historyBucketFails: /is damaged/ })
+    t.match(await scene.conditions(), { objectStoreUnavailable: /is damaged/ })
     t.ok((await store.lookups.storeTimeAt('T', 0, 0)) > 0)
-    t.ok((await scene.leader.metrics()).some(({ name }) => name === 'ledgermq_history_bytes'))
+    t.ok((await scene.leader.metrics()).some(({ name }) => name === 'ledgermq_tiered_bytes'))
     object[30_000]! ^= 1
     t.strictSame(await readAll(store, 'T'), names('T', 0, MANY))
     t.equal(await store.lookups.messageAt(gone!.physicalOffset), null, 'its topic is deleted')

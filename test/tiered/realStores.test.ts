@@ -65,10 +65,10 @@ for (const [program, name] of Object.entries(STORES)) {
       ...tieredKeys(objects.url),
       mappedFileSizeCommitLog: String(SEGMENT_BYTES),
       fileReservedTime: '0',
-      historyEncryption: name === 'seaweedfs' ? 'AES256' : ''
+      objectStoreEncryption: name === 'seaweedfs' ? 'AES256' : ''
     }
-    const probe = async (historyEncryption: string): ReturnType<typeof mqadmin> => {
-      const own = { ...settings, historyEncryption, storePathRootDir: newDirectory() }
+    const probe = async (objectStoreEncryption: string): ReturnType<typeof mqadmin> => {
+      const own = { ...settings, objectStoreEncryption, storePathRootDir: newDirectory() }
       return await mqadmin('checkBucket', '-c', await fileOf(own))
     }
     const fit = await probe('')
@@ -134,7 +134,7 @@ for (const [program, name] of Object.entries(STORES)) {
     t.match(twice.text, /select one of these tiered storage folders with -g: b\/\w{16} \(cluster C/)
     const mistyped = await fileOf({ ...settings, storePathRootDir: newDirectory() })
     const other = await mqadmin('restore', '-d', `${LOCATION}q`, '-c', mistyped)
-    t.match(other, { status: 1, text: /-d is not the historyBucket of / })
+    t.match(other, { status: 1, text: /-d is not the objectStoreBucket of / })
     const earlier = await readAll(
       t,
       await restore('-g', folder, '-t', String(found!.storeTimestamp))

@@ -62,16 +62,16 @@ t.test('a trim waits for the bucket, and a full disk costs no unconsumed message
     shrinkDisks(scene)
     await scene.until('the operator is told', async () => {
       const found = await scene.conditions()
-      return 'historyFillsDisk' in found && 'historyBehind' in found
+      return 'tieredBacklogFillsDisk' in found && 'tieredUploadLag' in found
     })
     t.match(await scene.conditions(), {
-      historyFillsDisk: /unconsumed messages of T \(G\)/,
-      historyBehind: /connection refused/
+      tieredBacklogFillsDisk: /unconsumed messages of T \(G\)/,
+      tieredUploadLag: /connection refused/
     })
     t.equal(scene.store.tables.trim.position, position)
     scene.bucket.faults.clear()
     await scene.until('room is made', () => scene.store.tables.trim.position > position)
-    t.notOk('historyFillsDisk' in (await scene.conditions()))
+    t.notOk('tieredBacklogFillsDisk' in (await scene.conditions()))
     t.strictSame(await readAll(scene.store, 'T'), names('T', 0, count))
   })
 )
@@ -83,7 +83,7 @@ t.test('a full disk drops consumed segments; every member skips the gap', t =>
     shrinkDisks(scene)
     await scene.until('there is a gap', () => scene.store.losses.of('gap') !== null)
     healDisks(scene)
-    t.ok('historyGap' in (await scene.conditions()))
+    t.ok('tieredGap' in (await scene.conditions()))
     t.equal(scene.store.losses.of('disk'), null)
     scene.bucket.faults.clear()
     await scene.offload()
@@ -106,13 +106,13 @@ t.test('a full disk drops consumed segments; every member skips the gap', t =>
 t.test('the operator may choose sends over unconsumed messages, or tiered storage over sends', t =>
   onCluster(t, {}, async scene => {
     await commit(scene.store, await outage(scene))
-    scene.leader.config.update([['historyWhenDiskFull', 'REFUSE_SENDS']])
+    scene.leader.config.update([['tieredStoreDiskFullPolicy', 'REJECT_SENDS']])
     shrinkDisks(scene)
     await scene.until('it is rejected', () => scene.store.tiered.blocker !== null)
-    t.match(scene.store.tiered.blocker, /REFUSE_SENDS/)
+    t.match(scene.store.tiered.blocker, /REJECT_SENDS/)
     t.equal(scene.store.losses.of('gap'), null)
     await commit(scene.store, 0)
-    scene.leader.config.update([['historyWhenDiskFull', 'DELETE_ANY']])
+    scene.leader.config.update([['tieredStoreDiskFullPolicy', 'DELETE_ANY']])
     await scene.until('there is a gap', () => scene.store.losses.of('gap') !== null)
     t.match(scene.store.losses.of('disk')?.topics, [{ topic: 'T', groups: ['G'] }])
   })
@@ -202,7 +202,7 @@ t.test('expired segments are removed from queues and bucket, and the operator is
   })
 )
 
-t.test('historyBucket=none abandons tiered storage, and reports what was lost', t =>
+t.test('objectStoreBucket=none abandons tiered storage, and reports what was lost', t =>
   onCluster(t, {}, async scene => {
     await commit(scene.store, 0)
     await scene.send('T', MANY + 2)
@@ -251,7 +251,7 @@ t.test('a leader with another bucket uploads nothing, and one with a twin moves 
     bucket.objects.clear()
     bucket.faults.clear()
     await scene.until('it says so', () =>
-      /same historyBucket/.test(scene.store.tiered.status!.uploadProblem ?? '')
+      /same objectStoreBucket/.test(scene.store.tiered.status!.uploadProblem ?? '')
     )
     t.equal(bucket.objects.size, 0)
     for (const [name, bytes] of objects) bucket.objects.set(name, bytes)

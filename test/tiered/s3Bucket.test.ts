@@ -30,8 +30,8 @@ t.test(
     t.teardown(() => server.close())
     const config = configWith({
       ...tieredKeys(`http://127.0.0.1:${(server.address() as AddressInfo).port}`),
-      historyEncryption: 'aws:kms',
-      historyKmsKeyId: 'alias/mq'
+      objectStoreEncryption: 'aws:kms',
+      objectStoreKmsKeyId: 'alias/mq'
     })
     const bucket = new S3Bucket(bucketOptions(config, platform.clock))
     const rejection = (): Promise<string> =>
@@ -44,7 +44,7 @@ t.test(
       'x-amz-server-side-encryption-aws-kms-key-id': 'alias/mq'
     })
     t.notMatch(config.lines(), 'c0ffee')
-    config.update([['historyAccessKey', 'next-id']])
+    config.update([['objectStoreAccessKey', 'next-id']])
     await rejection()
     t.match(seen[1]?.authorization, 'Credential=next-id/')
     bucket.close()
@@ -84,9 +84,12 @@ t.test('a range read fills its buffers, however the store responds', async t => 
 
 t.test('settings that cannot work are rejected at the start', async t => {
   const keys = tieredKeys('http://store')
-  t.throws(() => configWith({ historyBucket: 'bucket' }), /use s3:\/\/bucket\/path/)
-  t.throws(() => configWith({ ...keys, historySecretKey: '' }), /belong together/)
-  t.throws(() => configWith({ ...keys, historyEndpoint: 'http://a:b@store' }), /without a password/)
+  t.throws(() => configWith({ objectStoreBucket: 'bucket' }), /use s3:\/\/bucket\/path/)
+  t.throws(() => configWith({ ...keys, objectStoreSecretKey: '' }), /belong together/)
+  t.throws(
+    () => configWith({ ...keys, objectStoreEndpoint: 'http://a:b@store' }),
+    /without a password/
+  )
   t.equal(configWith({ ...keys, fileReservedTime: '0' }).settings.fileReservedMs, 0)
 })
 

@@ -55,9 +55,11 @@ t.test('a segment stays on the disks while the store keeps other bytes than it c
       await scene.send('T', MANY)
       await scene.until(
         'the operator is told',
-        async () => 'historyBehind' in (await scene.conditions())
+        async () => 'tieredUploadLag' in (await scene.conditions())
       )
-      t.match(await scene.conditions(), { historyBehind: /confirmed a write, but .* other bytes/ })
+      t.match(await scene.conditions(), {
+        tieredUploadLag: /confirmed a write, but .* other bytes/
+      })
       t.equal(store.tables.trim.position, 0)
       t.ok(
         bucket.names(`${store.tables.tiered.head!.folder}/log`).length <= 3,
@@ -121,8 +123,8 @@ t.test('full disks keep a segment that the bucket has lost and does not take aga
     await scene.until('the operator is told', () => scene.store.tiered.blocker !== null)
     await scene.cluster.scheduler.delay(5_000)
     t.match(await scene.conditions(), {
-      historyFillsDisk: /has lost/,
-      historyObjectsLost: /missing/
+      tieredBacklogFillsDisk: /has lost/,
+      tieredObjectsLost: /missing/
     })
     t.equal(scene.store.tables.trim.position, 0)
   })
@@ -139,7 +141,7 @@ t.test('a bucket that loses everything is filled again from the disks', t =>
         const index = await restoreUnlisted(scene).catch(() => 0)
         return index > 0
       })
-      t.notOk('historyObjectsLost' in (await scene.conditions()))
+      t.notOk('tieredObjectsLost' in (await scene.conditions()))
       await mustReadFromBucket(scene, MANY + 2)
     },
     TIMINGS
@@ -157,10 +159,10 @@ t.test('a lost object without a copy is reported before anybody reads it, until 
       const bytes = scene.bucket.objects.get(name)!
       scene.bucket.objects.delete(name)
       const isReported = async (): Promise<boolean> =>
-        'historyObjectsLost' in (await scene.conditions())
+        'tieredObjectsLost' in (await scene.conditions())
       await scene.until('it is reported', isReported)
       t.match(await scene.conditions(), {
-        historyObjectsLost: `on the disks: 1; ${name} is missing`
+        tieredObjectsLost: `on the disks: 1; ${name} is missing`
       })
       scene.bucket.objects.set(name, bytes)
       await scene.until('it is not', async () => !(await isReported()))

@@ -166,7 +166,7 @@ async function findNonMembers(
   const site = await siteStatus(context, status.leaderAddr).catch(() => null)
   const remedy =
     site !== null && site.forks.length > 0
-      ? `is not a member since the failover to ${status.leaderId}. Keep its brokerName: it rejoins when it reaches this site. Then fail back: mqadmin siteLeadBack`
+      ? `is not a member since the failover to ${status.leaderId}. Keep its brokerName: it rejoins when it reaches this site. Then fail back: mqadmin siteFailback`
       : 'has another store: give it another brokerName, or make it a member'
   return [{ level: 2, text: `${others.join(', ')} registers as ${brokerName} too, but ${remedy}` }]
 }

@@ -66,7 +66,7 @@ async function submit(
   what: string
 ): Promise<void> {
   for await (const address of context.targets()) {
-    await context.admin.ask(address, code, {}, body)
+    await context.admin.invoke(address, code, {}, body)
     context.print(
       'submit batch of %s config to %s success, please check the result later.%n',
       what,

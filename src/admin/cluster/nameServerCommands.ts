@@ -49,7 +49,7 @@ export const wipeWritePerm: Command = {
 async function checkNoRecurringJobs(context: CommandContext, name: string): Promise<void> {
   await brokersNamed(context, name)
   const response = await callAnyMember(context, name, address =>
-    context.admin.ask(address, JobRequestCode.LIST_REPEATING_JOBS)
+    context.admin.invoke(address, JobRequestCode.LIST_REPEATING_JOBS)
   ).catch((error: unknown) => {
     // RocketMQ's brokers have no jobs, and a failing group must not prevent its own isolation.
     if (error instanceof ClientError) return null

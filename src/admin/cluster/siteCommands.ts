@@ -75,8 +75,8 @@ export const siteTakeOver: Command = {
     })
 }
 
-export const siteLeadBack: Command = {
-  name: 'siteLeadBack',
+export const siteFailback: Command = {
+  name: 'siteFailback',
   description:
     'Fail back to the first site without loss, and show the messages that it quarantined',
   options: TARGET_OPTIONS,
@@ -165,7 +165,7 @@ export async function siteStatus(
   { admin }: CommandContext,
   address: string
 ): Promise<SiteStatusBody> {
-  return SiteStatusBody.decode((await admin.ask(address, RaftRequestCode.SITE_STATUS)).body)
+  return SiteStatusBody.decode((await admin.invoke(address, RaftRequestCode.SITE_STATUS)).body)
 }
 
 /** Forces a slave that has no leader to form its own group. */
@@ -185,7 +185,7 @@ async function force(context: CommandContext, target: Target, status: RaftStatus
       : `The witness ${site.witness} fences the other site if that is only partitioned. This takes 13 s.`
   )
   if (!args.has('y')) throw new CommandError('nothing was changed: add -y to proceed')
-  const { body } = await admin.ask(address, RaftRequestCode.SITE_TAKE_OVER)
+  const { body } = await admin.invoke(address, RaftRequestCode.SITE_TAKE_OVER)
   const { refusal, text } = RaftResponseBody.decode(body)
   if (refusal !== '') throw new CommandError(text)
   const endMs = platform.clock.monotonicMs() + TIMEOUT_MS
@@ -194,7 +194,7 @@ async function force(context: CommandContext, target: Target, status: RaftStatus
       throw new CommandError(`${selfId} does not lead yet: see its log`)
     await pause(platform.clock, POLL_MS)
   }
-  report(`${selfId} leads, alone. When the other site is back: mqadmin siteLeadBack`)
+  report(`${selfId} leads, alone. When the other site is back: mqadmin siteFailback`)
 }
 
 /** Rejects if the voters are evidently still working without the slave. */

@@ -38,46 +38,46 @@ export const conditionsCodes: LogCodes = {
   LMQ4006: {
     level: 'warn',
     summary:
-      'Uploads to tiered storage lag behind the log, which the disks must retain (`historyBehind`).',
+      'Uploads to tiered storage lag behind the log, which the disks must retain (`tieredUploadLag`).',
     remedy:
       'See the details, and repair the object store, its credentials or the network before the disks fill up.'
   },
   LMQ4007: {
     level: 'error',
     summary:
-      'Segments that are not uploaded to tiered storage fill the disks, so sends will be rejected (`historyFillsDisk`).',
+      'Segments that are not uploaded to tiered storage fill the disks, so sends will be rejected (`tieredBacklogFillsDisk`).',
     remedy:
-      'Repair the uploads now. Alternatively, start the consumer groups in the details, enlarge the disks, or change `historyWhenDiskFull`.'
+      'Repair the uploads now. Alternatively, start the consumer groups in the details, enlarge the disks, or change `tieredStoreDiskFullPolicy`.'
   },
   LMQ4008: {
     level: 'warn',
     summary:
-      'Messages were deleted to free disk space before they were uploaded to tiered storage (`historyGap`).',
+      'Messages were deleted to free disk space before they were uploaded to tiered storage (`tieredGap`).',
     remedy:
-      'The gap is permanent. Provide disk capacity for longer outages, or set `historyWhenDiskFull=REFUSE_SENDS`.'
+      'The gap is permanent. Provide disk capacity for longer outages, or set `tieredStoreDiskFullPolicy=REJECT_SENDS`.'
   },
   LMQ4009: {
     level: 'warn',
-    summary: 'Objects in tiered storage cannot be read or deleted (`historyBucketFails`).',
+    summary: 'Objects in tiered storage cannot be read or deleted (`objectStoreUnavailable`).',
     remedy:
       'See the object and the reason in the details, and repair the access. Consumers of old messages wait until then.'
   },
   LMQ4010: {
     level: 'warn',
     summary:
-      'The object store for tiered storage has not passed the probe, so this member uploads nothing (`historyStoreUnfit`).',
+      'The object store for tiered storage has not passed the probe, so this member uploads nothing (`objectStoreUnsuitable`).',
     remedy:
-      'See the details. Correct the endpoint, the credentials or `historyEncryption`, and probe the object store.'
+      'See the details. Correct the endpoint, the credentials or `objectStoreEncryption`, and probe the object store.'
   },
   LMQ4011: {
     level: 'error',
-    summary: 'Objects in tiered storage are missing or damaged (`historyObjectsLost`).',
+    summary: 'Objects in tiered storage are missing or damaged (`tieredObjectsLost`).',
     remedy:
       'Find what deletes them, such as a lifecycle rule. Objects with a local copy are uploaded again. Restore the others, which the leader logs, from bucket versions or a replica.'
   },
   LMQ4012: {
     level: 'warn',
-    summary: 'This member has not indexed all of tiered storage yet (`historyIndexing`).',
+    summary: 'This member has not indexed all of tiered storage yet (`tieredIndexing`).',
     remedy: 'No action is needed while the remaining size shrinks.'
   },
   LMQ4013: {
@@ -101,7 +101,7 @@ export const conditionsCodes: LogCodes = {
   LMQ4016: {
     level: 'warn',
     summary:
-      'Transactions were abandoned because no producer committed or rolled them back (`transactionsGivenUp`).',
+      'Transactions were abandoned because no producer committed or rolled them back (`transactionsDiscarded`).',
     remedy:
       'Repair the transaction check of the producer group in the details. The messages are in `TRANS_CHECK_MAX_TIME_TOPIC`.'
   },
@@ -167,13 +167,13 @@ export const conditionsCodes: LogCodes = {
   },
   LMQ4027: {
     level: 'warn',
-    summary: 'Another member rejects the connection, or is rejected (`memberRefused`).',
+    summary: 'Another member rejects the connection, or is rejected (`memberRejected`).',
     remedy:
       'See the member and the reason in the details. Correct the certificate, `raftSecret`, or the setting that differs.'
   },
   LMQ4028: {
     level: 'warn',
-    summary: 'The clock differs from those of most members (`clockOff`).',
+    summary: 'The clock differs from those of most members (`clockSkew`).',
     remedy: 'Repair NTP on this member. Message timestamps follow the clocks of the majority.'
   },
   LMQ4029: {
@@ -213,7 +213,7 @@ export const conditionsCodes: LogCodes = {
   },
   LMQ4035: {
     level: 'warn',
-    summary: 'The last backup is too old (`backupOld`).',
+    summary: 'The last backup is too old (`backupStale`).',
     remedy:
       'Run `mqadmin backup` manually, and find out why the scheduled backup fails. Set `backupMaxAgeHours=0` if backups have ended permanently.'
   },
@@ -226,13 +226,13 @@ export const conditionsCodes: LogCodes = {
   },
   LMQ4037: {
     level: 'error',
-    summary: 'Writes are rejected, because another site may have taken over (`siteLeaseOver`).',
+    summary: 'Writes are rejected, because another site may have taken over (`siteLeaseExpired`).',
     remedy:
       'Repair the link to the witness or the slaves. If you are sure that no other site has taken over, clear `siteWitness`.'
   },
   LMQ4038: {
     level: 'warn',
-    summary: 'A store was quarantined after a failover to another site (`siteSetAside`).',
+    summary: 'A store was quarantined after a failover to another site (`siteLogQuarantined`).',
     remedy: 'Resend its messages, then delete the directory in the details.'
   }
 }

@@ -177,7 +177,7 @@ export const storeCodes: LogCodes = {
   },
   LMQ2034: {
     level: 'warn',
-    summary: 'Tiered storage was turned off with `historyBucket=none`.',
+    summary: 'Tiered storage was turned off with `objectStoreBucket=none`.',
     remedy: "Delete the group's folder in the bucket if you no longer need its objects."
   },
   LMQ2035: {
@@ -185,14 +185,14 @@ export const storeCodes: LogCodes = {
     summary:
       'The disks are full, and a segment is deleted although its objects in the bucket are lost.',
     remedy:
-      'Restore the objects from a version or copy of the bucket, or the messages are lost. Repair the uploads, or change `historyWhenDiskFull`.'
+      'Restore the objects from a version or copy of the bucket, or the messages are lost. Repair the uploads, or change `tieredStoreDiskFullPolicy`.'
   },
   LMQ2036: {
     level: 'warn',
     summary:
       'The disks are full, and segments are deleted before their upload, which leaves a gap in tiered storage.',
     remedy:
-      'Repair the uploads. Provide disk capacity for longer outages, or set `historyWhenDiskFull=REFUSE_SENDS`.'
+      'Repair the uploads. Provide disk capacity for longer outages, or set `tieredStoreDiskFullPolicy=REJECT_SENDS`.'
   },
   LMQ2040: {
     level: 'warn',
@@ -204,7 +204,7 @@ export const storeCodes: LogCodes = {
     level: 'warn',
     summary: 'The disks were full, so messages were deleted before their upload to tiered storage.',
     remedy:
-      'Repair the uploads. Provide disk capacity for longer outages, or set `historyWhenDiskFull=REFUSE_SENDS`.'
+      'Repair the uploads. Provide disk capacity for longer outages, or set `tieredStoreDiskFullPolicy=REJECT_SENDS`.'
   },
   LMQ2042: {
     level: 'warn',

@@ -23,7 +23,7 @@ export const resendDeadLetters: Command = {
     let resent = 0
     const client = await context.connect()
     try {
-      for await (const { message, sendAgain, discard } of client.deadLetters(group, {
+      for await (const { message, resend, discard } of client.deadLetters(group, {
         all: isSingle
       })) {
         if (isSingle && !requestedIds.delete(message.offsetMessageId)) continue
@@ -33,7 +33,7 @@ export const resendDeadLetters: Command = {
           await discard()
           continue
         }
-        await sendAgain()
+        await resend()
         resent += 1
         if (isSingle && requestedIds.size === 0) break
       }

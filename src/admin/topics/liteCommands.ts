@@ -48,7 +48,7 @@ async function requestEach(
     const address = anyAddress(broker)
     if (address === null) continue
     try {
-      const { body } = await context.admin.ask(address, code, fields)
+      const { body } = await context.admin.invoke(address, code, fields)
       show({ brokerName: broker.brokerName, body })
     } catch (error) {
       context.print('[%s] error.%n', broker.brokerName)
@@ -79,7 +79,7 @@ export const getBrokerLiteInfo: Command = {
       '#eventMapSize'
     )
     for await (const address of context.targets()) {
-      const { body } = await context.admin.ask(address, RequestCode.GET_BROKER_LITE_INFO)
+      const { body } = await context.admin.invoke(address, RequestCode.GET_BROKER_LITE_INFO)
       const info = BrokerLiteInfo.decode(body)
       context.print(
         BROKER_LINE,
@@ -318,7 +318,7 @@ export const triggerLiteDispatch: Command = {
       const address = anyAddress(broker)
       if (address === null) continue
       const fields = { group, ...(clientId === null ? {} : { clientId }) }
-      await context.admin.ask(address, RequestCode.TRIGGER_LITE_DISPATCH, fields)
+      await context.admin.invoke(address, RequestCode.TRIGGER_LITE_DISPATCH, fields)
       context.print('%-30s %-12s%n', broker.brokerName, 'dispatched')
     }
   }
@@ -342,7 +342,7 @@ export const switchTimerEngine: Command = {
     const name = ENGINES.get(type)
     if (name === undefined) throw new UsageError('-e needs R or F')
     for await (const address of context.targets()) {
-      await context.admin.ask(address, RequestCode.SWITCH_TIMER_ENGINE, { E_T: type })
+      await context.admin.invoke(address, RequestCode.SWITCH_TIMER_ENGINE, { E_T: type })
       context.print('switchTimerEngine to %s success, %s%n', name, address)
     }
   }

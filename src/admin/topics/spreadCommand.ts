@@ -81,7 +81,7 @@ async function offsetsAt(
   brokerName: string
 ): Promise<ReadonlyMap<string, unknown>> {
   const { body } = await callLeader(context, brokerName, at =>
-    context.admin.ask(at, RequestCode.GET_ALL_CONSUMER_OFFSET)
+    context.admin.invoke(at, RequestCode.GET_ALL_CONSUMER_OFFSET)
   )
   return ConsumerOffsetSerializeWrapper.decode(body ?? Buffer.alloc(0)).offsetTable
 }

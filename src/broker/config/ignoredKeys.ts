@@ -7,7 +7,7 @@ import { keysNotSupported, keysWithoutEffect } from '../../protocol/index.ts'
  * A non-default value requests an unsupported feature, and logs a warning with this explanation.
  */
 export const unsupportedKeys = {
-  ...keysNotSupported('Java classes around the store. For tiered storage set historyBucket.', {
+  ...keysNotSupported('Java classes around the store. For tiered storage set objectStoreBucket.', {
     messageStorePlugIn: ''
   }),
   ...keysNotSupported('Class filter servers are obsolete.', { filterServerNums: 0 }),
@@ -464,7 +464,7 @@ export const ignoredKeys = {
     useSeparateStorePathForRocksdbCQ: false,
     useSingleRocksDBForAllConfigs: false
   }),
-  ...keysWithoutEffect('Belongs to RocketMQ’s tiered store plug-in; see historyBucket.', {
+  ...keysWithoutEffect('Belongs to RocketMQ’s tiered store plug-in; see objectStoreBucket.', {
     tieredStorageLevel: 'NOT_IN_DISK',
     recordGetMessageResult: false,
     tieredStoreCommitLogMaxSize: 1_073_741_824,
@@ -474,7 +474,6 @@ export const ignoredKeys = {
     tieredMetadataServiceProvider: '',
     tieredBackendServiceProvider: '',
     tieredStoreDeleteFileEnable: true,
-    tieredStoreFileReservedTime: 72,
     tieredStoreDeleteFileInterval: 3_600_000,
     commitLogRollingInterval: 24,
     commitLogRollingMinimumSize: 16_777_216,
@@ -490,11 +489,7 @@ export const ignoredKeys = {
     readAheadCacheSizeThresholdRate: '0.3',
     tieredStoreMaxPendingLimit: 10_000,
     tieredStoreCrcCheckEnable: false,
-    tieredStoreFilePath: '',
-    objectStoreEndpoint: '',
-    objectStoreBucket: '',
-    objectStoreAccessKey: '',
-    objectStoreSecretKey: ''
+    tieredStoreFilePath: ''
   }),
   ...keysWithoutEffect('Belongs to an unsupported metrics exporter.', {
     metricsGrpcExporterTarget: '',

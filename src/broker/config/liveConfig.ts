@@ -4,7 +4,8 @@ import {
   compareText,
   isWithoutEffect,
   type ParsedConfig,
-  parseValue
+  parseValue,
+  renamedProblem
 } from '../../protocol/index.ts'
 import { ConfigFile } from './configFile.ts'
 import { parseConfig, specOf } from './parse.ts'
@@ -43,8 +44,6 @@ export class ConfigForbiddenError extends Error {
 
 /** Keys whose values are never shown. */
 const SECRET_KEYS: readonly string[] = [
-  'historyAccessKey',
-  'historySecretKey',
   'initAuthenticationUser',
   'innerClientAuthenticationCredentials',
   'objectStoreAccessKey',
@@ -138,7 +137,9 @@ export class LiveConfig {
       if (forbidden.includes(name)) throw new ConfigForbiddenError(name)
       const spec = specOf(name, this.settings.tiered !== null)
       if (spec === undefined) {
-        result.unknown.push(name)
+        const renamed = renamedProblem(name)
+        if (renamed === null) result.unknown.push(name)
+        else problems.push(renamed)
         continue
       }
       const parsed = parseValue(name, spec, text)

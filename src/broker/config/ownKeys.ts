@@ -131,7 +131,7 @@ export const ownKeys = {
   deduplicationReservedTime: intKey(
     72,
     'now',
-    'Longest withinMs of a deduplication key, unless fileReservedTime is longer, h. Retention waits for keys in use.',
+    'Longest deduplication window, unless fileReservedTime is longer, h. Retention waits for keys in use.',
     1,
     8_760
   ),

@@ -1,5 +1,6 @@
 import { type KeySpec, type ParsedConfig, parseEntries } from '../../protocol/index.ts'
 import { type ConfigValues, defaultValues, keySpec } from './table.ts'
+import { namesBucket } from './tieredKeys.ts'
 
 /** Older names of keys, as many published files still have them. */
 const OLD_SPELLINGS = new Map([
@@ -20,7 +21,7 @@ export function parseConfig(
     entries,
     ([name, text]) => [OLD_SPELLINGS.get(name) ?? name, text] as const
   )
-  const hasBucket = new Map(named).get('historyBucket')?.trim().startsWith('s3://') === true
+  const hasBucket = namesBucket(new Map(named).get('objectStoreBucket')?.trim() ?? '')
   const parsed = parseEntries(named, name => specOf(name, hasBucket))
   const specified = Object.fromEntries(parsed.values) as Partial<ConfigValues>
   return { ...parsed, values: { ...defaultValues(), ...defaults, ...specified } }

@@ -70,7 +70,7 @@ export interface Settings {
   readonly fileReservedMs: number
   /** Null if this broker has no tiered storage. */
   readonly tiered: BucketSettings | null
-  /** `historyBucket=none`. */
+  /** `objectStoreBucket=none`. */
   readonly tieredEnds: boolean
   /** Infinite for no limit. */
   readonly tieredReservedMs: number
@@ -328,8 +328,8 @@ export function compileSettings(values: ConfigValues, platform: Platform): Setti
     deleteHours: hours(values.deleteWhen, problems),
     fileReservedMs: values.fileReservedTime * MS_PER_HOUR,
     tiered: bucketSettings(values, problems),
-    tieredEnds: values.historyBucket.trim() === NO_TIERED_STORAGE,
-    tieredReservedMs: values.historyReservedTime * MS_PER_HOUR || Number.POSITIVE_INFINITY,
+    tieredEnds: values.objectStoreBucket.trim() === NO_TIERED_STORAGE,
+    tieredReservedMs: values.tieredStoreFileReservedTime * MS_PER_HOUR || Number.POSITIVE_INFINITY,
     diskMaxUsedRatio: Math.min(95, Math.max(10, values.diskMaxUsedSpaceRatio)) / 100,
     diskForcePercent: Math.min(98, Math.max(30, values.diskSpaceCleanForciblyRatio)),
     diskFullPercent: Math.min(99, Math.max(35, values.diskSpaceWarningLevelRatio)),

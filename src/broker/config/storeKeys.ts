@@ -37,7 +37,7 @@ export const storeKeys = {
   fileReservedTime: intKey(
     72,
     'now',
-    'Retention: age at which a segment may be deleted, hours; 0 only with historyBucket.',
+    'Retention: age at which a segment may be deleted, hours; 0 only with objectStoreBucket.',
     1,
     876_000
   ),

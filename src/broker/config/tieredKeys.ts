@@ -2,53 +2,61 @@ import { enumKey, intKey, type Keys, longKey, stringKey } from '../../protocol/i
 
 /** Keys for tiered storage (docs/operating/tiered-storage.md). RocketMQ does not have them. */
 export const tieredKeys = {
-  historyBucket: stringKey(
+  objectStoreBucket: stringKey(
     '',
     'start',
-    's3://bucket/path for tiered storage; the same on all members. none abandons existing tiered storage.'
+    'Bucket for tiered storage, as name or s3://name/path; the same on all members. none abandons existing tiered storage.'
   ),
-  historyEndpoint: stringKey(
+  objectStoreEndpoint: stringKey(
     '',
     'start',
     'URL of the object store, with {bucket} if the host names it; empty: AWS_ENDPOINT_URL, or AWS.'
   ),
-  historyRegion: stringKey('', 'start', 'Region of the bucket; empty: AWS_REGION, or us-east-1.'),
-  historyAccessKey: stringKey(
+  objectStoreRegion: stringKey(
+    '',
+    'start',
+    'Region of the bucket; empty: AWS_REGION, or us-east-1.'
+  ),
+  objectStoreAccessKey: stringKey(
     '',
     'now',
     'Key id for the bucket; empty: the default credential chain of AWS (variables, profile, role).'
   ),
-  historySecretKey: stringKey('', 'now', 'Secret of historyAccessKey.'),
-  historyReservedTime: intKey(
+  objectStoreSecretKey: stringKey('', 'now', 'Secret of objectStoreAccessKey.'),
+  tieredStoreFileReservedTime: intKey(
     0,
     'now',
     'Retention in tiered storage, h; 0: no limit. fileReservedTime is the retention on the disks.'
   ),
-  historyWhenDiskFull: enumKey(
-    ['DELETE_CONSUMED', 'REFUSE_SENDS', 'DELETE_ANY'],
+  tieredStoreDiskFullPolicy: enumKey(
+    ['DELETE_CONSUMED', 'REJECT_SENDS', 'DELETE_ANY'],
     'DELETE_CONSUMED',
     'now',
     'Which segments may be deleted from full disks before they are uploaded: consumed ones, none, or any.'
   ),
-  historyEncryption: stringKey(
+  objectStoreEncryption: stringKey(
     '',
     'start',
     'Server-side encryption of new objects: AES256 or aws:kms; empty: the default of the bucket.'
   ),
-  historyKmsKeyId: stringKey('', 'start', 'Key for historyEncryption=aws:kms; empty: the default.'),
-  historyPointMinutes: intKey(
+  objectStoreKmsKeyId: stringKey(
+    '',
+    'start',
+    'Key for objectStoreEncryption=aws:kms; empty: the default.'
+  ),
+  tieredStoreRestorePointMinutes: intKey(
     60,
     'now',
     'Interval between restore points, at which the state and the tail of the log are uploaded, min.',
     1,
     10_080
   ),
-  historyReadBytesPerSecond: longKey(
+  tieredStoreReadBytesPerSecond: longKey(
     8_388_608,
     'now',
     'Download rate limit for consumers while the leader handles sends, bytes/s; 0: no limit.'
   ),
-  historyCacheBytes: longKey(
+  tieredStoreCacheBytes: longKey(
     67_108_864,
     'start',
     'Size of the read cache for tiered storage, bytes.',
@@ -66,39 +74,50 @@ export interface BucketSettings {
 }
 
 /**
- * The value of `historyBucket` that disables tiered storage permanently. An empty value could be an
- * oversight.
+ * The value of `objectStoreBucket` that disables tiered storage permanently. An empty value could
+ * be an oversight.
  */
 export const NO_TIERED_STORAGE = 'none'
 
 type Values = Record<
-  | 'historyBucket'
-  | 'historyEndpoint'
-  | 'historyRegion'
-  | 'historyAccessKey'
-  | 'historySecretKey'
-  | 'historyEncryption'
-  | 'historyKmsKeyId',
+  | 'objectStoreBucket'
+  | 'objectStoreEndpoint'
+  | 'objectStoreRegion'
+  | 'objectStoreAccessKey'
+  | 'objectStoreSecretKey'
+  | 'objectStoreEncryption'
+  | 'objectStoreKmsKeyId',
   string
 >
 
+/** Returns whether a value of `objectStoreBucket` enables tiered storage. */
+export function namesBucket(value: string): boolean {
+  return value !== '' && value !== NO_TIERED_STORAGE
+}
+
+/** Adds the scheme if it is missing: RocketMQ's files have a bare bucket name and a bare host. */
+function withScheme(scheme: string, value: string): string {
+  return value === '' || value.includes('://') ? value : `${scheme}://${value}`
+}
+
 /** Returns null if the broker has no bucket. */
 export function bucketSettings(values: Values, problems: string[]): BucketSettings | null {
-  const location = values.historyBucket.trim()
-  if (location === '' || location === NO_TIERED_STORAGE) return null
-  const encryption = values.historyEncryption.trim()
-  const kmsKeyId = values.historyKmsKeyId.trim()
+  const bucket = values.objectStoreBucket.trim()
+  if (!namesBucket(bucket)) return null
+  const location = withScheme('s3', bucket)
+  const encryption = values.objectStoreEncryption.trim()
+  const kmsKeyId = values.objectStoreKmsKeyId.trim()
   // The value is not quoted because it may contain a password.
   if (!/^s3:\/\/[\w.-]+(\/\S*)?$/.test(location))
-    problems.push('historyBucket: use s3://bucket/path, or none')
-  if ((values.historyAccessKey === '') !== (values.historySecretKey === ''))
-    problems.push('historyAccessKey and historySecretKey belong together: set both')
+    problems.push('objectStoreBucket: use a bucket name, s3://bucket/path, or none')
+  if ((values.objectStoreAccessKey === '') !== (values.objectStoreSecretKey === ''))
+    problems.push('objectStoreAccessKey and objectStoreSecretKey belong together: set both')
   if (!['', 'AES256', 'aws:kms'].includes(encryption))
-    problems.push(`historyEncryption = ${encryption}: use AES256 or aws:kms, or leave it out`)
+    problems.push(`objectStoreEncryption = ${encryption}: use AES256 or aws:kms, or leave it out`)
   if (kmsKeyId !== '' && encryption !== 'aws:kms')
-    problems.push('historyKmsKeyId needs historyEncryption=aws:kms')
-  const endpoint = values.historyEndpoint.trim()
+    problems.push('objectStoreKmsKeyId needs objectStoreEncryption=aws:kms')
+  const endpoint = withScheme('https', values.objectStoreEndpoint.trim())
   if (endpoint !== '' && !/^https?:\/\/[^@?#\s]+$/.test(endpoint))
-    problems.push('historyEndpoint: use https://host:port, without a password')
-  return { location, endpoint, region: values.historyRegion.trim(), encryption, kmsKeyId }
+    problems.push('objectStoreEndpoint: use https://host:port, without a password')
+  return { location, endpoint, region: values.objectStoreRegion.trim(), encryption, kmsKeyId }
 }

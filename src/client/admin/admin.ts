@@ -244,7 +244,7 @@ export class Admin {
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
    *   `TIMEOUT` if it does not respond.
    */
-  async ask(
+  async invoke(
     address: string,
     code: number,
     fields: Record<string, string | number | boolean> = {},
@@ -252,6 +252,11 @@ export class Admin {
   ): Promise<{ fields: Record<string, string>; body: Buffer | null; remark: string | null }> {
     const response = await this.#instance.caller.request(address, code, fields, { body })
     return { fields: response.extFields ?? {}, body: response.body, remark: response.remark }
+  }
+
+  /** @deprecated Use {@link Admin.invoke}. This name will be removed in 0.3.0. */
+  ask(...request: Parameters<Admin['invoke']>): ReturnType<Admin['invoke']> {
+    return this.invoke(...request)
   }
 
   /** Closes all connections. Idempotent. */

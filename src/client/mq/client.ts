@@ -17,7 +17,7 @@ import type {
   EveryOptions,
   Interval,
   JobOptions,
-  QuestionOptions,
+  RequestValueOptions,
   ValueOptions
 } from './clientOptions.ts'
 import { Completer } from './completing.ts'
@@ -30,10 +30,10 @@ import {
   startConsumer
 } from './consuming.ts'
 import {
-  type BuriedMessage,
-  type BuriedValue,
+  type DeadLetterMessage,
   type DeadLetterOptions,
   DeadLetters,
+  type DeadLetterValue,
   valuesOf
 } from './deadLetters.ts'
 import { DeclaredTopics } from './declaredTopics.ts'
@@ -41,7 +41,7 @@ import { deliveriesOf } from './iterating.ts'
 import { isJob, Jobs } from './jobs.ts'
 import { checkNames } from './optionNames.ts'
 import { type PendingValue, withValues } from './pending.ts'
-import { type Answerer, type ResponseOptions, replyingListener } from './replying.ts'
+import { type Responder, type ResponseOptions, replyingListener } from './replying.ts'
 import type { StandardSchema } from './standardSchema.ts'
 import {
   type AnyTopic,
@@ -324,7 +324,7 @@ export class Client {
   /**
    * Sends a request and resolves to its reply, validated by `schema` if there is one.
    *
-   * @throws {@link ClientError} `TIMEOUT` if no reply arrives in time; `ANSWER_FAILED` if the
+   * @throws {@link ClientError} `TIMEOUT` if no reply arrives in time; `RESPONDER_FAILED` if the
    *   handler threw; `MALFORMED_ANSWER` if the reply is not JSON or does not match `schema`;
    *   otherwise as for `send`.
    *
@@ -337,7 +337,7 @@ export class Client {
     topic: T,
     payload: InputOf<T>,
     schema?: StandardSchema<unknown, Reply> | null,
-    options?: QuestionOptions
+    options?: RequestValueOptions
   ): Promise<Reply>
   /**
    * Sends a request and resolves to its reply, without validating it.
@@ -347,17 +347,17 @@ export class Client {
   request<T extends AnyTopic>(
     topic: T,
     payload: InputOf<T>,
-    options: QuestionOptions
+    options: RequestValueOptions
   ): Promise<unknown>
   async request(
     topic: AnyTopic,
     payload: unknown,
-    provided?: StandardSchema | QuestionOptions | null,
-    last?: QuestionOptions
+    provided?: StandardSchema | RequestValueOptions | null,
+    last?: RequestValueOptions
   ): Promise<unknown> {
     const isSchema = typeof provided === 'function' || (provided && '~standard' in provided)
     const schema = isSchema || last !== undefined ? (provided as StandardSchema | null) : null
-    const options = last ?? (isSchema ? {} : ((provided ?? {}) as QuestionOptions))
+    const options = last ?? (isSchema ? {} : ((provided ?? {}) as RequestValueOptions))
     if (schema) checkSchema(schema)
     checkOptions(options)
     checkNames('request', options)
@@ -398,29 +398,32 @@ export class Client {
    *
    * @example
    * ```ts
-   * await mq.answer('Prices', { group: 'pricing' }, request => priceOf(request))
+   * await mq.respond('Prices', { group: 'pricing' }, request => priceOf(request))
    * ```
    */
-  async answer<T extends AnyTopic, Reply>(
+  async respond<T extends AnyTopic, Reply>(
     topic: T,
     options: ResponseOptions<Reply>,
-    handler: Answerer<OutputOf<T>, Reply>
+    handler: Responder<OutputOf<T>, Reply>
   ): Promise<PushConsumer> {
     checkOptions(options)
-    checkNames('answer', options)
-    const { answers, ...others } = options
-    if (answers !== undefined) checkSchema(answers)
+    checkNames('respond', options)
+    const { replySchema, ...others } = options
+    if (replySchema !== undefined) checkSchema(replySchema)
     const running = { count: 0 }
     const listener = replyingListener(
       this.#producer,
       topic,
-      answers,
+      replySchema,
       handler,
       running,
       this.#completerOf(others)
     )
     return this.#consume(topic, others, listener, running)
   }
+
+  /** @deprecated Use {@link Client.respond}. This name will be removed in 0.3.0. */
+  readonly answer: Client['respond'] = (...args) => this.respond(...args)
 
   /**
    * Returns a function that sends a value atomically with local work: the message is delivered only
@@ -465,7 +468,7 @@ export class Client {
 
   /**
    * Yields the dead letters of a group: messages that failed permanently or exhausted their
-   * retries. Reading has no side effects; `sendAgain` redelivers a dead letter to the group.
+   * retries. Reading has no side effects; `resend` redelivers a dead letter to the group.
    *
    * @throws {@link ClientError} `BAD_ARGUMENT` if the group is invalid or does not exist; `CLOSED`;
    *   `NO_NAME_SERVER` or `NO_LEADER` if no broker can be found; `REFUSED` if the broker rejects
@@ -475,14 +478,14 @@ export class Client {
    * ```ts
    * for await (const deadLetter of mq.deadLetters('billing')) {
    *   console.log(deadLetter.reason)
-   *   await deadLetter.sendAgain()
+   *   await deadLetter.resend()
    * }
    * ```
    */
   deadLetters(
     group: string,
     options?: DeadLetterOptions
-  ): AsyncGenerator<BuriedMessage, void, undefined>
+  ): AsyncGenerator<DeadLetterMessage, void, undefined>
   /**
    * Yields the dead letters of one topic with their values.
    * @throws {@link ClientError} as for the overload without a topic.
@@ -491,12 +494,12 @@ export class Client {
     topic: T,
     group: string,
     options?: DeadLetterOptions
-  ): AsyncGenerator<BuriedValue<OutputOf<T>>, void, undefined>
+  ): AsyncGenerator<DeadLetterValue<OutputOf<T>>, void, undefined>
   deadLetters(
     first: AnyTopic,
     second: string | DeadLetterOptions = {},
     third: DeadLetterOptions = {}
-  ): AsyncGenerator<BuriedMessage, void, undefined> {
+  ): AsyncGenerator<DeadLetterMessage, void, undefined> {
     this.#checkOpen()
     const isTyped = typeof second === 'string' || typeof first === 'object'
     const [group, options] = isTyped ? [second as string, third] : [first as string, second]

@@ -26,16 +26,15 @@ export interface JobOptions extends ValueOptions {
    */
   readonly priority?: number
   /**
-   * Up to 512 characters. If the topic received a message with this key within `withinMs`, nothing
-   * is stored, and the result is that of the first message.
+   * Up to 512 characters. If the topic received a message with this key within
+   * `deduplicationWindowMs`, nothing is stored, and the result is that of the first message.
    */
   readonly deduplicationKey?: string
   /**
-   * With a `deduplicationKey`, this is the deduplication window, ms: at most the brokers'
-   * `deduplicationReservedTime`, default one hour. Otherwise it is the deadline for all attempts,
-   * ms; default `retryWithinMs`.
+   * Deduplication window, ms: at most the brokers' `deduplicationReservedTime`. Default one hour.
+   * Rejected without a `deduplicationKey`.
    */
-  readonly withinMs?: number
+  readonly deduplicationWindowMs?: number
   /**
    * With a `deduplicationKey`, instead of a window: nothing is stored as long as the key's last
    * message is delayed or has not begun. Default false.
@@ -77,4 +76,4 @@ export interface EveryOptions
 }
 
 /** Options of `request`. */
-export interface QuestionOptions extends ValueOptions, RequestOptions {}
+export interface RequestValueOptions extends ValueOptions, RequestOptions {}

@@ -46,7 +46,7 @@ export interface DeadLetterOptions {
 }
 
 /** A dead letter: a message that is no longer redelivered to its group automatically. */
-export interface BuriedMessage {
+export interface DeadLetterMessage {
   readonly message: ReceivedMessage
   /** Reason of the last failure; null if it came from a client that stores none. */
   readonly reason: string | null
@@ -61,9 +61,11 @@ export interface BuriedMessage {
    *   no broker can be found; `REFUSED` if the broker rejects the request; `CONNECTION` or
    *   `TIMEOUT` if it does not respond.
    */
+  resend(): Promise<void>
+  /** @deprecated Use `resend`. This name will be removed in 0.3.0. */
   sendAgain(): Promise<void>
   /**
-   * Omits the dead letter from now on, as `sendAgain` does, without resending it.
+   * Omits the dead letter from now on, as `resend` does, without resending it.
    *
    * @throws {@link ClientError} `CLOSED`; `NO_NAME_SERVER` or `NO_LEADER` if no broker can be
    *   found; `REFUSED` if the broker rejects the request; `CONNECTION` or `TIMEOUT` if it does not
@@ -73,7 +75,7 @@ export interface BuriedMessage {
 }
 
 /** A dead letter of a typed topic. */
-export interface BuriedValue<Value> extends BuriedMessage {
+export interface DeadLetterValue<Value> extends DeadLetterMessage {
   /**
    * Null if the message does not match the topic's schema, which may be why it was dead-lettered.
    */
@@ -83,8 +85,8 @@ export interface BuriedValue<Value> extends BuriedMessage {
 /** Yields the dead letters of one topic, with their values. */
 export async function* valuesOf<T extends AnyTopic>(
   topic: T,
-  deadLetters: AsyncIterable<BuriedMessage>
-): AsyncGenerator<BuriedValue<OutputOf<T>>, void, undefined> {
+  deadLetters: AsyncIterable<DeadLetterMessage>
+): AsyncGenerator<DeadLetterValue<OutputOf<T>>, void, undefined> {
   const name = nameOf(topic)
   const schema = typeof topic === 'string' ? null : topic.schema
   const read = async (message: ReceivedMessage): Promise<unknown> => decodeFrom(schema, message)
@@ -189,7 +191,7 @@ export class DeadLetters {
   async *read(
     group: string,
     { all = false }: DeadLetterOptions = {}
-  ): AsyncGenerator<BuriedMessage, void, undefined> {
+  ): AsyncGenerator<DeadLetterMessage, void, undefined> {
     const topic = dlqTopic(group)
     const route = await this.#instance.routes.refresh(topic)
     if (route === null) await this.#checkExists(group)
@@ -244,7 +246,7 @@ export class DeadLetters {
     await this.#instance.close()
   }
 
-  #deadLetterOf(group: string, message: ReceivedMessage): BuriedMessage {
+  #deadLetterOf(group: string, message: ReceivedMessage): DeadLetterMessage {
     // A popped message that failed twice has its retry topic as its topic.
     const topic = poppedTopicOf(message.topic, group)
     const [plain] = this.#instance.namespace.plainMessages([{ ...message, topic }])
@@ -252,6 +254,7 @@ export class DeadLetters {
       message: plain!,
       reason: message.properties.get(DEAD_LETTER_REASON) ?? null,
       stack: message.properties.get(FAILURE_STACK) ?? null,
+      resend: () => this.#resend(group, message),
       sendAgain: () => this.#resend(group, message),
       discard: () => this.#markResolved(group, message)
     }

@@ -46,11 +46,7 @@ export class Jobs {
     let findEarlier: DuplicateLookup | undefined
     if (key !== undefined) {
       const hasQueue = (options.queue ?? options.selectQueue ?? options.liteTopic) !== undefined
-      // `withinMs` is the deduplication window here, not the time for retries.
-      const { withinMs: _window, ...others } = options
-      sending = hasQueue
-        ? others
-        : { ...others, selectQueue: queues => this.#queueOfKey(queues, key) }
+      if (!hasQueue) sending = { ...options, selectQueue: queues => this.#queueOfKey(queues, key) }
       const windowMs = Number(fields['withinMs'])
       if (!isUnique && (hasQueue || this.#groupChanges.mayHaveMoved(message.topic, windowMs)))
         findEarlier = (target, id) => duplicateElsewhere(this.#parts.instance, target, id, fields)
@@ -141,7 +137,8 @@ export class Jobs {
 /** Returns whether a send needs the brokers' job features. */
 export function isJob(options: JobOptions): boolean {
   const { priority, deduplicationKey, uniqueWhileWaiting, debounceMs } = options
-  return (priority ?? deduplicationKey ?? uniqueWhileWaiting ?? debounceMs) !== undefined
+  const deduplication = deduplicationKey ?? options.deduplicationWindowMs
+  return (priority ?? deduplication ?? uniqueWhileWaiting ?? debounceMs) !== undefined
 }
 
 type Writable<T> = { -readonly [Key in keyof T]: T[Key] }
@@ -158,22 +155,26 @@ function isOneGroup(queues: readonly MessageQueue[]): boolean {
 
 /** Throws BAD_ARGUMENT for an invalid or contradictory choice. */
 function deduplicationFields(options: JobOptions): Record<string, string> {
-  const { deduplicationKey: key, withinMs, uniqueWhileWaiting = false, debounceMs } = options
+  const { deduplicationKey: key, uniqueWhileWaiting = false, debounceMs } = options
+  const windowMs = options.deduplicationWindowMs
   const isDebounced = debounceMs !== undefined
   if (key === undefined) {
     if (uniqueWhileWaiting || isDebounced)
       throw badArgument('uniqueWhileWaiting and debounceMs need a deduplicationKey')
+    if (windowMs !== undefined) throw badArgument('deduplicationWindowMs needs a deduplicationKey')
     return {}
   }
   if (typeof key !== 'string' || key === '')
     throw badArgument('deduplicationKey must be a non-empty string')
-  if ([withinMs !== undefined, uniqueWhileWaiting, isDebounced].filter(Boolean).length > 1)
-    throw badArgument('specify only one of withinMs, uniqueWhileWaiting and debounceMs')
+  if ([windowMs !== undefined, uniqueWhileWaiting, isDebounced].filter(Boolean).length > 1)
+    throw badArgument(
+      'specify only one of deduplicationWindowMs, uniqueWhileWaiting and debounceMs'
+    )
   if (uniqueWhileWaiting) return { deduplicationKey: key, mode: 'UNIQUE' }
   if (!isDebounced)
     return {
       deduplicationKey: key,
-      withinMs: String(integer('withinMs', withinMs, DEDUPLICATION_MS, 1))
+      withinMs: String(integer('deduplicationWindowMs', windowMs, DEDUPLICATION_MS, 1))
     }
   positive('debounceMs', debounceMs, 1)
   if ((options.delayMs ?? options.deliverAtMs ?? options.delayLevel) !== undefined)

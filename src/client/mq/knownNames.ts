@@ -26,6 +26,7 @@ const ALIASES: Readonly<Record<string, string>> = {
   debounce: 'debounceMs',
   partitions: 'queues',
   data: 'value',
+  answers: 'replySchema',
   timeout: 'timeoutMs'
 }
 

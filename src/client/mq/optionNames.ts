@@ -4,7 +4,7 @@ import type {
   ConnectOptions,
   EveryOptions,
   JobOptions,
-  QuestionOptions,
+  RequestValueOptions,
   ValueOptions
 } from './clientOptions.ts'
 import type { ConsumeOptions } from './consuming.ts'
@@ -22,7 +22,7 @@ const TRANSACTIONAL_VALUE: Names<TransactionalValueOptions> = {
   flag: true,
   queue: true,
   selectQueue: true,
-  withinMs: true,
+  retryWithinMs: true,
   signal: true
 }
 const VALUE: Names<ValueOptions> = {
@@ -35,6 +35,7 @@ const JOB: Names<JobOptions> = {
   ...VALUE,
   priority: true,
   deduplicationKey: true,
+  deduplicationWindowMs: true,
   uniqueWhileWaiting: true,
   debounceMs: true
 }
@@ -50,7 +51,7 @@ const EVERY: Names<EveryOptions> = {
   shardingKey: true,
   priority: true
 }
-const REQUEST: Names<QuestionOptions> = { ...VALUE, timeoutMs: true, onProgress: true }
+const REQUEST: Names<RequestValueOptions> = { ...VALUE, timeoutMs: true, onProgress: true }
 const WORKER: Names<Omit<ConsumeOptions, 'backoff'>> = {
   group: true,
   retries: true,
@@ -78,7 +79,7 @@ const WORKER: Names<Omit<ConsumeOptions, 'backoff'>> = {
   offsetDirectory: true
 }
 const CONSUME: Names<ConsumeOptions> = { ...WORKER, backoff: true }
-const REPLY: Names<ResponseOptions> = { ...WORKER, answers: true }
+const REPLY: Names<ResponseOptions> = { ...WORKER, replySchema: true }
 const CONNECT: Names<ConnectOptions> = {
   nameServers: true,
   platform: true,
@@ -122,7 +123,7 @@ const KNOWN = {
   send: JOB,
   every: EVERY,
   consume: CONSUME,
-  answer: REPLY,
+  respond: REPLY,
   request: REQUEST,
   transactional: TRANSACTIONAL,
   'a transaction': TRANSACTIONAL_VALUE,

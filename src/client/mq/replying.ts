@@ -8,14 +8,14 @@ import { type ConsumeOptions, type Delivery, listenerOf, type Running } from './
 import type { StandardSchema } from './standardSchema.ts'
 import { type AnyTopic, encodeFor, nameOf, type OutputOf } from './topic.ts'
 
-/** Options of `answer`. */
+/** Options of `respond`. */
 export interface ResponseOptions<Reply = unknown> extends Omit<ConsumeOptions, 'backoff'> {
   /** Schema that validates replies before they are sent. Default none. */
-  answers?: StandardSchema<Reply, unknown>
+  replySchema?: StandardSchema<Reply, unknown>
 }
 
 /** Handles a request and returns the reply. If it throws, the requester is notified. */
-export type Answerer<Request, Reply> = (
+export type Responder<Request, Reply> = (
   request: Request,
   delivery: Delivery<Request>
 ) => Reply | Promise<Reply>
@@ -29,7 +29,7 @@ export function replyingListener<T extends AnyTopic, Reply>(
   producer: Producer,
   topic: T,
   schema: StandardSchema<Reply, unknown> | undefined,
-  handler: Answerer<OutputOf<T>, Reply>,
+  handler: Responder<OutputOf<T>, Reply>,
   running: Running,
   completer: Completer
 ): MessageListener {

@@ -235,7 +235,7 @@ export class Producer {
    * Sends a request and resolves to a consumer's `reply`. The first request to a missing topic
    * creates it, and usually times out.
    *
-   * @throws {@link ClientError} `TIMEOUT` if no reply arrives in time, or `ANSWER_FAILED` if the
+   * @throws {@link ClientError} `TIMEOUT` if no reply arrives in time, or `RESPONDER_FAILED` if the
    *   consumer called `reject` (in both cases it may have processed the request); otherwise as for
    *   `send`.
    *
@@ -516,7 +516,7 @@ export class Producer {
       this.#options.batching !== null &&
       options.queue === undefined &&
       options.selectQueue === undefined &&
-      options.withinMs === undefined
+      options.retryWithinMs === undefined
     )
   }
 

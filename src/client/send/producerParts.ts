@@ -16,7 +16,7 @@ export interface SendOptions {
    */
   readonly selectQueue?: (queues: readonly MessageQueue[], message: Message) => MessageQueue
   /** Time for all attempts, ms. Default: the producer's `retryWithinMs`. */
-  readonly withinMs?: number
+  readonly retryWithinMs?: number
   /** Aborts the wait. The message may still be stored. */
   readonly signal?: AbortSignal
 }

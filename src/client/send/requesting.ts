@@ -71,7 +71,7 @@ async function exchange(
   replied.then(unsubscribe, unsubscribe)
   try {
     const marks = requests.marks(correlationId, timeoutMs)
-    const { messageId } = await sendMarked(message, { ...options, withinMs }, marks)
+    const { messageId } = await sendMarked(message, { ...options, retryWithinMs: withinMs }, marks)
     if (options.onProgress !== undefined && signal?.aborted !== true) {
       const end = watchProgress(instance, topic, messageId, options.onProgress)
       const unsubscribeEnd = onAbort(signal, end)

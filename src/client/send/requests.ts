@@ -122,7 +122,7 @@ export class Requests {
       if (!properties.has(REPLY_ERROR)) waiting.resolve(reply)
       else {
         const text = `the consumer of ${waiting.topic} failed to handle the request, see its log: ${reply.body.toString('utf8')}`
-        waiting.reject(withCallSite(new ClientError('ANSWER_FAILED', text), waiting.callSite))
+        waiting.reject(withCallSite(new ClientError('RESPONDER_FAILED', text), waiting.callSite))
       }
     }
     return response(ResponseCode.SUCCESS, null)

@@ -77,16 +77,16 @@ export class Sender {
 
   /**
    * Sends a message. The result has the queue's plain name. Rejects with the last attempt's error.
-   * `withinMs` replaces `retryWithinMs`; there are no attempts after `signal` has fired.
+   * `retryWithinMs` overrides the producer's; there are no attempts after `signal` has fired.
    */
   async send(
     parts: SendParts,
     choose: QueueChoice,
-    { withinMs, signal }: { withinMs?: number; signal?: AbortSignal } = {}
+    { retryWithinMs, signal }: { retryWithinMs?: number; signal?: AbortSignal } = {}
   ): Promise<SendResult> {
     const { routes, platform } = this.#instance
     const { clock } = platform
-    const deadlineMs = clock.monotonicMs() + (withinMs ?? this.#options.retryWithinMs)
+    const deadlineMs = clock.monotonicMs() + (retryWithinMs ?? this.#options.retryWithinMs)
     let rejections = 0
     let avoidBroker: string | null = null
     for (let attempt = 0; ; attempt++) {

@@ -42,7 +42,7 @@ export const TOPIC_READS: Reads = {
     return { offsetTable: plain(offsets) }
   },
   'topic/route.query': async ({ source, of }) => {
-    const { body } = await source.admin.ask(
+    const { body } = await source.admin.invoke(
       source.admin.nameServers.addresses[0]!,
       RequestCode.GET_ROUTEINFO_BY_TOPIC,
       { topic: of('topic'), acceptStandardJsonOnly: true }

@@ -265,14 +265,14 @@ function objectStore(
 
 function tieredStorageLines(port: number): string {
   return `
-historyBucket=s3://history/mq
-historyEndpoint=http://127.0.0.1:${port}
-historyAccessKey=${OBJECT_STORE_KEYS.accessKey}
-historySecretKey=${OBJECT_STORE_KEYS.secretKey}
+objectStoreBucket=s3://history/mq
+objectStoreEndpoint=http://127.0.0.1:${port}
+objectStoreAccessKey=${OBJECT_STORE_KEYS.accessKey}
+objectStoreSecretKey=${OBJECT_STORE_KEYS.secretKey}
 # To see it work at once: small segments, which leave the disks as soon as the bucket has them.
 mappedFileSizeCommitLog=1048576
 fileReservedTime=0
-historyPointMinutes=1
+tieredStoreRestorePointMinutes=1
 `
 }
 

@@ -119,8 +119,8 @@ export class Sending {
       const { messageGroup, liteTopic, keys = [] } = message.systemProperties ?? {}
       const group = messageGroup || liteTopic || (byKeys ? keys.join(' ') : '')
       const choice = group === '' ? this.#anyQueue : queueOfGroup(group)
-      const withinMs = leaderTimeoutMs(call, this.#context.backend.platform.clock)
-      const result = await this.#sender.send(parts, choice, { withinMs })
+      const retryWithinMs = leaderTimeoutMs(call, this.#context.backend.platform.clock)
+      const result = await this.#sender.send(parts, choice, { retryWithinMs })
       return {
         status: statusOf(STATUS[result.status]),
         messageId,

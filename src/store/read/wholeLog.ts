@@ -37,7 +37,7 @@ export interface WholeLogHost {
   bucket(): BucketReader | null
 }
 
-export const NO_BUCKET = 'the group uses tiered storage, but this member has no historyBucket'
+export const NO_BUCKET = 'the group uses tiered storage, but this member has no objectStoreBucket'
 
 export class WholeLog implements MessageLog {
   readonly #host: WholeLogHost

@@ -1,7 +1,7 @@
 /**
  * A hold retains the log from a position on until a time, regardless of `fileReservedTime` and
- * `historyReservedTime`. Holds give records that live in the log, such as deduplication keys, their
- * own retention. A full disk overrides them.
+ * `tieredStoreFileReservedTime`. Holds give records that live in the log, such as deduplication
+ * keys, their own retention. A full disk overrides them.
  */
 
 import type { Command } from '../state/commands.ts'

@@ -15,12 +15,12 @@ import type { Loss, Losses } from './losses.ts'
 import { type CountingHost, lossesOfTrim } from './unconsumed.ts'
 
 /** Which segments may be deleted from a full disk although they are not uploaded. */
-export type WhenDiskFull = 'DELETE_CONSUMED' | 'REFUSE_SENDS' | 'DELETE_ANY'
+export type WhenDiskFull = 'DELETE_CONSUMED' | 'REJECT_SENDS' | 'DELETE_ANY'
 
 export interface TieredSettings {
   /** Infinite for no limit. */
   tieredReservedMs: number
-  historyWhenDiskFull: WhenDiskFull
+  tieredStoreDiskFullPolicy: WhenDiskFull
   /** Whether the operator has turned tiered storage off. */
   tieredEnds: boolean
   cleanFileForcibly: boolean
@@ -141,8 +141,8 @@ export class TieredRetention {
     if (!isUrgent || intactUntil > from) return intactUntil
     // They were verified after their upload, and the alternative is to reject sends.
     if (lostFrom > from) return isStalled ? Math.min(target, lostFrom) : from
-    const { cleanFileForcibly, historyWhenDiskFull } = this.#settings
-    if (!isStalled || !cleanFileForcibly || historyWhenDiskFull !== 'DELETE_ANY') {
+    const { cleanFileForcibly, tieredStoreDiskFullPolicy } = this.#settings
+    if (!isStalled || !cleanFileForcibly || tieredStoreDiskFullPolicy !== 'DELETE_ANY') {
       this.blocker = `the bucket has lost objects of the segment at ${from}`
       return from
     }
@@ -155,13 +155,13 @@ export class TieredRetention {
   /** Deletes segments that are not uploaded, as far as the operator's policy allows. */
   async #makeGap(starts: readonly SegmentInfo[], stored: number): Promise<boolean> {
     const { tables, losses, logger } = this.#host
-    const { cleanFileForcibly, historyWhenDiskFull } = this.#settings
-    const rule = cleanFileForcibly ? historyWhenDiskFull : 'REFUSE_SENDS'
+    const { cleanFileForcibly, tieredStoreDiskFullPolicy } = this.#settings
+    const rule = cleanFileForcibly ? tieredStoreDiskFullPolicy : 'REJECT_SENDS'
     let blocker = cleanFileForcibly
-      ? `historyWhenDiskFull is ${rule}`
+      ? `tieredStoreDiskFullPolicy is ${rule}`
       : 'cleanFileForciblyEnable is false'
     const from = tables.tiered.gapLosesAll ? tables.keptFrom(0) : stored
-    for (let count = rule === 'REFUSE_SENDS' ? 0 : starts.length; count > 0; count >>= 1) {
+    for (let count = rule === 'REJECT_SENDS' ? 0 : starts.length; count > 0; count >>= 1) {
       const { firstIndex: index, firstPosition: position } = starts[count - 1]!
       const lost = await lossesOfTrim(this.#host, { from, early: from, to: position })
       const unread = lost.find(({ cause }) => cause !== 'early')

@@ -104,15 +104,15 @@ t.test('backups are watched from the first one on', async t => {
   const backUp = () =>
     mqadmin('backup', '-n', '127.0.0.1:1', '-b', broker.address, '-d', newDirectory())
   host.aheadMs = 30 * HOUR_MS
-  t.equal(await details(broker, 'backupOld'), undefined)
+  t.equal(await details(broker, 'backupStale'), undefined)
   t.match(await backUp(), /^b: everything up to/m)
   host.aheadMs += 27 * HOUR_MS
-  t.match(await details(broker, 'backupOld'), /^27 hours/)
+  t.match(await details(broker, 'backupStale'), /^27 hours/)
   await backUp()
-  t.equal(await details(broker, 'backupOld'), undefined)
+  t.equal(await details(broker, 'backupStale'), undefined)
   host.aheadMs += 27 * HOUR_MS
   broker.config.update([['backupMaxAgeHours', '0']])
-  t.equal(await details(broker, 'backupOld'), undefined)
+  t.equal(await details(broker, 'backupStale'), undefined)
 })
 
 t.test('one of two name servers is missed', async t => {
@@ -178,7 +178,7 @@ t.test('both sides warn of a wrong member certificate, also before the first sta
       logger.lines.some(line => line.level === 'warn' && /TLS|certificate/.test(line.message))
     )
     const asks = [
-      () => details(broker, 'memberRefused'),
+      () => details(broker, 'memberRejected'),
       () => mqadmin('raftStatus', '-n', '127.0.0.1:1', '-b', broker.address)
     ]
     for (const ask of asks) {

@@ -150,6 +150,6 @@ t.test('discarded transactions are counted', async t => {
     })
   await until(() => broker.store.losses.of('transaction')?.total === 3)
   t.strictSame(await lossFindings(broker), [
-    'transactionsGivenUp: 3 messages, such as 3 of Orders (PG)'
+    'transactionsDiscarded: 3 messages, such as 3 of Orders (PG)'
   ])
 })

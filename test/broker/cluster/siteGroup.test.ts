@@ -16,8 +16,8 @@ t.test('three members and a slave in another site', async t => {
   const leader = (): string => FIRST.find(id => sites.brokers.get(id)?.member.acceptsWrites()) ?? ''
   const takeOver = (...more: string[]): ReturnType<TwoSites['mqadmin']> =>
     sites.mqadmin('siteTakeOver', '-c', 'C', '-i', SLAVE, ...more)
-  const leadBack = (): ReturnType<TwoSites['mqadmin']> =>
-    sites.mqadmin('siteLeadBack', '-b', sites.of('n0').address)
+  const failback = (): ReturnType<TwoSites['mqadmin']> =>
+    sites.mqadmin('siteFailback', '-b', sites.of('n0').address)
   const copied = async (): Promise<void> => {
     await until(() => leader() !== '')
     await caughtUp(sites.of(SLAVE), sites.of(leader()))
@@ -40,7 +40,7 @@ t.test('three members and a slave in another site', async t => {
     t.strictSame(sites.voters(SLAVE), [SLAVE])
     t.ok(sites.of('n1').member.hasState(), 'the first site stays in the routes')
     t.match(await takeOver(), { status: 0, text: /s10 leads already/ })
-    t.match(await leadBack(), { status: 0, text: /n\d leads\. The move has lost nothing/ })
+    t.match(await failback(), { status: 0, text: /n\d leads\. The move has lost nothing/ })
     isDone = true
     await producing
     await copied()
@@ -66,7 +66,7 @@ t.test('three members and a slave in another site', async t => {
         if (leader() !== '') throw new Error(`${leader()} takes writes`)
         return old.every(broker => broker.member.rejectionReason === 'this broker is stopping')
       })
-      t.match(await leadBack(), { status: 0, text: /n\d has quarantined 1 messages \(T 1\)/ })
+      t.match(await failback(), { status: 0, text: /n\d has quarantined 1 messages \(T 1\)/ })
       await copied()
       t.strictSame(await sites.bodies(leader()), ['both', 'second site'])
     }
@@ -92,7 +92,7 @@ t.test('three members and a slave in another site', async t => {
     for (const id of FIRST)
       rmSync(sites.settings.get(id)!['storePathRootDir']!, { recursive: true })
     await Promise.all(FIRST.map(id => sites.open(id)))
-    const back = await leadBack()
+    const back = await failback()
     t.match(back, { status: 0, text: /lost nothing\.\n$/ })
     await copied()
     t.strictSame(await sites.bodies(leader()), ['both', 'second site'])

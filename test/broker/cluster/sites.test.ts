@@ -45,17 +45,17 @@ t.test('a site that is cut off stops before the other one writes, and leads agai
   t.match(await taken, { status: 0, text: /s10 leads, alone/ })
   t.equal(wroteBoth, false)
   t.equal(await send('n0', 'refused'), ResponseCode.SERVICE_NOT_AVAILABLE)
-  t.match(await found('n0'), /siteLeaseOver/)
+  t.match(await found('n0'), /siteLeaseExpired/)
   t.equal(await send(SLAVE, 'second site'), 0)
   t.equal(sites.of(SLAVE).store.tables.consumerOffset('G', 'T', 0), 1)
 
   sites.cut(false)
-  const back = await sites.mqadmin('siteLeadBack', '-b', sites.of('n0').address)
+  const back = await sites.mqadmin('siteFailback', '-b', sites.of('n0').address)
   t.match(back, { status: 0, text: /n0 leads\. The move has lost nothing/ })
   t.strictSame(sites.voters('n0'), ['n0'])
   t.strictSame(await sites.bodies('n0'), ['both', 'second site'])
   const [, directory = ''] = /n0 has quarantined 1 messages \(T 1\) .*: (\S+)/.exec(back.text) ?? []
-  t.match(await found('n0'), /siteSetAside/)
+  t.match(await found('n0'), /siteLogQuarantined/)
 
   const old = await startBroker(t, { storePathRootDir: directory })
   await serving(old)
@@ -63,7 +63,7 @@ t.test('a site that is cut off stops before the other one writes, and leads agai
   t.equal(lost?.body.toString(), 'first site only')
   await Promise.all([old.stop(), old.stop()])
   rmSync(directory, { recursive: true })
-  t.notMatch(await found('n0'), /siteSetAside/)
+  t.notMatch(await found('n0'), /siteLogQuarantined/)
 })
 
 t.test('a new group takes no write before its first lease', async t => {

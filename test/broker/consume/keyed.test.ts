@@ -500,7 +500,7 @@ t.test('order by key at one broker', async t => {
     await client.put('a1')
     t.strictSame(await client.take(), [])
     const labels = { limit: 'keys with open messages' }
-    t.ok(await metric(broker, 'ledgermq_limit_refusals_total', labels))
+    t.ok(await metric(broker, 'ledgermq_limit_rejections_total', labels))
     await client.use('Modest')
     await client.put('a1')
     t.strictSame(await client.all(), ['a1'])

@@ -33,7 +33,7 @@ t.test("a group that acknowledges nothing leaves capacity for other groups' pops
     t.equal(limitValue('ledgermq_limit_used')?.value, 11)
     t.equal(limitValue('ledgermq_limit_max')?.value, 20)
     t.match(limitValue('ledgermq_limit_largest_share'), { labels: { group: 'Greedy' }, value: 10 })
-    t.ok(limitValue('ledgermq_limit_refusals_total')!.value >= 1)
+    t.ok(limitValue('ledgermq_limit_rejections_total')!.value >= 1)
   })
 })
 

@@ -38,7 +38,7 @@ async function start(t: Test, settings: Settings) {
 
 t.test('a deduplication key counts for its own time, and then frees the log', async t => {
   const { mq, fill, isTrimmedAfter } = await start(t, {})
-  const send = () => mq.send('T', 1, { deduplicationKey: 'k', withinMs: 5 * HOUR_MS })
+  const send = () => mq.send('T', 1, { deduplicationKey: 'k', deduplicationWindowMs: 5 * HOUR_MS })
   await send()
   await fill()
   t.notOk(await isTrimmedAfter(4))

@@ -28,7 +28,7 @@ t.test('Update on the cluster reaches neither dangerous settings nor backups', a
   const set = async (by: UserClient, lines: string): Promise<number> =>
     (await by.ask(RequestCode.UPDATE_BROKER_CONFIG, null, Buffer.from(lines))).code
   const dangerous = `authenticationEnabled=false aclEnable=true authorizationWhitelist=25
-    storePathRootDir=/tmp historyEndpoint=http://a namesrvAddr=a:1 leaderAddress=a:1 listenPort=1
+    storePathRootDir=/tmp objectStoreEndpoint=http://a namesrvAddr=a:1 leaderAddress=a:1 listenPort=1
     raftSecretRequired=false initAuthenticationUser={}`
   for (const line of dangerous.split(/\s+/))
     t.equal(await set(tuner, `maxTopics=99\n${line}`), NO_PERMISSION, line)

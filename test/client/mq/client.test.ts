@@ -180,20 +180,24 @@ t.test('with one broker', async t => {
     const Price = z.object({ price: z.number() })
     errors.items.length = 0
     const seen = new Collector<number>()
-    await using _ = await mq.answer(PriceAsked, { group: 'prices', answers: Price }, ({ id }) => {
-      seen.add(id)
-      if (id === 13) throw new Error('no such article')
-      return id === 14 ? ({ price: 'free' } as unknown as { price: number }) : { price: id * 2 }
-    })
+    await using _ = await mq.respond(
+      PriceAsked,
+      { group: 'prices', replySchema: Price },
+      ({ id }) => {
+        seen.add(id)
+        if (id === 13) throw new Error('no such article')
+        return id === 14 ? ({ price: 'free' } as unknown as { price: number }) : { price: id * 2 }
+      }
+    )
     const signal = AbortSignal.timeout(TIMEOUT_MS)
     t.strictSame(await mq.request(PriceAsked, { id: 1 }, Price, { signal }), { price: 2 })
     t.strictSame(await mq.request(PriceAsked, { id: 2 }, null, { signal }), { price: 4 })
     await t.rejects(mq.request(PriceAsked, { id: 13 }, Price, { signal }), {
-      code: 'ANSWER_FAILED',
+      code: 'RESPONDER_FAILED',
       message: /PriceAsked failed to handle .*: no such article$/
     })
     await t.rejects(mq.request(PriceAsked, { id: 14 }, Price, { signal }), {
-      code: 'ANSWER_FAILED',
+      code: 'RESPONDER_FAILED',
       message: /the reply does not match the schema of replies to PriceAsked: price: /
     })
     const Text = z.object({ price: z.string() })
@@ -202,7 +206,7 @@ t.test('with one broker', async t => {
       message: /^the reply does not match the schema passed to request\(\): price: /
     })
     await t.rejects(mq.request('PriceAsked', 'nonsense', Price, { signal }), {
-      code: 'ANSWER_FAILED',
+      code: 'RESPONDER_FAILED',
       message: /does not match its schema/
     })
     t.strictSame(seen.items, [1, 2, 13, 14, 3], 'each once')
@@ -227,7 +231,7 @@ t.test('with one broker', async t => {
     await new Promise(resolve => setTimeout(resolve, 1_200))
     const seen = new Collector<unknown>()
     const asked = { group: 'late', consumeFrom: 'first' } as const
-    await using __ = await mq.answer('Late', asked, query => {
+    await using __ = await mq.respond('Late', asked, query => {
       seen.add(query)
       return 'yes'
     })
@@ -404,10 +408,10 @@ t.test('with one broker', async t => {
     }
     t.strictSame(await read(), ['not yet: a', 'not yet: b'])
     t.strictSame(await read(), ['not yet: a', 'not yet: b'], 'reading changes nothing')
-    for await (const { message, sendAgain } of mq.deadLetters('burying')) {
+    for await (const { message, resend } of mq.deadLetters('burying')) {
       t.equal(message.topic, 'Buried')
       if (message.json() === 'a') t.match(message, { tag: 'T', keys: ['k'] })
-      await sendAgain()
+      await resend()
     }
     t.strictSame([...(await got.reach(2))].sort(), ['a', 'b'])
     t.strictSame(await read(), [], 'those that were sent again are not shown again')
@@ -447,8 +451,8 @@ t.test('with one broker', async t => {
       for await (const { reason } of client.deadLetters('choosing')) reasons.push(reason)
       return reasons
     }
-    for await (const { reason, sendAgain } of mq.deadLetters('choosing'))
-      if (reason === 'c') await sendAgain()
+    for await (const { reason, resend } of mq.deadLetters('choosing'))
+      if (reason === 'c') await resend()
     t.strictSame(await got.reach(1), ['c'])
     t.strictSame(await read(), ['a', 'b', 'd'])
     await using other = await connect(cluster.nameServer)
@@ -457,8 +461,8 @@ t.test('with one broker', async t => {
       ['a', 'b', 'c', 'd'],
       'an offset can only say how far all is done'
     )
-    for await (const { reason, sendAgain, discard } of mq.deadLetters('choosing'))
-      if (reason !== 'd') await (reason === 'a' ? discard() : sendAgain())
+    for await (const { reason, resend, discard } of mq.deadLetters('choosing'))
+      if (reason !== 'd') await (reason === 'a' ? discard() : resend())
     t.strictSame(await got.reach(2), ['c', 'b'])
     t.strictSame([await read(), await read(other)], [['d'], ['d']])
   })
@@ -536,14 +540,17 @@ t.test('with one broker', async t => {
 
   t.test('unknown options are rejected with the right name', async t => {
     const wrong: [() => Promise<unknown>, RegExp][] = [
+      [() => mq.send('T', 1, { delay: 1_000 } as never), /^send has no option delay: use delayMs$/],
+      [() => mq.send('T', 1, { shardngKey: 'a' } as never), /: use shardingKey$/],
       [
-        () => mq.send('T', 1, { delay: 1_000 } as never),
-        /^send has no option delay: take delayMs$/
+        () => mq.send('T', 1, { withinMs: 5 } as never),
+        /use retryWithinMs .* or deduplicationWindowMs/
       ],
-      [() => mq.send('T', 1, { shardngKey: 'a' } as never), /: take shardingKey$/],
-      [() => mq.request('T', 1, { timeout: 5 } as never), /: take timeoutMs$/],
-      [() => connect({ brokers: ['a:1'] } as never), /^connect has no .*: take nameServers$/],
-      [() => mq.consume('T', { groupId: 'g' } as never, () => {}), /: take group$/],
+      [() => mq.send('T', 1, { deduplicationWindowMs: 5 }), /needs a deduplicationKey$/],
+      [() => mq.respond('T', { group: 'g', answers: {} } as never, () => 1), /: use replySchema$/],
+      [() => mq.request('T', 1, { timeout: 5 } as never), /: use timeoutMs$/],
+      [() => connect({ brokers: ['a:1'] } as never), /^connect has no .*: use nameServers$/],
+      [() => mq.consume('T', { groupId: 'g' } as never, () => {}), /: use group$/],
       [() => mq.deadLetters('T', { xyz: 1 } as never).next(), /has no option xyz: there are all$/],
       [() => mq.consume('T', { group: 'g', retries: 0.5 }, () => {}), /^retries must be/]
     ]
@@ -558,7 +565,7 @@ t.test('with one broker', async t => {
       (client: typeof mq) => client.consume('T', {} as never, () => {}),
       (client: typeof mq) => client.consume('T', { group: 'g' }, undefined as never),
       (client: typeof mq) => client.request('T', 1, {} as never, {}),
-      (client: typeof mq) => client.answer('T', undefined as never, () => 1),
+      (client: typeof mq) => client.respond('T', undefined as never, () => 1),
       async (client: typeof mq) => client.transactional('T', () => true, undefined as never),
       async (client: typeof mq) => client.transactional('T', undefined as never, { group: 'g' }),
       async (client: typeof mq) => client.deadLetters(undefined as never),

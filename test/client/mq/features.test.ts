@@ -174,7 +174,10 @@ t.test('a debounced job replaces the last one that is still delayed', async t =>
   cluster.advance(HOUR_MS + 1_000)
   t.strictSame(await got.reach(2), [4, 5])
   await t.rejects(mq.send('Saves', 1, { debounceMs: 5 }), BAD)
-  await t.rejects(mq.send('Saves', 1, { deduplicationKey: 'k', debounceMs: 5, withinMs: 5 }), BAD)
+  await t.rejects(
+    mq.send('Saves', 1, { deduplicationKey: 'k', debounceMs: 5, deduplicationWindowMs: 5 }),
+    BAD
+  )
   const unique = { deduplicationKey: 'k', uniqueWhileWaiting: true, keys: 'k' }
   await t.rejects(
     mq.send(topic('Prices', { compacted: true }), 1, unique),

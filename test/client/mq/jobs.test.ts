@@ -95,7 +95,7 @@ t.test('jobs in the cluster for tests', async t => {
   })
 
   t.test('sends with one deduplication key store one message within the time', async t => {
-    const once = { deduplicationKey: 'order 17', withinMs: HOUR_MS }
+    const once = { deduplicationKey: 'order 17', deduplicationWindowMs: HOUR_MS }
     const sent = await Promise.all([1, 2, 3, 4, 5].map(() => mq.send('Once', 'first', once)))
     const first = sent.find(({ isDuplicate }) => !isDuplicate)!
     t.strictSame(
@@ -114,7 +114,7 @@ t.test('jobs in the cluster for tests', async t => {
       ['delayed', 'first', 'second']
     )
     await t.rejects(
-      mq.send('Once', 1, { ...once, withinMs: 99 * DAY_MS }),
+      mq.send('Once', 1, { ...once, deduplicationWindowMs: 99 * DAY_MS }),
       /deduplicationReservedTime/
     )
   })

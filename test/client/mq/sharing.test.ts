@@ -50,7 +50,7 @@ t.test('transactions of all groups use the connections of their client', async t
 
   await using other = await connect(cluster.address)
   await mq.send('Asked', 'creates the topic')
-  await other.answer('Asked', { group: 'answerers' }, () => 'yes')
+  await other.respond('Asked', { group: 'answerers' }, () => 'yes')
   t.equal(await mq.request('Asked', '?', { timeoutMs: TIMEOUT_MS }), 'yes', 'replies still arrive')
   t.equal(connects().length, 2, 'name server and broker')
 })

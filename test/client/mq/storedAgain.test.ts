@@ -61,7 +61,7 @@ t.test('messages that are stored again', async t => {
     }
     const [message] = (await admin.messages.pull(queue, 0)).messages
     const fields = { group, offset: message!.commitLogOffset, delayLevel: -1 }
-    await admin.ask(broker, RequestCode.CONSUMER_SEND_MSG_BACK, fields)
+    await admin.invoke(broker, RequestCode.CONSUMER_SEND_MSG_BACK, fields)
   }
 
   t.test('a resent dead letter takes its turn in its key, and blocks no other', async t => {
@@ -77,7 +77,7 @@ t.test('messages that are stored again', async t => {
     for (const value of ['a1', 'a2', 'a3']) await mq.send('Turns', value, { shardingKey: 'a' })
     await calls.reach(1)
     isRepaired = true
-    await (await letterOf('turns')).sendAgain()
+    await (await letterOf('turns')).resend()
     await mq.send('Turns', 'b1', { shardingKey: 'b' })
     await calls.reach(2)
     busy.add('released')
@@ -124,7 +124,7 @@ t.test('messages that are stored again', async t => {
     })
     await mq.send('Again', 'fails', { shardingKey: 'a' })
     await dead.reach(1)
-    await (await letterOf('again')).sendAgain()
+    await (await letterOf('again')).resend()
     await dead.reach(2)
     t.equal(calls, 4)
   })
@@ -171,10 +171,10 @@ t.test('messages that are stored again', async t => {
     for (const value of ['letter', 'running', 'waiting']) await send(value)
     const letter = await next()
     const fields = { group: 'fifo', offset: letter!.commitLogOffset, delayLevel: -1 }
-    await admin.ask(broker, RequestCode.CONSUMER_SEND_MSG_BACK, fields)
+    await admin.invoke(broker, RequestCode.CONSUMER_SEND_MSG_BACK, fields)
     await done(letter)
     const running = await next()
-    await (await letterOf('fifo')).sendAgain()
+    await (await letterOf('fifo')).resend()
     t.equal(await next(), undefined, 'it waits for the message in flight')
     await done(running)
     const resent = await next()
@@ -189,7 +189,7 @@ t.test('messages that are stored again', async t => {
     await Promise.all([bindLite('screens', 'Chats'), bindLite('archive', 'Chats')])
     await mq.send('Chats', 'hello', { liteTopic: 'chat-1' })
     await deadLetterFirst('Chats', 'screens')
-    await (await letterOf('screens')).sendAgain()
+    await (await letterOf('screens')).resend()
     await mq.send('Chats', 'bye', { liteTopic: 'chat-1' })
     const subscribe = async (group: string, liteTopic: string) => {
       const got = new Collector<string>()
@@ -211,7 +211,7 @@ t.test('messages that are stored again', async t => {
     await deadLetterFirst('Gone', 'gone')
     const letter = await letterOf('gone')
     await tool('deleteTopic', '-c', 'TestCluster', '-t', 'Gone')
-    await t.rejects(letter.sendAgain(), /topic Gone no longer exists/)
+    await t.rejects(letter.resend(), /topic Gone no longer exists/)
   })
 
   t.test('queryMsgByKey finds messages by tag', async t => {
@@ -310,7 +310,7 @@ t.test('messages that are stored again', async t => {
     await create('Carts')
     const got = new Collector<unknown>()
     const consumer = await mq.consume('Carts', { group: 'carts', consumeFrom }, v => got.add(v))
-    const once = { deduplicationKey: 'cart', withinMs: 1_000 }
+    const once = { deduplicationKey: 'cart', deduplicationWindowMs: 1_000 }
     await mq.send('Carts', 'consumed', once)
     await got.reach(1)
     await consumer.close()

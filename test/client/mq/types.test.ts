@@ -50,8 +50,8 @@ export async function asks(mq: Client): Promise<number> {
 }
 
 export async function buries(mq: Client): Promise<void> {
-  for await (const { value, sendAgain } of mq.deadLetters(Orders, 'billing')) {
-    if (value !== null && value.note.length > 0) await sendAgain()
+  for await (const { value, resend } of mq.deadLetters(Orders, 'billing')) {
+    if (value !== null && value.note.length > 0) await resend()
   }
 }
 

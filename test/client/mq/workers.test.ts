@@ -210,7 +210,7 @@ t.test('workers of the test cluster', async t => {
   t.test('an asker hears the progress of its request', async t => {
     await scene('Asked', 'concurrent')
     const received = new Collector<unknown>()
-    await using _ = await mq.answer('Asked', { group: 'Asked' }, async (_, { progress }) => {
+    await using _ = await mq.respond('Asked', { group: 'Asked' }, async (_, { progress }) => {
       progress('half')
       await received.reach(1)
       return 'whole'
@@ -243,7 +243,7 @@ t.test('workers of the test cluster', async t => {
     const letter = await letterOf('Pay')
     t.match(letter, FAILURE)
     t.notOk(letter.message.properties.has('RETRY_REASON'))
-    await letter.sendAgain()
+    await letter.resend()
     const reasons = (await got.reach(4)).map(properties => properties.get('RETRY_REASON'))
     t.strictSame(reasons, [undefined, ` ${'x'.repeat(999)}`, 'card rejected', undefined])
     t.match(got.items[1]!.get('FAILURE_STACK'), FAILURE.stack)

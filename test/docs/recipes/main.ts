@@ -116,7 +116,7 @@ t.test('a second site: a drill, then a loss, the failback and its quarantine', R
   await spare.start('broker')
   await cluster.reports(/4 of 4 members/)
   await run(site.line('mqadmin haStatus'))
-  await run(site.block('siteLeadBack'))
+  await run(site.block('siteFailback'))
 
   for (const name of ['m0', 'm1', 'm2']) await links.cut(name, 'm3')
   await cluster.send('unreplicated')
@@ -130,7 +130,7 @@ t.test('a second site: a drill, then a loss, the failback and its quarantine', R
   await cluster.send('third')
 
   await Promise.all(members.map(machine => machine.start('broker')))
-  const report = await run(site.line('mqadmin siteLeadBack'))
+  const report = await run(site.line('mqadmin siteFailback'))
   const found = /n0 .*Orders 1.*?\((\d{13})\).*: (\S+)$/m.exec(report)
   if (found === null) throw new Error(report)
   t.strictSame(await cluster.bodies(), ['first', 'second', 'third'])
@@ -239,7 +239,7 @@ t.test(
     const settings = `${tiered.block('SecretKey=', values)}${tiered.line('Endpoint=https', values)}\n`
     const group = [spare, m1, m2]
     for (const machine of group) {
-      cluster.edit(machine, text => `${text}${settings}historyPointMinutes=1\n`)
+      cluster.edit(machine, text => `${text}${settings}tieredStoreRestorePointMinutes=1\n`)
       await machine.kill('broker')
     }
     await spare.run(tiered.line('checkBucket -c', values))

@@ -120,7 +120,7 @@ export class Scenario {
     await world.leader()
     world.isolateFirstSite(false)
     for (const machine of firstSite) world.start(machine)
-    await world.mqadmin('siteLeadBack', '-b', world.addressOf(firstSite[0]!))
+    await world.mqadmin('siteFailback', '-b', world.addressOf(firstSite[0]!))
   }
 
   async #backUp(): Promise<void> {

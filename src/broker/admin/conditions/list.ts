@@ -94,7 +94,7 @@ export const conditions: readonly Condition[] = [
   },
   {
     code: 'LMQ4006',
-    name: 'historyBehind',
+    name: 'tieredUploadLag',
     severity: 'warning',
     says: 'Uploads to tiered storage lag behind the log, which the disks must retain',
     ofGroup: true,
@@ -102,7 +102,7 @@ export const conditions: readonly Condition[] = [
   },
   {
     code: 'LMQ4007',
-    name: 'historyFillsDisk',
+    name: 'tieredBacklogFillsDisk',
     severity: 'critical',
     says: 'Segments that are not uploaded to tiered storage fill the disks, so sends will be rejected',
     ofGroup: true,
@@ -110,7 +110,7 @@ export const conditions: readonly Condition[] = [
   },
   {
     code: 'LMQ4008',
-    name: 'historyGap',
+    name: 'tieredGap',
     severity: 'warning',
     says: 'Messages were deleted to free disk space before they were uploaded to tiered storage',
     ofGroup: true,
@@ -118,21 +118,21 @@ export const conditions: readonly Condition[] = [
   },
   {
     code: 'LMQ4009',
-    name: 'historyBucketFails',
+    name: 'objectStoreUnavailable',
     severity: 'warning',
     says: 'Objects in tiered storage cannot be read or deleted',
     find: ({ store }) => bucketProblem(store)
   },
   {
     code: 'LMQ4010',
-    name: 'historyStoreUnfit',
+    name: 'objectStoreUnsuitable',
     severity: 'warning',
     says: 'The object store for tiered storage has not passed the probe, so this member uploads nothing',
     find: ({ store }) => store.tiered.status?.probeProblem ?? null
   },
   {
     code: 'LMQ4011',
-    name: 'historyObjectsLost',
+    name: 'tieredObjectsLost',
     severity: 'critical',
     says: 'Objects in tiered storage are missing or damaged',
     ofGroup: true,
@@ -140,7 +140,7 @@ export const conditions: readonly Condition[] = [
   },
   {
     code: 'LMQ4012',
-    name: 'historyIndexing',
+    name: 'tieredIndexing',
     severity: 'warning',
     says: 'This member has not indexed all of tiered storage yet',
     find: ({ store }) => indexingLeft(store)
@@ -171,7 +171,7 @@ export const conditions: readonly Condition[] = [
   },
   {
     code: 'LMQ4016',
-    name: 'transactionsGivenUp',
+    name: 'transactionsDiscarded',
     severity: 'warning',
     says: 'Transactions were abandoned because no producer committed or rolled them back',
     ofGroup: true,
@@ -270,7 +270,7 @@ export const conditions: readonly Condition[] = [
   },
   {
     code: 'LMQ4027',
-    name: 'memberRefused',
+    name: 'memberRejected',
     severity: 'warning',
     says: 'Another member rejects the connection, or is rejected',
     find({ store }) {
@@ -280,7 +280,7 @@ export const conditions: readonly Condition[] = [
   },
   {
     code: 'LMQ4028',
-    name: 'clockOff',
+    name: 'clockSkew',
     severity: 'warning',
     says: 'The clock differs from those of most members',
     find({ store }) {
@@ -342,7 +342,7 @@ export const conditions: readonly Condition[] = [
   },
   {
     code: 'LMQ4035',
-    name: 'backupOld',
+    name: 'backupStale',
     severity: 'warning',
     says: 'The last backup is too old',
     find(broker) {
@@ -361,14 +361,14 @@ export const conditions: readonly Condition[] = [
   },
   {
     code: 'LMQ4037',
-    name: 'siteLeaseOver',
+    name: 'siteLeaseExpired',
     severity: 'critical',
     says: 'Writes are rejected, because another site may have taken over',
     find: broker => (broker.isLeader() ? broker.sites.leaseProblem : null)
   },
   {
     code: 'LMQ4038',
-    name: 'siteSetAside',
+    name: 'siteLogQuarantined',
     severity: 'warning',
     says: 'A store was quarantined after a failover to another site',
     async find({ sites }) {

@@ -18,7 +18,7 @@ export function limitMetrics({ limits }: CoreContext, families: MetricFamilies):
   )
   families.gauge('ledgermq_limit_largest_share', 'Usage by the largest owner', largest(limits.all))
   families.counter(
-    'ledgermq_limit_refusals_total',
+    'ledgermq_limit_rejections_total',
     'Requests rejected by a limit',
     each(limit => limit.rejections)
   )

@@ -43,12 +43,12 @@ export async function raftMetrics({ store }: CoreContext, families: MetricFamili
     ofMembers(({ diskFull }) => (diskFull ? 1 : 0))
   )
   families.gauge(
-    'ledgermq_raft_member_behind_entries',
+    'ledgermq_raft_member_lag_entries',
     'Log entries that the member lacks',
     ofMembers(({ lagEntries }) => lagEntries)
   )
   families.gauge(
-    'ledgermq_raft_member_behind_bytes',
+    'ledgermq_raft_member_lag_bytes',
     'Bytes of the log that the member lacks, if it is connected',
     followers.flatMap(({ member, durablePosition }) =>
       durablePosition === null

@@ -223,7 +223,9 @@ function tooLong(withinMs: number, config: ProduceContext['config']): SendReject
   const { deduplicationReservedTime, fileReservedTime } = config.values
   const maxMs = Math.max(deduplicationReservedTime, fileReservedTime) * MS_PER_HOUR
   if (withinMs >= 1 && withinMs <= maxMs) return null
-  return illegal(`withinMs must be 1 to ${maxMs}: see the brokers' deduplicationReservedTime`)
+  return illegal(
+    `deduplicationWindowMs must be 1 to ${maxMs}: see the brokers' deduplicationReservedTime`
+  )
 }
 
 function responseOf(first: StoredSend, path: SendPath, broker: ProduceContext): RemotingCommand {
