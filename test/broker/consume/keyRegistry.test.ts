@@ -2,7 +2,7 @@ import t from 'tap'
 import { KEYED_LIMITS, type KeyedHost } from '../../../src/broker/consume/keyed/host.ts'
 import type { KeyReader } from '../../../src/broker/consume/keyed/keyReader.ts'
 import { KeyRegistry } from '../../../src/broker/consume/keyed/keyRegistry.ts'
-import { release } from '../../../src/broker/consume/keyed/operations.ts'
+import { endPause, release } from '../../../src/broker/consume/keyed/operations.ts'
 import type { KeyState } from '../../../src/store/index.ts'
 
 const limits = { ...KEYED_LIMITS, round: 2 }
@@ -28,6 +28,16 @@ t.test('the keys of a dead gateway are freed in commands of bounded size', async
     sizes.push(registry.takeChanges().length)
   t.strictSame(sizes, [2, 2, 1])
   t.equal(registry.ready.size, 5)
+})
+
+t.test('a pause ends only once, even if no consumer takes the key meanwhile', async t => {
+  const lease = { popTime: 1, sinceMs: 0, visibleMs: 60_000, worker: 'w' }
+  const registry = registryOf(i => {
+    const messages = [{ position: i, queueId: 0, offset: i, deliveries: 1 }]
+    return { next: 0, waiting: 0, out: { messages, given: 1, state: 'paused', ...lease } }
+  })
+  const end = () => endPause(3)({ registry } as KeyReader, { limits } as KeyedHost)
+  t.strictSame([end(), end()], [true, false])
 })
 
 t.test('keys whose messages were deleted end in commands of bounded size', async t => {

@@ -111,7 +111,11 @@ export function retry(name: string): Operation {
 export function endPause(position: number): Operation {
   return ({ registry }) => {
     const key = [...registry.all()].find(
-      ({ out }) => out?.state === 'paused' && out.messages[0]?.position === position
+      ({ out }) =>
+        out?.state === 'paused' &&
+        out.messages[0]?.position === position &&
+        // A key keeps that state after its pause, until a consumer takes it.
+        out.visibleMs > registry.nowMs
     )
     if (key !== undefined) registry.update(key, { visibleMs: registry.nowMs })
     return key !== undefined
