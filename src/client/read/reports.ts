@@ -160,6 +160,9 @@ async function leadersOf(
 ): Promise<{ brokerName: string; address: string }[]> {
   const route = await routes.get(topic)
   if (route === null) return []
+  // A route from the time of an election would hide the new leader until the next poll.
+  if (route.brokers.some(({ brokerName }) => leaderAddress(routes.broker(brokerName)) === null))
+    await routes.refresh(topic).catch(() => null)
   const leaders = withoutReplaced(route.brokers).flatMap(({ brokerName }) => {
     const address = leaderAddress(routes.broker(brokerName))
     return address === null ? [] : [{ brokerName, address }]

@@ -15,7 +15,12 @@ t.test('a rate limit, progress and the reason of a key outlast the counting lead
   await second.topic('Mail', 2)
   const { admin } = first
   await admin.createTopic('C', 'Keys', { queues: 1, attributes: { 'order.by': 'KEY' } })
-  const mq = await connect(first.nameServer, { logger: silentLogger, retryWithinMs: TIMEOUT_MS })
+  const mq = await connect(first.nameServer, {
+    logger: silentLogger,
+    retryWithinMs: TIMEOUT_MS,
+    // The client must find the new leader without its periodic poll.
+    routePollIntervalMs: 3_600_000
+  })
   t.teardown(() => mq.close())
 
   const released = new Collector<null>()
