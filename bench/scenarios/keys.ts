@@ -60,7 +60,7 @@ async function start(directory: string): Promise<KeySide> {
     case 'pulsar':
       return startPulsar(options.version ?? '4.0.7', load, directory)
     default:
-      throw new Error(`--system ${options.system}: take ledgermq, rocketmq or pulsar`)
+      throw new Error(`--system ${options.system}: use ledgermq, rocketmq or pulsar`)
   }
 }
 
@@ -71,7 +71,7 @@ function capacity(steps: readonly number[]): number {
 
 /** Prints a row. Resolves to whether each key kept its order. */
 async function measure(side: KeySide, row: string): Promise<boolean> {
-  if (ROWS[row] === undefined) throw new Error(`--rows ${row}: take steady or changing`)
+  if (ROWS[row] === undefined) throw new Error(`--rows ${row}: use steady or changing`)
   const [first = 0, ...steps] = ROWS[row]
   const most = capacity(ROWS[row].map(count => Math.min(count, side.parallelMax)))
   const rounds = Math.ceil((most * BACKLOG_FACTOR) / load.keys)

@@ -55,6 +55,6 @@ function unknownOption(
 ): Error {
   const alias = Object.hasOwn(ALIASES, name) ? ALIASES[name]! : ''
   const near = known[alias] === true ? alias : nearestName(name, Object.keys(known))
-  const advice = near === null ? `there are ${Object.keys(known).join(', ')}` : `take ${near}`
+  const advice = near === null ? `its options are ${Object.keys(known).join(', ')}` : `use ${near}`
   return badArgument(`${call} has no option ${name}: ${advice}`)
 }

@@ -551,7 +551,7 @@ t.test('with one broker', async t => {
       [() => mq.request('T', 1, { timeout: 5 } as never), /: use timeoutMs$/],
       [() => connect({ brokers: ['a:1'] } as never), /^connect has no .*: use nameServers$/],
       [() => mq.consume('T', { groupId: 'g' } as never, () => {}), /: use group$/],
-      [() => mq.deadLetters('T', { xyz: 1 } as never).next(), /has no option xyz: there are all$/],
+      [() => mq.deadLetters('T', { xyz: 1 } as never).next(), /has no option xyz: its options are all$/],
       [() => mq.consume('T', { group: 'g', retries: 0.5 }, () => {}), /^retries must be/]
     ]
     for (const [call, message] of wrong)
