@@ -2,9 +2,7 @@ import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.time.Duration;
 import java.util.Arrays;
-import java.util.List;
 import java.util.Map;
-import java.util.concurrent.Callable;
 import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.atomic.AtomicLong;
 import org.apache.rocketmq.client.apis.ClientConfiguration;
@@ -19,11 +17,16 @@ import org.apache.rocketmq.common.message.Message;
 /**
  * Load by RocketMQ's Java clients, for bench/scenarios/grpc.ts: {@code Load PROXY NAME_SERVER TOPIC BYTES}. Each line of the
  * input, {@code send|receive|remoting THREADS SECONDS}, is answered by the messages a second, the median time
- * of a call in ms, and the number of failed calls.
+ * of a call in ms, the number of failed calls, and the number of all messages, including those of the warm-up.
  */
 public final class Load {
     private static final long WARMUP_NANOS = Duration.ofSeconds(2).toNanos();
     private static final int BATCH = 32;
+
+    /** Reports each message by itself: the threads end their batches together, so whole batches would count in steps. */
+    private interface Call {
+        void run(Runnable done) throws Exception;
+    }
 
     public static void main(String[] args) throws Exception {
         String topic = args[2];
@@ -43,19 +46,20 @@ public final class Load {
         DefaultMQProducer remoting = new DefaultMQProducer("LoadSenders");
         remoting.setNamesrvAddr(args[1]);
         remoting.start();
-        Map<String, Callable<Integer>> calls = Map.of(
-            "send", () -> {
+        Map<String, Call> calls = Map.of(
+            "send", done -> {
                 producer.send(provider.newMessageBuilder().setTopic(topic).setBody(body).build());
-                return 1;
+                done.run();
             },
-            "remoting", () -> {
+            "remoting", done -> {
                 remoting.send(new Message(topic, body));
-                return 1;
+                done.run();
             },
-            "receive", () -> {
-                List<MessageView> messages = consumer.receive(BATCH, Duration.ofMinutes(1));
-                for (MessageView message : messages) consumer.ack(message);
-                return messages.size();
+            "receive", done -> {
+                for (MessageView message : consumer.receive(BATCH, Duration.ofMinutes(1))) {
+                    consumer.ack(message);
+                    done.run();
+                }
             });
         System.out.println("ready");
         BufferedReader input = new BufferedReader(new InputStreamReader(System.in));
@@ -66,26 +70,29 @@ public final class Load {
         System.exit(0);
     }
 
-    private static void measure(Callable<Integer> call, int threads, int seconds) throws InterruptedException {
+    private static void measure(Call call, int threads, int seconds) throws InterruptedException {
         AtomicLong messages = new AtomicLong();
+        AtomicLong all = new AtomicLong();
         AtomicLong failed = new AtomicLong();
         ConcurrentLinkedQueue<Long> times = new ConcurrentLinkedQueue<>();
         long from = System.nanoTime() + WARMUP_NANOS;
         long to = from + Duration.ofSeconds(seconds).toNanos();
+        Runnable done = () -> {
+            long now = System.nanoTime();
+            all.incrementAndGet();
+            if (now >= from && now < to) messages.incrementAndGet();
+        };
         Thread[] running = new Thread[threads];
         for (int i = 0; i < threads; i++) {
             running[i] = new Thread(() -> {
                 for (long start; (start = System.nanoTime()) < to; ) {
-                    int count = 0;
                     try {
-                        count = call.call();
+                        call.run(done);
                     } catch (Exception error) {
                         if (failed.getAndIncrement() == 0) System.err.println(error);
                     }
                     long end = System.nanoTime();
-                    if (end < from || end >= to) continue;
-                    messages.addAndGet(count);
-                    times.add(end - start);
+                    if (end >= from && end < to) times.add(end - start);
                 }
             });
             running[i].start();
@@ -93,6 +100,6 @@ public final class Load {
         for (Thread thread : running) thread.join();
         long[] sorted = times.stream().mapToLong(Long::longValue).sorted().toArray();
         double medianMs = sorted.length == 0 ? 0 : sorted[sorted.length / 2] / 1e6;
-        System.out.println(messages.get() / seconds + " " + medianMs + " " + failed.get());
+        System.out.println(messages.get() / seconds + " " + medianMs + " " + failed.get() + " " + all.get());
     }
 }
