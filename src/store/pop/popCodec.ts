@@ -157,7 +157,15 @@ export function decodePoppedBatch(bytes: Buffer): PoppedBatch {
   const offsets = reader.offsets()
   const attempt = reader.more ? reader.u32() : undefined
   const gateway = reader.more ? reader.u32() : undefined
-  return { ...name, invisibleMs, expectedOffset, nextOffset, position, offsets, attempt, gateway }
+  return Object.assign(name, {
+    invisibleMs,
+    expectedOffset,
+    nextOffset,
+    position,
+    offsets,
+    attempt,
+    gateway
+  })
 }
 
 export function encodeAcks(acks: readonly PopAck[]): Buffer {
@@ -172,7 +180,10 @@ export function encodeAcks(acks: readonly PopAck[]): Buffer {
 export function decodeAcks(bytes: Buffer): PopAck[] {
   const reader = new PopReader(bytes)
   const acks: PopAck[] = []
-  while (reader.more) acks.push({ ...reader.name(), offsets: reader.offsets() })
+  while (reader.more) {
+    const { group, topic, queueId, startOffset, popTime } = reader.name()
+    acks.push({ group, topic, queueId, startOffset, popTime, offsets: reader.offsets() })
+  }
   return acks
 }
 

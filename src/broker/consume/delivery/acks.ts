@@ -15,6 +15,7 @@ import {
 import type { PopAck, PopQueueRef } from '../../../store/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import type { ConsumeContext } from '../context.ts'
+import type { DeliveryMode } from './mode.ts'
 
 const NOTHING_NAMED = 'the batch names no message'
 
@@ -53,12 +54,15 @@ export const ackHandlers: readonly Handler<ConsumeContext>[] = [
     async handle({ body }, _caller, { modes, stats }) {
       const records = body === null ? [] : BatchAckMessageRequestBody.decode(body).acks
       if (records.length === 0) return response(ResponseCode.NO_MESSAGE, NOTHING_NAMED)
-      const open = records.flatMap(record => {
+      const open: { mode: DeliveryMode; ack: PopAck }[] = []
+      for (const record of records) {
         const named = ackOf(record)
         const mode = modes.forHandle(named, record)
         const offsets = mode.inFlight(named)
-        return offsets.length === 0 ? [] : { mode, ack: { ...named, offsets } }
-      })
+        if (offsets.length === 0) continue
+        const isWhole = offsets.length === named.offsets.length
+        open.push({ mode, ack: isWhole ? named : { ...named, offsets } })
+      }
       for (const { ack } of open) stats.acknowledged(ack.group, ack.topic, ack.offsets.length)
       const rejections = await Promise.all(open.map(({ mode, ack }) => mode.ack(ack)))
       return rejections.find(rejection => rejection !== null) ?? response(ResponseCode.SUCCESS)

@@ -77,12 +77,18 @@ export class InFlight {
   /**
    * Returns the acknowledged messages that are still in flight, grouped by their current batches.
    */
-  located({ offsets, ...ref }: PopAck): PopAck[] {
-    const byBatch = new Map<PopCheckpoint, number[]>()
+  located(ack: PopAck): PopAck[] {
     const { pops } = this.#broker.store.tables
-    const named = pops.find(ref)
-    for (const offset of offsets) {
-      const batch = named?.has(offset) === true ? named : pops.findByHandle(ref, offset)
+    const named = pops.find(ack)
+    const batches = ack.offsets.map(offset =>
+      named?.has(offset) === true ? named : pops.findByHandle(ack, offset)
+    )
+    // The usual cases, before and after the acknowledgement is applied.
+    if (batches.every(batch => batch === undefined)) return []
+    if (batches.every(batch => batch === named) && !this.#reviving.has(named!)) return [ack]
+    const byBatch = new Map<PopCheckpoint, number[]>()
+    for (const [i, offset] of ack.offsets.entries()) {
+      const batch = batches[i]
       if (batch === undefined || this.#reviving.has(batch)) continue
       const others = byBatch.get(batch)
       if (others === undefined) byBatch.set(batch, [offset])
