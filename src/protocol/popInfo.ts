@@ -6,7 +6,10 @@
 import { ProtocolError } from './errors.ts'
 import { RETRY_PREFIX } from './names.ts'
 
-const INTEGER_PATTERN = /^-?\d{1,16}$/
+const DIGITS_MAX = 16
+const SPACE = 0x20
+const MINUS = 0x2d
+const ZERO = 0x30
 
 /** Revive queue id in the handles of ordered pops. */
 export const POP_ORDER_REVIVE_QUEUE = 999
@@ -77,18 +80,53 @@ export function encodePopHandle(
   return handle.offset === undefined ? common : `${common} ${handle.offset}`
 }
 
+/** Reads fields in place: `split` and `Number` would dominate the cost of an acknowledgement. */
+class FieldReader {
+  readonly #text: string
+  #at = 0
+
+  constructor(text: string) {
+    this.#text = text
+  }
+
+  get hasMore(): boolean {
+    return this.#at <= this.#text.length
+  }
+
+  /** Returns '' after the last field. */
+  text(): string {
+    const start = this.#at
+    return this.#text.slice(start, this.#skip())
+  }
+
+  /** Returns NaN like `parseInteger`. */
+  integer(): number {
+    const start = this.#at
+    return integerIn(this.#text, start, this.#skip())
+  }
+
+  /** Moves to the next field, and returns the end of the current one. */
+  #skip(): number {
+    const text = this.#text
+    let end = this.#at
+    while (end < text.length && text.charCodeAt(end) !== SPACE) end++
+    this.#at = end + 1
+    return end
+  }
+}
+
 /** Throws ProtocolError LMQ_BAD_HEADER. */
 export function decodePopHandle(text: string): PopHandle {
-  const fields = text.split(' ')
+  const fields = new FieldReader(text)
   const handle = {
-    startOffset: parseInteger(fields[0]),
-    popTime: parseInteger(fields[1]),
-    invisibleMs: parseInteger(fields[2]),
-    reviveQueueId: parseInteger(fields[3]),
-    mark: fields[4] ?? RetryMark.none,
-    brokerName: fields[5] ?? '',
-    queueId: fields[6] === undefined ? 0 : parseInteger(fields[6]),
-    offset: fields[7] === undefined ? null : parseInteger(fields[7])
+    startOffset: fields.integer(),
+    popTime: fields.integer(),
+    invisibleMs: fields.integer(),
+    reviveQueueId: fields.integer(),
+    mark: fields.hasMore ? fields.text() : RetryMark.none,
+    brokerName: fields.text(),
+    queueId: fields.hasMore ? fields.integer() : 0,
+    offset: fields.hasMore ? fields.integer() : null
   }
   const { startOffset, popTime, invisibleMs, reviveQueueId, queueId, offset } = handle
   const numbers = [startOffset, popTime, invisibleMs, reviveQueueId, queueId, offset ?? 0]
@@ -178,6 +216,19 @@ function records(text: string): string[][] {
   return text === '' ? [] : text.split(';').map(record => record.split(' '))
 }
 
-function parseInteger(text: string | undefined): number {
-  return text !== undefined && INTEGER_PATTERN.test(text) ? Number(text) : Number.NaN
+/** Returns NaN unless the text is 1 to 16 digits, perhaps after a minus sign. */
+function parseInteger(text = ''): number {
+  return integerIn(text, 0, text.length)
+}
+
+function integerIn(text: string, start: number, end: number): number {
+  const first = text.charCodeAt(start) === MINUS ? start + 1 : start
+  if (first >= end || end - first > DIGITS_MAX) return Number.NaN
+  let value = 0
+  for (let at = first; at < end; at++) {
+    const digit = text.charCodeAt(at) - ZERO
+    if (digit < 0 || digit > 9) return Number.NaN
+    value = value * 10 + digit
+  }
+  return first === start ? value : -value
 }

@@ -57,8 +57,17 @@ t.test(
     const renewed = receiptText(handle, 98_765_432, true)
     t.equal(readReceipt(renewed, NOW_MS + 60_000).isUncertain, true, 'only the broker knows')
     t.equal(readReceipt(handle, NOW_MS).commitLogOffset, null, 'of a client that speaks POP itself')
+    for (const isRenewed of [false, true])
+      t.match(readReceipt(receiptText(handle, 7, isRenewed, 'Room'), NOW_MS), {
+        commitLogOffset: 7,
+        liteTopic: 'Room'
+      })
     const wrong = [
       ['3 0', '3 7'],
+      ['120', ''],
+      ['120', '-'],
+      ['120', '1e2'],
+      ['120', '120'.padStart(17, '0')],
       ['121', 'x'],
       ['121', '119'],
       ['121', '9007199254740991']

@@ -9,8 +9,8 @@ import {
 import type { ClientInstance } from '../cluster/instance.ts'
 import type { MessageReceipt } from './pop.ts'
 
-/** Number of fields of a handle that ends with its message's offset. */
-const HANDLE_FIELDS = 8
+/** A handle of eight fields, which ends with its message's offset. */
+const WHOLE_HANDLE = /^(?:[^ ]* ){7}[^ ]*$/
 
 /** ACK_MESSAGE (200051). */
 export async function acknowledge(
@@ -67,7 +67,7 @@ export function batchAckBody(
         popTime: named.popTime,
         invisibleTime: named.invisibleMs,
         bits: Buffer.alloc(0),
-        endsWithOffset: handle.split(' ').length === HANDLE_FIELDS
+        endsWithOffset: WHOLE_HANDLE.test(handle)
       }
       acks.set(key, ack)
     }

@@ -10,7 +10,10 @@ const HANDLE_FIELDS = 8
 const RENEWED = 'R'
 /** Begins the name of the message's lite topic, the last part of its receipt. */
 const LITE = 'L'
-const RECEIPT_SUFFIX = new RegExp(`^(${RENEWED}?)(?:${LITE}(.+))?$`)
+/** Captures the handle, the position, `RENEWED` and the lite topic. */
+const RECEIPT = new RegExp(
+  `^((?:[^ ]* ){${HANDLE_FIELDS - 1}}[^ ]*)(?: ([^ ]*)(?: (${RENEWED}?)(?:${LITE}([^ ]+))?(?: |$))?)?`
+)
 /**
  * Largest distance of offsets in a receipt. A pop reads 800 messages of a queue by default, and an
  * acknowledgement has a bit for each, so a forged receipt must not name more.
@@ -50,24 +53,23 @@ export function receiptText(
  * `nowMs` (since 1970).
  */
 export function readReceipt(text: string, nowMs: number): Receipt {
-  const fields = text.split(' ')
   const { popTime, invisibleMs, mark, brokerName, startOffset, offset } = decoded(text)
   const spread = (offset ?? Number.NaN) - startOffset
   if (!(spread >= 0 && spread <= SPREAD_MAX) || !MARKS.includes(mark))
     throw new CallRejection(Code.INVALID_RECEIPT_HANDLE, 'receipt handle is malformed')
   const isExpired = popTime + invisibleMs <= nowMs
-  const [, renewed = '', liteTopic = null] =
-    RECEIPT_SUFFIX.exec(fields[HANDLE_FIELDS + 1] ?? '') ?? []
-  const isRenewed = renewed !== ''
+  // Matches every text whose handle has an offset.
+  const parts = RECEIPT.exec(text)!
+  const isRenewed = parts[3] === RENEWED
   if (isExpired && !isRenewed)
     throw new CallRejection(Code.INVALID_RECEIPT_HANDLE, 'receipt handle is expired')
-  const position = Number(fields[HANDLE_FIELDS] ?? -1)
+  const position = Number(parts[2] ?? -1)
   return {
-    handle: fields.slice(0, HANDLE_FIELDS).join(' '),
+    handle: parts[1]!,
     brokerName,
     commitLogOffset: Number.isSafeInteger(position) && position >= 0 ? position : null,
     isUncertain: isExpired && isRenewed,
-    liteTopic
+    liteTopic: parts[4] ?? null
   }
 }
 
