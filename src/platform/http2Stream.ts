@@ -2,7 +2,8 @@ import type { OutgoingHttpHeaders, ServerHttp2Stream } from 'node:http2'
 
 /** HTTP/2's error code for a peer that causes too much load (RFC 9113, section 7). */
 export const ENHANCE_YOUR_CALM = 0xb
-const WITH_TRAILERS = { waitForTrailers: true, sendDate: false }
+/** Node.js copies these and sets `endStream`, which is slow if that adds a property. */
+const WITH_TRAILERS = { endStream: false, waitForTrailers: true, sendDate: false }
 const ONLY_HEADERS = { endStream: true, sendDate: false }
 
 /** Receives a request's body, and the end of its stream. */
@@ -45,6 +46,8 @@ export class Http2Stream {
     stream.on('close', () => {
       onClose()
       this.listener?.closed(this.#isComplete)
+      // Node.js' map of streams keeps closed ones alive until a full collection, see `LinkedSet`.
+      this.listener = null
     })
   }
 

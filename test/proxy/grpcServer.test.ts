@@ -144,7 +144,8 @@ t.test('a message may arrive in chunks, and compressed', async t => {
   t.match(response, { 'grpc-status': '0', body: frame })
   t.match(await raw(server.port, { 'grpc-encoding': 'zstd' }, packed), {
     'grpc-status': String(status.UNIMPLEMENTED),
-    'grpc-message': /unknown compression/
+    'grpc-message': /unknown compression/,
+    'grpc-accept-encoding': 'identity,gzip,deflate'
   })
 })
 

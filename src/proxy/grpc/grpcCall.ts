@@ -1,12 +1,15 @@
-import type { Http2Connection, Http2Stream, Http2StreamListener } from '../../platform/index.ts'
+import {
+  type Http2Connection,
+  type Http2Stream,
+  type Http2StreamListener,
+  Link
+} from '../../platform/index.ts'
 import { GrpcStatus } from './grpcStatus.ts'
 import { ENCODINGS, framed, MessageReader } from './messageReader.ts'
 
-const HEADERS = {
-  ':status': 200,
-  'content-type': 'application/grpc+proto',
-  'grpc-accept-encoding': ENCODINGS
-}
+const HEADERS = { ':status': 200, 'content-type': 'application/grpc+proto' }
+/** For clients that compress. Each header costs both sides time in every call. */
+const HEADERS_WITH_ENCODINGS = { ...HEADERS, 'grpc-accept-encoding': ENCODINGS }
 const OK_TRAILERS = trailersOf(GrpcStatus.OK, '')
 /** Longest text of a status, encoded. */
 const TEXT_BYTES_MAX = 4 * 1024
@@ -33,12 +36,13 @@ export interface CallOwner {
 }
 
 /** One gRPC call, as a stream of messages in both directions. */
-export class GrpcCall implements Http2StreamListener {
+export class GrpcCall extends Link implements Http2StreamListener {
   readonly peer: Http2Connection
   /** ms since 1970; Infinity if there is no deadline. */
   readonly deadlineMs: number
   readonly #stream: Http2Stream
   readonly #owner: CallOwner
+  #headers = HEADERS
   #reader: MessageReader | null = null
   #closeListeners: ((isComplete: boolean) => void)[] = []
   /** Bytes of an unfinished message, or of a response that the client has not read. */
@@ -46,6 +50,7 @@ export class GrpcCall implements Http2StreamListener {
 
   /** `nowMs`: since 1970. */
   constructor(stream: Http2Stream, peer: Http2Connection, nowMs: number, owner: CallOwner) {
+    super()
     this.#stream = stream
     this.#owner = owner
     this.peer = peer
@@ -70,7 +75,9 @@ export class GrpcCall implements Http2StreamListener {
   read(bytesMax: number, message: (bytes: Buffer) => void, ended: () => void): void {
     const failed = (status: GrpcStatus, text: string): void => this.end(status, text)
     const listener = { message, failed, ended }
-    this.#reader = new MessageReader(this.header('grpc-encoding'), bytesMax, listener)
+    const encoding = this.header('grpc-encoding')
+    if (encoding !== '') this.#headers = HEADERS_WITH_ENCODINGS
+    this.#reader = new MessageReader(encoding, bytesMax, listener)
   }
 
   /** Returns a header's first value; empty if it is missing. */
@@ -98,13 +105,13 @@ export class GrpcCall implements Http2StreamListener {
   write(message: Uint8Array): void {
     if (this.isOver) return
     if (this.#stream.unsentBytes > UNREAD_BYTES_MAX) this.#stream.abort()
-    else this.#stream.write(HEADERS, framed([message]))
+    else this.#stream.write(this.#headers, framed([message]))
   }
 
   /** Sends these messages as the complete response. Does nothing if the call is over. */
   respond(messages: readonly Uint8Array[]): void {
     if (this.isOver) return
-    this.#stream.end(HEADERS, framed(messages), OK_TRAILERS)
+    this.#stream.end(this.#headers, framed(messages), OK_TRAILERS)
     this.#hold(this.#stream.unsentBytes)
     this.#owner.ended(this)
   }
@@ -112,7 +119,7 @@ export class GrpcCall implements Http2StreamListener {
   /** Ends the response. Does nothing if the call is over. */
   end(status: GrpcStatus = GrpcStatus.OK, text = ''): void {
     if (this.isOver) return
-    this.#stream.end(HEADERS, null, trailersOf(status, text))
+    this.#stream.end(this.#headers, null, trailersOf(status, text))
     this.#hold(0)
     this.#owner.ended(this)
   }

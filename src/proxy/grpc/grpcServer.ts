@@ -4,6 +4,7 @@ import {
   type Http2Listener,
   type Http2ListenOptions,
   type Http2Stream,
+  LinkedSet,
   listenForHttp2,
   type Timer
 } from '../../platform/index.ts'
@@ -23,7 +24,7 @@ export type GrpcHandler = (call: GrpcCall) => void
 export class GrpcServer implements CallOwner {
   readonly #clock: Clock
   readonly #handlers: ReadonlyMap<string, GrpcHandler>
-  readonly #open = new Set<GrpcCall>()
+  readonly #open = new LinkedSet<GrpcCall>()
   readonly #heldBytesMax: number
   /** Bytes by connection. */
   readonly #held = new Map<Http2Connection, number>()
