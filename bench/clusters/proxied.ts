@@ -19,6 +19,7 @@ export interface Cluster {
   readonly address: string
   /** Program and arguments that start its proxy; the options are the same. */
   readonly proxy: readonly string[]
+  readonly brokerPids?: readonly string[]
   stop(): Promise<void>
 }
 
@@ -32,6 +33,9 @@ export async function ours(checkout?: string): Promise<Cluster> {
     nameServer: brokers.namesrv,
     address: brokers.addresses[await brokers.leader()]!,
     proxy: [join(checkout ?? '.', 'bin/mqproxy')],
+    get brokerPids() {
+      return brokers.addresses.map((_, member) => brokers.pid(member))
+    },
     stop: () => brokers.end()
   }
 }

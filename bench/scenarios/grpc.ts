@@ -64,6 +64,8 @@ interface Result {
   /** CPU time for each message, µs. */
   readonly proxyUs: number
   readonly clientUs: number
+  /** Of all three brokers; NaN if they are RocketMQ's. */
+  readonly brokersUs: number
 }
 
 /** A cluster with its proxy and its Java client. */
@@ -74,9 +76,16 @@ class Side {
   readonly #lines: AsyncIterator<string>
   readonly #port: number
   readonly #proxyPid: string
+  readonly #brokerPids: readonly string[]
 
-  private constructor(name: string, args: readonly string[], port: number, proxy: ChildProcess) {
-    this.#name = name
+  private constructor(
+    cluster: Cluster,
+    args: readonly string[],
+    port: number,
+    proxy: ChildProcess
+  ) {
+    this.#name = cluster.name
+    this.#brokerPids = cluster.brokerPids ?? []
     this.#port = port
     this.#proxyPid = String(proxy.pid)
     this.#java = spawn('java', args, { stdio: ['pipe', 'pipe', 'inherit'] })
@@ -85,7 +94,7 @@ class Side {
   }
 
   static async start(cluster: Cluster, children: Children): Promise<Side> {
-    const { name, nameServer, address } = cluster
+    const { nameServer, address } = cluster
     const { port, proxy } = await startProxy(cluster, children, directory)
     const admin = new Admin({ nameServers: nameServer })
     await admin.createTopic(cluster.cluster, TOPIC, { queues: QUEUES })
@@ -93,7 +102,7 @@ class Side {
     const out = interopFolder('grpc/java')
     const java = ['-Xmx384m', `-Duser.home=${directory}`, '-cp', classPathOf(out), 'Load']
     const load = [`127.0.0.1:${port}`, nameServer, TOPIC, options.size]
-    const side = new Side(name, [...java, ...load], port, proxy)
+    const side = new Side(cluster, [...java, ...load], port, proxy)
     await side.#lines.next()
     // The group starts with the messages sent after its first call.
     await side.measure('receive', '1', 1)
@@ -107,18 +116,17 @@ class Side {
   }
 
   async measure(call: string, threads: string, seconds: number): Promise<Result> {
-    const pids = [this.#proxyPid, String(this.#java.pid)]
+    const pids = [this.#proxyPid, String(this.#java.pid), ...this.#brokerPids]
     const before = pids.map(cpuSeconds)
     this.#java.stdin!.write(`${call} ${threads} ${seconds}\n`)
     const { value, done } = await this.#lines.next()
     if (done) throw new Error(`the Java client of ${this.#name} has ended`)
-    const [perSecond = 0, medianMs = 0, failed = 0] = value.split(' ').map(Number)
-    // Those of the warm-up count too.
-    const messages = perSecond * (seconds + WARMUP_SECONDS)
-    const [proxyUs = 0, clientUs = 0] = pids.map(
+    const [perSecond = 0, medianMs = 0, failed = 0, messages = 0] = value.split(' ').map(Number)
+    const [proxyUs = 0, clientUs = 0, ...brokers] = pids.map(
       (pid, i) => ((cpuSeconds(pid) - before[i]!) / messages) * 1e6
     )
-    return { perSecond, medianMs, failed, proxyUs, clientUs }
+    const brokersUs = brokers.length === 0 ? Number.NaN : brokers.reduce((a, b) => a + b)
+    return { perSecond, medianMs, failed, proxyUs, clientUs, brokersUs }
   }
 
   /** Prints the rate of sends by a client that takes little CPU. */
@@ -158,7 +166,7 @@ async function measureAll(start: () => Promise<Cluster>): Promise<number[]> {
         results.push(await side.measure(call, threads, Number(options.seconds)))
       const of = (key: keyof Result): number => median(results.map(result => result[key]))
       const each = results.map(({ perSecond }) => perSecond).join(', ')
-      const cost = `CPU of the proxy ${of('proxyUs').toFixed(0)} µs, of the client ${of('clientUs').toFixed(0)} µs, failed ${of('failed')}`
+      const cost = `CPU of the proxy ${of('proxyUs').toFixed(0)} µs, of the client ${of('clientUs').toFixed(0)} µs, of the brokers ${of('brokersUs').toFixed(0)} µs, failed ${of('failed')}`
       console.log(
         `  ${call}, threads: ${threads}: ${of('perSecond')} a second (${each}), p50 ${of('medianMs').toFixed(2)} ms, ${cost}`
       )
@@ -180,7 +188,7 @@ try {
     options.against === undefined ? theirs(options.rocketmq, directory) : ours(options.against)
   )
   for (const [i, [call, threads]] of TASKS.entries())
-    console.log(`${call}, threads: ${threads}: × ${(rates[i]! / baselineRates[i]!).toFixed(1)}`)
+    console.log(`${call}, threads: ${threads}: × ${(rates[i]! / baselineRates[i]!).toFixed(2)}`)
 } finally {
   await rm(directory, { recursive: true, force: true })
 }

@@ -61,9 +61,18 @@ try {
     warmupDurationMinutes: options['warm-up']
   })
   const framework = join(checkout, 'benchmark-framework')
-  const jars = await readFile(join(framework, 'target/classpath.txt'), 'utf8')
+  const listed = (await readFile(join(framework, 'target/classpath.txt'), 'utf8')).trim().split(':')
+  // rocketmq-proto has gRPC stubs with the same names, which do not fit the client's shaded gRPC.
+  const jars = [
+    ...new Set([...listed.filter(jar => jar.includes('rocketmq-client-java')), ...listed])
+  ]
   const args = [
-    ...['-Xmx2g', `-Duser.home=${directory}`, '-cp', `${framework}/target/classes:${jars.trim()}`],
+    ...[
+      '-Xmx2g',
+      `-Duser.home=${directory}`,
+      '-cp',
+      `${framework}/target/classes:${jars.join(':')}`
+    ],
     ...['io.openmessaging.benchmark.Benchmark', '--drivers', driver, workload]
   ]
   const java = spawn('java', args, { cwd: checkout, stdio: ['ignore', 'inherit', 'inherit'] })
