@@ -532,6 +532,8 @@ export class PushConsumer {
     const key = queueKey(process.queue)
     if (this.#group.queues.get(key) !== process) return
     this.#loops.get(key)?.stop()
+    // Pulls commit offsets too, so the broker's may differ from the one that was last persisted.
+    this.#group.offsets.remove(process.queue)
     this.#group.offsets.update(process.queue, offset)
     void this.#group.offsets.persist()
     this.#startPulling(process.queue, offset, process.lockedAtMs)

@@ -178,6 +178,8 @@ export interface Reset {
   readonly isAtBroker: boolean
   /** Whether the tool sets the offsets of an offline group itself, as those of 4.9 do. */
   readonly toolSetsOffsets: boolean
+  /** Whether another mode has already stored the offsets. */
+  readonly isStored?: boolean
 }
 
 /** Lag of a group on a topic. Times are wall clock in ms, infinite if no message waits. */

@@ -52,6 +52,7 @@ export class DeliveryModes {
     const mode = this.forGroup(topic.topicName, group)
     const rejection = await mode.reset(reset)
     if (rejection !== null || mode === this.#pull || isAtBroker) return rejection
-    return this.#pull.serves(topic.topicName, group) ? await this.#pull.reset(reset) : null
+    if (!this.#pull.serves(topic.topicName, group)) return null
+    return await this.#pull.reset({ ...reset, isStored: true })
   }
 }

@@ -39,7 +39,9 @@ export class PullMode extends QueueProgress {
         `the client does not support this feature. version=${versionName(old.version)}`
       )
     notifyMembers(reset, members, this.broker)
-    return null
+    // A member may die before it commits, and a queue may have no owner at the moment.
+    const isBroadcasting = this.broker.consumers.find(group)?.messageModel === 'BROADCASTING'
+    return isBroadcasting || reset.isStored === true ? null : await super.reset(reset)
   }
 
   #members(group: string): ClientInfo[] {
