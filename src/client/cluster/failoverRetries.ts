@@ -1,6 +1,7 @@
-import { ResponseCode, SystemTopic } from '../../protocol/index.ts'
+import { ClusterInfo, RequestCode, ResponseCode, SystemTopic } from '../../protocol/index.ts'
 import { asError, ClientError } from '../errors.ts'
 import { pause } from '../sleeper.ts'
+import { readBody } from './bodies.ts'
 import type { ClientInstance } from './instance.ts'
 
 const RETRY_PAUSE_MS = 100
@@ -50,6 +51,29 @@ export async function reachNameServer(instance: ClientInstance, withinMs: number
       isFirst = false
       throw error
     }
+  })
+}
+
+/**
+ * Resolves when the topic has a route, or when its lack means that the topic does not exist. Name
+ * servers also drop a route while its brokers are down. Waits up to `withinMs` for brokers, then
+ * rejects with NO_LEADER.
+ */
+export function awaitBrokers(
+  instance: ClientInstance,
+  topic: string,
+  withinMs: number
+): Promise<void> {
+  return withFailoverRetries(instance, topic, withinMs, async () => {
+    if ((await instance.routes.get(topic)) !== null) return
+    const { address, command } = await instance.nameServers.call(
+      RequestCode.GET_BROKER_CLUSTER_INFO
+    )
+    // Not every account may list the brokers.
+    if (command.code !== ResponseCode.SUCCESS) return
+    const groups = [...readBody(ClusterInfo, command.body, address).brokerAddrTable.values()]
+    if (groups.length === 0 || groups.some(({ brokerAddrs }) => !brokerAddrs.has(0)))
+      throw new ClientError('NO_LEADER', `no broker with the topic ${topic} is running at present`)
   })
 }
 

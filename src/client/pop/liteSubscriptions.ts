@@ -1,5 +1,6 @@
 import { Mutex, type Timer } from '../../platform/index.ts'
 import { type LiteSubscription, RequestCode, ResponseCode } from '../../protocol/index.ts'
+import { awaitBrokers } from '../cluster/failoverRetries.ts'
 import type { ConsumeFrom } from '../consume/consumerOptions.ts'
 import type { ConsumerGroup } from '../consume/group.ts'
 import { badArgument, ClientError } from '../errors.ts'
@@ -47,6 +48,7 @@ export class LiteSubscriptions {
 
   /** Rejects if the parent topic or the group is not configured for lite topics. */
   async start(names: readonly string[]): Promise<void> {
+    await awaitBrokers(this.#group.instance, this.#parent, this.#group.options.retryWithinMs)
     // A wildcard group rejects any addition, even an empty one.
     if (names.length > 0) await this.add(names)
     else await this.#exclusively(() => this.#send('COMPLETE_ADD', []))
