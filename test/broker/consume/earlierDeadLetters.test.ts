@@ -1,7 +1,16 @@
 import t from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'
 import { parseOffsetMessageId, RequestCode, ResponseCode } from '../../../src/protocol/index.ts'
-import { halt, movedPlatform, newDirectory, serving, startBroker, TestClient } from '../helpers.ts'
+import {
+  halt,
+  movedPlatform,
+  newDirectory,
+  serving,
+  startBroker,
+  TestClient,
+  until
+} from '../helpers.ts'
+import { PopClient } from '../popClient.ts'
 
 t.test('a dead letter that the previous leader has stored is not stored again', async t => {
   const settings = { storePathRootDir: newDirectory() }
@@ -31,4 +40,46 @@ t.test('a dead letter that the previous leader has stored is not stored again', 
   const offsets = [{ group: 'G', topic: '%DLQ%G', queueId: 0, offset: 1 }]
   await next.store.execute({ type: 'commitOffsets', offsets })
   t.equal(await deadLetter(next, positions[0]!), 3, 'and so is one after the first was resolved')
+})
+
+t.test('nor is one that a consumer sends as its own copy, or whose pop expires', async t => {
+  const settings = { storePathRootDir: newDirectory() }
+  const platform = movedPlatform()
+  const first = await startBroker(t, settings, { platform })
+  await serving(first)
+  const client = new PopClient(t, first.address)
+  const props = { UNIQ_KEY: 'A1' }
+  const ids: string[] = []
+  for (const topic of ['T', 'Other'])
+    ids.push((await client.send(topic, 'same', { props, queueId: 0 })).extFields!['msgId']!)
+  const back = (id: string, group: string) => {
+    const offset = parseOffsetMessageId(id)!.physicalOffset
+    return client.ask(RequestCode.CONSUMER_SEND_MSG_BACK, { offset, group, delayLevel: -1 })
+  }
+  const sendCopy = (origin: string) => {
+    const copy = { props: { ...props, RETRY_TOPIC: 'T', ORIGIN_MESSAGE_ID: origin }, queueId: 0 }
+    const fields = { ...client.sendFields('%RETRY%copies', copy), j: 3, l: 2 }
+    return client.ask(RequestCode.SEND_MESSAGE_V2, fields, Buffer.from('same'))
+  }
+  const stored = await sendCopy(ids[0]!)
+  await back(ids[0]!, 'topics')
+  await client.popped('T', { group: 'pops', invisibleMs: 60_000 })
+  await back(ids[0]!, 'pops')
+  const group = { ...first.groups.find('pops')!, retryMaxTimes: 0 }
+  await first.store.execute({ type: 'putGroup', group })
+  await halt(first)
+
+  const next = await startBroker(t, settings, { platform })
+  await serving(next)
+  client.address = next.address
+  const count = (group: string): number => next.store.queues.maxOffset(`%DLQ%${group}`, 0)
+  t.match(await sendCopy(ids[0]!), { code: 0, extFields: { msgId: stored.extFields!['msgId'] } })
+  t.equal(count('copies'), 1)
+  await sendCopy(ids[1]!)
+  t.equal(count('copies'), 2, 'that of a resent copy, which has another origin, is')
+  await back(ids[1]!, 'topics')
+  t.equal(count('topics'), 2, 'and so is that of an equal message of another topic')
+  platform.advance(61_000)
+  await until(() => next.store.tables.pops.count === 0)
+  t.equal(count('pops'), 1)
 })

@@ -1,4 +1,3 @@
-export { EarlierDeadLetters } from './earlierDeadLetters.ts'
 export { type Lag, type MessageState, noLag, type QueuePosition, type Reset } from './mode.ts'
 export { DeliveryModes } from './modes.ts'
 export { PopService } from './popService.ts'

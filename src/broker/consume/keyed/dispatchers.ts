@@ -18,6 +18,7 @@ import {
   SHORT_REASON,
   StoreError
 } from '../../../store/index.ts'
+import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { LongPolls } from '../../core/longPolling/index.ts'
@@ -25,7 +26,6 @@ import { shortName } from '../../core/shortName.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { checkRead } from '../delivery/checks.ts'
-import { EarlierDeadLetters } from '../delivery/earlierDeadLetters.ts'
 import { firstOffset } from '../delivery/firstOffset.ts'
 import type { PopHolds } from '../delivery/holds.ts'
 import type { PopPolls } from '../delivery/polls.ts'

@@ -1,5 +1,10 @@
 import { reasonOf } from '../../../platform/index.ts'
-import { getReconsumeTimes, RETRY_PREFIX, retriesOf } from '../../../protocol/index.ts'
+import {
+  decodeStoredMessage,
+  getReconsumeTimes,
+  RETRY_PREFIX,
+  retriesOf
+} from '../../../protocol/index.ts'
 import {
   type BucketWait,
   type Command,
@@ -10,6 +15,7 @@ import {
   type PopCheckpoint
 } from '../../../store/index.ts'
 import { AT_ONCE, type DueJob, DueQueue, DueWork, type Mark } from '../../core/due/index.ts'
+import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import type { ConsumeContext } from '../context.ts'
@@ -56,6 +62,7 @@ interface Popped {
  */
 export class Revival {
   readonly #broker: Needs
+  readonly #term: LeaderTerm
   readonly #inFlight: InFlight
   readonly #due = new DueQueue<PopCheckpoint>()
   /** Batches of dead gateways. */
@@ -64,6 +71,7 @@ export class Revival {
 
   constructor(broker: Needs, term: LeaderTerm, inFlight: InFlight) {
     this.#broker = broker
+    this.#term = term
     this.#inFlight = inFlight
     term.onApplied(({ pops }) => {
       if (pops.length > 0) this.#added(pops)
@@ -225,6 +233,8 @@ export class Revival {
     // redelivered.
     const failures = this.#released.has(checkpoint) ? Math.max(0, 1 - before) : checkpoint.failures
     if (before + failures > retriesOf(settings)) {
+      const earlier = this.#term.find(EarlierDeadLetters)
+      if (await earlier?.has(group, decodeStoredMessage(stored))) return null
       await topics.ensureDeadLetter(group)
       return deadMessage(stored, { group, topic, failures }, storeHost)
     }

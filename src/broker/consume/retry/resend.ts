@@ -20,13 +20,13 @@ import {
   retryTopic
 } from '../../../protocol/index.ts'
 import type { MessageInput, TopicSettings } from '../../../store/index.ts'
+import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
 import type { Handler } from '../../core/handler.ts'
 import { quotaResponse } from '../../core/quotas/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import { hostBits } from '../../produce/intake/delivery.ts'
 import type { ConsumeContext } from '../context.ts'
-import { EarlierDeadLetters } from '../delivery/earlierDeadLetters.ts'
 
 /** Space for what is added to the properties later: LMQ name, offset and receipt handle. */
 const ADDED_BYTES = 1_024

@@ -32,6 +32,7 @@ import {
 import type { GroupSettings } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import { awaitsDeletion, deletedTopicOf } from '../../core/deletedTopics.ts'
+import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
 import type { Handler } from '../../core/handler.ts'
 import { quotaResponse } from '../../core/quotas/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
@@ -39,7 +40,6 @@ import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import { ILLEGAL, IN_BATCH, IN_CHOSEN_QUEUE, type Intake } from '../../produce/intake/index.ts'
 import { messageRejection } from '../../security/auth/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import { EarlierDeadLetters } from '../delivery/earlierDeadLetters.ts'
 
 /** The delay level of the first retry, 10 s (RocketMQ's `AbstractSendMessageProcessor`). */
 const FIRST_RETRY_LEVEL = 3

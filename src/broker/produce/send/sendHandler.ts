@@ -1,4 +1,6 @@
 import {
+  decodeProperties,
+  offsetIdOf,
   RETRY_PREFIX,
   type RemotingCommand,
   RequestCode,
@@ -11,6 +13,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { TopicSettings } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
+import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
 import type { Caller, Handler, HandlerResult } from '../../core/handler.ts'
 import {
   ForwardDeduplicator,
@@ -148,7 +151,22 @@ class GeneralSend {
     const rejection = this.#path.intake.rejection(topic, header.queueId, this.#caller.address)
     if (rejection !== null) return this.#rejected(rejection)
     const deadLetters = await topics.ensureDeadLetter(groupName)
-    return this.#finish(deadLetters, 0, true)
+    return (await this.#earlierDeadLetter(groupName)) ?? this.#finish(deadLetters, 0, true)
+  }
+
+  /** Resolves to the response if the previous leader has stored this dead letter, else to null. */
+  async #earlierDeadLetter(group: string): Promise<RemotingCommand | null> {
+    const letter = await this.#broker.term.find(EarlierDeadLetters)?.ofCopy(group, {
+      topic: this.#header.topic,
+      properties: decodeProperties(this.#header.properties),
+      body: this.#request.body ?? EMPTY
+    })
+    if (!letter) return null
+    return this.#path.responses.withFields(ResponseCode.SUCCESS, null, {
+      msgId: offsetIdOf(letter),
+      queueId: String(letter.queueId),
+      queueOffset: String(letter.queueOffset)
+    })
   }
 
   #put(topic: TopicSettings): HandlerResult {

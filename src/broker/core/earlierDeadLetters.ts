@@ -1,0 +1,91 @@
+import {
+  decodeStoredMessage,
+  dlqTopic,
+  isGroupTopic,
+  MessageProperty,
+  type StoredMessage
+} from '../../protocol/index.ts'
+import type { Store } from '../../store/index.ts'
+
+/** Dead letters up to this age at the start of a term may lack their acknowledgement, ms. */
+const BEFORE_FAILOVER_MS = 10_000
+/** Time within which their messages are redelivered, ms. It covers the usual invisible times. */
+const AFTER_FAILOVER_MS = 120_000
+
+type Content = Pick<StoredMessage, 'topic' | 'properties' | 'body'>
+
+/**
+ * Recognizes the dead letters that the previous leader stored just before it failed. A dead letter
+ * is stored before its message is acknowledged, so the new leader delivers that message again. One
+ * instance per leader term.
+ */
+export class EarlierDeadLetters {
+  readonly #store: Store
+  readonly #startPosition: number
+  /** Store time at the start of the term, ms. */
+  readonly #startMs: number
+  #hasResent = false
+
+  constructor(store: Store) {
+    this.#store = store
+    this.#startPosition = store.lookups.endPosition
+    this.#startMs = store.dates.storeMs()
+  }
+
+  /**
+   * Disables the detection: a message that was resent needs a new dead letter if it fails again.
+   */
+  resent(): void {
+    this.#hasResent = true
+  }
+
+  /** Resolves to whether the group has such a dead letter of a stored message. False if in doubt. */
+  async has(group: string, message: StoredMessage): Promise<boolean> {
+    // A producer may reuse an id, but then its message has a later position.
+    return ((await this.#find(group, message))?.physicalOffset ?? -1) > message.physicalOffset
+  }
+
+  /**
+   * Resolves to such a dead letter of a message that a consumer sends back as its own copy. Null if
+   * there is none, or if in doubt.
+   */
+  async ofCopy(group: string, copy: Content): Promise<StoredMessage | null> {
+    // The id of the first stored message distinguishes it from a resent one. RocketMQ's clients put
+    // the UNIQ_KEY there.
+    const origin = copy.properties.get(MessageProperty.ORIGIN_MESSAGE_ID)
+    if (origin === undefined || origin === copy.properties.get(MessageProperty.UNIQ_KEY))
+      return null
+    const found = await this.#find(group, copy)
+    return found?.properties.get(MessageProperty.ORIGIN_MESSAGE_ID) === origin ? found : null
+  }
+
+  /** Resolves to the unresolved dead letter with the message's id, topic and body, or to null. */
+  async #find(group: string, message: Content): Promise<StoredMessage | null> {
+    const { lookups, tables, dates } = this.#store
+    const key = message.properties.get(MessageProperty.UNIQ_KEY)
+    if (key === undefined || dates.storeMs() - this.#startMs > AFTER_FAILOVER_MS) return null
+    const topic = dlqTopic(group)
+    const found = await lookups
+      .query({
+        topic,
+        key,
+        maxMessages: 1,
+        beginTimestamp: this.#startMs - BEFORE_FAILOVER_MS,
+        endTimestamp: this.#startMs
+      })
+      .catch(() => null)
+    const [bytes] = found?.messages ?? []
+    if (bytes === undefined || this.#hasResent) return null
+    const letter = decodeStoredMessage(bytes)
+    const origin = isGroupTopic(message.topic)
+      ? message.properties.get(MessageProperty.RETRY_TOPIC)
+      : message.topic
+    const isSame =
+      letter.physicalOffset < this.#startPosition &&
+      letter.properties.get(MessageProperty.UNIQ_KEY) === key &&
+      letter.properties.get(MessageProperty.RETRY_TOPIC) === origin &&
+      letter.body.equals(message.body) &&
+      tables.consumerOffset(group, topic, letter.queueId) <= letter.queueOffset
+    return isSame ? letter : null
+  }
+}
