@@ -36,6 +36,7 @@ export {
   SHORT_REASON,
   unackedCount
 } from './keyed/keyed.ts'
+export { STRANDED } from './keyed/stranded.ts'
 export type { TakenOver } from './light/lightChanges.ts'
 export type { LightQueue } from './light/lightQueue.ts'
 export { hasClients } from './light/lightTable.ts'
@@ -89,6 +90,7 @@ export type {
   TopicSettings
 } from './state/types.ts'
 export type { Store } from './store.ts'
+export { MARKERS_TOPIC } from './storedMessageView.ts'
 export { assertNoForeignFiles, assertNoStore, OWN_NAMES as storeNames } from './storeOwner.ts'
 export { passesFilter } from './tagsCode.ts'
 export type { OpenTieredStore, TieredStatus } from './tiered/service.ts'
@@ -96,6 +98,7 @@ export { compareTimers, type TimerRef } from './timers/timers.ts'
 export type { UnresolvedTransaction } from './transactions/transactions.ts'
 export { CANCELLED, cancelledOf, isCancelled } from './values/cancelled.ts'
 export { COMPLETED, completedOf, isCompleted } from './values/completed.ts'
+export { LITE_STARTS } from './values/liteStarts.ts'
 export { REQUEST_MODES, type RequestMode } from './values/requestModes.ts'
 export {
   FLAG_VALUES,

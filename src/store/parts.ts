@@ -48,6 +48,7 @@ export type { TrimVerdict, TrimVerifier } from './retention/tieredRetention.ts'
 export { decodeCommands, encodeCommand } from './state/commandCodec.ts'
 export {
   belongsToQueue,
+  isMarkersTopic,
   PAIR_END,
   propertyOf,
   readStoreTime,

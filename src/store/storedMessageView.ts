@@ -267,3 +267,15 @@ export function propertyOf(
   const { buffer, byteOffset } = bytes
   return Buffer.from(buffer, byteOffset + value.start, value.end - value.start).toString(encoding)
 }
+
+/**
+ * The topic of marker records, which are in no queue: only the key index finds them. The colon keeps
+ * clients from sending to it.
+ */
+export const MARKERS_TOPIC = 'ledgermq:notes'
+const MARKERS_TOPIC_BYTES = Buffer.from(MARKERS_TOPIC)
+
+/** Returns whether the topic from `start` to `end` is that of marker records. */
+export function isMarkersTopic(bytes: Uint8Array, start = 0, end = bytes.length): boolean {
+  return MARKERS_TOPIC_BYTES.compare(bytes, start, end) === 0
+}

@@ -13,6 +13,7 @@ import type { KeyValueChange } from '../store/index.ts'
 import {
   type ConsumeQueue,
   encodeNumber,
+  isMarkersTopic,
   type KeySink,
   levelDelayMs,
   SCHEDULE_TOPIC,
@@ -148,6 +149,7 @@ export class Backfill {
   #add(message: IndexReader, found: Map<ConsumeQueue, Units>, keys: KeySink): void {
     const { queues, tables, delayLevelsMs } = this.#host
     const { topic, queueId, physicalOffset } = message
+    if (isMarkersTopic(topic)) message.addKeys(keys)
     const queue = queues.findByBytes(topic, 0, topic.length, queueId)
     if (queue === null || queue.lacksFrom < 0) return
     if (physicalOffset < tables.tiered.topicStartPosition(queue.topic)) return

@@ -19,6 +19,7 @@ import { deflateRawSync, inflateRawSync } from 'node:zlib'
 import {
   addKeys,
   belongsToQueue,
+  isMarkersTopic,
   type KeySink,
   type StoredMessageView,
   tagsHash,
@@ -65,9 +66,10 @@ export class IndexWriter {
     this.#onBlock = onBlock
   }
 
-  /** Adds the log's next message, unless it is in no queue. */
+  /** Adds the log's next message, if it is in a queue or is a marker record. */
   add(message: StoredMessageView): void {
-    if (!belongsToQueue(message.sysFlag)) return
+    const { sysFlag, bytes, topicStart, topicEnd } = message
+    if (!belongsToQueue(sysFlag) && !isMarkersTopic(bytes, topicStart, topicEnd)) return
     const { physicalOffset, size, queueOffset, storeTimestamp } = message
     const topic = this.#topicOf(message)
     const queue = this.#putQueue(topic, message.queueId)

@@ -1,4 +1,5 @@
 import t from 'tap'
+import { findMarker, markerRecord } from '../../src/broker/produce/jobs/markers.ts'
 import { compareText } from '../../src/protocol/index.ts'
 import type { Store } from '../../src/store/index.ts'
 import { message, messagesOf, pull, send } from '../store/helpers.ts'
@@ -33,6 +34,18 @@ const downloaded = (store: Store): number => store.tiered.status!.requests.get('
 
 const indexNames = ({ bucket }: Scene): string[] =>
   [...bucket.objects.keys()].filter(name => name.includes('/index/')).sort(compareText)
+
+t.test('a new member finds the marker records of tiered storage', t =>
+  onCluster(t, {}, async scene => {
+    const machine = await scene.replace(async () => {
+      await send(scene.store, markerRecord('step', scene.leader.storeHost))
+      await fill(scene)
+    })
+    const store = await scene.indexed(machine)
+    t.equal(await findMarker(store, 'step'), null, 'it has left the disk')
+    t.ok(await findMarker(store, 'step', 0, true))
+  })
+)
 
 t.test('a new member downloads only the indexes (R-H13)', t =>
   onCluster(t, {}, async scene => {

@@ -4,9 +4,11 @@ import { CopyReader } from '../../src/broker/admin/tracking/copies.ts'
 import { connect, DeadLetter } from '../../src/client/index.ts'
 import { silentLogger } from '../../src/platform/index.ts'
 import { decodeStoredMessages, RequestCode } from '../../src/protocol/index.ts'
+import { COMPLETED } from '../../src/store/index.ts'
 import { platform, TestClient } from '../broker/helpers.ts'
 import { type Cluster, Collector, startCluster, until } from '../client/cluster.ts'
 import { openConsole } from '../dashboard/console.ts'
+import { thorough } from '../helpers/needs.ts'
 import { PopReader } from '../helpers/readers.ts'
 import { mqadmin } from '../launch/programs.ts'
 import { MqttClient, startGateway } from '../mqtt/mqttClient.ts'
@@ -206,4 +208,31 @@ t.test('a search reports unavailable tiered storage, even if it finds newer mess
   bucket.isAway = false
   t.strictSame((await web.json<{ failures: unknown[] }>('/find?q=both')).failures, [])
   t.match(await admin('queryMsgByKey -k both'), { status: 0, text: / 0\n/ })
+})
+
+t.test('a step is not repeated after a reset into tiered storage', thorough, async t => {
+  await cluster.topic('Steps', 1)
+  const mq = await connect(cluster.nameServer, { logger: silentLogger })
+  t.teardown(() => mq.close())
+  await mq.send('Steps', 'step')
+  const duplicates = new Collector<boolean>()
+  await mq.consume('Steps', { group: 'steps', consumeFrom: 'first' }, async (_, { complete }) => {
+    duplicates.add((await complete({ send: [{ topic: 'Next', value: 1 }] })).isDuplicate)
+  })
+  await duplicates.reach(1)
+  const { store } = cluster.leader()
+  await until(() => store.tables.valueUsage(COMPLETED).total === 0)
+  await toBucket(cluster.leader())
+  await mqadmin(
+    'resetOffsetByTime',
+    '-n',
+    cluster.nameServer,
+    '-g',
+    'steps',
+    '-t',
+    'Steps',
+    '-s',
+    '0'
+  )
+  t.strictSame(await duplicates.reach(2), [false, true])
 })

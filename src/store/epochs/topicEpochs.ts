@@ -42,7 +42,7 @@ export function topicRecordsOf({
 }: ValueTables & { readonly topics: ReadonlyMap<string, unknown> }): TopicRecords {
   return {
     values: namespace => valueTable.of(namespace),
-    apply: ({ room, key, value }) => valueTable.put(room, key, value),
+    apply: change => valueTable.apply(change),
     hasTopic: topic => topics.has(topic)
   }
 }

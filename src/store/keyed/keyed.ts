@@ -52,7 +52,10 @@ export interface KeyOut {
   attempt?: string | undefined
   /** As in `PopTake`. */
   gateway?: number | undefined
-  /** The key was rewound: these messages only block it until their delivery ends. */
+  /**
+   * The key was rewound: these messages only block it until their delivery ends. Resent ones are
+   * then delivered again.
+   */
   isVoid?: true | undefined
 }
 
@@ -237,11 +240,11 @@ export function failureBytes(failure: Failure): number {
 }
 
 /** Returns the position of a key's first unacknowledged message, or a lower bound for it. */
-export function firstUnackedPosition({ next, waiting, out }: KeyState): number {
+export function firstUnackedPosition({ next, waiting, isRewound, out }: KeyState): number {
   if (out === undefined || out.isVoid === true) return next
   // A resent message is newer than the waiting ones, and precedes them.
   const { position } = out.messages[0]!
-  return waiting > 0 ? Math.min(position, next) : position
+  return waiting > 0 || isRewound === true ? Math.min(position, next) : position
 }
 
 /** Returns the number of a key's unacknowledged messages before the cursor. */

@@ -5,14 +5,17 @@ import { type OffsetTables, offsetOf, putOffset } from '../metadata/offsets.ts'
 import type { TopicsView } from '../metadata/topics.ts'
 import { orderUnblockAtMs, type PopOrderTable } from '../pop/popOrders.ts'
 import { type Backlog, command, type EntryInfo, type Table } from '../state/table.ts'
+import type { ValueTables } from '../values/table.ts'
 import { type Change, decodeChange, encodeChange } from './changeCodec.ts'
 import {
   firstUnackedPosition,
   KEYED_RECORD,
   type KeyedProgress,
   KeyedTable,
-  type KeyedView
+  type KeyedView,
+  RETRY_QUEUE_ID
 } from './keyed.ts'
+import { STRANDED } from './stranded.ts'
 
 export interface Own {
   readonly keyed: KeyedTable
@@ -28,7 +31,7 @@ export interface View {
   groupsWithOrders(): ReadonlySet<string>
 }
 
-export interface Needs extends Own, OffsetTables, TopicsView, GroupsView, LocksView {
+export interface Needs extends Own, OffsetTables, TopicsView, GroupsView, LocksView, ValueTables {
   readonly orders: PopOrderTable
 }
 
@@ -51,6 +54,17 @@ function apply(tables: Needs, { change }: Change, { timeMs }: EntryInfo): boolea
   for (const [queueId, offset] of change.offsets)
     putOffset(tables, { group, topic, queueId }, offset)
   return true
+}
+
+/** Like `KeyedTable.clear`, but keeps the resent messages, which no consumer offset covers. */
+function clear({ keyed, valueTable }: Needs, topic: string, group: string): boolean {
+  const progress = keyed.find(topic, group)
+  if (progress === undefined) return false
+  for (const { out } of progress.keys.values())
+    for (const { queueId, position } of out?.messages ?? [])
+      if (queueId === RETRY_QUEUE_ID)
+        valueTable.apply(STRANDED.put(String(position), `${topic}@${group}`))
+  return keyed.clear(topic, group)
 }
 
 /** A record does not contain the positions of its undelivered messages, so all of them count. */
@@ -91,12 +105,14 @@ export const keyedTable = {
     }
   },
   save: ({ keyed }, into) => keyed.capture(into),
-  topicPut({ keyed }, { topicName, attributes }) {
-    if (!isOrderedByKey(attributes)) keyed.remove(undefined, topicName)
+  topicPut(tables, { topicName, attributes }) {
+    if (isOrderedByKey(attributes)) return
+    for (const { topic, group } of tables.keyed.all())
+      if (topic === topicName) clear(tables, topic, group)
   },
   groupDeleted: ({ keyed }, group) => keyed.remove(group, undefined),
   offsetsDeleted: ({ keyed }, group, topic) => keyed.remove(group, topic),
-  progressReplaced: ({ keyed }, topic, group) => keyed.clear(topic, group),
+  progressReplaced: clear,
   isDelivering: ({ keyed }, topic, group, sinceMs) =>
     (keyed.find(topic, group)?.timeMs ?? Number.NEGATIVE_INFINITY) >= sinceMs,
   ordersTopic,

@@ -6,12 +6,14 @@ import type { TopicsView } from '../metadata/topics.ts'
 import type { PopOrderTable } from '../pop/popOrders.ts'
 import { command, type Table } from '../state/table.ts'
 import type { TrimView } from '../state/trims.ts'
+import { LITE_STARTS } from '../values/liteStarts.ts'
+import type { ValueTables } from '../values/table.ts'
 import type { LightDrop, LightSubscribe, TakenOver } from './lightChanges.ts'
 import { LIGHT_BLOCK_RECORD, LIGHT_RECORD } from './lightCodec.ts'
 import { LIGHT_JOURNAL_RECORD } from './lightJournal.ts'
 import { LightTable, type LightView } from './lightTable.ts'
 
-export interface Needs extends OffsetTables, TopicsView, GroupsView, TrimView {
+export interface Needs extends OffsetTables, TopicsView, GroupsView, TrimView, ValueTables {
   readonly gaps: GapTable
   readonly orders: PopOrderTable
 }
@@ -76,7 +78,10 @@ export const lightTable = {
     light.removeParent(topic)
     orders.removeLite(topic)
   },
-  groupDeleted: ({ light }, group) => light.endGroup(group),
+  groupDeleted({ light, valueTable }, group) {
+    light.endGroup(group)
+    valueTable.apply(LITE_STARTS.put(group, null))
+  },
   trimmed(tables) {
     tables.light.startPosition = tables.keptFrom(0)
   },

@@ -15,6 +15,7 @@ import { originalOf } from '../state/relocated.ts'
 import type { Tables } from '../state/tables.ts'
 import {
   isMessageAt,
+  MARKERS_TOPIC,
   readStoreTime,
   STORE_TIME_PREFIX_BYTES,
   StoredMessageView
@@ -157,6 +158,12 @@ export class Lookups {
     return this.#host.whole.keptFrom(position) > position
   }
 
+  /** Store time of the last message that is only in tiered storage, ms; 0 if there is none. */
+  get offloadedMs(): number {
+    const { tiered, trim } = this.#host.tables
+    return tiered.segments.findLast(each => each.firstPosition < trim.position)?.lastStoreMs ?? 0
+  }
+
   /** As `messageAt`, but rejects if the message is unreadable. */
   async #message(position: number, timeoutMs: number, wait?: BucketWait): Promise<Buffer | null> {
     const { whole } = this.#host
@@ -175,12 +182,13 @@ export class Lookups {
 
   /**
    * Whether its queue refers to the message. It does not if the topic was deleted, or if the bytes
-   * are another message's body.
+   * are another message's body. Marker records have no queue, and count as queued.
    */
   async #isQueued(message: Buffer): Promise<boolean> {
     const view = new StoredMessageView()
     if (view.read(message, 0, message.length) !== null) return false
     const topic = message.toString('utf8', view.topicStart, view.topicEnd)
+    if (topic === MARKERS_TOPIC) return true
     const unit = await this.unit(topic, view.queueId, view.queueOffset)
     return unit?.physicalOffset === view.physicalOffset
   }
@@ -249,6 +257,12 @@ export class Lookups {
       else high = middle
     }
     return low
+  }
+
+  /** As `offsetAt`; 0 if there is no such queue. */
+  async offsetByPosition(topic: string, queueId: number, position: number): Promise<number> {
+    const queue = this.#host.readable.find(topic, queueId)
+    return queue === undefined ? 0 : await this.offsetAt(queue, position)
   }
 
   /**
@@ -513,6 +527,7 @@ export class Lookups {
    * Returns the position before which the topic's keys belong to a deleted topic of the same name.
    */
   #startOf(topic: string): number {
+    if (topic === MARKERS_TOPIC) return 0
     const { topicEpochs, tiered } = this.#host.tables
     return Math.max(topicEpochs.startOf(topic), tiered.topicStartPosition(topic))
   }

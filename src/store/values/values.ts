@@ -37,6 +37,11 @@ export class ValueTable {
     return true
   }
 
+  /** Applies a change that `ValueMap.put` has returned, as a part of another command. */
+  apply(change: { room: string; key: string; value: string | null }): void {
+    this.put(change.room, change.key, change.value)
+  }
+
   save(into: KeyValueChange[]): void {
     for (const name of this.#dirty) {
       const separatorAt = name.indexOf('\0')

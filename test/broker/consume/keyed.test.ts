@@ -3,6 +3,7 @@ import type { Broker } from '../../../src/broker/index.ts'
 import {
   CHANGE_KEY,
   GET_KEY_PROGRESS,
+  JobRequestCode,
   KeyProgress,
   LockBatchRequestBody,
   LockBatchResponseBody,
@@ -12,7 +13,7 @@ import {
   ResponseCode,
   SubscriptionGroupConfig
 } from '../../../src/protocol/index.ts'
-import type { QuotaUsage } from '../../../src/store/index.ts'
+import { type QuotaUsage, STRANDED } from '../../../src/store/index.ts'
 import { halt, movedPlatform, newDirectory, serving, startBroker, until } from '../helpers.ts'
 import { PopClient, type PopDelivery, type Popped } from '../popClient.ts'
 import { Group } from '../threeMembers.ts'
@@ -115,6 +116,14 @@ class KeyClient extends PopClient {
       delayLevel: -1
     })
     if (response.code !== 0) throw new Error(response.remark ?? '')
+  }
+
+  async resend(body: string): Promise<void> {
+    const properties = `__SHARDINGKEY\u0001${body[0]}\u0002`
+    const head = { properties, flag: 0, sysFlag: 0, bornTimestamp: 0 }
+    const fields = { topic: this.name, group: this.name, ...head }
+    const response = await this.ask(JobRequestCode.RESEND_MESSAGE, fields, Buffer.from(body))
+    if (response.extFields?.['resent'] !== 'true') throw new Error(response.remark ?? 'not resent')
   }
 
   /** Resolves to whether queue 0 was locked. */
@@ -430,6 +439,43 @@ t.test('order by key at one broker', async t => {
     t.equal(await client.lock(), true)
     await client.put('a3', 0)
     t.strictSame(await client.take(), [])
+  })
+
+  /** Leaves a group that has consumed `a1`, with `a0` resent to it. */
+  const withResent = async (name: string): Promise<void> => {
+    await client.use(name)
+    await client.put('a1', 0)
+    await client.all()
+    await client.resend('a0')
+  }
+
+  await t.test('a resent message outlives a skip', async t => {
+    await withResent('Skipped')
+    const skip = { topic: 'Skipped', group: 'Skipped', timestamp: -1, isForce: true }
+    t.equal((await client.ask(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, skip)).code, 0)
+    await until(() => STRANDED.size(broker.store.tables) === 0)
+    t.strictSame(await client.all(), ['a0'])
+  })
+
+  await t.test('a resent message outlives the rewind of its key', async t => {
+    await withResent('Rewound')
+    await client.changeKey('a', 'REWIND', 0)
+    t.strictSame(await client.all(), ['a0', 'a1'])
+  })
+
+  await t.test('a resent message follows its group to queue locks', async t => {
+    await withResent('Locked')
+    platform.advance(61_000)
+    t.equal(await client.lock(), true)
+    await until(() => STRANDED.size(broker.store.tables) === 0)
+    t.strictSame(await client.drain('%RETRY%Locked', { group: 'reader' }), ['a0'])
+  })
+
+  await t.test('order by key is not removed while a key has a resent message', async t => {
+    await withResent('Kept')
+    await t.rejects(client.topic('-order.by'), /Kept has retries or resent messages/)
+    t.strictSame(await client.all(), ['a0'])
+    await t.resolves(client.topic('-order.by'))
   })
 
   await t.test('messages after a failed one do not count as delivered', async t => {

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { LiteExpiry } from '../../../src/broker/consume/lite/expiry.ts'
 import { silentLogger } from '../../../src/platform/index.ts'
-import { RequestCode } from '../../../src/protocol/index.ts'
+import { JobRequestCode, lightQueueOf, RequestCode } from '../../../src/protocol/index.ts'
 import type { Command } from '../../../src/store/index.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
 import { nextTerm } from '../fakeTerm.ts'
@@ -63,6 +63,50 @@ t.test('lite topics', async t => {
     while (!(await pop(60_000)));
     await one.subscribe(['retried'])
     t.strictSame(await one.drain(), ['only'])
+  })
+
+  t.test('that a group has never read follow its resets', async t => {
+    const one = await join()
+    const reset = (timestamp: number) =>
+      one.must(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, {
+        topic: 'P',
+        group: one.group,
+        timestamp,
+        isForce: true
+      })
+    one.version = 500
+    for (const name of ['skipped', 'chosen', 'rewound', 'recreated'])
+      await one.sendLite(name, `${name} 0`)
+    await reset(-1)
+    await one.sendLite('skipped', 'skipped 1')
+    await one.subscribe(['skipped'])
+    await one.subscribe(['chosen'], { offsetOption: { type: 'OFFSET', value: 0 } })
+    t.strictSame((await one.drain()).sort(), ['chosen 0', 'skipped 1'])
+    await one.change({ action: 'COMPLETE_REMOVE' })
+    await reset(0)
+    await one.subscribe(['rewound'])
+    t.strictSame(await one.drain(), ['rewound 0'])
+    await reset(-1)
+    await one.must(RequestCode.DELETE_SUBSCRIPTIONGROUP, { groupName: one.group })
+    await one.liteGroup(one.group)
+    await one.subscribe(['recreated'])
+    t.strictSame(await one.drain(), ['recreated 0'], 'a new group of that name does not')
+  })
+
+  t.test('skip in one pop the copies that were resent to another group', async t => {
+    const [one, other] = [await join(), await join()]
+    const head = { properties: '__LITE_TOPIC\u0001shared\u0002', flag: 0, sysFlag: 0 }
+    const fields = { topic: 'P', group: other.group, bornTimestamp: 0, ...head }
+    for (let i = 0; i < 20; i++)
+      await other.must(JobRequestCode.RESEND_MESSAGE, fields, Buffer.from('copy'))
+    await one.sendLite('shared', 'own')
+    await one.subscribe(['shared'])
+    const offset = () =>
+      broker.store.tables.consumerOffset(one.group, lightQueueOf('P', 'shared'), 0)
+    const first = await one.receive({ max: 32 })
+    await until(() => offset() > 0)
+    t.equal(offset(), 20)
+    t.match([...first, ...(await one.receive())], { length: 1, 0: { body: 'own' } })
   })
 
   t.test('wake a client that waits', async t => {
@@ -266,6 +310,7 @@ t.test('lite topics expire when nobody needs them', async t => {
     store: {
       tables: store.tables,
       queues: store.queues,
+      lookups: store.lookups,
       raft: store.raft,
       losses: store.losses,
       dates: { storeMs: () => clock.wallMs() },

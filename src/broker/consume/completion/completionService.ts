@@ -115,8 +115,10 @@ export class CompletionService implements Feature<ConsumeContext> {
     term.throwIfEnded()
     // Another copy of the message may have been completed before this one was stored.
     const earlierMs = config.values.deduplicationReservedTime * MS_PER_HOUR
-    const sinceMs = Math.max(0, Math.min(message.storeTimestamp, message.bornTimestamp) - earlierMs)
-    const first = await findMarker(store, name, sinceMs)
+    const sentMs = Math.min(message.storeTimestamp, message.bornTimestamp)
+    const sinceMs = Math.max(0, sentMs - earlierMs)
+    // Steps of recent messages must not depend on the object store.
+    const first = await findMarker(store, name, sinceMs, sentMs <= store.lookups.offloadedMs)
     if (first !== null) return responseOf(decodeStoredMessage(first).body.toString())
     const overQuota = meterCommand(caller.account, name.length + attemptId.length, broker)
     if (overQuota !== null) return quotaResponse(overQuota)

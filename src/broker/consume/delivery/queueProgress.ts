@@ -179,3 +179,21 @@ export function messageIdAt(
 ): string {
   return position === undefined ? '' : offsetMessageId(storeHost, position)
 }
+
+/**
+ * Returns the position of the topic's first message at or after a store time; infinite if there is
+ * none.
+ */
+export async function positionAt(
+  store: ConsumeContext['store'],
+  topic: string,
+  timestamp: number
+): Promise<number> {
+  let position = Number.POSITIVE_INFINITY
+  for (const queueId of store.queues.queueIds(topic)) {
+    const offset = await store.lookups.offsetByTime(topic, queueId, timestamp)
+    const unit = await store.lookups.unit(topic, queueId, offset)
+    if (unit !== null) position = Math.min(position, unit.physicalOffset)
+  }
+  return position
+}

@@ -15,6 +15,7 @@ import type { Store } from '../../../store/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import { shortName } from '../../core/shortName.ts'
 import type { ConsumeContext } from '../context.ts'
+import { positionAt } from '../delivery/queueProgress.ts'
 import { Dispatchers } from './dispatchers.ts'
 import { type Operation, retry, rewind, skip } from './operations.ts'
 import { keyProgress } from './progress.ts'
@@ -78,18 +79,4 @@ function checkKeyedGroup({ tables }: Store, topic: string, group: string): Remot
     return invalid(`topic ${topic} is not ordered by key: set the attribute +order.by=KEY`)
   if (tables.groups.has(group)) return null
   return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} does not exist`)
-}
-
-/**
- * Returns the position of the topic's first message at or after a store time; infinite if there is
- * none.
- */
-async function positionAt(store: Store, topic: string, timestamp: number): Promise<number> {
-  let position = Number.POSITIVE_INFINITY
-  for (const queueId of store.queues.queueIds(topic)) {
-    const offset = await store.lookups.offsetByTime(topic, queueId, timestamp)
-    const unit = await store.lookups.unit(topic, queueId, offset)
-    if (unit !== null) position = Math.min(position, unit.physicalOffset)
-  }
-  return position
 }

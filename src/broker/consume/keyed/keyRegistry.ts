@@ -3,7 +3,8 @@ import {
   type KeyedChange,
   type KeyedProgress,
   type KeyMessage,
-  type KeyOut
+  type KeyOut,
+  RETRY_QUEUE_ID
 } from '../../../store/index.ts'
 import { DueQueue } from '../../core/due/index.ts'
 import { Key, type Worker } from './key.ts'
@@ -290,8 +291,7 @@ export class KeyRegistry {
   classify(key: Key): void {
     const { nowMs } = this
     const { unblockAtMs } = key
-    if (key.out?.isVoid === true && unblockAtMs <= nowMs)
-      while (key.out !== undefined) this.finish(key, 0)
+    if (key.out?.isVoid === true && unblockAtMs <= nowMs) this.#restart(key, key.out)
     const { out } = key
     this.#setLoad(key, out?.state === 'given' && out.given > 0 && out.visibleMs > nowMs)
     if (key.isComplete) this.#incomplete.delete(key)
@@ -341,6 +341,17 @@ export class KeyRegistry {
     this.#dirty.clear()
     this.#evict()
     return changes
+  }
+
+  /** Drops the outstanding messages of a rewound key, except resent ones: the topic lacks them. */
+  #restart(key: Key, out: KeyOut): void {
+    this.#setAttempt(key, undefined)
+    this.#dirty.add(key)
+    for (let i = out.messages.length - 1; i >= 0; i--)
+      if (out.messages[i]!.queueId !== RETRY_QUEUE_ID) this.finish(key, i)
+    out.isVoid = undefined
+    out.state = 'given'
+    out.given = 0
   }
 
   #evict(): void {

@@ -57,6 +57,7 @@ import { begunByKey, messageState, resentState } from './messageState.ts'
 import { acknowledge, endPause, hold, type Operation, pause, renew } from './operations.ts'
 import { keyLag, keyMetrics, keyProgress, stuckKeys } from './progress.ts'
 import { KeyedRetries } from './retries.ts'
+import { StrandedMessages } from './strandedMessages.ts'
 import { retryRef } from './topicLog.ts'
 
 /**
@@ -106,6 +107,8 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
 
   lead(term: LeaderTerm): void {
     term.hold(new Dispatchers(this.#broker, term, this.#polls, this.#limit))
+    const onStored = (topic: string, group: string) => this.#startTransfer({ topic, group })
+    term.hold(new StrandedMessages(this.#broker, term, onStored))
   }
 
   /**
@@ -291,8 +294,10 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
   /**
    * Storing the offsets also clears the group's keys, and the dispatcher starts at the new offsets.
    */
-  reset(reset: Reset): Promise<null> {
-    return storeOffsets(reset, this.#broker)
+  async reset(reset: Reset): Promise<null> {
+    await storeOffsets(reset, this.#broker)
+    this.#broker.term.find(StrandedMessages)?.wake()
+    return null
   }
 
   async lag(topic: string, group: string): Promise<Lag> {

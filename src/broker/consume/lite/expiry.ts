@@ -70,8 +70,7 @@ export class LiteExpiry {
     await this.#expireSubscriptions()
     const { store } = this.#broker
     const lifetimes = this.#lifetimes()
-    const { tiered, trim } = store.tables
-    const offloaded = tiered.segments.findLast(each => each.firstPosition < trim.position)
+    const { offloadedMs } = store.lookups
     let drops: { name: string; maxOffset: number }[] = []
     const lost: Loss[] = []
     let scanned = 0
@@ -83,7 +82,7 @@ export class LiteExpiry {
       this.#broker.logger.info('Lite topics removed', { count: dropped.length })
     }
     for (const queue of store.tables.light.all()) {
-      if (this.#isRemovable(queue, lifetimes, offloaded?.lastStoreMs ?? 0)) {
+      if (this.#isRemovable(queue, lifetimes, offloadedMs)) {
         const { name, minOffset, maxOffset, readers } = queue
         drops.push({ name, maxOffset })
         const topic = liteTopicOf(name)?.parent ?? name

@@ -1,8 +1,14 @@
 /** Lag and reset of a lite group, over all lite topics that it reads. */
-import type { ConsumerOffset, LightQueue } from '../../../store/index.ts'
+import {
+  type ConsumerOffset,
+  LITE_STARTS,
+  type LightQueue,
+  type Store
+} from '../../../store/index.ts'
 import { Yielder } from '../../core/largeResponses.ts'
 import type { ConsumeContext } from '../context.ts'
 import { type Lag, noLag, type Reset } from '../delivery/mode.ts'
+import { positionAt } from '../delivery/queueProgress.ts'
 import { liteGroupOf } from './liteGroup.ts'
 import { queuesOf, unreadOf } from './subscribers.ts'
 
@@ -67,6 +73,7 @@ async function addAges(
 export async function resetLite(reset: Reset, broker: Needs): Promise<void> {
   const { store, platform } = broker
   const { group, timestamp, force } = reset
+  await resetStart(reset, store)
   const offsets: ConsumerOffset[] = []
   const flush = () => store.execute({ type: 'setOffsets', offsets: offsets.splice(0) })
   const yielder = new Yielder(platform.clock)
@@ -82,6 +89,39 @@ export async function resetLite(reset: Reset, broker: Needs): Promise<void> {
     if (offsets.length === RESET_AT_ONCE) await flush()
   })
   if (offsets.length > 0) await flush()
+}
+
+/** Records where the group starts in the lite topics that it has not read yet. */
+async function resetStart({ topic, group, timestamp, force }: Reset, store: Store): Promise<void> {
+  const parent = topic.topicName
+  const end = store.lookups.endPosition
+  const position = Math.min(
+    timestamp < 0 ? end : await positionAt(store, parent, timestamp),
+    force ? end : startPosition(store, parent, group)
+  )
+  await store.execute(LITE_STARTS.put(group, [parent, position]))
+}
+
+function startPosition({ tables }: Store, parent: string, group: string): number {
+  const [resetParent, position = 0] = LITE_STARTS.get(tables, group) ?? []
+  return resetParent === parent ? position : 0
+}
+
+/** Resolves to the offsets that the group's last reset implies for those queues that have none. */
+export async function startOffsets(
+  store: Store,
+  parent: string,
+  group: string,
+  names: readonly string[]
+): Promise<[name: string, offset: number][]> {
+  const position = startPosition(store, parent, group)
+  const offsets: [string, number][] = []
+  for (const name of position === 0 ? [] : names) {
+    if (store.tables.consumerOffset(group, name, 0) >= 0) continue
+    const offset = await store.lookups.offsetByPosition(name, 0, position)
+    if (offset > store.queues.minOffset(name, 0)) offsets.push([name, offset])
+  }
+  return offsets.filter(([name]) => store.tables.consumerOffset(group, name, 0) < 0)
 }
 
 /** Visits the lite topics that the group subscribes to or has read. */

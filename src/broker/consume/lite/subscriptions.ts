@@ -18,6 +18,7 @@ import type { FairLimit } from '../../core/limits/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { liteIdRejection } from './checks.ts'
 import { type LiteGroup, liteGroupOf } from './liteGroup.ts'
+import { startOffsets } from './progress.ts'
 import type { Subscribers } from './subscribers.ts'
 
 type Needs = Pick<
@@ -142,7 +143,11 @@ export class LiteSubscriptions {
         ResponseCode.LITE_SUBSCRIPTION_QUOTA_EXCEEDED,
         `lite subscription quota exceeded ${maxLiteSubscriptionCount}`
       )
-    const offsets = await this.#offsets(change, lite, [...named], add, remove)
+    // The client's own choice comes last, and wins.
+    const offsets = [
+      ...(await startOffsets(this.#broker.store, topic, group, add)),
+      ...(await this.#offsets(change, lite, [...named], add, remove))
+    ]
     if (add.length + remove.length + offsets.length === 0) return null
     const exclusive = lite.isExclusive && action === 'PARTIAL_ADD'
     const subscribe = { group, clientId, add, remove, exclusive, offsets }

@@ -14,14 +14,12 @@ import {
   MessageSysFlag,
   storedMessageSize
 } from '../../../protocol/index.ts'
-import type { MessageInput, Store } from '../../../store/index.ts'
+import { MARKERS_TOPIC, type MessageInput, type Store } from '../../../store/index.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
 import type { ProduceContext } from '../context.ts'
 import { hostBits } from '../intake/delivery.ts'
 import { encodePair } from '../intake/index.ts'
 
-/** The colon keeps clients from sending to it. */
-const MARKERS_TOPIC = 'ledgermq:notes'
 const MARKERS_TOPIC_BYTES = Buffer.from(MARKERS_TOPIC)
 const BODY = Buffer.from('-')
 /** Sizes of a stored marker, from a broker with an IPv4 and with an IPv6 address. */
@@ -76,17 +74,24 @@ export function mayHaveMarker(store: Store, name: string, sinceMs: number): bool
 
 /**
  * Resolves to the newest marker of this name stored at or after `sinceMs`, or null. Rejects if it
- * may be among damaged messages.
+ * may be among damaged messages or, with `includeTiered`, in unreadable parts of tiered storage.
  */
-export async function findMarker(store: Store, name: string, sinceMs = 0): Promise<Buffer | null> {
-  const { messages, unreadable } = await store.lookups.query({
+export async function findMarker(
+  store: Store,
+  name: string,
+  sinceMs = 0,
+  includeTiered = false
+): Promise<Buffer | null> {
+  const { messages, unreadable, incomplete } = await store.lookups.query({
     topic: MARKERS_TOPIC,
     key: name,
+    includeTiered,
     maxMessages: 1,
     beginTimestamp: sinceMs,
     endTimestamp: Number.MAX_SAFE_INTEGER
   })
   if (unreadable > 0) throw unreadableError()
+  if (incomplete !== undefined) throw new Error(`tiered storage cannot be searched: ${incomplete}`)
   return messages[0] ?? null
 }
 
