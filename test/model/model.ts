@@ -45,6 +45,8 @@ export interface Expectation {
   attempt: number
   /** Whether at-least-once delivery applies: attempts may repeat, even after a success. */
   mayRepeat: boolean
+  /** Whether its repetitions may end in further dead letters. */
+  mayDieTwice: boolean
   /** A resent message succeeds, and has lost its position in the order. */
   isResent: boolean
   lastDeliveryMs: number
@@ -54,6 +56,20 @@ export interface Expectation {
   mayBeReturned: boolean
 }
 
+export function allowRepeats(expectation: Expectation): void {
+  expectation.mayRepeat = true
+  expectation.mayDieTwice = true
+}
+
+/**
+ * Records that the last delivery overlaps a restart. A retry may then be stored twice, but a dead
+ * letter is not: the new leader finds it.
+ */
+export function overlapRestart(expectation: Expectation): void {
+  expectation.mayRepeat = true
+  expectation.mayDieTwice ||= expectation.attempt <= RETRIES + 1
+}
+
 export class Group {
   readonly name: string
   readonly topic: Topic
@@ -61,8 +77,6 @@ export class Group {
   readonly expected = new Map<Message, Expectation>()
   /** Least and greatest number of unresolved dead letters, by message name. */
   readonly deadLetters = new Map<string, { min: number; max: number }>()
-  /** The keys that it has received. */
-  readonly keys = new Set<string>()
   /** When its consumer started; null while it is stopped. */
   startedMs: number | null = null
   hasSeenRestart = false
@@ -87,7 +101,7 @@ export class Group {
       lostAttempts: 0,
       mayBeReturned: false
     }
-    const expectation = { ...fresh, delivery, mayRepeat }
+    const expectation = { ...fresh, delivery, mayRepeat, mayDieTwice: mayRepeat }
     this.expected.set(message, expectation)
     return expectation
   }
@@ -117,7 +131,7 @@ export class Group {
     for (const [message, each] of this.expected) {
       const isHeld = each.delivery !== 'forbidden' && message.fromMs <= nowMs
       if (!isHeld && each.lastDeliveryMs < nowMs - COMMIT_MS) continue
-      each.mayRepeat = true
+      allowRepeats(each)
       each.lostAttempts += 1
       if (message.failures + each.lostAttempts <= RETRIES) continue
       this.excuse(message)
@@ -150,19 +164,19 @@ export class Group {
     if (overtaken !== undefined) throw violation(`before ${overtaken.name}`)
 
     message.deliveries += 1
-    this.keys.add(message.key)
     expectation.lastDeliveryMs = nowMs
-    expectation.mayRepeat ||= isDisturbed
+    if (delivery !== 'forbidden') expectation.attempt = attempt + 1
+    if (isDisturbed) overlapRestart(expectation)
     const fails = !isResent && attempt <= message.failures
     if (fails && attempt > RETRIES) {
       const count = this.deadLetters.get(name) ?? { min: 0, max: 0 }
       // A new leader does not repeat a dead letter that is still unresolved.
       if (delivery !== 'forbidden') count.min = this.hasSeenRestart ? 1 : count.min + 1
-      count.max += expectation.mayRepeat ? Number.POSITIVE_INFINITY : 1
+      if (expectation.mayDieTwice) count.max = Number.POSITIVE_INFINITY
+      else if (delivery !== 'forbidden') count.max += 1
       this.deadLetters.set(name, count)
     }
     if (delivery === 'forbidden') return fails
-    expectation.attempt = attempt + 1
     expectation.delivery = fails && attempt <= RETRIES ? 'required' : 'forbidden'
     expectation.reason = fails ? 'dead-lettered' : 'acknowledged'
     return fails

@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import { Admin } from '../../src/client/index.ts'
 import { CLUSTER, NAME_SERVER, SEGMENT_BYTES } from './cluster.ts'
 import { check, command, groupAt, index, pick, topicAt } from './command.ts'
-import { type Group, type Message, precedes, type Topic } from './model.ts'
+import { allowRepeats, type Group, type Message, precedes, type Topic } from './model.ts'
 import type { World } from './world.ts'
 
 const FILLER = 'filler'
@@ -107,16 +107,10 @@ function moveGroup(world: World, group: Group, timeMs: number): void {
     if (message.fromMs >= timeMs) {
       const isKept = !message.mayBeGone || isLatestValue(group.topic, message)
       group.expect(message, isKept ? 'required' : 'optional', mayWait || message.mayBeTwice)
-    } else if (mayWait || isCopyInTopic) group.expect(message, 'optional', true)
-    else if (isUnread(group, message)) group.excuse(message)
+    } else if (isResent && !isCopyInTopic) continue
+    else if (mayWait || isCopyInTopic) group.expect(message, 'optional', true)
     else if (delivery !== 'forbidden') group.forbid(message, 'skipped')
   }
-}
-
-/** A reset affects only the lite topics that a group subscribes to, or has read. */
-function isUnread(group: Group, { key }: Message): boolean {
-  const isSubscriber = group.topic.kind === 'lite' && group === group.topic.groups[1]
-  return isSubscriber && group.startedMs === null && !group.keys.has(key)
 }
 
 function isLatestValue(topic: Topic, message: Message): boolean {
@@ -135,9 +129,8 @@ export const recreateTopic = command(1, { topic: index }, async (world, args) =>
   // An orderly consumer retries in place, so it may still hold a message that it has just failed.
   for (const group of topic.groups.filter(({ isOrderly }) => isOrderly))
     for (const expectation of group.expected.values())
-      if (world.nowMs - expectation.lastDeliveryMs < 1_500) expectation.mayRepeat = true
+      if (world.nowMs - expectation.lastDeliveryMs < 1_500) allowRepeats(expectation)
   topic.jobs.clear()
-  for (const group of topic.groups) group.keys.clear()
   topic.deduplicated.clear()
   await world.createTopic(topic)
 })

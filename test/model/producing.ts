@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import type { JobOptions, TransactionalSend } from '../../src/client/index.ts'
 import { HABITS, STEP_TOPICS } from './chains.ts'
 import { check, command, index, pick, topicAt } from './command.ts'
-import { type Message, RETRIES, TICK_PERIOD_MS, type Topic } from './model.ts'
+import { allowRepeats, type Message, RETRIES, TICK_PERIOD_MS, type Topic } from './model.ts'
 import { KEYS, type World } from './world.ts'
 
 /** Longer than the rest of a run, so that retention meets waiting messages. */
@@ -27,7 +27,7 @@ function routing({ kind }: Topic, key: string): Pick<JobOptions, 'keys' | 'shard
 function markTwice(topic: Topic, message: Message): void {
   message.mayBeTwice = true
   if (message.state === 'void') return
-  for (const group of topic.groups) group.expected.get(message)!.mayRepeat = true
+  for (const group of topic.groups) allowRepeats(group.expected.get(message)!)
 }
 
 /** Rethrows the error of a send, unless the only broker is down and has taken the route along. */

@@ -3,7 +3,7 @@ import { type Client, connect, type PushConsumer, RetryLater } from '../../src/c
 import type { Platform } from '../../src/platform/index.ts'
 import { Chains } from './chains.ts'
 import { CLUSTER, type ModelCluster, NAME_SERVER } from './cluster.ts'
-import { type Group, type Kind, RETRIES, TICK_PERIOD_MS, Topic } from './model.ts'
+import { type Group, type Kind, overlapRestart, RETRIES, TICK_PERIOD_MS, Topic } from './model.ts'
 
 /** Sharding keys, lite topics, and keys of compacted values. */
 export const KEYS = ['k0', 'k1', 'k2'] as const
@@ -229,7 +229,7 @@ export class World {
     for (const group of this.groups) {
       group.hasSeenRestart = true
       for (const each of group.expected.values())
-        if (each.lastDeliveryMs > this.nowMs - QUIET_BEFORE_MS) each.mayRepeat = true
+        if (each.lastDeliveryMs > this.nowMs - QUIET_BEFORE_MS) overlapRestart(each)
     }
     this.#restart = (async () => {
       await this.pause(afterMs)

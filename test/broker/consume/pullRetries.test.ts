@@ -1,5 +1,10 @@
 import t from 'tap'
-import { parseOffsetMessageId, RequestCode, ResponseCode } from '../../../src/protocol/index.ts'
+import {
+  JobRequestCode,
+  parseOffsetMessageId,
+  RequestCode,
+  ResponseCode
+} from '../../../src/protocol/index.ts'
 import { serving, startBroker, until } from '../helpers.ts'
 import { messagesOf, PopClient } from '../popClient.ts'
 
@@ -59,4 +64,21 @@ t.test('a group that changes from PULL to POP gets what it had sent back', async
     'those of other topics wait for their pops'
   )
   t.strictSame(await popped('A'), [], 'once')
+})
+
+t.test('a group that changes from ordered POP to PULL', async t => {
+  const broker = await startBroker(t)
+  await serving(broker)
+  const client = new PopClient(t, broker.address)
+  await client.send('T', 'first', { queueId: 0 })
+  await client.popped('T', { order: true })
+  const resend = async () => {
+    const head = { properties: 'KEYS\u0001k\u0002', flag: 0, sysFlag: 0, bornTimestamp: 0 }
+    const fields = { topic: 'T', group: 'G', ...head }
+    const response = await client.ask(JobRequestCode.RESEND_MESSAGE, fields, Buffer.from('copy'))
+    return response.extFields?.['resent']
+  }
+  t.equal(await resend(), 'true')
+  await client.heartbeat('G', { T: {}, '%RETRY%G': {} })
+  t.equal(await resend(), 'false', 'is resent messages through the retry topic that it pulls')
 })

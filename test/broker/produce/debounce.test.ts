@@ -1,0 +1,21 @@
+import t from 'tap'
+import { JobRequestCode } from '../../../src/protocol/index.ts'
+import { serving, startBroker, TestClient } from '../helpers.ts'
+
+t.test('the retry of a debounced send does not replace the send that replaced it', async t => {
+  const broker = await startBroker(t)
+  await serving(broker)
+  const client = new TestClient(t, broker.address)
+  const send = async (id: string): Promise<string | undefined> => {
+    const props = { UNIQ_KEY: id, TIMER_DELAY_MS: '3600000' }
+    const debounce = { mode: 'DEBOUNCE', deduplicationKey: 'k' }
+    const fields = { ...client.sendFields('T', { props, queueId: 0 }), ...debounce }
+    const response = await client.ask(JobRequestCode.SEND_UNIQUE, fields, Buffer.from(id))
+    t.equal(response.code, 0, response.remark ?? id)
+    return response.extFields?.['msgId']
+  }
+  const older = await send('A1')
+  const newer = await send('B2')
+  t.not(newer, older)
+  t.equal(await send('A1'), newer)
+})
