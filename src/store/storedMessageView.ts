@@ -269,8 +269,8 @@ export function propertyOf(
 }
 
 /**
- * The topic of marker records, which are in no queue: only the key index finds them. The colon keeps
- * clients from sending to it.
+ * The topic of marker records, which are in no queue: only the key index finds them. The colon
+ * keeps clients from sending to it.
  */
 export const MARKERS_TOPIC = 'ledgermq:notes'
 const MARKERS_TOPIC_BYTES = Buffer.from(MARKERS_TOPIC)

@@ -39,7 +39,7 @@ export class EarlierDeadLetters {
     this.#hasResent = true
   }
 
-  /** Resolves to whether the group has such a dead letter of a stored message. False if in doubt. */
+  /** Resolves to whether the group has such a dead letter of a message. False if in doubt. */
   async has(group: string, message: StoredMessage): Promise<boolean> {
     // A producer may reuse an id, but then its message has a later position.
     return ((await this.#find(group, message))?.physicalOffset ?? -1) > message.physicalOffset

@@ -106,7 +106,10 @@ t.test('lite topics', async t => {
     const first = await one.receive({ max: 32 })
     await until(() => offset() > 0)
     t.equal(offset(), 20)
-    t.match([...first, ...(await one.receive())], { length: 1, 0: { body: 'own' } })
+    t.match([...first, ...(await one.receive({ pollMs: 10_000 }))], {
+      length: 1,
+      0: { body: 'own' }
+    })
   })
 
   t.test('wake a client that waits', async t => {
@@ -310,7 +313,7 @@ t.test('lite topics expire when nobody needs them', async t => {
     store: {
       tables: store.tables,
       queues: store.queues,
-      lookups: store.lookups,
+      lookups: { offloadedMs: 0 },
       raft: store.raft,
       losses: store.losses,
       dates: { storeMs: () => clock.wallMs() },
@@ -342,9 +345,7 @@ t.test('lite topics expire when nobody needs them', async t => {
   await all.drain()
   await one.sendLite('unread', '1')
   t.match(await left(16), /^(read unread|unread read)$/)
-  const segments = [{ firstPosition: -1, lastStoreMs: clock.wallMs() }]
-  const { light, trim, topics, groups } = store.tables
-  stage.store.tables = { light, trim, topics, groups, tiered: { segments } } as never
+  stage.store.lookups.offloadedMs = clock.wallMs()
   t.equal(await left(2), 'unread', 'tiered storage does not keep those that were read')
   term.end()
 })
