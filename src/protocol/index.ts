@@ -210,6 +210,7 @@ export {
   decodeProperties,
   encodeProperties,
   findProperty,
+  internedProperty,
   javaHash,
   javaHashOfBytes,
   MessageProperty,
@@ -251,6 +252,8 @@ export {
   type MessageFields,
   type StoredMessage,
   storedMessageSize,
+  storedPropertyOf,
+  storedTopicOf,
   writeStoredMessage
 } from './storedMessage.ts'
 export {

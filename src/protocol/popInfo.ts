@@ -36,6 +36,7 @@ export function popRetryTopics(topic: string, group: string): readonly [v1: stri
 
 /** Returns the original topic if `topic` is a group's POP retry topic, otherwise `topic` itself. */
 export function poppedTopicOf(topic: string, group: string): string {
+  if (!topic.startsWith(RETRY_PREFIX)) return topic
   const prefix = popRetryTopics('', group).find(each => topic.startsWith(each))
   return prefix === undefined ? topic : topic.slice(prefix.length)
 }

@@ -3,6 +3,8 @@
  * omit the last 02. Pairs without a name or a value are ignored; a later pair replaces an earlier
  * one of the same name.
  */
+import { names } from './hot/names.ts'
+
 const NAME_END = 0x01
 const PAIR_END = 0x02
 
@@ -123,23 +125,38 @@ export function findProperty(
   into: ByteRange
 ): boolean {
   const nameBytes = name.length
-  let found = false
-  let at = start
-  while (at < end) {
+  // Searching backwards ends early, most of all for the properties that the broker appends.
+  for (let at = end - nameBytes - 2; at >= start; at--) {
+    if (bytes[at + nameBytes] !== NAME_END || (at > start && bytes[at - 1] !== PAIR_END)) continue
     let matched = 0
-    while (matched < nameBytes && at + matched < end && bytes[at + matched] === name[matched])
-      matched++
-    let pairEnd = at + matched
-    while (pairEnd < end && bytes[pairEnd] !== PAIR_END) pairEnd++
+    while (matched < nameBytes && bytes[at + matched] === name[matched]) matched++
+    if (matched < nameBytes) continue
     const valueAt = at + nameBytes + 1
-    if (matched === nameBytes && valueAt < pairEnd && bytes[valueAt - 1] === NAME_END) {
-      into.start = valueAt
-      into.end = pairEnd
-      found = true
-    }
-    at = pairEnd + 1
+    let pairEnd = valueAt
+    while (pairEnd < end && bytes[pairEnd] !== PAIR_END) pairEnd++
+    if (pairEnd === valueAt) continue
+    into.start = valueAt
+    into.end = pairEnd
+    return true
   }
-  return found
+  return false
+}
+
+const interned = new ByteRange()
+
+/**
+ * Returns the value of a property that many messages share, such as a topic, or null if it is
+ * missing. A repeated value costs no allocation.
+ */
+export function internedProperty(
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+  name: Uint8Array
+): string | null {
+  return findProperty(bytes, start, end, name, interned)
+    ? names.text(bytes, interned.start, interned.end - interned.start)
+    : null
 }
 
 /** Finds a few properties in one pass over raw bytes, and decodes only those that are read. */
@@ -150,10 +167,10 @@ export class PropertyFinder {
   readonly #ranges: number[]
   #bytes: Buffer = Buffer.alloc(0)
 
-  constructor(names: readonly string[]) {
-    this.#names = names
-    this.#encoded = names.map(name => Buffer.from(name))
-    this.#ranges = names.flatMap(() => [0, 0])
+  constructor(wanted: readonly string[]) {
+    this.#names = wanted
+    this.#encoded = wanted.map(name => Buffer.from(name))
+    this.#ranges = wanted.flatMap(() => [0, 0])
   }
 
   /** Scans encoded properties by the rules of `decodeProperties`, replacing the previous result. */

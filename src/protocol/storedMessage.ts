@@ -3,7 +3,12 @@ import { DataViewCache, getInt32, getInt64, setInt64 } from './bytes.ts'
 import { ProtocolError } from './errors.ts'
 import { decodeHost, type Host } from './hosts.ts'
 import { names } from './hot/names.ts'
-import { ByteRange, decodeProperties, PROPERTIES_BYTES_MAX } from './properties.ts'
+import {
+  ByteRange,
+  decodeProperties,
+  internedProperty,
+  PROPERTIES_BYTES_MAX
+} from './properties.ts'
 import {
   BORN_HOST_AT,
   BORN_TIMESTAMP_AT,
@@ -85,6 +90,18 @@ export function decodeStoredMessage(bytes: Buffer, at = 0, end = bytes.length): 
     topic: names.text(bytes, topic.start, topic.end - topic.start),
     properties: decodeProperties(bytes, properties.start, properties.end)
   }
+}
+
+/** Returns the topic of the message at `at`, without decoding the rest. */
+export function storedTopicOf(bytes: Uint8Array, at = 0): string {
+  getTopicRange(bytes, at, topic)
+  return names.text(bytes, topic.start, topic.end - topic.start)
+}
+
+/** Like `internedProperty`, for the message at `at`. */
+export function storedPropertyOf(bytes: Uint8Array, name: Uint8Array, at = 0): string | null {
+  getPropertiesRange(bytes, at, properties)
+  return internedProperty(bytes, properties.start, properties.end, name)
 }
 
 /**

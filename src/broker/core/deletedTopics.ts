@@ -1,13 +1,11 @@
 /** Recognizes stored messages whose topic was deleted after they were stored (R-P3). */
 import {
-  ByteRange,
-  findProperty,
   getPhysicalOffset,
-  getPropertiesRange,
-  getTopicRange,
   isHoldingTopic,
   MessageProperty,
-  RETRY_PREFIX
+  RETRY_PREFIX,
+  storedPropertyOf,
+  storedTopicOf
 } from '../../protocol/index.ts'
 import type { MessageFilter, Store, StoreTables } from '../../store/index.ts'
 
@@ -15,24 +13,15 @@ const REAL_TOPIC = Buffer.from(MessageProperty.REAL_TOPIC)
 const RETRY_TOPIC = Buffer.from(MessageProperty.RETRY_TOPIC)
 /** Cost of inspecting a message's properties once; see `MessageFilter.work`. */
 const WORK_PER_MESSAGE = 100
-const range = new ByteRange()
 
 /**
  * Returns the topics whose deletion also deletes a stored message: its current or target topic, and
  * for a retry also its original topic.
  */
 function topicsOf(bytes: Uint8Array, at: number): string[] {
-  const buffer =
-    bytes instanceof Buffer ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
-  const text = (): string => buffer.toString('utf8', range.start, range.end)
-  const property = (name: Buffer): string | null => {
-    getPropertiesRange(bytes, at, range)
-    return findProperty(bytes, range.start, range.end, name, range) ? text() : null
-  }
-  getTopicRange(bytes, at, range)
-  const own = text()
-  const target = (isHoldingTopic(own) ? property(REAL_TOPIC) : null) ?? own
-  const origin = target.startsWith(RETRY_PREFIX) ? property(RETRY_TOPIC) : null
+  const own = storedTopicOf(bytes, at)
+  const target = (isHoldingTopic(own) ? storedPropertyOf(bytes, REAL_TOPIC, at) : null) ?? own
+  const origin = target.startsWith(RETRY_PREFIX) ? storedPropertyOf(bytes, RETRY_TOPIC, at) : null
   return origin ? [origin, target] : [target]
 }
 

@@ -18,8 +18,8 @@ export class InternTable {
     this.#names = new Array(slots).fill(new Uint8Array(0))
   }
 
-  text(bytes: Buffer, at: number, length: number): string {
-    if (length > NAME_BYTES_MAX) return bytes.toString('utf8', at, at + length)
+  text(bytes: Uint8Array, at: number, length: number): string {
+    if (length > NAME_BYTES_MAX) return decode(bytes, at, length)
     // Hashes sixteen bytes of a long name. Names that differ elsewhere only share a slot: slower,
     // not wrong.
     const step = length <= 16 ? 1 : length >> 4
@@ -33,9 +33,13 @@ export class InternTable {
       const text = this.#texts[slot]
       if (same === length && text !== undefined) return text
     }
-    const text = bytes.toString('utf8', at, at + length)
+    const text = decode(bytes, at, length)
     this.#names[slot] = new Uint8Array(bytes.subarray(at, at + length))
     this.#texts[slot] = text
     return text
   }
+}
+
+function decode({ buffer, byteOffset }: Uint8Array, at: number, length: number): string {
+  return Buffer.from(buffer, byteOffset + at, length).toString()
 }

@@ -200,18 +200,25 @@ export class Appender implements ProposalSource {
     freesSpace = false
   ): AppendRejection | null {
     // The topic's queues restart after its deletion, so the deletion must be the end of its entry.
-    if (commands.some(command => command.type === 'deleteTopic')) return 'illegal'
-    const encoded = commands.map(encodeCommand)
+    const encoded: Buffer[] = []
+    for (const command of commands) {
+      if (command.type === 'deleteTopic') return 'illegal'
+      encoded.push(encodeCommand(command))
+    }
     this.#evictCursors()
     let size = 0
     const offsets = this.#light.assignAll(messages)
-    for (const [i, message] of messages.entries()) {
+    const cursors: TopicCursor[] = []
+    for (let i = 0; i < messages.length; i++) {
+      const message = messages[i]!
       const cursor = this.#cursors.get(message.topic) ?? this.#newCursor(message.topic)
-      const rejection =
-        typeof cursor === 'string' ? cursor : messageRejection(message, offsets[i]!.length)
+      if (typeof cursor === 'string') return this.#rejected(cursor)
+      const rejection = messageRejection(message, offsets[i]!.length)
       if (rejection !== null) return this.#rejected(rejection)
-      if (this.isBeingDeleted(message.topic)) return this.#rejected('topicDeleted')
-      size += this.#writer.prepare(message, (cursor as TopicCursor).topicBytes, offsets[i]!)
+      if (cursor.deleted && this.isBeingDeleted(message.topic))
+        return this.#rejected('topicDeleted')
+      size += this.#writer.prepare(message, cursor.topicBytes, offsets[i]!)
+      cursors.push(cursor)
     }
     if (messages.length === 0) return this.#rejected('illegal')
     let commandBytes = 0
@@ -219,13 +226,12 @@ export class Appender implements ProposalSource {
     const rejection = this.#intakeRejection(size + commandBytes, freesSpace)
     if (rejection !== null) return this.#rejected(rejection)
     const batch = this.#batchFor(size + commandBytes + TRAILER_LENGTH_BYTES)
-    waiter.physicalOffsets.length = 0
-    waiter.queueOffsets.length = 0
-    for (const [i, message] of messages.entries()) {
-      const cursor = this.#cursors.get(message.topic)!
-      const bytes = this.#writer.prepare(message, cursor.topicBytes, offsets[i]!)
-      waiter.queueOffsets.push(this.#write(batch, cursor, message, bytes))
-      waiter.physicalOffsets.push(this.#lastBodyOffset)
+    waiter.physicalOffsets = new Array(messages.length)
+    waiter.queueOffsets = new Array(messages.length)
+    for (let i = 0; i < messages.length; i++) {
+      const bytes = this.#writer.prepare(messages[i]!, cursors[i]!.topicBytes, offsets[i]!)
+      waiter.queueOffsets[i] = this.#write(batch, cursors[i]!, messages[i]!, bytes)
+      waiter.physicalOffsets[i] = this.#lastBodyOffset
     }
     waiter.queueOffset = waiter.queueOffsets[0]!
     waiter.physicalOffset = waiter.physicalOffsets[0]!

@@ -29,9 +29,16 @@ export function originOf(message: StoredMessageView, seed: number): Uint8Array |
   if (at < 0) return null
   const { bytes, propertiesStart: start, propertiesEnd: end } = message
   // A client can choose a topic name with the same seed.
-  if (NAMES[at]!.compare(bytes, message.topicStart, message.topicEnd) !== 0) return null
+  const { topicStart, topicEnd } = message
+  if (topicEnd - topicStart !== NAMES[at]!.length || !isAt(bytes, topicStart, NAMES[at]!))
+    return null
   if (!findProperty(bytes, start, end, REAL_TOPIC, range)) return null
-  if (RETRY.every((byte, i) => bytes[range.start + i] === byte))
-    findProperty(bytes, start, end, RETRY_TOPIC, range)
+  if (isAt(bytes, range.start, RETRY)) findProperty(bytes, start, end, RETRY_TOPIC, range)
   return bytes.subarray(range.start, range.end)
+}
+
+/** For so few bytes, a loop costs less than `Buffer.compare`. */
+function isAt(bytes: Uint8Array, at: number, text: Uint8Array): boolean {
+  for (let i = 0; i < text.length; i++) if (bytes[at + i] !== text[i]) return false
+  return true
 }

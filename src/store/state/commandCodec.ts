@@ -79,5 +79,7 @@ function encodeJson({ type: _, ...body }: Command): Buffer {
 
 function decodeBody(type: string, bytes: Buffer): Command {
   const { codec } = COMMAND_TYPES.get(type)!
-  return { type, ...(codec?.decode(bytes) ?? JSON.parse(bytes.toString('utf8'))) } as Command
+  const command = codec?.decode(bytes) ?? JSON.parse(bytes.toString('utf8'))
+  command.type = type
+  return command as Command
 }

@@ -84,6 +84,7 @@ export function isLastCopy({ bytes, propertiesStart, propertiesEnd }: StoredMess
 
 /** Whether a message, which is in no consume queue, is a copy. */
 export function isCopy({ bytes, topicStart, topicEnd }: StoredMessageView): boolean {
+  if (topicEnd - topicStart !== topicBytes.length) return false
   return topicBytes.compare(bytes, topicStart, topicEnd) === 0
 }
 

@@ -13,8 +13,12 @@ export const CANCELLED = 'withdrawn:'
 type Mark = readonly [level: number, offset: number] | readonly []
 const codec = numberLists<Mark>()
 
+/** Consecutive calls are mostly for one topic, and a new name must be hashed again. */
+let last = { topic: '', marks: new ValueMap(CANCELLED, codec) }
+
 export function cancelledOf(topic: string): ValueMap<Mark> {
-  return new ValueMap(CANCELLED + topic, codec)
+  if (topic !== last.topic) last = { topic, marks: new ValueMap(CANCELLED + topic, codec) }
+  return last.marks
 }
 
 /** `position` is that of the message in the log. */

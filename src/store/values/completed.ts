@@ -12,8 +12,12 @@ export const COMPLETED = 'completed:'
 type Mark = readonly [topic: string, queueTopic: string, queueId: number, offset: number]
 const codec = jsonValues<Mark>()
 
+/** Consecutive calls are mostly for one group, and a new name must be hashed again. */
+let last = { group: '', marks: new ValueMap(COMPLETED, codec) }
+
 export function completedOf(group: string): ValueMap<Mark> {
-  return new ValueMap(COMPLETED + group, codec)
+  if (group !== last.group) last = { group, marks: new ValueMap(COMPLETED + group, codec) }
+  return last.marks
 }
 
 /** `position` is that of the message in the log. */
