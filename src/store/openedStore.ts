@@ -138,6 +138,7 @@ export class OpenedStore implements StateMachine {
       ...parts,
       readable,
       clock,
+      blocks,
       disk,
       machine,
       appender: this.appender,

@@ -3,7 +3,7 @@
  * rare, so promises are fine here.
  */
 
-import { type Clock, reasonOf } from '../../platform/index.ts'
+import { type Blocks, type Clock, reasonOf } from '../../platform/index.ts'
 import { getUint32, NO_GAPS, STORED_MESSAGE_FIXED_BYTES } from '../../protocol/index.ts'
 import { ENTRY_HEADER_BYTES, EntryKind, type LogReader } from '../../raft/index.ts'
 import type { KeyValueStore } from '../database/keyValueStore.ts'
@@ -71,6 +71,7 @@ export interface KeyQueryResult {
 
 export interface LookupsHost {
   readonly clock: Clock
+  readonly blocks: Blocks
   readonly queues: QueueTable
   readonly readable: ReadableQueues
   readonly state: KeyValueStore
@@ -108,23 +109,33 @@ export class Lookups {
    * ids come from clients.
    */
   messageAt(position: number, wait?: BucketWait): Promise<Buffer | null> {
-    const recent = this.#peekMessage(position)
-    if (recent !== null) return Promise.resolve(recent)
+    const recent = this.peekMessage(position)
+    // A view would exclude its block of the log's memory from reuse, which costs more than a copy.
+    if (recent !== null) return Promise.resolve(Buffer.from(recent))
     return this.messageAtOrThrow(position, wait).catch(() => null)
   }
 
-  /** Returns null if the message is not in memory. Saves most deliveries five promises. */
-  #peekMessage(position: number): Buffer | null {
+  /**
+   * Like `messageAt`, but returns null if the message is not in memory. The view is valid only until
+   * the caller returns or awaits.
+   */
+  peekMessage(position: number): Buffer | null {
     const [current = position] = this.#host.tables.collect('copyOf', position)
-    const log = this.#host.log()
     try {
-      const head = this.#isLocal(current) ? log.peek(current, MESSAGE_HEAD_BYTES) : null
-      const message = head && this.#checked(log.peek(current, messageSize(head)), current)
+      const head = this.#isLocal(current) ? this.#peek(current, MESSAGE_HEAD_BYTES) : null
+      const message = head && this.#checked(this.#peek(current, messageSize(head)), current)
       return message && originalOf(message)
     } catch {
       // No message starts at this position.
       return null
     }
+  }
+
+  /** Returns a view that nothing holds but the log's own cache. */
+  #peek(position: number, length: number): Buffer | null {
+    const view = this.#host.log().peek(position, length, true)
+    if (view !== null) this.#host.blocks.release(view)
+    return view
   }
 
   /**

@@ -355,14 +355,15 @@ export class PopReader {
       tagHashes,
       filter,
       repairTimeoutMs: repairWaitMs,
-      bucketWait: taken.bucketWait
+      bucketWait: taken.bucketWait,
+      holdsChunks: true
     })
   }
 
   #addMessages(pop: PopRequest, taken: PopResult, queue: PopQueueRef, read: QueueRead): void {
     const { offset: startOffset, result } = read
     const { group, topic, queueId } = queue
-    const all = messagesIn(result)
+    const all = messagesIn(result, this.#broker.platform.blocks)
     const stored = isLightQueue(topic) ? deliverablePrefix(all, pop, this.#broker.store) : all
     if (stored.length === 0) {
       taken.moved = true

@@ -1,4 +1,5 @@
 /** Turns what a pop has read into the messages that it delivers. */
+import type { Blocks } from '../../../platform/index.ts'
 import {
   ByteRange,
   getPhysicalOffset,
@@ -16,11 +17,12 @@ import { underOwnTopic, underTopic } from '../delivery/retryMessage.ts'
 
 const range = new ByteRange()
 
-export function messagesIn({ chunks }: PullResult): Buffer[] {
+/** Returns copies of the messages, and releases the chunks, which the pull must have held. */
+export function messagesIn({ chunks }: PullResult, blocks: Blocks): Buffer[] {
   const stored: Buffer[] = []
   for (const chunk of chunks) {
-    // The chunk is a view of the log's memory and valid only in this event loop tick.
     const bytes = Buffer.from(chunk)
+    blocks.release(chunk)
     for (let at = 0; at < bytes.length; ) {
       const end = at + getTotalSize(bytes, at)
       stored.push(end - at === bytes.length ? bytes : bytes.subarray(at, end))
