@@ -15,6 +15,7 @@ import {
 } from './transactions.ts'
 
 const RECORD = 'H'
+const POSITION_BYTES = 8
 
 export interface TransactionsView {
   /** Half messages neither committed nor rolled back, by log position, oldest first. */
@@ -55,7 +56,8 @@ function close({ unresolved, waitingValues }: Needs, { physicalOffset }: Close):
 
 /** Returns `prefix` followed by the position as i64. */
 function withPosition(prefix: string, position: number): Buffer {
-  const bytes = Buffer.from(`${prefix}........`)
+  const bytes = Buffer.allocUnsafe(prefix.length + POSITION_BYTES)
+  if (prefix !== '') bytes.write(prefix)
   putInt64(bytes, prefix.length, position)
   return bytes
 }

@@ -4,7 +4,14 @@
  * checks and remove it. The message stays in the log, which is not trimmed past the oldest of them
  * unless the leader has relocated them (relocated.ts).
  */
-import { getInt64, getUint32, MessageProperty, putInt32, putInt64 } from '../../protocol/index.ts'
+import {
+  getInt64,
+  getUint32,
+  internedProperty,
+  MessageProperty,
+  putInt32,
+  putInt64
+} from '../../protocol/index.ts'
 import { QuotaUsage } from '../state/quotaUsage.ts'
 import { propertyOf, type StoredMessageView } from '../storedMessageView.ts'
 
@@ -62,6 +69,8 @@ export class TransactionTable {
   readonly topicUsage = new QuotaUsage()
   /** Physical offsets of the records that the next checkpoint writes. */
   #dirty = new Set<number>()
+  /** Transactions from this position on were opened since the last checkpoint. */
+  #unwrittenFrom = Number.POSITIVE_INFINITY
   #opened: UnresolvedTransaction[] = []
 
   get byOffset(): ReadonlyMap<number, UnresolvedTransaction> {
@@ -76,8 +85,9 @@ export class TransactionTable {
       checks: 0,
       checkedMs: 0,
       group: groupOf(message),
-      topic: propertyOf(message, topicName, 'utf8') ?? ''
+      topic: nameIn(message, topicName) ?? ''
     })
+    this.#unwrittenFrom = Math.min(this.#unwrittenFrom, transaction.physicalOffset)
     this.#dirty.add(transaction.physicalOffset)
     this.#opened.push(transaction)
   }
@@ -93,20 +103,17 @@ export class TransactionTable {
   takeDirty(): ReadonlySet<number> {
     const dirty = this.#dirty
     this.#dirty = new Set()
+    this.#unwrittenFrom = Number.POSITIVE_INFINITY
     return dirty
   }
 
-  /** Adds a transaction that was applied, or comes from the state database. */
-  put(transaction: UnresolvedTransaction): UnresolvedTransaction {
-    const { physicalOffset } = transaction
-    this.close(physicalOffset)
-    const kept = {
-      ...transaction,
-      group: this.usage.add(transaction.group),
-      topic: this.topicUsage.add(transaction.topic)
-    }
-    this.#byOffset.set(physicalOffset, kept)
-    return kept
+  /** Adds a transaction that was applied, or comes from the state database. Keeps the object. */
+  put(transaction: Mutable): UnresolvedTransaction {
+    this.close(transaction.physicalOffset)
+    transaction.group = this.usage.add(transaction.group)
+    transaction.topic = this.topicUsage.add(transaction.topic)
+    this.#byOffset.set(transaction.physicalOffset, transaction)
+    return transaction
   }
 
   /** Returns false if the transaction is already resolved. */
@@ -115,7 +122,9 @@ export class TransactionTable {
     if (transaction === undefined) return false
     this.usage.remove(transaction.group)
     this.topicUsage.remove(transaction.topic)
-    this.#dirty.add(physicalOffset)
+    // Most transactions end before the next checkpoint, and never have a record to delete.
+    if (physicalOffset >= this.#unwrittenFrom) this.#dirty.delete(physicalOffset)
+    else this.#dirty.add(physicalOffset)
     return this.#byOffset.delete(physicalOffset)
   }
 
@@ -149,8 +158,12 @@ export class TransactionTable {
   }
 }
 
+function nameIn(message: StoredMessageView, name: Buffer): string | null {
+  return internedProperty(message.bytes, message.propertiesStart, message.propertiesEnd, name)
+}
+
 function groupOf(message: StoredMessageView): string {
-  const group = propertyOf(message, groupName, 'utf8') ?? ''
+  const group = nameIn(message, groupName) ?? ''
   return group.length <= GROUP_CHARACTERS_MAX ? group : ''
 }
 

@@ -11,6 +11,7 @@ const LOWER_CASE = 0x20
 /** Bytes reserved for properties that the broker adds to a message. */
 const ADDITIONS_MAX = 2_048
 
+const TRUE = Buffer.from('true')
 const DELAY_NAME = Buffer.from(MessageProperty.DELAY)
 const WAIT_NAME = Buffer.from(MessageProperty.WAIT)
 const POP_NAME = Buffer.from(MessageProperty.POP_CK)
@@ -52,12 +53,9 @@ function indexOfEnd(bytes: Uint8Array, at: number, end: number): number {
 
 /** Reads `TRUE` in any case, like Java's parseBoolean. */
 function isTrue(bytes: Uint8Array, at: number, end: number): boolean {
-  return (
-    end - at === 4 &&
-    Buffer.from(bytes.buffer, bytes.byteOffset + at, 4)
-      .toString('latin1')
-      .toLowerCase() === 'true'
-  )
+  if (end - at !== TRUE.length) return false
+  for (let i = 0; i < TRUE.length; i++) if ((bytes[at + i]! | LOWER_CASE) !== TRUE[i]) return false
+  return true
 }
 
 /**

@@ -1,5 +1,6 @@
 import { PUB, topicNeed } from '../../../access/index.ts'
 import {
+  decodeStoredMessage,
   MessageProperty,
   offsetMessageId,
   type RemotingCommand,
@@ -71,7 +72,8 @@ export function checkCommand(
   checks: number,
   brokerName: string
 ): RemotingCommand {
-  const { bytes, stored } = half
+  const { bytes } = half
+  const stored = decodeStoredMessage(bytes)
   const hostAt = storeHostAt(stored.sysFlag)
   const storeHost = bytes.subarray(hostAt, hostAt + storeHostBytes(stored.sysFlag))
   const uniqueKey = stored.properties.get(MessageProperty.UNIQ_KEY)

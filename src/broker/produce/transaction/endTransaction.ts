@@ -1,5 +1,6 @@
 import { PUB, type Sender, topicNeed } from '../../../access/index.ts'
 import {
+  getQueueOffset,
   MessageProperty,
   MessageSysFlag,
   optionalBoolean,
@@ -9,7 +10,8 @@ import {
   requiredInt,
   requiredLong,
   requiredText,
-  response
+  response,
+  storedPropertyOf
 } from '../../../protocol/index.ts'
 import { type AppendRejection, QuotaUsage } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
@@ -22,6 +24,7 @@ import { committedMessage, type HalfMessage, readHalf } from './halfMessage.ts'
 import { countEnded } from './metrics.ts'
 
 const NOT_FOUND = 'Find prepared transaction message failed'
+const IMMUNITY_NAME = Buffer.from(MessageProperty.CHECK_IMMUNITY_TIME_IN_SECONDS)
 
 interface EndRequest {
   sender: Sender
@@ -74,9 +77,13 @@ export function endTransaction(
       if (!limit.admits(caller.account))
         return response(ResponseCode.SYSTEM_BUSY, 'too many transactions are being ended')
       running.add(caller.account)
-      return endings
-        .exclusively(end.physicalOffset, () => applyDecision(end, endings, broker))
-        .finally(() => running.remove(caller.account))
+      return endings.exclusively(end.physicalOffset, async () => {
+        try {
+          return await applyDecision(end, endings, broker)
+        } finally {
+          running.remove(caller.account)
+        }
+      })
     }
   }
 }
@@ -99,7 +106,11 @@ async function applyDecision(
   const { physicalOffset } = end
   const isDeleted = (): boolean => deletedTopicOf(broker.store.tables, half.bytes) !== null
   let message = end.commits && isOpen ? committedMessage(half, broker) : null
-  if (message !== null && !isDeleted())
+  if (
+    message !== null &&
+    broker.topics.isQueueClosed(message.topic, message.queueId) &&
+    !isDeleted()
+  )
     message = await forwardIfQueueMoved(message, physicalOffset, broker)
   const ending = await endings.close(physicalOffset, message)
   if (ending === 'ended' && end.commits && isDeleted())
@@ -120,18 +131,18 @@ function rejectionOf(
   half: HalfMessage,
   broker: ProduceContext
 ): RemotingCommand | null {
-  const { stored } = half
   const immunityMs = immunityOf(half, broker.config.values.transactionTimeOut)
-  const nowMs = broker.store.raft.timeMs()
-  const { storedMs = nowMs } = broker.store.tables.transactions.get(stored.physicalOffset) ?? {}
-  // As RocketMQ 5.3: after that time the check decides.
-  if (!end.fromCheck && immunityMs !== null && nowMs - storedMs > immunityMs)
-    return response(ResponseCode.ILLEGAL_OPERATION)
+  if (!end.fromCheck && immunityMs !== null) {
+    const nowMs = broker.store.raft.timeMs()
+    const { storedMs = nowMs } = broker.store.tables.transactions.get(half.physicalOffset) ?? {}
+    // As RocketMQ 5.3: after that time the check decides.
+    if (nowMs - storedMs > immunityMs) return response(ResponseCode.ILLEGAL_OPERATION)
+  }
   if (half.group !== end.group)
     return response(ResponseCode.SYSTEM_ERROR, 'The producer group wrong')
-  if (stored.queueOffset !== end.halfQueueOffset)
+  if (getQueueOffset(half.bytes, 0) !== end.halfQueueOffset)
     return response(ResponseCode.SYSTEM_ERROR, 'The transaction state table offset wrong')
-  if (stored.physicalOffset !== end.physicalOffset)
+  if (half.physicalOffset !== end.physicalOffset)
     return response(ResponseCode.SYSTEM_ERROR, 'The commit log offset wrong')
   return null
 }
@@ -140,9 +151,9 @@ function rejectionOf(
  * Returns the message's check immunity time in ms; the broker's if the value is not a number or is
  * -1; null if it has none.
  */
-function immunityOf({ stored }: HalfMessage, timeOutMs: number): number | null {
-  const text = stored.properties.get(MessageProperty.CHECK_IMMUNITY_TIME_IN_SECONDS) ?? ''
-  if (text === '') return null
+function immunityOf({ bytes }: HalfMessage, timeOutMs: number): number | null {
+  const text = storedPropertyOf(bytes, IMMUNITY_NAME)
+  if (text === null) return null
   const seconds = /^[+-]?\d{1,15}$/.test(text) ? Number(text) : -1
   return seconds === -1 ? timeOutMs : seconds * 1_000
 }

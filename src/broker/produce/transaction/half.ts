@@ -1,17 +1,19 @@
 import {
   ByteRange,
   findProperty,
+  internedProperty,
   MessageProperty,
   PROPERTIES_BYTES_MAX,
   RETRY_PREFIX,
   type SendHeader
 } from '../../../protocol/index.ts'
-import { encodePair, type PropertyScan } from '../intake/propertyScan.ts'
+import { type PropertyScan, pairText } from '../intake/propertyScan.ts'
 
 /** Bytes reserved for TRANSACTION_CHECK_TIMES, which a check adds. */
 const CHECK_TIMES_BYTES = 48
 const GROUP_NAME = Buffer.from(MessageProperty.PGROUP)
 const UNIQUE_KEY_NAME = Buffer.from(MessageProperty.UNIQ_KEY)
+const key = new ByteRange()
 
 /**
  * Returns whether TRAN_MSG = true makes this a half message. A message that a consumer sends back
@@ -28,20 +30,15 @@ export function isHalf(header: SendHeader, properties: PropertyScan): boolean {
  * the UNIQ_KEY. Returns it, '' if there is none, or null if the properties get too long.
  */
 export function appendHalfPairs(properties: PropertyScan, realTargetPairs: string): string | null {
-  const id = textOf(properties, UNIQUE_KEY_NAME)
-  if (!properties.appendPairs(realTargetPairs)) return null
-  if (id !== '' && !properties.append(encodePair(MessageProperty.TRANSACTION_ID, id))) return null
+  const id = findProperty(properties.bytes, 0, properties.length, UNIQUE_KEY_NAME, key)
+    ? properties.bytes.toString('utf8', key.start, key.end)
+    : ''
+  const idPair = id === '' ? '' : pairText(MessageProperty.TRANSACTION_ID, id)
+  if (!properties.appendPairs(realTargetPairs + idPair)) return null
   return properties.length + CHECK_TIMES_BYTES <= PROPERTIES_BYTES_MAX ? id : null
 }
 
 /** Returns PGROUP, the group that receives the transaction's checks; '' if there is none. */
-export function groupOfHalf(properties: PropertyScan): string {
-  return textOf(properties, GROUP_NAME)
-}
-
-function textOf({ stored }: PropertyScan, name: Buffer): string {
-  const value = new ByteRange()
-  return findProperty(stored, 0, stored.length, name, value)
-    ? stored.toString('utf8', value.start, value.end)
-    : ''
+export function groupOfHalf({ bytes, length }: PropertyScan): string {
+  return internedProperty(bytes, 0, length, GROUP_NAME) ?? ''
 }

@@ -3,12 +3,16 @@ import {
   bornHostBytes,
   decodeStoredMessage,
   encodeProperties,
+  getPhysicalOffset,
+  isStoredMessage,
   MessageProperty,
   MessageSysFlag,
   putPhysicalOffset,
   type StoredMessage,
   SystemTopic,
   storedMessageSize,
+  storedPropertyOf,
+  storedTopicOf,
   storeHostAt,
   storeHostBytes,
   writeStoredMessage
@@ -17,10 +21,14 @@ import type { MessageInput } from '../../../store/index.ts'
 import type { ProduceContext } from '../context.ts'
 import { copyForTopic } from '../intake/delivery.ts'
 
+const GROUP_NAME = Buffer.from(MessageProperty.PGROUP)
+const REAL_TOPIC_NAME = Buffer.from(MessageProperty.REAL_TOPIC)
+const REAL_QUEUE_NAME = Buffer.from(MessageProperty.REAL_QID)
+
 /** A half message as stored in the log, with its routing properties. */
 export interface HalfMessage {
   readonly bytes: Buffer
-  readonly stored: StoredMessage
+  readonly physicalOffset: number
   /** PGROUP; empty if there is none. */
   readonly group: string
   readonly realTopic: string
@@ -29,14 +37,13 @@ export interface HalfMessage {
 
 /** Returns null if these bytes are not a half message, or one without a valid target. */
 export function readHalf(bytes: Buffer): HalfMessage | null {
-  const stored = decodeStoredMessage(bytes)
-  if (stored.topic !== SystemTopic.TRANS_HALF) return null
-  const { properties } = stored
-  const realTopic = properties.get(MessageProperty.REAL_TOPIC)
-  const realQueueId = Number(properties.get(MessageProperty.REAL_QID))
-  if (realTopic === undefined || !Number.isInteger(realQueueId) || realQueueId < 0) return null
-  const group = properties.get(MessageProperty.PGROUP) ?? ''
-  return { bytes, stored, group, realTopic, realQueueId }
+  if (!isStoredMessage(bytes, 0, bytes.length)) return null
+  if (storedTopicOf(bytes) !== SystemTopic.TRANS_HALF) return null
+  const realTopic = storedPropertyOf(bytes, REAL_TOPIC_NAME)
+  const realQueueId = Number(storedPropertyOf(bytes, REAL_QUEUE_NAME) ?? Number.NaN)
+  if (realTopic === null || !Number.isInteger(realQueueId) || realQueueId < 0) return null
+  const group = storedPropertyOf(bytes, GROUP_NAME) ?? ''
+  return { bytes, physicalOffset: getPhysicalOffset(bytes, 0), group, realTopic, realQueueId }
 }
 
 /**
@@ -45,14 +52,13 @@ export function readHalf(bytes: Buffer): HalfMessage | null {
  * If the topic has fewer queues now, the message goes to an existing one.
  */
 export function committedMessage(half: HalfMessage, broker: ProduceContext): MessageInput {
-  const { bytes, stored, realTopic, realQueueId } = half
+  const { bytes, realTopic, realQueueId } = half
   const queueId = broker.topics.presentQueue(realTopic, realQueueId)
   const message = copyForTopic(bytes, realTopic, queueId, broker.storeHost)
   const plain = message.sysFlag & ~MessageSysFlag.transactionMask
-  return Object.assign(message, {
-    sysFlag: plain | MessageSysFlag.transactionCommit,
-    preparedTransactionOffset: stored.physicalOffset
-  })
+  message.sysFlag = plain | MessageSysFlag.transactionCommit
+  message.preparedTransactionOffset = half.physicalOffset
+  return message
 }
 
 /** Returns the copy for TRANS_CHECK_MAX_TIME_TOPIC of a message that was not resolved in time. */
@@ -63,7 +69,7 @@ export function abandonedMessage(
 ): MessageInput {
   return {
     ...copyForTopic(half.bytes, SystemTopic.TRANS_CHECK_MAX_TIME, 0, storeHost),
-    properties: withCheckTimes(half.stored, checks)
+    properties: withCheckTimes(decodeStoredMessage(half.bytes), checks)
   }
 }
 
@@ -85,7 +91,8 @@ export function resumedMessage(bytes: Buffer, storeHost: Buffer): MessageInput |
  * position, under its real topic and queue.
  */
 export function checkBody(half: HalfMessage, checks: number): Buffer {
-  const { bytes, stored } = half
+  const { bytes } = half
+  const stored = decodeStoredMessage(bytes)
   const hostAt = storeHostAt(stored.sysFlag)
   const fields = {
     topicBytes: Buffer.from(half.realTopic),

@@ -249,18 +249,17 @@ export class TransactionChecks {
     for (const check of due) {
       const producer = this.#producers.choose(check.half)
       if (producer !== null) query.push({ ...check, producer })
-      else
-        this.#due.add(this.#broker.store.raft.timeMs() + RETRY_MS, check.half.stored.physicalOffset)
+      else this.#due.add(this.#broker.store.raft.timeMs() + RETRY_MS, check.half.physicalOffset)
     }
     if (query.length === 0) return
     const checks = query.map(({ half, times }) => ({
-      physicalOffset: half.stored.physicalOffset,
+      physicalOffset: half.physicalOffset,
       times
     }))
     await store.execute({ type: 'checkTransactions', checks })
     signal.throwIfAborted()
     for (const { half, times, producer } of query) {
-      const { physicalOffset } = half.stored
+      const { physicalOffset } = half
       const transaction = store.tables.transactions.get(physicalOffset)
       if (transaction === undefined) continue
       this.#due.add(this.#dueMs(transaction), physicalOffset)
@@ -278,7 +277,7 @@ export class TransactionChecks {
       await this.#abandon(half, signal)
     } catch (error) {
       if (signal.aborted) return
-      const { physicalOffset } = half.stored
+      const { physicalOffset } = half
       this.#broker.logger.warn('LMQ3071: Failed to abandon a transaction; retrying later', {
         group: half.group,
         topic: half.realTopic,
@@ -291,7 +290,7 @@ export class TransactionChecks {
   /** Stores a copy for operators and closes the transaction. */
   async #abandon(half: HalfMessage, signal: AbortSignal): Promise<void> {
     const { store, storeHost } = this.#broker
-    const { physicalOffset } = half.stored
+    const { physicalOffset } = half
     await this.#ensureTopic(SystemTopic.TRANS_CHECK_MAX_TIME)
     await this.#endings.exclusively(physicalOffset, async () => {
       const transaction = store.tables.transactions.get(physicalOffset)
