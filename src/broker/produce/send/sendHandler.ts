@@ -38,7 +38,7 @@ const EMPTY = Buffer.alloc(0)
 
 /**
  * Handlers of SEND_MESSAGE (10), SEND_MESSAGE_V2 (310) and SEND_BATCH_MESSAGE (320) for everything
- * that the hot path does not handle: new topics, retry topics, static topics, forwarded sends,
+ * that the hot path does not handle: new topics, last retries, static topics, forwarded sends,
  * rejections.
  */
 export function sendHandlers(path: SendPath): Handler<ProduceContext>[] {

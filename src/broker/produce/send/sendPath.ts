@@ -3,12 +3,15 @@ import {
   CommandFlag,
   type Frame,
   isCompacted,
+  RETRY_PREFIX,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
+  retriesOf,
   SendHeader,
   SignedValues,
   scanSendHeader,
+  topicProblem,
   Version
 } from '../../../protocol/index.ts'
 import type { Connection, RequestHead } from '../../../remoting/index.ts'
@@ -35,6 +38,7 @@ type Needs = Pick<
   | 'config'
   | 'store'
   | 'topics'
+  | 'groups'
   | 'limits'
   | 'quotas'
   | 'stats'
@@ -46,7 +50,7 @@ const PERCENT = 0x25
 
 /**
  * Takes single messages from the frame to the store, and responds to them. The hot path handles
- * messages that need only lookups: a known, ordinary topic on the leader. Everything else takes the
+ * messages that need only lookups: a known topic on the leader. Everything else takes the
  * general path (sendHandler.ts), which also ends in `put`.
  */
 export class SendPath implements BatchSender {
@@ -114,8 +118,7 @@ export class SendPath implements BatchSender {
   ): boolean {
     const signed = this.#signed
     if ((header.commandFlag & CommandFlag.response) !== 0) return false
-    // Retry and dead-letter topics have checks of their own.
-    if (header.topic.charCodeAt(0) === PERCENT) return false
+    if (header.topic.charCodeAt(0) === PERCENT && !this.#isPlainRetry(header)) return false
     const { topics, gate, quotas } = this.#broker
     const topic = topics.find(header.topic)
     if (topic === undefined || topics.isBeingCreated(header.topic)) return false
@@ -149,6 +152,17 @@ export class SendPath implements BatchSender {
     this.#broker.stats.latencies?.add(header.code, rejected.code, 0)
     if (!this.delays(header, target, rejected)) connection.respond(headOf(header), rejected)
     return true
+  }
+
+  /**
+   * Returns whether a consumer sends a copy to its group's retry topic, and has retries left by the
+   * rules of every client version. Other sends to the topics of groups need the general path.
+   */
+  #isPlainRetry({ topic, batch, version, reconsumeTimes, maxReconsumeTimes }: SendHeader): boolean {
+    if (batch || !topic.startsWith(RETRY_PREFIX) || topicProblem(topic) !== null) return false
+    const group = this.#broker.groups.find(topic.slice(RETRY_PREFIX.length))
+    if (group === undefined || version < Version.V3_4_9) return false
+    return reconsumeTimes < retriesOf({ retryMaxTimes: maxReconsumeTimes ?? group.retryMaxTimes })
   }
 
   /** Returns true if a quota has rejected the send, and the response is sent after a delay. */
