@@ -16,7 +16,8 @@ import {
   MessageSysFlag,
   PROPERTIES_BYTES_MAX,
   RESENT_MARK,
-  SystemTopic
+  SystemTopic,
+  storedPropertyOf
 } from '../../../protocol/index.ts'
 import { isCancelled, type MessageInput } from '../../../store/index.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
@@ -42,13 +43,9 @@ const PAIR_END = 0x02
  * its properties unchanged. Returns null if it names no valid target.
  */
 function deliveryOf(stored: Buffer, broker: Needs): MessageInput | null {
-  const properties = new ByteRange()
-  const value = new ByteRange()
-  getPropertiesRange(stored, 0, properties)
-  if (!findProperty(stored, properties.start, properties.end, REAL_TOPIC_NAME, value)) return null
-  const topic = stored.toString('utf8', value.start, value.end)
-  if (!findProperty(stored, properties.start, properties.end, REAL_QUEUE_NAME, value)) return null
-  const queueId = Number(stored.toString('latin1', value.start, value.end))
+  const topic = storedPropertyOf(stored, REAL_TOPIC_NAME)
+  const queueId = Number(storedPropertyOf(stored, REAL_QUEUE_NAME) ?? Number.NaN)
+  if (topic === null) return null
   if (!Number.isInteger(queueId) || queueId < 0) return null
   if (topic === SystemTopic.SCHEDULE || topic === SystemTopic.TIMER) return null
   return copyForTopic(stored, topic, broker.topics.presentQueue(topic, queueId), broker.storeHost)
@@ -59,11 +56,16 @@ function deliveryOf(stored: Buffer, broker: Needs): MessageInput | null {
  * is damaged; other members repair it.
  */
 export async function readPending(
-  { store, logger }: Pick<ProduceContext, 'logger' | 'store'>,
+  broker: Pick<ProduceContext, 'logger' | 'store'>,
   physicalOffset: number
 ): Promise<Buffer | null | 'unreadable'> {
-  const stored = await store.lookups.messageAt(physicalOffset)
-  if (stored !== null) return stored
+  return (await broker.store.lookups.messageAt(physicalOffset)) ?? missing(broker, physicalOffset)
+}
+
+function missing(
+  { store, logger }: Pick<ProduceContext, 'logger' | 'store'>,
+  physicalOffset: number
+): null | 'unreadable' {
   if (physicalOffset >= store.runtime().logStartPosition) return 'unreadable'
   logger.warn('LMQ3063: Delayed message dropped: it was deleted from the log', { physicalOffset })
   store.losses.report({ cause: 'dropped', topic: '', groups: [], messages: 1 })
@@ -79,15 +81,18 @@ export async function deliveryAt(
   physicalOffset: number,
   finish = (message: MessageInput, _stored: Buffer): MessageInput => message
 ): Promise<MessageInput | null | 'unreadable'> {
-  const stored = await readPending(broker, physicalOffset)
-  if (stored === null || stored === 'unreadable') return stored
+  const stored = await broker.store.lookups.messageAt(physicalOffset)
+  if (stored === null) return missing(broker, physicalOffset)
   const message = deliveryOf(stored, broker)
   if (message !== null && isCancelled(broker.store.tables, message.topic, physicalOffset))
     return null
   // `storeOnce` drops it. It must not reach another group's part of a static topic before that.
   if (message !== null && deletedTopicOf(broker.store.tables, stored) !== null) return message
-  if (message !== null)
-    return await forwardIfQueueMoved(finish(message, stored), physicalOffset, broker)
+  if (message !== null) {
+    const finished = finish(message, stored)
+    if (!broker.topics.isQueueClosed(finished.topic, finished.queueId)) return finished
+    return await forwardIfQueueMoved(finished, physicalOffset, broker)
+  }
   broker.logger.warn('LMQ3064: Delayed message dropped: it names no topic', { physicalOffset })
   broker.store.losses.report({ cause: 'dropped', topic: '', groups: [], messages: 1 })
   return null

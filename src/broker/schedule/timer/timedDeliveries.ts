@@ -143,7 +143,7 @@ export class TimedDeliveries {
     markOf: this.#markOf,
     messageOf: async timer => {
       const message = await deliveryAt(this.#broker, timer.position, (delivery, stored) =>
-        withTimerStamps(delivery, stored, this.#broker.store.dates.wallMs())
+        addTimerStamps(delivery, stored, this.#broker.store.dates.wallMs())
       )
       if (message !== 'unreadable') return message
       this.#broker.logger.warn('LMQ3076: Timer message cannot be read; retrying later', {
@@ -180,17 +180,25 @@ export function mayHaveBeenDue(dates: Needs['store']['dates'], dueMs: number): b
   return dueMs <= dates.maxStoreTimeMs()
 }
 
+/** The last stamps: messages that were stored together are usually due together. */
+let stamps = { storedMs: 0, nowMs: 0, pairs: Buffer.alloc(0) }
+
 /** Adds RocketMQ's properties for when a message was enqueued and dequeued, if they fit. */
-function withTimerStamps(message: MessageInput, stored: Buffer, nowMs: number): MessageInput {
+function addTimerStamps(message: MessageInput, stored: Buffer, nowMs: number): MessageInput {
   const plain = withoutLevelTime(message.properties)
-  if (plain !== null) return { ...message, properties: plain }
-  const stamps =
-    pairText(MessageProperty.TIMER_ENQUEUE_MS, getStoreTimestamp(stored, 0)) +
-    pairText(MessageProperty.TIMER_DEQUEUE_MS, nowMs)
+  if (plain !== null) return Object.assign(message, { properties: plain })
+  const storedMs = getStoreTimestamp(stored, 0)
+  if (stamps.storedMs !== storedMs || stamps.nowMs !== nowMs) {
+    const text =
+      pairText(MessageProperty.TIMER_ENQUEUE_MS, storedMs) +
+      pairText(MessageProperty.TIMER_DEQUEUE_MS, nowMs)
+    stamps = { storedMs, nowMs, pairs: Buffer.from(text) }
+  }
   const { length } = message.properties
-  if (length + stamps.length > PROPERTIES_BYTES_MAX) return message
-  const properties = Buffer.allocUnsafe(length + stamps.length)
+  if (length + stamps.pairs.length > PROPERTIES_BYTES_MAX) return message
+  const properties = Buffer.allocUnsafe(length + stamps.pairs.length)
   properties.set(message.properties)
-  properties.write(stamps, length, 'latin1')
-  return { ...message, properties }
+  properties.set(stamps.pairs, length)
+  message.properties = properties
+  return message
 }
