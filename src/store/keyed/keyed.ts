@@ -116,10 +116,13 @@ interface Progress extends KeyedProgress {
   readonly keys: Map<string, KeyState>
 }
 
+/** Changed records by key, null for the group's own, and whether the state database has them. */
+type Dirty = Map<string | null, { value: object | null; isStored: boolean }>
+
 export class KeyedTable implements KeyedView {
   readonly #all = new Map<string, Progress>()
-  /** Changed records, and whether the state database has them. */
-  #dirty = new Map<string, { value: object | null; isStored: boolean }>()
+  /** Changed records by `topic@group`. */
+  #dirty = new Map<string, Dirty>()
   readonly usage = new QuotaUsage()
   readonly failureUsage = new QuotaUsage()
 
@@ -138,8 +141,9 @@ export class KeyedTable implements KeyedView {
     progress.serial = serial
     progress.cursor = cursor
     progress.timeMs = timeMs
-    this.#markDirty(`${topic}@${group}`, serial > 1, { serial, cursor, timeMs })
-    for (const [key, state] of keys) this.#put(progress, key, state)
+    const dirty = this.#dirtyOf(progress)
+    markDirty(dirty, null, serial > 1, { serial, cursor, timeMs })
+    for (const [key, state] of keys) this.#put(progress, dirty, key, state)
     return true
   }
 
@@ -150,9 +154,10 @@ export class KeyedTable implements KeyedView {
   clear(topic: string, group: string): boolean {
     const progress = this.#all.size === 0 ? undefined : this.#all.get(`${topic}@${group}`)
     if (progress === undefined) return false
-    for (const key of progress.keys.keys()) this.#put(progress, key, null)
+    const dirty = this.#dirtyOf(progress)
+    for (const key of progress.keys.keys()) this.#put(progress, dirty, key, null)
     this.#all.delete(`${topic}@${group}`)
-    this.#markDirty(`${topic}@${group}`, true, null)
+    markDirty(dirty, null, true, null)
     return true
   }
 
@@ -164,11 +169,12 @@ export class KeyedTable implements KeyedView {
   }
 
   capture(into: KeyValueChange[]): void {
-    for (const [name, { value }] of this.#dirty)
-      into.push({
-        key: Buffer.from(KEYED_RECORD + name),
-        value: value === null ? null : Buffer.from(JSON.stringify(value))
-      })
+    for (const [name, dirty] of this.#dirty)
+      for (const [key, { value }] of dirty)
+        into.push({
+          key: Buffer.from(KEYED_RECORD + (key === null ? name : `${name}@${key}`)),
+          value: value === null ? null : Buffer.from(JSON.stringify(value))
+        })
     this.#dirty = new Map()
   }
 
@@ -198,7 +204,7 @@ export class KeyedTable implements KeyedView {
     return progress
   }
 
-  #put({ topic, group, keys }: Progress, key: string, state: KeyState | null): void {
+  #put({ group, keys }: Progress, dirty: Dirty, key: string, state: KeyState | null): void {
     const before = keys.get(key)
     const existed = before !== undefined
     this.#countFailures(group, before, -1)
@@ -207,7 +213,7 @@ export class KeyedTable implements KeyedView {
     else keys.set(key, state)
     if (existed && state === null) this.usage.remove(group)
     else if (!existed && state !== null) this.usage.add(group)
-    this.#markDirty(`${topic}@${group}@${key}`, existed, state)
+    markDirty(dirty, key, existed, state)
   }
 
   #countFailures(group: string, state: KeyState | null | undefined, sign: 1 | -1): void {
@@ -219,15 +225,21 @@ export class KeyedTable implements KeyedView {
     }
   }
 
-  /**
-   * Marks a record as changed. One that was created and deleted between two captures is never
-   * written.
-   */
-  #markDirty(name: string, existed: boolean, value: object | null): void {
-    const isStored = this.#dirty.get(name)?.isStored ?? existed
-    if (value === null && !isStored) this.#dirty.delete(name)
-    else this.#dirty.set(name, { value, isStored })
+  #dirtyOf({ topic, group }: Progress): Dirty {
+    const name = `${topic}@${group}`
+    const dirty = this.#dirty.get(name) ?? new Map()
+    this.#dirty.set(name, dirty)
+    return dirty
   }
+}
+
+/**
+ * Marks a record as changed. One that was created and deleted between two captures is never written.
+ */
+function markDirty(dirty: Dirty, key: string | null, existed: boolean, value: object | null): void {
+  const isStored = dirty.get(key)?.isStored ?? existed
+  if (value === null && !isStored) dirty.delete(key)
+  else dirty.set(key, { value, isStored })
 }
 
 /** Length of a reason that every key may keep, characters. */

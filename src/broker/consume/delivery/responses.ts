@@ -59,7 +59,9 @@ function fieldsOf(
   const times = { popTime: String(popTime), invisibleTime: String(pop.invisibleMs) }
   // This request has a different response header: each message contains its own offset.
   if (pop.code === RequestCode.POP_LITE_MESSAGE) {
-    const counts = queues.flatMap(({ offsets, retries }) => retries ?? offsets.map(() => 0))
+    const counts: number[] = []
+    for (const { offsets, retries } of queues)
+      for (let i = 0; i < offsets.length; i++) counts.push(retries?.[i] ?? 0)
     return { ...times, reviveQid: String(POP_ORDER_REVIVE_QUEUE), orderCountInfo: counts.join(';') }
   }
   const isOrdered = pop.order || reviveQueueId === POP_ORDER_REVIVE_QUEUE
@@ -76,10 +78,11 @@ function fieldsOf(
 /** Returns the delivery count of each message, and their minimum for old clients. */
 function orderCountsOf({ mark, queueId, offsets, retries }: DeliveredQueue): string[] {
   if (retries === undefined) return []
-  const redelivered = retries.flatMap((count, i) =>
-    count > 0 ? `${mark} qo${queueId}%${offsets[i]} ${count}` : []
-  )
-  return [...redelivered, `${mark} ${queueId} ${Math.min(...retries)}`]
+  const counts: string[] = []
+  for (let i = 0; i < retries.length; i++)
+    if (retries[i]! > 0) counts.push(`${mark} qo${queueId}%${offsets[i]} ${retries[i]}`)
+  counts.push(`${mark} ${queueId} ${Math.min(...retries)}`)
+  return counts
 }
 
 export function logBusyResponse(): RemotingCommand {

@@ -62,8 +62,8 @@ export class KeyRegistry {
   readonly #idle = new Set<Key>()
   readonly #incomplete = new Set<Key>()
   readonly #dirty = new Set<Key>()
-  /** Keys by the `queueId offset` of their outstanding messages. */
-  readonly #byMessage = new Map<string, Key>()
+  /** Keys by the queue id and offset of their outstanding messages. */
+  readonly #byMessage = new Map<number, Map<number, Key>>()
   readonly #byAttempt = new Map<string, Set<Key>>()
   #listed = 0
 
@@ -82,7 +82,7 @@ export class KeyRegistry {
         key.out = { ...out, messages: out.messages.map(message => ({ ...message })) }
         key.popTime = out.popTime
         key.worker = this.ready.worker(out.worker)
-        for (const message of out.messages) this.#byMessage.set(nameOf(message), key)
+        for (const message of out.messages) this.#keysOf(message).set(message.offset, key)
         this.#setAttempt(key, out.attempt)
       }
       this.classify(key)
@@ -198,7 +198,7 @@ export class KeyRegistry {
         gateway: undefined
       }
     } else key.out.messages.push(message)
-    this.#byMessage.set(nameOf(message), key)
+    this.#keysOf(message).set(message.offset, key)
   }
 
   /**
@@ -212,7 +212,8 @@ export class KeyRegistry {
       return
     }
     this.#setAttempt(key, undefined)
-    this.#byMessage.delete(nameOf(out.messages.splice(i, 1)[0]!))
+    const [done] = out.messages.splice(i, 1)
+    this.#keysOf(done!).delete(done!.offset)
     if (i < out.given) out.given -= 1
     if (out.messages.length === 0) key.out = undefined
   }
@@ -248,7 +249,12 @@ export class KeyRegistry {
 
   /** Returns the key for which this message is outstanding. */
   ofMessage(message: Omit<Delivered, 'popTime'>): Key | undefined {
-    return this.#byMessage.get(nameOf(message))
+    return this.#byMessage.get(message.queueId)?.get(message.offset)
+  }
+
+  #keysOf({ queueId }: MessageRef): Map<number, Key> {
+    if (!this.#byMessage.has(queueId)) this.#byMessage.set(queueId, new Map())
+    return this.#byMessage.get(queueId)!
   }
 
   /**
@@ -417,8 +423,4 @@ export class KeyRegistry {
     if (attempt !== undefined)
       this.#byAttempt.set(attempt, (this.#byAttempt.get(attempt) ?? new Set<Key>()).add(key))
   }
-}
-
-function nameOf({ queueId, offset }: Omit<Delivered, 'popTime'>): string {
-  return `${queueId} ${offset}`
 }

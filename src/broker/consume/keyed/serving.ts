@@ -166,7 +166,8 @@ export class RoundSelector {
         return stored
       }
       try {
-        const message = await this.#host.log.message(position)
+        const { log } = this.#host
+        const message = log.peek?.(position) ?? (await log.message(position))
         if (message === null || !request.accepts(message)) registry.finish(key, i)
         else {
           if (outstanding === undefined)

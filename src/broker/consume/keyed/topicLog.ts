@@ -36,6 +36,11 @@ export interface TopicLog {
    * or cancelled. Rejects if it cannot be read now.
    */
   message(position: number): Promise<Buffer | null>
+  /**
+   * Returns what `message` would, if that is a message in memory; otherwise null. The view is valid
+   * only until the caller returns or awaits.
+   */
+  peek?(position: number): Buffer | null
   /** Returns whether the queue is the key of a message that has none. */
   ordersKeyless(): boolean
   /** Renews the time that `message` may wait for tiered storage. */
@@ -55,6 +60,10 @@ export interface Slice {
 /** With a group, its completed messages count as cancelled. */
 export function topicLog(store: Store, topic: string, group = ''): TopicLog {
   let wait = store.lookups.bucketWait()
+  const isGone = (position: number): boolean =>
+    position < store.tables.keptFrom(position) ||
+    isCancelled(store.tables, topic, position) ||
+    isCompleted(store.tables, group, position)
   return {
     beginRound() {
       wait = store.lookups.bucketWait()
@@ -67,11 +76,10 @@ export function topicLog(store: Store, topic: string, group = ''): TopicLog {
     resolve: (queueId, offset) => store.queues.resolve(topic, queueId, offset),
     endPosition: () => store.lookups.endPosition,
     units: (queueId, offset, max) => store.lookups.units(topic, queueId, offset, max),
+    peek: position => (isGone(position) ? null : store.lookups.peekMessage(position)),
     async message(position) {
       const stored = await store.lookups.messageAt(position, wait)
-      if (position < store.tables.keptFrom(position)) return null
-      if (isCancelled(store.tables, topic, position)) return null
-      if (isCompleted(store.tables, group, position)) return null
+      if (isGone(position)) return null
       if (stored !== null) return stored
       throw new Error(`no message can be read at ${position}`)
     }
@@ -152,7 +160,7 @@ export async function readSlice(
     if (position >= end) break
     if (bytes >= SLICE_BYTES) return { messages, end: position }
     try {
-      const stored = await log.message(position)
+      const stored = log.peek?.(position) ?? (await log.message(position))
       if (stored !== null)
         messages.push({
           position,

@@ -52,7 +52,7 @@ export class LiteService implements LightUse {
     this.#expiry.lead(term)
     term.onApplied(({ lightArrivals, offsetsBack, takenOver }) => {
       for (const queue of offsetsBack) this.mode.announce(queue)
-      for (const { queue } of lightArrivals) subscribers.arrived(queue)
+      if (lightArrivals.length > 0) subscribers.arrived(lightArrivals)
       for (const taken of takenOver) this.#subscriptions.notify(taken)
     })
     term.onEnd(() => {

@@ -1,7 +1,12 @@
 import type { Clock, Timer } from '../../../platform/index.ts'
 import { lightQueueOf } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
-import { type LightQueue, orderUnblockAtMs, type Store } from '../../../store/index.ts'
+import {
+  type LightQueue,
+  orderUnblockAtMs,
+  popQueueName,
+  type Store
+} from '../../../store/index.ts'
 import { DueQueue } from '../../core/due/index.ts'
 import type { LitePopRequest } from './litePopRequest.ts'
 
@@ -78,6 +83,11 @@ export class Subscriber {
 
   add(queue: LightQueue): void {
     this.#ready.set(queue.record, queue)
+  }
+
+  /** Returns whether the lite topic is in the ready list. */
+  isReady({ record }: LightQueue): boolean {
+    return this.#ready.get(record)?.isRemoved === false
   }
 
   /** Rescans all lite topics. */
@@ -215,17 +225,21 @@ export class Subscribers {
         if (seenMs < beforeMs && waiting.size === 0) this.remove(group, clientId)
   }
 
-  /** Notifies all groups of a lite topic of its new message. */
-  arrived(queue: LightQueue): void {
+  /** Notifies all groups of these lite topics of their new messages. */
+  arrived(arrivals: readonly { readonly queue: LightQueue }[]): void {
     if (this.#byClient.size > 0)
-      for (let reader = queue.readers; reader !== null; reader = reader.next) {
-        const clients = this.#byClient.get(reader.group)
-        if (clients !== undefined)
-          for (const { id } of reader.clients) this.#notify(clients.get(id), queue)
-      }
-    for (const subscriber of this.#wildcards.values())
-      if (queue.name.startsWith(lightQueueOf(this.#parentOfWildcard(subscriber.group) ?? '', '')))
-        this.#notify(subscriber, queue)
+      for (const { queue } of arrivals)
+        for (let reader = queue.readers; reader !== null; reader = reader.next) {
+          const clients = this.#byClient.get(reader.group)
+          if (clients !== undefined)
+            for (const { id } of reader.clients) this.#notify(clients.get(id), queue)
+        }
+    for (const subscriber of this.#wildcards.values()) {
+      const ofParent = lightQueueOf(this.#parentOfWildcard(subscriber.group) ?? '', '')
+      for (const { queue } of arrivals)
+        if (subscriber.isReady(queue)) this.#wakeOne(subscriber)
+        else if (queue.name.startsWith(ofParent)) this.#notify(subscriber, queue)
+    }
   }
 
   /** Notifies a group that a lite topic is unblocked. */
@@ -307,5 +321,5 @@ export function queuesOf({ tables }: Store, parent: string): IterableIterator<Li
 }
 
 function keyOf(group: string, name: string): string {
-  return `${group}\0${name}`
+  return popQueueName({ group, topic: name, queueId: 0 })
 }

@@ -81,12 +81,10 @@ export abstract class PopMode extends QueueProgress {
     const delivered = taken.isOrdered
       ? queues.map(queue => this.#withRetries(queue, taken))
       : queues
-    return foundResponse(
-      pop,
-      taken,
-      delivered,
-      queues.flatMap(queue => queue.messages)
-    )
+    // With a message in each of 256 lite topics, `flatMap` is too slow.
+    const messages: Buffer[] = []
+    for (const queue of queues) for (const message of queue.messages) messages.push(message)
+    return foundResponse(pop, taken, delivered, messages)
   }
 
   protected count(pop: PopRequest, queues: readonly PoppedQueue[], tookMs: number): void {
