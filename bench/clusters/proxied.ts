@@ -4,7 +4,7 @@ import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type Children, freePorts, until } from '../harness/system.ts'
 import { LEDGER_CLUSTER, RocketMq, resolveClassPath } from '../peers/rocketmq.ts'
-import { Brokers, CLUSTER } from './brokers.ts'
+import { Brokers, CLUSTER } from '../brokers.ts'
 
 const START_TIMEOUT_MS = 120_000
 /** Above the brokers' ports: a follower that still starts has not opened all of its own. */

@@ -23,7 +23,7 @@ import {
   Version
 } from '../../src/protocol/index.ts'
 import { RemotingClient } from '../../src/remoting/index.ts'
-import { Brokers } from '../clusters/brokers.ts'
+import { Brokers } from '../brokers.ts'
 import { anonymousMb, cpuSeconds, peakMb, residentMb, rested } from '../harness/processes.ts'
 import { Children, freePorts, makeDirectory, until } from '../harness/system.ts'
 import { sendFields, untilServed } from '../loads/probe.ts'

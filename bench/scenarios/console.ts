@@ -20,7 +20,7 @@ import {
   SubscriptionGroupList,
   TopicConfig
 } from '../../src/protocol/index.ts'
-import { Brokers } from '../clusters/brokers.ts'
+import { Brokers } from '../brokers.ts'
 import { cpuSeconds } from '../harness/processes.ts'
 import { Children, makeDirectory, runLoad, until } from '../harness/system.ts'
 import { median } from '../report/figures.ts'

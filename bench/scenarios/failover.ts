@@ -36,7 +36,7 @@ import {
   prefixOf,
   topicsOf
 } from '../../test/interop/defaultClients.ts'
-import { Brokers, CLUSTER } from '../clusters/brokers.ts'
+import { Brokers, CLUSTER } from '../brokers.ts'
 import { runLoad, until } from '../harness/system.ts'
 import { pause } from '../loads/rateLimitedSends.ts'
 import {

@@ -11,7 +11,7 @@ import { mkdirSync, readFileSync, rmSync } from 'node:fs'
 import { resolve } from 'node:path'
 import process from 'node:process'
 import { parseArgs } from 'node:util'
-import { Brokers } from '../clusters/brokers.ts'
+import { Brokers } from '../brokers.ts'
 import { runLoad, until } from '../harness/system.ts'
 
 const TOPIC = 'Profile'

@@ -12,7 +12,7 @@ import { execFileSync } from 'node:child_process'
 import { availableParallelism } from 'node:os'
 import process from 'node:process'
 import { parseArgs } from 'node:util'
-import { Brokers } from '../clusters/brokers.ts'
+import { Brokers } from '../brokers.ts'
 import { runLoad } from '../harness/system.ts'
 import { median } from '../report/figures.ts'
 

@@ -27,7 +27,7 @@ import {
   SubscriptionGroupConfig
 } from '../../src/protocol/index.ts'
 import { RemotingClient } from '../../src/remoting/index.ts'
-import { Brokers } from '../clusters/brokers.ts'
+import { Brokers } from '../brokers.ts'
 import { anonymousMb, residentMb, rested } from '../harness/processes.ts'
 import { runLoad } from '../harness/system.ts'
 import { untilServed } from '../loads/probe.ts'

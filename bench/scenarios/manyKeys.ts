@@ -31,7 +31,7 @@ import {
   request
 } from '../../src/protocol/index.ts'
 import { RemotingClient } from '../../src/remoting/index.ts'
-import { Brokers } from '../clusters/brokers.ts'
+import { Brokers } from '../brokers.ts'
 import { runLoad } from '../harness/system.ts'
 import { untilServed } from '../loads/probe.ts'
 import { pause } from '../loads/rateLimitedSends.ts'

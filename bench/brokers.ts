@@ -3,9 +3,9 @@ import { rm, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import process from 'node:process'
 import { fileURLToPath } from 'node:url'
-import { Admin } from '../../src/client/index.ts'
-import { brokerOf } from '../../src/launch/processList.ts'
-import { Children, makeDirectory, until } from '../harness/system.ts'
+import { Admin } from '../src/client/index.ts'
+import { brokerOf } from '../src/launch/processList.ts'
+import { Children, makeDirectory, until } from './harness/system.ts'
 
 export const CLUSTER = 'C'
 const PORT_OFFSET_DEFAULT = '5000'
@@ -17,7 +17,7 @@ const PORTS_APART = 4
 const LEADER_TIMEOUT_MS = 60_000
 const END_TIMEOUT_MS = 60_000
 const INTERRUPTED = 130
-const root = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..')
+const root = join(dirname(fileURLToPath(import.meta.url)), '..', '..')
 
 const running = new Set<Brokers>()
 
