@@ -2,9 +2,9 @@
 import type { ChildProcess } from 'node:child_process'
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { Brokers, CLUSTER } from '../brokers.ts'
 import { type Children, freePorts, until } from '../harness/system.ts'
 import { LEDGER_CLUSTER, RocketMq, resolveClassPath } from '../peers/rocketmq.ts'
-import { Brokers, CLUSTER } from '../brokers.ts'
 
 const START_TIMEOUT_MS = 120_000
 /** Above the brokers' ports: a follower that still starts has not opened all of its own. */

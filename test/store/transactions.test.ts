@@ -106,6 +106,29 @@ t.test('every replica and every start has the same transactions in doubt', async
   await again.store.stop()
 })
 
+t.test('a transaction that ends before the next checkpoint writes no record', async t => {
+  const platform = { ...createRealPlatform(), clock: new FakeClock() }
+  const { store, node, state } = await openFake(t.testdir(), { platform })
+  node.lead()
+  const written: string[] = []
+  const write = state.write.bind(state)
+  state.write = (changes, options) => {
+    const all = [...changes]
+    for (const { key, value } of all)
+      if (key.toString('latin1', 0, 1) === 'H') written.push(value === null ? 'delete' : 'put')
+    return write(all, options)
+  }
+  const applied = <T>(result: Promise<T>): Promise<T> => {
+    node.commit()
+    return result
+  }
+  const { physicalOffset } = await applied(send(store, half('ends')))
+  await applied(send(store, half('stays')))
+  await applied(store.execute({ type: 'closeTransaction', physicalOffset }))
+  await store.stop()
+  t.strictSame(written, ['put'])
+})
+
 t.test('a half message in doubt keeps its part of the log, even when the disk is full', async t => {
   const platform = createRealPlatform()
   const disk = Object.create(platform.disk) as typeof platform.disk
