@@ -200,11 +200,8 @@ export class Appender implements ProposalSource {
     freesSpace = false
   ): AppendRejection | null {
     // The topic's queues restart after its deletion, so the deletion must be the end of its entry.
-    const encoded: Buffer[] = []
-    for (const command of commands) {
-      if (command.type === 'deleteTopic') return 'illegal'
-      encoded.push(encodeCommand(command))
-    }
+    if (commands.some(command => command.type === 'deleteTopic')) return 'illegal'
+    const encoded = commands.map(encodeCommand)
     this.#evictCursors()
     let size = 0
     const offsets = this.#light.assignAll(messages)
@@ -360,8 +357,8 @@ export class Appender implements ProposalSource {
 
   /** Visits all pending sends, also those that timed out. */
   visitPending(visitor: PendingVisitor): void {
-    for (const batch of this.#pending.all()) visit(batch, visitor)
-    if (this.#open !== null) visit(this.#open, visitor)
+    for (const batch of [...this.#pending.all(), this.#open])
+      if (batch instanceof MessageBatch) batch.visit(visitor)
   }
 
   /** Rejects new writes. Accepted ones continue. */
@@ -557,8 +554,4 @@ export class Appender implements ProposalSource {
     }
     this.#notifyIdle()
   }
-}
-
-function visit(batch: MessageBatch | CommandBatch, visitor: PendingVisitor): void {
-  if (batch instanceof MessageBatch) batch.visit(visitor)
 }
