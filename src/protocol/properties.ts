@@ -167,10 +167,10 @@ export class PropertyFinder {
   readonly #ranges: number[]
   #bytes: Buffer = Buffer.alloc(0)
 
-  constructor(wanted: readonly string[]) {
-    this.#names = wanted
-    this.#encoded = wanted.map(name => Buffer.from(name))
-    this.#ranges = wanted.flatMap(() => [0, 0])
+  constructor(propertyNames: readonly string[]) {
+    this.#names = propertyNames
+    this.#encoded = propertyNames.map(name => Buffer.from(name))
+    this.#ranges = propertyNames.flatMap(() => [0, 0])
   }
 
   /** Scans encoded properties by the rules of `decodeProperties`, replacing the previous result. */

@@ -234,7 +234,8 @@ export class KeyedTable implements KeyedView {
 }
 
 /**
- * Marks a record as changed. One that was created and deleted between two captures is never written.
+ * Marks a record as changed. One that was created and deleted between two captures is never
+ * written.
  */
 function markDirty(dirty: Dirty, key: string | null, existed: boolean, value: object | null): void {
   const isStored = dirty.get(key)?.isStored ?? existed

@@ -4,8 +4,8 @@ import type { PopQueueRef } from './popTypes.ts'
 const NAMES_MAX = 2_048
 
 /**
- * The last name of each topic. A delivery looks its queue up a dozen times, and a new string must be
- * hashed and compared again.
+ * The last name of each topic. A delivery looks its queue up a dozen times, and a new string must
+ * be hashed and compared again.
  */
 const recent = new BoundedMap<string, { group: string; queueId: number; name: string }>(NAMES_MAX)
 

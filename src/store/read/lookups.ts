@@ -116,8 +116,8 @@ export class Lookups {
   }
 
   /**
-   * Like `messageAt`, but returns null if the message is not in memory. The view is valid only until
-   * the caller returns or awaits.
+   * Like `messageAt`, but returns null if the message is not in memory. The view is valid only
+   * until the caller returns or awaits.
    */
   peekMessage(position: number): Buffer | null {
     const [current = position] = this.#host.tables.collect('copyOf', position)
