@@ -224,13 +224,22 @@ export const cloneGroupOffset: Command = {
     const source = args.required('s')
     const target = args.required('d')
     const offsets = new Map<string, [MessageQueue, number]>()
+    let isLite = false
     for (const address of await groupBrokers(context, source)) {
+      // Only the broker knows the offsets in lite topics.
+      const settings = (await admin.topics.groups(address)).get(source)
+      const parent = settings?.attributes.get('lite.bind.topic')
+      if (parent) {
+        await admin.offsets.clone(address, source, target, parent)
+        isLite = true
+        continue
+      }
       const { offsetTable } = await admin.offsets.consumeStats(address, source)
       for (const [queue, { consumerOffset }] of offsetTable) {
         offsets.set(queueKey(queue), [queue, consumerOffset])
       }
     }
-    if (offsets.size === 0) throw new CommandError(`the group ${source} has no offsets`)
+    if (offsets.size === 0 && !isLite) throw new CommandError(`the group ${source} has no offsets`)
     const route = await admin.route(args.required('t'))
     for (const [queue, offset] of offsets.values()) {
       const address = anyAddress(route.brokers.find(data => data.brokerName === queue.brokerName))

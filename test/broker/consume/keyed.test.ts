@@ -454,7 +454,20 @@ t.test('order by key at one broker', async t => {
     const skip = { topic: 'Skipped', group: 'Skipped', timestamp: -1, isForce: true }
     t.equal((await client.ask(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, skip)).code, 0)
     await until(() => STRANDED.size(broker.store.tables) === 0)
+    await t.rejects(client.topic('-order.by'), /resent messages/)
     t.strictSame(await client.all(), ['a0'])
+  })
+
+  await t.test('a skip covers the queues that were closed', async t => {
+    await client.use('Closed')
+    await client.all()
+    await client.put('a1', 1)
+    const fewer = { topic: 'Closed', readQueueNums: 1, writeQueueNums: 1, perm: 6 }
+    t.equal((await client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, fewer)).code, 0)
+    const skip = { topic: 'Closed', group: 'Closed', timestamp: -1, isForce: true }
+    t.equal((await client.ask(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, skip)).code, 0)
+    await client.put('a2', 0)
+    t.strictSame(await client.all(), ['a2'])
   })
 
   await t.test('a resent message outlives the rewind of its key', async t => {

@@ -8,6 +8,7 @@ import { tagSubscription } from '../../../src/client/read/subscription.ts'
 import { RequestCode } from '../../../src/protocol/index.ts'
 import { startCluster } from '../../../src/testing/index.ts'
 import { eventually } from '../../broker/helpers.ts'
+import { thorough } from '../../helpers/needs.ts'
 import { mqadmin } from '../../launch/programs.ts'
 import { Collector, TIMEOUT_MS } from '../cluster.ts'
 
@@ -203,6 +204,29 @@ t.test('messages that are stored again', async t => {
     t.strictSame(await (await subscribe('screens', 'chat-1')).reach(3), [hello, hello, bye])
     t.strictSame(await (await subscribe('archive', 'chat-1')).reach(2), [hello, bye])
     t.strictSame(other.items, [])
+  })
+
+  t.test("a lite group's offsets are cloned, and only to a lite group", thorough, async t => {
+    await create('Feeds', LITE)
+    await Promise.all([bindLite('blue', 'Feeds'), bindLite('green', 'Feeds')])
+    const read = async (group: string): Promise<unknown> => {
+      const got = new Collector<unknown>()
+      const consumer = await mq.consume('Feeds', { group, liteTopics: ['f'] }, v => got.add(v))
+      const [first] = await got.reach(1)
+      await eventually(async () => {
+        const { waiting, running } = await mq.counts('Feeds', group)
+        return waiting + running === 0
+      })
+      await consumer.close()
+      return first
+    }
+    await mq.send('Feeds', 'old', { liteTopic: 'f' })
+    await read('blue')
+    await mq.send('Feeds', 'new', { liteTopic: 'f' })
+    const clone = (to: string) => tool('cloneGroupOffset', '-s', 'blue', '-d', to, '-t', 'Feeds')
+    t.match(await clone('unbound'), { status: 1, text: '+lite.bind.topic=Feeds' })
+    t.match(await clone('green'), { status: 0 })
+    t.equal(await read('green'), 'new')
   })
 
   t.test('a dead letter of a deleted topic is rejected if nobody would read it', async t => {

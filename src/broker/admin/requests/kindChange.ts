@@ -7,9 +7,13 @@ import {
   ordersKeylessByQueue,
   topicKindOf
 } from '../../../protocol/index.ts'
-import { RETRY_QUEUE_ID, type Store, type TopicSettings } from '../../../store/index.ts'
+import type { Store, TopicSettings } from '../../../store/index.ts'
+import type { ConsumeContext } from '../../consume/context.ts'
+import { hasRetries } from '../../consume/keyed/index.ts'
 import { isStatic } from '../../metadata/staticTopics/index.ts'
 import { jobNames } from '../../schedule/cron/index.ts'
+
+type Needs = Pick<ConsumeContext, 'store' | 'config' | 'gate'>
 
 /**
  * Returns why the topic's kind forbids these settings, or null. `present` is its current settings.
@@ -17,14 +21,15 @@ import { jobNames } from '../../schedule/cron/index.ts'
 export function kindProblem(
   settings: TopicSettings,
   present: TopicSettings | undefined,
-  store: Store
+  broker: Needs
 ): string | null {
+  const { store } = broker
   const conflict = kindConflict(settings, present)
   if (conflict !== null || present === undefined) return conflict
   return (
     queuesProblem(settings, present, store) ??
     jobsProblem(settings, present, store) ??
-    resentProblem(settings, present, store) ??
+    resentProblem(settings, present, broker) ??
     keylessProblem(settings, present)
   )
 }
@@ -54,18 +59,18 @@ function jobsProblem(settings: TopicSettings, present: TopicSettings, store: Sto
   return `remove the topic's recurring jobs first. With this change, ${problem}`
 }
 
-/** Only its key's record refers to a resent dead letter, and the records end with the order. */
+/** Without order by key, consumers may pull, and then never read their POP retry topic. */
 function resentProblem(
   settings: TopicSettings,
   present: TopicSettings,
-  { tables }: Store
+  broker: Needs
 ): string | null {
   if (!isOrderedByKey(present.attributes) || isOrderedByKey(settings.attributes)) return null
-  for (const group of tables.groupsOf(settings.topicName))
-    for (const { out } of tables.keyed.find(settings.topicName, group)?.keys.values() ?? [])
-      if (out?.messages.some(({ queueId }) => queueId === RETRY_QUEUE_ID))
-        return `the group ${group} has retries or resent messages in its keys: consume or skip them first`
-  return null
+  const topic = settings.topicName
+  const group = broker.store.tables.groupsOf(topic).find(each => hasRetries(broker, topic, each))
+  return group === undefined
+    ? null
+    : `the group ${group} has retries or resent messages in its keys: consume them first`
 }
 
 /** The groups' records name the keys, and would no longer match their waiting messages. */

@@ -2,6 +2,7 @@ import { topicNeed, UPDATE } from '../../../access/index.ts'
 import {
   ConsumerOffsetSerializeWrapper,
   DelayOffsetSerializeWrapper,
+  isOrderedByKey,
   optionalBoolean,
   optionalInt,
   optionalLong,
@@ -18,8 +19,9 @@ import {
   retryTopic,
   Version
 } from '../../../protocol/index.ts'
-import type { ConsumerOffset } from '../../../store/index.ts'
+import type { ConsumerOffset, Store, TopicSettings } from '../../../store/index.ts'
 import type { Reset } from '../../consume/delivery/index.ts'
+import { cloneLite, liteGroupOf } from '../../consume/lite/index.ts'
 import { notifyMembers } from '../../consume/pull/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
@@ -118,13 +120,15 @@ async function resetStatic(
 
 /** Returns offsets by time as 5.3 does at the broker, whatever the group's offsets are. */
 async function byTimeAtBroker(
-  { topic: { topicName: topic, readQueueNums }, timestamp }: Target,
+  { topic: settings, timestamp }: Target,
   only: number,
   { store, config }: AdminContext
 ): Promise<QueueTable<number> | RemotingCommand> {
+  const topic = settings.topicName
+  const queues = queuesRead(settings, store)
   const { brokerName } = config.settings
   const table: QueueTable<number> = []
-  for (let queueId = 0; queueId < readQueueNums; queueId++) {
+  for (let queueId = 0; queueId < queues; queueId++) {
     if (only >= 0 && queueId !== only) continue
     const target =
       timestamp < 0
@@ -133,6 +137,12 @@ async function byTimeAtBroker(
     table.push([{ brokerName, queueId, topic }, Math.max(0, target)])
   }
   return table.length === 0 ? systemError('No queues to reset.') : table
+}
+
+/** Returns the number of queues that groups read. Order by key also drains the closed ones. */
+function queuesRead({ topicName, readQueueNums, attributes }: TopicSettings, store: Store): number {
+  const used = isOrderedByKey(attributes) ? store.queues.queueIds(topicName) : []
+  return Math.max(readQueueNums, ...used.map(queueId => queueId + 1))
 }
 
 function noTopic(request: RemotingCommand, topic: string): RemotingCommand {
@@ -171,11 +181,15 @@ async function byTime(
   const { brokerName } = broker.config.settings
   const allowsNewGroup = version >= Version.V5_0_0 && broker.groups.find(reset.group) !== undefined
   const table: QueueTable<number> = []
-  for (let queueId = 0; queueId < reset.topic.writeQueueNums; queueId++) {
+  const { writeQueueNums } = reset.topic
+  const queues = Math.max(writeQueueNums, queuesRead(reset.topic, store))
+  for (let queueId = 0; queueId < queues; queueId++) {
     if (only >= 0 && queueId !== only) continue
     const current = store.tables.consumerOffset(reset.group, topic, queueId)
+    // A queue that is no longer written matters only if it has messages to drain.
+    if (queueId >= writeQueueNums && store.queues.maxOffset(topic, queueId) === 0) continue
     // A group that has not consumed yet may begin anywhere, as with RocketMQ 5.
-    if (current < 0 && !allowsNewGroup)
+    if (current < 0 && !allowsNewGroup && queueId < writeQueueNums)
       return systemError(`THe consumer group <${reset.group}> not exist`)
     const target =
       reset.timestamp === -1
@@ -207,13 +221,24 @@ const cloneOffset: Handler<AdminContext> = {
     const { store } = broker
     await store.offsets.awaitApplied()
     const live = offline ? undefined : broker.consumers.find(from)?.subscriptions
+    const parent = liteGroupOf(broker.groups.find(from))?.parent
     const all = (): string[] =>
-      store.tables.topicsOf(from).filter(name => name !== retryTopic(from))
+      [...new Set(store.tables.topicsOf(from).concat(parent ?? []))].filter(
+        name => name !== retryTopic(from)
+      )
     const names = topic === '' ? all() : [topic]
     const needs = names.map(name => topicNeed(name, UPDATE))
     const rejection =
       topic === '' ? broker.gate.checkPermissions(clientOf(request, caller), needs) : null
     if (rejection !== null) return rejection
+    if (parent !== undefined && names.includes(parent)) {
+      if (liteGroupOf(broker.groups.find(group))?.parent !== parent)
+        return response(
+          ResponseCode.ILLEGAL_OPERATION,
+          `group ${from} reads lite topics: give ${group} the attribute +lite.bind.topic=${parent} first`
+        )
+      await cloneLite(parent, from, group, broker)
+    }
     for (const name of names) {
       if (broker.topics.find(name) === undefined) continue
       if (live !== undefined && live.size > 0 && !live.has(name)) continue

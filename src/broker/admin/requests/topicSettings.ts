@@ -141,7 +141,7 @@ export function topicSettingsOf(
     ...(Object.keys(attributes).length === 0 ? {} : { attributes }),
     ...(mapping === undefined ? {} : { mapping })
   }
-  const problem = kindProblem(settings, present, broker.store)
+  const problem = kindProblem(settings, present, broker)
   if (problem !== null) throw new AttributeError(problem)
   return settings
 }

@@ -1,5 +1,6 @@
 /** Handles state that is left over from before a group consumed a topic in key order. */
 
+import { RETRY_QUEUE_ID, STRANDED } from '../../../store/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { queuesOf, remainingRetryTopic } from '../delivery/remainingRetries.ts'
@@ -29,4 +30,13 @@ export function blockerOf(broker: Needs, topic: string, group: string): string |
       if (popTime > sinceMs) return 'messages of unordered pops are in flight'
   }
   return null
+}
+
+/** Returns whether a group has unconsumed messages of its POP retry topic, in its keys or not. */
+export function hasRetries(broker: Needs, topic: string, group: string): boolean {
+  const { tables } = broker.store
+  for (const { out } of tables.keyed.find(topic, group)?.keys.values() ?? [])
+    if (out?.messages.some(({ queueId }) => queueId === RETRY_QUEUE_ID)) return true
+  for (const [, name] of STRANDED.entries(tables)) if (name === `${topic}@${group}`) return true
+  return remainingRetryTopic(broker, topic, group) !== undefined
 }

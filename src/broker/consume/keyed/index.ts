@@ -1,1 +1,2 @@
+export { hasRetries } from './changeover.ts'
 export { KeyedMode } from './keyedMode.ts'

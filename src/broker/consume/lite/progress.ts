@@ -1,4 +1,4 @@
-/** Lag and reset of a lite group, over all lite topics that it reads. */
+/** Lag, reset and clone of a lite group, over all lite topics that it reads. */
 import {
   type ConsumerOffset,
   LITE_STARTS,
@@ -88,6 +88,33 @@ export async function resetLite(reset: Reset, broker: Needs): Promise<void> {
     if (force || current < 0 || offset < current) offsets.push({ group, topic, queueId: 0, offset })
     if (offsets.length === RESET_AT_ONCE) await flush()
   })
+  if (offsets.length > 0) await flush()
+}
+
+/** Gives a group the offsets of another in all lite topics that either of them reads. */
+export async function cloneLite(
+  parent: string,
+  from: string,
+  group: string,
+  broker: Needs
+): Promise<void> {
+  const { store, platform, groups } = broker
+  const position = startPosition(store, parent, from)
+  await store.execute(LITE_STARTS.put(group, [parent, position]))
+  const readsAll = liteGroupOf(groups.find(group))?.isWildcard === true
+  const offsets: ConsumerOffset[] = []
+  const flush = () => store.execute({ type: 'setOffsets', offsets: offsets.splice(0) })
+  const yielder = new Yielder(platform.clock)
+  for (const queue of queuesOf(store, parent)) {
+    const topic = queue.name
+    const own = store.tables.consumerOffset(from, topic, 0)
+    if (own >= 0 || readsAll || queue.readerOf(group) !== null) {
+      const offset = own >= 0 ? own : await store.lookups.offsetByPosition(topic, 0, position)
+      if (!queue.isRemoved) offsets.push({ group, topic, queueId: 0, offset })
+    }
+    if (offsets.length === RESET_AT_ONCE) await flush()
+    await yielder.step()
+  }
   if (offsets.length > 0) await flush()
 }
 
