@@ -1,14 +1,16 @@
 import t from 'tap'
-import { RequestCode } from '../../../src/protocol/index.ts'
+import { OWN_LANGUAGE, OWN_VERSION, RequestCode } from '../../../src/protocol/index.ts'
 import { serving, startBroker, TestClient } from '../helpers.ts'
 
-t.test('a reset is stored even if the members that are notified never commit it', async t => {
+t.test('a reset is stored even if our own clients never commit it', async t => {
   const broker = await startBroker(t)
   await serving(broker)
   const client = new TestClient(t, broker.address)
   client.version = 500
   await client.send('T', 'first', { queueId: 0 })
   await client.heartbeat('G', { T: {} })
+  const member = broker.consumers.findMember('G', client.id)!
+  Object.assign(member, { language: OWN_LANGUAGE, version: OWN_VERSION })
   for (const [timestamp, offset] of [
     [-1, 1],
     [0, 0]

@@ -12,6 +12,7 @@ import {
 } from '../../../protocol/index.ts'
 import { readsByPop } from '../../metadata/assignment/index.ts'
 import type { ClientInfo } from '../../metadata/clients/index.ts'
+import { isOwnClient } from '../../metadata/clients/prefetched.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { Reset } from '../delivery/mode.ts'
 import { QueueProgress } from '../delivery/queueProgress.ts'
@@ -39,9 +40,11 @@ export class PullMode extends QueueProgress {
         `the client does not support this feature. version=${versionName(old.version)}`
       )
     notifyMembers(reset, members, this.broker)
-    // A member may die before it commits, and a queue may have no owner at the moment.
+    // A member may die before it commits, and a queue may have no owner at the moment. For
+    // RocketMQ's clients, the offsets change only when they commit, as with RocketMQ.
     const isBroadcasting = this.broker.consumers.find(group)?.messageModel === 'BROADCASTING'
-    return isBroadcasting || reset.isStored === true ? null : await super.reset(reset)
+    const stores = !isBroadcasting && reset.isStored !== true && members.every(isOwnClient)
+    return stores ? await super.reset(reset) : null
   }
 
   #members(group: string): ClientInfo[] {
