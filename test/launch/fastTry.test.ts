@@ -1,4 +1,6 @@
+import { once } from 'node:events'
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { connect } from 'node:net'
 import process from 'node:process'
 import { setTimeout as pause } from 'node:timers/promises'
 import t, { type Test } from 'tap'
@@ -168,6 +170,17 @@ t.test('the life of a cluster', async t => {
     const { status, stderr } = await fastTry(t, OFFSET, 'kill', 'leader')
     t.equal(status, 1)
     t.equal(stderr, 'The cluster has no leader: try again in a few seconds.\n')
+  })
+
+  t.test('a gateway that waits for brokers is not reported as up yet', thorough, async t => {
+    const connected = verb('start', 'mqtt').then(async text => {
+      const socket = connect(Number(/on port (\d+)/.exec(text)?.[1]), '127.0.0.1')
+      await once(socket, 'connect')
+      socket.destroy()
+    })
+    for (const name of ['namesrv', 'n0', 'n1', 'n2']) await verb('start', name)
+    await t.resolves(connected)
+    await verb('kill')
   })
 
   t.test('clean removes data, logs and configuration', async t => {

@@ -55,6 +55,11 @@ export interface Member {
   config: ConfigCopy
   /** Program in `bin` with its arguments. */
   command: string[]
+  /**
+   * Part of the line that it prints when it serves. Its port alone proves nothing if it first opens
+   * and closes the port to check that it is free.
+   */
+  startupText?: string
   logDirectory: string
   outputFile: string
   pidFile: string
@@ -186,6 +191,7 @@ export async function readLayout(
     ports: [proxyPort],
     config: proxyConfig,
     command: ['mqproxy', '-pc', proxyConfig.file, '-n', namesrvAddress],
+    startupText: 'startup successfully',
     ...member('proxy')
   }
   const mqttPorts = Object.entries(MQTT_PORTS).map(
@@ -201,6 +207,7 @@ export async function readLayout(
     ports: mqttPorts.map(([, port]) => port),
     config: mqttConfig,
     command: ['mqmqtt', '-c', mqttConfig.file, '-n', namesrvAddress],
+    startupText: 'gateway is up',
     ...member('mqtt')
   }
   const amqpPort = AMQP_PORT + portOffset
@@ -214,6 +221,7 @@ export async function readLayout(
     ports: [amqpPort],
     config: amqpConfig,
     command: ['mqamqp', '-c', amqpConfig.file, '-n', namesrvAddress],
+    startupText: 'gateway is up',
     ...member('amqp')
   }
   const dashboardPort = DASHBOARD_PORT + portOffset

@@ -1,5 +1,5 @@
 import { type ChildProcess, spawn } from 'node:child_process'
-import { closeSync, existsSync, openSync, readFileSync } from 'node:fs'
+import { closeSync, existsSync, fstatSync, openSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import process from 'node:process'
 import { type Platform, pause } from '../../platform/index.ts'
@@ -50,6 +50,7 @@ export class Processes {
     await disk.makeDirectory(member.logDirectory)
     await writeCopy(member.config, disk)
     const output = openSync(member.outputFile, 'a')
+    const earlierBytes = fstatSync(output).size
     const [program = '', ...rest] = member.command
     const child = spawn(join(this.#root, 'bin', program), rest, {
       detached: true,
@@ -59,7 +60,7 @@ export class Processes {
     closeSync(output)
     child.unref()
     await disk.writeFileAtomic(member.pidFile, Buffer.from(`${child.pid}\n`))
-    await this.#waitUntilServing(child, member)
+    await this.#waitUntilServing(child, member, earlierBytes)
   }
 
   /** Returns the last output of a member that has exited, or null while it is running. */
@@ -96,7 +97,12 @@ export class Processes {
     return results.includes(true)
   }
 
-  async #waitUntilServing(child: ChildProcess, member: Member): Promise<void> {
+  /** `earlierBytes` of the output file are from earlier starts. */
+  async #waitUntilServing(
+    child: ChildProcess,
+    member: Member,
+    earlierBytes: number
+  ): Promise<void> {
     const { clock } = this.#platform
     let ended: string | null = null
     child.once('error', error => {
@@ -110,7 +116,11 @@ export class Processes {
       if (ended !== null) {
         throw new Error(`${member.name} did not start: ${ended}.\n${lastLines(member)}`)
       }
-      if (await this.isListening(member.port)) return
+      const isServing =
+        member.startupText === undefined
+          ? await this.isListening(member.port)
+          : readFileSync(member.outputFile).includes(member.startupText, earlierBytes)
+      if (isServing) return
       if (clock.monotonicMs() > deadlineMs) {
         throw new Error(
           `${member.name} is not listening on port ${member.port} after ${START_TIMEOUT_MS / 1000} s. ` +
