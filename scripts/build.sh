@@ -35,7 +35,9 @@ lacks() {
 install() {
   # Without this file, the run after an interrupted installation inspects the packages themselves.
   rm -f "$installed"
-  npm install --no-save --no-audit --no-fund --loglevel=error "$@" >&2
+  set -- --no-save --no-audit --no-fund --loglevel=error "$@"
+  # The lock file pins all versions, so cached metadata will do, unless it predates one of them.
+  npm install --prefer-offline "$@" >/dev/null 2>&1 || npm install "$@" >&2
   touch "$installed"
 }
 if [ "${1:-}" = --all ] || [ "${1:-}" = --quick ]; then
