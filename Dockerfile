@@ -1,10 +1,12 @@
 # One image for name server, broker, proxy and console: docker build -t ledgermq .
 # Works in a clone, and in an unpacked release archive, which needs no registry for packages.
-ARG NODE=node:24-trixie-slim
+ARG NODE=node:26-trixie-slim
 ARG SYSTEM=debian:trixie-slim
+# An argument of its own, because Buildah 1.28 does not define BUILDPLATFORM here.
+ARG BUILDER=${BUILDPLATFORM}
 
 # Only this stage runs commands, so images for other platforms need no emulator.
-FROM --platform=${BUILDPLATFORM} ${NODE} AS build
+FROM --platform=${BUILDER} ${NODE} AS build
 COPY . /source
 WORKDIR /files/rocketmq
 RUN /source/scripts/release.sh ledgermq
