@@ -87,7 +87,7 @@ storePathRootDir=/var/lib/ledgermq/store
 # For a group of three machines, uncomment these lines and give each its own dLegerSelfId.
 #enableDLegerCommitLog=true
 #dLegerGroup=broker-a
-#dLegerPeers=n0-10.0.0.10:40911;n1-10.0.0.11:40911;n2-10.0.0.12:40911
+#dLegerPeers=n0-10.0.0.11:40911;n1-10.0.0.12:40911;n2-10.0.0.13:40911
 #dLegerSelfId=n0
 END
 keep namesrv.conf <<'END'

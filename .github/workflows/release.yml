@@ -28,18 +28,11 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 24
-          registry-url: ${{ vars.NPM_REGISTRY }}
+          node-version: 26
       - run: npm run release
       - uses: actions/attest-build-provenance@v2
         with:
           subject-checksums: dist/SHA256SUMS
-      - name: Create the release
-        env:
-          GH_TOKEN: ${{ github.token }}
-        run: |
-          awk -v version="${GITHUB_REF_NAME#v}" '/^## / { on = $2 == version; next } on' CHANGELOG.md >"$RUNNER_TEMP/notes.md"
-          gh release create "$GITHUB_REF_NAME" dist/* --repo "$GITHUB_REPOSITORY" --verify-tag --notes-file "$RUNNER_TEMP/notes.md"
       - name: Push the image and the chart
         if: env.OCI_REPOSITORY != ''
         env:
@@ -52,11 +45,25 @@ jobs:
           done
           skopeo copy --all "oci-archive:dist/ledgermq-image-$version.tar" "docker://$OCI_REPOSITORY/ledgermq:$version"
           helm push "dist/ledgermq-chart-$version.tgz" "oci://$OCI_REPOSITORY/charts"
+      # Only now, because it also redirects installs to this registry.
+      - uses: actions/setup-node@v4
+        if: env.NPM_REGISTRY != ''
+        with:
+          node-version: 26
+          registry-url: ${{ vars.NPM_REGISTRY }}
       - name: Publish the npm packages
         if: env.NPM_REGISTRY != ''
         env:
           NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}
         run: |
           for name in ledgermq-client ledgermq-nestjs ledgermq-fastify ledgermq; do
-            npm publish "./dist/$name-${GITHUB_REF_NAME#v}.tgz"
+            [ -n "$(npm view "$name@${GITHUB_REF_NAME#v}" version 2>/dev/null)" ] ||
+              npm publish "./dist/$name-${GITHUB_REF_NAME#v}.tgz"
           done
+      # Last, because it fails if the release exists: a run that failed above can be repeated.
+      - name: Create the release
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          awk -v version="${GITHUB_REF_NAME#v}" '/^## / { on = $2 == version; next } on' CHANGELOG.md >"$RUNNER_TEMP/notes.md"
+          gh release create "$GITHUB_REF_NAME" dist/* --repo "$GITHUB_REPOSITORY" --verify-tag --notes-file "$RUNNER_TEMP/notes.md"

@@ -1,6 +1,7 @@
 // Builds all files of a release from the current commit into dist/: npm run release [-- --no-image]
 // Needs git, GNU tar, helm and, for the image, buildah. Publishes nothing.
-// NODE_IMAGE and SYSTEM_IMAGE replace the base images of the Dockerfile.
+// NODE_IMAGE and SYSTEM_IMAGE replace the base images of the Dockerfile. OCI_REPOSITORY is where the
+// chart expects the image.
 import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import {
@@ -61,6 +62,7 @@ function buildImage(work, archive, version, commit) {
   const list = `localhost/ledgermq-release:${process.pid}`
   const options = [
     `--platform=${PLATFORMS}`,
+    `--build-arg=BUILDER=linux/${process.arch === 'x64' ? 'amd64' : process.arch}`,
     `--manifest=${list}`,
     `--timestamp=${env.SOURCE_DATE_EPOCH}`,
     `--label=org.opencontainers.image.version=${version}`,
@@ -71,6 +73,19 @@ function buildImage(work, archive, version, commit) {
   run(context, 'buildah', 'build', ...options, '.')
   const target = `oci-archive:${dist}/ledgermq-image-${version}.tar:ledgermq:${version}`
   run(context, 'buildah', 'manifest', 'push', '--all', '--rm', list, target)
+}
+
+/** Packages the chart. Its default image is the published one, if the release publishes one. */
+function buildChart(work, source, version) {
+  const chart = join(source, 'conf/kubernetes/ledgermq')
+  if (env.OCI_REPOSITORY) {
+    const file = join(chart, 'values.yaml')
+    const image = `repository: ${env.OCI_REPOSITORY}/ledgermq`
+    writeFileSync(file, readFileSync(file, 'utf8').replace(/repository: ledgermq$/m, image))
+  }
+  run(source, 'helm', 'package', chart, `--destination=${work}`)
+  // Helm gives the chart the name of the server's npm package.
+  cpSync(join(work, `ledgermq-${version}.tgz`), join(dist, `ledgermq-chart-${version}.tgz`))
 }
 
 /** Returns the CycloneDX document of what the archive bundles. */
@@ -137,9 +152,7 @@ function release(work) {
     `--pack-destination=${dist}`,
     ...PACKAGES
   )
-  // Helm gives the chart the name of the server's npm package.
-  run(source, 'helm', 'package', 'conf/kubernetes/ledgermq', `--destination=${work}`)
-  cpSync(join(work, `ledgermq-${version}.tgz`), join(dist, `ledgermq-chart-${version}.tgz`))
+  buildChart(work, source, version)
   if (!values['no-image']) buildImage(work, archive, version, commit)
   writeJson(join(dist, `ledgermq-${version}.cdx.json`), sbom(source, archive))
 

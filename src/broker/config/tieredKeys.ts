@@ -1,6 +1,6 @@
 import { enumKey, intKey, type Keys, longKey, stringKey } from '../../protocol/index.ts'
 
-/** Keys for tiered storage (docs/operating/tiered-storage.md). RocketMQ does not have them. */
+/** Keys for tiered storage (docs/operating/tiered-storage.md). Five have RocketMQ 5.5's names. */
 export const tieredKeys = {
   objectStoreBucket: stringKey(
     '',
