@@ -132,13 +132,15 @@ function baseCells(context: CommandContext, info: RuntimeInfo | null): string[] 
       info.get(`${pool}ThreadPoolQueueHeadWaitTimeMills`) ?? '0'
     )
   const earliestMs = Number(info.get('earliestMessageTimeStamp') ?? 0)
+  // A store without messages has no age; RocketMQ prints the hours since 1970.
+  const ageMs = earliestMs > 0 ? context.platform.clock.wallMs() - earliestMs : 0
   return [
     info.get('brokerVersionDesc') ?? '',
     load(info.get('putTps'), 'send'),
     // 4.9 and 5.x spell the key differently.
     load(info.get('getTransferedTps') ?? info.get('getTransferredTps'), 'pull'),
     info.get('pageCacheLockTimeMills') ?? '0',
-    format('%.2f', (context.platform.clock.wallMs() - earliestMs) / HOUR_MS),
+    format('%.2f', ageMs / HOUR_MS),
     format('%.4f', Number(info.get('commitLogDiskRatio') ?? 0))
   ]
 }

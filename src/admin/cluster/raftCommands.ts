@@ -109,7 +109,7 @@ function printGroup(context: CommandContext, status: RaftStatus): void {
   const uncommittedSuffix = status.configurationCommitted ? '' : ' (not committed yet)'
   const leader = leaderId === '' ? 'none' : leaderId
   context.print('#Group         %s%n', group)
-  context.print('#Asked         %s, %s%n', selfId, selfText(status))
+  context.print('#Reported by   %s, %s%n', selfId, selfText(status))
   context.print('#Leader        %s, term %s%n', leader, term)
   if (status.leaderless !== '') context.print('#No leader     %s%n', status.leaderless)
   context.print('#Configuration %s%s%n', configurationVersion, uncommittedSuffix)
