@@ -8,7 +8,7 @@ import { RELEASES, type Release } from './comparison.ts'
 import { DIFFERENCES } from './differences/index.ts'
 import { runSeed } from './scenarios.ts'
 import { startLedgerMq, startRocketMq } from './servers.ts'
-import { Tally } from './tally.ts'
+import { note, Tally } from './tally.ts'
 
 const { values: options } = parseArgs({
   options: {
@@ -28,8 +28,16 @@ const PROGRESS_MS = 60_000
 /** After SIGTERM, the run ends early and reports its results. */
 let isTerminated = false
 
+/** Parses a list of seeds and ranges, such as `3,10..20`. */
+function parseSeeds(text: string): number[] {
+  return text.split(',').flatMap(range => {
+    const [first, last = first] = range.split('..').map(Number) as [number, number?]
+    return Array.from({ length: last - first + 1 }, (_, at) => first + at)
+  })
+}
+
 async function compareWith(release: Release): Promise<Tally> {
-  const [first, last = first] = options.seeds.split('..').map(Number) as [number, number?]
+  const waiting = parseSeeds(options.seeds)
   const tally = new Tally(DIFFERENCES)
   const changes = Object.fromEntries(options.set.map(setting => setting.split('=')))
   const hasGrpc = release !== '4.9.7' && !options['no-grpc']
@@ -51,19 +59,17 @@ async function compareWith(release: Release): Promise<Tally> {
     favorsRare: options.rare,
     isOver
   }
-  let next = first
   const progress = setInterval(() => {
-    console.log(
-      `# ${release}: seed ${next}, ${tally.total} requests, ${tally.failures.size} failures`
-    )
+    note(`${release}: ${tally.total} requests, ${tally.failures.size} failed seeds`)
   }, PROGRESS_MS)
   const work = async (): Promise<void> => {
-    while (next <= last && !isOver()) await runSeed(run, next++, Number(options.steps))
+    while (waiting.length > 0 && !isOver())
+      await runSeed(run, waiting.shift()!, Number(options.steps))
   }
   await Promise.all(Array.from({ length: Number(options.sessions) }, work))
   clearInterval(progress)
   const seconds = Math.round((performance.now() - startMs) / 1000)
-  console.log(`# ${release}: seeds ${first}..${next - 1} in ${seconds} s`)
+  note(`${release}: ${tally.total} requests in ${seconds} s`)
   await Promise.all([theirs.stop(), ours.stop()])
   return tally
 }
@@ -78,11 +84,10 @@ function report(tally: Tally): void {
     `${tally.requests.size} kinds of requests: ${counts(tally.requests)}`,
     `encodings: ${counts(tally.encodings)}`,
     `${tally.listed.size} of ${DIFFERENCES.length} listed differences occurred`,
-    ...[...tally.failures].map(
-      ([kind, { count, text }]) => `UNLISTED ${kind}, ${count} times: ${text}`
-    )
+    `${tally.passed} requests in seeds that passed`
   ]
-  for (const line of lines.join('\n').split('\n')) console.log(`# ${line}`)
+  if (tally.failures.size > 0) lines.push(`failed seeds: ${[...tally.failures.keys()].join(',')}`)
+  note(lines.join('\n'))
 }
 
 // Leaves through the exit handlers, which end the servers.

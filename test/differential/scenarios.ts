@@ -55,8 +55,9 @@ export async function runSeed(run: Run, seed: number, steps: number): Promise<vo
     else await play(new GrpcWorld(session), grpcSteps, steps / 3)
   } catch (error) {
     if (!(error instanceof Diverged))
-      run.tally.fail(`seed ${seed} ended early`, () => String((error as Error).stack))
+      run.tally.fail(session, 'ended early', () => String((error as Error).stack))
   } finally {
+    run.tally.end(session, !run.isOver())
     await session.close()
   }
 }

@@ -62,6 +62,10 @@ const FRUGAL = {
   flushIntervalConsumeQueue: DAY_MS,
   enableCompaction: 'false',
   reviveQueueNum: '2',
+  serverSelectorThreads: '1',
+  serverWorkerThreads: '1',
+  timerGetMessageThreadNum: '1',
+  timerPutMessageThreadNum: '1',
   registerBrokerTimeoutMills: '60000'
 }
 const JAVA_OPTIONS = [

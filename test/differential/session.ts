@@ -20,7 +20,7 @@ import {
 } from './comparison.ts'
 import { Dice } from './dice.ts'
 import { type Addresses, newClient } from './servers.ts'
-import { describe, type Tally } from './tally.ts'
+import { describe, note, type Tally } from './tally.ts'
 import { Equivalents, viewOf, viewOfRequest } from './views.ts'
 
 export type RequestName = keyof typeof RequestCode
@@ -65,19 +65,20 @@ export class Session {
   readonly run: Run
   /** Whether RocketMQ is 5.x. Requests carry the version of its client. */
   readonly is5: boolean
+  readonly seed: number
+  /** The requests compared so far. */
+  requests = 0
   /** Requests that the brokers have sent to this client. */
   readonly #received: Both<RemotingCommand[]> = both(() => [])
-  readonly #seed: number
   readonly #clients: Both<RemotingClient> = both(newClient)
   readonly #equivalents: Equivalents
   #names = 0
-  #compared = 0
 
   constructor(run: Run, seed: number) {
     this.run = run
     this.dice = new Dice(seed)
     this.is5 = run.release !== '4.9.7'
-    this.#seed = seed
+    this.seed = seed
     this.#equivalents = new Equivalents(run.addresses)
     both(side =>
       this.#clients[side].handleDefault(command => {
@@ -90,7 +91,7 @@ export class Session {
 
   /** Returns a name that no other session uses. */
   newName(kind: string): string {
-    return `dt${this.#seed}${kind}${this.#names++}`
+    return `dt${this.seed}${kind}${this.#names++}`
   }
 
   /** Sends a request to both systems, and compares their responses. */
@@ -159,9 +160,9 @@ export class Session {
   /** Compares and counts an exchange. Throws `Diverged` for an unlisted difference. */
   compare(exchange: Exchange, encoding: string): void {
     const mismatches = mismatchesOf(exchange, this.#equivalents.test)
-    const at = `seed ${this.#seed}, request ${++this.#compared}`
-    const isListed = this.run.tally.record(exchange.request, encoding, mismatches, at)
-    if (this.run.traces) console.log(`# ${at}: ${describe(exchange)}`)
+    this.requests++
+    const isListed = this.run.tally.record(exchange.request, encoding, mismatches, this)
+    if (this.run.traces) note(`seed ${this.seed}, request ${this.requests}: ${describe(exchange)}`)
     if (!isListed && !this.run.keepGoing) throw new Diverged()
   }
 
@@ -197,7 +198,7 @@ export class Session {
         each => !tally.explain(each)
       )
       // Waiting does not pay for a failure that has already been reported.
-      if (unlisted.every(each => tally.hasFailed(each))) break
+      if (unlisted.every(each => tally.hasFailed(this.seed, each))) break
       await sleep(pauseMs)
       exchange.theirs = await invoke('theirs')
     }

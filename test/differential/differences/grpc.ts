@@ -1,4 +1,5 @@
 import { gunzipSync, inflateSync } from 'node:zlib'
+import { popRetryTopic } from '../../../src/protocol/index.ts'
 import { MessageType } from '../../../src/proxy/wire/index.ts'
 import type { Difference, Mismatch, View } from '../comparison.ts'
 import { present, property } from './terms.ts'
@@ -97,6 +98,22 @@ export const GRPC: readonly Difference[] = [
         ],
         theirs: present,
         ours: undefined
+      }
+    ]
+  },
+  {
+    subject: '`RETRY_TOPIC` of a dead letter that was redelivered before a consumer forwarded it',
+    rocketmq: 'the retry topic of the pop, `%RETRY%GROUP_TOPIC`',
+    ledgermq: 'the original topic, as for other dead letters',
+    reason: 'Clients present it as the topic of the message',
+    rules: [
+      {
+        situation: 'sent by gRPC',
+        field: property('RETRY_TOPIC'),
+        theirs: present,
+        ours: present,
+        when: ({ theirs, ours, parent }) =>
+          theirs === popRetryTopic(ours, parent.theirs.ORIGIN_GROUP, false)
       }
     ]
   },

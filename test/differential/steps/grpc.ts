@@ -28,6 +28,9 @@ import { pullFrom } from './pullRequest.ts'
 
 const HEADERS = { 'x-mq-client-version': '5.2.2', 'grpc-timeout': `${TIMEOUT_MS}m` }
 const LONG = { seconds: 36_000 }
+const HEARTBEAT_MS = 10_000
+/** Brokers return nothing for a pop that reaches them this long after its poll time has ended. */
+const LATE_POP_MS = 500
 
 interface Received {
   readonly messageId: string
@@ -63,6 +66,7 @@ export class GrpcWorld extends World {
   group = { name: '' }
   retries = 0
   deadLetters = 0
+  #heartbeats: NodeJS.Timeout | undefined
 
   constructor(session: Session) {
     super(session)
@@ -137,15 +141,28 @@ export class GrpcWorld extends World {
         return TelemetryCommand.decode(first!)
       })
     }
+    this.#heartbeats = setInterval(() => this.#keepAlive(), HEARTBEAT_MS)
+  }
+
+  /** Both proxies forget a silent client. If a heartbeat fails, the next compared call does too. */
+  #keepAlive(): void {
+    const beat = (clients: Both<GrpcClient>, heartbeat: object): void => {
+      const bytes = UNARY.Heartbeat[0].encode(heartbeat)
+      both(side => clients[side].call('Heartbeat', bytes).catch(() => {}))
+    }
+    beat(this.producers, { clientType: ClientType.PRODUCER })
+    beat(this.consumers, { group: this.group, clientType: ClientType.SIMPLE_CONSUMER })
   }
 
   override async deleteAll(): Promise<void> {
+    clearInterval(this.#heartbeats)
     await this.call(this.consumers, 'NotifyClientTermination', () => ({ group: this.group }))
     await this.call(this.producers, 'NotifyClientTermination', () => ({}))
     await super.deleteAll()
   }
 
   override close(): void {
+    clearInterval(this.#heartbeats)
     for (const clients of [this.producers, this.consumers]) both(side => clients[side].close())
   }
 }
@@ -219,7 +236,7 @@ async function publish(world: GrpcWorld): Promise<void> {
 
 /** Returns the number of messages. */
 async function receive(world: GrpcWorld, batchSize = world.dice.int(1, 5)): Promise<number> {
-  const request = (side: Side): object => ({
+  const request = (side: Side, longPollingTimeout: object = { nanos: 100_000_000 }): object => ({
     group: world.group,
     messageQueue: {
       topic: world.topic,
@@ -229,17 +246,25 @@ async function receive(world: GrpcWorld, batchSize = world.dice.int(1, 5)): Prom
     filterExpression: world.expression,
     batchSize,
     invisibleDuration: LONG,
-    longPollingTimeout: { nanos: 100_000_000 }
+    longPollingTimeout
   })
-  await world.dispatched()
-  const received = await world.compare('ReceiveMessage', request('theirs'), async side => {
-    const bytes = ReceiveMessageRequest.encode(request(side))
+  const poll = async (side: Side, timeout?: object): Promise<View> => {
+    const bytes = ReceiveMessageRequest.encode(request(side, timeout))
     const stream = await world.consumers[side].call('ReceiveMessage', bytes)
     const parts = stream.map(part => ReceiveMessageResponse.decode(part))
     const status = parts.find(part => part.status !== undefined)!.status!
     const messages = parts.flatMap(({ message }) => message ?? [])
     const hasTime = parts.some(part => part.deliveryTimestamp !== undefined)
     return { code: status.code, text: status.message, messages, hasTime }
+  }
+  await world.dispatched()
+  const startMs = performance.now()
+  const polls = both(side => poll(side))
+  const received = await world.compare('ReceiveMessage', request('theirs'), async side => {
+    const own = await polls[side]
+    if (own.messages.length > 0 || performance.now() - startMs < LATE_POP_MS) return own
+    const other = await polls[side === 'ours' ? 'theirs' : 'ours']
+    return other.messages.length > 0 ? poll(side, { seconds: 10 }) : own
   })
   for (const [at, { systemProperties }] of received.theirs.messages.entries()) {
     const handle = both(side => received[side].messages[at].systemProperties.receiptHandle)
