@@ -99,11 +99,17 @@ export abstract class World {
     return { groupName, [this.session.is5 ? 'cleanOffset' : 'removeOffset']: withOffsets }
   }
 
+  /** Waits first, because RocketMQ must not be writing to the topic's queues while it unmaps them. */
+  async deleteTopic(topic: string): Promise<void> {
+    await this.dispatched()
+    await this.session.call('DELETE_TOPIC_IN_BROKER', { topic })
+  }
+
   async deleteAll(): Promise<void> {
     for (const groupName of this.created.groups)
       await this.session.call('DELETE_SUBSCRIPTIONGROUP', this.deletion(groupName, true))
     for (const topic of this.created.topics) {
-      await this.session.call('DELETE_TOPIC_IN_BROKER', { topic })
+      await this.deleteTopic(topic)
       await this.session.call('DELETE_TOPIC_IN_NAMESRV', { topic }, { to: 'nameServer' })
     }
   }

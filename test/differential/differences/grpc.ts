@@ -105,7 +105,7 @@ export const GRPC: readonly Difference[] = [
     subject: '`RETRY_TOPIC` of a dead letter that was redelivered before a consumer forwarded it',
     rocketmq: 'the retry topic of the pop, `%RETRY%GROUP_TOPIC`',
     ledgermq: 'the original topic, as for other dead letters',
-    reason: 'Clients present it as the topic of the message',
+    reason: 'Tools read it to find the topic that the message was sent to',
     rules: [
       {
         situation: 'sent by gRPC',

@@ -54,7 +54,8 @@ async function changeTopic(world: World): Promise<void> {
   await pullFrom(world, topic, 0, 0)
   const situation = queues.perm === 4 ? 'read-only topic' : undefined
   await send(world, anyContent(dice), { topic, queueId: 0 }, { situation })
-  await session.call('DELETE_TOPIC_IN_BROKER', { topic })
+  if (queues.perm !== 4) world.wrote(created, 0, 1)
+  await world.deleteTopic(topic)
   await readTopic(world, topic)
   await pullFrom(world, topic, 0, 0)
 }
@@ -64,6 +65,7 @@ async function createBySending(world: World): Promise<void> {
   world.created.topics.add(topic)
   const defaultTopicQueueNums = world.dice.int(1, 12)
   await send(world, anyContent(world.dice), { topic, queueId: 0, defaultTopicQueueNums })
+  world.wrote({ name: topic, ends: [0] }, 0, 1)
   await readTopic(world, topic)
 }
 
