@@ -1,5 +1,5 @@
 import type { ChildProcess } from 'node:child_process'
-import { rm, writeFile } from 'node:fs/promises'
+import { mkdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Children, freePorts, makeDirectory } from '../harness/system.ts'
 import { ended, JAVA_17_FLAGS, resolveClassPath, writeLogging } from './rocketmq.ts'
@@ -22,6 +22,8 @@ export interface MasterOptions {
   readonly portsFrom?: number
   /** Options for each JVM. */
   readonly javaOptions?: readonly string[]
+  /** Topics with one queue that exist from the start. They may be system topics. */
+  readonly topics?: readonly string[]
 }
 
 /** RocketMQ with one name server and one master, from the artifacts in Maven Central. */
@@ -65,6 +67,7 @@ export class RocketMqMaster {
       listenPort: portOf(system.nameServer),
       kvConfigPath: join(directory, 'kvConfig.json')
     })
+    if (options.topics !== undefined) await system.#writeTopics(options.topics)
     await system.startMaster()
     return system
   }
@@ -111,6 +114,15 @@ export class RocketMqMaster {
     }
     await writeFile(file, JSON.stringify({ ...own, ...settings }))
     this.#spawn('proxy.ProxyStartup', this.#heap, '-pc', file)
+  }
+
+  async #writeTopics(names: readonly string[]): Promise<void> {
+    const queues = { readQueueNums: 1, writeQueueNums: 1 }
+    const topicConfigTable = Object.fromEntries(
+      names.map(topicName => [topicName, { topicName, ...queues }])
+    )
+    await mkdir(join(this.store, 'config'), { recursive: true })
+    await writeFile(join(this.store, 'config/topics.json'), JSON.stringify({ topicConfigTable }))
   }
 
   async #java(

@@ -106,7 +106,9 @@ export async function startRocketMq(release: Release, hasProxy: boolean): Promis
     heap: '512m',
     portsFrom: PORTS_FROM,
     settings: { ...sharedSettings(release), ...FRUGAL },
-    javaOptions: JAVA_OPTIONS
+    javaOptions: JAVA_OPTIONS,
+    // When 4.9 deletes a topic, it drops the queues of all unlisted topics, also while in use.
+    ...(release === '4.9.7' ? { topics: ['RMQ_SYS_TRANS_HALF_TOPIC'] } : {})
   })
   const { nameServer, address, proxyPort } = master
   await registered(nameServer)
