@@ -53,13 +53,22 @@ function intervalOf(cron: string): number | null {
   throw new ScheduleError(`everyMs must be at least ${INTERVAL_MS_MIN}, not ${text}`)
 }
 
-/** Rewrites what Spring and Quartz allow: `?` for a day, and a last field for any year. */
-function standardForm(cron: string): string {
+/**
+ * Rewrites what Spring and Quartz allow: `?` for a day, a last field for any year, and `L-2`, which
+ * is `L` with an offset in days.
+ */
+function standardForm(cron: string): { pattern: string; dayOffset: number } {
   const fields = cron
     .trim()
     .split(/\s+/)
     .map(field => (field === '?' ? '*' : field))
-  return (fields.length === 7 && fields[6] === '*' ? fields.slice(0, 6) : fields).join(' ')
+  if (fields.length === 7 && fields.pop() !== '*')
+    throw new Error('instead of a year, use startDate and endDate')
+  const days = Number(/^L-(\d+)$/i.exec(fields.at(-3) ?? '')?.[1] ?? 0)
+  if (days === 0) return { pattern: fields.join(' '), dayOffset: 0 }
+  // The offset would also move the weekdays, or leave the month.
+  if (fields.at(-1) !== '*' || days > 27) throw new Error('use L-1 to L-27, without a weekday')
+  return { pattern: fields.with(-3, 'L').join(' '), dayOffset: -days }
 }
 
 /** Throws ScheduleError. */
@@ -90,10 +99,11 @@ export class Schedule {
     try {
       if (cron.length > CRON_LENGTH_MAX || !CRON_FORM.test(cron))
         throw new Error('use five fields, such as 0 7 * * 1-5')
-      const { second, hour } = new CronPattern(standardForm(cron), undefined, SYNTAX)
+      const { pattern, dayOffset } = standardForm(cron)
+      const { second, hour } = new CronPattern(pattern, undefined, SYNTAX)
       this.ticksPerMinute = second.filter(Boolean).length
       this.#isHourly = hour.every(Boolean)
-      this.#cron = new Cron(standardForm(cron), { utcOffset: 0, ...SYNTAX })
+      this.#cron = new Cron(pattern, { utcOffset: 0, dayOffset, ...SYNTAX })
     } catch (cause) {
       const reason = reasonOf(cause).replace(/^CronPattern: /, '')
       const line = cron.slice(0, CRON_LENGTH_MAX)
