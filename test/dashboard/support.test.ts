@@ -172,6 +172,18 @@ t.test('the console shows what needs a person, and resolves it exactly once', as
     await t.rejects(act('deliverMessageNow', { id: one }), /no longer delayed/)
   })
 
+  await t.test('a unique job is found by its key, with its dropped sends', async t => {
+    const options = { deduplicationKey: 'index-1', uniqueWhileWaiting: true }
+    for (const expected of [false, true])
+      t.equal((await mq.send('Indexes', 1, options)).isDuplicate, expected)
+    const { rows } = (await console.json('/find?q=index-1')) as { rows: { id: string }[] }
+    t.equal(rows.length, 1)
+    await eventually(
+      () => kindsOf(rows[0]!.id),
+      kinds => kinds.includes('duplicate')
+    )
+  })
+
   await t.test('a stuck key is on the first page, and its failures stay in the trace', async t => {
     await routed('Stock')
     let isRepaired = false

@@ -14,6 +14,7 @@ const jobRow = z.object({
   cron: z.string(),
   timeZone: z.string(),
   nextAtMs: z.number().describe('next tick, ms since 1970'),
+  endAtMs: z.number().nullable().describe('its end, ms since 1970; null if it has none'),
   account: z.string().describe('the account that wrote it; empty without access control'),
   isSuspended: z.boolean().describe('whether that account may no longer publish'),
   text: z.string().describe('beginning of the body')
@@ -30,13 +31,14 @@ export const JOB_PAGES = [
       const found = all.filter(({ topic, key }) => matchesSearch(`${topic} ${key}`, query))
       const part = paginate(found, query)
       const rows = part.rows.map(
-        ({ topic, key, cron, timeZone, nextAtMs, account, isSuspended, body }) => {
+        ({ topic, key, cron, timeZone, nextAtMs, endAtMs, account, isSuspended, body }) => {
           return {
             topic,
             key,
             cron,
             timeZone,
             nextAtMs,
+            endAtMs,
             account,
             isSuspended,
             text: preview(Buffer.from(body))
@@ -59,7 +61,8 @@ ${table(
     { title: 'Topic', of: ({ topic }) => topicLink(view, topic) },
     {
       title: 'Schedule',
-      of: ({ cron, timeZone }) => html`<code>${noWrap(cron)}</code><small>${timeZone}</small>`
+      of: ({ cron, timeZone, endAtMs }) =>
+        html`<code>${noWrap(cron)}</code><small>${cron.startsWith('@every') ? '' : timeZone}</small>${endAtMs === null ? '' : html`<small>${view.translate('Until')} ${time(endAtMs)}</small>`}`
     },
     { title: 'Account', of: ({ account }) => account },
     {

@@ -1,6 +1,7 @@
 /** Texts about what needs attention, delayed messages and dead letters, a part of `CHINESE`. */
 export const CHINESE_JOBS = {
   'Needs attention': '需要处理',
+  Until: '截止',
   '{0}: {2}': '{0}：{2}',
   'Unresolved dead letters of {0}: {1}': '消费组 {0} 有 {1} 条未处理的死信消息',
   'Stuck keys of {0} in {2}: {1}': '消费组 {0} 在主题 {2} 中有 {1} 个阻塞的消息组',

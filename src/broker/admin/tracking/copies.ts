@@ -148,9 +148,9 @@ export class CopyReader {
   async withDeduplicationKey(topic: string, key: string, max: number): Promise<Copy[]> {
     const store = this.#store
     await this.#yielder.step()
-    const name = markerName('sent', topic, key)
     const copies: Copy[] = []
-    const names = [name, relocatedName(name), markerName('unique', topic, key)]
+    const stored = [markerName('sent', topic, key), markerName('unique', topic, key)]
+    const names = stored.flatMap(name => [name, relocatedName(name)])
     for (const each of names.filter(one => mayHaveMarker(store, one, 0))) {
       const markers = await newestMarkers(store, each, max).catch(() => null)
       if (markers === null || markers.length === max) this.isComplete = false

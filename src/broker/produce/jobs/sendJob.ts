@@ -170,8 +170,10 @@ export class JobSends {
       else if (
         last.key !== ownId &&
         (await findMarker(store, markerName('cancelled', topic, ownId!), sinceMs)) === null
-      )
+      ) {
         await decide(last, storeUnique)
+        if (result === undefined) this.#dropped(last)
+      }
       return result === undefined ? responseOf(last!, path, broker) : result
     })
   }
