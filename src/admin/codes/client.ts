@@ -205,5 +205,10 @@ export const clientCodes: LogCodes = {
     level: 'warn',
     summary: 'A consumer handles the messages of a topic that is ordered by key in any order.',
     remedy: 'Omit orderly: false. A broadcasting consumer needs orderly: true.'
+  },
+  LMQ5611: {
+    level: 'warn',
+    summary: 'A retry comes earlier than its backoff or RetryLater specifies.',
+    remedy: "Choose a shorter delay, or raise the brokers' timerMaxDelaySec."
   }
 }

@@ -20,6 +20,7 @@ import type { ReceivedMessage } from '../message/received.ts'
 import type { PoppedMessage } from '../read/pop.ts'
 import { type QueueChoice, roundRobin, type Sender } from '../send/sender.ts'
 import type { SendParts } from '../send/sendRequest.ts'
+import { withinDelayLimit } from './delayLimit.ts'
 import type { ConsumerGroup } from './group.ts'
 
 /** Time limit for sending a message back, ms. */
@@ -187,17 +188,21 @@ async function sendCopy(
   { instance, options }: ConsumerGroup,
   sender: Sender,
   message: ReceivedMessage,
-  properties: ReadonlyMap<string, string>,
+  properties: Map<string, string>,
   counts: Pick<SendParts, 'reconsumeTimes' | 'maxReconsumeTimes'>
 ): Promise<boolean> {
-  const copy = retryCopy(options.group, message, properties)
   const compress = message.body.length >= COMPRESS_BODY_OVER_BYTES && message.undecoded === null
   const packed = compress
     ? { body: compressBody(message.body), sysFlag: COMPRESSED_SYS_FLAG }
     : undefined
   try {
     const choose = options.isWorker ? sameGroup(message) : roundRobin(0)
-    await sender.send(Object.assign(copy, packed, counts), choose)
+    const requestedMs = Number(properties.get(MessageProperty.TIMER_DELAY_MS) ?? 0)
+    await withinDelayLimit(instance, options.group, requestedMs, delayMs => {
+      if (delayMs < requestedMs) properties.set(MessageProperty.TIMER_DELAY_MS, String(delayMs))
+      const copy = retryCopy(options.group, message, properties)
+      return sender.send(Object.assign(copy, packed, counts), choose)
+    })
     return true
   } catch (error) {
     instance.logger.info('The copy of a message for its retry topic could not be sent', {

@@ -2,6 +2,7 @@ import { Link, LinkedSet, LogThrottle, type Timer } from '../../platform/index.t
 import { type Failure, ResponseCode } from '../../protocol/index.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
+import { withinDelayLimit } from '../consume/delayLimit.ts'
 import { asError, ClientError } from '../errors.ts'
 import { changeInvisibleTime } from '../read/pop.ts'
 import { AckBatcher, type AckOptions, type PopDelivery } from './ackBatcher.ts'
@@ -154,9 +155,12 @@ export class PopLeases {
     this.#acks.flush()
     const { group, topic } = delivery
     const { gateway = null, routeTopic = topic } = this.#options
-    const request = withFailoverRetries(this.#instance, routeTopic, retryMs, async () => {
-      await changeInvisibleTime(this.#instance, group, delivery, delayMs, { ...more, gateway })
-    })
+    const instance = this.#instance
+    const request = withinDelayLimit(instance, group, delayMs, allowedMs =>
+      withFailoverRetries(instance, routeTopic, retryMs, () =>
+        changeInvisibleTime(instance, group, delivery, allowedMs, { ...more, gateway })
+      )
+    )
     const text = 'LMQ5022: Releasing a message failed, it reappears when its invisible time is over'
     this.#track(request.catch(error => this.#warn(text, delivery, error)))
   }
