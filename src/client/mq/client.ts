@@ -50,7 +50,8 @@ import {
   encodeFor,
   type InputOf,
   nameOf,
-  type OutputOf
+  type OutputOf,
+  withCompactionKey
 } from './topic.ts'
 import {
   type TransactionalOptions,
@@ -121,6 +122,7 @@ export class Client {
         checkNames('send', options)
       }
       const name = nameOf(topic)
+      options = withCompactionKey(topic, options)
       const sender = isJob(options) ? this.#jobs : this.#producer
       const send = (body: Buffer): Promise<SendResult> =>
         options === NO_OPTIONS
@@ -161,7 +163,8 @@ export class Client {
     checkNames('every', options)
     const body = await encodeFor(topic, value)
     await this.#topics.declare(topic)
-    return this.#jobs.every(schedule, { ...options, topic: nameOf(topic), body }, options)
+    const keyed = withCompactionKey(topic, options)
+    return this.#jobs.every(schedule, { ...keyed, topic: nameOf(topic), body }, keyed)
   }
 
   /**

@@ -18,7 +18,7 @@ import type { JobOptions } from './clientOptions.ts'
 import type { DeclaredTopics } from './declaredTopics.ts'
 import { priorityProperty } from './jobs.ts'
 import { checkKnown, type Names } from './knownNames.ts'
-import { type AnyTopic, encodeFor, type InputOf, nameOf } from './topic.ts'
+import { type AnyTopic, encodeFor, type InputOf, nameOf, withCompactionKey } from './topic.ts'
 
 /** A message that `Delivery.complete` sends. */
 export interface NextMessage<T extends AnyTopic = AnyTopic>
@@ -92,7 +92,7 @@ export class Completer {
     for (const next of send as readonly NextMessage[]) {
       checkOptions(next)
       checkKnown('a message of complete', NEXT_MESSAGE, next)
-      const { topic, value, ...others } = next
+      const { topic, value, ...others } = withCompactionKey(next.topic, next)
       messages.push({ ...others, topic: nameOf(topic), body: await encodeFor(topic, value) })
       await this.#topics.declare(topic)
     }

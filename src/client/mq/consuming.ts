@@ -9,7 +9,7 @@ import type { ReceivedMessage } from '../message/received.ts'
 import { type ClientOptions, checkFunction, checkOptions, integer } from '../options.ts'
 import type { Backoff, RetryPolicy } from './backoff.ts'
 import type { CompleteOptions, Completer, Completion } from './completing.ts'
-import { type AnyTopic, decodeFrom, nameOf, type OutputOf } from './topic.ts'
+import { type AnyTopic, decodeFrom, isDeclaredCompacted, nameOf, type OutputOf } from './topic.ts'
 
 type Tuning = Omit<
   PushConsumerOptions,
@@ -38,7 +38,7 @@ export interface ConsumeOptions extends Tuning {
   backoff?: Backoff
   /**
    * Whether messages with the same `shardingKey` are handled one after the other. Default: true if
-   * the topic is ordered by key, otherwise false.
+   * the topic is ordered by key or declared as compacted, otherwise false.
    */
   orderly?: boolean
   /** Only messages with one of these tags. Default all. */
@@ -177,6 +177,8 @@ export async function startConsumer(
   const consumer = new PushConsumer({
     ...client,
     ...tuning,
+    // An older value must not overtake the one that replaces it.
+    ...(isDeclaredCompacted(topic) ? { orderly: tuning.orderly ?? true } : {}),
     byPriority: true,
     isWorker: true,
     ...(retries === undefined ? {} : { maxReconsumeTimes: retries }),

@@ -75,9 +75,13 @@ export class DeclaredTopics {
       })
       const difference = differenceOf(features, extFields ?? {})
       if (difference === null) return
+      // No command changes the queues or the kind of a compacted topic.
+      const remedy = [kindOf(features), extFields?.['kind']].includes('compacted')
+        ? 'change the declaration, or use another name'
+        : `change the declaration, use another name, or run ${commandOf(name, features)}`
       throw new ClientError(
         'REFUSED',
-        `the topic ${name} at ${brokerName} ${difference}: change the declaration, use another name, or run ${commandOf(name, features)}`
+        `the topic ${name} at ${brokerName} ${difference}: ${remedy}`
       )
     }
     await Promise.all(withoutReplaced(route.brokers).map(({ brokerName }) => checkAt(brokerName)))

@@ -6,7 +6,7 @@ import { withFailoverRetries } from '../cluster/failoverRetries.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import { badArgument } from '../errors.ts'
 import type { Message } from '../message/outgoing.ts'
-import { integer, positive } from '../options.ts'
+import { integer } from '../options.ts'
 import type { Producer } from '../send/producer.ts'
 import type { ProducerParts, SendOptions } from '../send/producerParts.ts'
 import type { DuplicateLookup, SendResult } from '../send/sendRequest.ts'
@@ -158,6 +158,8 @@ function deduplicationFields(options: JobOptions): Record<string, string> {
   const { deduplicationKey: key, uniqueWhileWaiting = false, debounceMs } = options
   const windowMs = options.deduplicationWindowMs
   const isDebounced = debounceMs !== undefined
+  if (typeof uniqueWhileWaiting !== 'boolean')
+    throw badArgument('uniqueWhileWaiting must be true or false')
   if (key === undefined) {
     if (uniqueWhileWaiting || isDebounced)
       throw badArgument('uniqueWhileWaiting and debounceMs need a deduplicationKey')
@@ -176,7 +178,8 @@ function deduplicationFields(options: JobOptions): Record<string, string> {
       deduplicationKey: key,
       withinMs: String(integer('deduplicationWindowMs', windowMs, DEDUPLICATION_MS, 1))
     }
-  positive('debounceMs', debounceMs, 1)
+  if (!Number.isFinite(debounceMs) || debounceMs < 0)
+    throw badArgument(`debounceMs must be a number from 0 on, not ${debounceMs}`)
   if ((options.delayMs ?? options.deliverAtMs ?? options.delayLevel) !== undefined)
     throw badArgument('debounceMs is the delay of the message: omit the other one')
   return { deduplicationKey: key, mode: 'DEBOUNCE' }
@@ -187,7 +190,13 @@ function cronOf(schedule: string | Interval): string {
   if (typeof schedule === 'string') return schedule
   if (schedule?.everyMs === undefined)
     throw badArgument('the schedule must be a cron expression, or { everyMs }')
-  return `@every ${integer('everyMs', schedule.everyMs, 0, 1)}ms`
+  const { everyMs, ...others } = schedule
+  const [other] = Object.keys(others)
+  if (other !== undefined)
+    throw badArgument(
+      `the schedule has only everyMs: pass ${other} in the options, after the value`
+    )
+  return `@every ${integer('everyMs', everyMs > 0 ? Math.ceil(everyMs) : everyMs, 0, 1)}ms`
 }
 
 function timeOf(name: string, date: Date | number | undefined): number | null {

@@ -1,6 +1,7 @@
 import { CLEANUP_POLICY, kindConflict, ORDER_BY, TYPE_ATTRIBUTE } from '../../protocol/index.ts'
 import { badArgument, ClientError, wrapError } from '../errors.ts'
 import { encodeJson } from '../message/json.ts'
+import type { Message } from '../message/outgoing.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 import { checkOptions, checkTopic, integer } from '../options.ts'
 import { checkKnown, type Names } from './knownNames.ts'
@@ -15,7 +16,10 @@ export interface TopicFeatures {
   readonly priorities?: number
   /** With `key`, consumers handle each `shardingKey` in order. Default `queue`. */
   readonly orderBy?: 'key' | 'queue'
-  /** Whether the topic keeps the last value of each key forever. */
+  /**
+   * Whether the topic keeps the last value of each key forever. `keys` then selects a message's
+   * queue, and consumers are `orderly` by default.
+   */
   readonly compacted?: boolean
   /** Number of queues in each broker group, 1 to 64. By default, any number matches. */
   readonly queues?: number
@@ -96,7 +100,10 @@ export function topic(
 function isFeatures(value: object): boolean {
   if (typeof value !== 'object' || value === null || '~standard' in value) return false
   const isData = (each: unknown): boolean => typeof each !== 'function' && typeof each !== 'object'
-  return Object.keys(value).length > 0 && Object.values(value).every(isData)
+  return (
+    Object.getPrototypeOf(Object.getPrototypeOf(value) ?? {}) === null &&
+    Object.values(value).every(isData)
+  )
 }
 
 function checkFeatures(features: TopicFeatures): void {
@@ -130,6 +137,25 @@ export function nameOf(anyTopic: AnyTopic): string {
   const name = typeof anyTopic === 'string' ? anyTopic : anyTopic?.name
   checkTopic(name)
   return name
+}
+
+export function isDeclaredCompacted(topic: AnyTopic): boolean {
+  return typeof topic !== 'string' && topic.features?.compacted === true
+}
+
+/**
+ * Makes the key of a compacted topic's message select its queue, because a value replaces only
+ * those in its own queue. Throws BAD_ARGUMENT if it has no key.
+ */
+export function withCompactionKey<Options extends Pick<Message, 'keys' | 'shardingKey'>>(
+  topic: AnyTopic,
+  options: Options
+): Options {
+  if (!isDeclaredCompacted(topic)) return options
+  const key = [options.keys ?? []].flat().join(' ')
+  if (key === '')
+    throw badArgument(`${nameOf(topic)} keeps the last value of each key: pass the option keys`)
+  return { ...options, shardingKey: options.shardingKey ?? key }
 }
 
 /** Whether a value is sent to a topic, or is a reply to a request. */

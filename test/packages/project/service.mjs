@@ -10,7 +10,7 @@ async function main() {
   const mq = await connect(process.argv[2], { retryWithinMs: 60_000 })
   const name = `service${process.pid}`
   const refusal = await mq.send(name, 0, { shardingKye: 'new' }).catch(error => error)
-  if (!(refusal instanceof ClientError) || !/take shardingKey/.test(refusal.message))
+  if (!(refusal instanceof ClientError) || !/use shardingKey/.test(refusal.message))
     throw new Error(`a misspelt option gave ${refusal.message}`)
   await mq.send(name, { hello: 'world', padding: 'x'.repeat(5_000) }, new Settings())
   await mq.consume(name, { group: name, tags: 'new' }, async ({ hello }, { attempt }) => {
