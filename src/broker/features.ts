@@ -113,7 +113,7 @@ export function createFeatures(
     delayedMessages(broker),
     timedMessages(broker, timers),
     new RecurringJobs(broker, sends.intake),
-    new CancelService(broker, timers, jobs, (topic, group) => modes.forGroup(topic, group)),
+    new CancelService(broker, timers, jobs, modes),
     // consume
     pulling(broker, pulls),
     pops,

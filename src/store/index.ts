@@ -52,7 +52,12 @@ export {
 export { openStore } from './openStore.ts'
 export type { StoreOptions, StoreSettings } from './options.ts'
 export type { PopCheckpoint } from './pop/pop.ts'
-export { type LightPopBatches, orderUnblockAtMs, type PopOrder } from './pop/popOrders.ts'
+export {
+  failedMessageOf,
+  type LightPopBatches,
+  orderUnblockAtMs,
+  type PopOrder
+} from './pop/popOrders.ts'
 export {
   POP_MESSAGES_MAX,
   type PopAck,

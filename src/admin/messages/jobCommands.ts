@@ -67,7 +67,8 @@ export const cancelMessage: Command = {
     context.print(line, '#Message ID', '#Retry Of Group', '#Outcome')
     for (const { messageId, group, outcome } of messages)
       context.print(line, printable(messageId), group ?? '-', outcome)
-    if (!inTime) throw new CommandError('not all messages were cancelled in time')
+    const reasons = [...new Set(messages.flatMap(({ reason }) => reason ?? []))].join('; ')
+    if (!inTime) throw new CommandError(`not all messages were cancelled in time: ${reasons}`)
   }
 }
 

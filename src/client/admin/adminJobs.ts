@@ -99,6 +99,8 @@ export interface Cancellation {
    * brokers no longer deliver it, but a consumer may have fetched it already.
    */
   readonly outcome: 'cancelled' | 'uncertain' | 'tooLate'
+  /** Why the outcome is not `cancelled`; otherwise null. */
+  readonly reason: string | null
 }
 
 /** The result of `cancel`. */
@@ -206,7 +208,9 @@ export class JobAdmin {
       const { response, address } = await send(JobRequestCode.CANCEL_MESSAGES, fields)
       return readBody(CancelList, response.body, address).messages
     })
-    const messages = lists.flat().map(message => this.#withGroup(message))
+    const messages = lists
+      .flat()
+      .map(each => this.#withGroup({ ...each, reason: each.reason || null }))
     const inTime = messages.length > 0 && messages.every(({ outcome }) => outcome === 'cancelled')
     return { inTime, messages }
   }

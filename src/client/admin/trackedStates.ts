@@ -68,6 +68,9 @@ export function trackedStateOf(
   }
   // An older report refers to a previous copy.
   const isCurrent = report !== undefined && report.updatedTimestamp >= copy.storeTimestamp
+  // The log has only the beginning of a lite topic's reason.
+  if (isCurrent && state === 'retry' && copy.stack === '' && report.attempt === tracked.retry)
+    return { ...tracked, reason: report.reason || tracked.reason, stack: report.stack }
   return isCurrent && (state === 'running' || state === 'inFlight')
     ? withReport(tracked, report)
     : tracked

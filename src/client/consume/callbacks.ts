@@ -77,13 +77,13 @@ export function serveBrokerRequests(group: ConsumerGroup, hooks: BrokerRequestHo
   )
 }
 
-/** GET_PREFETCHED: reports the states of messages, and drops cancelled ones. */
+/** GET_PREFETCHED: reports the states of messages, drops cancelled ones, and ends pauses. */
 function prefetched(
-  { queues, offsets, options }: ConsumerGroup,
+  { queues, offsets, options, instance }: ConsumerGroup,
   keyBatches: readonly KeyBatch[],
   command: RemotingCommand
 ): Prefetched {
-  const { topic, bname, messages = '', revoke } = command.extFields ?? {}
+  const { topic, bname, messages = '', revoke, retryNow } = command.extFields ?? {}
   const held = [...queues.values()].filter(
     ({ queue, nextPullOffset }) =>
       queue.topic === topic && queue.brokerName === bname && nextPullOffset !== null
@@ -99,6 +99,13 @@ function prefetched(
       const hasBegun = at < options.messagesPerCall
       popped.set(`${queue.queueId}:${queueOffset}`, { keyBatch, message, hasBegun })
     }
+  const nowMs = instance.platform.clock.monotonicMs()
+  const retries = held.flatMap(({ queue: { queueId }, retry }) => {
+    if (retry === null) return []
+    const { offset, failures, reason, dueMs } = retry
+    if (retryNow === 'true' && messages.split(' ').includes(`${queueId}:${offset}`)) retry.start()
+    return [{ queueId, offset, failures, reason, dueInMs: Math.max(0, Math.round(dueMs - nowMs)) }]
+  })
   const states = (messages === '' ? [] : messages.split(' ')).map(text => {
     const [queueId, offset = 0] = text.split(':').map(Number)
     const process = held.find(({ queue }) => queue.queueId === queueId)
@@ -117,6 +124,7 @@ function prefetched(
   })
   return {
     states,
+    retries,
     poppedWaiting: [...popped.values()].filter(({ hasBegun }) => !hasBegun).length,
     queues: held.map(process => ({
       queueId: process.queue.queueId,

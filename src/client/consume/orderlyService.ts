@@ -79,14 +79,15 @@ export class OrderlyService implements ConsumeService {
         continue
       }
       const suspendMs = await this.#slots.run(async () =>
-        this.#stopped || this.#paused || queue.leaving ? 0 : await this.#consume(queue)
+        this.#stopped || this.#paused || queue.leaving ? 0 : await this.#consume(queue, sleeper)
       )
       if (suspendMs > 0) await sleeper.sleep(suspendMs)
+      queue.retry = null
     }
   }
 
   /** Consumes the next messages. Returns the pause before the queue continues, 0 for none. */
-  async #consume(queue: ProcessQueue): Promise<number> {
+  async #consume(queue: ProcessQueue, sleeper: Sleeper): Promise<number> {
     const { clock } = this.#group.instance.platform
     const { rateLimit, reporter } = this.#group
     if (rateLimit !== null && (await rateLimit.permits(1, true)) === 0) return 0
@@ -129,6 +130,13 @@ export class OrderlyService implements ConsumeService {
     if (left.length === 0) return 0
     reporter.paused(call, pauseMs)
     queue.putBack(left)
+    queue.retry = {
+      offset: left[0]!.queueOffset,
+      failures: left[0]!.reconsumeTimes,
+      reason: call.failure?.reason ?? '',
+      dueMs: clock.monotonicMs() + pauseMs,
+      start: () => sleeper.wake()
+    }
     return pauseMs
   }
 

@@ -13,6 +13,16 @@ const STATE_WAITING = 0
 const STATE_RUNNING = 1
 const STATE_DONE = 2
 
+interface PendingRetry {
+  readonly offset: number
+  readonly failures: number
+  readonly reason: string
+  /** Monotonic time, ms. */
+  readonly dueMs: number
+  /** Ends the pause. */
+  start(): void
+}
+
 interface Slot {
   message: ReceivedMessage
   state: 0 | 1 | 2
@@ -37,6 +47,8 @@ export class ProcessQueue {
   lockedAtMs = Number.NEGATIVE_INFINITY
   lastPullMs = 0
   lastConsumeMs = 0
+  /** The failed message that blocks an ordered queue during its pause; otherwise null. */
+  retry: PendingRetry | null = null
   /** Offsets of cancelled messages; null until there is one. */
   #revoked: Set<number> | null = null
   readonly #slots: Slot[] = []

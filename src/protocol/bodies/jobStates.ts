@@ -59,15 +59,25 @@ const queueFields = {
   queueId: integer(),
   /** The offset that the consumer would commit now. */
   offset: integer(),
-  /** Numbers of messages from that offset on. RETRYING ones wait for a retry in place. */
+  /** Numbers of messages from that offset on. */
   running: integer(),
-  retrying: integer(),
   done: integer()
 }
 /** @internal */
 export interface PrefetchedQueue extends BeanOf<typeof queueFields> {}
 
+const retryFields = {
+  queueId: integer(),
+  offset: integer(),
+  /** Time until its next attempt, ms. */
+  dueInMs: integer(),
+  failures: integer(),
+  reason: text()
+}
+
 const prefetchedFields = {
+  /** Failed messages that block their queues, and wait for a retry in place. */
+  retries: list(bean('PrefetchedRetry', retryFields)),
   /** The topic's queues that the consumer reads. */
   queues: list(bean('PrefetchedQueue', queueFields)),
   /** Number of popped messages that wait for an earlier one of their key. */

@@ -120,7 +120,9 @@ const cancelFields = {
   messageId: text(),
   /** Group whose retry it is; empty for the first delivery. */
   group: text(),
-  outcome: enumeration(['cancelled', 'uncertain', 'tooLate'], 'tooLate')
+  outcome: enumeration(['cancelled', 'uncertain', 'tooLate'], 'tooLate'),
+  /** Why it is not `cancelled`; otherwise empty. */
+  reason: text()
 }
 const cancelListFields = { messages: list(bean('Cancellation', cancelFields)) }
 export interface CancelList extends BeanOf<typeof cancelListFields> {}

@@ -65,6 +65,8 @@ export interface PopOrderChange extends PopQueueRef {
   readonly suspends?: boolean
   /** With `suspends`: no handler saw the messages, so even a first delivery does not count. */
   readonly isUntried?: boolean
+  /** The reason if the message has failed, and its consumer has released the batch (lite topics). */
+  readonly failure?: string
 }
 
 export interface PopOrder {
@@ -83,13 +85,23 @@ export interface PopOrderMessage {
   readonly visibleMs: number | null
   /** Whether its next delivery keeps the same delivery count. */
   readonly isUntried?: true
+  /** As in `PopOrderChange`. */
+  readonly failure?: string
 }
 
 type Mutable<T> = { -readonly [K in keyof T]: T[K] }
 type State = Omit<PopOrder, 'messages'> & { readonly messages: Mutable<PopOrderMessage>[] }
 
+/** Returns the first open message of a batch if it has failed, and the batch was released. */
+export function failedMessageOf(order: PopOrder | undefined): PopOrderMessage | undefined {
+  const first = order?.messages.find(message => !message.acknowledged)
+  return first?.failure === undefined ? undefined : first
+}
+
 /** Returns the log time at which the queue can be popped again; 0 if nothing blocks it. */
 export function orderUnblockAtMs(order: PopOrder | undefined): number {
+  const failed = failedMessageOf(order)
+  if (failed !== undefined) return failed.visibleMs!
   let unblockAtMs = 0
   for (const message of order?.messages ?? []) {
     if (message.acknowledged) continue
@@ -149,6 +161,7 @@ export class PopOrderTable {
     if (order === undefined || message === undefined || order.popTime !== change.popTime)
       return false
     message.visibleMs = change.visibleMs
+    if (change.failure !== undefined) message.failure = change.failure
     if (change.suspends === true)
       for (const each of order.messages) {
         each.visibleMs = change.visibleMs

@@ -39,6 +39,24 @@ t.test('a declared topic is created at first use, and one that differs is reject
   await t.rejects(typo)
 })
 
+t.test('a declared compacted topic keeps each key in one queue, and in order', async t => {
+  const Stock = topic<number>('Stock', { compacted: true })
+  const sent = []
+  for (const value of [1, 2]) sent.push(await mq.send(Stock, value, { keys: 'lamp' }))
+  t.strictSame(sent[1]!.queue, sent[0]!.queue)
+  await t.rejects(mq.send(Stock, 3), /pass the option keys/)
+  await t.rejects(mq.send(topic('Stock', { queues: 9 }), 3), /or use another name$/)
+  const { messages } = await mq.cancel(Stock, { messageId: sent[1]!.messageId })
+  t.match(messages, [{ outcome: 'tooLate', reason: /compacted topic/ }])
+  const got = new Collector<number>()
+  await mq.consume(Stock, { group: 'stock', backoff: 0 }, (value, { attempt }) => {
+    if (value === 1 && attempt === 1) throw new RetryLater()
+    got.add(value)
+  })
+  t.strictSame(await got.reach(2), [1, 2])
+  t.strictSame(topic('Plain', {}), topic('Plain'))
+})
+
 t.test('a consumer follows the order by key, or reports that it does not', async t => {
   const Commands = topic<number>('Commands', { orderBy: 'key' })
   for (let n = 0; n < 6; n++) await mq.send(Commands, n, { shardingKey: 'device' })
@@ -173,6 +191,10 @@ t.test('a debounced job replaces the last one that is still delayed', async t =>
   await send(5)
   cluster.advance(HOUR_MS + 1_000)
   t.strictSame(await got.reach(2), [4, 5])
+  const replaced = await send(6)
+  await mq.send('Saves', 7, { deduplicationKey: 'k', debounceMs: 0 })
+  t.strictSame(await got.reach(3), [4, 5, 7])
+  t.match(await mq.state('Saves', replaced.messageId), { state: 'cancelled' })
   await t.rejects(mq.send('Saves', 1, { debounceMs: 5 }), BAD)
   await t.rejects(
     mq.send('Saves', 1, { deduplicationKey: 'k', debounceMs: 5, deduplicationWindowMs: 5 }),
@@ -207,6 +229,18 @@ t.test('backoff chooses the delay of a retry', async t => {
   t.equal(Math.round((retry.dueAtMs - cluster.nowMs) / HOUR_MS), 5)
 })
 
+for (const kind of ['plain', 'keyed'] as const)
+  t.test(`a retry waits the brokers' longest delay at most: ${kind}`, thorough, async t => {
+    const Jobs = topic<number>(`Patient-${kind}`, KINDS[kind])
+    const options = { group: Jobs.name, backoff: 168 * HOUR_MS }
+    const consumer = await mq.consume(Jobs, options, () => Promise.reject(new Error('down')))
+    await mq.send(Jobs, 1, { shardingKey: 'k' })
+    const retry = await eventually(async () => (await mq.retrying(Jobs, Jobs.name))[0])
+    t.equal(Math.round((retry.dueAtMs - cluster.nowMs) / HOUR_MS), 72)
+    t.match(problems.items.splice(0).join(), /exceeds the brokers' timerMaxDelaySec/)
+    await consumer.close()
+  })
+
 t.test('a computed delay is accepted, and one that is too long names its setting', async t => {
   await mq.send('Computed', 'now', { delayMs: 0 })
   await mq.send('Computed', 'later', { delayMs: HOUR_MS + 0.5 })
@@ -221,6 +255,13 @@ t.test("recurring jobs take Spring's expressions, intervals and bounds", async t
     (await mq.every(cron, 'Spring', 1, { key: 'k', startDate })).nextAtMs - startDate + 1
   t.equal(await firstOf('0 0/5 * * * ?'), 300_000)
   t.equal(await firstOf('0 0 0 ? * FRI *'), DAY_MS, 'the weeks since 1970 begin on Thursday')
+  const { nextAtMs } = await mq.every('0 15 10 L-2 * ?', 'Spring', 1, {
+    key: 'k',
+    startDate: new Date('2099-02-01')
+  })
+  t.equal(new Date(nextAtMs).toISOString(), '2099-02-26T10:15:00.000Z')
+  await t.rejects(mq.every('0 0 0 * * ? 2099', 'Spring', 1), /use startDate and endDate/)
+  await t.rejects(mq.every({ everyMs: 500, startDate } as never, 'Spring', 1), BAD)
   await mq.removeRepeatingJob('Spring', 'k')
   await t.rejects(mq.every('@daily', 'Spring', 1, { endDate: new Date(1_000) }), /would never tick/)
   await t.rejects(mq.every({ everyMs: 5 }, 'Spring', 1), /at least 100/)

@@ -232,7 +232,10 @@ t.test('jobs in the cluster for tests', async t => {
     await mq.send('Other', 'foreign', { delayMs: HOUR_MS, keys: 'order-1' })
     const kept = await send('kept', { delayLevel: 17 })
     const { messageId } = timed
-    const cancelled = { inTime: true, messages: [{ messageId, group: null, outcome: 'cancelled' }] }
+    const cancelled = {
+      inTime: true,
+      messages: [{ messageId, group: null, outcome: 'cancelled', reason: null }]
+    }
     t.strictSame(await mq.cancel('Other', { messageId }), { inTime: false, messages: [] })
     t.strictSame(await mq.cancel('Remind', { messageId }), cancelled)
     t.strictSame(await mq.cancel('Remind', { messageId }), cancelled, 'and again')
@@ -303,7 +306,7 @@ t.test('jobs in the cluster for tests', async t => {
       await retryOf(topic, b.messageId)
       t.strictSame(await mq.cancel(topic, { messageId: b.messageId }), {
         inTime: true,
-        messages: [{ messageId: b.messageId, group: topic, outcome: 'cancelled' }]
+        messages: [{ messageId: b.messageId, group: topic, outcome: 'cancelled', reason: null }]
       })
       await retryOf(topic, (await mq.send(topic, 'c')).messageId)
       cluster.advance(HOUR_MS)

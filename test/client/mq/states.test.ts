@@ -73,4 +73,53 @@ t.test('states of jobs', async t => {
         })
       }
     )
+
+  t.test('a retry in a lite topic is counted, listed and delivered now', thorough, async t => {
+    const [topic, group] = ['Lite', 'Lite']
+    await admin.createTopic('TestCluster', topic, { attributes: { 'message.type': 'LITE' } })
+    const [leader] = await admin.leaders('TestCluster')
+    const attributes = new Map([['+lite.bind.topic', topic]])
+    await admin.topics.putGroup(leader!, { groupName: group, attributes })
+    const ids: string[] = []
+    for (const value of [1, 2])
+      ids.push((await mq.send(topic, value, { liteTopic: 'a' })).messageId)
+    const calls = new Collector<unknown>()
+    await mq.consume(
+      topic,
+      { group, liteTopics: ['a'], backoff: HOUR_MS },
+      (value, { attempt }) => {
+        calls.add(value)
+        if (value === 1 && attempt === 1) throw new Error('busy')
+      }
+    )
+    const retry = await eventually(async () => (await mq.retrying(topic, group))[0])
+    t.match(retry, { value: 1, failures: 1, reason: 'busy' })
+    t.match(await mq.counts(topic, group), { waiting: 1, running: 0, retrying: 1 })
+    t.match(await mq.state(topic, ids[0]!), { state: 'retrying', failures: 1, reason: 'busy' })
+    t.match(await mq.state(topic, ids[1]!), { state: 'waiting' })
+    const { messages } = await mq.cancel(topic, { messageId: ids[1]! })
+    t.match(messages, [{ outcome: 'tooLate', reason: /lite topic/ }])
+    for (const expected of [true, false])
+      t.equal(await mq.deliverNow(topic, { messageId: ids[0]! }), expected)
+    t.strictSame(await calls.reach(3), [1, 1, 2])
+  })
+
+  t.test('a retry that blocks its queue is listed and delivered now', thorough, async t => {
+    const [topic, group] = ['Queued', 'Queued']
+    await admin.createTopic('TestCluster', topic, { queues: 1 })
+    const { messageId } = await mq.send(topic, 1)
+    await mq.send(topic, 2)
+    const calls = new Collector<unknown>()
+    await mq.consume(topic, { group, orderly: true, backoff: 30_000 }, (value, { attempt }) => {
+      calls.add(value)
+      if (value === 1 && attempt === 1) throw new Error('busy')
+    })
+    const retry = await eventually(async () => (await mq.retrying(topic, group))[0])
+    t.match(retry, { value: 1, failures: 1, reason: 'busy' })
+    t.match(await mq.counts(topic, group), { waiting: 1, running: 0, retrying: 1 })
+    t.match(await mq.state(topic, messageId), { state: 'retrying', failures: 1, reason: 'busy' })
+    t.equal(await admin.jobs.retryNow(topic, group, messageId), true)
+    t.equal(await mq.deliverNow(topic, { messageId }), false, 'only once')
+    t.strictSame(await calls.reach(3), [1, 1, 2])
+  })
 })

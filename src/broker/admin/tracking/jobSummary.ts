@@ -60,7 +60,9 @@ export const jobSummary = (index: PendingIndex): Handler<ConsumeContext> => ({
     summary.delayed = pending.filter(each => each.origin === topic && each.group === '').length
     if (group !== '') {
       summary.waiting = own.length - listed.length
-      for (const failed of broker.modes.forGroup(topic, group).failed?.(topic, group) ?? []) {
+      const mode = broker.modes.forGroup(topic, group)
+      const yielder = new Yielder(broker.platform.clock)
+      for (const failed of (await mode.failed?.(topic, group, yielder)) ?? []) {
         summary.waiting -= 1
         if (failed.dueMs === null) summary.dead += 1
         else listed.push({ ...failed, dueMs: failed.dueMs })
@@ -105,13 +107,12 @@ async function countQueued(
       held === undefined || held.size === 0 ? Math.max(0, lag.inFlight - poppedWaiting) : 0
     // Messages that a departed member had pulled count as waiting.
     if (broker.consumers.find(group) === undefined && tables.pops.usage.of(group) === 0)
-      running = mode.failed === undefined ? 0 : running
+      running = mode.recordsDeliveries === true ? running : 0
     for (const queue of held?.values() ?? []) {
       const from = committed(topic, queue.queueId)
       const passed = queues.count(topic, queue.queueId, from, Math.max(from, queue.offset))
-      open -= passed + queue.done + queue.retrying
+      open -= passed + queue.done
       running += queue.running
-      summary.retrying += queue.retrying
     }
     const firstUnconsumed = (queueId: number): number =>
       Math.max(committed(topic, queueId), held?.get(queueId)?.offset ?? 0)

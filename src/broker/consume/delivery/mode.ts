@@ -20,6 +20,8 @@ export interface GroupProgress {
   readonly needsRetryQueues: boolean
   /** Whether it delivers from queues beyond `readQueueNums`. */
   readonly readsClosedQueues?: boolean
+  /** Whether `Lag.inFlight` comes from the log, and so also holds without connected members. */
+  readonly recordsDeliveries?: boolean
   /** Returns whether the group reads the topic in this mode. */
   serves(topic: string, group: string): boolean
   /** Handles a message whose retries are exhausted. `store` writes it to the dead letter queue. */
@@ -39,10 +41,10 @@ export interface GroupProgress {
   lag(topic: string, group: string, yielder: Yielder): Promise<Lag>
   /** Counts the unconsumed messages. Only for modes whose consumer offsets do not show that. */
   backlog?(topic: string, group: string, yielder: Yielder): Promise<number>
-  /** Returns the failed messages that await a retry in their own queue. They count as lag. */
-  failed?(topic: string, group: string): BlockingFailure[]
-  /** Delivers the message at a log position now if it awaits a retry in its own queue. */
-  retryNow?(topic: string, group: string, position: number): Promise<boolean>
+  /** Resolves to the failed messages that await a retry in their own queue. They count as lag. */
+  failed?(topic: string, group: string, yielder: Yielder): Promise<BlockingFailure[]>
+  /** Delivers a message now if it awaits a retry in its own queue. */
+  retryNow?(topic: string, group: string, message: StoredMessage): Promise<boolean>
   /**
    * Resolves to whether the group's handler has begun each message; null where that is unknown.
    * With `revoke`, the messages are hidden already, and false is final: consumers that have

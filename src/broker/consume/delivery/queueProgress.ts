@@ -115,7 +115,8 @@ export abstract class QueueProgress implements GroupProgress {
     if (settings !== undefined && isStatic(settings)) return { state: 'UNKNOWN' }
     if (consumers.find(group)?.messageModel === 'BROADCASTING') return { state: 'BROADCAST' }
     if (isPassed(at, this.broker)) return { state: 'PASSED' }
-    const [known] = (await queryPrefetched(this.broker, { ...at, messages: [at] }))?.messages ?? []
+    const prefetched = await queryPrefetched(this.broker, { ...at, messages: [at] })
+    const known = prefetched?.messages[0]
     if (known?.state === 'DONE') return { state: 'PASSED' }
     const stored = store.tables.consumerOffset(group, topic, queueId)
     const consumed = store.queues.resolve(
@@ -124,6 +125,21 @@ export abstract class QueueProgress implements GroupProgress {
       Math.max(stored, store.queues.minOffset(topic, queueId))
     )
     const clientId = store.tables.lockOwner(group, at, store.raft.timeMs())
+    const retry = prefetched?.retries.find(
+      each => each.queueId === queueId && each.offset === offset
+    )
+    if (retry !== undefined) {
+      const { failures: retries, reason, dueInMs } = retry
+      const dueTimestamp = Math.round(store.dates.wallMs() + dueInMs)
+      return {
+        state: 'PAUSED',
+        clientId: known!.clientId,
+        isBlocking: true,
+        retries,
+        reason,
+        dueTimestamp
+      }
+    }
     if (known?.state === 'RUNNING' || known?.state === 'RETRYING')
       return { state: 'FETCHED', clientId: known.clientId, isBlocking: clientId !== null }
     const isPopped = store.tables.popOrder(at)?.messages.some(each => !each.acknowledged) === true

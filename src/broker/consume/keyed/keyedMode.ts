@@ -74,6 +74,7 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
   readonly #checkPullRetries: (group: string) => void
   readonly #retries: KeyedRetries
   readonly #limit: FairLimit
+  readonly recordsDeliveries = true
   readonly needsRetryQueues = false
   /** A key's next message may be in a queue that was closed. */
   readonly readsClosedQueues = true
@@ -316,7 +317,7 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
     return await keyLag(this.#broker.store, topic, group)
   }
 
-  failed(topic: string, group: string): BlockingFailure[] {
+  async failed(topic: string, group: string): Promise<BlockingFailure[]> {
     const nowMs = this.#broker.store.raft.timeMs()
     const failed: BlockingFailure[] = []
     for (const { out } of this.#table.find(topic, group)?.keys.values() ?? []) {
@@ -338,8 +339,8 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
     return stuckKeys([...this.#table.all()], this.#broker.store, yielder)
   }
 
-  retryNow(topic: string, group: string, position: number): Promise<boolean> {
-    return this.#dispatchers.run(topic, group, endPause(position))
+  retryNow(topic: string, group: string, message: StoredMessage): Promise<boolean> {
+    return this.#dispatchers.run(topic, group, endPause(message.physicalOffset))
   }
 
   async hasBegun(

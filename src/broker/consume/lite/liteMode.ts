@@ -7,14 +7,22 @@ import {
   type RemotingCommand,
   RequestCode,
   ResponseCode,
-  response
+  response,
+  type StoredMessage
 } from '../../../protocol/index.ts'
-import type { LightQueue, PopQueueRef, TopicSettings } from '../../../store/index.ts'
+import {
+  failedMessageOf,
+  type LightQueue,
+  type PopQueueRef,
+  SHORT_REASON,
+  type TopicSettings
+} from '../../../store/index.ts'
 import type { Caller } from '../../core/handler.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
 import { LongPolls } from '../../core/longPolling/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import type {
+  BlockingFailure,
   DeliveryMode,
   InvisibleChange,
   Lag,
@@ -26,6 +34,7 @@ import type {
 } from '../delivery/mode.ts'
 import type { PopPolls } from '../delivery/polls.ts'
 import { POLL_CHECK_MS, type PopRequest } from '../delivery/popRequest.ts'
+import { messageIdAt, queuePositionOf } from '../delivery/queueProgress.ts'
 import {
   emptyResponse,
   logBusyResponse,
@@ -38,7 +47,7 @@ import type { PoppedQueue } from '../pop/popResult.ts'
 import { checkLitePop, liteIdRejection } from './checks.ts'
 import { liteGroupOf } from './liteGroup.ts'
 import { LitePopRequest } from './litePopRequest.ts'
-import { liteLag, resetLite } from './progress.ts'
+import { liteFailures, liteLag, resetLite } from './progress.ts'
 import { queueInFlight } from './queueInFlight.ts'
 import { hasMore, type Subscriber, type Subscribers } from './subscribers.ts'
 
@@ -47,6 +56,7 @@ import { hasMore, type Subscriber, type Subscribers } from './subscribers.ts'
  * 5.5). It handles only the requests that it has parsed itself.
  */
 export class LiteMode extends OrderedMode implements DeliveryMode {
+  readonly recordsDeliveries = true
   readonly #subscribers: () => Subscribers
   readonly #held: LongPolls<LitePopRequest>
 
@@ -81,8 +91,36 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     return [...this.broker.store.tables.groups.keys()].filter(group => this.serves(topic, group))
   }
 
-  override stateOf(message: Tracked, at: QueuePosition): Promise<MessageState> {
-    return super.stateOf(message, this.readAt(message, at))
+  override async stateOf(message: Tracked, named: QueuePosition): Promise<MessageState> {
+    const { tables, lookups, raft } = this.broker.store
+    const at = this.readAt(message, named)
+    const found = await super.stateOf(message, at)
+    const first = tables.popOrder(at)?.messages.find(each => !each.acknowledged)
+    if (found.state !== 'IN_FLIGHT' || first === undefined) return found
+    if (first.offset < at.offset) {
+      const blocker = await lookups.unit(at.topic, 0, first.offset)
+      return { state: 'BEHIND', blockerId: messageIdAt(blocker?.physicalOffset, this.broker) }
+    }
+    if (first.failure === undefined) return found
+    const state = first.visibleMs! > raft.timeMs() ? 'PAUSED' : 'QUEUED'
+    return { ...found, state, retries: first.consumed + 1, reason: first.failure }
+  }
+
+  failed(topic: string, group: string, yielder: Yielder): Promise<BlockingFailure[]> {
+    return liteFailures(topic, group, yielder, this.broker)
+  }
+
+  async retryNow(_topic: string, group: string, message: StoredMessage): Promise<boolean> {
+    const { store } = this.broker
+    const at = this.readAt(message, queuePositionOf(message, group))
+    const order = store.tables.popOrder(at)
+    const failed = failedMessageOf(order)
+    const visibleMs = store.raft.timeMs()
+    if (failed?.offset !== at.offset || failed.visibleMs! <= visibleMs) return false
+    const change = { ...at, popTime: order!.popTime, visibleMs }
+    const { changed } = await store.execute({ type: 'popOrderChange', change })
+    this.freed(at)
+    return changed
   }
 
   /** The group reads the queue of the message's lite topic. */
@@ -213,8 +251,12 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     super.freed(queue)
   }
 
-  protected override suspension({ suspends, failures }: InvisibleChange): Suspension {
-    return suspends ? { suspends, isUntried: failures === 0 } : {}
+  protected override suspension(change: InvisibleChange): Suspension {
+    const { suspends, failures, failure, gateway } = change
+    if (suspends) return { suspends, isUntried: failures === 0 }
+    // A gateway's client may still have the rest of the batch.
+    if (failure === null || gateway !== undefined) return {}
+    return { failure: failure.reason.slice(0, SHORT_REASON) }
   }
 
   /** Counts for the parent: statistics of a million lite topics would not fit. */

@@ -1,14 +1,15 @@
-/** Lag, reset and clone of a lite group, over all lite topics that it reads. */
+/** Lag, failures, reset and clone of a lite group, over all lite topics that it reads. */
 import {
   type ConsumerOffset,
+  failedMessageOf,
   LITE_STARTS,
   type LightQueue,
   type Store
 } from '../../../store/index.ts'
 import { Yielder } from '../../core/largeResponses.ts'
 import type { ConsumeContext } from '../context.ts'
-import { type Lag, noLag, type Reset } from '../delivery/mode.ts'
-import { positionAt } from '../delivery/queueProgress.ts'
+import { type BlockingFailure, type Lag, noLag, type Reset } from '../delivery/mode.ts'
+import { positionAt, wallMsOf } from '../delivery/queueProgress.ts'
 import { liteGroupOf } from './liteGroup.ts'
 import { queuesOf, unreadOf } from './subscribers.ts'
 
@@ -37,11 +38,9 @@ export async function liteLag(
     const topic = queue.name
     const order = store.tables.popOrder({ group, topic, queueId: 0 })
     const first = Math.max(store.queues.minOffset(topic, 0), queue.readerOf(group)?.offset ?? 0)
+    const batch = failedMessageOf(order) === undefined ? order?.messages : []
     // The offset stays at the first open message of a batch.
-    const inFlight = Math.min(
-      open,
-      order?.messages.filter(({ offset }) => offset >= first).length ?? 0
-    )
+    const inFlight = Math.min(open, batch?.filter(({ offset }) => offset >= first).length ?? 0)
     lag.messages += open
     lag.inFlight += inFlight
     if (ages++ >= AGES_MAX) return
@@ -67,6 +66,27 @@ async function addAges(
     inFlight === 0 ? sinceMs : await storedMs(store.queues.advance(topic, 0, first, inFlight))
   lag.sinceMs = Math.min(lag.sinceMs, sinceMs)
   lag.unreadSinceMs = Math.min(lag.unreadSinceMs, unreadMs)
+}
+
+/** As `GroupProgress.failed`. */
+export async function liteFailures(
+  parent: string,
+  group: string,
+  yielder: Yielder,
+  broker: Needs
+): Promise<BlockingFailure[]> {
+  const { tables, lookups, raft } = broker.store
+  const failures: BlockingFailure[] = []
+  await eachQueue(parent, group, yielder, broker, ({ name: topic }) => {
+    const failed = failedMessageOf(tables.popOrder({ group, topic, queueId: 0 }))
+    if (failed === undefined || failed.visibleMs! <= raft.timeMs()) return
+    const dueMs = wallMsOf(failed.visibleMs!, broker)
+    const failure = { dueMs, failures: failed.consumed + 1, reason: failed.failure! }
+    return lookups.unit(topic, 0, failed.offset).then(unit => {
+      if (unit !== null) failures.push({ ...failure, position: unit.physicalOffset })
+    })
+  })
+  return failures
 }
 
 /** Moves the group to a time in each of its lite topics, in several commands if there are many. */

@@ -24,6 +24,7 @@ import { PopMode } from './popMode.ts'
 export interface Suspension {
   readonly suspends?: boolean
   readonly isUntried?: boolean
+  readonly failure?: string
 }
 
 /**

@@ -7,15 +7,16 @@ import {
   ResetOffsetBodyForC,
   ResponseCode,
   response,
+  type StoredMessage,
   Version,
   versionName
 } from '../../../protocol/index.ts'
 import { readsByPop } from '../../metadata/assignment/index.ts'
 import type { ClientInfo } from '../../metadata/clients/index.ts'
-import { isOwnClient } from '../../metadata/clients/prefetched.ts'
+import { isOwnClient, queryPrefetched } from '../../metadata/clients/prefetched.ts'
 import type { ConsumeContext } from '../context.ts'
-import type { Reset } from '../delivery/mode.ts'
-import { QueueProgress } from '../delivery/queueProgress.ts'
+import type { BlockingFailure, Reset } from '../delivery/mode.ts'
+import { QueueProgress, queuePositionOf } from '../delivery/queueProgress.ts'
 
 /** Groups that pull. Their connected members keep the offsets, and commit them to the broker. */
 export class PullMode extends QueueProgress {
@@ -45,6 +46,36 @@ export class PullMode extends QueueProgress {
     const isBroadcasting = this.broker.consumers.find(group)?.messageModel === 'BROADCASTING'
     const stores = !isBroadcasting && reset.isStored !== true && members.every(isOwnClient)
     return stores ? await super.reset(reset) : null
+  }
+
+  /** Only orderly consumers retry in place, and only they know of it. */
+  async failed(topic: string, group: string): Promise<BlockingFailure[]> {
+    if (!this.#isOrderly(topic, group)) return []
+    const { lookups, dates } = this.broker.store
+    const known = await queryPrefetched(this.broker, { group, topic })
+    const failed: BlockingFailure[] = []
+    for (const { queueId, offset, dueInMs, failures, reason } of known?.retries ?? []) {
+      const dueMs = Math.round(dates.wallMs() + dueInMs)
+      const unit = await lookups.unit(topic, queueId, offset)
+      if (unit !== null) failed.push({ position: unit.physicalOffset, dueMs, failures, reason })
+    }
+    return failed
+  }
+
+  async retryNow(topic: string, group: string, message: StoredMessage): Promise<boolean> {
+    if (!this.#isOrderly(topic, group)) return false
+    const at = queuePositionOf(message, group)
+    const known = await queryPrefetched(this.broker, { ...at, messages: [at], retryNow: true })
+    return (known?.retries ?? []).some(
+      ({ queueId, offset }) => queueId === at.queueId && offset === at.offset
+    )
+  }
+
+  #isOrderly(topic: string, group: string): boolean {
+    const { tables, queues, raft } = this.broker.store
+    return queues
+      .queueIds(topic)
+      .some(queueId => tables.lockOwner(group, { topic, queueId }, raft.timeMs()) !== null)
   }
 
   #members(group: string): ClientInfo[] {

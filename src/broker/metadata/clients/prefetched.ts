@@ -22,6 +22,8 @@ export interface PrefetchQuery {
   readonly messages?: readonly { readonly queueId: number; readonly offset: number }[]
   /** Whether the members drop those of the messages that have not begun. */
   readonly revoke?: boolean
+  /** Whether the members end the pauses of those of the messages that wait for a retry. */
+  readonly retryNow?: boolean
 }
 
 export interface GroupPrefetch {
@@ -31,6 +33,7 @@ export interface GroupPrefetch {
   readonly queues: ReadonlyMap<number, PrefetchedQueue>
   /** As in `Prefetched`, of all members. */
   readonly poppedWaiting: number
+  readonly retries: Prefetched['retries']
 }
 
 export function isOwnClient({
@@ -47,7 +50,7 @@ export function isOwnClient({
  */
 export async function queryPrefetched(
   { consumers, config }: Pick<MetadataContext, 'consumers' | 'config'>,
-  { group, topic, messages = [], revoke = false }: PrefetchQuery
+  { group, topic, messages = [], revoke = false, retryNow = false }: PrefetchQuery
 ): Promise<GroupPrefetch | null> {
   const found = consumers.find(group)
   if (found === undefined || found.messageModel === 'BROADCASTING') return null
@@ -58,7 +61,8 @@ export async function queryPrefetched(
     topic,
     bname: config.settings.brokerName,
     messages: messages.map(({ queueId, offset }) => `${queueId}:${offset}`).join(' '),
-    revoke: String(revoke)
+    revoke: String(revoke),
+    retryNow: String(retryNow)
   }
   const responses = await Promise.all(
     members.map(({ connection }) =>
@@ -78,5 +82,6 @@ export async function queryPrefetched(
         merged[at] = { state, clientId: members[member]!.clientId }
   }
   const poppedWaiting = responses.reduce((sum, each) => sum + each!.poppedWaiting, 0)
-  return { messages: merged, queues, poppedWaiting }
+  const retries = responses.flatMap(each => each!.retries)
+  return { messages: merged, queues, poppedWaiting, retries }
 }

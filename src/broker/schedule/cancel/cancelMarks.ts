@@ -45,18 +45,20 @@ const POLL_INTERVAL_MS = 5
 
 export type Outcome = 'cancelled' | 'uncertain' | 'tooLate'
 
-/** Returns how a group receives a topic's messages: a part of its `GroupProgress`. */
-export type DeliveriesOf = (
-  topic: string,
-  group: string
-) => {
+/** How groups receive a topic's messages: a part of `DeliveryModes`. */
+export interface Deliveries {
+  readonly all: readonly { groupsOf?(topic: string): string[] }[]
+  forGroup(topic: string, group: string): GroupDeliveries
+}
+
+interface GroupDeliveries {
   hasBegun(
     topic: string,
     group: string,
     messages: readonly StoredMessage[],
     revoke: boolean
   ): Promise<(boolean | null)[]>
-  retryNow?(topic: string, group: string, position: number): Promise<boolean>
+  retryNow?(topic: string, group: string, message: StoredMessage): Promise<boolean>
 }
 
 /** The quota for marks is exhausted. The message is for the client. */
@@ -75,15 +77,15 @@ export class TooManyMarksError extends Error {
  */
 export class CancelMarks {
   readonly #broker: ScheduleContext
-  readonly #deliveriesOf: DeliveriesOf
+  readonly #deliveries: Deliveries
   readonly #limit: FairLimit
   /** End of the log when this node last began to lead. */
   #termStartPosition = 0
   /** Log time of the next sweep, ms. */
   #sweepMs = 0
 
-  constructor(broker: ScheduleContext, deliveriesOf: DeliveriesOf) {
-    this.#deliveriesOf = deliveriesOf
+  constructor(broker: ScheduleContext, deliveries: Deliveries) {
+    this.#deliveries = deliveries
     this.#broker = broker
     this.#limit = broker.limits.add({
       name: 'withdrawnMessages',
@@ -136,7 +138,7 @@ export class CancelMarks {
     const cancelled = new Set<Copy>()
     for (const copy of copies.filter(isMarked))
       if (await wasCancelled(store, copy)) cancelled.add(copy)
-    const possible = copies.filter(copy => !isMarked(copy) && this.#canBeHidden(copy))
+    const possible = copies.filter(copy => !isMarked(copy) && this.obstacleOf(copy) === null)
     const before = await this.#begun(topic, possible, false)
     const fresh = possible.filter((copy, at) => !(before[at] ?? this.#mayBeDelivered(copy)))
     if (fresh.length > 0) {
@@ -179,7 +181,7 @@ export class CancelMarks {
   async isWaiting(copy: Copy): Promise<boolean> {
     const { store, term } = this.#broker
     const { topic } = copy
-    if (isCancelled(store.tables, topic, copy.physicalOffset) || !this.#canBeHidden(copy))
+    if (isCancelled(store.tables, topic, copy.physicalOffset) || this.obstacleOf(copy) !== null)
       return false
     if (this.#groupsOf(topic).length === 0) return !this.#mayBeDelivered(copy)
     const [begun] = await this.#begun(topic, [copy], false)
@@ -204,7 +206,7 @@ export class CancelMarks {
     const messages = copies.map(({ stored }) => stored)
     const byGroup = await Promise.all(
       this.#groupsOf(topic).map(group =>
-        this.#deliveriesOf(topic, group).hasBegun(topic, group, messages, revoke)
+        this.#deliveries.forGroup(topic, group).hasBegun(topic, group, messages, revoke)
       )
     )
     return copies.map((_, at) => {
@@ -251,14 +253,16 @@ export class CancelMarks {
   }
 
   /**
-   * Reads of compacted and light message queues do not check marks. A compacted topic's message has
-   * also replaced the previous value already.
+   * Returns why a queued copy cannot be hidden, or null. Reads of compacted and light message queues
+   * do not check marks.
    */
-  #canBeHidden({ topic, stored }: Copy): boolean {
+  obstacleOf({ topic, stored }: Copy): string | null {
     const { store, topics } = this.#broker
     if (store.tables.compacted.has(topic) || isCompacted(topics.find(topic)?.attributes))
-      return false
-    return !stored.properties.has(MessageProperty.INNER_MULTI_QUEUE_OFFSET)
+      return "it has already replaced its key's value in a compacted topic: send another value"
+    return stored.properties.has(MessageProperty.INNER_MULTI_QUEUE_OFFSET)
+      ? 'in a lite topic or light message queue, only delayed messages can be cancelled'
+      : null
   }
 
   #mayBeDelivered({ stored: { topic, queueId, queueOffset } }: Copy): boolean {

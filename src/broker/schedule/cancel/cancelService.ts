@@ -3,6 +3,7 @@ import {
   CancelList,
   DELIVER_NOW,
   DISCARD_DEAD_LETTERS,
+  isOrderedByKey,
   JobRequestCode,
   offsetIdOf,
   optionalText,
@@ -33,7 +34,7 @@ import { DelayLevels } from '../delay/index.ts'
 import type { TimerService } from '../timer/index.ts'
 import {
   CancelMarks,
-  type DeliveriesOf,
+  type Deliveries,
   getReadOffsets,
   type Outcome,
   TooManyMarksError
@@ -58,6 +59,12 @@ const MS_PER_HOUR = 3_600_000
 /** A message's outcome is the last in this list that any of its copies has. */
 const OUTCOMES: readonly Outcome[] = ['cancelled', 'uncertain', 'tooLate']
 
+const REASONS: Readonly<Record<Outcome, string>> = {
+  cancelled: '',
+  uncertain: 'it is no longer delivered, but a consumer may already have it',
+  tooLate: 'a consumer has begun it, or has fetched it and cannot give it back'
+}
+
 /** Whether a pending message is cancelled, or delivered now. */
 type Ending = 'cancel' | 'deliver'
 
@@ -69,19 +76,19 @@ export class CancelService implements Feature<ScheduleContext> {
   readonly #broker: ScheduleContext
   readonly #timers: TimerService
   readonly #marks: CancelMarks
-  readonly #deliveriesOf: DeliveriesOf
+  readonly #deliveries: Deliveries
   readonly #unique: UniqueSends
 
   constructor(
     broker: ScheduleContext,
     timers: TimerService,
     jobs: JobSends,
-    deliveriesOf: DeliveriesOf
+    deliveries: Deliveries
   ) {
-    this.#deliveriesOf = deliveriesOf
+    this.#deliveries = deliveries
     this.#broker = broker
     this.#timers = timers
-    this.#marks = new CancelMarks(broker, deliveriesOf)
+    this.#marks = new CancelMarks(broker, deliveries)
     this.#unique = new UniqueSends(broker, jobs, timers, this.#marks)
   }
 
@@ -198,8 +205,9 @@ export class CancelService implements Feature<ScheduleContext> {
     const add = (copy: Copy, outcome: Outcome): void => {
       const { messageId, group } = copy
       const before = results.get(nameOf(copy))?.outcome ?? outcome
-      if (OUTCOMES.indexOf(outcome) >= OUTCOMES.indexOf(before))
-        results.set(nameOf(copy), { messageId, group, outcome })
+      if (OUTCOMES.indexOf(outcome) < OUTCOMES.indexOf(before)) return
+      const obstacle = outcome === 'tooLate' ? this.#marks.obstacleOf(copy) : null
+      results.set(nameOf(copy), { messageId, group, outcome, reason: obstacle ?? REASONS[outcome] })
     }
     // An earlier attempt of this request may have cancelled them.
     for (const copy of copies)
@@ -241,24 +249,33 @@ export class CancelService implements Feature<ScheduleContext> {
   }
 
   async #deliverNow(request: RemotingCommand, caller: Caller): Promise<RemotingCommand> {
-    const { store, logger } = this.#broker
+    const { logger } = this.#broker
     const mayEnd = this.#mayEnd(request, caller)
     let ended = 0
-    for (const selection of await this.#selections(request)) {
-      const { topic } = selection
-      // Retries in place come first, or a message that is delivered here could be retried too.
-      for (const copy of await findCopies(store, topic, selection))
-        for (const group of consumersOf(store, topic))
-          if (
-            mayEnd({ ...copy, group }) &&
-            (await this.#deliveriesOf(topic, group).retryNow?.(topic, group, copy.physicalOffset))
-          )
-            ended += 1
-      ended += (await this.#end(selection, mayEnd, 'deliver')).ended
-    }
+    for (const selection of await this.#selections(request))
+      ended += await this.#deliver(selection, mayEnd)
     const topic = requiredText(request.extFields, 'topic')
     if (ended > 0) logger.info('Messages delivered early', { topic, ended, by: caller.address })
     return response(ResponseCode.SUCCESS, null, { changed: String(ended > 0) })
+  }
+
+  /** Delivers the chosen copies that are pending. Resolves to their number. */
+  async #deliver(selection: Selection, isChosen: (copy: Copy) => boolean): Promise<number> {
+    const { store, consumers } = this.#broker
+    const { topic } = selection
+    const withoutOffsets = this.#deliveries.all.flatMap(mode => mode.groupsOf?.(topic) ?? [])
+    const connected = consumers.groupsOfTopic(topic)
+    const groups = new Set([...consumersOf(store, topic), ...connected, ...withoutOffsets])
+    let ended = 0
+    // Retries in place come first, or a message that is delivered here could be retried too.
+    for (const copy of await findCopies(store, topic, selection))
+      for (const group of groups)
+        if (
+          isChosen({ ...copy, group }) &&
+          (await this.#deliveries.forGroup(topic, group).retryNow?.(topic, group, copy.stored))
+        )
+          ended += 1
+    return ended + (await this.#end(selection, isChosen, 'deliver')).ended
   }
 
   async #changeRetry(request: RemotingCommand, caller: Caller): Promise<RemotingCommand> {
@@ -269,11 +286,14 @@ export class CancelService implements Feature<ScheduleContext> {
     const action = requiredText(fields, 'action')
     if (action !== 'RETRY' && action !== 'SKIP')
       return response(ResponseCode.INVALID_PARAMETER, 'action must be RETRY or SKIP')
-    const { ended } = await this.#end(
-      { topic, key: messageId, isId: true },
-      copy => copy.group !== '' && copy.group === group,
-      action === 'SKIP' ? 'cancel' : 'deliver'
-    )
+    const selection = { topic, key: messageId, isId: true }
+    const isChosen = (copy: Copy): boolean => copy.group !== '' && copy.group === group
+    // Operators retry a key with another request, which also resets its delivery count.
+    const isByKey = isOrderedByKey(this.#broker.topics.find(topic)?.attributes)
+    const ended =
+      action === 'RETRY' && !isByKey
+        ? await this.#deliver(selection, isChosen)
+        : (await this.#end(selection, isChosen, action === 'SKIP' ? 'cancel' : 'deliver')).ended
     const change = { topic, group, messageId, action, by: caller.address }
     if (ended > 0) this.#broker.logger.info('Retry changed', change)
     return response(ResponseCode.SUCCESS, null, { changed: String(ended > 0) })
