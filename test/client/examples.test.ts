@@ -39,7 +39,7 @@ type Expected = [name: string, lines: RegExp, until?: RegExp]
 
 /** Expected warnings on the console; others have none. */
 const WARNINGS: Partial<Record<string, RegExp>> = {
-  jobs: /^ledgermq: LMQ5009: The message listener failed .*: Error: the bank is busy\n/,
+  jobs: /^ledgermq: LMQ5009: The message listener failed .*: Error: the mailbox is full\n/,
   request: /^ledgermq: LMQ5009: The message listener failed .*: Error: there is no gold\n/,
   retry: /^ledgermq: LMQ5016: A message was dead-lettered .*: nobody has this address\n$/
 }
@@ -62,16 +62,23 @@ const SIDE_BY_SIDE: readonly Expected[] = [
   [
     'jobs',
     new RegExp(
-      [
-        '^cancelled in time: true\\nthe reminder is delayed\\ndelayed: reminder\\n2 mails wait, 1 is delayed\\n',
-        '(?=(upkeep.*\\n)*mail: password reset\\n)(?=[^]*invoice 1\\n[^]*invoice 2\\n)',
-        ...['newsletter', 'reminder', 'rebuild the index', 'save draft 3', 'warm the cache'].map(
-          line => `(?=[^]*: ${line}\\n)`
-        ),
-        '(.*\\n){8}$'
-      ].join('')
-    ),
-    /(.*\n){12}/
+      `^${[
+        ...['placed', 'paid', 'shipped'].map(event => `order 17 is ${event}`),
+        '4 mails wait, 1 is delayed',
+        'delayed: please review us',
+        'cancelled in time: true',
+        'cancelled in time: true',
+        'mail: password reset',
+        'mail: your parcel is on its way',
+        'retrying: newsletter, because the mailbox is full',
+        'mail: newsletter',
+        'task: rebuild the index',
+        'task: save Lamp',
+        'sales: 0 0 3 .*',
+        'visitors: @every 500ms',
+        'the first report is due'
+      ].join('\n')}\n$`
+    )
   ],
   [
     'orderly',
