@@ -65,7 +65,7 @@ export interface PopOrderChange extends PopQueueRef {
   readonly suspends?: boolean
   /** With `suspends`: no handler saw the messages, so even a first delivery does not count. */
   readonly isUntried?: boolean
-  /** The reason if the message has failed, and its consumer has released the batch (lite topics). */
+  /** Why the message has failed; its consumer has released the batch (lite topics). */
   readonly failure?: string
 }
 

@@ -253,8 +253,8 @@ export class CancelMarks {
   }
 
   /**
-   * Returns why a queued copy cannot be hidden, or null. Reads of compacted and light message queues
-   * do not check marks.
+   * Returns why a queued copy cannot be hidden, or null. Reads of compacted and light message
+   * queues do not check marks.
    */
   obstacleOf({ topic, stored }: Copy): string | null {
     const { store, topics } = this.#broker
