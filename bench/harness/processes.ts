@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import process from 'node:process'
 
 /** A process whose cost is reported under a name. */
@@ -26,6 +26,14 @@ const TICKS_PER_SECOND = 100
 export function cpuSeconds(pid: string): number {
   const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]!.split(' ')
   return (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND
+}
+
+/** CPU time of a process's current threads so far, in ns. It is exact, for short intervals. Linux only. */
+export function cpuNanos(pid: string): number {
+  let nanos = 0
+  for (const thread of readdirSync(`/proc/${pid}/task`))
+    nanos += Number.parseInt(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, 'utf8'), 10)
+  return nanos
 }
 
 /** Resident memory in MiB. Linux only. */

@@ -1,29 +1,32 @@
 /**
- * Two teams on one group. Measures the latency of team A alone, and while team B sends at ten times
+ * Two teams on one group. Measures the latency of team A alone and while team B sends at ten times
  * its quota, and the leader's CPU time per message with and without quotas that are not reached.
+ * Both are ratios of adjacent measurements, in alternating order, because a machine's speed drifts.
  * Exits with 1 if A's p99 grows by more than half, if A loses a message, or if the cost exceeds 3 %.
  *
- *   npm run build -- --all && node build/bench/scenarios/quotas.js [--rounds 5] [--seconds 3]
- *     [--rate 2000] [--quota 500] [--members 3]
+ *   npm run build -- --all && node build/bench/scenarios/quotas.js [--rounds 11] [--seconds 3]
+ *     [--rate 2000] [--quota 500] [--times 10] [--cost-rounds 100] [--members 3] [--checkout DIR]
  *
- * Needs Linux.
+ * `--rounds 0` or `--cost-rounds 0` omits that part. `--checkout` runs the brokers of another built
+ * checkout. Needs Linux.
  */
-import { execFile } from 'node:child_process'
+
 import process from 'node:process'
-import { fileURLToPath } from 'node:url'
-import { parseArgs, promisify } from 'node:util'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { parseArgs } from 'node:util'
 import { Admin } from '../../src/client/index.ts'
 import { Brokers, CLUSTER } from '../brokers.ts'
+import { cpuNanos } from '../harness/processes.ts'
 import { NEIGHBOUR, OPERATOR, USER } from '../harness/security.ts'
-import { until } from '../harness/system.ts'
+import { runLoad, until } from '../harness/system.ts'
 import type { Report } from '../loads/window.ts'
-import { median } from '../report/figures.ts'
+import { median, medianRange } from '../report/figures.ts'
 
 const P99_RATIO_MAX = 1.5
 const COST_RATIO_MAX = 1.03
-const QUEUES = 4
-/** Messages of one measurement of the cost. They are small, so that a cost per message shows. */
-const COST_MESSAGES = 150_000
+/** Duration of one measurement of the cost, ms. */
+const SLICE_MS = 200
+const WARM_UP_SECONDS = 5
 const UNREACHED = {
   sendBytesPerSecond: 2 ** 40,
   sendMessagesPerSecond: 2 ** 30,
@@ -32,23 +35,25 @@ const UNREACHED = {
 
 const { values } = parseArgs({
   options: {
-    rounds: { type: 'string', default: '5' },
+    rounds: { type: 'string', default: '11' },
     seconds: { type: 'string', default: '3' },
     rate: { type: 'string', default: '2000' },
     quota: { type: 'string', default: '500' },
-    members: { type: 'string', default: '3' }
+    times: { type: 'string', default: '10' },
+    'cost-rounds': { type: 'string', default: '100' },
+    members: { type: 'string', default: '3' },
+    checkout: { type: 'string' }
   }
 })
-const [rounds, seconds, rate, quota] = [
-  values.rounds,
-  values.seconds,
-  values.rate,
-  values.quota
-].map(Number) as [number, number, number, number]
+const seconds = Number(values.seconds)
+const rate = Number(values.rate)
+const quota = Number(values.quota)
+const floodRate = Number(values.times) * quota
 
 const brokers = await Brokers.start({
   name: 'quotas',
   members: values.members === '1' ? 1 : 3,
+  checkout: values.checkout,
   settings: {
     authenticationEnabled: 'true',
     authorizationEnabled: 'true',
@@ -59,15 +64,30 @@ const brokers = await Brokers.start({
   }
 })
 const admin = new Admin({ nameServers: brokers.namesrv, ...OPERATOR })
+let address = ''
+let leaderPid = ''
 try {
+  await createTeams()
+  console.log('| | median | 90 % confidence interval |\n|---|---|---|')
+  const isIsolated = values.rounds === '0' || (await measureLatency(Number(values.rounds)))
+  const costRounds = Number(values['cost-rounds'])
+  const isCheap = costRounds === 0 || (await measureCost(costRounds))
+  process.exitCode = isIsolated && isCheap ? 0 : 1
+} finally {
+  await admin.close()
+  await brokers.end()
+}
+
+async function createTeams(): Promise<void> {
   const leader = await brokers.leader()
-  const address = brokers.addresses[leader]!
+  address = brokers.addresses[leader]!
+  leaderPid = brokers.pid(leader)
   await until(30_000, () => admin.auth.user(address, OPERATOR.accessKey).catch(() => null))
   for (const [{ accessKey: username, secretKey: password }, topic] of [
     [USER, 'A'],
     [NEIGHBOUR, 'B']
   ] as const) {
-    await admin.createTopic(CLUSTER, topic, { queues: QUEUES })
+    await admin.createTopic(CLUSTER, topic, { queues: 4 })
     await admin.auth.createUser(address, { username, password })
     const entries = [
       { resource: `Topic:${topic}`, actions: ['Pub'], sourceIps: [], decision: 'Allow' }
@@ -75,97 +95,109 @@ try {
     await admin.auth.createAcl(address, `User:${username}`, { policies: [{ entries }] })
   }
   await admin.quotas.set(address, NEIGHBOUR.accessKey, { sendMessagesPerSecond: quota })
+}
 
-  const load = async (
-    options: Record<string, string | number>,
-    ...flags: string[]
-  ): Promise<Report> => {
-    const all = { address, security: 'accounts', pid: `leader=${brokers.pid(leader)}`, ...options }
-    const { stdout } = await promisify(execFile)(process.execPath, [
-      fileURLToPath(new URL('../loads/sendLoad.js', import.meta.url)),
-      ...Object.entries(all).flatMap(([name, value]) => [`--${name}`, String(value)]),
-      ...flags
-    ])
-    return JSON.parse(stdout) as Report
-  }
-  const storedOfA = async (): Promise<number> => {
-    const queues = Array.from({ length: QUEUES }, (_, queueId) => ({
-      topic: 'A',
-      brokerName: 'bench',
-      queueId
-    }))
-    let count = 0
-    for (const queue of queues)
-      count += (await admin.messages.maxOffset(queue)) - (await admin.messages.minOffset(queue))
-    return count
-  }
-  const saturate = async (): Promise<number> =>
-    (await load({ topic: 'A', size: 128, messages: COST_MESSAGES })).cpuMicrosPerMessage['leader']!
-  // For the compiler.
-  await saturate()
+function load(options: Record<string, string | number>, ...flags: string[]): Promise<Report> {
+  const all = { address, security: 'accounts', pid: `leader=${leaderPid}`, ...options }
+  const args = Object.entries(all).flatMap(([name, value]) => [`--${name}`, String(value)])
+  return runLoad('loads/sendLoad.js', [...args, ...flags])
+}
 
-  const cpu = { with: [] as number[], without: [] as number[] }
-  for (let round = 0; round < 4 * rounds; round++) {
-    const hasQuotas = round % 4 === 1 || round % 4 === 2
-    if (hasQuotas) await admin.quotas.set(address, USER.accessKey, UNREACHED)
-    else await admin.quotas.delete(address, USER.accessKey)
-    cpu[hasQuotas ? 'with' : 'without'].push(await saturate())
-  }
+/** Has so many sends in flight that delayed responses do not slow B down. */
+function flood(forSeconds: number): Promise<Report> {
+  const options = { topic: 'B', rate: floodRate, inflight: floodRate / 2, seconds: forSeconds }
+  return load(options, '--neighbour')
+}
 
-  const timeA = (): Promise<Report> => load({ topic: 'A', rate, seconds, warmup: 2 })
+async function storedOfA(): Promise<number> {
+  let count = 0
+  for (const [, { maxOffset }] of (await admin.topics.stats(address, 'A')).offsetTable)
+    count += maxOffset
+  return count
+}
+
+/** Resolves to whether the goal is met. */
+async function measureLatency(rounds: number): Promise<boolean> {
+  // A timed load does not know how many of its last sends were stored, so this one counts them.
+  // It also warms the brokers up.
+  const messages = rate * WARM_UP_SECONDS
+  await Promise.all([load({ topic: 'A', rate, messages }), flood(WARM_UP_SECONDS - 1)])
+  const lost = messages - (await storedOfA())
   const alone: Report[] = []
   const beside: Report[] = []
   const ofB: Report[] = []
+  const timeA = (): Promise<Report> => load({ topic: 'A', rate, seconds })
   for (let round = 0; round < rounds; round++) {
-    alone.push(await timeA())
-    // Enough sends in flight that delayed responses do not slow B down.
-    const flood = {
-      topic: 'B',
-      rate: 10 * quota,
-      inflight: quota * 4,
-      seconds: seconds + 1,
-      warmup: 2
-    }
-    const [a, b] = await Promise.all([timeA(), load(flood, '--neighbour')])
+    if (round % 2 === 0) alone.push(await timeA())
+    const [a, b] = await Promise.all([timeA(), flood(seconds + 0.5)])
     beside.push(a)
     ofB.push(b)
+    if (round % 2 === 1) alone.push(await timeA())
   }
-  // A timed load does not know how many of its last sends were stored, so this one counts.
-  const before = await storedOfA()
-  const flooding = load(
-    { topic: 'B', rate: 10 * quota, inflight: quota * 4, seconds, warmup: 1 },
-    '--neighbour'
+  const compare = (name: string, pick: (report: Report) => number): number => {
+    print(`${name}, alone`, alone.map(pick))
+    print(`${name}, beside B`, beside.map(pick))
+    return print(`${name}, ratio`, ratios(beside.map(pick), alone.map(pick)))
+  }
+  compare('p50 of A, ms', ({ p50Ms }) => p50Ms!)
+  const p99Ratio = compare('p99 of A, ms', ({ p99Ms }) => p99Ms!)
+  compare("leader's CPU, % of a core", report => cpuPercent(report, 'leader'))
+  print(
+    `stored messages of B per second (sends ${floodRate}, quota ${quota})`,
+    ofB.map(({ messagesPerSecond }) => messagesPerSecond)
   )
-  await load({ topic: 'A', rate, messages: rate * seconds })
-  await flooding
-  const lost = before + rate * seconds - (await storedOfA())
-  const rejected = [...alone, ...beside].reduce((sum, { refused = 0 }) => sum + refused, 0)
-
-  const p99s = (reports: Report[]): number[] => reports.map(({ p99Ms = Number.NaN }) => p99Ms)
-  const line = (name: string, all: number[]): void =>
-    console.log(`| ${name} | ${median(all).toFixed(2)} | ${all.join(', ')} |`)
-  console.log('| | median | rounds |\n|---|---|---|')
-  line(`p99 of A alone at ${rate}/s, ms`, p99s(alone))
-  line(`p99 of A while B sends ${10 * quota}/s, ms`, p99s(beside))
-  line(
-    `messages of B that are stored, per second (quota ${quota})`,
-    ofB.map(each => each.messagesPerSecond)
-  )
-  line(
-    'rejected sends of B',
+  print(
+    'rejected sends of B per round',
     ofB.map(({ refused = 0 }) => refused)
   )
-  line("leader's CPU per message without quotas, µs", cpu.without)
-  line('with quotas that are not reached, µs', cpu.with)
-  const p99Ratio = median(p99s(beside)) / median(p99s(alone))
-  const costRatio = median(cpu.with) / median(cpu.without)
-  console.log(
-    `\np99 ratio ${p99Ratio.toFixed(2)}, cost ratio ${costRatio.toFixed(3)}; A: ${lost} lost, ${rejected} rejected`
+  print(
+    "CPU of B's load program, % of a core",
+    ofB.map(report => cpuPercent(report, 'load'))
   )
-  const isMet =
-    p99Ratio <= P99_RATIO_MAX && costRatio <= COST_RATIO_MAX && lost === 0 && rejected === 0
-  process.exitCode = isMet ? 0 : 1
-} finally {
-  await admin.close()
-  await brokers.end()
+  const rejected = [...alone, ...beside].reduce((sum, { refused = 0 }) => sum + refused, 0)
+  console.log(`| lost and rejected messages of A | ${lost} and ${rejected} | |`)
+  return p99Ratio <= P99_RATIO_MAX && lost === 0 && rejected === 0
+}
+
+/**
+ * Switches the quotas on and off under one saturating load. Its messages are small, so that a cost
+ * per message shows. Resolves to whether the goal is met.
+ */
+async function measureCost(rounds: number): Promise<boolean> {
+  // A slice takes longer than SLICE_MS: its requests queue up with the sends.
+  const loadSeconds = (2 * rounds * 1.25 * SLICE_MS) / 1_000
+  const loading = load({ topic: 'A', size: 128, warmup: WARM_UP_SECONDS, seconds: loadSeconds })
+  const endMs = performance.now() + (WARM_UP_SECONDS + loadSeconds) * 1_000
+  await sleep(WARM_UP_SECONDS * 1_000)
+  const cpu = { with: [] as number[], without: [] as number[] }
+  for (let round = 0; round < rounds && performance.now() < endMs - 4 * SLICE_MS; round++)
+    for (const hasQuotas of round % 2 === 0 ? [true, false] : [false, true]) {
+      if (hasQuotas) await admin.quotas.set(address, USER.accessKey, UNREACHED)
+      else await admin.quotas.delete(address, USER.accessKey)
+      const [stored, nanos] = [await storedOfA(), cpuNanos(leaderPid)]
+      await sleep(SLICE_MS)
+      const messages = (await storedOfA()) - stored
+      cpu[hasQuotas ? 'with' : 'without'].push((cpuNanos(leaderPid) - nanos) / messages / 1_000)
+    }
+  await loading
+  print("leader's CPU per message without quotas, µs", cpu.without)
+  print('with quotas that are not reached, µs', cpu.with)
+  return print(`ratio of ${cpu.with.length} pairs`, ratios(cpu.with, cpu.without)) <= COST_RATIO_MAX
+}
+
+function cpuPercent({ cpuMicrosPerMessage, messagesPerSecond }: Report, name: string): number {
+  return (cpuMicrosPerMessage[name]! * messagesPerSecond) / 10_000
+}
+
+function ratios(some: readonly number[], others: readonly number[]): number[] {
+  return some.map((each, round) => each / others[round]!)
+}
+
+/** Prints a row of the table, and returns its median. */
+function print(name: string, samples: readonly number[]): number {
+  const text = (value: number): string => String(Number(value.toPrecision(4)))
+  console.log(
+    `| ${name} | ${text(median(samples))} | ${medianRange(samples).map(text).join(' – ')} |`
+  )
+  return median(samples)
 }

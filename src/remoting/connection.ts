@@ -28,7 +28,7 @@ const SILENCE_MIN_MS = 1_000
  * Reading is *held* (backpressure) while the peer does not read its responses, or too many requests
  * are being handled:
  *
- *   reading --(output over outputPauseBytes, handlingMax, or the server is quiesced)--> held
+ *   reading --(output over outputPauseBytes, handlingMax, muted, or the server is quiesced)--> held
  *   held --(output written, handlers done)--> reading
  *
  * While held, the socket is paused, and frames already received wait.
@@ -63,6 +63,7 @@ export class SocketConnection implements OwnedConnection {
   #socketBytes = 0
   #stalledSinceTick: number
   #held = false
+  #isMuted = false
   #pumping = false
   /** Pending promises of handlers. */
   #handling = 0
@@ -189,6 +190,16 @@ export class SocketConnection implements OwnedConnection {
     const tooLarge = this.#tooLarge(lengthOf(parts))
     if (tooLarge !== null) throw tooLarge
     this.writeChunks(parts)
+  }
+
+  mute(ms: number): void {
+    if (this.#isMuted) return
+    this.#isMuted = true
+    this.#hold()
+    this.#endpoint.clock.after(ms, () => {
+      this.#isMuted = false
+      this.#resumeIfPossible()
+    })
   }
 
   close(reason: string): void {
@@ -348,7 +359,8 @@ export class SocketConnection implements OwnedConnection {
   #mustHold(): boolean {
     const { isQuiesced, limits } = this.#endpoint
     const { outputPauseBytes, handlingMax } = limits
-    return isQuiesced || this.bufferedBytes > outputPauseBytes || this.#handling >= handlingMax
+    if (isQuiesced || this.#isMuted) return true
+    return this.bufferedBytes > outputPauseBytes || this.#handling >= handlingMax
   }
 
   #resumeIfPossible(): void {

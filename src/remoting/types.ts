@@ -105,6 +105,8 @@ export interface Connection {
    * limit.
    */
   oneway(command: RemotingCommand): void
+  /** Handles no further frame for this time, ms. Output continues. Does nothing while muted. */
+  mute(ms: number): void
   /**
    * Closes at once and discards waiting output. `reason` is for the log and the close listeners.
    */

@@ -5,12 +5,11 @@ import {
   type QuotaValues,
   ResponseCode
 } from '../../../protocol/index.ts'
+import { Backpressure, REJECTION_DELAY_MS } from './backpressure.ts'
 
 /** Longest delay with which a client is slowed down, in ms. Beyond it, requests are rejected. */
 export const DELAY_MS_MAX = 1_000
-/** Delay of a rejection, in ms, so that a client that retries at once costs little. */
-export const REJECTION_DELAY_MS = 100
-/** Maximum number of an account's reads and rejections that are delayed at a time. */
+/** Maximum number of an account's reads that are delayed at a time. */
 const DEFERRED_MAX = 2_048
 
 /** Commands of an account's consumers that do not count as stored: a rate, and a burst in ms. */
@@ -42,6 +41,7 @@ export class AccountUsage {
   readonly sentBytes = new Rate()
   readonly sentMessages = new Rate()
   readonly readBytes = new Rate()
+  readonly backpressure: Backpressure
   /** Rejected requests since the start. */
   readonly rejections = new Map<RejectedBy, number>()
   /** Delayed requests since the start. */
@@ -60,6 +60,7 @@ export class AccountUsage {
     this.name = name
     this.limits = limits
     this.#host = host
+    this.backpressure = new Backpressure(name, host.clock)
     this.#freeBytes.limit(FREE_BYTES_PER_SECOND)
   }
 
@@ -127,12 +128,12 @@ export class AccountUsage {
     const decide = (): void =>
       proceed(this.readDebtMs > DELAY_MS_MAX ? this.reject('readBytesPerSecond') : null)
     this.delays += 1
-    if (!this.defer(debtMs > DELAY_MS_MAX ? REJECTION_DELAY_MS : debtMs, decide))
+    if (!this.#defer(debtMs > DELAY_MS_MAX ? REJECTION_DELAY_MS : debtMs, decide))
       proceed(this.reject('readBytesPerSecond'))
   }
 
   /** Calls back after a delay. Returns false instead if too many callbacks are waiting. */
-  defer(delayMs: number, callback: () => void): boolean {
+  #defer(delayMs: number, callback: () => void): boolean {
     if (this.#deferred >= DEFERRED_MAX) return false
     this.#deferred += 1
     this.#host.clock.after(delayMs, () => {

@@ -1,4 +1,5 @@
-export { type AccountUsage, REJECTION_DELAY_MS } from './accountUsage.ts'
+export type { AccountUsage } from './accountUsage.ts'
+export { REJECTION_DELAY_MS } from './backpressure.ts'
 export { DEFAULT_QUOTAS, QUOTAS } from './definitions.ts'
 export { meterCommand, metered, quotaResponse, untilReadable } from './metering.ts'
 export { Quotas } from './quotas.ts'

@@ -220,7 +220,9 @@ class GeneralSend {
       : this.#path.put(header, body, target)
     if (rejected === 'notLeader') throw this.#broker.term.notLeader()
     if (rejected !== 'lmqDisabled')
-      return rejected === null || this.#path.delays(header, target, rejected) ? null : rejected
+      return rejected === null || this.#path.delays(header, body, target, rejected)
+        ? null
+        : rejected
     return this.#broker.store.featureLevel
       .require('lightQueues')
       .then(() => this.#finish(topic, queueId, atOnce))

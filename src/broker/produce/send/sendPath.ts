@@ -17,7 +17,6 @@ import {
 import type { Connection, RequestHead } from '../../../remoting/index.ts'
 import type { AppendFailure } from '../../../store/index.ts'
 import { SlaveAckWaiter } from '../../cluster/slaves/index.ts'
-import { REJECTION_DELAY_MS } from '../../core/quotas/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { logicalQueueOf, offsetSentTo } from '../../metadata/staticTopics/index.ts'
 import type { ProduceContext } from '../context.ts'
@@ -150,7 +149,7 @@ export class SendPath implements BatchSender {
     if (rejected === 'notLeader' || rejected === 'lmqDisabled') return false
     if (rejected === null) return true
     this.#broker.stats.latencies?.add(header.code, rejected.code, 0)
-    if (!this.delays(header, target, rejected)) connection.respond(headOf(header), rejected)
+    if (!this.delays(header, body, target, rejected)) connection.respond(headOf(header), rejected)
     return true
   }
 
@@ -168,12 +167,13 @@ export class SendPath implements BatchSender {
   /** Returns true if a quota has rejected the send, and the response is sent after a delay. */
   delays(
     header: SendHeader,
+    body: Buffer,
     { usage, connection }: SendTarget,
     rejected: RemotingCommand
   ): boolean {
     if (usage === null || rejected.code !== ResponseCode.FLOW_CONTROL) return false
-    const head = headOf(header)
-    return usage.defer(REJECTION_DELAY_MS, () => connection.respond(head, rejected))
+    usage.backpressure.reject(connection, headOf(header), rejected, body.length)
+    return true
   }
 
   /**
