@@ -12,6 +12,8 @@ const WAIT_MAX_MS = 2_000
 const EXPIRY_MS = 600_000
 /** Maximum number of records for existing accounts, and again for unknown names. */
 const RECORDS_MAX = 20_000
+/** Maximum number of authenticated connections to proxies that are remembered. */
+const PROXIED_MAX = 100_000
 const WAITING_MAX = 10_000
 const NAME_CHARACTERS_MAX = 256
 
@@ -41,6 +43,8 @@ export class PasswordGuesses {
   readonly #accountFailures = new BoundedMap<string, Failures>(RECORDS_MAX)
   readonly #unknownNameFailures = new BoundedMap<string, Failures>(RECORDS_MAX)
   readonly #proven = new WeakMap<Origin, string>()
+  /** The same by `connectionKey`. */
+  readonly #provenAtProxies = new BoundedMap<string, string>(PROXIED_MAX)
   #waiting = 0
 
   constructor(clock: Clock) {
@@ -48,12 +52,15 @@ export class PasswordGuesses {
   }
 
   succeeded(name: string, origin: Origin): void {
-    if (this.#proven.get(origin) !== name) this.#proven.set(origin, name)
+    if (this.#provenBy(origin) === name) return
+    if (origin.connectionKey === undefined) this.#proven.set(origin, name)
+    else if (origin.guessesFrom !== null) this.#provenAtProxies.set(origin.connectionKey, name)
   }
 
   failed(name: string, origin: Origin, exists: boolean): void {
     if (origin.guessesFrom === null) return
-    this.#proven.delete(origin)
+    if (origin.connectionKey === undefined) this.#proven.delete(origin)
+    else this.#provenAtProxies.delete(origin.connectionKey)
     const nowMs = this.#clock.monotonicMs()
     const key = keyOf(name, origin)
     const failures = this.#find(key) ?? { count: 0, lastMs: nowMs, waiting: [] }
@@ -65,7 +72,7 @@ export class PasswordGuesses {
 
   /** Returns whether the password may be checked now. */
   allows(name: string, origin: Origin): boolean {
-    if (this.#proven.get(origin) === name || origin.guessesFrom === null) return true
+    if (this.#provenBy(origin) === name || origin.guessesFrom === null) return true
     const failures = this.#find(keyOf(name, origin))
     return failures === undefined || (failures.waiting.length === 0 && this.#leftMs(failures) <= 0)
   }
@@ -87,6 +94,12 @@ export class PasswordGuesses {
     if (length === 1) this.#schedule(failures)
   }
 
+  /** Returns the account that the connection has proven since its last failure. */
+  #provenBy(origin: Origin): string | undefined {
+    const key = origin.connectionKey
+    return key === undefined ? this.#proven.get(origin) : this.#provenAtProxies.get(key)
+  }
+
   #schedule(failures: Failures): void {
     this.#clock.after(Math.max(0, this.#leftMs(failures)), () => this.#resume(failures))
   }
@@ -99,7 +112,7 @@ export class PasswordGuesses {
     failures.waiting = []
     for (const each of waiting) {
       // A connection that has just proven its account keeps the order of its requests.
-      const isChecked = failed === null || this.#proven.get(each.origin) === each.name
+      const isChecked = failed === null || this.#provenBy(each.origin) === each.name
       if (!isChecked && each.origin !== failed && nowMs - each.sinceMs < WAIT_MAX_MS) {
         failures.waiting.push(each)
         continue

@@ -6,6 +6,8 @@ export interface Origin extends Host {
   readonly remoteAddress: string
   /** The host whose wrong passwords are counted, if not `remoteHost`; null if they are not. */
   readonly guessesFrom?: string | null
+  /** Identifies a connection to a proxy, which has no object of its own on this server. */
+  readonly connectionKey?: string | undefined
 }
 
 /** The sender of a request that has passed the gate. */

@@ -118,10 +118,12 @@ export function userOf({ authorization }: Call): string {
 }
 
 function claimedIdentityOf(call: Call): ClientCredentials {
+  const host = parseHostText(call.remoteAddress)
   return {
     accessKey: userOf(call),
     signature: SIGNATURE.exec(call.authorization)?.[1] ?? '',
     signedText: call.dateTime,
-    address: parseHostText(call.remoteAddress)?.address ?? ''
+    address: host?.address ?? '',
+    port: host?.port
   }
 }

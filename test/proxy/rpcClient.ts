@@ -60,8 +60,8 @@ export class RpcClient {
   readonly #headers: Headers
   readonly #client: Client & Record<string, (...given: unknown[]) => unknown>
 
-  /** `javaVersion`: as a Java client of that version. */
-  constructor(port: number, id: string, javaVersion: string = '') {
+  /** `javaVersion`: as a Java client of that version. Clients share a connection unless `isAlone`. */
+  constructor(port: number, id: string, javaVersion: string = '', isAlone = false) {
     this.id = id
     this.#headers = new Metadata()
     if (javaVersion !== '') {
@@ -70,7 +70,9 @@ export class RpcClient {
     }
     this.#headers.set('x-mq-client-id', id)
     const address = `127.0.0.1:${port}`
-    this.#client = new Constructor(address, credentials.createInsecure()) as never
+    this.#client = new Constructor(address, credentials.createInsecure(), {
+      'grpc.use_local_subchannel_pool': Number(isAlone)
+    }) as never
   }
 
   /** From now on as this user, who has the secret key. `signed`: the date; by default now. */

@@ -27,6 +27,8 @@ export const AccessQuery = bean('AccessQuestion', {
   isProven: optional(boolean()),
   /** Whether an open connection is checked again, so that a failure is no guess. */
   isRecheck: optional(boolean()),
+  /** The port of a client that signs each call anew. It identifies an authenticated connection. */
+  port: optional(integer()),
   /** Hexadecimal HmacSHA1 of `signedText` by the client's secret key. */
   signature: text(),
   /** Suffices instead of `signature`. Brokers of 0.1.0 ignore it. */
