@@ -1,4 +1,4 @@
-export { Account, type Decision } from './account.ts'
+export { Account, type AccountOptions, type Decision } from './account.ts'
 export { type Attempt, actionOf, auditingOf, shortened } from './audit/describe.ts'
 export {
   AUDIT_STREAMS,

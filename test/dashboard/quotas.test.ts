@@ -3,6 +3,7 @@ import type { Quotas } from '../../src/dashboard/quotas/quotas.ts'
 import { makeTeams, secretOf, UserClient, withUsers } from '../broker/security/teams.ts'
 import { startCluster } from '../client/cluster.ts'
 import { thorough } from '../helpers/needs.ts'
+import { confirm, inBrowser, openPage } from './browser.ts'
 import { openConsole } from './console.ts'
 
 t.test('the console shows usage, and changes quotas with mqadmin', thorough, async t => {
@@ -25,4 +26,43 @@ t.test('the console shows usage, and changes quotas with mqadmin', thorough, asy
   t.match(await console.text('/actions/changeQuotas?user=shop&place=C'), 'value="1536K"')
   t.equal(await change({ user: 'shop', topics: 'default' }), 200)
   t.same((await shop()).limits, { storedBytes: 1_572_864, topics: 5 })
+})
+
+const options = { skip: thorough.skip || inBrowser.skip }
+
+t.test('quotas and passwords change in a browser, and the audit log shows it', options, async t => {
+  const cluster = await startCluster(t, 1, withUsers)
+  const broker = await cluster.settled()
+  await makeTeams(broker)
+  const client = { accessKey: 'operator', secretKey: secretOf('operator') }
+  const { url } = await openConsole(t, cluster.nameServer, { client })
+  const shop = new UserClient(t, broker.address, 'shop')
+  await shop.put('Orders', Buffer.alloc(10_000))
+  await shop.send('Payments', 'denied')
+  const page = await openPage(t)
+  await page.goto(`${url}/actions/changeQuotas?user=shop&place=C`)
+  await page.locator('[name=storedBytes]').fill('5M')
+  await page.keyboard.press('Enter')
+  await page.locator('.card').waitFor()
+  await confirm(page, 'Change quotas')
+  await page.goto(`${url}/actions/changeUser?user=shop&place=C`)
+  await page.getByLabel('New password').fill('a new password')
+  await page.getByLabel('Keep the old password').fill('600')
+  await page.keyboard.press('Enter')
+  await page.getByText('stays valid for 600 s').waitFor()
+  await confirm(page, 'Change user')
+  t.match(broker.auth.find('shop'), {
+    secretKey: 'a new password',
+    previous: { secretKey: secretOf('shop') }
+  })
+  for (const width of [1280, 390]) {
+    await page.setViewportSize({ width, height: 900 })
+    await page.goto(`${url}/quotas`)
+    t.match(await page.locator('main').innerText(), /K \/ 5M/)
+    await page.goto(`${url}/audit`)
+    await page.getByRole('link', { name: 'Denials at brokers' }).click()
+    await page.getByText('Topic:Payments').first().waitFor()
+    await page.getByRole('link', { name: 'Changes at brokers' }).click()
+    await page.getByText('AUTH_UPDATE_USER').waitFor()
+  }
 })

@@ -31,7 +31,12 @@ export const updateAclConfig: Command = {
     value('u', 'defaultGroupPerm', 'default group permission, likewise'),
     value('t', 'topicPerms', 'topic permissions, such as topicA=DENY,topicD=SUB'),
     value('g', 'groupPerms', 'group permissions, likewise'),
-    value('m', 'admin', 'true or false (default false)')
+    value('m', 'admin', 'true or false (default false)'),
+    value(
+      'k',
+      'keepOldSeconds',
+      'the replaced secret key stays valid for so many seconds; 0 ends it'
+    )
   ],
   async run(context) {
     const { args } = context
@@ -45,8 +50,11 @@ export const updateAclConfig: Command = {
       topicPerms: args.get('t')?.split(',') ?? null,
       groupPerms: args.get('g')?.split(',') ?? null
     }
+    const keepOldSeconds = args.has('k') ? args.integer('k', 0) : undefined
     const { access } = context.admin
-    const reached = await applyToEachGroup(context, address => access.putAccount(address, account))
+    const reached = await applyToEachGroup(context, address =>
+      access.putAccount(address, { ...account, keepOldSeconds })
+    )
     for (const address of reached)
       context.print('create or update plain access config to %s success.%n', address)
     context.write(`${accountText(account)}\n`)

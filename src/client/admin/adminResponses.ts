@@ -57,6 +57,11 @@ export interface AccessAccount {
   /** Name of the account. Like the secret key, it must be longer than 6 characters. */
   accessKey: string
   secretKey: string
+  /**
+   * LedgerMQ accepts the replaced secret key for this many seconds, 0 to 30 days. 0 revokes it. By
+   * default, a new key revokes the old one.
+   */
+  keepOldSeconds?: number | undefined
   /** Whether the account may change topics, groups, settings and accounts. Default false. */
   admin?: boolean
   /** Addresses that need neither signature nor permission, such as `10.0.0.*`. */

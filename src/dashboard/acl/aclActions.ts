@@ -14,6 +14,7 @@ import {
 } from '../action.ts'
 import { NotFoundError, TextError } from '../errors.ts'
 import type { ClusterSource } from '../source.ts'
+import type { Translate } from '../texts/texts.ts'
 import { type Acl, loadAcl, type Policy, USER_STATES, USER_TYPES, type User } from './acl.ts'
 
 const PASSWORD_MAX = 255
@@ -59,6 +60,16 @@ export const createUser = action({
   next
 })
 
+function passwordEffect(
+  isNew: boolean,
+  keepOldSeconds: number | undefined,
+  translate: Translate
+): string[] {
+  if (keepOldSeconds) return [translate('The old password stays valid for {0} s.', keepOldSeconds)]
+  const isRevoked = isNew || keepOldSeconds === 0
+  return isRevoked ? [translate('Clients that use the old password are rejected.')] : []
+}
+
 export const changeUser = action({
   name: 'changeUser',
   title: 'Change user',
@@ -68,6 +79,11 @@ export const changeUser = action({
     password: labelled(password, 'New password', 'Empty: stays as it is')
       .meta({ input: 'password' })
       .optional(),
+    keepOldSeconds: labelled(
+      z.int().min(0),
+      'Keep the old password, seconds',
+      'Both are valid for this time. 0 revokes the old one'
+    ).optional(),
     type,
     status: labelled(z.enum(USER_STATES), 'State').default('enable')
   }),
@@ -79,12 +95,13 @@ export const changeUser = action({
       status: USER_STATES.find(each => each === status)
     }
   },
-  effect: async ({ user, place, password, type, status }, { source, translate }) => {
+  effect: async (
+    { user, place, password, keepOldSeconds, type, status },
+    { source, translate }
+  ) => {
     const found = await requireUser(source, place, user)
     const changes = [
-      ...(password === undefined
-        ? []
-        : [translate('Clients that use the old password are rejected.')]),
+      ...passwordEffect(password !== undefined, keepOldSeconds, translate),
       ...found
         .filter(before => before.type !== type)
         .map(before => `${user}: ${translate('Type')} ${before.type} → ${type}`),
@@ -94,12 +111,13 @@ export const changeUser = action({
     ]
     return changes.length === 0 ? [translate('Changes nothing.')] : changes
   },
-  commands: async ({ user, place, password, type, status }, source) => [
+  commands: async ({ user, place, password, keepOldSeconds, type, status }, source) => [
     [
       'updateUser',
       ...(await locationArgs(source, place)),
       ...['-u', user, '-t', type, '-s', status],
-      ...(password === undefined ? [] : ['-p', new Secret(password)])
+      ...(password === undefined ? [] : ['-p', new Secret(password)]),
+      ...(keepOldSeconds === undefined ? [] : ['-k', String(keepOldSeconds)])
     ]
   ],
   next

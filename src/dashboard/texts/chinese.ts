@@ -188,6 +188,10 @@ export const CHINESE = {
   'Delete user': '删除用户',
   'Also the secret key of clients': '同时是客户端的 SecretKey',
   'New password': '新密码',
+  'Keep the old password, seconds': '旧密码保留时间（秒）',
+  'Both are valid for this time. 0 revokes the old one':
+    '在此期间新旧密码均有效。0 表示立即撤销旧密码',
+  'The old password stays valid for {0} s.': '旧密码在 {0} 秒内仍然有效。',
   'Empty: stays as it is': '留空则不修改',
   'Super users may do everything': '超级用户拥有全部权限',
   'The user {0} exists already': '用户 {0} 已存在',

@@ -341,5 +341,7 @@ t.test('an account of 4.x gets nothing of a topic that is denied to it', async t
 t.test('the sample accounts of 4.x trust no address', async t => {
   const file = parseAclFile(readFileSync('conf/plain_acl.yml', 'utf8'), await loadYaml())!
   t.strictSame(file.whiteAddresses, [])
-  t.notOk(file.accounts.some(account => account.isTrustedFrom(encodeHost('192.168.1.1', 1))))
+  t.notOk(
+    file.accounts.some(account => account.account.isTrustedFrom(encodeHost('192.168.1.1', 1)))
+  )
 })

@@ -99,7 +99,7 @@ const secrets = { manager: '0123456', limited: 'abcdefg', worker7: '12345678' }
 t.test('requests are rejected in the original’s order and words', async t => {
   const file = parseAclFile(ACCOUNTS, yaml)!
   const gate = gateOf({
-    find: name => file.accounts.find(account => account.name === name),
+    find: name => file.accounts.find(account => account.name === name)?.account,
     trusts: from => file.whiteAddresses.some(rule => isListed(from, rule)),
     onChange: () => {}
   })
@@ -410,6 +410,37 @@ t.test(
     }
   }
 )
+
+t.test('a replaced secret key stays valid for the requested time', async t => {
+  const home = t.testdir({ conf: { 'plain_acl.yml': ACCOUNTS } })
+  const member = await Member.start(t, home)
+  const put = (secretKey: string, keepOldMs?: number) => {
+    const change = account('worker7')
+    return member.control.change({
+      ...change,
+      account: { ...change.account, secretKey },
+      keepOldMs
+    })
+  }
+  const valid = () =>
+    [secrets.worker7, 'second-key', 'third-key'].filter(key => member.asks('worker7', key) === null)
+  await put('second-key', 60_000)
+  await put('second-key')
+  t.same(valid(), [secrets.worker7, 'second-key'])
+  await member.until(() => valid().length === 1)
+  await put('second-key', 60_000)
+  t.same(valid(), ['second-key'], 'an expired key stays expired')
+  await put('third-key', 60_000)
+  t.same(valid(), ['second-key', 'third-key'])
+  await put('third-key', 0)
+  t.same(valid(), ['third-key'])
+  await put('second-key', 60_000)
+  await put(secrets.worker7)
+  t.same(valid(), [secrets.worker7], 'a change without the option revokes all others')
+  const edited = ACCOUNTS.replace('12345678', 'third-key\n  previousSecretKey: second-key')
+  writeFileSync(`${home}/conf/plain_acl.yml`, edited)
+  await member.until(() => valid().join() === 'second-key,third-key')
+})
 
 t.test('a change that cannot be is rejected, and changes nothing', async t => {
   const home = t.testdir({ conf: { 'plain_acl.yml': ACCOUNTS } })

@@ -29,6 +29,7 @@ import {
 import type { Handler, HandlerResult } from '../../core/handler.ts'
 import { type AclChange, AclError } from '../../security/acl/index.ts'
 import type { SecurityContext } from '../../security/context.ts'
+import { INVALID_KEEP_OLD, keepOldMsOf } from './keepOld.ts'
 import { success, systemError } from './rejections.ts'
 
 /**
@@ -77,8 +78,11 @@ const updateAccount = aclChangeHandler(
   FAILED.updateAccount,
   request => {
     const fields = request.extFields
+    const keepOldMs = keepOldMsOf(request)
+    if (keepOldMs === null) throw new AclError(INVALID_KEEP_OLD)
     return {
       type: 'putAccount',
+      keepOldMs,
       account: {
         accessKey: optionalText(fields, 'accessKey') ?? '',
         secretKey: optionalText(fields, 'secretKey') ?? '',
@@ -184,6 +188,7 @@ function rejectionOf(
   const claimed = isRecheck === true ? null : address
   const origin: Origin = {
     guessesFrom: isProven === true ? null : isOperator ? claimed : proxy.origin.remoteHost,
+    connectionKey: isOperator && query.port !== undefined ? `${address} ${query.port}` : undefined,
     remoteHost: address,
     remoteHostBytes: encodeHost(address, 0),
     remoteAddress: address

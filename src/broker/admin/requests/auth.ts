@@ -13,7 +13,6 @@ import {
 import {
   AclInfo,
   AclInfos,
-  KEEP_OLD_SECONDS,
   optionalText,
   type RemotingCommand,
   RequestCode,
@@ -28,15 +27,13 @@ import { DEFAULT_QUOTAS } from '../../core/quotas/index.ts'
 import { isBySuper } from '../../security/auth/index.ts'
 import type { SecurityContext } from '../../security/context.ts'
 import { renewMemberKey } from '../../security/rotation/index.ts'
+import { INVALID_KEEP_OLD, keepOldMsOf } from './keepOld.ts'
 import { invalidParameter, success } from './rejections.ts'
 
 /**
  * Handlers for users and policies of 5.3. Tools send a change to each broker, so repeating one is
  * no error.
  */
-
-/** Longest time for which a replaced password may stay valid, s. */
-const KEEP_OLD_SECONDS_MAX = 30 * 24 * 3600
 
 type AuthHandler = (
   request: RemotingCommand,
@@ -121,16 +118,14 @@ function userRequest(
     if (username === '') return invalidParameter(request, 'The username is blank')
     const requested = { ...UserInfo.decode(request.body), username }
     const verb = code === RequestCode.AUTH_CREATE_USER ? 'create' : 'update'
-    const keep = field(request, KEEP_OLD_SECONDS)
-    if (!/^\d*$/.test(keep) || Number(keep) > KEEP_OLD_SECONDS_MAX)
-      return invalidParameter(request, `${KEEP_OLD_SECONDS}: use 0 to ${KEEP_OLD_SECONDS_MAX}`)
+    const keepOldMs = keepOldMsOf(request)
+    if (keepOldMs === null) return invalidParameter(request, INVALID_KEEP_OLD)
     const checked = (old: User | undefined): UserInfo => {
       if (old?.isSuper === true || requested.userType?.toLowerCase() === 'super')
         checkSuper(request, broker, verb)
       checkBackups(request, broker, username)
       return change(old, requested)
     }
-    const keepOldMs = keep === '' ? undefined : Number(keep) * 1_000
     await changeUser(broker, username, () => broker.auth.putUser(username, checked, keepOldMs))
     return success()
   })

@@ -46,7 +46,7 @@ export class AccessControl implements Accounts {
     this.#home = home
     this.#mainFile = mainFile
     this.#files = files
-    this.#rules = files.rules()
+    this.#rules = files.rules(platform.clock.wallMs())
     this.#logRules()
   }
 
@@ -112,7 +112,9 @@ export class AccessControl implements Accounts {
     await this.#reload.run()
     for (const path of this.#pathsOf(change)) {
       const { text, file } = this.#files.all.get(path) ?? { text: '', file: null }
-      const changed = changedText(text, change, this.#nextVersion(path, file), this.#files.yaml)
+      const version = this.#nextVersion(path, file)
+      const nowMs = this.#platform.clock.wallMs()
+      const changed = changedText(text, change, version, this.#files.yaml, nowMs)
       if (changed === null) continue
       // An invalid address would make the file unusable for every member.
       parseAclFile(changed, this.#files.yaml)
@@ -175,6 +177,7 @@ export class AccessControl implements Accounts {
   }
 
   async #reloadFiles(): Promise<void> {
+    if (this.#platform.clock.wallMs() >= this.#rules.untilMs) this.#rebuildRules()
     try {
       if (await this.#files.refresh()) this.#rebuildRules()
     } catch (error) {
@@ -185,7 +188,7 @@ export class AccessControl implements Accounts {
   }
 
   #rebuildRules(): void {
-    this.#rules = this.#files.rules()
+    this.#rules = this.#files.rules(this.#platform.clock.wallMs())
     this.#logRules()
     for (const listener of this.#listeners) listener()
   }

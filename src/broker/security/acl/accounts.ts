@@ -1,4 +1,4 @@
-import { Account } from '../../../access/index.ts'
+import { Account, type AccountOptions } from '../../../access/index.ts'
 import type { DataVersion, Yaml } from '../../../protocol/index.ts'
 import { type AddressRule, isListed, parseAddressRule } from './addresses.ts'
 import { AclError } from './error.ts'
@@ -7,11 +7,19 @@ import { type Granted, policiesOf } from './permissions.ts'
 /** Keys must be longer than this, characters. */
 export const KEY_LENGTH_EXCLUSIVE_MIN = 6
 
+/** An account, and the same with its replaced secret key, which is valid for a time. */
+export interface FileAccount {
+  readonly name: string
+  readonly account: Account
+  /** `untilMs` is in ms since 1970, and may be infinite. */
+  readonly withPrevious: { readonly account: Account; readonly untilMs: number } | null
+}
+
 /** Content of one access control file. */
 export interface AclFile {
   /** Addresses whose clients need neither account nor permission. */
   readonly whiteAddresses: readonly AddressRule[]
-  readonly accounts: readonly Account[]
+  readonly accounts: readonly FileAccount[]
   readonly version: DataVersion
 }
 
@@ -34,7 +42,7 @@ export function parseAclFile(text: string, yaml: Yaml): AclFile | null {
   }
 }
 
-function parseAccount(fields: Fields): Account {
+function parseAccount(fields: Fields): FileAccount {
   const name = textOf(fields, 'accessKey')
   const secretKey = textOf(fields, 'secretKey')
   checkKeys(name, secretKey)
@@ -46,7 +54,7 @@ function parseAccount(fields: Fields): Account {
     allGroups: textOf(fields, 'defaultGroupPerm')
   }
   const whitelist = parseAddressRule(textOf(fields, 'whiteRemoteAddress'))
-  return new Account({
+  const options: AccountOptions = {
     name,
     secretKey,
     // An admin without lists may do everything.
@@ -54,7 +62,22 @@ function parseAccount(fields: Fields): Account {
     enabled: true,
     policies: policiesOf(granted),
     isTrustedFrom: host => isListed(host, whitelist)
-  })
+  }
+  const account = new Account(options)
+  const previousSecretKey = textOf(fields, 'previousSecretKey')
+  if (previousSecretKey === '') return { name, account, withPrevious: null }
+  checkKeys(name, previousSecretKey)
+  const untilMs = previousUntilMs(textOf(fields, 'previousValidUntil'))
+  if (Number.isNaN(untilMs))
+    throw new AclError(`previousValidUntil of ${name}: use a time such as 2030-01-31T12:00:00Z`)
+  const withPrevious = { account: new Account({ ...options, previousSecretKey }), untilMs }
+  return { name, account, withPrevious }
+}
+
+/** Reads `previousValidUntil`, in ms since 1970. Returns NaN if it is invalid. */
+export function previousUntilMs(text: string): number {
+  if (text === '') return Number.POSITIVE_INFINITY
+  return /^\d{4}-\d\d-\d\dT/.test(text) ? Date.parse(text) : Number.NaN
 }
 
 /** @throws AclError */

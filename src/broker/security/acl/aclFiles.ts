@@ -13,6 +13,8 @@ export interface AclRules {
   /** Addresses whose clients need no account. */
   readonly whiteAddresses: readonly AddressRule[]
   readonly accounts: ReadonlyMap<string, Account>
+  /** Time at which the next replaced secret key expires, ms since 1970; else infinite. */
+  readonly untilMs: number
 }
 
 /** An access control file. */
@@ -92,16 +94,18 @@ export class AclFiles {
   }
 
   /** Returns the rules of all files together. */
-  rules(): AclRules {
+  rules(nowMs: number): AclRules {
+    let untilMs = Number.POSITIVE_INFINITY
     const whiteAddresses: AddressRule[] = []
     const accounts = new Map<string, Account>()
     // By path, plain_acl.yml comes last.
     for (const path of [...this.#known.keys()].sort(compareText)) {
       const { file } = this.#known.get(path)!
       whiteAddresses.push(...(file?.whiteAddresses ?? []))
-      for (const account of file?.accounts ?? []) {
-        const accessKey = account.name
-        if (!accounts.has(accessKey)) accounts.set(accessKey, account)
+      for (const { name: accessKey, account, withPrevious } of file?.accounts ?? []) {
+        const valid = withPrevious !== null && nowMs < withPrevious.untilMs ? withPrevious : null
+        untilMs = Math.min(untilMs, valid?.untilMs ?? untilMs)
+        if (!accounts.has(accessKey)) accounts.set(accessKey, valid?.account ?? account)
         else
           this.#options.logger.warn('LMQ3081: An account is in two access control files', {
             accessKey,
@@ -109,7 +113,7 @@ export class AclFiles {
           })
       }
     }
-    return { whiteAddresses, accounts }
+    return { whiteAddresses, accounts, untilMs }
   }
 
   /** Texts in effect and their content, by path below the home folder. */

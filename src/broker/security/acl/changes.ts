@@ -1,5 +1,5 @@
 import type { DataVersion, Yaml } from '../../../protocol/index.ts'
-import { checkKeys, splitEntry } from './accounts.ts'
+import { checkKeys, previousUntilMs, splitEntry } from './accounts.ts'
 import { AclError } from './error.ts'
 import { isPermission } from './permissions.ts'
 
@@ -16,7 +16,15 @@ export interface AccountFields {
 }
 
 export type AclChange =
-  | { readonly type: 'putAccount'; readonly account: AccountFields }
+  | {
+      readonly type: 'putAccount'
+      readonly account: AccountFields
+      /**
+       * How long the secret key before the last change stays valid from now, ms. By default, a
+       * new key revokes the old one.
+       */
+      readonly keepOldMs?: number | undefined
+    }
   | { readonly type: 'deleteAccount'; readonly accessKey: string }
   | {
       readonly type: 'putWhiteAddresses'
@@ -54,11 +62,12 @@ export function changedText(
   text: string,
   change: AclChange,
   version: DataVersion,
-  yaml: Yaml
+  yaml: Yaml,
+  nowMs: number
 ): string | null {
   const document = yaml.document(text)
   const before = JSON.stringify(document.toJS())
-  if (change.type === 'putAccount') putAccount(document, change.account)
+  if (change.type === 'putAccount') putAccount(document, change, nowMs)
   else if (change.type === 'deleteAccount') deleteAccount(document, change.accessKey)
   else put(document, ['globalWhiteRemoteAddresses'], change.addresses)
   if (JSON.stringify(document.toJS()) === before) return null
@@ -67,6 +76,7 @@ export function changedText(
   return document.toString({ lineWidth: 0 })
 }
 
+type PutAccount = Extract<AclChange, { type: 'putAccount' }>
 type YamlDocument = ReturnType<Yaml['document']>
 
 function put(document: YamlDocument, path: (string | number)[], value: unknown): void {
@@ -79,15 +89,33 @@ function keysIn(document: YamlDocument): unknown[] {
   return Array.isArray(accounts) ? accounts.map(account => account.accessKey) : []
 }
 
-function putAccount(document: YamlDocument, account: AccountFields): void {
+function putAccount(document: YamlDocument, change: PutAccount, nowMs: number): void {
+  const { account } = change
   const keys = keysIn(document)
   if (keys.length === 0) put(document, ['accounts'], [])
   const found = keys.indexOf(account.accessKey)
   const at = found === -1 ? keys.length : found
   if (found === -1) put(document, ['accounts', at], {})
+  else keepOldKey(document, at, change, nowMs)
   for (const [name, value] of Object.entries(account))
     if (value !== null)
       put(document, ['accounts', at, name], typeof value === 'boolean' ? String(value) : value)
+}
+
+function keepOldKey(document: YamlDocument, at: number, change: PutAccount, nowMs: number): void {
+  const { account, keepOldMs } = change
+  const pathOf = (name: string): (string | number)[] => ['accounts', at, name]
+  const { secretKey, previousSecretKey, previousValidUntil } = document.toJS().accounts[at]
+  const isChanged = secretKey !== account.secretKey
+  if (!isChanged && keepOldMs === undefined) return
+  // An expired key must not become valid again.
+  const isValid = nowMs < previousUntilMs(previousValidUntil ?? '')
+  const old = isChanged ? secretKey : isValid && previousSecretKey
+  if (old && keepOldMs) {
+    put(document, pathOf('previousSecretKey'), old)
+    put(document, pathOf('previousValidUntil'), new Date(nowMs + keepOldMs).toISOString())
+  } else
+    for (const name of ['previousSecretKey', 'previousValidUntil']) document.deleteIn(pathOf(name))
 }
 
 function deleteAccount(document: YamlDocument, accessKey: string): void {
