@@ -165,6 +165,7 @@ const values = object({
   auth: object({
     enabled: yesOrNo,
     existingSecret: text,
+    encryptionSecret: text,
     adminUser: text.regex(/^[\w.@-]+$/),
     innerUser: text.regex(/^[\w.@-]+$/),
     requireRaftSecret: yesOrNo

@@ -133,14 +133,29 @@ stringData:
     json() { printf '"%s"' "$(printf %s "$1" | sed 's/[\\"]/\\&/g')"; }
     property() { printf '%s=%s\n' "$1" "$(printf %s "$2" | sed 's/\\/\\\\/g')"; }
   
+    # previous NAME: prints the JSON field for a second valid password. Brokers have theirs in the log.
+    previous() {
+      [ "$part" = namesrv ] && [ -n "$(printenv "$1" || true)" ] || return 0
+      alternate="$(secret "$1")" || exit 1
+      printf ',"previous":%s' "$(json "$alternate")"
+    }
+    # alternate KEY NAME: prints the setting if the variable exists.
+    alternate() {
+      [ -n "$(printenv "$2" || true)" ] || return 0
+      value="$(secret "$2")"
+      property "$1" "$value"
+    }
+  
     admin='' inner=''
     if [ -n "${ADMIN_USER:-}" ]; then
       password="$(secret ADMIN_PASSWORD)"
-      admin="{\"username\":$(json "$ADMIN_USER"),\"password\":$(json "$password")}"
+      more="$(previous ADMIN_ALTERNATE)"
+      admin="{\"username\":$(json "$ADMIN_USER"),\"password\":$(json "$password")$more}"
     fi
     if [ -n "${INNER_USER:-}" ]; then
       password="$(secret INNER_PASSWORD)"
-      inner="{\"accessKey\":$(json "$INNER_USER"),\"secretKey\":$(json "$password")}"
+      more="$(previous INNER_ALTERNATE)"
+      inner="{\"accessKey\":$(json "$INNER_USER"),\"secretKey\":$(json "$password")$more}"
     fi
   
     accounts() {
@@ -186,6 +201,7 @@ stringData:
       echo "leaderAddress=$leader:10911"
       echo "metricsPromExporterHost=$POD_IP"
       accounts
+      alternate raftPreviousSecret RAFT_ALTERNATE
       settings broker.conf
       echo "brokerIP1=$host"
       echo "dLegerSelfId=$id"
@@ -220,6 +236,7 @@ stringData:
       mqtt | amqp)
         {
           [ -z "$inner" ] || { property accessKey "$INNER_USER"; property secretKey "$password"; }
+          alternate previousSecretKey INNER_ALTERNATE
           settings "$part.conf"
         } >"/tmp/$part.conf"
         exec "mq$part" -c "/tmp/$part.conf"
@@ -293,14 +310,29 @@ stringData:
     json() { printf '"%s"' "$(printf %s "$1" | sed 's/[\\"]/\\&/g')"; }
     property() { printf '%s=%s\n' "$1" "$(printf %s "$2" | sed 's/\\/\\\\/g')"; }
   
+    # previous NAME: prints the JSON field for a second valid password. Brokers have theirs in the log.
+    previous() {
+      [ "$part" = namesrv ] && [ -n "$(printenv "$1" || true)" ] || return 0
+      alternate="$(secret "$1")" || exit 1
+      printf ',"previous":%s' "$(json "$alternate")"
+    }
+    # alternate KEY NAME: prints the setting if the variable exists.
+    alternate() {
+      [ -n "$(printenv "$2" || true)" ] || return 0
+      value="$(secret "$2")"
+      property "$1" "$value"
+    }
+  
     admin='' inner=''
     if [ -n "${ADMIN_USER:-}" ]; then
       password="$(secret ADMIN_PASSWORD)"
-      admin="{\"username\":$(json "$ADMIN_USER"),\"password\":$(json "$password")}"
+      more="$(previous ADMIN_ALTERNATE)"
+      admin="{\"username\":$(json "$ADMIN_USER"),\"password\":$(json "$password")$more}"
     fi
     if [ -n "${INNER_USER:-}" ]; then
       password="$(secret INNER_PASSWORD)"
-      inner="{\"accessKey\":$(json "$INNER_USER"),\"secretKey\":$(json "$password")}"
+      more="$(previous INNER_ALTERNATE)"
+      inner="{\"accessKey\":$(json "$INNER_USER"),\"secretKey\":$(json "$password")$more}"
     fi
   
     accounts() {
@@ -346,6 +378,7 @@ stringData:
       echo "leaderAddress=$leader:10911"
       echo "metricsPromExporterHost=$POD_IP"
       accounts
+      alternate raftPreviousSecret RAFT_ALTERNATE
       settings broker.conf
       echo "brokerIP1=$host"
       echo "dLegerSelfId=$id"
@@ -380,6 +413,7 @@ stringData:
       mqtt | amqp)
         {
           [ -z "$inner" ] || { property accessKey "$INNER_USER"; property secretKey "$password"; }
+          alternate previousSecretKey INNER_ALTERNATE
           settings "$part.conf"
         } >"/tmp/$part.conf"
         exec "mq$part" -c "/tmp/$part.conf"
@@ -447,14 +481,29 @@ stringData:
     json() { printf '"%s"' "$(printf %s "$1" | sed 's/[\\"]/\\&/g')"; }
     property() { printf '%s=%s\n' "$1" "$(printf %s "$2" | sed 's/\\/\\\\/g')"; }
   
+    # previous NAME: prints the JSON field for a second valid password. Brokers have theirs in the log.
+    previous() {
+      [ "$part" = namesrv ] && [ -n "$(printenv "$1" || true)" ] || return 0
+      alternate="$(secret "$1")" || exit 1
+      printf ',"previous":%s' "$(json "$alternate")"
+    }
+    # alternate KEY NAME: prints the setting if the variable exists.
+    alternate() {
+      [ -n "$(printenv "$2" || true)" ] || return 0
+      value="$(secret "$2")"
+      property "$1" "$value"
+    }
+  
     admin='' inner=''
     if [ -n "${ADMIN_USER:-}" ]; then
       password="$(secret ADMIN_PASSWORD)"
-      admin="{\"username\":$(json "$ADMIN_USER"),\"password\":$(json "$password")}"
+      more="$(previous ADMIN_ALTERNATE)"
+      admin="{\"username\":$(json "$ADMIN_USER"),\"password\":$(json "$password")$more}"
     fi
     if [ -n "${INNER_USER:-}" ]; then
       password="$(secret INNER_PASSWORD)"
-      inner="{\"accessKey\":$(json "$INNER_USER"),\"secretKey\":$(json "$password")}"
+      more="$(previous INNER_ALTERNATE)"
+      inner="{\"accessKey\":$(json "$INNER_USER"),\"secretKey\":$(json "$password")$more}"
     fi
   
     accounts() {
@@ -500,6 +549,7 @@ stringData:
       echo "leaderAddress=$leader:10911"
       echo "metricsPromExporterHost=$POD_IP"
       accounts
+      alternate raftPreviousSecret RAFT_ALTERNATE
       settings broker.conf
       echo "brokerIP1=$host"
       echo "dLegerSelfId=$id"
@@ -534,6 +584,7 @@ stringData:
       mqtt | amqp)
         {
           [ -z "$inner" ] || { property accessKey "$INNER_USER"; property secretKey "$password"; }
+          alternate previousSecretKey INNER_ALTERNATE
           settings "$part.conf"
         } >"/tmp/$part.conf"
         exec "mq$part" -c "/tmp/$part.conf"
@@ -745,7 +796,7 @@ spec:
         app.kubernetes.io/instance: ledgermq
         app.kubernetes.io/name: ledgermq
       annotations:
-        checksum/config: de55bfc70d510ff6135b47916da777f89a35c50cea6ad4e3382996f3e91e4a4b
+        checksum/config: db9640e76c1e95f84e3fa669d6f27632d16b701bbb0bfa6da7055f9b9a43e0bd
     spec:
       enableServiceLinks: false
       automountServiceAccountToken: false
@@ -865,7 +916,7 @@ spec:
         app.kubernetes.io/instance: ledgermq
         app.kubernetes.io/name: ledgermq
       annotations:
-        checksum/config: d0509a3701827a64b08afbafe47e4c370e578a9d5f7fd2e15f28daf3cd6e0b64
+        checksum/config: d2e25025d23a3a7f00f65da4f2d398a575f0e4068ec846c8ba32c800302d0a76
         kubectl.kubernetes.io/default-container: broker
         prometheus.io/port: "5557"
         prometheus.io/scrape: "true"
@@ -1002,7 +1053,7 @@ spec:
         app.kubernetes.io/instance: ledgermq
         app.kubernetes.io/name: ledgermq
       annotations:
-        checksum/config: aa65b01beabdcbe25e4f9687114737a122a6351b6ff1c025074ed10f87a0c702
+        checksum/config: 24732e9bb00d09a5dae2a122a3bc4fe08500c1e73b42a1f0bd7c9c51fb2ca3e1
     spec:
       enableServiceLinks: false
       automountServiceAccountToken: false

@@ -149,6 +149,18 @@ t.test('the prepare hook rejects invalid settings of each part', HELM, async t =
   await t.rejects(validate({ brokers: { config: 'storePathRootDir=/tmp' } }), /on the volume/)
 })
 
+t.test('brokers get the encryption key as a file, also for a restore', HELM, async t => {
+  const auth = { enabled: true, encryptionSecret: 'key' }
+  const { get, broker } = render({ auth, restore: { enabled: true, source: '/backups' } })
+  const { containers, initContainers, volumes } = broker['spec']
+  const volume = volumes.find(({ secret }: Manifest) => secret?.secretName === 'key')
+  for (const { volumeMounts } of [...containers, ...initContainers]) {
+    const { mountPath } = volumeMounts.find(({ name }: Manifest) => name === volume.name)
+    const setting = `secretsKeyPath=${mountPath}/${volume.secret.items[0].path}\n`
+    t.match(get('Secret')['stringData']['broker.conf'], setting)
+  }
+})
+
 t.test('the same values render the same text, without a cluster', HELM, async t => {
   const values = parse(read('conf/kubernetes/examples/company.yaml'))
   const first = template(values)

@@ -267,6 +267,7 @@ class PodRun {
     for (const { secretRef } of envFrom) Object.assign(variables, this.#secret(secretRef.name))
     for (const { name, value = '', valueFrom } of env) {
       const from = valueFrom?.secretKeyRef
+      if (from?.optional === true && this.#secret(from.name)[from.key] === undefined) continue
       if (from !== undefined) variables[name] = this.#secret(from.name)[from.key]!.toString()
       else variables[name] = valueFrom === undefined ? value.replaceAll('$$', '$') : this.#address
     }

@@ -18,6 +18,8 @@ auth:
   enabled: false
   # Secret with admin-password, inner-password and raft-secret. Default: a hook generates one, once.
   existingSecret: ''
+  # Secret with secrets.key, which encrypts the passwords in stores and backups. Once set, it must stay.
+  encryptionSecret: ''
   # Super user for people and tools.
   adminUser: admin
   # Super user that brokers, proxies and gateways use with each other.

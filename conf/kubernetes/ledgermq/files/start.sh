@@ -26,14 +26,29 @@ secret() {
 json() { printf '"%s"' "$(printf %s "$1" | sed 's/[\\"]/\\&/g')"; }
 property() { printf '%s=%s\n' "$1" "$(printf %s "$2" | sed 's/\\/\\\\/g')"; }
 
+# previous NAME: prints the JSON field for a second valid password. Brokers have theirs in the log.
+previous() {
+  [ "$part" = namesrv ] && [ -n "$(printenv "$1" || true)" ] || return 0
+  alternate="$(secret "$1")" || exit 1
+  printf ',"previous":%s' "$(json "$alternate")"
+}
+# alternate KEY NAME: prints the setting if the variable exists.
+alternate() {
+  [ -n "$(printenv "$2" || true)" ] || return 0
+  value="$(secret "$2")"
+  property "$1" "$value"
+}
+
 admin='' inner=''
 if [ -n "${ADMIN_USER:-}" ]; then
   password="$(secret ADMIN_PASSWORD)"
-  admin="{\"username\":$(json "$ADMIN_USER"),\"password\":$(json "$password")}"
+  more="$(previous ADMIN_ALTERNATE)"
+  admin="{\"username\":$(json "$ADMIN_USER"),\"password\":$(json "$password")$more}"
 fi
 if [ -n "${INNER_USER:-}" ]; then
   password="$(secret INNER_PASSWORD)"
-  inner="{\"accessKey\":$(json "$INNER_USER"),\"secretKey\":$(json "$password")}"
+  more="$(previous INNER_ALTERNATE)"
+  inner="{\"accessKey\":$(json "$INNER_USER"),\"secretKey\":$(json "$password")$more}"
 fi
 
 accounts() {
@@ -79,6 +94,7 @@ broker() {
   echo "leaderAddress=$leader:10911"
   echo "metricsPromExporterHost=$POD_IP"
   accounts
+  alternate raftPreviousSecret RAFT_ALTERNATE
   settings broker.conf
   echo "brokerIP1=$host"
   echo "dLegerSelfId=$id"
@@ -113,6 +129,7 @@ case "$part" in
   mqtt | amqp)
     {
       [ -z "$inner" ] || { property accessKey "$INNER_USER"; property secretKey "$password"; }
+      alternate previousSecretKey INNER_ALTERNATE
       settings "$part.conf"
     } >"/tmp/$part.conf"
     exec "mq$part" -c "/tmp/$part.conf"

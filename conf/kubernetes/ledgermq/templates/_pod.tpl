@@ -184,7 +184,15 @@ spec:
 - { name: {{ index $account 0 }}, value: {{ index $account 1 | quote }} }
 - name: {{ index $account 2 }}
   valueFrom: { secretKeyRef: { name: {{ include "ledgermq.credentials" $root | quote }}, key: {{ index $account 3 }} } }
+{{- if ne . "TOOLS" }}
+- {{ include "ledgermq.alternate" (list $root (printf "%s_ALTERNATE" .) (index $account 3)) }}
 {{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* The variable with a second valid secret, which exists only during a rotation: (list $ VARIABLE KEY) */}}
+{{- define "ledgermq.alternate" -}}
+{{ dict "name" (index . 1) "valueFrom" (dict "secretKeyRef" (dict "name" (include "ledgermq.credentials" (first .)) "key" (printf "%s-alternate" (index . 2)) "optional" true)) | toJson }}
 {{- end }}
 
 {{- /* The env and envFrom of a container that uses S3. */}}

@@ -18,6 +18,9 @@ authenticationEnabled=true
 authorizationEnabled=true
 raftSecretRequired={{ $values.auth.requireRaftSecret }}
 {{- end }}
+{{- if $values.auth.encryptionSecret }}
+secretsKeyPath=/etc/ledgermq-encryption/secrets.key
+{{- end }}
 {{- if include "ledgermq.memberSecret" (first .) }}
 raftTlsKeyPath=/etc/ledgermq-members/tls.key
 raftTlsCertPath=/etc/ledgermq-members/tls.crt
@@ -76,6 +79,7 @@ readinessProbe:
 {{- $env := list (dict "name" "POD_IP" "valueFrom" (dict "fieldRef" (dict "fieldPath" "status.podIP"))) }}
 {{- if $root.Values.auth.enabled }}
 {{- $env = concat $env (include "ledgermq.accounts" (list $root "ADMIN" "INNER" "TOOLS") | fromYamlArray) }}
+{{- $env = append $env (include "ledgermq.alternate" (list $root "RAFT_ALTERNATE" "raft-secret") | fromYaml) }}
 {{- $_ := set $group "secretConfig" (merge dict $group.secretConfig (dict "raftSecret" (dict "name" (include "ledgermq.credentials" $root) "key" "raft-secret"))) }}
 {{- end }}
 {{- $mounts := list (dict "name" "store" "mountPath" "/home/rocketmq/store") }}
@@ -83,6 +87,10 @@ readinessProbe:
 {{- with include "ledgermq.memberSecret" $root }}
 {{- $mounts = append $mounts (dict "name" "members" "mountPath" "/etc/ledgermq-members" "readOnly" true) }}
 {{- $volumes = list (dict "name" "members" "secret" (dict "secretName" .)) }}
+{{- end }}
+{{- with $root.Values.auth.encryptionSecret }}
+{{- $mounts = append $mounts (dict "name" "encryption" "mountPath" "/etc/ledgermq-encryption" "readOnly" true) }}
+{{- $volumes = append $volumes (dict "name" "encryption" "secret" (dict "secretName" . "items" (list (dict "key" "secrets.key" "path" "secrets.key")))) }}
 {{- end }}
 {{- $init := list }}
 {{- if $restore.enabled }}
