@@ -8,7 +8,8 @@ import {
   pause,
   silentLogger,
   TLS_DEFAULTS,
-  type TlsSettings
+  type TlsSettings,
+  trustLoadBalancers
 } from '../../src/platform/index.ts'
 import {
   CHALLENGE,
@@ -159,6 +160,18 @@ t.test(
     t.match(await client.answer(), { opaque: 7, remark: `${localAddress}:${localPort}` })
   }
 )
+
+t.test("a load balancer's header names the client, to the member and to the broker", async t => {
+  trustLoadBalancers(['127.0.0.1'])
+  t.teardown(() => trustLoadBalancers([]))
+  const member = await startMember(t)
+  const client = await Client.connect(t, [member.address])
+  const header = 'PROXY TCP4 203.0.113.7 10.0.0.1 4000 10911\r\n'
+  client.socket.write(header)
+  client.send(RequestCode.HEART_BEAT, 7)
+  t.match(await client.answer(), { opaque: 7, remark: '203.0.113.7:4000' })
+  t.equal(String((await client.handOver()).received), header)
+})
 
 t.test('members that want TLS are reached with it', async t => {
   const member = await startMember(t, { tls: { ...TLS_DEFAULTS, mode: 'enforcing' } })
