@@ -43,6 +43,9 @@ t.test('Pub lists and cancels only the messages of its own account', async t => 
   t.same(await ids(second, JobRequestCode.LIST_WAITING_MESSAGES), ['B'])
   t.same(await ids(manager, JobRequestCode.LIST_WAITING_MESSAGES), ['A', 'B'])
   t.same(await ids(second, JobRequestCode.CANCEL_MESSAGES), ['B'])
+  t.match(broker.audit.recentDenials, [
+    { account: 'second', action: 'CANCEL_MESSAGES', resource: `Topic:${topic}`, outcome: 'denied' }
+  ])
   t.same(await ids(manager, JobRequestCode.CANCEL_MESSAGES), ['A', 'B', 'Q'])
 })
 

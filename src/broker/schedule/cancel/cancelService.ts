@@ -1,4 +1,4 @@
-import { GET, groupNeed, mayUseMessage, SUB, UPDATE } from '../../../access/index.ts'
+import { GET, groupNeed, mayUseMessage, SUB, topicNeed, UPDATE } from '../../../access/index.ts'
 import {
   CancelList,
   DELIVER_NOW,
@@ -174,13 +174,20 @@ export class CancelService implements Feature<ScheduleContext> {
     return response(ResponseCode.SUCCESS, null, null, WaitingList.encode(result))
   }
 
+  /** Returns a filter for the copies that the sender may end. It audits the first denial. */
   #mayEnd(request: RemotingCommand, caller: Caller): (copy: Copy) => boolean {
     const { gate } = this.#broker
     const sender = clientOf(request, caller)
-    return ({ group, topic, stored }) =>
-      group === ''
-        ? mayUseMessage(gate, sender, 'change', topic, stored.properties)
-        : gate.allows(sender, groupNeed(group, [...SUB, ...UPDATE]))
+    let isAudited = false
+    return ({ group, topic, stored }) => {
+      const need = group === '' ? topicNeed(topic, UPDATE) : groupNeed(group, [...SUB, ...UPDATE])
+      const mayEnd =
+        group === ''
+          ? mayUseMessage(gate, sender, 'change', topic, stored.properties)
+          : gate.allows(sender, need)
+      if (!mayEnd && !isAudited) isAudited = gate.checkPermissions(sender, [need]) !== null
+      return mayEnd
+    }
   }
 
   async #cancel(request: RemotingCommand, caller: Caller): Promise<RemotingCommand> {
