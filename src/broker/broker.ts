@@ -103,20 +103,16 @@ export class Broker implements AdminContext {
       owners: kind => this.quotas.storage?.ownersOf(kind) ?? null
     })
     this.quotas = new Quotas(this)
+    const services = { store, config, logger, limits: this.limits }
     this.topics = new TopicService({
-      store,
-      config,
-      logger,
-      limits: this.limits,
+      ...services,
       owners: () => this.quotas.storage,
       created: topic => this.audit.autoCreated('topics', topic),
       register: topic => this.registration.topicsChanged([topic])
     })
     this.groups = new GroupService({
+      ...services,
       clock: platform.clock,
-      store,
-      config,
-      logger,
       created: group => this.audit.autoCreated('groups', group),
       hasClients: group =>
         this.consumers.find(group) !== undefined || this.#features.isPopping(group)
@@ -149,7 +145,7 @@ export class Broker implements AdminContext {
       isMember: () => this.member.isRoutable()
     })
     this.largeResponses = new LargeResponses(platform.clock)
-    this.otherGroups = new OtherGroups({ platform, config, client: this.client })
+    this.otherGroups = new OtherGroups(this)
     this.accountChanges = new AccountChanges(this.access ?? this.auth, platform.random)
     this.member = new Member(this, this.sites, this.#bufferedOffsets)
     if (parts.openMigration !== undefined) this.member.migrateWith(parts.openMigration)

@@ -12,13 +12,19 @@ import type { GroupLog, Source } from './source.ts'
 const POLL_MS = 1_000
 /** Interval at which unused topics are closed and expired messages removed, ms. */
 const SWEEP_MS = 60_000
-/** Maximum number of RocketMQ topics that a gateway reads. */
+/**
+ * Maximum number of RocketMQ topics that a gateway reads for wildcards and for clients without an
+ * account. Accounts share as many again, and none may use more of them than remain free.
+ */
 const TOPICS_MAX = 10_000
 
 /** The RocketMQ topics that this gateway's subscribers need, each read once. */
 export class ReadTopics<Reader> {
   readonly #host: ReadTopicHost<Reader>
   readonly #byName = new Map<string, ReadTopic<Reader>>()
+  /** By topic, the account whose filter opened it; and the number of such topics by account. */
+  readonly #openedBy = new Map<string, string>()
+  readonly #countByAccount = new Map<string, number>()
   /** By broker group. */
   readonly #groupLogs = new Map<string, GroupLog<Reader>>()
   /** Number of filters that begin with a wildcard: they need all topics. */
@@ -79,7 +85,7 @@ export class ReadTopics<Reader> {
    * Reads what the filter needs. Resolves when subscribers get what is published from then on; to
    * false if this gateway reads too many topics already.
    */
-  async add(filter: string): Promise<boolean> {
+  async add(filter: string, account = ''): Promise<boolean> {
     if (beginsWithWildcard(filter)) {
       this.#wildcards += 1
       if (this.#all === null) this.#polledMs = this.#host.backend.platform.clock.wallMs()
@@ -93,7 +99,7 @@ export class ReadTopics<Reader> {
       }
     } else {
       const known = this.#byName.get(rocketTopicOf(filter))
-      const read = known ?? this.#open(rocketTopicOf(filter), null)
+      const read = known ?? this.#open(rocketTopicOf(filter), null, account)
       if (read === null) return false
       read.users += 1
       // The topic may exist by now. Its old messages are for earlier subscribers only.
@@ -131,15 +137,25 @@ export class ReadTopics<Reader> {
   }
 
   /** Returns null if too many topics are read. */
-  #open(topic: string, createdMs: number | null): ReadTopic<Reader> | null {
-    if (this.#byName.size >= TOPICS_MAX) this.#closeUnused()
-    if (this.#byName.size >= TOPICS_MAX) {
+  #open(topic: string, createdMs: number | null, account = ''): ReadTopic<Reader> | null {
+    if (this.#isFull(account)) this.#closeUnused()
+    if (this.#isFull(account)) {
       this.#host.backend.logger.error('LMQ6204: Too many topics: one is not read', { topic })
       return null
     }
     const read = new ReadTopic(topic, this.#host, createdMs, name => this.#groupLogOf(name))
     this.#byName.set(topic, read)
+    if (account !== '') {
+      this.#openedBy.set(topic, account)
+      this.#countByAccount.set(account, (this.#countByAccount.get(account) ?? 0) + 1)
+    }
     return read
+  }
+
+  #isFull(account: string): boolean {
+    const ofAccounts = this.#openedBy.size
+    if (account === '') return this.#byName.size - ofAccounts >= TOPICS_MAX
+    return (this.#countByAccount.get(account) ?? 0) >= TOPICS_MAX - ofAccounts
   }
 
   #groupLogOf(brokerName: string): GroupLog<Reader> {
@@ -180,6 +196,12 @@ export class ReadTopics<Reader> {
   #close(read: ReadTopic<Reader>): void {
     read.close()
     this.#byName.delete(read.topic)
+    const account = this.#openedBy.get(read.topic)
+    if (account === undefined) return
+    this.#openedBy.delete(read.topic)
+    const count = this.#countByAccount.get(account)! - 1
+    if (count > 0) this.#countByAccount.set(account, count)
+    else this.#countByAccount.delete(account)
   }
 
   /** Reads all topics that a filter with a wildcard at its beginning includes. */

@@ -41,7 +41,7 @@ export async function restore(
   for (const subscription of record.subscriptions)
     session.subscriptions.set(textOf(subscription), subscription)
   const own = record.subscriptions.filter(({ share }) => share === null)
-  const added = await Promise.all(own.map(({ filter }) => readTopics.add(filter)))
+  const added = await Promise.all(own.map(({ filter }) => readTopics.add(filter, session.user)))
   if (added.includes(false)) {
     for (const [at, { filter }] of own.entries()) if (added[at]) readTopics.remove(filter)
     session.subscriptions.clear()

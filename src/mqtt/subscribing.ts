@@ -64,7 +64,7 @@ export async function subscribe(
       await gateway.sharedSubscriptions.join(session, subscription)
       // The next connection joins again.
       if (session.link === null) gateway.sharedSubscriptions.leave(session, subscription)
-    } else if (isNew && !(await gateway.readTopics.add(subscription.filter))) {
+    } else if (isNew && !(await gateway.readTopics.add(subscription.filter, session.user))) {
       granted.push(connection.version === 5 ? Reason.QUOTA_EXCEEDED : Reason.UNSPECIFIED)
       continue
     }

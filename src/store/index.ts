@@ -37,6 +37,7 @@ export {
   unackedCount
 } from './keyed/keyed.ts'
 export { STRANDED } from './keyed/stranded.ts'
+export { EVERY_MESSAGE_KEY } from './keys/origin.ts'
 export type { TakenOver } from './light/lightChanges.ts'
 export type { LightQueue } from './light/lightQueue.ts'
 export { hasClients } from './light/lightTable.ts'

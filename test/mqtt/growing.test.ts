@@ -5,6 +5,7 @@ import { MqttSession } from '../../src/mqtt/session.ts'
 import { groupOfShare, SharedSubscriptions } from '../../src/mqtt/sharedSubscriptions.ts'
 import { RequestCode } from '../../src/protocol/index.ts'
 import { backendOf, producerOf, startCluster, until } from '../client/cluster.ts'
+import { thorough } from '../helpers/needs.ts'
 import { RawPeer } from '../helpers/rawPeer.ts'
 import { ask, registration } from '../namesrv/helpers.ts'
 import { MqttClient, startGateway } from './mqttClient.ts'
@@ -128,4 +129,24 @@ t.test('a late session is past the message that it takes', async t => {
   ])
   readTopics.close()
   storages.close()
+})
+
+t.test("one account's filters leave topics for other accounts", thorough, async t => {
+  const cluster = await startCluster(t, 1)
+  await cluster.settled()
+  const backend = backendOf(t, cluster)
+  const storages = await GatewayStorages.open(backend, 'MQTT_GATEWAY')
+  const ignore = (): void => {}
+  const host = { backend, storages, routes: new Routes(backend), arrived: ignore, missed: ignore }
+  const readTopics = new ReadTopics<string>(host)
+  t.teardown(() => {
+    readTopics.close()
+    storages.close()
+  })
+  const filters = Array.from({ length: 5_001 }, (_, i) => `shop${i}/#`)
+  const added = await Promise.all(filters.map(filter => readTopics.add(filter, 'shop')))
+  t.equal(added.indexOf(false), 5_000)
+  readTopics.remove('shop0/#')
+  t.ok(await readTopics.add('shop5000/#', 'shop'))
+  t.ok(await readTopics.add('bank/#', 'bank'))
 })

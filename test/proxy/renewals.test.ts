@@ -6,6 +6,7 @@ import type { Owner } from '../../src/proxy/receive/deliveries.ts'
 import { receiptText } from '../../src/proxy/receive/receipts.ts'
 import { LEASE_OPTIONS, Renewals } from '../../src/proxy/receive/renewals.ts'
 import { handleAt, LeaseBroker } from '../helpers/leaseBroker.ts'
+import { thorough } from '../helpers/needs.ts'
 
 const MINUTE_MS = 60_000
 const owner: Owner = { group: 'G', topic: 'T' }
@@ -176,6 +177,14 @@ t.test(
     t.notOk(renewals.isFull('c'))
   }
 )
+
+t.test("an account's clients hold no more messages than remain free", thorough, async t => {
+  const { renewals } = start()
+  for (let i = 0; i < 100_000; i++) renewals.add(`c${i % 20}`, owner, receiptAt(i), 'shop')
+  t.same([renewals.isFull('new', 'shop'), renewals.isFull('new', 'bank')], [true, false])
+  renewals.endPause('c0', receiptAt(0), true)
+  t.notOk(renewals.isFull('new', 'shop'))
+})
 
 t.test('a stopping proxy renews and releases nothing, but still resolves receipts', async t => {
   const { renewals, changes, pass } = start()

@@ -181,7 +181,7 @@ export const gatewaysCodes: LogCodes = {
   },
   LMQ6204: {
     level: 'error',
-    summary: 'An MQTT gateway already reads 10 000 RocketMQ topics and cannot open another one.',
+    summary: "An MQTT gateway already reads 10 000 RocketMQ topics, or an account's share of them.",
     remedy: 'Use fewer distinct first topic levels, or avoid filters that begin with a wildcard.'
   },
   LMQ6205: {

@@ -89,7 +89,8 @@ export class Receiver {
     const topic = topicOf(request.messageQueue?.topic)
     const group = groupOf(request.group)
     const settings = await this.#context.metadata.group(group)
-    if (request.autoRenew && this.#renewals.isFull(call.clientId))
+    const account = userOf(call)
+    if (request.autoRenew && this.#renewals.isFull(call.clientId, account))
       throw new CallRejection(Code.TOO_MANY_REQUESTS, 'too many unacknowledged messages')
     const requested = {
       owner: { group, topic },
@@ -121,7 +122,8 @@ export class Receiver {
     if (delivered.length === 0) return this.#emptyResponse('no match message')
     if (request.autoRenew) {
       const receipts = delivered.map(({ receipt }) => receipt)
-      for (const receipt of receipts) this.#renewals.add(call.clientId, requested.owner, receipt)
+      for (const receipt of receipts)
+        this.#renewals.add(call.clientId, requested.owner, receipt, account)
       client?.lastResponses.set(key, { attemptId: requested.attemptId, receipts })
     }
     const named = request.messageQueue!.topic!

@@ -19,7 +19,7 @@ const SILENCE_MS = 120_000
 export const RELEASED_MS = 1_000
 /**
  * Maximum number of messages held by one client, and in total. A client above the limit receives
- * nothing until it has acknowledged some.
+ * nothing until it has acknowledged some. An account may hold no more than remains free.
  */
 const HELD_PER_CLIENT_MAX = 10_000
 const HELD_MAX = 200_000
@@ -43,6 +43,8 @@ interface Held {
 }
 
 interface Consumer {
+  /** '' without access control. */
+  readonly account: string
   /** Monotonic time of its last call, ms. */
   seenMs: number
   /** Messages by the receipt that the client has. */
@@ -74,6 +76,7 @@ export class Renewals {
   readonly #releasable: Held[] = []
   #releasers = 0
   #count = 0
+  readonly #countByAccount = new Map<string, number>()
   #isClosed = false
 
   constructor(options: RenewalsOptions) {
@@ -85,17 +88,18 @@ export class Renewals {
     return this.#count
   }
 
-  isFull(clientId: string): boolean {
+  isFull(clientId: string, account = ''): boolean {
     const held = this.#consumers.get(clientId)?.held.size ?? 0
-    return held >= HELD_PER_CLIENT_MAX || this.#count >= HELD_MAX
+    const share = account === '' ? 0 : (this.#countByAccount.get(account) ?? 0)
+    return held >= HELD_PER_CLIENT_MAX || share + this.#count >= HELD_MAX
   }
 
   /** Adds a message that was just delivered for `RENEWED_INVISIBLE_MS`. */
-  add(clientId: string, { group, topic }: Owner, text: string): void {
+  add(clientId: string, { group, topic }: Owner, text: string, account = ''): void {
     const { clock, leases } = this.#options
     // A repeated pop returns the same receipt.
     this.#drop(clientId, text)
-    const consumer = this.#consumers.get(clientId) ?? { seenMs: 0, held: new Map() }
+    const consumer = this.#consumers.get(clientId) ?? { account, seenMs: 0, held: new Map() }
     consumer.seenMs = clock.monotonicMs()
     this.#consumers.set(clientId, consumer)
     const holder: LeaseHolder = {
@@ -112,7 +116,7 @@ export class Renewals {
     const { brokerName, handle, liteTopic } = receipt
     const delivery = { group, topic, brokerName, handle, liteTopic }
     consumer.held.set(text, { receipt, lease: leases.hold(delivery, RENEWED_INVISIBLE_MS, holder) })
-    this.#count++
+    this.#addCount(consumer, 1)
   }
 
   /**
@@ -186,12 +190,19 @@ export class Renewals {
   }
 
   #drop(clientId: string, text: string): void {
-    const all = this.#consumers.get(clientId)?.held
-    const held = all?.get(text)
-    if (all === undefined || held === undefined) return
+    const consumer = this.#consumers.get(clientId)
+    const held = consumer?.held.get(text)
+    if (consumer === undefined || held === undefined) return
     this.#options.leases.end(held.lease)
-    all.delete(text)
-    this.#count--
-    if (all.size === 0) this.#consumers.delete(clientId)
+    consumer.held.delete(text)
+    this.#addCount(consumer, -1)
+    if (consumer.held.size === 0) this.#consumers.delete(clientId)
+  }
+
+  #addCount({ account }: Consumer, change: number): void {
+    const count = (this.#countByAccount.get(account) ?? 0) + change
+    this.#count += change
+    if (count > 0) this.#countByAccount.set(account, count)
+    else this.#countByAccount.delete(account)
   }
 }

@@ -2,10 +2,11 @@
 
 import type { StoredMessageView } from '../storedMessageView.ts'
 import { keyHash, topicSeed } from './keyHash.ts'
-import { originOf } from './origin.ts'
+import { EVERY_MESSAGE_KEY, originOf } from './origin.ts'
 
 const SPACE = 0x20
 const ROLLBACK = 0xc
+const EVERY_MESSAGE = Buffer.from(EVERY_MESSAGE_KEY)
 
 export interface KeySink {
   add(hash: number, position: number, time: number, entryIndex: number): void
@@ -22,6 +23,10 @@ export function addKeys(
   if ((sysFlag & ROLLBACK) === ROLLBACK) return
   const origin = originOf(message, storedSeed)
   const seed = origin === null ? storedSeed : topicSeed(origin, storedSeed)
+  if (origin !== null) {
+    const hash = keyHash(seed, EVERY_MESSAGE, 0, EVERY_MESSAGE.length)
+    sink.add(hash, physicalOffset, storeTimestamp, entryIndex)
+  }
   const { uniqueKeyStart, uniqueKeyEnd, keysStart, keysEnd } = message
   if (uniqueKeyEnd > uniqueKeyStart) {
     const hash = keyHash(seed, bytes, uniqueKeyStart, uniqueKeyEnd)

@@ -12,6 +12,9 @@ import {
 import type { StoredMessageView } from '../storedMessageView.ts'
 import { topicSeed } from './keyHash.ts'
 
+/** A key that the index has for each such message. Keys of clients contain no spaces. */
+export const EVERY_MESSAGE_KEY = ' '
+
 const REAL_TOPIC = Buffer.from(MessageProperty.REAL_TOPIC)
 const RETRY_TOPIC = Buffer.from(MessageProperty.RETRY_TOPIC)
 const RETRY = Buffer.from(RETRY_PREFIX)

@@ -1,7 +1,7 @@
 /** The key-value space for state that needs no commands of its own. Use it through `ValueMap`. */
 import type { QuotaUsage, QuotaUsageView } from '../state/quotaUsage.ts'
 import { command, type Table } from '../state/table.ts'
-import { VALUE_RECORD, ValueTable } from './values.ts'
+import { type OwnerOf, VALUE_RECORD, ValueTable } from './values.ts'
 
 export interface ValuesView {
   /** Returns the encoded values of a namespace. */
@@ -11,6 +11,8 @@ export interface ValuesView {
    * up to its last colon, keyed by the rest of the name.
    */
   valueUsage(family: string): QuotaUsageView & Pick<QuotaUsage, 'owners'>
+  /** Returns the number of a namespace's keys by owner. A namespace has only one `ownerOf`. */
+  valueCounts(namespace: string, ownerOf: OwnerOf): QuotaUsageView
 }
 
 export interface ValueTables {
@@ -29,7 +31,8 @@ export const valueTable = {
   create: (): ValueTables => ({ valueTable: new ValueTable() }),
   view: ({ valueTable }): ValuesView => ({
     values: namespace => valueTable.of(namespace),
-    valueUsage: family => valueTable.usage(family)
+    valueUsage: family => valueTable.usage(family),
+    valueCounts: (namespace, ownerOf) => valueTable.counts(namespace, ownerOf)
   }),
   commands: {
     putValue: command({

@@ -8,11 +8,14 @@ const NO_VALUES: ReadonlyMap<string, string> = new Map()
 /** Called before a value is set, removed (null) or loaded. */
 type Watcher = (key: string, value: string | null, before: string | undefined) => void
 
+export type OwnerOf = (key: string) => string
+
 /** Strings by namespace and key. `ValueMap` provides typed access to a namespace. */
 export class ValueTable {
   readonly #namespaces = new Map<string, Map<string, string>>()
   readonly #families = new Map<string, QuotaUsage>()
   readonly #watchers = new Map<string, Watcher>()
+  readonly #counts = new Map<string, { readonly ownerOf: OwnerOf; readonly usage: QuotaUsage }>()
   /** `namespace\0key` */
   readonly #dirty = new Set<string>()
 
@@ -23,6 +26,16 @@ export class ValueTable {
   /** See `StoreTables.valueUsage`. */
   usage(family: string): QuotaUsage {
     return this.#families.get(family) ?? new QuotaUsage()
+  }
+
+  /** See `StoreTables.valueCounts`. */
+  counts(namespace: string, ownerOf: OwnerOf): QuotaUsage {
+    const known = this.#counts.get(namespace)
+    if (known !== undefined) return known.usage
+    const usage = new QuotaUsage()
+    for (const key of this.of(namespace).keys()) usage.add(ownerOf(key))
+    this.#counts.set(namespace, { ownerOf, usage })
+    return usage
   }
 
   /** Lets one table keep an index of a namespace. */
@@ -65,6 +78,9 @@ export class ValueTable {
     const before = values.get(key)
     if (value === (before ?? null)) return false
     this.#watchers.get(namespace)?.(key, value, before)
+    const counts = this.#counts.get(namespace)
+    if (before === undefined) counts?.usage.add(counts.ownerOf(key))
+    else if (value === null) counts?.usage.remove(counts.ownerOf(key))
     const end = namespace.lastIndexOf(':') + 1
     const [family, owner] = [namespace.slice(0, end), namespace.slice(end)]
     const usage = this.usage(family)

@@ -4,13 +4,15 @@ import t, { type Test } from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'
 import { newTopic } from '../../../src/broker/metadata/topics/index.ts'
 import {
+  GET_REPORTS,
   JobRequestCode,
   ON_BEHALF_OF,
   type QuotaLimits,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
-  TAKE_SLOTS
+  TAKE_SLOTS,
+  TRACK_MESSAGE
 } from '../../../src/protocol/index.ts'
 import { thorough } from '../../helpers/needs.ts'
 import {
@@ -92,6 +94,21 @@ t.test('quotas of one broker', async t => {
     t.equal(await codeOf(client.send(name, 'm')), SUCCESS, 'a change applies at once')
   })
 
+  await t.test(
+    'a flood of rejected sends is handled in batches, and gets all responses',
+    async t => {
+      const [client, name] = await team({ storedBytes: 0 })
+      await client.send(name, 'm')
+      const connection = [...broker.server.connections].find(({ account }) => account === name)!
+      const mutes = t.capture(connection, 'mute', connection.mute)
+      const codes = await Promise.all(
+        Array.from({ length: 300 }, () => codeOf(client.send(name, 'm')))
+      )
+      t.same([...new Set(codes)], [FLOW_CONTROL])
+      t.ok(mutes.calls.length >= 3)
+    }
+  )
+
   await t.test('a reader over its rate is rejected, however it reads', async t => {
     const [client, name] = await team({ readBytesPerSecond: 100 })
     const { offset } = await client.put(name, Buffer.alloc(50 * KB))
@@ -99,9 +116,14 @@ t.test('quotas of one broker', async t => {
     const reads = [
       client.pull(name, 0, 0, { group: name }),
       popper(t, client).pop(name, { group: name }),
-      client.ask(RequestCode.VIEW_MESSAGE_BY_ID, { topic: name, offset })
+      client.ask(RequestCode.VIEW_MESSAGE_BY_ID, { topic: name, offset }),
+      client.ask(TRACK_MESSAGE, { topic: name, offset }),
+      client.ask(GET_REPORTS, { topic: name, messageId: 'm' })
     ]
-    t.same(await Promise.all(reads.map(codeOf)), [FLOW_CONTROL, FLOW_CONTROL, FLOW_CONTROL])
+    t.same(
+      await Promise.all(reads.map(codeOf)),
+      reads.map(() => FLOW_CONTROL)
+    )
   })
 
   await t.test('no kind of send gets around the storage quota', async t => {

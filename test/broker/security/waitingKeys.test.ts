@@ -7,6 +7,7 @@ import {
   SystemTopic
 } from '../../../src/protocol/index.ts'
 import { keyHash, topicSeed } from '../../../src/store/keys/keyHash.ts'
+import { thorough } from '../../helpers/needs.ts'
 import { serving, startBroker } from '../helpers.ts'
 import { makeTeams, UserClient, withUsers } from './teams.ts'
 
@@ -50,3 +51,20 @@ t.test("one team's keys neither hide nor reveal those of another", async t => {
   t.equal(found.messages.length, 1, 'nor do keys with the same hash')
   t.match(await find(bank, ofBank), { messages: [{ uniqueKey: 'B2' }], hasMore: false })
 })
+
+t.test(
+  'large messages with the same hash do not use up the bytes of a search',
+  thorough,
+  async t => {
+    const broker = await startBroker(t, withUsers)
+    await serving(broker)
+    await makeTeams(broker)
+    const shop = new UserClient(t, broker.address, 'shop')
+    const bank = new UserClient(t, broker.address, 'bank')
+    const [key, ofShop] = COLLIDING
+    await bank.put('Payments', 'sent', { KEYS: key, UNIQ_KEY: 'B' })
+    for (let i = 0; i < 70; i++) await shop.put('Orders', Buffer.alloc(1_000_000), { KEYS: ofShop })
+    const found = FoundMessages.decode((await bank.ask(FIND_MESSAGES, { key })).body)
+    t.match(found, { messages: [{ uniqueKey: 'B' }], hasMore: false })
+  }
+)

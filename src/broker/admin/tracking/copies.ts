@@ -34,8 +34,10 @@ export const STAGING_TOPICS: readonly string[] = [
 
 /** Maximum number of bytes that one request reads. */
 const READ_BYTES_MAX = 64 * 1024 * 1024
+/** The same for messages that only share a key's hash, which another account can arrange. */
+const SKIPPED_BYTES_MAX = 1024 * 1024 * 1024
 /** Number of a key's positions beyond which a search is abandoned. */
-const CANDIDATES_MAX = 10_000
+const CANDIDATES_MAX = 100_000
 /** Cost of a key index search in yield steps, and the bytes that count as one step. */
 const STEPS_PER_SEARCH = 20
 const BYTES_PER_STEP = 1_024
@@ -60,6 +62,8 @@ export class CopyReader {
   readonly #yielder: Yielder
   readonly #read = new Map<number, Copy | null>()
   #bytes = 0
+  /** Messages that were read for a key which they do not have. They are not retained. */
+  #skippedBytes = 0
   /** Whether all searches so far returned complete results. */
   isComplete: boolean = true
   #tieredFailure: string | null = null
@@ -76,7 +80,7 @@ export class CopyReader {
 
   /** Whether the read limit is reached. */
   get isFull(): boolean {
-    return this.#bytes > READ_BYTES_MAX
+    return this.#bytes > READ_BYTES_MAX || this.#skippedBytes > SKIPPED_BYTES_MAX
   }
 
   /** The reason why messages in tiered storage may be missing, or null. */
@@ -85,14 +89,19 @@ export class CopyReader {
   }
 
   /** Resolves to null if no message can be read at the position. */
-  async at(position: number): Promise<Copy | null> {
+  async at(
+    position: number,
+    isSelected: (copy: Copy) => boolean = () => true
+  ): Promise<Copy | null> {
     if (this.#read.has(position)) return this.#read.get(position)!
     const bytes = this.isFull ? null : await this.#bytesAt(position)
     if (bytes === null && this.#store.tables.keptFrom(position) === position)
       this.isComplete = false
-    this.#bytes += bytes?.length ?? 0
     const copy = bytes === null ? null : copyOf(bytes, this.#store)
-    this.#read.set(position, copy)
+    if (copy === null || isSelected(copy)) {
+      this.#bytes += bytes?.length ?? 0
+      this.#read.set(position, copy)
+    } else this.#skippedBytes += bytes!.length
     await this.#yielder.step(1 + (bytes?.length ?? 0) / BYTES_PER_STEP)
     return copy
   }
@@ -128,7 +137,7 @@ export class CopyReader {
       const positions = await lookups.positionsOfKey(topic, key, candidates, origin)
       const copies: Copy[] = []
       for (const position of positions ?? []) {
-        const copy = await this.at(position)
+        const copy = await this.at(position, isSelected)
         if (copy !== null && isSelected(copy) && copies.push(copy) > max) break
       }
       const isExhaustive =

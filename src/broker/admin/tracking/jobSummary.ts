@@ -53,11 +53,11 @@ export const jobSummary = (index: PendingIndex): Handler<ConsumeContext> => ({
     const dueFromMs = optionalLong(fields, 'dueFromMs') ?? 0
     if (limit < 0 || limit > PENDING_LIST_MAX)
       return response(ResponseCode.INVALID_PARAMETER, `limit must be 0 to ${PENDING_LIST_MAX}`)
-    const { pending, unread, isCut } = await index.scan(broker, PER_SOURCE_MAX)
+    const { pending, unread, isCut } = await index.scanTopic(broker, topic, PER_SOURCE_MAX)
     const summary = JobSummary.of({ unread, isComplete: !isCut })
-    const own = pending.filter(each => each.origin === topic && each.group === group)
+    const own = pending.filter(each => each.group === group)
     const listed: Listed[] = own.filter(({ isRateLimited }) => !isRateLimited)
-    summary.delayed = pending.filter(each => each.origin === topic && each.group === '').length
+    summary.delayed = pending.filter(each => each.group === '').length
     if (group !== '') {
       summary.waiting = own.length - listed.length
       const mode = broker.modes.forGroup(topic, group)

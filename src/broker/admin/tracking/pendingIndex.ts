@@ -1,5 +1,5 @@
-import { RATE_LIMITED, SystemTopic } from '../../../protocol/index.ts'
-import { isCancelled, type Store } from '../../../store/index.ts'
+import { MessageProperty, RATE_LIMITED, SystemTopic } from '../../../protocol/index.ts'
+import { EVERY_MESSAGE_KEY, isCancelled, type Store } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import { Yielder } from '../../core/largeResponses.ts'
 import { type Copy, CopyReader } from './copies.ts'
@@ -64,14 +64,71 @@ export class PendingIndex {
         continue
       }
       known.set(position, each)
-      const isCancelledOrDeleted =
-        isCancelled(store.tables, each.target, position) ||
-        store.tables.topicEpochs.isDeleted(each.origin, position)
-      if (!isCancelledOrDeleted) pending.push(each.dueMs === dueMs ? each : { ...each, dueMs })
+      if (!isCancelledOrDeleted(store, each))
+        pending.push(each.dueMs === dueMs ? each : { ...each, dueMs })
     }
     this.#known = known
     return { pending, unread, isCut }
   }
+
+  /**
+   * Like `scan`, for the messages that were sent to one topic. However many other topics have, it
+   * includes the topic's newest READS_MAX timer messages, and as many in delay levels.
+   */
+  async scanTopic(
+    broker: Pick<CoreContext, 'store' | 'platform'>,
+    origin: string,
+    perSource: number
+  ): Promise<PendingScan> {
+    const all = await this.scan(broker, perSource)
+    const pending = all.pending.filter(each => each.origin === origin)
+    if (!all.isCut) return { ...all, pending }
+    const { store } = broker
+    const seen = new Set(pending.map(({ position }) => position))
+    const reader = new CopyReader(broker)
+    let isCut = false
+    for (const topic of [SystemTopic.TIMER, SystemTopic.SCHEDULE]) {
+      const positions = await store.lookups.positionsOfKey(
+        topic,
+        EVERY_MESSAGE_KEY,
+        READS_MAX,
+        origin
+      )
+      isCut ||= positions === null || positions.length >= READS_MAX
+      for (const position of positions ?? []) {
+        // Pending messages are relocated before their segment is trimmed.
+        if (seen.has(position) || position < store.raft.log.startPosition) continue
+        const copy = await reader.at(position)
+        const dueMs =
+          copy?.topic === topic && copy.origin === origin ? await dueMsOf(store, copy) : null
+        const each = dueMs === null ? null : pendingOf({ position, dueMs }, copy)
+        if (each !== null && !isCancelledOrDeleted(store, each)) pending.push(each)
+      }
+    }
+    isCut ||= !reader.isComplete
+    return {
+      pending: pending.sort((a, b) => a.dueMs - b.dueMs),
+      unread: isCut ? all.unread : 0,
+      isCut
+    }
+  }
+}
+
+function isCancelledOrDeleted({ tables }: Store, { target, origin, position }: Pending): boolean {
+  return isCancelled(tables, target, position) || tables.topicEpochs.isDeleted(origin, position)
+}
+
+/** Resolves to the delivery time of a timer or delayed message; null if it no longer waits. */
+async function dueMsOf({ lookups, tables, dates }: Store, copy: Copy): Promise<number | null> {
+  const { topic, queueId, queueOffset, physicalOffset: position, properties } = copy
+  if (topic === SystemTopic.TIMER) {
+    const dueMs = Number(properties.get(MessageProperty.TIMER_DELIVER_MS))
+    const [timer] = await lookups.timers({ dueMs, position }, dueMs, 1)
+    return timer?.position === position ? dueMs : null
+  }
+  if (queueOffset < tables.delayProgress(queueId + 1)) return null
+  const unit = await lookups.unit(topic, queueId, queueOffset)
+  return unit === null ? null : unit.tagsCode - Math.round(dates.storeMs() - dates.wallMs())
 }
 
 function pendingOf(due: Due, copy: Copy | null): Pending | null {

@@ -81,7 +81,8 @@ export class SlotService {
   lead(term: LeaderTerm): void {
     for (const key of HOLDERS.keys(this.#broker.store.tables)) {
       const name = key.slice(0, key.indexOf(' '))
-      this.#add(name, key, name).held = Number.POSITIVE_INFINITY
+      const account = this.#broker.quotas.storage?.groups.of(name) ?? ''
+      this.#add(name, key, tenantOf(name, { account })).held = Number.POSITIVE_INFINITY
     }
     term.every(SWEEP_MS, () => this.#sweep(term))
     term.onEnd(() => {

@@ -4,10 +4,12 @@ import {
   ACK_LITE_MESSAGES,
   FIND_MESSAGES,
   GET_JOB_SUMMARY,
+  GET_REPORTS,
   JobRequestCode,
   type RemotingCommand,
   RequestCode,
-  response
+  response,
+  TRACK_MESSAGE
 } from '../../../protocol/index.ts'
 import type { CoreContext } from '../context.ts'
 import type { Handler, HandlerResult } from '../handler.ts'
@@ -21,7 +23,9 @@ const READING: ReadonlySet<number> = new Set([
   JobRequestCode.LIST_WAITING_MESSAGES,
   JobRequestCode.LIST_REPEATING_JOBS,
   GET_JOB_SUMMARY,
-  FIND_MESSAGES
+  GET_REPORTS,
+  FIND_MESSAGES,
+  TRACK_MESSAGE
 ])
 
 /** Requests that copy their content into the log, where it counts as stored. */

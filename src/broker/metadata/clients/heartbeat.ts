@@ -11,7 +11,6 @@ import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
 import { type FilterCache, SQL92, SqlFilter } from '../filter/index.ts'
-import { recordPreSubscriptions } from '../groups/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
 import { idRejection, ownerElsewhere } from './clientIds.ts'
 import { nameCharactersMax, type Registrant } from './clientInfo.ts'
@@ -160,7 +159,7 @@ async function createGroup(consumer: ConsumerData, broker: MetadataContext): Pro
     const group = await broker.groups.ensure(name)
     if (consumer.messageModel === 'CLUSTERING') {
       const topics = consumer.subscriptionDataSet.map(({ topic }) => topic)
-      await recordPreSubscriptions(broker.store, name, topics)
+      await broker.groups.preSubscriber.record(name, topics)
     }
     // Tools find a group by the route of its retry topic as soon as its first member runs.
     await broker.topics.ensureRetry(name, Math.max(1, group.retryQueueNums), consumer.unitMode)

@@ -3,11 +3,14 @@
  * arrived after the subscription, so the group starts at the oldest one, however late it
  * reconnects. RocketMQ does so only while the first message of a queue is in memory.
  */
+import { Mutex } from '../../../platform/index.ts'
 import { RETRY_PREFIX, topicProblem } from '../../../protocol/index.ts'
 import { FLAG_VALUES, type Store, ValueMap } from '../../../store/index.ts'
+import type { FairLimit, FairLimits } from '../../core/limits/index.ts'
 
+const NAMESPACE = 'awaitedTopics'
 /** Keys are `topic@group`, as those of offsets. */
-const PRE_SUBSCRIPTIONS = new ValueMap('awaitedTopics', FLAG_VALUES)
+const PRE_SUBSCRIPTIONS = new ValueMap(NAMESPACE, FLAG_VALUES)
 /** Maximum number of topic and group pairs. Further ones start as in RocketMQ. */
 const PRE_SUBSCRIPTIONS_MAX = 50_000
 
@@ -21,25 +24,46 @@ export function isPreSubscribed(store: Store, group: string, topic: string): boo
   return PRE_SUBSCRIPTIONS.has(store.tables, `${topic}@${group}`)
 }
 
-/** Records those of a group's topics that do not exist. Rejects like `Store.execute`. */
-export async function recordPreSubscriptions(
-  store: Store,
-  group: string,
-  topics: string[]
-): Promise<void> {
-  const missing = topics.filter(
-    topic =>
-      !store.tables.topics.has(topic) &&
-      !topic.startsWith(RETRY_PREFIX) &&
-      topicProblem(topic) === null &&
-      !isPreSubscribed(store, group, topic)
-  )
-  const free = Math.max(0, PRE_SUBSCRIPTIONS_MAX - PRE_SUBSCRIPTIONS.size(store.tables))
-  await Promise.all(
-    missing
-      .slice(0, free)
-      .map(topic => store.execute(PRE_SUBSCRIPTIONS.put(`${topic}@${group}`, true)))
-  )
+/** Records pre-subscriptions, within each account's share of their limit. */
+export class PreSubscriber {
+  readonly #store: Store
+  readonly #limit: FairLimit
+  /** The limit counts only applied pairs, so concurrent heartbeats could exceed it. */
+  readonly #mutex = new Mutex()
+
+  constructor(store: Store, limits: FairLimits) {
+    this.#store = store
+    this.#limit = limits.add({
+      name: 'subscriptions to missing topics',
+      ownedBy: 'group',
+      usage: () => store.tables.valueCounts(NAMESPACE, key => key.slice(key.lastIndexOf('@') + 1)),
+      max: () => PRE_SUBSCRIPTIONS_MAX,
+      isOnlyForAccounts: true
+    })
+  }
+
+  /** Records those of a group's topics that do not exist. Rejects like `Store.execute`. */
+  async record(group: string, topics: readonly string[]): Promise<void> {
+    const store = this.#store
+    const missing = topics.filter(
+      topic =>
+        !store.tables.topics.has(topic) &&
+        !topic.startsWith(RETRY_PREFIX) &&
+        topicProblem(topic) === null &&
+        !isPreSubscribed(store, group, topic)
+    )
+    if (missing.length === 0) return
+    await this.#mutex.run(async () => {
+      const keys = missing
+        .filter(topic => !isPreSubscribed(store, group, topic))
+        .map(topic => `${topic}@${group}`)
+      let count = keys.length
+      while (count > 0 && !this.#limit.admitsAll(group, count)) count >>= 1
+      await Promise.all(
+        keys.slice(0, count).map(key => store.execute(PRE_SUBSCRIPTIONS.put(key, true)))
+      )
+    })
+  }
 }
 
 /** Removes the pairs of deleted topics or groups. Rejects like `Store.execute`. */

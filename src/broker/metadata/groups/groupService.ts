@@ -8,8 +8,9 @@ import {
 import { NotLeaderError } from '../../../raft/index.ts'
 import type { GroupSettings, Store } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
+import type { FairLimits } from '../../core/limits/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
-import { removePreSubscriptions } from './awaitedTopics.ts'
+import { PreSubscriber, removePreSubscriptions } from './awaitedTopics.ts'
 import { isDefault, newGroup, UnusedGroups } from './unusedGroups.ts'
 
 /** Pause after a search that found no unused group, ms. */
@@ -19,6 +20,7 @@ const CREATING_MAX = 10_000
 
 /** The consumer groups of this broker: read from the replicated table, created through the log. */
 export class GroupService {
+  readonly preSubscriber: PreSubscriber
   readonly #store: Store
   readonly #config: LiveConfig
   readonly #logger: Logger
@@ -45,10 +47,12 @@ export class GroupService {
     store: Store
     config: LiveConfig
     logger: Logger
+    limits: FairLimits
     hasClients: (group: string) => boolean
     /** Called for each group that `ensure` has created. */
     created: (group: string) => void
   }) {
+    this.preSubscriber = new PreSubscriber(o.store, o.limits)
     this.#clock = o.clock
     this.#store = o.store
     this.#config = o.config

@@ -1,7 +1,6 @@
 export {
   isPreSubscribed,
   preSubscriptions,
-  recordPreSubscriptions,
   removePreSubscriptions
 } from './awaitedTopics.ts'
 export { ForbiddenReads } from './forbiddenReads.ts'

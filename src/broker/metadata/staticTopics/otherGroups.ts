@@ -9,7 +9,9 @@ import {
   signRequest
 } from '../../../protocol/index.ts'
 import { type RemotingClient, RemotingError } from '../../../remoting/index.ts'
+import { QuotaUsage } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
+import type { FairLimit, FairLimits } from '../../core/limits/index.ts'
 
 /** How long addresses are cached before the name servers are queried again, in ms. */
 const ADDRESSES_KEPT_MS = 30_000
@@ -42,9 +44,23 @@ export class OtherGroups {
   /** Monotonic time at which the cached addresses expire, in ms. */
   #staleMs = 0
   #refreshing: Promise<void> | null = null
-  #inFlight = 0
+  /** Requests by topic. */
+  readonly #inFlight = new QuotaUsage()
+  readonly #limit: FairLimit
 
-  constructor(o: { platform: Platform; config: LiveConfig; client: RemotingClient }) {
+  constructor(o: {
+    platform: Platform
+    config: LiveConfig
+    client: RemotingClient
+    limits: FairLimits
+  }) {
+    this.#limit = o.limits.add({
+      name: 'requests to other broker groups',
+      ownedBy: 'topic',
+      usage: () => this.#inFlight,
+      max: () => REQUESTS_MAX,
+      isOnlyForAccounts: true
+    })
     this.#platform = o.platform
     this.#config = o.config
     this.#client = o.client
@@ -60,19 +76,21 @@ export class OtherGroups {
     command: RemotingCommand,
     options: InvokeOptions = {}
   ): Promise<RemotingCommand | null> {
-    if (this.#inFlight >= REQUESTS_MAX)
+    // The compact header of a send names its topic `b`.
+    const topic = command.extFields?.['topic'] ?? command.extFields?.['b'] ?? ''
+    if (!this.#limit.admits(topic))
       throw new RemotingError(
         'LMQ_TOO_MANY_REQUESTS',
-        `${REQUESTS_MAX} requests to other broker groups are in flight`
+        'too many requests to other broker groups are in flight'
       )
     const kept: RemotingCommand = { ...command }
     const { innerCredentials } = this.#config.settings
     if (options.signs === true && innerCredentials !== null) signRequest(kept, innerCredentials)
-    this.#inFlight += 1
+    this.#inFlight.add(topic)
     try {
       return await this.#invoke(brokerName, kept, options)
     } finally {
-      this.#inFlight -= 1
+      this.#inFlight.remove(topic)
     }
   }
 
