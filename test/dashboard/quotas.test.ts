@@ -55,14 +55,20 @@ t.test('quotas and passwords change in a browser, and the audit log shows it', o
     secretKey: 'a new password',
     previous: { secretKey: secretOf('shop') }
   })
+  const fits = () =>
+    page.locator('.scroll').evaluate(({ scrollWidth, clientWidth }) => scrollWidth <= clientWidth)
   for (const width of [1280, 390]) {
     await page.setViewportSize({ width, height: 900 })
     await page.goto(`${url}/quotas`)
     t.match(await page.locator('main').innerText(), /K \/ 5M/)
+    t.ok(await fits(), 'all columns are visible')
+    await page.screenshot({ path: `/tmp/quota-5/quotas-${width}.png` })
     await page.goto(`${url}/audit`)
     await page.getByRole('link', { name: 'Denials at brokers' }).click()
     await page.getByText('Topic:Payments').first().waitFor()
     await page.getByRole('link', { name: 'Changes at brokers' }).click()
     await page.getByText('AUTH_UPDATE_USER').waitFor()
+    t.ok(await fits())
+    await page.screenshot({ path: `/tmp/quota-5/audit-${width}.png` })
   }
 })

@@ -38,7 +38,7 @@ table { width: 100%; border-collapse: collapse }
 th, td { padding: 8px 12px; text-align: left; vertical-align: top; border-top: 1px solid var(--line) }
 thead th { border-top: 0; color: var(--soft); font-size: 12px; font-weight: 600; white-space: nowrap }
 tbody tr:hover { background: var(--hover) } td { overflow-wrap: break-word } td:first-child, td a, .long { overflow-wrap: anywhere } time, .whole { white-space: nowrap }
-.number { text-align: right; font-variant-numeric: tabular-nums; white-space: nowrap }
+.number { text-align: right; font-variant-numeric: tabular-nums; white-space: nowrap } thead th.number { white-space: normal }
 .notice { margin: 0 0 16px; padding: 10px 16px; border-left: 4px solid var(--bad); border-radius: 4px; background: var(--card) }
 .charts { display: grid; grid-template-columns: repeat(auto-fit, minmax(min(100%, max(480px, 34%)), 1fr)); gap: 16px; margin-bottom: 16px }
 figure { margin: 0 !important; padding: 12px 16px !important; min-width: 0 } figcaption { font-weight: 600; margin-bottom: 8px }
