@@ -6,6 +6,7 @@ export {
   type AppendWaiter,
   type BatchAppendWaiter,
   type MessageInput,
+  PENDING_BYTES_MAX,
   PENDING_SENDS_MAX
 } from './append/append.ts'
 export { StoreError } from './append/failures.ts'

@@ -146,6 +146,11 @@ export class Store {
     return this.#current.appender.pendingBytes
   }
 
+  /** Number of sends that are not committed yet. */
+  get pendingSends(): number {
+    return this.#current.appender.pendingSends
+  }
+
   /**
    * Appends one message. Returns null if it was accepted; the waiter is then notified when it is
    * committed and applied, or has failed. After a rejection, nothing is stored and the waiter is

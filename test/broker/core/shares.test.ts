@@ -88,6 +88,17 @@ t.test("one account's subscriptions to missing topics leave capacity for others"
   t.same([recorded('shop'), recorded('bank')], [['new1', 'new2'], topics])
 })
 
+t.test('an account that outruns the disks is rejected as busy before others', async t => {
+  const body = Buffer.alloc(2 * 1_048_576)
+  const restore = t.intercept(broker.store, 'pendingSends', { value: 5_001 }).restore
+  let stored = 0
+  while (stored < 20 && (await shop.send('Orders', body)).code === ResponseCode.SUCCESS) stored++
+  t.equal(stored, 8)
+  await bank.put('Payments', body)
+  restore()
+  await shop.put('Orders', body)
+})
+
 t.test("one account's requests to other groups leave capacity for others", thorough, async t => {
   const client = { invoke: () => new Promise(() => {}) } as unknown as RemotingClient
   const config = {

@@ -28,6 +28,7 @@ import {
   type LmqNamer,
   type SendRejection
 } from '../intake/index.ts'
+import type { Congestion } from './congestion.ts'
 import type { OpenSends } from './openSends.ts'
 import { hasLowestPriority, liteTopicRejection } from './ownClient.ts'
 import type { SendResponses } from './responses.ts'
@@ -77,6 +78,7 @@ export interface BatchSender extends SendOutcome {
   readonly responses: SendResponses
   readonly open: OpenSends
   readonly light: LmqNamer
+  readonly congestion: Congestion
   readonly intake: Intake
   arrived(send: SendWaiter): void
 }
@@ -117,6 +119,8 @@ export function putBatch(
   // Each message was checked as if it had been sent individually.
   const overQuota = target.usage && broker.quotas.sendRejection(target.usage, topic, waiter.bytes)
   if (overQuota !== null) return path.responses.rejection(overQuota, header.version)
+  if (target.usage !== null && !path.congestion.admits(target.usage.name, waiter.bytes))
+    return path.responses.rejected('busy', header.version)
   waiter.waits = path.intake.properties.waits
   waiter.logical = target.logical
   path.arrived(waiter)

@@ -24,6 +24,7 @@ import { AT_ONCE, Intake, LMQ_DISABLED, LmqNamer, SENT } from '../intake/index.t
 import { recallHandle } from '../intake/recallHandle.ts'
 import { isHalf } from '../transaction/half.ts'
 import { type Append, type BatchSender, type NotPut, putBatch, type SendTarget } from './batch.ts'
+import { Congestion } from './congestion.ts'
 import { OpenSends } from './openSends.ts'
 import { hasLowestPriority, liteTopicRejection } from './ownClient.ts'
 import { compactedDiskRemark, SendResponses } from './responses.ts'
@@ -58,6 +59,7 @@ export class SendPath implements BatchSender {
   /** Sends that clients may retry even though they are already stored. */
   readonly open: OpenSends
   readonly light: LmqNamer
+  readonly congestion: Congestion
   readonly #broker: Needs
   readonly #acceptsWrites: () => boolean
   /**
@@ -73,6 +75,7 @@ export class SendPath implements BatchSender {
     this.#signed = broker.gate.isOn ? new SignedValues() : null
     this.intake = new Intake(broker)
     this.light = new LmqNamer(broker.store, broker.config, broker.limits)
+    this.congestion = new Congestion(broker.store, broker.limits)
     this.#acceptsWrites = acceptsWrites
     const isSync =
       broker.config.settings.part === 'master' && broker.config.values.brokerRole === 'SYNC_MASTER'
@@ -207,6 +210,8 @@ export class SendPath implements BatchSender {
       destination,
       storedBytes(message)
     )
+    if (target.usage !== null && !this.congestion.admits(target.usage.name, waiter.bytes))
+      return this.responses.rejected('busy', header.version)
     waiter.transactionId = destination.transactionId
     if (header.version >= Version.V5_0_0) waiter.recallHandle = destination.recallHandle
     waiter.waits = properties.waits
