@@ -1,6 +1,7 @@
 /** The whole life of messages of one kind through the Node.js client: sent, delivered, handled, done. */
 import process from 'node:process'
 import type * as Client from '../../src/client/index.ts'
+import { retryTopic } from '../../src/protocol/index.ts'
 import { cpuSeconds } from '../harness/processes.ts'
 import type { Target } from '../harness/system.ts'
 
@@ -146,6 +147,8 @@ async function createTopic(
   try {
     const [cluster = ''] = (await admin.nameServers.clusters()).clusters.keys()
     await admin.createTopic(cluster, topic, { queues: QUEUES, attributes: kind.topic ?? {} })
+    // RocketMQ would create it later, and the consumer would find it with its next route update.
+    if (kind.failsOnce) await admin.createTopic(cluster, retryTopic(topic), { queues: 1 })
     const attributes = new Map(Object.entries(kind.group?.(topic) ?? {}))
     await admin.topics.putGroup(address, { groupName: topic, attributes })
   } finally {
