@@ -125,8 +125,16 @@ export function findProperty(
   into: ByteRange
 ): boolean {
   const nameBytes = name.length
+  // A set of the bytes in the name, by their lowest five bits.
+  let inName = 1 << NAME_END
+  for (let i = 0; i < nameBytes; i++) inName |= 1 << name[i]!
   // Searching backwards ends early, most of all for the properties that the broker appends.
   for (let at = end - nameBytes - 2; at >= start; at--) {
+    if ((inName & (1 << bytes[at]!)) === 0) {
+      // Skip all positions from which the name would cover this byte.
+      at -= nameBytes
+      continue
+    }
     if (bytes[at + nameBytes] !== NAME_END || (at > start && bytes[at - 1] !== PAIR_END)) continue
     let matched = 0
     while (matched < nameBytes && bytes[at + matched] === name[matched]) matched++

@@ -51,6 +51,20 @@ t.test('finding a property in bytes agrees with decoding', async t => {
   t.notOk(findProperty(bytes, 0, 0, Buffer.from('K'), found))
 })
 
+t.test('a search finds what decoding finds, wherever the pair is', async t => {
+  const parts = ['KEY', 'K', 'Y', 'zzzz', '\u0001', '\u0002', 'KEY\u0001']
+  const found = new ByteRange()
+  const differing: string[] = []
+  for (let number = 0; number < parts.length ** 5; number++) {
+    const text = Array.from(number.toString(parts.length), digit => parts[Number(digit)]).join('')
+    const bytes = Buffer.from(text)
+    const isFound = findProperty(bytes, 0, bytes.length, Buffer.from('KEY'), found)
+    const value = isFound ? text.slice(found.start, found.end) : undefined
+    if (value !== decodeProperties(bytes).get('KEY')) differing.push(text)
+  }
+  t.strictSame(differing, [])
+})
+
 t.test('tag hashes are Java’s', async t => {
   for (const [tag, hash] of [
     ['tagA', 3_552_231],
