@@ -112,7 +112,7 @@ export function createFeatures(
     // schedule
     delayedMessages(broker),
     timedMessages(broker, timers),
-    new RecurringJobs(broker, sends.intake),
+    new RecurringJobs(broker, sends.validator),
     new CancelService(broker, timers, jobs, modes),
     // consume
     pulling(broker, pulls),
@@ -120,7 +120,7 @@ export function createFeatures(
     concurrent,
     keyed,
     lite,
-    requests(consumerSendBack(sends.intake), resendMessage),
+    requests(consumerSendBack(sends.validator), resendMessage),
     { lead: term => void term.hold(new EarlierDeadLetters(broker.store)) },
     { pinned: pinnedPops(broker) },
     new CompletionService(broker, sends),

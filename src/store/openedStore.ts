@@ -110,7 +110,7 @@ export class OpenedStore implements StateMachine {
         wake: enough => this.node.wake(enough),
         leaderId,
         gate: parts.gate,
-        intakeRejection: freesSpace => this.#intakeRejection(freesSpace)
+        validationRejection: freesSpace => this.#validationRejection(freesSpace)
       },
       parts.entryBytesMax
     )
@@ -415,7 +415,7 @@ export class OpenedStore implements StateMachine {
     await this.#parts.lock?.release()
   }
 
-  #intakeRejection(freesSpace: boolean): AppendRejection | null {
+  #validationRejection(freesSpace: boolean): AppendRejection | null {
     if (!freesSpace && (this.retention.diskUsage.isFull || !this.node.hasDiskSpace))
       return 'diskFull'
     const { tables, index } = this.#parts

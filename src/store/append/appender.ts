@@ -83,7 +83,7 @@ export interface AppenderHost {
    * Returns the reason to reject writes other than leadership and limits, or null. For
    * `freesSpace`, see `Store.appendAtomic`.
    */
-  intakeRejection(freesSpace: boolean): AppendRejection | null
+  validationRejection(freesSpace: boolean): AppendRejection | null
 }
 
 export class Appender implements ProposalSource {
@@ -172,7 +172,7 @@ export class Appender implements ProposalSource {
     if (cursor.deleted) return this.#rejected('topicDeleted')
     const offsets = this.#light.assign(message)
     const size = this.#writer.prepare(message, cursor.topicBytes, offsets)
-    const rejection = this.#intakeRejection(size) ?? messageRejection(message, offsets.length)
+    const rejection = this.#validationRejection(size) ?? messageRejection(message, offsets.length)
     if (rejection !== null) return this.#rejected(rejection)
     const batch = this.#batchFor(size)
     waiter.queueOffset = this.#write(batch, cursor, message, size)
@@ -220,7 +220,7 @@ export class Appender implements ProposalSource {
     if (messages.length === 0) return this.#rejected('illegal')
     let commandBytes = 0
     for (const command of encoded) commandBytes += command.length
-    const rejection = this.#intakeRejection(size + commandBytes, freesSpace)
+    const rejection = this.#validationRejection(size + commandBytes, freesSpace)
     if (rejection !== null) return this.#rejected(rejection)
     const batch = this.#batchFor(size + commandBytes + TRAILER_LENGTH_BYTES)
     waiter.physicalOffsets = new Array(messages.length)
@@ -244,7 +244,7 @@ export class Appender implements ProposalSource {
     const encoded = encodeCommand(command)
     const messages = copies.bytes.subarray(ENTRY_HEADER_BYTES)
     const size = messages.length + encoded.length
-    const rejection = this.#intakeRejection(size)
+    const rejection = this.#validationRejection(size)
     if (rejection !== null) return this.#rejected(rejection)
     this.#closeOpen()
     // Cached offsets would be too low now.
@@ -443,13 +443,13 @@ export class Appender implements ProposalSource {
     if (this.#pending.isEmpty && this.#open === null) this.#cursors.clear()
   }
 
-  #intakeRejection(bytes: number, freesSpace = false): AppendRejection | null {
+  #validationRejection(bytes: number, freesSpace = false): AppendRejection | null {
     if (this.#stopped) return 'stopped'
     if (!this.#ready) return 'notLeader'
     if (bytes > this.#appendBytesMax) return 'tooLarge'
     if (this.#pendingSends >= PENDING_SENDS_MAX || this.#host.gate.rejects) return 'busy'
     if (this.#pendingBytes + bytes > PENDING_BYTES_MAX) return 'busy'
-    return this.#host.intakeRejection(freesSpace)
+    return this.#host.validationRejection(freesSpace)
   }
 
   #rejected(rejection: AppendRejection): AppendRejection {

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { findings } from '../../../src/broker/admin/conditions/index.ts'
-import { compactedBytesMax } from '../../../src/broker/produce/intake/index.ts'
+import { compactedBytesMax } from '../../../src/broker/produce/validation/index.ts'
 import {
   CancelList,
   decodeStoredMessages,

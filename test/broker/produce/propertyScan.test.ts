@@ -1,5 +1,5 @@
 import t from 'tap'
-import { encodePair, PropertyScan } from '../../../src/broker/produce/intake/index.ts'
+import { encodePair, PropertyScan } from '../../../src/broker/produce/validation/index.ts'
 import { decodeProperties } from '../../../src/protocol/index.ts'
 
 const props = (text: string): Buffer =>

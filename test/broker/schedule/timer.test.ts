@@ -1,7 +1,10 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import t from 'tap'
-import { parseRecallHandle, recallHandle } from '../../../src/broker/produce/intake/recallHandle.ts'
-import { dueTime, slotTime } from '../../../src/broker/produce/intake/timedSend.ts'
+import {
+  parseRecallHandle,
+  recallHandle
+} from '../../../src/broker/produce/validation/recallHandle.ts'
+import { dueTime, slotTime } from '../../../src/broker/produce/validation/timedSend.ts'
 import {
   decodeStoredMessage,
   encodeBatch,

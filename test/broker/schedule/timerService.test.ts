@@ -1,6 +1,6 @@
 import t from 'tap'
 import type { LeaderTerm } from '../../../src/broker/core/leaderTerm.ts'
-import { recallHandle } from '../../../src/broker/produce/intake/recallHandle.ts'
+import { recallHandle } from '../../../src/broker/produce/validation/recallHandle.ts'
 import { TimerService } from '../../../src/broker/schedule/timer/index.ts'
 import { recallMessage } from '../../../src/broker/schedule/timer/recall.ts'
 import { silentLogger } from '../../../src/platform/index.ts'

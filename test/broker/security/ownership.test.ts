@@ -1,5 +1,5 @@
 import t from 'tap'
-import { recallHandle } from '../../../src/broker/produce/intake/recallHandle.ts'
+import { recallHandle } from '../../../src/broker/produce/validation/recallHandle.ts'
 import {
   CancelList,
   JobRequestCode,

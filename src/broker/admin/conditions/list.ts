@@ -3,7 +3,7 @@ import type { MemberStatus } from '../../../raft/index.ts'
 import type { LossCause } from '../../../store/index.ts'
 import type { ClusterContext } from '../../cluster/context.ts'
 import { topRetainedUsage, topSessionUsage } from '../../consume/gateways/index.ts'
-import { compactedBytesFree, compactedBytesMax } from '../../produce/intake/index.ts'
+import { compactedBytesFree, compactedBytesMax } from '../../produce/validation/index.ts'
 import { backupAgeMs } from './backups.ts'
 import {
   clientCertificates,

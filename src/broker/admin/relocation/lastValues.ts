@@ -8,7 +8,7 @@ import {
 } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import type { PinnedMessages } from '../../core/pinned.ts'
-import { compactedBytesFree } from '../../produce/intake/index.ts'
+import { compactedBytesFree } from '../../produce/validation/index.ts'
 
 type Needs = Pick<CoreContext, 'store' | 'storeHost'>
 

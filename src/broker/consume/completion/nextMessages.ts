@@ -17,6 +17,8 @@ import { clientOf } from '../../core/caller.ts'
 import type { Caller } from '../../core/handler.ts'
 import type { AccountUsage } from '../../core/quotas/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
+import { illegal, topicRejection } from '../../produce/jobs/checks.ts'
+import type { SendPath } from '../../produce/send/index.ts'
 import {
   forbidden,
   ILLEGAL,
@@ -24,9 +26,7 @@ import {
   noTopic,
   SENT,
   type SendRejection
-} from '../../produce/intake/index.ts'
-import { illegal, topicRejection } from '../../produce/jobs/checks.ts'
-import type { SendPath } from '../../produce/send/index.ts'
+} from '../../produce/validation/index.ts'
 import type { ConsumeContext } from '../context.ts'
 
 const EMPTY = Buffer.alloc(0)
@@ -60,7 +60,7 @@ export class NextMessages {
    * with ProtocolError for a malformed body.
    */
   async inputs(): Promise<MessageInput[] | SendRejection> {
-    const { intake } = this.#path
+    const { validator } = this.#path
     if (this.#topics.length > COMPLETION_SENDS_MAX)
       return illegal(`a completion can send up to ${COMPLETION_SENDS_MAX} messages`)
     const queues = optionalInt(this.#request.extFields, 'newTopicQueues') ?? 4
@@ -74,7 +74,7 @@ export class NextMessages {
       const overQuota = this.#usage && this.#broker.quotas.claim(this.#usage, 'topics', name)
       if (overQuota !== null) return overQuota
       const found =
-        intake.find(name) ?? (await intake.create(name, requested, this.#caller.address))
+        validator.find(name) ?? (await validator.create(name, requested, this.#caller.address))
       if ('remark' in found) return found
     }
     const inputs = this.#read()
@@ -115,7 +115,7 @@ export class NextMessages {
     topic: TopicSettings,
     requestedQueue: number
   ): MessageInput | SendRejection {
-    const { intake, light } = this.#path
+    const { validator, light } = this.#path
     const caller = this.#caller
     const { body, flag } = reader
     const encoded = this.#request.body!.subarray(reader.propertiesStart, reader.propertiesEnd)
@@ -126,23 +126,23 @@ export class NextMessages {
       return illegal('a completion cannot begin a transaction')
     this.ids.push(id)
     if ((topic.perm & TopicPerm.write) === 0) return forbidden(topic.topicName)
-    if (!intake.scan(encoded, 0, encoded.length, body.length)) return ILLEGAL
-    const priority = intake.properties.priority < 0 ? null : intake.properties.priority
+    if (!validator.scan(encoded, 0, encoded.length, body.length)) return ILLEGAL
+    const priority = validator.properties.priority < 0 ? null : validator.properties.priority
     // A delayed message loses its priority, but keeps the queue.
     const queueId = hasPriorities(topic) ? (priority ?? 0) : requestedQueue
-    const noLite = intake.properties.isLite ? featureProblem(topic, 'liteTopic') : null
+    const noLite = validator.properties.isLite ? featureProblem(topic, 'liteTopic') : null
     const rejection =
       (noLite === null ? null : illegal(noLite)) ??
       topicRejection(topic.topicName, topic, null, priority) ??
-      intake.rejection(topic, queueId, caller.address) ??
-      intake.senderRejection(topic, clientOf(this.#request, caller)) ??
-      intake.check(topic, queueId, false, SENT, this.#usage)
+      validator.rejection(topic, queueId, caller.address) ??
+      validator.senderRejection(topic, clientOf(this.#request, caller)) ??
+      validator.check(topic, queueId, false, SENT, this.#usage)
     if (rejection !== null) return rejection
-    const lmqNamesAt = light.name(intake.properties, topic)
+    const lmqNamesAt = light.name(validator.properties, topic)
     if (typeof lmqNamesAt !== 'number') return lmqNamesAt
     const bornTimestamp = Math.round(this.#broker.store.dates.wallMs())
     const head = { flag, sysFlag: 0, bornTimestamp, reconsumeTimes: 0 }
-    return intake.copiedInput(topic, head, caller.hostBytes, body, lmqNamesAt)
+    return validator.copiedInput(topic, head, caller.hostBytes, body, lmqNamesAt)
   }
 }
 

@@ -21,7 +21,7 @@ import {
   writeStoredMessage
 } from '../../../protocol/index.ts'
 import type { MessageInput, PopCheckpoint } from '../../../store/index.ts'
-import { copyForTopic, hostBits } from '../../produce/intake/delivery.ts'
+import { copyForTopic, hostBits } from '../../produce/validation/delivery.ts'
 
 /** Returns an unacknowledged message as it is stored in its retry topic. */
 export function revivedMessage(

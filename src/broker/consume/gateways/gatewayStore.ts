@@ -32,14 +32,14 @@ import {
 } from '../../../store/index.ts'
 import { storeOnce } from '../../core/due/index.ts'
 import type { Handler } from '../../core/handler.ts'
+import type { SendPath } from '../../produce/send/index.ts'
 import {
   forbidden,
   ILLEGAL,
   IN_CHOSEN_QUEUE,
   type NewTopic,
   type SendRejection
-} from '../../produce/intake/index.ts'
-import type { SendPath } from '../../produce/send/index.ts'
+} from '../../produce/validation/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { GatewayPops } from './pops.ts'
 import { type GatewayQuotas, gatewayValues, sessionCapacity } from './quotas.ts'
@@ -339,16 +339,16 @@ class GatewayRequest {
     messages: readonly GatewayMessage[]
   ): Promise<ReadonlyMap<string, TopicSettings | SendRejection>> {
     const found = new Map<string, TopicSettings | SendRejection>()
-    const { intake } = this.#path
+    const { validator } = this.#path
     const { quotas } = this.#broker
     const overQuota = new Map<string, SendRejection>()
     for (const { topic, account = '' } of messages) {
       if (found.has(topic)) continue
-      const known = intake.find(topic) ?? null
+      const known = validator.find(topic) ?? null
       const usage = known === null ? quotas.of(account) : null
       const rejection = usage === null ? null : quotas.claim(usage, 'topics', topic)
       if (rejection !== null) overQuota.set(topic, rejection)
-      else found.set(topic, known ?? (await intake.create(topic, NEW_TOPIC, this.#address)))
+      else found.set(topic, known ?? (await validator.create(topic, NEW_TOPIC, this.#address)))
     }
     for (const [topic, rejection] of overQuota) if (!found.has(topic)) found.set(topic, rejection)
     return found
@@ -360,13 +360,13 @@ class GatewayRequest {
     senders: Senders | null
   ): MessageInput | SendRejection {
     if ('remark' in topic) return topic
-    const { intake } = this.#path
+    const { validator } = this.#path
     const { properties, bornHost, body } = message
     // Remoting clients check this permission themselves.
     if ((topic.perm & TopicPerm.write) === 0) return forbidden(topic.topicName)
     // MQTT bodies may be empty.
-    if (!intake.scan(properties, 0, properties.length, body.length, true)) return ILLEGAL
-    const { priority } = intake.properties
+    if (!validator.scan(properties, 0, properties.length, body.length, true)) return ILLEGAL
+    const { priority } = validator.properties
     const queueId = hasPriorities(topic)
       ? queueOfPriority(priority, topic.writeQueueNums)
       : this.#broker.topics.queueFor(topic, message.spread)
@@ -374,11 +374,11 @@ class GatewayRequest {
     // Using spread syntax here would cost a tenth of the leader's work for the message.
     const head = { flag: 0, sysFlag: 0, bornTimestamp: message.bornTimestamp, reconsumeTimes: 0 }
     const usage = senders?.usageOf(message) ?? null
-    if (usage !== null && !intake.nameSender(usage.name)) return ILLEGAL
+    if (usage !== null && !validator.nameSender(usage.name)) return ILLEGAL
     const input =
-      intake.rejection(topic, queueId, this.#address) ??
-      intake.check(topic, queueId, false, IN_CHOSEN_QUEUE, usage) ??
-      intake.copiedInput(topic, head, bornHost, body)
+      validator.rejection(topic, queueId, this.#address) ??
+      validator.check(topic, queueId, false, IN_CHOSEN_QUEUE, usage) ??
+      validator.copiedInput(topic, head, bornHost, body)
     return usage === null ? input : senders!.count(usage, topic, input)
   }
 }

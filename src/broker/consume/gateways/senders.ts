@@ -2,7 +2,7 @@ import { type GatewayMessage, type GatewayStored, ResponseCode } from '../../../
 import type { MessageInput, TopicSettings } from '../../../store/index.ts'
 import { type AccountUsage, type Quotas, REJECTION_DELAY_MS } from '../../core/quotas/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
-import type { SendRejection } from '../../produce/intake/index.ts'
+import type { SendRejection } from '../../produce/validation/index.ts'
 
 interface Sent {
   messages: number

@@ -3,7 +3,7 @@ import { isCancelled, isCompleted, type MessageInput, STRANDED } from '../../../
 import { type DueJob, DueWork } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
-import { copyForTopic } from '../../produce/intake/delivery.ts'
+import { copyForTopic } from '../../produce/validation/delivery.ts'
 import type { ConsumeContext } from '../context.ts'
 import { queuesOf } from '../delivery/remainingRetries.ts'
 

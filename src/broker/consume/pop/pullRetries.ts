@@ -3,7 +3,7 @@ import { decodeStoredMessage, MessageProperty, retryTopic } from '../../../proto
 import type { MessageInput } from '../../../store/index.ts'
 import { storeOnce } from '../../core/due/index.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
-import { copyForTopic } from '../../produce/intake/delivery.ts'
+import { copyForTopic } from '../../produce/validation/delivery.ts'
 import type { ConsumeContext } from '../context.ts'
 
 type Needs = Pick<

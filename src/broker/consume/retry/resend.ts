@@ -25,7 +25,7 @@ import type { Handler } from '../../core/handler.ts'
 import { quotaResponse } from '../../core/quotas/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
-import { hostBits } from '../../produce/intake/delivery.ts'
+import { hostBits } from '../../produce/validation/delivery.ts'
 import type { ConsumeContext } from '../context.ts'
 
 /** Space for what is added to the properties later: LMQ name, offset and receipt handle. */

@@ -37,7 +37,12 @@ import type { Handler } from '../../core/handler.ts'
 import { quotaResponse } from '../../core/quotas/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
-import { ILLEGAL, IN_BATCH, IN_CHOSEN_QUEUE, type Intake } from '../../produce/intake/index.ts'
+import {
+  ILLEGAL,
+  IN_BATCH,
+  IN_CHOSEN_QUEUE,
+  type SendValidator
+} from '../../produce/validation/index.ts'
 import { messageRejection } from '../../security/auth/index.ts'
 import type { ConsumeContext } from '../context.ts'
 
@@ -61,7 +66,7 @@ interface SendBack {
  * letter queue. Three fields are extensions: `reason` and `stack`, which the copy keeps, and
  * `extraInfo`, the receipt handle of a popped message.
  */
-export function consumerSendBack(intake: Intake): Handler<ConsumeContext> {
+export function consumerSendBack(validator: SendValidator): Handler<ConsumeContext> {
   return {
     code: RequestCode.CONSUMER_SEND_MSG_BACK,
     needsLeader: true,
@@ -115,7 +120,7 @@ export function consumerSendBack(intake: Intake): Handler<ConsumeContext> {
         unitMode: optionalBoolean(fields, 'unitMode') ?? false,
         owner: fields?.['Owner']
       }
-      const store = () => putBack(broker, intake, back)
+      const store = () => putBack(broker, validator, back)
       if (mode === null) return await store()
       const handle = optionalText(fields, 'extraInfo') || null
       return await mode.deadLetter({ group: groupName, message, handle, failure }, store)
@@ -148,7 +153,7 @@ function keepsOrigin(message: StoredMessage, sender: Sender, { gate }: ConsumeCo
 
 async function putBack(
   broker: ConsumeContext,
-  intake: Intake,
+  validator: SendValidator,
   back: SendBack
 ): Promise<RemotingCommand> {
   const { group, message } = back
@@ -185,15 +190,15 @@ async function putBack(
     Math.min(level, broker.config.settings.delayLevelsMs.length)
   )
   // The properties already include those that the broker adds.
-  const propertiesFit = intake.properties.scan(properties, 0, properties.length, true)
+  const propertiesFit = validator.properties.scan(properties, 0, properties.length, true)
   const rejection = propertiesFit
-    ? intake.check(target, queueId, false, dead ? IN_BATCH : IN_CHOSEN_QUEUE)
+    ? validator.check(target, queueId, false, dead ? IN_BATCH : IN_CHOSEN_QUEUE)
     : ILLEGAL
   if (rejection === ILLEGAL) return response(ResponseCode.SYSTEM_ERROR, 'PROPERTIES_SIZE_EXCEEDED')
   if (rejection !== null) return response(rejection.code, rejection.remark)
   const { address, port } = message.bornHost
   const head = { ...message, reconsumeTimes: message.reconsumeTimes + 1 }
-  const input = intake.copiedInput(target, head, encodeHost(address, port), message.body)
+  const input = validator.copiedInput(target, head, encodeHost(address, port), message.body)
   const result = broker.term.tryAppend([input])
   if (result === 'notLeader') throw broker.term.notLeader()
   if (typeof result === 'string') return response(ResponseCode.SYSTEM_ERROR, result)

@@ -1,6 +1,6 @@
 import { featureProblem, ResponseCode, type TopicFeature } from '../../../protocol/index.ts'
 import type { TopicSettings } from '../../../store/index.ts'
-import type { SendRejection } from '../intake/index.ts'
+import type { SendRejection } from '../validation/index.ts'
 
 /** Maximum length of a recurring job's key or a deduplication key, in characters. */
 const KEY_LENGTH_MAX = 512

@@ -17,8 +17,8 @@ import {
 import { MARKERS_TOPIC, type MessageInput, type Store } from '../../../store/index.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
 import type { ProduceContext } from '../context.ts'
-import { hostBits } from '../intake/delivery.ts'
-import { encodePair } from '../intake/index.ts'
+import { hostBits } from '../validation/delivery.ts'
+import { encodePair } from '../validation/index.ts'
 
 const MARKERS_TOPIC_BYTES = Buffer.from(MARKERS_TOPIC)
 const BODY = Buffer.from('-')

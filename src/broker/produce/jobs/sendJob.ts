@@ -20,9 +20,9 @@ import {
 import type { Connection } from '../../../remoting/index.ts'
 import type { Caller, Handler, HandlerResult } from '../../core/handler.ts'
 import type { ProduceContext } from '../context.ts'
-import type { SendRejection } from '../intake/index.ts'
-import { recallHandle } from '../intake/recallHandle.ts'
 import { type SendPath, type StoredSend, sendWith } from '../send/index.ts'
+import type { SendRejection } from '../validation/index.ts'
+import { recallHandle } from '../validation/recallHandle.ts'
 import { illegal, keyRejection, topicRejection } from './checks.ts'
 import {
   type DeduplicationKey,

@@ -19,8 +19,8 @@ import type { Caller, Handler } from '../../core/handler.ts'
 import type { FairLimit, FairLimits } from '../../core/limits/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import type { ProduceContext } from '../context.ts'
-import { AT_ONCE, ILLEGAL, noTopic } from '../intake/index.ts'
 import type { SendPath } from '../send/index.ts'
+import { AT_ONCE, ILLEGAL, noTopic } from '../validation/index.ts'
 import { pushReply } from './push.ts'
 
 type Needs = Pick<
@@ -103,7 +103,7 @@ class Reply {
   }
 
   async run(): Promise<RemotingCommand> {
-    const { responses, intake } = this.#path
+    const { responses, validator } = this.#path
     const header = this.#header
     const { address } = this.#caller
     const requested = {
@@ -112,15 +112,16 @@ class Reply {
       sysFlag: header.unitMode ? TopicSysFlag.unit : 0
     }
     const topic =
-      intake.find(header.topic) ?? (await intake.create(header.topic, requested, address))
-    const rejection = 'remark' in topic ? topic : intake.rejection(topic, header.queueId, address)
+      validator.find(header.topic) ?? (await validator.create(header.topic, requested, address))
+    const rejection =
+      'remark' in topic ? topic : validator.rejection(topic, header.queueId, address)
     if (rejection !== null) return responses.rejection(rejection, header.version)
     if (header.batch || this.#body.length > this.#broker.config.values.maxMessageSize)
       return responses.illegal()
     const usage = this.#broker.quotas.of(this.#caller.account)
     const overRate = usage?.sendRejection() ?? null
     if (overRate !== null) return responses.rejection(overRate, header.version)
-    const queueId = intake.queueOf(topic as TopicSettings, header.queueId)
+    const queueId = validator.queueOf(topic as TopicSettings, header.queueId)
     const failure = await this.#push(queueId)
     const result =
       failure === null
@@ -183,16 +184,16 @@ class Reply {
    */
   async #store(queueId: number, pushResponse: RemotingCommand): Promise<void> {
     const { term, stats, storeHost, logger, topics, quotas } = this.#broker
-    const { intake } = this.#path
+    const { validator } = this.#path
     const header = this.#header
     const { propertiesSource: source, propertiesAt: at, propertiesBytes } = header
     const settings = topics.find(header.topic)
     const rejection =
       settings === undefined
         ? noTopic(header.topic)
-        : intake.scan(source, at, propertiesBytes, this.#body.length)
-          ? (intake.senderRejection(settings, this.#sender) ??
-            intake.check(settings, queueId, false, AT_ONCE, quotas.of(this.#caller.account)))
+        : validator.scan(source, at, propertiesBytes, this.#body.length)
+          ? (validator.senderRejection(settings, this.#sender) ??
+            validator.check(settings, queueId, false, AT_ONCE, quotas.of(this.#caller.account)))
           : ILLEGAL
     if (rejection !== null) {
       const { topic } = header
@@ -203,7 +204,7 @@ class Reply {
       })
       return
     }
-    const message = intake.input(settings!, header, this.#caller.hostBytes, this.#body)
+    const message = validator.input(settings!, header, this.#caller.hostBytes, this.#body)
     const { topic } = message
     const bytes = storedBytes(message)
     const result = term.tryAppend([message])

@@ -23,11 +23,11 @@ import type { SentTo } from '../../metadata/staticTopics/index.ts'
 import type { ProduceContext } from '../context.ts'
 import {
   IN_BATCH,
-  type Intake,
   LMQ_DISABLED,
   type LmqNamer,
-  type SendRejection
-} from '../intake/index.ts'
+  type SendRejection,
+  type SendValidator
+} from '../validation/index.ts'
 import type { Congestion } from './congestion.ts'
 import type { OpenSends } from './openSends.ts'
 import { hasLowestPriority, liteTopicRejection } from './ownClient.ts'
@@ -79,7 +79,7 @@ export interface BatchSender extends SendOutcome {
   readonly open: OpenSends
   readonly light: LmqNamer
   readonly congestion: Congestion
-  readonly intake: Intake
+  readonly validator: SendValidator
   arrived(send: SendWaiter): void
 }
 
@@ -98,7 +98,7 @@ export function putBatch(
   if (body.length === 0 || body.length > broker.config.values.maxMessageSize)
     return path.responses.illegal()
   const { topic } = target
-  const chosenQueue = path.intake.queueOf(topic, target.queueId)
+  const chosenQueue = path.validator.queueOf(topic, target.queueId)
   let messages: MessageInput[] | SendRejection
   try {
     messages = readBatch(path, header, body, { ...target, queueId: chosenQueue })
@@ -121,7 +121,7 @@ export function putBatch(
   if (overQuota !== null) return path.responses.rejection(overQuota, header.version)
   if (target.usage !== null && !path.congestion.admits(target.usage.name, waiter.bytes))
     return path.responses.rejected('busy', header.version)
-  waiter.waits = path.intake.properties.waits
+  waiter.waits = path.validator.properties.waits
   waiter.logical = target.logical
   path.arrived(waiter)
   const rejected = broker.store.appendBatch(messages, waiter)
@@ -134,15 +134,15 @@ export function putBatch(
 }
 
 function readBatch(
-  { intake, light }: BatchSender,
+  { validator, light }: BatchSender,
   header: SendHeader,
   body: Buffer,
   target: SendTarget
 ): MessageInput[] | SendRejection {
   const { topic, bornHost } = target
   let { queueId } = target
-  const { properties } = intake
-  const common = commonProperties(intake, header)
+  const { properties } = validator
+  const common = commonProperties(validator, header)
   if (common === null)
     return illegal(`the batch's properties are longer than ${PROPERTIES_BYTES_MAX} bytes`)
   const reader = new BatchReader(body)
@@ -161,13 +161,13 @@ function readBatch(
       return illegal(
         `message ${messages.length + 1} of the batch is delayed or transactional, which batches can not be`
       )
-    intake.bodyBytes = reader.bodyEnd - reader.bodyStart
+    validator.bodyBytes = reader.bodyEnd - reader.bodyStart
     if (messages.length === 0 && hasLowestPriority(header, topic, properties)) queueId = 0
     const rejection =
-      intake.senderRejection(topic, target) ??
+      validator.senderRejection(topic, target) ??
       liteTopicRejection(header, topic, properties) ??
-      intake.typeRejection(topic) ??
-      intake.check(topic, queueId, false, IN_BATCH, target.usage)
+      validator.typeRejection(topic) ??
+      validator.check(topic, queueId, false, IN_BATCH, target.usage)
     if (rejection !== null) return rejection
     const lmqNamesAt = light.name(properties, topic)
     if (typeof lmqNamesAt !== 'number') return lmqNamesAt
@@ -177,7 +177,7 @@ function readBatch(
         `the batch with its properties on each message has more than ${BATCH_BYTES_MAX} bytes`
       )
     const head = { flag: reader.flag, sysFlag, bornTimestamp, reconsumeTimes }
-    messages.push(intake.copiedInput(topic, head, bornHost, reader.body, lmqNamesAt))
+    messages.push(validator.copiedInput(topic, head, bornHost, reader.body, lmqNamesAt))
   }
   return messages.length > 0 ? messages : illegal('the batch is empty')
 }
@@ -191,8 +191,8 @@ function illegal(remark: string): SendRejection {
  * the UNIQ_KEY that 5.x clients give the whole batch: after the message's own one it would be read
  * as the message's id.
  */
-function commonProperties(intake: Intake, header: SendHeader): Buffer | null {
+function commonProperties(validator: SendValidator, header: SendHeader): Buffer | null {
   const properties = decodeProperties(header.properties)
   properties.delete(MessageProperty.UNIQ_KEY)
-  return intake.commonPairs(encodeProperties(properties))
+  return validator.commonPairs(encodeProperties(properties))
 }

@@ -7,8 +7,8 @@ import {
   type SendHeader
 } from '../../../protocol/index.ts'
 import type { TopicSettings } from '../../../store/index.ts'
-import type { PropertyScan, SendRejection } from '../intake/index.ts'
-import { typeOf } from '../intake/messageType.ts'
+import type { PropertyScan, SendRejection } from '../validation/index.ts'
+import { typeOf } from '../validation/messageType.ts'
 
 /**
  * Returns whether a scanned message of our own client belongs in queue 0 because it has no

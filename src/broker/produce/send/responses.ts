@@ -9,7 +9,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { AppendFailure, AppendRejection, Store } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
-import { BUSY, ILLEGAL, type SendRejection } from '../intake/index.ts'
+import { BUSY, ILLEGAL, type SendRejection } from '../validation/index.ts'
 
 const ILLEGAL_REMARK =
   'the message is illegal, maybe msg body or properties length not matched. msg body length limit %dB, msg properties length limit 32KB.'

@@ -24,7 +24,7 @@ import {
   targetOfSend
 } from '../../metadata/staticTopics/index.ts'
 import type { ProduceContext } from '../context.ts'
-import { noTopic, type SendRejection } from '../intake/index.ts'
+import { noTopic, type SendRejection } from '../validation/index.ts'
 import type { Append, SendTarget } from './batch.ts'
 import { putBatch } from './batch.ts'
 import type { SendPath } from './sendPath.ts'
@@ -97,7 +97,7 @@ class GeneralSend {
 
   run(): HandlerResult {
     const { topic } = this.#header
-    const found = this.#path.intake.find(topic)
+    const found = this.#path.validator.find(topic)
     if (found !== null && 'remark' in found) return this.#rejected(found)
     if (topic.startsWith(RETRY_PREFIX)) return this.#retry()
     return found === null ? this.#putFirst() : this.#put(found)
@@ -111,7 +111,7 @@ class GeneralSend {
       queues: header.defaultTopicQueueNums,
       sysFlag: header.unitMode ? TopicSysFlag.unit : 0
     }
-    const created = await this.#path.intake.create(header.topic, requested, this.#caller.address)
+    const created = await this.#path.validator.create(header.topic, requested, this.#caller.address)
     return 'remark' in created ? this.#rejected(created) : await this.#put(created)
   }
 
@@ -148,7 +148,7 @@ class GeneralSend {
       tables.hasLocks(groupName, this.#broker.store.raft.timeMs())
     const dead = atMax ? header.reconsumeTimes >= max : header.reconsumeTimes > max
     if (!dead) return await this.#put(topic)
-    const rejection = this.#path.intake.rejection(topic, header.queueId, this.#caller.address)
+    const rejection = this.#path.validator.rejection(topic, header.queueId, this.#caller.address)
     if (rejection !== null) return this.#rejected(rejection)
     const deadLetters = await topics.ensureDeadLetter(groupName)
     return (await this.#earlierDeadLetter(groupName)) ?? this.#finish(deadLetters, 0, true)
@@ -197,7 +197,7 @@ class GeneralSend {
 
   #putLocally(topic: TopicSettings): HandlerResult {
     const { queueId } = this.#header
-    const rejection = this.#path.intake.rejection(topic, queueId, this.#caller.address)
+    const rejection = this.#path.validator.rejection(topic, queueId, this.#caller.address)
     return rejection === null ? this.#finish(topic, queueId, false) : this.#rejected(rejection)
   }
 

@@ -20,9 +20,9 @@ import { SlaveAckWaiter } from '../../cluster/slaves/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { logicalQueueOf, offsetSentTo } from '../../metadata/staticTopics/index.ts'
 import type { ProduceContext } from '../context.ts'
-import { AT_ONCE, Intake, LMQ_DISABLED, LmqNamer, SENT } from '../intake/index.ts'
-import { recallHandle } from '../intake/recallHandle.ts'
 import { isHalf } from '../transaction/half.ts'
+import { AT_ONCE, LMQ_DISABLED, LmqNamer, SENT, SendValidator } from '../validation/index.ts'
+import { recallHandle } from '../validation/recallHandle.ts'
 import { type Append, type BatchSender, type NotPut, putBatch, type SendTarget } from './batch.ts'
 import { Congestion } from './congestion.ts'
 import { OpenSends } from './openSends.ts'
@@ -55,7 +55,7 @@ const PERCENT = 0x25
  */
 export class SendPath implements BatchSender {
   readonly responses: SendResponses
-  readonly intake: Intake
+  readonly validator: SendValidator
   /** Sends that clients may retry even though they are already stored. */
   readonly open: OpenSends
   readonly light: LmqNamer
@@ -73,7 +73,7 @@ export class SendPath implements BatchSender {
   constructor(broker: Needs, acceptsWrites: () => boolean, stalls: Stalls) {
     this.#broker = broker
     this.#signed = broker.gate.isOn ? new SignedValues() : null
-    this.intake = new Intake(broker)
+    this.validator = new SendValidator(broker)
     this.light = new LmqNamer(broker.store, broker.config, broker.limits)
     this.congestion = new Congestion(broker.store, broker.limits)
     this.#acceptsWrites = acceptsWrites
@@ -126,7 +126,7 @@ export class SendPath implements BatchSender {
     if (topic === undefined || topics.isBeingCreated(header.topic)) return false
     // Another group may lead the queue, and gets the whole request.
     if (topic.mapping !== undefined) return false
-    if (this.intake.rejection(topic, header.queueId, connection.remoteAddress) !== null)
+    if (this.validator.rejection(topic, header.queueId, connection.remoteAddress) !== null)
       return false
     const { body } = frame
     if (signed !== null && !gate.admits(signed, header.code, body, connection, header.topic, null))
@@ -186,23 +186,23 @@ export class SendPath implements BatchSender {
    */
   put(header: SendHeader, body: Buffer, target: SendTarget): RemotingCommand | NotPut | null {
     const { topic, bornHost } = target
-    const { intake } = this
-    const { properties, target: destination } = intake
+    const { validator } = this
+    const { properties, target: destination } = validator
     if (this.open.take(header, body, target.connection)) return null
     const { propertiesSource: source, propertiesAt: at, propertiesBytes: bytes } = header
     const deletes = body.length === 0 && isCompacted(topic.attributes)
-    if (!intake.scan(source, at, bytes, body.length, deletes)) return this.responses.illegal()
+    if (!validator.scan(source, at, bytes, body.length, deletes)) return this.responses.illegal()
     const rules = target.atOnce ? AT_ONCE : SENT
     const queueId = hasLowestPriority(header, topic, properties) ? 0 : target.queueId
     const rejection =
-      intake.senderRejection(topic, target) ??
+      validator.senderRejection(topic, target) ??
       liteTopicRejection(header, topic, properties) ??
-      intake.check(topic, queueId, isHalf(header, properties), rules, target.usage)
+      validator.check(topic, queueId, isHalf(header, properties), rules, target.usage)
     if (rejection !== null) return this.responses.rejection(rejection, header.version)
     const lmqNamesAt = this.light.name(properties, topic)
     if (lmqNamesAt === LMQ_DISABLED) return 'lmqDisabled'
     if (typeof lmqNamesAt !== 'number') return this.responses.rejection(lmqNamesAt, header.version)
-    const message = intake.input(topic, header, bornHost, body, lmqNamesAt)
+    const message = validator.input(topic, header, bornHost, body, lmqNamesAt)
     const waiter = new SendWaiter(
       this,
       target.connection,

@@ -7,7 +7,7 @@ import {
   RETRY_PREFIX,
   type SendHeader
 } from '../../../protocol/index.ts'
-import { type PropertyScan, pairText } from '../intake/propertyScan.ts'
+import { type PropertyScan, pairText } from '../validation/propertyScan.ts'
 
 /** Bytes reserved for TRANSACTION_CHECK_TIMES, which a check adds. */
 const CHECK_TIMES_BYTES = 48

@@ -19,7 +19,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { MessageInput } from '../../../store/index.ts'
 import type { ProduceContext } from '../context.ts'
-import { copyForTopic } from '../intake/delivery.ts'
+import { copyForTopic } from '../validation/delivery.ts'
 
 const GROUP_NAME = Buffer.from(MessageProperty.PGROUP)
 const REAL_TOPIC_NAME = Buffer.from(MessageProperty.REAL_TOPIC)

@@ -20,7 +20,6 @@ import { clientOf } from '../../core/caller.ts'
 import type { DueJob } from '../../core/due/index.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
-import { deliveryAt } from '../../produce/intake/delivery.ts'
 import { holdLog } from '../../produce/jobs/holdLog.ts'
 import {
   markerName,
@@ -29,6 +28,7 @@ import {
   wasCancelled
 } from '../../produce/jobs/markers.ts'
 import type { JobSends } from '../../produce/jobs/sendJob.ts'
+import { deliveryAt } from '../../produce/validation/delivery.ts'
 import type { ScheduleContext } from '../context.ts'
 import { DelayLevels } from '../delay/index.ts'
 import type { TimerService } from '../timer/index.ts'

@@ -29,15 +29,15 @@ import type { Caller, Handler } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
+import { illegal, keyRejection, topicRejection } from '../../produce/jobs/checks.ts'
 import {
   forbidden,
   ILLEGAL,
-  type Intake,
   noTopic,
   SENT,
-  type SendRejection
-} from '../../produce/intake/index.ts'
-import { illegal, keyRejection, topicRejection } from '../../produce/jobs/checks.ts'
+  type SendRejection,
+  type SendValidator
+} from '../../produce/validation/index.ts'
 import type { ScheduleContext } from '../context.ts'
 import { isSuspended } from './jobAccess.ts'
 import {
@@ -80,14 +80,14 @@ const NO_USAGE = new QuotaUsage()
 /** Recurring (cron) jobs: clients define them, and the leader sends their ticks. */
 export class RecurringJobs implements Feature<ScheduleContext> {
   readonly #broker: Needs
-  readonly #intake: Intake
+  readonly #validator: SendValidator
   readonly #limit: FairLimit
   readonly #ids: UniqueKeyGenerator
 
-  constructor(broker: Needs, intake: Intake) {
+  constructor(broker: Needs, validator: SendValidator) {
     const { random } = broker.platform
     this.#broker = broker
-    this.#intake = intake
+    this.#validator = validator
     this.#limit = broker.limits.add({
       name: 'maxRepeatingJobs',
       ownedBy: broker.gate.isOn ? 'account' : 'topic',
@@ -209,7 +209,8 @@ export class RecurringJobs implements Feature<ScheduleContext> {
     const queues = optionalInt(fields, 'newTopicQueues') ?? 4
     const requested = { template: SystemTopic.AUTO_CREATE, queues, sysFlag: 0 }
     const found =
-      this.#intake.find(topic) ?? (await this.#intake.create(topic, requested, caller.address))
+      this.#validator.find(topic) ??
+      (await this.#validator.create(topic, requested, caller.address))
     const trial = 'remark' in found ? found : this.#tickOf(job, firstMs)
     if ('remark' in trial) return trial
     const admits = (weight: number): boolean => this.#limit.admitsAll(job.owner, weight)
@@ -262,7 +263,7 @@ export class RecurringJobs implements Feature<ScheduleContext> {
   /** Returns the message of a tick, or why its topic rejects it now. */
   #tickOf(job: JobDefinition, atMs: number): MessageInput | SendRejection {
     const { topics, platform, storeHost, address, quotas } = this.#broker
-    const intake = this.#intake
+    const validator = this.#validator
     const topic = topics.find(job.topic)
     if (topic === undefined) return noTopic(job.topic)
     const body = Buffer.from(job.body, 'base64')
@@ -273,8 +274,8 @@ export class RecurringJobs implements Feature<ScheduleContext> {
       ...(job.author === undefined ? [] : [[SENT_BY, job.author.account] as [string, string]])
     ])
     const properties = Buffer.from(job.properties + own)
-    if (!intake.scan(properties, 0, properties.length, body.length)) return ILLEGAL
-    const { delayLevel, isDelayedOrHalf, isLite, dispatch } = intake.properties
+    if (!validator.scan(properties, 0, properties.length, body.length)) return ILLEGAL
+    const { delayLevel, isDelayedOrHalf, isLite, dispatch } = validator.properties
     if (delayLevel !== 0 || isDelayedOrHalf || isLite || dispatch !== '')
       return illegal(
         'a recurring job cannot have a delay, transaction, lite topic or light message queue'
@@ -286,9 +287,9 @@ export class RecurringJobs implements Feature<ScheduleContext> {
     const head = { flag: 0, sysFlag: 0, bornTimestamp: atMs, reconsumeTimes: 0 }
     const usage = quotas.of(job.owner)
     const message =
-      intake.rejection(topic, queueId, address) ??
-      intake.check(topic, queueId, false, SENT, usage) ??
-      intake.copiedInput(topic, head, storeHost, body)
+      validator.rejection(topic, queueId, address) ??
+      validator.check(topic, queueId, false, SENT, usage) ??
+      validator.copiedInput(topic, head, storeHost, body)
     if (!('remark' in message)) usage?.sent(1, storedBytes(message))
     return message
   }

@@ -2,13 +2,13 @@ import { SystemTopic } from '../../../protocol/index.ts'
 import type { MessageInput, QueueUnit } from '../../../store/index.ts'
 import { AT_ONCE, type DueJob, DueWork, NEVER, RETRY_MS } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import { relocatedMarker } from '../../produce/jobs/markers.ts'
 import {
   asTimerMessage,
   deliveryAt,
   hasEndedEarly,
   readPending
-} from '../../produce/intake/delivery.ts'
-import { relocatedMarker } from '../../produce/jobs/markers.ts'
+} from '../../produce/validation/delivery.ts'
 import type { ScheduleContext } from '../context.ts'
 import type { PostponedDelays } from './postponed.ts'
 

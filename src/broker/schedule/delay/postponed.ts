@@ -1,7 +1,7 @@
 import { numberLists, ValueMap } from '../../../store/index.ts'
 import { AT_ONCE, type DueJob, DueWork, NEVER } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { deliveryAt } from '../../produce/intake/delivery.ts'
+import { deliveryAt } from '../../produce/validation/delivery.ts'
 import type { ScheduleContext } from '../context.ts'
 
 type Needs = Pick<

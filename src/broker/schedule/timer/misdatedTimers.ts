@@ -1,6 +1,6 @@
 import { decodeStoredMessage, MessageProperty } from '../../../protocol/index.ts'
 import type { Store, TimerRef } from '../../../store/index.ts'
-import { dueTime } from '../../produce/intake/timedSend.ts'
+import { dueTime } from '../../produce/validation/timedSend.ts'
 
 /** Maximum number of timers inspected at once. */
 const TIMERS_MAX = 256

@@ -11,7 +11,7 @@ import {
 import { findTimers } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Handler } from '../../core/handler.ts'
-import { parseRecallHandle, type RecallHandle } from '../../produce/intake/recallHandle.ts'
+import { parseRecallHandle, type RecallHandle } from '../../produce/validation/recallHandle.ts'
 import type { ScheduleContext } from '../context.ts'
 import { mayHaveBeenDue } from './timedDeliveries.ts'
 import type { TimerService } from './timerService.ts'

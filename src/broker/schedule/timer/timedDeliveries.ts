@@ -6,13 +6,13 @@ import {
 import type { MessageInput, TimerRef } from '../../../store/index.ts'
 import { AT_ONCE, type DueJob, DueWork, RETRY_MS } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import { relocatedMarker } from '../../produce/jobs/markers.ts'
 import {
   deliveryAt,
   relocatedTimerMessage,
   withoutLevelTime
-} from '../../produce/intake/delivery.ts'
-import { pairText } from '../../produce/intake/propertyScan.ts'
-import { relocatedMarker } from '../../produce/jobs/markers.ts'
+} from '../../produce/validation/delivery.ts'
+import { pairText } from '../../produce/validation/propertyScan.ts'
 import type { ScheduleContext } from '../context.ts'
 import { MisdatedTimers } from './misdatedTimers.ts'
 import { TimerCursor } from './timerCursor.ts'

@@ -19,7 +19,7 @@ import type { AccountUsage } from '../../core/quotas/index.ts'
 import { LimitReachedError, queueCount } from '../../metadata/topics/index.ts'
 import type { ProduceContext } from '../context.ts'
 import { appendHalfPairs, groupOfHalf } from '../transaction/half.ts'
-import { CompactedIntake } from './compaction.ts'
+import { CompactionValidator } from './compaction.ts'
 import { typeOf, typeProblem } from './messageType.ts'
 import { encodePair, PropertyScan, pairText } from './propertyScan.ts'
 import { BUSY, forbidden, ILLEGAL, type SendRejection } from './rejection.ts'
@@ -83,7 +83,7 @@ export interface MessageHead {
  * It handles one message at a time, from `scan` to `input`. It allocates nothing for a message that
  * is neither delayed nor transactional.
  */
-export class Intake {
+export class SendValidator {
   /** The scanned properties. */
   readonly properties = new PropertyScan()
   /** Length of the scanned message's body. */
@@ -104,7 +104,7 @@ export class Intake {
   } = { topic: '', storedQueueId: 0, queueId: 0, transactionId: null, recallHandle: null }
   readonly #broker: Needs
   readonly #openTransactions: FairLimit
-  readonly #compacted: CompactedIntake
+  readonly #compacted: CompactionValidator
   /**
    * True with access control: topics have owners, but any client can use any producer group name.
    */
@@ -126,7 +126,7 @@ export class Intake {
         broker.store.tables[this.#isQuotaByTopic ? 'transactionsOfTopics' : 'transactionUsage'],
       max: () => broker.config.values.maxTransactionsInDoubt
     })
-    this.#compacted = new CompactedIntake(broker)
+    this.#compacted = new CompactionValidator(broker)
     this.#storeHostBit =
       broker.storeHost.length === IPV6_HOST_BYTES ? MessageSysFlag.storeHostV6 : 0
     this.#message = blank(broker.storeHost)

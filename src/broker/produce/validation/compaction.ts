@@ -56,7 +56,7 @@ export function compactedBytesFree(broker: Needs, topic: string): number {
 }
 
 /** Checks messages for compacted topics. */
-export class CompactedIntake {
+export class CompactionValidator {
   readonly #broker: Needs
   readonly #limit: FairLimit
   readonly #waiting: FairLimit

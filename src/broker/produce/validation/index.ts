@@ -1,0 +1,13 @@
+export { compactedBytesFree, compactedBytesMax } from './compaction.ts'
+export { LMQ_DISABLED, LmqNamer } from './lightQueues.ts'
+export { encodePair, PropertyScan } from './propertyScan.ts'
+export { BUSY, forbidden, ILLEGAL, type SendRejection } from './rejection.ts'
+export {
+  AT_ONCE,
+  IN_BATCH,
+  IN_CHOSEN_QUEUE,
+  type NewTopic,
+  noTopic,
+  SENT,
+  SendValidator
+} from './validator.ts'
