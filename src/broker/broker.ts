@@ -128,7 +128,7 @@ export class Broker implements AdminContext {
     this.stats = new BrokerStats(
       platform.clock,
       config.settings.clusterName,
-      store.dates,
+      store.storeClock,
       config.values.metricsExporterType === 'PROM'
     )
     this.rates = new RuntimeRates(platform.clock, store.counters)

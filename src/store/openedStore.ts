@@ -8,7 +8,6 @@ import { dumpState } from './checkpoint/stateDump.ts'
 import { CompactedLookups } from './compacted/compactedLookups.ts'
 import { CompactedReader } from './compacted/compactedReader.ts'
 import type { StoreCounters } from './counters.ts'
-import { Dates } from './dates.ts'
 import { type Epoch, nextEpoch } from './epochs/epochs.ts'
 import { FeatureLevel } from './featureLevel.ts'
 import { Machine } from './machine.ts'
@@ -23,6 +22,7 @@ import { Trimmer } from './retention/trimmer.ts'
 import { lossesOfTopic } from './retention/unconsumed.ts'
 import { encodeCommand } from './state/commandCodec.ts'
 import type { Tables } from './state/tables.ts'
+import { StoreClock } from './storeClock.ts'
 import type { StoreParts } from './storeParts.ts'
 import type { TieredStatus, TieredStore } from './tiered/service.ts'
 
@@ -61,7 +61,7 @@ export interface TieredRuntime {
 export class OpenedStore implements StateMachine {
   readonly tables: Tables
   readonly queues: ReadableQueues
-  readonly dates: Dates
+  readonly storeClock: StoreClock
   readonly segmentBytes: number
   /** The Raft node pulls its proposals from here. */
   readonly appender: Appender
@@ -95,7 +95,7 @@ export class OpenedStore implements StateMachine {
     this.segmentBytes = parts.segmentBytes
     const readable = new ReadableQueues(parts)
     this.queues = readable
-    this.dates = new Dates(node, tables)
+    this.storeClock = new StoreClock(node, tables)
     this.appender = new Appender(
       {
         clock,
@@ -104,7 +104,7 @@ export class OpenedStore implements StateMachine {
         tables,
         light: tables.light,
         counters,
-        dates: this.dates,
+        storeClock: this.storeClock,
         events,
         waiterFailed: error => logger.error('LMQ2021: Could not respond to a send', { error }),
         wake: enough => this.node.wake(enough),
@@ -198,7 +198,7 @@ export class OpenedStore implements StateMachine {
         ...shared,
         unindexed,
         checkpoints,
-        dates: this.dates,
+        storeClock: this.storeClock,
         featureLevel: this.featureLevel,
         execute: command => this.appender.execute(command),
         saveState: path => this.saveState(path)
@@ -288,7 +288,7 @@ export class OpenedStore implements StateMachine {
   }
 
   #nextEpoch(): Epoch {
-    const epoch = nextEpoch(this.dates.wallMs(), this.queues.highestOffset())
+    const epoch = nextEpoch(this.storeClock.wallMs(), this.queues.highestOffset())
     if (!this.tables.epochs.isDue) return epoch
     this.#parts.logger.warn(
       'LMQ2023: The log may have lost acknowledged messages: a new epoch begins, and queue offsets jump ahead so that no consumer skips a new message',

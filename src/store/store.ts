@@ -18,7 +18,6 @@ import type { WriteGate } from './append/writeGate.ts'
 import type { Applied } from './applied.ts'
 import type { CompactedLookups } from './compacted/compactedLookups.ts'
 import type { StoreCounters } from './counters.ts'
-import type { Dates } from './dates.ts'
 import type { FeatureLevel } from './featureLevel.ts'
 import type { StoreEvents } from './listeners.ts'
 import type { OpenedStore, StoreRuntime, TieredRuntime } from './openedStore.ts'
@@ -32,6 +31,7 @@ import type { ReaderOf } from './retention/unconsumed.ts'
 import type { Command } from './state/commands.ts'
 import type { StoreTables } from './state/tables.ts'
 import type { CommandResult } from './state/types.ts'
+import type { StoreClock } from './storeClock.ts'
 
 export interface StoreHost {
   readonly events: StoreEvents
@@ -293,8 +293,8 @@ export class Store {
    * Wall-clock times, such as when a message is due, was stored or was popped. For durations, use
    * `raft.timeMs()`.
    */
-  get dates(): Pick<Dates, 'wallMs' | 'storeMs' | 'maxStoreTimeMs' | 'correction'> {
-    return this.#current.dates
+  get storeClock(): Pick<StoreClock, 'wallMs' | 'storeMs' | 'maxStoreTimeMs' | 'correction'> {
+    return this.#current.storeClock
   }
 
   /** How full this member's disk is, and why. */

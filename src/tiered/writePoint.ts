@@ -42,12 +42,12 @@ export async function writePoint(
   head: TieredHead,
   steps: PointSteps
 ): Promise<TieredPoint> {
-  const { node, dates, machine, tables, checkpoints, saveState, platform } = host
+  const { node, storeClock, machine, tables, checkpoints, saveState, platform } = host
   const path = join(host.directory, POINT_STATE)
   try {
     const saved = await saveState(path)
     // The log grows while the state is saved. The point needs everything stored up to its time.
-    const at = { index: machine.appliedIndex, timeMs: dates.storeMs() }
+    const at = { index: machine.appliedIndex, timeMs: storeClock.storeMs() }
     const { trim } = tables
     await checkpoints.sync()
     const described = await node().manifestOf(`point-${at.index}`, { ...saved, index: at.index })

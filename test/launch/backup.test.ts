@@ -171,7 +171,7 @@ t.test('a running group is backed up, and restored as it was, to the last messag
   await fill(t, leader, 4)
   const middle = await messages(leader.store)
   const untilMs = Math.max(...middle.map(({ storeTimestamp }) => storeTimestamp))
-  while (leader.store.dates.storeMs() <= untilMs)
+  while (leader.store.storeClock.storeMs() <= untilMs)
     await new Promise(resolve => setTimeout(resolve, 2))
   await fill(t, leader, 4)
   const [, all, copied] = /, ([\d.]+) MiB, of which ([\d.]+) MiB/.exec(await backup())!

@@ -109,7 +109,7 @@ t.test('a reader lives through a restore from the bucket to a point in time', as
   }
   await nextPoint()
   await send(old.store, message('T', 0, 'kept'))
-  const untilMs = old.store.dates.storeMs() + 1_000
+  const untilMs = old.store.storeClock.storeMs() + 1_000
   platform.advance(2_000)
   for (const body of ['lost', 'lost too']) await send(old.store, message('T', 0, body))
   const offset = old.store.queues.maxOffset('T', 0)

@@ -29,7 +29,7 @@ t.test('a restore leaves out later commands, also if no message lies between', t
     const moments: [timeMs: number, index: number][] = []
     const note = async (): Promise<void> => {
       await cluster.scheduler.delay(2_000)
-      moments.push([store.dates.storeMs(), store.runtime().appliedIndex])
+      moments.push([store.storeClock.storeMs(), store.runtime().appliedIndex])
       await cluster.scheduler.delay(2_000)
     }
     await scene.until('a point', async () => (await readPoints(target)).length === 1)

@@ -142,7 +142,7 @@ t.test('tiered messages in flight pin no segment on the disks', t =>
     await store.execute({ type: 'putGroup', group: { groupName: 'G' } as GroupSettings })
     const take = {
       ...{ group: 'G', topic: 'T', queueId: 0, startOffset: 0, offsets: [0] },
-      ...{ popTime: store.dates.wallMs(), invisibleMs: 3_600_000 },
+      ...{ popTime: store.storeClock.wallMs(), invisibleMs: 3_600_000 },
       ...{ expectedOffset: -1, nextOffset: 1, position: first!.physicalOffset }
     }
     t.ok((await scene.store.execute({ type: 'popTake', take })).changed)

@@ -29,7 +29,7 @@ export class EarlierDeadLetters {
   constructor(store: Store) {
     this.#store = store
     this.#startPosition = store.lookups.endPosition
-    this.#startMs = store.dates.storeMs()
+    this.#startMs = store.storeClock.storeMs()
   }
 
   /**
@@ -61,9 +61,9 @@ export class EarlierDeadLetters {
 
   /** Resolves to the unresolved dead letter with the message's id, topic and body, or to null. */
   async #find(group: string, message: Content): Promise<StoredMessage | null> {
-    const { lookups, tables, dates } = this.#store
+    const { lookups, tables, storeClock } = this.#store
     const key = message.properties.get(MessageProperty.UNIQ_KEY)
-    if (key === undefined || dates.storeMs() - this.#startMs > AFTER_FAILOVER_MS) return null
+    if (key === undefined || storeClock.storeMs() - this.#startMs > AFTER_FAILOVER_MS) return null
     const topic = dlqTopic(group)
     const found = await lookups
       .query({

@@ -8,7 +8,6 @@
 import type { Blocks, Clock, Timer } from '../../platform/index.ts'
 import { ENTRY_HEADER_BYTES, type Proposal, type ProposalSource } from '../../raft/index.ts'
 import type { StoreCounters } from '../counters.ts'
-import type { Dates } from '../dates.ts'
 import { type Epoch, followsEpochs } from '../epochs/epochs.ts'
 import type { LightQueue } from '../light/lightQueue.ts'
 import type { LightTable } from '../light/lightTable.ts'
@@ -18,6 +17,7 @@ import { encodeCommand, TRAILER_LENGTH_BYTES } from '../state/commandCodec.ts'
 import type { Command } from '../state/commands.ts'
 import type { StoreTables } from '../state/tables.ts'
 import type { CommandResult } from '../state/types.ts'
+import type { StoreClock } from '../storeClock.ts'
 import { belongsToQueue } from '../storedMessageView.ts'
 import {
   APPEND_BYTES_MAX,
@@ -70,7 +70,7 @@ export interface AppenderHost {
   readonly tables: StoreTables
   readonly light: LightTable
   readonly counters: StoreCounters
-  readonly dates: Dates
+  readonly storeClock: StoreClock
   readonly events: Pick<StoreEvents, 'appended'>
   /** Reports a waiter that threw. */
   waiterFailed(error: unknown): void
@@ -339,7 +339,7 @@ export class Appender implements ProposalSource {
     this.#host.gate.emptied()
     this.#cursors.clear()
     this.#proposedBaseOffset = 0
-    if (ready) this.#host.dates.begin()
+    if (ready) this.#host.storeClock.begin()
     this.#light.begin()
     this.#ready = ready
     this.#term = term
@@ -462,7 +462,7 @@ export class Appender implements ProposalSource {
     const open = this.#open
     if (open instanceof MessageBatch && open.hasCapacity(this.#slab, bytes)) return open
     this.#closeOpen()
-    const batch = new MessageBatch(this.#slab, bytes, this.#host.dates)
+    const batch = new MessageBatch(this.#slab, bytes, this.#host.storeClock)
     this.#opened(batch)
     return batch
   }

@@ -8,10 +8,10 @@
 import type { Blocks } from '../../platform/index.ts'
 import { putInt32 } from '../../protocol/index.ts'
 import { ENTRY_HEADER_BYTES, EntryKind, type Proposal } from '../../raft/index.ts'
-import type { Dates } from '../dates.ts'
 import type { LightQueue } from '../light/lightQueue.ts'
 import { FLAG_COMMANDS_TRAILER, TRAILER_LENGTH_BYTES } from '../state/commandCodec.ts'
 import type { CommandResult } from '../state/types.ts'
+import type { StoreClock } from '../storeClock.ts'
 import { stampCopies, stampMessage } from '../storedMessageView.ts'
 import type { AppendFailure, AppendWaiter, BatchAppendWaiter, PendingVisitor } from './append.ts'
 
@@ -121,11 +121,11 @@ export class MessageBatch extends PendingEntry implements Proposal {
   /** The messages come from another log, with their store times. */
   #isCopied = false
 
-  readonly #dates: Dates
+  readonly #storeClock: StoreClock
 
-  constructor(slab: Slab, firstBytes: number, dates: Dates) {
+  constructor(slab: Slab, firstBytes: number, storeClock: StoreClock) {
     super()
-    this.#dates = dates
+    this.#storeClock = storeClock
     this.#start = slab.open(ENTRY_HEADER_BYTES + firstBytes)
     this.#slab = slab.bytes
     this.#blocks = slab.blocks
@@ -213,12 +213,12 @@ export class MessageBatch extends PendingEntry implements Proposal {
   seal(bodyPosition: number, timeMs: number): void {
     if (this.#isCopied) {
       const storeMs = stampCopies(this.bytes, ENTRY_HEADER_BYTES, this.count, bodyPosition)
-      this.#dates.copied({ storeMs, logMs: timeMs })
+      this.#storeClock.copied({ storeMs, logMs: timeMs })
       return
     }
     const { buffer, byteOffset, length } = this.bytes
     const view = new DataView(buffer, byteOffset, length)
-    const storeMs = this.#dates.nextStoreMs(timeMs)
+    const storeMs = this.#storeClock.nextStoreMs(timeMs)
     this.#bodyPosition = bodyPosition
     let at = ENTRY_HEADER_BYTES
     for (let i = 0; i < this.count; i++)

@@ -1,6 +1,6 @@
 import type { KeyValueChange } from '../database/keyValueStore.ts'
-import type { StoredAt } from '../dates.ts'
 import type { DataVersion } from '../state/types.ts'
+import type { StoredAt } from '../storeClock.ts'
 import { RecordKind } from './tablesCodec.ts'
 
 /** The only record of kind M. */

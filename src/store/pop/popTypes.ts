@@ -28,7 +28,7 @@ export interface PoppedBatch extends PopCheckpointRef {
   /**
    * The messages become visible at log time `popTime` + `invisibleMs`. This can be negative,
    * because the pop time is wall-clock time and the log has its own clock (`store.raft.timeMs()`,
-   * `store.dates`).
+   * `store.storeClock`).
    */
   readonly invisibleMs: number
   /**

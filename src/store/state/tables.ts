@@ -2,7 +2,7 @@
  * The replicated state: the tables of tableList.ts as one object. Only the log changes it,
  * identically on every replica.
  */
-import type { StoredAt } from '../dates.ts'
+import type { StoredAt } from '../storeClock.ts'
 import type { Command } from './commands.ts'
 import { type Dispatcher, invariant, type Table, type TableHooks } from './table.ts'
 import { type Merged, TABLES } from './tableList.ts'

@@ -3,7 +3,6 @@ import type { Logger, Platform } from '../../platform/index.ts'
 import type { RaftNode, SavedState } from '../../raft/index.ts'
 import type { Checkpoints } from '../checkpoint/checkpoint.ts'
 import type { StoreCounters } from '../counters.ts'
-import type { Dates } from '../dates.ts'
 import type { FeatureLevel } from '../featureLevel.ts'
 import type { KeyIndex } from '../keys/keyIndex.ts'
 import type { Machine } from '../machine.ts'
@@ -13,6 +12,7 @@ import type { BucketReader, WholeLog, WholeLogHost } from '../read/wholeLog.ts'
 import type { TrimVerifier } from '../retention/tieredRetention.ts'
 import type { Command } from '../state/commands.ts'
 import type { CommandResult } from '../state/types.ts'
+import type { StoreClock } from '../storeClock.ts'
 
 export interface TieredHost extends Omit<WholeLogHost, 'bucket'> {
   readonly platform: Platform
@@ -26,7 +26,7 @@ export interface TieredHost extends Omit<WholeLogHost, 'bucket'> {
   readonly machine: Machine
   readonly checkpoints: Checkpoints
   readonly counters: StoreCounters
-  readonly dates: Dates
+  readonly storeClock: StoreClock
   readonly featureLevel: FeatureLevel
   readonly whole: WholeLog
   node(): RaftNode

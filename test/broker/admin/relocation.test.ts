@@ -66,7 +66,7 @@ interface Waiting {
 
 /** One message of each kind that waits for something. */
 async function wait(client: PopClient, broker: Broker): Promise<Waiting> {
-  const nowMs = broker.store.dates.wallMs()
+  const nowMs = broker.store.storeClock.wallMs()
   const sent = async (topic: string, body: string, props: Record<string, string>) => {
     const response = await client.send(topic, body, { props })
     if (response.code !== 0) throw new Error(`${response.code} ${response.remark}`)

@@ -9,7 +9,7 @@ import {
   MessageSysFlag,
   RequestCode
 } from '../../../src/protocol/index.ts'
-import type { Dates } from '../../../src/store/dates.ts'
+import type { StoreClock } from '../../../src/store/storeClock.ts'
 import { startNameServer } from '../../namesrv/helpers.ts'
 import {
   halt,
@@ -167,7 +167,7 @@ t.test('a delay that began by a clock that was ahead ends in time', async t => {
   // Store times pass all three, and the clock is put right before the next delivery.
   await until(() => broker.store.tables.timers.count === 3)
   set.aheadMs += 180_000
-  const stored = broker.store.dates as Dates
+  const stored = broker.store.storeClock as StoreClock
   stored.nextStoreMs(broker.store.raft.timeMs())
   set.aheadMs = 0
   await client.send('T', 'sent after', { props: { TIMER_DELAY_SEC: '600' } })

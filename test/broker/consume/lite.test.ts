@@ -316,7 +316,7 @@ t.test('lite topics expire when nobody needs them', async t => {
       lookups: { offloadedMs: 0 },
       raft: store.raft,
       losses: store.losses,
-      dates: { storeMs: () => clock.wallMs() },
+      storeClock: { storeMs: () => clock.wallMs() },
       execute: (command: Command) => store.execute(command)
     }
   }

@@ -37,7 +37,7 @@ function leader(mayReadGroups = true) {
   const unstored = new Set<string>()
   const broker = {
     platform: { clock },
-    store: { raft: { timeMs: now }, dates: { wallMs: now } },
+    store: { raft: { timeMs: now }, storeClock: { wallMs: now } },
     groups: {
       findOrDefault: () => ({}),
       find: (group: string) => (unstored.has(group) ? undefined : {})

@@ -65,12 +65,12 @@ t.test('last values survive a backup, and the loss of all queue files', async t 
   await client.put('T', 'a=1 b=1 a=2')
   await client.nextTick(broker)
   await client.put('T', 'c=1')
-  const { raft, dates } = broker.store
+  const { raft, storeClock } = broker.store
   const target = folderTarget(disk, newDirectory())
   const source = {
     make: async () => ({
       manifest: await raft.snapshotForBackup(),
-      timeMs: dates.maxStoreTimeMs()
+      timeMs: storeClock.maxStoreTimeMs()
     }),
     read: async (snapshotId: string, name: string, offset: number, length: number) =>
       (await raft.readForBackup({ snapshotId, name, offset, length }))!

@@ -44,7 +44,7 @@ class Stage {
       },
       runtime: () => ({ logStartPosition: 0 }),
       raft: { status: () => ({ leaderId: null }), timeMs: () => this.clock.wallMs() },
-      dates: { storeMs: () => this.clock.wallMs(), wallMs: () => this.clock.wallMs() },
+      storeClock: { storeMs: () => this.clock.wallMs(), wallMs: () => this.clock.wallMs() },
       execute: async (command: Command) => this.#apply(command),
       appendAtomic: (
         messages: readonly MessageInput[],

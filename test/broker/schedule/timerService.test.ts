@@ -77,7 +77,7 @@ class Stage {
       },
       runtime: () => ({ logStartPosition: this.logStartPosition }),
       raft: { timeMs: () => this.clock.wallMs(), leaderId: 'n1' },
-      dates: {
+      storeClock: {
         wallMs: () => this.clock.wallMs() - this.setBackMs,
         maxStoreTimeMs: () => this.clock.wallMs(),
         correction: () => null
@@ -357,7 +357,7 @@ function withoutMessage() {
   const broker = {
     platform: { clock },
     store: {
-      dates: {
+      storeClock: {
         wallMs: () => clock.wallMs(),
         maxStoreTimeMs: () => clock.wallMs() + state.storeAheadMs
       },

@@ -131,7 +131,7 @@ t.test('a topic that orders by key, with one queue', async t => {
     await fill('Timed', ['a old'])
     moved.advance(60_000)
     const timestampMs = moved.clock.wallMs() - 30_000
-    await until(() => cluster.leader().store.dates.storeMs() > timestampMs)
+    await until(() => cluster.leader().store.storeClock.storeMs() > timestampMs)
     await mq.send('Timed', 'a new', { shardingKey: 'a' })
     const got = new Collector<string>()
     await work('Timed', { consumeFrom: { timestampMs } }, line => got.add(line))

@@ -8,13 +8,13 @@ const KEY = 'time'
 /** Records a complete backup of everything up to `timeMs`. Rejects as `Store.execute`. */
 export async function recordBackup({ store }: CoreContext, timeMs: number): Promise<void> {
   // Store time may be ahead of the wall clock.
-  await store.execute(BACKUP.put(KEY, Math.min(timeMs, store.dates.wallMs())))
+  await store.execute(BACKUP.put(KEY, Math.min(timeMs, store.storeClock.wallMs())))
 }
 
 /** Returns the age of the last backup; null if there was none, or if this member does not lead. */
 export function backupAgeMs(broker: CoreContext): number | null {
-  const { tables, dates } = broker.store
+  const { tables, storeClock } = broker.store
   const timeMs = BACKUP.get(tables, KEY)
   if (timeMs === undefined || !broker.isLeader()) return null
-  return Math.max(0, dates.wallMs() - timeMs)
+  return Math.max(0, storeClock.wallMs() - timeMs)
 }

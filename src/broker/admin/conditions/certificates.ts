@@ -54,7 +54,7 @@ async function describe(
     if (path === null) continue
     try {
       const endMs = await expiryOf(platform.disk, path, kind)
-      if (matches?.(endMs - store.dates.wallMs()))
+      if (matches?.(endMs - store.storeClock.wallMs()))
         texts.push(`${path} is valid until ${new Date(endMs).toISOString()}`)
     } catch (error) {
       if (matches === null) texts.push(`${path}: ${reasonOf(error)}`)

@@ -297,7 +297,7 @@ export const conditions: readonly Condition[] = [
     says: 'The clocks were set back, so store times are ahead of the wall clock',
     ofGroup: true,
     find({ store, config }) {
-      const correction = store.ready ? store.dates.correction() : null
+      const correction = store.ready ? store.storeClock.correction() : null
       if (correction === null) return null
       const isRecent =
         store.raft.timeMs() - correction.logMs < config.values.lossWarningHours * HOUR_MS

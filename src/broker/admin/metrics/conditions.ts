@@ -26,7 +26,7 @@ export async function conditionMetrics(
   families.gauge(
     'ledgermq_time_seconds',
     'Unix time according to the majority of members',
-    broker.store.dates.wallMs() / 1000
+    broker.store.storeClock.wallMs() / 1000
   )
 }
 

@@ -16,7 +16,7 @@ interface LabelledLag extends Lag {
  */
 export async function lagMetrics(broker: ConsumeContext, families: MetricFamilies): Promise<void> {
   const lags = broker.isLeader() ? await collect(broker) : []
-  const nowMs = broker.store.dates.wallMs()
+  const nowMs = broker.store.storeClock.wallMs()
   const gauge = (name: string, help: string, value: (lag: Lag) => number): void =>
     families.gauge(
       `rocketmq_consumer_${name}`,

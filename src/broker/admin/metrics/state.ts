@@ -34,6 +34,6 @@ export async function stateMetrics(broker: CoreContext, families: MetricFamilies
     ofDisk(
       'message_reserve_time_milliseconds',
       'Age of the oldest message',
-      store.dates.wallMs() - earliestMs
+      store.storeClock.wallMs() - earliestMs
     )
 }

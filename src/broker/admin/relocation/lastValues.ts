@@ -70,7 +70,7 @@ export async function* lastCopies(
         continue
       }
       const groups = all.filter(group => isBehind(store, group, topic, stored))
-      const isRecent = store.dates.wallMs() - getStoreTimestamp(stored, 0) < TOMBSTONE_MS_MAX
+      const isRecent = store.storeClock.wallMs() - getStoreTimestamp(stored, 0) < TOMBSTONE_MS_MAX
       const isCopy = await isRelocated(store, topic, stored)
       const bytes = stored.length + COPY_BYTES
       if (isCopy ? groups.length > 0 && isRecent : bytes <= freeBytes) {

@@ -240,7 +240,7 @@ async function spanOf(
     minTimeStamp,
     maxTimeStamp: await timeAt(maxOffset - 1),
     consumeTimeStamp,
-    delayTime: next >= 0 ? Math.max(0, store.dates.wallMs() - next) : 0
+    delayTime: next >= 0 ? Math.max(0, store.storeClock.wallMs() - next) : 0
   }
 }
 

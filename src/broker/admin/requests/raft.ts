@@ -165,7 +165,7 @@ const createBackup: Handler<ClusterContext> = {
   async handle(_request, caller, broker) {
     broker.logger.info('Backup requested', { by: caller.address })
     const manifest = await broker.store.raft.snapshotForBackup()
-    const storeTime = String(broker.store.dates.maxStoreTimeMs())
+    const storeTime = String(broker.store.storeClock.maxStoreTimeMs())
     return response(ResponseCode.SUCCESS, null, { storeTime }, manifest)
   }
 }

@@ -119,7 +119,7 @@ function isCancelledOrDeleted({ tables }: Store, { target, origin, position }: P
 }
 
 /** Resolves to the delivery time of a timer or delayed message; null if it no longer waits. */
-async function dueMsOf({ lookups, tables, dates }: Store, copy: Copy): Promise<number | null> {
+async function dueMsOf({ lookups, tables, storeClock }: Store, copy: Copy): Promise<number | null> {
   const { topic, queueId, queueOffset, physicalOffset: position, properties } = copy
   if (topic === SystemTopic.TIMER) {
     const dueMs = Number(properties.get(MessageProperty.TIMER_DELIVER_MS))
@@ -128,7 +128,9 @@ async function dueMsOf({ lookups, tables, dates }: Store, copy: Copy): Promise<n
   }
   if (queueOffset < tables.delayProgress(queueId + 1)) return null
   const unit = await lookups.unit(topic, queueId, queueOffset)
-  return unit === null ? null : unit.tagsCode - Math.round(dates.storeMs() - dates.wallMs())
+  return unit === null
+    ? null
+    : unit.tagsCode - Math.round(storeClock.storeMs() - storeClock.wallMs())
 }
 
 function pendingOf(due: Due, copy: Copy | null): Pending | null {
@@ -140,7 +142,7 @@ function pendingOf(due: Due, copy: Copy | null): Pending | null {
 
 /** Returns the first timer messages, and the first messages of each delay level. */
 async function dueOf(
-  { lookups, queues, tables, dates }: Store,
+  { lookups, queues, tables, storeClock }: Store,
   max: number,
   yielder: Yielder
 ): Promise<Due[][]> {
@@ -148,7 +150,7 @@ async function dueOf(
   const start = { dueMs: 0, position: 0 }
   const sources: Due[][] = [await lookups.timers(start, Number.MAX_SAFE_INTEGER - 1, max)]
   // Delay levels use the store clock.
-  const aheadMs = Math.round(dates.storeMs() - dates.wallMs())
+  const aheadMs = Math.round(storeClock.storeMs() - storeClock.wallMs())
   for (const queueId of queues.queueIds(SCHEDULE)) {
     const first = Math.max(tables.delayProgress(queueId + 1), queues.minOffset(SCHEDULE, queueId))
     const level: Due[] = []

@@ -57,7 +57,7 @@ async function stagedStateOf(copy: Copy, { store }: Needs): Promise<MessageState
       isCancelled(store.tables, copy.target, position)
     if (unit === null || hasEnded) return { state: 'ENDED' }
     // Delay levels use the store clock.
-    const aheadMs = store.dates.storeMs() - store.dates.wallMs()
+    const aheadMs = store.storeClock.storeMs() - store.storeClock.wallMs()
     return { state: 'DELAYED', dueTimestamp: Math.round(unit.tagsCode - aheadMs) }
   }
   if (topic !== SystemTopic.TIMER)

@@ -140,7 +140,7 @@ export class NextMessages {
     if (rejection !== null) return rejection
     const lmqNamesAt = light.name(validator.properties, topic)
     if (typeof lmqNamesAt !== 'number') return lmqNamesAt
-    const bornTimestamp = Math.round(this.#broker.store.dates.wallMs())
+    const bornTimestamp = Math.round(this.#broker.store.storeClock.wallMs())
     const head = { flag, sysFlag: 0, bornTimestamp, reconsumeTimes: 0 }
     return validator.copiedInput(topic, head, caller.hostBytes, body, lmqNamesAt)
   }

@@ -81,7 +81,7 @@ function checkTopic(
 export function checkPop(pop: PopRequest, broker: Needs): RemotingCommand | TopicSettings {
   const { config, store } = broker
   const host = config.settings.publicHost
-  if (store.dates.wallMs() - pop.bornMs - pop.pollMs > LATE_MS)
+  if (store.storeClock.wallMs() - pop.bornMs - pop.pollMs > LATE_MS)
     return response(
       ResponseCode.POLLING_TIMEOUT,
       `the broker[${host}] pop message is timeout too much`

@@ -96,7 +96,12 @@ export class PopService implements Feature<ConsumeContext> {
     }
     const takes = request.code === RequestCode.POP_MESSAGE
     if (takes) requirePopFields(request)
-    const pop = new PopRequest(request, caller, platform.clock.monotonicMs(), store.dates.wallMs())
+    const pop = new PopRequest(
+      request,
+      caller,
+      platform.clock.monotonicMs(),
+      store.storeClock.wallMs()
+    )
     if (!takes || pop.gateway === undefined) return pop
     // Heartbeats decide when the gateway's messages are redelivered, so they need permission.
     if (gate.allows(clientOf(request, caller), gate.operating[0]!))
@@ -139,7 +144,7 @@ export class PopService implements Feature<ConsumeContext> {
       if (command !== null) pop.connection.respond(pop, command)
     }
     const empty = (): RemotingCommand =>
-      emptyResponse(pop, { popTime: store.dates.wallMs(), reviveQueueId: 0, restNum: 0 })
+      emptyResponse(pop, { popTime: store.storeClock.wallMs(), reviveQueueId: 0, restNum: 0 })
     if (pop.code === RequestCode.NOTIFICATION) respond(this.#notify(pop))
     else if (!store.ready) respond(empty())
     else

@@ -130,7 +130,7 @@ export abstract class QueueProgress implements GroupProgress {
     )
     if (retry !== undefined) {
       const { failures: retries, reason, dueInMs } = retry
-      const dueTimestamp = Math.round(store.dates.wallMs() + dueInMs)
+      const dueTimestamp = Math.round(store.storeClock.wallMs() + dueInMs)
       return {
         state: 'PAUSED',
         clientId: known!.clientId,
@@ -186,7 +186,7 @@ export function isPassed(
 
 /** Converts a log time to wall clock time. */
 export function wallMsOf(logMs: number, { store }: Pick<ConsumeContext, 'store'>): number {
-  return Math.round(store.dates.wallMs() + logMs - store.raft.timeMs())
+  return Math.round(store.storeClock.wallMs() + logMs - store.raft.timeMs())
 }
 
 export function messageIdAt(

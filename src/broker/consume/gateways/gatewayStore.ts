@@ -319,7 +319,7 @@ class GatewayRequest {
     if (repeated.length === 0) return stored
     const { store } = this.#broker
     await untilLogApplied(this.#broker)
-    const beginTimestamp = store.dates.wallMs() - DEDUPLICATION_WINDOW_MS
+    const beginTimestamp = store.storeClock.wallMs() - DEDUPLICATION_WINDOW_MS
     const query = { beginTimestamp, endTimestamp: Number.MAX_SAFE_INTEGER, maxMessages: 1 }
     for (const at of repeated) {
       const message = messages[at]

@@ -17,12 +17,12 @@ const UNORDERED_MS_MAX = 300_000
 
 /** Returns why a group cannot start consuming by key yet; null if it can, or has started. */
 export function blockerOf(broker: Needs, topic: string, group: string): string | null {
-  const { tables, raft, dates } = broker.store
+  const { tables, raft, storeClock } = broker.store
   if (tables.keyed.find(topic, group) !== undefined) return null
   if (remainingRetryTopic(broker, topic, group) !== undefined)
     return 'retries of unordered pops come first'
   const topics = [topic, ...retryTopicsOfPop(topic, group, broker)]
-  const sinceMs = dates.wallMs() - UNORDERED_MS_MAX
+  const sinceMs = storeClock.wallMs() - UNORDERED_MS_MAX
   for (const queue of queuesOf(broker, topics, group)) {
     const owner = tables.lockOwner(group, queue, raft.timeMs())
     if (owner !== null) return `consumer ${owner} has locked a queue`

@@ -242,7 +242,7 @@ export class Dispatchers {
         respond: delivery =>
           respond(
             delivery === null
-              ? emptyResponse(pop, orderedHead(store.dates.wallMs()), isFull)
+              ? emptyResponse(pop, orderedHead(store.storeClock.wallMs()), isFull)
               : this.#found(pop, delivery)
           ),
         fail: error => {
@@ -329,7 +329,7 @@ export class Dispatchers {
       limits: KEYED_LIMITS,
       tables: () => store.tables,
       timeMs: () => store.raft.timeMs(),
-      wallMs: () => store.dates.wallMs(),
+      wallMs: () => store.storeClock.wallMs(),
       // RocketMQ's POP would start with each queue's last message and skip those before it.
       firstOffset: (queueId, fromMax) =>
         firstOffset(this.#broker, { group, topic, queueId }, fromMax, true),

@@ -217,7 +217,7 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
         : pause(message, invisibleMs, failures, gateway, kept)
     )
     if (!isFound && keepsHandle) return notInFlightResponse()
-    return changedResponse(handle, popTime, this.#broker.store.dates.wallMs() + invisibleMs)
+    return changedResponse(handle, popTime, this.#broker.store.storeClock.wallMs() + invisibleMs)
   }
 
   async deadLetter(

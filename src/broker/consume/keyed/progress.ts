@@ -103,7 +103,7 @@ export async function keyProgress(
           : getStoreTimestamp(stored, 0),
       queueId: first?.queueId ?? -1,
       queueOffset: first?.offset ?? -1,
-      nextDeliveryTimestamp: leftMs > 0 ? Math.round(store.dates.wallMs() + leftMs) : 0,
+      nextDeliveryTimestamp: leftMs > 0 ? Math.round(store.storeClock.wallMs() + leftMs) : 0,
       clientId: out?.worker ?? '',
       reason: first?.failure?.reason ?? '',
       stack: first?.failure?.stack ?? ''

@@ -23,7 +23,7 @@ export function checkLitePop(
   const { config, store, topics, groups } = broker
   const host = config.settings.publicHost
   const { topic, group } = pop
-  if (store.dates.wallMs() - pop.bornMs - pop.pollMs > LATE_MS)
+  if (store.storeClock.wallMs() - pop.bornMs - pop.pollMs > LATE_MS)
     return response(
       ResponseCode.POLLING_TIMEOUT,
       `the broker[${host}] pop message is timeout too much`

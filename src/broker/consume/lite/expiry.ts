@@ -139,7 +139,7 @@ export class LiteExpiry {
     if (isEmpty) return true
     const life = lifetimes.get(lite.parent)
     if (life === undefined) return false
-    const isExpired = queue.storedS * 1_000 + life.ms <= this.#broker.store.dates.storeMs()
+    const isExpired = queue.storedS * 1_000 + life.ms <= this.#broker.store.storeClock.storeMs()
     const isOffloaded = (queue.storedS + 1) * 1_000 <= offloadedMs
     if (!isExpired && !(isOffloaded && queue.readers !== null)) return false
     const end = this.#broker.store.queues.maxOffset(queue.name, 0)

@@ -143,7 +143,12 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
         ? request.extFields?.['isLiteConsumer'] === 'true'
         : request.code === RequestCode.POP_LITE_MESSAGE
     if (!isLite) return null
-    return new LitePopRequest(request, caller, platform.clock.monotonicMs(), store.dates.wallMs())
+    return new LitePopRequest(
+      request,
+      caller,
+      platform.clock.monotonicMs(),
+      store.storeClock.wallMs()
+    )
   }
 
   override accepts(pop: PopRequest): boolean {
@@ -314,6 +319,6 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
 
   #empty(pop: LitePopRequest, isFull: boolean): RemotingCommand {
     if (pop.code === RequestCode.NOTIFICATION) return notificationResponse(false, isFull)
-    return emptyResponse(pop, orderedHead(this.broker.store.dates.wallMs()), isFull)
+    return emptyResponse(pop, orderedHead(this.broker.store.storeClock.wallMs()), isFull)
   }
 }

@@ -170,7 +170,7 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
     const failures = change.suspends ? 0 : change.failures
     const { broker } = this
     const inFlight = broker.term.get(InFlight)
-    const wallMs = broker.store.dates.wallMs()
+    const wallMs = broker.store.storeClock.wallMs()
     const popTime = keepsHandle ? handle.popTime : wallMs
     const ref = { ...queue, startOffset: handle.startOffset, popTime: handle.popTime }
     let isChanged = false

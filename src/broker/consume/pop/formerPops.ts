@@ -58,7 +58,7 @@ export class PopReplayer {
     if (last.length === 0) return null
     // The client may have released the messages just before retrying the attempt.
     await this.#inFlight.awaitApplied()
-    const dueMs = this.#broker.store.dates.wallMs() + pop.invisibleMs * REMAINING_FRACTION_MIN
+    const dueMs = this.#broker.store.storeClock.wallMs() + pop.invisibleMs * REMAINING_FRACTION_MIN
     if (!last.every(batch => batch.isUntouched && batch.dueMs >= dueMs)) return null
     const taken = new PopResult(popTime, reviveQueueId)
     for (const batch of last) await this.#read(pop, taken, batch)

@@ -135,7 +135,7 @@ export class OrderedMode extends PopMode implements DeliveryMode {
     await store.execute({ type: 'popOrderChange', change })
     // The queue may be free earlier than waiting pops know.
     this.freed(queue)
-    return changedResponse(handle, popTime, store.dates.wallMs() + invisibleMs)
+    return changedResponse(handle, popTime, store.storeClock.wallMs() + invisibleMs)
   }
 
   /** Returns how a change suspends its whole batch. RocketMQ does that for lite topics only. */

@@ -95,7 +95,7 @@ export class PopReader {
    */
   async take(pop: PopRequest, topic: TopicSettings, reviveQueueId: number): Promise<PopResult> {
     const { store, topics } = this.#broker
-    const taken = new PopResult(store.dates.wallMs(), reviveQueueId)
+    const taken = new PopResult(store.storeClock.wallMs(), reviveQueueId)
     if (pop.fromMax && pop.queueId < 0 && !pop.order && hasPriorities(topic))
       await this.#initOffsets(pop, taken, topic)
     const { isRetryFirst, firstQueue, isReversed, isOldRetry } = queueOrderOf(
@@ -120,14 +120,14 @@ export class PopReader {
     retry: TopicSettings,
     reviveQueueId: number
   ): Promise<PopResult> {
-    const taken = new PopResult(this.#broker.store.dates.wallMs(), reviveQueueId)
+    const taken = new PopResult(this.#broker.store.storeClock.wallMs(), reviveQueueId)
     await this.#takeTopic(pop, taken, retry, 0)
     return taken
   }
 
   /** Reads light message queues in this order until the pop is full, and proposes one command. */
   async takeLight(pop: PopRequest, names: Iterable<string>): Promise<PopResult> {
-    const taken = new PopResult(this.#broker.store.dates.wallMs(), POP_ORDER_REVIVE_QUEUE)
+    const taken = new PopResult(this.#broker.store.storeClock.wallMs(), POP_ORDER_REVIVE_QUEUE)
     const batch = new LightBatch(this.#broker, this.#positions, pop, taken.popTime)
     taken.light = batch
     try {

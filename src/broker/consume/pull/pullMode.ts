@@ -51,11 +51,11 @@ export class PullMode extends QueueProgress {
   /** Only orderly consumers retry in place, and only they know of it. */
   async failed(topic: string, group: string): Promise<BlockingFailure[]> {
     if (!this.#isOrderly(topic, group)) return []
-    const { lookups, dates } = this.broker.store
+    const { lookups, storeClock } = this.broker.store
     const known = await queryPrefetched(this.broker, { group, topic })
     const failed: BlockingFailure[] = []
     for (const { queueId, offset, dueInMs, failures, reason } of known?.retries ?? []) {
-      const dueMs = Math.round(dates.wallMs() + dueInMs)
+      const dueMs = Math.round(storeClock.wallMs() + dueInMs)
       const unit = await lookups.unit(topic, queueId, offset)
       if (unit !== null) failed.push({ position: unit.physicalOffset, dueMs, failures, reason })
     }

@@ -127,7 +127,7 @@ export class ReportService {
     if (before === undefined && given.progress === '' && pauseMs < 0) return
     const isRunning = given.state === 'RUNNING'
     const { reason, stack } = isRunning ? (before ?? given) : given
-    const wallMs = Math.round(store.dates.wallMs())
+    const wallMs = Math.round(store.storeClock.wallMs())
     const report = {
       ...from,
       ...given,

@@ -25,11 +25,11 @@ export function memberKeyOf(secrets: Secrets): string {
 
 /** Returns the keys that prove membership now. A broker without peers needs no overlap. */
 export function acceptedKeysOf(secrets: Secrets): string[] {
-  const { dates, raft } = secrets.store
+  const { storeClock, raft } = secrets.store
   const keys = [memberKeyOf(secrets)]
   for (const [retiredMs, key] of secrets.all('retiredMemberKeys'))
     if (
-      Math.abs(dates.wallMs() - Number(retiredMs)) < KEY_OVERLAP_MS &&
+      Math.abs(storeClock.wallMs() - Number(retiredMs)) < KEY_OVERLAP_MS &&
       raft.status().members.length > 1
     )
       keys.push(key)
@@ -72,13 +72,13 @@ export async function ensureKeys(secrets: Secrets, random: Random): Promise<void
 
 /** Replaces the keys. Leader only. Rejects with UpgradeRequiredError, or as `Store.execute`. */
 export async function renewKeys(secrets: Secrets, random: Random): Promise<void> {
-  const { featureLevel, dates } = secrets.store
+  const { featureLevel, storeClock } = secrets.store
   const outdated = featureLevel.outdatedMembers('encryptedSecrets')
   if (outdated.length > 0) throw new UpgradeRequiredError('encryptedSecrets', outdated)
   const retired = [...secrets.stored('retiredMemberKeys').keys()].map(Number).sort((a, b) => b - a)
   for (const retiredMs of retired.slice(RETIRED_MAX - 1))
     await secrets.put('retiredMemberKeys', String(retiredMs), null)
-  let nowMs = Math.round(dates.wallMs())
+  let nowMs = Math.round(storeClock.wallMs())
   while (retired.includes(nowMs)) nowMs++
   const current = memberKeyOf(secrets)
   if (current !== '') await secrets.put('retiredMemberKeys', String(nowMs), current)

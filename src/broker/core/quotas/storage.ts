@@ -157,7 +157,7 @@ export class AccountStorage {
 
   #isCounted(stored: Uint8Array): boolean {
     const { store, config } = this.#broker
-    const ageMs = store.dates.storeMs() - getStoreTimestamp(stored, 0)
+    const ageMs = store.storeClock.storeMs() - getStoreTimestamp(stored, 0)
     return (
       getPhysicalOffset(stored, 0) >= store.tables.trim.position &&
       ageMs < config.values.fileReservedTime * MS_PER_HOUR

@@ -129,7 +129,7 @@ export class BrokerStats {
   /** Message sizes by topic, bytes; empty without metrics. */
   readonly sizes = new Map<string, Histogram>()
   readonly #clock: Clock
-  readonly #dates: { wallMs(): number }
+  readonly #storeClock: { wallMs(): number }
   readonly #cluster: string
   readonly #items = new Map<string, Map<string, StatItem>>()
   readonly #puts = new Map<string, PutStats[]>()
@@ -143,16 +143,16 @@ export class BrokerStats {
   #round = 0
   #day: number
 
-  /** `dates` provides the wall clock. `detailed` adds statistics that only metrics show. */
+  /** `storeClock` provides the wall clock. `detailed` adds statistics that only metrics show. */
   constructor(
     clock: Clock,
     clusterName: string,
-    dates: { wallMs(): number } = clock,
+    storeClock: { wallMs(): number } = clock,
     detailed = false
   ) {
     this.latencies = detailed ? new RpcLatencies() : null
     this.#clock = clock
-    this.#dates = dates
+    this.#storeClock = storeClock
     this.#cluster = clusterName
     this.#brokerPut = this.item(StatName.BROKER_PUT_NUMS, clusterName)
     this.#brokerGet = this.item(StatName.BROKER_GET_NUMS, clusterName)
@@ -176,7 +176,7 @@ export class BrokerStats {
   }
 
   #localDay(): number {
-    return new Date(this.#dates.wallMs()).getDate()
+    return new Date(this.#storeClock.wallMs()).getDate()
   }
 
   #checkDay(): void {
@@ -192,7 +192,7 @@ export class BrokerStats {
   /** Samples all items. Called by the timer. */
   sample(): void {
     this.#round++
-    const nowMs = this.#dates.wallMs()
+    const nowMs = this.#storeClock.wallMs()
     for (const items of this.#items.values())
       for (const item of items.values()) item.sample(this.#round, nowMs)
     if (this.#round % SAMPLES_PER_HOUR === 0) this.#evictIdle()
@@ -306,7 +306,7 @@ export class BrokerStats {
     stats.latency.add(result.tookMs, 1)
     stats.fallBytes = result.behindBytes
     if (result.nextOffset !== undefined) stats.nextOffset = result.nextOffset
-    stats.fallMs = Math.max(0, this.#dates.wallMs() - result.lastStoreMs)
+    stats.fallMs = Math.max(0, this.#storeClock.wallMs() - result.lastStoreMs)
     this.#brokerGet.add(result.messages, 1)
     this.getTotal += result.messages
     if (result.tookMs > this.getTookMaxMs) this.getTookMaxMs = result.tookMs

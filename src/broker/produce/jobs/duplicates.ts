@@ -20,7 +20,7 @@ export function markerLifeMs(withinMs: number): number {
 }
 
 export function searchStartMs(store: Store, withinMs: number): number {
-  return Math.max(0, store.dates.storeMs() - markerLifeMs(withinMs))
+  return Math.max(0, store.storeClock.storeMs() - markerLifeMs(withinMs))
 }
 
 /** Resolves to the message that a deduplication key's marker belongs to. */
@@ -57,7 +57,7 @@ export async function duplicateOf(
   { name, withinMs }: DeduplicationKey,
   ownId: string | null
 ): Promise<StoredSend | null> {
-  const nowMs = store.dates.storeMs()
+  const nowMs = store.storeClock.storeMs()
   const marker = await findMarker(store, name, searchStartMs(store, withinMs))
   const first = marker === null ? null : await sendOfMarker(store, marker)
   // Markers remain when their topic is deleted.

@@ -449,7 +449,7 @@ export class SendValidator {
       topic: destination.topic,
       realTargetPairs: realTargetPairs(destination.topic, destination.queueId)
     }
-    const timing = scheduleTimerMessage(properties, target, config, store.dates.wallMs())
+    const timing = scheduleTimerMessage(properties, target, config, store.storeClock.wallMs())
     if (timing.kind === 'tooLong') return ILLEGAL
     if (timing.kind === 'refused') return timing
     if (timing.kind === 'now') return null

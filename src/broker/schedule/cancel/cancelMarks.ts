@@ -241,7 +241,7 @@ export class CancelMarks {
     const { members, selfId } = store.raft.status()
     if (!term.isActive || others.length < members.filter(({ id }) => id !== selfId).length)
       return []
-    const nowMs = store.dates.storeMs()
+    const nowMs = store.storeClock.storeMs()
     return copies.filter(copy => {
       const ageMs = nowMs - copy.storeTimestamp
       return (

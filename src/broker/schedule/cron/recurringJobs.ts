@@ -190,7 +190,7 @@ export class RecurringJobs implements Feature<ScheduleContext> {
         `the value has ${body.length} bytes, the limit for a recurring job is ${BODY_BYTES_MAX}`
       )
     const timing = { cron, timeZone, ...boundsOf(fields) }
-    const firstMs = nextTickMs(timing, store.dates.wallMs())
+    const firstMs = nextTickMs(timing, store.storeClock.wallMs())
     if (firstMs === null) return illegal(NO_TICK_LEFT)
     const parts = Math.ceil((body.length + properties.length + key.length) / WEIGHT_BYTES)
     const sender = clientOf(request, caller)

@@ -86,10 +86,10 @@ export class Ticker {
     this.#broker = broker
     this.#tickOf = tickOf
     // Earlier leaders scheduled at times up to the last store time.
-    this.#latestMs = store.dates.storeMs()
+    this.#latestMs = store.storeClock.storeMs()
     this.#work = new DueWork(broker, term, {
       name: 'recurring jobs',
-      timeMs: () => store.dates.wallMs(),
+      timeMs: () => store.storeClock.wallMs(),
       sleepMsMax: SLEEP_MS_MAX,
       flightsMax: 1,
       round: () => this.#round()
@@ -120,13 +120,13 @@ export class Ticker {
     admits: (weight: number) => boolean
   ): Promise<number | null> {
     return this.#work.exclusively(async () => {
-      const { tables, dates } = this.#broker.store
+      const { tables, storeClock } = this.#broker.store
       const name = jobName(job.topic, job.key)
       const before = definitionOf(tables, name)
       if (before !== null) checkOwner(this.#broker.gate, sender, before)
       const more = job.weight - (before?.owner === job.owner ? before.weight : 0)
       if (more > 0 && !admits(more)) return null
-      const nowMs = dates.wallMs()
+      const nowMs = storeClock.wallMs()
       this.#latestMs = Math.max(this.#latestMs, nowMs)
       const plannedMs = tickMsOf(tables, name)
       // A tick that is due is still sent, also if the schedule changes.
@@ -190,8 +190,8 @@ export class Ticker {
   }
 
   async #round(): Promise<number> {
-    const { tables, dates } = this.#broker.store
-    const nowMs = dates.wallMs()
+    const { tables, storeClock } = this.#broker.store
+    const nowMs = storeClock.wallMs()
     if (nowMs < this.#latestMs - SLACK_MS) {
       this.#jobsToReschedule = jobNames(tables)
       this.#latestMs = nowMs
@@ -278,13 +278,13 @@ export class Ticker {
 
   /** Returns a job's next tick by the present clock; null if the planned one stays. */
   #correctedMs(name: string, nowMs: number): number | null {
-    const { tables, dates } = this.#broker.store
+    const { tables, storeClock } = this.#broker.store
     const job = definitionOf(tables, name)
     if (job === null) return null
     const nextMs = nextTickMs(job, nowMs)
     if (nextMs === null || nextMs >= tickMsOf(tables, name)) return null
     const repeatsLast = nextMs === lastTickMsOf(tables, name)
-    return repeatsLast && dates.storeMs() - nowMs < CORRECTION_MS ? null : nextMs
+    return repeatsLast && storeClock.storeMs() - nowMs < CORRECTION_MS ? null : nextMs
   }
 
   /** Returns the message of a job's next tick, and records the time of its successor. */
@@ -296,7 +296,7 @@ export class Ticker {
     const atMs = tickMsOf(store.tables, name)
     const message = this.#tickOf(job, atMs)
     if ('remark' in message) throw new Error(message.remark)
-    const nowMs = store.dates.wallMs()
+    const nowMs = store.storeClock.wallMs()
     let nextMs = nextTickMs(job, job.missedTicks === undefined ? atMs : Math.max(atMs, nowMs))
     if (nextMs !== null && nextMs <= nowMs && (this.#missed.get(name) ?? 0) + 1 >= MISSED_MAX) {
       const { topic, key } = job

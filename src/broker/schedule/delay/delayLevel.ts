@@ -65,7 +65,7 @@ export class DelayLevel {
     this.#postponed = postponed
     this.#work = new DueWork(broker, term, {
       name: `delay level ${level}`,
-      timeMs: () => broker.store.dates.storeMs(),
+      timeMs: () => broker.store.storeClock.storeMs(),
       sleepMsMax: SLEEP_MS_MAX,
       flightsMax: IN_FLIGHT_ENTRIES_MAX,
       round: () => this.#round(),
@@ -76,7 +76,7 @@ export class DelayLevel {
   }
 
   arrived(): void {
-    this.#work.wakeAt(this.#broker.store.dates.storeMs() + this.#delayMs)
+    this.#work.wakeAt(this.#broker.store.storeClock.storeMs() + this.#delayMs)
   }
 
   relocate(before: number): void {
@@ -102,7 +102,7 @@ export class DelayLevel {
     this.#work.signal.throwIfAborted()
     const [first] = units
     if (first === undefined) return NEVER
-    const nowMs = store.dates.storeMs()
+    const nowMs = store.storeClock.storeMs()
     const due = this.#dueCount(units, nowMs)
     const leaving = this.#relocationCount(units)
     if (due + leaving === 0) return first.tagsCode
@@ -170,7 +170,7 @@ export class DelayLevel {
       if (stored !== 'unreadable' && hasEndedEarly(stored, physicalOffset, this.#broker))
         return null
       // Delay levels use the store clock, whereas timer messages use the wall clock.
-      const dueMs = tagsCode + Math.round(store.dates.wallMs() - store.dates.storeMs())
+      const dueMs = tagsCode + Math.round(store.storeClock.wallMs() - store.storeClock.storeMs())
       const message: MessageInput | null =
         stored === 'unreadable' ? null : asTimerMessage(stored, dueMs, storeHost)
       if (message !== null) return message

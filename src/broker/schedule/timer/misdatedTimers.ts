@@ -28,12 +28,12 @@ export class MisdatedTimers {
    * waiting message once, and none unless the clocks were set back.
    */
   async deliverDue(deliver: (timers: TimerRef[]) => Promise<void>): Promise<boolean> {
-    const { dates, lookups } = this.#store
-    const correction = dates.correction()
+    const { storeClock, lookups } = this.#store
+    const correction = storeClock.correction()
     if (correction === null) return false
     if (correction !== this.#correction) this.#from = { dueMs: correction.wallMs, position: 0 }
     this.#correction = correction
-    const timers = await lookups.timers(this.#from, dates.storeMs(), TIMERS_MAX)
+    const timers = await lookups.timers(this.#from, storeClock.storeMs(), TIMERS_MAX)
     const due: TimerRef[] = []
     for (const timer of timers) if (await this.#isDue(timer)) due.push(timer)
     if (due.length > 0) await deliver(due)
@@ -44,9 +44,9 @@ export class MisdatedTimers {
 
   /** Resolves to whether the timer is misdated, and its delay is over. */
   async #isDue({ dueMs, position }: TimerRef): Promise<boolean> {
-    const { dates, lookups } = this.#store
-    const correctedMs = dates.correction()?.wallMs
-    if (correctedMs === undefined || dueMs > dates.storeMs()) return false
+    const { storeClock, lookups } = this.#store
+    const correctedMs = storeClock.correction()?.wallMs
+    if (correctedMs === undefined || dueMs > storeClock.storeMs()) return false
     const bytes = await lookups.messageAt(position)
     if (bytes === null) return false
     const { properties, storeTimestamp } = decodeStoredMessage(bytes)

@@ -74,7 +74,7 @@ async function recall(
     // A message that is not found may have been delivered and trimmed.
     const recalled =
       waiting.length === 0
-        ? !mayHaveBeenDue(broker.store.dates, handle.dueMs)
+        ? !mayHaveBeenDue(broker.store.storeClock, handle.dueMs)
         : await timers.recall(waiting, moves)
     if (recalled === false) return illegal(INVALID_TIMESTAMP)
     if (recalled) return response(ResponseCode.SUCCESS, null, { msgId: handle.uniqueKey })
@@ -101,7 +101,7 @@ function checked(
   if (handle === null) return illegal('recall handle is invalid')
   if (handle.topic !== topic) return illegal('recall failed, topic not match')
   if (handle.brokerName !== settings.brokerName) return illegal(UNAVAILABLE)
-  const leftMs = handle.dueMs - broker.store.dates.wallMs()
+  const leftMs = handle.dueMs - broker.store.storeClock.wallMs()
   if (!(leftMs > 0 && leftMs <= values.timerMaxDelaySec * 1_000)) return illegal(INVALID_TIMESTAMP)
   return handle
 }

@@ -30,7 +30,7 @@ const SLEEP_MS_MAX = 500
 
 /**
  * Delivers timer messages during one leader term, with millisecond precision and in order of their
- * due times. It uses the wall clock of the majority (`Store.dates`), not the log time, which may be
+ * due times. It uses the wall clock of the majority (`Store.storeClock`), not the log time, which may be
  * hours off.
  */
 export class TimedDeliveries {
@@ -45,7 +45,7 @@ export class TimedDeliveries {
     this.#misdated = new MisdatedTimers(store)
     this.#work = new DueWork(broker, term, {
       name: 'timer messages',
-      timeMs: () => store.dates.wallMs(),
+      timeMs: () => store.storeClock.wallMs(),
       sleepMsMax: SLEEP_MS_MAX,
       flightsMax: IN_FLIGHT_ENTRIES_MAX,
       round: () => this.#round(),
@@ -74,8 +74,8 @@ export class TimedDeliveries {
     for (const timer of timers) if (await this.#isPending(timer)) waiting.push(timer)
     this.#work.signal.throwIfAborted()
     // They were recalled before, or else delivered.
-    const { dates } = this.#broker.store
-    if (waiting.length === 0) return !timers.some(({ dueMs }) => mayHaveBeenDue(dates, dueMs))
+    const { storeClock } = this.#broker.store
+    if (waiting.length === 0) return !timers.some(({ dueMs }) => mayHaveBeenDue(storeClock, dueMs))
     await this.#change(this.#recalled, waiting)
     return true
   }
@@ -111,12 +111,12 @@ export class TimedDeliveries {
   }
 
   async #round(): Promise<number> {
-    const isCorrected = this.#broker.store.dates.correction() !== null
+    const isCorrected = this.#broker.store.storeClock.correction() !== null
     const hasMore = isCorrected && (await this.#misdated.deliverDue(this.#deliverMisdated))
     const due = await this.#cursor.due()
     if (due.length === 0) return hasMore ? AT_ONCE : this.#cursor.nextMs
     const taken = await this.#work.deliver(this.#delivery, due)
-    if (typeof taken === 'string') return this.#broker.store.dates.wallMs() + RETRY_MS
+    if (typeof taken === 'string') return this.#broker.store.storeClock.wallMs() + RETRY_MS
     this.#cursor.pass(taken)
     return AT_ONCE
   }
@@ -143,7 +143,7 @@ export class TimedDeliveries {
     markOf: this.#markOf,
     messageOf: async timer => {
       const message = await deliveryAt(this.#broker, timer.position, (delivery, stored) =>
-        addTimerStamps(delivery, stored, this.#broker.store.dates.wallMs())
+        addTimerStamps(delivery, stored, this.#broker.store.storeClock.wallMs())
       )
       if (message !== 'unreadable') return message
       this.#broker.logger.warn('LMQ3076: Timer message cannot be read; retrying later', {
@@ -176,8 +176,8 @@ export class TimedDeliveries {
  * Returns whether a message with this due time may have been delivered. The wall clock cannot show
  * that, because it may have been set back since the delivery; store times never decrease.
  */
-export function mayHaveBeenDue(dates: Needs['store']['dates'], dueMs: number): boolean {
-  return dueMs <= dates.maxStoreTimeMs()
+export function mayHaveBeenDue(storeClock: Needs['store']['storeClock'], dueMs: number): boolean {
+  return dueMs <= storeClock.maxStoreTimeMs()
 }
 
 /** The last stamps: messages that were stored together are usually due together. */

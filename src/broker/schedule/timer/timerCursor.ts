@@ -50,7 +50,7 @@ export class TimerCursor {
     this.#applyArrivals()
     if (this.#ahead.length === 0) await this.#readAhead()
     if (this.#retryDeferred()) await this.#readAhead()
-    const nowMs = this.#store.dates.wallMs()
+    const nowMs = this.#store.storeClock.wallMs()
     const waiting = this.#ahead.findIndex(({ dueMs }) => dueMs > nowMs)
     return this.#ahead.slice(0, Math.min(waiting < 0 ? this.#ahead.length : waiting, TIMERS_MAX))
   }
@@ -66,7 +66,10 @@ export class TimerCursor {
   /** Defers an unreadable message while others continue; other members repair it. */
   defer(timer: TimerRef): void {
     this.#deferred.set(timer.position, timer)
-    this.#deferredUntilMs = Math.min(this.#deferredUntilMs, this.#store.dates.wallMs() + RETRY_MS)
+    this.#deferredUntilMs = Math.min(
+      this.#deferredUntilMs,
+      this.#store.storeClock.wallMs() + RETRY_MS
+    )
   }
 
   /** Rewinds to the earliest pending message. */
@@ -86,7 +89,7 @@ export class TimerCursor {
 
   /** Rewinds to unreadable messages when their backoff has ended; returns whether it did. */
   #retryDeferred(): boolean {
-    const leftMs = this.#deferredUntilMs - this.#store.dates.wallMs()
+    const leftMs = this.#deferredUntilMs - this.#store.storeClock.wallMs()
     // More than the whole pause is left if the clocks were set back.
     if (this.#deferred.size === 0 || (leftMs > 0 && leftMs <= RETRY_MS)) return false
     for (const timer of this.#deferred.values())

@@ -163,7 +163,7 @@ export class AuthService implements Accounts {
       const isChanged = user.password !== old?.password
       if (isChanged || keepOldMs !== undefined) {
         const password = (isChanged ? old : this.#oldPassword(username))?.password
-        const untilMs = Math.round(this.#store.dates.wallMs()) + (keepOldMs ?? 0)
+        const untilMs = Math.round(this.#store.storeClock.wallMs()) + (keepOldMs ?? 0)
         const kept =
           password !== undefined && keepOldMs ? JSON.stringify({ password, untilMs }) : null
         // First, so that the old password is never invalid in between.
@@ -176,7 +176,7 @@ export class AuthService implements Accounts {
   /** Removes the old passwords whose time is over. Resolves to their users. */
   expireOldPasswords(): Promise<string[]> {
     return this.#mutex.run(async () => {
-      const nowMs = this.#store.dates.wallMs()
+      const nowMs = this.#store.storeClock.wallMs()
       const names = [...this.#secrets.stored(OLD_PASSWORDS).keys()]
       const expired = names.filter(name => (this.#oldPassword(name)?.untilMs ?? 0) <= nowMs)
       for (const name of expired) await this.#secrets.put(OLD_PASSWORDS, name, null)

@@ -48,7 +48,7 @@ async function expire(broker: SecurityContext, seenAt: Map<string, number>): Pro
     for (const name of await auth.expireOldPasswords())
       audit.recordOwn('EXPIRE_OLD_PASSWORD', `User:${name}`)
   for (const retiredMs of [...secrets.stored('retiredMemberKeys').keys()]) {
-    if (Math.abs(store.dates.wallMs() - Number(retiredMs)) < KEY_OVERLAP_MS) continue
+    if (Math.abs(store.storeClock.wallMs() - Number(retiredMs)) < KEY_OVERLAP_MS) continue
     const { members, selfId, lastIndex } = store.raft.status()
     const index = seenAt.get(retiredMs) ?? lastIndex
     seenAt.set(retiredMs, index)

@@ -25,7 +25,7 @@ interface Clocks {
  * decrease: after most clocks were set back, they continue from the last store time until the wall
  * clock has caught up.
  */
-export class Dates {
+export class StoreClock {
   readonly #node: () => Clocks
   readonly #applied: { readonly stored: StoredAt }
   /** Times of the last message that this leader wrote or found. */

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { Dates } from '../../src/store/dates.ts'
+import { StoreClock } from '../../src/store/storeClock.ts'
 
 const HOUR_MS = 3_600_000
 
@@ -7,17 +7,17 @@ t.test("store times do not follow the log's time when that goes ahead at a start
   const now = { wallMs: 10 * HOUR_MS, logMs: 8 * HOUR_MS }
   const stored = { storeMs: now.wallMs - 5_000, logMs: now.logMs - 120_000 }
   const clocks = { timeMs: () => now.logMs, wallMs: () => now.wallMs }
-  const dates = new Dates(() => clocks, { stored })
-  dates.begin()
-  t.equal(dates.storeMs(), now.wallMs)
-  t.equal(dates.nextStoreMs(now.logMs), now.wallMs)
+  const storeClock = new StoreClock(() => clocks, { stored })
+  storeClock.begin()
+  t.equal(storeClock.storeMs(), now.wallMs)
+  t.equal(storeClock.nextStoreMs(now.logMs), now.wallMs)
 })
 
 t.test('a leader whose clock is behind the last store time continues from there', async t => {
   const now = { wallMs: 10 * HOUR_MS, logMs: 8 * HOUR_MS }
   const stored = { storeMs: now.wallMs + HOUR_MS, logMs: now.logMs - 10_000 }
   const clocks = { timeMs: () => now.logMs, wallMs: () => now.wallMs }
-  const dates = new Dates(() => clocks, { stored })
-  dates.begin()
-  t.equal(dates.storeMs(), stored.storeMs + 9_000, 'at nine tenths of the pace')
+  const storeClock = new StoreClock(() => clocks, { stored })
+  storeClock.begin()
+  t.equal(storeClock.storeMs(), stored.storeMs + 9_000, 'at nine tenths of the pace')
 })
