@@ -186,11 +186,11 @@ class Leader {
     })
   }
 
-  #take(asker: net.Socket, run: Buffer, frames: number): void {
+  #take(requester: net.Socket, run: Buffer, frames: number): void {
     if (this.#tickBytes === 0) setImmediate(() => this.#endTick())
     this.#tickRuns.push(run)
     this.#tickBytes += run.length
-    this.#tickSenders.set(asker, (this.#tickSenders.get(asker) ?? 0) + frames)
+    this.#tickSenders.set(requester, (this.#tickSenders.get(requester) ?? 0) + frames)
   }
 
   #endTick(): void {
@@ -231,7 +231,8 @@ class Leader {
     }
     let responded = 0
     for (; (this.#open[responded]?.written ?? 0) >= QUORUM; responded += 1) {
-      for (const [asker, frames] of this.#open[responded]!.askers) asker.write(responses(frames))
+      for (const [requester, frames] of this.#open[responded]!.askers)
+        requester.write(responses(frames))
     }
     this.#open.splice(0, responded)
     this.#firstOpen += responded

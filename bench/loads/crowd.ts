@@ -96,7 +96,7 @@ export class Crowd {
       })
     )
     const startedMs = performance.now()
-    const response = await this.#ask(client, request(RequestCode.HEART_BEAT, null, body))
+    const response = await this.#invoke(client, request(RequestCode.HEART_BEAT, null, body))
     if (response.code !== ResponseCode.SUCCESS) {
       throw new Error(`heartbeat: ${response.code} ${response.remark}`)
     }
@@ -120,7 +120,7 @@ export class Crowd {
     }
     while (!this.#ending) {
       const pull = request(RequestCode.PULL_MESSAGE, fields)
-      const response = await this.#ask(client, pull).catch(() => null)
+      const response = await this.#invoke(client, pull).catch(() => null)
       if (response?.code === ResponseCode.PULL_OFFSET_MOVED) {
         fields.queueOffset = response.extFields?.['nextBeginOffset'] ?? '0'
       } else if (response?.code !== ResponseCode.PULL_NOT_FOUND) {
@@ -129,7 +129,7 @@ export class Crowd {
     }
   }
 
-  #ask(client: RemotingClient, command: RemotingCommand): Promise<RemotingCommand> {
+  #invoke(client: RemotingClient, command: RemotingCommand): Promise<RemotingCommand> {
     return client.invoke(this.#plan.address, command, TIMEOUT_MS)
   }
 }

@@ -43,7 +43,7 @@ export async function untilServed(
   const startedMs = performance.now()
   let served = false
   let lastWord = 'nobody answers'
-  const ask = async (address: string): Promise<void> => {
+  const invoke = async (address: string): Promise<void> => {
     while (!served && performance.now() - startedMs < timeoutMs) {
       try {
         const command = request(
@@ -60,7 +60,7 @@ export async function untilServed(
       if (!served) await new Promise(resolve => setTimeout(resolve, PAUSE_MS))
     }
   }
-  await Promise.race(addresses.map(ask))
+  await Promise.race(addresses.map(invoke))
   if (!served) throw new Error(`no send was taken in ${timeoutMs / 1000} s: ${lastWord}`)
   return performance.now() - startedMs
 }

@@ -129,12 +129,12 @@ class Reader {
 
   #askEnd(queueId: number): void {
     const fields = { topic: values.topic!, queueId: String(queueId) }
-    this.#ask(RequestCode.GET_MAX_OFFSET, queueId, fields)
+    this.#invoke(RequestCode.GET_MAX_OFFSET, queueId, fields)
   }
 
   #pull(queueId: number, offset: number): void {
     const follows = values.mode === 'follow'
-    this.#ask(RequestCode.PULL_MESSAGE, queueId, {
+    this.#invoke(RequestCode.PULL_MESSAGE, queueId, {
       consumerGroup: this.#group,
       topic: values.topic!,
       queueId: String(queueId),
@@ -149,7 +149,7 @@ class Reader {
     })
   }
 
-  #ask(code: number, queueId: number, fields: Record<string, string>): void {
+  #invoke(code: number, queueId: number, fields: Record<string, string>): void {
     const command = request(code, fields)
     signFor(values.security, command)
     command.opaque = queueId

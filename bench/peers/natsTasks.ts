@@ -14,7 +14,7 @@ export interface NatsTasks {
   /** Receives `count` messages of the backlog from its beginning, and acknowledges each. */
   receive(count: number): Promise<number>
   /** Resolves to the reply of a service in this process. */
-  ask(value: unknown): Promise<unknown>
+  invoke(value: unknown): Promise<unknown>
   close(): Promise<void>
 }
 
@@ -62,7 +62,7 @@ export async function startNatsTasks(directory: string): Promise<NatsTasks | nul
       }
       return count
     },
-    ask: async value => json.decode((await connection.request('ask', json.encode(value))).data),
+    invoke: async value => json.decode((await connection.request('ask', json.encode(value))).data),
     async close() {
       await connection.close()
       await children.stop()

@@ -148,10 +148,10 @@ async function serve(directory: string): Promise<void> {
 }
 
 /** One request after the other until the time is over. */
-async function asks(ask: () => Promise<unknown>): Promise<number> {
+async function asks(invoke: () => Promise<unknown>): Promise<number> {
   const endMs = performance.now() + seconds * 1_000
   let count = 0
-  for (; performance.now() < endMs; count++) await ask()
+  for (; performance.now() < endMs; count++) await invoke()
   return count
 }
 
@@ -182,7 +182,7 @@ async function besideNats(mq: Client, directory: string): Promise<void> {
   await mq.respond('PriceAsked', { group: 'prices' }, () => ({ price: 5 }))
   await compare(
     'request and reply, one at a time',
-    () => asks(() => nats.ask({ id: 1 })),
+    () => asks(() => nats.invoke({ id: 1 })),
     () => asks(() => mq.request('PriceAsked', { id: 1 })),
     'NATS'
   )

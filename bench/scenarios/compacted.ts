@@ -65,7 +65,11 @@ async function startLedgerMq(): Promise<Server> {
   const brokers = await Brokers.start({ name: 'compacted', members: 1, settings })
   const { clock, network } = createRealPlatform()
   const client = new RemotingClient({ clock, network, logger: silentLogger })
-  const ask = async (code: number, fields: Record<string, string>, body: Buffer | null = null) => {
+  const invoke = async (
+    code: number,
+    fields: Record<string, string>,
+    body: Buffer | null = null
+  ) => {
     for (; ; await pause(BUSY_PAUSE_MS)) {
       const command = { ...request(code, fields, body), version: Version.V5_0_0 }
       const response = await client.invoke(brokers.addresses[0]!, command, TIMEOUT_MS)
@@ -74,7 +78,7 @@ async function startLedgerMq(): Promise<Server> {
     }
   }
   await untilServed(client, brokers.addresses, 'Probe', TIMEOUT_MS)
-  await ask(RequestCode.UPDATE_AND_CREATE_TOPIC, {
+  await invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, {
     ...{ topic: NAME, readQueueNums: '1', writeQueueNums: '1', perm: '6' },
     attributes: '+cleanup.policy=COMPACTION'
   })
@@ -87,12 +91,12 @@ async function startLedgerMq(): Promise<Server> {
         body: value,
         properties: encodeProperties([['KEYS', name]])
       }))
-      await ask(RequestCode.SEND_BATCH_MESSAGE, sendFields(NAME, 0, true), encodeBatch(batch))
+      await invoke(RequestCode.SEND_BATCH_MESSAGE, sendFields(NAME, 0, true), encodeBatch(batch))
     },
     async has(key) {
       const times = { beginTimestamp: '0', endTimestamp: String(Number.MAX_SAFE_INTEGER) }
       const fields = { topic: NAME, key, maxNum: '1', ...times }
-      return (await ask(RequestCode.QUERY_MESSAGE, fields)).body?.includes(value) === true
+      return (await invoke(RequestCode.QUERY_MESSAGE, fields)).body?.includes(value) === true
     },
     async restart() {
       await brokers.endMember(0, 'SIGTERM')

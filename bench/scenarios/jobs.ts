@@ -49,7 +49,7 @@ function startLoad(...args: string[]): ChildProcess {
 }
 
 async function measure({ load, serverPids, prepare }: Side, round: Round): Promise<Result> {
-  const ask = async (message: Round | 'run'): Promise<Spent> => {
+  const invoke = async (message: Round | 'run'): Promise<Spent> => {
     const ended = new AbortController()
     load.send(message)
     const died = once(load, 'exit', ended).then(() => Promise.reject(new Error('a load ended')))
@@ -60,9 +60,9 @@ async function measure({ load, serverPids, prepare }: Side, round: Round): Promi
   }
   const serverMs = (): number => serverPids.reduce((sum, pid) => sum + cpuSeconds(pid) * 1_000, 0)
   await prepare(round.queue)
-  await ask(round)
+  await invoke(round)
   const beforeMs = serverMs()
-  return { ...(await ask('run')), serverCpuMs: serverMs() - beforeMs }
+  return { ...(await invoke('run')), serverCpuMs: serverMs() - beforeMs }
 }
 
 async function compare(sides: readonly [Side, Side], isBulk: boolean): Promise<void> {

@@ -101,7 +101,7 @@ async function theirs(version: string): Promise<Broker> {
 }
 
 /** Sends a request, and retries while the broker reports that it is busy. */
-async function ask(
+async function invoke(
   code: number,
   fields: Record<string, string>,
   body: Buffer | null = null
@@ -116,7 +116,7 @@ async function ask(
 }
 
 async function createTopic(topic: string, attributes: string): Promise<void> {
-  await ask(RequestCode.UPDATE_AND_CREATE_TOPIC, {
+  await invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, {
     topic,
     defaultTopic: 'TBW102',
     readQueueNums: '4',
@@ -160,13 +160,13 @@ async function subscribe(): Promise<void> {
       liteTopicSet: Array.from({ length: Math.min(each, lites - from) }, (_, i) => nameOf(from + i))
     })
     const body = LiteSubscriptionCtlRequestBody.encode({ subscriptionSet: [change] })
-    await ask(RequestCode.LITE_SUBSCRIPTION_CTL, {}, body)
+    await invoke(RequestCode.LITE_SUBSCRIPTION_CTL, {}, body)
   }
 }
 
 /** Returns the number of bytes that a client gets. */
 async function pop(client: number): Promise<number> {
-  const { body } = await ask(RequestCode.POP_LITE_MESSAGE, {
+  const { body } = await invoke(RequestCode.POP_LITE_MESSAGE, {
     clientId: `client-${client}`,
     consumerGroup: GROUP,
     topic: PARENT,
@@ -250,7 +250,7 @@ try {
   const attributes = new Map([['+lite.bind.topic', PARENT]])
   const group = SubscriptionGroupConfig.of({ groupName: GROUP, attributes })
   const body = SubscriptionGroupConfig.encode(group)
-  await ask(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, body)
+  await invoke(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, body)
 
   if (options.sends) await fill(PARENT)
   else await compareMemory()

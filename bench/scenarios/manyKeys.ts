@@ -63,7 +63,7 @@ const { clock, network } = platform
 const tool = new RemotingClient({ clock, network, logger: silentLogger })
 let address = ''
 
-async function ask(
+async function invoke(
   code: number,
   fields: Record<string, string | number>,
   body: Buffer | null = null
@@ -78,8 +78,8 @@ async function ask(
 async function createTopics(): Promise<void> {
   await untilServed(tool, [address], PLAIN, TIMEOUT_MS)
   const queues = { readQueueNums: QUEUES, writeQueueNums: QUEUES, perm: 6 }
-  await ask(RequestCode.UPDATE_AND_CREATE_TOPIC, { topic: PLAIN, ...queues })
-  await ask(RequestCode.UPDATE_AND_CREATE_TOPIC, {
+  await invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, { topic: PLAIN, ...queues })
+  await invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, {
     topic: KEYED,
     ...queues,
     attributes: '+order.by=KEY'
@@ -107,7 +107,7 @@ async function pop(maxMsgNums: number, acknowledges: boolean): Promise<number> {
   const of = { consumerGroup: GROUP, topic: KEYED }
   const times = { invisibleTime: 3_600_000, pollTime: 0, bornTime: 0 }
   const fields = { ...of, ...times, queueId: -1, maxMsgNums, initMode: 0, order: 'true' }
-  const response = (await ask(RequestCode.POP_MESSAGE, fields)).extFields!
+  const response = (await invoke(RequestCode.POP_MESSAGE, fields)).extFields!
   const queues = parsePopInfo(response['startOffsetInfo']!, response['msgOffsetInfo']!)
   const handle = { ...of, ...times, retry: '0', reviveQueueId: POP_ORDER_REVIVE_QUEUE }
   const acks = queues.map(({ queueId, startOffset, offsets }) => {
@@ -117,7 +117,7 @@ async function pop(maxMsgNums: number, acknowledges: boolean): Promise<number> {
     return { ...handle, queueId, startOffset, popTime: Number(response['popTime']), bits }
   })
   if (acknowledges && acks.length > 0)
-    await ask(
+    await invoke(
       RequestCode.BATCH_ACK_MESSAGE,
       {},
       BatchAckMessageRequestBody.encode({ brokerName: '', acks })

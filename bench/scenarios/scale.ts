@@ -57,7 +57,7 @@ const { clock, network } = platform
 const tool = new RemotingClient({ clock, network, logger: silentLogger })
 const filler = new Filler(tool, address, topics)
 
-async function ask(
+async function invoke(
   code: number,
   fields: Record<string, string> | null,
   body: Buffer | null = null,
@@ -84,7 +84,7 @@ async function sends(pid: string, to: string, seconds: number): Promise<Figures>
   const body = Buffer.alloc(BODY_BYTES, 'x')
   const one = (): Promise<RemotingCommand> => {
     const fields = sendFields('BenchmarkTest', 0, false, UNIQ_KEY)
-    return ask(RequestCode.SEND_MESSAGE_V2, fields, body, to)
+    return invoke(RequestCode.SEND_MESSAGE_V2, fields, body, to)
   }
   const tookUs: number[] = []
   for (const endMs = performance.now() + seconds * 1_000; performance.now() < endMs; ) {
@@ -113,7 +113,7 @@ async function sends(pid: string, to: string, seconds: number): Promise<Figures>
 async function makeGroups(): Promise<void> {
   for (let i = 0; i < groups; i++) {
     const body = Buffer.from(JSON.stringify({ groupName: `group-${i}` }))
-    await ask(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, body)
+    await invoke(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, body)
   }
 }
 
@@ -165,7 +165,7 @@ async function main(): Promise<void> {
 
   print(`make ${topics} topics × ${QUEUES} queues, ms`, await timed(() => filler.createTopics()))
   print(`make ${groups} groups, ms`, await timed(makeGroups))
-  const table = await ask(RequestCode.GET_ALL_TOPIC_CONFIG, null)
+  const table = await invoke(RequestCode.GET_ALL_TOPIC_CONFIG, null)
   print('table of topics, as registered, KiB', Math.round((table.body?.length ?? 0) / 1_024))
   print('memory of the broker, MiB', residentMb(pid))
   print('memory of the name server, MiB', residentMb(full.namesrvPid))

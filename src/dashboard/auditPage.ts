@@ -95,7 +95,10 @@ ${table<AuditEvent>(
       of: ({ account, onBehalfOf: user }) => (user ? `${account} (${user})` : account)
     },
     { title: 'Address', of: ({ address }) => address },
-    { title: 'Command', of: ({ action, details = '' }) => html`${action} <code class="long">${details}</code>` },
+    {
+      title: 'Command',
+      of: ({ action, details = '' }) => html`${action} <code class="long">${details}</code>`
+    },
     { title: 'Resource', of: ({ resource }) => resource },
     { title: 'Outcome', of: outcomeText },
     { title: 'Broker', of: ({ server }) => server }

@@ -281,7 +281,7 @@ t.test(
     const localAddress = '127.0.0.2'
     const socket = connectTcp({ host: '127.0.0.1', port: teams.proxy.remotingPort, localAddress })
     t.teardown(() => socket.destroy())
-    const ask = async (code: number, fields: Record<string, string>): Promise<string> => {
+    const invoke = async (code: number, fields: Record<string, string>): Promise<string> => {
       const asked = request(code, fields)
       signRequest(asked, keysOf('alice'))
       for (const part of [encodeCommand(asked)].flat()) socket.write(part)
@@ -290,10 +290,14 @@ t.test(
       )
     }
     const foreign = { topic: 'B', queueId: '0' }
-    t.match(await ask(RequestCode.GET_MAX_OFFSET, foreign), 'Topic:B from 127.0.0.2')
+    t.match(await invoke(RequestCode.GET_MAX_OFFSET, foreign), 'Topic:B from 127.0.0.2')
     await teams.allow('alice', 'Cluster:C', ['Get'])
-    t.match(await ask(CHECK_ACCESS, { client: '10.0.0.1:1' }), 'no permission', 'nor can it choose')
-    t.match(await ask(RequestCode.GET_MAX_OFFSET, foreign), 'Topic:B from 127.0.0.2')
+    t.match(
+      await invoke(CHECK_ACCESS, { client: '10.0.0.1:1' }),
+      'no permission',
+      'nor can it choose'
+    )
+    t.match(await invoke(RequestCode.GET_MAX_OFFSET, foreign), 'Topic:B from 127.0.0.2')
   }
 )
 
@@ -326,7 +330,7 @@ t.test('a proxy checks clients by its own settings, although brokers do not', as
     ...keysOf('alice')
   })
   await got.reach(2)
-  const ask = (keys: object, code: number, fields: Record<string, string | number>) => {
+  const invoke = (keys: object, code: number, fields: Record<string, string | number>) => {
     const options = resolveOptions({ nameServers, ...keys })
     const instance = new ClientInstance(options, { producerGroups: [], consumer: null })
     return instance.caller
@@ -334,13 +338,13 @@ t.test('a proxy checks clients by its own settings, although brokers do not', as
       .finally(() => instance.close())
   }
   const sent = { a: 'P', b: 'B', c: 'TBW102', d: 1, e: 0, f: 0, g: 0, h: 0 }
-  await t.rejects(ask({}, RequestCode.SEND_MESSAGE_V2, sent), /username cannot be null/)
+  await t.rejects(invoke({}, RequestCode.SEND_MESSAGE_V2, sent), /username cannot be null/)
   const forged = { accessKey: 'bob', secretKey: 'guessed' }
-  await t.rejects(ask(forged, RequestCode.SEND_MESSAGE_V2, sent), /check signature failed/)
-  await t.rejects(ask(keysOf('alice'), RequestCode.SEND_MESSAGE_V2, sent), /no permission/)
-  await t.resolves(ask(keysOf('bob'), RequestCode.SEND_MESSAGE_V2, sent))
+  await t.rejects(invoke(forged, RequestCode.SEND_MESSAGE_V2, sent), /check signature failed/)
+  await t.rejects(invoke(keysOf('alice'), RequestCode.SEND_MESSAGE_V2, sent), /no permission/)
+  await t.resolves(invoke(keysOf('bob'), RequestCode.SEND_MESSAGE_V2, sent))
   const { physicalOffset: offset } = parseOffsetMessageId(foreign.offsetMessageId)!
-  const view = ask(keysOf('alice'), RequestCode.VIEW_MESSAGE_BY_ID, { topic: 'A', offset })
+  const view = invoke(keysOf('alice'), RequestCode.VIEW_MESSAGE_BY_ID, { topic: 'A', offset })
   await t.rejects(view, /no permission/, 'the message decides')
   await t.resolves(direct.send({ topic: 'B', body: 'still' }))
 

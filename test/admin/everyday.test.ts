@@ -201,25 +201,27 @@ t.test('mqadmin for every day (1 broker)', async t => {
 
   t.test('clusters have names', async t => {
     const env = { NAMESRV_ADDR: '' }
-    const ask = (...argv: string[]): Promise<Ran> => run(argv, { env })
-    t.match(await ask('topicList'), { status: 1, err: /mqadmin context/ })
-    t.match(await ask('context', 'here'), { status: 1, err: /no context here/ })
-    t.match(await ask('context', 'here', '-n', cluster.nameServer), {
+    const invoke = (...argv: string[]): Promise<Ran> => run(argv, { env })
+    t.match(await invoke('topicList'), { status: 1, err: /mqadmin context/ })
+    t.match(await invoke('context', 'here'), { status: 1, err: /no context here/ })
+    t.match(await invoke('context', 'here', '-n', cluster.nameServer), {
       status: 0,
       out: /now use here/
     })
-    t.match(await ask('context', 'far', '-n', '127.0.0.1:1', '-a', 'me', '-s', 'x'), { status: 0 })
-    t.match(await ask('topicList'), { status: 1 })
-    t.match(await ask('topicList', '--context', 'here'), { status: 0 })
-    t.match(await ask('context', 'here'), { status: 0 })
-    t.match(await ask('topicList'), { status: 0 })
-    t.match((await ask('context')).out, /^\* here +127/m)
-    t.strictSame(JSON.parse((await ask('context', '--format', 'json')).out), [
+    t.match(await invoke('context', 'far', '-n', '127.0.0.1:1', '-a', 'me', '-s', 'x'), {
+      status: 0
+    })
+    t.match(await invoke('topicList'), { status: 1 })
+    t.match(await invoke('topicList', '--context', 'here'), { status: 0 })
+    t.match(await invoke('context', 'here'), { status: 0 })
+    t.match(await invoke('topicList'), { status: 0 })
+    t.match((await invoke('context')).out, /^\* here +127/m)
+    t.strictSame(JSON.parse((await invoke('context', '--format', 'json')).out), [
       { name: 'here', nameServers: cluster.nameServer, selected: true },
       { name: 'far', nameServers: '127.0.0.1:1', selected: false }
     ])
-    t.match(await ask('context', 'here', '-d'), { status: 0 })
-    t.notMatch((await ask('context')).out, /here/)
+    t.match(await invoke('context', 'here', '-d'), { status: 0 })
+    t.notMatch((await invoke('context')).out, /here/)
   })
 
   t.test('the shell completes commands and options', async t => {

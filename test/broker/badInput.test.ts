@@ -68,7 +68,7 @@ t.test('invalid input closes at most its own connection', async t => {
 
   t.test('headers with missing, endless and senseless fields', async t => {
     for (const code of [...Object.values(RequestCode).filter(one => one < 30_000), -1, 30_000]) {
-      const response = await client.ask(
+      const response = await client.invoke(
         code,
         { topic: 'x'.repeat(5_000), queueId: 'NaN' },
         Buffer.from('{{{')

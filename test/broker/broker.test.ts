@@ -11,7 +11,7 @@ t.test('a broker that starts again has everything it had', async t => {
   await client.send('Kept', 'one')
   await client.send('Kept', 'two', { props: { DELAY: '1' } })
   await client.send('Fewer', 'of a level that is no more', { props: { DELAY: '2' } })
-  await client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, {
+  await client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, {
     consumerGroup: 'G',
     topic: 'Kept',
     queueId: 0,
@@ -28,7 +28,7 @@ t.test('a broker that starts again has everything it had', async t => {
     'delivered after the restart'
   )
   t.equal((await client.read('Kept', 0))[0]?.body.toString(), 'one')
-  const offset = await client.ask(RequestCode.QUERY_CONSUMER_OFFSET, {
+  const offset = await client.invoke(RequestCode.QUERY_CONSUMER_OFFSET, {
     consumerGroup: 'G',
     topic: 'Kept',
     queueId: 0

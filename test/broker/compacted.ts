@@ -8,10 +8,10 @@ export const smallSegments: Settings = { mappedFileSizeCommitLog: String(SEGMENT
 
 /** A client of compacted topics with one queue. */
 export class TableClient extends PopClient {
-  create(topic: string, more = ''): ReturnType<PopClient['ask']> {
+  create(topic: string, more = ''): ReturnType<PopClient['invoke']> {
     const queues = { readQueueNums: 1, writeQueueNums: 1, perm: 6 }
     const attributes = `+cleanup.policy=COMPACTION,${more}`
-    return this.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, { topic, ...queues, attributes })
+    return this.invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, { topic, ...queues, attributes })
   }
 
   /** Sends pairs such as `a=1`; `a=` deletes. Throws if one is rejected. */

@@ -22,7 +22,7 @@ async function must(response: Promise<{ code: number; remark: string | null }>):
 
 const group = SubscriptionGroupConfig.of({ groupName: 'G', retryMaxTimes: 3 })
 await must(
-  client.ask(
+  client.invoke(
     RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP,
     null,
     SubscriptionGroupConfig.encode(group)
@@ -34,7 +34,7 @@ for (let at = 0; at < COUNT; at++) {
 }
 for (const [queueId, commitOffset] of [5, 7].entries()) {
   const fields = { consumerGroup: 'G', topic: 'Plain', queueId, commitOffset }
-  await must(client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, fields))
+  await must(client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, fields))
 }
 await must(client.send('Popped', 'popped', { queueId: 0 }))
 const popped = await client.popped('Popped', { invisibleMs: INVISIBLE_MS })

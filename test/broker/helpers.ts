@@ -183,13 +183,15 @@ export async function until(condition: () => boolean, timeoutMs = TIMEOUT_MS): P
 }
 
 /** Polls every 20 ms. Resolves to the first truthy result. */
-export async function eventually<T>(ask: () => Promise<T | null | undefined | false>): Promise<T> {
+export async function eventually<T>(
+  invoke: () => Promise<T | null | undefined | false>
+): Promise<T> {
   for (const endMs = performance.now() + TIMEOUT_MS; performance.now() < endMs; ) {
-    const response = await ask()
+    const response = await invoke()
     if (response) return response
     await new Promise(resolve => setTimeout(resolve, 20))
   }
-  throw new Error(`not within ${TIMEOUT_MS} ms: ${ask}`)
+  throw new Error(`not within ${TIMEOUT_MS} ms: ${invoke}`)
 }
 
 interface PullOptions {
@@ -238,7 +240,7 @@ export class TestClient {
     return command
   }
 
-  ask(
+  invoke(
     code: number,
     fields: Record<string, string | number | boolean> | null = null,
     body: Buffer | null = null,
@@ -281,7 +283,7 @@ export class TestClient {
     body: string | Buffer,
     given: Parameters<TestClient['sendFields']>[1] = {}
   ): Promise<RemotingCommand> {
-    return this.ask(
+    return this.invoke(
       RequestCode.SEND_MESSAGE_V2,
       this.sendFields(topic, given),
       typeof body === 'string' ? Buffer.from(body) : body
@@ -316,7 +318,7 @@ export class TestClient {
     offset: number,
     given: PullOptions = {}
   ): Promise<RemotingCommand> {
-    return this.ask(
+    return this.invoke(
       given.code ?? RequestCode.PULL_MESSAGE,
       this.pullFields(topic, queueId, offset, given)
     )
@@ -360,6 +362,6 @@ export class TestClient {
         ]
       })
     )
-    return this.ask(RequestCode.HEART_BEAT, null, body)
+    return this.invoke(RequestCode.HEART_BEAT, null, body)
   }
 }

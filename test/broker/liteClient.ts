@@ -55,7 +55,7 @@ export class LiteClient extends TestClient {
     fields: Record<string, string | number | boolean> = {},
     body: Buffer | null = null
   ): Promise<RemotingCommand> {
-    const response = await this.ask(code, fields, body)
+    const response = await this.invoke(code, fields, body)
     if (response.code !== 0) throw new Error(`${response.code} ${response.remark}`)
     return response
   }
@@ -70,7 +70,7 @@ export class LiteClient extends TestClient {
   change(change: Change): Promise<RemotingCommand> {
     const whole = { clientId: this.id, group: this.group, topic: 'P', ...change }
     const subscriptionSet = [LiteSubscription.of(whole)]
-    return this.ask(
+    return this.invoke(
       RequestCode.LITE_SUBSCRIPTION_CTL,
       {},
       LiteSubscriptionCtlRequestBody.encode({ subscriptionSet })
@@ -83,7 +83,7 @@ export class LiteClient extends TestClient {
   }
 
   popLite(given: { max?: number; invisibleMs?: number; pollMs?: number; attemptId?: string } = {}) {
-    return this.ask(
+    return this.invoke(
       RequestCode.POP_LITE_MESSAGE,
       {
         clientId: this.id,

@@ -13,7 +13,7 @@ t.test('commits, timers and pops leave the memory of the log reusable', async t 
   const { msgId, queueOffset } = (await client.send('T', 'committed', { props: half })).extFields!
   const kept = t.capture(blocks, 'keep', blocks.keep)
 
-  await client.ask(RequestCode.END_TRANSACTION, {
+  await client.invoke(RequestCode.END_TRANSACTION, {
     producerGroup: 'PG',
     tranStateTableOffset: queueOffset!,
     commitLogOffset: parseOffsetMessageId(msgId!)!.physicalOffset,

@@ -48,7 +48,7 @@ export interface PopDelivery {
 /** POP requests of a 5.x client. */
 export class PopClient extends TestClient {
   pop(topic: string, given: PopDelivery = {}): Promise<RemotingCommand> {
-    return this.ask(
+    return this.invoke(
       RequestCode.POP_MESSAGE,
       {
         consumerGroup: given.group ?? 'G',
@@ -82,7 +82,7 @@ export class PopClient extends TestClient {
   }
 
   ack(popped: Popped, group = 'G'): Promise<RemotingCommand> {
-    return this.ask(RequestCode.ACK_MESSAGE, {
+    return this.invoke(RequestCode.ACK_MESSAGE, {
       consumerGroup: group,
       topic: popped.realTopic,
       queueId: popped.queueId,
@@ -115,7 +115,7 @@ export class PopClient extends TestClient {
         }
       ]
     })
-    return this.ask(RequestCode.BATCH_ACK_MESSAGE, null, BatchAckMessageRequestBody.encode(body))
+    return this.invoke(RequestCode.BATCH_ACK_MESSAGE, null, BatchAckMessageRequestBody.encode(body))
   }
 
   async change(
@@ -124,7 +124,7 @@ export class PopClient extends TestClient {
     group = 'G',
     keepHandle = false
   ): Promise<Popped> {
-    const response = await this.ask(RequestCode.CHANGE_MESSAGE_INVISIBLETIME, {
+    const response = await this.invoke(RequestCode.CHANGE_MESSAGE_INVISIBLETIME, {
       consumerGroup: group,
       topic: popped.realTopic,
       queueId: popped.queueId,

@@ -160,7 +160,7 @@ t.test('0036-CONSUMER_SEND_MSG_BACK: what is stored is what the original stored'
   command.extFields = { ...command.extFields, offset: String(physicalOffset) }
   const peer = await RawPeer.connect(broker.server.port)
   t.teardown(() => peer.destroy())
-  const back = await peer.ask(command)
+  const back = await peer.invoke(command)
   t.equal(back.code, 0, back.remark ?? '')
   t.strictSame(fieldsOf(back), fieldsOf(exchange!.response!.header))
   const [scheduled] = await client.read('SCHEDULE_TOPIC_XXXX', 2)

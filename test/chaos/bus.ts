@@ -45,7 +45,7 @@ export class Bus {
   }
 
   /** Resolves with the reply of the subject's handler; rejects with its error text. */
-  async ask<T>(subject: string, request: object, timeoutMs: number): Promise<T> {
+  async invoke<T>(subject: string, request: object, timeoutMs: number): Promise<T> {
     const message = await this.#request(subject, json.encode(request), timeoutMs)
     const response = json.decode(message.data) as Response
     if ('error' in response) throw new Error(response.error)

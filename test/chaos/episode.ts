@@ -44,7 +44,7 @@ export interface EpisodePlan {
 /** A cluster of its own with empty disks: faults one after the other under load, then everything is read and judged. */
 export async function runEpisode(bus: Bus, plan: EpisodePlan): Promise<Episode> {
   const collector = <T>(request: CollectorRequest): Promise<T> =>
-    bus.ask<T>(Subject.collector, request, EVALUATE_TIMEOUT_MS)
+    bus.invoke<T>(Subject.collector, request, EVALUATE_TIMEOUT_MS)
   await collector({ op: 'open', file: plan.historyFile })
   const recorder = new Recorder(bus, 'conductor')
   plan.tell('a new cluster starts')

@@ -73,7 +73,7 @@ export class Scene {
   ): Promise<Scene> {
     const { episode, rate, smallDisks } = options
     const scene = new Scene(bus, recorder, random, options)
-    const opened = await bus.ask<OpenResponse>(
+    const opened = await bus.invoke<OpenResponse>(
       Subject.agent,
       {
         op: 'open',
@@ -122,11 +122,11 @@ export class Scene {
   }
 
   agent<T = null>(request: AgentRequest): Promise<T> {
-    return this.#bus.ask<T>(Subject.agent, request, ASK_TIMEOUT_MS)
+    return this.#bus.invoke<T>(Subject.agent, request, ASK_TIMEOUT_MS)
   }
 
   load<T = null>(request: LoadRequest): Promise<T> {
-    return this.#bus.ask<T>(Subject.load, request, ASK_TIMEOUT_MS)
+    return this.#bus.invoke<T>(Subject.load, request, ASK_TIMEOUT_MS)
   }
 
   makeTopic(topic: string, queues: number): Promise<void> {

@@ -10,7 +10,7 @@ export class StatusLine {
   readonly #startMs = sharedNowMs()
   readonly #live = process.stdout.isTTY
   readonly #timer: NodeJS.Timeout
-  #ask: (() => Promise<LoadCounts>) | null = null
+  #invoke: (() => Promise<LoadCounts>) | null = null
   #what = ''
   #counts: LoadCounts | null = null
   #rate = 0
@@ -24,8 +24,8 @@ export class StatusLine {
     process.stdout.write(`${this.#live ? '\r\x1b[K' : ''}${this.#clock()} ${what}\n`)
   }
 
-  watch(ask: (() => Promise<LoadCounts>) | null): void {
-    this.#ask = ask
+  watch(invoke: (() => Promise<LoadCounts>) | null): void {
+    this.#invoke = invoke
   }
 
   end(): void {
@@ -34,8 +34,8 @@ export class StatusLine {
   }
 
   async #refresh(): Promise<void> {
-    if (!this.#live || this.#ask === null) return
-    const counts = await this.#ask().catch(() => null)
+    if (!this.#live || this.#invoke === null) return
+    const counts = await this.#invoke().catch(() => null)
     if (counts === null) return
     const before = this.#counts?.acknowledged ?? 0
     this.#rate = Math.max(0, ((counts.acknowledged - before) * SECOND_MS) / REFRESH_MS)

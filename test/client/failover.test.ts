@@ -111,10 +111,10 @@ t.test('requests, times and shared queues outlive a leader (3 brokers)', thoroug
     }
     return found
   }
-  const ask = async (body: string): Promise<string> =>
+  const invoke = async (body: string): Promise<string> =>
     (await producer.request({ topic: 'Asked', body }, { timeoutMs: TIMEOUT_MS })).body.toString()
 
-  t.equal(await ask('before'), 'before')
+  t.equal(await invoke('before'), 'before')
   await producer.send({ topic: 'Timed', body: 'soon', delayMs: 2_000 })
   const far = await producer.send({ topic: 'Timed', body: 'far', delayMs: 3_600_000 })
   const early = Array.from({ length: 10 }, (_, i) => `early ${i}`)
@@ -122,7 +122,7 @@ t.test('requests, times and shared queues outlive a leader (3 brokers)', thoroug
   t.strictSame(new Set(await read(10)), new Set(early))
 
   await cluster.kill(leader)
-  t.equal(await ask('after'), 'after', 'the reply finds its way from the new leader')
+  t.equal(await invoke('after'), 'after', 'the reply finds its way from the new leader')
   t.equal(await producer.recall('Timed', far.recallHandle!), far.messageId)
   t.strictSame(await timed.reach(1), ['soon'])
   const late = Array.from({ length: 10 }, (_, i) => `late ${i}`)

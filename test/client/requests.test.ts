@@ -7,7 +7,7 @@ t.test('with one broker', async t => {
 
   t.test('a request gets the reply of its consumer', async t => {
     await cluster.topic('Asked', 2)
-    const asker = await producerOf(t, cluster, { group: 'Askers' })
+    const requester = await producerOf(t, cluster, { group: 'Askers' })
     const responder = await producerOf(t, cluster, { group: 'Answerers' })
     const { got } = await consume(t, cluster, 'Asked', {
       listener: async ([message]) => {
@@ -18,7 +18,7 @@ t.test('with one broker', async t => {
     })
     const replies = await Promise.all(
       ['a', 'b', 'c'.repeat(100)].map(body =>
-        asker.request({ topic: 'Asked', body }, { timeoutMs: TIMEOUT_MS })
+        requester.request({ topic: 'Asked', body }, { timeoutMs: TIMEOUT_MS })
       )
     )
     const [, , long] = replies
@@ -29,25 +29,25 @@ t.test('with one broker', async t => {
     t.equal(long!.body.toString(), `${'c'.repeat(100)}!`.repeat(100), 'compressed on its way')
     t.match(long!.topic, /_REPLY_TOPIC$/)
     const silent = { topic: 'Asked', body: 'x', tag: 'silence' }
-    const ask = (): Promise<Error> =>
-      asker.request(silent, { timeoutMs: 200 }).then(
+    const invoke = (): Promise<Error> =>
+      requester.request(silent, { timeoutMs: 200 }).then(
         () => new Error('it was answered'),
         (thrown: Error) => thrown
       )
-    let error = await ask()
+    let error = await invoke()
     // A busy broker may not even store the request in time.
-    while (error.message.includes('did not respond')) error = await ask()
+    while (error.message.includes('did not respond')) error = await invoke()
     t.match(error, {
       code: 'TIMEOUT',
       message: /no reply to the request to Asked within 200 ms/
     })
     const noRequest = { ...long!, properties: new Map() }
     await t.rejects(responder.reply(noRequest, 'x'), { code: 'BAD_ARGUMENT' })
-    const waiting = asker.request({ ...silent, body: 'last' }, { timeoutMs: TIMEOUT_MS })
+    const waiting = requester.request({ ...silent, body: 'last' }, { timeoutMs: TIMEOUT_MS })
     const closed = t.rejects(waiting, { code: 'CLOSED' })
     // Not by their number: the question before may have been stored never, or several times.
     await until(() => got.items.some(({ body }) => String(body) === 'last'))
-    await asker.close()
+    await requester.close()
     await closed
   })
 })

@@ -67,10 +67,10 @@ t.test('a group that was there before its topic gets all messages', async t => {
   t.test('a deleted group is forgotten', async t => {
     await (await consume(t, cluster, 'Late', last)).consumer.close()
     const client = new TestClient(t, cluster.leader().address)
-    await client.ask(RequestCode.DELETE_SUBSCRIPTIONGROUP, { groupName: 'G_Late' })
+    await client.invoke(RequestCode.DELETE_SUBSCRIPTIONGROUP, { groupName: 'G_Late' })
     await fill('Late')
     const asked = { consumerGroup: 'G_Late', topic: 'Late', queueId: 0 }
-    t.match((await client.ask(RequestCode.QUERY_CONSUMER_OFFSET, asked)).remark, /Not found/)
+    t.match((await client.invoke(RequestCode.QUERY_CONSUMER_OFFSET, asked)).remark, /Not found/)
   })
 })
 

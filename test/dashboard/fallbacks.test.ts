@@ -27,10 +27,10 @@ async function fill(raw: PopClient, cluster: Cluster): Promise<string[]> {
   const stored = await raw.read('Orders', 0)
   for (const [n, delayLevel] of [-1, 18].entries()) {
     const offset = stored[n]!.physicalOffset
-    await raw.ask(RequestCode.CONSUMER_SEND_MSG_BACK, { group: 'G', offset, delayLevel })
+    await raw.invoke(RequestCode.CONSUMER_SEND_MSG_BACK, { group: 'G', offset, delayLevel })
   }
   const commit = { consumerGroup: 'G', topic: 'Orders', queueId: 0, commitOffset: 2 }
-  await raw.ask(RequestCode.UPDATE_CONSUMER_OFFSET, commit)
+  await raw.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, commit)
   await cluster.leader().store.offsets.awaitApplied()
   await Promise.all(['%DLQ%G', '%RETRY%G'].map(topic => cluster.topic(topic, 1)))
   return ids

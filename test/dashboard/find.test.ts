@@ -57,7 +57,7 @@ t.test('a search resumes where it stopped, and reports what it skipped', async t
   t.strictSame(rows.map(({ text }) => text).sort(), ['B', 'C1'])
   t.match(await console.json<Found>('/find?q=many'), { rows: { length: 20 }, hasMore: true })
   await raw.heartbeat('G', { B: {} })
-  await raw.ask(RequestCode.UPDATE_CONSUMER_OFFSET, {
+  await raw.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, {
     consumerGroup: 'G',
     topic: 'B',
     queueId: 0,
@@ -131,10 +131,10 @@ t.test("a group's pages count what its lag leaves out, and escape it", async t =
   const { msgId } = (await raw.send('Orders', '1', { props: { UNIQ_KEY: 'A' } })).extFields!
   await broker.groups.ensure('jms')
   const start = { consumerGroup: 'jms', topic: 'Orders', queueId: 0, commitOffset: 0 }
-  await raw.ask(RequestCode.UPDATE_CONSUMER_OFFSET, start)
+  await raw.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, start)
   await broker.store.offsets.awaitApplied()
   t.match(await text(`/messages/${msgId}`), 'No members connected')
-  await raw.ask(RequestCode.NOTIFICATION, { ...start, pollTime: 40_000, bornTime: 0 })
+  await raw.invoke(RequestCode.NOTIFICATION, { ...start, pollTime: 40_000, bornTime: 0 })
   t.notMatch(await text(`/messages/${msgId}`), 'No members connected')
   platform.advance(51_000)
   t.match(await text(`/messages/${msgId}`), 'No members connected')
@@ -164,10 +164,10 @@ t.test("one user's searches run sequentially, and block no other user", async t 
     }
     return search(topic, key, max)
   }
-  const many = Array.from({ length: 65 }, () => shop.ask(FIND_MESSAGES, { key: 'slow' }))
+  const many = Array.from({ length: 65 }, () => shop.invoke(FIND_MESSAGES, { key: 'slow' }))
   t.equal((await Promise.race(many)).code, ResponseCode.SYSTEM_BUSY)
   await until(() => begun > 0)
-  t.equal((await operator.ask(FIND_MESSAGES, { key: 'k' })).code, ResponseCode.SUCCESS)
+  t.equal((await operator.invoke(FIND_MESSAGES, { key: 'k' })).code, ResponseCode.SUCCESS)
   t.equal(begun, 1)
   held.add(null)
   t.equal((await Promise.all(many)).filter(({ code }) => code === 0).length, 64)

@@ -75,7 +75,12 @@ t.test("the console shows a message's outcome, and can act on it", async t => {
     return new Order(console, key)
   }
   const commit = (consumerGroup: string, topic: string, commitOffset: number) =>
-    raw.ask(RequestCode.UPDATE_CONSUMER_OFFSET, { consumerGroup, topic, queueId: 0, commitOffset })
+    raw.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, {
+      consumerGroup,
+      topic,
+      queueId: 0,
+      commitOffset
+    })
   const routed = async (topic: string): Promise<void> => {
     while (!(await admin.nameServers.topics()).includes(topic)) await pause(5)
   }
@@ -159,7 +164,7 @@ t.test("the console shows a message's outcome, and can act on it", async t => {
     await raw.pull('Push', 0, 0, { group: 'all' })
     t.match(await order.stateOf('all'), { state: 'running', remedies: { length: 0 } })
     const { physicalOffset: offset } = (await raw.read('Push', 0))[0]!
-    await raw.ask(RequestCode.CONSUMER_SEND_MSG_BACK, { group: 'all', offset, delayLevel: 18 })
+    await raw.invoke(RequestCode.CONSUMER_SEND_MSG_BACK, { group: 'all', offset, delayLevel: 18 })
     await Promise.all([commit('all', 'Push', 2), commit('tags', 'Push', 2)])
     t.strictSame(await states(), { all: 'retry', ...others })
     t.match(await other.stateOf('all'), { state: 'consumed' })
@@ -192,7 +197,7 @@ t.test("the console shows a message's outcome, and can act on it", async t => {
       const half = await producer.half('Later', key)
       const order = new Order(console, key)
       t.match(await order.stateOf('later'), { state: 'uncommitted' })
-      await producer.ask(RequestCode.END_TRANSACTION, { ...commitOf(half), commitOrRollback })
+      await producer.invoke(RequestCode.END_TRANSACTION, { ...commitOf(half), commitOrRollback })
       await order.reach('later', state)
     }
   })
@@ -253,7 +258,7 @@ t.test("the console shows a message's outcome, and can act on it", async t => {
     await raw.heartbeat('locker', { Locked: {} })
     const mqSet = [{ topic: 'Locked', brokerName: 'b', queueId: 0 }]
     const lock = LockBatchRequestBody.of({ consumerGroup: 'locker', clientId: raw.id, mqSet })
-    await raw.ask(RequestCode.LOCK_BATCH_MQ, null, LockBatchRequestBody.encode(lock))
+    await raw.invoke(RequestCode.LOCK_BATCH_MQ, null, LockBatchRequestBody.encode(lock))
     await raw.pull('Locked', 0, 0, { group: 'locker' })
     t.match(await first.stateOf('locker'), { state: 'running', isBlocking: true, client: raw.id })
     t.match(await second.stateOf('locker'), { state: 'behind', blockerId: (await first.row()).id })

@@ -25,7 +25,7 @@ t.test("addresses of RocketMQ's dashboard", async t => {
 
   t.test("scripts for RocketMQ's dashboard go on working", async t => {
     const console = await openConsole(t, cluster.nameServer)
-    const ask = async (path: string, options: RequestInit = {}): Promise<unknown> => {
+    const invoke = async (path: string, options: RequestInit = {}): Promise<unknown> => {
       // Many scripts send this header with every call.
       const headers = options.body === undefined ? { 'content-type': 'application/json' } : {}
       const response = (await (
@@ -35,7 +35,7 @@ t.test("addresses of RocketMQ's dashboard", async t => {
       return response.data
     }
     const post = (path: string, body: object): Promise<unknown> =>
-      ask(path, {
+      invoke(path, {
         method: 'POST',
         headers: { 'content-type': 'application/json' },
         body: JSON.stringify(body)
@@ -52,13 +52,13 @@ t.test("addresses of RocketMQ's dashboard", async t => {
     }
     t.equal(await post('/topic/createOrUpdate.do', topic), true)
     t.equal(await post('/topic/createOrUpdate.do', { ...topic, readQueueNums: 3 }), true, 'again')
-    t.match(await ask('/topic/examineTopicConfig.query?topic=Orders'), [
+    t.match(await invoke('/topic/examineTopicConfig.query?topic=Orders'), [
       { brokerNameList: ['b'], readQueueNums: 3, messageType: 'FIFO' }
     ])
     const group = { groupName: 'billing', consumeEnable: true, retryMaxTimes: 5, retryQueueNums: 1 }
     const given = { clusterNameList: ['C'], brokerNameList: [], subscriptionGroupConfig: group }
     t.equal(await post('/consumer/createOrUpdate.do', given), true)
-    t.match(await ask('/consumer/examineSubscriptionGroupConfig.query?consumerGroup=billing'), [
+    t.match(await invoke('/consumer/examineSubscriptionGroupConfig.query?consumerGroup=billing'), [
       { subscriptionGroupConfig: { retryMaxTimes: 5 } }
     ])
     const message = {
@@ -101,22 +101,22 @@ t.test("addresses of RocketMQ's dashboard", async t => {
     }
     t.equal(seen.length, bodies.length)
     t.strictSame(new Set(seen), new Set(bodies))
-    const [{ msgId }] = (await ask(
+    const [{ msgId }] = (await invoke(
       '/message/queryMessageByTopicAndKey.query?topic=Orders&key=k'
     )) as [{ msgId: string }]
-    t.match(await ask(`/message/viewMessage.query?topic=Orders&msgId=${msgId}`), {
+    t.match(await invoke(`/message/viewMessage.query?topic=Orders&msgId=${msgId}`), {
       messageView: { messageBody: 'hello', properties: { TAGS: 't' } }
     })
 
-    t.match(await ask('/cluster/list.query'), {
+    t.match(await invoke('/cluster/list.query'), {
       clusterInfo: { clusterAddrTable: { C: ['b'] } },
       brokerServer: { b: { 0: { putTps: String } } }
     })
-    t.match(await ask('/topic/stats.query?topic=Orders'), {
+    t.match(await invoke('/topic/stats.query?topic=Orders'), {
       offsetTable: { 'MessageQueue [topic=Orders, brokerName=b, queueId=0]': { minOffset: 0 } }
     })
-    t.match(await ask('/topic/route.query?topic=Orders'), { brokerDatas: [{ brokerName: 'b' }] })
-    const groups = (await ask('/consumer/groupList.query?skipSysGroup=true')) as object[]
+    t.match(await invoke('/topic/route.query?topic=Orders'), { brokerDatas: [{ brokerName: 'b' }] })
+    const groups = (await invoke('/consumer/groupList.query?skipSysGroup=true')) as object[]
     t.match(groups, [{ group: 'billing', count: 0 }])
     for (const queueId of [0, 1]) {
       const queue = { topic: 'Orders', brokerName: 'b', queueId }
@@ -125,7 +125,7 @@ t.test("addresses of RocketMQ's dashboard", async t => {
     const skip = { consumerGroupList: ['billing'], topic: 'Orders', resetTime: -1, force: true }
     t.match(await post('/consumer/skipAccumulate.do', skip), { billing: { status: true } })
     t.equal(await post('/topic/deleteTopic.do?topic=Orders', {}), true)
-    await t.rejects(ask('/topic/stats.query?topic=Orders'), /No topic Orders/)
+    await t.rejects(invoke('/topic/stats.query?topic=Orders'), /No topic Orders/)
     t.match(await console.json('/audit'), { rows: [{ action: 'deleteTopic' }] })
   })
 

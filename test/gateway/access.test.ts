@@ -11,7 +11,7 @@ const SEND = { kind: 'send', topic: 'Orders' } as const
 async function scene(updates: AccessUpdates | null, demands = {}) {
   const clock = new FakeClock()
   const broker = { changes: updates, refusal: null as string | null, answers: true }
-  const ask = async () => {
+  const invoke = async () => {
     if (!broker.answers) throw new Error('no broker answers')
     const fields = broker.refusal === null ? null : { refusal: broker.refusal }
     return response(
@@ -21,7 +21,7 @@ async function scene(updates: AccessUpdates | null, demands = {}) {
       broker.changes === null ? null : AccessUpdates.encode(broker.changes)
     )
   }
-  const check = new AccessCheck({ request: ask } as unknown as AnyBroker, clock, demands)
+  const check = new AccessCheck({ request: invoke } as unknown as AnyBroker, clock, demands)
   const lost: string[] = []
   const first = await new GrantedPermissions(check, claimant, reason =>
     lost.push(reason)

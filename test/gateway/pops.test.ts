@@ -20,14 +20,14 @@ interface Asked {
 /** Brokers whose responses the test controls. */
 function brokers() {
   const asked: Asked[] = []
-  const ask = (_: string, code: number, __: object, options: { body?: Buffer } = {}) =>
+  const invoke = (_: string, code: number, __: object, options: { body?: Buffer } = {}) =>
     new Promise(resolve =>
       asked.push({ code, body: options.body, answer: () => resolve({ extFields: {} }) })
     )
   const backend = {
     platform,
     logger: silentLogger,
-    caller: { request: ask },
+    caller: { request: invoke },
     leader: async () => 'leader'
   }
   return { asked, pops: new GatewayPops(backend as unknown as ClientInstance) }

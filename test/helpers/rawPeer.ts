@@ -59,7 +59,7 @@ export class RawPeer {
   }
 
   /** Sends a request and resolves to the response with the same opaque. */
-  async ask(command: RemotingCommand): Promise<RemotingCommand> {
+  async invoke(command: RemotingCommand): Promise<RemotingCommand> {
     this.send(command)
     const isResponse = (one: RemotingCommand): boolean =>
       one.opaque === command.opaque && (one.flag & 1) === 1

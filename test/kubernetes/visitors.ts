@@ -19,7 +19,7 @@ export async function visitMqtt(host: string, topic: string, account?: Account):
   const socket = account ? tls.connect(8883, host, ANY_SERVER) : net.connect(1883, host)
   const parser = mqttPacket.parser()
   socket.on('data', bytes => parser.parse(bytes))
-  const ask = (packet: mqttPacket.Packet, response: string): Promise<mqttPacket.Packet> =>
+  const invoke = (packet: mqttPacket.Packet, response: string): Promise<mqttPacket.Packet> =>
     new Promise((resolve, reject) => {
       socket.once('error', reject).once('close', () => reject(new Error(`MQTT: no ${response}`)))
       parser.on('packet', got => got.cmd === response && resolve(got))
@@ -28,10 +28,10 @@ export async function visitMqtt(host: string, topic: string, account?: Account):
   const login = account
     ? { username: account.accessKey, password: Buffer.from(account.secretKey) }
     : {}
-  await ask({ cmd: 'connect', clientId: 'visitor', keepalive: 60, ...login }, 'connack')
-  await ask({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic, qos: 0 }] }, 'suback')
+  await invoke({ cmd: 'connect', clientId: 'visitor', keepalive: 60, ...login }, 'connack')
+  await invoke({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic, qos: 0 }] }, 'suback')
   const flags = { qos: 0, dup: false, retain: false } as const
-  const got = await ask({ cmd: 'publish', topic, payload: 'hello', ...flags }, 'publish')
+  const got = await invoke({ cmd: 'publish', topic, payload: 'hello', ...flags }, 'publish')
   assert.equal(String((got as mqttPacket.IPublishPacket).payload), 'hello')
   socket.destroy()
 }

@@ -162,7 +162,7 @@ t.test('a running group is backed up, and restored as it was, to the last messag
   await fill(t, leader, 8)
   const client = new TestClient(t, leader.address)
   const commit = { consumerGroup: 'G', topic: 'T', queueId: 1, commitOffset: 77 }
-  t.equal((await client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, commit)).code, 0)
+  t.equal((await client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, commit)).code, 0)
   await until(() => leader.store.tables.consumerOffset('G', 'T', 1) === 77)
   t.match(await backup(), /^g: everything up to .*, \d\.\d MiB, of which \d\.\d MiB were new/)
   const first = await messages(leader.store)

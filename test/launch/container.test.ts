@@ -43,7 +43,7 @@ t.test('a container starts, adds, removes and stops brokers', async t => {
   const address = `127.0.0.1:${port}`
   const outsider = new TestClient(t, address)
   for (const code of [RequestCode.ADD_BROKER, RequestCode.REMOVE_BROKER])
-    t.equal((await outsider.ask(code)).code, ResponseCode.NO_PERMISSION)
+    t.equal((await outsider.invoke(code)).code, ResponseCode.NO_PERMISSION)
   const third = await fileOf('c')
   t.match(await mqadmin('addBroker', '-c', address, '-b', third), {
     status: 0,

@@ -119,11 +119,11 @@ t.test('disks that are not those of before', async t => {
       await group.boot('n1', 'n2')
       await waits(t, group, 'n1')
 
-      const ask = async (id: string, ...without: string[]): Promise<string> =>
+      const invoke = async (id: string, ...without: string[]): Promise<string> =>
         (await group.admin.brokers.raftForceRecover(group.address(id), without)).text
-      t.match(await ask('n2', 'n0'), /this node is intact and votes anyway/)
-      t.match(await ask('n1', 'n0', 'n2'), /not a majority.*see "Disaster"/)
-      t.match(await ask('n1', 'n9'), /n9 is not a voter; voters are n0, n1, n2/)
+      t.match(await invoke('n2', 'n0'), /this node is intact and votes anyway/)
+      t.match(await invoke('n1', 'n0', 'n2'), /not a majority.*see "Disaster"/)
+      t.match(await invoke('n1', 'n9'), /n9 is not a voter; voters are n0, n1, n2/)
       const argv = ['raftForceRecover', '-b', group.address('n1'), '-i', 'n0']
       const forced = await group.mqadmin(...argv)
       t.match(forced, { status: 0, text: /WARNING.*ONLY THEY HAVE WILL BE MISSING/s })

@@ -69,7 +69,7 @@ t.test('exportStore continues the queues of the old broker', thorough, async t =
   const body = 'x'.repeat(4_000)
   for (let i = 0; i < MESSAGES; i++) await client.send('Fill0', `${i} ${body}`, { queueId: i % 4 })
   const offset = { consumerGroup: 'fill_g', topic: 'Fill0', queueId: 1, commitOffset: 60 }
-  await client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, offset)
+  await client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, offset)
 
   const back = ['exportStore', '-s', root, '-b', broker.address]
   t.match(await mqadmin(...back), { status: 1, text: /was killed, or .*: start it once/ })
@@ -135,7 +135,7 @@ t.test('offsets that leapt at a fork are renumbered', async t => {
   const commits = { Early: end, AtGap: end + 1, Late: firstOffset + 2 }
   for (const [consumerGroup, commitOffset] of Object.entries(commits)) {
     const fields = { consumerGroup, topic: 'Parent', queueId: 0, commitOffset }
-    await client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, fields)
+    await client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, fields)
   }
   t.equal(store.queues.maxOffset('Parent', 0), firstOffset + 3)
   t.match(await mqadmin('exportStore', '-s', root, '-b', broker.address), { status: 0 })
@@ -159,7 +159,7 @@ t.test('light message queues are exported too', async t => {
     ['readers', 9],
     ['%LMQ%device', 8]
   ] as const)
-    await client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, {
+    await client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, {
       consumerGroup,
       topic: '%LMQ%a',
       queueId: 0,

@@ -6,7 +6,7 @@ import { serving, startBroker } from '../broker/helpers.ts'
 import { freePort } from '../helpers/freePorts.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'
 
-const ask = (port: number, path: string): Promise<[number, string]> =>
+const invoke = (port: number, path: string): Promise<[number, string]> =>
   new Promise((resolve, reject) => {
     get({ host: '127.0.0.1', port, path }, async response => {
       let body = ''
@@ -23,12 +23,12 @@ t.test('a broker responds to load balancers from startup on', async t => {
   const logger = new RecordingLogger()
   const server = await startProbes(settings, logger, () => started)
   t.teardown(() => server?.close())
-  t.strictSame(await ask(httpPort, '/live'), [200, 'running\n'])
-  t.strictSame(await ask(httpPort, '/leader'), [503, 'starting\n'])
+  t.strictSame(await invoke(httpPort, '/live'), [200, 'running\n'])
+  t.strictSame(await invoke(httpPort, '/leader'), [503, 'starting\n'])
   await serving(broker)
   started = broker
-  t.strictSame(await ask(httpPort, '/leader?from=here'), [200, 'leader\n'])
-  t.equal((await ask(httpPort, '/elsewhere'))[0], 404)
+  t.strictSame(await invoke(httpPort, '/leader?from=here'), [200, 'leader\n'])
+  t.equal((await invoke(httpPort, '/elsewhere'))[0], 404)
 
   t.equal(await startProbes(settings, logger, () => started), null)
   t.match(logger.lines, [

@@ -45,7 +45,7 @@ t.test('a proxy as a process', async t => {
 
   const given = { scheme: 3, addresses: [{ host: 'balancer', port: 443 }] }
   const routeAt = async (port: number) => {
-    const client = new RpcClient(port, 'asker')
+    const client = new RpcClient(port, 'requester')
     t.teardown(() => client.close())
     for (;;) {
       const topic = { name: 'SELF' }

@@ -63,16 +63,16 @@ t.test('a single broker', async t => {
   const supervisor = program.child.pid!
   const client = remotingClient(t)
   const address = `127.0.0.1:${port}`
-  const ask = (): Promise<unknown> =>
+  const invoke = (): Promise<unknown> =>
     client.invoke(address, request(RequestCode.GET_BROKER_RUNTIME_INFO), 20_000)
 
   await t.test('is started again after a crash, and its clients wait meanwhile', async t => {
-    await ask()
+    await invoke()
     const broker = brokerOf(supervisor)!
     process.kill(broker, 'SIGKILL')
     await program.says(/Restarted after a crash lastEnd="by SIGKILL"[\s\S]* boot success/)
     t.equal(await isRejected(port), false)
-    t.match(await ask(), { code: 0 })
+    t.match(await invoke(), { code: 0 })
     t.match(program.stderr, /^The broker ended by SIGKILL\. Restarting it in 0 ms\.$/m)
     t.not(brokerOf(supervisor), broker)
   })
@@ -81,7 +81,7 @@ t.test('a single broker', async t => {
     program.child.kill('SIGKILL')
     await program.ended
     const next = await start()
-    t.match(await ask(), { code: 0 })
+    t.match(await invoke(), { code: 0 })
     const broker = brokerOf(next.child.pid!)!
     process.kill(broker, 'SIGTERM')
     t.match(await next.ended, { status: 0, signal: null }, 'told to end itself, it stays down')

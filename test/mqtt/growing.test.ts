@@ -7,7 +7,7 @@ import { RequestCode } from '../../src/protocol/index.ts'
 import { backendOf, producerOf, startCluster, until } from '../client/cluster.ts'
 import { thorough } from '../helpers/needs.ts'
 import { RawPeer } from '../helpers/rawPeer.ts'
-import { ask, registration } from '../namesrv/helpers.ts'
+import { invoke, registration } from '../namesrv/helpers.ts'
 import { MqttClient, startGateway } from './mqttClient.ts'
 
 const SHARED = { share: 'crew', qos: 1, noLocal: false, retainAsPublished: false } as const
@@ -85,7 +85,7 @@ t.test("gateways leave RocketMQ's own brokers alone, and stay where their state 
   t.teardown(() => peer.destroy())
   const topics = { Mixed: {}, SELF_TEST_TOPIC: {} }
   const { fields, body } = registration({ id: 0, addr: b.nameServer, name: 'a', topics })
-  t.equal((await ask(peer, RequestCode.REGISTER_BROKER, fields, body)).code, 0)
+  t.equal((await invoke(peer, RequestCode.REGISTER_BROKER, fields, body)).code, 0)
 
   await b.admin.nameServers.putKv('LEDGERMQ_GATEWAYS', 'MQTT_GATEWAY', 'c')
   const { port } = await startGateway(t, b.nameServer)

@@ -77,7 +77,7 @@ export async function startNameServer(
 
 let opaque = 1_000
 
-export function ask(
+export function invoke(
   peer: RawPeer,
   code: number,
   fields: Record<string, string> | null = null,
@@ -85,7 +85,7 @@ export function ask(
 ): Promise<RemotingCommand> {
   const command = request(code, fields, typeof body === 'string' ? Buffer.from(body) : body)
   command.opaque = opaque++
-  return peer.ask(command)
+  return peer.invoke(command)
 }
 
 export interface BrokerClaim {
@@ -128,7 +128,7 @@ export function registration(claim: BrokerClaim): {
 
 export function register(peer: RawPeer, claim: BrokerClaim): Promise<RemotingCommand> {
   const { fields, body } = registration(claim)
-  return ask(peer, RequestCode.REGISTER_BROKER, fields, body)
+  return invoke(peer, RequestCode.REGISTER_BROKER, fields, body)
 }
 
 /**
@@ -136,7 +136,7 @@ export function register(peer: RawPeer, claim: BrokerClaim): Promise<RemotingCom
  * error code.
  */
 export async function seen(peer: RawPeer, topic: string): Promise<string> {
-  const response = await ask(peer, RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic })
+  const response = await invoke(peer, RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic })
   if (response.code !== 0) return `code ${response.code}`
   const { brokerDatas, queueDatas } = TopicRouteData.decode(response.body)
   const ids = [...brokerDatas[0]!.brokerAddrs].map(([id, addr]) => `${id}=${addr}`).join(' ')

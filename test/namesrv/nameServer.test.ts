@@ -18,7 +18,7 @@ import {
 import { FakeClock } from '../helpers/fakeClock.ts'
 import type { RawPeer } from '../helpers/rawPeer.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'
-import { ask, recorded, register, registration, seen, startNameServer } from './helpers.ts'
+import { invoke, recorded, register, registration, seen, startNameServer } from './helpers.ts'
 
 /** Leader 0, followers 2 and 3 as they were recorded, over one connection each. */
 async function replayRegistrations(connect: () => Promise<RawPeer>): Promise<RawPeer[]> {
@@ -28,7 +28,7 @@ async function replayRegistrations(connect: () => Promise<RawPeer>): Promise<Raw
     const peer = await connect()
     peer.write(Buffer.from(exchanges[n]!.request.frame, 'base64'))
     // A one-way registration has no response, so wait for that of a later request.
-    await ask(peer, RequestCode.GET_NAMESRV_CONFIG)
+    await invoke(peer, RequestCode.GET_NAMESRV_CONFIG)
     peers.push(peer)
   }
   return peers
@@ -53,7 +53,7 @@ t.test(
 
     const client = await connect()
     const registered = new Set(
-      TopicList.decode((await ask(client, RequestCode.GET_ALL_TOPIC_LIST_FROM_NAMESERVER)).body)
+      TopicList.decode((await invoke(client, RequestCode.GET_ALL_TOPIC_LIST_FROM_NAMESERVER)).body)
         .topicList
     )
     let compared = 0
@@ -87,7 +87,7 @@ t.test('all other recorded requests get the recorded responses', async t => {
   const brokers = await replayRegistrations(connect)
   const tool = await connect()
   const { topicList } = TopicList.decode(
-    (await ask(tool, RequestCode.GET_ALL_TOPIC_LIST_FROM_NAMESERVER)).body
+    (await invoke(tool, RequestCode.GET_ALL_TOPIC_LIST_FROM_NAMESERVER)).body
   )
   for (const name of [
     '0100-PUT_KV_CONFIG',
@@ -135,7 +135,9 @@ t.test(
     follower.destroy()
     await until(() => logger.messages('warn').length === 2)
     t.equal(await seen(client, 'T'), 'code 17')
-    const info = ClusterInfo.decode((await ask(client, RequestCode.GET_BROKER_CLUSTER_INFO)).body)
+    const info = ClusterInfo.decode(
+      (await invoke(client, RequestCode.GET_BROKER_CLUSTER_INFO)).body
+    )
     t.equal(info.clusterAddrTable.size + info.brokerAddrTable.size, 0)
   }
 )
@@ -180,7 +182,7 @@ t.test(
     t.equal(await seen(client, 'T'), '0=a:1 3=c:1 / perm 6 queues 4')
     await b.end()
     const heartbeat = { clusterName: 'C', brokerAddr: 'c:1', brokerName: 'b' }
-    t.equal((await ask(c, RequestCode.BROKER_HEARTBEAT, heartbeat)).code, 0)
+    t.equal((await invoke(c, RequestCode.BROKER_HEARTBEAT, heartbeat)).code, 0)
     clock.advance(95_000)
     t.equal(await seen(client, 'T'), '0=a:1 3=c:1 / perm 6 queues 4')
     clock.advance(5_000)
@@ -232,7 +234,7 @@ t.test('a cluster is renamed by restarting its brokers one by one', async t => {
   const { connect } = await startNameServer(t)
   const [leader, follower, client] = [await connect(), await connect(), await connect()]
   const clusters = async (): Promise<[string, string[]][]> => {
-    const response = await ask(client, RequestCode.GET_BROKER_CLUSTER_INFO)
+    const response = await invoke(client, RequestCode.GET_BROKER_CLUSTER_INFO)
     return [...ClusterInfo.decode(response.body).clusterAddrTable]
   }
   await register(leader, { id: 0, addr: 'a:1', cluster: 'Old', topics: { T: {} } })
@@ -240,7 +242,7 @@ t.test('a cluster is renamed by restarting its brokers one by one', async t => {
   t.strictSame(await clusters(), [['Old', ['b']]], 'the leader decides')
   await register(leader, { id: 0, addr: 'a:1', cluster: 'New', topics: { T: {} } })
   t.strictSame(await clusters(), [['New', ['b']]])
-  const route = await ask(client, RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'T' })
+  const route = await invoke(client, RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'T' })
   t.equal(TopicRouteData.decode(route.body).brokerDatas[0]?.cluster, 'New')
 })
 
@@ -302,15 +304,15 @@ t.test('write permission that was wiped stays wiped until the table changes', as
   const claim = { id: 0, addr: 'a:1', topics: { T: {}, U: {} } }
   await register(broker, claim)
   await register(other, { id: 0, addr: 'o:1', name: 'other', topics: { O: {} } })
-  const wiped = await ask(client, RequestCode.WIPE_WRITE_PERM_OF_BROKER, { brokerName: 'b' })
+  const wiped = await invoke(client, RequestCode.WIPE_WRITE_PERM_OF_BROKER, { brokerName: 'b' })
   t.same(wiped.extFields, { wipeTopicCount: '2' })
   await register(broker, claim)
   t.equal(await seen(client, 'T'), '0=a:1 / perm 4 queues 4')
   t.equal(await seen(client, 'O'), '0=o:1 / perm 6 queues 4')
-  const added = await ask(client, RequestCode.ADD_WRITE_PERM_OF_BROKER, { brokerName: 'b' })
+  const added = await invoke(client, RequestCode.ADD_WRITE_PERM_OF_BROKER, { brokerName: 'b' })
   t.same(added.extFields, { addTopicCount: '2' })
   t.equal(await seen(client, 'T'), '0=a:1 / perm 6 queues 4')
-  await ask(client, RequestCode.WIPE_WRITE_PERM_OF_BROKER, { brokerName: 'b' })
+  await invoke(client, RequestCode.WIPE_WRITE_PERM_OF_BROKER, { brokerName: 'b' })
   await register(broker, { ...claim, version: { counter: 2 } })
   t.equal(await seen(client, 'T'), '0=a:1 / perm 6 queues 4')
 })
@@ -348,7 +350,7 @@ t.test(
     const peer = await connect()
     const { fields, body } = registration({ id: 0, addr: 'a:1', topics: { T: {}, U: {} } })
     const wrong = { ...fields, bodyCrc32: '12345' }
-    const rejected = await ask(peer, RequestCode.REGISTER_BROKER, wrong, body)
+    const rejected = await invoke(peer, RequestCode.REGISTER_BROKER, wrong, body)
     t.same([rejected.code, rejected.remark], [1, 'crc32 not match'])
     const packed = encodePackedRegisterBrokerBody(RegisterBrokerBody.decode(body), 409)
     const sum = String(crc32(packed) & 0x7fff_ffff)
@@ -379,11 +381,11 @@ t.test(
     await peer.until(() => peer.received.some(one => one.opaque === 2))
     t.equal(await seen(peer, 'T'), '0=b:1 / perm 6 queues 4')
     const { topicList } = TopicList.decode(
-      (await ask(peer, RequestCode.GET_SYSTEM_TOPIC_LIST_FROM_NS)).body
+      (await invoke(peer, RequestCode.GET_SYSTEM_TOPIC_LIST_FROM_NS)).body
     )
     t.strictSame(topicList, ['C', 'b:1', 'c:1'])
     const bomb = deflateSync(Buffer.alloc(100_000_000))
-    const tooMuch = await ask(
+    const tooMuch = await invoke(
       peer,
       RequestCode.REGISTER_BROKER,
       { ...fields, compressed: 'true' },
@@ -399,7 +401,12 @@ t.test('invalid registrations get a response that names the field', async t => {
   const peer = await connect()
   const { fields, body } = registration({ id: 0, addr: 'a:1', topics: { T: {} } })
   const remarkOf = async (change: Record<string, string>, with_: Buffer | string = body) => {
-    const response = await ask(peer, RequestCode.REGISTER_BROKER, { ...fields, ...change }, with_)
+    const response = await invoke(
+      peer,
+      RequestCode.REGISTER_BROKER,
+      { ...fields, ...change },
+      with_
+    )
     return `${response.code} ${response.remark}`
   }
   t.match(await remarkOf({ brokerId: 'x' }), /^1 .*brokerId/)
@@ -407,7 +414,7 @@ t.test('invalid registrations get a response that names the field', async t => {
   t.match(await remarkOf({ brokerName: '' }), /^1 brokerName has 0 characters/)
   t.match(await remarkOf({ brokerAddr: 'a'.repeat(300) }), /^1 brokerAddr has 300 characters/)
   t.match(await remarkOf({}, '{"topicConfigSerializeWrapper":'), /^1 /)
-  const missing = await ask(peer, RequestCode.REGISTER_BROKER, { brokerName: 'b' }, body)
+  const missing = await invoke(peer, RequestCode.REGISTER_BROKER, { brokerName: 'b' }, body)
   t.match(missing.remark, /brokerId is missing/)
   t.equal(await seen(peer, 'T'), 'code 17')
 })
@@ -419,7 +426,7 @@ t.test('a broker learns whether its table is known', async t => {
   const version = { counter: 4, timestamp: 5, stateVersion: 6 }
   const query = async (asked: DataVersion): Promise<[string, DataVersion | null]> => {
     const body = DataVersion.encode(asked)
-    const response = await ask(peer, RequestCode.QUERY_DATA_VERSION, identity, body)
+    const response = await invoke(peer, RequestCode.QUERY_DATA_VERSION, identity, body)
     return [
       response.extFields!['changed']!,
       response.body === null ? null : DataVersion.decode(response.body)
@@ -454,7 +461,7 @@ t.test(
       topics: { plain: {}, far: {} }
     })
     const list = async (code: number, fields: Record<string, string> | null = null) =>
-      TopicList.decode((await ask(peer, code, fields)).body).topicList.sort()
+      TopicList.decode((await invoke(peer, code, fields)).body).topicList.sort()
     t.same(await list(RequestCode.GET_ALL_TOPIC_LIST_FROM_NAMESERVER), [
       'both',
       'far',
@@ -468,24 +475,24 @@ t.test(
     t.same(await list(RequestCode.GET_HAS_UNIT_SUB_TOPIC_LIST), ['both', 'sub'])
     t.same(await list(RequestCode.GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST), ['sub'])
     const system = TopicList.decode(
-      (await ask(peer, RequestCode.GET_SYSTEM_TOPIC_LIST_FROM_NS)).body
+      (await invoke(peer, RequestCode.GET_SYSTEM_TOPIC_LIST_FROM_NS)).body
     )
     t.same([system.topicList.sort(), system.brokerAddr], [['C', 'D', 'b', 'd'], 'a:1'])
 
-    await ask(peer, RequestCode.DELETE_TOPIC_IN_NAMESRV, { topic: 'plain', clusterName: 'C' })
+    await invoke(peer, RequestCode.DELETE_TOPIC_IN_NAMESRV, { topic: 'plain', clusterName: 'C' })
     t.equal(await seen(peer, 'plain'), '0=d:1 / perm 6 queues 4')
-    await ask(peer, RequestCode.DELETE_TOPIC_IN_NAMESRV, { topic: 'plain' })
+    await invoke(peer, RequestCode.DELETE_TOPIC_IN_NAMESRV, { topic: 'plain' })
     t.equal(await seen(peer, 'plain'), 'code 17')
 
     const queueDatas = [
       { brokerName: 'd', perm: 6, readQueueNums: 2, writeQueueNums: 2, topicSysFlag: 0 }
     ]
     const route = TopicRouteData.encode(TopicRouteData.of({ queueDatas }))
-    await ask(peer, RequestCode.REGISTER_TOPIC_IN_NAMESRV, { topic: 'made' }, route)
+    await invoke(peer, RequestCode.REGISTER_TOPIC_IN_NAMESRV, { topic: 'made' }, route)
     t.equal(await seen(peer, 'made'), '0=d:1 / perm 6 queues 2')
     queueDatas[0]!.brokerName = 'unknown'
     const unknown = TopicRouteData.encode(TopicRouteData.of({ queueDatas }))
-    await ask(peer, RequestCode.REGISTER_TOPIC_IN_NAMESRV, { topic: 'nowhere' }, unknown)
+    await invoke(peer, RequestCode.REGISTER_TOPIC_IN_NAMESRV, { topic: 'nowhere' }, unknown)
     t.equal(await seen(peer, 'nowhere'), 'code 17')
   }
 )
@@ -495,7 +502,7 @@ t.test('KV entries are durable when acknowledged, and survive a restart', async 
   const first = await startNameServer(t, { directory })
   const peer = await first.connect()
   const put = (namespace: string, key: string, value: string) =>
-    ask(peer, RequestCode.PUT_KV_CONFIG, { namespace, key, value })
+    invoke(peer, RequestCode.PUT_KV_CONFIG, { namespace, key, value })
   await Promise.all([
     put('n', 'k', 'v'),
     put('n', 'k2', 'ä'),
@@ -504,21 +511,21 @@ t.test('KV entries are durable when acknowledged, and survive a restart', async 
   ])
   const file = JSON.parse(readFileSync(`${directory}/kv/kvConfig.json`, 'utf8'))
   t.same(file, { configTable: { n: { k: 'v2', k2: 'ä' }, m: { k: 'w' } } })
-  await ask(peer, RequestCode.DELETE_KV_CONFIG, { namespace: 'n', key: 'k2' })
-  t.equal((await ask(peer, RequestCode.DELETE_KV_CONFIG, { namespace: 'x', key: 'k' })).code, 0)
-  const nameless = await ask(peer, RequestCode.PUT_KV_CONFIG, { key: 'k', value: 'v' })
+  await invoke(peer, RequestCode.DELETE_KV_CONFIG, { namespace: 'n', key: 'k2' })
+  t.equal((await invoke(peer, RequestCode.DELETE_KV_CONFIG, { namespace: 'x', key: 'k' })).code, 0)
+  const nameless = await invoke(peer, RequestCode.PUT_KV_CONFIG, { key: 'k', value: 'v' })
   t.same([nameless.code, nameless.remark], [1, 'namespace or key is null'])
   await first.stop()
 
   const second = await startNameServer(t, { directory })
   const again = await second.connect()
-  const get = (key: string) => ask(again, RequestCode.GET_KV_CONFIG, { namespace: 'n', key })
+  const get = (key: string) => invoke(again, RequestCode.GET_KV_CONFIG, { namespace: 'n', key })
   t.same((await get('k')).extFields, { value: 'v2' })
   const missing = await get('k2')
   t.same([missing.code, missing.remark], [22, 'No config item, Namespace: n Key: k2'])
-  const list = await ask(again, RequestCode.GET_KVLIST_BY_NAMESPACE, { namespace: 'm' })
+  const list = await invoke(again, RequestCode.GET_KVLIST_BY_NAMESPACE, { namespace: 'm' })
   t.same([...KVTable.decode(list.body).table], [['k', 'w']])
-  const none = await ask(again, RequestCode.GET_KVLIST_BY_NAMESPACE, { namespace: 'x' })
+  const none = await invoke(again, RequestCode.GET_KVLIST_BY_NAMESPACE, { namespace: 'x' })
   t.same([none.code, none.remark], [22, 'No config item, Namespace: x'])
   await second.stop()
 
@@ -537,7 +544,7 @@ t.test("brokers of 5.x learn of their group's members", async t => {
   ] as const)
     await register(peer, { id, addr, topics: { T: {} } })
   const fields = { clusterName: 'C', brokerName: 'b' }
-  const { code, body } = await ask(peer, RequestCode.GET_BROKER_MEMBER_GROUP, fields)
+  const { code, body } = await invoke(peer, RequestCode.GET_BROKER_MEMBER_GROUP, fields)
   t.equal(code, 0)
   t.equal(
     String(body),
@@ -550,18 +557,28 @@ t.test('routes include the topic order configuration when that is enabled', asyn
   const peer = await connect()
   await register(peer, { id: 0, addr: 'a:1', topics: { T: {} } })
   const order = { namespace: 'ORDER_TOPIC_CONFIG', key: 'T', value: 'b:4' }
-  await ask(peer, RequestCode.PUT_KV_CONFIG, order)
+  await invoke(peer, RequestCode.PUT_KV_CONFIG, order)
   const orderSeen = async () =>
     TopicRouteData.decode(
-      (await ask(peer, RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'T' })).body
+      (await invoke(peer, RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'T' })).body
     ).orderTopicConf
   t.equal(await orderSeen(), undefined)
-  const update = await ask(peer, RequestCode.UPDATE_NAMESRV_CONFIG, null, 'orderMessageEnable=true')
+  const update = await invoke(
+    peer,
+    RequestCode.UPDATE_NAMESRV_CONFIG,
+    null,
+    'orderMessageEnable=true'
+  )
   t.equal(update.code, 0)
   t.equal(await orderSeen(), 'b:4')
   const registered = await register(peer, { id: 0, addr: 'a:1', topics: { T: {} } })
   t.same([...KVTable.decode(registered.body).table], [['T', 'b:4']])
-  await ask(peer, RequestCode.UPDATE_NAMESRV_CONFIG, null, 'returnOrderTopicConfigToBroker=false')
+  await invoke(
+    peer,
+    RequestCode.UPDATE_NAMESRV_CONFIG,
+    null,
+    'returnOrderTopicConfigToBroker=false'
+  )
   t.equal((await register(peer, { id: 0, addr: 'a:1', topics: { T: {} } })).body, null)
 })
 
@@ -572,7 +589,7 @@ t.test(
     const { connect, directory } = await startNameServer(t, { logger })
     const peer = await connect()
     const update = async (body: string) => {
-      const response = await ask(peer, RequestCode.UPDATE_NAMESRV_CONFIG, null, body)
+      const response = await invoke(peer, RequestCode.UPDATE_NAMESRV_CONFIG, null, body)
       return `${response.code} ${response.remark ?? ''}`.trim()
     }
     t.equal(await update('enableTopicList=false\nstrange=1\n'), '0 strange: unknown setting')
@@ -583,7 +600,7 @@ t.test(
     )
     t.match(await update('useTLS=true'), '0 useTLS: no effect')
     t.equal(logger.lines.filter(line => line.fields['key'] === 'strange').length, 1)
-    const disabled = await ask(peer, RequestCode.GET_UNIT_TOPIC_LIST)
+    const disabled = await invoke(peer, RequestCode.GET_UNIT_TOPIC_LIST)
     t.same([disabled.code, disabled.remark], [1, 'disable'])
     for (const key of [
       'kvConfigPath',
@@ -601,7 +618,7 @@ t.test(
       await update('orderMessageEnable=true\nscanNotActiveBrokerInterval=soon'),
       '1 scanNotActiveBrokerInterval = soon: use a whole number from 100 to 3600000'
     )
-    const shown = (await ask(peer, RequestCode.GET_NAMESRV_CONFIG)).body!.toString()
+    const shown = (await invoke(peer, RequestCode.GET_NAMESRV_CONFIG)).body!.toString()
     t.match(shown, /^orderMessageEnable=false$/m)
     t.match(shown, /^enableTopicList=false$/m)
     t.match(shown, /^rocketmqHome=\/opt\/rmq$/m)
@@ -624,7 +641,7 @@ t.test('an unchanged large table is not parsed again, and a changed one is', asy
   t.match(await seen(peer, 'T7'), /perm 4/)
   await register(peer, changed)
   const identity = { brokerName: 'b', brokerAddr: 'a:1', clusterName: 'C', brokerId: '0' }
-  await ask(peer, RequestCode.UNREGISTER_BROKER, identity)
+  await invoke(peer, RequestCode.UNREGISTER_BROKER, identity)
   await register(peer, changed)
   t.match(await seen(peer, 'T7'), /^0=a:1.*perm 4/)
 })
@@ -643,12 +660,12 @@ t.test('concurrent setting changes share a write, and each is in the file', asyn
   const peers = await Promise.all(Array.from({ length: 20 }, () => connect()))
   const responses = await Promise.all(
     peers.map((peer, n) =>
-      ask(peer, RequestCode.UPDATE_NAMESRV_CONFIG, null, `waitSecondsForService=${n + 1}`)
+      invoke(peer, RequestCode.UPDATE_NAMESRV_CONFIG, null, `waitSecondsForService=${n + 1}`)
     )
   )
   t.ok(responses.every(response => response.code === 0))
   t.ok(writes >= 1 && writes < 20, `${writes} writes`)
-  const shown = (await ask(peers[0]!, RequestCode.GET_NAMESRV_CONFIG)).body!.toString()
+  const shown = (await invoke(peers[0]!, RequestCode.GET_NAMESRV_CONFIG)).body!.toString()
   const seconds = /^waitSecondsForService=(\d+)$/m.exec(shown)?.[1]
   const stored = readFileSync(`${directory}/namesrv.conf`, 'latin1')
   t.match(stored, new RegExp(`^waitSecondsForService=${seconds}$`, 'm'))
@@ -662,7 +679,7 @@ t.test('with needWaitForService, routes are served only after a delay', async t 
   })
   const peer = await connect()
   await register(peer, { id: 0, addr: 'a:1', topics: { T: {} } })
-  const early = await ask(peer, RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'T' })
+  const early = await invoke(peer, RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'T' })
   t.same([early.code, early.remark], [1, 'name server not ready'])
   clock.advance(45_000)
   t.equal(await seen(peer, 'T'), '0=a:1 / perm 6 queues 4')
@@ -678,11 +695,11 @@ t.test(
     await register(follower, { id: 2, addr: 'b:1', topics: { T: {} }, fields })
     t.equal(await seen(client, 'T'), '0=a:1 2=b:1 / perm 6 queues 4')
     const identity = { brokerName: 'b', brokerAddr: 'a:1', clusterName: 'C', brokerId: '0' }
-    await ask(leader, RequestCode.UNREGISTER_BROKER, identity)
+    await invoke(leader, RequestCode.UNREGISTER_BROKER, identity)
     t.equal(await seen(client, 'T'), '0=b:1 / perm 4 queues 4')
     await register(follower, { id: 2, addr: 'b:1', topics: { T: {}, U: {} }, fields })
     t.equal(await seen(client, 'U'), '0=b:1 / perm 4 queues 4')
-    const route = await ask(client, RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'T' })
+    const route = await invoke(client, RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'T' })
     const [data] = TopicRouteData.decode(route.body).brokerDatas
     t.same([data!.enableActingMaster, data!.zoneName], [true, 'z1'])
   }

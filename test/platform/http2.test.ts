@@ -137,15 +137,15 @@ t.test('large responses arrive beside small ones, with and without TLS', async t
   const { port, clock } = await serve(t, sized, { tls })
   for (const scheme of ['http', 'https']) {
     const session = connect(`${scheme}://127.0.0.1:${port}`, { rejectUnauthorized: false })
-    const ask = async (size: number): Promise<void> => {
+    const invoke = async (size: number): Promise<void> => {
       const stream = session.request({ size })
       const [[trailers], body] = await Promise.all([once(stream, 'trailers'), stream.toArray()])
       t.strictSame([Buffer.concat(body).length, trailers.end], [size, 'yes'], scheme)
     }
-    await Promise.all([3_000_000, 10, 0, 16_385].map(ask))
+    await Promise.all([3_000_000, 10, 0, 16_385].map(invoke))
     for (let i = 0; i < 3; i++) {
       clock.advance(IDLE_MS / 2 - 2_000)
-      await ask(1)
+      await invoke(1)
     }
     session.close()
   }

@@ -49,7 +49,7 @@ async function serve(t: Test, collect: () => Promise<readonly MetricFamily[]>): 
   return server.port
 }
 
-function ask(
+function invoke(
   port: number,
   path: string,
   headers: Record<string, string> = {}
@@ -73,15 +73,15 @@ t.test(
   'metrics are served in the text format of Prometheus, compressed when it may be',
   async t => {
     const port = await serve(t, async () => families)
-    const plain = await ask(port, '/metrics?x=1')
+    const plain = await invoke(port, '/metrics?x=1')
     t.equal(plain.status, 200)
     t.equal(plain.headers['content-type'], 'text/plain; version=0.0.4; charset=utf-8')
     t.ok(plain.body.toString().startsWith(text))
     t.match(plain.body.toString(), /^process_resident_memory_bytes \d+$/m)
-    const packed = await ask(port, '/', { 'accept-encoding': 'deflate, gzip;q=1' })
+    const packed = await invoke(port, '/', { 'accept-encoding': 'deflate, gzip;q=1' })
     t.equal(packed.headers['content-encoding'], 'gzip')
     t.ok(gunzipSync(packed.body).toString().startsWith(text))
-    t.equal((await ask(port, '/other')).status, 404)
+    t.equal((await invoke(port, '/other')).status, 404)
   }
 )
 
@@ -92,9 +92,9 @@ t.test('a failure is reported to the requester, and the next request is served',
     if (asked === 1) throw new Error('the disk is gone')
     return families
   })
-  const failed = await ask(port, '/metrics')
+  const failed = await invoke(port, '/metrics')
   t.strictSame([failed.status, failed.body.toString()], [500, 'the disk is gone'])
-  t.equal((await ask(port, '/metrics')).status, 200)
+  t.equal((await invoke(port, '/metrics')).status, 200)
 })
 
 t.test('requests at the same time are worked on one after the other', async t => {
@@ -106,7 +106,7 @@ t.test('requests at the same time are worked on one after the other', async t =>
     now -= 1
     return families
   })
-  const responses = await Promise.all(Array.from({ length: 8 }, () => ask(port, '/metrics')))
+  const responses = await Promise.all(Array.from({ length: 8 }, () => invoke(port, '/metrics')))
   t.ok(responses.every(({ status }) => status === 200))
   t.equal(most, 1)
 })

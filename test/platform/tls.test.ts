@@ -58,7 +58,7 @@ async function echo(
 }
 
 /** Resolves to the echo of `sent`, or to the reason why the connection ended. */
-function ask(network: Network, port: number, sent: Buffer): Promise<Buffer | string> {
+function invoke(network: Network, port: number, sent: Buffer): Promise<Buffer | string> {
   return new Promise(resolve => {
     const socket: Socket = network.connect({
       host: '127.0.0.1',
@@ -99,7 +99,7 @@ t.test('one port serves plain and TLS clients, without anything being set up', a
   const large = Buffer.alloc(5_000_000, 'abcdefghijklm')
   large[0] = 0
   for (const connects of [false, true]) {
-    const response = await ask(networkOf({ connects }), port, large)
+    const response = await invoke(networkOf({ connects }), port, large)
     t.ok(large.equals(response as Buffer), connects ? 'TLS' : 'plain')
   }
 })
@@ -182,12 +182,12 @@ async function pausesAtOnce(t: Test, network: Network): Promise<void> {
 
 t.test('enforcing rejects plaintext clients, disabled rejects TLS clients', async t => {
   const enforcing = await echo(t, networkOf({ mode: 'enforcing' }))
-  t.equal(await ask(networkOf(), enforcing.port, hello), 'closed')
+  t.equal(await invoke(networkOf(), enforcing.port, hello), 'closed')
   t.match(enforcing.closed, [/not encrypted, and this port requires TLS/])
-  t.same(await ask(networkOf({ connects: true }), enforcing.port, hello), hello)
+  t.same(await invoke(networkOf({ connects: true }), enforcing.port, hello), hello)
   const disabled = await echo(t, networkOf({ mode: 'disabled' }))
-  t.same(await ask(networkOf(), disabled.port, hello), hello)
-  t.type(await ask(networkOf({ connects: true }), disabled.port, hello), 'string')
+  t.same(await invoke(networkOf(), disabled.port, hello), hello)
+  t.type(await invoke(networkOf({ connects: true }), disabled.port, hello), 'string')
 })
 
 t.test('a handshake that is none, or ends early, costs its connection only', async t => {
@@ -195,7 +195,7 @@ t.test('a handshake that is none, or ends early, costs its connection only', asy
   const greeting = Buffer.from('16030100c8010000c40303', 'hex')
   const nonsense = Buffer.concat([greeting.subarray(0, 5), Buffer.alloc(200, 0xff)])
   // Responds with an alert.
-  t.type(await ask(networkOf(), port, nonsense), 'string')
+  t.type(await invoke(networkOf(), port, nonsense), 'string')
   const socket = networkOf().connect({ host: '127.0.0.1', port, timeoutMs: 30_000 })
   socket.onClose(() => {})
   socket.onConnect(() => {
@@ -204,7 +204,7 @@ t.test('a handshake that is none, or ends early, costs its connection only', asy
   })
   while (closed.length < 2) await new Promise(resolve => setTimeout(resolve, 5))
   t.match(closed[0], /SSL routines/)
-  t.same(await ask(networkOf(), port, hello), hello)
+  t.same(await invoke(networkOf(), port, hello), hello)
 })
 
 t.test('certificates count where they are verified', async t => {
@@ -224,15 +224,15 @@ t.test('certificates count where they are verified', async t => {
     networkOf({ connects: true, testMode: false, client: files })
   const files = { testMode: false, server: verifying(server, friend) }
   const required = await echo(t, networkOf({ ...files, clientCertificate: 'require' }))
-  t.same(await ask(client(verifying(friend, server)), required.port, hello), hello)
-  t.type(await ask(client(outsider), required.port, hello), 'string', 'not trusted')
-  t.type(await ask(client(NO_FILES), required.port, hello), 'string', 'none')
+  t.same(await invoke(client(verifying(friend, server)), required.port, hello), hello)
+  t.type(await invoke(client(outsider), required.port, hello), 'string', 'not trusted')
+  t.type(await invoke(client(NO_FILES), required.port, hello), 'string', 'none')
   t.match(required.closed, [undefined, /not trusted/, /missing/])
   const optional = await echo(t, networkOf({ ...files, clientCertificate: 'optional' }))
-  t.same(await ask(client(NO_FILES), optional.port, hello), hello)
-  t.type(await ask(client(outsider), optional.port, hello), 'string')
+  t.same(await invoke(client(NO_FILES), optional.port, hello), hello)
+  t.type(await invoke(client(outsider), optional.port, hello), 'string')
   t.match(
-    await ask(client(verifying(friend, outsider)), optional.port, hello),
+    await invoke(client(verifying(friend, outsider)), optional.port, hello),
     /self.signed|unable to verify/i,
     'the server is not who the client trusts'
   )
@@ -259,7 +259,7 @@ t.test('files that change are used by the next connection, once they fit togethe
   const checkUntilLines = async (lines: number): Promise<void> => {
     do {
       aheadMs += 600
-      await ask(networkOf({ connects: true }), port, hello)
+      await invoke(networkOf({ connects: true }), port, hello)
     } while (logger.lines.length < lines)
   }
   // Such a poll must not find the file empty.
@@ -270,24 +270,24 @@ t.test('files that change are used by the next connection, once they fit togethe
   const old = join(t.testdirName, 'old.pem')
   const { key, cert } = await makeCertificate()
   copyFileSync(server.certPath!, old)
-  t.same(await ask(trusts(old), port, hello), hello)
+  t.same(await invoke(trusts(old), port, hello), hello)
   replace(server.certPath!, cert)
   await checkUntilLines(1)
-  t.same(await ask(trusts(old), port, hello), hello, 'its key is still the old one')
+  t.same(await invoke(trusts(old), port, hello), hello, 'its key is still the old one')
   const kept = 'LMQ7034: New TLS files invalid: the previous certificate stays in use'
   const fault = `the certificate ${server.certPath} does not match the key ${server.keyPath}`
   t.match(logger.lines, [{ level: 'error', message: kept, fields: { side: 'server' } }])
   t.ok(String(logger.lines[0]?.fields['problem']).startsWith(fault), 'which file, and why')
   await checkUntilLines(1)
-  t.same(await ask(trusts(old), port, hello), hello)
+  t.same(await invoke(trusts(old), port, hello), hello)
   t.equal(logger.lines.length, 1, 'said once')
   replace(server.keyPath!, key)
   await checkUntilLines(2)
-  t.same(await ask(trusts(server.certPath!), port, hello), hello)
+  t.same(await invoke(trusts(server.certPath!), port, hello), hello)
   t.match(logger.lines[1], { level: 'info', message: 'TLS files valid again' })
   rmSync(server.certPath!)
   await checkUntilLines(3)
-  t.same(await ask(networkOf({ connects: true }), port, hello), hello)
+  t.same(await invoke(networkOf({ connects: true }), port, hello), hello)
   t.match(logger.lines[2], { level: 'error', message: kept, fields: { problem: /ENOENT.*server/ } })
 })
 
@@ -300,7 +300,7 @@ t.test('a server whose files are missing rejects TLS clients and serves the othe
     ['LMQ7033: TLS files invalid: connections fail until they are repaired'],
     'said before the first of them comes'
   )
-  t.type(await ask(networkOf({ connects: true }), port, hello), 'string')
+  t.type(await invoke(networkOf({ connects: true }), port, hello), 'string')
   t.match(closed[0], /tls.server/)
-  t.same(await ask(networkOf(), port, hello), hello)
+  t.same(await invoke(networkOf(), port, hello), hello)
 })

@@ -231,13 +231,14 @@ t.test('consumers behind the proxy', async t => {
     const subscriptions = [{ topic: { name: 'Lost' }, expression: { type: 1, expression: '*' } }]
     const subscription = { group: { name: 'G' }, subscriptions }
     await push.settle({ clientType: ClientType.PUSH_CONSUMER, subscription })
-    const ask = (attemptId: string) => push.receive(asking('Lost', { autoRenew: true, attemptId }))
+    const invoke = (attemptId: string) =>
+      push.receive(asking('Lost', { autoRenew: true, attemptId }))
     await producer.send({ topic: 'Lost', body: 'heard' })
-    t.strictSame(textsOf(await ask('one')), ['heard'])
+    t.strictSame(textsOf(await invoke('one')), ['heard'])
     await producer.send({ topic: 'Lost', body: 'lost' })
-    t.strictSame(textsOf(await ask('two')), ['lost'])
+    t.strictSame(textsOf(await invoke('two')), ['lost'])
     const startMs = Date.now()
-    t.strictSame(textsOf(await ask('two')), ['lost'], 'clients repeat an attempt without answer')
+    t.strictSame(textsOf(await invoke('two')), ['lost'], 'clients repeat an attempt without answer')
     t.ok(Date.now() - startMs < 30_000, 'it was to be hidden for a minute, and renewed')
   })
 
@@ -246,12 +247,12 @@ t.test('consumers behind the proxy', async t => {
     const ordered = { groupName: 'O', consumeMessageOrderly: true, retryMaxTimes: 1 }
     await admin.topics.putGroup(leader().address, ordered)
     for (const body of ['a', 'b']) await producer.send({ topic: 'Order', body })
-    const ask = (attemptId: string) =>
+    const invoke = (attemptId: string) =>
       client.receive(asking('Order', { group: { name: 'O' }, attemptId }))
-    t.strictSame(textsOf(await ask('one')), ['a', 'b'])
-    const repeated = await ask('one')
+    t.strictSame(textsOf(await invoke('one')), ['a', 'b'])
+    const repeated = await invoke('one')
     t.strictSame(textsOf(repeated), ['a', 'b'])
-    t.strictSame(codesOf(await ask('two')), [Code.MESSAGE_NOT_FOUND], 'the queue is taken')
+    t.strictSame(codesOf(await invoke('two')), [Code.MESSAGE_NOT_FOUND], 'the queue is taken')
 
     t.comment('and what came too often is a dead letter')
     const make = (receiptHandle: string) =>
@@ -262,13 +263,13 @@ t.test('consumers behind the proxy', async t => {
         invisibleDuration: { seconds: 0, nanos: 0 }
       })
     for (const i of [0, 1]) await make(handleOf(repeated, i))
-    const second = await ask('three')
+    const second = await invoke('three')
     t.strictSame(
       messagesOf(second).map(message => message.systemProperties?.deliveryAttempt),
       [2, 2]
     )
     for (const i of [0, 1]) await make(handleOf(second, i))
-    t.match((await ask('four'))[0]?.status, { message: 'no match message' })
+    t.match((await invoke('four'))[0]?.status, { message: 'no match message' })
     t.equal(leader().store.queues.maxOffset('%DLQ%O', 0), 2)
     t.equal(leader().store.tables.consumerOffset('O', 'Order', 0), 2)
   })
@@ -286,17 +287,17 @@ t.test('consumers behind the proxy', async t => {
     await admin.topics.putGroup(address, { groupName: 'K', consumeMessageOrderly: true })
     for (const body of ['a1', 'a2', 'b1', 'c1'])
       await producer.send({ topic: 'Keys', body, shardingKey: body[0]! })
-    const ask = (autoRenew: boolean) =>
+    const invoke = (autoRenew: boolean) =>
       client.receive(asking('Keys', { group: { name: 'K' }, autoRenew }))
-    t.strictSame(textsOf(await ask(true)), ['a1'])
-    t.strictSame(textsOf(await ask(false)), ['b1', 'c1'])
+    t.strictSame(textsOf(await invoke(true)), ['a1'])
+    t.strictSame(textsOf(await invoke(false)), ['b1', 'c1'])
     const key = { group: 'K', topic: 'Keys', key: 'a' }
     t.match(await admin.offsets.keyProgress(address, key), {
       lag: 4,
       list: [{ key: 'a', state: 'IN_FLIGHT', messages: 2, clientId: 'one' }]
     })
     t.equal(await admin.offsets.changeKey(address, { ...key, action: 'SKIP' }), true)
-    t.strictSame(textsOf(await ask(true)), ['a2'])
+    t.strictSame(textsOf(await invoke(true)), ['a2'])
   })
 
   t.test('send to the dead letters, and read them there', async t => {
@@ -329,12 +330,12 @@ t.test('a new leader repeats a response that was lost with the old one', async t
   const { cluster, producer, client } = await startStage(t, 3)
   await cluster.topic('Lost', 1)
   await producer.send({ topic: 'Lost', body: 'x' })
-  const ask = (): ReturnType<typeof client.receive> =>
+  const invoke = (): ReturnType<typeof client.receive> =>
     client.receive(asking('Lost', { attemptId: 'a', invisibleDuration: { seconds: 600 } }))
-  t.strictSame(textsOf(await ask()), ['x'])
+  t.strictSame(textsOf(await invoke()), ['x'])
   await cluster.kill(cluster.leader())
   await cluster.settled()
-  t.strictSame(textsOf(await ask()), ['x'])
+  t.strictSame(textsOf(await invoke()), ['x'])
 })
 
 t.test('a new leader goes on with the polls of the old one', async t => {

@@ -124,17 +124,17 @@ t.test('a second port serves the same, and is waited for while another has it', 
   t.match(logger.messages('warn'), [/^LMQ7040: Second port for clients unavailable, retrying/])
   await other.close()
   fake.advance(5_000)
-  const ask = async (): Promise<RemotingCommand> => {
+  const invoke = async (): Promise<RemotingCommand> => {
     const peer = await RawPeer.connect(secondPort)
     t.teardown(() => peer.destroy())
-    return peer.ask(request(ECHO, { a: 'b' }))
+    return peer.invoke(request(ECHO, { a: 'b' }))
   }
   let response: RemotingCommand | null = null
-  while (response === null) response = await ask().catch(() => null)
+  while (response === null) response = await invoke().catch(() => null)
   t.same(response.extFields, { a: 'b' })
   t.equal(server.connections.size, 1)
   await server.stop()
-  await t.rejects(ask(), { code: 'ECONNREFUSED' })
+  await t.rejects(invoke(), { code: 'ECONNREFUSED' })
 })
 
 t.test("a response has its request's format and opaque, and the response flag", async t => {
@@ -143,7 +143,7 @@ t.test("a response has its request's format and opaque, and the response flag", 
   for (const serializeType of [SerializeType.JSON, SerializeType.ROCKETMQ]) {
     const asked = numbered(request(ECHO, { a: 'b' }), -5 - serializeType)
     asked.serializeType = serializeType
-    const response = await peer.ask(asked)
+    const response = await peer.invoke(asked)
     t.equal(response.serializeType, serializeType)
     t.equal(response.flag, 1)
     t.equal(response.code, ResponseCode.SUCCESS)
@@ -154,7 +154,7 @@ t.test("a response has its request's format and opaque, and the response flag", 
 t.test("an unknown request code gets code 3 and RocketMQ's text", async t => {
   const server = await startServer(t)
   const peer = await connect(t, server)
-  const response = await peer.ask(numbered(request(4711), 1))
+  const response = await peer.invoke(numbered(request(4711), 1))
   t.equal(response.code, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
   t.equal(response.remark, ' request type 4711 not supported')
 })
@@ -172,9 +172,9 @@ t.test(
       throw new Error('hot text')
     })
     const peer = await connect(t, server)
-    const thrown = await peer.ask(numbered(request(FAIL, { how: 'throw' }), 1))
-    const rejected = await peer.ask(numbered(request(FAIL, { how: 'reject' }), 2))
-    const hot = await peer.ask(numbered(request(HOT), 3))
+    const thrown = await peer.invoke(numbered(request(FAIL, { how: 'throw' }), 1))
+    const rejected = await peer.invoke(numbered(request(FAIL, { how: 'reject' }), 2))
+    const hot = await peer.invoke(numbered(request(HOT), 3))
     t.strictSame(
       [thrown, rejected, hot].map(({ code, remark }) => [code, remark]),
       [
@@ -183,7 +183,7 @@ t.test(
         [1, 'hot text']
       ]
     )
-    t.equal((await peer.ask(numbered(request(ECHO), 4))).code, 0)
+    t.equal((await peer.invoke(numbered(request(ECHO), 4))).code, 0)
     t.equal(logger.messages('warn').length, 3)
   }
 )
@@ -201,7 +201,7 @@ t.test('one-way requests get no response, whatever happens to them', async t => 
     command.flag = 2
     peer.send(command)
   }
-  const response = await peer.ask(numbered(request(ECHO), 2))
+  const response = await peer.invoke(numbered(request(ECHO), 2))
   t.equal(response.opaque, 2)
   t.equal(peer.received.length, 1)
   t.equal(handled, 1)
@@ -300,7 +300,7 @@ t.test(
       return null
     })
     const peer = await connect(t, server)
-    const reply = await peer.ask(numbered(request(BIG), 1))
+    const reply = await peer.invoke(numbered(request(BIG), 1))
     t.ok(reply.body?.equals(body))
   }
 )
@@ -339,7 +339,7 @@ t.test(
       await peer.end()
     }
     t.equal(logger.messages('warn').length, 10)
-    t.equal((await other.ask(numbered(request(ECHO), 1))).code, 0)
+    t.equal((await other.invoke(numbered(request(ECHO), 1))).code, 0)
   }
 )
 
@@ -360,10 +360,10 @@ t.test(
       const peer = await connect(t, server)
       peer.socket.end(bytes.subarray(0, 1 + random(bytes.length)))
       await peer.end()
-      if (round % 50 === 0) t.equal((await other.ask(numbered(request(ECHO), round))).code, 0)
+      if (round % 50 === 0) t.equal((await other.invoke(numbered(request(ECHO), round))).code, 0)
     }
     await until(() => server.connections.size === 1)
-    t.equal((await other.ask(numbered(request(ECHO), 999))).code, 0)
+    t.equal((await other.invoke(numbered(request(ECHO), 999))).code, 0)
   }
 )
 
@@ -384,7 +384,7 @@ t.test('a response above the frame limit becomes an error', async t => {
   const server = await startServer(t, { limits: { frameBytesMax: 10_000 } })
   server.handle(BIG, () => response(0, null, null, Buffer.alloc(20_000)))
   const peer = await connect(t, server)
-  const reply = await peer.ask(numbered(request(BIG), 1))
+  const reply = await peer.invoke(numbered(request(BIG), 1))
   t.equal(reply.code, ResponseCode.SYSTEM_ERROR)
   t.match(reply.remark, /the response has 20\d\d\d bytes, limit 10000/)
 })
@@ -405,7 +405,7 @@ t.test('reading pauses for a client that does not read its responses', async t =
   await until(() => [...server.connections].some(one => one.bufferedBytes > 1_048_576))
   // The other connection's round trips give the server many ticks in which to misbehave.
   const other = await connect(t, server)
-  for (let n = 0; n < 200; n++) await other.ask(numbered(request(ECHO), n))
+  for (let n = 0; n < 200; n++) await other.invoke(numbered(request(ECHO), n))
   const handledWhileStalled = handled
   t.ok(handledWhileStalled < 200, `${handledWhileStalled} of ${count} requests were handled`)
   const [stalled] = server.connections
@@ -502,7 +502,7 @@ t.test('requests whose handlers are still at work are bounded for each connectio
   for (let n = 0; n < 25; n++) peer.send(numbered(request(HELD), n))
   await until(() => open.length === 10)
   const other = await connect(t, server)
-  for (let n = 0; n < 50; n++) await other.ask(numbered(request(ECHO), n))
+  for (let n = 0; n < 50; n++) await other.invoke(numbered(request(ECHO), n))
   t.equal(open.length, 10)
   while (peer.received.length < 25) {
     for (const release of open.splice(0)) release()
@@ -524,7 +524,7 @@ t.test('data passed to a handler, and queued data, stay unchanged when more arri
   await until(() => open.length === 10)
   const other = await connect(t, server)
   for (let n = 0; n < 10; n++) {
-    await other.ask(numbered(request(ECHO, {}, Buffer.alloc(300_000, 'another body')), n))
+    await other.invoke(numbered(request(ECHO, {}, Buffer.alloc(300_000, 'another body')), n))
   }
   while (peer.received.length < bodies.length) {
     for (const release of open.splice(0)) release()
@@ -541,10 +541,10 @@ t.test('idle connections are closed, those with traffic are not', async t => {
   const [idle, busy] = [await connect(t, server), await connect(t, server)]
   await until(() => server.connections.size === 2)
   fake.advance(100_000)
-  await busy.ask(numbered(request(ECHO), 1))
+  await busy.invoke(numbered(request(ECHO), 1))
   fake.advance(30_000)
   await idle.end()
-  t.equal((await busy.ask(numbered(request(ECHO), 2))).code, 0)
+  t.equal((await busy.invoke(numbered(request(ECHO), 2))).code, 0)
   t.equal(server.connections.size, 1)
 })
 
@@ -557,7 +557,7 @@ t.test('connections above the limit are rejected', async t => {
     const third = await connect(t, server)
     await third.until(() => false)
   }, /ECONNRESET|closed the connection/)
-  t.equal((await first!.ask(numbered(request(ECHO), 1))).code, 0)
+  t.equal((await first!.invoke(numbered(request(ECHO), 1))).code, 0)
 })
 
 t.test('a connection knows its addresses', async t => {
@@ -775,7 +775,7 @@ t.test('a stopping server flushes its responses and leaves no timer', async t =>
   })
   await server.start()
   const peer = await RawPeer.connect(server.port)
-  const reply = await peer.ask(numbered(request(BIG), 1))
+  const reply = await peer.invoke(numbered(request(BIG), 1))
   t.ok(reply.body?.equals(body))
   await peer.end()
   await stopped

@@ -15,7 +15,7 @@ import { freePorts } from '../helpers/freePorts.ts'
 import { RawPeer } from '../helpers/rawPeer.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'
 import { steady } from '../helpers/steady.ts'
-import { ask, startNameServer } from '../namesrv/helpers.ts'
+import { invoke, startNameServer } from '../namesrv/helpers.ts'
 
 /** 4.9.8 and 5.3.3. */
 const OLD = 409
@@ -96,7 +96,7 @@ t.test('bytes that are no frame cost their connection, at the name server', asyn
   const { server, connect } = await startNameServer(t)
   const other = await connect()
   await checkNoFrames(t, server.port)
-  t.equal((await ask(other, RequestCode.GET_BROKER_CLUSTER_INFO)).code, 0)
+  t.equal((await invoke(other, RequestCode.GET_BROKER_CLUSTER_INFO)).code, 0)
 })
 
 t.test('codes, languages and versions that nobody knows', async t => {
@@ -104,7 +104,7 @@ t.test('codes, languages and versions that nobody knows', async t => {
   const { connect } = await startNameServer(t)
   for (const peer of [await RawPeer.connect(broker.server.port), await connect()]) {
     for (const code of [0, -1, 9, 999, 65_535, 200_999, 2_147_483_647]) {
-      const response = await ask(peer, code)
+      const response = await invoke(peer, code)
       t.equal(response.code, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
       t.equal(response.remark, ` request type ${code} not supported`)
     }
@@ -222,7 +222,7 @@ t.test('invalid numbers and missing fields get a response', async t => {
   const send = client.sendFields('T')
   for (const name of ['d', 'e', 'f', 'g', 'h', 'j']) {
     for (const value of ['', 'abc', '1.5', '1e3', '0x10', ' 7', '99999999999999999999999']) {
-      const response = await client.ask(
+      const response = await client.invoke(
         RequestCode.SEND_MESSAGE_V2,
         { ...send, [name]: value },
         Buffer.from('x')
@@ -244,7 +244,7 @@ t.test('invalid numbers and missing fields get a response', async t => {
     subscription: '*'
   }
   for (const name of ['queueId', 'queueOffset', 'maxMsgNums', 'sysFlag']) {
-    const response = await client.ask(RequestCode.PULL_MESSAGE, { ...pull, [name]: 'abc' })
+    const response = await client.invoke(RequestCode.PULL_MESSAGE, { ...pull, [name]: 'abc' })
     t.equal(response.code, ResponseCode.SYSTEM_ERROR, name)
     t.match(response.remark, /not an integer/)
   }
@@ -261,7 +261,7 @@ t.test('invalid numbers and missing fields get a response', async t => {
     [RequestCode.UPDATE_AND_CREATE_TOPIC, ['topic', 'readQueueNums']]
   ]
   for (const [code, names] of required) {
-    const response = await client.ask(code, null)
+    const response = await client.invoke(code, null)
     t.equal(response.code, ResponseCode.SYSTEM_ERROR, `code ${code} without fields`)
     t.match(response.remark, new RegExp(names.join('|')), `code ${code} names what is missing`)
   }
@@ -324,11 +324,11 @@ t.test('batches that lie are rejected whole', async t => {
     }
   const fields = client.sendFields('T', { batch: true })
   for (const [what, body] of Object.entries(lies)) {
-    const response = await client.ask(RequestCode.SEND_BATCH_MESSAGE, fields, body)
+    const response = await client.invoke(RequestCode.SEND_BATCH_MESSAGE, fields, body)
     t.equal(response.code, ResponseCode.MESSAGE_ILLEGAL, what)
     t.ok(response.remark, `${what}: ${response.remark}`)
   }
-  t.equal((await client.ask(RequestCode.SEND_BATCH_MESSAGE, fields, good)).code, 0)
+  t.equal((await client.invoke(RequestCode.SEND_BATCH_MESSAGE, fields, good)).code, 0)
   t.equal((await client.read('T', 0)).length, 3, 'nothing of the others is there')
 })
 
@@ -354,7 +354,7 @@ t.test('JSON bodies of the wrong shape get a descriptive error', async t => {
   ]
   for (const code of codes) {
     for (const [what, body] of Object.entries(bodies)) {
-      const response = await client.ask(code, null, Buffer.from(body as string))
+      const response = await client.invoke(code, null, Buffer.from(body as string))
       t.equal(response.code, ResponseCode.SYSTEM_ERROR, `${code}: ${what}`)
       t.match(
         response.remark,
@@ -362,7 +362,7 @@ t.test('JSON bodies of the wrong shape get a descriptive error', async t => {
         `${code}: ${what}: ${response.remark}`
       )
     }
-    const response = await client.ask(code, null, null)
+    const response = await client.invoke(code, null, null)
     t.match(response.remark, /the body is missing, \w+ was expected/)
   }
   const wrong = [
@@ -374,7 +374,7 @@ t.test('JSON bodies of the wrong shape get a descriptive error', async t => {
     '{"clientID":"c","producerDataSet":[{"groupName":{}}]}'
   ]
   for (const body of wrong) {
-    const response = await client.ask(RequestCode.HEART_BEAT, null, Buffer.from(body))
+    const response = await client.invoke(RequestCode.HEART_BEAT, null, Buffer.from(body))
     t.equal(response.code, ResponseCode.SYSTEM_ERROR, body)
     t.match(response.remark, /^HeartbeatData\.\S+ is not/, response.remark ?? '')
   }

@@ -19,7 +19,7 @@ import { serving, startBroker, TestClient, until } from '../broker/helpers.ts'
 import { thorough } from '../helpers/needs.ts'
 import { RawPeer } from '../helpers/rawPeer.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'
-import { ask, register, seen, startNameServer } from '../namesrv/helpers.ts'
+import { invoke, register, seen, startNameServer } from '../namesrv/helpers.ts'
 
 async function startServing(t: Test, settings: Record<string, string> = {}): Promise<Broker> {
   const broker = await startBroker(t, settings)
@@ -36,7 +36,7 @@ t.test('a batch does not multiply its properties beyond what a log entry holds',
   const properties = `KEYS\u0001${'k'.repeat(32_000)}`
   const before = process.memoryUsage().rss
   const fields = client.sendFields('T', { batch: true, properties })
-  const response = await client.ask(RequestCode.SEND_BATCH_MESSAGE, fields, body)
+  const response = await client.invoke(RequestCode.SEND_BATCH_MESSAGE, fields, body)
   t.equal(response.code, ResponseCode.MESSAGE_ILLEGAL)
   t.match(response.remark, /the batch with its properties on each message has more than \d+ bytes/)
   const grown = (process.memoryUsage().rss - before) / 1_048_576
@@ -49,7 +49,7 @@ t.test('a heartbeat can not fill the tables', async t => {
   await serving(broker)
   const client = new TestClient(t, broker.address)
   const beat = (data: object): Promise<RemotingCommand> =>
-    client.ask(RequestCode.HEART_BEAT, null, Buffer.from(JSON.stringify(data)))
+    client.invoke(RequestCode.HEART_BEAT, null, Buffer.from(JSON.stringify(data)))
   const groups = (count: number): object[] =>
     Array.from({ length: count }, (_, n) => ({ groupName: `g${n}` }))
   const huge = await beat({ clientID: 'c', producerDataSet: groups(100_000) })
@@ -69,7 +69,7 @@ t.test('a heartbeat can not fill the tables', async t => {
   const wide = { clientID: 'd', consumerDataSet: [{ groupName: 'wide', subscriptionDataSet }] }
   const another = new TestClient(t, broker.address)
   const body = Buffer.from(JSON.stringify(wide))
-  t.match(await another.ask(RequestCode.HEART_BEAT, null, body), {
+  t.match(await another.invoke(RequestCode.HEART_BEAT, null, body), {
     code: ResponseCode.SYSTEM_ERROR,
     remark: /wide subscribes to 6000 topics; raise maxSubscriptionsPerGroup \(5000\)/
   })
@@ -111,7 +111,7 @@ t.test('offsets and locks of names that do not exist are not kept', async t => {
   const client = new TestClient(t, broker.address)
   await client.send('T', 'x')
   const commit = async (topic: string, group: string, queueId: number, offset: string) =>
-    await client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, {
+    await client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, {
       consumerGroup: group,
       topic,
       queueId,
@@ -137,7 +137,7 @@ t.test('offsets and locks of names that do not exist are not kept', async t => {
       mqSet: mqSet as never,
       onlyThisBroker: false
     })
-    const response = await client.ask(RequestCode.LOCK_BATCH_MQ, null, body)
+    const response = await client.invoke(RequestCode.LOCK_BATCH_MQ, null, body)
     t.equal(response.code, 0)
     return LockBatchResponseBody.decode(response.body).lockOKMQSet.length
   }
@@ -215,7 +215,7 @@ t.test('a name server stores nothing that is too long, and no more than its capa
     bodyCrc32: '0'
   }
   const register = (given: Record<string, string>, body: string | Buffer | null) =>
-    ask(peer, RequestCode.REGISTER_BROKER, { ...fields, ...given }, body)
+    invoke(peer, RequestCode.REGISTER_BROKER, { ...fields, ...given }, body)
   const rejections: [string, Promise<RemotingCommand>, RegExp][] = [
     ['id', register({ brokerId: '-1' }, null), /brokerId is -1/],
     ['name', register({ brokerName: 'n'.repeat(256) }, null), /brokerName has 256 characters/],
@@ -243,11 +243,16 @@ t.test('a name server stores nothing that is too long, and no more than its capa
     t.equal(code, ResponseCode.SYSTEM_ERROR, what)
     t.match(output, remark, what)
   }
-  const kv = await ask(peer, RequestCode.PUT_KV_CONFIG, { namespace: 'n' })
+  const kv = await invoke(peer, RequestCode.PUT_KV_CONFIG, { namespace: 'n' })
   t.equal(kv.remark, 'namespace or key is null')
-  const route = await ask(peer, RequestCode.GET_ROUTEINFO_BY_TOPIC, {})
+  const route = await invoke(peer, RequestCode.GET_ROUTEINFO_BY_TOPIC, {})
   t.match(route.remark, /the header field topic is missing/)
-  const settings = await ask(peer, RequestCode.UPDATE_NAMESRV_CONFIG, null, 'enableTopicList=maybe')
+  const settings = await invoke(
+    peer,
+    RequestCode.UPDATE_NAMESRV_CONFIG,
+    null,
+    'enableTopicList=maybe'
+  )
   t.equal(settings.code, ResponseCode.SYSTEM_ERROR)
   t.match(settings.remark, /enableTopicList/)
   t.equal((await register({}, null)).code, 0)
@@ -269,14 +274,14 @@ t.test(
       // Requests cannot create topics this wide; imported stores may contain them.
       await broker.store.execute({ type: 'putTopic', topic: newTopic(topic, queues) })
       const commit = { consumerGroup: 'G', topic, queueId: 0, commitOffset: 0 }
-      t.equal((await curious.ask(RequestCode.UPDATE_CONSUMER_OFFSET, commit)).code, 0)
+      t.equal((await curious.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, commit)).code, 0)
     }
     for (const [topic, code, remark] of [
       ['Wide', 0, null],
       ['New', ResponseCode.SYSTEM_ERROR, /readQueueNums 20000: use 0 to 4096/]
     ] as const) {
       const counts = { readQueueNums: 20_000, writeQueueNums: 20_000 }
-      const changed = await curious.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, {
+      const changed = await curious.invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, {
         topic,
         ...counts,
         perm: 6
@@ -288,8 +293,8 @@ t.test(
     const queries = Array.from({ length: 6 }, async (_, n) => {
       const response =
         n % 2 === 0
-          ? await curious.ask(RequestCode.GET_TOPIC_STATS_INFO, { topic: 'Wide' }, null, 60_000)
-          : await curious.ask(
+          ? await curious.invoke(RequestCode.GET_TOPIC_STATS_INFO, { topic: 'Wide' }, null, 60_000)
+          : await curious.invoke(
               RequestCode.GET_CONSUME_STATS,
               { consumerGroup: 'G', topicList: 'Wide;'.repeat(1_000) },
               null,
@@ -302,7 +307,10 @@ t.test(
     const sent = other.send('T', 'x')
     // Round trips that need no disk are counted: a send takes as long as its syncs.
     for (let n = 0; n < 3; n++)
-      t.equal((await other.ask(RequestCode.GET_MAX_OFFSET, { topic: 'Wide', queueId: 0 })).code, 0)
+      t.equal(
+        (await other.invoke(RequestCode.GET_MAX_OFFSET, { topic: 'Wide', queueId: 0 })).code,
+        0
+      )
     t.ok(responded < 3, `${responded} large answers before three small ones`)
     t.equal((await sent).code, 0)
     await Promise.all(queries)
@@ -310,7 +318,7 @@ t.test(
       [RequestCode.GET_CONSUME_STATS, { consumerGroup: 'G' }],
       [RequestCode.GET_BROKER_CONSUME_STATS, { isOrder: 'false' }]
     ] as const) {
-      const rejected = await curious.ask(code, fields)
+      const rejected = await curious.invoke(code, fields)
       t.equal(rejected.code, ResponseCode.SYSTEM_ERROR)
       t.match(rejected.remark, /^85536 queues do not fit into a response, the limit is 80000$/)
     }

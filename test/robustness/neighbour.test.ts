@@ -50,7 +50,7 @@ t.test("one client's permitted load does not affect another", async t => {
     const code = RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP
     await check(
       `settings of ${what}`,
-      client.ask(code, {}, SubscriptionGroupConfig.encode(settings))
+      client.invoke(code, {}, SubscriptionGroupConfig.encode(settings))
     )
     const locks = LockBatchRequestBody.encode({
       onlyThisBroker: false,
@@ -58,7 +58,7 @@ t.test("one client's permitted load does not affect another", async t => {
       clientId: client.id,
       mqSet: [{ topic: 'Shared', brokerName: 'b', queueId: 0 }]
     })
-    await check(`locks of ${what}`, client.ask(RequestCode.LOCK_BATCH_MQ, {}, locks))
+    await check(`locks of ${what}`, client.invoke(RequestCode.LOCK_BATCH_MQ, {}, locks))
   }
   for (const topic of TOPICS) {
     const what = `a topic of ${topic.length} characters, ${topic.slice(0, 20)}`
@@ -91,7 +91,7 @@ t.test("one client's permitted load does not affect another", async t => {
 
   const other = new TestClient(t, settings.namesrvAddr)
   const kv = { namespace: '__proto__', key: 'constructor', value: 'v'.repeat(100_000) }
-  await check('a large KV entry', other.ask(RequestCode.PUT_KV_CONFIG, kv))
+  await check('a large KV entry', other.invoke(RequestCode.PUT_KV_CONFIG, kv))
 
   await halt(broker)
   await first.stop()
@@ -106,11 +106,11 @@ t.test("one client's permitted load does not affect another", async t => {
 
 function commit(client: TestClient, consumerGroup: string, commitOffset: string) {
   const fields = { consumerGroup, topic: 'Shared', queueId: 0, commitOffset }
-  return client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, fields)
+  return client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, fields)
 }
 
 async function pop(client: TestClient, consumerGroup: string) {
-  const response = await client.ask(RequestCode.POP_MESSAGE, {
+  const response = await client.invoke(RequestCode.POP_MESSAGE, {
     consumerGroup,
     topic: 'Shared',
     queueId: -1,
@@ -126,7 +126,7 @@ async function pop(client: TestClient, consumerGroup: string) {
 }
 
 function make(client: TestClient, topic: string, given: Record<string, string | number>) {
-  return client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, {
+  return client.invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, {
     topic,
     defaultTopic: 'TBW102',
     readQueueNums: 4,

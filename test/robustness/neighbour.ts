@@ -9,11 +9,11 @@ const QUEUES = 4
 const ROUTE_MS_MAX = 30_000
 
 /** Polls until there is a result: a broker registers with its name server asynchronously. */
-async function registered<T>(ask: () => Promise<T>): Promise<T> {
+async function registered<T>(invoke: () => Promise<T>): Promise<T> {
   const endMs = performance.now() + ROUTE_MS_MAX
   for (;;) {
     try {
-      return await ask()
+      return await invoke()
     } catch (error) {
       if (performance.now() > endMs) throw error
       await pause(20)

@@ -71,10 +71,10 @@ export class Operator {
     const id = dice.pick(ids)
     if (candidates.length > 0 && dice.chance(0.6)) this.#add(dice.pick(candidates), ids, dice, done)
     else if (new Set(ids).size > MEMBERS_MIN && dice.chance(0.8)) {
-      this.#ask('removeMember', { op: 'remove', id }, ASKED_MAX, done)
+      this.#invoke('removeMember', { op: 'remove', id }, ASKED_MAX, done)
     } else {
       const priority = dice.below(3)
-      this.#ask('preferMember', { op: 'update', id, raftAddress: null, priority }, 1, done)
+      this.#invoke('preferMember', { op: 'update', id, raftAddress: null, priority }, 1, done)
     }
   }
 
@@ -89,7 +89,7 @@ export class Operator {
     }
     cluster.start(machine)
     const add = { op: 'add', id: machine.name, raftAddress: null, priority: null } as const
-    this.#ask('addMember', add, ASKED_MAX, done)
+    this.#invoke('addMember', add, ASKED_MAX, done)
   }
 
   /** All members that run know that it was removed: nobody will want its vote any more, and its disk may go. */
@@ -102,11 +102,11 @@ export class Operator {
   }
 
   /** Asks the current leader. Repeats after a temporary rejection, as the command does. */
-  #ask(kind: string, change: MembershipChange, times: number, done: Done): void {
+  #invoke(kind: string, change: MembershipChange, times: number, done: Done): void {
     const cluster = this.#cluster
     const again = (text: string): void => {
       cluster.log.add('FAULT', 'faults', `${kind} ${change.id}: ${text}`)
-      if (times > 1) this.#later(ASK_AGAIN_MS, () => this.#ask(kind, change, times - 1, done))
+      if (times > 1) this.#later(ASK_AGAIN_MS, () => this.#invoke(kind, change, times - 1, done))
     }
     const leader = cluster.leader()
     if (leader === null) {

@@ -98,7 +98,7 @@ export class Steps {
   async #commit(): Promise<void> {
     const address = this.#address()
     const offset = ++this.#tried
-    const response = await this.#ask(address, this.#update(offset))
+    const response = await this.#invoke(address, this.#update(offset))
     this.#note(`commit ${offset} at ${address}: ${response?.code ?? 'no answer'}`)
     if (response?.code !== ResponseCode.SUCCESS) return
     this.#count(this.#way('answered', address))
@@ -125,7 +125,7 @@ export class Steps {
     const sure = this.#sure
     const address = this.#address()
     const query = request(RequestCode.QUERY_CONSUMER_OFFSET, this.#fields())
-    const response = await this.#ask(address, query)
+    const response = await this.#invoke(address, query)
     if (response?.code !== ResponseCode.SUCCESS) return sure === 0 && response !== null
     const offset = Number(response.extFields?.['offset'])
     this.#note(`read ${offset} at ${address}`)
@@ -139,7 +139,7 @@ export class Steps {
     return true
   }
 
-  async #ask(
+  async #invoke(
     address: string,
     command: ReturnType<typeof request>
   ): Promise<Awaited<ReturnType<RemotingClient['invoke']>> | null> {

@@ -122,7 +122,10 @@ t.test('filters and retries of POP wait for the bucket', async t => {
   bucket.isAway = true
   t.match((await filtered()).remark, 'the bucket is away')
   const back = { offset: first.commitLogOffset, group: 'G', delayLevel: 0 }
-  t.match((await client.ask(RequestCode.CONSUMER_SEND_MSG_BACK, back)).remark, 'the bucket is away')
+  t.match(
+    (await client.invoke(RequestCode.CONSUMER_SEND_MSG_BACK, back)).remark,
+    'the bucket is away'
+  )
   const tried = failed(2)
   await reader.changeInvisible(first, 100)
   await tried

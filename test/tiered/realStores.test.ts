@@ -86,9 +86,13 @@ for (const [program, name] of Object.entries(STORES)) {
 
     t.strictSame(await readAll(t, broker), all, 'pulls get what has left the disk')
     const query = { topic: 'T', key: 'k23', maxNum: 9, beginTimestamp: 0, endTimestamp: 2 ** 50 }
-    const [found] = decodeStoredMessages((await client.ask(RequestCode.QUERY_MESSAGE, query)).body!)
+    const [found] = decodeStoredMessages(
+      (await client.invoke(RequestCode.QUERY_MESSAGE, query)).body!
+    )
     t.equal(found?.queueOffset, 23)
-    const byId = await client.ask(RequestCode.VIEW_MESSAGE_BY_ID, { offset: found!.physicalOffset })
+    const byId = await client.invoke(RequestCode.VIEW_MESSAGE_BY_ID, {
+      offset: found!.physicalOffset
+    })
     t.equal(byId.body?.length, found!.totalSize)
     const { folder } = broker.store.tables.tiered.head!
     const bucket = objects.bucket()
@@ -161,7 +165,7 @@ for (const [program, name] of Object.entries(STORES)) {
     const rejection = String(await wrong.write('x', BODY.subarray(0, 9)).catch(error => error))
     wrong.close()
     t.match(rejection, /was rejected: 40[03]/)
-    const shown = String((await client.ask(RequestCode.GET_BROKER_CONFIG)).body)
+    const shown = String((await client.invoke(RequestCode.GET_BROKER_CONFIG)).body)
     await halt(broker)
     t.notMatch([rejection, shown, ...lines].join('\n'), /c0ffee/, 'no key is shown')
     await bucket.remove(`${folder}/sums/${parts[0]}`)

@@ -180,7 +180,7 @@ t.test('old messages in a bucket that hangs delay neither other keys nor other r
       const fields = { consumerGroup: topic, topic, queueId: -1, maxMsgNums: 1, invisibleTime }
       const all = { ...fields, pollTime: 0, bornTime: 0, initMode: 0 }
       const response = await admin
-        .ask(scene.leader.address, RequestCode.POP_MESSAGE, all)
+        .invoke(scene.leader.address, RequestCode.POP_MESSAGE, all)
         .catch(() => null)
       return (response?.body?.length ?? 0) > 0
     }

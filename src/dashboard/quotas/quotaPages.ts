@@ -35,7 +35,10 @@ ${search(view, 'Search by name')}
 ${table<QuotaRow>(
   view,
   [
-    { title: 'User', of: ({ account }) => html`<span class="whole">${account || translate('(default)')}</span>` },
+    {
+      title: 'User',
+      of: ({ account }) => html`<span class="whole">${account || translate('(default)')}</span>`
+    },
     { title: 'Broker', of: ({ cluster, broker }) => `${cluster} / ${broker}` },
     ...KINDS.map(kind => ({
       title: QUOTA_TITLES[kind],

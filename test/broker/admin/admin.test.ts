@@ -63,10 +63,10 @@ t.test('topics', async t => {
   const make = (
     topic: string,
     given?: Record<string, string | number | boolean>
-  ): ReturnType<TestClient['ask']> =>
-    client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, topicFields(topic, given))
+  ): ReturnType<TestClient['invoke']> =>
+    client.invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, topicFields(topic, given))
   const stats = async (topic: string): Promise<TopicStatsTable> => {
-    const response = await client.ask(RequestCode.GET_TOPIC_STATS_INFO, { topic })
+    const response = await client.invoke(RequestCode.GET_TOPIC_STATS_INFO, { topic })
     t.equal(response.code, ResponseCode.SUCCESS)
     return TopicStatsTable.decode(response.body)
   }
@@ -88,7 +88,7 @@ t.test('topics', async t => {
     t.equal(broker.store.tables.topicsVersion.counter, before, 'no change is no version')
     await make('T', { perm: 4 })
     t.equal(broker.topics.find('T')?.perm, 4)
-    t.equal((await client.ask(RequestCode.GET_TOPIC_STATS_INFO, { topic: 'None' })).code, 17)
+    t.equal((await client.invoke(RequestCode.GET_TOPIC_STATS_INFO, { topic: 'None' })).code, 17)
   })
 
   t.test('invalid requests are rejected with the code for the client’s version', async t => {
@@ -118,7 +118,7 @@ t.test('topics', async t => {
     }
     client.version = 409
     t.equal(broker.topics.find('Q'), undefined)
-    const missing = await client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, { topic: 'Q' })
+    const missing = await client.invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, { topic: 'Q' })
     t.equal(missing.code, ResponseCode.SYSTEM_ERROR)
     t.match(missing.remark, /readQueueNums/)
   })
@@ -158,9 +158,9 @@ t.test('topics', async t => {
     client.version = 409
     t.equal(broker.topics.find('Q'), undefined)
     t.strictSame(broker.topics.find('A')?.attributes, { 'message.type': 'FIFO' })
-    const shown = await client.ask(RequestCode.GET_TOPIC_CONFIG, { topic: 'A' })
+    const shown = await client.invoke(RequestCode.GET_TOPIC_CONFIG, { topic: 'A' })
     t.equal(TopicConfigAndQueueMapping.decode(shown.body).attributes.get('message.type'), 'FIFO')
-    const none = await client.ask(RequestCode.GET_TOPIC_CONFIG, { topic: 'None' })
+    const none = await client.invoke(RequestCode.GET_TOPIC_CONFIG, { topic: 'None' })
     t.equal(none.code, ResponseCode.TOPIC_NOT_EXIST)
   })
 
@@ -195,7 +195,7 @@ t.test('topics', async t => {
       t.equal((await taken('MIXED')).length, 4)
       const batch = encodeBatch([{ flag: 0, body: Buffer.from('x'), properties: Buffer.alloc(0) }])
       const fields = client.sendFields('FIFO', { batch: true })
-      t.match(await client.ask(RequestCode.SEND_BATCH_MESSAGE, fields, batch), {
+      t.match(await client.invoke(RequestCode.SEND_BATCH_MESSAGE, fields, batch), {
         code: ResponseCode.MESSAGE_ILLEGAL
       })
       broker.config.update([['enableTopicMessageTypeCheck', 'false']])
@@ -217,36 +217,36 @@ t.test('topics', async t => {
         }))
       })
     const code = RequestCode.UPDATE_AND_CREATE_TOPIC_LIST
-    t.not((await client.ask(code, {}, body('L1', 'TBW102'))).code, 0)
+    t.not((await client.invoke(code, {}, body('L1', 'TBW102'))).code, 0)
     t.equal(broker.topics.find('L1'), undefined)
-    t.equal((await client.ask(code, {}, body('L1', 'L2'))).code, 0)
+    t.equal((await client.invoke(code, {}, body('L1', 'L2'))).code, 0)
     t.ok(broker.topics.find('L1') && broker.topics.find('L2'))
   })
 
   t.test('a deleted topic takes queues and offsets with it, and starts anew', async t => {
     await make('D')
     await client.send('D', 'x')
-    await client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, {
+    await client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, {
       consumerGroup: 'G',
       topic: 'D',
       queueId: 0,
       commitOffset: 1
     })
     t.strictSame(broker.store.tables.groupsOf('D'), ['G'])
-    t.equal((await client.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'D' })).code, 0)
+    t.equal((await client.invoke(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'D' })).code, 0)
     t.equal(broker.topics.find('D'), undefined)
     t.strictSame(broker.store.tables.groupsOf('D'), [])
     await make('D')
     const { queues } = broker.store
     t.strictSame([queues.minOffset('D', 0), queues.maxOffset('D', 0)], [1, 1])
-    t.equal((await client.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Gone' })).code, 0)
-    const system = await client.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'TBW102' })
+    t.equal((await client.invoke(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Gone' })).code, 0)
+    const system = await client.invoke(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'TBW102' })
     t.equal(system.code, ResponseCode.SYSTEM_ERROR)
     t.ok(broker.topics.find('TBW102'))
     broker.config.update([['validateSystemTopicWhenUpdateTopic', 'false']])
     t.equal((await make('TBW102', { perm: 7, writeQueueNums: 3 })).code, 0)
     t.equal(broker.topics.find('TBW102')?.writeQueueNums, 3)
-    const remove = (topic: string) => client.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic })
+    const remove = (topic: string) => client.invoke(RequestCode.DELETE_TOPIC_IN_BROKER, { topic })
     t.equal((await remove('SELF_TEST_TOPIC')).code, ResponseCode.SYSTEM_ERROR)
     t.equal((await remove('BenchmarkTest')).code, 0)
     t.equal(broker.topics.find('BenchmarkTest'), undefined)
@@ -255,7 +255,7 @@ t.test('topics', async t => {
 
   t.test('lists of topics and groups are deleted at their rate, whole or not at all', async t => {
     const remove = (code: number, body: object) =>
-      client.ask(code, {}, Buffer.from(JSON.stringify(body)))
+      client.invoke(code, {}, Buffer.from(JSON.stringify(body)))
     const topics = RequestCode.DELETE_TOPIC_IN_BROKER_LIST
     for (const name of ['DL1', 'DL2']) await make(name)
     t.not((await remove(topics, { topicList: ['DL1', 'TBW102'] })).code, 0)
@@ -270,7 +270,7 @@ t.test('topics', async t => {
     await make('DL3')
     for (const consumerGroup of ['DG1', 'DG2', 'DG3']) {
       const fields = { consumerGroup, topic: 'DL3', queueId: 0, commitOffset: 0 }
-      await client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, fields)
+      await client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, fields)
     }
     const groups = RequestCode.DELETE_SUBSCRIPTION_GROUP_LIST
     broker.config.update([['batchDeleteSubscriptionGroupMaxRate', '0']])
@@ -281,12 +281,12 @@ t.test('topics', async t => {
   })
 
   t.test('tables name all topics, and apart those of the broker itself', async t => {
-    const all = await client.ask(RequestCode.GET_ALL_TOPIC_CONFIG)
+    const all = await client.invoke(RequestCode.GET_ALL_TOPIC_CONFIG)
     const table = TopicConfigSerializeWrapper.decode(all.body)
     t.equal(table.topicConfigTable.size, broker.store.tables.topics.size)
     t.equal(table.topicConfigTable.get('T')?.perm, 4)
     t.equal(table.dataVersion.counter, broker.store.tables.topicsVersion.counter)
-    const own = await client.ask(RequestCode.GET_SYSTEM_TOPIC_LIST_FROM_BROKER)
+    const own = await client.invoke(RequestCode.GET_SYSTEM_TOPIC_LIST_FROM_BROKER)
     const names = TopicList.decode(own.body).topicList
     for (const name of ['TBW102', 'SCHEDULE_TOPIC_XXXX', 'C', 'b', 'C_REPLY_TOPIC'])
       t.ok(names.includes(name), name)
@@ -296,13 +296,13 @@ t.test('topics', async t => {
   t.test('groups of a topic: who subscribes it, and who has offsets for it', async t => {
     const member = new TestClient(t, broker.address, 'member')
     await member.heartbeat('Live', { T: {} })
-    await client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, {
+    await client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, {
       consumerGroup: 'Stored',
       topic: 'T',
       queueId: 0,
       commitOffset: 0
     })
-    const response = await client.ask(RequestCode.QUERY_TOPIC_CONSUME_BY_WHO, { topic: 'T' })
+    const response = await client.invoke(RequestCode.QUERY_TOPIC_CONSUME_BY_WHO, { topic: 'T' })
     t.strictSame(GroupList.decode(response.body).groupList.sort(), ['Live', 'Stored'])
   })
 
@@ -319,8 +319,8 @@ t.test('topics', async t => {
 
 t.test('groups', async t => {
   const { broker, client } = await started(t)
-  const put = (group: Record<string, unknown>): ReturnType<TestClient['ask']> =>
-    client.ask(
+  const put = (group: Record<string, unknown>): ReturnType<TestClient['invoke']> =>
+    client.invoke(
       RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP,
       {},
       Buffer.from(JSON.stringify(group))
@@ -329,15 +329,15 @@ t.test('groups', async t => {
   t.test('omitted fields get RocketMQ’s defaults', async t => {
     t.equal((await put({ groupName: 'G', retryMaxTimes: 3 })).code, 0)
     t.equal(broker.topics.find('%RETRY%G'), undefined, 'the first heartbeat makes it')
-    const shown = await client.ask(RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG, { group: 'G' })
+    const shown = await client.invoke(RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG, { group: 'G' })
     const config = SubscriptionGroupConfig.decode(shown.body)
     t.equal(config.retryMaxTimes, 3)
     t.equal(config.consumeEnable, true)
     t.equal(config.consumeTimeoutMinute, 15)
-    const unknown = await client.ask(RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG, { group: 'No' })
+    const unknown = await client.invoke(RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG, { group: 'No' })
     t.equal(SubscriptionGroupConfig.decode(unknown.body).retryMaxTimes, 16)
     t.equal(broker.groups.find('No'), undefined, 'asking makes nothing')
-    t.match(await client.ask(RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG, { group: 'a@b' }), {
+    t.match(await client.invoke(RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG, { group: 'a@b' }), {
       code: ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST,
       remark: 'No group in this broker'
     })
@@ -360,39 +360,39 @@ t.test('groups', async t => {
       notifyConsumerIdsChangedEnable: false
     }
     t.equal((await put(given)).code, 0)
-    const shown = await client.ask(RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG, { group: 'Policy' })
+    const shown = await client.invoke(RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG, { group: 'Policy' })
     t.match(SubscriptionGroupConfig.decode(shown.body), given)
   })
 
   t.test('a group may be forbidden to read a topic', async t => {
     const code = RequestCode.UPDATE_AND_GET_GROUP_FORBIDDEN
-    const ask = async (more: Record<string, string | boolean> = {}): Promise<boolean> => {
-      const response = await client.ask(code, { group: 'F', topic: 'FT', ...more })
+    const invoke = async (more: Record<string, string | boolean> = {}): Promise<boolean> => {
+      const response = await client.invoke(code, { group: 'F', topic: 'FT', ...more })
       t.equal(response.code, 0, response.remark ?? '')
       return GroupForbidden.decode(response.body).readable
     }
-    t.equal((await client.ask(code, { group: 'F', topic: 'FT', readable: false })).code, 26)
+    t.equal((await client.invoke(code, { group: 'F', topic: 'FT', readable: false })).code, 26)
     await put({ groupName: 'F' })
-    t.equal((await client.ask(code, { group: 'F', topic: 'FT', readable: false })).code, 17)
+    t.equal((await client.invoke(code, { group: 'F', topic: 'FT', readable: false })).code, 17)
     await client.send('FT', 'x')
     await client.heartbeat('F', { FT: {} })
     const pull = () => client.pull('FT', 0, 0, { group: 'F', subscription: null })
     t.equal((await pull()).code, 0)
-    t.equal(await ask(), true)
-    t.equal(await ask({ readable: false }), false)
-    t.equal(await ask(), false)
+    t.equal(await invoke(), true)
+    t.equal(await invoke({ readable: false }), false)
+    t.equal(await invoke(), false)
     t.match(await pull(), {
       code: ResponseCode.NO_PERMISSION,
       remark: 'the consumer group[F] is forbidden for topic[FT]'
     })
-    const all = await client.ask(RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG)
+    const all = await client.invoke(RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG)
     const { forbiddenTable } = SubscriptionGroupWrapper.decode(all.body)
     t.equal(forbiddenTable?.get('F')?.get('FT'), 4)
-    t.equal(await ask({ readable: true }), true)
+    t.equal(await invoke({ readable: true }), true)
     t.equal((await pull()).code, 0)
-    await ask({ readable: false })
-    await client.ask(RequestCode.DELETE_SUBSCRIPTIONGROUP, { groupName: 'F' })
-    t.equal(await ask(), true, 'it goes with the group')
+    await invoke({ readable: false })
+    await client.invoke(RequestCode.DELETE_SUBSCRIPTIONGROUP, { groupName: 'F' })
+    t.equal(await invoke(), true, 'it goes with the group')
   })
 
   t.test('bad names and numbers are rejected', async t => {
@@ -434,13 +434,13 @@ t.test('groups', async t => {
     const list = SubscriptionGroupList.encode({
       groupConfigList: ['G1', 'G2'].map(groupName => SubscriptionGroupConfig.of({ groupName }))
     })
-    await client.ask(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST, {}, list)
-    const all = await client.ask(RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG)
+    await client.invoke(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST, {}, list)
+    const all = await client.invoke(RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG)
     const table = SubscriptionGroupWrapper.decode(all.body).subscriptionGroupTable
     t.ok(table.has('G1') && table.has('G2') && table.has('TOOLS_CONSUMER'))
-    await client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, topicFields('T'))
-    const commit = (consumerGroup: string): ReturnType<TestClient['ask']> =>
-      client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, {
+    await client.invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, topicFields('T'))
+    const commit = (consumerGroup: string): ReturnType<TestClient['invoke']> =>
+      client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, {
         consumerGroup,
         topic: 'T',
         queueId: 0,
@@ -453,7 +453,7 @@ t.test('groups', async t => {
     ] as const) {
       await put({ groupName: 'G1' })
       await commit('G1')
-      await client.ask(RequestCode.DELETE_SUBSCRIPTIONGROUP, { groupName: 'G1', [flag]: true })
+      await client.invoke(RequestCode.DELETE_SUBSCRIPTIONGROUP, { groupName: 'G1', [flag]: true })
       t.equal(broker.groups.find('G1'), undefined)
       t.equal(broker.store.tables.consumerOffset('G1', 'T', 0), kept, flag)
     }
@@ -462,15 +462,15 @@ t.test('groups', async t => {
 
 t.test('messages are found by position, by key, by unique key and in their queue', async t => {
   const { client } = await started(t)
-  await client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, topicFields('T'))
+  await client.invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, topicFields('T'))
   for (let i = 0; i < 5; i++)
     await client.send('T', `body ${i}`, {
       tags: i % 2 === 0 ? 'even' : 'odd',
       props: { KEYS: `k${i} all`, UNIQ_KEY: `FD0000000000000000000000000000000000000${i}` }
     })
   const [first] = await client.read('T', 0)
-  const view = (offset: number): ReturnType<TestClient['ask']> =>
-    client.ask(RequestCode.VIEW_MESSAGE_BY_ID, { offset })
+  const view = (offset: number): ReturnType<TestClient['invoke']> =>
+    client.invoke(RequestCode.VIEW_MESSAGE_BY_ID, { offset })
   const found = await view(first!.physicalOffset)
   t.equal(decodeStoredMessages(found.body!)[0]?.body.toString(), 'body 0')
   const missed = await view(first!.physicalOffset + 1)
@@ -478,8 +478,11 @@ t.test('messages are found by position, by key, by unique key and in their queue
   t.match(missed.remark, /can not find message by the offset, \d+/)
   t.equal((await view(-1)).code, ResponseCode.SYSTEM_ERROR)
 
-  const query = (key: string, more: Record<string, string> = {}): ReturnType<TestClient['ask']> =>
-    client.ask(RequestCode.QUERY_MESSAGE, {
+  const query = (
+    key: string,
+    more: Record<string, string> = {}
+  ): ReturnType<TestClient['invoke']> =>
+    client.invoke(RequestCode.QUERY_MESSAGE, {
       topic: 'T',
       key,
       maxNum: 3,
@@ -503,8 +506,8 @@ t.test('messages are found by position, by key, by unique key and in their queue
   t.equal(none.code, ResponseCode.QUERY_NOT_FOUND)
   t.ok(none.extFields?.['indexLastUpdateTimestamp'])
 
-  const cq = (fields: Record<string, string | number>): ReturnType<TestClient['ask']> =>
-    client.ask(RequestCode.QUERY_CONSUME_QUEUE, {
+  const cq = (fields: Record<string, string | number>): ReturnType<TestClient['invoke']> =>
+    client.invoke(RequestCode.QUERY_CONSUME_QUEUE, {
       topic: 'T',
       queueId: 0,
       index: 1,
@@ -537,12 +540,12 @@ t.test('messages are found by position, by key, by unique key and in their queue
 t.test('settings', async t => {
   const { broker, client } = await started(t)
   const shown = async (): Promise<Map<string, string>> => {
-    const response = await client.ask(RequestCode.GET_BROKER_CONFIG)
+    const response = await client.invoke(RequestCode.GET_BROKER_CONFIG)
     t.match(response.extFields?.['version'], /^\{"counter":\d+,/)
     return parsePropertiesFile(response.body!.toString()).entries
   }
-  const change = (lines: string): ReturnType<TestClient['ask']> =>
-    client.ask(RequestCode.UPDATE_BROKER_CONFIG, null, Buffer.from(lines))
+  const change = (lines: string): ReturnType<TestClient['invoke']> =>
+    client.invoke(RequestCode.UPDATE_BROKER_CONFIG, null, Buffer.from(lines))
 
   t.test('are shown, and changed while the broker runs', async t => {
     t.equal((await shown()).get('brokerName'), 'b')
@@ -571,7 +574,7 @@ t.test('settings', async t => {
   })
 
   t.test('pull limits change immediately', async t => {
-    await client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, topicFields('Pulled'))
+    await client.invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, topicFields('Pulled'))
     for (let i = 0; i < 4; i++) await client.send('Pulled', 'x')
     t.equal((await client.read('Pulled', 0)).length, 4)
     await change('maxTransferCountOnMessageInMemory=3\n')
@@ -583,7 +586,7 @@ t.test('settings', async t => {
     await until(() => broker.topics.find('SELF_TEST_TOPIC') !== undefined)
     const client = new TestClient(t, broker.address)
     t.equal(broker.topics.find('TBW102'), undefined)
-    await client.ask(
+    await client.invoke(
       RequestCode.UPDATE_BROKER_CONFIG,
       null,
       Buffer.from('autoCreateTopicEnable=true')
@@ -596,8 +599,10 @@ t.test('settings', async t => {
     const addresses = servers.map(({ server }) => `127.0.0.1:${server.port}`)
     const { client } = await started(t, { namesrvAddr: addresses[0]! })
     const knows = async (address: string): Promise<boolean> => {
-      const asker = new TestClient(t, address)
-      const response = await asker.ask(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'TBW102' })
+      const requester = new TestClient(t, address)
+      const response = await requester.invoke(RequestCode.GET_ROUTEINFO_BY_TOPIC, {
+        topic: 'TBW102'
+      })
       return response.code === ResponseCode.SUCCESS
     }
     const untilKnown = async (address: string): Promise<void> => {
@@ -606,7 +611,7 @@ t.test('settings', async t => {
     await untilKnown(addresses[0]!)
     t.equal(await knows(addresses[1]!), false)
     const line = Buffer.from(`namesrvAddr=${addresses[1]}`)
-    t.equal((await client.ask(RequestCode.UPDATE_BROKER_CONFIG, null, line)).remark, null)
+    t.equal((await client.invoke(RequestCode.UPDATE_BROKER_CONFIG, null, line)).remark, null)
     await untilKnown(addresses[1]!)
     t.equal(await knows(addresses[0]!), true, 'clients have time to move')
   })
@@ -625,7 +630,7 @@ t.test('settings', async t => {
 
 t.test('figures', async t => {
   const { broker, client } = await started(t)
-  await client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, topicFields('T'))
+  await client.invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, topicFields('T'))
 
   t.test('the runtime table has what tools read, numbers where they parse them', async t => {
     for (let i = 0; i < 10; i++) await client.send('T', 'x')
@@ -634,7 +639,7 @@ t.test('figures', async t => {
     // Viewing messages does not consume them.
     await client.pull('T', 0, 0, { group: 'TOOLS_CONSUMER' })
     broker.rates.sample()
-    const response = await client.ask(RequestCode.GET_BROKER_RUNTIME_INFO)
+    const response = await client.invoke(RequestCode.GET_BROKER_RUNTIME_INFO)
     const { table } = KVTable.decode(response.body)
     for (const name of [
       'putTps',
@@ -662,8 +667,8 @@ t.test('figures', async t => {
   })
 
   t.test('statistics by name and key', async t => {
-    const view = (statsName: string, statsKey: string): ReturnType<TestClient['ask']> =>
-      client.ask(RequestCode.VIEW_BROKER_STATS_DATA, { statsName, statsKey })
+    const view = (statsName: string, statsKey: string): ReturnType<TestClient['invoke']> =>
+      client.invoke(RequestCode.VIEW_BROKER_STATS_DATA, { statsName, statsKey })
     broker.stats.sample()
     const data = BrokerStatsData.decode((await view('TOPIC_PUT_NUMS', 'T')).body)
     t.equal(data.statsMinute.sum, 10)
@@ -684,9 +689,9 @@ t.test('figures', async t => {
   })
 
   t.test('cleaning keeps what is used and drops queues without a topic', async t => {
-    t.equal((await client.ask(RequestCode.CLEAN_EXPIRED_CONSUMEQUEUE)).code, 0)
-    t.equal((await client.ask(RequestCode.CLEAN_UNUSED_TOPIC)).code, 0)
-    t.equal((await client.ask(RequestCode.DELETE_EXPIRED_COMMITLOG)).code, 0)
+    t.equal((await client.invoke(RequestCode.CLEAN_EXPIRED_CONSUMEQUEUE)).code, 0)
+    t.equal((await client.invoke(RequestCode.CLEAN_UNUSED_TOPIC)).code, 0)
+    t.equal((await client.invoke(RequestCode.DELETE_EXPIRED_COMMITLOG)).code, 0)
     t.equal((await client.read('T', 0)).length, 10)
     t.ok(broker.store.queues.topics().includes('SCHEDULE_TOPIC_XXXX'))
   })

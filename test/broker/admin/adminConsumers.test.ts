@@ -43,21 +43,21 @@ const commit = (
   commitOffset: number,
   topic = 'T'
 ): Promise<RemotingCommand> =>
-  client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, { consumerGroup, topic, queueId, commitOffset })
+  client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, { consumerGroup, topic, queueId, commitOffset })
 
 t.test('progress of groups', async t => {
   const broker = await startBroker(t)
   await serving(broker)
   const client = new TestClient(t, broker.address, 'tool')
-  await client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, newTopic('T'))
-  await client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, newTopic('Other'))
+  await client.invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, newTopic('T'))
+  await client.invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, newTopic('Other'))
   for (let i = 0; i < 6; i++) await client.send('T', `m${i}`, { queueId: i % 2 })
   await commit(client, 'G', 0, 2)
   await commit(client, 'G', 1, 0)
   await commit(client, 'G', 0, 0, 'Other')
   const stats = async (fields: Record<string, string>): Promise<ConsumeStats> =>
     ConsumeStats.decode(
-      (await client.ask(RequestCode.GET_CONSUME_STATS, { consumerGroup: 'G', ...fields })).body
+      (await client.invoke(RequestCode.GET_CONSUME_STATS, { consumerGroup: 'G', ...fields })).body
     )
   const topicsIn = (table: ConsumeStats): string[] => [
     ...new Set(table.offsetTable.map(([queue]) => queue.topic))
@@ -93,7 +93,7 @@ t.test('progress of groups', async t => {
     }
     await client.pull('T', 0, 0, { max: 3 })
     t.match(await first(), { consumerOffset: 2, pullOffset: 3 })
-    const all = await client.ask(RequestCode.GET_BROKER_CONSUME_STATS, { isOrder: false })
+    const all = await client.invoke(RequestCode.GET_BROKER_CONSUME_STATS, { isOrder: false })
     t.equal(ConsumeStatsList.decode(all.body).totalInflightDiff, 1)
     await commit(client, 'G', 0, 1)
     t.match(await first(), { consumerOffset: 1, pullOffset: 1 }, 'set back: it is pulled again')
@@ -104,36 +104,39 @@ t.test('progress of groups', async t => {
   })
 
   t.test('for all groups, with their total lag', async t => {
-    const response = await client.ask(RequestCode.GET_BROKER_CONSUME_STATS, { isOrder: false })
+    const response = await client.invoke(RequestCode.GET_BROKER_CONSUME_STATS, { isOrder: false })
     const list = ConsumeStatsList.decode(response.body)
     t.equal(list.brokerAddr, broker.address)
     t.equal(list.totalDiff, 1 + 3)
     t.equal(list.totalInflightDiff, 0)
     const member = new TestClient(t, broker.address, 'member')
     await member.heartbeat('G', { Other: {} })
-    const live = await client.ask(RequestCode.GET_BROKER_CONSUME_STATS, { isOrder: false })
+    const live = await client.invoke(RequestCode.GET_BROKER_CONSUME_STATS, { isOrder: false })
     t.equal(ConsumeStatsList.decode(live.body).totalDiff, 0, 'not behind in what it unsubscribed')
     await member.remoting.close()
     await until(() => broker.consumers.find('G') === undefined)
-    const sums = await client.ask(RequestCode.GET_BROKER_CONSUME_STATS, { sums: true })
+    const sums = await client.invoke(RequestCode.GET_BROKER_CONSUME_STATS, { sums: true })
     const { consumeStatsList, totalDiff } = ConsumeStatsList.decode(sums.body)
     t.equal(totalDiff, 1 + 3, 'the same with one entry for each topic')
     const ofGroup = consumeStatsList.find(entry => entry.has('G'))!.get('G')!
     t.ok(ofGroup.every(({ offsetTable }) => offsetTable.length === 1))
     const names = list.consumeStatsList.flatMap(entry => [...entry.keys()])
     t.ok(names.includes('TOOLS_CONSUMER'), 'groups without offsets too')
-    const ordered = await client.ask(RequestCode.GET_BROKER_CONSUME_STATS, { isOrder: true })
+    const ordered = await client.invoke(RequestCode.GET_BROKER_CONSUME_STATS, { isOrder: true })
     t.equal(ConsumeStatsList.decode(ordered.body).totalDiff, 0)
   })
 
   t.test('times, corrections, tables and topics by group', async t => {
-    const ask = async (code: number, fields: Record<string, string>): Promise<RemotingCommand> => {
-      const response = await client.ask(code, fields)
+    const invoke = async (
+      code: number,
+      fields: Record<string, string>
+    ): Promise<RemotingCommand> => {
+      const response = await client.invoke(code, fields)
       t.equal(response.code, ResponseCode.SUCCESS)
       return response
     }
     const spans = QueryConsumeTimeSpanBody.decode(
-      (await ask(RequestCode.QUERY_CONSUME_TIME_SPAN, { topic: 'T', group: 'G' })).body
+      (await invoke(RequestCode.QUERY_CONSUME_TIME_SPAN, { topic: 'T', group: 'G' })).body
     ).consumeTimeSpanSet
     t.equal(spans.length, 2)
     t.ok(spans[0]!.maxTimeStamp >= spans[0]!.consumeTimeStamp)
@@ -141,28 +144,29 @@ t.test('progress of groups', async t => {
     await commit(client, 'H', 0, 1)
     const corrections = async (fields: Record<string, string>): Promise<Map<number, number>> =>
       QueryCorrectionOffsetBody.decode(
-        (await ask(RequestCode.QUERY_CORRECTION_OFFSET, { topic: 'T', ...fields })).body
+        (await invoke(RequestCode.QUERY_CORRECTION_OFFSET, { topic: 'T', ...fields })).body
       ).correctionOffsets
     t.equal((await corrections({ compareGroup: 'X' })).get(0), 1)
     t.equal((await corrections({ compareGroup: 'X', filterGroups: 'H' })).get(0), 2)
     t.equal(broker.store.tables.consumerOffset('H', 'T', 0), 1, 'filtering deletes nothing')
     const table = ConsumerOffsetSerializeWrapper.decode(
-      (await ask(RequestCode.GET_ALL_CONSUMER_OFFSET, {})).body
+      (await invoke(RequestCode.GET_ALL_CONSUMER_OFFSET, {})).body
     ).offsetTable
     t.equal(table.get('T@G')?.get(0), 2)
     const topics = TopicList.decode(
-      (await ask(RequestCode.QUERY_TOPICS_BY_CONSUMER, { group: 'G' })).body
+      (await invoke(RequestCode.QUERY_TOPICS_BY_CONSUMER, { group: 'G' })).body
     )
     t.strictSame(topics.topicList.sort(), ['Other', 'T'])
     t.equal(
-      (await client.ask(RequestCode.QUERY_CONSUME_TIME_SPAN, { topic: 'None', group: 'G' })).code,
+      (await client.invoke(RequestCode.QUERY_CONSUME_TIME_SPAN, { topic: 'None', group: 'G' }))
+        .code,
       ResponseCode.TOPIC_NOT_EXIST
     )
   })
 
   t.test('offsets are cloned to another group', async t => {
     const clone = (fields: Record<string, string | boolean>): Promise<RemotingCommand> =>
-      client.ask(RequestCode.CLONE_GROUP_OFFSET, { srcGroup: 'G', ...fields })
+      client.invoke(RequestCode.CLONE_GROUP_OFFSET, { srcGroup: 'G', ...fields })
     t.equal((await clone({ destGroup: 'One', topic: 'T', offline: true })).code, 0)
     t.equal(broker.store.tables.consumerOffset('One', 'T', 0), 2)
     t.equal(broker.store.tables.consumerOffset('One', 'Other', 0), -1)
@@ -175,13 +179,13 @@ t.test('clients that are connected', async t => {
   const broker = await startBroker(t)
   await serving(broker)
   const tool = new TestClient(t, broker.address, 'tool')
-  await tool.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, newTopic('T'))
+  await tool.invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, newTopic('T'))
 
   t.test('lists of consumers and producers', async t => {
     const consumers = (consumerGroup: string): Promise<RemotingCommand> =>
-      tool.ask(RequestCode.GET_CONSUMER_CONNECTION_LIST, { consumerGroup })
+      tool.invoke(RequestCode.GET_CONSUMER_CONNECTION_LIST, { consumerGroup })
     const producers = (producerGroup: string): Promise<RemotingCommand> =>
-      tool.ask(RequestCode.GET_PRODUCER_CONNECTION_LIST, { producerGroup })
+      tool.invoke(RequestCode.GET_PRODUCER_CONNECTION_LIST, { producerGroup })
     t.match(await consumers('CG'), { code: 206, remark: 'the consumer group[CG] not online' })
     t.match(await producers('PG'), { code: 1, remark: 'the producer group[PG] not exist' })
     const member = new TestClient(t, broker.address, 'member')
@@ -196,9 +200,11 @@ t.test('clients that are connected', async t => {
     t.strictSame(group.subscriptionTable.get('T')?.tagsSet, ['a', 'b'])
     const [producer] = ProducerConnection.decode((await producers('PG')).body).connectionSet
     t.equal(producer?.clientId, 'member')
-    const all = ProducerTableInfo.decode((await tool.ask(RequestCode.GET_ALL_PRODUCER_INFO)).body)
+    const all = ProducerTableInfo.decode(
+      (await tool.invoke(RequestCode.GET_ALL_PRODUCER_INFO)).body
+    )
     t.equal(all.data.get('PG')?.[0]?.clientId, 'member')
-    const expected = await tool.ask(RequestCode.QUERY_SUBSCRIPTION_BY_CONSUMER, {
+    const expected = await tool.invoke(RequestCode.QUERY_SUBSCRIPTION_BY_CONSUMER, {
       group: 'CG',
       topic: 'T'
     })
@@ -225,7 +231,7 @@ t.test('clients that are connected', async t => {
       )
     )
     const info = (clientId: string): Promise<RemotingCommand> =>
-      tool.ask(RequestCode.GET_CONSUMER_RUNNING_INFO, {
+      tool.invoke(RequestCode.GET_CONSUMER_RUNNING_INFO, {
         consumerGroup: 'RG',
         clientId,
         jstackEnable: true
@@ -239,7 +245,7 @@ t.test('clients that are connected', async t => {
     await tool.send('T', 'to be consumed')
     const [stored] = await tool.read('T', 0)
     const directly = (msgId: string): Promise<RemotingCommand> =>
-      tool.ask(RequestCode.CONSUME_MESSAGE_DIRECTLY, {
+      tool.invoke(RequestCode.CONSUME_MESSAGE_DIRECTLY, {
         consumerGroup: 'RG',
         clientId: 'relayed',
         msgId
@@ -265,7 +271,7 @@ t.test('clients that are connected', async t => {
       return null
     })
     await member.heartbeat('LG', { T: {} })
-    const response = await tool.ask(RequestCode.GET_CONSUMER_RUNNING_INFO, {
+    const response = await tool.invoke(RequestCode.GET_CONSUMER_RUNNING_INFO, {
       consumerGroup: 'LG',
       clientId: 'leaving'
     })
@@ -289,7 +295,7 @@ t.test('clients that are connected', async t => {
       )
     }
     const status = (clientAddr?: string): Promise<RemotingCommand> =>
-      tool.ask(RequestCode.INVOKE_BROKER_TO_GET_CONSUMER_STATUS, {
+      tool.invoke(RequestCode.INVOKE_BROKER_TO_GET_CONSUMER_STATUS, {
         topic: 'T',
         group: 'SG',
         ...(clientAddr === undefined ? {} : { clientAddr })
@@ -311,15 +317,15 @@ t.test('offsets are reset', async t => {
   const broker = await startBroker(t)
   await serving(broker)
   const tool = new TestClient(t, broker.address, 'tool')
-  await tool.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, newTopic('T'))
-  await tool.ask(
+  await tool.invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, newTopic('T'))
+  await tool.invoke(
     RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP,
     {},
     Buffer.from('{"groupName":"G"}')
   )
   for (let i = 0; i < 6; i++) await tool.send('T', `m${i}`, { queueId: i % 2 })
   const reset = (fields: Record<string, string | number | boolean>): Promise<RemotingCommand> =>
-    tool.ask(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, {
+    tool.invoke(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, {
       topic: 'T',
       group: 'G',
       timestamp: 0,
@@ -345,7 +351,7 @@ t.test('offsets are reset', async t => {
 
   t.test('by tools of 5.x, also of a group that has not consumed yet', async t => {
     const group = Buffer.from('{"groupName":"New"}')
-    await tool.ask(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, group)
+    await tool.invoke(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, group)
     tool.version = 513
     t.strictSame(offsets(await reset({ group: 'New', timestamp: -1, isForce: false })), [3, 3])
     t.equal(broker.store.tables.consumerOffset('New', 'T', 1), 3)
@@ -402,12 +408,12 @@ t.test('offsets are reset at the broker', async t => {
   await serving(broker)
   const tool = new TestClient(t, broker.address, 'tool')
   tool.version = 479
-  await tool.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, newTopic('T'))
+  await tool.invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, newTopic('T'))
   const group = Buffer.from('{"groupName":"G"}')
-  await tool.ask(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, group)
+  await tool.invoke(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, group)
   for (let i = 0; i < 6; i++) await tool.send('T', `m${i}`, { queueId: 0 })
   const reset = (fields: Record<string, string | number | boolean>): Promise<RemotingCommand> =>
-    tool.ask(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, {
+    tool.invoke(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, {
       topic: 'T',
       group: 'G',
       timestamp: 0,
@@ -448,12 +454,12 @@ t.test('offsets are reset at the broker', async t => {
   t.test('goes with its topic, or its group', async t => {
     await reset({ queueId: 0, offset: 1 })
     t.ok(broker.store.tables.values('resetOffsets').size > 0)
-    await tool.ask(RequestCode.DELETE_SUBSCRIPTIONGROUP, { groupName: 'G', cleanOffset: true })
+    await tool.invoke(RequestCode.DELETE_SUBSCRIPTIONGROUP, { groupName: 'G', cleanOffset: true })
     await until(() => broker.store.tables.values('resetOffsets').size === 0)
   })
   t.test('by default a tool of 5.x sets the offsets of who is offline', async t => {
     broker.config.update([['useServerSideResetOffset', 'false']])
-    await tool.ask(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, group)
+    await tool.invoke(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, group)
     for (let queueId = 0; queueId < 8; queueId++) await commit(tool, 'G', queueId, 0)
     const response = await reset({ timestamp: -1, isForce: true })
     t.equal(response.code, 0, response.remark ?? '')
@@ -468,38 +474,38 @@ t.test('all members of a group respond the same', async t => {
   const atFollower = new TestClient(t, follower.address, 'f')
   const atLeader = new TestClient(t, leader.address, 'l')
   await t.test('changes at a follower are the leader’s', async t => {
-    t.equal((await atFollower.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, newTopic('F'))).code, 0)
+    t.equal((await atFollower.invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, newTopic('F'))).code, 0)
     t.equal(leader.topics.find('F')?.writeQueueNums, 2)
     const group = Buffer.from('{"groupName":"FG"}')
-    await atFollower.ask(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, group)
+    await atFollower.invoke(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, group)
     t.ok(leader.groups.find('FG'))
-    t.equal((await atFollower.ask(RequestCode.CLEAN_UNUSED_TOPIC)).code, 0)
-    t.equal((await atFollower.ask(RequestCode.CLEAN_EXPIRED_CONSUMEQUEUE)).code, 0)
+    t.equal((await atFollower.invoke(RequestCode.CLEAN_UNUSED_TOPIC)).code, 0)
+    t.equal((await atFollower.invoke(RequestCode.CLEAN_EXPIRED_CONSUMEQUEUE)).code, 0)
   })
   await t.test('each shows its own role, and all show the same topics and messages', async t => {
     const role = async (client: TestClient): Promise<string | undefined> =>
       parsePropertiesFile(
-        (await client.ask(RequestCode.GET_BROKER_CONFIG)).body!.toString()
+        (await client.invoke(RequestCode.GET_BROKER_CONFIG)).body!.toString()
       ).entries.get('brokerRole')
     t.equal(await role(atLeader), 'SYNC_MASTER')
     t.equal(await role(atFollower), 'SLAVE')
     await atLeader.send('F', 'seen everywhere')
     await until(() => follower.store.queues.maxOffset('F', 0) === 1)
     const [stored] = await atLeader.read('F', 0)
-    const viewed = await atFollower.ask(RequestCode.VIEW_MESSAGE_BY_ID, {
+    const viewed = await atFollower.invoke(RequestCode.VIEW_MESSAGE_BY_ID, {
       offset: stored!.physicalOffset
     })
     t.ok(viewed.body?.includes('seen everywhere'))
-    const table = await atFollower.ask(RequestCode.GET_ALL_TOPIC_CONFIG)
+    const table = await atFollower.invoke(RequestCode.GET_ALL_TOPIC_CONFIG)
     t.ok(TopicConfigSerializeWrapper.decode(table.body).topicConfigTable.has('F'))
-    t.equal((await atFollower.ask(RequestCode.GET_BROKER_RUNTIME_INFO)).code, 0)
+    t.equal((await atFollower.invoke(RequestCode.GET_BROKER_RUNTIME_INFO)).code, 0)
   })
   await t.test('a topic deleted at a follower is gone everywhere', async t => {
-    t.equal((await atFollower.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'F' })).code, 0)
+    t.equal((await atFollower.invoke(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'F' })).code, 0)
     t.equal(leader.topics.find('F'), undefined)
     await until(() => brokers.every(broker => broker.topics.find('F') === undefined))
     t.ok(brokers.every(broker => broker.store.queues.maxOffset('F', 0) === 0))
-    await atFollower.ask(RequestCode.DELETE_SUBSCRIPTIONGROUP, { groupName: 'FG' })
+    await atFollower.invoke(RequestCode.DELETE_SUBSCRIPTIONGROUP, { groupName: 'FG' })
     t.equal(leader.groups.find('FG'), undefined)
   })
 })

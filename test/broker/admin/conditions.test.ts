@@ -181,11 +181,11 @@ t.test('both sides warn of a wrong member certificate, also before the first sta
       () => details(broker, 'memberRejected'),
       () => mqadmin('raftStatus', '-n', '127.0.0.1:1', '-b', broker.address)
     ]
-    for (const ask of asks) {
+    for (const invoke of asks) {
       // Both name the last attempt's problem, which is a timeout after a stall.
-      let text = await ask()
+      let text = await invoke()
       for (let left = 600; left > 0 && !text?.includes('certificate'); left--)
-        text = await pause(platform.clock, 50).then(ask)
+        text = await pause(platform.clock, 50).then(invoke)
       t.match(text, /certificate/)
     }
   }

@@ -78,7 +78,7 @@ t.test('the next leader knows what the last one deleted', async t => {
   t.match(await lossFindings(next), ['expiredUnconsumed: 4 messages'])
   const reported: boolean[] = []
   for (const { address } of [next, ...followers]) {
-    const { body } = await new TestClient(t, address).ask(RequestCode.GET_BROKER_RUNTIME_INFO)
+    const { body } = await new TestClient(t, address).invoke(RequestCode.GET_BROKER_RUNTIME_INFO)
     reported.push(String(body).includes('warning.expiredUnconsumed'))
   }
   t.strictSame(reported, [true, false], 'mqadmin check hears it once')
@@ -129,7 +129,7 @@ t.test('a deleted topic is counted, and raises no warning in check', async t => 
   const client = new TestClient(t, broker.address)
   await send(client, 'Orders', 5)
   await commit(broker, 'Orders', { billing: 2 })
-  await client.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Orders' })
+  await client.invoke(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Orders' })
   t.match(logger.messages('warn').join(), 'Deleted unconsumed messages with their topic')
   t.equal(await unconsumed(broker, 'command'), 3)
   t.strictSame(await lossFindings(broker), [])

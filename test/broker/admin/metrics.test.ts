@@ -78,7 +78,7 @@ t.test('incoming, outgoing and pending messages are counted by topic and group',
   await client.send('Later', 'c', { props: { DELAY: '18' } })
   // One is consumed, a second one is in flight.
   const updated = { consumerGroup: 'G', topic: 'T', queueId: 0, commitOffset: 1 }
-  await client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, updated)
+  await client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, updated)
   await client.pull('T', 0, 1, { max: 1 })
 
   const families = await broker.metrics()
@@ -134,7 +134,7 @@ t.test(
     for (const body of 'abcde') await client.send('T', body)
     for (const group of ['Pulls', 'Pops', 'Revived']) await first.groups.ensure(group)
     const updated = { consumerGroup: 'Pulls', topic: 'T', queueId: 0, commitOffset: 1 }
-    await client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, updated)
+    await client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, updated)
     await client.pop('T', { group: 'Pops', max: 2, invisibleMs: 600_000 })
     await client.pop('T', { group: 'Revived', invisibleMs: 1 })
     await until(
@@ -160,7 +160,7 @@ t.test(
     t.equal(await lag('inflight_messages', 'Pops'), 2)
     t.equal(await lag('lag_messages', 'Revived'), 0)
     t.equal(await lag('lag_messages', 'Revived', 'true'), 5)
-    await new TestClient(t, broker.address).ask(RequestCode.DELETE_SUBSCRIPTIONGROUP, {
+    await new TestClient(t, broker.address).invoke(RequestCode.DELETE_SUBSCRIPTIONGROUP, {
       groupName: 'Pulls'
     })
     t.equal(await lag('lag_messages', 'Pulls'), undefined)
@@ -203,7 +203,7 @@ t.test('transactions count as in doubt, committed or rolled back', async t => {
     const props = { TRAN_MSG: 'true', PGROUP: 'PG', UNIQ_KEY: `k${decision}` }
     const { msgId, queueOffset } = (await client.send('T', 'half', { props })).extFields!
     await client
-      .ask(
+      .invoke(
         RequestCode.END_TRANSACTION,
         {
           producerGroup: 'PG',

@@ -84,8 +84,8 @@ t.test('clients get leaderAddress for the leader, tools get the members', async 
     clients: string | undefined
     tools: string | undefined
   }> => {
-    const route = await client.ask(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'TBW102' })
-    const cluster = await client.ask(RequestCode.GET_BROKER_CLUSTER_INFO)
+    const route = await client.invoke(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'TBW102' })
+    const cluster = await client.invoke(RequestCode.GET_BROKER_CLUSTER_INFO)
     const [data] = route.body === null ? [] : TopicRouteData.decode(route.body).brokerDatas
     const tools = ClusterInfo.decode(cluster.body).brokerAddrTable.get('b')?.brokerAddrs.get(0)
     return { clients: data?.brokerAddrs.get(0), tools }

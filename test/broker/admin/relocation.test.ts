@@ -95,12 +95,12 @@ async function check(
   { half, popped, recallHandle }: Waiting
 ): Promise<void> {
   const msgId = offsetMessageId(Buffer.from([127, 0, 0, 1, 0, 0, 0, 1]), half.physicalOffset)
-  const viewed = await client.ask(RequestCode.VIEW_MESSAGE_BY_ID, {
+  const viewed = await client.invoke(RequestCode.VIEW_MESSAGE_BY_ID, {
     offset: half.physicalOffset,
     msgId
   })
   t.equal(decodeStoredMessage(viewed.body!).body.toString(), 'half', 'seen by its id')
-  const end = await client.ask(RequestCode.END_TRANSACTION, {
+  const end = await client.invoke(RequestCode.END_TRANSACTION, {
     producerGroup: 'PG',
     tranStateTableOffset: half.queueOffset,
     commitLogOffset: half.physicalOffset,
@@ -126,7 +126,7 @@ async function check(
   )
   t.match(again[0]!.message, { reconsumeTimes: 1 })
 
-  const recalled = await client.ask(RequestCode.RECALL_MESSAGE, { topic: 'Timed', recallHandle })
+  const recalled = await client.invoke(RequestCode.RECALL_MESSAGE, { topic: 'Timed', recallHandle })
   t.match(recalled, { code: 0, extFields: { msgId: 'f' } })
   platform.advance(SOON_MS)
   for (const topic of ['Delayed', 'Timed'])

@@ -13,7 +13,7 @@ t.test('a query with indexType=T finds the newest messages with the tag', async 
   const times = { beginTimestamp: 0, endTimestamp: '9223372036854775807' }
   const query = async (fields: Record<string, string | number>) => {
     const all = { topic: 'T', key: 'Aa', indexType: 'T', maxNum: 64, ...times, ...fields }
-    const { code, body } = await client.ask(RequestCode.QUERY_MESSAGE, all)
+    const { code, body } = await client.invoke(RequestCode.QUERY_MESSAGE, all)
     return code === 0 ? decodeStoredMessages(body!).map(each => `${each.body}`) : code
   }
   t.strictSame(await query({}), ['0', '2', '3'])

@@ -14,14 +14,14 @@ t.test('a slave locks queues while it acts as master, and nobody can send to it'
   const master = await pair.open(0)
   const slave = await pair.open(1, { enableSlaveActingMaster: 'true', forwardHoldMillis: '0' })
   await serving(master)
-  const asker = new TestClient(t, pair.nameServer)
+  const requester = new TestClient(t, pair.nameServer)
   /** Returns the address with id 0, and the permission of the topic. */
   const route = async (): Promise<[string | undefined, number | undefined]> => {
-    const response = await asker.ask(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'T' })
+    const response = await requester.invoke(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'T' })
     const { brokerDatas, queueDatas } = TopicRouteData.decode(response.body)
     return [brokerDatas[0]?.brokerAddrs.get(0), queueDatas[0]?.perm]
   }
-  const ask = async (address: string, clientId: string, code: number): Promise<number> => {
+  const invoke = async (address: string, clientId: string, code: number): Promise<number> => {
     const mqSet = [{ topic: 'T', brokerName: 'b', queueId: 0 }]
     const body = LockBatchRequestBody.encode({
       consumerGroup: 'G',
@@ -29,12 +29,12 @@ t.test('a slave locks queues while it acts as master, and nobody can send to it'
       mqSet,
       onlyThisBroker: false
     })
-    const response = await new TestClient(t, address).ask(code, null, body)
+    const response = await new TestClient(t, address).invoke(code, null, body)
     if (code === RequestCode.UNLOCK_BATCH_MQ) return response.code
     return LockBatchResponseBody.decode(response.body).lockOKMQSet.length
   }
   const lock = (address: string, clientId: string): Promise<number> =>
-    ask(address, clientId, RequestCode.LOCK_BATCH_MQ)
+    invoke(address, clientId, RequestCode.LOCK_BATCH_MQ)
 
   await new TestClient(t, master.address).send('T', 'x')
   t.equal(await lock(master.address, 'first'), 1)
@@ -45,7 +45,7 @@ t.test('a slave locks queues while it acts as master, and nobody can send to it'
   t.strictSame(await route(), [slave.address, 4])
   t.equal(await lock(slave.address, 'second'), 0, 'the lock of the master holds')
   t.equal(await lock(slave.address, 'first'), 1)
-  await ask(slave.address, 'first', RequestCode.UNLOCK_BATCH_MQ)
+  await invoke(slave.address, 'first', RequestCode.UNLOCK_BATCH_MQ)
   t.equal(await lock(slave.address, 'second'), 1)
   t.equal(await lock(slave.address, 'first'), 0)
   const sent = await new TestClient(t, slave.address).send('T', 'y')

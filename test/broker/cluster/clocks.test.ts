@@ -86,7 +86,7 @@ t.test('a wall clock that jumps lets nothing expire', async t => {
     const mqSet = [{ brokerName: 'b', topic: 'T', queueId: 0 }]
     const body = { clientId, consumerGroup: 'G', mqSet, onlyThisBroker: false }
     const bytes = LockBatchRequestBody.encode(body)
-    const response = await client.ask(RequestCode.LOCK_BATCH_MQ, null, bytes)
+    const response = await client.invoke(RequestCode.LOCK_BATCH_MQ, null, bytes)
     return LockBatchResponseBody.decode(response.body).lockOKMQSet.length
   }
   await client.send('T', 'popped')

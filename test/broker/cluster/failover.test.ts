@@ -34,7 +34,7 @@ async function scene(t: Test, more: Record<string, string> = {}): Promise<Scene>
   const far = new TestClient(t, followers[0]!.address, 'far')
   const topic = { defaultTopic: 'TBW102', readQueueNums: 4, writeQueueNums: 4, perm: 6 }
   const fields = { topic: 'T', ...topic, topicFilterType: 'SINGLE_TAG', topicSysFlag: 0 }
-  const made = await near.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, { ...fields, order: false })
+  const made = await near.invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, { ...fields, order: false })
   t.equal(made.code, 0, made.remark ?? '')
   await until(() => followers.every(({ topics }) => topics.find('T') !== undefined))
   return { group, leader, near, far }
@@ -112,7 +112,7 @@ t.test('transactions in the middle of which the leader is killed', async t => {
     of: Awaited<ReturnType<typeof half>>,
     commitOrRollback: number
   ): Promise<RemotingCommand> =>
-    client.ask(RequestCode.END_TRANSACTION, {
+    client.invoke(RequestCode.END_TRANSACTION, {
       ...of,
       commitOrRollback,
       fromTransactionCheck: false
@@ -188,7 +188,7 @@ t.test('pending work when the leader is killed', async t => {
   // A failed message, to be redelivered after a second.
   const failed = await near.send('T', 'failed', { queueId: 2 })
   const { physicalOffset } = parseOffsetMessageId(failed.extFields!['msgId']!)!
-  const back = await near.ask(RequestCode.CONSUMER_SEND_MSG_BACK, {
+  const back = await near.invoke(RequestCode.CONSUMER_SEND_MSG_BACK, {
     offset: physicalOffset,
     group: 'G',
     delayLevel: 1,
@@ -205,7 +205,7 @@ t.test('pending work when the leader is killed', async t => {
     const body = LockBatchRequestBody.encode(
       LockBatchRequestBody.of({ consumerGroup: 'G', clientId, mqSet })
     )
-    const response = await client.ask(RequestCode.LOCK_BATCH_MQ, null, body)
+    const response = await client.invoke(RequestCode.LOCK_BATCH_MQ, null, body)
     return LockBatchResponseBody.decode(response.body).lockOKMQSet.length
   }
   t.equal(await lock(near, 'owner'), 2)
@@ -213,12 +213,12 @@ t.test('pending work when the leader is killed', async t => {
   // Offsets: one acknowledged, one in flight with it.
   for (let i = 0; i < 10; i++) await near.send('T', `o${i}`, { queueId: 3 })
   const commit = (client: TestClient, commitOffset: number): Promise<RemotingCommand> =>
-    client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, { ...queue, commitOffset })
+    client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, { ...queue, commitOffset })
   t.equal((await commit(near, 7)).code, 0)
 
   // A reset that the consumer does not know yet.
   for (const { config } of a.group.brokers) config.update([['useServerSideResetOffset', 'true']])
-  const reset = await near.ask(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, {
+  const reset = await near.invoke(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, {
     topic: 'T',
     group: 'G',
     timestamp: -1,
@@ -241,7 +241,7 @@ t.test('pending work when the leader is killed', async t => {
   await until(() => a.leader.store.queues.maxOffset('T', 1) > 5)
   const leader = await next(a)
 
-  const offset = await far.ask(RequestCode.QUERY_CONSUMER_OFFSET, queue)
+  const offset = await far.invoke(RequestCode.QUERY_CONSUMER_OFFSET, queue)
   t.equal(offset.extFields?.['offset'], '7', 'the offset is exact')
   t.equal(await lock(far, 'other'), 0, 'the locks hold')
   t.equal(await lock(far, 'owner'), 2, 'and are renewed')
@@ -250,7 +250,7 @@ t.test('pending work when the leader is killed', async t => {
   const pulled = await direct.pull('T', 2, 1)
   t.match(pulled, { code: ResponseCode.PULL_OFFSET_MOVED, remark: 'OFFSET_RESET' })
   t.equal(pulled.extFields?.['nextBeginOffset'], '0', 'the reset is told')
-  const ignored = await direct.ask(RequestCode.UPDATE_CONSUMER_OFFSET, {
+  const ignored = await direct.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, {
     consumerGroup: 'G',
     topic: 'T',
     queueId: 2,
@@ -281,17 +281,17 @@ t.test('a commit from before the failover that arrives after it lowers no offset
   const olds = start.group.brokers
     .filter(broker => broker !== start.leader)
     .map(broker => ({ broker, client: new TestClient(t, broker.address) }))
-  for (const { client } of olds) await client.ask(code, { ...update, commitOffset: 35 })
+  for (const { client } of olds) await client.invoke(code, { ...update, commitOffset: 35 })
   const leader = await next(start)
   const stored = (): number => leader.store.tables.consumerOffset('G', 'T', 0)
   const old = olds.find(({ broker }) => broker === leader)!.client
-  const rejected = await old.ask(code, { ...update, commitOffset: 28 })
+  const rejected = await old.invoke(code, { ...update, commitOffset: 28 })
   t.equal(rejected.code, ResponseCode.SERVICE_NOT_AVAILABLE)
   await old.oneway(code, { ...update, commitOffset: 28 })
-  t.equal((await old.ask(code, { ...update, commitOffset: 36 })).code, ResponseCode.SUCCESS)
+  t.equal((await old.invoke(code, { ...update, commitOffset: 36 })).code, ResponseCode.SUCCESS)
   t.equal(stored(), 36)
   const fresh = new TestClient(t, leader.address)
-  t.equal((await fresh.ask(code, { ...update, commitOffset: 28 })).code, ResponseCode.SUCCESS)
+  t.equal((await fresh.invoke(code, { ...update, commitOffset: 28 })).code, ResponseCode.SUCCESS)
   t.equal(stored(), 28)
 })
 

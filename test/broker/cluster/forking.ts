@@ -72,7 +72,7 @@ export class Forking {
   async topic(topic: string, attributes = ''): Promise<void> {
     const fields = { topic, readQueueNums: 1, writeQueueNums: 1, perm: 6, attributes }
     const client = new TestClient(this.#t, this.broker.address)
-    const { code, remark } = await client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, fields)
+    const { code, remark } = await client.invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, fields)
     if (code !== 0) throw new Error(`${code} ${remark}`)
   }
 

@@ -23,17 +23,17 @@ const NEW = named('new', 6)
 /** Keeps its offset by itself, as a broadcasting consumer does, and follows the broker's advice. */
 class Reader {
   offset = 0
-  readonly #ask: () => TestClient
+  readonly #invoke: () => TestClient
   readonly #topic: string
 
   constructor(t: Test, site: Forking, topic = 'T') {
-    this.#ask = () => new TestClient(t, site.broker.address)
+    this.#invoke = () => new TestClient(t, site.broker.address)
     this.#topic = topic
   }
 
   /** Reads to the end of the queue. */
   async read(): Promise<string[]> {
-    const client = this.#ask()
+    const client = this.#invoke()
     const bodies: string[] = []
     for (;;) {
       const { code, body, extFields } = await client.pull(this.#topic, 0, this.offset)
@@ -148,7 +148,7 @@ t.test('a reader of a restored log skips nothing in the original', async t => {
 t.test('a group skips nothing when a later backup replaces an earlier one', async t => {
   const { site, copy } = await withTail(t)
   const commit = (commitOffset: number) =>
-    new TestClient(t, site.broker.address).ask(RequestCode.UPDATE_CONSUMER_OFFSET, {
+    new TestClient(t, site.broker.address).invoke(RequestCode.UPDATE_CONSUMER_OFFSET, {
       consumerGroup: 'G',
       topic: 'T',
       queueId: 0,
@@ -195,15 +195,18 @@ t.test('offsets of groups, and their lag', async t => {
   const client = new TestClient(t, site.broker.address)
   const queue = { topic: 'T', queueId: 0 }
   const commit = (consumerGroup: string, commitOffset: number) =>
-    client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, { ...queue, consumerGroup, commitOffset })
+    client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, { ...queue, consumerGroup, commitOffset })
   const lagOf = async (consumerGroup: string): Promise<number> => {
-    const { body } = await client.ask(RequestCode.GET_CONSUME_STATS, { consumerGroup, topic: 'T' })
+    const { body } = await client.invoke(RequestCode.GET_CONSUME_STATS, {
+      consumerGroup,
+      topic: 'T'
+    })
     const [, { brokerOffset, consumerOffset }] = ConsumeStats.decode(body!).offsetTable[0]!
     return brokerOffset - consumerOffset
   }
   const next = async (consumerGroup: string): Promise<string> => {
     const fields = { ...queue, consumerGroup }
-    const { extFields } = await client.ask(RequestCode.QUERY_CONSUMER_OFFSET, fields)
+    const { extFields } = await client.invoke(RequestCode.QUERY_CONSUMER_OFFSET, fields)
     return String((await client.read('T', 0, Number(extFields!['offset'])))[0]!.body)
   }
   await commit('Behind', 1)
@@ -239,7 +242,7 @@ t.test('a group whose offsets were lost does not start at the end', async t => {
   await client.heartbeat('G', { T: {}, Fresh: {} })
   for (const topic of ['T', 'Fresh']) {
     const fields = { consumerGroup: 'G', topic, queueId: 0 }
-    const { extFields } = await client.ask(RequestCode.QUERY_CONSUMER_OFFSET, fields)
+    const { extFields } = await client.invoke(RequestCode.QUERY_CONSUMER_OFFSET, fields)
     t.equal((await client.read(topic, 0, Number(extFields!['offset']))).length, NEW.length)
     t.strictSame(await client.drain(topic, { group: 'Pops', initMode: 1 }), NEW)
   }
@@ -291,7 +294,7 @@ t.test('a message of the lost log is not sent back instead of a new one', async 
   const [message] = await client.read('T', 0, 0)
   const sendBack = async (originMsgId: string): Promise<number> => {
     const fields = { offset: message!.physicalOffset, group: 'G', delayLevel: -1, originMsgId }
-    return (await client.ask(RequestCode.CONSUMER_SEND_MSG_BACK, fields)).code
+    return (await client.invoke(RequestCode.CONSUMER_SEND_MSG_BACK, fields)).code
   }
   t.equal(await sendBack('LOST'), ResponseCode.SYSTEM_ERROR, 'the client resends its own copy')
   t.equal(site.broker.store.queues.maxOffset('%DLQ%G', 0), 0)

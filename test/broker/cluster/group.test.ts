@@ -59,7 +59,7 @@ t.test('a follower does what it may and forwards what only the leader may do', a
     const update = { consumerGroup: 'G', topic: 'Fwd', queueId: 0 }
     await client.oneway(RequestCode.UPDATE_CONSUMER_OFFSET, { ...update, commitOffset: 2 })
     await until(() => leader.store.tables.consumerOffset('G', 'Fwd', 0) === 2)
-    const response = await client.ask(RequestCode.QUERY_CONSUMER_OFFSET, update)
+    const response = await client.invoke(RequestCode.QUERY_CONSUMER_OFFSET, update)
     t.equal(response.extFields?.['offset'], '2')
   })
 
@@ -68,21 +68,21 @@ t.test('a follower does what it may and forwards what only the leader may do', a
     const code = RequestCode.UPDATE_CONSUMER_OFFSET
     const stored = (): number => leader.store.tables.consumerOffset('G', 'Fwd', 0)
     const early = new TestClient(t, leader.address)
-    await early.ask(code, { ...update, queueId: 1, commitOffset: 1 })
+    await early.invoke(code, { ...update, queueId: 1, commitOffset: 1 })
     await client.oneway(code, { ...update, commitOffset: 1 })
-    const rejected = await client.ask(code, { ...update, commitOffset: 1 })
+    const rejected = await client.invoke(code, { ...update, commitOffset: 1 })
     t.equal(rejected.code, ResponseCode.SERVICE_NOT_AVAILABLE)
     t.match(rejected.remark, /over a new connection to the leader/)
     t.equal(stored(), 2)
     t.equal(
-      (await early.ask(code, { ...update, commitOffset: 1 })).code,
+      (await early.invoke(code, { ...update, commitOffset: 1 })).code,
       ResponseCode.SERVICE_NOT_AVAILABLE,
       'its client may have asked the follower since'
     )
     const late = new TestClient(t, leader.address)
-    t.equal((await late.ask(code, { ...update, commitOffset: 1 })).code, ResponseCode.SUCCESS)
+    t.equal((await late.invoke(code, { ...update, commitOffset: 1 })).code, ResponseCode.SUCCESS)
     t.equal(stored(), 1)
-    t.equal((await client.ask(code, { ...update, commitOffset: 2 })).code, ResponseCode.SUCCESS)
+    t.equal((await client.invoke(code, { ...update, commitOffset: 2 })).code, ResponseCode.SUCCESS)
     t.equal(stored(), 2)
   })
 
@@ -90,16 +90,16 @@ t.test('a follower does what it may and forwards what only the leader may do', a
     const queue = { consumerGroup: 'R', topic: 'Fwd', queueId: 0 }
     const code = RequestCode.UPDATE_CONSUMER_OFFSET
     const consumer = new TestClient(t, follower.address, 'reset')
-    await consumer.ask(code, { ...queue, commitOffset: 3 })
+    await consumer.invoke(code, { ...queue, commitOffset: 3 })
     const online = new TestClient(t, leader.address, 'reset')
     await online.heartbeat('R', { Fwd: {} })
     const reset = { topic: 'Fwd', group: 'R', timestamp: 0, queueId: 0, offset: 0 }
-    t.equal((await online.ask(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, reset)).code, 0)
-    t.equal((await consumer.ask(code, { ...queue, commitOffset: 0 })).code, ResponseCode.SUCCESS)
+    t.equal((await online.invoke(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, reset)).code, 0)
+    t.equal((await consumer.invoke(code, { ...queue, commitOffset: 0 })).code, ResponseCode.SUCCESS)
     t.equal(leader.store.tables.consumerOffset('R', 'Fwd', 0), 0)
-    await consumer.ask(code, { ...queue, commitOffset: 3 })
+    await consumer.invoke(code, { ...queue, commitOffset: 3 })
     t.equal(
-      (await consumer.ask(code, { ...queue, commitOffset: 0 })).code,
+      (await consumer.invoke(code, { ...queue, commitOffset: 0 })).code,
       ResponseCode.SERVICE_NOT_AVAILABLE,
       'only once'
     )
@@ -110,7 +110,7 @@ t.test('a follower does what it may and forwards what only the leader may do', a
     for (const member of members) await member.heartbeat('Elsewhere', { Fwd: {} })
     const own = new TestClient(t, leader.address, 'three')
     await own.heartbeat('Elsewhere', { Fwd: {} })
-    const response = await own.ask(RequestCode.GET_CONSUMER_LIST_BY_GROUP, {
+    const response = await own.invoke(RequestCode.GET_CONSUMER_LIST_BY_GROUP, {
       consumerGroup: 'Elsewhere'
     })
     const { consumerIdList } = GetConsumerListByGroupResponseBody.decode(response.body)
@@ -132,7 +132,7 @@ t.test('a follower does what it may and forwards what only the leader may do', a
       __LMQ_ADDR: '10.1.1.1:5',
       __LMQ_HELD: '0'
     }
-    const response = await outsider.ask(9_900, fields, Buffer.from('x'))
+    const response = await outsider.invoke(9_900, fields, Buffer.from('x'))
     t.equal(response.code, ResponseCode.NO_PERMISSION)
     t.equal(leader.store.queues.maxOffset('Fwd', 0), 4)
   })
@@ -158,7 +158,7 @@ t.test('without a leader, requests wait, and are rejected or dropped on timeout'
 
   t.test('offset queries get nothing', async t => {
     const fields = { consumerGroup: 'G', topic: 'W', queueId: 0 }
-    await t.rejects(client.ask(RequestCode.QUERY_CONSUMER_OFFSET, fields, null, 1_200), {
+    await t.rejects(client.invoke(RequestCode.QUERY_CONSUMER_OFFSET, fields, null, 1_200), {
       code: 'LMQ_REQUEST_TIMEOUT'
     })
   })
@@ -254,7 +254,7 @@ t.test('a graceful stop of the leader costs no send and doubles none', async t =
   sending = false
   await Promise.all(senders)
   t.strictSame(failures, [])
-  await client.ask(RequestCode.UNREGISTER_CLIENT, {
+  await client.invoke(RequestCode.UNREGISTER_CLIENT, {
     clientID: 'producer',
     producerGroup: 'PG',
     consumerGroup: 'G'

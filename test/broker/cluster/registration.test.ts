@@ -29,7 +29,7 @@ class Routes {
 
   /** null: there is none. */
   async find(topic: string): Promise<TopicRouteData | null> {
-    const response = await this.#client.ask(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic })
+    const response = await this.#client.invoke(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic })
     return response.code === ResponseCode.SUCCESS ? TopicRouteData.decode(response.body) : null
   }
 
@@ -107,7 +107,7 @@ t.test('registration', async t => {
 
   t.test('so do those that made a topic or a group', async t => {
     const fields = { topic: 'Made', defaultTopic: 'TBW102', readQueueNums: 3, writeQueueNums: 3 }
-    await client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, {
+    await client.invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, {
       ...fields,
       perm: 6,
       topicFilterType: 'SINGLE_TAG',
@@ -264,7 +264,7 @@ t.test('names that are too long for a route cost the other topics nothing', asyn
     t.equal((await client.heartbeat(group, { Before: {} })).code, ResponseCode.SUCCESS)
     t.equal((await client.pull('Before', 0, 0, { group })).code, ResponseCode.SUCCESS)
     t.equal(broker.topics.find(`%RETRY%${group}`), undefined)
-    const sentBack = await client.ask(RequestCode.CONSUMER_SEND_MSG_BACK, {
+    const sentBack = await client.invoke(RequestCode.CONSUMER_SEND_MSG_BACK, {
       group,
       offset: (await client.read('Before', 0))[0]!.physicalOffset,
       delayLevel: 0

@@ -17,21 +17,21 @@ import {
 import { Group } from '../threeMembers.ts'
 
 async function haStatus(client: TestClient): Promise<HARuntimeInfo> {
-  return HARuntimeInfo.decode((await client.ask(RequestCode.GET_BROKER_HA_STATUS)).body)
+  return HARuntimeInfo.decode((await client.invoke(RequestCode.GET_BROKER_HA_STATUS)).body)
 }
 
 async function epochs(client: TestClient): Promise<EpochEntryCache> {
-  return EpochEntryCache.decode((await client.ask(RequestCode.GET_BROKER_EPOCH_CACHE)).body)
+  return EpochEntryCache.decode((await client.invoke(RequestCode.GET_BROKER_EPOCH_CACHE)).body)
 }
 
 /** Polls until the response is as expected. */
 async function eventually<T>(
-  ask: () => Promise<T>,
+  invoke: () => Promise<T>,
   expected: (response: T) => boolean
 ): Promise<T> {
   const endMs = platform.clock.monotonicMs() + 30_000
   for (;;) {
-    const response = await ask()
+    const response = await invoke()
     if (expected(response) || platform.clock.monotonicMs() > endMs) return response
   }
 }
@@ -92,8 +92,12 @@ t.test('the state of the group, as the tools of RocketMQ 5 ask for it', async t 
   })
 
   t.test('a member that lags by more than haMaxGapNotInSync is not in sync', async t => {
-    const set = (value: string): ReturnType<TestClient['ask']> =>
-      master.ask(RequestCode.UPDATE_BROKER_CONFIG, null, Buffer.from(`haMaxGapNotInSync=${value}`))
+    const set = (value: string): ReturnType<TestClient['invoke']> =>
+      master.invoke(
+        RequestCode.UPDATE_BROKER_CONFIG,
+        null,
+        Buffer.from(`haMaxGapNotInSync=${value}`)
+      )
     await set('0')
     const { inSyncSlaveNums, haConnectionInfo } = await haStatus(master)
     t.equal(inSyncSlaveNums, 0)

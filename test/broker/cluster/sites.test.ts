@@ -20,7 +20,7 @@ t.test('a site that is cut off stops before the other one writes, and leads agai
   await until(() => sites.of('n0').member.acceptsWrites())
   t.equal(await send('n0', 'both'), 0)
   const queue = { consumerGroup: 'G', topic: 'T', queueId: 0, commitOffset: 1 }
-  await sites.client('n0').ask(RequestCode.UPDATE_CONSUMER_OFFSET, queue)
+  await sites.client('n0').invoke(RequestCode.UPDATE_CONSUMER_OFFSET, queue)
   await until(() => sites.of(SLAVE).store.tables.consumerOffset('G', 'T', 0) === 1)
 
   sites.cut(true)

@@ -30,10 +30,10 @@ t.test('a slave that starts before its master finds it, and copies all that it h
   t.equal(master.role(), 'ASYNC_MASTER')
 
   t.test('the routes have both, as in RocketMQ', async t => {
-    const asker = new TestClient(t, pair.nameServer)
+    const requester = new TestClient(t, pair.nameServer)
     let addresses: [number, string][] = []
     while (addresses.length < 2) {
-      const response = await asker.ask(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'T' })
+      const response = await requester.invoke(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'T' })
       addresses = [...TopicRouteData.decode(response.body).brokerDatas[0]!.brokerAddrs]
     }
     t.strictSame(
@@ -110,9 +110,9 @@ t.test('messages read from the slave of a dead master are not redelivered', asyn
   for (let n = 0; n < 5; n++) await atMaster.send('T', `${n}`)
   const queue = { consumerGroup: 'G', topic: 'T', queueId: 0 }
   const commit = (client: TestClient, commitOffset: number): Promise<RemotingCommand> =>
-    client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, { ...queue, commitOffset })
+    client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, { ...queue, commitOffset })
   const progress = async (client: TestClient): Promise<string | undefined> =>
-    (await client.ask(RequestCode.QUERY_CONSUMER_OFFSET, queue)).extFields?.['offset']
+    (await client.invoke(RequestCode.QUERY_CONSUMER_OFFSET, queue)).extFields?.['offset']
   await commit(atMaster, 2)
   await caughtUp(slave, master)
   await halt(master)
@@ -120,7 +120,7 @@ t.test('messages read from the slave of a dead master are not redelivered', asyn
 
   const atSlave = new TestClient(t, slave.address)
   t.equal(await progress(atSlave), '2', 'it goes on where it was')
-  t.equal((await atSlave.ask(RequestCode.GET_MAX_OFFSET, queue)).extFields?.['offset'], '5')
+  t.equal((await atSlave.invoke(RequestCode.GET_MAX_OFFSET, queue)).extFields?.['offset'], '5')
   t.equal((await commit(atSlave, 4)).code, ResponseCode.SUCCESS)
   t.equal(await progress(atSlave), '4')
   await halt(slave)

@@ -17,7 +17,7 @@ t.test('a SYNC_MASTER acknowledges what a slave has, as RocketMQ 4.9', async t =
   t.equal(await sent(), ResponseCode.SLAVE_NOT_AVAILABLE)
   t.equal(await sent({ WAIT: 'false' }), ResponseCode.SUCCESS)
   await until(() => master.lacksSlave())
-  const status = await client.ask(RaftRequestCode.RAFT_STATUS)
+  const status = await client.invoke(RaftRequestCode.RAFT_STATUS)
   t.equal(RaftStatusBody.decode(status.body).trouble, 'SYNC_MASTER without a slave')
 
   const slave = await pair.open(1)

@@ -29,7 +29,7 @@ t.test('a slave with a changed brokerRole replaces a lost master', async t => {
   await until(() => slave.lacksMaster())
   const atSlave = new TestClient(t, slave.address)
   const queue = { consumerGroup: 'G', topic: 'T', queueId: 0 }
-  await atSlave.ask(RequestCode.UPDATE_CONSUMER_OFFSET, { ...queue, commitOffset: 1 })
+  await atSlave.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, { ...queue, commitOffset: 1 })
   await halt(slave)
   const successor = await pair.open(1, { brokerRole: 'ASYNC_MASTER' })
   await serving(successor)

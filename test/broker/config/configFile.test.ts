@@ -164,14 +164,14 @@ t.test('UPDATE_BROKER_CONFIG', async t => {
   t.test('writes the file specified with -c', async t => {
     const path = `${t.testdir({ 'broker.conf': '# mine\n' })}/broker.conf`
     const { client } = await started(path)
-    const response = await client.ask(
+    const response = await client.invoke(
       RequestCode.UPDATE_BROKER_CONFIG,
       null,
       Buffer.from('defaultQueryMaxNum=33\n')
     )
     t.equal(response.code, ResponseCode.SUCCESS)
     t.equal((await platform.disk.readFile(path)).toString(), '# mine\ndefaultQueryMaxNum=33\n')
-    const rejected = await client.ask(
+    const rejected = await client.invoke(
       RequestCode.UPDATE_BROKER_CONFIG,
       null,
       Buffer.from('defaultQueryMaxNum=34\nmaxMessageSize=much\n')
@@ -183,7 +183,7 @@ t.test('UPDATE_BROKER_CONFIG', async t => {
   t.test('reports when the file cannot be written', async t => {
     const path = `${t.testdir()}/missing/broker.conf`
     const { client } = await started(path)
-    const response = await client.ask(
+    const response = await client.invoke(
       RequestCode.UPDATE_BROKER_CONFIG,
       null,
       Buffer.from('defaultQueryMaxNum=33\n')
@@ -197,7 +197,7 @@ t.test('UPDATE_BROKER_CONFIG', async t => {
 
   t.test('without a file, lasts until the next start and logs that', async t => {
     const { client, logger } = await started(null)
-    const response = await client.ask(
+    const response = await client.invoke(
       RequestCode.UPDATE_BROKER_CONFIG,
       null,
       Buffer.from('defaultQueryMaxNum=33\nlistenPort=1\n')

@@ -44,7 +44,7 @@ abstract class Consumer {
   abstract take(pollMs?: number): Promise<Delivery | undefined>
 
   async must(code: number, fields: Fields, body: Buffer | null = null): Promise<RemotingCommand> {
-    const response = await this.client.ask(code, fields, body)
+    const response = await this.client.invoke(code, fields, body)
     if (response.code !== 0) throw new Error(`${response.code} ${response.remark}`)
     return response
   }
@@ -61,7 +61,7 @@ abstract class Consumer {
 
   async renew({ fields }: Delivery, invisibleTime: number): Promise<number> {
     const renewal = { ...fields, invisibleTime, keepHandle: true }
-    return (await this.client.ask(RequestCode.CHANGE_MESSAGE_INVISIBLETIME, renewal)).code
+    return (await this.client.invoke(RequestCode.CHANGE_MESSAGE_INVISIBLETIME, renewal)).code
   }
 
   async drain(): Promise<string[]> {

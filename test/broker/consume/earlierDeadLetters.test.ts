@@ -27,7 +27,10 @@ t.test('a dead letter that the previous leader has stored is not stored again', 
   const deadLetter = async (broker: Broker, offset: number): Promise<number> => {
     const back = { offset, group: 'G', delayLevel: -1 }
     const client = new TestClient(t, broker.address)
-    t.equal((await client.ask(RequestCode.CONSUMER_SEND_MSG_BACK, back)).code, ResponseCode.SUCCESS)
+    t.equal(
+      (await client.invoke(RequestCode.CONSUMER_SEND_MSG_BACK, back)).code,
+      ResponseCode.SUCCESS
+    )
     return broker.store.queues.maxOffset('%DLQ%G', 0)
   }
   t.equal(await deadLetter(first, positions[0]!), 1)
@@ -54,12 +57,12 @@ t.test('nor is one that a consumer sends as its own copy, or whose pop expires',
     ids.push((await client.send(topic, 'same', { props, queueId: 0 })).extFields!['msgId']!)
   const back = (id: string, group: string) => {
     const offset = parseOffsetMessageId(id)!.physicalOffset
-    return client.ask(RequestCode.CONSUMER_SEND_MSG_BACK, { offset, group, delayLevel: -1 })
+    return client.invoke(RequestCode.CONSUMER_SEND_MSG_BACK, { offset, group, delayLevel: -1 })
   }
   const sendCopy = (origin: string) => {
     const copy = { props: { ...props, RETRY_TOPIC: 'T', ORIGIN_MESSAGE_ID: origin }, queueId: 0 }
     const fields = { ...client.sendFields('%RETRY%copies', copy), j: 3, l: 2 }
-    return client.ask(RequestCode.SEND_MESSAGE_V2, fields, Buffer.from('same'))
+    return client.invoke(RequestCode.SEND_MESSAGE_V2, fields, Buffer.from('same'))
   }
   const stored = await sendCopy(ids[0]!)
   await back(ids[0]!, 'topics')

@@ -41,7 +41,7 @@ function check(
 ): Promise<RemotingCommand> {
   const subscriptionData = SubscriptionData.of({ topic: 'T', subString, expressionType })
   const body = CheckClientRequestBody.encode({ clientId: 'c', group: 'G', subscriptionData })
-  return client.ask(RequestCode.CHECK_CLIENT_CONFIG, null, body)
+  return client.invoke(RequestCode.CHECK_CLIENT_CONFIG, null, body)
 }
 
 async function filtering(
@@ -135,7 +135,7 @@ t.test('expressions in pulls and of groups', async t => {
     const member = new TestClient(t, broker.address, 'shown')
     const shown = async () => {
       const fields = { topic: 'F', queueId: 0, index: 0, count: 1, consumerGroup: 'GQ' }
-      const { body } = await member.ask(RequestCode.QUERY_CONSUME_QUEUE, fields)
+      const { body } = await member.invoke(RequestCode.QUERY_CONSUME_QUEUE, fields)
       return QueryConsumeQueueResponseBody.decode(body)
     }
     await member.heartbeat('GQ', { F: { expression: 'n < 2', type: SQL92, version: 3 } })
@@ -151,7 +151,7 @@ t.test('expressions in pulls and of groups', async t => {
     t.equal(flagged.code, ResponseCode.SYSTEM_ERROR)
     t.match(flagged.remark, /does not support consumer to filter message by class/)
     for (const code of [301, 302])
-      t.equal((await client.ask(code)).code, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
+      t.equal((await client.invoke(code)).code, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
   })
 
   t.test('without enablePropertyFilter the original rejects, and so do we', async t => {

@@ -33,7 +33,7 @@ class KeyClient extends PopClient {
   async topic(attributes: string): Promise<void> {
     const queues = { readQueueNums: 2, writeQueueNums: 2 }
     const fields = { topic: this.name, ...queues, perm: 6, attributes }
-    const response = await this.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, fields)
+    const response = await this.invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, fields)
     if (response.code !== 0) throw new Error(response.remark ?? '')
   }
 
@@ -50,7 +50,7 @@ class KeyClient extends PopClient {
       ...more
     })
     const body = SubscriptionGroupConfig.encode(config)
-    const response = await this.ask(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, null, body)
+    const response = await this.invoke(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, null, body)
     if (response.code !== 0) throw new Error(response.remark ?? '')
   }
 
@@ -82,14 +82,14 @@ class KeyClient extends PopClient {
 
   async progress(more: { key?: string; limit?: number } = {}): Promise<KeyProgress> {
     const fields = { topic: this.name, consumerGroup: this.name, ...more }
-    const response = await this.ask(GET_KEY_PROGRESS, fields)
+    const response = await this.invoke(GET_KEY_PROGRESS, fields)
     if (response.code !== 0) throw new Error(response.remark ?? '')
     return KeyProgress.decode(response.body)
   }
 
   async changeKey(key: string, action: string, timestamp = 0): Promise<boolean> {
     const fields = { topic: this.name, consumerGroup: this.name, key, action, timestamp }
-    const response = await this.ask(CHANGE_KEY, fields)
+    const response = await this.invoke(CHANGE_KEY, fields)
     if (response.code !== 0) throw new Error(response.remark ?? '')
     return response.extFields?.['changed'] === 'true'
   }
@@ -97,7 +97,7 @@ class KeyClient extends PopClient {
   async untilWaiting(count: number): Promise<void> {
     const fields = { topic: this.name, consumerGroup: this.name, queueId: -1 }
     for (;;) {
-      const response = await this.ask(RequestCode.POLLING_INFO, fields)
+      const response = await this.invoke(RequestCode.POLLING_INFO, fields)
       if (response.extFields?.['pollingNum'] === String(count)) return
     }
   }
@@ -105,13 +105,13 @@ class KeyClient extends PopClient {
   async release({ queueId, offset, handle }: Popped, failures: number): Promise<void> {
     const names = { topic: this.name, consumerGroup: this.name, queueId, offset, extraInfo: handle }
     const fields = { ...names, invisibleTime: 1_000, failures }
-    const response = await this.ask(RequestCode.CHANGE_MESSAGE_INVISIBLETIME, fields)
+    const response = await this.invoke(RequestCode.CHANGE_MESSAGE_INVISIBLETIME, fields)
     if (response.code !== 0) throw new Error(response.remark ?? '')
   }
 
   async abandon({ message, handle }: Popped): Promise<void> {
     const names = { offset: message.physicalOffset, group: this.name, extraInfo: handle }
-    const response = await this.ask(RequestCode.CONSUMER_SEND_MSG_BACK, {
+    const response = await this.invoke(RequestCode.CONSUMER_SEND_MSG_BACK, {
       ...names,
       delayLevel: -1
     })
@@ -122,7 +122,7 @@ class KeyClient extends PopClient {
     const properties = `__SHARDINGKEY\u0001${body[0]}\u0002`
     const head = { properties, flag: 0, sysFlag: 0, bornTimestamp: 0 }
     const fields = { topic: this.name, group: this.name, ...head }
-    const response = await this.ask(JobRequestCode.RESEND_MESSAGE, fields, Buffer.from(body))
+    const response = await this.invoke(JobRequestCode.RESEND_MESSAGE, fields, Buffer.from(body))
     if (response.extFields?.['resent'] !== 'true') throw new Error(response.remark ?? 'not resent')
   }
 
@@ -130,7 +130,7 @@ class KeyClient extends PopClient {
   async lock(code: number = RequestCode.LOCK_BATCH_MQ): Promise<boolean> {
     const mqSet = [{ topic: this.name, brokerName: 'b', queueId: 0 }]
     const asked = LockBatchRequestBody.of({ consumerGroup: this.name, clientId: 'old', mqSet })
-    const { body } = await this.ask(code, null, LockBatchRequestBody.encode(asked))
+    const { body } = await this.invoke(code, null, LockBatchRequestBody.encode(asked))
     return body !== null && LockBatchResponseBody.decode(body).lockOKMQSet.length > 0
   }
 
@@ -142,7 +142,7 @@ class KeyClient extends PopClient {
       order: true,
       pollTime
     }
-    return (await this.ask(RequestCode.NOTIFICATION, fields)).extFields?.['hasMsg'] === 'true'
+    return (await this.invoke(RequestCode.NOTIFICATION, fields)).extFields?.['hasMsg'] === 'true'
   }
 
   dead(): Promise<string[]> {
@@ -258,7 +258,7 @@ t.test('order by key at one broker', async t => {
     await client.change(a1!, 0, 'Hold')
     // As the proxy does for a client that cancels.
     const back = { offset: b1!.message.physicalOffset, group: 'Hold', delayLevel: -1 }
-    t.equal((await client.ask(RequestCode.CONSUMER_SEND_MSG_BACK, back)).code, 0)
+    t.equal((await client.invoke(RequestCode.CONSUMER_SEND_MSG_BACK, back)).code, 0)
     await client.done(b1!)
     t.strictSame(await client.take(), [])
     const { list } = await client.progress()
@@ -292,7 +292,7 @@ t.test('order by key at one broker', async t => {
     const reset = { topic: 'Rewind', group: 'Rewind', timestamp: 0, isForce: true, queueId: -1 }
     client.version = 500
     for (let i = 0; i < 2; i++) {
-      t.equal((await client.ask(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, reset)).code, 0)
+      t.equal((await client.invoke(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, reset)).code, 0)
       const [a, b] = await client.take()
       t.strictSame(bodies([a!, b!]), ['a1', 'b1'], 'also while a key keeps the offsets there')
       await client.done(b!)
@@ -452,7 +452,7 @@ t.test('order by key at one broker', async t => {
   await t.test('a resent message outlives a skip', async t => {
     await withResent('Skipped')
     const skip = { topic: 'Skipped', group: 'Skipped', timestamp: -1, isForce: true }
-    t.equal((await client.ask(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, skip)).code, 0)
+    t.equal((await client.invoke(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, skip)).code, 0)
     await until(() => STRANDED.size(broker.store.tables) === 0)
     await t.rejects(client.topic('-order.by'), /resent messages/)
     t.strictSame(await client.all(), ['a0'])
@@ -463,9 +463,9 @@ t.test('order by key at one broker', async t => {
     await client.all()
     await client.put('a1', 1)
     const fewer = { topic: 'Closed', readQueueNums: 1, writeQueueNums: 1, perm: 6 }
-    t.equal((await client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, fewer)).code, 0)
+    t.equal((await client.invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, fewer)).code, 0)
     const skip = { topic: 'Closed', group: 'Closed', timestamp: -1, isForce: true }
-    t.equal((await client.ask(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, skip)).code, 0)
+    t.equal((await client.invoke(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, skip)).code, 0)
     await client.put('a2', 0)
     t.strictSame(await client.all(), ['a2'])
   })
@@ -535,7 +535,7 @@ t.test('order by key at one broker', async t => {
       const half = (await send('half', { TRAN_MSG: 'true', PGROUP: 'PG' })).extFields!
       await client.put('a1')
       const batch = await client.take({ invisibleMs: 600_000 })
-      await client.ask(RequestCode.END_TRANSACTION, {
+      await client.invoke(RequestCode.END_TRANSACTION, {
         producerGroup: 'PG',
         tranStateTableOffset: half['queueOffset']!,
         commitLogOffset: parseOffsetMessageId(half['msgId']!)!.physicalOffset,
@@ -572,7 +572,7 @@ t.test('order by key at one broker', async t => {
     await client.put('a8 a9', 1)
     await client.put('a3', 0)
     const offset = { consumerGroup: 'Uneven', topic: 'Uneven', queueId: 1, commitOffset: 3 }
-    await client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, offset)
+    await client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, offset)
     await until(() => broker.store.tables.consumerOffset('Uneven', 'Uneven', 1) === 3)
     const batch = await client.take()
     await t.rejects(client.changeKey('b', 'REWIND'), /other keys have not reached the offsets/)
@@ -611,7 +611,7 @@ t.test('order by key at one broker', async t => {
     t.strictSame(bodies(await client.take()), ['l2'])
     const waiting = client.pop('Restart', { group: 'Restart', order: true, pollMs: 30_000 })
     await client.untilWaiting(1)
-    await client.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Restart' })
+    await client.invoke(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Restart' })
     t.equal((await waiting).code, ResponseCode.POLLING_TIMEOUT)
     t.equal(broker.store.tables.keyed.usage.of('Restart'), 0)
   })
@@ -666,7 +666,7 @@ t.test('the failures of many keys take no stacks from other groups', async t => 
     await client.use(name)
     await client.put('a1')
     const [{ queueId, offset, handle }] = (await client.take()) as [Popped]
-    await client.ask(RequestCode.CHANGE_MESSAGE_INVISIBLETIME, {
+    await client.invoke(RequestCode.CHANGE_MESSAGE_INVISIBLETIME, {
       ...{ consumerGroup: name, topic: name, queueId, offset, extraInfo: handle },
       ...{ invisibleTime: 60_000, reason: 'r'.repeat(500), stack: 's'.repeat(4_000) }
     })

@@ -206,7 +206,7 @@ t.test('lite topics', async t => {
     const hasMessage = async (pollTime: number): Promise<string | undefined> => {
       const fields = { consumerGroup: one.group, topic: 'P', queueId: -1, pollTime, bornTime: 0 }
       const lite = { ...fields, isLiteConsumer: true, clientId: one.id }
-      return (await one.ask(RequestCode.NOTIFICATION, lite, null, 40_000)).extFields?.['hasMsg']
+      return (await one.invoke(RequestCode.NOTIFICATION, lite, null, 40_000)).extFields?.['hasMsg']
     }
     await one.subscribe(['n'])
     t.equal(await hasMessage(0), 'false', 'although the parent has messages')

@@ -44,7 +44,7 @@ async function startMoved(t: Test, settings = {}) {
 
 /** A topic with so many queues. */
 async function topic(client: PopClient, name: string, queues = 1): Promise<void> {
-  const response = await client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, {
+  const response = await client.invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, {
     topic: name,
     defaultTopic: 'TBW102',
     readQueueNums: queues,
@@ -76,7 +76,7 @@ function set(broker: Broker, values: Record<string, string>): void {
 /** How many pops and notifications of the group wait at the topic. */
 async function polls(client: PopClient, name: string, group: string): Promise<string | undefined> {
   const info = { consumerGroup: group, topic: name, queueId: -1 }
-  return (await client.ask(RequestCode.POLLING_INFO, info)).extFields?.['pollingNum']
+  return (await client.invoke(RequestCode.POLLING_INFO, info)).extFields?.['pollingNum']
 }
 
 async function untilPolled(
@@ -154,7 +154,7 @@ t.test('pop, acknowledgement and redelivery', async t => {
     const both = [client, other].map(each => each.popped('Both', { max: 1 }))
     t.strictSame((await Promise.all(both)).flatMap(bodies).sort(), ['0', '1'])
     const code = RequestCode.POP_ROLLBACK
-    t.equal((await client.ask(code)).code, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
+    t.equal((await client.invoke(code)).code, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
   })
 
   t.test('acknowledged messages are not redelivered, others are redelivered once', async t => {
@@ -247,7 +247,7 @@ t.test('pop, acknowledgement and redelivery', async t => {
     async t => {
       await topic(client, 'Dead')
       const config = { groupName: 'GD', consumeEnable: true, retryQueueNums: 1, retryMaxTimes: 1 }
-      await client.ask(
+      await client.invoke(
         RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP,
         null,
         Buffer.from(JSON.stringify(config))
@@ -363,9 +363,9 @@ t.test('pop, acknowledgement and redelivery', async t => {
   t.test('notifications report whether messages are available, and consume nothing', async t => {
     await topic(client, 'Note')
     const asked = { consumerGroup: 'G', topic: 'Note', queueId: -1, bornTime: 0 }
-    const none = await client.ask(RequestCode.NOTIFICATION, { ...asked, pollTime: 0 })
+    const none = await client.invoke(RequestCode.NOTIFICATION, { ...asked, pollTime: 0 })
     t.strictSame(none.extFields, { hasMsg: 'false', pollingFull: 'false' })
-    const waiting = client.ask(
+    const waiting = client.invoke(
       RequestCode.NOTIFICATION,
       { ...asked, pollTime: 30_000 },
       null,
@@ -380,7 +380,7 @@ t.test('pop, acknowledgement and redelivery', async t => {
     await topic(client, 'Tagged')
     const fields = { consumerGroup: 'G', topic: 'Tagged', queueId: -1, bornTime: 0, expType: 'TAG' }
     const notify = (exp: string, pollTime = 0) =>
-      client.ask(RequestCode.NOTIFICATION, { ...fields, exp, pollTime }, null, 40_000)
+      client.invoke(RequestCode.NOTIFICATION, { ...fields, exp, pollTime }, null, 40_000)
     const send = (TAGS: string) => client.send('Tagged', 'x', { props: { TAGS } })
     await send('A')
     t.match(await notify('A || B'), { extFields: { hasMsg: 'true' } })
@@ -396,10 +396,13 @@ t.test('pop, acknowledgement and redelivery', async t => {
   t.test('peeks show what a pop would find', async t => {
     await topic(client, 'Peek')
     const asked = { consumerGroup: 'G', topic: 'Peek', queueId: -1, maxMsgNums: 2 }
-    t.equal((await client.ask(RequestCode.PEEK_MESSAGE, asked)).code, ResponseCode.PULL_NOT_FOUND)
+    t.equal(
+      (await client.invoke(RequestCode.PEEK_MESSAGE, asked)).code,
+      ResponseCode.PULL_NOT_FOUND
+    )
     await sendAll(client, 'Peek', ['0', '1', '2'])
     for (let i = 0; i < 2; i++) {
-      const response = await client.ask(RequestCode.PEEK_MESSAGE, asked)
+      const response = await client.invoke(RequestCode.PEEK_MESSAGE, asked)
       t.match(response, { code: 0, remark: 'FOUND', extFields: { restNum: '3' } })
       t.match(response.body!.toString('latin1'), /0.*1/s)
     }
@@ -427,10 +430,10 @@ t.test('pop, acknowledgement and redelivery', async t => {
     t.equal((await client.ack({ ...popped!, handle: 'x y' })).code, ResponseCode.SYSTEM_ERROR)
     const empty = Buffer.from('{"acks":[],"brokerName":"b"}')
     t.equal(
-      (await client.ask(RequestCode.BATCH_ACK_MESSAGE, null, empty)).code,
+      (await client.invoke(RequestCode.BATCH_ACK_MESSAGE, null, empty)).code,
       ResponseCode.NO_MESSAGE
     )
-    t.equal((await client.ask(RequestCode.BATCH_ACK_MESSAGE)).code, ResponseCode.NO_MESSAGE)
+    t.equal((await client.invoke(RequestCode.BATCH_ACK_MESSAGE)).code, ResponseCode.NO_MESSAGE)
     await t.rejects(client.change({ ...popped!, offset: 1 }, 5_000), /208/)
     t.equal((await client.ack(popped!)).code, 0)
   })
@@ -441,7 +444,7 @@ t.test('pop, acknowledgement and redelivery', async t => {
     await client.popped('Gone', { invisibleMs: 200, max: 1 })
     await until(() => broker.store.queues.maxOffset('%RETRY%G_Gone', 0) === 1)
     await client.popped('Gone', { invisibleMs: LONG })
-    await client.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Gone' })
+    await client.invoke(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Gone' })
     t.equal(broker.topics.find('%RETRY%G_Gone'), undefined)
     t.equal(broker.store.tables.pops.inFlight({ group: 'G', topic: 'Gone', queueId: 0 }), 0)
     t.equal((await client.pop('Gone')).code, ResponseCode.TOPIC_NOT_EXIST)
@@ -549,7 +552,7 @@ t.test('pops in order', async t => {
     const [second] = await client.popped('Reset', { ...order, max: 1 })
     t.equal(second?.body, '1')
     const update = { consumerGroup: 'G', topic: 'Reset', queueId: 0, commitOffset: 0 }
-    await client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, update)
+    await client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, update)
     await client.ack(second!)
     t.strictSame(bodies(await client.popped('Reset', order)), ['0', '1', '2'])
   })
@@ -630,7 +633,7 @@ t.test('a suspended message returns without a counted retry', async t => {
     const { realTopic, queueId, offset, handle, message } = popped!
     counts.push(message.reconsumeTimes)
     const names = { consumerGroup: 'G', topic: realTopic, queueId, offset, extraInfo: handle }
-    await client.ask(RequestCode.CHANGE_MESSAGE_INVISIBLETIME, {
+    await client.invoke(RequestCode.CHANGE_MESSAGE_INVISIBLETIME, {
       ...names,
       invisibleTime: 0,
       suspend
@@ -675,7 +678,10 @@ t.test('messages of a gateway that has died do not wait for the end of their tim
   t.equal((await dead.popped('Gateway', { ...given, gateway: 'dead' })).length, 1)
   t.equal((await client.popped('Gateway', { ...given, gateway: 'alive' })).length, 1)
   const keyed = { topic: 'Keys', readQueueNums: 1, writeQueueNums: 1, perm: 6 }
-  await client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, { ...keyed, attributes: '+order.by=KEY' })
+  await client.invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, {
+    ...keyed,
+    attributes: '+order.by=KEY'
+  })
   await sendAll(client, 'Keys', ['k'])
   t.equal((await dead.popped('Keys', { ...given, order: true, gateway: 'dead' })).length, 1)
   await dead.remoting.close()
@@ -692,7 +698,7 @@ t.test('a reset of offsets holds for pops, whether their clients are online or n
   await topic(client, 'Rs')
   await sendAll(client, 'Rs', ['0', '1', '2'])
   const mode = { consumerGroup: 'G', mode: 'POP' as const, popShareQueueNum: 0, topic: 'Rs' }
-  await client.ask(
+  await client.invoke(
     RequestCode.SET_MESSAGE_REQUEST_MODE,
     null,
     SetMessageRequestModeRequestBody.encode(mode)
@@ -700,10 +706,10 @@ t.test('a reset of offsets holds for pops, whether their clients are online or n
   await client.heartbeat('G', { Rs: {} })
   for (const popped of await client.popped('Rs')) await client.ack(popped)
   const reset = { topic: 'Rs', group: 'G', timestamp: 0, isForce: true }
-  t.equal((await client.ask(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, reset)).code, 0)
+  t.equal((await client.invoke(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, reset)).code, 0)
   t.strictSame(bodies(await client.popped('Rs')), ['0', '1', '2'])
   set(broker, { useServerSideResetOffset: 'true' })
-  t.equal((await client.ask(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, reset)).code, 0)
+  t.equal((await client.invoke(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, reset)).code, 0)
   const again = await client.popped('Rs')
   t.strictSame(bodies(again), ['0', '1', '2'])
   await until(() => broker.resets.find('G', 'Rs', 0) === null)
@@ -737,13 +743,13 @@ t.test('a poll that waits is woken by an offset that is set', async t => {
 
   await client.ackAll('W', await client.popped('W'))
   const asked = { consumerGroup: 'G', topic: 'W', queueId: -1, bornTime: 0, pollTime: 30_000 }
-  const notified = client.ask(RequestCode.NOTIFICATION, asked, null, 40_000)
+  const notified = client.invoke(RequestCode.NOTIFICATION, asked, null, 40_000)
   const popped = waits({})
   const startedMs = clock.monotonicMs()
   await held('G')
   const reset = { topic: 'W', group: 'G', timestamp: 0, isForce: true }
   client.version = 479
-  t.equal((await client.ask(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, reset)).code, 0)
+  t.equal((await client.invoke(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, reset)).code, 0)
   t.strictSame(bodiesOf(await popped), ['0', '1', '2'])
   t.equal((await notified).extFields?.['hasMsg'], 'true')
 
@@ -752,7 +758,7 @@ t.test('a poll that waits is woken by an offset that is set', async t => {
   const ordered = waits({ group: 'O', order: true })
   await held('O')
   const commit = { consumerGroup: 'O', topic: 'W', queueId: 0, commitOffset: 2 }
-  t.equal((await client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, commit)).code, 0)
+  t.equal((await client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, commit)).code, 0)
   t.strictSame(bodiesOf(await ordered, 'O'), ['2'], 'the batch before it ended')
   t.ok(clock.monotonicMs() - startedMs < 25_000)
 })
@@ -763,13 +769,13 @@ t.test('a poll ends in time although the client’s clock is an hour ahead', asy
   const bornMs = clock.wallMs() + 3_600_000
   t.equal((await client.pop('Ahead', { pollMs: 200, bornMs })).code, ResponseCode.POLLING_TIMEOUT)
   const asked = { consumerGroup: 'G', topic: 'Ahead', queueId: -1, bornTime: bornMs, pollTime: 200 }
-  t.equal((await client.ask(RequestCode.NOTIFICATION, asked)).extFields?.['hasMsg'], 'false')
+  t.equal((await client.invoke(RequestCode.NOTIFICATION, asked)).extFields?.['hasMsg'], 'false')
 })
 
 t.test('assignments', async t => {
   const { broker, client } = await start(t)
   await topic(client, 'As', 4)
-  const ask = async (id: string, strategyName = 'AVG', name = 'As') => {
+  const invoke = async (id: string, strategyName = 'AVG', name = 'As') => {
     const body = QueryAssignmentRequestBody.of({
       clientId: id,
       consumerGroup: 'G',
@@ -777,7 +783,7 @@ t.test('assignments', async t => {
       strategyName,
       topic: name
     })
-    const response = await client.ask(
+    const response = await client.invoke(
       RequestCode.QUERY_ASSIGNMENT,
       null,
       QueryAssignmentRequestBody.encode(body)
@@ -787,7 +793,7 @@ t.test('assignments', async t => {
     )
   }
   const setMode = (mode: 'PULL' | 'POP', popShareQueueNum: number, name = 'As') =>
-    client.ask(
+    client.invoke(
       RequestCode.SET_MESSAGE_REQUEST_MODE,
       null,
       SetMessageRequestModeRequestBody.encode({
@@ -797,20 +803,20 @@ t.test('assignments', async t => {
         topic: name
       })
     )
-  t.equal(await ask('c1'), undefined, 'nobody of the group is here')
+  t.equal(await invoke('c1'), undefined, 'nobody of the group is here')
   const clients = ['c1', 'c2', 'c3'].map(id => new PopClient(t, broker.address, id))
   for (const each of clients) await each.heartbeat('G', { As: {} })
-  t.strictSame(await ask('c1'), ['PULL 0', 'PULL 1'])
-  t.strictSame(await ask('c3'), ['PULL 3'])
-  t.strictSame(await ask('c1', 'AVG_BY_CIRCLE'), ['PULL 0', 'PULL 3'])
-  t.equal(await ask('c1', 'CONFIG'), undefined)
-  t.equal(await ask('c1', 'AVG', 'None'), undefined)
+  t.strictSame(await invoke('c1'), ['PULL 0', 'PULL 1'])
+  t.strictSame(await invoke('c3'), ['PULL 3'])
+  t.strictSame(await invoke('c1', 'AVG_BY_CIRCLE'), ['PULL 0', 'PULL 3'])
+  t.equal(await invoke('c1', 'CONFIG'), undefined)
+  t.equal(await invoke('c1', 'AVG', 'None'), undefined)
   t.equal((await setMode('POP', 0)).code, 0)
-  t.strictSame(await ask('c1'), ['POP -1'])
+  t.strictSame(await invoke('c1'), ['POP -1'])
   t.equal((await setMode('POP', 1)).code, 0)
-  t.strictSame(await ask('c1'), ['POP 0', 'POP 1', 'POP 2'])
+  t.strictSame(await invoke('c1'), ['POP 0', 'POP 1', 'POP 2'])
   t.equal((await setMode('POP', 0, '%RETRY%G')).code, ResponseCode.NO_PERMISSION)
   t.equal((await setMode('POP', 0, 'None')).code, ResponseCode.TOPIC_NOT_EXIST)
   t.equal((await setMode('PULL', 0)).code, 0)
-  t.strictSame(await ask('c2'), ['PULL 2'])
+  t.strictSame(await invoke('c2'), ['PULL 2'])
 })

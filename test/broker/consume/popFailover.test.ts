@@ -11,7 +11,7 @@ const LONG = 120_000
 const bodies = (batch: readonly Popped[]): string[] => batch.map(({ body }) => body)
 
 async function topic(client: PopClient, name: string, queues: number): Promise<void> {
-  const response = await client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, {
+  const response = await client.invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, {
     topic: name,
     defaultTopic: 'TBW102',
     readQueueNums: queues,
@@ -37,7 +37,7 @@ async function untilPolled(client: PopClient, name: string): Promise<void> {
   const asked = { consumerGroup: 'G', topic: name, queueId: -1 }
   const endMs = clock.monotonicMs() + TIMEOUT_MS
   while (clock.monotonicMs() < endMs) {
-    const response = await client.ask(RequestCode.POLLING_INFO, asked)
+    const response = await client.invoke(RequestCode.POLLING_INFO, asked)
     if (response.extFields?.['pollingNum'] === '1') return
   }
   throw new Error(`no pop of ${name} waits at ${client.address}`)

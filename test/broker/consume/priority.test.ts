@@ -9,7 +9,7 @@ t.test('priorities', async t => {
   const client = new PopClient(t, broker.address)
 
   const topic = async (name: string, attributes = ''): Promise<void> => {
-    const response = await client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, {
+    const response = await client.invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, {
       topic: name,
       defaultTopic: 'TBW102',
       readQueueNums: 4,

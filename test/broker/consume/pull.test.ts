@@ -85,7 +85,7 @@ t.test('pulls', async t => {
       ['m3']
     )
     // Its heartbeat was lost, and the pull contains the same information.
-    const newer = await member.ask(RequestCode.PULL_MESSAGE, {
+    const newer = await member.invoke(RequestCode.PULL_MESSAGE, {
       consumerGroup: 'GS',
       topic: 'P',
       queueId: 0,
@@ -161,7 +161,7 @@ t.test('pulls', async t => {
     for (let i = 0; i < 3; i++) await client.send('PD', `old ${i}`)
     const held = client.pull('PD', 0, 3, { sysFlag: 2, suspendMs: 600_000 })
     await until(() => broker.holds.size === 1)
-    await client.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'PD' })
+    await client.invoke(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'PD' })
     t.equal((await held).code, ResponseCode.TOPIC_NOT_EXIST)
     await client.send('PD', 'new')
     t.equal(String((await client.read('PD', 0, 3))[0]?.body), 'new')
@@ -187,7 +187,7 @@ t.test('group settings restrict pulls', async t => {
   const client = new TestClient(t, broker.address)
   const group = async (more: Record<string, unknown>): Promise<void> => {
     const body = Buffer.from(JSON.stringify({ groupName: 'G', ...more }))
-    const { code } = await client.ask(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, body)
+    const { code } = await client.invoke(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, body)
     t.equal(code, 0)
   }
   for (let i = 0; i < 12; i++) await client.send('T', Buffer.alloc(100, 'x'))

@@ -16,7 +16,7 @@ t.test('a group that changes from PULL to POP gets what it had sent back', async
     const sent = await before.send(topic, body, { tags: 'x' })
     const { physicalOffset } = parseOffsetMessageId(sent.extFields!['msgId']!)!
     const back = { offset: physicalOffset, group: 'G', delayLevel: 1, originTopic: topic }
-    const response = await before.ask(RequestCode.CONSUMER_SEND_MSG_BACK, back)
+    const response = await before.invoke(RequestCode.CONSUMER_SEND_MSG_BACK, back)
     t.equal(response.code, ResponseCode.SUCCESS)
   }
   await before.heartbeat('G', { A: {}, '%RETRY%G': {} })
@@ -27,7 +27,7 @@ t.test('a group that changes from PULL to POP gets what it had sent back', async
   const client = new PopClient(t, broker.address, 'after')
   // The topic itself was read to its end.
   const consumed = { consumerGroup: 'G', topic: 'A', queueId: 0, commitOffset: 1 }
-  await client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, consumed)
+  await client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, consumed)
   const popped = async (topic: string): Promise<unknown[]> => {
     const response = await client.pop(topic)
     if (response.body === null) return []
@@ -42,7 +42,7 @@ t.test('a group that changes from PULL to POP gets what it had sent back', async
   await before.remoting.close()
   await until(() => broker.consumers.find('G') === undefined)
   const pop = { consumerGroup: 'G', topic: 'A', queueId: -1, maxMsgNums: 1, invisibleTime: 60_000 }
-  await client.ask(RequestCode.POP_MESSAGE, {
+  await client.invoke(RequestCode.POP_MESSAGE, {
     ...pop,
     pollTime: 0,
     bornTime: 0,
@@ -75,7 +75,7 @@ t.test('a group that changes from ordered POP to PULL', async t => {
   const resend = async () => {
     const head = { properties: 'KEYS\u0001k\u0002', flag: 0, sysFlag: 0, bornTimestamp: 0 }
     const fields = { topic: 'T', group: 'G', ...head }
-    const response = await client.ask(JobRequestCode.RESEND_MESSAGE, fields, Buffer.from('copy'))
+    const response = await client.invoke(JobRequestCode.RESEND_MESSAGE, fields, Buffer.from('copy'))
     return response.extFields?.['resent']
   }
   t.equal(await resend(), 'true')

@@ -16,7 +16,7 @@ t.test('a reset is stored even if our own clients never commit it', async t => {
     [0, 0]
   ] as const) {
     const reset = { topic: 'T', group: 'G', timestamp, isForce: true }
-    t.equal((await client.ask(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, reset)).code, 0)
+    t.equal((await client.invoke(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, reset)).code, 0)
     t.equal(broker.store.tables.consumerOffset('G', 'T', 0), offset)
   }
 })

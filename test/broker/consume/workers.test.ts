@@ -84,13 +84,13 @@ t.test(
 t.test('permits', async t => {
   const { broker, limits, pass, caller } = leader()
   const service = new PermitService(broker)
-  const ask = async (fields: Record<string, string | number>, keys?: string[]) => {
+  const invoke = async (fields: Record<string, string | number>, keys?: string[]) => {
     const texts = Object.entries(fields).map(([name, value]) => [name, String(value)])
     const command = request(0, Object.fromEntries(texts), keys ? PermitKeys.encode({ keys }) : null)
     return (await service.handlers()[0]!.handle(command, caller, broker)) as RemotingCommand
   }
   const take = async (consumerGroup: string, more: Record<string, number> = {}) =>
-    Number((await ask({ consumerGroup, rate: 10, count: 5, ...more })).extFields?.['permits'])
+    Number((await invoke({ consumerGroup, rate: 10, count: 5, ...more })).extFields?.['permits'])
   service.lead(nextTerm(broker))
 
   t.equal(await take('g'), 0, 'a new leader waits for one interval')
@@ -109,14 +109,14 @@ t.test('permits', async t => {
 
   service.lead(nextTerm(broker))
   pass(1_000)
-  const { extFields } = await ask({ consumerGroup: 'g', rate: 1, inLine: 'true' }, [...'aaba'])
+  const { extFields } = await invoke({ consumerGroup: 'g', rate: 1, inLine: 'true' }, [...'aaba'])
   t.strictSame(extFields, { waits: '0,1000,0,2000' })
   const { usage } = limits.all[0]!
   t.equal(usage.total, 2)
   pass(5_000)
   t.equal(usage.total, 0, 'keys are forgotten')
   for (const wrong of [{ rate: 0 }, { rate: 'fast' }, { count: 257 }])
-    t.match(await ask({ consumerGroup: 'g', rate: 1, count: 1, ...wrong }), {
+    t.match(await invoke({ consumerGroup: 'g', rate: 1, count: 1, ...wrong }), {
       code: ResponseCode.INVALID_PARAMETER
     })
 })
@@ -125,13 +125,13 @@ t.test('groups that fill the table of keys stop no other one', async t => {
   const { broker, limits, pass, unstored, caller } = leader()
   Object.assign(broker.gate, { isOn: false })
   const service = new PermitService(broker, 30_000)
-  const ask = (consumerGroup: string, keys: string[]) => {
+  const invoke = (consumerGroup: string, keys: string[]) => {
     const command = request(0, { consumerGroup, rate: '0.0001' }, PermitKeys.encode({ keys }))
     return service.handlers()[0]!.handle(command, caller, broker) as RemotingCommand
   }
   let next = 0
   const waitsOfNew = (group: string, length: number): string | undefined =>
-    ask(
+    invoke(
       group,
       Array.from({ length }, () => `${next++}`)
     ).extFields?.['waits']
@@ -144,7 +144,7 @@ t.test('groups that fill the table of keys stop no other one', async t => {
   t.equal(waitsOfNew('other', 3), '0,0,0')
 
   unstored.add('big0')
-  t.equal(ask('big0', ['a']).code, ResponseCode.SYSTEM_BUSY, 'made-up names take no memory')
+  t.equal(invoke('big0', ['a']).code, ResponseCode.SYSTEM_BUSY, 'made-up names take no memory')
   pass(1_000)
   t.strictSame([usage.of('big0'), usage.of('other')], [0, 3], 'a deleted group frees its keys')
 })

@@ -84,8 +84,8 @@ t.test('a client that uses up its topics', async t => {
 
   t.test('regains capacity when its topics are deleted', async t => {
     broker.config.update([['maxTopics', '40']])
-    await client.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Order-0' })
-    await client.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Order-1' })
+    await client.invoke(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Order-0' })
+    await client.invoke(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Order-1' })
     t.equal((await client.send('One-more', 'x')).code, 0)
   })
 })
@@ -96,10 +96,10 @@ t.test('unused groups are evicted for new ones', async t => {
   const client = new PopClient(t, broker.address)
   await client.send('T', 'x')
   await client.heartbeat('Living', { T: {} })
-  await client.ask(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, changedGroup('Changed'))
+  await client.invoke(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, changedGroup('Changed'))
   t.equal((await client.popped('T', { group: 'InFlight' })).length, 1)
   const reading = { consumerGroup: 'Former', topic: 'T', queueId: 0, commitOffset: 1 }
-  await client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, reading)
+  await client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, reading)
 
   for (let n = 0; n < 40; n++) {
     const job = new TestClient(t, broker.address, `job-${n}`)
@@ -147,7 +147,7 @@ t.test('groups are evicted with their offsets when there are too many offsets', 
   }))
   await broker.store.execute({ type: 'setOffsets', offsets })
   const commit = { consumerGroup: 'Slow', topic: 'T', queueId: 0, commitOffset: 1 }
-  await client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, commit)
+  await client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, commit)
   await broker.groups.ensure('Slow')
   for (let n = 0; n < 20; n++) await broker.groups.ensure(`Old-${n}`)
   t.ok(broker.store.tables.groups.size <= 16)

@@ -116,9 +116,9 @@ t.test('quotas of one broker', async t => {
     const reads = [
       client.pull(name, 0, 0, { group: name }),
       popper(t, client).pop(name, { group: name }),
-      client.ask(RequestCode.VIEW_MESSAGE_BY_ID, { topic: name, offset }),
-      client.ask(TRACK_MESSAGE, { topic: name, offset }),
-      client.ask(GET_REPORTS, { topic: name, messageId: 'm' })
+      client.invoke(RequestCode.VIEW_MESSAGE_BY_ID, { topic: name, offset }),
+      client.invoke(TRACK_MESSAGE, { topic: name, offset }),
+      client.invoke(GET_REPORTS, { topic: name, messageId: 'm' })
     ]
     t.same(
       await Promise.all(reads.map(codeOf)),
@@ -137,14 +137,14 @@ t.test('quotas of one broker', async t => {
       client.send(name, body, { props: { TIMER_DELAY_SEC: '60' } }),
       client.send(name, body, { props: { TRAN_MSG: 'true', PGROUP: 'PG', UNIQ_KEY: 'A' } }),
       client.send(`%RETRY%${name}`, body),
-      client.ask(JobRequestCode.SEND_JOB, client.sendFields(name), body),
-      client.ask(JobRequestCode.PUT_REPEATING_JOB, job, body),
-      client.ask(
+      client.invoke(JobRequestCode.SEND_JOB, client.sendFields(name), body),
+      client.invoke(JobRequestCode.PUT_REPEATING_JOB, job, body),
+      client.invoke(
         RequestCode.SEND_MESSAGE_V2,
         { ...client.sendFields(name), [ON_BEHALF_OF]: 'bank' },
         body
       ),
-      as('operator').ask(
+      as('operator').invoke(
         RequestCode.SEND_MESSAGE_V2,
         { ...client.sendFields(name), [ON_BEHALF_OF]: name },
         body
@@ -176,7 +176,7 @@ t.test('quotas of one broker', async t => {
       const ofBank = storedBy(broker, 'bank')
       const deadLetter = () =>
         codeOf(
-          client.ask(RequestCode.CONSUMER_SEND_MSG_BACK, { offset, group: name, delayLevel: -1 })
+          client.invoke(RequestCode.CONSUMER_SEND_MSG_BACK, { offset, group: name, delayLevel: -1 })
         )
       t.same(
         [await deadLetter(), await deadLetter(), await deadLetter()],
@@ -212,7 +212,7 @@ t.test('quotas of one broker', async t => {
         queueId
       }))
       const body = Buffer.from(JSON.stringify({ consumerGroup: name, clientId: 'c', mqSet }))
-      return codeOf(client.ask(RequestCode.LOCK_BATCH_MQ, null, body))
+      return codeOf(client.invoke(RequestCode.LOCK_BATCH_MQ, null, body))
     }
     t.same([await lock(1), storedBy(broker, name)], [SUCCESS, 0])
     t.same([await lock(6_000), await lock(1)], [FLOW_CONTROL, SUCCESS])
@@ -230,7 +230,11 @@ t.test('quotas of one broker', async t => {
       sysFlag: 0,
       bornTimestamp: 0
     }
-    const resent = await client.ask(JobRequestCode.RESEND_MESSAGE, resend, Buffer.alloc(100 * KB))
+    const resent = await client.invoke(
+      JobRequestCode.RESEND_MESSAGE,
+      resend,
+      Buffer.alloc(100 * KB)
+    )
     t.equal(resent.code, FLOW_CONTROL)
     const slots = {
       consumerGroup: name,
@@ -242,8 +246,8 @@ t.test('quotas of one broker', async t => {
     }
     let code: number = SUCCESS
     for (let joins = 0; joins < 5_000 && code === SUCCESS; joins++) {
-      code = await codeOf(client.ask(TAKE_SLOTS, slots))
-      await client.ask(TAKE_SLOTS, { ...slots, leaves: 'true' })
+      code = await codeOf(client.invoke(TAKE_SLOTS, slots))
+      await client.invoke(TAKE_SLOTS, { ...slots, leaves: 'true' })
     }
     t.equal(code, FLOW_CONTROL)
   })
@@ -251,7 +255,7 @@ t.test('quotas of one broker', async t => {
   await t.test('an account creates no more topics and groups than its quotas allow', async t => {
     const [client, name] = await team({ topics: 1, groups: 1 })
     const create = (topic: string) =>
-      client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, {
+      client.invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, {
         topic,
         defaultTopic: 'TBW102',
         readQueueNums: 1,
@@ -273,7 +277,7 @@ t.test('quotas of one broker', async t => {
     )
     t.match((await client.heartbeat(`${name}-b`, {})).remark, 'quota groups=1')
     t.notOk(broker.topics.find(`${name}-b`) ?? broker.groups.find(`${name}-b`))
-    await as('operator').ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: `${name}-a` })
+    await as('operator').invoke(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: `${name}-a` })
     t.equal(await codeOf(create(`${name}-b`)), SUCCESS, 'a deleted topic frees the quota')
   })
 
@@ -375,7 +379,7 @@ t.test("without quotas, a flood is rejected before another's messages go", thoro
   t.ok(store.raft.log.committedPosition < 0.85 * totalBytes)
   t.equal(store.queues.minOffset('Payments', 0), 0)
   const offset = { consumerGroup: 'bank', topic: 'Payments', queueId: 0, commitOffset: 2 }
-  await bank.ask(RequestCode.UPDATE_CONSUMER_OFFSET, offset)
+  await bank.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, offset)
   const usage = broker.quotas.of('shop')!
   await until(() => broker.quotas.storage!.rejection(usage, 200 * KB, false) === null)
   t.pass('it may continue when they are consumed')

@@ -62,7 +62,7 @@ t.test("another topic's pending messages do not hide a topic's own", async t => 
   await bank.put('Payments', 'delivered', { TIMER_DELAY_SEC: '1' })
   await bank.put('Payments', 'delivered', { DELAY: '1' })
   await bank.put('Payments', 'cancelled', { DELAY: '18', KEYS: 'k' })
-  await bank.ask(JobRequestCode.CANCEL_MESSAGES, { topic: 'Payments', key: 'k' })
+  await bank.invoke(JobRequestCode.CANCEL_MESSAGES, { topic: 'Payments', key: 'k' })
   const timer = await bank.put('Payments', 'm', { TIMER_DELAY_SEC: '3600' })
   const delayed = await bank.put('Payments', 'm', { DELAY: '18' })
   platform.advance(2_000)

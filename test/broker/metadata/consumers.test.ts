@@ -15,7 +15,7 @@ t.test('groups of clients', async t => {
   const broker = await startBroker(t)
   await serving(broker)
   const list = async (client: TestClient, group: string): Promise<string[] | number> => {
-    const response = await client.ask(RequestCode.GET_CONSUMER_LIST_BY_GROUP, {
+    const response = await client.invoke(RequestCode.GET_CONSUMER_LIST_BY_GROUP, {
       consumerGroup: group
     })
     if (response.code !== 0) return response.code
@@ -43,7 +43,7 @@ t.test('groups of clients', async t => {
     await until(() => notices === 2)
     await two.heartbeat('CG', { T: { expression: 'a', version: 9 } })
     t.equal(broker.consumers.find('CG')?.subscriptions.get('T')?.version, 9)
-    await two.ask(RequestCode.UNREGISTER_CLIENT, { clientID: 'two', consumerGroup: 'CG' })
+    await two.invoke(RequestCode.UNREGISTER_CLIENT, { clientID: 'two', consumerGroup: 'CG' })
     t.strictSame(await list(one, 'CG'), ['one'])
     await until(() => notices === 3)
     await one.remoting.close()
@@ -60,7 +60,7 @@ t.test('groups of clients', async t => {
     })
     const quiet = { groupName: 'Quiet', notifyConsumerIdsChangedEnable: false }
     const body = Buffer.from(JSON.stringify(quiet))
-    await one.ask(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, body)
+    await one.invoke(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, body)
     await one.heartbeat('Quiet', { T: {} })
     // Notices of one broker leave in the order of their groups' changes.
     await one.heartbeat('Loud', { T: {} })
@@ -104,7 +104,7 @@ t.test('groups of clients', async t => {
         expressionType
       })
       const body = CheckClientRequestBody.encode({ clientId: 'c', group: 'G', subscriptionData })
-      return (await client.ask(RequestCode.CHECK_CLIENT_CONFIG, null, body)).code
+      return (await client.invoke(RequestCode.CHECK_CLIENT_CONFIG, null, body)).code
     }
     t.equal(await check('TAG'), ResponseCode.SUCCESS)
     t.equal(await check('SQL92'), ResponseCode.SYSTEM_ERROR)
@@ -112,7 +112,7 @@ t.test('groups of clients', async t => {
 
   t.test('a body that cannot be read is an error and costs nothing else', async t => {
     const client = new TestClient(t, broker.address)
-    const response = await client.ask(RequestCode.HEART_BEAT, null, Buffer.from('{"clientID":'))
+    const response = await client.invoke(RequestCode.HEART_BEAT, null, Buffer.from('{"clientID":'))
     t.equal(response.code, ResponseCode.SYSTEM_ERROR)
     t.equal((await client.heartbeat('Other', { T: {} })).code, 0)
   })
@@ -125,7 +125,7 @@ t.test('consumer offsets', async t => {
   for (let i = 0; i < 5; i++) await client.send('O', `m${i}`)
   const update = { consumerGroup: 'G', topic: 'O', queueId: 0 }
   const query = (more: Record<string, string | number | boolean> = {}) =>
-    client.ask(RequestCode.QUERY_CONSUMER_OFFSET, { ...update, ...more })
+    client.invoke(RequestCode.QUERY_CONSUMER_OFFSET, { ...update, ...more })
 
   t.test('a new group starts at 0 on a recent queue, and otherwise gets "no offset"', async t => {
     t.equal((await query()).extFields?.['offset'], '0')
@@ -140,7 +140,7 @@ t.test('consumer offsets', async t => {
       const { isInDisk } = lookups
       lookups.isInDisk = () => Promise.reject(new Error('units of the queue are damaged'))
       const asked = { consumerGroup: 'New', topic: 'O', queueId: 0 }
-      await t.rejects(client.ask(RequestCode.QUERY_CONSUMER_OFFSET, asked, null, 300), /300 ms/)
+      await t.rejects(client.invoke(RequestCode.QUERY_CONSUMER_OFFSET, asked, null, 300), /300 ms/)
       const none = await query({ setZeroIfNotFound: false })
       t.equal(none.code, ResponseCode.QUERY_NOT_FOUND, 'who wants none is told so')
       lookups.isInDisk = isInDisk
@@ -154,7 +154,7 @@ t.test('consumer offsets', async t => {
   })
 
   t.test('an update may go back, what rides on a pull may not', async t => {
-    const back = await client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, {
+    const back = await client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, {
       ...update,
       commitOffset: 1
     })
@@ -167,31 +167,35 @@ t.test('consumer offsets', async t => {
   })
 
   t.test('senseless offsets and missing fields are rejected by name', async t => {
-    const bad = await client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, {
+    const bad = await client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, {
       ...update,
       commitOffset: -5
     })
     t.equal(bad.code, ResponseCode.SYSTEM_ERROR)
-    const missing = await client.ask(RequestCode.QUERY_CONSUMER_OFFSET, { topic: 'O' })
+    const missing = await client.invoke(RequestCode.QUERY_CONSUMER_OFFSET, { topic: 'O' })
     t.equal(missing.code, ResponseCode.SYSTEM_ERROR)
     t.match(missing.remark, /consumerGroup/)
   })
 
   t.test('ends of a queue and offsets by time', async t => {
-    const ask = async (code: number, more: Record<string, string | number> = {}) =>
-      (await client.ask(code, { topic: 'O', queueId: 0, ...more })).extFields ?? {}
-    t.equal((await ask(RequestCode.GET_MAX_OFFSET))['offset'], '5')
-    t.equal((await ask(RequestCode.GET_MIN_OFFSET))['offset'], '0')
+    const invoke = async (code: number, more: Record<string, string | number> = {}) =>
+      (await client.invoke(code, { topic: 'O', queueId: 0, ...more })).extFields ?? {}
+    t.equal((await invoke(RequestCode.GET_MAX_OFFSET))['offset'], '5')
+    t.equal((await invoke(RequestCode.GET_MIN_OFFSET))['offset'], '0')
     const stored = await client.read('O', 0)
     t.equal(
-      (await ask(RequestCode.GET_EARLIEST_MSG_STORETIME))['timestamp'],
+      (await invoke(RequestCode.GET_EARLIEST_MSG_STORETIME))['timestamp'],
       String(stored[0]!.storeTimestamp)
     )
-    const search = (timestamp: number) => ask(RequestCode.SEARCH_OFFSET_BY_TIMESTAMP, { timestamp })
+    const search = (timestamp: number) =>
+      invoke(RequestCode.SEARCH_OFFSET_BY_TIMESTAMP, { timestamp })
     t.equal((await search(0))['offset'], '0')
     t.equal((await search(stored[4]!.storeTimestamp + 1))['offset'], '5')
-    t.equal((await ask(RequestCode.GET_MAX_OFFSET, { queueId: 2 }))['offset'], '0')
-    t.equal((await ask(RequestCode.GET_EARLIEST_MSG_STORETIME, { queueId: 2 }))['timestamp'], '-1')
+    t.equal((await invoke(RequestCode.GET_MAX_OFFSET, { queueId: 2 }))['offset'], '0')
+    t.equal(
+      (await invoke(RequestCode.GET_EARLIEST_MSG_STORETIME, { queueId: 2 }))['timestamp'],
+      '-1'
+    )
   })
 })
 
@@ -211,7 +215,7 @@ t.test('a commit delayed in a replaced connection rewinds no offset', async t =>
     })
   const stored = async (client: TestClient): Promise<string | undefined> => {
     const fields = { consumerGroup: 'G', topic: 'O', queueId: 0 }
-    const response = await client.ask(RequestCode.QUERY_CONSUMER_OFFSET, fields)
+    const response = await client.invoke(RequestCode.QUERY_CONSUMER_OFFSET, fields)
     return response.extFields?.['offset']
   }
   await commit(old, 9)
@@ -239,7 +243,7 @@ t.test('order locks: a queue has one owner until it is released', async t => {
       onlyThisBroker: false
     })
   const lock = async (clientId: string, queues: number[]): Promise<number[]> => {
-    const response = await client.ask(RequestCode.LOCK_BATCH_MQ, null, body(clientId, queues))
+    const response = await client.invoke(RequestCode.LOCK_BATCH_MQ, null, body(clientId, queues))
     const { lockOKMQSet } = LockBatchResponseBody.decode(response.body)
     t.ok(lockOKMQSet.every(queue => queue.brokerName === 'b' && queue.topic === 'T'))
     return lockOKMQSet.map(queue => queue.queueId).sort()
@@ -247,8 +251,8 @@ t.test('order locks: a queue has one owner until it is released', async t => {
   t.strictSame(await lock('one', [0, 1]), [0, 1])
   t.strictSame(await lock('two', [0, 1, 2]), [2])
   t.strictSame(await lock('one', [0, 1]), [0, 1], 'renewed')
-  await client.ask(RequestCode.UNLOCK_BATCH_MQ, null, body('two', [0]))
+  await client.invoke(RequestCode.UNLOCK_BATCH_MQ, null, body('two', [0]))
   t.strictSame(await lock('two', [0]), [], 'only the owner unlocks')
-  await client.ask(RequestCode.UNLOCK_BATCH_MQ, null, body('one', [0]))
+  await client.invoke(RequestCode.UNLOCK_BATCH_MQ, null, body('one', [0]))
   t.strictSame(await lock('two', [0]), [0])
 })

@@ -16,11 +16,11 @@ t.test('consumer offsets under failures', async t => {
       const { store } = broker
       const { readIndex } = store.raft
       store.raft.readIndex = () => Promise.reject(new Error('10000 reads are already pending'))
-      await t.rejects(client.ask(RequestCode.QUERY_CONSUMER_OFFSET, queue, null, 300), {
+      await t.rejects(client.invoke(RequestCode.QUERY_CONSUMER_OFFSET, queue, null, 300), {
         code: 'LMQ_REQUEST_TIMEOUT'
       })
       store.raft.readIndex = readIndex
-      t.equal((await client.ask(RequestCode.QUERY_CONSUMER_OFFSET, queue)).code, 0)
+      t.equal((await client.invoke(RequestCode.QUERY_CONSUMER_OFFSET, queue)).code, 0)
     }
   )
 
@@ -40,7 +40,7 @@ t.test('consumer offsets under failures', async t => {
         throw new NotLeaderError(null)
       }
       const update = { ...queue, commitOffset: 1 }
-      t.equal((await client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, update)).code, 0)
+      t.equal((await client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, update)).code, 0)
       store.offsets.commitAndWait = commitAndWait
       t.equal(agesMs.length, 2)
       t.equal(agesMs[0], 0)

@@ -23,15 +23,20 @@ t.test('a topic gets more or fewer queues', async t => {
       topicSysFlag: 0,
       order: false
     }
-    const response = await client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, fields)
+    const response = await client.invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, fields)
     t.equal(response.code, ResponseCode.SUCCESS)
   }
   const commit = (consumerGroup: string, topic: string, queueId: number, commitOffset: number) =>
-    client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, { consumerGroup, topic, queueId, commitOffset })
+    client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, {
+      consumerGroup,
+      topic,
+      queueId,
+      commitOffset
+    })
   const begin = async (consumerGroup: string, topic: string, queueId: number): Promise<number> => {
     // With `setZeroIfNotFound` the broker returns only what is stored.
     const fields = { consumerGroup, topic, queueId, setZeroIfNotFound: false }
-    const response = await client.ask(RequestCode.QUERY_CONSUMER_OFFSET, fields)
+    const response = await client.invoke(RequestCode.QUERY_CONSUMER_OFFSET, fields)
     return response.code === ResponseCode.SUCCESS ? Number(response.extFields!['offset']) : -1
   }
 
@@ -67,7 +72,7 @@ t.test('a topic gets more or fewer queues', async t => {
     const half = await client.send('Fewer', 'half', { queueId: 5, props })
     await resize('Fewer', 4, 8)
     const { msgId, queueOffset } = half.extFields!
-    const ended = await client.ask(RequestCode.END_TRANSACTION, {
+    const ended = await client.invoke(RequestCode.END_TRANSACTION, {
       producerGroup: 'P',
       tranStateTableOffset: queueOffset!,
       commitLogOffset: parseOffsetMessageId(msgId!)!.physicalOffset,

@@ -137,7 +137,7 @@ t.test('offsets go on where a queue moved', async t => {
   await old.heartbeat('G', { Offsets: {} })
   for (const body of ['0', '1', '2']) await old.send('Offsets', body)
   const commit = (client: TestClient, commitOffset: number): Promise<RemotingCommand> =>
-    client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, {
+    client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, {
       consumerGroup: 'G',
       topic: 'Offsets',
       queueId: 0,
@@ -153,8 +153,8 @@ t.test('offsets go on where a queue moved', async t => {
   const passedOn = await old.send('Offsets', '4')
   t.match(passedOn.extFields, { queueId: '0', queueOffset: '4' })
 
-  const ask = async (code: number, fields: Record<string, string | number> = {}) => {
-    const response = await client.ask(code, {
+  const invoke = async (code: number, fields: Record<string, string | number> = {}) => {
+    const response = await client.invoke(code, {
       consumerGroup: 'G',
       topic: 'Offsets',
       queueId: 0,
@@ -162,12 +162,12 @@ t.test('offsets go on where a queue moved', async t => {
     })
     return response.code === 0 ? Number(response.extFields?.['offset']) : `code ${response.code}`
   }
-  t.equal(await ask(RequestCode.GET_MIN_OFFSET), 0)
-  t.equal(await ask(RequestCode.GET_MAX_OFFSET), 5)
-  t.equal(await ask(RequestCode.SEARCH_OFFSET_BY_TIMESTAMP, { timestamp: 0 }), 0)
+  t.equal(await invoke(RequestCode.GET_MIN_OFFSET), 0)
+  t.equal(await invoke(RequestCode.GET_MAX_OFFSET), 5)
+  t.equal(await invoke(RequestCode.SEARCH_OFFSET_BY_TIMESTAMP, { timestamp: 0 }), 0)
   const laterMs = Date.now() + 60_000
-  t.equal(await ask(RequestCode.SEARCH_OFFSET_BY_TIMESTAMP, { timestamp: laterMs }), 5)
-  t.equal(await ask(GROUP_OFFSET), 2, 'the offset that was committed at the old group')
+  t.equal(await invoke(RequestCode.SEARCH_OFFSET_BY_TIMESTAMP, { timestamp: laterMs }), 5)
+  t.equal(await invoke(GROUP_OFFSET), 2, 'the offset that was committed at the old group')
 
   await client.heartbeat('G', { Offsets: {} })
   const first = await client.pull('Offsets', 0, 2)
@@ -180,13 +180,13 @@ t.test('offsets go on where a queue moved', async t => {
   t.same(bodiesOf(next), ['3', '4'])
   t.match(next.extFields, { nextBeginOffset: '5', offsetDelta: '3', maxOffset: '5' })
 
-  t.equal(await ask(GROUP_OFFSET), 2, 'only a commit of its own takes a group to another part')
+  t.equal(await invoke(GROUP_OFFSET), 2, 'only a commit of its own takes a group to another part')
   await commit(client, 5)
-  t.equal(await ask(GROUP_OFFSET), 5)
+  t.equal(await invoke(GROUP_OFFSET), 5)
   await commit(client, 1)
-  t.equal(await ask(GROUP_OFFSET), 1, 'a group can be set back to the old part')
+  t.equal(await invoke(GROUP_OFFSET), 1, 'a group can be set back to the old part')
   await commit(client, 4)
-  t.equal(await ask(GROUP_OFFSET), 4)
+  t.equal(await invoke(GROUP_OFFSET), 4)
   const progress = await mqadmin(t, a, 'consumerProgress -g G')
   t.match(progress, /^Offsets +__syslo__global__ +0 +5 +4 +1 /m)
   t.match(progress, /Diff Total: 1$/m, 'the group has left the old part')
@@ -208,7 +208,7 @@ t.test('brokers that share the queues expose the logical ones', async t => {
       topic: 'Divided'
     })
   )
-  const response = await client.ask(RequestCode.QUERY_ASSIGNMENT, null, query)
+  const response = await client.invoke(RequestCode.QUERY_ASSIGNMENT, null, query)
   const { messageQueueAssignments = [] } = QueryAssignmentResponseBody.decode(response.body)
   t.strictSame(
     messageQueueAssignments!.map(({ messageQueue }) => messageQueue),
@@ -275,7 +275,7 @@ async function transaction(
   const half = await client.send(topic, 'decided', { props: { TRAN_MSG: 'true', PGROUP: 'PG' } })
   return leader => {
     client.address = leader.address
-    return client.ask(RequestCode.END_TRANSACTION, {
+    return client.invoke(RequestCode.END_TRANSACTION, {
       producerGroup: 'PG',
       tranStateTableOffset: half.extFields!['queueOffset']!,
       commitLogOffset: parseOffsetMessageId(half.extFields!['msgId']!)!.physicalOffset,
@@ -305,10 +305,10 @@ async function sentOnByDyingLeader(t: Test): Promise<{
   const commit = await transaction(client, 'Once')
   await mqadmin(t, a, 'remappingStaticTopic -b b -t Once')
   const first = a.leader()
-  const ask = first.otherGroups.invoke.bind(first.otherGroups)
+  const invoke = first.otherGroups.invoke.bind(first.otherGroups)
   const killed = new Promise<void>(resolve => {
     first.otherGroups.invoke = async (...args) => {
-      const response = await ask(...args)
+      const response = await invoke(...args)
       t.equal(response?.code, ResponseCode.SUCCESS)
       resolve(a.kill(first))
       return await new Promise(() => {})
@@ -423,7 +423,7 @@ t.test('a topic that is deleted and made again is an ordinary one', async t => {
   await mqadmin(t, a, 'updateStaticTopic -b a -t Again -qn 2')
   const client = new TestClient(t, a.nameServer)
   const mappingOf = async (): Promise<unknown> => {
-    const response = await client.ask(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'Again' })
+    const response = await client.invoke(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'Again' })
     return TopicRouteData.decode(response.body).topicQueueMappingByBroker?.get('a')
   }
   t.match(await mappingOf(), { totalQueues: 2, scope: '__global__', bname: 'a' })

@@ -32,7 +32,7 @@ const FROM_MAX = { initMode: 1 }
 
 class Client extends PopClient {
   async must(code: number, fields: Record<string, string | number | boolean>) {
-    const response = await this.ask(code, fields)
+    const response = await this.invoke(code, fields)
     if (response.code !== 0) throw new Error(`${response.code} ${response.remark}`)
     return response
   }
@@ -62,7 +62,7 @@ class Client extends PopClient {
 
   async offset(consumerGroup: string, topic: string, queueId = 0): Promise<string | undefined> {
     const fields = { consumerGroup, topic, queueId }
-    return (await this.ask(RequestCode.QUERY_CONSUMER_OFFSET, fields)).extFields?.['offset']
+    return (await this.invoke(RequestCode.QUERY_CONSUMER_OFFSET, fields)).extFields?.['offset']
   }
 
   async lag(consumerGroup: string, topic: string): Promise<number> {
@@ -160,7 +160,7 @@ t.test('waiting messages, retries and keys of a deleted topic stay out of the ne
   await client.recreate('T')
   const before = lost(broker)
   await client.sendBack(plain, 2)
-  const ended = await client.ask(RequestCode.END_TRANSACTION, {
+  const ended = await client.invoke(RequestCode.END_TRANSACTION, {
     producerGroup: 'PG',
     tranStateTableOffset: half.extFields!['queueOffset']!,
     commitLogOffset: positionOf(half),
@@ -191,7 +191,7 @@ t.test('a delayed message does not recreate a deleted topic', async t => {
 t.test('a new leader removes the jobs of a deleted topic that is back already', async t => {
   const { broker, client } = await start(t)
   const put = (key: string) =>
-    client.ask(
+    client.invoke(
       JobRequestCode.PUT_REPEATING_JOB,
       {
         topic: 'T',

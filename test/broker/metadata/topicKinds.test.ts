@@ -151,7 +151,7 @@ t.test('a new group starts at the first message although it has left the memory'
   }
   const client = new TestClient(t, broker.address)
   const query = (topic: string) =>
-    client.ask(RequestCode.QUERY_CONSUMER_OFFSET, { consumerGroup: 'java', topic, queueId: 0 })
+    client.invoke(RequestCode.QUERY_CONSUMER_OFFSET, { consumerGroup: 'java', topic, queueId: 0 })
   t.equal((await query('Prices')).extFields?.['offset'], '0', 'any client on a compacted topic')
   t.equal((await query('Plain')).code, 22, "RocketMQ's clients start at the end of the others")
   const reads = Object.keys(topics).map(async topic => {

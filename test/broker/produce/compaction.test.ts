@@ -33,8 +33,8 @@ t.test('compacted topics', async t => {
   const broker = await startBroker(t, settings, { platform })
   await serving(broker)
   const client = new TableClient(t, broker.address)
-  const ask = async (code: number, topic: string, more = {}): Promise<Record<string, string>> =>
-    (await client.ask(code, { topic, queueId: 0, ...more })).extFields ?? {}
+  const invoke = async (code: number, topic: string, more = {}): Promise<Record<string, string>> =>
+    (await client.invoke(code, { topic, queueId: 0, ...more })).extFields ?? {}
   const commit = (topic: string, commitOffset: number, consumerGroup: string) =>
     broker.store.execute({
       type: 'setOffsets',
@@ -55,7 +55,7 @@ t.test('compacted topics', async t => {
     t.equal(await client.table('Prices'), '0:a=1 1:b=1 2:a=2 3:c=1 4:a=3', 'all while they are new')
     const [, before] = await client.read('Prices', 0)
     await client.nextTick(broker)
-    t.match(await ask(RequestCode.GET_MIN_OFFSET, 'Prices'), { offset: '0' })
+    t.match(await invoke(RequestCode.GET_MIN_OFFSET, 'Prices'), { offset: '0' })
     t.equal(await client.table('Prices'), '1:b=1 3:c=1 4:a=3')
     t.equal(await client.table('Prices', 2), '3:c=1 4:a=3', 'a committed offset in a gap')
     t.equal(await client.table('Prices', 5), '', 'none comes again')
@@ -65,16 +65,16 @@ t.test('compacted topics', async t => {
     const [after] = await client.read('Prices', 0)
     t.strictSame({ ...after, physicalOffset: 0 }, { ...before, physicalOffset: 0 })
     const search = (timestamp: number) =>
-      ask(RequestCode.SEARCH_OFFSET_BY_TIMESTAMP, 'Prices', { timestamp })
+      invoke(RequestCode.SEARCH_OFFSET_BY_TIMESTAMP, 'Prices', { timestamp })
     t.match([await search(0), await search(1e15)], [{ offset: '0' }, { offset: '5' }])
     const query = { topic: 'Prices', key: 'a', maxNum: 8, beginTimestamp: 0, endTimestamp: 1e15 }
-    const found = await client.ask(RequestCode.QUERY_MESSAGE, query)
+    const found = await client.invoke(RequestCode.QUERY_MESSAGE, query)
     t.equal(textOf(decodeStoredMessages(found.body!)), '4:a=3')
     const back = { group: 'G', offset: after!.physicalOffset, delayLevel: -1 }
-    t.match(await client.ask(RequestCode.CONSUMER_SEND_MSG_BACK, back), { code: 0 })
+    t.match(await client.invoke(RequestCode.CONSUMER_SEND_MSG_BACK, back), { code: 0 })
     t.equal(await client.table('%DLQ%G'), '0:b=1')
     const fresh = { topic: 'Prices', queueId: 0, consumerGroup: 'New' }
-    t.match(await client.ask(RequestCode.QUERY_CONSUMER_OFFSET, fresh), {
+    t.match(await client.invoke(RequestCode.QUERY_CONSUMER_OFFSET, fresh), {
       extFields: { offset: '0' }
     })
     await client.put('Prices', 'b=2')
@@ -137,7 +137,7 @@ t.test('compacted topics', async t => {
     await client.create('Cancelled')
     await client.put('Cancelled', 'a=1', { UNIQ_KEY: 'U' })
     const fields = { topic: 'Cancelled', messageId: 'U' }
-    const { body } = await client.ask(JobRequestCode.CANCEL_MESSAGES, fields)
+    const { body } = await client.invoke(JobRequestCode.CANCEL_MESSAGES, fields)
     t.match(CancelList.decode(body).messages, [{ outcome: 'tooLate' }])
     t.equal(await client.table('Cancelled'), '0:a=1')
   })
@@ -191,7 +191,7 @@ t.test('compacted topics', async t => {
     await client.put('Greedy', 'a= b=')
     await broker.store.checkpoint()
     await client.put('Greedy', `c=${big}`)
-    await client.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Greedy' })
+    await client.invoke(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Greedy' })
     t.equal(broker.store.tables.compacted.usage.of('Greedy'), 0)
     broker.config.update([['maxCompactedBytes', '0']])
   })
@@ -213,7 +213,7 @@ t.test('compacted topics', async t => {
     await client.nextTick(broker)
     t.equal(waitingValues.counts.of('Later'), 3, 'once each after they were carried')
     t.ok(Math.abs(waitingValues.bytes - bytes) < 100)
-    await client.ask(RequestCode.END_TRANSACTION, {
+    await client.invoke(RequestCode.END_TRANSACTION, {
       producerGroup: 'PG',
       tranStateTableOffset: half['queueOffset']!,
       commitLogOffset: Number.parseInt(half['msgId']!.slice(-16), 16),
@@ -228,7 +228,7 @@ t.test('compacted topics', async t => {
       [compacted.keysOf('Later'), Math.floor(compacted.usage.of('Later') / 9_000)],
       [2, 2]
     )
-    await client.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Later' })
+    await client.invoke(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Later' })
     broker.config.update([['maxCompactedBytes', '0']])
   })
 
@@ -250,7 +250,7 @@ t.test('compacted topics', async t => {
     platform.advance(3_601_000)
     await until(() => counts.total === 0)
     for (const topic of ['Crowded', 'Calm'])
-      await client.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic })
+      await client.invoke(RequestCode.DELETE_TOPIC_IN_BROKER, { topic })
   })
 
   await t.test('keep tombstones only within their quota, and report it', async t => {
@@ -270,7 +270,7 @@ t.test('compacted topics', async t => {
     const kept = (await client.table('Gone')).split(' ').length
     const lost = broker.store.losses.of('expired')?.topics.find(({ topic }) => topic === 'Gone')
     t.match(lost, { groups: ['Slow'], messages: 20 - kept })
-    await client.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Gone' })
+    await client.invoke(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Gone' })
     broker.config.update([['maxCompactedBytes', '0']])
   })
 

@@ -34,7 +34,7 @@ class Jobs {
   send(topic: string, key: string, body = key, more = {}): Promise<RemotingCommand> {
     const fields = this.client.sendFields(topic, { props: { UNIQ_KEY: `id${ids++}`, ...more } })
     const job = { ...fields, deduplicationKey: key, withinMs: 3_600_000 }
-    return this.client.ask(JobRequestCode.SEND_JOB, job, Buffer.from(body))
+    return this.client.invoke(JobRequestCode.SEND_JOB, job, Buffer.from(body))
   }
 
   /** Like `send`. Throws if the key was searched for, which only the general path does. */

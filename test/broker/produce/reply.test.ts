@@ -22,7 +22,11 @@ async function registered(client: TestClient, group = 'askers'): Promise<void> {
     clientID: client.id,
     producerDataSet: [{ groupName: group }]
   })
-  const response = await client.ask(RequestCode.HEART_BEAT, null, HeartbeatData.encode(heartbeat))
+  const response = await client.invoke(
+    RequestCode.HEART_BEAT,
+    null,
+    HeartbeatData.encode(heartbeat)
+  )
   if (response.code !== 0) throw new Error(response.remark ?? 'heartbeat rejected')
 }
 
@@ -49,19 +53,19 @@ function reply(
     ...(to === null ? {} : { REPLY_TO_CLIENT: to })
   }
   const fields = client.sendFields(replyTopic, { props, ...given })
-  return client.ask(RequestCode.SEND_REPLY_MESSAGE_V2, fields, Buffer.from(body))
+  return client.invoke(RequestCode.SEND_REPLY_MESSAGE_V2, fields, Buffer.from(body))
 }
 
 t.test('a reply is pushed to the client that asked', async t => {
   const broker = await startBroker(t)
   await serving(broker)
-  const asker = new TestClient(t, broker.address, 'asker@1')
+  const requester = new TestClient(t, broker.address, 'requester@1')
   const replier = new TestClient(t, broker.address, 'replier@1')
-  const received = pushes(asker)
-  await registered(asker)
+  const received = pushes(requester)
+  await registered(requester)
 
   t.test('with all that the client needs, and stored', async t => {
-    const response = await reply(replier, asker.id, 'pong', {
+    const response = await reply(replier, requester.id, 'pong', {
       flag: 7,
       bornTimestamp: 1_700_000_000_321
     })
@@ -93,7 +97,7 @@ t.test('a reply is pushed to the client that asked', async t => {
     })
     const properties = decodeProperties(Buffer.from(push.extFields!['properties']!))
     t.equal(properties.get('CORRELATION_ID'), 'c-1')
-    t.equal(properties.get('REPLY_TO_CLIENT'), asker.id)
+    t.equal(properties.get('REPLY_TO_CLIENT'), requester.id)
     t.match(properties.get('PUSH_REPLY_TIME'), /^\d{13}$/)
     const [stored] = await replier.read(replyTopic, 0)
     t.equal(stored?.body.toString(), 'pong')
@@ -102,7 +106,7 @@ t.test('a reply is pushed to the client that asked', async t => {
   })
 
   t.test('the long form of the request does the same', async t => {
-    const short = replier.sendFields(replyTopic, { props: { REPLY_TO_CLIENT: asker.id } })
+    const short = replier.sendFields(replyTopic, { props: { REPLY_TO_CLIENT: requester.id } })
     const fields = {
       producerGroup: short['a']!,
       topic: short['b']!,
@@ -114,7 +118,11 @@ t.test('a reply is pushed to the client that asked', async t => {
       flag: short['h']!,
       properties: short['i']!
     }
-    const response = await replier.ask(RequestCode.SEND_REPLY_MESSAGE, fields, Buffer.from('long'))
+    const response = await replier.invoke(
+      RequestCode.SEND_REPLY_MESSAGE,
+      fields,
+      Buffer.from('long')
+    )
     t.equal(response.code, 0, response.remark ?? '')
     t.equal(received.pop()?.body?.toString(), 'long')
   })
@@ -122,7 +130,7 @@ t.test('a reply is pushed to the client that asked', async t => {
   t.test('without storing, the response names no message', async t => {
     const before = broker.store.queues.maxOffset(replyTopic, 0)
     broker.config.update([['storeReplyMessageEnable', 'false']])
-    const response = await reply(replier, asker.id)
+    const response = await reply(replier, requester.id)
     t.match(response.extFields, { msgId: '0', queueId: '0', queueOffset: '0' })
     t.equal(received.pop()?.body?.toString(), 'pong')
     t.equal(broker.store.queues.maxOffset(replyTopic, 0), before)
@@ -130,14 +138,14 @@ t.test('a reply is pushed to the client that asked', async t => {
   })
 
   t.test('the newest of its connections gets it', async t => {
-    const again = new TestClient(t, broker.address, asker.id)
+    const again = new TestClient(t, broker.address, requester.id)
     const later = pushes(again)
     await registered(again, 'other')
-    t.equal((await reply(replier, asker.id)).code, 0)
+    t.equal((await reply(replier, requester.id)).code, 0)
     t.same([later.length, received.length], [1, 0])
     await again.remoting.close()
     await until(() => broker.producers.members('other').length === 0)
-    t.equal((await reply(replier, asker.id)).code, 0)
+    t.equal((await reply(replier, requester.id)).code, 0)
     t.equal(received.splice(0).length, 1)
   })
 
@@ -158,7 +166,7 @@ t.test('a reply is pushed to the client that asked', async t => {
     t.equal(rejected.code, ResponseCode.SYSTEM_ERROR)
     t.equal(rejected.remark, 'push reply message to grumpy@1fail.')
 
-    const forbidden = await replier.ask(
+    const forbidden = await replier.invoke(
       RequestCode.SEND_REPLY_MESSAGE_V2,
       sendExtFields({
         producerGroup: 'PG',
@@ -169,7 +177,7 @@ t.test('a reply is pushed to the client that asked', async t => {
         sysFlag: 0,
         bornTimestamp: 1,
         flag: 0,
-        properties: propertiesText([['REPLY_TO_CLIENT', asker.id]]),
+        properties: propertiesText([['REPLY_TO_CLIENT', requester.id]]),
         reconsumeTimes: 0,
         unitMode: false,
         maxReconsumeTimes: null,
@@ -179,10 +187,10 @@ t.test('a reply is pushed to the client that asked', async t => {
       Buffer.from('x')
     )
     t.equal(forbidden.code, ResponseCode.NO_PERMISSION)
-    const queue = await reply(replier, asker.id, 'x', { queueId: 9 })
+    const queue = await reply(replier, requester.id, 'x', { queueId: 9 })
     t.equal(queue.code, ResponseCode.SYSTEM_ERROR)
     t.match(queue.remark, /queueId\[9\] is illegal/)
-    const large = await reply(replier, asker.id, 'x'.repeat(4_194_305))
+    const large = await reply(replier, requester.id, 'x'.repeat(4_194_305))
     t.equal(large.code, ResponseCode.MESSAGE_ILLEGAL)
     t.equal(received.length, 0, 'nothing of it was pushed')
   })
@@ -202,36 +210,36 @@ t.test('a reply is pushed to the client that asked', async t => {
       first.push(reply(replier, hanging.id, body))
       await until(() => asked === i)
     }
-    const rejected = await reply(replier, asker.id, 'one more')
+    const rejected = await reply(replier, requester.id, 'one more')
     t.equal(rejected.code, ResponseCode.SYSTEM_ERROR)
     t.match(rejected.remark, /broker busy/)
     t.equal(received.length, 0)
     for (const reply of waiting) reply(response(0))
     t.ok((await Promise.all(first)).every(response => response.code === 0))
-    t.equal((await reply(replier, asker.id)).code, 0, 'and it goes on')
+    t.equal((await reply(replier, requester.id)).code, 0, 'and it goes on')
     t.equal(received.splice(0).length, 1)
   })
 
   t.test('a client may not push', async t => {
-    const response = await replier.ask(RequestCode.PUSH_REPLY_MESSAGE_TO_CLIENT, {
-      replyToClient: asker.id
+    const response = await replier.invoke(RequestCode.PUSH_REPLY_MESSAGE_TO_CLIENT, {
+      replyToClient: requester.id
     })
     t.equal(response.code, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
     t.equal(received.length, 0)
   })
 })
 
-t.test('in a group the reply finds the member that has the asker', async t => {
+t.test('in a group the reply finds the member that has the requester', async t => {
   const group = await Group.start(t)
   const { leader, followers } = await group.settled()
   const [near, far] = followers as [typeof leader, typeof leader]
 
   t.test('from the leader, and from the other follower', async t => {
-    const asker = new TestClient(t, near.address, 'asker@near')
-    const received = pushes(asker)
-    await registered(asker)
+    const requester = new TestClient(t, near.address, 'requester@near')
+    const received = pushes(requester)
+    await registered(requester)
     for (const member of [leader, far, near]) {
-      const response = await reply(new TestClient(t, member.address), asker.id, member.address)
+      const response = await reply(new TestClient(t, member.address), requester.id, member.address)
       t.equal(response.code, 0, response.remark ?? '')
       t.equal(received.length, 1)
       const push = received.pop()!
@@ -242,23 +250,23 @@ t.test('in a group the reply finds the member that has the asker', async t => {
   })
 
   t.test("the client's rejection is returned through the member", async t => {
-    const asker = new TestClient(t, near.address, 'asker@grumpy')
-    pushes(asker, 1)
-    await registered(asker)
-    const response = await reply(new TestClient(t, leader.address), asker.id)
-    t.equal(response.remark, 'push reply message to asker@grumpyfail.')
+    const requester = new TestClient(t, near.address, 'requester@grumpy')
+    pushes(requester, 1)
+    await registered(requester)
+    const response = await reply(new TestClient(t, leader.address), requester.id)
+    t.equal(response.remark, 'push reply message to requester@grumpyfail.')
     const nobody = await reply(new TestClient(t, near.address), 'nobody')
     t.equal(nobody.remark, 'push reply message fail, channel of <nobody> not found.')
   })
 
-  t.test('after a failover too, before the asker knows the new leader', async t => {
-    const asker = new TestClient(t, near.address, 'asker@left')
-    const received = pushes(asker)
-    await registered(asker)
+  t.test('after a failover too, before the requester knows the new leader', async t => {
+    const requester = new TestClient(t, near.address, 'requester@left')
+    const received = pushes(requester)
+    await registered(requester)
     await halt(leader)
     await until(() => [near, far].some(member => member.isLeader()))
     for (const member of [near, far]) {
-      const response = await reply(new TestClient(t, member.address), asker.id, member.address)
+      const response = await reply(new TestClient(t, member.address), requester.id, member.address)
       t.equal(response.code, 0, response.remark ?? '')
       t.equal(received.pop()?.body?.toString(), member.address)
     }

@@ -75,7 +75,7 @@ t.test('sends', async t => {
   })
 
   t.test('long header names of code 10 are understood', async t => {
-    const sent = await client.ask(
+    const sent = await client.invoke(
       RequestCode.SEND_MESSAGE,
       {
         producerGroup: 'PG',
@@ -111,7 +111,7 @@ t.test('sends', async t => {
         }))
       )
       await client.send('Batched', 'makes the topic')
-      const sent = await client.ask(
+      const sent = await client.invoke(
         RequestCode.SEND_BATCH_MESSAGE,
         client.sendFields('Batched', {
           queueId: 3,
@@ -137,7 +137,7 @@ t.test('sends', async t => {
         TRACE: 'x',
         ...ofBroker
       })
-      const broken = await client.ask(
+      const broken = await client.invoke(
         RequestCode.SEND_BATCH_MESSAGE,
         client.sendFields('Batched', { queueId: 3, batch: true }),
         body.subarray(0, body.length - 1)
@@ -213,7 +213,7 @@ t.test('sends', async t => {
 
   t.test('a request without a handler gets code 3', async t => {
     for (const code of [RequestCode.NOTIFY_CONSUMER_IDS_CHANGED, 31_999]) {
-      const response = await client.ask(code, {})
+      const response = await client.invoke(code, {})
       t.equal(response.code, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
       t.equal(response.remark, ` request type ${code} not supported`)
     }

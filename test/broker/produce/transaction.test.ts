@@ -90,7 +90,7 @@ class TransactionClient extends TestClient {
   }
 
   end(half: Half, decision: number, more: Record<string, string> = {}): Promise<RemotingCommand> {
-    return this.ask(RequestCode.END_TRANSACTION, this.fieldsOf(half, decision, more))
+    return this.invoke(RequestCode.END_TRANSACTION, this.fieldsOf(half, decision, more))
   }
 
   produces(): Promise<RemotingCommand> {
@@ -110,7 +110,7 @@ class TransactionClient extends TestClient {
 const unresolved = (broker: Broker): number => broker.store.tables.transactions.size
 
 /** Makes open transactions due now. The checks after the first one stay far away. */
-function ask(broker: Broker): void {
+function invoke(broker: Broker): void {
   broker.config.update([['transactionTimeOut', '0']])
 }
 
@@ -202,7 +202,7 @@ t.test('half messages and their ends', async t => {
           remark
         })
     t.equal(unresolved(broker), 1, 'none of them did anything')
-    t.match(await client.ask(RequestCode.END_TRANSACTION, {}), {
+    t.match(await client.invoke(RequestCode.END_TRANSACTION, {}), {
       code: ResponseCode.SYSTEM_ERROR
     })
     await client.end(half, ROLLBACK)
@@ -306,7 +306,7 @@ t.test('questions about transactions in doubt', async t => {
     await client.produces()
     const half = await client.half('Tx', 'U-1', {}, 2)
     const immune = await client.half('Tx', 'U-2', { CHECK_IMMUNITY_TIME_IN_SECONDS: '3600' })
-    ask(broker)
+    invoke(broker)
     await until(() => client.checks.length === 1)
     const { fields, message, flag } = client.checks[0]!
     t.equal(flag, 2, 'one-way')
@@ -349,7 +349,7 @@ t.test('questions about transactions in doubt', async t => {
       const client = new TransactionClient(t, broker.address)
       await client.produces()
       const half = await client.half('Tx', 'U-1')
-      ask(broker)
+      invoke(broker)
       broker.config.update([['transactionCheckInterval', '1']])
       const given = 'TRANS_CHECK_MAX_TIME_TOPIC'
       await until(() => broker.store.queues.maxOffset(given, 0) === 1)
@@ -368,19 +368,19 @@ t.test('questions about transactions in doubt', async t => {
       const idOf = (offset: number): string =>
         host + offset.toString(16).toUpperCase().padStart(16, '0')
       for (const wrong of ['nonsense', idOf(half.physicalOffset), idOf(9e9)])
-        t.match(await client.ask(RequestCode.RESUME_CHECK_HALF_MESSAGE, { msgId: wrong }), {
+        t.match(await client.invoke(RequestCode.RESUME_CHECK_HALF_MESSAGE, { msgId: wrong }), {
           code: ResponseCode.SYSTEM_ERROR,
           remark: 'Exception was thrown when putting message back to RMQ_SYS_TRANS_HALF_TOPIC.'
         })
       const msgId = idOf(copy!.physicalOffset)
-      t.equal((await client.ask(RequestCode.RESUME_CHECK_HALF_MESSAGE, { msgId })).code, 0)
+      t.equal((await client.invoke(RequestCode.RESUME_CHECK_HALF_MESSAGE, { msgId })).code, 0)
       broker.config.update([['transactionCheckInterval', '3600000']])
       t.match([...broker.store.tables.transactions.values()], [{ checks: 0 }])
-      ask(broker)
+      invoke(broker)
       await until(() => client.checks.length > 3)
       const { fields, message } = client.checks[3]!
       t.equal(message.properties.get('TRANSACTION_CHECK_TIMES'), '1')
-      await client.ask(RequestCode.END_TRANSACTION, {
+      await client.invoke(RequestCode.END_TRANSACTION, {
         ...fields,
         producerGroup: 'PG',
         commitOrRollback: COMMIT,
@@ -401,7 +401,7 @@ t.test('questions about transactions in doubt', async t => {
     const [a, b, c] = producers
     await c!.remoting.close()
     await until(() => broker.producers.members('PG').length === 2)
-    ask(broker)
+    invoke(broker)
     await until(() => a!.checks.length + b!.checks.length === 6)
     t.equal(a!.checks.length, 3)
     t.equal(b!.checks.length, 3)
@@ -419,7 +419,7 @@ t.test('questions about transactions in doubt', async t => {
     const other = new TransactionClient(t, broker.address, 'other')
     await other.heartbeat('G', {}, { producers: ['OtherPG'] })
     await other.half('Tx', 'U-2', { PGROUP: 'OtherPG' })
-    ask(broker)
+    invoke(broker)
     await until(() => other.checks.length === 1)
     t.equal(broker.store.tables.transactions.get(half.physicalOffset)?.checks, 0, 'not counted')
     const back = new TransactionClient(t, broker.address, 'back')
@@ -438,7 +438,7 @@ t.test('questions about transactions in doubt', async t => {
       const half = await client.half('Tx', 'U-1')
       const { storedMs } = broker.store.tables.transactions.get(half.physicalOffset)!
       broker.config.update([['transactionCheckInterval', '50']])
-      ask(broker)
+      invoke(broker)
       const given = 'TRANS_CHECK_MAX_TIME_TOPIC'
       await until(() => broker.store.queues.maxOffset(given, 0) === 1)
       const [copy] = await client.read(given, 0)
@@ -458,7 +458,7 @@ t.test('questions about transactions in doubt', async t => {
       Array.from({ length: 300 }, (_, i) => client.half('Tx', `U-${i}`))
     )
     await Promise.all(halves.slice(1).map((half, i) => client.end(half, i % 2 ? COMMIT : ROLLBACK)))
-    ask(broker)
+    invoke(broker)
     await until(() => client.checks.length > 0)
     t.strictSame(
       client.checks.map(query => query.fields['msgId']),
@@ -474,7 +474,7 @@ t.test('questions about transactions in doubt', async t => {
     const halves = await Promise.all(
       Array.from({ length: 1_000 }, (_, i) => client.half('Tx', `U-${i}`))
     )
-    ask(broker)
+    invoke(broker)
     await until(() => client.checks.length >= 1_000)
     t.equal(new Set(client.checks.map(query => query.fields['msgId'])).size, 1_000)
     await Promise.all(halves.map(half => client.end(half, COMMIT)))
@@ -491,7 +491,7 @@ t.test('transactions in doubt survive a restart, with their questions counted', 
   const before = new TransactionClient(t, first.address)
   await before.produces()
   const asked = await before.half('Tx', 'U-1')
-  ask(first)
+  invoke(first)
   await until(() => before.checks.length === 1)
   const ended = await before.half('Tx', 'U-2', { CHECK_IMMUNITY_TIME_IN_SECONDS: '3600' })
   const immune = await before.half('Tx', 'U-3', { CHECK_IMMUNITY_TIME_IN_SECONDS: '3600' })
@@ -556,7 +556,7 @@ t.test('a leader change between question and commit asks nothing twice', thoroug
   await client.produces()
   const responded = await client.half('Tx', 'U-1')
   const again = await client.half('Tx', 'U-2')
-  ask(leader)
+  invoke(leader)
   await until(() => client.checks.length === 2)
   await until(() =>
     followers.every(broker =>

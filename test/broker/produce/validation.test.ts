@@ -19,7 +19,7 @@ async function inAllWays(
 ): Promise<Record<string, { code: number; text: string }>> {
   const body = Buffer.from('x')
   const sent = await client.send(topic, body, { props: properties })
-  const reply = await client.ask(
+  const reply = await client.invoke(
     RequestCode.SEND_REPLY_MESSAGE_V2,
     client.sendFields(topic, { props: { ...REPLY_TO, ...properties } }),
     body
@@ -40,7 +40,7 @@ async function inAllWays(
     isTransaction: false,
     isStopping: false
   }
-  const stored = await client.ask(
+  const stored = await client.invoke(
     GATEWAY_STORE,
     null,
     encodeGatewayStore({ ...head, gateway: topic, sequence: 1 }, [message])
@@ -84,7 +84,7 @@ t.test('a gateway message needs the type that its topic asks for', async t => {
   await serving(broker)
   const client = new TestClient(t, broker.address)
   const make = async (topic: string, type: string): Promise<void> => {
-    const response = await client.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, {
+    const response = await client.invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, {
       topic,
       defaultTopic: 'TBW102',
       readQueueNums: 4,

@@ -71,7 +71,7 @@ t.test('delays and retries', async t => {
       const sent = await client.send('R', 'failing', { tags: 'x' })
       const offset = parseOffsetMessageId(sent.extFields!['msgId']!)!.physicalOffset
       const back = (at: number, more: Record<string, string | number> = {}) =>
-        client.ask(RequestCode.CONSUMER_SEND_MSG_BACK, {
+        client.invoke(RequestCode.CONSUMER_SEND_MSG_BACK, {
           offset: at,
           group: 'RG',
           delayLevel: 1,
@@ -107,7 +107,7 @@ t.test('delays and retries', async t => {
     const before = puts.value
     const back = async (delayLevel: number, owner: string): Promise<number> => {
       const fields = { offset, group: 'BG', delayLevel, originTopic: 'BT', Owner: owner }
-      return (await client.ask(RequestCode.CONSUMER_SEND_MSG_BACK, fields)).code
+      return (await client.invoke(RequestCode.CONSUMER_SEND_MSG_BACK, fields)).code
     }
     const count = (name: string, key: string): number | undefined =>
       broker.stats.find(name, key)?.value
@@ -142,7 +142,7 @@ t.test('delays and retries', async t => {
     const mqSet = [{ topic: 'SGT', brokerName: 'b', queueId: 0 }]
     const body = { consumerGroup: 'SG', clientId: 'c', mqSet, onlyThisBroker: false }
     await client.send('SGT', 'makes the topic')
-    await client.ask(RequestCode.LOCK_BATCH_MQ, null, LockBatchRequestBody.encode(body))
+    await client.invoke(RequestCode.LOCK_BATCH_MQ, null, LockBatchRequestBody.encode(body))
     t.equal((await client.send('%RETRY%SG', 'in order', given)).code, 0)
     t.equal(broker.store.queues.maxOffset('%DLQ%SG', 0), 2, 'not those that consume in order')
     client.version = 409
@@ -150,7 +150,7 @@ t.test('delays and retries', async t => {
 
   t.test('the group determines the retry count and the retry queue', async t => {
     const group = (more: Record<string, unknown>) =>
-      client.ask(
+      client.invoke(
         RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP,
         {},
         Buffer.from(JSON.stringify({ groupName: 'GG', ...more }))
@@ -159,7 +159,7 @@ t.test('delays and retries', async t => {
     const offset = parseOffsetMessageId(sent.extFields!['msgId']!)!.physicalOffset
     const back = async (): Promise<number> => {
       const fields = { offset, group: 'GG', delayLevel: 0, originTopic: 'GT' }
-      return (await client.ask(RequestCode.CONSUMER_SEND_MSG_BACK, fields)).code
+      return (await client.invoke(RequestCode.CONSUMER_SEND_MSG_BACK, fields)).code
     }
     await group({ retryQueueNums: 0 })
     t.equal(await back(), 0)
@@ -178,11 +178,11 @@ t.test('delays and retries', async t => {
     const sent = await client.send('Q', 'failing')
     const offset = parseOffsetMessageId(sent.extFields!['msgId']!)!.physicalOffset
     const fields = { offset, group: 'QG', delayLevel: 1, originTopic: 'Q' }
-    await client.ask(RequestCode.CONSUMER_SEND_MSG_BACK, fields)
+    await client.invoke(RequestCode.CONSUMER_SEND_MSG_BACK, fields)
     const group = Buffer.from(JSON.stringify({ groupName: 'QG', retryQueueNums: 64 }))
-    await client.ask(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, group)
+    await client.invoke(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, group)
     for (let i = 0; i < 9; i++)
-      t.equal((await client.ask(RequestCode.CONSUMER_SEND_MSG_BACK, fields)).code, 0)
+      t.equal((await client.invoke(RequestCode.CONSUMER_SEND_MSG_BACK, fields)).code, 0)
     t.equal(broker.topics.find('%RETRY%QG')?.readQueueNums, 1)
     await until(() => broker.store.queues.maxOffset('%RETRY%QG', 0) === 10)
   })

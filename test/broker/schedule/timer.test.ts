@@ -175,7 +175,7 @@ t.test('a message is delivered at its specified time', async t => {
     await client.send('T', 'early', { queueId: 3, props: { TIMER_DELAY_MS: '100' } })
     await until(() => broker.store.queues.maxOffset('T', 3) === before + 1)
     t.strictSame(bodies(await client.read('T', 3, before)), ['early'])
-    const response = await client.ask(RequestCode.GET_BROKER_RUNTIME_INFO)
+    const response = await client.invoke(RequestCode.GET_BROKER_RUNTIME_INFO)
     t.equal(KVTable.decode(response.body).table.get('timerCongestNum'), '1')
   })
 
@@ -214,7 +214,7 @@ t.test('a message is delivered at its specified time', async t => {
     const tooLong = await rejected({ TIMER_DELAY_MS: '50000', K: 'v'.repeat(32_640) })
     t.equal(tooLong[0], ResponseCode.MESSAGE_ILLEGAL)
     const properties = encodeProperties([['TIMER_DELAY_MS', '9']])
-    const batch = await client.ask(
+    const batch = await client.invoke(
       RequestCode.SEND_BATCH_MESSAGE,
       client.sendFields('T', { batch: true }),
       encodeBatch([{ flag: 0, body: Buffer.from('x'), properties }])
@@ -250,7 +250,7 @@ t.test('a message that waits can be taken back', async t => {
     return sent.extFields!['recallHandle']!
   }
   const recall = (recallHandle: string, topic = 'R') =>
-    client.ask(RequestCode.RECALL_MESSAGE, { producerGroup: 'PG', topic, recallHandle })
+    client.invoke(RequestCode.RECALL_MESSAGE, { producerGroup: 'PG', topic, recallHandle })
 
   t.test('by the handle in its response, any number of times', async t => {
     const handle = await timed('gone', 'K1', 30_000)
@@ -428,7 +428,7 @@ t.test('a failover neither loses nor doubles what waits', thorough, async t => {
   await halt(leader)
   await until(() => followers.some(member => member.isLeader()))
   const next = followers.find(member => member.isLeader())!
-  const recalled = await client.ask(RequestCode.RECALL_MESSAGE, {
+  const recalled = await client.invoke(RequestCode.RECALL_MESSAGE, {
     topic: 'F',
     recallHandle: far.extFields!['recallHandle']!
   })

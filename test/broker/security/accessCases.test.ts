@@ -50,7 +50,7 @@ const count = ({ store }: Broker, topic: string): number => store.queues.maxOffs
 
 function reply(from: UserClient, topic: string, to: string): Promise<RemotingCommand> {
   const fields = from.sendFields(topic, { props: { REPLY_TO_CLIENT: to } })
-  return from.ask(RequestCode.SEND_REPLY_MESSAGE_V2, fields, Buffer.from('reply'))
+  return from.invoke(RequestCode.SEND_REPLY_MESSAGE_V2, fields, Buffer.from('reply'))
 }
 
 t.test('a reply goes to the reply topic, or where its sender may publish', async t => {
@@ -79,7 +79,7 @@ t.test('only producers of its topic are asked about a transaction, and end it', 
   await until(() => shop.askedFor(CHECK_TRANSACTION_STATE).length > 0)
   t.equal(broker.store.tables.transactions.get(half.offset)?.checks, 0)
   for (const named of [{}, { topic: 'Orders' }]) {
-    const response = await shop.ask(RequestCode.END_TRANSACTION, { ...commitOf(half), ...named })
+    const response = await shop.invoke(RequestCode.END_TRANSACTION, { ...commitOf(half), ...named })
     t.equal(response.code, NO_PERMISSION)
     t.notMatch(response.remark, /Payments/)
   }
@@ -89,7 +89,7 @@ t.test('only producers of its topic are asked about a transaction, and end it', 
     shop.askedFor(CHECK_TRANSACTION_STATE).map(({ extFields }) => extFields!['topic']),
     ['Orders']
   )
-  t.equal(await codeOf(bank.ask(RequestCode.END_TRANSACTION, commitOf(half))), SUCCESS)
+  t.equal(await codeOf(bank.invoke(RequestCode.END_TRANSACTION, commitOf(half))), SUCCESS)
   t.equal(count(broker, 'Payments'), 1)
 })
 
@@ -101,8 +101,11 @@ t.test('a waiting message belongs to the topic to which it was sent', async t =>
     { TRAN_MSG: 'true', PGROUP: 'PG' }
   ]) {
     const { offset } = await bank.put('Payments', 'm', { ...props, REAL_TOPIC: 'Orders' })
-    t.equal(await codeOf(bank.ask(VIEW_MESSAGE_BY_ID, { offset })), SUCCESS)
-    t.equal(await codeOf(shop.ask(VIEW_MESSAGE_BY_ID, { offset, topic: 'Orders' })), NO_PERMISSION)
+    t.equal(await codeOf(bank.invoke(VIEW_MESSAGE_BY_ID, { offset })), SUCCESS)
+    t.equal(
+      await codeOf(shop.invoke(VIEW_MESSAGE_BY_ID, { offset, topic: 'Orders' })),
+      NO_PERMISSION
+    )
   }
   const levels = (user: string) => codeOf(as(user).pull(SystemTopic.SCHEDULE, 17, 0))
   await grant(broker, 'prefix', ['Topic:S*', 'Group:G'])
@@ -116,14 +119,14 @@ t.test('a waiting message belongs to the topic to which it was sent', async t =>
 t.test('a body that resembles a message is not treated as one', async t => {
   const { shop } = await teams(t)
   const first = await shop.put('Orders', 'm')
-  const { body: stored } = await shop.ask(VIEW_MESSAGE_BY_ID, { offset: first.offset })
+  const { body: stored } = await shop.invoke(VIEW_MESSAGE_BY_ID, { offset: first.offset })
   // Equal sends have equal distances in the log.
   const [second, third] = [await shop.put('Orders', stored!), await shop.put('Orders', stored!)]
-  const { body: outer } = await shop.ask(VIEW_MESSAGE_BY_ID, { offset: third.offset })
+  const { body: outer } = await shop.invoke(VIEW_MESSAGE_BY_ID, { offset: third.offset })
   const offset = 2 * third.offset - second.offset + outer!.indexOf(stored!)
   putPhysicalOffset(stored!, 0, offset)
   await shop.put('Orders', stored!)
-  t.equal(await codeOf(shop.ask(VIEW_MESSAGE_BY_ID, { offset })), NO_PERMISSION)
+  t.equal(await codeOf(shop.invoke(VIEW_MESSAGE_BY_ID, { offset })), NO_PERMISSION)
 })
 
 t.test('properties lead a message only where its sender may publish', async t => {
@@ -172,8 +175,8 @@ t.test('retries and dead letters belong to their group', async t => {
         outsider.send(topic, 'm'),
         outsider.pull(topic, 0, 0, { group: 'shop' }),
         outsider.heartbeat('shop', { [topic]: {} }),
-        outsider.ask(VIEW_MESSAGE_BY_ID, { offset }),
-        outsider.ask(CONSUMER_SEND_MSG_BACK, { offset, group: 'shop', delayLevel: 0 })
+        outsider.invoke(VIEW_MESSAGE_BY_ID, { offset }),
+        outsider.invoke(CONSUMER_SEND_MSG_BACK, { offset, group: 'shop', delayLevel: 0 })
       ])
         t.equal(await codeOf(response), NO_PERMISSION, `${outsider.user} ${topic}`)
   }
@@ -182,7 +185,7 @@ t.test('retries and dead letters belong to their group', async t => {
 t.test('a name that is longer than any is rejected, and not repeated', async t => {
   const { broker, as } = await teams(t)
   await grant(broker, 'all', ['Topic:*'])
-  const response = await as('all').ask(RequestCode.GET_MAX_OFFSET, {
+  const response = await as('all').invoke(RequestCode.GET_MAX_OFFSET, {
     topic: 'x'.repeat(10_000),
     queueId: 0
   })
@@ -197,11 +200,14 @@ t.test('a request without a topic needs the topics that it finds', async t => {
   const offset = { consumerGroup: 'bank', topic: 'Payments', queueId: 0, commitOffset: 0 }
   await operator.must(RequestCode.UPDATE_CONSUMER_OFFSET, offset)
   const clone = { srcGroup: 'bank', destGroup: 'shop' }
-  t.equal(await codeOf(groups.ask(RequestCode.CLONE_GROUP_OFFSET, clone)), NO_PERMISSION)
-  t.equal(await codeOf(operator.ask(RequestCode.CLONE_GROUP_OFFSET, clone)), SUCCESS)
+  t.equal(await codeOf(groups.invoke(RequestCode.CLONE_GROUP_OFFSET, clone)), NO_PERMISSION)
+  t.equal(await codeOf(operator.invoke(RequestCode.CLONE_GROUP_OFFSET, clone)), SUCCESS)
   await operator.parent()
   await groups.liteGroup('G')
-  t.equal(await codeOf(groups.ask(RequestCode.GET_LITE_GROUP_INFO, { group: 'G' })), NO_PERMISSION)
+  t.equal(
+    await codeOf(groups.invoke(RequestCode.GET_LITE_GROUP_INFO, { group: 'G' })),
+    NO_PERMISSION
+  )
 })
 
 t.test('a handle recalls messages of its own topic only', async t => {
@@ -211,7 +217,7 @@ t.test('a handle recalls messages of its own topic only', async t => {
     props: { TIMER_DELAY_SEC: '3600', UNIQ_KEY: 'k' }
   })
   const recall = (by: UserClient, topic: string) =>
-    by.ask(RequestCode.RECALL_MESSAGE, { topic, recallHandle: sent.extFields!['recallHandle']! })
+    by.invoke(RequestCode.RECALL_MESSAGE, { topic, recallHandle: sent.extFields!['recallHandle']! })
   t.match(await recall(shop, 'Orders'), { remark: /topic not match/ })
   t.equal(await codeOf(recall(shop, 'Payments')), NO_PERMISSION)
   t.equal(await codeOf(recall(bank, 'Payments')), SUCCESS)
@@ -247,9 +253,9 @@ t.test('a client id belongs to its user at every member, while that is connected
   const shops = [leader, follower].map(({ address }) => new UserClient(t, address, 'shop', 'id'))
   for (const shop of shops) {
     t.match(await shop.produce(), { code: NO_PERMISSION, remark: /belongs to another user/ })
-    t.equal(await codeOf(shop.ask(RequestCode.LOCK_BATCH_MQ, null, lock)), NO_PERMISSION)
+    t.equal(await codeOf(shop.invoke(RequestCode.LOCK_BATCH_MQ, null, lock)), NO_PERMISSION)
     const back = { offset, group: 'shop', delayLevel: 0 }
-    t.equal(await codeOf(shop.ask(CONSUMER_SEND_MSG_BACK, back)), NO_PERMISSION)
+    t.equal(await codeOf(shop.invoke(CONSUMER_SEND_MSG_BACK, back)), NO_PERMISSION)
     t.equal(await codeOf(reply(shop, 'C_REPLY_TOPIC', 'id')), SUCCESS)
   }
   t.strictSame(
@@ -318,9 +324,9 @@ t.test('an account of 4.x gets nothing of a topic that is denied to it', async t
   await as('operator').put('Payments', 'm', { DELAY: '18' })
   for (const client of ['nothing', 'all-but', 'starred'].map(as))
     for (const response of [
-      client.ask(VIEW_MESSAGE_BY_ID, { offset }),
-      client.ask(CONSUMER_SEND_MSG_BACK, { offset, group: 'G', delayLevel: 0 }),
-      client.ask(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, {
+      client.invoke(VIEW_MESSAGE_BY_ID, { offset }),
+      client.invoke(CONSUMER_SEND_MSG_BACK, { offset, group: 'G', delayLevel: 0 }),
+      client.invoke(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, {
         topic: 'Payments',
         group: 'G',
         timestamp: 0

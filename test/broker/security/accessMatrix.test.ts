@@ -197,7 +197,7 @@ t.test('a broker decides each request for each user and each kind of name', asyn
         // Without names, a handler may reject an operator's request as malformed first.
         if (level === 'operator' && isOwnId && kind === 'no names') continue
         logger.lines.length = 0
-        const response = await client.ask(code, fields.get(kind)!, bodyOf(code, named))
+        const response = await client.invoke(code, fields.get(kind)!, bodyOf(code, named))
         const isRejected =
           response.code === ResponseCode.NO_PERMISSION &&
           logger.lines.some(({ message }) => message === 'LMQ7001: Access denied')
@@ -230,7 +230,7 @@ t.test('an account of 4.x with DENY for everything is rejected every request', a
   for (const code of brokerRules.keys())
     for (const topic of ['Orders', '']) {
       const named = { topic, group: 'G', clientId: client.id, message, half }
-      const { remark } = await client.ask(code, fieldsOf(named), bodyOf(code, named))
+      const { remark } = await client.invoke(code, fieldsOf(named), bodyOf(code, named))
       if (remark?.includes('AclException') !== true) passed.add(code)
     }
   t.strictSame([...passed], [RequestCode.CHECK_CLIENT_CONFIG])
@@ -266,7 +266,7 @@ t.test(
         ]) {
           // Many failures of one name would cause pauses.
           const client = new UserClient(t, address, isKnown || user === null ? user : user + code)
-          const isRejected = (await client.ask(code, fields)).code === ResponseCode.NO_PERMISSION
+          const isRejected = (await client.invoke(code, fields)).code === ResponseCode.NO_PERMISSION
           if (isRejected !== (level === 'operator' && !isKnown)) wrong.push(`${name}, ${user}`)
         }
     }
@@ -279,10 +279,10 @@ t.test(
     const operator = new UserClient(t, address, 'operator')
     const forged = { AccessKey: 'operator', Signature: 'AAAA', brokerName: 'b' }
     const outsider = new UserClient(t, address, null)
-    t.match(await outsider.ask(RequestCode.WIPE_WRITE_PERM_OF_BROKER, forged), {
+    t.match(await outsider.invoke(RequestCode.WIPE_WRITE_PERM_OF_BROKER, forged), {
       remark: /signature/
     })
-    t.notMatch(String((await operator.ask(RequestCode.GET_NAMESRV_CONFIG)).body), /secret of/)
+    t.notMatch(String((await operator.invoke(RequestCode.GET_NAMESRV_CONFIG)).body), /secret of/)
 
     const broker = await startBroker(t, {
       namesrvAddr: address,
@@ -290,7 +290,7 @@ t.test(
     })
     await serving(broker)
     await new UserClient(t, broker.address, null).put('New', 'm')
-    const route = () => outsider.ask(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'New' })
+    const route = () => outsider.invoke(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'New' })
     await broker.registration.topicsChanged(['New'])
     t.equal((await route()).code, ResponseCode.SUCCESS, 'a broker registers with the inner account')
   }

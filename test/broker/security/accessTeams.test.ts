@@ -62,7 +62,7 @@ t.test('properties are checked when only a proxy demands it', async t => {
   broker.gate.expectEnforcement()
   const props = { INNER_MULTI_DISPATCH: '%LMQ%$Payments$a' }
   const fields = { ...shop.sendFields('Orders', { props }), [Enforcement.AUTHORIZATION]: '' }
-  const response = shop.ask(RequestCode.SEND_MESSAGE_V2, fields, Buffer.from('m'))
+  const response = shop.invoke(RequestCode.SEND_MESSAGE_V2, fields, Buffer.from('m'))
   t.equal(await codeOf(response), NO_PERMISSION)
 })
 
@@ -115,7 +115,7 @@ t.test("one team's pending replies leave capacity for another team", async t => 
   const body = Buffer.alloc(4 * 1_048_576)
   const reply = (from: UserClient) => {
     const fields = from.sendFields('C_REPLY_TOPIC', { props: { REPLY_TO_CLIENT: from.id } })
-    return from.ask(RequestCode.SEND_REPLY_MESSAGE_V2, fields, body)
+    return from.invoke(RequestCode.SEND_REPLY_MESSAGE_V2, fields, body)
   }
   const replies: Promise<unknown>[] = []
   let isRejected = false
@@ -134,7 +134,7 @@ t.test('POP does not use the retry topic of another group', async t => {
   await broker.groups.ensure('shop_Orders')
   const { offset } = await as('other').put('%RETRY%shop_Orders', 'theirs')
   const back = { offset, group: 'shop', delayLevel: -1 }
-  t.equal(await codeOf(shop.ask(RequestCode.CONSUMER_SEND_MSG_BACK, back)), NO_PERMISSION)
+  t.equal(await codeOf(shop.invoke(RequestCode.CONSUMER_SEND_MSG_BACK, back)), NO_PERMISSION)
   await shop.put('Orders', 'ours')
   const popped = await popper(t, shop).popped('Orders', { group: 'shop', invisibleMs: 1 })
   t.equal(popped.length, 1)
@@ -183,7 +183,7 @@ t.test('lite topics of another parent are neither delivered nor listed', async t
   await shop.must(RequestCode.DELETE_SUBSCRIPTIONGROUP, { groupName: 'G' })
   await bind('Own')
   const own = { consumerGroup: 'G', topic: 'Own' }
-  const popped = shop.ask(RequestCode.POP_LITE_MESSAGE, {
+  const popped = shop.invoke(RequestCode.POP_LITE_MESSAGE, {
     ...own,
     clientId: shop.id,
     maxMsgNum: 1,
@@ -193,7 +193,12 @@ t.test('lite topics of another parent are neither delivered nor listed', async t
   })
   t.equal(await codeOf(popped), ResponseCode.POLLING_TIMEOUT)
   const extraInfo = `0 0 0 999 0 b 0 9 ${offset}`
-  const ack = await shop.ask(RequestCode.ACK_MESSAGE, { ...own, queueId: 0, offset: 9, extraInfo })
+  const ack = await shop.invoke(RequestCode.ACK_MESSAGE, {
+    ...own,
+    queueId: 0,
+    offset: 9,
+    extraInfo
+  })
   t.match(ack.remark, /key:Own@0/)
 })
 

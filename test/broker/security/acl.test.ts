@@ -109,7 +109,7 @@ t.test('requests are rejected in the original’s order and words', async t => {
     t.equal(response.code, 1)
     return response.remark!.replace('org.apache.rocketmq.acl.common.AclException: ', '')
   }
-  const ask = (
+  const invoke = (
     accessKey: keyof typeof secrets,
     code: number,
     fields: Record<string, string> = {},
@@ -131,37 +131,37 @@ t.test('requests are rejected in the original’s order and words', async t => {
 
   const { SEND_MESSAGE, SEND_MESSAGE_V2, SEND_BATCH_MESSAGE, PULL_MESSAGE, HEART_BEAT } =
     RequestCode
-  t.equal(ask('worker7', SEND_MESSAGE_V2, { b: 'orders', a: 'P' }), null)
-  t.equal(ask('worker7', SEND_MESSAGE, { topic: 'orders' }), null)
+  t.equal(invoke('worker7', SEND_MESSAGE_V2, { b: 'orders', a: 'P' }), null)
+  t.equal(invoke('worker7', SEND_MESSAGE, { topic: 'orders' }), null)
   t.equal(
-    ask('worker7', SEND_MESSAGE, { topic: 'orders', b: 'reports' }),
+    invoke('worker7', SEND_MESSAGE, { topic: 'orders', b: 'reports' }),
     null,
     'b is no topic there'
   )
   for (const code of [SEND_MESSAGE_V2, SEND_BATCH_MESSAGE])
     for (const b of ['reports', 'closed', 'odd', 'elsewhere'])
-      t.equal(ask('worker7', code, { b }), `No default permission for topic:${b}`)
-  t.equal(ask('worker7', SEND_MESSAGE_V2, { b: 'RMQ_SYS_TRACE_TOPIC' }), null)
-  t.equal(ask('worker7', SEND_MESSAGE_V2, { b: '%RETRY%any', a: 'CLIENT_INNER_PRODUCER' }), null)
+      t.equal(invoke('worker7', code, { b }), `No default permission for topic:${b}`)
+  t.equal(invoke('worker7', SEND_MESSAGE_V2, { b: 'RMQ_SYS_TRACE_TOPIC' }), null)
+  t.equal(invoke('worker7', SEND_MESSAGE_V2, { b: '%RETRY%any', a: 'CLIENT_INNER_PRODUCER' }), null)
   t.equal(
-    ask('worker7', SEND_MESSAGE_V2, { b: '%RETRY%private' }),
+    invoke('worker7', SEND_MESSAGE_V2, { b: '%RETRY%private' }),
     'No default permission for group:private'
   )
 
   const pull = (topic: string, consumerGroup: string, code: number = PULL_MESSAGE) =>
-    ask('worker7', code, { topic, consumerGroup })
+    invoke('worker7', code, { topic, consumerGroup })
   t.equal(pull('reports', 'any'), null)
   t.equal(pull('reports', 'private'), 'No default permission for group:private')
   t.equal(pull('closed', 'any', RequestCode.POP_MESSAGE), 'No default permission for topic:closed')
   t.equal(
-    ask('worker7', RequestCode.CONSUMER_SEND_MSG_BACK, { group: 'private' }),
+    invoke('worker7', RequestCode.CONSUMER_SEND_MSG_BACK, { group: 'private' }),
     'No default permission for group:private'
   )
   t.equal(
-    ask('worker7', RequestCode.QUERY_MESSAGE, { topic: 'closed' }),
+    invoke('worker7', RequestCode.QUERY_MESSAGE, { topic: 'closed' }),
     'No default permission for topic:closed'
   )
-  t.equal(ask('worker7', RequestCode.UNREGISTER_CLIENT, { producerGroup: 'private' }), null)
+  t.equal(invoke('worker7', RequestCode.UNREGISTER_CLIENT, { producerGroup: 'private' }), null)
 
   const heartbeat = (groupName: string, topic: string): Buffer =>
     Buffer.from(
@@ -171,37 +171,37 @@ t.test('requests are rejected in the original’s order and words', async t => {
       })
     )
   t.ok(HeartbeatData.decode(heartbeat('any', 'reports')).consumerDataSet.length)
-  t.equal(ask('worker7', HEART_BEAT, {}, heartbeat('any', 'reports')), null)
+  t.equal(invoke('worker7', HEART_BEAT, {}, heartbeat('any', 'reports')), null)
   t.equal(
-    ask('worker7', HEART_BEAT, {}, heartbeat('any', 'closed')),
+    invoke('worker7', HEART_BEAT, {}, heartbeat('any', 'closed')),
     'No default permission for topic:closed'
   )
 
   const update = RequestCode.UPDATE_AND_CREATE_TOPIC
-  t.equal(ask('manager', update, { topic: 'T' }), null)
+  t.equal(invoke('manager', update, { topic: 'T' }), null)
   t.equal(
-    ask('manager', SEND_MESSAGE_V2, { b: 'any' }),
+    invoke('manager', SEND_MESSAGE_V2, { b: 'any' }),
     null,
     'an admin without lists may do everything'
   )
-  t.equal(ask('limited', update, { topic: 'T' }), null)
-  t.equal(ask('limited', SEND_MESSAGE_V2, { b: 'any' }), 'No default permission for topic:any')
+  t.equal(invoke('limited', update, { topic: 'T' }), null)
+  t.equal(invoke('limited', SEND_MESSAGE_V2, { b: 'any' }), 'No default permission for topic:any')
   for (const code of [update, RequestCode.UPDATE_AND_CREATE_ACL_CONFIG, RequestCode.AUTH_LIST_USER])
     t.equal(
-      ask('worker7', code, { topic: 'T' }),
+      invoke('worker7', code, { topic: 'T' }),
       `Need admin permission for request code=${code}, but accessKey=worker7 is not`
     )
 
   t.comment('what RocketMQ lets every account do needs what the account has')
   const { GET_BROKER_CONFIG, VIEW_MESSAGE_BY_ID, INVOKE_BROKER_TO_RESET_OFFSET } = RequestCode
-  t.match(ask('worker7', GET_BROKER_CONFIG), /Need admin permission/)
+  t.match(invoke('worker7', GET_BROKER_CONFIG), /Need admin permission/)
   t.equal(
-    ask('worker7', VIEW_MESSAGE_BY_ID, { topic: 'closed' }),
+    invoke('worker7', VIEW_MESSAGE_BY_ID, { topic: 'closed' }),
     'No default permission for topic:closed'
   )
-  t.equal(ask('worker7', VIEW_MESSAGE_BY_ID, { topic: 'reports' }), null)
+  t.equal(invoke('worker7', VIEW_MESSAGE_BY_ID, { topic: 'reports' }), null)
   const reset = (topic: string, group: string) =>
-    ask('worker7', INVOKE_BROKER_TO_RESET_OFFSET, { topic, group })
+    invoke('worker7', INVOKE_BROKER_TO_RESET_OFFSET, { topic, group })
   t.equal(reset('reports', 'any'), null)
   t.equal(reset('reports', 'private'), 'No default permission for group:private')
   t.equal(reset('closed', 'any'), 'No default permission for topic:closed')

@@ -49,7 +49,7 @@ async function audited(t: Test, settings: Settings, on = platform): Promise<[Bro
 
 function createUser(client: UserClient, username: string): Promise<unknown> {
   const body = UserInfo.encode({ username, password: 'new secret', userType: 'Super' })
-  return client.ask(RequestCode.AUTH_CREATE_USER, { username }, body)
+  return client.invoke(RequestCode.AUTH_CREATE_USER, { username }, body)
 }
 
 t.test('changes, readings of secrets and denials name their account, and no secret', async t => {
@@ -59,17 +59,17 @@ t.test('changes, readings of secrets and denials name their account, and no secr
   const [operator, shop] = ['operator', 'shop'].map(user => new UserClient(t, broker.address, user))
   files.events[''].length = 0
   await createUser(operator!, 'night')
-  await operator!.ask(
+  await operator!.invoke(
     RequestCode.UPDATE_BROKER_CONFIG,
     null,
     Buffer.from('maxTopics=99\nraftSecret=new secret')
   )
-  await operator!.ask(RequestCode.UPDATE_BROKER_CONFIG, null, Buffer.from('maxTopics=none'))
-  await operator!.ask(RequestCode.AUTH_LIST_USER, { __actor: 'anna' })
-  const plain = await operator!.ask(RequestCode.AUTH_LIST_USER, { withPasswords: false })
+  await operator!.invoke(RequestCode.UPDATE_BROKER_CONFIG, null, Buffer.from('maxTopics=none'))
+  await operator!.invoke(RequestCode.AUTH_LIST_USER, { __actor: 'anna' })
+  const plain = await operator!.invoke(RequestCode.AUTH_LIST_USER, { withPasswords: false })
   t.notMatch(String(plain.body), /secret/, 'a list that is not recorded has no passwords')
   await shop!.put('Orders', 'not recorded')
-  await shop!.ask(JobRequestCode.CANCEL_MESSAGES, { topic: 'Orders', key: 'k' })
+  await shop!.invoke(JobRequestCode.CANCEL_MESSAGES, { topic: 'Orders', key: 'k' })
   t.match(files.events[''], [
     {
       account: 'operator',
@@ -94,7 +94,7 @@ t.test('changes, readings of secrets and denials name their account, and no secr
   await createUser(shop!, 'mole')
   await new UserClient(t, broker.address, 'nobody').send('Orders', 'm')
   const forged = AuditEvents.encode({ events: [files.events[''][0]!] })
-  t.match(await operator!.ask(REPORT_AUDIT_EVENTS, { stream: 'cluster' }, forged), {
+  t.match(await operator!.invoke(REPORT_AUDIT_EVENTS, { stream: 'cluster' }, forged), {
     code: ResponseCode.NO_PERMISSION
   })
   t.equal(files.events[''].length, 5, 'denials have their own file')
@@ -104,7 +104,7 @@ t.test('changes, readings of secrets and denials name their account, and no secr
     { account: 'nobody', resource: 'Topic:Orders', outcome: 'unauthenticated' }
   ])
   t.notMatch(JSON.stringify(files.events), /new secret|secret of/)
-  const { body } = await operator!.ask(GET_AUDIT_TRAIL, { denials: true, filter: 'MOLE' })
+  const { body } = await operator!.invoke(GET_AUDIT_TRAIL, { denials: true, filter: 'MOLE' })
   t.match(AuditEvents.decode(body).events, { length: 1, 0: { account: 'shop' } })
 })
 
@@ -123,7 +123,7 @@ t.test('implicit creations are recorded, and offset commits of others than consu
   ])
   const commit = { topic: 'New', consumerGroup: 'new', queueId: 0, commitOffset: 1 }
   for (const client of [shop!, operator!, operator!])
-    await client.ask(RequestCode.UPDATE_CONSUMER_OFFSET, commit)
+    await client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, commit)
   t.match(files.of('UPDATE_CONSUMER_OFFSET'), { length: 1, 0: { account: 'operator' } })
 })
 
@@ -174,7 +174,7 @@ t.test(
     await until(() => follower.auth.user('operator') !== undefined)
     const operator = new UserClient(t, follower.address, 'operator')
     await createUser(operator, 'night')
-    await operator.ask(RequestCode.UPDATE_BROKER_CONFIG, null, Buffer.from('maxTopics=99'))
+    await operator.invoke(RequestCode.UPDATE_BROKER_CONFIG, null, Buffer.from('maxTopics=99'))
     const actions = ['AUTH_CREATE_USER', 'UPDATE_BROKER_CONFIG']
     await until(() => members.every(([, files]) => actions.every(one => files.of(one).length > 0)))
 
@@ -196,7 +196,7 @@ t.test(
         'once'
       )
     }
-    const { body } = await operator.ask(GET_AUDIT_TRAIL, { filter: 'night' })
+    const { body } = await operator.invoke(GET_AUDIT_TRAIL, { filter: 'night' })
     t.match(AuditEvents.decode(body).events, [{ action: 'AUTH_DELETE_USER' }, { outcome: 'done' }])
   }
 )

@@ -39,18 +39,18 @@ t.test('the entry that names a resource most exactly decides', async t => {
       { policyType: 'Default', entries: [entry('Group:g', 'Allow', { actions: ['All'] })] }
     ]
   })
-  const ask = (name: string, action: 'Pub' | 'Sub' = 'Pub', from = '10.1.2.3', type = 'Topic') =>
+  const invoke = (name: string, action: 'Pub' | 'Sub' = 'Pub', from = '10.1.2.3', type = 'Topic') =>
     decide(policies, { type, name } as Resource, [action], host(from))
-  t.equal(ask('other'), 'allow')
-  t.equal(ask('orders'), 'deny')
-  t.equal(ask('orders-eu-2'), 'allow')
-  t.equal(ask('orders-eu-1'), 'deny')
-  t.equal(ask('other', 'Sub'), 'deny')
-  t.equal(ask('near', 'Sub'), 'allow')
-  t.equal(ask('near', 'Sub', '::1'), 'allow')
-  t.equal(ask('near', 'Sub', '10.2.0.1'), 'deny')
+  t.equal(invoke('other'), 'allow')
+  t.equal(invoke('orders'), 'deny')
+  t.equal(invoke('orders-eu-2'), 'allow')
+  t.equal(invoke('orders-eu-1'), 'deny')
+  t.equal(invoke('other', 'Sub'), 'deny')
+  t.equal(invoke('near', 'Sub'), 'allow')
+  t.equal(invoke('near', 'Sub', '::1'), 'allow')
+  t.equal(invoke('near', 'Sub', '10.2.0.1'), 'deny')
   t.equal(
-    ask('g', 'Sub', '10.1.2.3', 'Group'),
+    invoke('g', 'Sub', '10.1.2.3', 'Group'),
     'deny',
     'defaults are for what no custom entry fits'
   )

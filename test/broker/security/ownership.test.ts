@@ -23,9 +23,14 @@ const [first, second, manager, operator] = ['first', 'second', 'manager', 'opera
 ) as [UserClient, UserClient, UserClient, UserClient]
 
 const define = (by: UserClient, key: string, cron = '0 0 1 1 *') =>
-  by.ask(JobRequestCode.PUT_REPEATING_JOB, { topic, key, cron, timeZone: 'UTC' }, Buffer.from('1'))
+  by.invoke(
+    JobRequestCode.PUT_REPEATING_JOB,
+    { topic, key, cron, timeZone: 'UTC' },
+    Buffer.from('1')
+  )
 const jobsOf = async (by: UserClient) =>
-  RepeatingJobList.decode((await by.ask(JobRequestCode.LIST_REPEATING_JOBS, { topic })).body).jobs
+  RepeatingJobList.decode((await by.invoke(JobRequestCode.LIST_REPEATING_JOBS, { topic })).body)
+    .jobs
 
 t.test('Pub lists and cancels only the messages of its own account', async t => {
   const waiting = { TIMER_DELAY_SEC: '3600', KEYS: 'k' }
@@ -33,7 +38,7 @@ t.test('Pub lists and cancels only the messages of its own account', async t => 
   await first.put(topic, 'q', { KEYS: 'k', UNIQ_KEY: 'Q' })
   await second.put(topic, 'b', { ...waiting, UNIQ_KEY: 'B' })
   const ids = async (by: UserClient, code: number): Promise<string[]> => {
-    const { body } = await by.ask(code, { topic, key: 'k' })
+    const { body } = await by.invoke(code, { topic, key: 'k' })
     const list = code === JobRequestCode.CANCEL_MESSAGES ? CancelList : WaitingList
     return list
       .decode(body)
@@ -60,7 +65,7 @@ t.test(
       recallHandle: recallHandle({ topic, brokerName, dueMs, uniqueKey: 'R' })
     }
     const recall = async (by: UserClient, more = {}): Promise<number> =>
-      (await by.ask(RequestCode.RECALL_MESSAGE, { ...fields, ...more })).code
+      (await by.invoke(RequestCode.RECALL_MESSAGE, { ...fields, ...more })).code
     t.equal(await recall(second), ResponseCode.NO_PERMISSION)
     t.equal(await recall(second, { account: 'first' }), ResponseCode.NO_PERMISSION)
     t.equal(await recall(operator, { account: 'second' }), ResponseCode.NO_PERMISSION)
@@ -78,16 +83,18 @@ t.test('a message without an account needs Update, to recall it as to cancel it'
   Reflect.deleteProperty(broker.gate, 'isOn')
   const { brokerName } = broker.config.settings
   const fields = { topic, recallHandle: recallHandle({ topic, brokerName, dueMs, uniqueKey: 'N' }) }
-  const { body } = await first.ask(JobRequestCode.CANCEL_MESSAGES, { topic, messageId: 'N' })
+  const { body } = await first.invoke(JobRequestCode.CANCEL_MESSAGES, { topic, messageId: 'N' })
   t.same(CancelList.decode(body).messages, [])
-  t.match(await first.ask(RequestCode.RECALL_MESSAGE, fields), { code: ResponseCode.NO_PERMISSION })
-  t.match(await operator.ask(RequestCode.RECALL_MESSAGE, fields), { code: ResponseCode.SUCCESS })
+  t.match(await first.invoke(RequestCode.RECALL_MESSAGE, fields), {
+    code: ResponseCode.NO_PERMISSION
+  })
+  t.match(await operator.invoke(RequestCode.RECALL_MESSAGE, fields), { code: ResponseCode.SUCCESS })
 })
 
 t.test("Pub neither lists, replaces nor removes another account's job", async t => {
   await define(first, 'fee')
   const remove = (by: UserClient) =>
-    by.ask(JobRequestCode.REMOVE_REPEATING_JOB, { topic, key: 'fee' })
+    by.invoke(JobRequestCode.REMOVE_REPEATING_JOB, { topic, key: 'fee' })
   t.same(await jobsOf(second), [])
   t.equal((await define(second, 'fee')).code, ResponseCode.NO_PERMISSION)
   t.equal((await remove(second)).code, ResponseCode.NO_PERMISSION)
@@ -118,6 +125,6 @@ t.test("another account's messages with the same key do not block a cancel", asy
   const waiting = { TIMER_DELAY_SEC: '3600', KEYS: 'crowded' }
   await first.put(topic, 'own', { ...waiting, UNIQ_KEY: 'OWN' })
   await Promise.all(Array.from({ length: 1_100 }, () => second.put(topic, 'x', waiting)))
-  const { body } = await first.ask(JobRequestCode.CANCEL_MESSAGES, { topic, key: 'crowded' })
+  const { body } = await first.invoke(JobRequestCode.CANCEL_MESSAGES, { topic, key: 'crowded' })
   t.match(CancelList.decode(body).messages, [{ messageId: 'OWN', outcome: 'cancelled' }])
 })

@@ -26,7 +26,7 @@ t.test('Update on the cluster reaches neither dangerous settings nor backups', a
     user => new UserClient(t, broker.address, user)
   ) as [UserClient, UserClient, UserClient]
   const set = async (by: UserClient, lines: string): Promise<number> =>
-    (await by.ask(RequestCode.UPDATE_BROKER_CONFIG, null, Buffer.from(lines))).code
+    (await by.invoke(RequestCode.UPDATE_BROKER_CONFIG, null, Buffer.from(lines))).code
   const dangerous = `authenticationEnabled=false aclEnable=true authorizationWhitelist=25
     storePathRootDir=/tmp objectStoreEndpoint=http://a namesrvAddr=a:1 leaderAddress=a:1 listenPort=1
     raftSecretRequired=false initAuthenticationUser={}`
@@ -37,32 +37,32 @@ t.test('Update on the cluster reaches neither dangerous settings nor backups', a
   t.equal(await set(operator, 'authorizationWhitelist=25'), SUCCESS)
   t.equal(await set(archive, 'fileReservedTime=1'), NO_PERMISSION)
   const member = { op: 'add', id: 'n9', raftAddr: '127.0.0.1:1' }
-  t.equal((await tuner.ask(RaftRequestCode.RAFT_CHANGE_MEMBER, member)).code, NO_PERMISSION)
+  t.equal((await tuner.invoke(RaftRequestCode.RAFT_CHANGE_MEMBER, member)).code, NO_PERMISSION)
 
   for (const code of [RaftRequestCode.RAFT_STATUS, RaftRequestCode.RAFT_MAKE_BACKUP])
-    t.equal((await archive.ask(code)).code, SUCCESS)
-  t.equal((await tuner.ask(RaftRequestCode.RAFT_MAKE_BACKUP)).code, NO_PERMISSION)
+    t.equal((await archive.invoke(code)).code, SUCCESS)
+  t.equal((await tuner.invoke(RaftRequestCode.RAFT_MAKE_BACKUP)).code, NO_PERMISSION)
   const allow = async (resource: string, action: string): Promise<number> => {
     const entries = [{ resource, actions: [action], sourceIps: [], decision: 'allow' }]
     const body = AclInfo.encode({ policies: [{ entries }] })
-    return (await tuner.ask(RequestCode.AUTH_CREATE_ACL, { subject: 'user:tuner' }, body)).code
+    return (await tuner.invoke(RequestCode.AUTH_CREATE_ACL, { subject: 'user:tuner' }, body)).code
   }
   t.equal(await allow('Cluster:C', 'backup'), NO_PERMISSION)
   t.equal(await allow('*', 'All'), NO_PERMISSION)
   t.equal(await allow('Topic:*', 'All'), SUCCESS)
   const stolen = { username: 'archive', password: 'mine' }
-  const update = tuner.ask(
+  const update = tuner.invoke(
     RequestCode.AUTH_UPDATE_USER,
     { username: 'archive' },
     UserInfo.encode(stolen)
   )
   t.equal((await update).code, NO_PERMISSION)
   t.equal(
-    (await tuner.ask(RequestCode.AUTH_DELETE_USER, { username: 'archive' })).code,
+    (await tuner.invoke(RequestCode.AUTH_DELETE_USER, { username: 'archive' })).code,
     NO_PERMISSION
   )
   const key = memberKeyOf(broker.secrets)
-  await operator.ask(RequestCode.AUTH_DELETE_ACL, { subject: 'User:archive' })
+  await operator.invoke(RequestCode.AUTH_DELETE_ACL, { subject: 'User:archive' })
   t.not(memberKeyOf(broker.secrets), key, "whoever loses Backup loses the members' key")
 })
 

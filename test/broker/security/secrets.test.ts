@@ -89,13 +89,19 @@ t.test(
     )
     await old.put('Orders', 'both are valid')
     const renewed = adminOf(t, 'shop', 'new')
-    await renewed.ask(broker.address, RequestCode.GET_MAX_OFFSET, { topic: 'Orders', queueId: 0 })
+    await renewed.invoke(broker.address, RequestCode.GET_MAX_OFFSET, {
+      topic: 'Orders',
+      queueId: 0
+    })
     t.match(await auth.secretsStatus(broker.address), { usersWithOldPassword: ['shop'] })
     t.ok(broker.consumers.find('shop')?.members.size)
     await auth.updateUser(broker.address, { username: 'shop' }, { keepOldSeconds: 1 })
     await until(() => !broker.consumers.find('shop')?.members.size)
     t.match(await old.send('Orders', 'm'), { remark: 'check signature failed.' })
-    await renewed.ask(broker.address, RequestCode.GET_MAX_OFFSET, { topic: 'Orders', queueId: 0 })
+    await renewed.invoke(broker.address, RequestCode.GET_MAX_OFFSET, {
+      topic: 'Orders',
+      queueId: 0
+    })
 
     t.ok(await admitsMember(t, broker, key))
     await auth.updateUser(broker.address, { username: 'operator', password: 'new' })
@@ -217,7 +223,8 @@ t.test(
         const client = new TestClient(t, `127.0.0.1:${port}`)
         await eventually(
           async () =>
-            (await client.ask(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'Orders' })).code === 0
+            (await client.invoke(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'Orders' })).code ===
+            0
         )
       }
     }
@@ -302,7 +309,7 @@ t.test(
     const direct = adminOf(t, 'shop', 'new', true)
     const fields = new TestClient(t, '').sendFields('Orders')
     const forwarded = (): Promise<unknown> =>
-      direct.ask(follower.address, RequestCode.SEND_MESSAGE_V2, fields, Buffer.from('m'))
+      direct.invoke(follower.address, RequestCode.SEND_MESSAGE_V2, fields, Buffer.from('m'))
     await forwarded()
     await Promise.all([admin.auth.renewMemberKey(follower.address), forwarded()])
     await underLoad(forwarded)
@@ -314,10 +321,14 @@ t.test(
     t.not(memberKeyOf(leader.secrets), key)
     await t.rejects(adminOf(t, 'inner', 'old', true).brokers.config(leader.address), /signature/)
     await t.rejects(
-      adminOf(t, 'shop', secretOf('shop'), true).ask(leader.address, RequestCode.GET_MAX_OFFSET, {
-        topic: 'Orders',
-        queueId: 0
-      }),
+      adminOf(t, 'shop', secretOf('shop'), true).invoke(
+        leader.address,
+        RequestCode.GET_MAX_OFFSET,
+        {
+          topic: 'Orders',
+          queueId: 0
+        }
+      ),
       /signature/
     )
     await Promise.all(brokers.map(halt))

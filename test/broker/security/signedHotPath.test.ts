@@ -26,7 +26,7 @@ t.test('signed sends and pulls are decided without decoding them', async t => {
 
   const decoded = t.capture(gate, 'rejection', gate.rejection)
   /** Returns the response code, and whether the general path was taken. */
-  const ask = async (
+  const invoke = async (
     code: number,
     names: Record<string, string>,
     secretKey = 'w'
@@ -45,20 +45,20 @@ t.test('signed sends and pulls are decided without decoding them', async t => {
   }
   const { SEND_MESSAGE_V2: SEND, PULL_MESSAGE: PULL } = RequestCode
   const rejected = [16, true]
-  t.strictSame(await ask(SEND, {}), [0, false])
-  t.strictSame(await ask(PULL, {}), [0, false])
-  t.strictSame(await ask(SEND, {}, 'guessed'), rejected)
-  t.strictSame(await ask(PULL, {}, 'guessed'), rejected)
-  t.strictSame(await ask(SEND, { b: 'theirs' }), rejected)
-  t.strictSame(await ask(PULL, { topic: 'theirs' }), rejected)
-  t.strictSame(await ask(PULL, { topic: '%RETRY%theirs' }), rejected)
-  t.strictSame(await ask(PULL, { consumerGroup: 'theirs' }), rejected)
+  t.strictSame(await invoke(SEND, {}), [0, false])
+  t.strictSame(await invoke(PULL, {}), [0, false])
+  t.strictSame(await invoke(SEND, {}, 'guessed'), rejected)
+  t.strictSame(await invoke(PULL, {}, 'guessed'), rejected)
+  t.strictSame(await invoke(SEND, { b: 'theirs' }), rejected)
+  t.strictSame(await invoke(PULL, { topic: 'theirs' }), rejected)
+  t.strictSame(await invoke(PULL, { topic: '%RETRY%theirs' }), rejected)
+  t.strictSame(await invoke(PULL, { consumerGroup: 'theirs' }), rejected)
 
   await admin.auth.deleteAcl(address, 'User:app', 'Group:mine')
-  t.strictSame(await ask(PULL, {}), rejected, 'a changed policy counts for the next request')
+  t.strictSame(await invoke(PULL, {}), rejected, 'a changed policy counts for the next request')
   await admin.auth.updateUser(address, { username: 'app', password: 'new' })
-  t.strictSame(await ask(SEND, {}), rejected)
-  t.strictSame(await ask(SEND, {}, 'new'), [0, false])
+  t.strictSame(await invoke(SEND, {}), rejected)
+  t.strictSame(await invoke(SEND, {}, 'new'), [0, false])
   await admin.auth.updateUser(address, { username: 'app', userStatus: 'disable' })
-  t.strictSame(await ask(SEND, {}, 'new'), rejected)
+  t.strictSame(await invoke(SEND, {}, 'new'), rejected)
 })

@@ -75,7 +75,7 @@ export class UserClient extends LiteClient {
   /** Sends a heartbeat as a member of the producer group `PG`. */
   produce(): Promise<RemotingCommand> {
     const data = HeartbeatData.of({ clientID: this.id, producerDataSet: [{ groupName: 'PG' }] })
-    return this.ask(RequestCode.HEART_BEAT, null, HeartbeatData.encode(data))
+    return this.invoke(RequestCode.HEART_BEAT, null, HeartbeatData.encode(data))
   }
 
   askedFor(code: number): RemotingCommand[] {

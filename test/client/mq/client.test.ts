@@ -218,14 +218,14 @@ t.test('with one broker', async t => {
   t.test('a request that timed out is not handled later', async t => {
     await using _ = await mq.consume('Late', { group: 'makes_the_topic' }, () => {})
     await mq.send('Late', 'first')
-    const ask = (): Promise<Error> =>
+    const invoke = (): Promise<Error> =>
       mq.request('Late', 'too late', { timeoutMs: 100 }).then(
         () => new Error('it was answered'),
         (thrown: Error) => thrown
       )
-    let error = await ask()
+    let error = await invoke()
     // A busy broker may not even store the question in time.
-    while (error.message.includes('did not respond')) error = await ask()
+    while (error.message.includes('did not respond')) error = await invoke()
     t.match(error, { code: 'TIMEOUT', message: /request to Late within 100 ms: / })
     t.match(error.stack, /client\.test\./, 'leads to the caller')
     await new Promise(resolve => setTimeout(resolve, 1_200))
@@ -551,7 +551,10 @@ t.test('with one broker', async t => {
       [() => mq.request('T', 1, { timeout: 5 } as never), /: use timeoutMs$/],
       [() => connect({ brokers: ['a:1'] } as never), /^connect has no .*: use nameServers$/],
       [() => mq.consume('T', { groupId: 'g' } as never, () => {}), /: use group$/],
-      [() => mq.deadLetters('T', { xyz: 1 } as never).next(), /has no option xyz: its options are all$/],
+      [
+        () => mq.deadLetters('T', { xyz: 1 } as never).next(),
+        /has no option xyz: its options are all$/
+      ],
       [() => mq.consume('T', { group: 'g', retries: 0.5 }, () => {}), /^retries must be/]
     ]
     for (const [call, message] of wrong)

@@ -162,7 +162,7 @@ t.test('jobs and cancellations outlast retention and a restart', async t => {
   for (let i = 0; i < 24; i++) await client.send('Filler', Buffer.alloc(32_768, 'x'))
   moved.advance(3 * HOUR_MS)
   while (first.store.tables.trim.position === 0) {
-    await client.ask(RequestCode.DELETE_EXPIRED_COMMITLOG)
+    await client.invoke(RequestCode.DELETE_EXPIRED_COMMITLOG)
     await new Promise(resolve => setTimeout(resolve, 10))
   }
   t.ok((await mq.cancel('T', { key: 'after' })).inTime, 'a message that has moved')

@@ -207,7 +207,7 @@ t.test('workers of the test cluster', async t => {
     t.equal(await other.progress('Export', 'unknown'), null)
   })
 
-  t.test('an asker hears the progress of its request', async t => {
+  t.test('an requester hears the progress of its request', async t => {
     await scene('Asked', 'concurrent')
     const received = new Collector<unknown>()
     await using _ = await mq.respond('Asked', { group: 'Asked' }, async (_, { progress }) => {

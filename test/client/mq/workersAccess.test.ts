@@ -61,7 +61,7 @@ t.test('only those who may read a group see why its handlers failed', async t =>
     const client = new UserClient(t, broker.address, user)
     return Promise.all(
       ways.map(async ([code, fields]) =>
-        `${(await client.ask(code, fields)).body}`.includes('classified')
+        `${(await client.invoke(code, fields)).body}`.includes('classified')
       )
     )
   }
@@ -71,8 +71,8 @@ t.test('only those who may read a group see why its handlers failed', async t =>
 
   const reader = new UserClient(t, broker.address, 'reader')
   const fields = { consumerGroup: 'shop', topic: 'Orders', clientId: 'c', rate: 1, count: 1 }
-  t.match(await reader.ask(TAKE_PERMITS, fields), { code: ResponseCode.NO_PERMISSION })
-  t.match(await reader.ask(PUT_REPORTS, fields, CallReports.encode({ reports: [] })), {
+  t.match(await reader.invoke(TAKE_PERMITS, fields), { code: ResponseCode.NO_PERMISSION })
+  t.match(await reader.invoke(PUT_REPORTS, fields, CallReports.encode({ reports: [] })), {
     code: ResponseCode.NO_PERMISSION
   })
 })

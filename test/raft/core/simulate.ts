@@ -252,7 +252,7 @@ export class Simulation {
     const { core } = this.#deposed ?? {}
     if (core?.role === 'leader') {
       this.#coverage.saw('deposed leader read')
-      this.#ask(this.#deposed as TestNode)
+      this.#invoke(this.#deposed as TestNode)
       this.#harmDeposed(this.#deposed as TestNode)
     }
     this.#deposed = null
@@ -370,10 +370,10 @@ export class Simulation {
   #read(node: TestNode): void {
     const leaders = this.#nodes.filter(n => n.core?.role === 'leader')
     const asked = this.#chance.below(4) === 0 ? node : (this.#chance.anyOf(leaders) ?? node)
-    this.#ask(asked)
+    this.#invoke(asked)
   }
 
-  #ask(node: TestNode): void {
+  #invoke(node: TestNode): void {
     this.#readId++
     this.#readFloor.set(this.#readId, this.#cluster.invariants.committed.length)
     node.step({ kind: 'readIndex', id: this.#readId })

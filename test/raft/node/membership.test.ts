@@ -209,15 +209,19 @@ t.test('invalid changes are rejected with a reason', async t => {
   const cluster = await running(t, 3)
   const leader = await cluster.leader()
   const [follower, other] = cluster.followersOf(leader) as [TestNode, TestNode]
-  const ask = (what: MembershipChange): Promise<ChangeResult> => leader.raft.changeMembership(what)
+  const invoke = (what: MembershipChange): Promise<ChangeResult> =>
+    leader.raft.changeMembership(what)
   await until(() => leader.raft.status().configurationCommitted, 'the founding to be committed')
   t.match(await follower.raft.changeMembership(add('n9')), {
     refusal: 'notLeader',
     leaderId: leader.id
   })
-  t.match(await ask(add('n9')), { refusal: 'notAsked', text: /dLegerPeers/ })
-  t.match(await ask(add(follower.id)), { refusal: 'isMember' })
-  t.match(await ask({ op: 'remove', id: 'n9' }), { refusal: 'unknownMember', text: /n0, n1, n2/ })
+  t.match(await invoke(add('n9')), { refusal: 'notAsked', text: /dLegerPeers/ })
+  t.match(await invoke(add(follower.id)), { refusal: 'isMember' })
+  t.match(await invoke({ op: 'remove', id: 'n9' }), {
+    refusal: 'unknownMember',
+    text: /n0, n1, n2/
+  })
   t.match(leader.raft.forceRecover([follower.id]), { refusal: 'notNeeded' })
   t.match(leader.raft.forceRecover(['n9']), { refusal: 'unknownMember' })
   await other.kill()
@@ -225,8 +229,8 @@ t.test('invalid changes are rejected with a reason', async t => {
     () => leader.raft.status().members.some(({ active }) => !active),
     'the leader to miss it'
   )
-  t.match(await ask({ op: 'remove', id: follower.id }), { refusal: 'majorityLost' })
-  t.match(await ask({ op: 'remove', id: other.id }), { refusal: null }, 'a dead one may go')
+  t.match(await invoke({ op: 'remove', id: follower.id }), { refusal: 'majorityLost' })
+  t.match(await invoke({ op: 'remove', id: other.id }), { refusal: null }, 'a dead one may go')
   await haveMembers([leader, follower], [leader.id, follower.id].toSorted(byName))
 })
 

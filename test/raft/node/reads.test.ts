@@ -8,16 +8,16 @@ t.test('reads', async t => {
   const asked: number[] = []
   const reads = new Reads(clock, id => asked.push(id))
   const responses: unknown[] = []
-  const ask = (): void => {
+  const invoke = (): void => {
     reads.readIndex().then(
       index => responses.push(index),
       (error: Error) => responses.push(error)
     )
   }
-  ask()
-  ask()
+  invoke()
+  invoke()
   clock.endTick()
-  ask()
+  invoke()
   clock.endTick()
   t.strictSame(asked, [1, 2], 'one question a turn')
   reads.confirmed(1, 10, 9)
@@ -26,7 +26,7 @@ t.test('reads', async t => {
   reads.applied(10)
   await null
   t.strictSame(responses, [10, 10])
-  ask()
+  invoke()
   reads.failAll('n2')
   await null
   t.equal(responses.length, 4, 'the end of leadership answers all')

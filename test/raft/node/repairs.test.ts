@@ -7,7 +7,7 @@ import { chain } from '../log/chain.ts'
 t.test('a leader supplies its entry for a damaged one only while it leads', async t => {
   const [entry] = chain(1) as [Entry]
   const headerCrc = entry.bytes.readUInt32BE(60)
-  const ask = async (crc: number, asLeader: boolean, leads: boolean): Promise<unknown[]> => {
+  const invoke = async (crc: number, asLeader: boolean, leads: boolean): Promise<unknown[]> => {
     let leadsStill = true
     let read: (entries: Entry[]) => void = () => {}
     const log = { readEntries: () => new Promise<Entry[]>(resolve => (read = resolve)) }
@@ -24,8 +24,12 @@ t.test('a leader supplies its entry for a damaged one only while it leads', asyn
     await responded
     return sent
   }
-  t.strictSame(await ask(-1, true, true), [RepairResult.leaders, 1])
-  t.strictSame(await ask(-1, true, false), [RepairResult.none, 0], 'it may be another one now')
-  t.strictSame(await ask(headerCrc, true, false), [RepairResult.have, 1], 'exactly what is missing')
-  t.strictSame(await ask(-1, false, true), [RepairResult.none, 0])
+  t.strictSame(await invoke(-1, true, true), [RepairResult.leaders, 1])
+  t.strictSame(await invoke(-1, true, false), [RepairResult.none, 0], 'it may be another one now')
+  t.strictSame(
+    await invoke(headerCrc, true, false),
+    [RepairResult.have, 1],
+    'exactly what is missing'
+  )
+  t.strictSame(await invoke(-1, false, true), [RepairResult.none, 0])
 })
