@@ -476,6 +476,16 @@ t.test('order by key at one broker', async t => {
     t.strictSame(await client.all(), ['a0', 'a1'])
   })
 
+  await t.test('a rewind gives a held resent message its retries again', async t => {
+    await withResent('HeldRewound')
+    await client.group({ 'key.on.exhausted': 'HOLD' }, 0)
+    const [a0] = await client.take()
+    await client.abandon(a0!)
+    t.match((await client.progress()).list, [{ key: 'a', state: 'HELD' }])
+    t.equal(await client.changeKey('a', 'REWIND', 0), true)
+    t.strictSame(await client.all(), ['a0', 'a1'])
+  })
+
   await t.test('a resent message follows its group to queue locks', async t => {
     await withResent('Locked')
     platform.advance(61_000)

@@ -355,6 +355,8 @@ export class KeyRegistry {
     this.#dirty.add(key)
     for (let i = out.messages.length - 1; i >= 0; i--)
       if (out.messages[i]!.queueId !== RETRY_QUEUE_ID) this.finish(key, i)
+    // With its retries exhausted, a resent message would hold the key again without a delivery.
+    for (const message of out.messages) message.deliveries = 0
     out.isVoid = undefined
     out.state = 'given'
     out.given = 0
