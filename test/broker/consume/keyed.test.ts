@@ -8,6 +8,7 @@ import {
   LockBatchRequestBody,
   LockBatchResponseBody,
   MessageSysFlag,
+  offsetIdOf,
   parseOffsetMessageId,
   RequestCode,
   ResponseCode,
@@ -118,9 +119,9 @@ class KeyClient extends PopClient {
     if (response.code !== 0) throw new Error(response.remark ?? '')
   }
 
-  async resend(body: string): Promise<void> {
-    const properties = `__SHARDINGKEY\u0001${body[0]}\u0002`
-    const head = { properties, flag: 0, sysFlag: 0, bornTimestamp: 0 }
+  async resend(body: string, originId = ''): Promise<void> {
+    const properties = `${body.startsWith('-') ? 'KEYS' : '__SHARDINGKEY'}\u0001${body[0]}\u0002`
+    const head = { properties, flag: 0, sysFlag: 0, bornTimestamp: 0, originId }
     const fields = { topic: this.name, group: this.name, ...head }
     const response = await this.invoke(JobRequestCode.RESEND_MESSAGE, fields, Buffer.from(body))
     if (response.extFields?.['resent'] !== 'true') throw new Error(response.remark ?? 'not resent')
@@ -484,6 +485,24 @@ t.test('order by key at one broker', async t => {
     t.match((await client.progress()).list, [{ key: 'a', state: 'HELD' }])
     t.equal(await client.changeKey('a', 'REWIND', 0), true)
     t.strictSame(await client.all(), ['a0', 'a1'])
+  })
+
+  await t.test('a resent message without a key keeps its queue through a reset', async t => {
+    await client.use('KeylessReset')
+    await client.put('-1', 1)
+    const [first] = await client.take()
+    await client.done(first!)
+    await client.resend('-0', offsetIdOf(first!.message))
+    t.strictSame(bodies(await client.take()), ['-0'])
+    // The waiting pop makes the group consume by key again before the copy is stored.
+    const waiting = client.take({ pollMs: 5_000 })
+    await client.untilWaiting(1)
+    const reset = { topic: client.name, group: client.name, timestamp: 0, isForce: true }
+    t.equal((await client.invoke(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, reset)).code, 0)
+    await until(() => STRANDED.size(broker.store.tables) === 0)
+    t.equal(broker.store.queues.maxOffset('%RETRY%KeylessReset_KeylessReset', 0), 0)
+    const batch = [...(await waiting), ...(await client.take()), ...(await client.take())]
+    t.equal(batch.length, 1, `one message of the queue at a time: ${bodies(batch)}`)
   })
 
   await t.test('a resent message follows its group to queue locks', async t => {

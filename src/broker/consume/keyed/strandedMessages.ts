@@ -1,4 +1,4 @@
-import { decodeStoredMessage, retryTopic } from '../../../protocol/index.ts'
+import { decodeStoredMessage, getQueueId, retryTopic } from '../../../protocol/index.ts'
 import { isCancelled, isCompleted, type MessageInput, STRANDED } from '../../../store/index.ts'
 import { type DueJob, DueWork } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
@@ -80,7 +80,9 @@ export class StrandedMessages {
     )
     const target = pulls ? retryTopic(group) : retryTopicsOfPop(topic, group, broker)[0]
     await (pulls ? topics.ensureRetry(group, 1, false) : topics.ensure(newTopic(target, 1)))
-    return copyForTopic(stored, target, 0, broker.storeHost)
+    // The queue is the key of a message that has none.
+    const queueId = pulls ? 0 : topics.presentQueue(target, getQueueId(stored, 0))
+    return copyForTopic(stored, target, queueId, broker.storeHost)
   }
 }
 
