@@ -1,6 +1,6 @@
 import { decodeStoredMessage, getQueueId, retryTopic } from '../../../protocol/index.ts'
 import { isCancelled, isCompleted, type MessageInput, STRANDED } from '../../../store/index.ts'
-import { type DueJob, DueWork } from '../../core/due/index.ts'
+import { type DueJob, DueWork, NEVER } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import { copyForTopic } from '../../produce/validation/delivery.ts'
@@ -34,6 +34,8 @@ export class StrandedMessages {
       flightsMax: 1,
       round: () => this.#round()
     })
+    // Not an alarm: that would count as due work, and a test cluster's clock would jump only to it.
+    term.every(POLL_MS, () => this.wake())
     this.wake()
   }
 
@@ -42,7 +44,7 @@ export class StrandedMessages {
   }
 
   async #round(): Promise<number> {
-    const { tables, raft } = this.#broker.store
+    const { tables } = this.#broker.store
     const all = [...STRANDED.entries(tables)].sort(([a], [b]) => Number(a) - Number(b))
     const job: DueJob<Stranded> = {
       messageOf: each => this.#copyOf(each),
@@ -53,7 +55,7 @@ export class StrandedMessages {
     }
     await this.#work.deliverAll(job, all)
     for (const name of new Set(all.map(([, name]) => name))) this.#onStored(...partsOf(name))
-    return raft.timeMs() + POLL_MS
+    return NEVER
   }
 
   async #copyOf([key, name]: Stranded): Promise<MessageInput | null | 'skip'> {
