@@ -9,11 +9,10 @@ import {
 } from '../../../protocol/index.ts'
 import type { Store, TopicSettings } from '../../../store/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
-import { hasRetries } from '../../consume/keyed/index.ts'
 import { isStatic } from '../../metadata/staticTopics/index.ts'
 import { jobNames } from '../../schedule/cron/index.ts'
 
-type Needs = Pick<ConsumeContext, 'store' | 'config' | 'gate'>
+type Needs = Pick<ConsumeContext, 'store' | 'modes'>
 
 /**
  * Returns why the topic's kind forbids these settings, or null. `present` is its current settings.
@@ -29,7 +28,7 @@ export function kindProblem(
   return (
     queuesProblem(settings, present, store) ??
     jobsProblem(settings, present, store) ??
-    resentProblem(settings, present, broker) ??
+    broker.modes.changeProblem(settings, present) ??
     keylessProblem(settings, present)
   )
 }
@@ -57,20 +56,6 @@ function jobsProblem(settings: TopicSettings, present: TopicSettings, store: Sto
   const problem = featureProblem(settings, 'recurringJob')
   if (problem === null || jobNames(store.tables, settings.topicName).length === 0) return null
   return `remove the topic's recurring jobs first. With this change, ${problem}`
-}
-
-/** Without order by key, consumers may pull, and then never read their POP retry topic. */
-function resentProblem(
-  settings: TopicSettings,
-  present: TopicSettings,
-  broker: Needs
-): string | null {
-  if (!isOrderedByKey(present.attributes) || isOrderedByKey(settings.attributes)) return null
-  const topic = settings.topicName
-  const group = broker.store.tables.groupsOf(topic).find(each => hasRetries(broker, topic, each))
-  return group === undefined
-    ? null
-    : `the group ${group} has retries or resent messages in its keys: consume them first`
 }
 
 /** The groups' records name the keys, and would no longer match their waiting messages. */

@@ -2,7 +2,6 @@ import { topicNeed, UPDATE } from '../../../access/index.ts'
 import {
   ConsumerOffsetSerializeWrapper,
   DelayOffsetSerializeWrapper,
-  isOrderedByKey,
   optionalBoolean,
   optionalInt,
   optionalLong,
@@ -19,9 +18,8 @@ import {
   retryTopic,
   Version
 } from '../../../protocol/index.ts'
-import type { ConsumerOffset, Store, TopicSettings } from '../../../store/index.ts'
+import type { ConsumerOffset, TopicSettings } from '../../../store/index.ts'
 import type { Reset } from '../../consume/delivery/index.ts'
-import { cloneLite, liteGroupOf } from '../../consume/lite/index.ts'
 import { notifyMembers } from '../../consume/pull/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
@@ -122,10 +120,11 @@ async function resetStatic(
 async function byTimeAtBroker(
   { topic: settings, timestamp }: Target,
   only: number,
-  { store, config }: AdminContext
+  broker: AdminContext
 ): Promise<QueueTable<number> | RemotingCommand> {
+  const { store, config } = broker
   const topic = settings.topicName
-  const queues = queuesRead(settings, store)
+  const queues = queuesRead(settings, broker)
   const { brokerName } = config.settings
   const table: QueueTable<number> = []
   for (let queueId = 0; queueId < queues; queueId++) {
@@ -139,9 +138,10 @@ async function byTimeAtBroker(
   return table.length === 0 ? systemError('No queues to reset.') : table
 }
 
-/** Returns the number of queues that groups read. Order by key also drains the closed ones. */
-function queuesRead({ topicName, readQueueNums, attributes }: TopicSettings, store: Store): number {
-  const used = isOrderedByKey(attributes) ? store.queues.queueIds(topicName) : []
+/** Returns the number of queues that groups read. Some modes also drain the closed ones. */
+function queuesRead({ topicName, readQueueNums }: TopicSettings, broker: AdminContext): number {
+  const drains = broker.modes.all.some(mode => mode.readsClosedQueues?.(topicName))
+  const used = drains ? broker.store.queues.queueIds(topicName) : []
   return Math.max(readQueueNums, ...used.map(queueId => queueId + 1))
 }
 
@@ -182,7 +182,7 @@ async function byTime(
   const allowsNewGroup = version >= Version.V5_0_0 && broker.groups.find(reset.group) !== undefined
   const table: QueueTable<number> = []
   const { writeQueueNums } = reset.topic
-  const queues = Math.max(writeQueueNums, queuesRead(reset.topic, store))
+  const queues = Math.max(writeQueueNums, queuesRead(reset.topic, broker))
   for (let queueId = 0; queueId < queues; queueId++) {
     if (only >= 0 && queueId !== only) continue
     const current = store.tables.consumerOffset(reset.group, topic, queueId)
@@ -221,9 +221,9 @@ const cloneOffset: Handler<AdminContext> = {
     const { store } = broker
     await store.offsets.awaitApplied()
     const live = offline ? undefined : broker.consumers.find(from)?.subscriptions
-    const parent = liteGroupOf(broker.groups.find(from))?.parent
+    const bound = broker.modes.all.flatMap(mode => mode.topicsOf?.(from) ?? [])
     const all = (): string[] =>
-      [...new Set(store.tables.topicsOf(from).concat(parent ?? []))].filter(
+      [...new Set(store.tables.topicsOf(from).concat(bound))].filter(
         name => name !== retryTopic(from)
       )
     const names = topic === '' ? all() : [topic]
@@ -231,13 +231,9 @@ const cloneOffset: Handler<AdminContext> = {
     const rejection =
       topic === '' ? broker.gate.checkPermissions(clientOf(request, caller), needs) : null
     if (rejection !== null) return rejection
-    if (parent !== undefined && names.includes(parent)) {
-      if (liteGroupOf(broker.groups.find(group))?.parent !== parent)
-        return response(
-          ResponseCode.ILLEGAL_OPERATION,
-          `group ${from} reads lite topics: give ${group} the attribute +lite.bind.topic=${parent} first`
-        )
-      await cloneLite(parent, from, group, broker)
+    for (const name of names) {
+      const failure = (await broker.modes.forGroup(name, from).clone?.(name, from, group)) ?? null
+      if (failure !== null) return failure
     }
     for (const name of names) {
       if (broker.topics.find(name) === undefined) continue

@@ -87,7 +87,7 @@ export function checkQueue(
   if (settings === undefined)
     return response(ResponseCode.TOPIC_NOT_EXIST, `topic[${topic}] not exist, apply first please!`)
   const isClosed = queueId >= settings.readQueueNums
-  if (queueId >= 0 && (!isClosed || broker.modes.forGroup(topic, group).readsClosedQueues === true))
+  if (queueId >= 0 && (!isClosed || broker.modes.forGroup(topic, group).readsClosedQueues?.(topic)))
     return null
   return response(
     ResponseCode.MESSAGE_ILLEGAL,

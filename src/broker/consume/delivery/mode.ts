@@ -18,12 +18,12 @@ import type { PopRequest } from './popRequest.ts'
 export interface GroupProgress {
   /** Whether a group without retry queues has no dead letters either. */
   readonly needsRetryQueues: boolean
-  /** Whether it delivers from queues beyond `readQueueNums`. */
-  readonly readsClosedQueues?: boolean
   /** Whether `Lag.inFlight` comes from the log, and so also holds without connected members. */
   readonly recordsDeliveries?: boolean
   /** Returns whether the group reads the topic in this mode. */
   serves(topic: string, group: string): boolean
+  /** Returns whether it delivers from the topic's queues beyond `readQueueNums`. */
+  readsClosedQueues?(topic: string): boolean
   /** Handles a message whose retries are exhausted. `store` writes it to the dead letter queue. */
   deadLetter(letter: DeadLetter, store: () => Promise<RemotingCommand>): Promise<RemotingCommand>
   /**
@@ -38,6 +38,11 @@ export interface GroupProgress {
    * only.
    */
   reset(reset: Reset): Promise<RemotingCommand | null>
+  /**
+   * Copies the progress of `from` that the topic's offsets do not show. Resolves to a rejection, or
+   * to null.
+   */
+  clone?(topic: string, from: string, group: string): Promise<RemotingCommand | null>
   lag(topic: string, group: string, yielder: Yielder): Promise<Lag>
   /** Counts the unconsumed messages. Only for modes whose consumer offsets do not show that. */
   backlog?(topic: string, group: string, yielder: Yielder): Promise<number>
@@ -108,6 +113,10 @@ export interface DeliveryMode extends GroupProgress {
 
   /** Returns the groups that read a topic although they have no offsets in it. */
   groupsOf?(topic: string): string[]
+  /** Returns the topics that a group reads although it has no offsets in them. */
+  topicsOf?(group: string): string[]
+  /** Returns why the topic cannot change to these settings yet, or null. */
+  changeProblem?(settings: TopicSettings, present: TopicSettings): string | null
   /** Returns the gateways that have messages in flight. */
   gateways?(): Iterable<number>
   /** Immediately redelivers the messages that a dead gateway holds. */

@@ -4,7 +4,7 @@ import {
   requiredInt,
   requiredText
 } from '../../../protocol/index.ts'
-import type { PopQueueRef } from '../../../store/index.ts'
+import type { PopQueueRef, TopicSettings } from '../../../store/index.ts'
 import type { DeliveryMode, GroupProgress, Reset } from './mode.ts'
 import type { PopRequest } from './popRequest.ts'
 
@@ -30,6 +30,15 @@ export class DeliveryModes {
 
   forGroup(topic: string, group: string): GroupProgress {
     return this.all.find(mode => mode.serves(topic, group)) ?? this.#pull
+  }
+
+  /** Returns why a mode does not allow the topic to change to these settings yet, or null. */
+  changeProblem(settings: TopicSettings, present: TopicSettings): string | null {
+    for (const mode of this.all) {
+      const problem = mode.changeProblem?.(settings, present) ?? null
+      if (problem !== null) return problem
+    }
+    return null
   }
 
   /** Resolves to the queue of the message in flight that a request names. */

@@ -1,2 +1,1 @@
-export { hasRetries } from './changeover.ts'
 export { KeyedMode } from './keyedMode.ts'

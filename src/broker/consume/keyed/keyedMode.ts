@@ -50,7 +50,7 @@ import {
 } from '../delivery/remainingRetries.ts'
 import { changedResponse, notInFlightResponse } from '../delivery/responses.ts'
 import { keyHandlers } from './admin.ts'
-import { blockerOf, CHANGEOVER_POLL_MS } from './changeover.ts'
+import { blockerOf, CHANGEOVER_POLL_MS, hasRetries } from './changeover.ts'
 import { Dispatchers } from './dispatchers.ts'
 import { policyOf } from './host.ts'
 import { begunByKey, messageState, resentState } from './messageState.ts'
@@ -77,7 +77,6 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
   readonly recordsDeliveries = true
   readonly needsRetryQueues = false
   /** A key's next message may be in a queue that was closed. */
-  readonly readsClosedQueues = true
 
   constructor(broker: ConsumeContext, polls: PopPolls, unordered: UnorderedRetries) {
     this.#broker = broker
@@ -124,6 +123,21 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
 
   serves(topic: string, group: string): boolean {
     return this.#table.find(topic, group) !== undefined
+  }
+
+  readsClosedQueues(topic: string): boolean {
+    return isOrderedByKey(this.#broker.topics.find(topic)?.attributes)
+  }
+
+  /** Without order by key, consumers may pull, and then never read their POP retry topic. */
+  changeProblem(settings: TopicSettings, present: TopicSettings): string | null {
+    if (!isOrderedByKey(present.attributes) || isOrderedByKey(settings.attributes)) return null
+    const broker = this.#broker
+    const topic = settings.topicName
+    const group = broker.store.tables.groupsOf(topic).find(each => hasRetries(broker, topic, each))
+    return group === undefined
+      ? null
+      : `the group ${group} has retries or resent messages in its keys: consume them first`
   }
 
   accepts(pop: PopRequest): boolean {

@@ -47,7 +47,7 @@ import type { PoppedQueue } from '../pop/popResult.ts'
 import { checkLitePop, liteIdRejection } from './checks.ts'
 import { liteGroupOf } from './liteGroup.ts'
 import { LitePopRequest } from './litePopRequest.ts'
-import { liteFailures, liteLag, resetLite } from './progress.ts'
+import { cloneLite, liteFailures, liteLag, resetLite } from './progress.ts'
 import { queueInFlight } from './queueInFlight.ts'
 import { hasMore, type Subscriber, type Subscribers } from './subscribers.ts'
 
@@ -89,6 +89,21 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
 
   groupsOf(topic: string): string[] {
     return [...this.broker.store.tables.groups.keys()].filter(group => this.serves(topic, group))
+  }
+
+  topicsOf(group: string): string[] {
+    const parent = liteGroupOf(this.broker.groups.find(group))?.parent
+    return parent === undefined ? [] : [parent]
+  }
+
+  async clone(topic: string, from: string, group: string): Promise<RemotingCommand | null> {
+    if (!this.serves(topic, group))
+      return response(
+        ResponseCode.ILLEGAL_OPERATION,
+        `group ${from} reads lite topics: give ${group} the attribute +lite.bind.topic=${topic} first`
+      )
+    await cloneLite(topic, from, group, this.broker)
+    return null
   }
 
   override async stateOf(message: Tracked, named: QueuePosition): Promise<MessageState> {
