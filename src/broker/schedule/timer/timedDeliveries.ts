@@ -30,8 +30,8 @@ const SLEEP_MS_MAX = 500
 
 /**
  * Delivers timer messages during one leader term, with millisecond precision and in order of their
- * due times. It uses the wall clock of the majority (`Store.storeClock`), not the log time, which may be
- * hours off.
+ * due times. It uses the wall clock of the majority (`Store.storeClock`), not the log time, which
+ * may be hours off.
  */
 export class TimedDeliveries {
   readonly #broker: Needs
