@@ -142,7 +142,7 @@ export const scenes: Record<string, (stage: Stage) => Promise<void>> = {
   },
 
   async 'all clocks are a minute ahead'({ cluster, fire }) {
-    await fire([['ClockOff']], () => cluster.inject(IDS, { clockOffsetMs: 60_000 }))
+    await fire([['ClockSkew']], () => cluster.inject(IDS, { clockOffsetMs: 60_000 }))
     await cluster.inject(IDS, { clockOffsetMs: 0 })
   },
 
@@ -207,7 +207,7 @@ export const scenes: Record<string, (stage: Stage) => Promise<void>> = {
       () => fill(0.87)
     )
     await fire([condition('diskFull', follower)], () => fill(0.99))
-    await fire([['MemberBehind', { member: follower }]], () => write(cluster, 300))
+    await fire([['MemberLag', { member: follower }]], () => write(cluster, 300))
     rmSync(file)
   },
 
@@ -262,7 +262,7 @@ export const scenes: Record<string, (stage: Stage) => Promise<void>> = {
     await (await mq.consume('Orders', { group: 'billing' }, () => {})).close()
     await mq.send('Orders', 1)
     const later = { clockOffsetMs: HOUR_MS }
-    const alert: Alert = ['ConsumersBehind', { consumer_group: 'billing', topic: 'Orders' }]
+    const alert: Alert = ['ConsumerLag', { consumer_group: 'billing', topic: 'Orders' }]
     await fire([alert], () => cluster.inject(IDS, later))
     const since = async (): Promise<string | undefined> =>
       (await cluster.firing()).find(({ labels }) => labels['consumer_group'] === 'billing')

@@ -84,7 +84,7 @@ t.test('a range read fills its buffers, however the store responds', async t => 
 
 t.test('settings that cannot work are rejected at the start', async t => {
   const keys = tieredKeys('http://store')
-  t.throws(() => configWith({ objectStoreBucket: 'bucket' }), /use s3:\/\/bucket\/path/)
+  t.throws(() => configWith({ objectStoreBucket: 'gs://bucket' }), /use a bucket name/)
   t.throws(() => configWith({ ...keys, objectStoreSecretKey: '' }), /belong together/)
   t.throws(
     () => configWith({ ...keys, objectStoreEndpoint: 'http://a:b@store' }),

@@ -573,7 +573,7 @@ t.test('with one broker', async t => {
       async (client: typeof mq) => client.transactional('T', undefined as never, { group: 'g' }),
       async (client: typeof mq) => client.deadLetters(undefined as never),
       async (client: typeof mq) => client.on('error' as never, () => {}),
-      async () => topic('T', {} as never),
+      async () => topic('T', { parse() {} } as never),
       () => connect(5 as never),
       () => connect('host:port')
     ]
