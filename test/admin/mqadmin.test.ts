@@ -120,8 +120,9 @@ t.test('clusterList prints the columns of the original', async t => {
   const [ourTitles, ...ourRows] = out.trimEnd().split('\n')
   t.equal(ourTitles, titles)
   // The hour of the day of recording is in them; all else is the same.
-  const withoutHour = (row: string): string => row.replace(/\d+\.\d\d(?= 0\.1400)/, 'H')
+  const withoutHour = (row: string): string => row.replace(/ +\d+\.\d\d(?= 0\.1400)/, 'H')
   t.strictSame(ourRows.map(withoutHour), rows.map(withoutHour))
+  t.match(ourRows[0], / 0\.00 0\.1400/, 'the recorded store is empty, so it has no age')
 })
 
 t.test(
