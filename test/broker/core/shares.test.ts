@@ -90,13 +90,21 @@ t.test("one account's subscriptions to missing topics leave capacity for others"
 
 t.test('an account that outruns the disks is rejected as busy before others', async t => {
   const body = Buffer.alloc(2 * 1_048_576)
-  const restore = t.intercept(broker.store, 'pendingSends', { value: 5_001 }).restore
+  // Each send seems to wait behind this many bytes, so it stays uncommitted.
+  const restore = t.intercept(broker.store, 'pendingBytes', { value: 40 * 1_048_576 }).restore
   let stored = 0
   while (stored < 20 && (await shop.send('Orders', body)).code === ResponseCode.SUCCESS) stored++
   t.equal(stored, 8)
   await bank.put('Payments', body)
   restore()
   await shop.put('Orders', body)
+})
+
+t.test("an account's committed sends do not count, however long others congest", async t => {
+  const body = Buffer.alloc(2 * 1_048_576)
+  t.intercept(broker.store, 'pendingSends', { value: 5_001 })
+  for (let i = 0; i < 10; i++)
+    t.equal((await bank.send('Payments', body)).code, ResponseCode.SUCCESS)
 })
 
 t.test("one account's requests to other groups leave capacity for others", thorough, async t => {

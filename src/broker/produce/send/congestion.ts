@@ -6,8 +6,17 @@ import {
 } from '../../../store/index.ts'
 import type { FairLimit, FairLimits } from '../../core/limits/index.ts'
 
+type Needs = Pick<Store, 'pendingBytes' | 'pendingSends' | 'raft'>
+
 /** A small send uses as much of the limit of sends as these bytes do of the limit of bytes. */
 const SEND_BYTES_MIN = Math.floor(PENDING_BYTES_MAX / PENDING_SENDS_MAX)
+
+interface Counted {
+  readonly account: string
+  readonly weight: number
+  /** Approximate log position at which the send is committed. */
+  readonly endPosition: number
+}
 
 /**
  * Divides the upper half of the store's limit of uncommitted sends by account, so that one account
@@ -15,12 +24,14 @@ const SEND_BYTES_MIN = Math.floor(PENDING_BYTES_MAX / PENDING_SENDS_MAX)
  * lower half is full, so others pay two comparisons.
  */
 export class Congestion {
-  readonly #store: Pick<Store, 'pendingBytes' | 'pendingSends'>
+  readonly #store: Needs
   readonly #limit: FairLimit
-  /** Bytes by account since the lower half became full. */
+  /** Uncommitted bytes by account, of sends since the lower half became full. */
   #admitted = new QuotaUsage()
+  /** Those sends, oldest first. */
+  #counted: Counted[] = []
 
-  constructor(store: Pick<Store, 'pendingBytes' | 'pendingSends'>, limits: FairLimits) {
+  constructor(store: Needs, limits: FairLimits) {
     this.#store = store
     this.#limit = limits.add({
       name: 'uncommitted sends',
@@ -33,22 +44,39 @@ export class Congestion {
   /** Returns whether the account may append a send of this size, and counts it if so. */
   admits(account: string, bytes: number): boolean {
     if (!this.#isCongested()) return true
+    this.#releaseCommitted()
     const weight = Math.max(bytes, SEND_BYTES_MIN)
     if (!this.#limit.admits(account, weight)) return false
+    const { raft, pendingBytes } = this.#store
+    const endPosition = raft.log.committedPosition + pendingBytes + bytes
+    this.#counted.push({ account, weight, endPosition })
     this.#admitted.add(account, weight)
     return true
   }
 
   #usage(): QuotaUsage {
-    this.#isCongested()
+    if (this.#isCongested()) this.#releaseCommitted()
     return this.#admitted
+  }
+
+  /** Writes that are not counted here, such as those of gateways, can prolong a congestion. */
+  #releaseCommitted(): void {
+    const { committedPosition } = this.#store.raft.log
+    const counted = this.#counted
+    let done = 0
+    for (; done < counted.length && counted[done]!.endPosition <= committedPosition; done++)
+      this.#admitted.remove(counted[done]!.account, counted[done]!.weight)
+    if (done > 0) counted.splice(0, done)
   }
 
   /** Also resets the counts when the congestion has ended. */
   #isCongested(): boolean {
     const { pendingBytes, pendingSends } = this.#store
     if (pendingBytes > PENDING_BYTES_MAX / 2 || pendingSends > PENDING_SENDS_MAX / 2) return true
-    if (this.#admitted.total > 0) this.#admitted = new QuotaUsage()
+    if (this.#admitted.total > 0) {
+      this.#admitted = new QuotaUsage()
+      this.#counted = []
+    }
     return false
   }
 }
