@@ -89,7 +89,10 @@ export const brokerRules: Rules = new Map<number, Rule>([
   [RequestCode.SEND_REPLY_MESSAGE, { ...sending, topic: 'topic', replies: true }],
   [RequestCode.SEND_REPLY_MESSAGE_V2, { ...sending, topic: 'b', replies: true }],
   [RequestCode.RECALL_MESSAGE, { actions: PUB, topic: 'topic', text: OTHER_ACCOUNTS_TEXT }],
-  [RequestCode.END_TRANSACTION, { ...sending, topic: 'topic?', text: 'topic of the message' }],
+  [
+    RequestCode.END_TRANSACTION,
+    { ...sending, topic: 'topic?', text: `topic of the message; ${OTHER_ACCOUNTS_TEXT}` }
+  ],
   [
     RequestCode.RESUME_CHECK_HALF_MESSAGE,
     { actions: UPDATE, topic: 'topic?', text: 'topic of the message, and `Pub` on it' }

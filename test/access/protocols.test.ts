@@ -14,7 +14,7 @@ import {
 } from '../../src/protocol/index.ts'
 import { encodeTransactionId } from '../../src/proxy/send/transactionId.ts'
 import { dateProblem } from '../../src/proxy/signedDate.ts'
-import { ClientType, Code, TransactionResolution } from '../../src/proxy/wire/index.ts'
+import { ClientType, Code, MessageType, TransactionResolution } from '../../src/proxy/wire/index.ts'
 import { connect, next, openUnsubscribing, send, startGateway } from '../amqp/amqpClient.ts'
 import { consume, producerOf, until } from '../client/cluster.ts'
 import { type RpcClient, startProxy } from '../proxy/rpcClient.ts'
@@ -245,6 +245,40 @@ t.test('a gRPC producer neither ends nor sees transactions of other topics', asy
   t.ok(cluster.leader().store.tables.transactions.has(physicalOffset))
   await begin('alice', 'A')
   t.equal(await asked, 'A')
+})
+
+t.test('gRPC producers that share a topic get and end only their own transactions', async t => {
+  const attributes = new Map([['message.type', 'TRANSACTION']])
+  await teams.admin.topics.put(teams.address, {
+    topicName: 'Shared',
+    readQueueNums: 1,
+    writeQueueNums: 1,
+    attributes
+  })
+  while ((await teams.admin.route('Shared').catch(() => null)) === null);
+  for (const user of ['alice', 'bob']) await teams.allow(user, 'Topic:Shared')
+  const topic = { name: 'Shared' }
+  const open = async (user: string) => {
+    const client = teams.grpc(t, user)
+    const { stream } = await client.settle({ publishing: { topics: [topic] } })
+    const checked: string[] = []
+    stream.on('data', ({ recoverOrphanedTransactionCommand: command }) => {
+      if (command !== undefined) checked.push(command.message.systemProperties.messageId)
+    })
+    const systemProperties = { messageId: user, messageType: MessageType.TRANSACTION }
+    const messages = [{ topic, body: Buffer.from('x'), systemProperties }]
+    const { entries } = await client.call('SendMessage', { messages })
+    return { client, checked, transactionId: entries[0]!.transactionId }
+  }
+  const [alice, bob] = [await open('alice'), await open('bob')]
+  await until(() => alice.checked.length > 3 && bob.checked.length > 3)
+  t.same([new Set(alice.checked), new Set(bob.checked)], [new Set(['alice']), new Set(['bob'])])
+  const end = async ({ client }: typeof alice, { transactionId }: typeof alice) => {
+    const resolution = TransactionResolution.ROLLBACK
+    return (await client.call('EndTransaction', { topic, resolution, transactionId })).status?.code
+  }
+  t.not(await end(bob, alice), Code.OK)
+  t.same([await end(alice, alice), await end(bob, bob)], [Code.OK, Code.OK])
 })
 
 t.test("a gRPC message's fields cannot hold further properties", async t => {

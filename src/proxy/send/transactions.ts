@@ -1,6 +1,12 @@
 import { ClientError } from '../../client/index.ts'
 import { readMessages, withFailoverRetries } from '../../client/parts.ts'
-import { MessageSysFlag, type RemotingCommand, RequestCode } from '../../protocol/index.ts'
+import {
+  MessageSysFlag,
+  ON_BEHALF_OF,
+  type RemotingCommand,
+  RequestCode
+} from '../../protocol/index.ts'
+import { userOf } from '../access.ts'
 import { clientMessage } from '../clientMessage.ts'
 import type { ProxyClient } from '../clients/client.ts'
 import type { ProxyContext } from '../context.ts'
@@ -25,7 +31,7 @@ export class ProxyTransactions {
   }
 
   /** Responds once the outcome is stored or rejected, unlike RocketMQ. */
-  readonly EndTransaction: UnaryHandler<'EndTransaction'> = async request => {
+  readonly EndTransaction: UnaryHandler<'EndTransaction'> = async (request, call) => {
     const { resolution, source, messageId } = request
     const topic = topicOf(request.topic)
     const { brokerName, halfQueueOffset, commitLogOffset } = decodeTransactionId(
@@ -44,6 +50,7 @@ export class ProxyTransactions {
           producerGroup: topic,
           // The client's permission was checked for this topic, and its id may name any message.
           onlyOfTopic: topic,
+          [ON_BEHALF_OF]: userOf(call) || null,
           tranStateTableOffset: halfQueueOffset,
           commitLogOffset,
           commitOrRollback: decision,

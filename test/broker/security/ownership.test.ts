@@ -3,13 +3,14 @@ import { recallHandle } from '../../../src/broker/produce/validation/recallHandl
 import {
   CancelList,
   JobRequestCode,
+  ON_BEHALF_OF,
   RepeatingJobList,
   RequestCode,
   ResponseCode,
   WaitingList
 } from '../../../src/protocol/index.ts'
 import { movedPlatform, startBroker, until } from '../helpers.ts'
-import { grant, makeTeams, UserClient, withUsers } from './teams.ts'
+import { commitOf, grant, makeTeams, UserClient, withUsers } from './teams.ts'
 
 const topic = 'Orders'
 const platform = movedPlatform()
@@ -127,4 +128,25 @@ t.test("another account's messages with the same key do not block a cancel", asy
   await Promise.all(Array.from({ length: 1_100 }, () => second.put(topic, 'x', waiting)))
   const { body } = await first.invoke(JobRequestCode.CANCEL_MESSAGES, { topic, key: 'crowded' })
   t.match(CancelList.decode(body).messages, [{ messageId: 'OWN', outcome: 'cancelled' }])
+})
+
+t.test("Pub neither sees nor ends another account's transaction", async t => {
+  const { CHECK_TRANSACTION_STATE, END_TRANSACTION } = RequestCode
+  const checked = (client: UserClient) =>
+    client.askedFor(CHECK_TRANSACTION_STATE).map(({ extFields }) => extFields!['msgId'])
+  await second.produce()
+  const half = await first.half(topic, 'FIRST')
+  await second.half(topic, 'SECOND')
+  platform.advance(10_000)
+  // Transactions are checked in their order.
+  await until(() => checked(second).includes('SECOND'))
+  t.same(checked(second), ['SECOND'])
+  const end = async (by: UserClient, more = {}): Promise<number> =>
+    (await by.invoke(END_TRANSACTION, { ...commitOf(half), ...more })).code
+  t.equal(await end(second), ResponseCode.NO_PERMISSION)
+  t.equal(await end(second, { [ON_BEHALF_OF]: 'first' }), ResponseCode.NO_PERMISSION)
+  await first.produce()
+  await until(() => checked(first).length > 0)
+  t.same(checked(first), ['FIRST'])
+  t.equal(await end(first), ResponseCode.SUCCESS)
 })

@@ -43,8 +43,9 @@ export class OfflineProducerGroups {
   }
 
   /** Adds a transaction. It is released at `untilMs`, in log time, at the latest. */
-  add({ group, realTopic }: CheckTarget, physicalOffset: number, untilMs: number): void {
-    const target = { group, realTopic }
+  add(half: CheckTarget, physicalOffset: number, untilMs: number): void {
+    const { group, realTopic, sentBy, sentFor } = half
+    const target = { group, realTopic, sentBy, sentFor }
     let waiting = this.#groups.get(keyOf(target))?.waiting
     if (waiting === undefined) {
       waiting = new DueQueue()
@@ -79,6 +80,6 @@ export class OfflineProducerGroups {
   }
 }
 
-function keyOf({ group, realTopic }: CheckTarget): string {
-  return `${realTopic} ${group}`
+function keyOf({ group, realTopic, sentBy, sentFor }: CheckTarget): string {
+  return JSON.stringify([realTopic, group, sentBy, sentFor])
 }

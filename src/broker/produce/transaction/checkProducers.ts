@@ -12,20 +12,20 @@ import {
 import type { Connection } from '../../../remoting/index.ts'
 import type { ClientInfo } from '../../metadata/clients/index.ts'
 import type { ProduceContext } from '../context.ts'
-import { checkBody, type HalfMessage } from './halfMessage.ts'
+import { checkBody, type HalfMessage, mayResolve } from './halfMessage.ts'
 
 type Needs = Pick<ProduceContext, 'producers' | 'gate'>
 
 /** Buffered output of a producer above which it gets no more checks, in bytes. */
 const BUFFERED_BYTES_MAX = 1_048_576
 
-/** Producer group and topic of a transaction. */
-export type CheckTarget = Pick<HalfMessage, 'group' | 'realTopic'>
+/** Producer group, topic and account of a transaction. */
+export type CheckTarget = Pick<HalfMessage, 'group' | 'realTopic' | 'sentBy' | 'sentFor'>
 
 /**
  * Chooses the producer for a check: the members of a group round robin, like RocketMQ's
  * `ProducerManager`. Any client can use any group name, and a check contains the message's body, so
- * only producers that may publish to its topic are chosen.
+ * only producers that may publish to its topic, and may end the transaction, are chosen.
  */
 export class CheckProducers {
   readonly #broker: Needs
@@ -50,16 +50,16 @@ export class CheckProducers {
     return null
   }
 
-  #connected({ group, realTopic }: CheckTarget): ClientInfo[] {
+  #connected(target: CheckTarget): ClientInfo[] {
     const { producers, gate } = this.#broker
-    const need = topicNeed(realTopic, PUB)
+    const need = topicNeed(target.realTopic, PUB)
     const code = RequestCode.END_TRANSACTION
-    return producers
-      .members(group)
-      .filter(
-        ({ user = '', connection }) =>
-          !connection.closed && gate.allows({ user, origin: connection, code }, need)
+    return producers.members(target.group).filter(({ user = '', account = '', connection }) => {
+      const sender = { user, origin: connection, code }
+      return (
+        !connection.closed && gate.allows(sender, need) && mayResolve(gate, sender, account, target)
       )
+    })
   }
 }
 

@@ -20,7 +20,7 @@ import type { Handler } from '../../core/handler.ts'
 import { forwardIfQueueMoved } from '../../metadata/staticTopics/lateMessages.ts'
 import type { ProduceContext } from '../context.ts'
 import type { TransactionCloser } from './endings.ts'
-import { committedMessage, type HalfMessage, readHalf } from './halfMessage.ts'
+import { committedMessage, type HalfMessage, mayResolve, readHalf } from './halfMessage.ts'
 import { countEnded } from './metrics.ts'
 
 const NOT_FOUND = 'Find prepared transaction message failed'
@@ -28,6 +28,8 @@ const IMMUNITY_NAME = Buffer.from(MessageProperty.CHECK_IMMUNITY_TIME_IN_SECONDS
 
 interface EndRequest {
   sender: Sender
+  /** See `Caller.account`. */
+  account: string
   group: string
   halfQueueOffset: number
   physicalOffset: number
@@ -63,6 +65,7 @@ export function endTransaction(
       const decision = requiredInt(fields, 'commitOrRollback')
       const end = {
         sender: clientOf(request, caller),
+        account: caller.account,
         group: requiredText(fields, 'producerGroup'),
         halfQueueOffset: requiredLong(fields, 'tranStateTableOffset'),
         physicalOffset: requiredLong(fields, 'commitLogOffset'),
@@ -131,6 +134,10 @@ function rejectionOf(
   half: HalfMessage,
   broker: ProduceContext
 ): RemotingCommand | null {
+  if (!mayResolve(broker.gate, end.sender, end.account, half)) {
+    const denied = { ...end.sender, user: end.account || end.sender.user }
+    return broker.gate.reject(denied, 'the transaction is of another account')
+  }
   const immunityMs = immunityOf(half, broker.config.values.transactionTimeOut)
   if (!end.fromCheck && immunityMs !== null) {
     const nowMs = broker.store.raft.timeMs()

@@ -1,3 +1,4 @@
+import { type AccessGate, mayUseOwned, type Sender } from '../../../access/index.ts'
 import {
   BORN_HOST_AT,
   bornHostBytes,
@@ -8,6 +9,8 @@ import {
   MessageProperty,
   MessageSysFlag,
   putPhysicalOffset,
+  SENT_BY,
+  SENT_FOR,
   type StoredMessage,
   SystemTopic,
   storedMessageSize,
@@ -24,6 +27,8 @@ import { copyForTopic } from '../validation/delivery.ts'
 const GROUP_NAME = Buffer.from(MessageProperty.PGROUP)
 const REAL_TOPIC_NAME = Buffer.from(MessageProperty.REAL_TOPIC)
 const REAL_QUEUE_NAME = Buffer.from(MessageProperty.REAL_QID)
+const SENT_BY_NAME = Buffer.from(SENT_BY)
+const SENT_FOR_NAME = Buffer.from(SENT_FOR)
 
 /** A half message as stored in the log, with its routing properties. */
 export interface HalfMessage {
@@ -33,6 +38,9 @@ export interface HalfMessage {
   readonly group: string
   readonly realTopic: string
   readonly realQueueId: number
+  /** SENT_BY and SENT_FOR; empty if there is none. */
+  readonly sentBy: string
+  readonly sentFor: string
 }
 
 /** Returns null if these bytes are not a half message, or one without a valid target. */
@@ -43,7 +51,26 @@ export function readHalf(bytes: Buffer): HalfMessage | null {
   const realQueueId = Number(storedPropertyOf(bytes, REAL_QUEUE_NAME) ?? Number.NaN)
   if (realTopic === null || !Number.isInteger(realQueueId) || realQueueId < 0) return null
   const group = storedPropertyOf(bytes, GROUP_NAME) ?? ''
-  return { bytes, physicalOffset: getPhysicalOffset(bytes, 0), group, realTopic, realQueueId }
+  const physicalOffset = getPhysicalOffset(bytes, 0)
+  const sentBy = storedPropertyOf(bytes, SENT_BY_NAME) ?? ''
+  const sentFor = storedPropertyOf(bytes, SENT_FOR_NAME) ?? ''
+  return { bytes, physicalOffset, group, realTopic, realQueueId, sentBy, sentFor }
+}
+
+/**
+ * Returns whether a producer that may publish to the topic may also see and end this transaction.
+ * `account` is that of a proxy's client, or else the sender's. A transaction from before access
+ * control is open to all producers, because it would never be resolved otherwise.
+ */
+export function mayResolve(
+  gate: AccessGate,
+  sender: Sender,
+  account: string,
+  { realTopic, sentBy, sentFor }: Pick<HalfMessage, 'realTopic' | 'sentBy' | 'sentFor'>
+): boolean {
+  const user = account || sender.user
+  const owner = sentFor === user && user !== '' ? user : sentBy
+  return owner === '' || mayUseOwned(gate, { ...sender, user }, 'change', realTopic, owner)
 }
 
 /**
