@@ -2,6 +2,7 @@ import t from 'tap'
 import { recallHandle } from '../../../src/broker/produce/validation/recallHandle.ts'
 import {
   CancelList,
+  DELIVER_NOW,
   JobRequestCode,
   ON_BEHALF_OF,
   RepeatingJobList,
@@ -149,4 +150,21 @@ t.test("Pub neither sees nor ends another account's transaction", async t => {
   await until(() => checked(first).length > 0)
   t.same(checked(first), ['FIRST'])
   t.equal(await end(first), ResponseCode.SUCCESS)
+})
+
+t.test("delivering one's own message now is no denial, whoever consumes the topic", async t => {
+  await broker.store.execute({
+    type: 'setOffsets',
+    offsets: [{ group: 'shop', topic, queueId: 0, offset: 0 }]
+  })
+  await first.put(topic, 'earlier', { KEYS: 'now', UNIQ_KEY: 'E' })
+  await first.put(topic, 'later', { KEYS: 'now', UNIQ_KEY: 'L', TIMER_DELAY_SEC: '3600' })
+  const denials = () =>
+    broker.audit.recentDenials.filter(({ action }) => action === 'DELIVER_NOW').length
+  t.match(await first.invoke(DELIVER_NOW, { topic, key: 'now' }), {
+    extFields: { changed: 'true' }
+  })
+  t.equal(denials(), 0)
+  await second.invoke(DELIVER_NOW, { topic, key: 'now' })
+  t.equal(denials(), 1)
 })

@@ -174,8 +174,8 @@ export class CancelService implements Feature<ScheduleContext> {
     return response(ResponseCode.SUCCESS, null, null, WaitingList.encode(result))
   }
 
-  /** Returns a filter for the copies that the sender may end. It audits the first denial. */
-  #mayEnd(request: RemotingCommand, caller: Caller): (copy: Copy) => boolean {
+  /** Returns a filter for the copies that the sender may end. It may audit the first denial. */
+  #mayEnd(request: RemotingCommand, caller: Caller, audits = true): (copy: Copy) => boolean {
     const { gate } = this.#broker
     const sender = clientOf(request, caller)
     let isAudited = false
@@ -185,7 +185,8 @@ export class CancelService implements Feature<ScheduleContext> {
         group === ''
           ? mayUseMessage(gate, sender, 'change', topic, stored.properties)
           : gate.allows(sender, need)
-      if (!mayEnd && !isAudited) isAudited = gate.checkPermissions(sender, [need]) !== null
+      if (!mayEnd && audits && !isAudited)
+        isAudited = gate.checkPermissions(sender, [need]) !== null
       return mayEnd
     }
   }
@@ -258,16 +259,22 @@ export class CancelService implements Feature<ScheduleContext> {
   async #deliverNow(request: RemotingCommand, caller: Caller): Promise<RemotingCommand> {
     const { logger } = this.#broker
     const mayEnd = this.#mayEnd(request, caller)
+    // This one is asked for each group of the topic, even if the group has no retry.
+    const mayRetry = this.#mayEnd(request, caller, false)
     let ended = 0
     for (const selection of await this.#selections(request))
-      ended += await this.#deliver(selection, mayEnd)
+      ended += await this.#deliver(selection, mayEnd, mayRetry)
     const topic = requiredText(request.extFields, 'topic')
     if (ended > 0) logger.info('Messages delivered early', { topic, ended, by: caller.address })
     return response(ResponseCode.SUCCESS, null, { changed: String(ended > 0) })
   }
 
   /** Delivers the chosen copies that are pending. Resolves to their number. */
-  async #deliver(selection: Selection, isChosen: (copy: Copy) => boolean): Promise<number> {
+  async #deliver(
+    selection: Selection,
+    isChosen: (copy: Copy) => boolean,
+    mayRetry = isChosen
+  ): Promise<number> {
     const { store, consumers } = this.#broker
     const { topic } = selection
     const withoutOffsets = this.#deliveries.all.flatMap(mode => mode.groupsOf?.(topic) ?? [])
@@ -278,7 +285,7 @@ export class CancelService implements Feature<ScheduleContext> {
     for (const copy of await findCopies(store, topic, selection))
       for (const group of groups)
         if (
-          isChosen({ ...copy, group }) &&
+          mayRetry({ ...copy, group }) &&
           (await this.#deliveries.forGroup(topic, group).retryNow?.(topic, group, copy.stored))
         )
           ended += 1
