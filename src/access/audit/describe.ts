@@ -167,9 +167,10 @@ function entriesOf(code: number, body: Buffer | null): [string, unknown][] {
   }
 }
 
-function textOf(value: unknown): string {
+function textOf(given: unknown): string {
+  // An endpoint may contain credentials, with characters for which a value is quoted.
+  const value = typeof given === 'string' ? given.replace(/^(\w+:\/\/)[^/]*@/, '$1***@') : given
   if (typeof value === 'string' && /^[^\s"=]+$/.test(value))
-    // An endpoint may contain credentials.
     return value.replace(/\/\/[^/@]*@/, '//***@')
   return JSON.stringify(value, (_, part: unknown) => {
     if (part instanceof Map) return Object.fromEntries(part)

@@ -108,6 +108,18 @@ t.test('changes, readings of secrets and denials name their account, and no secr
   t.match(AuditEvents.decode(body).events, { length: 1, 0: { account: 'shop' } })
 })
 
+t.test('the credentials of an endpoint are not recorded, whatever they contain', async t => {
+  const [broker, files] = await audited(t, withUsers)
+  await serving(broker)
+  await makeTeams(broker)
+  const operator = new UserClient(t, broker.address, 'operator')
+  for (const password of ['hidden', 'hidden==', 'hidden"', 'a@hidden']) {
+    const body = Buffer.from(`someEndpoint=https://user:${password}@host/path`)
+    await operator.invoke(RequestCode.UPDATE_BROKER_CONFIG, null, body)
+    t.equal(files.events[''].at(-1)!.details, 'someEndpoint=https://***@host/path')
+  }
+})
+
 t.test('implicit creations are recorded, and offset commits of others than consumers', async t => {
   const [broker, files] = await audited(t, withUsers)
   await serving(broker)
