@@ -151,8 +151,18 @@ t.test('quotas apply to the clients of gateways and proxies', thorough, async t 
     const receive = async () => {
       const invisibleDuration = { seconds: 10, nanos: 0 }
       const request = { group: { name }, messageQueue: { topic }, invisibleDuration }
-      return (await client.receive(request))[0]?.status?.code
+      return await client.receive(request)
     }
-    t.same([await receive(), await receive()], [Code.OK, Code.TOO_MANY_REQUESTS])
+    const [first, second] = [await receive(), await receive()]
+    t.same([first[0]?.status?.code, second[0]?.status?.code], [Code.OK, Code.TOO_MANY_REQUESTS])
+    await broker.quotas.change(name, () => ({ storedBytes: 0 }))
+    broker.quotas.of(name)!.writesFreely = () => false
+    const { status } = await client.call('ChangeInvisibleDuration', {
+      group: { name },
+      topic,
+      receiptHandle: first[1]!.message!.systemProperties!.receiptHandle!,
+      invisibleDuration: { seconds: 20, nanos: 0 }
+    })
+    t.equal(status?.code, Code.TOO_MANY_REQUESTS, 'lease renewals count for the client')
   })
 })

@@ -308,13 +308,16 @@ export async function changeInvisibleTime(
     suspends = false,
     failures = 1,
     gateway = null,
-    failure = null
+    failure = null,
+    onBehalfOf = ''
   }: {
     keepsHandle?: boolean
     suspends?: boolean
     failures?: number
     gateway?: string | null
     failure?: Failure | null
+    /** The client of a proxy, whose quotas apply. */
+    onBehalfOf?: string
   } = {}
 ): Promise<string> {
   const named = decodePopHandle(handle)
@@ -336,6 +339,7 @@ export async function changeInvisibleTime(
       suspend: suspends ? true : null,
       failures: failures === 1 ? null : failures,
       gateway,
+      [ON_BEHALF_OF]: onBehalfOf || null,
       ...failure,
       bname: brokerName
     },

@@ -62,9 +62,11 @@ export class Deliveries {
     receipt: Receipt,
     invisibleMs: number,
     withinMs = LEADER_TIMEOUT_MS,
-    suspends = false
+    suspends = false,
+    onBehalfOf = ''
   ): Promise<string> {
-    return this.#change(owner, receipt, { invisibleMs, withinMs, keepsHandle: false, suspends })
+    const how = { invisibleMs, withinMs, keepsHandle: false, suspends, onBehalfOf }
+    return this.#change(owner, receipt, how)
   }
 
   /**
@@ -84,7 +86,13 @@ export class Deliveries {
   async #change(
     { group, topic }: Owner,
     receipt: Receipt,
-    how: { invisibleMs: number; withinMs: number; keepsHandle: boolean; suspends?: boolean }
+    how: {
+      invisibleMs: number
+      withinMs: number
+      keepsHandle: boolean
+      suspends?: boolean
+      onBehalfOf?: string
+    }
   ): Promise<string> {
     const { handle, brokerName, commitLogOffset, liteTopic } = receipt
     const { invisibleMs, withinMs, ...more } = how

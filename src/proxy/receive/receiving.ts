@@ -1,4 +1,5 @@
 import { PopLeases } from '../../client/parts.ts'
+import { userOf } from '../access.ts'
 import type { Call } from '../call.ts'
 import type { ProxyClient } from '../clients/client.ts'
 import type { ProxyContext } from '../context.ts'
@@ -91,7 +92,8 @@ export class Receiving {
           receipt,
           invisibleMs,
           this.#deliveries.timeoutOf(call),
-          request.suspend === true
+          request.suspend === true,
+          userOf(call)
         )
     )
     return { status: OK, receiptHandle }
