@@ -12,6 +12,7 @@ import {
 import type { Connection, RequestHead } from '../../../remoting/index.ts'
 import type { MessageFilter } from '../../../store/index.ts'
 import type { Caller } from '../../core/handler.ts'
+import { shortName } from '../../core/shortName.ts'
 import type { FromMax } from './fromMax.ts'
 
 /** One POP_MESSAGE or NOTIFICATION while it is handled or held, with the fields of its header. */
@@ -99,7 +100,9 @@ export class PopRequest implements RequestHead {
     this.subscription = optionalText(fields, 'exp') || null
     this.expressionType = optionalText(fields, 'expType')
     this.order = optionalText(fields, 'order')?.toLowerCase() === 'true'
-    this.attemptId = optionalText(fields, 'attemptId')
+    // An ordered pop writes it to the log, once for each queue.
+    const attemptId = optionalText(fields, 'attemptId')
+    this.attemptId = attemptId === null ? null : shortName(attemptId)
     this.gateway = gatewayOf(fields)
     this.worker = optionalText(fields, 'clientId')
     this.maxKeys = Math.max(1, optionalInt(fields, 'maxKeys') ?? this.maxMessages)

@@ -222,7 +222,7 @@ export class Dispatchers {
         maxMessages: pop.maxMessages,
         maxKeys: pop.maxKeys,
         invisibleMs: pop.invisibleMs,
-        attempt: pop.attemptId ? shortName(pop.attemptId) : undefined,
+        attempt: pop.attemptId || undefined,
         gateway: pop.gateway,
         fromMax: pop.fromMax,
         mayWait: !pop.isOver(platform.clock.monotonicMs()),

@@ -1,0 +1,49 @@
+import t from 'tap'
+import { newTopic } from '../../../src/broker/metadata/topics/index.ts'
+import {
+  JobRequestCode,
+  offsetMessageId,
+  type QuotaLimits,
+  RequestCode,
+  ResponseCode,
+  SystemTopic
+} from '../../../src/protocol/index.ts'
+import { movedPlatform, serving, startBroker, until } from '../helpers.ts'
+import { PopClient } from '../popClient.ts'
+import { grant, makeTeams, UserClient, withUsers } from '../security/teams.ts'
+
+const { FLOW_CONTROL, SUCCESS } = ResponseCode
+const KB = 1_024
+const platform = movedPlatform()
+const broker = await startBroker(t, { ...withUsers, transactionCheckMax: '0' }, { platform })
+await serving(broker)
+await makeTeams(broker)
+const { store, quotas } = broker
+let teamCount = 0
+
+/** Creates an account with a topic and a group of its own name. */
+async function team() {
+  const name = `team${++teamCount}`
+  await grant(broker, name, [`Topic:${name}`, `Group:${name}`], ['All'])
+  await broker.topics.ensure(newTopic(name, 1))
+  await broker.groups.ensure(name)
+  const client = new UserClient(t, broker.address, name)
+  const popper = new PopClient(t, broker.address)
+  popper.command = (...given) => client.command(...given)
+  const limit = (limits: QuotaLimits) => quotas.change(name, () => limits)
+  /** Leaves it neither storage nor its free allowance of commands. */
+  const exhaust = async (): Promise<void> => {
+    await limit({ storedBytes: 0 })
+    quotas.of(name)!.writesFreely = () => false
+  }
+  return { name, client, popper, limit, exhaust }
+}
+
+t.test('a long attempt id of an ordered pop is not copied into the log', async t => {
+  const { name, client, popper } = await team()
+  await client.put(name, 'm')
+  const pop = () => popper.popped(name, { group: name, order: true, attemptId: 'a'.repeat(30_000) })
+  const before = store.raft.log.committedPosition
+  t.same([(await pop()).length, (await pop()).length], [1, 1], 'it still identifies a retry')
+  t.ok(store.raft.log.committedPosition - before < 10 * KB)
+})
