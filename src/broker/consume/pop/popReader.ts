@@ -19,6 +19,7 @@ import {
   type TopicSettings
 } from '../../../store/index.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
+import { meterCommand } from '../../core/quotas/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { firstOffset } from '../delivery/firstOffset.ts'
@@ -47,6 +48,7 @@ type Needs = Pick<
   | 'resets'
   | 'stats'
   | 'gate'
+  | 'quotas'
   | 'storeHost'
 >
 
@@ -251,7 +253,7 @@ export class PopReader {
     const { store, term, resets } = this.#broker
     if (this.#positions.ended || !store.ready) throw term.notLeader()
     if (this.#isBlocked(pop, taken, queue)) return false
-    if (this.#isLimited(queue)) {
+    if (this.#isLimited(queue) || !this.#meterRedelivery(pop, taken, queue)) {
       taken.limited = true
       return false
     }
@@ -275,6 +277,17 @@ export class PopReader {
     if (unblockAtMs <= this.#broker.store.raft.timeMs()) return false
     taken.unblockAtMs = Math.min(taken.unblockAtMs, unblockAtMs)
     return true
+  }
+
+  /**
+   * Returns false if the account has no storage left for an ordered redelivery. Each writes a
+   * command, and a client can repeat them at will, without a retry that would count as stored.
+   */
+  #meterRedelivery({ account }: PopRequest, taken: PopResult, queue: PopQueueRef): boolean {
+    if (!taken.isOrdered || account === '') return true
+    const order = this.#broker.store.tables.popOrder(queue)
+    if (order === undefined || order.messages.every(each => each.acknowledged)) return true
+    return meterCommand(account, queue.group.length + queue.topic.length, this.#broker) === null
   }
 
   #isLimited(queue: PopQueueRef): boolean {
