@@ -58,3 +58,14 @@ t.test('ordered redeliveries wait at the storage quota, and new messages do not'
   await limit({})
   t.equal(await pop(), 1)
 })
+
+t.test('a repeated acknowledgement of an ordered message writes nothing', async t => {
+  const { name, client, popper } = await team()
+  for (const body of ['first', 'second']) await client.put(name, body)
+  const [first, second] = await popper.popped(name, { group: name, order: true })
+  const commands = t.capture(store, 'execute', store.execute)
+  for (const popped of [second!, second!, second!, first!])
+    t.equal((await popper.ack(popped, name)).code, SUCCESS)
+  t.equal(commands.calls.filter(({ args }) => args[0].type === 'popOrderAck').length, 2)
+  t.equal(store.tables.consumerOffset(name, name, 0), 2)
+})

@@ -102,6 +102,11 @@ export class OrderedMode extends PopMode implements DeliveryMode {
         ResponseCode.MESSAGE_ILLEGAL,
         `offset is illegal, key:${topic}@${group}@${queueId}, old:${before}, commit:${unknownOffset}, next:-1, `
       )
+    // A client could repeat it without end, and fill the log beyond its account's quota.
+    if (
+      order.messages.every(({ offset, acknowledged }) => acknowledged || !offsets.includes(offset))
+    )
+      return null
     const ackCommand = { group, topic, queueId, popTime, offsets }
     await store.execute({ type: 'popOrderAck', ack: ackCommand })
     this.acknowledged(ack)
