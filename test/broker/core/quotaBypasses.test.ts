@@ -69,3 +69,22 @@ t.test('a repeated acknowledgement of an ordered message writes nothing', async 
   t.equal(commands.calls.filter(({ args }) => args[0].type === 'popOrderAck').length, 2)
   t.equal(store.tables.consumerOffset(name, name, 0), 2)
 })
+
+t.test('duplicates of an account at its storage quota are dropped without a marker', async t => {
+  const { name, client, exhaust } = await team()
+  const send = (id: string) =>
+    client.invoke(
+      JobRequestCode.SEND_JOB,
+      {
+        ...client.sendFields(name, { props: { UNIQ_KEY: id } }),
+        deduplicationKey: 'k',
+        withinMs: 60_000
+      },
+      Buffer.from('m')
+    )
+  await send('A')
+  await exhaust()
+  const appends = t.capture(store, 'appendAtomic', store.appendAtomic)
+  t.match(await send('B'), { code: SUCCESS, extFields: { firstId: 'A' } })
+  t.equal(appends.calls.length, 0)
+})

@@ -23,7 +23,7 @@ import { encodePair } from '../validation/index.ts'
 const MARKERS_TOPIC_BYTES = Buffer.from(MARKERS_TOPIC)
 const BODY = Buffer.from('-')
 /** Sizes of a stored marker, from a broker with an IPv4 and with an IPv6 address. */
-const MARKER_BYTES = markerBytes('127.0.0.1')
+export const MARKER_BYTES = markerBytes('127.0.0.1')
 const MARKER_BYTES_V6 = markerBytes('::1')
 
 /**

@@ -19,6 +19,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import type { Caller, Handler, HandlerResult } from '../../core/handler.ts'
+import { meterCommand } from '../../core/quotas/index.ts'
 import type { ProduceContext } from '../context.ts'
 import { type SendPath, type StoredSend, sendWith } from '../send/index.ts'
 import type { SendRejection } from '../validation/index.ts'
@@ -33,7 +34,7 @@ import {
 } from './duplicates.ts'
 import { holdLog, isLogHeld } from './holdLog.ts'
 import { MarkedSends, type Replaced } from './markedSends.ts'
-import { findMarker, markerName, mayHaveMarker } from './markers.ts'
+import { findMarker, MARKER_BYTES, markerName, mayHaveMarker } from './markers.ts'
 import { recordDuplicate } from './traceMarkers.ts'
 
 /** Shortest time between two recorded duplicates of a message, in ms. */
@@ -119,7 +120,7 @@ export class JobSends {
     return this.#mutex.run(key.name, async () => {
       await this.#marked.awaitOutcome(key.name)
       const isLookup = optionalText(fields, 'lookUpOnly') === 'true'
-      return await (isLookup ? this.#lookUp(key) : this.#sendOnce(request, caller, key))
+      return await (isLookup ? this.#lookUp(key, caller) : this.#sendOnce(request, caller, key))
     })
   }
 
@@ -172,21 +173,22 @@ export class JobSends {
         (await findMarker(store, markerName('cancelled', topic, ownId!), sinceMs)) === null
       ) {
         await decide(last, storeUnique)
-        if (result === undefined) this.#dropped(last)
+        if (result === undefined) this.#dropped(last, caller)
       }
       return result === undefined ? responseOf(last!, path, broker) : result
     })
   }
 
-  async #lookUp(key: DeduplicationKey): Promise<RemotingCommand> {
+  async #lookUp(key: DeduplicationKey, caller: Caller): Promise<RemotingCommand> {
     const first = await duplicateOf(this.#broker.store, key, null)
     if (first === null) return response(ResponseCode.QUERY_NOT_FOUND)
-    this.#dropped(first)
+    this.#dropped(first, caller)
     return responseOf(first, this.#path, this.#broker)
   }
 
-  #dropped({ topic, key }: StoredSend): void {
-    if (this.#duplicates.isDue(key)) recordDuplicate(this.#broker, topic, key)
+  #dropped({ topic, key }: StoredSend, { account }: Caller): void {
+    if (this.#duplicates.isDue(key) && meterCommand(account, MARKER_BYTES, this.#broker) === null)
+      recordDuplicate(this.#broker, topic, key)
   }
 
   /** Stores the message after its marker, unless the marker exists. */
@@ -201,7 +203,7 @@ export class JobSends {
     const ownId = ownIdOf(request)
     if (ownId === undefined) return path.responses.rejection(NO_ID, request.version)
     const first = await duplicateOf(store, key, ownId)
-    if (first !== null && first.key !== ownId) this.#dropped(first)
+    if (first !== null && first.key !== ownId) this.#dropped(first, caller)
     if (first !== null) return responseOf(first, path, this.#broker)
     await holdLog(store, store.lookups.endPosition, markerLifeMs(key.withinMs))
     return await sendWith(path, request, caller, this.#broker, (message, waiter) =>
