@@ -88,3 +88,11 @@ t.test('duplicates of an account at its storage quota are dropped without a mark
   t.match(await send('B'), { code: SUCCESS, extFields: { firstId: 'A' } })
   t.equal(appends.calls.length, 0)
 })
+
+t.test("changes of a group's offsets and bans count as commands", async t => {
+  const { name, client, exhaust } = await team()
+  await exhaust()
+  const fields = { topic: name, group: name, srcGroup: name, destGroup: name, readable: false }
+  for (const code of [RequestCode.CLONE_GROUP_OFFSET, RequestCode.UPDATE_AND_GET_GROUP_FORBIDDEN])
+    t.equal((await client.invoke(code, fields)).code, FLOW_CONTROL)
+})

@@ -46,7 +46,9 @@ const COMMANDS: ReadonlySet<number> = new Set([
   RequestCode.CHANGE_MESSAGE_INVISIBLETIME,
   RequestCode.LITE_SUBSCRIPTION_CTL,
   RequestCode.SET_MESSAGE_REQUEST_MODE,
-  RequestCode.INVOKE_BROKER_TO_RESET_OFFSET
+  RequestCode.INVOKE_BROKER_TO_RESET_OFFSET,
+  RequestCode.CLONE_GROUP_OFFSET,
+  RequestCode.UPDATE_AND_GET_GROUP_FORBIDDEN
 ])
 /** Approximate size of such a command in the log, without its names and body. */
 const COMMAND_BYTES = 64
