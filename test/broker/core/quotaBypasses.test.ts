@@ -96,3 +96,20 @@ t.test("changes of a group's offsets and bans count as commands", async t => {
   for (const code of [RequestCode.CLONE_GROUP_OFFSET, RequestCode.UPDATE_AND_GET_GROUP_FORBIDDEN])
     t.equal((await client.invoke(code, fields)).code, FLOW_CONTROL)
 })
+
+t.test('resuming an abandoned transaction needs storage', async t => {
+  const { name, client, limit } = await team()
+  await client.put(name, Buffer.alloc(10 * KB), { TRAN_MSG: 'true', PGROUP: 'PG', UNIQ_KEY: 'T' })
+  const topic = SystemTopic.TRANS_CHECK_MAX_TIME
+  await until(() => {
+    platform.advance(1_000)
+    return store.queues.maxOffset(topic, 0) === 1
+  })
+  const { physicalOffset } = (await store.lookups.unit(topic, 0, 0))!
+  const msgId = offsetMessageId(broker.storeHost, physicalOffset)
+  const resume = async () =>
+    (await client.invoke(RequestCode.RESUME_CHECK_HALF_MESSAGE, { msgId })).code
+  t.equal(await resume(), SUCCESS)
+  await limit({ storedBytes: 30 * KB })
+  t.equal(await resume(), FLOW_CONTROL)
+})

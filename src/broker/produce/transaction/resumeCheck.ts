@@ -9,6 +9,7 @@ import {
 import { clientOf } from '../../core/caller.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
 import type { Handler } from '../../core/handler.ts'
+import { quotaResponse } from '../../core/quotas/index.ts'
 import { messageRejection } from '../../security/auth/index.ts'
 import type { ProduceContext } from '../context.ts'
 import { resumedMessage } from './halfMessage.ts'
@@ -37,6 +38,10 @@ export const resumeCheck: Handler<ProduceContext> = {
       return response(ResponseCode.TOPIC_NOT_EXIST, `topic[${deleted}] of this message was deleted`)
     const message = resumedMessage(bytes, broker.storeHost)
     if (message === null) return response(ResponseCode.SYSTEM_ERROR, IMPOSSIBLE)
+    // One abandoned message can be resumed any number of times.
+    const usage = broker.quotas.of(caller.account)
+    const overQuota = usage && broker.quotas.storage?.rejection(usage, bytes.length, false)
+    if (overQuota) return quotaResponse(overQuota)
     const outcome = await broker.term.append([message])
     return outcome.stored
       ? response(ResponseCode.SUCCESS)
