@@ -113,3 +113,14 @@ t.test('resuming an abandoned transaction needs storage', async t => {
   await limit({ storedBytes: 30 * KB })
   t.equal(await resume(), FLOW_CONTROL)
 })
+
+t.test('a message that is sent back, or consumed directly, counts as read', async t => {
+  for (const code of [RequestCode.CONSUMER_SEND_MSG_BACK, RequestCode.CONSUME_MESSAGE_DIRECTLY]) {
+    const { name, client, limit } = await team()
+    const { offset, msgId } = await client.put(name, Buffer.alloc(50 * KB))
+    await limit({ readBytesPerSecond: 100 })
+    const fields = { offset, msgId, group: name, consumerGroup: name, clientId: 'c', delayLevel: 0 }
+    t.not((await client.invoke(code, fields)).code, FLOW_CONTROL)
+    t.equal((await client.invoke(code, fields)).code, FLOW_CONTROL)
+  }
+})

@@ -140,6 +140,7 @@ const consumeDirectly: Handler<MetadataContext> = {
       redeliveryNeeds(group, topic)
     )
     if (rejection !== null) return rejection
+    broker.quotas.of(caller.account)?.read(body.length)
     return await relayToConsumer(
       { group, clientId },
       {

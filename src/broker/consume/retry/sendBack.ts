@@ -101,6 +101,7 @@ export function consumerSendBack(validator: SendValidator): Handler<ConsumeConte
       const needsOf = (topic: string) => redeliveryNeeds(groupName, topic)
       const rejection = await messageRejection(bytes, sender, broker, needsOf)
       if (rejection !== null) return rejection
+      broker.quotas.of(caller.account)?.read(bytes.length)
       const failure = failureIn(fields)
       if (!keepsOrigin(message, sender, broker))
         message.properties.delete(MessageProperty.RETRY_TOPIC)

@@ -15,8 +15,13 @@ import type { CoreContext } from '../context.ts'
 import type { Handler, HandlerResult } from '../handler.ts'
 import type { AccountUsage, QuotaRejection } from './accountUsage.ts'
 
-/** Requests whose response bodies count as read. Pulls and pops count theirs themselves. */
+/**
+ * Requests whose response bodies count as read. The first two count the message that they read
+ * themselves, like pulls and pops.
+ */
 const READING: ReadonlySet<number> = new Set([
+  RequestCode.CONSUMER_SEND_MSG_BACK,
+  RequestCode.CONSUME_MESSAGE_DIRECTLY,
   RequestCode.PEEK_MESSAGE,
   RequestCode.QUERY_MESSAGE,
   RequestCode.VIEW_MESSAGE_BY_ID,
