@@ -124,3 +124,15 @@ t.test('a message that is sent back, or consumed directly, counts as read', asyn
     t.equal((await client.invoke(code, fields)).code, FLOW_CONTROL)
   }
 })
+
+t.test('a resent message counts as sent', async t => {
+  const { name, client, popper, limit } = await team()
+  await client.put(name, 'first')
+  await popper.popped(name, { group: name, order: true })
+  await limit({ sendBytesPerSecond: 100 })
+  const properties = 'KEYS\u0001k\u0002'
+  const fields = { topic: name, group: name, properties, flag: 0, sysFlag: 0, bornTimestamp: 0 }
+  const resend = async () =>
+    (await client.invoke(JobRequestCode.RESEND_MESSAGE, fields, Buffer.alloc(50 * KB))).code
+  t.same([await resend(), await resend()], [SUCCESS, FLOW_CONTROL])
+})

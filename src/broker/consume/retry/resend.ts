@@ -1,3 +1,4 @@
+import { pause } from '../../../platform/index.ts'
 import {
   decodeProperties,
   decodeStoredMessage,
@@ -39,7 +40,7 @@ const DISPATCH_NAME = `${MessageProperty.INNER_MULTI_DISPATCH}\u0001`
 export const resendMessage: Handler<ConsumeContext> = {
   code: JobRequestCode.RESEND_MESSAGE,
   needsLeader: true,
-  async handle({ extFields: fields, body }, _caller, broker) {
+  async handle({ extFields: fields, body }, caller, broker) {
     const name = requiredText(fields, 'topic')
     const group = requiredText(fields, 'group')
     const topic = broker.topics.find(name)
@@ -60,11 +61,16 @@ export const resendMessage: Handler<ConsumeContext> = {
       return response(ResponseCode.MESSAGE_ILLEGAL, `the body needs 1 to ${maxMessageSize} bytes`)
     if (text.length > PROPERTIES_BYTES_MAX - ADDED_BYTES)
       return response(ResponseCode.MESSAGE_ILLEGAL, 'the properties are too long')
-    const overQuota = broker.quotas.retryRejection(group, name, body.length + text.length)
+    const bytes = body.length + text.length
+    const usage = broker.quotas.of(caller.account)
+    const overQuota = usage?.sendRejection() ?? broker.quotas.retryRejection(group, name, bytes)
     if (overQuota !== null) return quotaResponse(overQuota)
+    const delayMs = usage?.sent(1, bytes) ?? 0
     const store = (lightQueue?: string) =>
       storeCopy({ topic, group, fields, body, properties, lightQueue }, broker)
-    return (await mode.resend({ topic: name, group, properties, store })) ?? done(true)
+    const result = await mode.resend({ topic: name, group, properties, store })
+    if (delayMs > 0) await pause(broker.platform.clock, delayMs)
+    return result ?? done(true)
   }
 }
 
