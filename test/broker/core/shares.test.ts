@@ -91,7 +91,7 @@ t.test("one account's subscriptions to missing topics leave capacity for others"
 t.test('an account that outruns the disks is rejected as busy before others', async t => {
   const body = Buffer.alloc(2 * 1_048_576)
   // Each send seems to wait behind this many bytes, so it stays uncommitted.
-  const restore = t.intercept(broker.store, 'pendingBytes', { value: 40 * 1_048_576 }).restore
+  const restore = t.intercept(broker.store, 'pendingBytes', { value: 60 * 1_048_576 }).restore
   let stored = 0
   while (stored < 20 && (await shop.send('Orders', body)).code === ResponseCode.SUCCESS) stored++
   t.equal(stored, 8)
@@ -100,9 +100,17 @@ t.test('an account that outruns the disks is rejected as busy before others', as
   await shop.put('Orders', body)
 })
 
+t.test('a single account may keep up to three quarters of the limit uncommitted', async t => {
+  const body = Buffer.alloc(2 * 1_048_576)
+  const { restore } = t.intercept(broker.store, 'pendingBytes', { value: 40 * 1_048_576 })
+  for (let i = 0; i < 10; i++) t.equal((await shop.send('Orders', body)).code, ResponseCode.SUCCESS)
+  restore()
+  await shop.put('Orders', 'ends the congestion')
+})
+
 t.test("an account's committed sends do not count, however long others congest", async t => {
   const body = Buffer.alloc(2 * 1_048_576)
-  t.intercept(broker.store, 'pendingSends', { value: 5_001 })
+  t.intercept(broker.store, 'pendingSends', { value: 9_000 })
   for (let i = 0; i < 10; i++)
     t.equal((await bank.send('Payments', body)).code, ResponseCode.SUCCESS)
 })

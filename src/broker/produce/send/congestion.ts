@@ -26,7 +26,7 @@ interface Counted {
 export class Congestion {
   readonly #store: Needs
   readonly #limit: FairLimit
-  /** Uncommitted bytes by account, of sends since the lower half became full. */
+  /** Bytes by account of the sends in the upper half. */
   #admitted = new QuotaUsage()
   /** Those sends, oldest first. */
   #counted: Counted[] = []
@@ -44,7 +44,7 @@ export class Congestion {
   /** Returns whether the account may append a send of this size, and counts it if so. */
   admits(account: string, bytes: number): boolean {
     if (!this.#isCongested()) return true
-    this.#releaseCommitted()
+    this.#release()
     const weight = Math.max(bytes, SEND_BYTES_MIN)
     if (!this.#limit.admits(account, weight)) return false
     const { raft, pendingBytes } = this.#store
@@ -55,18 +55,25 @@ export class Congestion {
   }
 
   #usage(): QuotaUsage {
-    if (this.#isCongested()) this.#releaseCommitted()
+    if (this.#isCongested()) this.#release()
     return this.#admitted
   }
 
-  /** Writes that are not counted here, such as those of gateways, can prolong a congestion. */
-  #releaseCommitted(): void {
-    const { committedPosition } = this.#store.raft.log
-    const counted = this.#counted
-    let done = 0
-    for (; done < counted.length && counted[done]!.endPosition <= committedPosition; done++)
-      this.#admitted.remove(counted[done]!.account, counted[done]!.weight)
-    if (done > 0) counted.splice(0, done)
+  /**
+   * Drops the sends that have left the upper half. They move down as older ones are committed, or
+   * are committed themselves while uncounted writes, such as a gateway's, prolong the congestion.
+   */
+  #release(): void {
+    const { raft, pendingBytes, pendingSends } = this.#store
+    const upperBytes = Math.max(pendingBytes, pendingSends * SEND_BYTES_MIN) - PENDING_BYTES_MAX / 2
+    let released = 0
+    for (const { account, weight, endPosition } of this.#counted) {
+      if (endPosition > raft.log.committedPosition && this.#admitted.total - weight < upperBytes)
+        break
+      this.#admitted.remove(account, weight)
+      released++
+    }
+    if (released > 0) this.#counted.splice(0, released)
   }
 
   /** Also resets the counts when the congestion has ended. */
