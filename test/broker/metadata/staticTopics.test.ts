@@ -7,6 +7,7 @@ import { pause } from '../../../src/platform/index.ts'
 import {
   decodeStoredMessages,
   MessageSysFlag,
+  ON_BEHALF_OF,
   PullSysFlag,
   parseOffsetMessageId,
   QueryAssignmentRequestBody,
@@ -191,6 +192,35 @@ t.test('offsets go on where a queue moved', async t => {
   t.match(progress, /^Offsets +__syslo__global__ +0 +5 +4 +1 /m)
   t.match(progress, /Diff Total: 1$/m, 'the group has left the old part')
   t.match(await mqadmin(t, a, 'topicStatus -t Offsets'), /^__syslo__global__ +0 +0 +5 /m)
+})
+
+t.test("a read of an old segment counts for the client's account, and no other", async t => {
+  const { a, b } = await twoGroups(t)
+  t.testdir()
+  await mqadmin(t, a, 'updateStaticTopic -b a -t Billed -qn 1')
+  await newClient(t, a.leader()).send('Billed', 'old')
+  await mqadmin(t, a, 'remappingStaticTopic -b b -t Billed')
+  const broker = b.leader()
+  const client = newClient(t, broker)
+  t.capture(broker.gate, 'quotaAccountOf', () => 'shop')
+  const calls = t.capture(broker.otherGroups, 'invoke', broker.otherGroups.invoke)
+  const queue = { consumerGroup: 'G', topic: 'Billed', queueId: 0, [ON_BEHALF_OF]: 'bank' }
+  const pulled = await client.invoke(RequestCode.PULL_MESSAGE, {
+    ...queue,
+    queueOffset: 0,
+    maxMsgNums: 1,
+    sysFlag: PullSysFlag.subscription,
+    subscription: '*',
+    subVersion: 0,
+    commitOffset: 0,
+    suspendTimeoutMillis: 0
+  })
+  t.strictSame(bodiesOf(pulled), ['old'])
+  await client.invoke(RequestCode.GET_MIN_OFFSET, queue)
+  t.strictSame(
+    calls().map(({ args: [, command] }) => command.extFields?.[ON_BEHALF_OF]),
+    ['shop', undefined]
+  )
 })
 
 t.test('brokers that share the queues expose the logical ones', async t => {

@@ -1,6 +1,7 @@
 import { reasonOf } from '../../../platform/index.ts'
 import {
   CommandFlag,
+  ON_BEHALF_OF,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
@@ -57,7 +58,9 @@ export async function querySegment(
   fields: Readonly<Record<string, number | boolean | string>>,
   broker: Pick<MetadataContext, 'otherGroups'>
 ): Promise<RemotingCommand> {
-  const extFields = { ...command.extFields, ...textsOf({ ...fields, queueId, lo: false }), bname }
+  // This broker signs the request, so the other group would believe any account that it names.
+  const { [ON_BEHALF_OF]: _, ...original } = command.extFields ?? {}
+  const extFields = { ...original, ...textsOf({ ...fields, queueId, lo: false }), bname }
   const flag = command.flag & ~CommandFlag.oneway
   const response = await broker.otherGroups.invoke(
     bname,

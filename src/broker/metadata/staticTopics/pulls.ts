@@ -1,6 +1,7 @@
 import {
   hasLogicalOffset,
   logicalOffset,
+  ON_BEHALF_OF,
   optionalLong,
   type PullHeader,
   PullSysFlag,
@@ -65,7 +66,7 @@ export class StaticPulls {
     const isLocalCommit =
       segmentAt(segments, header.commitOffset) === segment &&
       this.#broker.offsets.known(header.consumerGroup, header.topic, segment.queueId) >= 0
-    if (segment.bname !== brokerName) return this.#readRemote(request, header, part, offset)
+    if (segment.bname !== brokerName) return this.#readRemote(request, header, caller, part, offset)
     if (nextOffset !== null) header.sysFlag &= ~PullSysFlag.suspend
     if (isLocalCommit) header.commitOffset = segmentOffset(segment, header.commitOffset)
     else header.sysFlag &= ~PullSysFlag.commitOffset
@@ -93,13 +94,19 @@ export class StaticPulls {
   async #readRemote(
     request: RemotingCommand,
     { sysFlag, suspendTimeoutMillis }: PullHeader,
+    { account }: Caller,
     part: QueuePart,
     offset: number
   ): Promise<RemotingCommand | null> {
     const holds = part.nextOffset === null && (sysFlag & PullSysFlag.suspend) !== 0
     const holdMs = holds ? Math.min(suspendTimeoutMillis, HOLD_MS_MAX) : 0
     const kept = sysFlag & ~(PullSysFlag.commitOffset | (holds ? 0 : PullSysFlag.suspend))
-    const fields = { queueOffset: offset, sysFlag: kept, suspendTimeoutMillis: holdMs }
+    const fields = {
+      queueOffset: offset,
+      sysFlag: kept,
+      suspendTimeoutMillis: holdMs,
+      ...(account === '' ? {} : { [ON_BEHALF_OF]: account })
+    }
     const response = await querySegment(request, part.segment, fields, this.#broker)
     const nextBeginOffset = optionalLong(response.extFields, 'nextBeginOffset')
     // Rejections have no positions.
