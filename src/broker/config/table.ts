@@ -42,13 +42,15 @@ const PLAIN_TEXTS: readonly string[] = ['deleteWhen', 'messageDelayLevel', 'pref
 /** Other keys that decide who may connect, and where. */
 const EXPOSING =
   /Port$|^raft|^enableDLeger|^broker(Id|Role)$|^metricsExporterType$|tls|proxyProtocol/i
+/** Keys that protect accounts from each other, and from clients without an account. */
+const ISOLATING = /^protectUnconsumedMessages$|anonymous/i
 
 /** Returns whether only a super user may change a key. A new text key needs one by default. */
 export function needsSuperUser(name: string): boolean {
   const spec = specs.get(name)
   if (spec === undefined) return false
   if (spec.type === 'string') return !PLAIN_TEXTS.includes(name)
-  return name in authKeys || EXPOSING.test(name)
+  return name in authKeys || EXPOSING.test(name) || ISOLATING.test(name)
 }
 
 export function defaultValues(): ConfigValues {
