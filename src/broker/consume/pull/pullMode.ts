@@ -1,12 +1,15 @@
 import {
   request as clientRequest,
+  decodeStoredMessage,
   LanguageCode,
+  MessageProperty,
   type RemotingCommand,
   RequestCode,
   ResetOffsetBody,
   ResetOffsetBodyForC,
   ResponseCode,
   response,
+  retryTopic,
   type StoredMessage,
   Version,
   versionName
@@ -50,6 +53,17 @@ export class PullMode extends QueueProgress {
 
   /** Only orderly consumers retry in place, and only they know of it. */
   async failed(topic: string, group: string): Promise<BlockingFailure[]> {
+    const failed = await this.#failedIn(topic, group)
+    // Resent dead letters of all the group's topics share its retry topic.
+    for (const resent of await this.#failedIn(retryTopic(group), group)) {
+      const bytes = await this.broker.store.lookups.messageAtOrThrow(resent.position)
+      const properties = bytes === null ? null : decodeStoredMessage(bytes).properties
+      if (properties?.get(MessageProperty.RETRY_TOPIC) === topic) failed.push(resent)
+    }
+    return failed
+  }
+
+  async #failedIn(topic: string, group: string): Promise<BlockingFailure[]> {
     if (!this.#isOrderly(topic, group)) return []
     const { lookups, storeClock } = this.broker.store
     const known = await queryPrefetched(this.broker, { group, topic })
@@ -62,8 +76,8 @@ export class PullMode extends QueueProgress {
     return failed
   }
 
-  async retryNow(topic: string, group: string, message: StoredMessage): Promise<boolean> {
-    if (!this.#isOrderly(topic, group)) return false
+  async retryNow(_topic: string, group: string, message: StoredMessage): Promise<boolean> {
+    if (!this.#isOrderly(message.topic, group)) return false
     const at = queuePositionOf(message, group)
     const known = await queryPrefetched(this.broker, { ...at, messages: [at], retryNow: true })
     return (known?.retries ?? []).some(

@@ -7,6 +7,7 @@ import {
   JobRequestCode,
   offsetIdOf,
   optionalText,
+  popRetryTopics,
   type RemotingCommand,
   ResponseCode,
   requiredText,
@@ -282,14 +283,26 @@ export class CancelService implements Feature<ScheduleContext> {
     const groups = new Set([...consumersOf(store, topic), ...connected, ...withoutOffsets])
     let ended = 0
     // Retries in place come first, or a message that is delivered here could be retried too.
-    for (const copy of await findCopies(store, topic, selection))
-      for (const group of groups)
+    const originals = await findCopies(store, topic, selection)
+    for (const group of groups)
+      for (const copy of [...originals, ...(await this.#resentCopies(selection, group))])
         if (
           mayRetry({ ...copy, group }) &&
           (await this.#deliveries.forGroup(topic, group).retryNow?.(topic, group, copy.stored))
         )
           ended += 1
     return ended + (await this.#end(selection, isChosen, 'deliver')).ended
+  }
+
+  /** Resolves to a group's resent dead letters, which it may retry in place like the originals. */
+  async #resentCopies(selection: Selection, group: string): Promise<Copy[]> {
+    const { store } = this.#broker
+    const isResent = ({ stored }: Copy): boolean => stored.reconsumeTimes === 0
+    const copies: Copy[] = []
+    for (const where of new Set([retryTopic(group), ...popRetryTopics(selection.topic, group)]))
+      if (store.queues.queueIds(where).length > 0)
+        copies.push(...(await findCopies(store, where, selection, isResent)))
+    return copies
   }
 
   async #changeRetry(request: RemotingCommand, caller: Caller): Promise<RemotingCommand> {
