@@ -187,7 +187,7 @@ export class OrderlyService implements ConsumeService {
       const message = { ...delivered, reconsumeTimes: delivered.reconsumeTimes + 1 }
       const isDeadLettered =
         (isDead || message.reconsumeTimes > maxReconsumeTimes) &&
-        (await sendBack(this.#group, this.#sender, message, {
+        (await sendBack(this.#group, this.#sender, delivered, {
           delayLevel: -1,
           retryAfterMs: null,
           failure: failure ?? boundedFailure('it failed too often')

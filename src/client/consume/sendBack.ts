@@ -138,6 +138,7 @@ async function requestSendBack(
         maxReconsumeTimes: options.maxReconsumeTimes,
         ...failure,
         extraInfo: message.handle,
+        reconsumeTimes: message.reconsumeTimes,
         bname: brokerName
       },
       { timeoutMs: SEND_BACK_TIMEOUT_MS }

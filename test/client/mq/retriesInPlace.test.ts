@@ -36,6 +36,7 @@ t.test('retries in place', async t => {
         await reach('retrying')
         await mq.deliverNow(topic, { messageId })
         await reach('dead')
+        t.match(await mq.state(topic, messageId), { failures: 2 }, 'each failure counts once')
         const letter = await eventually(async () => (await mq.deadLetters(group).next()).value)
         await letter.resend()
         await reach('retrying')

@@ -46,6 +46,9 @@ import {
 import { messageRejection } from '../../security/auth/index.ts'
 import type { ConsumeContext } from '../context.ts'
 
+/** The copy counts one more failure, which must fit into its 32-bit field. */
+const RECONSUME_TIMES_MAX = 2 ** 31 - 2
+
 /** The delay level of the first retry, 10 s (RocketMQ's `AbstractSendMessageProcessor`). */
 const FIRST_RETRY_LEVEL = 3
 
@@ -63,8 +66,9 @@ interface SendBack {
 
 /**
  * CONSUMER_SEND_MSG_BACK (36): stores a failed message for a later redelivery, or in the dead
- * letter queue. Three fields are extensions: `reason` and `stack`, which the copy keeps, and
- * `extraInfo`, the receipt handle of a popped message.
+ * letter queue. Four fields are extensions: `reason` and `stack`, which the copy keeps,
+ * `extraInfo`, the receipt handle of a popped message, and `reconsumeTimes`, which includes the
+ * retries in place that the stored message does not count.
  */
 export function consumerSendBack(validator: SendValidator): Handler<ConsumeContext> {
   return {
@@ -111,10 +115,12 @@ export function consumerSendBack(validator: SendValidator): Handler<ConsumeConte
         message.properties.set(MessageProperty.RETRY_TOPIC, origin)
       const requested =
         request.version >= Version.V3_4_9 ? optionalInt(fields, 'maxReconsumeTimes') : null
+      const retried = Math.min(optionalInt(fields, 'reconsumeTimes') ?? 0, RECONSUME_TIMES_MAX)
       const back: SendBack = {
         group,
         bytes,
-        message,
+        message:
+          retried > message.reconsumeTimes ? { ...message, reconsumeTimes: retried } : message,
         delayLevel,
         failure,
         maxReconsumeTimes: retriesOf({ retryMaxTimes: requested ?? group.retryMaxTimes }),
