@@ -294,6 +294,27 @@ t.test("the console shows a message's outcome, and can act on it", async t => {
       await second.reach(group, 'consumed')
     })
 
+  await t.test('a resent dead letter that blocks its key again is retried and skipped', async t => {
+    const [topic, group] = ['Again', 'again']
+    await admin.createTopic('C', topic, { queues: 1, attributes: { 'order.by': 'KEY' } })
+    await mq.send(topic, 1, { shardingKey: 'a', keys: 'again-1' })
+    const got = new Collector<unknown>()
+    await using _ = await mq.consume(topic, { group, backoff: HOUR_MS }, value => {
+      got.add(value)
+      throw got.items.length === 1 ? new DeadLetter('no stock') : new Error('still no stock')
+    })
+    const order = new Order(console, 'again-1')
+    await order.reach(group, 'dead')
+    await routed('%DLQ%again')
+    t.equal(await order.act('resendMessage', group), 200)
+    await order.reach(group, 'retry')
+    t.equal(await order.act('retryMessage', group), 200)
+    await got.reach(3)
+    await order.reach(group, 'retry')
+    t.equal(await order.act('skipMessage', group), 200)
+    await order.reach(group, 'dead')
+  })
+
   await t.test('a retry at another broker group is found', async t => {
     const second = await startCluster(t, 1, { namesrvAddr: nameServer, brokerName: 'b2' })
     const other = new PopClient(t, (await second.settled()).address)

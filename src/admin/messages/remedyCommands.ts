@@ -1,7 +1,7 @@
 /** Commands that retry, skip or resend one message for one group, in any consumption mode. */
 import type { Admin } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
-import { currentCopy, type LocatedCopy } from '../../protocol/index.ts'
+import { currentCopy, type LocatedCopy, poppedTopicOf } from '../../protocol/index.ts'
 import { type Command, type CommandContext, CommandError, required, value } from '../cli/command.ts'
 import { availableActions, trackMessage } from './clusterTrack.ts'
 import { commitResolved } from './resolvedLetters.ts'
@@ -120,7 +120,9 @@ function assertChanged(isChanged: boolean): void {
 }
 
 async function changeKey(admin: Admin, copy: LocatedCopy, action: 'RETRY' | 'SKIP'): Promise<void> {
-  const { address, group, topic, key } = copy
+  const { address, group, key } = copy
+  // A resent dead letter is stored in the group's retry topic.
+  const topic = poppedTopicOf(copy.topic, group)
   assertChanged(await admin.offsets.changeKey(address, { group, topic, key, action }))
 }
 
