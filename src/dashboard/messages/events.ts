@@ -1,7 +1,7 @@
 /** The events of a message's trace. */
 import { z } from 'zod'
 import type { ClusterTrack, LocatedCopy } from '../../admin/index.ts'
-import { dlqTopic, RETRY_PREFIX, type TrackedEvent } from '../../protocol/index.ts'
+import { dlqTopic, type TrackedEvent } from '../../protocol/index.ts'
 
 export const eventRow = z.object({
   kind: z.enum([
@@ -38,17 +38,14 @@ export function eventsOf({ copies, events }: ClusterTrack, outcomes: readonly Ou
   return [...timed, ...outcomes.flatMap(outcome => ofOutcome(outcome, timed))]
 }
 
-/** Retries count at least one failure, and wait before they reach a retry topic. */
-export function isResent({ topic, retries, isRateLimited }: LocatedCopy): boolean {
-  return topic.startsWith(RETRY_PREFIX) && retries === 0 && !isRateLimited
-}
-
 function ofCopies(copies: readonly LocatedCopy[]): Event[] {
   const original = copies.find(({ state }) => state === 'STORED')
   const events: Event[] = []
   const last = new Map<string, { event: Event; topic: string }>()
   for (const copy of copies) {
-    const { group, topic, retries: retry, reason, id, storeTimestamp: atMs } = copy
+    const { group, topic, id, storeTimestamp: atMs } = copy
+    // A copy that is retried in place shows its failures since it was resent.
+    const [retry, reason] = copy.isResent ? [0, ''] : [copy.retries, copy.reason]
     if (group !== '' && (id === original?.id || copy.isRateLimited)) continue
     const kind = kindOf(copy)
     const before = last.get(group)
@@ -56,7 +53,7 @@ function ofCopies(copies: readonly LocatedCopy[]): Event[] {
     const isMoved =
       kind === 'accepted' ||
       kind === 'failed' ||
-      (isResent(copy) && before?.event.kind === kind && before.topic !== topic)
+      (copy.isResent && before?.event.kind === kind && before.topic !== topic)
     if (isMoved && before?.event.retry === retry) continue
     const event = { kind, atMs, group, retry, reason, id }
     last.set(group, { event, topic })
@@ -68,7 +65,7 @@ function ofCopies(copies: readonly LocatedCopy[]): Event[] {
 function kindOf(copy: LocatedCopy): Event['kind'] {
   if (copy.group === '') return copy.state === 'STORED' ? 'stored' : 'accepted'
   if (copy.topic === dlqTopic(copy.group)) return 'dead'
-  if (isResent(copy)) return copy.isCorrected ? 'corrected' : 'resent'
+  if (copy.isResent) return copy.isCorrected ? 'corrected' : 'resent'
   return 'failed'
 }
 

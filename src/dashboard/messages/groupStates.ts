@@ -15,7 +15,7 @@ import {
 import { DETAILED_STATES, type DetailedState, trackedStateOf } from '../../client/parts.ts'
 import { dlqTopic, isGroupTopic, ResponseCode, type TrackedGroup } from '../../protocol/index.ts'
 import type { ClusterSource } from '../source.ts'
-import { type Event, eventsOf, isResent } from './events.ts'
+import { type Event, eventsOf } from './events.ts'
 
 export type State = DetailedState
 
@@ -118,7 +118,7 @@ function groupStateOf(
   const tracked = trackedStateOf(found, name, report)
   if (tracked === null) return null
   const { copy, ...known } = tracked
-  const resent = found.copies.findLast(each => each.group === name && isResent(each))
+  const resent = found.copies.findLast(each => each.group === name && each.isResent)
   return {
     name,
     ...known,

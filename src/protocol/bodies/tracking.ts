@@ -134,6 +134,8 @@ const copyFields = {
   stack: text(),
   /** Whether it waits for a rate limit, not after a failure. */
   isRateLimited: boolean(),
+  /** Whether it was resent, with a fresh retry count. */
+  isResent: boolean(),
   /** Whether it has the property BODY_CORRECTED. */
   isCorrected: boolean()
 }

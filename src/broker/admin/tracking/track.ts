@@ -11,6 +11,7 @@ import {
   optionalText,
   popRetryTopics,
   RATE_LIMITED,
+  RETRY_PREFIX,
   RETRY_REASON,
   type RemotingCommand,
   ResponseCode,
@@ -185,6 +186,7 @@ function entryOf(copy: Copy, group: string): MessageCopy {
   const propertyOf = (name: string): string =>
     copy.group === '' ? '' : (copy.properties.get(name) ?? '')
   const isDead = copy.target === dlqTopic(group)
+  const isRateLimited = propertyOf(RATE_LIMITED) !== ''
   return MessageCopy.of({
     id,
     topic,
@@ -196,7 +198,9 @@ function entryOf(copy: Copy, group: string): MessageCopy {
     retries: copy.reconsumeTimes,
     reason: (isDead ? propertyOf(DEAD_LETTER_REASON) : '') || propertyOf(RETRY_REASON),
     stack: propertyOf(FAILURE_STACK),
-    isRateLimited: propertyOf(RATE_LIMITED) !== '',
+    isRateLimited,
+    // Retries count at least one failure, and wait before they reach a retry topic.
+    isResent: topic.startsWith(RETRY_PREFIX) && copy.reconsumeTimes === 0 && !isRateLimited,
     isCorrected: propertyOf(BODY_CORRECTED) !== ''
   })
 }
