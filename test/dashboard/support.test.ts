@@ -92,6 +92,7 @@ t.test('the console shows what needs a person, and resolves it exactly once', as
     await act('discardDeadLetters', of(2))
     t.match(await findings('deadLetters'), [{ subject: 'billing', count: 4 }])
     t.match(await console.text('/'), 'Unresolved dead letters of billing: 4')
+    t.match(await mq.counts('Orders', 'billing'), { dead: 4 })
     t.strictSame(
       (await list()).rows.map(row => row.isDiscarded),
       [false, false, false, true, false]

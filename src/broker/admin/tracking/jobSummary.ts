@@ -23,6 +23,7 @@ import type { Handler } from '../../core/handler.ts'
 import { Yielder } from '../../core/largeResponses.ts'
 import { queryPrefetched } from '../../metadata/clients/prefetched.ts'
 import { CopyReader } from './copies.ts'
+import { countDeadLetters } from './openMessages.ts'
 import type { PendingIndex } from './pendingIndex.ts'
 
 /** Maximum number of messages inspected per delay level and among timer messages. */
@@ -120,7 +121,7 @@ async function countQueued(
     summary.waiting += open - running - (await countCancelled(topic, firstUnconsumed, broker))
   }
   summary.waiting = Math.max(0, summary.waiting)
-  summary.dead += unconsumed(dlqTopic(group))
+  summary.dead += (await countDeadLetters(store, dlqTopic(group), yielder)).deadLetters
 }
 
 /** Counts the cancelled messages that the group has not passed. They stay in their queues. */

@@ -65,7 +65,8 @@ export function openMessages(pops: Pops, index: PendingIndex): Handler<ConsumeCo
   }
 }
 
-async function countDeadLetters(
+/** Counts the dead letters after the group's offset: unresolved ones, and the others. */
+export async function countDeadLetters(
   { tables, queues, lookups }: Store,
   topic: string,
   yielder: Yielder
