@@ -116,7 +116,7 @@ t.test('messages are found, followed, consumed again, and brought back', inBrows
   })
   t.equal(await page.getByLabel('Text in the body').isVisible(), false)
   const letters = await console.json<DeadLetters>('/dead-letters/billing')
-  t.match(letters, { letters: 3, waiting: 3 }, 'a single one does not count as all up to it')
+  t.match(letters, { letters: 3, waiting: 2 }, 'a single one does not count as all up to it')
   const all = await console.post('resendDeadLetters', { group: 'billing' })
   t.match(await all.json(), { output: 'resent: 2' }, 'the single one is not sent twice')
   await got.reach(3)

@@ -102,7 +102,8 @@ t.test('the console shows what needs a person, and resolves it exactly once', as
       'dead',
       'discarded'
     ])
-    await act('resendDeadLetters', of(4))
+    await act('resendMessage', { id: rows[1]!.id, group: 'billing' })
+    t.match(await findings('deadLetters'), [{ count: 3 }], 'a resent one is resolved')
     t.match(
       await (await console.post('resendDeadLetters?preview=1', of(4))).text(),
       'already resent'
@@ -113,7 +114,7 @@ t.test('the console shows what needs a person, and resolves it exactly once', as
       values.push(letter.value)
       if (values.length <= 2) await letter.resend()
     }
-    t.strictSame(values.slice(0, 2), [1, 3], 'applications skip a discarded one')
+    t.strictSame(values, [1, 3, 5], 'applications skip a discarded and a resent one')
     const queue = { topic: '%DLQ%billing', brokerName: rows[0]!.broker, queueId: 0 }
     await eventually(
       () => cluster.admin.offsets.get('billing', queue),

@@ -77,7 +77,7 @@ export const resendMessage: Command = {
       const text = `its retry is dropped, so resend it again: ${reasonOf(error)}`
       throw new CommandError(text, { cause: error })
     }
-    if (copy.state === 'DEAD') await commitResolved(context, group)
+    if (copy.state === 'DEAD') await commitResolved(context, group, copy)
     context.print('Message %s is resent to %s%n', uniqueKey, group)
   }
 }

@@ -1,11 +1,5 @@
 import { type Command, CommandError, required, value } from '../cli/command.ts'
-import {
-  commitResolved,
-  deadLetterById,
-  identityOf,
-  leaderOf,
-  resentMsOf
-} from './resolvedLetters.ts'
+import { commitResolved, identityOf, resentMsOf } from './resolvedLetters.ts'
 
 export const resendDeadLetters: Command = {
   name: 'resendDeadLetters',
@@ -27,8 +21,7 @@ export const resendDeadLetters: Command = {
         all: isSingle
       })) {
         if (isSingle && !requestedIds.delete(message.offsetMessageId)) continue
-        // Brokers store a single offset, so resent dead letters that follow an unresolved one still
-        // count as unresolved.
+        // Other tools do not resolve the dead letters that they resend.
         if (!isSingle && (await resentMsOf(admin, group, identityOf(message))) > 0) {
           await discard()
           continue
@@ -39,14 +32,6 @@ export const resendDeadLetters: Command = {
       }
     } finally {
       await client.close()
-    }
-    // The client omits those that were discarded individually.
-    for (const id of requestedIds) {
-      const deadLetter = await deadLetterById(admin, group, id).catch(() => null)
-      if (deadLetter === null) continue
-      await admin.tracking.resend(await leaderOf(admin, deadLetter), group, deadLetter, null)
-      requestedIds.delete(id)
-      resent += 1
     }
     if (isSingle) await commitResolved(context, group)
     context.print('Dead letters resent: %d%n', resent)

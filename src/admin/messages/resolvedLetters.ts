@@ -10,6 +10,7 @@ import {
 import { reasonOf } from '../../platform/index.ts'
 import {
   dlqTopic,
+  type LocatedCopy,
   poppedTopicOf,
   popRetryTopics,
   ResponseCode,
@@ -56,12 +57,24 @@ export async function leaderOf(admin: Admin, message: ReceivedMessage): Promise<
 /**
  * Advances the group's offsets to its first unresolved dead letters, also past those that were
  * resolved earlier while another one preceded them. Only warns of a failure: an operator
- * who repeated the command would deliver its messages twice.
+ * who repeated the command would deliver its messages twice. `resent` is resolved even if it
+ * follows an unresolved dead letter.
  */
-export async function commitResolved(context: CommandContext, group: string): Promise<void> {
-  await advanceOffsets(context.admin, group).catch((error: unknown) =>
+export async function commitResolved(
+  context: CommandContext,
+  group: string,
+  resent?: LocatedCopy
+): Promise<void> {
+  const { admin } = context
+  try {
+    await advanceOffsets(admin, group)
+    if (resent === undefined) return
+    const { address, brokerName, topic, queueId, queueOffset, position } = resent
+    const committed = (await admin.offsets.get(group, { topic, brokerName, queueId })) ?? 0
+    if (committed <= queueOffset) await admin.tracking.discard(address, group, [position])
+  } catch (error) {
     context.warn(`resolved dead letters may still count as unresolved: ${reasonOf(error)}`)
-  )
+  }
 }
 
 async function advanceOffsets(admin: Admin, group: string): Promise<void> {

@@ -1,6 +1,7 @@
 import {
   BODY_CORRECTED,
   DEAD_LETTER_REASON,
+  DISCARD_DEAD_LETTERS,
   dlqTopic,
   FAILURE_STACK,
   JobRequestCode,
@@ -16,7 +17,7 @@ import { ClientInstance } from '../cluster/instance.ts'
 import { type MessageQueue, queueKey } from '../cluster/queue.ts'
 import { subscribeQueues } from '../cluster/route.ts'
 import { retryCopy } from '../consume/sendBack.ts'
-import { badArgument, isRejection } from '../errors.ts'
+import { badArgument, ClientError, isRejection } from '../errors.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 import type { ResolvedOptions } from '../options.ts'
 import { commitOffset, queryBoundaryOffset, queryOffset } from '../read/offsets.ts'
@@ -38,10 +39,7 @@ const UNKNOWN_REQUEST = [ResponseCode.REQUEST_CODE_NOT_SUPPORTED, ResponseCode.N
 
 /** Options of `deadLetters`. */
 export interface DeadLetterOptions {
-  /**
-   * Whether to include dead letters that were already resent or discarded, except those that an
-   * operator has discarded individually. Default false.
-   */
+  /** Whether to include dead letters that were already resent or discarded. Default false. */
   readonly all?: boolean
 }
 
@@ -54,8 +52,8 @@ export interface DeadLetterMessage {
   readonly stack: string | null
   /**
    * Redelivers the message to this group only, with a fresh retry count. `deadLetters` omits it
-   * from now on. Other processes omit it once all earlier dead letters were resent or discarded,
-   * because brokers store one offset per queue.
+   * from now on. With RocketMQ's brokers, which store only one offset per queue, other processes
+   * omit it once all earlier dead letters were resent or discarded.
    *
    * @throws {@link ClientError} `NO_ROUTE`, `MOVED` or `CLOSED`; `NO_NAME_SERVER` or `NO_LEADER` if
    *   no broker can be found; `REFUSED` if the broker rejects the request; `CONNECTION` or
@@ -208,7 +206,8 @@ export class DeadLetters {
             queue,
             offset,
             maxMessages: MESSAGES_PER_PULL,
-            subscription
+            subscription,
+            includeResolved: all
           })
         )
         const startOffset = offset
@@ -266,7 +265,8 @@ export class DeadLetters {
   }
 
   /** Commits the offset up to which all of the group's dead letters are resolved. */
-  async #markResolved(group: string, { queue, queueOffset }: ReceivedMessage): Promise<void> {
+  async #markResolved(group: string, message: ReceivedMessage): Promise<void> {
+    const { queue, queueOffset } = message
     const resolved = this.#resolved.get(queueKey(queue))!
     if (queueOffset < resolved.before) return
     resolved.ahead.add(queueOffset)
@@ -277,10 +277,22 @@ export class DeadLetters {
       if (next === undefined) break
       resolved.before = next
     }
-    if (resolved.before === before) return
+    if (resolved.before === before) return await this.#hide(group, message)
     await this.#withRetries(queue, () =>
       commitOffset(this.#instance, group, queue, resolved.before)
     )
+  }
+
+  /** Resolves a dead letter that follows an unresolved one, which the offset cannot pass. */
+  async #hide(group: string, { queue, commitLogOffset }: ReceivedMessage): Promise<void> {
+    const fields = { group, positions: String(commitLogOffset) }
+    await this.#withRetries(queue, async () => {
+      const address = await this.#instance.leader(queue.topic, queue.brokerName)
+      await this.#instance.caller.request(address, DISCARD_DEAD_LETTERS, fields)
+    }).catch((error: unknown) => {
+      // RocketMQ's brokers do not know the request. The offset passes the dead letter later.
+      if (!(error instanceof ClientError && error.code === 'REFUSED')) throw error
+    })
   }
 
   async #resolvedOffsetsOf(

@@ -35,6 +35,8 @@ export interface PullOptions {
   readonly brokerId?: number
   /** Whether the tools' group skips cancelled messages, as all others do. Default false. */
   readonly skipCancelled?: boolean
+  /** Whether a dead letter queue also returns individually resolved messages. Default false. */
+  readonly includeResolved?: boolean
 }
 
 /** Result of one pull. */
@@ -111,6 +113,7 @@ async function pullOnce<Message>(
       sysFlag:
         PullSysFlag.subscription |
         (options.skipCancelled === true ? PullSysFlag.skipCancelled : 0) |
+        (options.includeResolved === true ? PullSysFlag.includeResolved : 0) |
         (commits ? PullSysFlag.commitOffset : 0) |
         (suspendMs > 0 ? PullSysFlag.suspend : 0),
       commitOffset: commits ? commitOffset : 0,

@@ -57,6 +57,7 @@ export async function countDeadLetters(
   const { leaderless } = await source.unhealthy()
   for (const { broker, address } of await topicConfigs(source, topic)) {
     const { offsetTable } = await source.admin.topics.stats(address, topic)
+    let afterOffset = 0
     for (const [queue, range] of offsetTable) {
       const { minOffset, maxOffset } = range
       const gaps = gapsOf(range)
@@ -64,17 +65,19 @@ export async function countDeadLetters(
       if (leaderless.includes(broker)) waiting = null
       if (waiting === null) continue
       const resent = (await source.admin.offsets.get(group, queue)) ?? 0
-      waiting += Math.max(0, gaps.count(Math.max(minOffset, resent), maxOffset))
+      afterOffset += Math.max(0, gaps.count(Math.max(minOffset, resent), maxOffset))
     }
-    if (waiting !== null)
-      waiting = Math.max(0, waiting - (await discardedAt(source, address, group)))
+    if (waiting === null) continue
+    const { deadLetters = 0, discarded = 0 } = (await openAt(source, address, group)) ?? {}
+    // These counts are cached, so the offset may have passed some of the discarded ones since.
+    waiting += Math.max(afterOffset - discarded, Math.min(afterOffset, deadLetters))
   }
   return { letters, waiting }
 }
 
-/** Counts a group's individually discarded dead letters that follow an unresolved one. */
-async function discardedAt(source: ClusterSource, broker: string, group: string): Promise<number> {
-  return (await source.open(broker))?.groups.find(({ name }) => name === group)?.discarded ?? 0
+/** `discarded` counts the individually resolved dead letters that follow an unresolved one. */
+async function openAt(source: ClusterSource, broker: string, group: string) {
+  return (await source.open(broker))?.groups.find(({ name }) => name === group)
 }
 
 /** Returns a function that resolves to whether a dead letter that was not resent is resolved. */
@@ -83,8 +86,8 @@ async function discardCheck(
   group: string
 ): Promise<(row: MessageRow) => Promise<boolean>> {
   const { admin } = source
-  const counts = (await source.brokers()).map(broker => discardedAt(source, broker, group))
-  const hasHidden = (await Promise.all(counts)).some(count => count > 0)
+  const counts = (await source.brokers()).map(broker => openAt(source, broker, group))
+  const hasHidden = (await Promise.all(counts)).some(open => (open?.discarded ?? 0) > 0)
   const { leaderless } = await source.unhealthy()
   const committed = new Map<string, number>()
   return async ({ broker: brokerName, queueId, offset }) => {

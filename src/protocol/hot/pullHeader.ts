@@ -21,7 +21,9 @@ export const PullSysFlag = {
   classFilter: 8,
   litePull: 16,
   /** A LedgerMQ extension: the tools' group skips cancelled messages, as all others do. */
-  skipCancelled: 1 << 20
+  skipCancelled: 1 << 20,
+  /** A LedgerMQ extension: a dead letter queue also returns its resolved messages. */
+  includeResolved: 1 << 21
 } as const
 
 /**

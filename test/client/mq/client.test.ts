@@ -456,11 +456,10 @@ t.test('with one broker', async t => {
     t.strictSame(await got.reach(1), ['c'])
     t.strictSame(await read(), ['a', 'b', 'd'])
     await using other = await connect(cluster.nameServer)
-    t.strictSame(
-      await read(other),
-      ['a', 'b', 'c', 'd'],
-      'an offset can only say how far all is done'
-    )
+    t.strictSame(await read(other), ['a', 'b', 'd'], 'no other program resends it again')
+    const all: unknown[] = []
+    for await (const { reason } of other.deadLetters('choosing', { all: true })) all.push(reason)
+    t.strictSame(all, ['a', 'b', 'c', 'd'])
     for await (const { reason, resend, discard } of mq.deadLetters('choosing'))
       if (reason !== 'd') await (reason === 'a' ? discard() : resend())
     t.strictSame(await got.reach(2), ['c', 'b'])

@@ -2,6 +2,7 @@ import { reasonOf } from '../../../platform/index.ts'
 import {
   COPYING_GROUP,
   CommandFlag,
+  DLQ_PREFIX,
   type Frame,
   GATEWAY_GROUP,
   OWN_LANGUAGE,
@@ -248,8 +249,9 @@ export class PullPath {
       maxMessages: pull.maxMessages,
       isBulk: pull.group === GATEWAY_GROUP,
       isPeek:
-        (pull.group === TOOLS_GROUP || pull.group === COPYING_GROUP) &&
-        (pull.sysFlag & PullSysFlag.skipCancelled) === 0,
+        pull.group === TOOLS_GROUP || pull.group === COPYING_GROUP
+          ? (pull.sysFlag & PullSysFlag.skipCancelled) === 0
+          : (pull.sysFlag & PullSysFlag.includeResolved) !== 0 && pull.topic.startsWith(DLQ_PREFIX),
       tagHashes: pull.tagHashes,
       filter: pull.filter,
       repairTimeoutMs: REPAIR_TIMEOUT_MS,
