@@ -13,6 +13,7 @@ import {
   type View
 } from './page.ts'
 import type { ClusterSource } from './source.ts'
+import type { Text } from './texts/texts.ts'
 import { pager, search, table, time } from './views/html.ts'
 
 const auditEvent = z.object({
@@ -47,7 +48,7 @@ export const AUDIT_PAGES = [
     },
     show: (part, view) => ({
       title: view.translate('Audit log'),
-      links: linksOf(view),
+      links: linksOf('/audit', view),
       body: html`${search(view, 'Search by user or command')}
 ${table(
   view,
@@ -65,10 +66,12 @@ ${table(
   })
 ]
 
-function linksOf({ to, translate }: View): Html {
-  return html`<a href="${to('/audit')}">${translate('Changes in the console')}</a>
-<a href="${to('/audit/changes')}">${translate('Changes at brokers')}</a>
-<a href="${to('/audit/denials')}">${translate('Denials at brokers')}</a>`
+function linksOf(current: string, { to, translate }: View): Html {
+  const link = (path: string, title: Text): Html =>
+    html`<a href="${to(path)}"${path === current ? html` aria-current="true"` : ''}>${translate(title)}</a>`
+  return html`<span class="choices">${link('/audit', 'Changes in the console')}
+${link('/audit/changes', 'Changes at brokers')}
+${link('/audit/denials', 'Denials at brokers')}</span>`
 }
 
 function trailPage(
@@ -84,7 +87,7 @@ function trailPage(
     load: async (source, query) => paginate(await eventsOf(source, denials, query.of('q')), query),
     show: (part, view) => ({
       title: view.translate(title),
-      links: linksOf(view),
+      links: linksOf(path, view),
       body: html`${search(view, 'Search by user or resource')}
 ${table<AuditEvent>(
   view,
