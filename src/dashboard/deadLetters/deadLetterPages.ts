@@ -10,6 +10,7 @@ import {
   search,
   table,
   UNKNOWN,
+  wrapping,
   zonedText
 } from '../views/html.ts'
 import {
@@ -22,8 +23,6 @@ import {
 import { exportDeadLetters } from './exportDeadLetters.ts'
 
 const { topic: _, ...FIELDS } = MESSAGES_FIELDS
-/** The message columns that are shown, leaving space for the reason. */
-const SHOWN: ReadonlySet<string> = new Set(['Message', 'Stored', 'Tag', 'Keys'])
 
 export const DEAD_LETTER_PAGES = [
   page({
@@ -108,8 +107,14 @@ ${table(
       title: 'Select',
       of: ({ id }) => html`<input type="checkbox" name="ids" value="${id}" aria-label="${id}">`
     },
-    ...messageColumns(view).filter(({ title }) => SHOWN.has(title)),
-    { title: 'Topic', of: ({ topic }) => topic },
+    ...messageColumns(view).filter(({ title }) => title === 'Message'),
+    { title: 'Stored', of: ({ storeMs }) => twoLines(storeMs) },
+    { title: 'Keys', of: ({ key }) => wrapping(key) },
+    {
+      title: 'Topic',
+      of: ({ topic, tag }) =>
+        html`${wrapping(topic)}${tag === '' ? '' : html`<small class="long">${translate('Tag')}: ${tag}</small>`}`
+    },
     { title: 'Reason', of: ({ reason }) => reasonCell(reason) },
     {
       title: 'State',
@@ -118,7 +123,7 @@ ${table(
           ? isDiscarded
             ? translate('Discarded')
             : ''
-          : html`<span class="good">${translate('Resent')}</span>${twoLines(zonedText(resentMs))}`
+          : html`<span class="good">${translate('Resent')}</span><small>${twoLines(resentMs)}</small>`
     }
   ],
   rows,
@@ -134,7 +139,7 @@ ${olderLink(view, olderMs, names)}`
 }
 
 /** Puts a time below its date, so that the column stays narrow. */
-function twoLines(text: string): Html {
-  const [day, ...clock] = text.split(' ')
-  return html`<small><time>${day}</time> <time>${clock.join(' ')}</time></small>`
+function twoLines(wallMs: number): Html {
+  const [day, ...clock] = zonedText(wallMs).split(' ')
+  return html`<time>${day}</time> <time>${clock.join(' ')}</time>`
 }

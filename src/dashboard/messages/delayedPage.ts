@@ -13,7 +13,8 @@ import {
   number,
   reasonCell,
   table,
-  time
+  time,
+  wrapping
 } from '../views/html.ts'
 import { preview } from './bodies.ts'
 
@@ -143,7 +144,7 @@ function messageTable({ rows, laterMs }: Delayed, topic: string, group: string, 
       of: ({ id, text }) =>
         html`<a class="preview" href="${to(messagePath(id))}">${text.trim() || id}</a>`
     },
-    { title: 'Keys', of: ({ key }) => noWrap(key) },
+    { title: 'Keys', of: ({ key }) => wrapping(key) },
     { title: 'Next delivery', of: ({ dueMs }) => time(dueMs) },
     ...(group === '' ? [] : ofRetries),
     ...(view.mayChange ? [{ title: 'Actions' as const, of: actions }] : [])

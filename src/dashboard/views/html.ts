@@ -116,6 +116,11 @@ export function noWrap(name: string): Html {
   return html`<span class="${name.length > NO_WRAP_MAX ? 'long' : 'whole'}">${name}</span>`
 }
 
+/** Lets a key or name wrap, in a table that has no room for a whole UUID. */
+export function wrapping(name: string): Html | string {
+  return name === '' ? '' : html`<span class="long">${name}</span>`
+}
+
 export function topicLink({ to }: View, name: string): Html {
   return html`<a href="${to(`/topics/${encodeURIComponent(name)}`)}">${noWrap(name)}</a>`
 }

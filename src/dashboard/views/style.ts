@@ -38,6 +38,7 @@ table { width: 100%; border-collapse: collapse }
 th, td { padding: 8px 12px; text-align: left; vertical-align: top; border-top: 1px solid var(--line) }
 thead th { border-top: 0; color: var(--soft); font-size: 12px; font-weight: 600; white-space: nowrap }
 tbody tr:hover { background: var(--hover) } td { overflow-wrap: break-word } td:first-child, td a, .long { overflow-wrap: anywhere } time, .whole { white-space: nowrap }
+td > div > span.long { display: inline-block; min-width: 15ch }
 .number { text-align: right; font-variant-numeric: tabular-nums; white-space: nowrap } thead th.number { white-space: normal }
 .notice { margin: 0 0 16px; padding: 10px 16px; border-left: 4px solid var(--bad); border-radius: 4px; background: var(--card) }
 .charts { display: grid; grid-template-columns: repeat(auto-fit, minmax(min(100%, max(480px, 34%)), 1fr)); gap: 16px; margin-bottom: 16px }
@@ -94,7 +95,7 @@ td .reason { display: -webkit-box; min-width: 140px; overflow: hidden; overflow-
   table, tbody, tr, td { display: block } thead { position: absolute; left: -9999px }
   tr { margin-bottom: 10px; padding: 8px 14px; background: var(--card); border: 1px solid var(--line); border-radius: 8px }
   td { display: flex; justify-content: space-between; gap: 16px; padding: 3px 0; border: 0; text-align: right; white-space: normal }
-  td > div { min-width: 0; overflow-wrap: anywhere } td :is(.reason, .preview) { min-width: 0 }
+  td > div { min-width: 0; overflow-wrap: anywhere } td :is(.reason, .preview), td > div > span.long { min-width: 0 }
   td::before { content: attr(data-title); color: var(--soft); text-align: left; white-space: nowrap }
   td:first-child { font-weight: 600 } td:has(> div:empty) { display: none } td .button { margin: 0 0 4px 4px } td .whole { white-space: normal }
   .preview { -webkit-line-clamp: 3 } .search.many input { flex-basis: 45% }
