@@ -21,7 +21,8 @@ t.test('tables with long keys and reasons are readable', options, async t => {
     throw ++calls <= 2 ? new DeadLetter(reason) : new Error(reason)
   })
   await eventually(async () => (await mq.counts(topic, group)).dead === 2)
-  await (await eventually(async () => (await mq.deadLetters(group).next()).value)).resend()
+  const letter = await eventually(async () => (await mq.deadLetters(group).next()).value ?? null)
+  await letter.resend()
   await eventually(async () => (await mq.counts(topic, group)).retrying === 1)
 
   const page = await openPage(t)
