@@ -37,7 +37,9 @@ t.test('retries in place', async t => {
         await mq.deliverNow(topic, { messageId })
         await reach('dead')
         t.match(await mq.state(topic, messageId), { failures: 2 }, 'each failure counts once')
-        const letter = await eventually(async () => (await mq.deadLetters(group).next()).value ?? null)
+        const letter = await eventually(
+          async () => (await mq.deadLetters(group).next()).value ?? null
+        )
         await letter.resend()
         await reach('retrying')
         t.match(await mq.retrying(topic, group), [{ messageId, failures: 1, reason: 'busy' }])
