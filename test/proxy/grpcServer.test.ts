@@ -127,6 +127,13 @@ t.test('requests and responses of any size', async t => {
       t.match(response, { code: status.RESOURCE_EXHAUSTED }, 'the client rejects')
     else t.ok(message.equals(response), `${size} bytes`)
   }
+})
+
+// On a new connection, because Node.js 26.10 briefly counts a cancelled stream toward the limit.
+t.test("calls beyond a connection's stream limit wait for a free stream", async t => {
+  const { client } = await serve(t)
+  // The response follows the server's settings, which tell the client the limit.
+  await call(client, 'Echo', Buffer.alloc(0))
   const messages = Array.from({ length: 200 }, (_, i) => Buffer.from(`message ${i}`))
   const responses = await Promise.all(messages.map(message => call(client, 'Echo', message)))
   t.strictSame(responses, messages, 'side by side')
