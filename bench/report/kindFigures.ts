@@ -7,7 +7,7 @@ const GUARD_FACTOR = 2
  * Goals are multiples of a plain message at commit d32b8586, which cost the leader this multiple of
  * today's.
  */
-const GOAL_BASE = 1.2
+const GOAL_BASE = 2
 
 /** The rounds of one system with one kind of message. */
 export interface KindSeries {

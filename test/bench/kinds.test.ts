@@ -18,7 +18,7 @@ t.test('a kind is compared with the plain messages of its own system', async t =
 })
 
 t.test('the guard names the kinds that cost more than twice their goal', async t => {
-  const costs = { plain: 30, delayed: 145, priorities: 143, transactions: 145, compacted: 900 }
+  const costs = { plain: 30, delayed: 241, priorities: 239, transactions: 241, compacted: 900 }
   const all = Object.entries(costs).map(([kind, us]) => series('ours', kind, us))
   t.same(tooExpensive(all), ['delayed'])
 })
