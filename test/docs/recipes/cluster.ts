@@ -73,7 +73,6 @@ export class Cluster {
     const accounts = page.block('raftTlsKeyPath', { ...PASSWORDS, n0: id })
     const group = fileOf('broker.conf')
       .replace(/^#(?=\w+=)/gm, '')
-      .replace(/10\.0\.0\.1(\d)/g, (_, n) => `10.0.0.1${Number(n) + 1}`)
       .replace('dLegerSelfId=n0', `dLegerSelfId=${id}`)
     machine.write(BROKER_CONF, group + accounts + SMALL)
     const passwords = accounts.match(/^.*password-of.*\n/gm)!.join('')
