@@ -166,7 +166,13 @@ export class Access implements ReadAccess {
             check.rejection(claimant, { kind: rules.subscribe, topic })
           )
         )
-        if (!isKnown || reasons.some(reason => reason !== null)) lost()
+        if (isKnown && reasons.every(reason => reason === null)) return
+        // The change that ends the connection may have come after the first check of the will.
+        if (session.will !== null && !(await this.mayPublishWill(session.will))) {
+          session.will = null
+          session.isChanged = true
+        }
+        lost()
       }
     }
     check.watch(name, watcher, account.sinceChange)
