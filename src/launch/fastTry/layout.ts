@@ -132,6 +132,7 @@ export async function readLayout(
       ports: [port, raftPort],
       config,
       command: ['mqbroker', '-c', config.file, '-n', namesrvAddress],
+      startupText: 'boot success',
       ...member(id)
     }
   }
@@ -149,6 +150,7 @@ export async function readLayout(
       ports: [port, port + 1],
       config,
       command: ['mqbroker', '-c', config.file, '-n', namesrvAddress],
+      startupText: 'boot success',
       ...member(name)
     }
   }
