@@ -221,7 +221,11 @@ t.test('a flood of frames that ask for nothing ends the connection', async t => 
     }
     await client.send()
     t.ok(client.hasEnded || client.goAwayCode !== undefined, what)
-    await client.ended()
+    // After some GOAWAYs, Node.js 24 leaves the connection to our timeouts.
+    await until(() => {
+      clock.advance(1_000)
+      return client.hasEnded
+    })
     t.ok(streams.at(-1)!.isOver, what)
   }
 })
