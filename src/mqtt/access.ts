@@ -155,11 +155,13 @@ export class Access implements ReadAccess {
         const { will } = session
         const isKnown = (await check.rejection(claimant, { kind: rules.connect })) === null
         writable.clear()
-        const keepsWill = will === null || (isKnown && (await this.mayPublishWill(will)))
-        if (!keepsWill && session.will === will) {
+        const reviewWill = async (): Promise<void> => {
+          const keepsWill = will === null || (isKnown && (await this.mayPublishWill(will)))
+          if (keepsWill || session.will !== will) return
           session.will = null
           session.isChanged = true
         }
+        await reviewWill()
         for (const [topic, isAllowed] of readable) if (!isAllowed) readable.delete(topic)
         const reasons = await Promise.all(
           Array.from(readable.keys(), topic =>
@@ -168,10 +170,7 @@ export class Access implements ReadAccess {
         )
         if (isKnown && reasons.every(reason => reason === null)) return
         // The change that ends the connection may have come after the first check of the will.
-        if (session.will !== null && !(await this.mayPublishWill(session.will))) {
-          session.will = null
-          session.isChanged = true
-        }
+        await reviewWill()
         lost()
       }
     }
