@@ -64,7 +64,7 @@ interface Result {
   /** CPU time for each message, µs. */
   readonly proxyUs: number
   readonly clientUs: number
-  /** Of all three brokers; NaN if they are RocketMQ's. */
+  /** CPU time of all three brokers for each message, µs; NaN if they are RocketMQ's. */
   readonly brokersUs: number
 }
 
