@@ -237,6 +237,8 @@ t.test('lite topics', async t => {
     const one = await join({ '+lite.sub.wildcard': 'true' })
     t.equal((await one.change({ action: 'PARTIAL_ADD', liteTopicSet: ['a'] })).code, 604)
     const before = await one.drain()
+    // A pop that only skips the copies of another group is empty, and "own" lies behind them.
+    while (!before.includes('own')) before.push(...(await one.drain(100)))
     t.ok(before.includes('a0') && before.includes('b0'))
     const waiting = one.receive({ pollMs: 10_000 })
     await until(() => broker.lite.waiting === 1)
