@@ -1,3 +1,4 @@
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { Producer, PushConsumer } from '../../src/client/index.ts'
@@ -32,10 +33,9 @@ t.test('a cluster with users and policies', { timeout: 480_000 }, async t => {
   await run('listAcl -c RaftCluster', /User:app +Custom +Topic:Disks +\[Pub, Sub\] +null +Allow/)
 
   const port = await freePort()
-  const file = join(
-    t.testdir({ 'mqtt.conf': `mqttPort=${port}\nmqttTlsPort=0\nmqttWebSocketPort=0` }),
-    'mqtt.conf'
-  )
+  // Another `testdir()` would delete the stores of the running brokers.
+  const file = join(t.testdirName, 'mqtt.conf')
+  writeFileSync(file, `mqttPort=${port}\nmqttTlsPort=0\nmqttWebSocketPort=0`)
   const gateway = await runProgram(t, bin('mqmqtt'), ['-c', file, '-n', group.nameServer])
   const advice = `Set accessKey and secretKey in ${file}.\n`
   t.match(gateway, { status: 255, stderr: advice }, 'a gateway without an account')
