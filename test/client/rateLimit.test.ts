@@ -5,7 +5,16 @@ import { ClientInstance, resolveOptions } from '../../src/client/parts.ts'
 import { silentLogger } from '../../src/platform/index.ts'
 import { GET_REPORTS, ResponseCode, response, TAKE_PERMITS } from '../../src/protocol/index.ts'
 import { platform } from '../broker/helpers.ts'
+import { Collector } from './cluster.ts'
 import { ScriptedBroker, ScriptedNameServer } from './scriptedCluster.ts'
+
+const RATES = {
+  group: 'G',
+  ratePerSecond: 10,
+  rateByKey: null,
+  globalConcurrency: null,
+  liteTopics: null
+}
 
 /** Two broker groups, `b` and `c`. The first grants one permit at a time, the second two. */
 async function twoGroups(t: Test) {
@@ -35,14 +44,7 @@ for (const sign of ['its route', 'its answer, as behind a proxy'])
       { producerGroups: [], consumer: null }
     )
     t.teardown(() => instance.close())
-    const rates = {
-      group: 'G',
-      ratePerSecond: 10,
-      rateByKey: null,
-      globalConcurrency: null,
-      liteTopics: null
-    }
-    const limit = new RateLimit(instance, rates, () => ['T'])
+    const limit = new RateLimit(instance, RATES, () => ['T'])
     const permitsAt = async (atMs: number): Promise<number> => {
       nowMs = atMs
       await instance.routes.refresh('T')
@@ -60,6 +62,50 @@ for (const sign of ['its route', 'its answer, as behind a proxy'])
     script.refusal = ResponseCode.SERVICE_NOT_AVAILABLE
     t.equal(await permitsAt(nowMs + 2_000), 0, 'the next election has its own time')
   })
+
+/** A rate limit whose requests are held until the test grants their permits. */
+async function heldRequests(t: Test) {
+  const { names, first } = await twoGroups(t)
+  const grants = new Collector<(permits: number) => void>()
+  first.server.handle(
+    TAKE_PERMITS,
+    () =>
+      new Promise(resolve =>
+        grants.add(permits => resolve(response(0, null, { permits: String(permits) })))
+      )
+  )
+  const clock = { ...platform.clock, monotonicMs: () => 0 }
+  const options = { nameServers: names.address, logger: silentLogger }
+  const instance = new ClientInstance(
+    resolveOptions({ ...options, platform: { ...platform, clock } }),
+    { producerGroups: [], consumer: null }
+  )
+  t.teardown(() => instance.close())
+  await instance.routes.refresh('T')
+  return { limit: new RateLimit(instance, RATES, () => ['T']), grants }
+}
+
+t.test('a rebalance does not interrupt a request that does not wait', async t => {
+  const { limit, grants } = await heldRequests(t)
+  const permits = limit.permits(1, false)
+  const [grant] = await grants.reach(1)
+  limit.interrupt()
+  grant!(1)
+  t.equal(await permits, 1)
+})
+
+t.test('the permits of an interrupted wait go to the next one', async t => {
+  const { limit, grants } = await heldRequests(t)
+  const interrupted = limit.permits(5, true)
+  await grants.reach(1)
+  limit.interrupt()
+  t.equal(await interrupted, 0)
+  const next = limit.permits(2, true)
+  const [grant] = await grants.reach(2)
+  grant!(5)
+  t.equal(await next, 2)
+  t.equal(await limit.permits(5, false), 3, 'the rest is kept')
+})
 
 t.test('brokers without rate limits and progress are named as the reason', async t => {
   const { names, script } = await twoGroups(t)

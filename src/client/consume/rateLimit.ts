@@ -42,6 +42,9 @@ type Options = Pick<
   'group' | 'ratePerSecond' | 'rateByKey' | 'globalConcurrency' | 'liteTopics'
 >
 
+/** Ends a wait with the granted number, which may be 0. */
+type Waiter = (count: number) => void
+
 /**
  * The client side of a group's rate and concurrency limits. A permit covers both. All members
  * request permits from the same leader: that of the topic's first broker group by name. No listener
@@ -51,8 +54,9 @@ export class RateLimit {
   readonly #instance: ClientInstance
   readonly #options: Options
   readonly #topics: () => Iterable<string>
-  /** Ends the waits of `permits`. */
-  readonly #interrupts = new Set<() => void>()
+  /** Calls of `permits` that long-poll for slots and for rate permits, oldest first. */
+  readonly #slotWaiters = new Set<Waiter>()
+  readonly #rateWaiters = new Set<Waiter>()
   /** Monotonic time since which each broker group has had no leader, ms, by name. */
   readonly #leaderless = new Map<string, number>()
   /** Null without `globalConcurrency`. */
@@ -92,9 +96,10 @@ export class RateLimit {
     const count = Math.min(desired, WORKER_BATCH_MAX)
     const slots = this.#slots
     if (slots === null) return this.#ratePermits(count, waits)
-    const held = await this.#interruptible(slots.acquire(count, waits), late =>
-      slots.returnUnused(late)
-    )
+    const acquired = slots.acquire(count, waits)
+    const held = await (waits
+      ? interruptible(acquired, this.#slotWaiters, late => slots.returnUnused(late))
+      : acquired)
     const permits = held === 0 ? 0 : await this.#ratePermits(held, waits)
     slots.returnUnused(held - permits)
     return permits
@@ -122,18 +127,20 @@ export class RateLimit {
       if (permits > 0) this.#waitingSinceMs = null
       return permits
     })
-    return this.#interruptible(granted, late => this.#keepRate(late))
+    if (!waits) return granted
+    const permits = await interruptible(granted, this.#rateWaiters, late => this.#passOn(late))
+    this.#keepRate(permits - count)
+    return Math.min(permits, count)
   }
 
-  /** Resolves to 0 if `interrupt` comes first. `onLate` then receives the grant. */
-  #interruptible(granted: Promise<number>, onLate: (count: number) => void): Promise<number> {
-    return new Promise(resolve => {
-      const interrupt = (): void => resolve(0)
-      this.#interrupts.add(interrupt)
-      void granted.then(count =>
-        this.#interrupts.delete(interrupt) ? resolve(count) : onLate(count)
-      )
-    })
+  /**
+   * Passes the permits of an interrupted wait to the oldest current one. As spares they would
+   * expire, while that call waits for another interval.
+   */
+  #passOn(permits: number): void {
+    const [next] = this.#rateWaiters
+    if (next !== undefined && permits > 0) next(permits)
+    else this.#keepRate(permits)
   }
 
   /** Keeps unused permits for the next call of `permits`, if it comes soon. */
@@ -148,10 +155,9 @@ export class RateLimit {
     this.#spareUntilMs = this.#nowMs() + PERMIT_TTL_MS
   }
 
-  /** Makes all pending calls of `permits` resolve to 0. */
+  /** Makes all long-polling calls of `permits` resolve to 0. */
   interrupt(): void {
-    for (const interrupt of this.#interrupts) interrupt()
-    this.#interrupts.clear()
+    for (const waiter of [...this.#slotWaiters, ...this.#rateWaiters]) waiter(0)
   }
 
   /**
@@ -261,6 +267,25 @@ export class RateLimit {
   #nowMs(): number {
     return this.#instance.platform.clock.monotonicMs()
   }
+}
+
+/**
+ * Resolves like `granted`, unless its entry in `waiters` is called first. `onLate` then receives the
+ * grant.
+ */
+function interruptible(
+  granted: Promise<number>,
+  waiters: Set<Waiter>,
+  onLate: (count: number) => void
+): Promise<number> {
+  return new Promise(resolve => {
+    const waiter: Waiter = count => {
+      waiters.delete(waiter)
+      resolve(count)
+    }
+    waiters.add(waiter)
+    void granted.then(count => (waiters.has(waiter) ? waiter(count) : onLate(count)))
+  })
 }
 
 function permitsIn(response: RemotingCommand | null): number {
