@@ -3,9 +3,8 @@ import { get } from 'node:http'
 import { join } from 'node:path'
 import type { Test } from 'tap'
 import { type DashboardOptions, openDashboard } from '../../src/dashboard/index.ts'
-import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
-
-const platform = createRealPlatform()
+import { silentLogger } from '../../src/platform/index.ts'
+import { newDirectory, platform } from '../broker/helpers.ts'
 
 /** A running console, and requests to it. */
 export class Console {
@@ -60,7 +59,7 @@ export async function openConsole(
   options: Partial<DashboardOptions> & { users?: string } = {}
 ): Promise<Console> {
   const { users, ...given } = options
-  const directory = join(t.testdir(), 'console')
+  const directory = newDirectory()
   mkdirSync(directory, { recursive: true })
   if (users !== undefined) writeFileSync(join(directory, 'users.properties'), users)
   const dashboard = await openDashboard({
