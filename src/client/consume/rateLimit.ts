@@ -270,8 +270,8 @@ export class RateLimit {
 }
 
 /**
- * Resolves like `granted`, unless its entry in `waiters` is called first. `onLate` then receives the
- * grant.
+ * Resolves like `granted`, unless its entry in `waiters` is called first. `onLate` then receives
+ * the grant.
  */
 function interruptible(
   granted: Promise<number>,
