@@ -33,18 +33,22 @@ async function twoGroups(t: Test) {
   return { names, first, script }
 }
 
+/** Creates the rate limit of a consumer of topic `T`, whose clock the test controls. */
+function rateLimitOf(t: Test, nameServers: string, monotonicMs: () => number) {
+  const clock = { ...platform.clock, monotonicMs }
+  const instance = new ClientInstance(
+    resolveOptions({ nameServers, logger: silentLogger, platform: { ...platform, clock } }),
+    { producerGroups: [], consumer: null }
+  )
+  t.teardown(() => instance.close())
+  return { instance, limit: new RateLimit(instance, RATES, () => ['T']) }
+}
+
 for (const sign of ['its route', 'its answer, as behind a proxy'])
   t.test(`the next group counts while the first has no leader by ${sign}`, async t => {
     const { names, first, script } = await twoGroups(t)
     let nowMs = 0
-    const clock = { ...platform.clock, monotonicMs: () => nowMs }
-    const options = { nameServers: names.address, logger: silentLogger }
-    const instance = new ClientInstance(
-      resolveOptions({ ...options, platform: { ...platform, clock } }),
-      { producerGroups: [], consumer: null }
-    )
-    t.teardown(() => instance.close())
-    const limit = new RateLimit(instance, RATES, () => ['T'])
+    const { instance, limit } = rateLimitOf(t, names.address, () => nowMs)
     const permitsAt = async (atMs: number): Promise<number> => {
       nowMs = atMs
       await instance.routes.refresh('T')
@@ -74,15 +78,9 @@ async function heldRequests(t: Test) {
         grants.add(permits => resolve(response(0, null, { permits: String(permits) })))
       )
   )
-  const clock = { ...platform.clock, monotonicMs: () => 0 }
-  const options = { nameServers: names.address, logger: silentLogger }
-  const instance = new ClientInstance(
-    resolveOptions({ ...options, platform: { ...platform, clock } }),
-    { producerGroups: [], consumer: null }
-  )
-  t.teardown(() => instance.close())
+  const { instance, limit } = rateLimitOf(t, names.address, () => 0)
   await instance.routes.refresh('T')
-  return { limit: new RateLimit(instance, RATES, () => ['T']), grants }
+  return { limit, grants }
 }
 
 t.test('a rebalance does not interrupt a request that does not wait', async t => {
