@@ -166,7 +166,8 @@ t.test('a message that cannot be stored is rejected, and leaves no trace', async
 })
 
 t.test('at most 10 000 sends are pending at once; commits free capacity', async t => {
-  const { store, node } = await openFake(t.testdir())
+  const platform = { ...createRealPlatform(), clock: new FakeClock() }
+  const { store, node } = await openFake(t.testdir(), { platform })
   node.lead()
   for (let i = 0; i < PENDING_SENDS_MAX; i++) {
     if (store.append(message('T', 0, 'x'), new Waiter()) !== null) return t.fail(`refused at ${i}`)
@@ -176,6 +177,8 @@ t.test('at most 10 000 sends are pending at once; commits free capacity', async 
   node.commit()
   t.equal(store.append(message('T', 0, 'x'), waiter), null)
   t.equal(waiter.queueOffset, PENDING_SENDS_MAX)
+  // The batch would linger for the senders that have just received their responses.
+  node.propose(true)
   node.commit()
   t.equal(store.runtime().pendingSends, 0)
   t.equal(store.runtime().pendingBytes, 0)
