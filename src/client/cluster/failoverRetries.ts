@@ -45,7 +45,7 @@ export async function reachNameServer(instance: ClientInstance, withinMs: number
     } catch (error) {
       if (isFirst && isFailoverError(error))
         instance.logger.warn('LMQ5007: Waiting for a name server', {
-          withinMs,
+          retryWithinMs: withinMs,
           error: asError(error).message
         })
       isFirst = false
