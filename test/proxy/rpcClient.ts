@@ -110,7 +110,9 @@ export class RpcClient {
         this.#headers,
         this.#options(deadlineMs)
       ) as NodeJS.ReadableStream & { cancel(): void }
-      gone?.addEventListener('abort', () => stream.cancel())
+      const cancel = (): void => stream.cancel()
+      gone?.addEventListener('abort', cancel)
+      stream.once('status', () => gone?.removeEventListener('abort', cancel))
       stream.on('data', part => {
         parts.push(part)
         heard?.(part)
