@@ -51,6 +51,8 @@ export class KeyService {
   readonly throttled = new Set<string>()
   /** Topics that the consumer pops by key. */
   readonly topicsByKey = new Set<string>()
+  /** Called when a broker group has none of this consumer's lite subscriptions. */
+  onUnsubscribed = (): void => {}
   #onCapacity: (() => void)[] = []
   /** Retries of a message before it is dead-lettered. */
   #retries: number

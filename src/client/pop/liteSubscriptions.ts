@@ -34,6 +34,9 @@ export class LiteSubscriptions {
     this.#group = group
     this.#service = service
     this.#parent = parent
+    service.onUnsubscribed = () => {
+      if (this.names.size > 0) this.resync()
+    }
     instance.caller.remoting.onRequest(RequestCode.NOTIFY_UNSUBSCRIBE_LITE, ({ extFields }) => {
       const liteTopic = extFields?.['liteTopic'] ?? ''
       if (!this.names.delete(liteTopic)) return null
@@ -73,7 +76,7 @@ export class LiteSubscriptions {
     })
   }
 
-  /** Resends the full subscription, because a new broker group does not know it. */
+  /** Resends the full subscription, for broker groups that are new or have ended it. */
   resync(): void {
     if (this.#mutex.pending > 1) return
     const { instance, options } = this.#group

@@ -137,7 +137,11 @@ export class PopLoop {
       attemptId
     }
     if (liteTopics !== null)
-      return popLite(instance, { group, clientId }, this.#target, { ...call, retriesAlone: true })
+      return popLite(instance, { group, clientId }, this.#target, {
+        ...call,
+        retriesAlone: true,
+        onUnsubscribed: this.#service.onUnsubscribed
+      })
     const subscription = subscriptions.get(this.#target.topic)!
     const popFrom = consumeFrom === 'first' ? 'first' : 'last'
     return pop(instance, { group, popFrom, orderly }, this.#target, {

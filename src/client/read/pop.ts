@@ -140,13 +140,16 @@ export async function pop(
  * Sends one POP_LITE_MESSAGE (200070), which pops from any lite topics that `clientId` subscribes
  * to. Resolves to an empty list on timeout. With `retriesAlone`, a redelivered message comes
  * without its successors, which would otherwise share its retry count. RocketMQ ignores that
- * option.
+ * option. Calls `onUnsubscribed` if the broker reports that the client has no subscription.
  */
 export async function popLite(
   instance: ClientInstance,
   { group, clientId }: { readonly group: string; readonly clientId: string },
   target: PopTarget,
-  call: Omit<PopCall, 'subscription'> & { readonly retriesAlone?: boolean }
+  call: Omit<PopCall, 'subscription'> & {
+    readonly retriesAlone?: boolean
+    readonly onUnsubscribed?: () => void
+  }
 ): Promise<PoppedMessage[]> {
   const address = await instance.leader(target.topic, target.brokerName)
   const response = await instance.caller.call(
@@ -167,6 +170,7 @@ export async function popLite(
     },
     { timeoutMs: call.waitMs + RESPONSE_MARGIN_MS }
   )
+  if (response.extFields?.['subscribed'] === 'false') call.onUnsubscribed?.()
   if (response.code === ResponseCode.POLLING_TIMEOUT) return []
   if (response.code !== ResponseCode.SUCCESS)
     throw rejectionError(address, response.code, response.remark)

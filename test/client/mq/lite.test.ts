@@ -110,4 +110,25 @@ t.test('lite topics', async t => {
     await consumer.close()
     await until(() => light.client('steady', consumer.clientId) === undefined)
   })
+
+  const recreations: Record<string, (group: string) => Promise<void>> = {
+    async group(group) {
+      await cluster.admin.topics.deleteGroup(cluster.leader().address, group, true)
+      await bind(cluster, group)
+    },
+    async parent() {
+      await cluster.admin.deleteTopic(clusterName, 'Chats')
+      await cluster.admin.createTopic(clusterName, 'Chats', LITE)
+    }
+  }
+  for (const [what, recreate] of Object.entries(recreations))
+    t.test(`are subscribed again at once after their ${what} was recreated`, async t => {
+      await bind(cluster, what)
+      const periodicResendMs = performance.now() + 30_000
+      const { got } = await listen(what, [what])
+      await recreate(what)
+      await print(mq, what, '1')
+      t.strictSame(await got.reach(1), [`${what}:1`])
+      t.ok(performance.now() < periodicResendMs)
+    })
 })

@@ -334,6 +334,11 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
 
   #empty(pop: LitePopRequest, isFull: boolean): RemotingCommand {
     if (pop.code === RequestCode.NOTIFICATION) return notificationResponse(false, isFull)
-    return emptyResponse(pop, orderedHead(this.broker.store.storeClock.wallMs()), isFull)
+    const { storeClock, tables } = this.broker.store
+    const empty = emptyResponse(pop, orderedHead(storeClock.wallMs()), isFull)
+    if (tables.light.client(pop.group, pop.clientId) !== undefined) return empty
+    // Deleting the parent or the group ends subscriptions. RocketMQ lacks this field, so its
+    // clients receive nothing until their next periodic resend.
+    return { ...empty, extFields: { ...empty.extFields, subscribed: 'false' } }
   }
 }
