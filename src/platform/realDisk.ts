@@ -11,6 +11,17 @@ const BUFFERS_PER_WRITE_MAX = 1024
 const STAT_BLOCK_BYTES = 512
 
 /**
+ * Returns false if Node.js reports the time of the last change as the birth time on this device.
+ * Both times are also equal in a new file, so its parent directories decide then.
+ */
+async function hasBirthTimes(path: string, device: bigint): Promise<boolean> {
+  const { dev, birthtimeNs, ctimeNs } = await fs.promises.stat(path, { bigint: true })
+  if (dev !== device) return false
+  if (birthtimeNs !== ctimeNs) return true
+  return dirname(path) !== path && hasBirthTimes(dirname(path), device)
+}
+
+/**
  * Reserved blocks (`bfree` - `bavail`) count as neither used nor free; otherwise a disk would seem
  * full too early.
  */
@@ -318,9 +329,9 @@ export const realDisk: Disk = {
 
   async identity(path): Promise<string> {
     try {
-      const { ino, birthtimeNs, ctimeNs } = await fs.promises.stat(path, { bigint: true })
-      // Without a birth time Node.js reports 0, or the time of the last change.
-      return `${ino}.${birthtimeNs === ctimeNs ? 0n : birthtimeNs}`
+      const { ino, dev, birthtimeNs } = await fs.promises.stat(path, { bigint: true })
+      const isKnown = await hasBirthTimes(await fs.promises.realpath(path), dev)
+      return `${ino}.${isKnown ? birthtimeNs : 0n}`
     } catch (error) {
       if (isMissing(error)) return ''
       throw error

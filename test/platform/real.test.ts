@@ -1,7 +1,8 @@
 import { spawn, spawnSync } from 'node:child_process'
-import { chmodSync, lstatSync, readFileSync, statSync, symlinkSync } from 'node:fs'
+import { chmodSync, lstatSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import process from 'node:process'
+import { setTimeout as sleep } from 'node:timers/promises'
 import t, { type Test } from 'tap'
 import {
   clientConnectionsMax,
@@ -31,6 +32,16 @@ t.test('real disk', async t => {
     t.strictSame(space, { totalBytes: 500 * 4_096, freeBytes: 300 * 4_096 }, '200 of 500 are used')
     const { totalBytes, freeBytes } = await platform.disk.space(t.testdir())
     t.ok(freeBytes > 0 && freeBytes <= totalBytes)
+  })
+
+  t.test('a new file has its final identity, because a copy may reuse its inode', async t => {
+    const file = join(t.testdir(), 'state')
+    writeFileSync(file, '')
+    const first = await platform.disk.identity(file)
+    // File times advance with the kernel's tick.
+    await sleep(20)
+    writeFileSync(file, 'changed')
+    t.equal(await platform.disk.identity(file), first)
   })
 
   t.test('a file that is replaced behind a symbolic link keeps its mode, and the link', async t => {
