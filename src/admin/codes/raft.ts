@@ -182,7 +182,7 @@ export const raftCodes: LogCodes = {
   LMQ1032: {
     level: 'warn',
     summary:
-      'The node may have lost acknowledged entries, so it neither votes nor campaigns until it has caught up.',
+      'The node may have lost acknowledged entries by a power loss, by damage, or because its directory is a copy or a restored backup. It neither votes nor campaigns until it has caught up.',
     remedy:
       'No action is needed if a leader is available. If the group elects none, start all voters.'
   },
