@@ -94,7 +94,10 @@ export interface RaftTimings extends Timings {
   readonly reconnectMinMs: number
   /** Longest delay before reconnecting. Default 500. */
   readonly reconnectMaxMs: number
-  /** Applies to the connection, and again to the reply to the Hello. Default 1000. */
+  /**
+   * Applies to the connection, and again to the reply to the Hello; both grow for a slow peer.
+   * Default: the election timeout, at least 1000.
+   */
   readonly connectTimeoutMs: number
 }
 
@@ -156,6 +159,9 @@ export interface RaftOptions {
    * Default 0.9.
    */
   diskRejectRatio?: () => number
+  /** `raftElectionTimeoutMillis`, from which all timings are derived. Default 1000. */
+  electionTimeoutMs?: number
+  /** Replaces single timings, for tests. */
   timings?: Partial<RaftTimings>
   /**
    * Total rate at which this node sends snapshots; a quarter of it while commits are slow. Default

@@ -73,9 +73,9 @@ export const RULES: readonly Rule[] = [
   ),
   rule(
     'R-E6',
-    'a round without a winner is given up',
+    'a round without a winner is repeated',
     `${CORE}/votes.js`,
-    'becomeFollower(s, s.term, null);\n}'
+    'before.lastIndex !== lastIndex'
   ),
   rule(
     'R-E8',
@@ -87,7 +87,7 @@ export const RULES: readonly Rule[] = [
   rule(
     'R-E10',
     'steps down without a majority',
-    `${CORE}/raft.js`,
+    `${CORE}/contact.js`,
     'becomeFollower(s, s.term, null);'
   ),
   rule(
@@ -284,7 +284,7 @@ export const RULES: readonly Rule[] = [
     `${CORE}/transfer.js`,
     'begin(s, role, p.id);'
   ),
-  rule('R-D9', 'a slow disk is noticed', `${NODE}/watch.js`, 'storageSlow('),
+  rule('R-D9', 'a slow disk is noticed', `${NODE}/watch.js`, 'storageLatency('),
   rule('R-D10', 'a full disk is told', `${LOG}/storageQueue.js`, 'this.#setShortage(error);'),
   rule('R-D11', 'segments are prepared with zeros', `${LOG}/preallocator.js`, 'Buffer.alloc('),
   rule(

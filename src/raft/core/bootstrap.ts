@@ -27,6 +27,10 @@ export function receiveHello(s: RaftState, peer: NodeId, hello: HelloFacts): boo
     hello.incarnation > role.leaderIncarnation
   )
     markLeaderDead(s, peer)
+  if (link.incarnation > 0 && hello.incarnation !== link.incarnation) {
+    s.electionTimeout.discardGap()
+    s.backoff.restarted(peer, s.nowTick)
+  }
   if (s.joinRequests.get(peer)?.uid === hello.nodeUid) s.joinRequests.delete(peer)
   link.uid = hello.nodeUid
   link.incarnation = hello.incarnation

@@ -1,4 +1,5 @@
 import { advanceFollowerCommit } from './commit.ts'
+import { leaderContact } from './contact.ts'
 import { becomeFollower, fatal } from './roles.ts'
 import type { FollowerRole, RaftState } from './state.ts'
 import {
@@ -106,11 +107,10 @@ export function followLeader(s: RaftState, from: NodeId, term: number): Follower
     fatal(s, `${from} and ${role.leaderId} both lead term ${term}`, false)
     return null
   }
-  s.sinceLeaderTicks = 0
-  s.electionTicks = 0
+  leaderContact(s)
   if (s.removed) rejoin(s, from)
-  if (s.timeoutTicks < s.ticks.election) s.waitFullTimeout()
   role.leaderGone = false
+  role.isNeeded = false
   s.lostVoters = NO_NODES
   role.leaderIncarnation = s.links.get(from)?.incarnation ?? 0
   return role
@@ -388,7 +388,8 @@ function appendReply(
     applied: s.appliedIndex,
     freePermille: s.freePermille,
     trimTo: s.trimTo,
-    diskOk: !s.storageSlow,
+    diskOk: s.syncMs < s.slowDiskMs,
+    syncMs: s.syncMs,
     listing: s.listing,
     indexing: s.indexing,
     streamSeq,

@@ -121,7 +121,7 @@ function sendFromTail(s: RaftState, role: LeaderRole, p: Progress): void {
     bytes += s.log.locations.sizeAt(last)
   }
   sendAppend(s, role, p, first - 1, last - first + 1, bytes)
-  p.sent(last, bytes)
+  p.sent(last, bytes, s.nowTick)
 }
 
 function requestRead(s: RaftState, p: Progress): void {
@@ -157,7 +157,7 @@ export function entriesRead(
   let bytes = 0
   for (let at = 0; at <= last - firstIndex; at++) bytes += sizesBytes[at] as number
   sendAppend(s, s.role, p, firstIndex - 1, last - firstIndex + 1, bytes)
-  p.sent(last, bytes)
+  p.sent(last, bytes, s.nowTick)
   sendPending(s, s.role, p)
 }
 

@@ -136,7 +136,10 @@ export interface AppendReplyMessage {
    * has enough.
    */
   readonly trimTo: number
+  /** Whether `syncMs` is below `slowDiskMs`. Older versions report only this. */
   readonly diskOk: boolean
+  /** Latency of the sender's disk, as in the event `storageLatency`. */
+  readonly syncMs: number
   readonly listing: Listing
   /** Whether the sender cannot serve all of tiered storage yet (R-H8). */
   readonly indexing: boolean
@@ -144,6 +147,16 @@ export interface AppendReplyMessage {
   readonly streamSeq: number
   readonly incarnation: number
   readonly nodeUid: Uid
+}
+
+/**
+ * A follower's heartbeat while it cannot reply, because an append is still arriving or its hard
+ * state is being saved (R-E15). It acknowledges nothing. Older versions ignore it.
+ */
+export interface KeepAliveMessage {
+  readonly type: 'keepAlive'
+  readonly term: number
+  readonly syncMs: number
 }
 
 export interface VoteMessage {
@@ -201,6 +214,8 @@ export interface TimeoutNowMessage {
   readonly term: number
   readonly leaderId: NodeId
   readonly lastIndex: number
+  /** Whether the cause is the leader's storage (R-D9), so that its term counts as failed. */
+  readonly degraded: boolean
 }
 
 /**
@@ -269,6 +284,7 @@ export interface SnapshotDoneMessage {
 export type Message =
   | AppendMessage
   | AppendReplyMessage
+  | KeepAliveMessage
   | VoteMessage
   | VoteReplyMessage
   | TimeoutNowMessage

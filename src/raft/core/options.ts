@@ -32,18 +32,23 @@ export interface Timings {
   readonly tickMs: number
   /** Measured from the last frame sent to a follower. */
   readonly heartbeatMs: number
+  /** The minimum; it grows while contact is repeatedly interrupted (R-E14). */
   readonly electionTimeoutMs: number
   readonly electionJitterMs: number
   /** Extra wait of nodes that are not the preferred leader. */
   readonly priorityDelayMs: number
   /** Maximum extra wait because of apply lag, reached at `applyLagLimitBytes`. */
   readonly applyLagDelayMs: number
+  /** A campaign repeats its pre-vote after this time and a random retry wait. */
   readonly voteRoundMs: number
   readonly voteRetryMinMs: number
   readonly voteRetryMaxMs: number
   /** Maximum random wait before a campaign if the leader is known to be dead. */
   readonly goneJitterMs: number
+  /** Timeout of a transfer to a follower without delay; it grows with that delay. */
   readonly transferTimeoutMs: number
+  /** A disk is slow if one operation takes this long (R-D9). */
+  readonly slowDiskMs: number
   readonly preferredCheckMs: number
   /** How long the preferred leader must have been healthy before it takes over. */
   readonly preferredFitMs: number

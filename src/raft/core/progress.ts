@@ -11,6 +11,7 @@ import {
 interface Frame {
   readonly lastIndex: number
   readonly bytes: number
+  readonly sentTick: number
 }
 
 /**
@@ -59,7 +60,8 @@ export class Progress {
   applied = 0
   freePermille = 1000
   trimTo = 0
-  diskOk: boolean = true
+  /** Latency of its disk, by its last report. */
+  syncMs = 0
   listing: Listing = Listing.unknown
   indexing: boolean = false
   /**
@@ -123,8 +125,13 @@ export class Progress {
     return this.#frames.length
   }
 
-  sent(lastIndex: number, bytes: number): void {
-    this.#frames.push({ lastIndex, bytes })
+  /** Returns the age of the oldest frame in flight; 0 if there is none. */
+  unacknowledgedTicks(nowTick: number): number {
+    return nowTick - (this.#frames[0]?.sentTick ?? nowTick)
+  }
+
+  sent(lastIndex: number, bytes: number, sentTick: number): void {
+    this.#frames.push({ lastIndex, bytes, sentTick })
     this.inFlightBytes += bytes
     this.nextIndex = lastIndex + 1
   }
@@ -152,7 +159,7 @@ export class Progress {
     return true
   }
 
-  status(electionTicks: number): PeerStatus {
+  status(electionTicks: number, nowTick: number, tickMs: number): PeerStatus {
     return {
       id: this.id,
       uid: this.uid,
@@ -165,7 +172,8 @@ export class Progress {
       applied: this.applied,
       freePermille: this.freePermille,
       trimTo: this.trimTo,
-      diskOk: this.diskOk,
+      syncMs: this.syncMs,
+      unacknowledgedMs: this.unacknowledgedTicks(nowTick) * tickMs,
       listing: this.listing,
       result: this.result
     }

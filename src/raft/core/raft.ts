@@ -1,5 +1,6 @@
 import { helloRejected, linkOf, markLeaderDead, receiveHello, tryBootstrap } from './bootstrap.ts'
 import { advanceLeaderCommit, becomeReadyWhenApplied, checkRecovered } from './commit.ts'
+import { checkQuorum, partialFrame, receiveKeepAlive, sendKeepAlive } from './contact.ts'
 import { followerStorageDone, receiveAppend } from './follower.ts'
 import { entriesRead, heartbeats, sendPending } from './leaderSend.ts'
 import { ageJoinRequests, keepsConnection } from './members.ts'
@@ -8,7 +9,7 @@ import { snapshotFailed, snapshotReady } from './offers.ts'
 import { panic } from './panic.ts'
 import { ageVoterReports, forceRecover } from './powerLossRecovery.ts'
 import { propose } from './proposals.ts'
-import { countVoters, progressOf } from './quorum.ts'
+import { progressOf } from './quorum.ts'
 import { readIndex } from './reads.ts'
 import {
   continueRepair,
@@ -18,16 +19,16 @@ import {
   repairTick
 } from './repair.ts'
 import { receiveAppendReply } from './replies.ts'
-import { becomeFollower, becomeStopped, fatal } from './roles.ts'
+import { becomeStopped, fatal } from './roles.ts'
 import {
   receiveSnapshotDone,
   receiveSnapshotOffer,
   snapshotAbandoned,
   snapshotCopied
 } from './snapshots.ts'
-import { type LeaderRole, RaftState } from './state.ts'
+import { RaftState } from './state.ts'
 import {
-  isBetterLeaderDue,
+  isTransferDue,
   startTransfer,
   stepDownIfStuck,
   transferIfDegraded,
@@ -52,12 +53,13 @@ import type {
 } from './types.ts'
 import {
   campaign,
-  campaignTick,
-  ownVoteSaved,
+  electionTick,
+  linkDownInCampaign,
   receiveTimeoutNow,
   receiveVote,
   receiveVoteReply,
-  requestVoteOnLinkUp
+  requestVoteOnLinkUp,
+  voteSaved
 } from './votes.ts'
 
 /** One node's consensus state machine: events in, effects out, no I/O. */
@@ -110,14 +112,16 @@ export class Raft implements RaftCore {
         return
       case 'hardStateSaved':
         s.hardStateSaved(event.seq)
-        ownVoteSaved(s)
+        voteSaved(s)
         return
       case 'storageFailed':
         fatal(s, `storage failed: ${event.reason}`, true)
         return
-      case 'storageSlow':
-        s.storageSlow = event.slow
-        this.#transferIfDegraded()
+      case 'storageLatency':
+        s.syncMs = event.ms
+        return
+      case 'contact':
+        partialFrame(s, event.peer)
         return
       case 'diskPressure':
         s.diskLevel = event.level
@@ -145,6 +149,7 @@ export class Raft implements RaftCore {
         helloRejected(s, event.peer, event.code, event.remark)
         return
       case 'peerGone':
+        s.electionTimeout.discardGap()
         markLeaderDead(s, event.peer)
         return
       case 'entriesRead':
@@ -230,43 +235,30 @@ export class Raft implements RaftCore {
   #tick(count: number): void {
     const s = this.#s
     const role = s.role
+    s.nowTick += count
+    s.electionTimeout.tick(count, s.nowTick)
     ageVoterReports(s, count)
     ageJoinRequests(s, count)
     repairTick(s, count)
     switch (role.kind) {
       case 'follower':
-        s.sinceLeaderTicks += count
-        s.electionTicks += count
         role.sinceReplyTicks += count
-        if (s.electionTicks >= s.timeoutTicks) campaign(s)
+        electionTick(s, count)
+        if (s.isSaving) sendKeepAlive(s)
         return
       case 'preCandidate':
       case 'candidate':
-        s.sinceLeaderTicks += count
-        campaignTick(s, role, count)
+        electionTick(s, count)
         return
       case 'leader':
         heartbeats(s, role, count)
-        if (!this.#checkQuorum(role) || stepDownIfStuck(s, role, count)) return
+        if (!checkQuorum(s, role) || stepDownIfStuck(s, role, count)) return
         transferTick(s, role, count)
         membershipTick(s, role, count)
         return
       case 'stopped':
         return
     }
-  }
-
-  /** R-E10 (CheckQuorum): steps down and returns false if no majority is active. */
-  #checkQuorum(role: LeaderRole): boolean {
-    const s = this.#s
-    const active = countVoters(role, p => p.sinceContactTicks < s.ticks.election)
-    if (active >= s.majority) return true
-    s.report(
-      'warn',
-      `LMQ1013: only ${active} of ${s.voters.length} voters responded within the election timeout: stepping down`
-    )
-    becomeFollower(s, s.term, null)
-    return false
   }
 
   #receive(from: NodeId, message: Message, entries: readonly EntrySummary[]): void {
@@ -277,6 +269,9 @@ export class Raft implements RaftCore {
         return
       case 'appendReply':
         receiveAppendReply(s, from, message)
+        return
+      case 'keepAlive':
+        receiveKeepAlive(s, from, message)
         return
       case 'vote':
         receiveVote(s, from, message)
@@ -329,6 +324,7 @@ export class Raft implements RaftCore {
   #linkDown(peer: NodeId): void {
     const s = this.#s
     linkOf(s, peer).linked = false
+    linkDownInCampaign(s, peer)
     if (s.role.kind === 'leader') progressOf(s, s.role, peer)?.linkDown()
   }
 
@@ -385,8 +381,16 @@ export class Raft implements RaftCore {
     return this.#s.role.kind === 'leader' && this.#s.role.ready
   }
 
+  get electionTimeoutMs(): number {
+    return this.#s.electionTimeout.ticks * this.#s.tickMs
+  }
+
+  backoffMsOf(id: NodeId): number {
+    return this.#s.backoff.remainingTicks(id, this.#s.nowTick) * this.#s.tickMs
+  }
+
   mayHandOverIn(ticks: number): boolean {
-    return this.#s.role.kind === 'leader' && isBetterLeaderDue(this.#s, this.#s.role, ticks)
+    return this.#s.role.kind === 'leader' && isTransferDue(this.#s, this.#s.role, ticks)
   }
 
   get isHandingOver(): boolean {
@@ -467,6 +471,6 @@ export class Raft implements RaftCore {
   peerStatuses(): PeerStatus[] {
     const s = this.#s
     if (s.role.kind !== 'leader') return []
-    return [...s.role.progress.values()].map(p => p.status(s.ticks.election))
+    return [...s.role.progress.values()].map(p => p.status(s.ticks.election, s.nowTick, s.tickMs))
   }
 }

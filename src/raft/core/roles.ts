@@ -15,6 +15,7 @@ function leaveRole(s: RaftState, nextTerm: number): void {
   failPendingChange(s, role)
   if (role.transfer === null) return
   const ok = role.transfer.sent && nextTerm > s.term
+  if (ok) s.backoff.transferred(role.transfer.cause === 'degraded')
   const reason = ok ? 'leadership was transferred' : 'leadership ended before the transfer'
   s.emit({ kind: 'transferEnded', target: role.transfer.target, ok, reason })
 }
@@ -35,6 +36,7 @@ export function becomeFollower(s: RaftState, term: number, leaderId: NodeId | nu
     s.saveHardState()
   }
   s.role = followerRole(leaderId)
+  if (leaderId !== null) s.backoff.elected(leaderId, term, s.nowTick)
   s.role.leaderIncarnation = leaderId === null ? 0 : (s.links.get(leaderId)?.incarnation ?? 0)
   if (previous === 'leader') {
     // A leader receives no heartbeats, so its successor gets a full timeout.
@@ -49,15 +51,15 @@ export function becomeFollower(s: RaftState, term: number, leaderId: NodeId | nu
 /** Requests pre-votes, which changes nothing that others can see (R-E3). */
 export function becomePreCandidate(s: RaftState, lastIndex: number, lastTerm: number): void {
   if (s.role.kind !== 'follower') panic(`a ${s.role.kind} does not ask for pre-votes`)
-  const votes = new Map<NodeId, boolean>([[s.selfId, true]])
   s.role = {
     kind: 'preCandidate',
-    votes,
+    votes: new Map(),
+    preVotes: null,
+    hasYielded: false,
     force: false,
     ownVoteSeq: 0,
     lastIndex,
     lastTerm,
-    roundTicks: 0,
     isRecovery: false
   }
   s.emitRoleChanged()
@@ -72,7 +74,7 @@ export function becomeCandidate(
   lastTerm: number,
   force: boolean
 ): void {
-  if (s.role.kind !== 'follower' && s.role.kind !== 'preCandidate')
+  if (s.role.kind === 'leader' || s.role.kind === 'stopped')
     panic(`a ${s.role.kind} does not campaign`)
   s.term++
   s.provedIndex = 0
@@ -81,11 +83,12 @@ export function becomeCandidate(
   s.role = {
     kind: 'candidate',
     votes: new Map(),
+    preVotes: null,
+    hasYielded: false,
     force,
     ownVoteSeq,
     lastIndex,
     lastTerm,
-    roundTicks: 0,
     isRecovery: false
   }
   s.emitRoleChanged()
@@ -115,13 +118,13 @@ export function becomeLeader(s: RaftState): void {
     stuckTicks: 0,
     preferredCheckTicks: 0,
     preferredFitTicks: 0,
-    preferredBackoffTicks: s.ticks.preferredFit,
-    preferredWaitTicks: 0,
+    transferRetryTick: 0,
     change: null,
     membershipTicks: 0
   }
   s.role = role
   s.lostVoters = []
+  s.backoff.elected(s.selfId, s.term, s.nowTick)
   s.emitRoleChanged()
   appendFirstOfTerm(s, role)
   // Non-members may have been admitted while this node could have been behind.

@@ -2,30 +2,39 @@ import type { Limits, Timings } from './types.ts'
 
 const MIB = 1024 * 1024
 
-/**
- * Time without a heartbeat after which followers replace their leader, ms. The section Timing of
- * docs/internals/raft-design.md lists what depends on it.
- */
+/** Default time without a heartbeat after which followers replace their leader, ms. */
 export const ELECTION_TIMEOUT_MS = 1000
 
-export const DEFAULT_TIMINGS: Timings = {
-  tickMs: 50,
-  heartbeatMs: 100,
-  electionTimeoutMs: ELECTION_TIMEOUT_MS,
-  electionJitterMs: 300,
-  priorityDelayMs: 150,
-  applyLagDelayMs: 300,
-  voteRoundMs: 250,
-  voteRetryMinMs: 50,
-  voteRetryMaxMs: 300,
-  goneJitterMs: 150,
-  transferTimeoutMs: ELECTION_TIMEOUT_MS,
-  preferredCheckMs: 1000,
-  preferredFitMs: 5000,
-  repairIntervalMs: 200,
-  offerIntervalMs: 3000,
-  offerRetryMs: 5000
+/**
+ * Derives all timings from an election timeout in ms (docs/internals/raft-design.md, Timing). A
+ * longer timeout does not delay the replacement of a leader whose process has exited.
+ */
+export function timingsFor(electionTimeoutMs: number): Timings {
+  const part = (fraction: number): number => Math.round(fraction * electionTimeoutMs)
+  const atMost = (ms: number): number => Math.min(ms, part(ms / ELECTION_TIMEOUT_MS))
+  const atLeast = (ms: number): number => Math.max(ms, part(ms / ELECTION_TIMEOUT_MS))
+  return {
+    tickMs: atMost(50),
+    heartbeatMs: part(0.1),
+    electionTimeoutMs,
+    electionJitterMs: part(0.3),
+    priorityDelayMs: atMost(150),
+    applyLagDelayMs: atMost(300),
+    voteRoundMs: atMost(250),
+    voteRetryMinMs: atMost(50),
+    voteRetryMaxMs: atMost(300),
+    goneJitterMs: atMost(150),
+    transferTimeoutMs: atLeast(1000),
+    slowDiskMs: atLeast(1000),
+    preferredCheckMs: 1000,
+    preferredFitMs: atLeast(5000),
+    repairIntervalMs: 200,
+    offerIntervalMs: 3000,
+    offerRetryMs: 5000
+  }
 }
+
+export const DEFAULT_TIMINGS: Timings = timingsFor(ELECTION_TIMEOUT_MS)
 
 export const DEFAULT_LIMITS: Limits = {
   windowBytes: 16 * MIB,
@@ -59,6 +68,8 @@ export interface TickTimings {
   readonly transfer: number
   readonly preferredCheck: number
   readonly preferredFit: number
+  /** Initial backoff of a member that keeps failing as leader (R-T3). */
+  readonly leaderBackoff: number
   readonly repair: number
   readonly offer: number
   readonly offerRetry: number
@@ -84,6 +95,7 @@ export function toTicks(t: Timings): TickTimings {
     transfer: ticks(t.transferTimeoutMs),
     preferredCheck: ticks(t.preferredCheckMs),
     preferredFit: ticks(t.preferredFitMs),
+    leaderBackoff: 12 * ticks(t.preferredFitMs),
     repair: ticks(t.repairIntervalMs),
     offer: ticks(t.offerIntervalMs),
     offerRetry: ticks(t.offerRetryMs),

@@ -1,4 +1,6 @@
+import { ElectionTimeout } from './electionTimeout.ts'
 import { Generator } from './generator.ts'
+import { LeaderBackoff } from './leaderBackoff.ts'
 import { type ConfigurationAt, LogState } from './logState.ts'
 import type { Progress } from './progress.ts'
 import { DEFAULT_LIMITS, DEFAULT_TIMINGS, type TickTimings, toTicks } from './settings.ts'
@@ -38,6 +40,8 @@ export interface FollowerRole {
    * the start (R-D6).
    */
   leaderCommit: number
+  /** Whether a node with a shorter log has timed out on the leader since the last append. */
+  isNeeded: boolean
   /** Whether no name server lists the leader. */
   leaderUnlisted: boolean
   lastStreamSeq: number
@@ -49,7 +53,12 @@ export interface FollowerRole {
 
 export interface CampaignRole {
   readonly kind: 'preCandidate' | 'candidate'
+  /** Responses in the current term, however late (R-E13); empty for a pre-candidate. */
   readonly votes: Map<NodeId, boolean>
+  /** Each voter's latest response for the next term; null while none is requested. */
+  preVotes: Map<NodeId, boolean> | null
+  /** Whether it has let a rival go first, which it does once per campaign (R-E6). */
+  hasYielded: boolean
   readonly force: boolean
   /**
    * Sequence number of the hard state with this node's own vote, which counts once that is
@@ -59,7 +68,6 @@ export interface CampaignRole {
   /** Last entry that the campaign claims; under R-D6w the last valid one. */
   readonly lastIndex: number
   readonly lastTerm: number
-  roundTicks: number
   /** A vote was granted by R-D6w, although its voter may have acknowledged more. */
   isRecovery: boolean
 }
@@ -72,6 +80,9 @@ export interface PendingRead {
 
 export interface Transfer {
   readonly target: NodeId
+  /** `requested` by an operator or a shutdown, `degraded` by R-D9, else to a `better` leader. */
+  readonly cause: 'requested' | 'degraded' | 'better'
+  readonly timeoutTicks: number
   ticks: number
   sent: boolean
 }
@@ -100,9 +111,8 @@ export interface LeaderRole {
   stuckTicks: number
   preferredCheckTicks: number
   preferredFitTicks: number
-  /** Doubles with every failed transfer to a better leader. */
-  preferredBackoffTicks: number
-  preferredWaitTicks: number
+  /** No transfer by R-D9 begins before this tick, because the last one failed. */
+  transferRetryTick: number
   /** An operator's change that is not committed yet. */
   change: { readonly requestId: number; readonly index: number; readonly text: string } | null
   /** Ticks since learners and join requests were last checked. */
@@ -151,6 +161,7 @@ export function followerRole(leaderId: NodeId | null): FollowerRole {
     passedIndex: 0,
     provedCommit: 0,
     leaderCommit: 0,
+    isNeeded: false,
     leaderUnlisted: false,
     lastStreamSeq: 0,
     lastReadSeq: 0,
@@ -188,6 +199,7 @@ export class RaftState {
   readonly limits: Limits
   readonly ticks: TickTimings
   readonly tickMs: number
+  readonly slowDiskMs: number
   readonly selfId: NodeId
   readonly random: Generator
   readonly log: LogState
@@ -241,6 +253,12 @@ export class RaftState {
   lostVoters: readonly NodeId[]
   readonly links = new Map<NodeId, PeerLink>()
 
+  /** Ticks since the start. */
+  nowTick = 0
+  readonly electionTimeout: ElectionTimeout
+  readonly backoff: LeaderBackoff
+  /** Until this tick, the candidate that got this node's vote is given time to win (R-E13). */
+  voteLeaseTick = 0
   /** Ticks since the last message from a leader, regardless of role changes. */
   sinceLeaderTicks: number
   electionTicks = 0
@@ -272,7 +290,8 @@ export class RaftState {
   readonly repairNone = new Set<NodeId>()
   repairIndex = 0
 
-  storageSlow: boolean = false
+  /** Latency of the disk, by the last `storageLatency`. */
+  syncMs = 0
   diskLevel: 'ok' | 'reject' | 'full' = 'ok'
   freePermille = 1000
   trimTo = 0
@@ -286,6 +305,9 @@ export class RaftState {
     const timings = { ...DEFAULT_TIMINGS, ...options.timings }
     this.ticks = toTicks(timings)
     this.tickMs = timings.tickMs
+    this.slowDiskMs = timings.slowDiskMs
+    this.electionTimeout = new ElectionTimeout(this.ticks.election)
+    this.backoff = new LeaderBackoff(this.ticks.leaderBackoff)
     this.selfId = options.selfId
     this.random = new Generator(options.seed)
     this.log = new LogState(options.log, options.segmentBytes, this.limits)
@@ -330,8 +352,8 @@ export class RaftState {
 
   /** Sends a reply once the newest hard state is saved, because replies promise what is in it. */
   reply(to: NodeId, message: AppendReplyMessage | VoteReplyMessage): void {
-    if (this.#hardStateSaved === this.#hardStateSeq) this.send(to, message)
-    else this.#deferredReplies.set(`${message.type} ${to}`, { to, message })
+    if (this.isSaving) this.#deferredReplies.set(`${message.type} ${to}`, { to, message })
+    else this.send(to, message)
   }
 
   /** Requests a save of the current hard state, at most one per step. Returns its number. */
@@ -367,11 +389,16 @@ export class RaftState {
   /** Sends the replies that waited for this save. Those of an older term are dropped. */
   hardStateSaved(seq: number): void {
     this.#hardStateSaved = Math.max(this.#hardStateSaved, seq)
-    if (this.#hardStateSaved < this.#hardStateSeq) return
+    if (this.isSaving) return
     for (const { to, message } of this.#deferredReplies.values()) {
       if (message.term === this.term) this.send(to, message)
     }
     this.#deferredReplies.clear()
+  }
+
+  /** Whether the newest hard state is not durable yet. */
+  get isSaving(): boolean {
+    return this.#hardStateSaved < this.#hardStateSeq
   }
 
   get savedSeq(): number {
@@ -504,13 +531,17 @@ export class RaftState {
     return this.sinceLeaderTicks < this.ticks.leaderLease ? this.role.leaderId : null
   }
 
-  /** Extra wait by preference and apply lag. It staggers campaigns and never prevents one. */
+  /**
+   * Extra wait by preference, apply lag and disk latency. It staggers campaigns and never prevents
+   * one.
+   */
   get campaignDelayTicks(): number {
     const { preferredLeaderId } = this
     const rank =
       preferredLeaderId !== null && preferredLeaderId !== this.selfId ? this.ticks.priorityDelay : 0
     const share = Math.min(1, this.applyLagBytes / this.limits.applyLagLimitBytes)
-    return rank + Math.ceil(share * this.ticks.applyLagDelay)
+    const disk = Math.min(Math.floor(this.syncMs / this.tickMs), this.ticks.election)
+    return rank + Math.ceil(share * this.ticks.applyLagDelay) + disk
   }
 
   /** Restarts the wait for the next campaign. */
@@ -527,6 +558,12 @@ export class RaftState {
 
   waitForRetry(): void {
     this.waitTicks(this.random.between(this.ticks.voteRetryMin, this.ticks.voteRetryMax))
+  }
+
+  /** Waits for the responses to vote requests, and then for a random time (R-E6). */
+  waitForRound(): void {
+    this.waitForRetry()
+    this.timeoutTicks += this.ticks.voteRound
   }
 
   emitRoleChanged(): void {

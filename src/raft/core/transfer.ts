@@ -2,13 +2,15 @@ import type { Progress } from './progress.ts'
 import { FREE_PERMILLE_MIN } from './proposals.ts'
 import { voterOf } from './quorum.ts'
 import { becomeFollower } from './roles.ts'
-import type { LeaderRole, RaftState } from './state.ts'
+import type { LeaderRole, RaftState, Transfer } from './state.ts'
 import { AppendResult, Listing, type NodeId } from './types.ts'
 
 /** Leadership transfers: on request, to the preferred leader, or away from a degraded node. */
 
 /** Fraction of the transfer timeout spent waiting for the commit. This disk may never finish. */
 const COMMIT_FRACTION = 1 / 4
+/** Recent failures of leaders double the latency at which a disk is slow, at most this often. */
+const SLOW_DOUBLINGS_MAX = 3
 
 export function startTransfer(s: RaftState, target: NodeId | null): void {
   const role = s.role
@@ -36,11 +38,18 @@ export function startTransfer(s: RaftState, target: NodeId | null): void {
     transferEnded(s, target, false, reason)
     return
   }
-  begin(s, role, chosen)
+  if (target !== null && isMuchSlower(s, p.syncMs, s.syncMs)) {
+    const reason = `the disk of ${chosen} is slow (${p.syncMs} ms for a sync), so it would not remain leader`
+    transferEnded(s, target, false, reason)
+    return
+  }
+  begin(s, role, p, 'requested')
 }
 
-function begin(s: RaftState, role: LeaderRole, target: NodeId): void {
-  role.transfer = { target, ticks: 0, sent: false }
+function begin(s: RaftState, role: LeaderRole, p: Progress, cause: Transfer['cause']): void {
+  // The target finishes its current write, and then needs another for the rest.
+  const timeoutTicks = s.ticks.transfer + 2 * Math.floor(latencyMs(s, p) / s.tickMs)
+  role.transfer = { target: p.id, cause, timeoutTicks, ticks: 0, sent: false }
   tryTimeoutNow(s, role)
 }
 
@@ -56,7 +65,8 @@ function transferEnded(s: RaftState, target: NodeId | null, ok: boolean, reason:
 export function tryTimeoutNow(s: RaftState, role: LeaderRole): void {
   const { transfer } = role
   if (transfer === null || transfer.sent) return
-  if (s.commitIndex < s.log.lastIndex && transfer.ticks < COMMIT_FRACTION * s.ticks.transfer) return
+  if (s.commitIndex < s.log.lastIndex && transfer.ticks < COMMIT_FRACTION * transfer.timeoutTicks)
+    return
   const p = voterProgress(s, role, transfer.target)
   if (p === undefined || !p.linked || p.matchIndex !== s.log.lastIndex) return
   transfer.sent = true
@@ -64,7 +74,8 @@ export function tryTimeoutNow(s: RaftState, role: LeaderRole): void {
     type: 'timeoutNow',
     term: s.term,
     leaderId: s.selfId,
-    lastIndex: s.log.lastIndex
+    lastIndex: s.log.lastIndex,
+    degraded: transfer.cause === 'degraded'
   })
 }
 
@@ -93,38 +104,64 @@ export function stepDownIfStuck(s: RaftState, role: LeaderRole, count: number): 
 export function transferTick(s: RaftState, role: LeaderRole, count: number): void {
   if (role.transfer !== null) {
     role.transfer.ticks += count
-    if (role.transfer.ticks < s.ticks.transfer) {
+    if (role.transfer.ticks < role.transfer.timeoutTicks) {
       tryTimeoutNow(s, role)
       return
     }
-    const { target } = role.transfer
+    const { target, cause } = role.transfer
     role.transfer = null
     // Each attempt delays sends.
-    if (target === s.preferredLeaderId || s.indexing) {
-      role.preferredWaitTicks = role.preferredBackoffTicks
-      role.preferredBackoffTicks *= 2
-    }
+    if (cause !== 'requested') s.backoff.failed(target, s.nowTick)
+    role.transferRetryTick = s.nowTick + s.ticks.preferredCheck
     transferEnded(s, target, false, 'the peer did not take over in time')
     return
   }
-  role.preferredWaitTicks = Math.max(0, role.preferredWaitTicks - count)
+  transferIfDegraded(s, role)
   role.preferredCheckTicks += count
-  if (role.preferredCheckTicks < s.ticks.preferredCheck) return
+  if (role.transfer !== null || role.preferredCheckTicks < s.ticks.preferredCheck) return
   const elapsed = role.preferredCheckTicks
   role.preferredCheckTicks = 0
-  if (isDegraded(s)) transferIfDegraded(s, role)
-  else checkForBetterLeader(s, role, elapsed)
+  if (!isFaulty(s)) checkForBetterLeader(s, role, elapsed)
 }
 
-/** Whether this many ticks may start a transfer to a better leader. */
-export function isBetterLeaderDue(s: RaftState, role: LeaderRole, count: number): boolean {
+/** Whether this many ticks may start a transfer. */
+export function isTransferDue(s: RaftState, role: LeaderRole, count: number): boolean {
+  if (role.transfer !== null) return false
+  if (s.nowTick + count >= role.transferRetryTick && replacement(s, role) !== undefined) return true
   const elapsed = role.preferredCheckTicks + count
-  if (role.transfer !== null || elapsed < s.ticks.preferredCheck || isDegraded(s)) return false
+  if (elapsed < s.ticks.preferredCheck || isFaulty(s)) return false
   return role.preferredFitTicks + elapsed >= s.ticks.preferredFit && betterLeader(s, role) !== null
 }
 
-function isDegraded(s: RaftState): boolean {
-  return s.storageSlow || s.damaged || s.diskLevel !== 'ok'
+/** Whether this node's log is damaged or its disk is full. */
+function isFaulty(s: RaftState): boolean {
+  return s.damaged || s.diskLevel !== 'ok'
+}
+
+/** Whether a latency is slow in itself, and also compared with another. */
+function isMuchSlower(s: RaftState, ms: number, thanMs: number): boolean {
+  return ms >= s.slowDiskMs && ms > 2 * thanMs
+}
+
+/** Returns how long the follower currently takes to acknowledge, because of its disk or its link. */
+function latencyMs(s: RaftState, p: Progress): number {
+  return Math.max(p.syncMs, p.unacknowledgedTicks(s.nowTick) * s.tickMs)
+}
+
+/**
+ * R-T2: whether the other voters form a majority that is much faster than this node's disk.
+ * Otherwise a slow disk would be part of every commit under any leader, and the election would
+ * only add to the delay.
+ */
+function isBottleneck(s: RaftState, role: LeaderRole): boolean {
+  if (s.syncMs < s.slowDiskMs) return false
+  // If all disks stall now and then, leadership must not move with each stall.
+  const doublings = Math.min(s.backoff.recentFailures(s.nowTick) - 1, SLOW_DOUBLINGS_MAX)
+  if (s.syncMs < s.slowDiskMs * 2 ** doublings) return false
+  const faster = [...role.progress.values()].filter(
+    p => p.voter && isAvailable(s, p) && isMuchSlower(s, s.syncMs, latencyMs(s, p))
+  )
+  return faster.length >= s.majority
 }
 
 /** Whether clients find this leader and would not find that follower (R-E12). */
@@ -137,15 +174,19 @@ function voterProgress(s: RaftState, role: LeaderRole, id: NodeId): Progress | u
   return voter === undefined ? undefined : role.progress.get(voter.uid)
 }
 
-export function isHealthy(s: RaftState, p: Progress): boolean {
+/** Whether the follower responds and accepts entries, at any speed. */
+function isAvailable(s: RaftState, p: Progress): boolean {
   return (
     p.linked &&
     p.state === 'replicate' &&
-    !p.lacksState &&
     p.sinceContactTicks < s.ticks.election &&
-    p.result === AppendResult.ok &&
-    p.diskOk
+    p.result === AppendResult.ok
   )
+}
+
+/** Whether the follower is available, has its state, and has no much slower disk than this node. */
+export function isHealthy(s: RaftState, p: Progress): boolean {
+  return isAvailable(s, p) && !p.lacksState && !isMuchSlower(s, p.syncMs, s.syncMs)
 }
 
 /**
@@ -158,26 +199,62 @@ export function isCaughtUp(s: RaftState, p: Progress): boolean {
   return s.log.index.endPosition - locations.positionAt(p.matchIndex + 1) <= s.limits.windowBytes
 }
 
-/** Returns the voters that could lead at once. */
+/** Returns the voters that could lead at once, at any speed. */
 function eligibleFollowers(s: RaftState, role: LeaderRole): Progress[] {
   return [...role.progress.values()].filter(
-    p => p.voter && isHealthy(s, p) && isCaughtUp(s, p) && p.freePermille >= FREE_PERMILLE_MIN
+    p =>
+      p.voter &&
+      isAvailable(s, p) &&
+      !p.lacksState &&
+      isCaughtUp(s, p) &&
+      p.freePermille >= FREE_PERMILLE_MIN
+  )
+}
+
+function isBackingOff(s: RaftState, p: Progress): boolean {
+  return s.backoff.remainingTicks(p.id, s.nowTick) > 0
+}
+
+/** Applies each criterion in turn, except one that would leave no candidate. */
+function narrow(candidates: Progress[], ...criteria: ((p: Progress) => boolean)[]): Progress[] {
+  return criteria.reduce(
+    (rest, holds) => (rest.some(holds) ? rest.filter(holds) : rest),
+    candidates
   )
 }
 
 /**
- * Transfers leadership away from a node with a slow or full disk or a damaged log, to a healthy
- * follower that has caught up (R-D9).
+ * Returns the follower that should replace a leader with a slow or full disk or a damaged log
+ * (R-D9); undefined if this node is none, or no follower would do better.
  */
+function replacement(s: RaftState, role: LeaderRole): Progress | undefined {
+  const isSlow = isBottleneck(s, role)
+  if (!isSlow && !isFaulty(s)) return undefined
+  const eligible = eligibleFollowers(s, role).filter(
+    p => isFaulty(s) || isMuchSlower(s, s.syncMs, latencyMs(s, p))
+  )
+  const fastestMs = Math.min(...eligible.map(p => p.syncMs))
+  const best = narrow(
+    eligible,
+    p => !isUnlistedUnlikeLeader(s, p),
+    p => !isBackingOff(s, p),
+    p => !isMuchSlower(s, p.syncMs, fastestMs)
+  )
+  return nextTarget(role, best)
+}
+
+/** Transfers leadership away from a node whose storage is degraded (R-D9). */
 export function transferIfDegraded(s: RaftState, role: LeaderRole): void {
-  if (role.transfer !== null || !isDegraded(s)) return
-  const eligible = eligibleFollowers(s, role)
-  const found = eligible.filter(p => !isUnlistedUnlikeLeader(s, p))
-  const p = nextTarget(role, found.length > 0 ? found : eligible)
+  if (role.transfer !== null || s.nowTick < role.transferRetryTick) return
+  const p = replacement(s, role)
   if (p === undefined) return
   role.lastTransferTarget = p.id
-  s.report('warn', `LMQ1020: this node's storage is degraded: transferring leadership to ${p.id}`)
-  begin(s, role, p.id)
+  const cause = isFaulty(s) ? '' : ` (${s.syncMs} ms for a sync)`
+  s.report(
+    'warn',
+    `LMQ1020: this node's storage is degraded${cause}: transferring leadership to ${p.id}`
+  )
+  begin(s, role, p, 'degraded')
 }
 
 /**
@@ -201,7 +278,7 @@ function checkForBetterLeader(s: RaftState, role: LeaderRole, elapsedTicks: numb
     return
   }
   role.preferredFitTicks += elapsedTicks
-  if (role.preferredFitTicks < s.ticks.preferredFit || role.preferredWaitTicks > 0) return
+  if (role.preferredFitTicks < s.ticks.preferredFit) return
   role.preferredFitTicks = 0
   if (s.listing === Listing.unlisted && better.listing === Listing.listed)
     s.report(
@@ -215,7 +292,7 @@ function checkForBetterLeader(s: RaftState, role: LeaderRole, elapsedTicks: numb
       `this node is still indexing tiered storage: transferring leadership to ${better.id}`
     )
   } else s.report('info', `transferring leadership to the preferred leader ${better.id}`)
-  begin(s, role, better.id)
+  begin(s, role, better, 'better')
 }
 
 /**
@@ -225,12 +302,16 @@ function checkForBetterLeader(s: RaftState, role: LeaderRole, elapsedTicks: numb
  * leadership converges.
  */
 function betterLeader(s: RaftState, role: LeaderRole): Progress | null {
-  const eligible = eligibleFollowers(s, role)
-  const preferred = eligible.find(({ id }) => id === s.preferredLeaderId)
+  const isFit = (p: Progress): boolean =>
+    !isBackingOff(s, p) && !isMuchSlower(s, latencyMs(s, p), s.syncMs)
+  const isPreferred = ({ id }: Progress): boolean => id === s.preferredLeaderId
+  const followers = eligibleFollowers(s, role)
   if (s.listing === Listing.unlisted) {
-    const listed = eligible.filter(({ listing }) => listing === Listing.listed)
-    if (listed.length > 0) return listed.find(p => p === preferred) ?? listed[0]!
+    const listed = followers.filter(({ listing }) => listing === Listing.listed)
+    if (listed.length > 0) return narrow(listed, isFit, isPreferred)[0]!
   }
+  const eligible = followers.filter(isFit)
+  const preferred = eligible.find(isPreferred)
   if (s.indexing) {
     const indexed = eligible.filter(p => !p.indexing && !isUnlistedUnlikeLeader(s, p))
     if (indexed.length > 0) return nextTarget(role, indexed)!
@@ -243,9 +324,15 @@ function betterLeader(s: RaftState, role: LeaderRole): Progress | null {
  * the smaller id. One that clients would not find comes last, and before it one that is indexing.
  */
 function bestPeer(s: RaftState, role: LeaderRole): Progress | null {
+  const available = [...role.progress.values()].filter(
+    p => p.voter && isAvailable(s, p) && !p.lacksState
+  )
   let best: Progress | null = null
-  for (const p of role.progress.values()) {
-    if (!p.voter || !isHealthy(s, p)) continue
+  for (const p of narrow(
+    available,
+    p => isHealthy(s, p),
+    p => !isBackingOff(s, p)
+  )) {
     if (p.id === s.preferredLeaderId && canServeAllRequests(s, p) && !isUnlistedUnlikeLeader(s, p))
       return p
     if (best === null || isBetter(s, p, best)) best = p

@@ -61,8 +61,16 @@ export type Event =
   | { readonly kind: 'hardStateSaved'; readonly seq: number }
   /** A write or fsync failed permanently (R-D8; a full disk does not count). The node stops. */
   | { readonly kind: 'storageFailed'; readonly reason: string }
-  /** A write or fsync has been running for 1 s, or has completed after that (R-D9). */
-  | { readonly kind: 'storageSlow'; readonly slow: boolean }
+  /**
+   * The disk's latency changed: the duration of its last write or fsync, or the age of the running
+   * one if that is longer, in whole ms. A leader acts on it with the next tick (R-D9).
+   */
+  | { readonly kind: 'storageLatency'; readonly ms: number }
+  /**
+   * Part of a frame has arrived since the last tick: of a reply if this node leads, otherwise of a
+   * request (R-E15).
+   */
+  | { readonly kind: 'contact'; readonly peer: NodeId }
   /**
    * `ok`: everything is accepted. `reject`: only commands. `full`: the reserve is used up, and
    * nothing is accepted.
@@ -408,7 +416,10 @@ export interface PeerStatus {
   readonly applied: number
   readonly freePermille: number
   readonly trimTo: number
-  readonly diskOk: boolean
+  /** Latency of its disk, by its last report. */
+  readonly syncMs: number
+  /** Age of the oldest append that it has not acknowledged; 0 if there is none. */
+  readonly unacknowledgedMs: number
   readonly listing: Listing
   readonly result: AppendResult
 }
@@ -434,7 +445,11 @@ export interface RaftCore {
   readonly ready: boolean
   /** Whether this leader rejects proposals because a transfer is in progress. */
   readonly isHandingOver: boolean
-  /** Whether a `tick` of this count may begin a transfer to a better leader. */
+  /** The current election timeout, which adapts to gaps in contact (R-E14). */
+  readonly electionTimeoutMs: number
+  /** Returns how long the member remains excluded as preferred leader (R-T3); 0 if it is not. */
+  backoffMsOf(id: NodeId): number
+  /** Whether a `tick` of this count may begin a transfer. */
   mayHandOverIn(ticks: number): boolean
   readonly commitIndex: number
   /** Number of committed entries that this follower lacks, according to its leader; otherwise 0. */

@@ -22,14 +22,33 @@ import {
 
 /** R-E8, without the exception of R-D6w. */
 function mayLead(s: RaftState): boolean {
-  return s.isVoter && !s.removed && !s.lacksState && !s.storageSlow && s.diskLevel !== 'full'
+  return s.isVoter && !s.removed && !s.lacksState && s.diskLevel !== 'full'
 }
 
-/** Starts a campaign after the election timeout. */
+function campaignOf({ role }: RaftState): CampaignRole | null {
+  return role.kind === 'preCandidate' || role.kind === 'candidate' ? role : null
+}
+
+/** Advances the election timer of a node that does not lead. */
+export function electionTick(s: RaftState, count: number): void {
+  s.sinceLeaderTicks += count
+  s.electionTicks += count
+  const { role } = s
+  // R-E14: only the wait for a known leader grows. A pre-vote without one disturbs nothing.
+  const awaitsLeader =
+    role.kind === 'follower' && role.leaderId !== null && !role.leaderGone && !role.isNeeded
+  const extension = awaitsLeader ? s.electionTimeout.ticks - s.ticks.election : 0
+  if (s.electionTicks < s.timeoutTicks + extension) return
+  // R-E13: a disk that has not saved the last term would not save the next one sooner.
+  if (!s.isSaving) campaign(s)
+  else if (s.leaderId !== null) becomeFollower(s, s.term, null)
+}
+
+/** Starts a campaign after the election timeout, or the next round of the current one. */
 export function campaign(s: RaftState): void {
   if (!mayLead(s)) {
     // The old leader has timed out, so clients are no longer redirected to it.
-    if (s.leaderId !== null) becomeFollower(s, s.term, null)
+    if (s.leaderId !== null || campaignOf(s) !== null) becomeFollower(s, s.term, null)
     // R-D6w: the group may need this node's vote (R-E7), and to grant it, the node must know the
     // others' state.
     if (!s.intact && knowsVoters(s) && !s.removed) pollVoters(s)
@@ -42,19 +61,32 @@ export function campaign(s: RaftState): void {
   }
   const last = recoveryCampaign(s)
   if (last === null) {
+    // Replies to the poll are no pre-votes. Votes that were already requested still count.
+    if (s.role.kind === 'preCandidate') becomeFollower(s, s.term, null)
+    else if (s.role.kind === 'candidate') s.role.preVotes = null
     pollVoters(s)
     return
   }
-  s.report(
-    'error',
-    `LMQ1022: no majority is intact after a power loss or damage; this log (last ${last.index} of term ${last.term}) is the most up-to-date: campaigning, acknowledged messages may be missing`
-  )
+  if (campaignOf(s) === null)
+    s.report(
+      'error',
+      `LMQ1022: no majority is intact after a power loss or damage; this log (last ${last.index} of term ${last.term}) is the most up-to-date: campaigning, acknowledged messages may be missing`
+    )
   requestPreVotes(s, last.index, last.term)
 }
 
+/**
+ * Requests pre-votes for the next term. A candidate remains one meanwhile, and responses to earlier
+ * rounds still count (R-E13).
+ */
 function requestPreVotes(s: RaftState, lastIndex: number, lastTerm: number): void {
-  becomePreCandidate(s, lastIndex, lastTerm)
-  requestVotes(s)
+  const before = campaignOf(s)
+  if (before !== null && (before.lastIndex !== lastIndex || before.lastTerm !== lastTerm))
+    becomeFollower(s, s.term, null)
+  if (s.role.kind === 'follower') becomePreCandidate(s, lastIndex, lastTerm)
+  const role = s.role as CampaignRole
+  role.preVotes ??= new Map([[s.selfId, true]])
+  requestVotes(s, role, true)
   tally(s)
 }
 
@@ -65,12 +97,12 @@ function pollVoters(s: RaftState): void {
     if (s.isLinked(id) && s.links.get(id)?.uid === uid)
       s.send(id, voteMessage(s, s.term + 1, last.index, last.term, true, false))
   }
-  s.waitTicks(s.ticks.voteRound + s.random.between(s.ticks.voteRetryMin, s.ticks.voteRetryMax))
+  s.waitForRound()
 }
 
 function startVote(s: RaftState, lastIndex: number, lastTerm: number, force: boolean): void {
   becomeCandidate(s, lastIndex, lastTerm, force)
-  requestVotes(s)
+  requestVotes(s, s.role as CampaignRole, false)
 }
 
 function voteMessage(
@@ -86,57 +118,69 @@ function voteMessage(
   return { type: 'vote', term, candidateId, candidateUid, lastIndex, lastTerm, pre, force }
 }
 
-function requestVotes(s: RaftState): void {
-  if (s.role.kind !== 'preCandidate' && s.role.kind !== 'candidate') return
-  for (const voter of s.voters) if (voter.id !== s.selfId) requestVote(s, s.role, voter.id)
+function requestVotes(s: RaftState, role: CampaignRole, pre: boolean): void {
+  for (const voter of s.voters) if (voter.id !== s.selfId) requestVote(s, role, voter.id, pre)
+  s.waitForRound()
 }
 
-function requestVote(s: RaftState, role: CampaignRole, to: NodeId): void {
+function requestVote(s: RaftState, role: CampaignRole, to: NodeId, pre: boolean): void {
   if (!s.isLinked(to)) return
-  const pre = role.kind === 'preCandidate'
   const term = pre ? s.term + 1 : s.term
-  s.send(to, voteMessage(s, term, role.lastIndex, role.lastTerm, pre, role.force))
+  s.send(to, voteMessage(s, term, role.lastIndex, role.lastTerm, pre, role.force && !pre))
 }
 
 /** Requests the vote of a voter that became reachable during a campaign. */
 export function requestVoteOnLinkUp(s: RaftState, peer: NodeId): void {
-  const role = s.role
-  if (role.kind !== 'preCandidate' && role.kind !== 'candidate') return
-  if (!role.votes.has(peer) && s.voters.some(voter => voter.id === peer)) requestVote(s, role, peer)
+  const role = campaignOf(s)
+  if (role === null || role.votes.has(peer) || !s.voters.some(voter => voter.id === peer)) return
+  requestVote(s, role, peer, role.kind === 'preCandidate')
 }
 
-/** Counts this node's own vote once it is persisted: only a persisted vote may elect a leader. */
-export function ownVoteSaved(s: RaftState): void {
+/** Forgets the pre-vote of an unreachable voter, which could no longer withdraw it. */
+export function linkDownInCampaign(s: RaftState, peer: NodeId): void {
+  campaignOf(s)?.preVotes?.delete(peer)
+}
+
+/**
+ * Continues an election that waited for the hard state. Only a persisted vote may elect a leader,
+ * and the waits for the outcome begin now, so that none of them includes the disk (R-E13).
+ */
+export function voteSaved(s: RaftState): void {
   const role = s.role
+  if (role.kind === 'follower' && role.leaderId === null && s.vote !== null && !s.isSaving) {
+    s.electionTicks = 0
+    s.voteLeaseTick = s.nowTick + s.ticks.leaderLease
+  }
   if (role.kind !== 'candidate' || s.savedSeq < role.ownVoteSeq || role.votes.has(s.selfId)) return
   role.votes.set(s.selfId, true)
+  s.electionTicks = 0
   tally(s)
 }
 
 function tally(s: RaftState): void {
-  const role = s.role
-  if (role.kind !== 'preCandidate' && role.kind !== 'candidate') return
-  let granted = 0
-  for (const voter of s.voters) if (role.votes.get(voter.id) === true) granted++
-  if (granted < s.majority) return
-  if (role.kind === 'preCandidate') startVote(s, role.lastIndex, role.lastTerm, false)
-  else if (role.votes.get(s.selfId) === true) becomeLeader(s)
+  const role = campaignOf(s)
+  if (role === null) return
+  if (role.votes.get(s.selfId) === true && isMajority(s, role.votes)) becomeLeader(s)
+  else if (role.preVotes !== null && isMajority(s, role.preVotes))
+    startVote(s, role.lastIndex, role.lastTerm, false)
 }
 
-export function campaignTick(s: RaftState, role: CampaignRole, count: number): void {
-  role.roundTicks += count
-  // R-E6: the next round waits for a new randomized timeout.
-  if (role.roundTicks >= s.ticks.voteRound) becomeFollower(s, s.term, null)
+function isMajority(s: RaftState, votes: ReadonlyMap<NodeId, boolean>): boolean {
+  return s.voters.filter(({ id }) => votes.get(id) === true).length >= s.majority
 }
 
 export function receiveVote(s: RaftState, from: NodeId, m: VoteMessage): void {
   if (m.candidateId !== from) return
+  if (m.force && m.term > s.term) s.backoff.transferred(false)
   const reason = evaluateVote(s, m)
   if (reason !== VoteReason.none) {
+    // R-E14: the candidate cannot win without this node, which must not wait longer than it did.
+    if (reason === VoteReason.notUpToDate && s.role.kind === 'follower') s.role.isNeeded = true
     replyToVote(s, from, m, reason)
     return
   }
-  if (!m.pre) {
+  if (m.pre) yieldToRival(s, m)
+  else {
     if (s.vote !== m.candidateId) {
       s.vote = m.candidateId
       s.saveHardState()
@@ -147,6 +191,32 @@ export function receiveVote(s: RaftState, from: NodeId, m: VoteMessage): void {
   replyToVote(s, from, m, reason)
 }
 
+/**
+ * R-E6: skips a round if pre-votes cross, because on a slow link both nodes would win theirs and
+ * split the vote. The longer log goes first, then the preferred leader, then the smaller id. Once
+ * is enough, and a rival that can never win must not block this node.
+ */
+function yieldToRival(s: RaftState, m: VoteMessage): void {
+  const role = campaignOf(s)
+  if (role === null || role.preVotes === null || role.hasYielded) return
+  const isAhead = m.lastIndex !== role.lastIndex || m.lastTerm !== role.lastTerm
+  const isFirst = s.selfId !== s.preferredLeaderId && m.candidateId < s.selfId
+  if (!isAhead && !isFirst && m.candidateId !== s.preferredLeaderId) return
+  role.hasYielded = true
+  role.preVotes = null
+  s.waitFullTimeout()
+}
+
+/**
+ * R-E13: whether this node's vote may still decide the current term, so that a pre-vote must not
+ * end it: the vote is being saved, or is on its way to another candidate.
+ */
+function isVoteInFlight(s: RaftState, m: VoteMessage): boolean {
+  if (s.isSaving) return true
+  const hasVotedForAnother = s.vote !== null && s.vote !== s.selfId && s.vote !== m.candidateId
+  return hasVotedForAnother && s.nowTick < s.voteLeaseTick
+}
+
 function evaluateVote(s: RaftState, m: VoteMessage): VoteReason {
   // R-D7: a candidate with an entry belongs to the group that exists, and its log names the voters.
   if (s.configuration === null && m.lastIndex === 0) return VoteReason.notBootstrapped
@@ -154,6 +224,7 @@ function evaluateVote(s: RaftState, m: VoteMessage): VoteReason {
   if (m.pre ? m.term <= s.term : m.term < s.term) return VoteReason.olderTerm
   // R-E3, R-E4: an active leader is not replaced unless it transfers leadership itself.
   if (!m.force && s.activeLeaderId !== null) return VoteReason.hasLeader
+  if (m.pre && isVoteInFlight(s, m)) return VoteReason.votedForAnother
   if (!m.pre && m.term > s.term) becomeFollower(s, m.term, null)
   if (!m.pre && s.vote !== null && s.vote !== m.candidateId) return VoteReason.votedForAnother
   return evaluateLog(s, m)
@@ -233,13 +304,14 @@ export function receiveVoteReply(s: RaftState, from: NodeId, m: VoteReplyMessage
     becomeFollower(s, m.term, null)
     return
   }
-  const role = s.role
-  if (role.kind !== (m.pre ? 'preCandidate' : 'candidate')) return
-  if (role.kind !== 'preCandidate' && role.kind !== 'candidate') return
-  const expected = m.pre && m.granted ? s.term + 1 : s.term
-  if (m.term !== expected) return
-  role.votes.set(from, m.granted)
-  if (m.granted && m.recovering) role.isRecovery = true
+  const role = campaignOf(s)
+  if (role === null) return
+  if (m.pre) {
+    if (!m.granted || m.term === s.term + 1) role.preVotes?.set(from, m.granted)
+  } else if (role.kind === 'candidate' && m.term === s.term) {
+    role.votes.set(from, m.granted)
+    if (m.granted && m.recovering) role.isRecovery = true
+  }
   tally(s)
 }
 
@@ -249,12 +321,13 @@ export function receiveVoteReply(s: RaftState, from: NodeId, m: VoteReplyMessage
  */
 export function receiveTimeoutNow(s: RaftState, from: NodeId, m: TimeoutNowMessage): void {
   if (m.term !== s.term || s.role.kind !== 'follower' || s.role.leaderId !== from) return
-  if (!mayLead(s) || !s.intact) {
+  if (!mayLead(s) || !s.intact || s.isSaving) {
     s.report(
       'warn',
       `LMQ1024: ${from} is transferring leadership here, but this node may not campaign now`
     )
     return
   }
+  s.backoff.transferred(m.degraded)
   startVote(s, s.log.lastIndex, s.log.lastTerm, true)
 }

@@ -244,10 +244,12 @@ export class DiskLog extends ReadableLog implements RaftLog {
     return logStatistics(this.#writer, this.#queue.queuedBytes, this.files.hardState, this.tail)
   }
 
-  oldestOperationMs(): number {
+  latencyMs(): number {
     const { writes, syncs } = this.#writer
-    const { latency } = this.files.hardState
-    return Math.max(writes.runningMs(), syncs.runningMs(), latency.runningMs())
+    const { latency: saves } = this.files.hardState
+    // A sync that began after a slow operation had ended is the newer evidence.
+    const sinceMs = Math.max(syncs.lastStartMs, saves.lastStartMs)
+    return Math.max(writes.currentMs(sinceMs), syncs.currentMs(sinceMs), saves.currentMs(sinceMs))
   }
 
   async close(options: { orderly: boolean }): Promise<void> {

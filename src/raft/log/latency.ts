@@ -3,11 +3,15 @@ import type { LatencySummary } from './types.ts'
 
 const BUCKETS = 18
 const FIRST_BUCKET_MS = 0.25
+/** An idle disk may have recovered, so a duration counts for this multiple of itself. */
+const VALIDITY_FACTOR = 10
 
 /** Measures operations of one kind, of which one at a time is running (R-D9). */
 export class Latency {
   readonly #clock: Clock
   #startedMs: number | null = null
+  #lastMs = 0
+  #lastEndMs = 0
   #count = 0
   #totalMs = 0
   #maxMs = 0
@@ -23,7 +27,9 @@ export class Latency {
 
   end(): void {
     if (this.#startedMs === null) return
-    const ms = this.#clock.monotonicMs() - this.#startedMs
+    this.#lastEndMs = this.#clock.monotonicMs()
+    const ms = this.#lastEndMs - this.#startedMs
+    this.#lastMs = ms
     this.#startedMs = null
     this.#count += 1
     this.#totalMs += ms
@@ -33,9 +39,20 @@ export class Latency {
     this.#buckets[bucket]! += 1
   }
 
-  /** Returns the age of the running operation; 0 if there is none. */
-  runningMs(): number {
-    return this.#startedMs === null ? 0 : this.#clock.monotonicMs() - this.#startedMs
+  /**
+   * Returns the duration of the last operation if it ended after `sinceMs` and is still valid, or
+   * the age of the running one if that is longer.
+   */
+  currentMs(sinceMs: number): number {
+    const nowMs = this.#clock.monotonicMs()
+    const isValid =
+      this.#lastEndMs >= sinceMs && nowMs - this.#lastEndMs <= VALIDITY_FACTOR * this.#lastMs
+    return Math.max(isValid ? this.#lastMs : 0, nowMs - (this.#startedMs ?? nowMs))
+  }
+
+  /** Monotonic time at which the last completed operation began. */
+  get lastStartMs(): number {
+    return this.#lastEndMs - this.#lastMs
   }
 
   summary(): LatencySummary {

@@ -175,10 +175,10 @@ export interface RaftLog {
   readonly shipping: SnapshotAccess
   statistics(): LogStatistics
   /**
-   * Returns the age in ms of the oldest pending write, sync or save of the hard state; 0 if there
-   * is none (R-D9).
+   * Returns the duration of the last write or sync, or the age of the oldest running one if that is
+   * longer (R-D9).
    */
-  oldestOperationMs(): number
+  latencyMs(): number
 
   /**
    * Waits for pending writes and closes the log. With `orderly`, syncs it and saves the watermark

@@ -1,4 +1,5 @@
 import type { RaftCore } from '../core/index.ts'
+import type { RaftLog } from '../log/index.ts'
 import type { CommitLatencyTracker } from './commitWatch.ts'
 import type { Proposer } from './proposer.ts'
 
@@ -9,18 +10,31 @@ import type { Proposer } from './proposer.ts'
  * second.
  */
 const WRITES_IN_FLIGHT = 4
+/** Limits for the entries in memory by which the followers may be ahead of the leader's disk. */
+const QUEUED_BYTES_MAX = 32 * 1024 * 1024
+const QUEUED_ENTRIES_MAX = 16_384
+
+/** Whether the leader may append more although its disk is behind. */
+export function hasQueueSpace(log: RaftLog, core: RaftCore): boolean {
+  return (
+    log.queuedBytes < QUEUED_BYTES_MAX && core.lastIndex - core.durableIndex < QUEUED_ENTRIES_MAX
+  )
+}
 
 /**
  * Whether waiting proposals may become the leader's next entry now. Load makes batches larger: a
  * small one waits for pending commits, because each entry costs three nodes and their disks the
- * same, whatever its size. It does not wait if commits are slow.
+ * same, whatever its size. It does not wait if commits are slow, nor for the leader's disk if the
+ * followers commit without it.
  */
 export function mayPropose(
   core: RaftCore,
+  log: RaftLog,
   writesInFlight: number,
   proposer: Proposer,
   commits: CommitLatencyTracker
 ): boolean {
-  if (writesInFlight >= WRITES_IN_FLIGHT) return false
-  return core.commitIndex === core.lastIndex || proposer.hasEnough || !commits.quick
+  const isCommitted = core.commitIndex === core.lastIndex
+  if (writesInFlight >= WRITES_IN_FLIGHT) return isCommitted && hasQueueSpace(log, core)
+  return isCommitted || proposer.hasEnough || !commits.quick
 }

@@ -11,6 +11,7 @@ import {
   WireRejectCode
 } from '../wire/index.ts'
 import { Applier } from './applier.ts'
+import { hasQueueSpace } from './batching.ts'
 import { CatchUp } from './catchUp.ts'
 import { CommitLatencyTracker } from './commitWatch.ts'
 import type { DriverHost, DriverParts } from './driverHost.ts'
@@ -20,6 +21,7 @@ import { EntryClock } from './entryClock.ts'
 import { Handshakes } from './handshakes.ts'
 import { Outgoing } from './outgoing.ts'
 import { groupClock } from './peers.ts'
+import { PING_PERIOD_MS } from './pings.ts'
 import { Proposer } from './proposer.ts'
 import { Reads } from './reads.ts'
 import { SharedSecret } from './sharedSecret.ts'
@@ -29,6 +31,8 @@ import { Transport } from './transport.ts'
 import { DiskWatch } from './watch.ts'
 
 const DISK_REJECT_RATIO = 0.9
+/** A connection is closed after this many silent election timeouts or ping periods. */
+const PEER_TIMEOUT_FACTOR = 3
 const NO_ENTRIES: readonly Entry[] = []
 
 /**
@@ -57,6 +61,7 @@ export class Driver {
   /** Waiting events, and at the same positions the entries that came with each. */
   readonly #queue: Event[] = []
   readonly #queueEntries: (readonly Entry[])[] = []
+  readonly #peerTimeoutMinMs: number
   #running = false
   #ended = false
 
@@ -69,6 +74,8 @@ export class Driver {
     this.options = options
     this.#logger = logger
     this.host = host
+    this.#peerTimeoutMinMs =
+      PEER_TIMEOUT_FACTOR * Math.max(PING_PERIOD_MS, timings.electionTimeoutMs)
     this.handshakes = new Handshakes(
       options,
       core,
@@ -136,7 +143,11 @@ export class Driver {
         indexing = !indexing
         this.deliver({ kind: 'indexing', indexing })
       }
+      for (const peer of this.transport.takePartialSenders(core.role === 'leader'))
+        this.push({ kind: 'contact', peer })
       if (core.mayHandOverIn(count)) this.flushProposals()
+      // Followers need not wait for this node's slow disk.
+      else if (core.ready && hasQueueSpace(log, core)) this.proposer.resume()
       this.deliver({ kind: 'tick', count })
     })
     this.watch = new DiskWatch(
@@ -145,10 +156,7 @@ export class Driver {
       options.directory,
       options.diskRejectRatio ?? (() => DISK_REJECT_RATIO),
       {
-        storageSlow: slow => {
-          if (slow) this.flushProposals()
-          this.deliver({ kind: 'storageSlow', slow })
-        },
+        storageLatency: ms => this.deliver({ kind: 'storageLatency', ms }),
         diskPressure: (level, freePermille, trimTo) => {
           if (level === 'reject') this.flushProposals()
           this.deliver({ kind: 'diskPressure', level, freePermille, trimTo })
@@ -289,6 +297,10 @@ export class Driver {
   }
 
   // Transport events
+
+  peerTimeoutMs(): number {
+    return Math.max(this.#peerTimeoutMinMs, this.core.electionTimeoutMs)
+  }
 
   hello(): Hello {
     return this.handshakes.hello()

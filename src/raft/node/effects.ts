@@ -139,6 +139,8 @@ export class Effects {
           () => this.#parts.core.role === 'leader' && this.#parts.core.term === effect.term,
           (to, message, entries) => {
             if (this.#parts.ended) return
+            // The peer repeats its request sooner than a thin link delivers a large entry.
+            if (entries.length > 0 && this.#parts.transport.hasReplyBacklog(to)) return
             this.#parts.transport.send(to, message, entries)
             this.#parts.transport.flush()
           }
@@ -237,8 +239,8 @@ export class Effects {
   }
 
   mayPropose(): boolean {
-    const { core, proposer, commits } = this.#parts
-    return mayPropose(core, this.#writes.length, proposer, commits)
+    const { core, log, proposer, commits } = this.#parts
+    return mayPropose(core, log, this.#writes.length, proposer, commits)
   }
 
   /** The log has completed all appends and truncations up to `writeSeq`. */

@@ -22,10 +22,9 @@ import { Traffic } from './traffic.ts'
 
 /** How long a port that is in use is retried. */
 const BIND_RETRY_MS = 3000
-/** Timeout for the first frame. */
+/** Minimum timeout for the first frame. */
 const HANDSHAKE_MS = 5000
-/** A connection without a ping for this long is dead; they come every second. */
-const IDLE_TIMEOUT_MS = 6000
+const IDLE_CHECK_MS = 3000
 /**
  * Maximum connections that have not sent a Hello yet. Beyond it the oldest is closed, so that
  * unauthenticated clients cannot lock peers out.
@@ -39,6 +38,8 @@ const REJECTIONS_KEPT_MAX = 64
 
 export interface InboundEvents {
   hello(): Hello
+  /** Returns the time after which a silent connection is dead. */
+  peerTimeoutMs(): number
   /** Returns null if the peer is accepted; its messages follow. */
   checkHello(hello: Hello): HandshakeRejection | null
   /** The peer's connection was lost. */
@@ -150,17 +151,17 @@ export class Inbound {
     const traffic = new Traffic()
     let session: PeerSession | null = null
     let nonces: Nonces | null = null
-    let isActive = true
+    let silentMs = 0
     /** Rejected or broken: further bytes are ignored. */
     let isDiscarding = false
-    let watchdog: Timer = clock.after(HANDSHAKE_MS, () =>
+    let watchdog: Timer = clock.after(Math.max(HANDSHAKE_MS, this.#events.peerTimeoutMs()), () =>
       socket.destroy(new Error('no Hello was received'))
     )
     const received = (bytes: number): void => {
       if (isDiscarding) return
       this.receivedBytes += bytes
       traffic.receivedBytes += bytes
-      isActive = true
+      silentMs = 0
       try {
         reader.received(bytes)
         for (let frame = reader.next(); frame !== null; frame = reader.next()) {
@@ -177,9 +178,11 @@ export class Inbound {
             this.#handshaking.delete(socket)
             reader.frameBytesMax = FRAME_BYTES_MAX
             watchdog.cancel()
-            watchdog = clock.every(IDLE_TIMEOUT_MS, () => {
-              if (!isActive) socket.destroy(new Error('nothing was received, not even a ping'))
-              isActive = false
+            watchdog = clock.every(IDLE_CHECK_MS, () => {
+              // The peer, which reconnects, times out first.
+              if (silentMs >= 2 * this.#events.peerTimeoutMs())
+                socket.destroy(new Error('nothing was received, not even a ping'))
+              silentMs += IDLE_CHECK_MS
             })
           } else if (frame.type === FrameType.ping) {
             const pong = pongCodec.encode({ wallMs: Math.max(0, Math.floor(clock.wallMs())) })
@@ -201,6 +204,7 @@ export class Inbound {
         })
         socket.destroy(error)
       }
+      if (reader.hasPartialFrame) traffic.hasPartialFrame = true
       if (session !== null) this.#events.chunkDone()
     }
     socket.onData({ nextSpace: () => reader.nextSpace(), received })
@@ -306,6 +310,7 @@ function helloOf(frame: Frame): Hello {
 }
 
 export interface InboundConnection {
+  readonly socket: Socket
   readonly traffic: Traffic
   /** Wall-clock time of its last ping, or of its Hello. */
   readonly pingedMs: number
@@ -316,6 +321,5 @@ interface PeerSession extends InboundConnection {
   pingedMs: number
   peerId: string
   hello: Hello
-  socket: Socket
   pending: Buffer[]
 }

@@ -1,4 +1,11 @@
-import { DEFAULT_LIMITS, DEFAULT_TIMINGS, type Limits, type LogFacts, Raft } from '../core/index.ts'
+import {
+  DEFAULT_LIMITS,
+  ELECTION_TIMEOUT_MS,
+  type Limits,
+  type LogFacts,
+  Raft,
+  timingsFor
+} from '../core/index.ts'
 import { ENTRY_OVERHEAD_BYTES, openLog, type RaftLog } from '../log/index.ts'
 import {
   type ProposalSource,
@@ -18,7 +25,7 @@ const SEED_LIMIT = 2 ** 32
 const CACHE_SHARE_OF_BYTES = 0.75
 
 const WARM = { warm: true, bytesPerSecond: 512 * 1024 * 1024 }
-const TRANSPORT_TIMINGS = { reconnectMinMs: 20, reconnectMaxMs: 500, connectTimeoutMs: 1000 }
+const RECONNECT_TIMINGS = { reconnectMinMs: 20, reconnectMaxMs: 500 }
 
 /**
  * Opens and recovers the log under `options.directory`, and returns a node that has not listened,
@@ -32,7 +39,13 @@ export async function openRaft(
 ): Promise<RaftNode> {
   checkOptions(options)
   const { platform, logger, zerosAheadBytes } = options
-  const timings: RaftTimings = { ...DEFAULT_TIMINGS, ...TRANSPORT_TIMINGS, ...options.timings }
+  const { electionTimeoutMs = ELECTION_TIMEOUT_MS } = options
+  const timings: RaftTimings = {
+    ...timingsFor(electionTimeoutMs),
+    ...RECONNECT_TIMINGS,
+    connectTimeoutMs: Math.max(ELECTION_TIMEOUT_MS, electionTimeoutMs),
+    ...options.timings
+  }
   const log = await openLog({
     disk: platform.disk,
     clock: platform.clock,

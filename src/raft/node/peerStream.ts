@@ -23,6 +23,7 @@ import {
   WireRejectCode
 } from '../wire/index.ts'
 import type { ClockReading } from './groupClock.ts'
+import { PING_PERIOD_MS, Pings } from './pings.ts'
 import { type RemoteProcess, remoteProcessOf } from './remoteProcess.ts'
 import { SentBytes } from './sentBytes.ts'
 import type { SharedSecret } from './sharedSecret.ts'
@@ -37,9 +38,8 @@ const BUFFERED_BYTES_MAX = 48 * 1024 * 1024
 const DEATH_CONFIRM_DELAY_MS = 20
 /** Longer than the TCP timeout, which is too short for a busy member to read its files and sign. */
 const TLS_HANDSHAKE_MS = 5000
-/** The connection is closed after `PINGS_MISSED_MAX` periods without a pong. */
-const PING_PERIOD_MS = 1000
-const PINGS_MISSED_MAX = 3
+/** The timeout for the reply to a Hello doubles each time it expires, at most this often. */
+const HELLO_DOUBLINGS_MAX = 5
 /** A peer that stops closes one or two connections without a reason. */
 const RESETS_MIN = 4
 /** Minimum time before the same rejection is logged again. */
@@ -64,6 +64,8 @@ export interface PeerAddresses {
 export interface PeerStreamEvents {
   /** Returns this node's current Hello. */
   hello(): Hello
+  /** Returns the time after which a silent connection is dead. */
+  peerTimeoutMs(): number
   /**
    * The connection is established and messages may be sent. A returned rejection closes it, if this
    * is not the expected peer.
@@ -129,10 +131,10 @@ export class PeerStream {
   /** Consecutive connections that the peer closed without replying to the Hello. */
   #resetsInARow = 0
   #reportedDead = false
-  #pingsPending = 0
-  /** Monotonic time of the first pending ping. */
-  #pingedMs = 0
-  #clockReading: ClockReading | null = null
+  /** Consecutive connections on which the reply to the Hello timed out. */
+  #helloTimeoutsInARow = 0
+  /** Of the current or last connection. */
+  #pings = new Pings()
   #pending: Buffer[] = []
   /** Holds the memory of what the socket may still have to send. */
   readonly #sent: SentBytes
@@ -172,7 +174,12 @@ export class PeerStream {
 
   /** null while not connected, or if the peer does not report its time. */
   get clockReading(): ClockReading | null {
-    return this.up && this.#pingsPending <= 1 ? this.#clockReading : null
+    return this.up ? this.#pings.clockReading : null
+  }
+
+  /** In whole ms; null while not connected. */
+  get roundTripMs(): number | null {
+    return this.up ? Math.round(this.#pings.roundTripMs(this.#platform.clock.monotonicMs())) : null
   }
 
   get problem(): string | null {
@@ -269,11 +276,15 @@ export class PeerStream {
 
   #connect(): void {
     const { host, port } = this.#address
+    const { connectTimeoutMs } = this.#timings
+    const helloTimeoutMs =
+      connectTimeoutMs * 2 ** Math.min(this.#helloTimeoutsInARow, HELLO_DOUBLINGS_MAX)
     const socket = this.#platform.network.connect({
       host,
       port,
-      timeoutMs: this.#timings.connectTimeoutMs,
-      handshakeTimeoutMs: TLS_HANDSHAKE_MS
+      timeoutMs:
+        connectTimeoutMs + Math.min(this.#pings.lastRoundTripMs, this.#events.peerTimeoutMs()),
+      handshakeTimeoutMs: Math.max(TLS_HANDSHAKE_MS, this.#events.peerTimeoutMs())
     })
     const nonce = this.#secret?.nonce() ?? ''
     const opening: Opening = { kind: 'opening', socket, deadline: null, nonce, challenge: '' }
@@ -283,14 +294,16 @@ export class PeerStream {
     socket.onConnect(() => {
       if (this.#state !== opening) return
       this.#connectFailuresInARow = 0
-      opening.deadline = this.#platform.clock.after(this.#timings.connectTimeoutMs, () =>
+      opening.deadline = this.#platform.clock.after(helloTimeoutMs, () => {
+        this.#helloTimeoutsInARow += 1
         socket.destroy(new Error('no reply to the Hello'))
-      )
+      })
       this.#sendHello(opening)
     })
     const received = (bytes: number): void => {
       if (this.#state.kind === 'stopped' || broken) return
       this.traffic.receivedBytes += bytes
+      this.#pings.bytesReceived()
       if (this.#isUpOn(socket)) this.#sent.releaseSent(socket.bufferedBytes)
       try {
         reader.received(bytes)
@@ -310,6 +323,7 @@ export class PeerStream {
         broken = true
         socket.destroy(error)
       }
+      if (reader.hasPartialFrame) this.traffic.hasPartialFrame = true
       this.#events.chunkDone()
     }
     socket.onData({ nextSpace: () => reader.nextSpace(), received })
@@ -342,6 +356,7 @@ export class PeerStream {
 
   #onHelloReply(socket: Socket, opening: Opening, reply: HelloReply): void {
     opening.deadline?.cancel()
+    this.#helloTimeoutsInARow = 0
     if (this.#secret?.isRequired === true && opening.challenge === '' && reply.refuseCode === 0) {
       this.#logRejection(`${this.#id} has no raftSecret, which this node requires`)
       socket.destroy()
@@ -355,8 +370,7 @@ export class PeerStream {
       return
     }
     this.#reportedDead = false
-    this.#pingsPending = 0
-    this.#clockReading = null
+    this.#pings = new Pings()
     const pings = this.#platform.clock.every(PING_PERIOD_MS, () => this.#ping(socket))
     this.#state = { kind: 'up', socket, pings }
     this.#connectedAt = this.#address
@@ -388,22 +402,19 @@ export class PeerStream {
 
   #ping(socket: Socket): void {
     this.traffic.secondPassed()
-    if (this.#pingsPending >= PINGS_MISSED_MAX) {
-      socket.destroy(new Error(`${PINGS_MISSED_MAX} pings timed out`))
+    const { silentMs } = this.#pings
+    if (silentMs >= this.#events.peerTimeoutMs()) {
+      socket.destroy(new Error(`nothing was received for ${silentMs} ms`))
       return
     }
-    if (this.#pingsPending === 0) this.#pingedMs = this.#platform.clock.monotonicMs()
-    this.#pingsPending += 1
+    this.#pings.sent(this.#platform.clock.monotonicMs())
     socket.write([PING_FRAME])
   }
 
   #onPong({ header }: Frame): void {
-    this.#pingsPending = 0
     const nowMs = this.#platform.clock.monotonicMs()
     if (this.#process !== null) this.#process.lastSeenMs = nowMs
-    const { wallMs } = pongCodec.decode(header)
-    if (wallMs === 0) return
-    this.#clockReading = { minMs: wallMs - nowMs, maxMs: wallMs - this.#pingedMs }
+    this.#pings.pong(pongCodec.decode(header).wallMs, nowMs)
   }
 
   #closed(socket: Socket, error: Error | null): void {

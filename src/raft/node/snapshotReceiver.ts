@@ -17,10 +17,12 @@ import type { FileRange, FileRangeReply } from '../wire/index.ts'
 /** Size of a request, and the part of a copy that is in memory. */
 const CHUNK_BYTES = 1024 * 1024
 /**
- * A chunk is requested again after this time, because the connection was lost or the source is
- * slow.
+ * A chunk is requested again after this time, or twice as long as the last one took, because the
+ * connection may have been lost. On a thin link, each early repetition would delay the next chunk.
  */
-const CHUNK_TIMEOUT_MS = 3000
+const CHUNK_TIMEOUT_MIN_MS = 3000
+/** The timeout doubles with each repetition, up to this. */
+const CHUNK_TIMEOUT_MAX_MS = 24_000
 const PROGRESS_MS = 10_000
 /** Maximum attempts to fetch a file that fails verification. */
 const VERIFY_FAILURES_MAX = 3
@@ -44,7 +46,8 @@ interface Fetch {
 interface PendingChunk {
   readonly part: MissingPart
   resolve(bytes: Buffer | typeof ABANDONED): void
-  readonly timer: Timer
+  readonly requestedMs: number
+  timer: Timer | null
 }
 
 /**
@@ -60,6 +63,7 @@ export class SnapshotReceiver {
   readonly #host: ReceiverHost
   #current: Fetch | null = null
   #pendingChunk: PendingChunk | null = null
+  #lastChunkMs = 0
   /** Fetches run one after another, because two must not write into one directory. */
   #run: Promise<void> = Promise.resolve()
   #stopped = false
@@ -212,15 +216,16 @@ export class SnapshotReceiver {
   #pull(current: Fetch, part: MissingPart): Promise<Buffer | typeof ABANDONED> {
     const { snapshotId } = current.manifest
     const { file: name, offset, bytes: length } = part
-    const requestChunk = (): void =>
-      this.#host.requestChunk(current.source, { snapshotId, name, offset, length })
     return new Promise(resolve => {
-      this.#pendingChunk = {
-        part,
-        resolve,
-        timer: this.#clock.every(CHUNK_TIMEOUT_MS, requestChunk)
+      const requestedMs = this.#clock.monotonicMs()
+      const pending: PendingChunk = { part, resolve, requestedMs, timer: null }
+      const request = (timeoutMs: number): void => {
+        const waitMs = Math.min(timeoutMs, CHUNK_TIMEOUT_MAX_MS)
+        pending.timer = this.#clock.after(waitMs, () => request(2 * waitMs))
+        this.#host.requestChunk(current.source, { snapshotId, name, offset, length })
       }
-      requestChunk()
+      this.#pendingChunk = pending
+      request(Math.max(CHUNK_TIMEOUT_MIN_MS, 2 * this.#lastChunkMs))
     })
   }
 
@@ -245,6 +250,7 @@ export class SnapshotReceiver {
       })
       return
     }
+    this.#lastChunkMs = this.#clock.monotonicMs() - awaited.requestedMs
     // The payload is a view of the socket's buffer.
     this.#resolveChunk(Buffer.from(payload))
   }
@@ -252,7 +258,7 @@ export class SnapshotReceiver {
   #resolveChunk(bytes: Buffer | typeof ABANDONED): void {
     const awaited = this.#pendingChunk
     this.#pendingChunk = null
-    awaited?.timer.cancel()
+    awaited?.timer?.cancel()
     awaited?.resolve(bytes)
   }
 

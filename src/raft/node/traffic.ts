@@ -4,6 +4,8 @@ export class Traffic {
   receivedBytes = 0
   sentInSecond = 0
   receivedInSecond = 0
+  /** Whether a read ended inside a frame. The node resets it with each tick (R-E15). */
+  hasPartialFrame = false
   #sentBefore = 0
   #receivedBefore = 0
 

@@ -130,6 +130,31 @@ export class Transport {
     return this.#streams.get(peerId)?.problem ?? null
   }
 
+  /**
+   * Returns the peers from which part of a frame has arrived since the last call: part of a reply
+   * with `ofReplies`, otherwise of a request.
+   */
+  takePartialSenders(ofReplies: boolean): string[] {
+    const peers: string[] = []
+    for (const [id, { traffic: replies }] of this.#streams) {
+      const requests = this.#inbound.connectionOf(id)?.traffic
+      if ((ofReplies ? replies : requests)?.hasPartialFrame === true) peers.push(id)
+      replies.hasPartialFrame = false
+      if (requests !== undefined) requests.hasPartialFrame = false
+    }
+    return peers
+  }
+
+  /** Whether earlier replies to the peer still wait for its connection. */
+  hasReplyBacklog(peerId: string): boolean {
+    return (this.#inbound.connectionOf(peerId)?.socket.bufferedBytes ?? 0) > 0
+  }
+
+  /** Returns the round-trip time including queued frames, ms; null without a connection. */
+  roundTripMsOf(peerId: string): number | null {
+    return this.#streams.get(peerId)?.roundTripMs ?? null
+  }
+
   /** Returns null while the peer's clock is unknown. */
   clockOf(peerId: string): ClockReading | null {
     return this.#streams.get(peerId)?.clockReading ?? null
@@ -147,6 +172,7 @@ export class Transport {
   send(to: string, message: Message, entries: readonly Bytes[]): void {
     const isReply =
       message.type === 'appendReply' ||
+      message.type === 'keepAlive' ||
       message.type === 'voteReply' ||
       message.type === 'repairReply' ||
       message.type === 'snapshotDone'

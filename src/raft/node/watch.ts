@@ -2,12 +2,10 @@ import type { DiskSpace, Platform } from '../../platform/index.ts'
 import { FREE_PERMILLE_MIN, type PeerStatus } from '../core/index.ts'
 import type { RaftLog } from '../log/index.ts'
 
-/** A write or fsync that takes this long makes the disk slow (R-D9). */
-const SLOW_MS = 1000
 const SPACE_PERIOD_MS = 10_000
 
 export interface WatchHost {
-  storageSlow(slow: boolean): void
+  storageLatency(ms: number): void
   diskPressure(level: 'ok' | 'reject' | 'full', freePermille: number, trimTo: number): void
 }
 
@@ -18,7 +16,7 @@ export class DiskWatch {
   readonly #directory: string
   readonly #rejectRatio: () => number
   readonly #host: WatchHost
-  #slow = false
+  #latencyMs = 0
   #full = false
   #level: 'ok' | 'reject' | 'full' = 'ok'
   #hasSpace = true
@@ -44,6 +42,11 @@ export class DiskWatch {
     return this.#level
   }
 
+  /** Latency of the disk at the last tick. */
+  get latencyMs(): number {
+    return this.#latencyMs
+  }
+
   /** Whether this disk and those of a majority had space for messages at the last tick. */
   get hasSpace(): boolean {
     return this.#hasSpace
@@ -59,10 +62,10 @@ export class DiskWatch {
       if (peer.freePermille >= FREE_PERMILLE_MIN) withSpace += 1
     }
     this.#hasSpace = this.#level === 'ok' && withSpace * 2 > voters
-    const slow = this.#log.oldestOperationMs() >= SLOW_MS
-    if (slow !== this.#slow) {
-      this.#slow = slow
-      this.#host.storageSlow(slow)
+    const latencyMs = Math.floor(this.#log.latencyMs())
+    if (latencyMs !== this.#latencyMs) {
+      this.#latencyMs = latencyMs
+      this.#host.storageLatency(latencyMs)
     }
     const nowMs = this.#platform.clock.monotonicMs()
     if (nowMs < this.#nextSpaceMs) return

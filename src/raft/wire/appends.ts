@@ -92,6 +92,7 @@ export function encodeAppendReply(message: AppendReplyMessage): Buffer {
   writer.uint(18, message.trimTo)
   writer.uint(19, message.listing)
   writer.bool(20, message.indexing)
+  writer.uint(21, message.syncMs)
   return writer.finish()
 }
 
@@ -114,6 +115,7 @@ export function decodeAppendReply(header: Buffer): AppendReplyMessage {
     freePermille: 0,
     trimTo: 0,
     diskOk: false,
+    syncMs: 0,
     listing: 0 as Listing,
     indexing: false,
     streamSeq: 0,
@@ -142,6 +144,7 @@ export function decodeAppendReply(header: Buffer): AppendReplyMessage {
     else if (field === 18) message.trimTo = reader.uint()
     else if (field === 19) message.listing = reader.uint() as Listing
     else if (field === 20) message.indexing = reader.bool()
+    else if (field === 21) message.syncMs = reader.uint()
     else reader.skip()
   }
   return message

@@ -71,6 +71,11 @@ export class PeerFrameReader implements ReceiveBuffer {
     this.#frameBytesMax = bytes
   }
 
+  /** Whether bytes remain that `next` has not returned. */
+  get hasPartialFrame(): boolean {
+    return this.#end > this.#start
+  }
+
   nextSpace(): Buffer {
     // `next` rejects a length above the limit; do not allocate for it.
     const frameBytes = Math.min(this.#frameBytes(), this.#frameBytesMax)

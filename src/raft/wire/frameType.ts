@@ -18,5 +18,6 @@ export const FrameType = {
   snapshotDone: 13,
   /** A follower requests a chunk of an offered snapshot, on its own stream. */
   fileRange: 14,
-  fileRangeReply: 15
+  fileRangeReply: 15,
+  keepAlive: 16
 } as const

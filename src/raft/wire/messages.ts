@@ -24,6 +24,11 @@ const LISTING_MAX = 2
 const REASON_MAX = 8
 const REPAIR_RESULT_MAX = 2
 
+const keepAlive = codec('KeepAlive', {
+  term: ['uint64', 1],
+  syncMs: ['uint64', 2]
+})
+
 const vote = codec('Vote', {
   term: ['uint64', 1],
   candidateId: ['string', 2],
@@ -53,7 +58,8 @@ const voteReply = codec('VoteReply', {
 const timeoutNow = codec('TimeoutNow', {
   term: ['uint64', 1],
   leaderId: ['string', 2],
-  lastIndex: ['uint64', 3]
+  lastIndex: ['uint64', 3],
+  degraded: ['bool', 4]
 })
 
 // headerCrc is sent plus one, because 0 (also a missing field) means "unknown".
@@ -96,6 +102,8 @@ export function encodeMessage(message: Message): EncodedMessage {
       return { type: FrameType.append, header: encodeAppend(message) }
     case 'appendReply':
       return { type: FrameType.appendReply, header: encodeAppendReply(message) }
+    case 'keepAlive':
+      return { type: FrameType.keepAlive, header: keepAlive.encode(message) }
     case 'vote':
       return { type: FrameType.vote, header: vote.encode(message) }
     case 'voteReply':
@@ -134,6 +142,8 @@ export function decodeMessage(frame: Frame): Message | null {
       within(message.listing, LISTING_MAX, 'AppendReply.listing')
       return message
     }
+    case FrameType.keepAlive:
+      return { type: 'keepAlive', ...keepAlive.decode(frame.header) }
     case FrameType.vote:
       return { type: 'vote', ...vote.decode(frame.header) } satisfies VoteMessage
     case FrameType.voteReply: {

@@ -38,7 +38,7 @@ export interface Connection {
 
 type RejectHello = Extract<Effect, { kind: 'refuseHello' }>
 
-const replyTypes = new Set(['appendReply', 'voteReply', 'repairReply', 'snapshotDone'])
+const replyTypes = new Set(['appendReply', 'keepAlive', 'voteReply', 'repairReply', 'snapshotDone'])
 
 /** Nodes, and ordered connections between them that nothing moves but the test. */
 export class Cluster implements World {

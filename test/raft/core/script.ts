@@ -117,8 +117,10 @@ export class Script {
       this.#each(words[0], node => {
         node.settings = { ...node.settings, forceRecoverWithout: words.slice(1) }
       }),
-    slow: words =>
-      this.#each(words[0], node => node.step({ kind: 'storageSlow', slow: words[1] === 'on' })),
+    'sync-ms': words =>
+      this.#each(words[0], node => node.step({ kind: 'storageLatency', ms: Number(words[1]) })),
+    'partial-frame': words =>
+      this.#each(words[1], node => node.step({ kind: 'contact', peer: words[0] ?? '' })),
     'fail-storage': words =>
       this.#each(words[0], node => node.step({ kind: 'storageFailed', reason: 'EIO: fsync' })),
     disk: words =>

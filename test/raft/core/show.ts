@@ -33,6 +33,8 @@ export function showMessage(m: Message): string {
         optional('readSeq', m.readSeq, m.readSeq > 0) +
         ` last=${m.lastIndex} seq=${m.streamSeq}`
       )
+    case 'keepAlive':
+      return `keepAlive t${m.term}`
     case 'vote':
       return `${m.pre ? 'preVote' : 'vote'} t${m.term} last=${m.lastIndex}/t${m.lastTerm}${m.force ? ' force' : ''}`
     case 'voteReply':

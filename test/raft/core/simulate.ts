@@ -522,7 +522,7 @@ export class Simulation {
       case 'update':
         return this.#prioritize(node, chance.below(3))
       case 'slow':
-        node.step({ kind: 'storageSlow', slow: chance.below(2) === 0 })
+        node.step({ kind: 'storageLatency', ms: chance.below(2) === 0 ? 10_000 : 0 })
         return true
       case 'trim':
         return node.trim(node.startIndex + 1 + chance.below(node.log.length - node.startIndex + 1))
@@ -710,7 +710,7 @@ export class Simulation {
     cluster.stale.length = 0
     for (const node of this.#nodes) {
       if (node.core === null) cluster.start(node.id)
-      node.step({ kind: 'storageSlow', slow: false })
+      node.step({ kind: 'storageLatency', ms: 0 })
       node.step({ kind: 'diskPressure', level: 'ok', freePermille: 900 })
     }
     this.#damageUnsent()

@@ -644,7 +644,7 @@ t.test('a failed write and a failed hard state end the log too', async t => {
 t.test('a slow disk can be seen while it is slow', async t => {
   const disk = new MemoryDisk()
   const a = await Process.start(disk)
-  t.equal(a.log.oldestOperationMs(), 0)
+  t.ok(a.log.latencyMs() < 100)
   let go: () => void = () => {}
   const held = new Promise<void>(resolve => {
     go = resolve
@@ -654,13 +654,15 @@ t.test('a slow disk can be seen while it is slow', async t => {
   await a.rest(100)
   const from = a.clock.monotonicMs()
   a.append(100)
-  await a.until('slow', () => a.log.oldestOperationMs() >= 1000)
+  await a.until('slow', () => a.log.latencyMs() >= 1000)
   t.ok(a.clock.monotonicMs() - from < 1100)
   t.equal(a.log.writtenIndex, 0)
   disk.hook = null
   go()
   await a.written()
-  t.equal(a.log.oldestOperationMs(), 0)
+  a.append(100)
+  await a.written()
+  t.ok(a.log.latencyMs() < 100, 'a faster write replaces the figure')
   t.ok(a.log.statistics().syncs.maxMs >= 1000)
   await a.stop()
 })

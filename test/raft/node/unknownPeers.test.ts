@@ -158,7 +158,13 @@ t.test('peers that may connect to a node', async t => {
   })
 
   t.test('nobody who does not begin with a Hello', async t => {
-    const frame = encodeMessage({ type: 'timeoutNow', term: 99, leaderId: other, lastIndex: 1 })
+    const frame = encodeMessage({
+      type: 'timeoutNow',
+      term: 99,
+      leaderId: other,
+      lastIndex: 1,
+      degraded: false
+    })
     const first: Uint8Array[] = [
       Buffer.from('GET / HTTP/1.1\r\nHost: x\r\n\r\n'),
       Buffer.alloc(64),
@@ -279,6 +285,7 @@ t.test("an impostor at a member's address is retried like an unreachable member"
     { ...DEFAULT_TIMINGS, reconnectMinMs: 20, reconnectMaxMs: 200, connectTimeoutMs: 60_000 },
     {
       hello: () => HELLO,
+      peerTimeoutMs: () => 3000,
       streamUp: () => {
         evaluated += 1
         return { code: WireRejectCode.group, remark: 'another uid' }

@@ -99,6 +99,7 @@ const messages: Message[] = [
     freePermille: 999,
     trimTo: 1_073_741_824,
     diskOk: true,
+    syncMs: 12,
     listing: 2,
     indexing: true,
     streamSeq: 10,
@@ -131,11 +132,12 @@ const messages: Message[] = [
     configurationIndex: 7,
     configurationTerm: 3
   },
-  { type: 'timeoutNow', term: 8, leaderId: 'n0', lastIndex: 12 },
+  { type: 'timeoutNow', term: 8, leaderId: 'n0', lastIndex: 12, degraded: true },
   { type: 'repair', index: 4, term: 0, headerCrc: -1 },
   { type: 'repair', index: 4, term: 3, headerCrc: 0 },
   { type: 'repair', index: 4, term: 3, headerCrc: 0xffff_ffff },
-  { type: 'repairReply', index: 4, answer: 2, term: 3, prevTerm: 2 }
+  { type: 'repairReply', index: 4, answer: 2, term: 3, prevTerm: 2 },
+  { type: 'keepAlive', term: 8, syncMs: 1500 }
 ]
 
 function asFrame(message: Message, payload = Buffer.alloc(0)): Frame {

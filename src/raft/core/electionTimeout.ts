@@ -1,0 +1,59 @@
+/** The timeout grows to this multiple of the configured one at most. */
+const FACTOR_MAX = 60
+/** Number of configured timeouts for which a gap is remembered, besides four times its length. */
+const MEMORY_TIMEOUTS = 60
+/** A longer gap counts as this multiple of the current timeout, so one outage has little effect. */
+const GAP_FACTOR_MAX = 4
+
+interface Gap {
+  readonly ticks: number
+  readonly expiryTick: number
+}
+
+/**
+ * The adaptive election timeout (R-E14). It measures gaps in contact: with the leader or, on the
+ * leader, with a majority. A single gap changes nothing. While gaps recur, the timeout is twice the
+ * longest recent one. All values are in ticks.
+ */
+export class ElectionTimeout {
+  /** The current timeout; at least the configured one. */
+  ticks: number
+  readonly #configuredTicks: number
+  #gaps: Gap[] = []
+  /** Length of the current gap; null if it is not measured. */
+  #gapTicks: number | null = null
+
+  constructor(configuredTicks: number) {
+    this.#configuredTicks = configuredTicks
+    this.ticks = configuredTicks
+  }
+
+  /** Extends the current gap, and forgets old ones. */
+  tick(count: number, nowTick: number): void {
+    if (this.#gapTicks !== null) this.#gapTicks += count
+    if (this.#gaps.some(({ expiryTick }) => expiryTick <= nowTick)) this.#update(nowTick)
+  }
+
+  /** Records a contact `ticksAgo` ticks ago, which ends the current gap if it is the latest. */
+  contact(ticksAgo: number, nowTick: number): void {
+    const gapTicks = (this.#gapTicks ?? 0) - ticksAgo
+    this.#gapTicks = ticksAgo
+    if (2 * gapTicks <= this.#configuredTicks) return
+    const ticks = Math.min(gapTicks, GAP_FACTOR_MAX * this.ticks)
+    const expiryTick = nowTick + MEMORY_TIMEOUTS * this.#configuredTicks + 4 * ticks
+    this.#gaps.push({ ticks, expiryTick })
+    this.#update(nowTick)
+  }
+
+  /** Discards the current gap, because a process has exited: no timeout would have bridged it. */
+  discardGap(): void {
+    this.#gapTicks = null
+  }
+
+  #update(nowTick: number): void {
+    this.#gaps = this.#gaps.filter(({ expiryTick }) => expiryTick > nowTick)
+    const longest = this.#gaps.length < 2 ? 0 : Math.max(...this.#gaps.map(({ ticks }) => ticks))
+    const configured = this.#configuredTicks
+    this.ticks = Math.min(Math.max(configured, 2 * longest), FACTOR_MAX * configured)
+  }
+}

@@ -1,0 +1,75 @@
+import type { NodeId } from './types.ts'
+
+/** The backoff doubles this many times at most. */
+const DOUBLINGS_MAX = 4
+/** Failures are forgotten this many initial backoffs after the last backoff ended. */
+const MEMORY_BACKOFFS = 10
+/** A restart may have removed the cause, so it divides the remaining backoff by this. */
+const RESTART_DIVISOR = 12
+
+interface Failures {
+  readonly count: number
+  readonly lastTick: number
+  untilTick: number
+}
+
+/**
+ * The members' failed terms and failed transfers, as this node saw them, across terms (R-T3). The
+ * first failure has no effect. From the second on, the member has a backoff that doubles each time.
+ * All times are in ticks.
+ */
+export class LeaderBackoff {
+  readonly #initialTicks: number
+  readonly #failures = new Map<NodeId, Failures>()
+  /** The last known leader, unless it has transferred leadership. */
+  #leader: { readonly id: NodeId; readonly term: number } | null = null
+
+  constructor(initialTicks: number) {
+    this.#initialTicks = initialTicks
+  }
+
+  /** Records the leader of a term. Its predecessor failed, unless it transferred leadership. */
+  elected(id: NodeId, term: number, nowTick: number): void {
+    if (this.#leader?.term === term) return
+    if (this.#leader !== null) this.failed(this.#leader.id, nowTick)
+    this.#leader = { id, term }
+  }
+
+  /** Records that the leader transfers leadership, which is a failure only if it `isDegraded`. */
+  transferred(isDegraded: boolean): void {
+    if (!isDegraded) this.#leader = null
+  }
+
+  failed(id: NodeId, nowTick: number): void {
+    const count = this.failuresOf(id, nowTick) + 1
+    const ticks = count < 2 ? 0 : this.#initialTicks * 2 ** Math.min(count - 2, DOUBLINGS_MAX)
+    for (const known of this.#failures.keys())
+      if (this.failuresOf(known, nowTick) === 0) this.#failures.delete(known)
+    this.#failures.set(id, { count, lastTick: nowTick, untilTick: nowTick + ticks })
+  }
+
+  restarted(id: NodeId, nowTick: number): void {
+    const failures = this.#failures.get(id)
+    if (failures === undefined || failures.untilTick <= nowTick) return
+    failures.untilTick = nowTick + Math.floor((failures.untilTick - nowTick) / RESTART_DIVISOR)
+  }
+
+  failuresOf(id: NodeId, nowTick: number): number {
+    const failures = this.#failures.get(id)
+    if (failures === undefined) return 0
+    return nowTick < failures.untilTick + MEMORY_BACKOFFS * this.#initialTicks ? failures.count : 0
+  }
+
+  /** Returns the rest of the member's backoff; 0 if it has none. */
+  remainingTicks(id: NodeId, nowTick: number): number {
+    return Math.max(0, (this.#failures.get(id)?.untilTick ?? 0) - nowTick)
+  }
+
+  /** Counts the failures of all members whose last one is less than an initial backoff ago. */
+  recentFailures(nowTick: number): number {
+    let sum = 0
+    for (const { count, lastTick } of this.#failures.values())
+      if (nowTick - lastTick < this.#initialTicks) sum += count
+    return sum
+  }
+}

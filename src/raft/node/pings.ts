@@ -1,0 +1,53 @@
+import type { ClockReading } from './groupClock.ts'
+
+export const PING_PERIOD_MS = 1000
+
+/**
+ * The pings of one connection. They measure its round-trip time and the peer's clock, and detect a
+ * dead connection. A ping may wait behind entries for long, so any received byte is a sign of life
+ * (R-E15). Times are monotonic, in ms.
+ */
+export class Pings {
+  /** Send times of the pings without a pong, oldest first. */
+  readonly #pendingMs: number[] = []
+  #lastRoundTripMs = 0
+  #clockReading: ClockReading | null = null
+  /** Pings since the last received byte. Counting them discounts this process's own stalls. */
+  #silentPeriods = 0
+
+  /** Time without a received byte, in whole ping periods. */
+  get silentMs(): number {
+    return this.#silentPeriods * PING_PERIOD_MS
+  }
+
+  /** null if the peer does not report its time, or has not responded lately. */
+  get clockReading(): ClockReading | null {
+    return this.#pendingMs.length <= 1 ? this.#clockReading : null
+  }
+
+  /** Returns the last round-trip time, or the age of the oldest pending ping if that is longer. */
+  roundTripMs(nowMs: number): number {
+    return Math.max(this.#lastRoundTripMs, nowMs - (this.#pendingMs[0] ?? nowMs))
+  }
+
+  get lastRoundTripMs(): number {
+    return this.#lastRoundTripMs
+  }
+
+  sent(nowMs: number): void {
+    this.#pendingMs.push(nowMs)
+    this.#silentPeriods += 1
+  }
+
+  bytesReceived(): void {
+    this.#silentPeriods = 0
+  }
+
+  /** Records a pong with the peer's wall clock, which is 0 if unknown. */
+  pong(wallMs: number, nowMs: number): void {
+    const sentMs = this.#pendingMs.shift()
+    if (sentMs === undefined) return
+    this.#lastRoundTripMs = nowMs - sentMs
+    if (wallMs !== 0) this.#clockReading = { minMs: wallMs - nowMs, maxMs: wallMs - sentMs }
+  }
+}
