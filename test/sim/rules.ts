@@ -282,7 +282,7 @@ export const RULES: readonly Rule[] = [
     'R-D9',
     'a leader with a slow disk hands over',
     `${CORE}/transfer.js`,
-    'begin(s, role, p.id);'
+    "begin(s, role, p, 'degraded');"
   ),
   rule('R-D9', 'a slow disk is noticed', `${NODE}/watch.js`, 'storageLatency('),
   rule('R-D10', 'a full disk is told', `${LOG}/storageQueue.js`, 'this.#setShortage(error);'),
