@@ -1,5 +1,5 @@
 import type { MembershipChange, NodeId } from '../../../src/raft/core/index.ts'
-import { Cluster, type Connection } from './cluster.ts'
+import { Cluster, type Connection, type Packet } from './cluster.ts'
 import { showEffect, showMessage } from './show.ts'
 import type { TestNode } from './testNode.ts'
 
@@ -352,9 +352,12 @@ export class Simulation {
   }
 
   #deliverOne(): void {
-    const queues = this.#cluster.connections.flatMap(c => [c.requests, c.replies])
-    const chosen = this.#quick ? queues.filter(queue => queue.length > 0) : queues
-    const packet = this.#chance.anyOf(chosen)?.shift()
+    const queues: Packet[][] = []
+    for (const { requests, replies } of this.#cluster.connections) {
+      if (!this.#quick || requests.length > 0) queues.push(requests)
+      if (!this.#quick || replies.length > 0) queues.push(replies)
+    }
+    const packet = this.#chance.anyOf(queues)?.shift()
     if (packet !== undefined) this.#cluster.deliver(packet)
   }
 
@@ -839,11 +842,11 @@ export class Simulation {
         while (node.finishCopy()) moved = true
         if (cluster.switchLog(node)) moved = true
       }
-      for (const c of cluster.connections)
-        for (const packet of [...c.requests.splice(0), ...c.replies.splice(0)]) {
-          moved = true
-          cluster.deliver(packet)
-        }
+      for (const { requests, replies } of cluster.connections) {
+        if (requests.length + replies.length === 0) continue
+        moved = true
+        for (const packet of [...requests.splice(0), ...replies.splice(0)]) cluster.deliver(packet)
+      }
       if (!moved) return
     }
     cluster.invariants.fail('never settles')
