@@ -111,7 +111,7 @@ export class SimCluster {
     this.heldOff.delete(machine)
     if (!machine.powered) {
       machine.powerOn()
-      this.network.powerReturned()
+      this.network.retransmit()
     }
     const process = machine.spawn(owner => this.network.of(owner))
     const started = this.nameServers.includes(machine)

@@ -2,6 +2,18 @@
  * Cases that a long campaign must have met: each kind of fault at each role for which it matters.
  */
 
+import { OUTSIDER_FAULTS } from './speeds.ts'
+
+const LASTING = [
+  'frozen',
+  'healed',
+  'slowDisk',
+  'delay',
+  'thinLink',
+  'stalls',
+  ...OUTSIDER_FAULTS
+].map(kind => `lasting ${kind}`)
+
 const CORE_FAULTS = [
   'kill',
   'powerLoss',
@@ -18,6 +30,7 @@ const CORE_ROLES = ['leader', 'follower', 'candidate', 'preCandidate', 'recoveri
 
 export const CORE_EXPECTED: readonly string[] = [
   ...CORE_FAULTS.flatMap(fault => CORE_ROLES.map(role => `fault ${fault} ${role}`)),
+  ...LASTING,
   'fault damage leader',
   'fault damage follower',
   'fault gone follower',
@@ -74,6 +87,7 @@ const CLUSTER_FAULTS: readonly [fault: string, roles: readonly string[]][] = [
 
 export const CLUSTER_EXPECTED: readonly string[] = [
   ...CLUSTER_FAULTS.flatMap(([fault, roles]) => roles.map(role => `${fault} ${role}`)),
+  ...LASTING,
   'went on without one',
   'offset answered leader',
   'offset answered follower',

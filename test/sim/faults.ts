@@ -77,24 +77,42 @@ export class Faults {
 
   /** Everything runs and is connected from here on; nothing more is done to it. `except`: this one is kept down, until the next call. */
   heal(except: Machine | null = null): void {
+    this.#repair(null)
+    if (except !== null) this.#cluster.heldOff.add(except)
+    if (except !== null && except.process !== null) this.#cluster.kill(except)
+    this.#startAllBut(except)
+  }
+
+  /** Heals everything but the process and disk of `outsider`, and its links to other members. */
+  freeze(outsider: Machine): void {
+    this.#repair(outsider)
+    this.#startAllBut(outsider)
+  }
+
+  #repair(outsider: Machine | null): void {
     this.#on = false
     const { network, brokers, nameServers, clients } = this.#cluster
     const all = [...brokers, ...nameServers, ...clients]
+    const isFrozen = (a: Machine, b: Machine): boolean => a === outsider && brokers.includes(b)
     for (const a of all) {
       for (const b of all) {
+        if (isFrozen(a, b) || isFrozen(b, a)) continue
         network.unblock(a.ip, b.ip)
         network.link(a.ip, b.ip).latencyMs = a === b ? 0.02 : this.#cluster.plan.latencyMs
       }
+      a.setClockRight()
+      if (a === outsider) continue
       a.diskSlowness = 1
       a.diskStalledUntilMs = 0
       a.disk.capacityBytes = Number.MAX_SAFE_INTEGER
       a.disk.failNoMore()
-      a.setClockRight()
     }
     this.disks.heal()
     this.#cluster.bucket?.faults.clear()
-    if (except !== null) this.#cluster.heldOff.add(except)
-    if (except !== null && except.process !== null) this.#cluster.kill(except)
+  }
+
+  #startAllBut(except: Machine | null): void {
+    const { nameServers, brokers } = this.#cluster
     for (const machine of [...nameServers, ...brokers])
       if (machine !== except) this.#cluster.start(machine)
   }

@@ -37,6 +37,10 @@ export class Machine {
   diskSlowness = 1
   /** Until then no disk operation ends. */
   diskStalledUntilMs = 0
+  /** Duration of a sync under lasting faults; null otherwise. */
+  lastingSyncMs: number | null = null
+  /** Syncs that wait for `resumeSyncs`; null unless the disk hangs. */
+  #hungSyncs: (() => void)[] | null = null
   #bootedMs = 0
   #processes = 0
 
@@ -58,8 +62,10 @@ export class Machine {
     }
     this.disk = new MemoryDisk({ seed: dice.below(2 ** 32), defer, killedAt: 'page' })
     this.disk.shownBytes = SHOWN_DISK_BYTES
-    this.disk.hook = ({ kind }) => (kind === 'sync' ? this.#syncDelay() : undefined)
-    this.state = new StateDisk(dice.fork('state'), () => this.#write())
+    this.disk.hook = ({ kind }) => (kind === 'sync' ? this.#sync(settings.syncMs) : undefined)
+    this.state = new StateDisk(dice.fork('state'), () =>
+      this.#sync(settings.diskMs + settings.syncMs)
+    )
   }
 
   get bootId(): string {
@@ -119,17 +125,25 @@ export class Machine {
     this.diskStalledUntilMs = 0
   }
 
-  #write(): Promise<void> {
-    return new Promise(resolve => {
-      const delayMs = this.#diskDelayMs(this.settings.diskMs + this.settings.syncMs)
-      this.scheduler.after(delayMs, this.process, 'disk', resolve)
-    })
+  hangSyncs(): void {
+    this.#hungSyncs ??= []
   }
 
-  #syncDelay(): Promise<void> {
+  resumeSyncs(): void {
+    for (const resume of this.#hungSyncs ?? []) resume()
+    this.#hungSyncs = null
+  }
+
+  #sync(usualMs: number): Promise<void> {
     return new Promise(resolve => {
-      const delayMs = this.#diskDelayMs(this.settings.syncMs)
-      this.scheduler.after(delayMs, this.process, 'disk', resolve)
+      const { process, lastingSyncMs } = this
+      const delayMs =
+        lastingSyncMs === null
+          ? this.#diskDelayMs(usualMs)
+          : lastingSyncMs * this.dice.between(0.9, 1)
+      const begin = (): void => void this.scheduler.after(delayMs, process, 'disk', resolve)
+      if (this.#hungSyncs === null) begin()
+      else this.#hungSyncs.push(begin)
     })
   }
 

@@ -22,7 +22,20 @@ export interface Link {
   /** One way, ms; drawn around it for each packet. */
   latencyMs: number
   bytesPerMs: number
+  /** A connection's bytes arrive in pieces of at most this size. */
+  packetBytes: number
+  /** A larger piece is dropped, and nothing behind it arrives. */
+  mtuBytes: number
+  /** null: as in the network's settings. */
+  windowBytes: number | null
 }
+
+export const UNLIMITED = {
+  bytesPerMs: 125_000,
+  packetBytes: 65_536,
+  mtuBytes: Number.POSITIVE_INFINITY,
+  windowBytes: null
+} as const
 
 export interface NetworkSettings {
   readonly latencyMs: number
@@ -63,7 +76,7 @@ export class SimNetwork {
     let link = this.#links.get(key)
     if (link === undefined) {
       const latencyMs = from === to ? 0.02 : this.settings.latencyMs * this.dice.between(0.7, 1.5)
-      link = { blocked: false, latencyMs, bytesPerMs: 125_000 }
+      link = { blocked: false, latencyMs, ...UNLIMITED }
       this.#links.set(key, link)
     }
     return link
@@ -120,8 +133,8 @@ export class SimNetwork {
     for (const pipe of this.#pipes) if (pipe.from.machine === machine) this.#pipes.delete(pipe)
   }
 
-  /** Resends whatever was sent to it meanwhile. */
-  powerReturned(): void {
+  /** Resends what has not arrived, after a machine or a link has come back. */
+  retransmit(): void {
     for (const pipe of this.#pipes) pipe.linkHealed()
   }
 

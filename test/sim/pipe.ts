@@ -2,8 +2,6 @@ import { crc32 } from 'node:zlib'
 import { isSpoilt } from '../helpers/poisonedBlocks.ts'
 import type { Link, SimNetwork, SimSocket } from './network.ts'
 
-/** A system's buffer takes this much of a program at once; what it has not taken waits with the program. */
-const SEGMENT_BYTES = 65_536
 const RETRANSMIT_MAX_MS = 1_500
 
 /** Without bytes it ends the connection. */
@@ -110,7 +108,8 @@ export class Pipe {
   }
 
   #isBlocked(): boolean {
-    return !this.to.machine.powered || this.#link().blocked
+    const { blocked, mtuBytes } = this.#link()
+    return !this.to.machine.powered || blocked || this.#held[0]!.bytes.length > mtuBytes
   }
 
   #link(): Link {
@@ -125,11 +124,10 @@ export class Pipe {
 
   #pump(): void {
     if (this.#over) return
-    while (
-      this.waitingBytes > 0 &&
-      this.#unacknowledgedBytes < this.#network.settings.windowBytes
-    ) {
-      this.#send({ kind: 'data', bytes: this.#take(SEGMENT_BYTES) })
+    while (this.waitingBytes > 0) {
+      const { packetBytes, windowBytes } = this.#link()
+      if (this.#unacknowledgedBytes >= (windowBytes ?? this.#network.settings.windowBytes)) break
+      this.#send({ kind: 'data', bytes: this.#take(packetBytes) })
     }
     if (this.waitingBytes > 0) return
     this.from.drained()

@@ -4,6 +4,7 @@ import { Faults } from './faults.ts'
 import { guardGlobals } from './guard.ts'
 import { JOB_SEEDS_FROM, JobClient } from './jobs.ts'
 import { KeyClients } from './keys.ts'
+import { LastingFaults } from './lasting.ts'
 import { LightWork } from './lightQueues.ts'
 import { describePlan, drawPlan, NOTHING_EXPECTED, type Plan, type RunOptions } from './plan.ts'
 import { PopClients } from './pops.ts'
@@ -94,7 +95,12 @@ export async function runSeed(
   const keys = hasKeys ? new KeyClients(cluster, keyDice, workload.consumerProcess) : null
   const hasJobs = seed >= JOB_SEEDS_FROM && cut.senders?.has('jobs') !== false
   const jobs = hasJobs ? new JobClient(cluster, dice.fork('jobs'), workload.consumerProcess) : null
+  const hasLasting = cut.senders?.has('lasting') !== false
+  const lasting = hasLasting
+    ? new LastingFaults(cluster, faults, dice.fork('lasting'), workload.consumerProcess)
+    : null
   const others = [
+    hasLasting ? 'lasting' : '',
     hasJobs ? 'jobs' : '',
     hasPops ? 'pops' : '',
     hasSteps ? 'steps' : '',
@@ -122,7 +128,7 @@ export async function runSeed(
     cluster,
     faults,
     workload,
-    { pops, steps, timed, light, keys, jobs },
+    { pops, steps, timed, light, keys, jobs, lasting },
     offline
   )
   scheduler.after(0, null, 'sim', () => {
@@ -152,6 +158,7 @@ export async function runSeed(
       ...(steps?.counts ?? []),
       ...(light?.counts ?? []),
       ...(jobs?.counts ?? []),
+      ...(lasting?.counts ?? []),
       ...story.counts
     ]),
     happened: faults.happened,

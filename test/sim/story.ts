@@ -15,6 +15,7 @@ import type { Faults } from './faults.ts'
 import { stateText } from './invariants.ts'
 import type { JobClient } from './jobs.ts'
 import { KEY_TOPIC, type KeyClients } from './keys.ts'
+import type { LastingFaults } from './lasting.ts'
 import type { LightWork } from './lightQueues.ts'
 import type { Machine } from './machine.ts'
 import type { FaultKind } from './plan.ts'
@@ -66,6 +67,7 @@ interface Others {
   readonly light: LightWork | null
   readonly keys: KeyClients | null
   readonly jobs: JobClient | null
+  readonly lasting: LastingFaults | null
 }
 
 interface Position {
@@ -90,6 +92,7 @@ export class Story {
   readonly #light: LightWork | null
   readonly #keys: KeyClients | null
   readonly #jobs: JobClient | null
+  readonly #lasting: LastingFaults | null
   readonly #offline: Machine | null
 
   /** `aside` is the member that stays down for a while after the faults end. */
@@ -110,6 +113,7 @@ export class Story {
     this.#light = others.light
     this.#keys = others.keys
     this.#jobs = others.jobs
+    this.#lasting = others.lasting
   }
 
   async tell(): Promise<void> {
@@ -131,6 +135,7 @@ export class Story {
     if (!cluster.plan.syncFlush) await cluster.scheduler.delay(TOPICS_SYNCED_MS)
     this.#faults.start()
     await cluster.scheduler.delay(cluster.plan.faultyMs)
+    if (this.#lasting?.freezes === true) await this.#lasting.runFrozen()
     if (this.#offline !== null) await this.#goOnWithout(this.#offline)
     this.#faults.heal()
     cluster.log.add('CALM', 'faults', 'everything is whole from here on')
@@ -213,6 +218,11 @@ export class Story {
     await this.#faults.disks.checker(this.gone)
     await this.#compareUnits()
     if (history !== null) await this.#checkTieredStorage(history)
+    if (this.#lasting === null || this.#lasting.hasRun) return
+    await this.#within(CALM_MS, 'the clients close', workload.close())
+    await this.#until('all members are equal', () => this.#equal())
+    await this.#lasting.runHealed()
+    await this.#until('all members are equal after lasting faults', () => this.#equal())
   }
 
   async #checkJobs(jobs: JobClient, lossless: boolean): Promise<void> {
@@ -317,13 +327,12 @@ export class Story {
    */
   #mayOvertake(): boolean {
     const { faults } = this.#cluster.plan
-    return OVERTAKING.some(kind => faults.has(kind))
+    return OVERTAKING.some(kind => faults.has(kind)) || this.#lasting?.hasRun === true
   }
 
   /** Something stood still, or was cut off, for longer than a request waits. */
   #maySleep(): boolean {
-    const { faults } = this.#cluster.plan
-    return OVERTAKING.some(kind => faults.has(kind)) || faults.has('diskStall')
+    return this.#mayOvertake() || this.#cluster.plan.faults.has('diskStall')
   }
 
   /** Brokers ask about those without an end; then each is there or not, for good. */

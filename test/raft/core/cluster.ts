@@ -53,6 +53,7 @@ export class Cluster implements World {
   readonly stale: Packet[] = []
   onEvent: (node: TestNode, event: Event) => void = () => {}
   onEffect: (node: TestNode, effect: Effect) => void = () => {}
+  onTransmit: (c: Connection, queue: Packet[], packet: Packet) => void = () => {}
   #seed: number
   /** Seed of a starting core's election timeout. */
   bootSeed: (node: TestNode) => number = () => ++this.#seed
@@ -224,13 +225,12 @@ export class Cluster implements World {
 
   transmit(from: NodeId, to: NodeId, message: Message, entries: readonly TestEntry[]): void {
     const packet: Packet = { from, to, message, entries }
-    if (replyTypes.has(message.type)) {
-      const c = this.connection(to, from)
-      if (c.up) c.replies.push(packet)
-    } else {
-      const c = this.connection(from, to)
-      if (c.up) c.requests.push(packet)
-    }
+    const isReply = replyTypes.has(message.type)
+    const c = isReply ? this.connection(to, from) : this.connection(from, to)
+    if (!c.up) return
+    const queue = isReply ? c.replies : c.requests
+    queue.push(packet)
+    this.onTransmit(c, queue, packet)
   }
 
   deliver(packet: Packet): void {

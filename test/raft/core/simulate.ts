@@ -1,5 +1,7 @@
 import type { MembershipChange, NodeId } from '../../../src/raft/core/index.ts'
+import { Dice } from '../../sim/dice.ts'
 import { Cluster, type Connection, type Packet } from './cluster.ts'
+import { chooseMajority, LastingFaults } from './lasting.ts'
 import { showEffect, showMessage } from './show.ts'
 import type { TestNode } from './testNode.ts'
 
@@ -76,6 +78,11 @@ export const FIRST_DEMOTING_SEED = 1_000_000
 /** Virtual time in which the healed group must not change its leader, in ticks of 50 ms. */
 const CALM_TICKS = 400
 const CALM_SHARE = 0.08
+/**
+ * Share of schedules whose faults are frozen before they are healed. The others get lasting faults
+ * afterwards, so that healing also begins in the middle of elections and writes.
+ */
+const FROZEN_SHARE = 0.5
 
 /** One schedule: its own mix of faults, then everything heals and the group has to work again. */
 export class Simulation {
@@ -116,6 +123,7 @@ export class Simulation {
   #asleep: NodeId | null = null
   /** Has just called itself whole again. */
   #recovered: TestNode | null = null
+  #lasting: LastingFaults | null = null
   readonly trace: string[] = []
 
   constructor(schedule: Schedule, coverage: Coverage) {
@@ -210,7 +218,8 @@ export class Simulation {
           event.kind === 'receive'
             ? `${event.from}: ${showMessage(event.message)}`
             : JSON.stringify(event)
-        this.trace.push(`${node.id} <- ${text}`)
+        const time = this.#lasting === null ? '' : ` (${Math.round(this.#lasting.nowMs)} ms)`
+        this.trace.push(`${node.id} <- ${text}${time}`)
       }
     const mayErr = ['powerLoss', 'storageFailed', 'damage', 'wipe', 'add', 'remove', 'hasty'].some(
       name => this.#rates.get(name) !== 0
@@ -308,8 +317,24 @@ export class Simulation {
       if (this.#schedule.traced === true) this.trace.push(`step ${step}`)
       this.#act()
     }
+    const dice = new Dice(seed).fork('lasting')
+    const wasFrozen = dice.chance(FROZEN_SHARE) && this.#runLasting(dice, 'frozen')
     this.#chance.startStep(seed, -2)
     this.#heal()
+    if (!wasFrozen) this.#runLasting(dice, 'healed')
+  }
+
+  /** Returns false if no majority is intact. */
+  #runLasting(dice: Dice, from: 'frozen' | 'healed'): boolean {
+    const majority = chooseMajority(this.#cluster, dice)
+    if (majority === null) return false
+    const lasting = new LastingFaults(this.#cluster, dice, majority)
+    if (this.#schedule.traced === true) this.trace.push(`lasting faults: ${lasting.describe()}`)
+    this.#lasting = lasting
+    lasting.run()
+    this.#lasting = null
+    for (const kind of [from, ...lasting.kinds]) this.#coverage.saw(`lasting ${kind}`)
+    return true
   }
 
   #act(): void {
