@@ -168,7 +168,7 @@ export class LastingFaults {
           'too many elections',
           `${term - firstTerm} in ${Math.round(nowMs - startedMs)} ms`
         )
-      isOver ||= isPhaseOver(succeeded, nowMs - stableSinceMs, nowMs - startedMs)
+      isOver ||= isPhaseOver(succeeded, term - firstTerm, nowMs - stableSinceMs, nowMs - startedMs)
     }
     for (const kind of [from, fault, ...slownessOf(speed)]) this.counts.set(`lasting ${kind}`, 1)
     this.#restore(voters)

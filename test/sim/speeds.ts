@@ -125,12 +125,15 @@ export function electionsMax(ms: number): number {
 const SENDS_MIN = 4
 /** Longer than a leader waits before its first transfer to the preferred leader. */
 const STABLE_MS = 10_000
+/** After repeated elections: long enough to see the next one if they exceed their rate. */
+const STABLE_AGAIN_MS = 60_000 / ELECTIONS_PER_MINUTE
 /** Elections within their bound do not prolong the phase beyond this. */
 const PHASE_MS_MAX = 180_000
 
 /** Whether enough sends have succeeded, and no term has begun for a while (`stableMs`). */
-export function isPhaseOver(succeeded: number, stableMs: number, elapsedMs: number): boolean {
-  return succeeded >= SENDS_MIN && (stableMs >= STABLE_MS || elapsedMs >= PHASE_MS_MAX)
+export function isPhaseOver(sends: number, elections: number, stableMs: number, elapsedMs: number): boolean {
+  if (sends < SENDS_MIN) return false
+  return stableMs >= (elections > 1 ? STABLE_AGAIN_MS : STABLE_MS) || elapsedMs >= PHASE_MS_MAX
 }
 
 /** Returns the kinds of slowness, for the coverage of a campaign. */

@@ -133,7 +133,7 @@ export class LastingFaults {
       this.#checkElections()
       const { nowMs } = this
       const stableMs = nowMs - Math.max(this.#termSinceMs, this.#faultsFromMs)
-      return isPhaseOver(this.#succeeded, stableMs, nowMs)
+      return isPhaseOver(this.#succeeded, this.#term - this.#firstTerm, stableMs, nowMs)
     })
   }
 

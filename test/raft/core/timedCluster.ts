@@ -6,9 +6,8 @@ import type { TestEntry } from './invariants.ts'
 import type { TestNode } from './testNode.ts'
 
 const { tickMs } = DEFAULT_TIMINGS
-/** As in src/raft/node: ticks counted after a stall, and the age at which a sync is slow. */
+/** Ticks that count after a stall, as in src/raft/node/ticker.ts. */
 const TICKS_MAX = 2
-const SLOW_MS = 1_000
 /** A connection on which nothing arrives is closed after this time. */
 const SILENCE_MS = 3_500
 const RECONNECT_MS = 250
@@ -40,8 +39,12 @@ export class Host {
   writingSinceMs: number | null = null
   savingSinceMs: number | null = null
   isCopying = false
-  /** Last value reported to the core; null if none. */
-  isSlow: boolean | null = null
+  /** Duration of the last write or save. */
+  lastOperationMs = 0
+  /** Last latency reported to the core; null if none. */
+  reportedMs: number | null = null
+  /** Frames whose bytes arrive over several ticks. */
+  arriving: { readonly peer: NodeId; readonly fromMs: number; readonly toMs: number; isOpen(): boolean }[] = []
 
   constructor(node: TestNode, speed: Speed) {
     this.node = node
@@ -152,6 +155,7 @@ export class TimedCluster {
     this.after(tickMs, () => this.#tick(host))
     if (node.core === null) return
     this.#watchDisk(host)
+    if (host.arriving.length > 0) this.#reportContacts(host)
     node.step({ kind: 'tick', count: Math.max(1, Math.min(passed, TICKS_MAX)) })
     this.#work(host)
   }
@@ -159,9 +163,15 @@ export class TimedCluster {
   #watchDisk(host: Host): void {
     const { nowMs } = this
     const ageMs = nowMs - Math.min(host.writingSinceMs ?? nowMs, host.savingSinceMs ?? nowMs)
-    const slow = ageMs >= SLOW_MS
-    if (slow !== host.isSlow) host.node.step({ kind: 'storageSlow', slow })
-    host.isSlow = slow
+    const ms = Math.floor(Math.max(ageMs, host.lastOperationMs))
+    if (ms !== host.reportedMs) host.node.step({ kind: 'storageLatency', ms })
+    host.reportedMs = ms
+  }
+
+  #reportContacts(host: Host): void {
+    host.arriving = host.arriving.filter(({ toMs, isOpen }) => toMs > this.nowMs && isOpen())
+    for (const { peer, fromMs } of host.arriving)
+      if (fromMs <= this.nowMs) host.node.step({ kind: 'contact', peer })
   }
 
   #reconnect(): void {
@@ -195,6 +205,8 @@ export class TimedCluster {
     const delayMs = Math.max(from.speed.delayMs, to.speed.delayMs)
     const startMs = Math.max(this.nowMs, stream.busyUntilMs)
     stream.busyUntilMs = startMs + bytes / Math.min(from.speed.bytesPerMs, to.speed.bytesPerMs)
+    if (stream.busyUntilMs - startMs > 1)
+      to.arriving.push({ peer: packet.from, fromMs: startMs + delayMs, toMs: stream.busyUntilMs + delayMs, isOpen })
     this.inProcess(to, stream.busyUntilMs + delayMs - this.nowMs, () => {
       if (isOpen()) this.#cluster.deliver(queue.shift()!)
     })
@@ -227,7 +239,13 @@ export class TimedCluster {
   }
 
   #onDisk(host: Host, ms: number, done: () => void): void {
-    if (!host.hasHungDisk) this.inProcess(host, ms * this.#dice.between(0.9, 1), done)
+    if (host.hasHungDisk) return
+    const startedMs = this.nowMs
+    this.inProcess(host, ms * this.#dice.between(0.9, 1), () => {
+      // A stall of the process counts, because the driver cannot tell it from a slow disk.
+      host.lastOperationMs = this.nowMs - startedMs
+      done()
+    })
   }
 
   /** Copies a snapshot, and reopens the node with it. */
@@ -237,7 +255,7 @@ export class TimedCluster {
     this.#onDisk(host, roundMs(host.speed), () => {
       host.isCopying = false
       node.finishCopy()
-      if (this.#cluster.switchLog(node)) host.isSlow = null
+      if (this.#cluster.switchLog(node)) host.reportedMs = null
     })
   }
 }
