@@ -1,4 +1,4 @@
-import type { Configuration } from '../../../src/raft/core/index.ts'
+import type { Configuration, Member } from '../../../src/raft/core/index.ts'
 import type { Dice } from '../../sim/dice.ts'
 import {
   describeSpeed,
@@ -45,8 +45,11 @@ export function chooseMajority(cluster: Cluster, dice: Dice): TestNode[] | null 
   )
   const isMajority = (nodes: readonly TestNode[]): boolean =>
     configurations.every(({ members }: Configuration) => {
-      const voters = members.filter(({ role }) => role === 'voter')
-      return 2 * voters.filter(v => nodes.some(n => n.uid === v.uid)).length > voters.length
+      const isChosen = ({ uid }: Member): boolean => nodes.some(node => node.uid === uid)
+      const inside = members.filter(m => isChosen(m) && m.role === 'voter')
+      // The leader may promote a learner that is no slave, just before its fault begins.
+      const outside = members.filter(m => !isChosen(m) && (m.role === 'voter' || m.priority >= 0))
+      return inside.length > outside.length
     })
   let chosen = [...cluster.nodes.values()].filter(isIntact)
   if (!isMajority(chosen)) return null
