@@ -89,8 +89,11 @@ export function roundMs({ syncMs, delayMs, stallMs }: Speed): number {
   return syncMs + 2 * delayMs + 2 * stallMs
 }
 
-/** Detection of a failed leader, a failed transfer, and reconnects, at full speed. */
-const TIMEOUTS_MS = 10_000
+/**
+ * The slowest failover at full speed: a leader finds that its disk hangs or that its entries do not
+ * arrive, its followers time out, and a transfer fails.
+ */
+const TIMEOUTS_MS = 20_000
 /**
  * A failover and a commit take five rounds. The rest allows for split votes, and for timeouts that
  * must first grow.

@@ -8,8 +8,9 @@ import type { TestNode } from './testNode.ts'
 const { tickMs } = DEFAULT_TIMINGS
 /** Ticks that count after a stall, as in src/raft/node/ticker.ts. */
 const TICKS_MAX = 2
-/** A connection on which nothing arrives is closed after this time. */
-const SILENCE_MS = 3_500
+/** A connection on which nothing arrives is closed after this time or the election timeout. */
+const SILENCE_MS = 3_000
+const PING_PERIOD_MS = 1_000
 const RECONNECT_MS = 250
 const FRAME_HEAD_BYTES = 80
 /** A write to the page cache. */
@@ -38,8 +39,10 @@ export class Host {
   /** Start of the running write and of the running save; null if there is none. */
   writingSinceMs: number | null = null
   savingSinceMs: number | null = null
+  /** Start of the running background sync of ASYNC_FLUSH; null if there is none. */
+  syncingSinceMs: number | null = null
   isCopying = false
-  /** Duration of the last write or save. */
+  /** Duration of the last sync. */
   lastOperationMs = 0
   /** Last latency reported to the core; null if none. */
   reportedMs: number | null = null
@@ -162,7 +165,7 @@ export class TimedCluster {
 
   #watchDisk(host: Host): void {
     const { nowMs } = this
-    const ageMs = nowMs - Math.min(host.writingSinceMs ?? nowMs, host.savingSinceMs ?? nowMs)
+    const ageMs = nowMs - Math.min(host.writingSinceMs ?? nowMs, host.savingSinceMs ?? nowMs, host.syncingSinceMs ?? nowMs)
     const ms = Math.floor(Math.max(ageMs, host.lastOperationMs))
     if (ms !== host.reportedMs) host.node.step({ kind: 'storageLatency', ms })
     host.reportedMs = ms
@@ -197,7 +200,9 @@ export class TimedCluster {
     const bytes = FRAME_HEAD_BYTES + wireBytes(packet.entries)
     if (this.#drops(packet.from, packet.to) || (from.dropsLarge && bytes > MTU_BYTES)) {
       stream.isStuck = true
-      this.inProcess(this.hosts.get(c.dialer)!, SILENCE_MS, () => {
+      const dialer = this.hosts.get(c.dialer)!
+      const silenceMs = Math.max(SILENCE_MS, dialer.node.core?.electionTimeoutMs ?? 0)
+      this.inProcess(dialer, silenceMs + this.#dice.between(0, PING_PERIOD_MS), () => {
         if (isOpen()) this.#cluster.disconnect(c)
       })
       return
@@ -214,13 +219,13 @@ export class TimedCluster {
 
   /** Starts what the core has requested of its driver. */
   #work(host: Host): void {
-    const { node, speed } = host
+    const { node } = host
     if (node.core === null) return
     while (node.finishApply() || node.finishRead() || node.finishSnapshot());
     if (host.savingSinceMs === null && node.saves.length > 0) {
       host.savingSinceMs = this.nowMs
       const count = node.saves.length
-      this.#onDisk(host, speed.syncMs, () => {
+      this.#sync(host, () => {
         for (let i = 0; i < count; i++) node.finishSave()
         host.savingSinceMs = null
       })
@@ -229,19 +234,31 @@ export class TimedCluster {
       host.writingSinceMs = this.nowMs
       const count = node.writes.length
       const syncs = node.settings.flush === 'sync' || node.writes.some(w => w.kind !== 'append')
-      this.#onDisk(host, syncs ? speed.syncMs : WRITE_MS, () => {
+      const done = (): void => {
         for (let i = 0; i < count; i++) node.finishWrite()
         host.writingSinceMs = null
-        node.checkpoint()
-      })
+        if (syncs) node.checkpoint()
+        else this.#syncInBackground(host)
+      }
+      if (syncs) this.#sync(host, done)
+      else this.inProcess(host, WRITE_MS, done)
     }
     if (!host.isCopying && node.copying !== null) this.#copy(host)
   }
 
-  #onDisk(host: Host, ms: number, done: () => void): void {
+  #syncInBackground(host: Host): void {
+    if (host.syncingSinceMs !== null) return
+    host.syncingSinceMs = this.nowMs
+    this.#sync(host, () => {
+      host.syncingSinceMs = null
+      host.node.checkpoint()
+    })
+  }
+
+  #sync(host: Host, done: () => void): void {
     if (host.hasHungDisk) return
     const startedMs = this.nowMs
-    this.inProcess(host, ms * this.#dice.between(0.9, 1), () => {
+    this.inProcess(host, host.speed.syncMs * this.#dice.between(0.9, 1), () => {
       // A stall of the process counts, because the driver cannot tell it from a slow disk.
       host.lastOperationMs = this.nowMs - startedMs
       done()
@@ -252,7 +269,8 @@ export class TimedCluster {
   #copy(host: Host): void {
     const { node } = host
     host.isCopying = true
-    this.#onDisk(host, roundMs(host.speed), () => {
+    if (host.hasHungDisk) return
+    this.inProcess(host, roundMs(host.speed), () => {
       host.isCopying = false
       node.finishCopy()
       if (this.#cluster.switchLog(node)) host.reportedMs = null
