@@ -23,20 +23,28 @@ export class LeaderBackoff {
   readonly #failures = new Map<NodeId, Failures>()
   /** The last known leader, unless it has transferred leadership. */
   #leader: { readonly id: NodeId; readonly term: number } | null = null
+  /** The target of a transfer that has begun its election and has not won yet. */
+  #successor: NodeId | null = null
 
   constructor(initialTicks: number) {
     this.#initialTicks = initialTicks
   }
 
-  /** Records the leader of a term. Its predecessor failed, unless it transferred leadership. */
+  /**
+   * Records the leader of a term. Its predecessor failed, unless it transferred leadership. So did
+   * the target of that transfer, if another member won.
+   */
   elected(id: NodeId, term: number, nowTick: number): void {
     if (this.#leader?.term === term) return
     if (this.#leader !== null) this.failed(this.#leader.id, nowTick)
+    if (this.#successor !== null && this.#successor !== id) this.failed(this.#successor, nowTick)
+    this.#successor = null
     this.#leader = { id, term }
   }
 
   /** Records that the leader transfers leadership, which is a failure only if it `isDegraded`. */
-  transferred(isDegraded: boolean): void {
+  transferred(target: NodeId, isDegraded: boolean): void {
+    this.#successor = target
     if (!isDegraded) this.#leader = null
   }
 

@@ -15,7 +15,7 @@ function leaveRole(s: RaftState, nextTerm: number): void {
   failPendingChange(s, role)
   if (role.transfer === null) return
   const ok = role.transfer.sent && nextTerm > s.term
-  if (ok) s.backoff.transferred(role.transfer.cause === 'degraded')
+  if (ok) s.backoff.transferred(role.transfer.target, role.transfer.cause === 'degraded')
   const reason = ok ? 'leadership was transferred' : 'leadership ended before the transfer'
   s.emit({ kind: 'transferEnded', target: role.transfer.target, ok, reason })
 }

@@ -171,7 +171,7 @@ function isMajority(s: RaftState, votes: ReadonlyMap<NodeId, boolean>): boolean 
 
 export function receiveVote(s: RaftState, from: NodeId, m: VoteMessage): void {
   if (m.candidateId !== from) return
-  if (m.force && m.term > s.term) s.backoff.transferred(false)
+  if (m.force && m.term > s.term) s.backoff.transferred(from, false)
   const reason = evaluateVote(s, m)
   if (reason !== VoteReason.none) {
     // R-E14: the candidate cannot win without this node, which must not wait longer than it did.
@@ -328,6 +328,6 @@ export function receiveTimeoutNow(s: RaftState, from: NodeId, m: TimeoutNowMessa
     )
     return
   }
-  s.backoff.transferred(m.degraded)
+  s.backoff.transferred(s.selfId, m.degraded)
   startVote(s, s.log.lastIndex, s.log.lastTerm, true)
 }
