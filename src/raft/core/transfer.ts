@@ -11,6 +11,8 @@ import { AppendResult, Listing, type NodeId } from './types.ts'
 const COMMIT_FRACTION = 1 / 4
 /** Recent failures of leaders double the latency at which a disk is slow, at most this often. */
 const SLOW_DOUBLINGS_MAX = 3
+/** A disk hangs if its latency is this multiple of a slow one's. */
+const HUNG_FACTOR = 2 ** SLOW_DOUBLINGS_MAX
 
 export function startTransfer(s: RaftState, target: NodeId | null): void {
   const role = s.role
@@ -151,10 +153,12 @@ function latencyMs(s: RaftState, p: Progress): number {
 /**
  * R-T2: whether the other voters form a majority that is much faster than this node's disk.
  * Otherwise a slow disk would be part of every commit under any leader, and the election would
- * only add to the delay.
+ * only add to the delay. A disk that hangs may never be part of one, and a follower may reach
+ * voters that this node does not.
  */
 function isBottleneck(s: RaftState, role: LeaderRole): boolean {
   if (s.syncMs < s.slowDiskMs) return false
+  if (s.syncMs >= HUNG_FACTOR * s.slowDiskMs) return true
   // If all disks stall now and then, leadership must not move with each stall.
   const doublings = Math.min(s.backoff.recentFailures(s.nowTick) - 1, SLOW_DOUBLINGS_MAX)
   if (s.syncMs < s.slowDiskMs * 2 ** doublings) return false
