@@ -1,4 +1,5 @@
-import { progressOf, quorumValue } from './quorum.ts'
+import type { Progress } from './progress.ts'
+import { countVoters, progressOf, quorumValue } from './quorum.ts'
 import { becomeFollower } from './roles.ts'
 import type { LeaderRole, RaftState } from './state.ts'
 import type { KeepAliveMessage, NodeId } from './types.ts'
@@ -7,6 +8,8 @@ import type { KeepAliveMessage, NodeId } from './types.ts'
 
 /** Number of election timeouts that failed terms add to a former leader's wait, at most. */
 const DELAYS_MAX = 2
+/** A follower no longer counts as active after this many connections without progress. */
+const FAILED_CONNECTIONS_MAX = 2
 
 /** Restarts the follower's election timer. */
 export function leaderContact(s: RaftState): void {
@@ -51,14 +54,24 @@ export function checkQuorum(s: RaftState, role: LeaderRole): boolean {
   const gapTicks = -quorumValue(s, role, 0, p => -p.sinceContactTicks)
   s.electionTimeout.contact(gapTicks, s.nowTick)
   const timeout = s.electionTimeout.ticks
-  if (gapTicks < timeout) return true
-  const silent = [...role.progress.values()].filter(p => p.voter && p.sinceContactTicks >= timeout)
+  const isActive = (p: Progress): boolean => p.sinceContactTicks < timeout && !losesEntries(p)
+  if (countVoters(role, isActive) >= s.majority) return true
+  const silent = [...role.progress.values()].filter(p => p.voter && !isActive(p))
+  const names = silent.map(p => losesEntries(p) ? `${p.id}, whose connections break before entries arrive` : p.id)
   s.report(
     'warn',
-    `LMQ1013: only ${s.voters.length - silent.length} of ${s.voters.length} voters responded within the election timeout of ${timeout * s.tickMs} ms (not ${silent.map(({ id }) => id).join(', ')}): stepping down`
+    `LMQ1013: only ${s.voters.length - silent.length} of ${s.voters.length} voters responded within the election timeout of ${timeout * s.tickMs} ms (not ${names.join(', ')}): stepping down`
   )
   becomeFollower(s, s.term, null)
   // R-T3: the others campaign first if this node has failed as leader before.
   s.timeoutTicks += timeout * Math.min(s.backoff.failuresOf(s.selfId, s.nowTick), DELAYS_MAX)
   return false
+}
+
+/**
+ * Whether the link carries heartbeats but no entries, as with a wrong MTU. Each new connection
+ * would otherwise restart all timeouts, and keep a leader that cannot commit.
+ */
+function losesEntries(p: Progress): boolean {
+  return p.failedConnections >= FAILED_CONNECTIONS_MAX
 }

@@ -42,6 +42,10 @@ export class Progress {
   inFlightBytes = 0
   sinceSentTicks = 0
   sinceContactTicks = 0
+  /** Connections that were lost while it lacked entries, since it last acknowledged a new one. */
+  failedConnections = 0
+  /** Highest `matchIndex` on any connection. */
+  #highestMatch = 0
   readSeqAcked = 0
   sentCommit = 0
   /** Number of the pending read from disk; 0 if there is none. */
@@ -80,6 +84,7 @@ export class Progress {
   /** Resets everything that the old connection had established (R-R1). */
   linkUp(hello: HelloFacts, nextIndex: number): void {
     this.linked = true
+    if (hello.incarnation !== this.incarnation) this.failedConnections = 0
     this.incarnation = hello.incarnation
     this.matchIndex = 0
     this.result = AppendResult.ok
@@ -87,7 +92,8 @@ export class Progress {
     this.becomeProbe(nextIndex)
   }
 
-  linkDown(): void {
+  linkDown(lastIndex: number): void {
+    if (this.linked && this.#highestMatch < lastIndex) this.failedConnections++
     this.linked = false
     this.becomeProbe(this.matchIndex + 1)
   }
@@ -155,6 +161,10 @@ export class Progress {
     this.releaseInFlight(index)
     if (index <= this.matchIndex) return false
     this.matchIndex = index
+    if (index > this.#highestMatch) {
+      this.#highestMatch = index
+      this.failedConnections = 0
+    }
     if (this.nextIndex <= index) this.nextIndex = index + 1
     return true
   }

@@ -325,7 +325,7 @@ export class Raft implements RaftCore {
     const s = this.#s
     linkOf(s, peer).linked = false
     linkDownInCampaign(s, peer)
-    if (s.role.kind === 'leader') progressOf(s, s.role, peer)?.linkDown()
+    if (s.role.kind === 'leader') progressOf(s, s.role, peer)?.linkDown(s.log.lastIndex)
   }
 
   #applied(index: number, lagBytes: number): void {
