@@ -221,7 +221,7 @@ export {
   propertiesText
 } from './properties.ts'
 export { changePropertiesFile, parsePropertiesFile, writePropertiesFile } from './propertiesFile.ts'
-export { pullAgain } from './pullAgain.ts'
+export { MEMBER_LAGS, pullAgain } from './pullAgain.ts'
 export { type Gap, gapsOf, NO_GAPS, QueueGaps } from './queueGaps.ts'
 export {
   isSlave,
@@ -232,7 +232,7 @@ export {
 } from './raftCodes.ts'
 export { renamedProblem } from './renamed.ts'
 export { RequestCode } from './requestCodes.ts'
-export { ResponseCode } from './responseCodes.ts'
+export { NOT_COMMITTED_REMARK, ResponseCode } from './responseCodes.ts'
 export {
   AccessField,
   type Credentials,

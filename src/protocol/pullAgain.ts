@@ -1,6 +1,12 @@
 import { type RemotingCommand, response } from './command.ts'
 import { ResponseCode } from './responseCodes.ts'
 
+/**
+ * Remark of a pull response whose sender lags behind its group. The client's route is probably
+ * outdated.
+ */
+export const MEMBER_LAGS = 'MEMBER_LAGS'
+
 /** Returns the response that makes a client immediately pull again from the same offset. */
 export function pullAgain({ opaque, extFields }: RemotingCommand): RemotingCommand {
   const offset = extFields?.['queueOffset'] ?? '0'

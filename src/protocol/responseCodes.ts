@@ -60,3 +60,6 @@ export const ResponseCode = {
 } as const
 
 export type ResponseCode = (typeof ResponseCode)[keyof typeof ResponseCode]
+
+/** RocketMQ's remark for a send that was not committed in time. It may still be stored. */
+export const NOT_COMMITTED_REMARK = 'in-sync replicas not enough'

@@ -7,7 +7,7 @@ export {
   shownValue
 } from './liveConfig.ts'
 export { nearestKey } from './nearestKey.ts'
-export { freeBrokerId } from './peers.ts'
+export { followerBrokerId, freeBrokerId } from './peers.ts'
 export { reportKeys, reportWithoutEffect } from './report.ts'
 export type { Settings } from './settings.ts'
 export { type ConfigKey, type ConfigValues, configKeys, keySpec, needsSuperUser } from './table.ts'

@@ -1,4 +1,5 @@
 import {
+  MEMBER_LAGS,
   PullSysFlag,
   type RemotingCommand,
   RequestCode,
@@ -125,6 +126,7 @@ async function pullOnce<Message>(
     },
     { timeoutMs: suspendMs + RESPONSE_MARGIN_MS }
   )
+  if (response.remark === MEMBER_LAGS) instance.routes.refreshSoon(queue.topic)
   return readPullResponse(address, queue, response, read)
 }
 

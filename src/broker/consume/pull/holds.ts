@@ -94,6 +94,11 @@ export class PullHolds {
     return 'held'
   }
 
+  /** Evaluates all held pulls again. */
+  wakeAll(): void {
+    this.#polls.wakeAll()
+  }
+
   /** Evaluates all pulls of a topic again. */
   wake(topic: string): void {
     for (const waiting of [...(this.#topics.get(topic)?.values() ?? [])])

@@ -15,6 +15,7 @@ export function pulling(
     handlers: () => path.handlers(),
     start() {
       holds.start(path.rerun)
+      path.lag.start(() => holds.wakeAll())
       store.onApplied(({ tables, offsetsBack }) => {
         // Pulls that wait beyond the deleted queue's end would miss the start of a recreated topic.
         for (const topic of tables.deletedTopics) holds.wake(topic)
@@ -25,6 +26,7 @@ export function pulling(
       })
     },
     stop() {
+      path.lag.stop()
       holds.stop()
       path.end()
     }

@@ -5,6 +5,7 @@ import {
   DLQ_PREFIX,
   type Frame,
   GATEWAY_GROUP,
+  MEMBER_LAGS,
   OWN_LANGUAGE,
   OWN_VERSION,
   PULL_RESPONSE_HEAD_BYTES_MAX,
@@ -31,6 +32,7 @@ import {
 } from '../../metadata/staticTopics/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { PullChecks } from './checks.ts'
+import { MemberLag } from './lag.ts'
 import { Pull } from './pull.ts'
 import { QueriedSubscriptions } from './queriedSubscriptions.ts'
 import { PullScheduler } from './scheduler.ts'
@@ -103,9 +105,10 @@ function pullCode(status: PullStatus, offset: number): number {
 
 /**
  * Handles PULL_MESSAGE (11) and LITE_PULL_MESSAGE (361), from the frame to the bytes of the
- * response. Every member serves them.
+ * response. Every member serves them, unless it lags.
  */
 export class PullPath {
+  readonly lag: MemberLag
   readonly #broker: Needs
   readonly #queried: QueriedSubscriptions
   readonly #checks: PullChecks
@@ -128,6 +131,7 @@ export class PullPath {
 
   constructor(broker: Needs) {
     this.#broker = broker
+    this.lag = new MemberLag(broker)
     this.#queried = new QueriedSubscriptions(broker.limits)
     this.#checks = new PullChecks(broker, this.#queried)
     this.#scheduler = new PullScheduler(broker.platform.clock, this.#evaluate)
@@ -209,6 +213,12 @@ export class PullPath {
   #run(pull: Pull, first: boolean): void {
     if (pull.part !== null && this.#static.hasMoved(pull.topic, pull.part)) {
       this.#redirect(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, 'QUEUE_MOVED', pull.offset)
+      return
+    }
+    // Before the checks, whose tables may be outdated, and the read, whose disk may hang.
+    const mayWait = (pull.sysFlag & PullSysFlag.suspend) !== 0
+    if (this.lag.isBehindLeader && mayWait && first && !this.lag.hasReturned(pull)) {
+      this.#redirect(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, MEMBER_LAGS, pull.offset)
       return
     }
     const { quotas } = this.#broker
@@ -301,7 +311,7 @@ export class PullPath {
     head.serializeType = pull.serializeType
     head.code = code
     head.remark = remark
-    head.suggestWhichBrokerId = 0
+    head.suggestWhichBrokerId = remark === MEMBER_LAGS ? this.lag.suggest(pull) : 0
     head.nextBeginOffset = offset
     head.minOffset = store.queues.minOffset(pull.topic, pull.queueId)
     head.maxOffset = store.queues.maxOffset(pull.topic, pull.queueId)
@@ -353,11 +363,9 @@ export class PullPath {
     }
     const code = pullCode(result.status, pull.offset)
     const behind = this.#isBehind(result.status, code)
-    if (
-      first &&
-      (code === ResponseCode.PULL_NOT_FOUND || behind) &&
-      (pull.sysFlag & PullSysFlag.suspend) !== 0
-    ) {
+    const isAtEnd = code === ResponseCode.PULL_NOT_FOUND || behind
+    const mayHold = !this.lag.lags || this.lag.hasReturned(pull)
+    if (first && isAtEnd && mayHold && (pull.sysFlag & PullSysFlag.suspend) !== 0) {
       const outcome = this.#broker.holds.hold(pull)
       if (outcome === 'held') return
       if (outcome === 'full') {
@@ -367,6 +375,10 @@ export class PullPath {
       }
     }
     this.#fillHead(pull, result, code, behind)
+    if (this.lag.isBehindLeader || (this.lag.lags && isAtEnd)) {
+      this.#head.remark = MEMBER_LAGS
+      this.#head.suggestWhichBrokerId = this.lag.suggest(pull)
+    }
     const { connection } = pull
     if ((pull.flag & CommandFlag.oneway) !== 0) return
     this.#write(pull, result.bytes)
