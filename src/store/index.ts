@@ -1,6 +1,7 @@
 export type { Fault, LogInspection, SegmentReport } from '../raft/index.ts'
 export {
   APPEND_TIMEOUT_MS,
+  APPEND_TIMEOUT_MS_MAX,
   type AppendFailure,
   type AppendRejection,
   type AppendWaiter,

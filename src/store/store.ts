@@ -234,6 +234,11 @@ export class Store {
     this.#current.appender.visitPending(visitor)
   }
 
+  /** Time after which an append fails with `timeout`, ms: 2.5 s, or more while commits are slow. */
+  get appendTimeoutMs(): number {
+    return this.#current.appender.timeout.ms
+  }
+
   /** Whether the topic never had a message since its creation, and none is pending. Leader only. */
   isUntouched(topic: string): boolean {
     const { queues, appender } = this.#current

@@ -232,6 +232,27 @@ t.test('a send that is not committed within 2.5 s fails, one that is younger doe
   await store.stop()
 })
 
+t.test('the timeout of sends grows with slow commits, and shrinks again', async t => {
+  const clock = new FakeClock()
+  const { store, node } = await openFake(t.testdir(), {
+    platform: { ...createRealPlatform(), clock }
+  })
+  node.lead()
+  const commitAfter = (ms: number): unknown => {
+    const waiter = new Waiter()
+    store.append(message('T', 0, 'body'), waiter)
+    node.propose()
+    clock.advance(ms)
+    node.commit()
+    return waiter.result
+  }
+  t.equal(commitAfter(5_000), 'timeout')
+  t.equal(commitAfter(10_000), 'stored')
+  for (let i = 0; i < 50; i++) commitAfter(0)
+  t.equal(commitAfter(3_000), 'timeout')
+  await store.stop()
+})
+
 t.test('a stall of the process does not count against the 2.5 s', async t => {
   const clock = new FakeClock()
   const { store, node } = await openFake(t.testdir(), {

@@ -8,10 +8,11 @@ type Needs = Pick<
 >
 
 /**
- * Timeout for draining accepted sends before the leadership transfer, in ms. The store allows each
- * 2.5 s.
+ * Time beyond the store's timeout for draining accepted sends before the leadership transfer, and
+ * the limit that leaves a stopping process time for the rest, in ms.
  */
-const DRAIN_MS = 3_000
+const DRAIN_MARGIN_MS = 500
+const DRAIN_MS_MAX = 15_000
 const DRAIN_POLL_MS = 5
 /** Interval for checking whether the clients of a stopping broker have disconnected, in ms. */
 const GRACE_POLL_MS = 250
@@ -66,7 +67,8 @@ export class Handover {
   /** Waits until accepted sends have completed. New requests wait for the next leader. */
   async #drain(): Promise<void> {
     const { store } = this.#broker
-    await this.#waitWhile(() => store.ready && store.runtime().pendingSends > 0, DRAIN_MS)
+    const timeoutMs = Math.min(DRAIN_MS_MAX, store.appendTimeoutMs + DRAIN_MARGIN_MS)
+    await this.#waitWhile(() => store.ready && store.runtime().pendingSends > 0, timeoutMs)
     if (store.ready) await store.offsets.awaitApplied()
   }
 

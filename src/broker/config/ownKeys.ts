@@ -112,7 +112,7 @@ export const ownKeys = {
   forwardTimeoutMillis: intKey(
     3_000,
     'now',
-    'Timeout for the leader’s response to a forwarded request, ms.',
+    'Timeout for the response to a forwarded request if its leader was lost or replaced, ms.',
     100,
     60_000
   ),

@@ -10,7 +10,10 @@ import { type MessageQueue, queueKey } from '../cluster/queue.ts'
 import type { ConsumerGroup } from '../consume/group.ts'
 import { asError } from '../errors.ts'
 
-const LOCK_TIMEOUT_MS = 1_000
+/** Time that an attempt to unlock may take, ms. The broker completes it regardless. */
+const UNLOCK_TIMEOUT_MS = 1_000
+/** A lock needs a commit, which may be slow. It must leave time to use the lock, ms. */
+const LOCK_TIMEOUT_MS = 15_000
 
 type LockingGroup = Pick<ConsumerGroup, 'instance'> & {
   readonly options: Pick<ConsumerGroup['options'], 'group' | 'orderly'>
@@ -66,7 +69,7 @@ export async function unlockQueues(
     await withFailoverRetries(instance, topic, withinMs, async () => {
       const address = await instance.leaderOf(queues[0]!)
       const code = RequestCode.UNLOCK_BATCH_MQ
-      await instance.caller.request(address, code, fields, { body, timeoutMs: LOCK_TIMEOUT_MS })
+      await instance.caller.request(address, code, fields, { body, timeoutMs: UNLOCK_TIMEOUT_MS })
     })
   } catch (error) {
     instance.logger.info('Queues could not be unlocked, their locks will expire', {

@@ -1,5 +1,5 @@
 import { LinkedSet, type Timer } from '../../platform/index.ts'
-import { ResponseCode } from '../../protocol/index.ts'
+import { NOT_COMMITTED_REMARK, ResponseCode } from '../../protocol/index.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import { leaderAddress, publishQueues, type TopicRoute } from '../cluster/route.ts'
@@ -324,13 +324,14 @@ export function selectedQueue(
 }
 
 /**
- * Whether a new leader or connection may resolve the failure. All other failures concern the
- * message or the broker.
+ * Whether a new leader, a new connection or a slow commit may resolve the failure. All other
+ * failures concern the message or the broker.
  */
 function isLeaderError(error: ClientError): boolean {
   if (error.code !== 'REFUSED')
     return error.code !== 'NO_ROUTE' && error.code !== 'TOO_MANY_IN_FLIGHT'
   return (
+    error.message.includes(NOT_COMMITTED_REMARK) ||
     error.responseCode === ResponseCode.SERVICE_NOT_AVAILABLE ||
     error.responseCode === ResponseCode.SYSTEM_BUSY ||
     error.responseCode === ResponseCode.GO_AWAY

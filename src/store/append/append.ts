@@ -54,6 +54,8 @@ export interface AppendWaiter {
    * `PendingVisitor` kept.
    */
   storedLate?(): void
+  /** The append has taken `APPEND_TIMEOUT_MS` and still waits, because commits are slow. */
+  overdue?(): void
 }
 
 /**
@@ -77,7 +79,7 @@ export interface BatchAppendWaiter extends AppendWaiter {
 
 /**
  * Outcome of an append that was accepted but not confirmed. Except after `notStarted`, the message
- * may still be committed later. `timeout`: not committed within 2.5 s. `notLeader`: this node lost
+ * may still be committed later. `timeout`: see `Store.appendTimeoutMs`. `notLeader`: this node lost
  * the leadership while the message was pending. `notStarted`: the entry never reached the log,
  * because the leadership was lost or the store stopped.
  */
@@ -105,6 +107,9 @@ export type AppendRejection =
 export const APPEND_BYTES_MAX = 12 * 1024 * 1024
 /** Highest queue id that is stored. The protocol allows more, but no topic has them. */
 export const QUEUE_ID_MAX = 65_535
+/** Timeout of an append while commits are fast, ms. It ends before a client's default of 3 s. */
 export const APPEND_TIMEOUT_MS = 2_500
+/** Timeout of an append however slow the recent commits were, ms. */
+export const APPEND_TIMEOUT_MS_MAX = 60_000
 export const PENDING_BYTES_MAX = 64 * 1024 * 1024
 export const PENDING_SENDS_MAX = 10_000

@@ -39,6 +39,7 @@ import {
   MessageBatch,
   Slab
 } from './batch.ts'
+import { CommitTimeout } from './commitTimeout.ts'
 import { failureOf } from './failures.ts'
 import { LightOffsets } from './lightOffsets.ts'
 import { Linger } from './linger.ts'
@@ -87,6 +88,7 @@ export interface AppenderHost {
 }
 
 export class Appender implements ProposalSource {
+  readonly timeout = new CommitTimeout()
   readonly #host: AppenderHost
   readonly #cursors = new Map<string, TopicCursor>()
   readonly #slab: Slab
@@ -320,6 +322,7 @@ export class Appender implements ProposalSource {
       const latencyMs = this.#host.clock.monotonicMs() - batch.openedMs
       this.#host.counters.latency(latencyMs, batch.waiting)
     }
+    this.timeout.committed(this.#checkedMs(batch))
     this.#linger.responding(this.#pendingSends)
     this.#release(batch)
     this.#releaseBytes(batch)
@@ -538,20 +541,23 @@ export class Appender implements ProposalSource {
    */
   #checkTimeouts(): void {
     if (this.#host.gate.hasReopened()) this.#host.wake(true)
-    const deadlineMs = this.#host.clock.monotonicMs() - APPEND_TIMEOUT_MS
+    const nowMs = this.#host.clock.monotonicMs()
+    this.#checks += 1
     // A stall of this process counts as one check: the responses may already be waiting to be read.
-    const deadlineCheck = ++this.#checks - APPEND_TIMEOUT_MS / TIMEOUT_CHECK_MS
-    const isLate = (batch: MessageBatch | CommandBatch): boolean =>
-      batch.openedMs <= deadlineMs && batch.openedCheck <= deadlineCheck
+    const ageMs = (batch: MessageBatch | CommandBatch): number =>
+      Math.min(nowMs - batch.openedMs, this.#checkedMs(batch))
+    if (this.#open !== null && ageMs(this.#open) >= APPEND_TIMEOUT_MS) this.#closeOpen()
     for (const batch of this.#pending.all()) {
-      if (!isLate(batch)) break
-      if (batch.waiting > 0 || batch.commandWaiters.length > 0) this.#fail(batch, 'timeout')
-    }
-    const open = this.#open
-    if (open !== null && isLate(open)) {
-      this.#closeOpen()
-      this.#fail(open, 'timeout')
+      if (ageMs(batch) < APPEND_TIMEOUT_MS) break
+      if (batch.waiting === 0 && batch.commandWaiters.length === 0) continue
+      if (ageMs(batch) >= this.timeout.ms) this.#fail(batch, 'timeout')
+      else if (batch instanceof MessageBatch) batch.overdue()
     }
     this.#notifyIdle()
+  }
+
+  /** Returns the age of a batch by the number of timeout checks, in ms. */
+  #checkedMs(batch: MessageBatch | CommandBatch): number {
+    return (this.#checks - batch.openedCheck) * TIMEOUT_CHECK_MS
   }
 }

@@ -264,6 +264,13 @@ export class MessageBatch extends PendingEntry implements Proposal {
     this.failCommands(reason)
   }
 
+  /** Tells the waiters, once, that they wait longer than usual. */
+  overdue(): void {
+    if (this.#isOverdue || this.#late) return
+    this.#isOverdue = true
+    for (const waiter of [...this.#waiters, ...this.#batchWaiters]) waiter.overdue?.()
+  }
+
   /** Visits all waiters. */
   visit(visitor: PendingVisitor): void {
     const late = this.#late
@@ -288,6 +295,7 @@ export class MessageBatch extends PendingEntry implements Proposal {
     this.waiting = 0
   }
 
+  #isOverdue = false
   #moved = false
 
   /** Copies the entry to its own buffer, because the trailer does not fit after the messages. */

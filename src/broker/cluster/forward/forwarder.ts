@@ -1,7 +1,14 @@
-import type { Logger, Platform, Stalls, Timer } from '../../../platform/index.ts'
+import {
+  Link,
+  LinkedSet,
+  type Logger,
+  type Platform,
+  type Stalls,
+  type Timer
+} from '../../../platform/index.ts'
 import { isOneway, type RemotingCommand, ResponseCode, response } from '../../../protocol/index.ts'
 import { RemotingError, type ResponseReceiver } from '../../../remoting/index.ts'
-import { QuotaUsage, type Store } from '../../../store/index.ts'
+import { APPEND_TIMEOUT_MS_MAX, QuotaUsage, type Store } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 import { shareOwnerOf } from '../../core/caller.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
@@ -13,6 +20,8 @@ import type { MemberLinks } from '../../core/members/memberLinks.ts'
 const RETRY_PERIOD_MS = 50
 /** Time after a process stall in which closes of abandoned connections are detected, in ms. */
 const AFTER_STALL_MS = 250
+/** Interval for checking the timeouts of requests in flight, in ms. */
+const TIMEOUT_CHECK_MS = 100
 const UNAVAILABLE_REMARK =
   'service not available now. This broker does not lead its group and knows no leader that accepts the request, try again.'
 
@@ -20,7 +29,7 @@ const UNAVAILABLE_REMARK =
 export type RunLocally = (handler: Handler, request: RemotingCommand, caller: Caller) => void
 
 /** A request for the leader, held or in flight. */
-class ForwardedRequest implements ResponseReceiver {
+class ForwardedRequest extends Link implements ResponseReceiver {
   readonly handler: Handler
   readonly request: RemotingCommand
   readonly caller: Caller
@@ -28,6 +37,10 @@ class ForwardedRequest implements ResponseReceiver {
   readonly bytes: number
   /** Account or host of the client. */
   readonly owner: string
+  /** Address of the leader that it was last sent to. */
+  sentTo = ''
+  /** Monotonic time from which it fails unless that member still leads, ms. */
+  deadlineMs = 0
   readonly #forwarder: Forwarder
 
   constructor(
@@ -38,6 +51,7 @@ class ForwardedRequest implements ResponseReceiver {
     arrivedMs: number,
     bytes: number
   ) {
+    super()
     this.#forwarder = forwarder
     this.handler = handler
     this.request = request
@@ -90,7 +104,8 @@ export class Forwarder {
   readonly #bytes = new QuotaUsage()
   readonly #requestLimit: FairLimit
   readonly #byteLimit: FairLimit
-  #inFlight = 0
+  readonly #inFlight = new LinkedSet<ForwardedRequest>()
+  #timeoutTimer: Timer | null = null
   #timer: Timer | null = null
   #isPumpScheduled: boolean = false
   #stopped: boolean = false
@@ -136,7 +151,7 @@ export class Forwarder {
 
   /** Number of requests that were sent to the leader and await a response. */
   get inFlight(): number {
-    return this.#inFlight
+    return this.#inFlight.size
   }
 
   /**
@@ -170,6 +185,7 @@ export class Forwarder {
     this.#stopped = true
     this.#timer?.cancel()
     this.#timer = null
+    this.#timeoutTimer?.cancel()
     for (const item of this.#takeHeld()) this.#reject(item)
   }
 
@@ -187,11 +203,37 @@ export class Forwarder {
     if (link === null || this.#mayBeAbandoned(item)) return false
     const { oldKey, connection } = link
     const command = wrapForwarded(item.request, { oldKey, address: item.caller.address, heldMs })
-    this.#inFlight++
+    this.#inFlight.add(item)
     const longPollMs = item.handler.heldMs?.(item.request) ?? 0
     const timeoutMs = this.#config.values.forwardTimeoutMillis + longPollMs
-    connection.call(command, timeoutMs, item)
+    const { clock } = this.#platform
+    item.sentTo = address
+    item.deadlineMs = clock.monotonicMs() + timeoutMs
+    this.#timeoutTimer ??= clock.every(TIMEOUT_CHECK_MS, () => this.#checkTimeouts())
+    connection.call(command, timeoutMs + APPEND_TIMEOUT_MS_MAX, item)
     return true
+  }
+
+  /**
+   * Fails late requests whose leader was lost or replaced. One that still leads may be waiting for
+   * a slow commit, and reports its own timeout.
+   */
+  #checkTimeouts(): void {
+    if (this.#inFlight.size === 0) {
+      this.#timeoutTimer?.cancel()
+      this.#timeoutTimer = null
+      return
+    }
+    const nowMs = this.#platform.clock.monotonicMs()
+    const { leaderBrokerAddress } = this.#store.raft.status()
+    for (const item of this.#inFlight) {
+      if (item.sentTo === leaderBrokerAddress || item.deadlineMs > nowMs) continue
+      this.#inFlight.delete(item)
+      // A copy, so that a late response to this attempt is ignored.
+      const { handler, request, caller, arrivedMs, bytes } = item
+      const copy = new ForwardedRequest(this, handler, request, caller, arrivedMs, bytes)
+      this.#retryOrReject(copy, new Error(`${item.sentTo} did not respond, and no longer leads`))
+    }
   }
 
   /**
@@ -256,13 +298,16 @@ export class Forwarder {
   }
 
   onResponse(item: ForwardedRequest, response: RemotingCommand): void {
-    this.#inFlight--
+    if (!this.#inFlight.delete(item)) return
     if (isNotLeaderResponse(response)) this.#hold(item)
     else item.caller.connection.respond(item.request, response)
   }
 
   failed(item: ForwardedRequest, error: Error): void {
-    this.#inFlight--
+    if (this.#inFlight.delete(item)) this.#retryOrReject(item, error)
+  }
+
+  #retryOrReject(item: ForwardedRequest, error: Error): void {
     const mayHaveRun = !(error instanceof RemotingError) || error.mayHaveRun
     // Only queries are retried. A send may have been stored, so its client decides.
     const { repeatable, withoutLeader } = item.handler

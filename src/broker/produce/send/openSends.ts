@@ -43,6 +43,7 @@ export interface RetriedSendOutcome {
  * a send is open if
  *
  *   · it timed out: the client got an error, but the entry may still be committed
+ *   · it still waits for a slow commit, and the client may have timed out
  *   · its connection was closed before the response
  *   · its leader failed before anyone learned that the entry is committed. All members track
  *     these, because the leader may change again before the client retries
@@ -113,7 +114,7 @@ export class OpenSends {
     this.#scheduleScan()
   }
 
-  /** Scans for sends whose clients received a timeout. */
+  /** Scans for sends whose clients received a timeout, or may have timed out themselves. */
   timedOut(): void {
     this.#scheduleScan()
   }
@@ -132,7 +133,7 @@ export class OpenSends {
     this.#store.visitPending((waiter, bytes, at, late) => {
       if (!(waiter instanceof SendWaiter)) return false
       if (late) waiter.open?.receivedError(waiter)
-      const isCertain = late || waiter.connection.closed
+      const isCertain = late || waiter.isOverdue || waiter.connection.closed
       if (waiter.open === null && (isCertain || hasStalled))
         this.#opened(waiter, bytes, at, isCertain)
       return waiter.open !== null
@@ -191,6 +192,14 @@ export class OpenSends {
   }
 
   /**
+   * Stops tracking an overdue send that is acknowledged now, because the application may send the
+   * same object again. Our client never reuses a key, and may have given up on this attempt.
+   */
+  acknowledgedLate({ open, isFromOwnClient, connection }: SendWaiter): void {
+    if (open?.senders === null && !isFromOwnClient && !connection.closed) this.#remove(open)
+  }
+
+  /**
    * Handles a send that retries an open one, which determines its response. Returns false if it is
    * not a retry. Retry topics are excluded, since a message that returns there repeatedly keeps its
    * key.
@@ -217,7 +226,9 @@ export class OpenSends {
       return true
     }
     first!.waiting = [...first!.waiting.filter(send => !send.connection.closed), waiter]
-    first!.waitsUntilMs = this.#clock.monotonicMs() + APPEND_TIMEOUT_MS
+    // Our client retries until its deadline, and must get this response before its next attempt.
+    const waitMs = waiter.isFromOwnClient ? APPEND_TIMEOUT_MS : this.#store.appendTimeoutMs
+    first!.waitsUntilMs = this.#clock.monotonicMs() + waitMs
     return true
   }
 
@@ -244,7 +255,12 @@ export class OpenSends {
   }
 
   /** Unused: waiters of retried sends are never passed to the store. */
-  readonly #outcomeOf = { stored: () => {}, failed: () => {}, storedLate: () => {} }
+  readonly #outcomeOf = {
+    stored: () => {},
+    failed: () => {},
+    storedLate: () => {},
+    overdue: () => {}
+  }
 
   #find(sent: readonly MessageIdentity[], connection: Connection): OpenSend[] | null {
     for (const open of this.#byName.get(sent[0]!.name) ?? []) {

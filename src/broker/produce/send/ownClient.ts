@@ -42,6 +42,6 @@ export function liteTopicRejection(
   return remark === null ? null : { code: ResponseCode.MESSAGE_ILLEGAL, remark }
 }
 
-function isOwnClient({ language, version }: SendHeader): boolean {
+export function isOwnClient({ language, version }: SendHeader): boolean {
   return language === OWN_LANGUAGE && version === OWN_VERSION
 }

@@ -1,4 +1,5 @@
 import {
+  NOT_COMMITTED_REMARK,
   OWN_LANGUAGE,
   OWN_VERSION,
   type RemotingCommand,
@@ -116,8 +117,7 @@ export class SendResponses {
 
   /** Returns the response to a failed append. */
   failed(reason: AppendFailure): RemotingCommand {
-    if (reason === 'timeout')
-      return this.error(ResponseCode.SYSTEM_ERROR, 'in-sync replicas not enough')
+    if (reason === 'timeout') return this.error(ResponseCode.SYSTEM_ERROR, NOT_COMMITTED_REMARK)
     return this.error(ResponseCode.SERVICE_NOT_AVAILABLE, UNAVAILABLE_REMARK)
   }
 }

@@ -249,6 +249,7 @@ export class SendPath implements BatchSender {
     this.#broker.stats.put(send.topic, send.storedQueueId, send.messages, send.bytes)
     if ((send.flag & CommandFlag.oneway) !== 0) return
     if (send.open !== null) this.open.stored(send.open)
+    if (send.isOverdue) this.open.acknowledgedLate(send)
     if (send.connection.closed) this.open.undelivered(send)
     else this.#respond(send)
   }
@@ -256,6 +257,10 @@ export class SendPath implements BatchSender {
   storedLate(send: SendWaiter): void {
     this.#broker.stats.put(send.topic, send.storedQueueId, send.messages, send.bytes)
     if (send.open !== null) this.open.stored(send.open)
+  }
+
+  overdue(): void {
+    this.open.timedOut()
   }
 
   #respond(send: SendWaiter): void {

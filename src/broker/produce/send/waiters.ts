@@ -2,6 +2,7 @@ import type { SendHeader, SendResponse } from '../../../protocol/index.ts'
 import type { Connection, RequestHead } from '../../../remoting/index.ts'
 import type { AppendFailure, AppendWaiter, BatchAppendWaiter } from '../../../store/index.ts'
 import type { SentTo } from '../../metadata/staticTopics/index.ts'
+import { isOwnClient } from './ownClient.ts'
 import type { StoredSend } from './storedSend.ts'
 
 /** Receives the results of appends. */
@@ -10,6 +11,8 @@ export interface SendOutcome {
   failed(send: SendWaiter, reason: AppendFailure): void
   /** Called after `failed('timeout')`. */
   storedLate(send: SendWaiter): void
+  /** The send still waits, but its client may have timed out. */
+  overdue(): void
 }
 
 /**
@@ -33,6 +36,8 @@ export class SendWaiter implements AppendWaiter, SendResponse, RequestHead {
   batchPhysicalOffsets: readonly number[] | null = null
   /** Set if the client did not receive the acknowledgement in time. */
   open: OpenSend | null = null
+  /** Whether it has waited for longer than clients do by default. */
+  isOverdue: boolean = false
   /** Monotonic time of arrival, ms; 0 if response times are not measured. */
   arrivedMs = 0
   /** Delay of the response, which slows down a sender that exceeds its rate, ms. */
@@ -43,6 +48,7 @@ export class SendWaiter implements AppendWaiter, SendResponse, RequestHead {
   readonly serializeType: number
   /** The client's `MQVersion`. */
   readonly version: number
+  readonly isFromOwnClient: boolean
   /** Queue that the client chose, also for a delayed message. */
   queueId: number
   /** Topic in which it is stored, for statistics. */
@@ -65,6 +71,7 @@ export class SendWaiter implements AppendWaiter, SendResponse, RequestHead {
     this.flag = header.commandFlag
     this.serializeType = header.serializeType
     this.version = header.version
+    this.isFromOwnClient = isOwnClient(header)
     this.topic = target.topic
     this.queueId = target.queueId
     this.storedQueueId = target.storedQueueId
@@ -86,6 +93,11 @@ export class SendWaiter implements AppendWaiter, SendResponse, RequestHead {
 
   storedLate(): void {
     this.#outcome.storedLate(this)
+  }
+
+  overdue(): void {
+    this.isOverdue = true
+    this.#outcome.overdue()
   }
 }
 

@@ -1,0 +1,38 @@
+import t from 'tap'
+import { pause } from '../../../src/platform/index.ts'
+import { OWN_LANGUAGE, OWN_VERSION, RequestCode } from '../../../src/protocol/index.ts'
+import { APPEND_TIMEOUT_MS } from '../../../src/store/index.ts'
+import { thorough } from '../../helpers/needs.ts'
+import { Mortal } from '../../raft/node/killablePlatform.ts'
+import { leaderOf, memberSettings, platform, startBroker, TestClient, until } from '../helpers.ts'
+
+t.test('sends succeed at the speed of a majority with slow disks', thorough, async t => {
+  const settings = await memberSettings(3, { flushDiskType: 'SYNC_FLUSH' })
+  const machine = new Mortal(platform, 'boot')
+  const brokers = await Promise.all(
+    settings.map(each => startBroker(t, each, { platform: machine }))
+  )
+  const leader = await leaderOf(brokers)
+  const near = new TestClient(t, leader.address)
+  const far = new TestClient(t, brokers.find(broker => broker !== leader)!.address)
+  t.equal((await far.send('T', 'fast')).code, 0)
+  const slowMs = APPEND_TIMEOUT_MS + 1_500
+  machine.trouble = () => pause(platform.clock, slowMs).then(() => null)
+  await near.send('T', 'shows how slow commits are')
+  await until(() => leader.store.appendTimeoutMs > slowMs)
+
+  const sendOwn = () => {
+    const fields = near.sendFields('T', { queueId: 2, props: { UNIQ_KEY: 'OWN' } })
+    const command = near.command(RequestCode.SEND_MESSAGE_V2, fields, Buffer.from('own'))
+    const own = { ...command, language: OWN_LANGUAGE, version: OWN_VERSION }
+    return near.remoting.invoke(near.address, own, 60_000)
+  }
+  const sendOther = () => far.send('T', 'other', { queueId: 1, props: { UNIQ_KEY: 'OTHER' } })
+  const [forwarded, own] = await Promise.all([sendOther(), sendOwn()])
+  t.equal(forwarded.code, 0, 'a follower waits for its leader')
+  t.equal(own.code, 0)
+
+  machine.trouble = async () => null
+  t.equal((await sendOwn()).extFields?.['queueOffset'], '0', 'our client may have timed out')
+  t.equal((await sendOther()).extFields?.['queueOffset'], '1', 'Java may send an object again')
+})
