@@ -1,4 +1,5 @@
 import type { ClusterContext } from '../../broker/index.ts'
+import { reasonOf } from '../../platform/index.ts'
 import { LedgerMember, peersOf } from './ledgerMember.ts'
 import { RemoteBroker } from './remoteBroker.ts'
 import { changedSettings } from './state.ts'
@@ -71,9 +72,11 @@ export class Masters {
       const leaderId = await master.member.leaderId().catch(() => null)
       if (leaderId === master.member.id) return master
     }
-    const silent = this.brokers.filter(broker => found.every(master => master.broker !== broker))
-    const unreachableText = silent.map(({ address }) => `, ${address} does not respond`).join('')
-    throw new Error(`the DLedger group has no leader${unreachableText}`)
+    const reasons = results.flatMap((result, at) =>
+      result.status === 'rejected' ? `${this.brokers[at]!.address}: ${reasonOf(result.reason)}` : []
+    )
+    const summary = found.length > 0 ? 'has no leader' : 'cannot be read'
+    throw new Error([`the DLedger group ${summary}`, ...reasons].join('; '))
   }
 }
 
