@@ -196,6 +196,8 @@ export function outcomeOf(
     return { outcome: 'done', details: shortened(text, TEXT_MAX) }
   }
   const result = RAFT_CHANGES.includes(code) ? RaftResponseBody.decode(response.body) : null
+  // A cutover in progress has not failed. The command polls with the same request.
+  if (result?.refusal === 'running') return { outcome: 'unknown', reason: result.text }
   return result?.refusal ? { outcome: 'failed', reason: result.text } : { outcome: 'done' }
 }
 
