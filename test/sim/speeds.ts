@@ -134,7 +134,12 @@ const STABLE_AGAIN_MS = 60_000 / ELECTIONS_PER_MINUTE
 const PHASE_MS_MAX = 180_000
 
 /** Whether enough sends have succeeded, and no term has begun for a while (`stableMs`). */
-export function isPhaseOver(sends: number, elections: number, stableMs: number, elapsedMs: number): boolean {
+export function isPhaseOver(
+  sends: number,
+  elections: number,
+  stableMs: number,
+  elapsedMs: number
+): boolean {
   if (sends < SENDS_MIN) return false
   return stableMs >= (elections > 1 ? STABLE_AGAIN_MS : STABLE_MS) || elapsedMs >= PHASE_MS_MAX
 }

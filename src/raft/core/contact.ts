@@ -57,7 +57,9 @@ export function checkQuorum(s: RaftState, role: LeaderRole): boolean {
   const isActive = (p: Progress): boolean => p.sinceContactTicks < timeout && !losesEntries(p)
   if (countVoters(role, isActive) >= s.majority) return true
   const silent = [...role.progress.values()].filter(p => p.voter && !isActive(p))
-  const names = silent.map(p => losesEntries(p) ? `${p.id}, whose connections break before entries arrive` : p.id)
+  const names = silent.map(p =>
+    losesEntries(p) ? `${p.id}, whose connections break before entries arrive` : p.id
+  )
   s.report(
     'warn',
     `LMQ1013: only ${s.voters.length - silent.length} of ${s.voters.length} voters responded within the election timeout of ${timeout * s.tickMs} ms (not ${names.join(', ')}): stepping down`

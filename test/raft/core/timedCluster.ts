@@ -47,7 +47,12 @@ export class Host {
   /** Last latency reported to the core; null if none. */
   reportedMs: number | null = null
   /** Frames whose bytes arrive over several ticks. */
-  arriving: { readonly peer: NodeId; readonly fromMs: number; readonly toMs: number; isOpen(): boolean }[] = []
+  arriving: {
+    readonly peer: NodeId
+    readonly fromMs: number
+    readonly toMs: number
+    isOpen(): boolean
+  }[] = []
 
   constructor(node: TestNode, speed: Speed) {
     this.node = node
@@ -165,7 +170,13 @@ export class TimedCluster {
 
   #watchDisk(host: Host): void {
     const { nowMs } = this
-    const ageMs = nowMs - Math.min(host.writingSinceMs ?? nowMs, host.savingSinceMs ?? nowMs, host.syncingSinceMs ?? nowMs)
+    const ageMs =
+      nowMs -
+      Math.min(
+        host.writingSinceMs ?? nowMs,
+        host.savingSinceMs ?? nowMs,
+        host.syncingSinceMs ?? nowMs
+      )
     const ms = Math.floor(Math.max(ageMs, host.lastOperationMs))
     if (ms !== host.reportedMs) host.node.step({ kind: 'storageLatency', ms })
     host.reportedMs = ms
@@ -211,7 +222,12 @@ export class TimedCluster {
     const startMs = Math.max(this.nowMs, stream.busyUntilMs)
     stream.busyUntilMs = startMs + bytes / Math.min(from.speed.bytesPerMs, to.speed.bytesPerMs)
     if (stream.busyUntilMs - startMs > 1)
-      to.arriving.push({ peer: packet.from, fromMs: startMs + delayMs, toMs: stream.busyUntilMs + delayMs, isOpen })
+      to.arriving.push({
+        peer: packet.from,
+        fromMs: startMs + delayMs,
+        toMs: stream.busyUntilMs + delayMs,
+        isOpen
+      })
     this.inProcess(to, stream.busyUntilMs + delayMs - this.nowMs, () => {
       if (isOpen()) this.#cluster.deliver(queue.shift()!)
     })
