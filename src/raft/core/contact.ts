@@ -6,8 +6,6 @@ import type { KeepAliveMessage, NodeId } from './types.ts'
 
 /** Failure detection between a leader and its followers (R-E10, R-E14, R-E15). */
 
-/** Number of election timeouts that failed terms add to a former leader's wait, at most. */
-const DELAYS_MAX = 2
 /** A follower no longer counts as active after this many connections without progress. */
 const FAILED_CONNECTIONS_MAX = 2
 
@@ -16,6 +14,7 @@ export function leaderContact(s: RaftState): void {
   s.sinceLeaderTicks = 0
   s.electionTicks = 0
   s.voteLeaseTick = 0
+  s.campaignBackoffTick = 0
   s.electionTimeout.contact(0, s.nowTick)
   if (s.timeoutTicks < s.ticks.election) s.waitFullTimeout()
 }
@@ -65,8 +64,6 @@ export function checkQuorum(s: RaftState, role: LeaderRole): boolean {
     `LMQ1013: only ${s.voters.length - silent.length} of ${s.voters.length} voters responded within the election timeout of ${timeout * s.tickMs} ms (not ${names.join(', ')}): stepping down`
   )
   becomeFollower(s, s.term, null)
-  // R-T3: the others campaign first if this node has failed as leader before.
-  s.timeoutTicks += timeout * Math.min(s.backoff.failuresOf(s.selfId, s.nowTick), DELAYS_MAX)
   return false
 }
 

@@ -8,16 +8,35 @@ import type { NodeId, Uid } from './types.ts'
 
 /** The only functions that write `role`, `term` and `vote`. */
 
+/** Failed terms add this many current election timeouts to a former leader's wait, at most. */
+const DELAYS_MAX = 2
+/** Terms without a commit double a former leader's wait this many times at most. */
+const DOUBLINGS_MAX = 4
+
 function leaveRole(s: RaftState, nextTerm: number): void {
   const role = s.role
   if (role.kind !== 'leader') return
   failReads(s, role)
   failPendingChange(s, role)
+  delayCampaign(s, role)
   if (role.transfer === null) return
   const ok = role.transfer.sent && nextTerm > s.term
   if (ok) s.backoff.transferred(role.transfer.target, role.transfer.cause === 'degraded')
   const reason = ok ? 'leadership was transferred' : 'leadership ended before the transfer'
   s.emit({ kind: 'transferEnded', target: role.transfer.target, ok, reason })
+}
+
+/**
+ * R-T3: lets the others campaign first if this node has failed as leader before. Its uncommitted
+ * entries make its log the longest, so it would otherwise win against any slower candidate.
+ */
+function delayCampaign(s: RaftState, role: LeaderRole): void {
+  const failures = s.backoff.failuresOf(s.selfId, s.nowTick)
+  if (failures === 0) return
+  const { election } = s.ticks
+  const doublings = role.ready ? 0 : Math.min(failures + 1, DOUBLINGS_MAX)
+  const delayTicks = s.electionTimeout.ticks * Math.min(failures, DELAYS_MAX)
+  s.campaignBackoffTick = s.nowTick + Math.max(election + delayTicks, election * 2 ** doublings)
 }
 
 /**

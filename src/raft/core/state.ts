@@ -259,6 +259,8 @@ export class RaftState {
   readonly backoff: LeaderBackoff
   /** Until this tick, the candidate that got this node's vote is given time to win (R-E13). */
   voteLeaseTick = 0
+  /** Until this tick, a leader whose terms keep failing lets the others campaign (R-T3). */
+  campaignBackoffTick = 0
   /** Ticks since the last message from a leader, regardless of role changes. */
   sinceLeaderTicks: number
   electionTicks = 0

@@ -38,7 +38,7 @@ export function electionTick(s: RaftState, count: number): void {
   const awaitsLeader =
     role.kind === 'follower' && role.leaderId !== null && !role.leaderGone && !role.isNeeded
   const extension = awaitsLeader ? s.electionTimeout.ticks - s.ticks.election : 0
-  if (s.electionTicks < s.timeoutTicks + extension) return
+  if (s.electionTicks < s.timeoutTicks + extension || s.nowTick < s.campaignBackoffTick) return
   // R-E13: a disk that has not saved the last term would not save the next one sooner.
   if (!s.isSaving) campaign(s)
   else if (s.leaderId !== null) becomeFollower(s, s.term, null)
