@@ -227,6 +227,7 @@ function openStoreFor(
       brokerAddress,
       tailCacheBytes: values.tailCacheBytes,
       snapshotBytesPerSecond: values.snapshotBytesPerSecond,
+      electionTimeoutMs: values.raftElectionTimeoutMillis,
       ...(options.raftTimings === undefined ? {} : { timings: options.raftTimings }),
       onFatal: reason => {
         logger.error('LMQ3061: Broker stopped by a fatal error', { reason })

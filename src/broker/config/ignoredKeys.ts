@@ -48,6 +48,10 @@ export const unsupportedKeys = {
 
 /** Any value is accepted. `mqadmin updateBrokerConfig` prints the explanation. */
 export const ignoredKeys = {
+  ...keysWithoutEffect('DLedger’s pause between campaigns; late votes count here.', {
+    minVoteIntervalMs: 300,
+    maxVoteIntervalMs: 1_000
+  }),
   ...keysWithoutEffect('Size of a RocketMQ thread pool; there are no such pools here.', {
     sendMessageThreadPoolNums: 4,
     putMessageFutureThreadPoolNums: 4,

@@ -1,6 +1,10 @@
 import { booleanKey, enumKey, intKey, type Keys, longKey, stringKey } from '../../protocol/index.ts'
 import { ELECTION_TIMEOUT_MS } from '../../raft/index.ts'
 
+/** Range of `raftElectionTimeoutMillis`. */
+export const ELECTION_TIMEOUT_MS_MIN = 200
+export const ELECTION_TIMEOUT_MS_MAX = 60_000
+
 /** Keys that RocketMQ does not have. */
 export const ownKeys = {
   leaderAddress: stringKey(
@@ -36,6 +40,20 @@ export const ownKeys = {
     'start',
     'Main file of accounts with aclEnable, below rocketmqHome; -Drocketmq.acl.plain.file of RocketMQ.'
   ),
+  raftElectionTimeoutMillis: intKey(
+    ELECTION_TIMEOUT_MS,
+    'start',
+    'Time without contact after which followers replace their leader, ms; the same on all members. Heartbeats and the other timeouts of the group follow from it. It grows by itself while members or links stall.',
+    ELECTION_TIMEOUT_MS_MIN,
+    ELECTION_TIMEOUT_MS_MAX
+  ),
+  heartBeatTimeIntervalMs: intKey(
+    2_000,
+    'start',
+    'DLedger’s key. If it or maxHeartBeatLeak is set, their product is the default of raftElectionTimeoutMillis.',
+    1
+  ),
+  maxHeartBeatLeak: intKey(3, 'start', 'DLedger’s key; see heartBeatTimeIntervalMs.', 1),
   raftJoin: booleanKey(
     false,
     'start',
@@ -92,9 +110,9 @@ export const ownKeys = {
   forwardHoldMillis: intKey(
     2 * ELECTION_TIMEOUT_MS,
     'now',
-    'How long a request waits for a leader before it is rejected, ms.',
+    'How long a request waits for a leader before it is rejected, ms. Unless set, twice raftElectionTimeoutMillis, and at least the default.',
     0,
-    10_000
+    2 * ELECTION_TIMEOUT_MS_MAX
   ),
   forwardHoldMaxRequests: intKey(
     4_096,

@@ -441,3 +441,22 @@ t.test('a host name in brokerIP1 is published, and message ids contain an addres
   t.match(settings.storeAddress, /^[0-9.]+$|:/)
   t.equal(load([['brokerIP1', '10.1.2.3']]).settings.storeAddress, '10.1.2.3')
 })
+
+t.test('the timeouts follow raftElectionTimeoutMillis, or DLedger’s keys', async t => {
+  const timeouts = (entries: Record<string, string>): number[] => {
+    const { values } = load(Object.entries(entries))
+    return [values.raftElectionTimeoutMillis, values.forwardHoldMillis]
+  }
+  t.strictSame(timeouts({}), [1_000, 2_000])
+  t.strictSame(timeouts({ raftElectionTimeoutMillis: '8000' }), [8_000, 16_000])
+  t.strictSame(timeouts({ raftElectionTimeoutMillis: '300' }), [300, 2_000])
+  t.strictSame(timeouts({ raftElectionTimeoutMillis: '8000', forwardHoldMillis: '0' }), [8_000, 0])
+  t.strictSame(timeouts({ heartBeatTimeIntervalMs: '1000' }), [3_000, 6_000])
+  t.strictSame(timeouts({ maxHeartBeatLeak: '5' }), [10_000, 20_000])
+  t.strictSame(
+    timeouts({ maxHeartBeatLeak: '5', raftElectionTimeoutMillis: '1500' }),
+    [1_500, 3_000]
+  )
+  t.strictSame(timeouts({ raftElectionTimeoutMillis: '10' }), [200, 2_000])
+  t.strictSame(load([['maxVoteIntervalMs', '5000']]).unknown, [])
+})
