@@ -10,7 +10,7 @@ export {
 export { readToolCredentials } from './cli/credentials.ts'
 export type { CommandIo, ToolCredentials } from './cli/io.ts'
 export { callLeader } from './cluster/leaders.ts'
-export { memberState } from './cluster/raftCommands.ts'
+export { hasNoSpareVoter, memberState } from './cluster/raftCommands.ts'
 export { keyProgressOf } from './groups/keyCommands.ts'
 export {
   availableActions,

@@ -3,11 +3,14 @@ import type { Clock, Timer } from './clock.ts'
 const CHECK_INTERVAL_MS = 250
 /** Shortest gap between two clock checks that counts as a stall, ms. */
 const STALL_MS = 1_000
+/** Time for which stalls are remembered, ms. */
+const RECENT_MS = 60_000
 
 /** Detects that this process stalled: it was suspended, swapped out or blocked. */
 export class Stalls {
   readonly #clock: Clock
   readonly #listeners: (() => void)[] = []
+  #recent: { readonly endMs: number; readonly ms: number }[] = []
   #timer: Timer | null = null
   #checkedMs = 0
   /** How long the process has run since the last stall, ms. */
@@ -42,9 +45,11 @@ export class Stalls {
   check(): void {
     if (this.#timer === null) return
     const nowMs = this.#clock.monotonicMs()
-    const hasStalled = nowMs - this.#checkedMs >= STALL_MS
+    const ms = nowMs - this.#checkedMs
     this.#checkedMs = nowMs
-    if (!hasStalled) return
+    if (ms < STALL_MS) return
+    this.#forgetOld()
+    this.#recent.push({ endMs: nowMs, ms })
     // The overdue timer tick follows at once.
     this.#awakeMs = -CHECK_INTERVAL_MS
     for (const listener of this.#listeners) listener()
@@ -53,5 +58,16 @@ export class Stalls {
   /** Returns whether the process has run for less than `ms` since a stall, as of the last check. */
   endedWithin(ms: number): boolean {
     return this.#awakeMs < ms
+  }
+
+  /** Returns the durations of the stalls in the last minute, in ms; each may be 250 ms too long. */
+  recentMs(): number[] {
+    this.#forgetOld()
+    return this.#recent.map(({ ms }) => ms)
+  }
+
+  #forgetOld(): void {
+    const fromMs = this.#clock.monotonicMs() - RECENT_MS
+    this.#recent = this.#recent.filter(({ endMs }) => endMs > fromMs)
   }
 }

@@ -228,6 +228,7 @@ export {
   isSlaveId,
   RaftRequestCode,
   SLAVE_PRIORITY,
+  SLOW_MS,
   TRANSIENT_REJECTIONS
 } from './raftCodes.ts'
 export { renamedProblem } from './renamed.ts'

@@ -70,3 +70,6 @@ export const TRANSIENT_REJECTIONS: readonly string[] = [
   'notAsked',
   'lost'
 ]
+
+/** Duration from which a member's sync or round trip is reported as slow, ms. */
+export const SLOW_MS = 250

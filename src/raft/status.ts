@@ -60,6 +60,18 @@ export interface MemberStatus {
   /** How far its wall clock is ahead of the group's time of day, ms; null if unknown. */
   readonly clockAheadMs: number | null
   /**
+   * Duration of its disk's current or recent operation, ms; 0 if it is idle. Known to the leader,
+   * and to each node about itself, else null.
+   */
+  readonly syncMs: number | null
+  /**
+   * Median of the last round trips to it, including the wait behind entries, ms; null for this node
+   * and without a connection.
+   */
+  readonly roundTripMs: number | null
+  /** Time for which it gets no leadership from this node because its terms failed (R-T3), ms. */
+  readonly backoffMs: number
+  /**
    * Why one side rejects the connection, such as a wrong certificate; null if it is connected or
    * unreachable.
    */
@@ -208,6 +220,10 @@ export interface RaftStatus {
   readonly leaderId: string | null
   /** Address from the leader's Hello, or this node's if it is the leader; null if unknown. */
   readonly leaderBrokerAddress: string | null
+  /** The election timeout in effect: the configured one, or more while contact is erratic, ms. */
+  readonly electionTimeoutMs: number
+  /** Duration of this node's syncs, ignoring a single slow one unless it hangs, ms. */
+  readonly sustainedSyncMs: number
   /** Why there is no leader, in words; null if there is one, or if this node knows no group. */
   readonly leaderless: string | null
   readonly commitIndex: number

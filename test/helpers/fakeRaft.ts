@@ -400,6 +400,8 @@ export class FakeNode implements RaftNode {
       leaderId: this.leaderId,
       leaderBrokerAddress: null,
       leaderless: null,
+      electionTimeoutMs: 0,
+      sustainedSyncMs: 0,
       commitIndex: this.log.commitIndex,
       behind: 0,
       lastIndex: this.log.entries.length,

@@ -2,7 +2,7 @@ import { type BrokerData, ClientError, isRejection, type RaftStatus } from '../.
 import { isConnectionReset, pause, reasonOf } from '../../platform/index.ts'
 import { isSlave, ResponseCode } from '../../protocol/index.ts'
 import { type Command, type CommandContext, value } from '../cli/command.ts'
-import { memberState, NoStatusError, statusOfGroup } from './raftCommands.ts'
+import { hasNoSpareVoter, memberState, NoStatusError, statusOfGroup } from './raftCommands.ts'
 import { siteStatus } from './siteCommands.ts'
 
 /** Disk usage in percent. RocketMQ deletes old messages at 85 and rejects sends at 90. */
@@ -127,6 +127,8 @@ async function checkGroup(
     const state = memberState(member, status)
     if (state !== 'up') findings.push({ level: 1, text: `${brokerName}: ${member.id} is ${state}` })
   }
+  if (hasNoSpareVoter(status))
+    findings.push({ level: 1, text: `${brokerName} stops if one more voter is lost` })
   findings.push(...(await findLeader(context, status, brokerName, listings)))
   findings.push(...(await findNonMembers(context, group, status)))
   if (findings.length > 0) return findings

@@ -6,7 +6,7 @@ import {
   type RaftStatus
 } from '../../client/index.ts'
 import { LogOnce, pause, reasonOf } from '../../platform/index.ts'
-import { isSlave, TRANSIENT_REJECTIONS } from '../../protocol/index.ts'
+import { isSlave, SLOW_MS, TRANSIENT_REJECTIONS } from '../../protocol/index.ts'
 import {
   BROKER_OR_CLUSTER,
   type Command,
@@ -112,6 +112,8 @@ function printGroup(context: CommandContext, status: RaftStatus): void {
   context.print('#Reported by   %s, %s%n', selfId, selfText(status))
   context.print('#Leader        %s, term %s%n', leader, term)
   if (status.leaderless !== '') context.print('#No leader     %s%n', status.leaderless)
+  if (status.electionTimeoutMs !== undefined)
+    context.print('#Timeout       %s ms until an election%n', status.electionTimeoutMs)
   context.print('#Configuration %s%s%n', configurationVersion, uncommittedSuffix)
   const { featureLevel = 0, supportedFeatureLevel = 0 } = status
   context.print('#Feature level %s, members support %s%n', featureLevel, supportedFeatureLevel)
@@ -152,11 +154,16 @@ function secondsText(aheadMs: number): string {
 }
 
 /** Returns the problems of a member that do not fit into the table. */
-function memberProblems({ unlisted, clockAheadMs = 0, problem }: Member): string[] {
+function memberProblems(member: Member): string[] {
+  const { unlisted, problem, clockAheadMs = 0, syncMs = 0, roundTripMs = 0, backoffMs = 0 } = member
   const found = problem === '' ? [] : [`is not connected: ${problem}`]
   if (unlisted) found.push('is not listed by any name server, so clients cannot find it')
   if (Math.abs(clockAheadMs) >= CLOCK_SKEW_MS)
     found.push(`has a clock that is ${secondsText(clockAheadMs)} that of most members`)
+  if (syncMs >= SLOW_MS) found.push(`has a slow disk: ${syncMs} ms for a sync`)
+  if (roundTripMs >= SLOW_MS) found.push(`has a slow link: ${roundTripMs} ms for a round trip`)
+  if (backoffMs > 0)
+    found.push(`keeps failing as leader, and is not preferred for ${Math.ceil(backoffMs / 1000)} s`)
   return found
 }
 
@@ -173,6 +180,13 @@ export function memberState(member: Member, { role, selfId }: RaftStatus): strin
   if (!isSelf && role === 'leader' && !member.active) return 'silent'
   if (member.paused) return 'paused, disk full'
   return member.diskFull ? 'up, disk full' : 'up'
+}
+
+/** Returns whether voters are missing, and the rest are a bare majority. */
+export function hasNoSpareVoter(status: RaftStatus): boolean {
+  const voters = status.members.filter(({ role }) => role === 'voter')
+  const up = voters.filter(voter => memberState(voter, status).startsWith('up')).length
+  return up < voters.length && up === (voters.length >> 1) + 1
 }
 
 function selfText({ membership, role, trouble: problem, members, selfId }: RaftStatus): string {

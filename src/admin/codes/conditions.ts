@@ -234,5 +234,30 @@ export const conditionsCodes: LogCodes = {
     level: 'warn',
     summary: 'A store was quarantined after a failover to another site (`siteLogQuarantined`).',
     remedy: 'Resend its messages, then delete the directory in the details.'
+  },
+  LMQ4039: {
+    level: 'warn',
+    summary: 'The disk is slow (`slowDisk`).',
+    remedy:
+      'Move other load off the disk, check the credits of a cloud disk, or replace the member.'
+  },
+  LMQ4040: {
+    level: 'warn',
+    summary: 'The link to a voter is slow or congested (`slowLink`).',
+    remedy:
+      'Check the bandwidth and the delay between the members in the details, and the load of both machines.'
+  },
+  LMQ4041: {
+    level: 'warn',
+    summary: 'The process stalls repeatedly (`processStalls`).',
+    remedy:
+      'Give the broker more CPU, and look for swapping, CPU limits or a paused virtual machine.'
+  },
+  LMQ4042: {
+    level: 'warn',
+    summary:
+      'The preferred leader keeps failing, so another member leads (`preferredLeaderFails`).',
+    remedy:
+      'Its log shows why it lost leadership. Check its disk, and the MTU of its links if only large messages fail.'
   }
 }

@@ -1,5 +1,4 @@
 import { pause, type TextResponse } from '../../platform/index.ts'
-import { ELECTION_TIMEOUT_MS } from '../../raft/index.ts'
 import type { Member } from '../cluster/member.ts'
 import type { CoreContext } from '../core/context.ts'
 
@@ -81,7 +80,8 @@ async function leader(broker: Probed | null): Promise<TextResponse> {
       () => true,
       () => false
     )
-    const late = pause(broker.platform.clock, ELECTION_TIMEOUT_MS).then(() => false)
+    const { electionTimeoutMs } = broker.store.raft.status()
+    const late = pause(broker.platform.clock, electionTimeoutMs).then(() => false)
     if (await Promise.race([confirmed, late])) return passed('leader')
   }
   return failed(`not the leader; ${broker.store.raft.status().leaderId ?? 'nobody'} leads`)

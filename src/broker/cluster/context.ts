@@ -1,3 +1,4 @@
+import type { Stalls } from '../../platform/index.ts'
 import type { QuarantinedStore } from '../../protocol/index.ts'
 import type { MetadataContext } from '../metadata/context.ts'
 import type { SecurityContext } from '../security/context.ts'
@@ -22,6 +23,8 @@ export interface ClusterContext extends MetadataContext, SecurityContext {
   /** The RocketMQ master that the group copies; null if there is none. */
   readonly migration: CopiedMaster | null
   readonly sites: SiteState
+  /** Periods in which this process was stalled. */
+  readonly stalls: Stalls
   /** Returns 0 while this node leads and accepts writes, else the number in dLegerSelfId + 1. */
   brokerId(): number
   /** Returns whether this is a slave whose master is unavailable. */

@@ -130,10 +130,10 @@ function pathOf({ kind, subject, detail }: Finding): string {
   return `${FINDING_TEXTS[kind][2] || '/brokers'}/${name}`
 }
 
-/** `isHealthy` is whether all members and proxies are up. */
+/** `outages` are translated sentences about members and proxies; they come first. */
 export function attentionList(
   { findings, isComplete }: Attention,
-  isHealthy: boolean,
+  outages: readonly string[],
   view: View
 ): Html {
   const { translate, to } = view
@@ -151,8 +151,7 @@ export function attentionList(
       ...(left > 0 ? [item(tone, translate('and {0} more', left), more)] : [])
     ]
   })
-  if (!isHealthy)
-    items.unshift(item('bad', translate('Not all brokers and proxies are up: see below.'), ''))
+  items.unshift(...outages.map(text => item('bad', text, '')))
   if (!isComplete)
     items.push(
       item('', translate('Dead letters, keys, lag and conditions could not all be checked.'), '')

@@ -1,4 +1,5 @@
 import { z } from 'zod'
+import { hasNoSpareVoter } from '../../admin/index.ts'
 import { type BrokerData, ClientError, compareText, type RaftStatus } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import type { ClusterSource } from '../source.ts'
@@ -42,6 +43,7 @@ const brokerGroup = z.object({
   leader: z.string().nullable().describe('host:port; null if there is no leader'),
   leaderless: z.string().describe('why there is no leader, if a member knows'),
   term: z.int().nullable(),
+  hasNoSpareVoter: z.boolean().describe('whether the loss of one more voter stops the group'),
   members: z.array(member)
 })
 export type BrokerGroup = z.output<typeof brokerGroup>
@@ -86,6 +88,7 @@ async function groupOf(source: ClusterSource, broker: BrokerData): Promise<Broke
     leader: known !== null && known.leaderId === '' ? null : (broker.addresses.get(0) ?? null),
     leaderless: known?.leaderless ?? '',
     term: known?.term ?? null,
+    hasNoSpareVoter: known !== null && hasNoSpareVoter(known),
     members: members.sort((a, b) => compareText(a.nodeId ?? a.address, b.nodeId ?? b.address))
   }
 }

@@ -23,17 +23,27 @@ export const CLUSTER_PAGES = [
     },
     show: ({ groups, proxies, attention }, view) => ({
       title: view.translate('Cluster'),
-      body: html`${attentionList(attention, isHealthy({ groups, proxies }), view)}
+      body: html`${attentionList(attention, outages({ groups, proxies }, view), view)}
 ${groups.map(group => brokerGroup(group, view))}
 ${proxies.length === 0 ? '' : proxyTable(proxies, view)}`
     })
   })
 ]
 
-function isHealthy({ groups, proxies }: Cluster): boolean {
-  const isUp = ({ leader, members }: BrokerGroup): boolean =>
-    leader !== null && members.every(({ state }) => state === 'up')
-  return groups.length > 0 && groups.every(isUp) && proxies.every(({ problem }) => problem === '')
+/** Returns a sentence for each member, group and proxy that is not fully up. */
+function outages({ groups, proxies }: Cluster, { translate }: View): string[] {
+  const texts =
+    groups.length > 0 ? [] : [translate('No broker is registered with the name servers.')]
+  for (const { name, leader, members, hasNoSpareVoter } of groups) {
+    if (leader === null) texts.push(translate('{0} has no leader.', name))
+    for (const { nodeId, address, state } of members)
+      if (state !== 'up')
+        texts.push(translate('{0} of {1} is {2}.', nodeId ?? address, name, translate(state)))
+    if (hasNoSpareVoter) texts.push(translate('{0} stops if one more voter is lost.', name))
+  }
+  for (const { address, problem } of proxies)
+    if (problem !== '') texts.push(translate('The proxy {0} is unreachable.', address))
+  return texts
 }
 
 function brokerGroup(group: BrokerGroup, view: View): Html {

@@ -7,7 +7,10 @@ export const CHINESE_JOBS = {
   'Stuck keys of {0} in {2}: {1}': '消费组 {0} 在主题 {2} 中有 {1} 个阻塞的消息组',
   'The lag of {0} is growing: {1}': '消费组 {0} 的堆积正在增长：{1}',
   '{0} has no consumer, and a lag of {1}': '消费组 {0} 没有在线的消费者，堆积 {1} 条',
-  'Not all brokers and proxies are up: see below.': '部分 Broker 或 Proxy 异常，详见下文。',
+  '{0} has no leader.': '{0} 没有 Leader。',
+  '{0} of {1} is {2}.': '{1} 的 {0}：{2}。',
+  '{0} stops if one more voter is lost.': '再有一个投票成员故障，{0} 就会停止服务。',
+  'The proxy {0} is unreachable.': 'Proxy {0} 无法访问。',
   'Dead letters, keys, lag and conditions could not all be checked.':
     '未能检查全部死信、消息组、堆积和告警状态。',
   'Nothing: no dead letters, stuck keys, growing lag or conditions.':

@@ -25,6 +25,12 @@ const raftMemberInfoFields = {
   unlisted: boolean(),
   /** How far its clock is ahead of the group's, ms; missing if unknown. */
   clockAheadMs: optional(integer()),
+  /** Duration of its disk's current or recent operation, ms; missing if unknown. */
+  syncMs: optional(integer()),
+  /** Round-trip time to it, including the wait behind entries, ms; missing if unknown. */
+  roundTripMs: optional(integer()),
+  /** Time for which it gets no leadership because its terms failed, ms; missing before 0.3.0. */
+  backoffMs: optional(integer()),
   /** The reason why either side rejects the connection; empty if it is connected or unreachable. */
   problem: text(),
   /** Whether it has responded to the leader recently. Known to the leader only. */
@@ -51,6 +57,8 @@ const raftStatusBodyFields = {
   /** The reason why there is no leader, as far as this node can see; empty while there is one. */
   leaderless: text(),
   leaderAddr: text(),
+  /** The election timeout in effect, ms; missing before 0.3.0. */
+  electionTimeoutMs: optional(integer()),
   /** Indexes of entries: `appliedIndex` <= `commitIndex` <= `lastIndex`. */
   appliedIndex: integer(),
   commitIndex: integer(),

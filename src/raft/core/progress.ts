@@ -169,7 +169,7 @@ export class Progress {
     return true
   }
 
-  status(electionTicks: number, nowTick: number, tickMs: number): PeerStatus {
+  status(electionTicks: number): PeerStatus {
     return {
       id: this.id,
       uid: this.uid,
@@ -183,7 +183,6 @@ export class Progress {
       freePermille: this.freePermille,
       trimTo: this.trimTo,
       syncMs: this.syncMs,
-      unacknowledgedMs: this.unacknowledgedTicks(nowTick) * tickMs,
       listing: this.listing,
       result: this.result
     }

@@ -471,6 +471,6 @@ export class Raft implements RaftCore {
   peerStatuses(): PeerStatus[] {
     const s = this.#s
     if (s.role.kind !== 'leader') return []
-    return [...s.role.progress.values()].map(p => p.status(s.ticks.election, s.nowTick, s.tickMs))
+    return [...s.role.progress.values()].map(p => p.status(s.electionTimeout.ticks))
   }
 }

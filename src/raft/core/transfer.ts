@@ -145,7 +145,7 @@ function isMuchSlower(s: RaftState, ms: number, thanMs: number): boolean {
   return ms >= s.slowDiskMs && ms > 2 * thanMs
 }
 
-/** Returns how long the follower currently takes to acknowledge, because of its disk or its link. */
+/** Returns how long the follower's disk and link currently delay its acknowledgements. */
 function latencyMs(s: RaftState, p: Progress): number {
   return Math.max(p.syncMs, p.unacknowledgedTicks(s.nowTick) * s.tickMs)
 }

@@ -418,8 +418,6 @@ export interface PeerStatus {
   readonly trimTo: number
   /** Latency of its disk, by its last report. */
   readonly syncMs: number
-  /** Age of the oldest append that it has not acknowledged; 0 if there is none. */
-  readonly unacknowledgedMs: number
   readonly listing: Listing
   readonly result: AppendResult
 }

@@ -16,6 +16,9 @@ import { StorageQueue, type TruncateOperation } from './storageQueue.ts'
 import type { Fault, HardStatePatch, LogOptions, LogStatistics, WriteDone } from './types.ts'
 import { WatermarkSaver } from './watermark.ts'
 
+/** Duration from which a single operation is worth an operator's attention, ms. */
+const HUNG_MS = 3_000
+
 /** The on-disk log. `openLog` creates it from the result of recovery. */
 export class DiskLog extends ReadableLog implements RaftLog {
   committedPosition: number
@@ -250,6 +253,13 @@ export class DiskLog extends ReadableLog implements RaftLog {
     // A sync that began after a slow operation had ended is the newer evidence.
     const sinceMs = Math.max(syncs.lastStartMs, saves.lastStartMs)
     return Math.max(writes.currentMs(sinceMs), syncs.currentMs(sinceMs), saves.currentMs(sinceMs))
+  }
+
+  sustainedLatencyMs(): number {
+    const { writes, syncs } = this.#writer
+    const currentMs = this.latencyMs()
+    const hungMs = currentMs >= HUNG_MS ? currentMs : 0
+    return Math.floor(Math.max(writes.sustainedMs, syncs.sustainedMs, hungMs))
   }
 
   async close(options: { orderly: boolean }): Promise<void> {

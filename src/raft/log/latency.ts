@@ -5,12 +5,15 @@ const BUCKETS = 18
 const FIRST_BUCKET_MS = 0.25
 /** An idle disk may have recovered, so a duration counts for this multiple of itself. */
 const VALIDITY_FACTOR = 10
+/** Time for which `sustainedMs` remains valid on an idle disk. */
+const SUSTAINED_VALIDITY_MS = 60_000
 
 /** Measures operations of one kind, of which one at a time is running (R-D9). */
 export class Latency {
   readonly #clock: Clock
   #startedMs: number | null = null
   #lastMs = 0
+  #previousMs = 0
   #lastEndMs = 0
   #count = 0
   #totalMs = 0
@@ -29,6 +32,7 @@ export class Latency {
     if (this.#startedMs === null) return
     this.#lastEndMs = this.#clock.monotonicMs()
     const ms = this.#lastEndMs - this.#startedMs
+    this.#previousMs = this.#lastMs
     this.#lastMs = ms
     this.#startedMs = null
     this.#count += 1
@@ -48,6 +52,12 @@ export class Latency {
     const isValid =
       this.#lastEndMs >= sinceMs && nowMs - this.#lastEndMs <= VALIDITY_FACTOR * this.#lastMs
     return Math.max(isValid ? this.#lastMs : 0, nowMs - (this.#startedMs ?? nowMs))
+  }
+
+  /** Duration of the faster of the last two operations; 0 if they are old. */
+  get sustainedMs(): number {
+    const isValid = this.#clock.monotonicMs() - this.#lastEndMs <= SUSTAINED_VALIDITY_MS
+    return isValid ? Math.min(this.#lastMs, this.#previousMs) : 0
   }
 
   /** Monotonic time at which the last completed operation began. */

@@ -179,6 +179,8 @@ export interface RaftLog {
    * longer (R-D9).
    */
   latencyMs(): number
+  /** Like `latencyMs` for operators: a single slow operation counts only if it takes seconds. */
+  sustainedLatencyMs(): number
 
   /**
    * Waits for pending writes and closes the log. With `orderly`, syncs it and saves the watermark

@@ -1,6 +1,8 @@
 import type { ClockReading } from './groupClock.ts'
 
 export const PING_PERIOD_MS = 1000
+/** Number of pings whose median is the round-trip time. */
+const SAMPLES = 5
 
 /**
  * The pings of one connection. They measure its round-trip time and the peer's clock, and detect a
@@ -10,7 +12,8 @@ export const PING_PERIOD_MS = 1000
 export class Pings {
   /** Send times of the pings without a pong, oldest first. */
   readonly #pendingMs: number[] = []
-  #lastRoundTripMs = 0
+  /** The last round-trip times, oldest first. */
+  readonly #roundTripsMs: number[] = []
   #clockReading: ClockReading | null = null
   /** Pings since the last received byte. Counting them discounts this process's own stalls. */
   #silentPeriods = 0
@@ -25,13 +28,15 @@ export class Pings {
     return this.#pendingMs.length <= 1 ? this.#clockReading : null
   }
 
-  /** Returns the last round-trip time, or the age of the oldest pending ping if that is longer. */
+  /** Returns the median of the last pings. One that has waited a whole period counts with its age. */
   roundTripMs(nowMs: number): number {
-    return Math.max(this.#lastRoundTripMs, nowMs - (this.#pendingMs[0] ?? nowMs))
+    const agesMs = this.#pendingMs.map(sentMs => nowMs - sentMs).filter(ms => ms >= PING_PERIOD_MS)
+    const samples = [...this.#roundTripsMs, ...agesMs.reverse()].slice(-SAMPLES)
+    return samples.sort((a, b) => a - b)[(samples.length - 1) >> 1] ?? 0
   }
 
   get lastRoundTripMs(): number {
-    return this.#lastRoundTripMs
+    return this.#roundTripsMs.at(-1) ?? 0
   }
 
   sent(nowMs: number): void {
@@ -47,7 +52,7 @@ export class Pings {
   pong(wallMs: number, nowMs: number): void {
     const sentMs = this.#pendingMs.shift()
     if (sentMs === undefined) return
-    this.#lastRoundTripMs = nowMs - sentMs
+    if (this.#roundTripsMs.push(nowMs - sentMs) > SAMPLES) this.#roundTripsMs.shift()
     if (wallMs !== 0) this.#clockReading = { minMs: wallMs - nowMs, maxMs: wallMs - sentMs }
   }
 }

@@ -214,6 +214,8 @@ export class Node implements RaftNode {
       role: stopped ? 'stopped' : core.role,
       ready: this.ready,
       leaderId,
+      electionTimeoutMs: core.electionTimeoutMs,
+      sustainedSyncMs: log.sustainedLatencyMs(),
       leaderless: leaderId === null ? (leaderlessReason(members) ?? bootstrapProblem(peers)) : null,
       leaderBrokerAddress: leaderId === null ? null : handshakes.addressOf(leaderId),
       commitIndex: core.commitIndex,

@@ -59,6 +59,9 @@ export function memberStatuses(driver: Driver, options: RaftOptions): MemberStat
       paused: peer?.result === AppendResult.diskFull,
       unlisted: (isSelf ? core.listing : peer?.listing) === Listing.unlisted,
       clockAheadMs: reading === null ? null : entryClock.aheadMs(reading),
+      syncMs: isSelf ? watch.latencyMs : peer?.active === true ? peer.syncMs : null,
+      roundTripMs: isSelf ? null : transport.roundTripMsOf(id),
+      backoffMs: core.backoffMsOf(id),
       problem: isSelf ? null : transport.problemOf(id)
     }
   })

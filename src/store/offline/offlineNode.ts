@@ -180,6 +180,8 @@ export class OfflineNode implements RaftNode {
       leaderId: null,
       leaderBrokerAddress: null,
       leaderless: null,
+      electionTimeoutMs: 0,
+      sustainedSyncMs: 0,
       commitIndex: this.commitIndex,
       behind: 0,
       lastIndex: this.#log.lastIndex,

@@ -1,4 +1,5 @@
 import t from 'tap'
+import { createRealPlatform, pause } from '../../../src/platform/index.ts'
 import { leaderlessReason } from '../../../src/raft/node/leaderless.ts'
 import type { MemberStatus } from '../../../src/raft/types.ts'
 import { Cluster, until } from './cluster.ts'
@@ -19,6 +20,9 @@ function member(id: string, changes: Partial<MemberStatus> = {}): MemberStatus {
     paused: false,
     unlisted: false,
     clockAheadMs: 0,
+    syncMs: null,
+    roundTripMs: null,
+    backoffMs: 0,
     problem: null,
     ...changes
   }
@@ -54,7 +58,9 @@ t.test('the last of three members reports which ones are unreachable', async t =
   )
   const attempts = (): string[] =>
     last!.lines.filter(({ message }) => message.includes('pre-vote')).map(({ level }) => level)
+  await until(() => attempts().length > 0, 'it to campaign')
   const before = attempts().length
-  await until(() => attempts().length >= before + 3, 'it to go on trying')
-  t.strictSame(new Set(attempts().slice(before + 1)), new Set(['debug']), 'without more log lines')
+  await pause(createRealPlatform().clock, 1_000)
+  t.equal(last!.raft.status().role, 'preCandidate', 'it goes on trying')
+  t.equal(attempts().length, before, 'without more log lines')
 })

@@ -12,6 +12,7 @@ import {
   memberCertificates,
   unreadable
 } from './certificates.ts'
+import { failingPreferredLeader, recurringStalls, slowDisk, slowLinks } from './slowMembers.ts'
 import { bucketProblem, indexingLeft, uploadLag } from './tieredStorage.ts'
 
 /**
@@ -378,6 +379,36 @@ export const conditions: readonly Condition[] = [
       )
       return texts.join('; ') || null
     }
+  },
+  {
+    code: 'LMQ4039',
+    name: 'slowDisk',
+    severity: 'warning',
+    says: 'The disk is slow',
+    find: slowDisk
+  },
+  {
+    code: 'LMQ4040',
+    name: 'slowLink',
+    severity: 'warning',
+    says: 'The link to a voter is slow or congested',
+    ofGroup: true,
+    find: slowLinks
+  },
+  {
+    code: 'LMQ4041',
+    name: 'processStalls',
+    severity: 'warning',
+    says: 'The process stalls repeatedly',
+    find: recurringStalls
+  },
+  {
+    code: 'LMQ4042',
+    name: 'preferredLeaderFails',
+    severity: 'warning',
+    says: 'The preferred leader keeps failing, so another member leads',
+    ofGroup: true,
+    find: failingPreferredLeader
   }
 ]
 

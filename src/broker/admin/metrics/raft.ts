@@ -21,6 +21,11 @@ export async function raftMetrics({ store }: CoreContext, families: MetricFamili
     'Voters of the group',
     members.filter(({ role }) => role === 'voter').length
   )
+  families.gauge(
+    'ledgermq_raft_election_timeout_seconds',
+    'Election timeout in effect; it grows while members or links stall',
+    status.electionTimeoutMs / 1000
+  )
   total('elections', 'Elections in which this member was a candidate', counters.elections)
   total('entries', 'Log entries that were committed while this member led', counters.commits)
   total('commit_seconds', 'Total time from append to commit', counters.commitMsSum / 1000)
@@ -41,6 +46,20 @@ export async function raftMetrics({ store }: CoreContext, families: MetricFamili
     'ledgermq_raft_member_disk_full',
     '1 for each other member whose disk is full',
     ofMembers(({ diskFull }) => (diskFull ? 1 : 0))
+  )
+  const seconds = (key: 'syncMs' | 'roundTripMs'): Values =>
+    others.flatMap(({ id, [key]: ms }) =>
+      ms === null ? [] : [[{ member: id }, ms / 1000] as const]
+    )
+  families.gauge(
+    'ledgermq_raft_member_sync_seconds',
+    'Duration of the current or recent sync on each other member',
+    seconds('syncMs')
+  )
+  families.gauge(
+    'ledgermq_raft_member_round_trip_seconds',
+    'Round-trip time to each other member, including the wait behind entries',
+    seconds('roundTripMs')
   )
   families.gauge(
     'ledgermq_raft_member_lag_entries',

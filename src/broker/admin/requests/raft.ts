@@ -1,4 +1,5 @@
 import {
+  type RaftMemberInfo,
   RaftRequestCode,
   RaftResponseBody,
   RaftStatusBody,
@@ -7,7 +8,7 @@ import {
   response,
   SLAVE_PRIORITY
 } from '../../../protocol/index.ts'
-import type { MembershipChange } from '../../../raft/index.ts'
+import type { MemberStatus, MembershipChange } from '../../../raft/index.ts'
 import type { ClusterContext } from '../../cluster/context.ts'
 import type { Handler } from '../../core/handler.ts'
 import { rejectionUnlessSuper } from '../../security/auth/index.ts'
@@ -36,6 +37,19 @@ function raftResponse({ refusal, text, leaderId }: RaftResult): RemotingCommand 
   return success(RaftResponseBody.encode(body))
 }
 
+function memberInfo(member: MemberStatus): RaftMemberInfo {
+  const { raftAddress, brokerAddress, clockAheadMs, syncMs, roundTripMs, problem, ...rest } = member
+  return {
+    ...rest,
+    ...(clockAheadMs === null ? {} : { clockAheadMs }),
+    ...(syncMs === null ? {} : { syncMs }),
+    ...(roundTripMs === null ? {} : { roundTripMs }),
+    problem: problem ?? '',
+    raftAddr: raftAddress,
+    brokerAddr: brokerAddress
+  }
+}
+
 const raftStatus: Handler<ClusterContext> = {
   code: RaftRequestCode.RAFT_STATUS,
   aboutThisMember: true,
@@ -43,13 +57,7 @@ const raftStatus: Handler<ClusterContext> = {
   servedAfterRemoval: true,
   handle(_request, _caller, broker) {
     const status = broker.store.raft.status()
-    const members = status.members.map(({ raftAddress, brokerAddress, clockAheadMs, ...rest }) => ({
-      ...rest,
-      ...(clockAheadMs === null ? {} : { clockAheadMs }),
-      problem: rest.problem ?? '',
-      raftAddr: raftAddress,
-      brokerAddr: brokerAddress
-    }))
+    const members = status.members.map(memberInfo)
     return success(
       RaftStatusBody.encode({
         group: status.group,
@@ -59,6 +67,7 @@ const raftStatus: Handler<ClusterContext> = {
         term: status.term,
         leaderId: status.leaderId ?? '',
         leaderAddr: status.leaderBrokerAddress ?? '',
+        electionTimeoutMs: status.electionTimeoutMs,
         leaderless: status.leaderless ?? '',
         configurationVersion: status.configurationVersion,
         configurationCommitted: status.configurationCommitted,

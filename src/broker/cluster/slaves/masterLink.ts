@@ -14,7 +14,7 @@ import {
   signRequest,
   TRANSIENT_REJECTIONS
 } from '../../../protocol/index.ts'
-import { ELECTION_TIMEOUT_MS, type RaftStatus } from '../../../raft/index.ts'
+import type { RaftStatus } from '../../../raft/index.ts'
 import type { ClusterContext } from '../context.ts'
 
 type Needs = Pick<
@@ -41,8 +41,8 @@ const ACTING_MASTER_DELAY_MS = 3_000
 /** How long joining is retried while the master has not seen this slave's connection yet, in ms. */
 const JOIN_RETRY_MS = 2_000
 const RETRY_INTERVAL_MS = 50
-/** Time limit for leaving the group, which may need a new leader first, ms. */
-const LEAVE_MS = 5 * ELECTION_TIMEOUT_MS
+/** Time limit for leaving the group, which may need a new leader first, in election timeouts. */
+const LEAVE_TIMEOUTS = 5
 const LEADER_ID = 0
 
 /** A broker of the group, as others reach it. */
@@ -181,7 +181,8 @@ export class MasterLink {
 
   async #leave(): Promise<void> {
     const { clock } = this.#broker.platform
-    const untilMs = clock.monotonicMs() + LEAVE_MS
+    const { electionTimeoutMs } = this.#broker.store.raft.status()
+    const untilMs = clock.monotonicMs() + LEAVE_TIMEOUTS * electionTimeoutMs
     for (;;) {
       const { selfId, leaderBrokerAddress } = this.#broker.store.raft.status()
       const { refusal, text } =
