@@ -26,7 +26,7 @@ export interface Mutant {
 /** Bugs that are not planted, and why. */
 export const HARMLESS: Readonly<Record<string, string>> = {
   M9: 'the check against truncating below the commit index is a guard: it is only reached when another rule is broken, so it is planted together with M7',
-  M16: 'a round of a candidate ends after 250 ms whatever comes (R-E6), and the next append finds a follower'
+  M16: 'a candidate that ignores a leader of its term gets no pre-votes (R-E3), and the next append finds a follower'
 }
 
 const CORE = 'raft/core'
@@ -58,6 +58,12 @@ const CUTS_AT_BAD_RECORD: Edit = {
   file: 'raft/log/scanner.js',
   from: 'if (!(await this.#mayBeAcknowledged(record, unit)))',
   to: 'if (record !== null)'
+}
+
+const CONSTANT_TIMEOUT: Edit = {
+  file: `${CORE}/electionTimeout.js`,
+  from: 'this.#gaps.length < 2 ?',
+  to: 'true ?'
 }
 
 export const MUTANTS: readonly Mutant[] = [
@@ -191,8 +197,8 @@ export const MUTANTS: readonly Mutant[] = [
     'votes of different campaigns are added up',
     'core',
     `${CORE}/votes.js`,
-    'if (m.term !== expected)\n        return;',
-    ''
+    ' && m.term === s.term) {',
+    ') {'
   ),
   one(
     'M17',
@@ -359,8 +365,8 @@ export const MUTANTS: readonly Mutant[] = [
     'a node leads before its own vote is durable',
     'core',
     `${CORE}/votes.js`,
-    'else if (role.votes.get(s.selfId) === true)\n        becomeLeader',
-    'else\n        becomeLeader'
+    'if (role.votes.get(s.selfId) === true && isMajority',
+    'if (isMajority'
   ),
   one(
     'M20',
@@ -608,9 +614,9 @@ export const MUTANTS: readonly Mutant[] = [
     'R-E10',
     'a leader without a majority leads on',
     'golden',
-    `${CORE}/raft.js`,
-    'if (active >= s.majority)',
-    'if (active >= 0)'
+    `${CORE}/contact.js`,
+    'if (countVoters(role, isActive) >= s.majority)',
+    'if (true)'
   ),
   one(
     'R-E11',
@@ -652,6 +658,69 @@ export const MUTANTS: readonly Mutant[] = [
     `${CORE}/progress.js`,
     'this.matchIndex = 0;\n        this.result',
     'this.result'
+  ),
+  one(
+    'L1',
+    'votes that arrive after their round do not count',
+    'core',
+    `${CORE}/votes.js`,
+    'if (before !== null && (before.lastIndex',
+    'if (before !== null && (true || before.lastIndex'
+  ),
+  {
+    id: 'L2',
+    bug: 'a leader with a slow disk transfers leadership to a follower that is no faster',
+    by: 'core',
+    edits: [
+      {
+        file: `${CORE}/transfer.js`,
+        from: 'if (s.syncMs >= HUNG_FACTOR * s.slowDiskMs)',
+        to: 'if (true)'
+      },
+      {
+        file: `${CORE}/transfer.js`,
+        from: 'p => isFaulty(s) || isMuchSlower(',
+        to: 'p => true || isMuchSlower('
+      }
+    ]
+  },
+  {
+    id: 'L3',
+    bug: 'half a frame is no contact (with L6)',
+    by: 'core',
+    edits: [
+      {
+        file: `${CORE}/contact.js`,
+        from: 'export function partialFrame(s, peer) {',
+        to: 'export function partialFrame(s, peer) { return;'
+      },
+      CONSTANT_TIMEOUT
+    ]
+  },
+  one(
+    'L4',
+    'a preferred leader whose terms fail gets leadership back at once',
+    'core',
+    `${CORE}/transfer.js`,
+    'return s.backoff.remainingTicks(p.id, s.nowTick) > 0;',
+    'return false;'
+  ),
+  one(
+    'L5',
+    'a member that lags keeps its consumers',
+    'cluster',
+    'broker/consume/pull/lag.js',
+    'this.#isLate(status) ?',
+    'false ?'
+  ),
+  { id: 'L6', bug: 'the election timeout never grows', by: 'core', edits: [CONSTANT_TIMEOUT] },
+  one(
+    'L7',
+    'a leader that committed nothing campaigns again at once',
+    'core',
+    `${CORE}/roles.js`,
+    'if (failures === 0)',
+    'if (true)'
   ),
   one(
     'S1',
