@@ -38,7 +38,7 @@ const RETRY_PAUSE_MS = 100
  */
 export class Consumers {
   delivered = 0
-  readonly #recorder: Recorder
+  readonly #recorder: Pick<Recorder, 'add'>
   readonly #consumers: PushConsumer[] = []
   readonly #reader: QueueReader
   readonly #admin: Admin
@@ -48,7 +48,7 @@ export class Consumers {
   #sampling: Promise<void> | null = null
   #working = true
 
-  constructor(nameServers: string, recorder: Recorder) {
+  constructor(nameServers: string, recorder: Pick<Recorder, 'add'>) {
     this.#recorder = recorder
     this.#reader = new QueueReader({ nameServers, ...asApplication, group: 'chaos_reader' })
     this.#admin = new Admin({ nameServers, ...asOperator, callTimeoutMs: CALL_TIMEOUT_MS })

@@ -28,6 +28,11 @@ export async function missing(): Promise<string | null> {
       'others: https://nats.io/download), or name the program in NATS_SERVER.'
     )
   }
+  return missingNamespaces()
+}
+
+/** Like `missing`, for a run that needs no NATS server. */
+export async function missingNamespaces(): Promise<string | null> {
   try {
     await exec('ip', ['-V'])
   } catch {
@@ -46,12 +51,15 @@ export async function missing(): Promise<string | null> {
   return null
 }
 
-/** Runs this program again inside, with the same arguments; resolves to its exit status. */
-export function runInside(): Promise<number> {
+/** Runs this program again inside, by default with the same arguments; resolves to its exit status. */
+export function runInside(
+  args: readonly string[] = process.argv.slice(2),
+  env: Readonly<Record<string, string>> = {}
+): Promise<number> {
   const child = spawn(
     'unshare',
-    [...namespaces(), process.execPath, ...process.execArgv, ...process.argv.slice(1)],
-    { stdio: 'inherit', env: { ...process.env, [INSIDE]: '1' } }
+    [...namespaces(), process.execPath, ...process.execArgv, process.argv[1]!, ...args],
+    { stdio: 'inherit', env: { ...process.env, ...env, [INSIDE]: '1' } }
   )
   // unshare itself takes no notice of these; with it all that runs inside is killed.
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {

@@ -1,4 +1,5 @@
-import { execFile } from 'node:child_process'
+import { type ChildProcess, execFile, spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { promisify } from 'node:util'
 
 const exec = promisify(execFile)
@@ -15,7 +16,9 @@ const SLOW = ['rate', '400kbit', 'burst', '4kb', 'latency', '500ms']
 export class Links {
   readonly #addresses = new Map<string, string>()
   readonly #cuts = new Set<string>()
-  readonly #slow = new Set<string>()
+  /** Arguments of `tc` that remove each limit. */
+  readonly #slow = new Map<string, string[]>()
+  readonly #delays: ChildProcess[] = []
   readonly #prefix: string
 
   /** The harness has the address `prefix`.1, and the nodes have .11, .12 and so on. */
@@ -54,10 +57,27 @@ export class Links {
     this.#cuts.add(`${from}>${to}`)
   }
 
-  /** All that leaves the node goes over a slow line. */
-  async slow(name: string): Promise<void> {
-    await exec('tc', ['-n', name, 'qdisc', 'replace', 'dev', 'eth0', 'root', 'tbf', ...SLOW])
-    this.#slow.add(name)
+  /** Limits what the node sends, or receives, by a token bucket with these parameters of tc-tbf(8). */
+  async slow(name: string, bucket = SLOW, direction: 'out' | 'in' = 'out'): Promise<void> {
+    const [where, cable] = direction === 'out' ? [['-n', name], 'eth0'] : [[], `v-${name}`]
+    await exec('tc', [...where, 'qdisc', 'replace', 'dev', cable, 'root', 'tbf', ...bucket])
+    this.#slow.set(`${name} ${direction}`, [...where, 'qdisc', 'del', 'dev', cable, 'root'])
+  }
+
+  /** Delays the packets between two nodes by `ms` each way. `program` is the built `delayLink.c`. */
+  async delay(one: string, other: string, ms: number, program: string): Promise<void> {
+    const link = spawn(program, [`${one}-${other}`, `${other}-${one}`, String(ms)])
+    this.#delays.push(link)
+    await once(link.stdout, 'data')
+    const ends = [
+      [one, other],
+      [other, one]
+    ] as const
+    for (const [from, to] of ends) await ip('link', 'set', `${from}-${to}`, 'netns', from, 'up')
+    for (const [from, to] of ends) {
+      const route = [this.address(to), 'dev', `${from}-${to}`, 'src', this.address(from)]
+      await ip('-n', from, 'route', 'add', ...route)
+    }
   }
 
   async heal(): Promise<void> {
@@ -66,10 +86,10 @@ export class Links {
       await ip(...inside(from), 'neigh', 'del', this.address(to), 'dev', device(from))
     }
     this.#cuts.clear()
-    for (const name of this.#slow) {
-      await exec('tc', ['-n', name, 'qdisc', 'del', 'dev', 'eth0', 'root'])
-    }
+    for (const undo of this.#slow.values()) await exec('tc', undo)
     this.#slow.clear()
+    // Their devices and routes disappear with them.
+    for (const link of this.#delays.splice(0)) link.kill()
   }
 }
 

@@ -24,7 +24,7 @@ const PADDING_BYTES_MAX = 600
 
 /** Sends continuously, and retries each message under the same name until it gets a response. */
 export class Producers {
-  readonly #recorder: Recorder
+  readonly #recorder: Pick<Recorder, 'add'>
   readonly #rate: Rate
   readonly #producer: Producer
   readonly #work: Promise<void>[] = []
@@ -35,7 +35,7 @@ export class Producers {
   #lastMs = 0
   #inFlight = 0
 
-  constructor(nameServers: string, recorder: Recorder, rate: Rate) {
+  constructor(nameServers: string, recorder: Pick<Recorder, 'add'>, rate: Rate) {
     this.#recorder = recorder
     this.#rate = rate
     this.#producer = new Producer({ nameServers, ...asApplication, group: 'chaos_producer' })

@@ -13,7 +13,10 @@ import { HARNESS_ADDRESS } from './links.ts'
 import { HAS_BUCKET, IS_SECURE, OPERATOR } from './topics.ts'
 
 export const CLUSTER = 'ChaosCluster'
-export const BROKERS = ['n0', 'n1', 'n2'] as const
+export const BROKERS: readonly string[] = Array.from(
+  { length: Number(process.env['LEDGERMQ_CHAOS_MEMBERS'] ?? 3) },
+  (_, number) => `n${number}`
+)
 export const NAME_SERVERS = ['ns0', 'ns1'] as const
 export const GROUP = 'chaos'
 const BROKER_PORT = 10_911

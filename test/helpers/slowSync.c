@@ -1,16 +1,37 @@
 // Makes storage slow for scripts/test-conditions.sh. With this library in LD_PRELOAD, fsync,
 // fdatasync and each write to a file with O_DSYNC or O_SYNC take 20 ms longer, also in LevelDB.
+// If SLOW_SYNC_FILE names a file, they take as many ms as it says instead, and so does msync. The
+// file is read again during the wait, so a disk that hangs can recover.
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <stdlib.h>
 #include <sys/uio.h>
 #include <time.h>
 #include <unistd.h>
 
+#define DEFAULT_MS 20
+#define STEP_MS 100
+
+static long delay_ms(void) {
+  const char *path = getenv("SLOW_SYNC_FILE");
+  if (!path) return DEFAULT_MS;
+  char text[16] = "";
+  int file = open(path, O_RDONLY | O_CLOEXEC);
+  if (file < 0) return 0;
+  ssize_t length = read(file, text, sizeof text - 1);
+  close(file);
+  return length > 0 ? atol(text) : 0;
+}
+
 static void delay(void) {
-  struct timespec left = {0, 20 * 1000 * 1000};
-  while (nanosleep(&left, &left) != 0 && errno == EINTR) {}
+  for (long waited = 0, rest; (rest = delay_ms() - waited) > 0;) {
+    long step = rest < STEP_MS ? rest : STEP_MS;
+    struct timespec left = {0, step * 1000 * 1000};
+    while (nanosleep(&left, &left) != 0 && errno == EINTR) {}
+    waited += step;
+  }
 }
 
 // O_SYNC includes the bit of O_DSYNC.
@@ -29,6 +50,7 @@ static int is_synced(int fd) {
 
 SLOW(int, fsync, 1, (int fd), (fd))
 SLOW(int, fdatasync, 1, (int fd), (fd))
+SLOW(int, msync, getenv("SLOW_SYNC_FILE"), (void *from, size_t n, int flags), (from, n, flags))
 
 // Writes at a position are all that the brokers use with these flags.
 #define SLOW_WRITE(name, data, count, offset) \
