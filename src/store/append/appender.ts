@@ -39,7 +39,7 @@ import {
   MessageBatch,
   Slab
 } from './batch.ts'
-import { CommitTimeout } from './commitTimeout.ts'
+import { CommitTimeout, TIMEOUT_CHECK_MS } from './commitTimeout.ts'
 import { failureOf } from './failures.ts'
 import { LightOffsets } from './lightOffsets.ts'
 import { Linger } from './linger.ts'
@@ -51,7 +51,6 @@ import { TopicCursor } from './topicCursor.ts'
 import type { WriteGate } from './writeGate.ts'
 
 const NO_COMMANDS: readonly Command[] = []
-const TIMEOUT_CHECK_MS = 250
 /** Batch size above which the fixed cost of an entry is negligible. */
 const ENOUGH_BYTES = 64 * 1024
 /**
@@ -110,7 +109,6 @@ export class Appender implements ProposalSource {
   #pendingSends = 0
   #pendingBytes = 0
   #pendingCommands = 0
-  #checks = 0
   readonly #timer: Timer
   readonly #linger: Linger
   #idleListeners: (() => void)[] = []
@@ -322,7 +320,7 @@ export class Appender implements ProposalSource {
       const latencyMs = this.#host.clock.monotonicMs() - batch.openedMs
       this.#host.counters.latency(latencyMs, batch.waiting)
     }
-    this.timeout.committed(this.#checkedMs(batch))
+    this.timeout.committed(batch)
     this.#linger.responding(this.#pendingSends)
     this.#release(batch)
     this.#releaseBytes(batch)
@@ -472,7 +470,7 @@ export class Appender implements ProposalSource {
 
   #opened(batch: MessageBatch | CommandBatch): void {
     batch.openedMs = this.#host.clock.monotonicMs()
-    batch.openedCheck = this.#checks
+    batch.openedCheck = this.timeout.checks
     this.#open = batch
     this.#host.wake(false)
   }
@@ -542,10 +540,8 @@ export class Appender implements ProposalSource {
   #checkTimeouts(): void {
     if (this.#host.gate.hasReopened()) this.#host.wake(true)
     const nowMs = this.#host.clock.monotonicMs()
-    this.#checks += 1
-    // A stall of this process counts as one check: the responses may already be waiting to be read.
-    const ageMs = (batch: MessageBatch | CommandBatch): number =>
-      Math.min(nowMs - batch.openedMs, this.#checkedMs(batch))
+    this.timeout.checks += 1
+    const ageMs = (batch: MessageBatch | CommandBatch): number => this.timeout.ageMs(batch, nowMs)
     if (this.#open !== null && ageMs(this.#open) >= APPEND_TIMEOUT_MS) this.#closeOpen()
     for (const batch of this.#pending.all()) {
       if (ageMs(batch) < APPEND_TIMEOUT_MS) break
@@ -554,10 +550,5 @@ export class Appender implements ProposalSource {
       else if (batch instanceof MessageBatch) batch.overdue()
     }
     this.#notifyIdle()
-  }
-
-  /** Returns the age of a batch by the number of timeout checks, in ms. */
-  #checkedMs(batch: MessageBatch | CommandBatch): number {
-    return (this.#checks - batch.openedCheck) * TIMEOUT_CHECK_MS
   }
 }
