@@ -1,11 +1,5 @@
 import type { AccessGate } from '../access/index.ts'
-import {
-  type Logger,
-  type MetricFamily,
-  ownVersion,
-  type Platform,
-  Stalls
-} from '../platform/index.ts'
+import { type Logger, type MetricFamily, ownVersion, type Platform } from '../platform/index.ts'
 import type { RemotingClient, RemotingServer } from '../remoting/index.ts'
 import type { Store } from '../store/index.ts'
 import type { AdminContext } from './admin/context.ts'
@@ -67,7 +61,6 @@ export class Broker implements AdminContext {
   readonly stats: BrokerStats
   readonly rates: RuntimeRates
   readonly registration: Registration
-  readonly stalls: Stalls
   readonly largeResponses: LargeResponses
   readonly otherGroups: OtherGroups
   readonly sites: Sites
@@ -154,7 +147,6 @@ export class Broker implements AdminContext {
     this.largeResponses = new LargeResponses(platform.clock)
     this.otherGroups = new OtherGroups(this)
     this.accountChanges = new AccountChanges(this.access ?? this.auth, platform.random)
-    this.stalls = new Stalls(this.platform.clock)
     this.member = new Member(this, this.sites, this.#bufferedOffsets)
     if (parts.openMigration !== undefined) this.member.migrateWith(parts.openMigration)
     this.#features = createFeatures(this, this.member, clients.feature, parts.fail)

@@ -69,7 +69,7 @@ export function createFeatures(
   fail: (reason: string) => void
 ): Features {
   const { secrets, access, offsets } = broker
-  const sends = new SendPath(broker, member.acceptsNewWrites, broker.stalls)
+  const sends = new SendPath(broker, member.acceptsNewWrites, member.stalls)
   const jobs = new JobSends(broker, sends)
   const pulls = new PullPath(broker)
   const timers = new TimerService(broker)

@@ -48,7 +48,7 @@ export class Stalls {
     const ms = nowMs - this.#checkedMs
     this.#checkedMs = nowMs
     if (ms < STALL_MS) return
-    this.#forgetOld()
+    this.#evictOld()
     this.#recent.push({ endMs: nowMs, ms })
     // The overdue timer tick follows at once.
     this.#awakeMs = -CHECK_INTERVAL_MS
@@ -62,11 +62,11 @@ export class Stalls {
 
   /** Returns the durations of the stalls in the last minute, in ms; each may be 250 ms too long. */
   recentMs(): number[] {
-    this.#forgetOld()
+    this.#evictOld()
     return this.#recent.map(({ ms }) => ms)
   }
 
-  #forgetOld(): void {
+  #evictOld(): void {
     const fromMs = this.#clock.monotonicMs() - RECENT_MS
     this.#recent = this.#recent.filter(({ endMs }) => endMs > fromMs)
   }

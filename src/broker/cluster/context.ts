@@ -23,8 +23,7 @@ export interface ClusterContext extends MetadataContext, SecurityContext {
   /** The RocketMQ master that the group copies; null if there is none. */
   readonly migration: CopiedMaster | null
   readonly sites: SiteState
-  /** Periods in which this process was stalled. */
-  readonly stalls: Stalls
+  readonly member: { readonly stalls: Stalls }
   /** Returns 0 while this node leads and accepts writes, else the number in dLegerSelfId + 1. */
   brokerId(): number
   /** Returns whether this is a slave whose master is unavailable. */

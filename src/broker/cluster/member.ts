@@ -1,4 +1,4 @@
-import { endOfTick } from '../../platform/index.ts'
+import { endOfTick, Stalls } from '../../platform/index.ts'
 import { isSlave, JobRequestCode, RequestCode } from '../../protocol/index.ts'
 import type { Membership, RaftStatus } from '../../raft/index.ts'
 import type { FrameHandler } from '../../remoting/index.ts'
@@ -39,6 +39,8 @@ export class Member {
    */
   roleChangedMs: number = Number.NEGATIVE_INFINITY
   migration: Migration | null = null
+  /** Periods in which this process was stalled. */
+  readonly stalls: Stalls
   readonly #broker: ClusterContext
   readonly #sites: Sites
   /** null if dLegerPeers makes this broker a member of a group. */
@@ -62,6 +64,7 @@ export class Member {
     this.#sites = sites
     this.#bufferedOffsets = bufferedOffsets
     this.term = LeaderTerm.ended(store, platform.clock)
+    this.stalls = new Stalls(platform.clock)
     store.fenceWrites(() => sites.mayWrite)
     this.#dispatcher = new Dispatcher(broker, this.acceptsNewWrites)
     this.#forwarder = new Forwarder({
@@ -71,7 +74,7 @@ export class Member {
       store,
       members,
       limits,
-      stalls: broker.stalls,
+      stalls: this.stalls,
       acceptsWrites: () => this.#acceptsHeldWrites(),
       runLocally: (handler, request, caller) => this.#dispatcher.run(handler, request, caller)
     })
@@ -198,7 +201,7 @@ export class Member {
 
   /** Announces this broker to the name servers and to its master, when its server listens. */
   announce(): void {
-    this.#broker.stalls.start()
+    this.stalls.start()
     this.#broker.registration.start()
     this.#masterLink.start()
   }
@@ -294,7 +297,7 @@ export class Member {
   async close(outcome: HandoverOutcome): Promise<void> {
     const { platform, server, store } = this.#broker
     this.#forwarder.stop()
-    this.#broker.stalls.stop()
+    this.stalls.stop()
     // Lets the last responses be written.
     await endOfTick(platform.clock)
     await server.stop()

@@ -28,7 +28,7 @@ export class Pings {
     return this.#pendingMs.length <= 1 ? this.#clockReading : null
   }
 
-  /** Returns the median of the last pings. One that has waited a whole period counts with its age. */
+  /** Returns the median of the last pings. One that is a period overdue counts with its age. */
   roundTripMs(nowMs: number): number {
     const agesMs = this.#pendingMs.map(sentMs => nowMs - sentMs).filter(ms => ms >= PING_PERIOD_MS)
     const samples = [...this.#roundTripsMs, ...agesMs.reverse()].slice(-SAMPLES)

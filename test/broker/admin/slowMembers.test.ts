@@ -139,11 +139,11 @@ t.test('recurring stalls are reported for a minute', async t => {
   await serving(broker)
   const stall = (ms: number): void => {
     machine.stalledMs += ms
-    broker.stalls.check()
+    broker.member.stalls.check()
   }
   for (const ms of [1_500, 20_000, 1_500]) stall(ms)
   await eventually(async () => !(await mqadmin('check')).includes('no broker'))
   t.match(await mqadmin('check'), /LMQ4041.*n0 stalled \d times in a minute, for up to 2\d\.\d s/)
   stall(60_000)
-  t.equal(broker.stalls.recentMs().length, 1)
+  t.equal(broker.member.stalls.recentMs().length, 1)
 })

@@ -22,8 +22,8 @@ export function slowLinks({ store }: ClusterContext): string | null {
   return texts.join('; ') || null
 }
 
-export function recurringStalls({ store, stalls }: ClusterContext): string | null {
-  const recentMs = stalls.recentMs()
+export function recurringStalls({ store, member }: ClusterContext): string | null {
+  const recentMs = member.stalls.recentMs()
   if (recentMs.length < STALLS_MIN) return null
   const longest = (Math.max(...recentMs) / 1000).toFixed(1)
   return `${store.raft.status().selfId} stalled ${recentMs.length} times in a minute, for up to ${longest} s`

@@ -37,7 +37,7 @@ interface Redirect {
  */
 export class MemberLag {
   readonly #broker: Needs
-  /** The leader's commit index at the last checks, oldest first; infinite if there was no leader. */
+  /** The leader's commit index at the last checks, oldest first; infinite without a leader. */
   readonly #commitIndexes: number[] = []
   /** Broker ids to suggest, the best first; empty while this member does not lag. */
   #brokerIds: readonly number[] = []
