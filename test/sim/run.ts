@@ -95,7 +95,7 @@ export async function runSeed(
   const keys = hasKeys ? new KeyClients(cluster, keyDice, workload.consumerProcess) : null
   const hasJobs = seed >= JOB_SEEDS_FROM && cut.senders?.has('jobs') !== false
   const jobs = hasJobs ? new JobClient(cluster, dice.fork('jobs'), workload.consumerProcess) : null
-  const hasLasting = cut.senders?.has('lasting') !== false
+  const hasLasting = plan.faults.size > 0 && cut.senders?.has('lasting') !== false
   const lasting = hasLasting
     ? new LastingFaults(cluster, faults, dice.fork('lasting'), workload.consumerProcess)
     : null

@@ -119,7 +119,9 @@ function missedGoals(row: Row, result: Result): string[] {
 /** Prints the row, and returns whether it met its goals. */
 function report(row: Row, result: Result | null): boolean {
   if (result === null) {
-    console.log(options.tap ? `not ok - ${row.title} ended early` : `| ${row.title} | ended early |`)
+    console.log(
+      options.tap ? `not ok - ${row.title} ended early` : `| ${row.title} | ended early |`
+    )
     return false
   }
   const { acknowledged, failed, gapMs, deliveryMs, elections, lost, note } = result
