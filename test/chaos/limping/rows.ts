@@ -104,6 +104,8 @@ const disks: Row[] = [
   {
     name: 'restart-all',
     title: 'all members killed and restarted, syncs take 1.5 s',
+    // The recovery of the log and of the state takes about a dozen syncs.
+    gapMsMax: 45_000,
     prepare: cluster => async () => {
       await cluster.slowDisks(BROKERS, 1500)
       await Promise.all(BROKERS.map(node => cluster.kill(node)))
