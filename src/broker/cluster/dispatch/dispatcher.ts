@@ -15,7 +15,7 @@ import {
 } from '../../../protocol/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
 import type { Connection, RequestHandler } from '../../../remoting/index.ts'
-import { UpgradeRequiredError } from '../../../store/index.ts'
+import { StoreError, UpgradeRequiredError } from '../../../store/index.ts'
 import { originOf } from '../../core/caller.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import { isOldKey } from '../../core/members/keys.ts'
@@ -262,7 +262,8 @@ export class Dispatcher {
 
   /**
    * Forwards the request to the next leader if leadership was lost before it had any effect. Turns
-   * a reached limit into a response. Rethrows other errors for the server to handle.
+   * a reached limit or a timeout into a response. Rethrows other errors for the server to log: the
+   * stack traces of a burst of timeouts would stall a leader that is already slow.
    */
   #afterError(
     handler: Handler,
@@ -270,7 +271,11 @@ export class Dispatcher {
     caller: Caller,
     error: unknown
   ): RemotingCommand | null {
-    if (error instanceof LimitReachedError || error instanceof UpgradeRequiredError)
+    if (
+      error instanceof LimitReachedError ||
+      error instanceof UpgradeRequiredError ||
+      error instanceof StoreError
+    )
       return response(ResponseCode.SYSTEM_ERROR, error.message)
     if (!(error instanceof NotLeaderError) || !handler.needsLeader) throw error
     return this.#forwardToLeader(handler, request, caller)
