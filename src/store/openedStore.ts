@@ -257,6 +257,7 @@ export class OpenedStore implements StateMachine {
   roleChanged(status: RaftStatus): void {
     const wasReady = this.appender.ready
     this.#machine.roleChanged(status)
+    this.appender.timeout.roleChanged(status)
     this.appender.roleChanged(status.ready, status.term)
     if (status.ready && this.#needsEpoch()) this.#beginEpoch(status.term)
     if (wasReady && !status.ready) this.offsets.clear('notLeader')

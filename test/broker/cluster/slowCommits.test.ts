@@ -1,8 +1,14 @@
 import t from 'tap'
 import { pause } from '../../../src/platform/index.ts'
-import { OWN_LANGUAGE, OWN_VERSION, RequestCode } from '../../../src/protocol/index.ts'
+import {
+  OWN_LANGUAGE,
+  OWN_VERSION,
+  RequestCode,
+  ResponseCode
+} from '../../../src/protocol/index.ts'
 import { APPEND_TIMEOUT_MS } from '../../../src/store/index.ts'
 import { thorough } from '../../helpers/needs.ts'
+import { RecordingLogger } from '../../helpers/recordingLogger.ts'
 import { Mortal } from '../../raft/node/killablePlatform.ts'
 import { leaderOf, memberSettings, platform, startBroker, TestClient, until } from '../helpers.ts'
 
@@ -35,4 +41,43 @@ t.test('sends succeed at the speed of a majority with slow disks', thorough, asy
   machine.trouble = async () => null
   t.equal((await sendOwn()).extFields?.['queueOffset'], '0', 'our client may have timed out')
   t.equal((await sendOther()).extFields?.['queueOffset'], '1', 'Java may send an object again')
+})
+
+t.test('the first send of a new leader with slow disks succeeds', thorough, async t => {
+  const settings = await memberSettings(3, { flushDiskType: 'SYNC_FLUSH' })
+  const machine = new Mortal(platform, 'boot')
+  const brokers = await Promise.all(
+    settings.map(each => startBroker(t, each, { platform: machine }))
+  )
+  const first = await leaderOf(brokers)
+  t.equal((await new TestClient(t, first.address).send('T', 'fast')).code, 0)
+  const next = brokers.find(broker => broker !== first)!
+  const slowMs = APPEND_TIMEOUT_MS + 1_000
+  machine.trouble = async operation =>
+    operation === 'sync' ? pause(platform.clock, slowMs).then(() => null) : null
+  void first.store.raft.transferLeadership(next.store.raft.status().selfId).catch(() => {})
+  await until(() => next.store.ready, 60_000)
+  t.equal((await new TestClient(t, next.address).send('T', 'slow')).code, 0)
+  machine.trouble = async () => null
+})
+
+t.test('a command that times out is not logged as a failed handler', thorough, async t => {
+  const machine = new Mortal(platform, 'boot')
+  const logger = new RecordingLogger()
+  const broker = await startBroker(
+    t,
+    { flushDiskType: 'SYNC_FLUSH', autoCreateTopicEnable: 'true' },
+    { platform: machine, logger }
+  )
+  const client = new TestClient(t, (await leaderOf([broker])).address)
+  t.equal((await client.send('T', 'fast')).code, 0)
+  let hangs = true
+  machine.trouble = () => until(() => !hangs).then(() => null)
+  const fields = { consumerGroup: 'G', topic: 'T', queueId: '0', commitOffset: '1' }
+  const command = client.command(RequestCode.UPDATE_CONSUMER_OFFSET, fields)
+  const { code, remark } = await client.remoting.invoke(client.address, command, 60_000)
+  hangs = false
+  t.equal(code, ResponseCode.SYSTEM_ERROR)
+  t.match(remark, /^not committed in time/)
+  t.notMatch(JSON.stringify(logger.lines), 'LMQ7038')
 })
