@@ -31,6 +31,7 @@ export class Links {
     await ip('link', 'add', 'hub', 'type', 'bridge')
     await ip('addr', 'add', `${this.address(HARNESS)}/24`, 'dev', 'hub')
     await ip('link', 'set', 'hub', 'up')
+    await ip('link', 'set', 'lo', 'up')
   }
 
   /** Makes the node's namespace and resolves to its address. */

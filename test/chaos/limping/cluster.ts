@@ -48,6 +48,10 @@ export class Cluster {
     return new Cluster(options, nodes, nameServers)
   }
 
+  get directory(): string {
+    return this.#options.directory
+  }
+
   address(node: string): string {
     return `${this.nodes.links.address(node)}:${portOf(node)}`
   }

@@ -62,6 +62,7 @@ async function main(): Promise<number> {
   }
   // The rows have no network for downloads.
   if (!isOwn) await resolveClassPath()
+  for (const row of rows) await row.install?.()
   const root = options.directory ?? (await mkdtemp(join(tmpdir(), 'ledgermq-limping-')))
   await mkdir(root, { recursive: true })
   buildTools(root)

@@ -60,7 +60,11 @@ export async function measure(
   const head = { client: 'conductor', op: 'fault', fault: row.name, number: 1 } as const
   recorder.add({ ...head, at: startMs, kind: 'start', nodes: members })
   const lasts = (): boolean => sharedNowMs() < startMs + durationMs
-  const [note] = await Promise.all([prepared({ members, lasts }), pause(durationMs)])
+  let otherDeliveryMs = 0
+  const delivered = (ms: number): void => {
+    otherDeliveryMs = Math.max(otherDeliveryMs, ms)
+  }
+  const [note] = await Promise.all([prepared({ members, lasts, delivered }), pause(durationMs)])
   const endMs = sharedNowMs()
   const elections = (await cluster.term()) - termBefore
   await cluster.heal()
@@ -79,7 +83,9 @@ export async function measure(
   for (const [node, words] of Object.entries(cluster.nodes.ended()))
     violations.push(`${node} ended by itself: ${words}`)
   await cluster.nodes.close()
-  return { ...figuresOf(events, startMs, endMs), elections, lost, violations, note: note ?? '' }
+  const figures = figuresOf(events, startMs, endMs)
+  const deliveryMs = Math.max(figures.deliveryMs, otherDeliveryMs)
+  return { ...figures, deliveryMs, elections, lost, violations, note: note ?? '' }
 }
 
 function figuresOf(

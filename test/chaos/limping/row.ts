@@ -5,6 +5,8 @@ export interface Moment {
   readonly members: readonly [leader: string, follower: string, ...others: string[]]
   /** Whether the fault should go on. */
   lasts(): boolean
+  /** Records how long a client of the row's own waited for a delivery, in ms. */
+  delivered(ms: number): void
 }
 
 /** Begins a fault, or keeps it up while it lasts. May resolve to a note for the table. */
@@ -26,6 +28,8 @@ export interface Row {
   readonly topics?: readonly string[]
   readonly gapMsMax?: number
   readonly deliveryMsMax?: number
+  /** Downloads what the row needs: the run itself has no network. */
+  install?(): Promise<void>
   /** Runs before the load begins. */
   prepare(cluster: Cluster): LastingFault | Promise<LastingFault>
 }

@@ -7,6 +7,7 @@ import { sharedNowMs } from '../events.ts'
 import { BROKERS } from '../systems.ts'
 import { pause } from '../topics.ts'
 import type { Cluster } from './cluster.ts'
+import { withOfficialClients } from './officialClients.ts'
 import type { Moment, Row } from './row.ts'
 
 const BULK = 'Bulk'
@@ -61,6 +62,16 @@ const SLOW_MEMBERS = [
   ['all', 'all members', 0, 3]
 ] as const
 
+const hungLeader: Row = {
+  name: 'hung-leader',
+  title: "the leader's disk hangs",
+  deliveryMsMax: 3000,
+  prepare:
+    cluster =>
+    ({ members: [leader] }) =>
+      cluster.slowDisks([leader], HUNG_MS)
+}
+
 const disks: Row[] = [
   ...SLOW_MEMBERS.flatMap(([name, who, from, to]) =>
     [50, 400, 1500, 5000].map(
@@ -112,15 +123,8 @@ const disks: Row[] = [
       await Promise.all(BROKERS.map(node => cluster.nodes.start(node)))
     }
   },
-  {
-    name: 'hung-leader',
-    title: "the leader's disk hangs",
-    deliveryMsMax: 3000,
-    prepare:
-      cluster =>
-      ({ members: [leader] }) =>
-        cluster.slowDisks([leader], HUNG_MS)
-  }
+  hungLeader,
+  ...withOfficialClients(hungLeader)
 ]
 
 const links: Row[] = [
