@@ -195,7 +195,7 @@ export const MUTANTS: readonly Mutant[] = [
   one(
     'M15',
     'votes of different campaigns are added up',
-    'core',
+    'golden',
     `${CORE}/votes.js`,
     ' && m.term === s.term) {',
     ') {'
