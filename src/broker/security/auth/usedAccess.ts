@@ -2,8 +2,10 @@ import type { Accounts, Decision, Origin } from '../../../access/index.ts'
 import type { Clock, Logger, Timer } from '../../../platform/index.ts'
 import type { Connection, RemotingServer } from '../../../remoting/index.ts'
 
-/** Delay until a change of a user or policy applies to open connections, in ms. */
-const RECHECK_DELAY_MS = 300
+/** Changes of users and policies within this time share one check of the connections, in ms. */
+const RECHECK_DELAY_MS = 50
+/** Time for the response to a change that takes a permission from its own sender, in ms. */
+const CLOSE_DELAY_MS = 500
 /**
  * Maximum number of permissions recorded per connection. One that uses more is closed by any
  * change.
@@ -53,7 +55,6 @@ export class UsedPermissions {
     else if (isOpen(origin)) this.#trusted.set(origin, new Set([user]))
   }
 
-  /** The delay lets the response to the change be written first. */
   #scheduleRecheck(): void {
     if (this.#used.size + this.#trusted.size === 0 || this.#timer !== null) return
     this.#timer = this.#clock.after(RECHECK_DELAY_MS, () => {
@@ -69,7 +70,7 @@ export class UsedPermissions {
         user !== null && this.#accounts.find(user)?.isTrustedFrom(host) === true
       if (this.#accounts.trusts(host) || [...users].every(isListed)) continue
       this.#logger.info('Connection closed: its address left a white list', { address })
-      connection.close('its address left a white list')
+      this.#closeSoon(connection, 'its address left a white list')
     }
     for (const [connection, used] of this.#used) {
       const lost = this.#lost(connection, used)
@@ -81,8 +82,14 @@ export class UsedPermissions {
         resource: `${type}:${name}`,
         address: connection.remoteAddress
       })
-      connection.close('its user lost a permission')
+      this.#closeSoon(connection, 'its user lost a permission')
     }
+  }
+
+  #closeSoon(connection: Connection, reason: string): void {
+    this.#used.delete(connection)
+    this.#trusted.delete(connection)
+    this.#clock.after(CLOSE_DELAY_MS, () => connection.close(reason))
   }
 
   #lost(connection: Connection, used: Set<Decision>): Decision | null {
