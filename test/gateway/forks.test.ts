@@ -27,16 +27,26 @@ t.test('MQTT, JMS and gRPC clients get all new messages', async t => {
   ])
   const got = { mqtt: new Set(), topic: new Set(), queue: new Set(), grpc: new Set() }
 
-  const reconnect = async (): Promise<MqttClient> => {
+  const clients = new Map<string, MqttClient>()
+  const reconnect = async (clientId: string): Promise<MqttClient> => {
     const client = new MqttClient(t, mqtt.port, 4)
-    await client.connect({ clientId: 'online', clean: false })
+    clients.set(clientId, client)
+    await client.connect({ clientId, clean: false })
     return client
   }
-  let online = await reconnect()
+  const receiveMqtt = async (clientId: string, into: Set<unknown>): Promise<void> => {
+    const client = clients.get(clientId)!
+    try {
+      into.add((await client.message()).text)
+    } catch (error) {
+      // A gateway whose last heartbeat was lost with the log closes its connections.
+      if (!client.closed) throw error
+      await reconnect(clientId)
+    }
+  }
+  const online = await reconnect('online')
   await online.subscribe('T/#')
-  const request = { clientId: 'away', clean: false }
-  const away = new MqttClient(t, mqtt.port, 4)
-  await away.connect(request)
+  const away = await reconnect('away')
   await away.subscribe('T/#')
   away.send({ cmd: 'disconnect' })
   await away.ended()
@@ -65,15 +75,7 @@ t.test('MQTT, JMS and gRPC clients get all new messages', async t => {
   const allGet = async (bodies: string[]): Promise<void> => {
     const last = bodies.at(-1)
     await site.send('T', bodies)
-    while (!got.mqtt.has(last)) {
-      try {
-        got.mqtt.add((await online.message()).text)
-      } catch (error) {
-        // A gateway whose last heartbeat was lost with the log closes its connections.
-        if (!online.closed) throw error
-        online = await reconnect()
-      }
-    }
+    while (!got.mqtt.has(last)) await receiveMqtt('online', got.mqtt)
     while (!got.grpc.has(last)) await receive()
     await until(() => got.topic.has(last) && got.queue.has(last))
     for (const [kind, seen] of Object.entries(got))
@@ -90,12 +92,11 @@ t.test('MQTT, JMS and gRPC clients get all new messages', async t => {
   await site.restore(copy)
   await allGet(named('new', 6))
 
-  const back = new MqttClient(t, mqtt.port, 4)
-  await back.connect(request)
-  const texts: string[] = []
-  while (texts.at(-1) !== 'new5') texts.push((await back.message()).text)
+  await reconnect('away')
+  const texts = new Set<string>()
+  while (!texts.has('new5')) await receiveMqtt('away', texts)
   t.strictSame(
-    texts.filter(text => !text.startsWith('lost')),
+    [...texts].filter(text => !text.startsWith('lost')),
     ['shared', ...named('new', 6)]
   )
 })
