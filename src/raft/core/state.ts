@@ -82,7 +82,7 @@ export interface Transfer {
   readonly target: NodeId
   /** `requested` by an operator or a shutdown, `degraded` by R-D9, else to a `better` leader. */
   readonly cause: 'requested' | 'degraded' | 'better'
-  readonly timeoutTicks: number
+  timeoutTicks: number
   ticks: number
   sent: boolean
 }

@@ -72,6 +72,8 @@ export function tryTimeoutNow(s: RaftState, role: LeaderRole): void {
   const p = voterProgress(s, role, transfer.target)
   if (p === undefined || !p.linked || p.matchIndex !== s.log.lastIndex) return
   transfer.sent = true
+  // The time for its backlog is no longer needed, and sends wait if the target declines.
+  transfer.timeoutTicks = Math.min(transfer.timeoutTicks, transfer.ticks + s.ticks.transfer)
   s.send(transfer.target, {
     type: 'timeoutNow',
     term: s.term,
@@ -106,7 +108,7 @@ export function stepDownIfStuck(s: RaftState, role: LeaderRole, count: number): 
 export function transferTick(s: RaftState, role: LeaderRole, count: number): void {
   if (role.transfer !== null) {
     role.transfer.ticks += count
-    if (role.transfer.ticks < role.transfer.timeoutTicks) {
+    if (role.transfer.ticks < transferTimeoutTicks(s, role, role.transfer)) {
       tryTimeoutNow(s, role)
       return
     }
@@ -124,6 +126,13 @@ export function transferTick(s: RaftState, role: LeaderRole, count: number): voi
   const elapsed = role.preferredCheckTicks
   role.preferredCheckTicks = 0
   if (!isFaulty(s)) checkForBetterLeader(s, role, elapsed)
+}
+
+/** The additional time for a slow target applies only while that target responds. */
+function transferTimeoutTicks(s: RaftState, role: LeaderRole, transfer: Transfer): number {
+  const p = voterProgress(s, role, transfer.target)
+  const responds = p?.linked === true && p.sinceContactTicks < s.electionTimeout.ticks
+  return responds ? transfer.timeoutTicks : s.ticks.transfer
 }
 
 /** Whether this many ticks may start a transfer. */

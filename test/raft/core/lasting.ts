@@ -208,11 +208,13 @@ export class LastingFaults {
         ? dice.between(SCALED_FROM_BYTES, LARGE_ENTRY_BYTES / SCALE)
         : dice.pick([100, MTU_BYTES + 100])
     )
-    // A member of the majority may have to catch up first, one window in each round.
+    // A member of the majority may have to catch up first. A window takes up to two rounds, because
+    // its frames wait for the sync that is running.
     const backlog = this.#backlog()
     const { windowFrames = 1 } = this.#majority[0]!.settings.limits
     const bytes = wireBytes([...backlog, ...this.#sends, { sizeBytes }])
-    const boundMs = sendBoundMs(speed, bytes) + (backlog.length / windowFrames) * roundMs(speed)
+    const rounds = (2 * backlog.length) / windowFrames
+    const boundMs = sendBoundMs(speed, bytes) + rounds * roundMs(speed)
     this.#sends.push({ sizeBytes, startedMs: this.nowMs, boundMs, entry: null })
     this.#nextSendMs = this.nowMs + dice.skewed(100, 2_000)
   }

@@ -15,7 +15,7 @@ const replay = process.env['RAFT_CORE_SEED']
  * In the third, the schedule wiped one of the two voters of a configuration that was still in flight.
  * In the fourth, a leader with a wrong MTU won every election against a slower majority (R-T3).
  */
-const REGRESSION_SEEDS = [1_101_917, 1_126_666, 1_267_679, 167]
+const REGRESSION_SEEDS = [1_101_917, 1_126_666, 1_267_679, 167, 33_706, 36_060, 54_949]
 
 /** Seconds of CPU time, which take much longer on a busy machine. */
 t.setTimeout(600_000)
