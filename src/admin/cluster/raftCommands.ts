@@ -26,8 +26,8 @@ import { format } from '../text/format.ts'
  */
 
 const MEMBER_LINE = '%-6s  %-8s  %-13s  %-22s  %-22s  %12s  %10s  %-5s  %-8s%n'
-/** How long a change is retried after a transient rejection, s. */
-const RETRY_SECONDS = 15
+/** How long a change is retried after a transient rejection, s. Slow disks prolong elections. */
+const RETRY_SECONDS = 60
 const CATCH_UP_SECONDS = 60
 
 const NODE_ID = (description: string): OptionSpec => required('i', 'nodeId', description)

@@ -204,7 +204,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   raftTransferLeader(broker: string, id: string): Promise<Responses.RaftResponse> {
-    return this.#raft(broker, RaftRequestCode.RAFT_TRANSFER_LEADER, { id })
+    return this.#raft(broker, RaftRequestCode.RAFT_TRANSFER_LEADER, { id }, SLOW_CALL)
   }
 
   /**
@@ -274,9 +274,10 @@ export class BrokerAdmin {
   async #raft(
     broker: string,
     code: number,
-    fields: Record<string, string | number>
+    fields: Record<string, string | number>,
+    options?: typeof SLOW_CALL
   ): Promise<Responses.RaftResponse> {
-    const response = await this.#instance.caller.request(broker, code, fields)
+    const response = await this.#instance.caller.request(broker, code, fields, options)
     return readBody(RaftResponseBody, response.body, broker)
   }
 

@@ -253,7 +253,10 @@ export class Node implements RaftNode {
   async handOver(targetId: string | null): Promise<{ ok: boolean; reason: string }> {
     if (this.#phase !== 'running' || this.#driver.core.role !== 'leader')
       return { ok: false, reason: 'this node is not the leader' }
-    return this.#transferLeadershipTo(targetId, this.#timings.transferTimeoutMs)
+    // The successor and its voters save their votes first.
+    const syncsMs = this.status().members.map(({ syncMs }) => syncMs ?? 0)
+    const timeoutMs = this.#timings.transferTimeoutMs + 2 * Math.max(0, ...syncsMs)
+    return this.#transferLeadershipTo(targetId, timeoutMs)
   }
 
   expediteCommitNotices(): void {
