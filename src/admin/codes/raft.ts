@@ -115,8 +115,8 @@ export const raftCodes: LogCodes = {
   LMQ1020: {
     level: 'warn',
     summary:
-      'The leader transfers leadership because its disk is slow or full, or its log is damaged.',
-    remedy: "Check the disk's latency and free space."
+      'The leader transfers leadership because its disk is slow or full, its log is damaged, or its link is congested.',
+    remedy: "Check the disk's latency and free space, or the link's bandwidth."
   },
   LMQ1021: {
     level: 'warn',

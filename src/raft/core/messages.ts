@@ -216,6 +216,8 @@ export interface TimeoutNowMessage {
   readonly lastIndex: number
   /** Whether the cause is the leader's storage (R-D9), so that its term counts as failed. */
   readonly degraded: boolean
+  /** The degraded part is the leader's link (R-T4). */
+  readonly congested: boolean
 }
 
 /**

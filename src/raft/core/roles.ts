@@ -21,9 +21,12 @@ function leaveRole(s: RaftState, nextTerm: number): void {
   delayCampaign(s, role)
   if (role.transfer === null) return
   const ok = role.transfer.sent && nextTerm > s.term
-  if (ok) s.backoff.transferred(role.transfer.target, role.transfer.cause === 'degraded')
+  const { target, cause } = role.transfer
+  // A follower's link is not tested, so a congested term counts twice and begins a backoff (R-T4).
+  if (ok && cause === 'congested') s.backoff.failed(s.selfId, s.nowTick)
+  if (ok) s.backoff.transferred(target, cause === 'degraded' || cause === 'congested')
   const reason = ok ? 'leadership was transferred' : 'leadership ended before the transfer'
-  s.emit({ kind: 'transferEnded', target: role.transfer.target, ok, reason })
+  s.emit({ kind: 'transferEnded', target, ok, reason })
 }
 
 /**
@@ -138,6 +141,7 @@ export function becomeLeader(s: RaftState): void {
     preferredCheckTicks: 0,
     preferredFitTicks: 0,
     transferRetryTick: 0,
+    backlogTicks: 0,
     change: null,
     membershipTicks: 0
   }

@@ -80,8 +80,11 @@ export interface PendingRead {
 
 export interface Transfer {
   readonly target: NodeId
-  /** `requested` by an operator or a shutdown, `degraded` by R-D9, else to a `better` leader. */
-  readonly cause: 'requested' | 'degraded' | 'better'
+  /**
+   * `requested` by an operator or a shutdown, `degraded` by R-D9, `congested` by R-T4, else to a
+   * `better` leader.
+   */
+  readonly cause: 'requested' | 'degraded' | 'congested' | 'better'
   timeoutTicks: number
   ticks: number
   sent: boolean
@@ -109,6 +112,8 @@ export interface LeaderRole {
   lastTransferTarget: NodeId | null
   /** Ticks for which a damaged, uncommitted entry has blocked everything. */
   stuckTicks: number
+  /** Ticks for which entries have been waiting on the links to all followers (R-T4). */
+  backlogTicks: number
   preferredCheckTicks: number
   preferredFitTicks: number
   /** No transfer by R-D9 begins before this tick, because the last one failed. */

@@ -13,6 +13,8 @@ const COMMIT_FRACTION = 1 / 4
 const SLOW_DOUBLINGS_MAX = 3
 /** A disk hangs if its latency is this multiple of a slow one's. */
 const HUNG_FACTOR = 2 ** SLOW_DOUBLINGS_MAX
+/** A link is congested after this many election timeouts with a backlog: one large entry is none. */
+const CONGESTED_TIMEOUTS = 10
 
 export function startTransfer(s: RaftState, target: NodeId | null): void {
   const role = s.role
@@ -79,7 +81,8 @@ export function tryTimeoutNow(s: RaftState, role: LeaderRole): void {
     term: s.term,
     leaderId: s.selfId,
     lastIndex: s.log.lastIndex,
-    degraded: transfer.cause === 'degraded'
+    degraded: transfer.cause === 'degraded' || transfer.cause === 'congested',
+    congested: transfer.cause === 'congested'
   })
 }
 
@@ -106,6 +109,7 @@ export function stepDownIfStuck(s: RaftState, role: LeaderRole, count: number): 
 }
 
 export function transferTick(s: RaftState, role: LeaderRole, count: number): void {
+  role.backlogTicks = hasLinkBacklog(s, role) ? role.backlogTicks + count : 0
   if (role.transfer !== null) {
     role.transfer.ticks += count
     if (role.transfer.ticks < transferTimeoutTicks(s, role, role.transfer)) {
@@ -177,6 +181,28 @@ function isBottleneck(s: RaftState, role: LeaderRole): boolean {
   return faster.length >= s.majority
 }
 
+/** Whether the other voters form a majority, and entries wait long on the link to each of them. */
+function hasLinkBacklog(s: RaftState, role: LeaderRole): boolean {
+  let delayed = 0
+  for (const p of role.progress.values()) {
+    if (!p.voter || !isAvailable(s, p)) continue
+    // An entry may wait for the running sync, and then for its own.
+    if (p.unacknowledgedTicks(s.nowTick) * s.tickMs < s.slowDiskMs + 2 * p.syncMs) return false
+    delayed += 1
+  }
+  return delayed >= s.majority
+}
+
+/**
+ * R-T4: whether this node's link may be what limits the group. Only a term of another member shows
+ * whether that one's link is faster, so each recent attempt doubles the wait for the next.
+ */
+function isCongested(s: RaftState, role: LeaderRole): boolean {
+  if (role.backlogTicks === 0) return false
+  const doublings = Math.min(s.backoff.recentFailures(s.nowTick), SLOW_DOUBLINGS_MAX)
+  return role.backlogTicks >= CONGESTED_TIMEOUTS * s.ticks.election * 2 ** doublings
+}
+
 /** Whether clients find this leader and would not find that follower (R-E12). */
 function isUnlistedUnlikeLeader(s: RaftState, p: Progress): boolean {
   return p.listing === Listing.unlisted && s.listing !== Listing.unlisted
@@ -238,14 +264,17 @@ function narrow(candidates: Progress[], ...criteria: ((p: Progress) => boolean)[
 
 /**
  * Returns the follower that should replace a leader with a slow or full disk or a damaged log
- * (R-D9); undefined if this node is none, or no follower would do better.
+ * (R-D9), or with a congested link (R-T4); undefined if this node is none, or no follower would do
+ * better.
  */
 function replacement(s: RaftState, role: LeaderRole): Progress | undefined {
   const isSlow = isBottleneck(s, role)
-  if (!isSlow && !isFaulty(s)) return undefined
-  const eligible = eligibleFollowers(s, role).filter(
-    p => isFaulty(s) || isMuchSlower(s, s.syncMs, latencyMs(s, p))
-  )
+  if (!isSlow && !isFaulty(s) && !isCongested(s, role)) return undefined
+  const eligible = eligibleFollowers(s, role).filter(p => {
+    if (isFaulty(s)) return true
+    if (isSlow) return isMuchSlower(s, s.syncMs, latencyMs(s, p))
+    return isHealthy(s, p) && !isBackingOff(s, p) && !isUnlistedUnlikeLeader(s, p)
+  })
   const fastestMs = Math.min(...eligible.map(p => p.syncMs))
   const best = narrow(
     eligible,
@@ -256,12 +285,20 @@ function replacement(s: RaftState, role: LeaderRole): Progress | undefined {
   return nextTarget(role, best)
 }
 
-/** Transfers leadership away from a node whose storage is degraded (R-D9). */
+/** Transfers leadership away from a node whose storage or link is degraded (R-D9, R-T4). */
 export function transferIfDegraded(s: RaftState, role: LeaderRole): void {
   if (role.transfer !== null || s.nowTick < role.transferRetryTick) return
   const p = replacement(s, role)
   if (p === undefined) return
   role.lastTransferTarget = p.id
+  if (!isFaulty(s) && !isBottleneck(s, role)) {
+    s.report(
+      'warn',
+      `LMQ1020: this node's link is congested (entries wait for ${latencyMs(s, p)} ms): transferring leadership to ${p.id}`
+    )
+    begin(s, role, p, 'congested')
+    return
+  }
   const cause = isFaulty(s) ? '' : ` (${s.syncMs} ms for a sync)`
   s.report(
     'warn',

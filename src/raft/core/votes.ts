@@ -328,6 +328,7 @@ export function receiveTimeoutNow(s: RaftState, from: NodeId, m: TimeoutNowMessa
     )
     return
   }
+  if (m.congested) s.backoff.failed(from, s.nowTick)
   s.backoff.transferred(s.selfId, m.degraded)
   startVote(s, s.log.lastIndex, s.log.lastTerm, true)
 }

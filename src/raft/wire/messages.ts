@@ -59,7 +59,8 @@ const timeoutNow = codec('TimeoutNow', {
   term: ['uint64', 1],
   leaderId: ['string', 2],
   lastIndex: ['uint64', 3],
-  degraded: ['bool', 4]
+  degraded: ['bool', 4],
+  congested: ['bool', 5]
 })
 
 // headerCrc is sent plus one, because 0 (also a missing field) means "unknown".

@@ -163,7 +163,8 @@ t.test('peers that may connect to a node', async t => {
       term: 99,
       leaderId: other,
       lastIndex: 1,
-      degraded: false
+      degraded: false,
+      congested: false
     })
     const first: Uint8Array[] = [
       Buffer.from('GET / HTTP/1.1\r\nHost: x\r\n\r\n'),

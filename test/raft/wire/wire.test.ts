@@ -132,7 +132,7 @@ const messages: Message[] = [
     configurationIndex: 7,
     configurationTerm: 3
   },
-  { type: 'timeoutNow', term: 8, leaderId: 'n0', lastIndex: 12, degraded: true },
+  { type: 'timeoutNow', term: 8, leaderId: 'n0', lastIndex: 12, degraded: true, congested: true },
   { type: 'repair', index: 4, term: 0, headerCrc: -1 },
   { type: 'repair', index: 4, term: 3, headerCrc: 0 },
   { type: 'repair', index: 4, term: 3, headerCrc: 0xffff_ffff },
