@@ -29,6 +29,9 @@ function campaignOf({ role }: RaftState): CampaignRole | null {
   return role.kind === 'preCandidate' || role.kind === 'candidate' ? role : null
 }
 
+/** R-T3: election timeouts that a former leader leaves a rival that may be unable to win. */
+const RIVAL_TIMEOUTS = 8
+
 /** Advances the election timer of a node that does not lead. */
 export function electionTick(s: RaftState, count: number): void {
   s.sinceLeaderTicks += count
@@ -175,7 +178,11 @@ export function receiveVote(s: RaftState, from: NodeId, m: VoteMessage): void {
   const reason = evaluateVote(s, m)
   if (reason !== VoteReason.none) {
     // R-E14: the candidate cannot win without this node, which must not wait longer than it did.
-    if (reason === VoteReason.notUpToDate && s.role.kind === 'follower') s.role.isNeeded = true
+    if (reason === VoteReason.notUpToDate && s.role.kind === 'follower') {
+      s.role.isNeeded = true
+      const latestTick = s.nowTick + RIVAL_TIMEOUTS * s.ticks.election
+      s.campaignBackoffTick = Math.min(s.campaignBackoffTick, latestTick)
+    }
     replyToVote(s, from, m, reason)
     return
   }

@@ -14,9 +14,10 @@ const replay = process.env['RAFT_CORE_SEED']
  * Seeds that once failed. In the first two, a slave had the greatest log after a power loss (R-D6x).
  * In the third, the schedule wiped one of the two voters of a configuration that was still in flight.
  * In the fourth, a leader with a wrong MTU won every election against a slower majority (R-T3).
- * In the others, a transfer to a target that had been slow blocked all sends for too long.
+ * In the next three, a transfer to a target that had been slow blocked all sends for too long.
+ * In the last, the only member that could win an election delayed its campaign for 24 s.
  */
-const REGRESSION_SEEDS = [1_101_917, 1_126_666, 1_267_679, 167, 33_706, 36_060, 54_949]
+const REGRESSION_SEEDS = [1_101_917, 1_126_666, 1_267_679, 167, 33_706, 36_060, 54_949, 54_639]
 
 /** Seconds of CPU time, which take much longer on a busy machine. */
 t.setTimeout(600_000)
