@@ -13,7 +13,7 @@ const COMMIT_FRACTION = 1 / 4
 const SLOW_DOUBLINGS_MAX = 3
 /** A disk hangs if its latency is this multiple of a slow one's. */
 const HUNG_FACTOR = 2 ** SLOW_DOUBLINGS_MAX
-/** A link is congested after this many election timeouts with a backlog: one large entry is none. */
+/** Election timeouts with a backlog until a link is congested. One large entry takes fewer. */
 const CONGESTED_TIMEOUTS = 10
 
 export function startTransfer(s: RaftState, target: NodeId | null): void {
