@@ -71,6 +71,6 @@ export function checkQuorum(s: RaftState, role: LeaderRole): boolean {
  * Whether the link carries heartbeats but no entries, as with a wrong MTU. Each new connection
  * would otherwise restart all timeouts, and keep a leader that cannot commit.
  */
-function losesEntries(p: Progress): boolean {
+export function losesEntries(p: Progress): boolean {
   return p.failedConnections >= FAILED_CONNECTIONS_MAX
 }

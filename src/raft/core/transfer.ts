@@ -1,6 +1,7 @@
+import { losesEntries } from './contact.ts'
 import type { Progress } from './progress.ts'
 import { FREE_PERMILLE_MIN } from './proposals.ts'
-import { voterOf } from './quorum.ts'
+import { countVoters, voterOf } from './quorum.ts'
 import { becomeFollower } from './roles.ts'
 import type { LeaderRole, RaftState, Transfer } from './state.ts'
 import { AppendResult, Listing, type NodeId } from './types.ts'
@@ -194,10 +195,22 @@ function hasLinkBacklog(s: RaftState, role: LeaderRole): boolean {
 }
 
 /**
+ * Whether entries do not arrive at some voters, and a majority without them includes a disk that
+ * hangs. That member's keep-alives satisfy check-quorum, so only a transfer ends the term.
+ */
+function isBlockedByHungDisk(s: RaftState, role: LeaderRole): boolean {
+  if (![...role.progress.values()].some(p => p.voter && losesEntries(p))) return false
+  const stores = (p: Progress): boolean =>
+    isAvailable(s, p) && !losesEntries(p) && p.syncMs < HUNG_FACTOR * s.slowDiskMs
+  return countVoters(role, stores) < s.majority
+}
+
+/**
  * R-T4: whether this node's link may be what limits the group. Only a term of another member shows
  * whether that one's link is faster, so each recent attempt doubles the wait for the next.
  */
 function isCongested(s: RaftState, role: LeaderRole): boolean {
+  if (isBlockedByHungDisk(s, role)) return true
   if (role.backlogTicks === 0) return false
   const doublings = Math.min(s.backoff.recentFailures(s.nowTick), SLOW_DOUBLINGS_MAX)
   return role.backlogTicks >= CONGESTED_TIMEOUTS * s.ticks.election * 2 ** doublings
@@ -273,7 +286,9 @@ function replacement(s: RaftState, role: LeaderRole): Progress | undefined {
   const eligible = eligibleFollowers(s, role).filter(p => {
     if (isFaulty(s)) return true
     if (isSlow) return isMuchSlower(s, s.syncMs, latencyMs(s, p))
-    return isHealthy(s, p) && !isBackingOff(s, p) && !isUnlistedUnlikeLeader(s, p)
+    return (
+      isHealthy(s, p) && !losesEntries(p) && !isBackingOff(s, p) && !isUnlistedUnlikeLeader(s, p)
+    )
   })
   const fastestMs = Math.min(...eligible.map(p => p.syncMs))
   const best = narrow(
@@ -294,7 +309,7 @@ export function transferIfDegraded(s: RaftState, role: LeaderRole): void {
   if (!isFaulty(s) && !isBottleneck(s, role)) {
     s.report(
       'warn',
-      `LMQ1020: this node's link is congested (entries wait for ${latencyMs(s, p)} ms): transferring leadership to ${p.id}`
+      `LMQ1020: this node's link is congested or loses entries: transferring leadership to ${p.id}`
     )
     begin(s, role, p, 'congested')
     return

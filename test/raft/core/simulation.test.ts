@@ -15,9 +15,12 @@ const replay = process.env['RAFT_CORE_SEED']
  * In the third, the schedule wiped one of the two voters of a configuration that was still in flight.
  * In the fourth, a leader with a wrong MTU won every election against a slower majority (R-T3).
  * In the next three, a transfer to a target that had been slow blocked all sends for too long.
- * In the last, the only member that could win an election delayed its campaign for 24 s.
+ * In 54639, the only member that could win an election delayed its campaign for 24 s.
+ * In 78770, a follower whose disk hung kept a leader with a wrong MTU in its term (R-T4).
  */
-const REGRESSION_SEEDS = [1_101_917, 1_126_666, 1_267_679, 167, 33_706, 36_060, 54_949, 54_639]
+const REGRESSION_SEEDS = [
+  1_101_917, 1_126_666, 1_267_679, 167, 33_706, 36_060, 54_949, 54_639, 78_770
+]
 
 /** Seconds of CPU time, which take much longer on a busy machine. */
 t.setTimeout(600_000)
