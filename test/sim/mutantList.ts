@@ -679,8 +679,8 @@ export const MUTANTS: readonly Mutant[] = [
       },
       {
         file: `${CORE}/transfer.js`,
-        from: 'p => isFaulty(s) || isMuchSlower(',
-        to: 'p => true || isMuchSlower('
+        from: 'return isMuchSlower(s, s.syncMs, latencyMs(s, p));',
+        to: 'return true;'
       }
     ]
   },
