@@ -72,6 +72,8 @@ export const clusterRules: readonly (readonly [code: number, rule: Rule])[] = [
   [RaftRequestCode.RAFT_READ_BACKUP, { ...backup, audit: 'once' }],
   [RaftRequestCode.RAFT_BACKUP_DONE, backup],
   [RaftRequestCode.RAFT_TAKE_OVER, operators],
+  [RaftRequestCode.MIGRATION_STATUS, clusterGet],
+  [RaftRequestCode.MIGRATION_STEP, operators],
   [RaftRequestCode.SITE_STATUS, clusterGet],
   [RaftRequestCode.SITE_TAKE_OVER, operators],
   [GATEWAY_STORE, servers],

@@ -5,11 +5,13 @@ export {
   CommandError,
   flag,
   required,
+  UsageError,
   value
 } from './cli/command.ts'
 export { readToolCredentials } from './cli/credentials.ts'
 export type { CommandIo, ToolCredentials } from './cli/io.ts'
 export { callLeader } from './cluster/leaders.ts'
+export { durationText, MigratingGroup, runMigrationStep } from './cluster/migrationSteps.ts'
 export { hasNoSpareVoter, memberState } from './cluster/raftCommands.ts'
 export { keyProgressOf } from './groups/keyCommands.ts'
 export {

@@ -1,7 +1,7 @@
 export { handleProbe } from './admin/probes.ts'
 export { Broker } from './broker.ts'
 export type { ClusterContext } from './cluster/context.ts'
-export type { CopyStatus, TakeOverResult } from './cluster/copiedMaster.ts'
+export type { CopyStatus, StepResult } from './cluster/copiedMaster.ts'
 export {
   type Migration,
   MigrationValue,
@@ -12,6 +12,7 @@ export { recordRestore } from './cluster/sites/index.ts'
 export {
   configKeys,
   IMPORTANT_KEYS,
+  keySpec,
   LiveConfig,
   type Settings,
   shownValue
@@ -20,3 +21,4 @@ export type { Caller, Handler } from './core/handler.ts'
 export type { LeaderTerm } from './core/leaderTerm.ts'
 export { memberKeyOf } from './core/members/keys.ts'
 export { openBroker } from './open.ts'
+export { jobCount } from './schedule/cron/jobTable.ts'

@@ -13,6 +13,8 @@ import type { CheckPart } from '../store/index.ts'
 import { BACKUP_COMMANDS } from './backupCommands.ts'
 import { checkBucket } from './checkBucket.ts'
 import { readEnvironment } from './environment.ts'
+import { migrateCommand } from './migrateCommand.ts'
+import { verifyText } from './migrateText.ts'
 import { assertConfirmed, loadMigration, loadStore, stderrLogger } from './storeAccess.ts'
 import { importPlanText, restorePlanText, storeReportText } from './storeReport.ts'
 
@@ -29,7 +31,8 @@ function progressTo(context: CommandContext): (part: CheckPart, percent: number)
 const IMPORT_PARTS: Readonly<Record<ImportPart, string>> = {
   reading: "reading RocketMQ's log",
   writing: 'writing the new log',
-  queues: 'building queues and key index'
+  queues: 'building queues and key index',
+  verifying: 'comparing both stores'
 }
 
 const checkStoreCommand: Command = {
@@ -134,6 +137,7 @@ const importStoreCommand: Command = {
       'configFile',
       'Configuration file of the new broker, which must be stopped and have no store yet.'
     ),
+    flag('a', 'all', 'Compare all messages at the end. Default: a sample of each queue.'),
     flag('y', 'confirm', 'Proceed. Default: only report what would be done.')
   ],
   async run(context) {
@@ -159,9 +163,15 @@ const importStoreCommand: Command = {
     assertConfirmed(context)
     const logger = stderrLogger(context)
     const raftAddress = `${self.host}:${self.port}`
-    await keepingOwner(directory, true, () =>
-      importStore({ ...source, plan, logger, directory, segmentBytes, selfId, raftAddress })
+    const depth = args.has('a') ? 'all' : 'sample'
+    const verification = await keepingOwner(directory, true, () =>
+      importStore({ ...source, plan, logger, directory, segmentBytes, selfId, raftAddress, depth })
     )
+    context.show({ verification }, () => verifyText(verification))
+    if (verification.differenceCount > 0)
+      throw new CommandError(
+        `${directory} differs from what RocketMQ would serve: delete it and import the store of another replica, unless you accept these differences`
+      )
     context.write(
       `Imported everything into ${directory}. Start this broker${settings.part === 'member' ? ', then add the others with empty stores: mqadmin raftAddMember' : ''}.\n`
     )
@@ -189,7 +199,7 @@ const exportStoreCommand: Command = {
     const { RemotingClient } = await import('../remoting/index.ts')
     const client = new RemotingClient({ clock, network, logger: silentLogger })
     try {
-      const group = new RemoteBroker(args.required('b'), client, null)
+      const group = new RemoteBroker(args.required('b'), client, context.credentials)
       const messages = await exportStore({
         platform,
         root,
@@ -218,6 +228,7 @@ export const STORE_COMMANDS: readonly Command[] = [
   checkBucket,
   preservingStoreOwner('p', checkStoreCommand),
   preservingStoreOwner('p', raftRestoreCommand),
+  migrateCommand,
   importStoreCommand,
   preservingStoreOwner('s', exportStoreCommand)
 ]

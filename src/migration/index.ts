@@ -1,9 +1,7 @@
+export { type CheckReport, checkMigration } from './check/check.ts'
+export type { NewMember } from './check/memberFiles.ts'
 export { exportStore } from './files/exportStore.ts'
-export {
-  type ImportPart,
-  type ImportPlan,
-  importStore,
-  planImport
-} from './files/importStore.ts'
+export type { ImportPart, ImportPlan } from './files/importOptions.ts'
+export { importStore, planImport } from './files/importStore.ts'
 export { openMigration } from './live/liveMigration.ts'
 export { RemoteBroker } from './live/remoteBroker.ts'

@@ -34,8 +34,9 @@ export const RaftRequestCode = {
   /** Reports a complete backup. Field: `storeTime` of RAFT_MAKE_BACKUP. Forwarded to the leader. */
   RAFT_BACKUP_DONE: 710_008,
   /**
-   * Makes the group replace the RocketMQ master that it replicates. The response is immediate: poll
-   * while the rejection is `running`. Leader only. Response: RaftResponseBody.
+   * Makes the group replace the RocketMQ master that it replicates. Fields as for MIGRATION_STEP,
+   * without `step`. Leader only. Response: RaftResponseBody, with the rejection `running` until it
+   * has ended.
    */
   RAFT_TAKE_OVER: 710_010,
   /** The queried broker's role in failovers between sites. Response: SiteStatusBody. */
@@ -44,7 +45,15 @@ export const RaftRequestCode = {
    * Turns the receiving slave, which has no leader, into a group of its own. The response is sent
    * when that has begun; the broker then restarts. Response: RaftResponseBody.
    */
-  SITE_TAKE_OVER: 710_012
+  SITE_TAKE_OVER: 710_012,
+  /** The queried member's view of a live migration. Response: MigrationStatus. */
+  MIGRATION_STATUS: 710_016,
+  /**
+   * Starts a step of a live migration, whose progress MIGRATION_STATUS reports. Fields: `step`
+   * (verify, rollback), `id` (a repeated one starts nothing) and `depth`; or `step` (copy) and
+   * `rateLimit`. Leader only. Response: RaftResponseBody.
+   */
+  MIGRATION_STEP: 710_017
 } as const
 
 /** Priority of a learner that never becomes a voter, like the slaves of a master. */

@@ -1,6 +1,7 @@
 import type { Test } from 'tap'
 import { runMqadmin } from '../../src/admin/index.ts'
 import type { Broker } from '../../src/broker/index.ts'
+import { STORE_COMMANDS } from '../../src/launch/storeCommands.ts'
 import { pause } from '../../src/platform/index.ts'
 import { platform, type Settings, startBroker, until } from '../broker/helpers.ts'
 
@@ -36,7 +37,7 @@ export async function mqadmin(...line: string[]): Promise<string> {
   const print = (part: string): void => {
     text += part
   }
-  await runMqadmin(line, { platform, env: {}, stdout: print, stderr: print })
+  await runMqadmin(line, { platform, env: {}, stdout: print, stderr: print }, STORE_COMMANDS)
   return text
 }
 

@@ -68,6 +68,7 @@ const RAFT_CHANGES: readonly number[] = [
   RaftRequestCode.RAFT_TRANSFER_LEADER,
   RaftRequestCode.RAFT_FORCE_RECOVER,
   RaftRequestCode.RAFT_TAKE_OVER,
+  RaftRequestCode.MIGRATION_STEP,
   RaftRequestCode.SITE_TAKE_OVER
 ]
 
@@ -196,8 +197,8 @@ export function outcomeOf(
     return { outcome: 'done', details: shortened(text, TEXT_MAX) }
   }
   const result = RAFT_CHANGES.includes(code) ? RaftResponseBody.decode(response.body) : null
-  // A cutover in progress has not failed. The command polls with the same request.
-  if (result?.refusal === 'running') return { outcome: 'unknown', reason: result.text }
+  // The step has started. Its end has an event of its own.
+  if (result?.refusal === 'running') return { outcome: 'done' }
   return result?.refusal ? { outcome: 'failed', reason: result.text } : { outcome: 'done' }
 }
 

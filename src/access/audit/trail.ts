@@ -143,6 +143,12 @@ export class AuditTrail {
     this.record({ account: '', address: '', action, resource, details })
   }
 
+  /** Records that a change which the server was making by itself has failed. */
+  recordOwnFailure(action: string, resource: string, reason: string): void {
+    const event = this.#eventOf({ account: '', address: '', action, resource }, 'failed')
+    this.#end({ ...event, reason: shortened(reason, REASON_MAX) }, 'cluster')
+  }
+
   /** Records a rejection by the gate. */
   readonly denied = (denial: Denial): void => {
     const { request, origin, resource, reason, isAuthenticated, response } = denial

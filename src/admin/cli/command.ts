@@ -148,6 +148,12 @@ export class CommandContext {
     return this.io.platform
   }
 
+  /** The account with which requests are signed; null if there is none. */
+  get credentials(): { accessKey: string; secretKey: string } | null {
+    const { accessKey, secretKey } = this.#access.credentials
+    return accessKey === undefined || secretKey === undefined ? null : { accessKey, secretKey }
+  }
+
   /** Admin client. Connects on first use and is closed when the command ends. */
   get admin(): Admin {
     this.#admin ??= new Admin({

@@ -6,7 +6,7 @@ import {
   type RaftStatus
 } from '../../client/index.ts'
 import { LogOnce, pause, reasonOf } from '../../platform/index.ts'
-import { isSlave, SLOW_MS, TRANSIENT_REJECTIONS } from '../../protocol/index.ts'
+import { isSlave, RaftRequestCode, SLOW_MS, TRANSIENT_REJECTIONS } from '../../protocol/index.ts'
 import {
   BROKER_OR_CLUSTER,
   type Command,
@@ -19,6 +19,7 @@ import {
 } from '../cli/command.ts'
 import { inRounds } from '../cli/rounds.ts'
 import { format } from '../text/format.ts'
+import { runMigrationStep } from './migrationSteps.ts'
 
 /**
  * Commands that show and change the members of a broker's Raft group (docs/operating/raft.md).
@@ -307,12 +308,16 @@ export const raftPromote: Command = {
   oneOf: ['b', 'c'],
   async run(context) {
     const requestedId = context.args.get('i')
-    const status = await context.admin.brokers.raftStatus(await groupNode(context))
-    if (status.copiedMaster !== undefined) return replaceMaster(context)
+    const node = await groupNode(context)
+    const status = await context.admin.brokers.raftStatus(node)
+    if (status.copiedMaster !== undefined) return replaceMaster(context, node)
     const { members } = status
     const slaves = members.filter(
       member => roleOf(member) === 'slave' && (requestedId ?? member.id) === member.id
     )
+    // The cutover has succeeded already, and the command is repeated.
+    if (slaves.length === 0 && requestedId === null && (await hasReplacedMaster(context, node)))
+      return replaceMaster(context, node)
     if (slaves.length === 0)
       throw new CommandError(
         `${requestedId === null ? 'the master has no slaves' : `${requestedId} is not a slave`}: see raftStatus`
@@ -328,25 +333,20 @@ export const raftPromote: Command = {
   }
 }
 
-/**
- * Makes the group replace the RocketMQ master that it replicates. If the leader changes meanwhile,
- * the new one starts over.
- */
-async function replaceMaster(context: CommandContext): Promise<void> {
-  const { brokers } = context.admin
-  const progress = new LogOnce()
-  for (let isDone = false; !isDone; ) {
-    const { text } = await retryChange(context, async node => {
-      const { leaderAddr, leaderId } = await brokers.raftStatus(node)
-      if (leaderAddr === '')
-        return { refusal: 'notLeader', text: 'the group has no leader', leaderId }
-      const response = await brokers.raftTakeOver(leaderAddr)
-      isDone = response.refusal === ''
-      return response.refusal === 'running' ? { ...response, refusal: '' } : response
-    })
-    if (progress.hasChanged(text)) context.print('%s%n', text)
-    if (!isDone) await pause(context.platform.clock, 500)
-  }
+/** Only a broker with rocketmqMaster in its file reports a migration. */
+function hasReplacedMaster({ admin }: CommandContext, node: string): Promise<boolean> {
+  return admin.invoke(node, RaftRequestCode.MIGRATION_STATUS).then(
+    () => true,
+    () => false
+  )
+}
+
+/** Makes the group replace the RocketMQ master that it replicates, as `migrate cutover` does. */
+function replaceMaster(context: CommandContext, member: string): Promise<void> {
+  const cutover = { member, step: 'cutover', depth: 'sample' } as const
+  return runMigrationStep(context, cutover, ({ status, failure }) => {
+    if (failure === null) context.print('This group has replaced %s.%n', status.master)
+  })
 }
 
 function votersText(voters: number): string {

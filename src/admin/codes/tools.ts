@@ -6,7 +6,7 @@ export const toolsCodes: LogCodes = {
     level: 'warn',
     summary: 'A live migration could not replicate the log of the RocketMQ master.',
     remedy:
-      'It retries every second. Read `reason`, and check that the master is running and that its ports are reachable.'
+      'It retries every second. Read `reason`, and check that the master is running, that its ports are reachable, and that `innerClientAuthenticationCredentials` is one of its admin accounts.'
   },
   LMQ8002: {
     level: 'warn',
@@ -27,6 +27,18 @@ export const toolsCodes: LogCodes = {
       "The cutover of a live migration was aborted, and the RocketMQ master's settings were restored.",
     remedy:
       'The master keeps serving clients. Fix the cause that the command reported, and run the cutover again.'
+  },
+  LMQ8005: {
+    level: 'warn',
+    summary:
+      "A topic was recreated while the RocketMQ master was a follower. The master still serves the deleted topic's messages at some offsets, so the copy has those too.",
+    remedy:
+      'RocketMQ’s consumers cannot read the newer messages at these offsets either. To copy them, let the DLedger member lead that led when the topic was deleted, and start the new group with empty directories.'
+  },
+  LMQ8006: {
+    level: 'warn',
+    summary: 'A verification, cutover or rollback of a live migration failed.',
+    remedy: 'Read `reason`, which `mqadmin migrate` has printed too. Then run the step again.'
   },
   LMQ8101: {
     level: 'warn',

@@ -1,3 +1,5 @@
+import type { MigrationStatus, MigrationStep, VerifyDepth } from '../../protocol/index.ts'
+
 /** A RocketMQ master that this group copies, as operators see it. */
 export interface CopiedMaster {
   /** `host:port` of the master. */
@@ -8,8 +10,12 @@ export interface CopiedMaster {
   readonly problem: string | null
   /** Resolves to null unless this node copies. */
   status(): Promise<CopyStatus | null>
-  /** Starts the cutover from the master, or reports its progress. */
-  takeOver(): Promise<TakeOverResult>
+  /** Resolves to the state of the migration, and of its last step. */
+  report(): Promise<MigrationStatus>
+  /** Starts a step, unless the one with this `id` was started already. */
+  start(step: MigrationStep, id: string, depth: VerifyDepth): StepResult
+  /** Limits the copy, in MiB per second; 0 lifts the limit. Rejects like `Store.execute`. */
+  limitRate(rateLimit: number): Promise<StepResult>
 }
 
 export interface CopyStatus {
@@ -21,11 +27,8 @@ export interface CopyStatus {
   readonly lastReceivedMs: number
 }
 
-/**
- * `refusal` is null once the group has replaced the master. If it is `running`, call again for the
- * next step.
- */
-export interface TakeOverResult {
-  readonly refusal: 'running' | 'failed' | 'notLeader' | 'notReady' | null
+/** `refusal` is null if the step is complete, and `running` if it has started. */
+export interface StepResult {
+  readonly refusal: 'running' | 'failed' | 'notLeader' | null
   readonly text: string
 }

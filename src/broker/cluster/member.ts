@@ -11,7 +11,7 @@ import type { ClusterContext } from './context.ts'
 import { Dispatcher } from './dispatch/index.ts'
 import { Forwarder } from './forward/index.ts'
 import { Handover, type HandoverOutcome } from './handover.ts'
-import { isCopying, type Migration, type OpenMigration } from './migration.ts'
+import { isCopying, isRollingBack, type Migration, type OpenMigration } from './migration.ts'
 import { rejectionReasonOf } from './rejectionReason.ts'
 import type { Sites } from './sites/index.ts'
 import { type BufferedOffsets, MasterLink } from './slaves/index.ts'
@@ -53,6 +53,8 @@ export class Member {
   #fastPaths = NO_FAST_PATHS
   /** Whether the group is still a slave of a RocketMQ master, which serves the clients. */
   #isCopying: boolean = false
+  /** Whether the group is being rolled back to that master, or has been. */
+  #rollsBack: boolean = false
   #membership: Membership | null = null
   #handover: Handover | null = null
   /** Whether the last term is over. The Raft node may still win an election while it stops. */
@@ -131,7 +133,7 @@ export class Member {
 
   /** Returns whether name servers should list this broker. */
   isRoutable(): boolean {
-    return !this.#isCopying && this.hasState()
+    return !this.#isCopying && !this.#rollsBack && this.hasState()
   }
 
   get actingLocks(): ActingLocks | null {
@@ -190,9 +192,14 @@ export class Member {
   async join(): Promise<void> {
     const { store } = this.#broker
     this.#checkMigration()
+    this.#rollsBack = isRollingBack(store)
     store.onRole(status => this.#roleChanged(status))
     store.onApplied(({ tables }) => {
-      if (tables.values && this.#isCopying) this.#checkMigration()
+      if (!tables.values) return
+      if (this.#isCopying) this.#checkMigration()
+      if (this.#rollsBack === isRollingBack(store)) return
+      this.#rollsBack = !this.#rollsBack
+      this.#membershipChanged(store.raft.status())
     })
     await this.#bufferedOffsets?.open()
     this.#sites.start()
@@ -244,7 +251,8 @@ export class Member {
     const forwards = this.#isCopying && migration !== null
     dispatcher.forwardToMaster = forwards ? migration.forward.bind(migration) : null
     const copies = this.#isCopying && !forwards
-    const reason = rejectionReasonOf(status, { isSlave: this.#isSlave, copies })
+    const rollsBack = this.#rollsBack
+    const reason = rejectionReasonOf(status, { isSlave: this.#isSlave, copies, rollsBack })
     const isNewReason = reason !== dispatcher.rejectionReason
     dispatcher.rejectionReason = reason
     if (isNewReason || forwards !== forwarded) this.#routeFrames()

@@ -32,7 +32,8 @@ export const MigrationValue = {
   NUMBERS: new ValueMap(NAMESPACE, NUMBER_VALUES),
   POSITION: 'position',
   ADDRESSES: new ValueMap(NAMESPACE, TEXT_VALUES),
-  TAKEN: 'taken'
+  TAKEN: 'taken',
+  ROLLBACK: 'rollback'
 } as const
 
 /**
@@ -43,4 +44,9 @@ export const MigrationValue = {
 export function isCopying({ tables }: Store, isConfigured: boolean): boolean {
   const { NUMBERS, POSITION, ADDRESSES, TAKEN } = MigrationValue
   return !ADDRESSES.has(tables, TAKEN) && (isConfigured || NUMBERS.has(tables, POSITION))
+}
+
+/** Returns whether a rollback to RocketMQ has begun. The group then serves no clients. */
+export function isRollingBack({ tables }: Store): boolean {
+  return tables.values(NAMESPACE).has(MigrationValue.ROLLBACK)
 }

@@ -6,7 +6,7 @@ import type { RaftStatus } from '../../raft/index.ts'
  */
 export function rejectionReasonOf(
   { membership, lacksState }: RaftStatus,
-  { isSlave, copies }: { isSlave: boolean; copies: boolean }
+  { isSlave, copies, rollsBack }: { isSlave: boolean; copies: boolean; rollsBack: boolean }
 ): string | null {
   if (lacksState)
     return 'this broker has lost its state and serves no clients until it has received a snapshot'
@@ -16,5 +16,6 @@ export function rejectionReasonOf(
     return 'this slave serves no clients until it has the log of its master'
   if (copies)
     return 'this group copies a RocketMQ master, and serves clients once it has replaced that master'
+  if (rollsBack) return 'this group is rolled back to RocketMQ and serves no clients'
   return null
 }

@@ -21,7 +21,12 @@ export const ownKeys = {
   rocketmqMaster: stringKey(
     '',
     'start',
-    'listenPort, as host:port, of a running RocketMQ master, or of all members of a DLedger group, separated by ";". This group copies it until raftPromote replaces it (docs/start/migration.md).'
+    'listenPort, as host:port, of a running RocketMQ master, or of all members of a DLedger group, separated by ";". This group copies it until mqadmin migrate cutover replaces it, and needs the key for a rollback (docs/start/migration.md).'
+  ),
+  rocketmqCopyRate: intKey(
+    0,
+    'start',
+    'Limit of the copy from rocketmqMaster, MiB per second; 0: none. mqadmin migrate copy -r overrides it.'
   ),
   httpPort: intKey(
     0,

@@ -3,8 +3,7 @@
  * topics, groups, offsets, delayed messages and open transactions.
  */
 import { join } from 'node:path'
-import type { Logger, Platform } from '../../platform/index.ts'
-import { MessageProperty } from '../../protocol/index.ts'
+import { MessageProperty, type VerifyReport } from '../../protocol/index.ts'
 import { type DatedProposal, entryBytesMax, makeNewGroup, writeNewLog } from '../../raft/index.ts'
 import { assertNoStore, type Command, REQUEST_MODES, rebuildStore } from '../../store/index.ts'
 import {
@@ -15,48 +14,18 @@ import {
   StoredMessageView
 } from '../../store/parts.ts'
 import { clientGroupOffsets, offsetCommands } from '../live/settingsChanges.ts'
+import { verifyImport } from '../verify/verifyImport.ts'
 import { commandEntries, EntryBuilder, NO_PAIR, propertyPair } from './entries.ts'
+import type { ImportOptions, ImportPlan, ImportSource } from './importOptions.ts'
 import { LightPlacements } from './lightPlacements.ts'
-import { isRocketMqStateTopic, type LogScan, scanLog } from './logScan.ts'
+import { isRocketMqStateTopic, scanLog } from './logScan.ts'
 import { SourceError, SourceLog } from './sourceLog.ts'
-import { readSettings, type SourceSettings } from './sourceSettings.ts'
+import { readSettings } from './sourceSettings.ts'
 
 const QUEUES_PER_COMMAND = 5_000
 /** Allows for the queues, the key index and the log's own headers, which need less than this. */
-const SPACE_FACTOR = 1.3
+export const SPACE_FACTOR = 1.3
 const MIB = 1024 * 1024
-
-export type ImportPart = 'reading' | 'writing' | 'queues'
-
-export interface ImportSource {
-  readonly platform: Platform
-  /** [storePathRootDir] of the RocketMQ broker. */
-  readonly root: string
-  /** See `paths` of `SourceLog.open`. */
-  readonly logDirectory?: string | undefined
-  /** Reports progress of a part, 0 to 100. */
-  progress(part: ImportPart, percent: number): void
-}
-
-export interface ImportPlan {
-  readonly settings: SourceSettings
-  readonly scan: LogScan
-  /** Bytes beyond the end of the log that the queues refer to. */
-  readonly missingBytes: number
-}
-
-export interface ImportOptions extends ImportSource {
-  readonly logger: Logger
-  /** [storePathRootDir] of the new broker. */
-  readonly directory: string
-  readonly segmentBytes: number
-  /** [dLegerSelfId] */
-  readonly selfId: string
-  /** host:port for traffic within the group, as in dLegerPeers. */
-  readonly raftAddress: string
-  /** The plan that the operator has confirmed. */
-  readonly plan: ImportPlan
-}
 
 /**
  * Returns what would be imported, without changing anything. Rejects with SourceError if an import
@@ -80,10 +49,10 @@ export async function planImport(source: ImportSource): Promise<ImportPlan> {
 }
 
 /**
- * Runs the import. It can be repeated after an interruption. Rejects like `mustBeNew`, and if the
- * disk lacks space.
+ * Runs the import, and resolves to the comparison of both stores. It can be repeated after an
+ * interruption. Rejects like `assertNoStore`, and if the disk lacks space.
  */
-export async function importStore(options: ImportOptions): Promise<void> {
+export async function importStore(options: ImportOptions): Promise<VerifyReport> {
   const { platform, directory, logger, segmentBytes, selfId, raftAddress } = options
   const { disk, clock, random } = platform
   await assertNoStore(disk, directory)
@@ -108,14 +77,19 @@ export async function importStore(options: ImportOptions): Promise<void> {
   } finally {
     await lock.release()
   }
+  let report: VerifyReport | undefined
   // Startup would do this too, but that would delay the broker.
   await rebuildStore({
     platform,
     logger,
     directory,
     everything: false,
-    progress: (index, last) => options.progress('queues', percentOf(index, last))
+    progress: (index, last) => options.progress('queues', percentOf(index, last)),
+    inspect: async store => {
+      report = await verifyImport(options, store)
+    }
   })
+  return report!
 }
 
 async function* entriesOf(options: ImportOptions): AsyncGenerator<DatedProposal> {

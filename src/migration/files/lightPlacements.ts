@@ -21,6 +21,14 @@ export interface LightPlacement {
 }
 
 const UNCHANGED: LightPlacement = { pair: NO_PAIR, renewed: [] }
+/** Overrides the message's own properties. Empty values would be dropped. */
+const NOWHERE: LightPlacement = {
+  pair: encodeProperties([
+    [MessageProperty.INNER_MULTI_DISPATCH, ','],
+    [MessageProperty.INNER_MULTI_QUEUE_OFFSET, ',']
+  ]),
+  renewed: []
+}
 
 /** A light message queue that a message names. `end` is the queue's end before it, 0 if empty. */
 interface LmqRef {
@@ -46,8 +54,11 @@ export class LightPlacements {
     this.#endOf = endOf
   }
 
-  /** Returns null if the message is in no LMQ. Its properties must have been scanned. */
-  assign(topic: string, message: StoredMessageView): LightPlacement | null {
+  /**
+   * Returns null if the message is in no LMQ. Its properties must have been scanned. `isRepeated`:
+   * an earlier copy of the message may be in its light message queues already.
+   */
+  assign(topic: string, message: StoredMessageView, isRepeated = false): LightPlacement | null {
     const { bytes, lightNamesStart, lightNamesEnd, lightOffsetsStart, lightOffsetsEnd } = message
     if (lightOffsetsEnd === 0 || !feedsLightQueues(topic)) return null
     const texts = (start: number, end: number): string[] =>
@@ -64,10 +75,15 @@ export class LightPlacements {
         continue
       }
       const offset = Number(text)
-      queues.push({ name, offset, end: this.#ends.get(name) ?? this.#endOf(name) })
+      const end = this.#ends.get(name) ?? this.#endOf(name)
+      if (isRepeated && offset < end) {
+        hasDuplicate = true
+        continue
+      }
+      queues.push({ name, offset, end })
       this.#ends.set(name, offset + 1)
     }
-    if (queues.length === 0) return null
+    if (queues.length === 0) return hasDuplicate ? NOWHERE : null
     if (!hasDuplicate && queues.every(isNext)) return UNCHANGED
     const placement = placementOf(queues, REPEATS_MAX)
     const propertiesBytes = message.propertiesEnd - message.propertiesStart + placement.pair.length

@@ -16,6 +16,7 @@ interface SourceFile {
   /** Log position of its first byte. */
   readonly firstPosition: number
   readonly isLedger: boolean
+  readonly bytes: number
 }
 
 /** Messages that share one buffer, valid until the next block is requested. */
@@ -63,7 +64,7 @@ export class SourceLog {
       throw new SourceError(
         `there are logs of several DLedger nodes: specify that of the last leader with -l: ${ledgers.join(', ')}`
       )
-    const files: (SourceFile & { bytes: number })[] = []
+    const files: SourceFile[] = []
     for (const directory of new Set([...directories, ...ledgers])) {
       const found = (await disk.list(directory)).filter(({ name }) => QUEUE_FILE_NAME.test(name))
       const [first] = found
@@ -99,6 +100,18 @@ export class SourceLog {
   /** Whether a DLedger node has written the end of the log. */
   get isLedger(): boolean {
     return this.#files.at(-1)!.isLedger
+  }
+
+  /** Position of the first file. */
+  get firstPosition(): number {
+    return this.#files[0]!.firstPosition
+  }
+
+  /** Returns the file that contains a position, null if there is none. */
+  fileAt(position: number): SourceFile | null {
+    const contains = ({ firstPosition, bytes }: SourceFile): boolean =>
+      position >= firstPosition && position < firstPosition + bytes
+    return this.#files.findLast(contains) ?? null
   }
 
   /** Position of the last file. */

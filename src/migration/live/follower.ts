@@ -1,6 +1,8 @@
 import type { ClusterContext } from '../../broker/index.ts'
 import { pause, reasonOf } from '../../platform/index.ts'
 import { getPhysicalOffset } from '../../protocol/index.ts'
+import { remoteSnapshot } from '../verify/side.ts'
+import { copyUsers } from './accounts.ts'
 import { HaLink } from './haLink.ts'
 import { LedgerLink } from './ledgerLink.ts'
 import { type LogLink, START_OVER } from './logLink.ts'
@@ -8,13 +10,25 @@ import { MasterLogCopy } from './masterLogCopy.ts'
 import type { Master, Masters } from './masters.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
 import { HalfMessages } from './sourceQueues.ts'
-import { copiedTerm, copiedTo, recordCopied, recordTerm } from './state.ts'
+import { copiedTerm, copiedTo, rateLimitOf, recordCopied, recordTerm } from './state.ts'
+import { RewindSignal, rewindPosition } from './topicRestarts.ts'
 
 /** A transient problem. */
 export const NOT_CONNECTED = 'not connected yet'
 const RETRY_MS = 1_000
 /** Interval at which slaves of RocketMQ 4.9 copy topics, groups and offsets, ms. */
 const SETTINGS_MS = 10_000
+const MIB = 1024 * 1024
+/** A limited copy writes this share of a second's bytes at once. */
+const RATE_STEPS_PER_SECOND = 10
+
+/** A caller of `catchUp`. */
+interface Waiter {
+  /** Position that the copy must reach. */
+  readonly end: number
+  resolve(copy: MasterLogCopy): void
+  reject(error: Error): void
+}
 
 /** Replicates the log of a RocketMQ master during one leader term of this group. */
 export class Follower {
@@ -23,6 +37,11 @@ export class Follower {
   readonly #running: Promise<void>
   #isStopped: boolean = false
   #link: LogLink | null = null
+  readonly #waiters = new Set<Waiter>()
+  /** Whether the copy has reached the master's end, and was aligned with its queues there. */
+  hasCaughtUp = false
+  /** Whether the rate limit is lifted, because clients wait for the copy. */
+  isUrgent = false
   /** The latest copy; null before the first connection. */
   copy: MasterLogCopy | null = null
   /** Time of the last data from the master, ms since 1970. */
@@ -39,6 +58,25 @@ export class Follower {
   /** Next byte of the master's log to copy. */
   get position(): number {
     return this.copy?.position ?? copiedTo(this.#broker.store) ?? 0
+  }
+
+  /** Limit of the copy, MiB per second; 0 if there is none. */
+  get rateLimit(): number {
+    const { store, config } = this.#broker
+    return rateLimitOf(store) ?? config.values.rocketmqCopyRate
+  }
+
+  /**
+   * Resolves when the store has everything that the master has now: its log, settings and users.
+   * Rejects if the copy is interrupted.
+   */
+  async catchUp(): Promise<MasterLogCopy> {
+    const { end } = await this.#masters.current.log()
+    if (this.#isStopped) throw new Error('the copy has stopped')
+    return new Promise((resolve, reject) => {
+      this.#waiters.add({ end, resolve, reject })
+      this.#link?.wake()
+    })
   }
 
   /** Resolves when copying has stopped. */
@@ -60,6 +98,8 @@ export class Follower {
     }
     const copy = this.copy!
     await this.stop()
+    if (rewindPosition(this.#broker.store) < position)
+      throw new Error('a topic was recreated just now, and must be copied again: try again')
     return copy
   }
 
@@ -76,7 +116,13 @@ export class Follower {
       try {
         await this.#session()
       } catch (error) {
+        if (error instanceof RewindSignal) {
+          this.#link?.close()
+          this.copy = null
+          continue
+        }
         const problem = reasonOf(error)
+        this.#rejectWaiters(`the copy is interrupted: ${problem}`)
         if (!this.#isStopped && problem !== this.problem)
           logger.warn('LMQ8001: Could not replicate the RocketMQ master; retrying', {
             master: this.#masters.current.address,
@@ -87,6 +133,12 @@ export class Follower {
       this.#link?.close()
       if (!this.#isStopped) await pause(platform.clock, RETRY_MS)
     }
+    this.#rejectWaiters('the copy has stopped')
+  }
+
+  #rejectWaiters(reason: string): void {
+    for (const waiter of this.#waiters) waiter.reject(new Error(reason))
+    this.#waiters.clear()
   }
 
   async #session(): Promise<void> {
@@ -95,37 +147,76 @@ export class Follower {
     const master = await this.#masters.find()
     const { broker, settings } = master
     const { term } = store.raft
-    const copiedTo = await this.#begin(broker)
-    const oldest = await oldestTransaction(broker)
-    const link = await this.#open(master, Math.min(copiedTo, oldest), copiedTo)
+    // Once this is applied, so is everything that an earlier session proposed.
+    await store.execute({ type: 'commitOffsets', offsets: [] })
+    const log = await broker.log()
+    const copiedTo = await this.#begin(log)
+    await copyUsers(this.#broker, broker, settings)
+    const earliest = Math.min(await oldestTransaction(broker), rewindPosition(store))
+    const link = await this.#open(
+      master,
+      Math.min(copiedTo, Math.max(earliest, log.start)),
+      copiedTo
+    )
     this.#link = link
     const copy = new MasterLogCopy({
       store,
       clock,
+      logger,
+      master: broker,
       term,
       segmentBytes: config.settings.segmentBytes,
       position: link.start,
       copiedTo,
-      progress: recordCopied,
-      settings: () => broker.shared(),
       isLedger: master.member !== null
     })
     this.copy = copy
     logger.info('Copying a RocketMQ master', { master: broker.address, from: link.start })
     this.problem = null
+    this.hasCaughtUp = false
+    link.wake()
     let settingsMs = Number.NEGATIVE_INFINITY
     while (!this.#isStopped) {
       if (clock.monotonicMs() - settingsMs >= SETTINGS_MS) {
         await copy.copySettings()
-        if (hasTimers(settings)) await copy.timersRead(await broker.timersReadMs())
+        if (hasTimers(settings)) await copy.timers.read(await broker.timersReadMs())
         settingsMs = clock.monotonicMs()
       }
-      const bytes = await link.read()
-      this.receivedMs = clock.wallMs()
-      if (link.term > copiedTerm(store)) await store.execute(recordTerm(link.term))
-      await copy.copy(bytes)
-      if (bytes.length > 0) link.report(copy.position)
+      await this.#copyNext(link, copy)
+      const waiters = [...this.#waiters].filter(({ end }) => end <= copy.position)
+      const isDue = waiters.length > 0 || (!this.hasCaughtUp && copy.position >= log.end)
+      if (!isDue || copy.position < copiedTo) continue
+      await this.#align(master, copy)
+      this.hasCaughtUp = true
+      for (const waiter of waiters) {
+        this.#waiters.delete(waiter)
+        waiter.resolve(copy)
+      }
     }
+  }
+
+  /** Copies the next bytes of the log, within the rate limit. */
+  async #copyNext(link: LogLink, copy: MasterLogCopy): Promise<void> {
+    const { store, platform } = this.#broker
+    const { clock } = platform
+    const bytesPerSecond = (this.isUrgent ? 0 : this.rateLimit * MIB) || Number.POSITIVE_INFINITY
+    const bytes = await link.read(Math.ceil(bytesPerSecond / RATE_STEPS_PER_SECOND))
+    const nextMs = clock.monotonicMs() + (1000 * bytes.length) / bytesPerSecond
+    this.receivedMs = clock.wallMs()
+    if (link.term > copiedTerm(store)) await store.execute(recordTerm(link.term))
+    await copy.copy(bytes)
+    if (bytes.length > 0) link.report(copy.position)
+    const aheadMs = nextMs - clock.monotonicMs()
+    if (aheadMs >= 1) await pause(clock, aheadMs)
+  }
+
+  /** Copies what the master's log does not show. */
+  async #align({ broker, settings }: Master, copy: MasterLogCopy): Promise<void> {
+    const { store, platform } = this.#broker
+    await broker.awaitDispatched(copy.position, platform.clock)
+    const snapshot = await remoteSnapshot(broker, topic => store.queues.queueIds(topic))
+    await copy.align(snapshot, false)
+    await copyUsers(this.#broker, broker, settings)
   }
 
   /** Follows the log from `position` on. */
@@ -145,11 +236,8 @@ export class Follower {
   }
 
   /** Returns the position in the master's log at which the copy continues. */
-  async #begin(master: RemoteBroker): Promise<number> {
+  async #begin(log: { start: number; end: number }): Promise<number> {
     const { store } = this.#broker
-    // Once this is applied, so is everything that an earlier session proposed.
-    await store.execute({ type: 'commitOffsets', offsets: [] })
-    const log = await master.log()
     const position = copiedTo(store)
     if (position === null) {
       if (store.queues.topics().length > 0)

@@ -67,10 +67,14 @@ export class HaLink implements LogLink {
   }
 
   /** Resolves to an empty buffer on the master's heartbeats, every 5 s. */
-  async read(): Promise<Buffer> {
-    const bytes = await this.#receiveQueue.read()
-    this.#socket.resume()
+  async read(bytesMax?: number): Promise<Buffer> {
+    const bytes = await this.#receiveQueue.read(bytesMax)
+    if (!this.#receiveQueue.isFull) this.#socket.resume()
     return bytes
+  }
+
+  wake(): void {
+    this.#receiveQueue.deliver()
   }
 
   report(position: number): void {
@@ -90,6 +94,8 @@ export class HaLink implements LogLink {
   }
 
   #checkIdle(): void {
+    // The socket is paused meanwhile.
+    if (this.#receiveQueue.isFull) this.#receivedMs = this.#clock.monotonicMs()
     if (this.#clock.monotonicMs() - this.#receivedMs > IDLE_TIMEOUT_MS)
       this.#fail(new Error(`the master sent nothing for ${IDLE_TIMEOUT_MS / 1000} s`))
     else this.report(this.#reported)

@@ -62,8 +62,12 @@ export class LedgerLink implements LogLink {
     return link
   }
 
-  read(): Promise<Buffer> {
-    return this.#receiveQueue.read()
+  read(bytesMax?: number): Promise<Buffer> {
+    return this.#receiveQueue.read(bytesMax)
+  }
+
+  wake(): void {
+    this.#receiveQueue.deliver()
   }
 
   report(): void {

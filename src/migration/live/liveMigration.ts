@@ -5,27 +5,42 @@ import type {
   Handler,
   Migration,
   OpenMigration,
-  Submit,
-  TakeOverResult
+  StepResult,
+  Submit
 } from '../../broker/index.ts'
 import { LogOnce, pause, reasonOf } from '../../platform/index.ts'
-import type { RemotingCommand } from '../../protocol/index.ts'
+import type {
+  CopyProgress,
+  MigrationStatus,
+  MigrationStep,
+  RemotingCommand,
+  VerifyDepth
+} from '../../protocol/index.ts'
 import type { Connection } from '../../remoting/index.ts'
+import { rollBack, settleRollback } from '../rollback/rollback.ts'
+import { verifyCopy } from '../verify/verifyCopy.ts'
 import { Follower, NOT_CONNECTED } from './follower.ts'
 import { MasterRelay } from './masterRelay.ts'
 import { Masters } from './masters.ts'
-import { changedSettings, isCutOver, restoreText } from './state.ts'
+import {
+  changedSettings,
+  cutoverOf,
+  isCutOver,
+  recordRateLimit,
+  restoreText,
+  rollbackOf
+} from './state.ts'
+import { StepRun } from './stepRun.ts'
 import { Cutover, restoreSettings, retire } from './takeOver.ts'
 
 /** Maximum replication lag at which a cutover may begin, bytes. */
 const BEHIND_BYTES_MAX = 16 * 1024 * 1024
 const RETRY_MS = 1_000
+/** How long a step waits until an earlier one is undone or complete, ms. */
+const RECOVERY_MS = 15_000
+const RECOVERY_POLL_MS = 10
 
-/** The replication state of one leader term. */
-interface LeaderState {
-  readonly follower: Follower
-  takeOver: Cutover | null
-}
+const NOT_LEADER: StepResult = { refusal: 'notLeader', text: 'this broker does not lead its group' }
 
 /**
  * Makes this group the slave of a running RocketMQ master or DLedger group [rocketmqMaster] until
@@ -36,12 +51,14 @@ class LiveMigration implements Migration {
   readonly #broker: ClusterContext
   readonly #submit: Submit
   readonly #masters: Masters
-  /** The leader's replication state; null if this node is not the leader. */
-  #leaderState: LeaderState | null = null
+  /** Null unless this node leads, and the group has not replaced the master. */
+  #follower: Follower | null = null
+  /** Completes or undoes what an earlier leader or step has left half done. */
+  #recovery: Promise<void> = Promise.resolve()
   /** Opened for the first client. */
   #relay: MasterRelay | null = null
-  /** The reason why the last cutover failed. */
-  #failure: string | null = null
+  /** The last step that this node has started. */
+  #run: StepRun | null = null
 
   constructor(broker: ClusterContext, submit: Submit) {
     this.#broker = broker
@@ -58,25 +75,31 @@ class LiveMigration implements Migration {
   }
 
   lead(): void {
-    this.stop()
-    const masters = this.#masters
-    if (!this.isCopying) {
-      void this.#retryWhileLeader(() => retire(this.#broker, masters))
-      return
-    }
-    this.#leaderState = { follower: new Follower(this.#broker, masters), takeOver: null }
+    this.#stopCopying()
+    const [broker, masters] = [this.#broker, this.#masters]
+    if (this.isCopying) this.#follower = new Follower(broker, masters)
     // A cutover is aborted when the leadership ends.
-    void this.#retryWhileLeader(() => restoreSettings(this.#broker, masters))
+    this.#recovery = this.#retryWhileLeader(async () => {
+      if (this.isCopying) return restoreSettings(broker, masters)
+      await retire(broker, masters)
+      await settleRollback(broker, masters)
+    })
   }
 
   stop(): void {
-    void this.#leaderState?.follower.stop()
+    this.#stopCopying()
+    this.#run?.cancel()
+    this.#run = null
+  }
+
+  #stopCopying(): void {
+    void this.#follower?.stop()
     this.#relay?.resume()
-    this.#leaderState = null
+    this.#follower = null
   }
 
   close(): void {
-    this.stop()
+    this.#stopCopying()
     this.#relay?.end()
     this.#relay = null
   }
@@ -93,7 +116,7 @@ class LiveMigration implements Migration {
     if (this.#relay !== null) return this.#relay
     this.#relay = new MasterRelay(this.#broker, this.#masters, this.#submit)
     // On a leader, replication already locates the master.
-    if (this.#leaderState === null) void this.#masters.find().catch(() => {})
+    if (this.#follower === null) void this.#masters.find().catch(() => {})
     return this.#relay
   }
 
@@ -102,15 +125,15 @@ class LiveMigration implements Migration {
   }
 
   get problem(): string | null {
-    const reason = this.#leaderState?.follower.problem ?? null
+    const reason = this.#follower?.problem ?? null
     if (reason === null) return null
     const restore = reason === NOT_CONNECTED ? '' : restoreText(this.#broker.store)
     return `${this.master} is not copied: ${reason}${restore}`
   }
 
   async status(): Promise<CopyStatus | null> {
-    const follower = this.#leaderState?.follower
-    if (follower === undefined) return null
+    const follower = this.#follower
+    if (follower === null) return null
     const { end } = await this.#masters.current.log().catch(() => ({ end: 0 }))
     return {
       master: this.master,
@@ -120,47 +143,141 @@ class LiveMigration implements Migration {
     }
   }
 
-  async takeOver(): Promise<TakeOverResult> {
-    const { master } = this
-    if (!this.isCopying) return { refusal: null, text: `This group has replaced ${master}.` }
-    const work = this.#leaderState
-    if (work === null) return { refusal: 'notLeader', text: 'this broker does not lead its group' }
-    if (work.takeOver !== null) return { refusal: 'running', text: work.takeOver.step }
-    if (this.#failure !== null) {
-      const text = `${master} remains the master: ${this.#failure}${restoreText(this.#broker.store)}`
-      this.#failure = null
-      return { refusal: 'failed', text }
+  async report(): Promise<MigrationStatus> {
+    const { store } = this.#broker
+    const copy = await this.#progress()
+    const cutover = cutoverOf(store)
+    const rollback = rollbackOf(store)
+    const report = rollback?.stage === 'done' ? rollback.report : null
+    const afterCutover = report === null ? 'rollingBack' : 'rolledBack'
+    return {
+      phase: this.isCopying ? 'copying' : rollback === null ? 'replaced' : afterCutover,
+      master: report?.master ?? cutover?.original.master ?? this.master,
+      copy,
+      run: this.#run?.status ?? null,
+      cutover: cutover?.verification ?? null,
+      rollback: report
     }
-    if (this.problem !== null) {
-      const isTransient = work.follower.problem === NOT_CONNECTED
-      return { refusal: isTransient ? 'notReady' : 'failed', text: this.problem }
-    }
-    if (changedSettings(this.#broker.store) !== null)
-      return { refusal: 'notReady', text: `the original settings of ${master} are being restored` }
-    const behindBytes = (await this.#masters.current.log()).end - work.follower.position
-    if (behindBytes > BEHIND_BYTES_MAX)
-      return { refusal: 'notReady', text: `the copy of ${master} is ${behindBytes} bytes behind` }
-    if (this.#leaderState !== work || work.takeOver !== null) return this.takeOver()
-    const { follower } = work
-    const relay = this.#openRelay()
-    const takeOver = new Cutover(this.#broker, { masters: this.#masters, follower, relay })
-    work.takeOver = takeOver
-    void this.#run(takeOver)
-    return { refusal: 'running', text: takeOver.step }
   }
 
-  async #run(takeOver: Cutover): Promise<void> {
+  async #progress(): Promise<CopyProgress | null> {
+    const follower = this.#follower
+    if (follower === null) return null
+    const log = await this.#masters.current.log().catch(() => null)
+    const { position, rateLimit, hasCaughtUp } = follower
+    const { problem } = this
+    const { start = 0, end = 0 } = log ?? {}
+    const isClose = log !== null && end - position <= BEHIND_BYTES_MAX
+    const isCaughtUp = hasCaughtUp && isClose && problem === null
+    return { start, position, end, isCaughtUp, rateLimit, problem }
+  }
+
+  async limitRate(rateLimit: number): Promise<StepResult> {
+    const { store } = this.#broker
+    if (!store.ready) return NOT_LEADER
+    await store.execute(recordRateLimit(rateLimit))
+    return { refusal: null, text: `the limit is ${rateLimit} MiB per second` }
+  }
+
+  start(step: MigrationStep, id: string, depth: VerifyDepth): StepResult {
+    const { store } = this.#broker
+    const stage = rollbackOf(store)?.stage
+    if (step === 'cutover' && !this.isCopying && stage === undefined)
+      return { refusal: null, text: `This group has replaced ${this.master}.` }
+    if (!store.ready) return NOT_LEADER
+    const last = this.#run?.status
+    if (last?.state === 'running' && last.step !== step)
+      return { refusal: 'failed', text: `a ${last.step} is running: wait for its end` }
+    if (last?.state === 'running') return { refusal: 'running', text: last.text }
+    if (last?.step === step && last.id === id) {
+      // Version 0.2.0 of mqadmin sends no id, and polls with this request.
+      if (id === '') this.#run = null
+      return { refusal: last.state === 'failed' ? 'failed' : null, text: last.text }
+    }
+    if (this.isCopying === (step === 'rollback')) {
+      const text = this.isCopying
+        ? `this group has not replaced ${this.master}, which still serves the clients`
+        : stage === undefined
+          ? `this group has replaced ${this.master} already`
+          : 'this group is rolled back: to migrate again, start its members with empty directories'
+      return { refusal: 'failed', text }
+    }
+    const run = new StepRun(step, id)
+    this.#run = run
+    void this.#execute(run, depth)
+    return { refusal: 'running', text: run.status.text }
+  }
+
+  async #execute(run: StepRun, depth: VerifyDepth): Promise<void> {
+    const { store, audit, logger, config } = this.#broker
+    const { step } = run.status
+    const event = [
+      `MIGRATION_${step.toUpperCase()}`,
+      `Cluster:${config.settings.clusterName}`
+    ] as const
+    let reason: string | null = null
     try {
-      await takeOver.run()
+      await this.#perform(run, depth)
     } catch (error) {
+      reason = reasonOf(error)
       // The last entry may have been applied despite the error.
       await this.#retryWhileLeader(async () => {
-        await this.#broker.store.execute({ type: 'commitOffsets', offsets: [] })
+        await store.execute({ type: 'commitOffsets', offsets: [] })
       })
-      // After a leader change, the command starts over.
-      if (this.#leaderState?.takeOver !== takeOver) return
-      this.#failure = reasonOf(error)
+    }
+    if (reason === null || (step === 'cutover' && !this.isCopying)) {
+      run.end('done', `the ${step} is complete`)
+      if (step !== 'verify') audit.recordOwn(...event)
+      return
+    }
+    // After a leader change, the command starts over.
+    if (this.#run !== run) return
+    logger.warn('LMQ8006: A step of the migration failed', { step, reason })
+    if (step !== 'verify') audit.recordOwnFailure(...event, reason)
+    if (step === 'cutover')
+      reason = `${this.master} remains the master: ${reason}${restoreText(store)}`
+    if (rollbackOf(store)?.stage === 'switching')
+      reason = `RocketMQ has all data, but not its settings back yet, which this group retries: ${reason}`
+    run.end('failed', reason)
+    if (step !== 'verify' && (changedSettings(store) !== null || rollbackOf(store) !== null))
       this.lead()
+  }
+
+  async #perform(run: StepRun, depth: VerifyDepth): Promise<void> {
+    const [broker, masters] = [this.#broker, this.#masters]
+    const { clock } = broker.platform
+    const { step } = run.status
+    if (step !== 'verify') await this.#awaitRecovery(run)
+    if (step === 'rollback') return rollBack(broker, masters, run.progress)
+    const follower = this.#follower!
+    if (step === 'cutover')
+      return new Cutover(broker, { masters, follower, relay: this.#openRelay(), run }).run(depth)
+    const { progress } = run
+    const findings = await verifyCopy(broker, {
+      master: masters.current,
+      follower,
+      depth,
+      progress
+    })
+    run.assertEqual(findings.report(clock.wallMs()))
+  }
+
+  /** Rejects if RocketMQ's brokers are still not reconfigured after an earlier step. */
+  async #awaitRecovery({ progress }: StepRun): Promise<void> {
+    const { clock } = this.#broker.platform
+    const deadlineMs = clock.monotonicMs() + RECOVERY_MS
+    let isDone = false
+    void this.#recovery.then(() => {
+      isDone = true
+    })
+    for (;;) {
+      await pause(clock, RECOVERY_POLL_MS)
+      if (isDone) return
+      progress("the settings of RocketMQ's brokers are being restored")
+      if (clock.monotonicMs() > deadlineMs)
+        throw new Error(
+          "RocketMQ's brokers cannot be reconfigured: see LMQ8002 in the leader's log"
+        )
     }
   }
 

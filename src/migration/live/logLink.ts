@@ -9,7 +9,9 @@ export interface LogLink {
    * Resolves to the next bytes of the log, or periodically to an empty buffer while it is idle.
    * Rejects if the connection is lost. Only one call may be pending.
    */
-  read(): Promise<Buffer>
+  read(bytesMax?: number): Promise<Buffer>
+  /** Makes the pending or next `read` resolve, even without bytes. */
+  wake(): void
   /** Reports to the master that everything before `position` is stored here. */
   report(position: number): void
   /** Highest term of DLedger in which the bytes were written; 0 for a log without terms. */

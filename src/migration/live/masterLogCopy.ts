@@ -1,18 +1,9 @@
-import { type Clock, pause } from '../../platform/index.ts'
-import { decodeStoredMessage, MessageProperty, SystemTopic } from '../../protocol/index.ts'
-import { ENTRY_HEADER_BYTES, entryBytesMax, NotLeaderError } from '../../raft/index.ts'
-import {
-  type Command,
-  type ConsumerOffset,
-  findTimers,
-  type QueueRef,
-  type Store,
-  type TimerRef
-} from '../../store/index.ts'
+import type { Clock, Logger } from '../../platform/index.ts'
+import { MessageProperty, SystemTopic } from '../../protocol/index.ts'
+import { ENTRY_HEADER_BYTES, entryBytesMax } from '../../raft/index.ts'
+import type { Command, ConsumerOffset, QueueRef, Store } from '../../store/index.ts'
 import {
   BATCH_BYTES_TARGET,
-  type Copies,
-  failureOf,
   propertyOf,
   StoredMessageView,
   TIMER_TOPIC
@@ -24,102 +15,92 @@ import { isQueued, isReviveTopic, isRocketMqStateTopic } from '../files/logScan.
 import { ledgerRecordAt, type RecordReader, recordAt } from '../files/records.ts'
 import { SourceError } from '../files/sourceLog.ts'
 import type { SharedSettings } from '../files/sourceSettings.ts'
-import { readTimer, SLOT_MS_MAX } from '../files/sourceTimer.ts'
+import { readTimer } from '../files/sourceTimer.ts'
+import type { TopicRanges } from '../queueRanges.ts'
+import type { Snapshot } from '../verify/side.ts'
+import { CopiedTimers, UNIQUE_KEY_NAME } from './copiedTimers.ts'
+import { CopyWriter } from './copyWriter.ts'
+import type { RemoteBroker } from './remoteBroker.ts'
 import { clientGroupOffsets, settingsChanges } from './settingsChanges.ts'
+import { recordCopied } from './state.ts'
+import { TopicRestarts } from './topicRestarts.ts'
 
 /** Space reserved for a property that is added to a message, bytes. */
 const PAIR_BYTES = 64
-const TIMERS_PER_COMMAND = 1_000
-/** Maximum number of commands in flight. */
-const COMMANDS_IN_FLIGHT_MAX = 1_000
-/** Pause while the store applies backpressure, ms. */
-const BUSY_MS = 20
-const FIRST_TIMER: TimerRef = { dueMs: 0, position: 0 }
-const uniqueKeyName = Buffer.from(MessageProperty.UNIQ_KEY)
-const deliveredName = Buffer.from(MessageProperty.TIMER_DEQUEUE_MS)
+const QUEUES_PER_COMMAND = 200
 
 /**
  * Copies the log of a running RocketMQ master into this leader's log, as `importStore` does for a
  * stopped one. Each entry records the progress, so that the next leader resumes there. Half
  * messages and POP records are skipped: they are fetched from the master at the end.
- *
- * Writes nothing after the leadership has ended or a write was rejected, because every member would
- * halt at a queue with a gap.
  */
 export class MasterLogCopy {
+  readonly timers: CopiedTimers
   readonly #store: Store
-  readonly #clock: Clock
-  readonly #term: number
+  readonly #logger: Logger
+  readonly #master: RemoteBroker
+  readonly #writer: CopyWriter
+  readonly #restarts: TopicRestarts
   readonly #entryBytesMax: number
-  readonly #progress: (position: number) => Command
-  readonly #settings: () => Promise<SharedSettings>
   readonly #recordAt: RecordReader
   /** Next offsets by topic and queue id, where they differ from the store's. */
   readonly #ends = new Map<string, Map<number, number>>()
   readonly #message = new StoredMessageView()
   #builder = new EntryBuilder(0, 0)
-  /** Writes that are not applied yet. */
-  #writes: Promise<unknown>[] = []
-  #isBroken = false
   /** Bytes of the log that are not copied yet, and the position of the first. */
   #rest: Buffer = Buffer.alloc(0)
   #restPosition: number
   /** Whether the master's topics were fetched since the last bytes arrived. */
   #knowsTopics = false
+  /** Queues that are known since then to ignore offsets that they already have. */
+  readonly #overlapping = new Set<string>()
   /** Next byte of the master's log to copy. */
   position: number
-  /** The log before this byte was copied earlier, and is read only for transaction outcomes. */
+  /**
+   * The log before this byte was copied earlier, and is read only for transaction outcomes and
+   * restarted topics.
+   */
   readonly #copiedTo: number
   readonly #transactions = new LoggedTransactions()
   readonly #light: LightPlacements
-  /** The master has delivered timer messages up to this time, ms since 1970. */
-  #timersReadMs = 0
-  /**
-   * Timer messages that the master has delivered since the last call of `timersRead`, and in the
-   * interval before that.
-   */
-  #delivered = new Set<string>()
-  #deliveredBefore = new Set<string>()
-  /** Store time of the last of them, ms since 1970. */
-  #deliveredMs = 0
 
   constructor(o: {
     store: Store
     clock: Clock
+    logger: Logger
+    master: RemoteBroker
     /** Term in which this node is the leader and all earlier proposals are applied. */
     term: number
     segmentBytes: number
-    /** Start position: the smaller one of `copiedTo` and the oldest open half message. */
+    /** Start position: at most `copiedTo`, `rewindPosition` and the oldest open half message. */
     position: number
     /** First byte that has not been copied before. */
     copiedTo: number
-    /** Returns the command that records the position. */
-    progress: (position: number) => Command
-    /** Fetches the master's topics, groups and offsets. */
-    settings: () => Promise<SharedSettings>
     /** Whether the log is that of a DLedger member. */
     isLedger: boolean
   }) {
     this.#store = o.store
-    this.#clock = o.clock
-    this.#term = o.term
+    this.#logger = o.logger
+    this.#master = o.master
+    this.#writer = new CopyWriter(o.store, o.clock, o.term)
+    this.#restarts = new TopicRestarts({ ...o, writer: this.#writer })
+    this.timers = new CopiedTimers(o.store, this.#writer)
     this.#entryBytesMax = entryBytesMax(o.segmentBytes)
     this.position = o.position
     this.#restPosition = o.position
     this.#copiedTo = o.copiedTo
-    this.#progress = o.progress
-    this.#settings = o.settings
     this.#light = new LightPlacements(name => o.store.tables.light.find(name)?.maxOffset ?? 0)
     this.#recordAt = o.isLedger ? ledgerRecordAt : recordAt
   }
 
   /**
    * Accepts the next bytes of the log and copies the complete messages. Rejects with SourceError if
-   * they cannot be copied, otherwise like `Store.execute`.
+   * they cannot be copied, with RewindSignal, or like `Store.execute`.
    */
   async copy(bytes: Buffer): Promise<void> {
     this.#rest = this.#rest.length === 0 ? bytes : Buffer.concat([this.#rest, bytes])
     this.#knowsTopics = false
+    this.#overlapping.clear()
     let before: number
     do {
       before = this.position
@@ -145,16 +126,16 @@ export class MasterLogCopy {
       if (written !== null) await written
     }
     const position = this.position + end
-    if (position <= this.#copiedTo) {
-      this.position = position
-      return
-    }
     const last = this.#builder.take()
-    if (last !== null) await this.#append(last, this.#progress(position))
-    else this.#execute(this.#progress(position))
-    await this.#awaitApplied()
+    if (last !== null) await this.#writer.append(last, this.#progress(position))
+    else if (position > this.#copiedTo) this.#writer.propose(this.#progress(position))
+    await this.#writer.execute(position >= this.#copiedTo ? this.#restarts.complete() : [])
     this.#light.stored()
     this.position = position
+  }
+
+  #progress(position: number): Command {
+    return recordCopied(Math.max(position, this.#copiedTo))
   }
 
   #recordsIn(bytes: Buffer): { starts: number[]; end: number } {
@@ -179,15 +160,18 @@ export class MasterLogCopy {
     shared?: SharedSettings,
     popped: readonly ConsumerOffset[] = []
   ): Promise<void> {
-    const settings = shared ?? (await this.#settings())
+    const settings = shared ?? (await this.#master.shared())
     const offsets = clientGroupOffsets(settings.offsets, popped)
     this.#transactions.evict(firstOpenHalf(settings))
-    for (const command of settingsChanges(this.#store, { ...settings, offsets })) {
-      this.#execute(command)
-      if (command.type === 'deleteTopic') this.#ends.delete(command.topic)
-      if (this.#writes.length >= COMMANDS_IN_FLIGHT_MAX) await this.#awaitApplied()
-    }
-    await this.#awaitApplied()
+    await this.#writer.execute(settingsChanges(this.#store, { ...settings, offsets }))
+    await this.#writer.execute(this.#restarts.retain(settings.topics))
+    // The store has them all by now, and some topics may be deleted.
+    this.#ends.clear()
+  }
+
+  /** Returns the number of transactions that are open according to the master's log. */
+  openTransactions(settings: SharedSettings): number {
+    return this.#transactions.open(firstOpenHalf(settings)).size
   }
 
   /** Returns the half messages that are neither committed nor rolled back. */
@@ -208,26 +192,57 @@ export class MasterLogCopy {
       this.#message.read(half, 0, half.length)
       entry.add(this.#message, queueOffset++, NO_PAIR)
     }
-    if (halves.length > 0) await this.#append(entry, command)
-    else this.#execute(command)
-    await this.#awaitApplied()
+    if (halves.length > 0) await this.#writer.append(entry, command)
+    else this.#writer.propose(command)
+    await this.#writer.applied()
   }
 
   /**
-   * Aligns the ends of queues with the master's. Some queues have no message left in its log, and
-   * others belong to a topic that was deleted and recreated.
+   * Copies the master's settings, and aligns the queues with its own where its log does not show
+   * how: a queue may have no message left in it, or belong to a recreated topic and have received
+   * none since. At the `snapshot`, the master must have dispatched everything that is copied.
+   * `isFinal`: it accepts no more messages. Rejects with RewindSignal if a topic must be copied
+   * again.
    */
-  async alignQueueEnds(ends: readonly (QueueRef & { offset: number })[]): Promise<void> {
+  async align(snapshot: Snapshot, isFinal: boolean): Promise<void> {
+    const { queues, tables } = this.#store
+    await this.copySettings(snapshot)
+    const empty: (QueueRef & { offset: number })[] = []
+    let rewind: unknown = null
+    for (const [topic, ofTopic] of snapshot.ranges) {
+      if (!tables.topics.has(topic)) continue
+      if (await this.#differs(topic, ofTopic)) {
+        // One rewind serves all topics.
+        await this.#restart(topic, this.position, null).catch((error: unknown) => {
+          rewind ??= error
+        })
+        if (this.#restarts.isRepeated(topic, this.position)) continue
+      }
+      for (const [queueId, { first, end }] of ofTopic)
+        if (end > 0 && queues.maxOffset(topic, queueId) === 0 && (first >= end || isFinal))
+          empty.push({ topic, queueId, offset: end })
+    }
+    if (rewind !== null) throw rewind
+    for (let at = 0; at < empty.length; at += QUEUES_PER_COMMAND) {
+      const some = empty.slice(at, at + QUEUES_PER_COMMAND)
+      await this.#writer.execute([{ type: 'beginQueues', queues: some }])
+    }
+    // A restart removes a topic's consumer offsets.
+    await this.copySettings(snapshot)
+  }
+
+  /** Whether a queue has messages that the master's lacks, or lacks some before `position`. */
+  async #differs(topic: string, ranges: TopicRanges): Promise<boolean> {
     const { queues } = this.#store
-    const old = ends.filter(
-      ({ topic, queueId, offset }) => offset < queues.maxOffset(topic, queueId)
-    )
-    for (const topic of new Set(old.map(queue => queue.topic))) await this.#recreateTopic(topic)
-    const empty = ends.filter(
-      ({ topic, queueId, offset }) => offset > queues.maxOffset(topic, queueId)
-    )
-    if (empty.length > 0) this.#execute({ type: 'beginQueues', queues: empty })
-    await this.#awaitApplied()
+    for (const [queueId, { first, end }] of ranges) {
+      const ownEnd = queues.maxOffset(topic, queueId)
+      if (end < ownEnd) return true
+      // A new DLedger leader may not know a topic at first, which then counted as deleted.
+      const beginsLate = first < end && (ownEnd === 0 || first < queues.minOffset(topic, queueId))
+      if (beginsLate && (await this.#restarts.hasEarlier(topic, queueId, this.position)))
+        return true
+    }
+    return false
   }
 
   /** Processes the current message. Returns null if there are no writes to await. */
@@ -235,19 +250,23 @@ export class MasterLogCopy {
     const { queueId, queueOffset, physicalOffset, sysFlag } = this.#message
     this.#message.scanProperties()
     this.#transactions.see(topic, this.#message, physicalOffset)
-    if (physicalOffset < this.#copiedTo) return null
+    const isRepeated = physicalOffset < this.#copiedTo
+    if (isRepeated && !this.#restarts.isRepeated(topic, physicalOffset)) return null
     if (topic === TIMER_TOPIC) return this.#takeTimer()
     if (isRocketMqStateTopic(topic) || !isQueued(topic, sysFlag)) return null
-    if (this.#timersReadMs > 0) this.#recordDelivery(topic)
-    if (queueOffset === this.#next(topic, queueId) && this.#store.tables.topics.has(topic))
+    this.timers.see(topic, this.#message)
+    if (this.#restarts.isObsolete(topic, queueId, physicalOffset)) return null
+    const next = this.#next(topic, queueId)
+    if (queueOffset === next && this.#store.tables.topics.has(topic))
       return this.#addOrdinary(topic)
-    return this.#takeFirst(topic)
+    // An earlier leader has already copied it again.
+    return isRepeated && queueOffset < next ? null : this.#takeUnexpected(topic)
   }
 
-  /** Processes the first message of a topic or queue that the store does not know yet. */
-  async #takeFirst(topic: string): Promise<void> {
+  /** Processes a message that does not continue a queue of the store. */
+  async #takeUnexpected(topic: string): Promise<void> {
     const { tables } = this.#store
-    const { queueId, queueOffset } = this.#message
+    const { queueId, queueOffset, physicalOffset } = this.#message
     if (!tables.topics.has(topic) && !this.#knowsTopics) {
       this.#knowsTopics = true
       await this.#flush()
@@ -255,16 +274,22 @@ export class MasterLogCopy {
     }
     // The topic was deleted later.
     if (!tables.topics.has(topic)) return
-    if (queueOffset < this.#next(topic, queueId)) {
-      // The topic was deleted and recreated.
+    const before = this.#next(topic, queueId)
+    if (queueOffset < before) {
+      if (await this.#overlaps(topic)) return
       await this.#flush()
-      await this.#recreateTopic(topic)
+      await this.#restart(topic, physicalOffset, queueId)
+    } else if (queueOffset > before && before > 0) {
+      await this.#flush()
+      if (await this.#restarts.hasEarlier(topic, queueId, physicalOffset))
+        await this.#restart(topic, physicalOffset, null)
     }
+    if (this.#restarts.isObsolete(topic, queueId, physicalOffset)) return
     const next = this.#next(topic, queueId)
     if (next === 0 && queueOffset > 0) {
       await this.#flush()
-      this.#execute({ type: 'beginQueues', queues: [{ topic, queueId, offset: queueOffset }] })
-      await this.#awaitApplied()
+      const queues = [{ topic, queueId, offset: queueOffset }]
+      await this.#writer.execute([{ type: 'beginQueues', queues }])
     } else if (queueOffset !== next)
       throw new SourceError(
         `${topic}, queue ${queueId}: the master's log has no messages ${next} to ${queueOffset - 1}`
@@ -272,14 +297,27 @@ export class MasterLogCopy {
     await this.#addOrdinary(topic)
   }
 
-  /** Empties all queues of a topic. Their offsets are the master's, so no epoch begins. */
-  async #recreateTopic(topic: string): Promise<void> {
-    const settings = this.#store.tables.topics.get(topic)
-    if (settings === undefined) return
-    this.#execute({ type: 'deleteTopic', topic, endOffset: null })
-    this.#execute({ type: 'putTopic', topic: settings })
-    await this.#awaitApplied()
+  /**
+   * Whether the master's queue has an earlier message at the offset of the current one. A DLedger
+   * follower keeps the queues of a deleted topic, and serves them once it is elected.
+   */
+  async #overlaps(topic: string): Promise<boolean> {
+    const { queueId, queueOffset, physicalOffset } = this.#message
+    const name = `${topic}/${queueId}`
+    if (this.#overlapping.has(name)) return true
+    const first = await this.#master.queueStart(topic, queueId)
+    if (first === null || first >= physicalOffset) return false
+    this.#overlapping.add(name)
+    this.#logger.warn(
+      'LMQ8005: The RocketMQ master serves messages of a deleted topic instead of newer ones; the copy does the same',
+      { topic, queueId, queueOffset }
+    )
+    return true
+  }
+
+  async #restart(topic: string, position: number, queueId: number | null): Promise<void> {
     this.#ends.delete(topic)
+    await this.#restarts.restart(topic, position, queueId)
   }
 
   #next(topic: string, queueId: number): number {
@@ -288,7 +326,8 @@ export class MasterLogCopy {
 
   /** Adds the message to the ends of its queues. */
   #addOrdinary(topic: string): Promise<void> | null {
-    const placement = this.#light.assign(topic, this.#message)
+    const isRepeated = this.#message.physicalOffset < this.#copiedTo
+    const placement = this.#light.assign(topic, this.#message, isRepeated)
     if (placement === null) return this.#add(topic, NO_PAIR)
     if (this.#store.tables.light.isOn && placement.renewed.length === 0)
       return this.#add(topic, placement.pair)
@@ -299,8 +338,7 @@ export class MasterLogCopy {
     await this.#flush()
     await this.#store.featureLevel.require('lightQueues')
     const drops = renewed.map(name => ({ name, maxOffset: null }))
-    if (drops.length > 0) this.#execute({ type: 'lightDrop', drops })
-    await this.#awaitApplied()
+    if (drops.length > 0) await this.#writer.execute([{ type: 'lightDrop', drops }])
     await this.#add(topic, pair)
   }
 
@@ -315,153 +353,26 @@ export class MasterLogCopy {
     }
     ends.set(queueId, next + 1)
     const full = this.#builder.add(this.#message, next, pair)
-    return full === null ? null : this.#append(full, this.#progress(physicalOffset))
+    return full === null ? null : this.#writer.append(full, this.#progress(physicalOffset))
   }
 
   async #takeTimer(): Promise<void> {
     const message = this.#message
     const { topic, recalls, isRolled, slotMs, dueMs } = readTimer(message)
-    if (isReviveTopic(topic) || slotMs < this.#timersReadMs) return
-    if (recalls !== '') await this.#endTimer(topic, recalls.slice(recalls.lastIndexOf('+') + 1))
+    if (isReviveTopic(topic) || slotMs < this.timers.readMs) return
+    if (recalls !== '' || isRolled) await this.#flush()
+    if (recalls !== '') await this.timers.end(topic, recalls.slice(recalls.lastIndexOf('+') + 1))
     else {
-      if (isRolled) await this.#endTimer(topic, propertyOf(message, uniqueKeyName) ?? '')
+      if (isRolled) await this.timers.end(topic, propertyOf(message, UNIQUE_KEY_NAME) ?? '')
       await this.#add(TIMER_TOPIC, propertyPair(MessageProperty.TIMER_DELIVER_MS, String(dueMs)))
     }
-  }
-
-  /** Marks a timer message that is already in the log as done. */
-  async #endTimer(topic: string, key: string): Promise<void> {
-    await this.#flush()
-    const { lookups } = this.#store
-    const found = await findTimers(lookups, topic, key)
-    if (found === null) throw new Error(`a timer message of ${topic} cannot be read now`)
-    const timers: TimerRef[] = []
-    for (const timer of found) {
-      const [waiting] = await lookups.timers(timer, timer.dueMs, 1)
-      if (waiting?.position === timer.position) timers.push(timer)
-    }
-    if (timers.length > 0) this.#execute({ type: 'timersDone', timers })
-    await this.#awaitApplied()
-  }
-
-  /** Records that the master has delivered a timer message, if the current message is one. */
-  #recordDelivery(topic: string): void {
-    const message = this.#message
-    if (propertyOf(message, deliveredName) === null) return
-    this.#delivered.add(timerName(topic, propertyOf(message, uniqueKeyName)))
-    this.#deliveredMs = message.storeTimestamp
-  }
-
-  /**
-   * Marks the timers that the master has delivered as done. `untilMs` is its `lastReadTimeMs`,
-   * which may be a few seconds old.
-   */
-  async timersRead(untilMs: number): Promise<void> {
-    this.#timersReadMs = untilMs
-    this.#deliveredBefore = this.#delivered
-    this.#delivered = new Set()
-    for (;;) {
-      const timers = await this.#store.lookups.timers(FIRST_TIMER, untilMs, TIMERS_PER_COMMAND)
-      if (timers.length === 0) return
-      this.#execute({ type: 'timersDone', timers })
-      await this.#awaitApplied()
-    }
-  }
-
-  /**
-   * Marks the timers as done that, according to its log, the master has delivered since
-   * `timersRead`.
-   */
-  async endDelivered(): Promise<void> {
-    const { lookups } = this.#store
-    const untilMs = this.#deliveredMs + SLOT_MS_MAX
-    const done: TimerRef[] = []
-    for (let from = FIRST_TIMER; ; ) {
-      const timers = await lookups.timers(from, untilMs, TIMERS_PER_COMMAND)
-      for (const timer of timers) {
-        const bytes = await lookups.messageAt(timer.position)
-        if (bytes === null) throw new Error('a timer message cannot be read now')
-        const { properties } = decodeStoredMessage(bytes)
-        const topic = properties.get(MessageProperty.REAL_TOPIC) ?? ''
-        const name = timerName(topic, properties.get(MessageProperty.UNIQ_KEY) ?? null)
-        if (this.#delivered.has(name) || this.#deliveredBefore.has(name)) done.push(timer)
-      }
-      const last = timers.at(-1)
-      if (last === undefined) break
-      from = { dueMs: last.dueMs, position: last.position + 1 }
-    }
-    if (done.length > 0) this.#execute({ type: 'timersDone', timers: done })
-    await this.#awaitApplied()
   }
 
   /** Resolves when the messages before the current one are applied. */
   async #flush(): Promise<void> {
     const gathered = this.#builder.take()
     if (gathered !== null)
-      await this.#append(gathered, this.#progress(this.#message.physicalOffset))
-    await this.#awaitApplied()
+      await this.#writer.append(gathered, this.#progress(this.#message.physicalOffset))
+    await this.#writer.applied()
   }
-
-  async #append(copies: Copies, command: Command): Promise<void> {
-    for (;;) {
-      this.#assertLeader()
-      const rejection = this.#offer(copies, command)
-      if (rejection === null) return
-      if (rejection !== 'busy') {
-        this.#isBroken = true
-        throw rejection === 'diskFull'
-          ? new Error('the disk is full')
-          : failureOf(rejection, this.#store.raft.leaderId)
-      }
-      await this.#awaitApplied()
-      await pause(this.#clock, BUSY_MS)
-    }
-  }
-
-  #offer(copies: Copies, command: Command): ReturnType<Store['appendCopies']> {
-    let rejection: ReturnType<Store['appendCopies']> = null
-    const written = new Promise<void>((resolve, reject) => {
-      const failed = (reason: string): void => reject(failureOf(reason, this.#store.raft.leaderId))
-      const waiter = {
-        queueOffset: 0,
-        physicalOffset: 0,
-        storeTimestamp: 0,
-        stored: resolve,
-        failed
-      }
-      rejection = this.#store.appendCopies(copies, command, waiter)
-    })
-    if (rejection === null) this.#trackWrite(written)
-    return rejection
-  }
-
-  /** Proposes a command. Call `#awaitApplied` before messages that depend on it. */
-  #execute(command: Command): void {
-    this.#assertLeader()
-    this.#trackWrite(this.#store.execute(command))
-  }
-
-  #trackWrite(written: Promise<unknown>): void {
-    // Reported by `#awaitApplied`, which may run later.
-    written.catch(() => {
-      this.#isBroken = true
-    })
-    this.#writes.push(written)
-  }
-
-  #assertLeader(): void {
-    const { leaderId, term } = this.#store.raft
-    if (this.#isBroken || term !== this.#term) throw new NotLeaderError(leaderId)
-  }
-
-  /** Resolves when everything written is applied. */
-  async #awaitApplied(): Promise<void> {
-    const writes = this.#writes
-    this.#writes = []
-    await Promise.all(writes)
-  }
-}
-
-function timerName(topic: string, uniqueKey: string | null): string {
-  return `${topic}\0${uniqueKey}`
 }

@@ -1,7 +1,7 @@
 import type { ClusterContext } from '../../broker/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import { LedgerMember, peersOf } from './ledgerMember.ts'
-import { RemoteBroker } from './remoteBroker.ts'
+import { BrokerRejection, RemoteBroker } from './remoteBroker.ts'
 import { changedSettings } from './state.ts'
 
 type Dependencies = Pick<ClusterContext, 'config' | 'store' | 'client'>
@@ -31,11 +31,15 @@ export class Masters {
    * Finds the broker that accepts writes. Rejects if there is none, or if it cannot be replicated.
    */
   async find(): Promise<Master> {
-    const [only] = this.brokers
-    const master = this.brokers.length === 1 ? await this.#inspect(only!) : await this.#leader()
+    const master = await this.locate()
     checkMaster(master, this.#context, this.brokers.length)
     this.current = master.broker
     return master
+  }
+
+  /** Returns the only broker, or the DLedger group's leader, whatever its settings. */
+  locate(): Promise<Master> {
+    return this.brokers.length === 1 ? this.#inspect(this.brokers[0]!) : this.#leader()
   }
 
   /** Returns the broker at an address, even if rocketmqMaster no longer lists it. */
@@ -64,19 +68,29 @@ export class Masters {
   async #leader(): Promise<Master> {
     const results = await Promise.allSettled(this.brokers.map(broker => this.#inspect(broker)))
     const found = results.flatMap(result => (result.status === 'fulfilled' ? [result.value] : []))
+    const portProblems: string[] = []
     for (const master of found) {
       if (master.member === null)
         throw new Error(
           `${master.broker.address} is not in a DLedger group: rocketmqMaster must list one master, or the members of one such group`
         )
-      const leaderId = await master.member.leaderId().catch(() => null)
+      const { address } = master.member
+      const leaderId = await master.member.leaderId().catch((error: unknown) => {
+        portProblems.push(`${address} of dLegerPeers does not respond (${reasonOf(error)})`)
+      })
       if (leaderId === master.member.id) return master
     }
-    const reasons = results.flatMap((result, at) =>
-      result.status === 'rejected' ? `${this.brokers[at]!.address}: ${reasonOf(result.reason)}` : []
-    )
-    const summary = found.length > 0 ? 'has no leader' : 'cannot be read'
-    throw new Error([`the DLedger group ${summary}`, ...reasons].join('; '))
+    const problems = results.flatMap((result, at) => {
+      if (result.status === 'fulfilled') return []
+      const isRejected = result.reason instanceof BrokerRejection
+      const reason = reasonOf(result.reason)
+      return isRejected ? reason : `${this.brokers[at]!.address} does not respond (${reason})`
+    })
+    const summary =
+      found.length > 0
+        ? 'the DLedger group has no leader'
+        : 'no member of the DLedger group can be read'
+    throw new Error([summary, ...problems, ...portProblems].join('; '))
   }
 }
 

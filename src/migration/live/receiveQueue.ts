@@ -1,13 +1,19 @@
 /** Unread bytes above which the sender is backpressured. */
 const WAITING_BYTES_MAX = 16 * 1024 * 1024
 
+interface Reader {
+  readonly bytesMax: number
+  resolve(bytes: Buffer): void
+  reject(error: Error): void
+}
+
 /** Buffers received parts of a log until they are copied. */
 export class ReceiveQueue {
   #chunks: Buffer[] = []
   #waitingBytes = 0
   #hasUpdates = false
   #failure: Error | null = null
-  #reader: { resolve(bytes: Buffer): void; reject(error: Error): void } | null = null
+  #reader: Reader | null = null
 
   /** Whether no more should be sent before the next `read`. */
   get isFull(): boolean {
@@ -31,12 +37,13 @@ export class ReceiveQueue {
   }
 
   /**
-   * Resolves to everything that has arrived. Rejects if the connection is lost. One call at a time.
+   * Resolves to what has arrived, up to `bytesMax`. Rejects if the connection is lost. One call at
+   * a time.
    */
-  read(): Promise<Buffer> {
+  read(bytesMax = Number.POSITIVE_INFINITY): Promise<Buffer> {
     if (this.#failure !== null) return Promise.reject(this.#failure)
     return new Promise((resolve, reject) => {
-      this.#reader = { resolve, reject }
+      this.#reader = { bytesMax, resolve, reject }
       this.#resolve()
     })
   }
@@ -50,11 +57,19 @@ export class ReceiveQueue {
   #resolve(): void {
     const reader = this.#reader
     if (reader === null || !this.#hasUpdates) return
-    const chunks = this.#chunks
+    const bytes = Buffer.allocUnsafe(Math.min(reader.bytesMax, this.#waitingBytes))
+    let count = 0
+    for (let at = 0; at < bytes.length; ) {
+      const chunk = this.#chunks[count]!
+      const copied = chunk.copy(bytes, at)
+      at += copied
+      if (copied === chunk.length) count += 1
+      else this.#chunks[count] = chunk.subarray(copied)
+    }
+    this.#chunks.splice(0, count)
     this.#reader = null
-    this.#chunks = []
-    this.#waitingBytes = 0
-    this.#hasUpdates = false
-    reader.resolve(Buffer.concat(chunks))
+    this.#waitingBytes -= bytes.length
+    this.#hasUpdates = this.#waitingBytes > 0
+    reader.resolve(bytes)
   }
 }

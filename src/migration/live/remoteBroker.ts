@@ -1,3 +1,4 @@
+import { type Clock, pause } from '../../platform/index.ts'
 import {
   COPYING_GROUP,
   type Credentials,
@@ -6,6 +7,8 @@ import {
   getInt64,
   KVTable,
   parseHostText,
+  QueryConsumeQueueResponseBody,
+  type RemotingCommand,
   RequestCode,
   ResponseCode,
   readConfigText,
@@ -14,15 +17,46 @@ import {
   TopicStatsTable
 } from '../../protocol/index.ts'
 import type { RemotingClient } from '../../remoting/index.ts'
-import type { QueueRef } from '../../store/index.ts'
+import type { TopicSettings } from '../../store/index.ts'
 import type { SettingsFiles } from '../files/sourceFiles.ts'
 import { parseSettings, type SharedSettings } from '../files/sourceSettings.ts'
+import { type QueueRange, queueCount, type TopicRanges } from '../queueRanges.ts'
 
 const TIMEOUT_MS = 10_000
+const DISPATCH_POLL_MS = 20
 /** PullSysFlag: the request has a subscription. */
 const WITH_SUBSCRIPTION = 4
 const MESSAGES_PER_PULL = 32
 const NO_SETTINGS = Buffer.from('{}')
+/** Makes RocketMQ 5 address the physical queues of a static topic. */
+const PHYSICAL = { lo: 'false' }
+/** Responses to a pull that has found nothing at its offset. */
+const EMPTY_PULLS: readonly number[] = [
+  ResponseCode.PULL_NOT_FOUND,
+  ResponseCode.PULL_RETRY_IMMEDIATELY,
+  ResponseCode.PULL_OFFSET_MOVED,
+  ResponseCode.TOPIC_NOT_EXIST
+]
+/** Remarks with which 4.x (code 1) and 5.x reject an account. */
+const ACCOUNT_PROBLEM = /AclException|accessKey|authentica|authoriz|signature|credential/i
+
+type Fields = Readonly<Record<string, string | number | boolean>>
+
+/** A broker has responded with an error. */
+export class BrokerRejection extends Error {
+  override readonly name = 'BrokerRejection'
+  readonly code: number
+
+  constructor(address: string, requestCode: number, { code, remark }: RemotingCommand) {
+    // RocketMQ appends a Java stack frame.
+    const reason = (remark ?? '').replace(/, org\.apache\..*/s, '')
+    const remedy = ACCOUNT_PROBLEM.test(reason)
+      ? '. Use one of its admin accounts, which a broker takes from innerClientAuthenticationCredentials'
+      : ''
+    super(`${address} rejected request ${requestCode} with code ${code}: ${reason}${remedy}`)
+    this.code = code
+  }
+}
 
 /** Client for the requests that slaves and tools send to a RocketMQ broker. */
 export class RemoteBroker {
@@ -50,7 +84,7 @@ export class RemoteBroker {
   /** Changes settings, in its configuration file too: UPDATE_BROKER_CONFIG (25). */
   async configure(settings: Readonly<Record<string, string>>): Promise<void> {
     const body = Buffer.from(configText(Object.entries(settings)))
-    await this.#request(RequestCode.UPDATE_BROKER_CONFIG, {}, body)
+    await this.request(RequestCode.UPDATE_BROKER_CONFIG, {}, body)
   }
 
   /** Returns the range of its log, and the number of bytes not yet dispatched to the queues. */
@@ -61,6 +95,27 @@ export class RemoteBroker {
       end: Number(table.get('commitLogMaxOffset')),
       notQueued: Number(table.get('dispatchBehindBytes') ?? 0)
     }
+  }
+
+  /**
+   * Resolves when the messages before a log position are in their queues, to the position up to
+   * which they are. Until then, a queue could be mistaken for that of a recreated topic.
+   */
+  async awaitDispatched(position: number, clock: Clock): Promise<number> {
+    const deadlineMs = clock.monotonicMs() + TIMEOUT_MS
+    for (;;) {
+      const { end, notQueued } = await this.log()
+      if (end - notQueued >= position) return end - notQueued
+      if (clock.monotonicMs() > deadlineMs)
+        throw new Error(`the master still has ${notQueued} bytes to dispatch to its queues`)
+      await pause(clock, DISPATCH_POLL_MS)
+    }
+  }
+
+  /** Returns the time at which it started, as it reports it. */
+  async bootTime(): Promise<string> {
+    const { table } = KVTable.decode(await this.#body(RequestCode.GET_BROKER_RUNTIME_INFO))
+    return table.get('bootTimestamp') ?? ''
   }
 
   /** Returns what its slaves copy besides the log (`SlaveSynchronize`). */
@@ -83,25 +138,62 @@ export class RemoteBroker {
   /** Resolves to no modes if the broker does not have them: it is older than 5.0. */
   async #modes(): Promise<Buffer> {
     if (!this.#hasModes) return NO_SETTINGS
-    const { code, body } = await this.#call(RequestCode.GET_ALL_MESSAGE_REQUEST_MODE, {})
+    const { code, body } = await this.call(RequestCode.GET_ALL_MESSAGE_REQUEST_MODE, {})
     this.#hasModes = code !== ResponseCode.REQUEST_CODE_NOT_SUPPORTED
     return code === ResponseCode.SUCCESS && body !== null ? body : NO_SETTINGS
   }
 
-  /** Returns the ends of a topic's queues. */
-  async queueEnds(topic: string): Promise<(QueueRef & { offset: number })[]> {
-    const body = await this.#body(RequestCode.GET_TOPIC_STATS_INFO, { topic })
-    return [...TopicStatsTable.decode(body).offsetTable].map(([{ queueId }, { maxOffset }]) => ({
-      topic,
-      queueId,
-      offset: maxOffset
-    }))
+  /**
+   * Returns the ranges of a topic's queues, and of the queues `more` that it may once have had.
+   * Omits those that the broker does not report.
+   */
+  async ranges(settings: TopicSettings, more: Iterable<number> = []): Promise<TopicRanges> {
+    const topic = settings.topicName
+    const ranges = new Map<number, QueueRange>()
+    const code = RequestCode.GET_TOPIC_STATS_INFO
+    const stats = await this.call(code, { topic, ...PHYSICAL })
+    if (stats.code === ResponseCode.TOPIC_NOT_EXIST) return ranges
+    if (stats.code !== ResponseCode.SUCCESS) throw new BrokerRejection(this.address, code, stats)
+    for (const [{ queueId }, queue] of TopicStatsTable.decode(stats.body).offsetTable)
+      ranges.set(queueId, { first: queue.minOffset, end: queue.maxOffset })
+    // The statistics of 4.x omit the queues that can only be read.
+    for (const queueId of new Set([...Array(queueCount(settings)).keys(), ...more])) {
+      const range = ranges.get(queueId) ?? (await this.range(topic, queueId))
+      if (range !== null) ranges.set(queueId, range)
+    }
+    return ranges
+  }
+
+  /** Returns the range of one queue; null if the broker does not report it. */
+  async range(topic: string, queueId: number): Promise<QueueRange | null> {
+    const [first, end] = await Promise.all(
+      [RequestCode.GET_MIN_OFFSET, RequestCode.GET_MAX_OFFSET].map(async code => {
+        const offset = (await this.call(code, { topic, queueId, ...PHYSICAL })).extFields?.[
+          'offset'
+        ]
+        return offset === undefined ? undefined : Math.max(0, Number(offset))
+      })
+    )
+    return first === undefined || end === undefined ? null : { first, end }
+  }
+
+  /**
+   * Returns the log position of a queue's first message; null if it has none. Unlike a pull, this
+   * needs no read permission on the topic.
+   */
+  async queueStart(topic: string, queueId: number): Promise<number | null> {
+    const range = await this.range(topic, queueId)
+    if (range === null || range.first >= range.end) return null
+    const fields = { topic, queueId, index: range.first, count: 1 }
+    const { code, body } = await this.call(RequestCode.QUERY_CONSUME_QUEUE, fields)
+    if (code !== ResponseCode.SUCCESS || body === null) return null
+    return QueryConsumeQueueResponseBody.decode(body).queueData?.[0]?.physicOffset ?? null
   }
 
   /** Returns the ids of a group's connected consumers. One with two connections is listed twice. */
   async members(consumerGroup: string): Promise<readonly string[]> {
     const code = RequestCode.GET_CONSUMER_LIST_BY_GROUP
-    const response = await this.#call(code, { consumerGroup })
+    const response = await this.call(code, { consumerGroup })
     // RocketMQ reports an empty list as an error.
     if (response.code !== ResponseCode.SUCCESS) return []
     return GetConsumerListByGroupResponseBody.decode(response.body).consumerIdList
@@ -114,49 +206,64 @@ export class RemoteBroker {
 
   /** Returns the messages of a queue from an offset on. */
   async *messages(topic: string, queueId: number, offset: number): AsyncGenerator<Buffer> {
-    for (let next = offset; ; ) {
-      const fields = {
-        consumerGroup: COPYING_GROUP,
-        topic,
-        queueId,
-        queueOffset: next,
-        maxMsgNums: MESSAGES_PER_PULL,
-        sysFlag: WITH_SUBSCRIPTION,
-        commitOffset: 0,
-        suspendTimeoutMillis: 0,
-        subscription: '*',
-        subVersion: 0,
-        expressionType: 'TAG'
-      }
-      const { code, body, extFields } = await this.#call(RequestCode.PULL_MESSAGE, fields)
-      if (code === ResponseCode.SUCCESS && body !== null) yield body
-      const following = Number(extFields?.['nextBeginOffset'] ?? next)
-      if (following <= next) return
-      next = following
+    for (let from = offset; ; ) {
+      const { bytes, next } = await this.pull(topic, queueId, from, MESSAGES_PER_PULL)
+      if (bytes.length > 0) yield bytes
+      if (next <= from) return
+      from = next
     }
   }
 
-  async #body(code: number, fields: Readonly<Record<string, string>> = {}): Promise<Buffer> {
-    return (await this.#request(code, fields)) ?? Buffer.alloc(0)
+  /**
+   * Returns up to `count` stored messages, and the offset at which to continue. Rejects with
+   * BrokerRejection if the queue may not be read.
+   */
+  async pull(
+    topic: string,
+    queueId: number,
+    offset: number,
+    count: number
+  ): Promise<{ bytes: Buffer; next: number }> {
+    const response = await this.call(RequestCode.PULL_MESSAGE, {
+      consumerGroup: COPYING_GROUP,
+      topic,
+      queueId,
+      queueOffset: offset,
+      maxMsgNums: count,
+      sysFlag: WITH_SUBSCRIPTION,
+      commitOffset: 0,
+      suspendTimeoutMillis: 0,
+      subscription: '*',
+      subVersion: 0,
+      expressionType: 'TAG',
+      ...PHYSICAL
+    })
+    const { code, body, extFields } = response
+    if (code !== ResponseCode.SUCCESS && !EMPTY_PULLS.includes(code))
+      throw new BrokerRejection(this.address, RequestCode.PULL_MESSAGE, response)
+    return {
+      bytes: (code === ResponseCode.SUCCESS ? body : null) ?? Buffer.alloc(0),
+      next: Number(extFields?.['nextBeginOffset'] ?? offset)
+    }
   }
 
-  async #request(
+  async #body(code: number): Promise<Buffer> {
+    return (await this.request(code)) ?? Buffer.alloc(0)
+  }
+
+  /** Resolves to the response's body. Rejects with BrokerRejection unless it is a SUCCESS. */
+  async request(
     code: number,
-    fields: Readonly<Record<string, string | number>> = {},
+    fields: Fields = {},
     body: Buffer | null = null
   ): Promise<Buffer | null> {
-    const response = await this.#call(code, fields, body)
+    const response = await this.call(code, fields, body)
     if (response.code === ResponseCode.SUCCESS) return response.body
-    throw new Error(
-      `${this.address} responded to request ${code} with code ${response.code}: ${response.remark ?? ''}`
-    )
+    throw new BrokerRejection(this.address, code, response)
   }
 
-  #call(
-    code: number,
-    fields: Readonly<Record<string, string | number>>,
-    body: Buffer | null = null
-  ): ReturnType<RemotingClient['invoke']> {
+  /** Resolves to the response, whatever its code. */
+  call(code: number, fields: Fields, body: Buffer | null = null): Promise<RemotingCommand> {
     const texts = Object.entries(fields).map(([name, value]) => [name, String(value)])
     const command = request(code, Object.fromEntries(texts), body)
     if (this.#credentials !== null) signRequest(command, this.#credentials)

@@ -1,8 +1,13 @@
 import { MigrationValue } from '../../broker/index.ts'
+import type { RollbackReport, VerifyReport } from '../../protocol/index.ts'
 import { type Command, jsonValues, type Store, ValueMap } from '../../store/index.ts'
 
-const { NAMESPACE, NUMBERS, POSITION, ADDRESSES, TAKEN } = MigrationValue
+const { NAMESPACE, NUMBERS, POSITION, ADDRESSES, TAKEN, ROLLBACK } = MigrationValue
 const SETTINGS = new ValueMap(NAMESPACE, jsonValues<ChangedSettings>())
+const CUTOVERS = new ValueMap(NAMESPACE, jsonValues<CutoverRecord>())
+const ROLLBACKS = new ValueMap(NAMESPACE, jsonValues<RollbackState>())
+const CUTOVER = 'cutover'
+const RATE_LIMIT = 'rateLimit'
 const TERM = 'term'
 const ANNOUNCED = 'announced'
 
@@ -65,4 +70,50 @@ export function changedSettings({ tables }: Store): ChangedSettings | null {
 
 export function recordChanged(changed: ChangedSettings | null): Command {
   return SETTINGS.put(ANNOUNCED, changed)
+}
+
+/** Returns the operator's limit of the copy, MiB per second; null if none was set. */
+export function rateLimitOf({ tables }: Store): number | null {
+  return NUMBERS.get(tables, RATE_LIMIT) ?? null
+}
+
+export function recordRateLimit(rateLimit: number): Command {
+  return NUMBERS.put(RATE_LIMIT, rateLimit)
+}
+
+/** What a rollback needs to know about the cutover. */
+export interface CutoverRecord {
+  readonly original: ChangedSettings
+  /** The ends of this group's log and of the master's. */
+  readonly position: number
+  readonly masterPosition: number
+  /** See `RemoteBroker.bootTime`. */
+  readonly bootTime: string
+  readonly verification: VerifyReport
+}
+
+/** Returns null before the cutover, and if version 0.2.0 has made it. */
+export function cutoverOf(store: Store): CutoverRecord | null {
+  return isCutOver(store) ? (CUTOVERS.get(store.tables, CUTOVER) ?? null) : null
+}
+
+export function recordCutoverDetails(record: CutoverRecord): Command {
+  return CUTOVERS.put(CUTOVER, record)
+}
+
+/**
+ * `sending`: RocketMQ gets the data; a new leader aborts this. `switching`: it has everything, and
+ * gets its name back; a new leader completes this.
+ */
+export type RollbackState =
+  | { readonly stage: 'sending' }
+  | { readonly stage: 'switching' | 'done'; readonly report: RollbackReport }
+
+/** Returns null if no rollback has begun. */
+export function rollbackOf({ tables }: Store): RollbackState | null {
+  return ROLLBACKS.get(tables, ROLLBACK) ?? null
+}
+
+export function recordRollback(state: RollbackState | null): Command {
+  return ROLLBACKS.put(ROLLBACK, state)
 }

@@ -1,19 +1,26 @@
 import type { ClusterContext, LeaderTerm } from '../../broker/index.ts'
 import { pause, reasonOf } from '../../platform/index.ts'
-import { parseHostText, REPLACED_SUFFIX } from '../../protocol/index.ts'
+import { parseHostText, REPLACED_SUFFIX, type VerifyDepth } from '../../protocol/index.ts'
 import { NotLeaderError } from '../../raft/index.ts'
+import { compareState } from '../verify/compareState.ts'
+import type { Findings } from '../verify/findings.ts'
+import { remoteSnapshot, storeSnapshot } from '../verify/side.ts'
+import { verifyCopy } from '../verify/verifyCopy.ts'
 import { type Follower, hasTimers } from './follower.ts'
 import type { MasterRelay } from './masterRelay.ts'
 import type { Masters } from './masters.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
 import { rename } from './rename.ts'
 import { HalfMessages, readPopped } from './sourceQueues.ts'
-import { changedSettings, recordChanged, recordCutover } from './state.ts'
-
-type Dependencies = Pick<
-  ClusterContext,
-  'platform' | 'logger' | 'config' | 'store' | 'term' | 'client' | 'address'
->
+import {
+  type ChangedSettings,
+  changedSettings,
+  recordChanged,
+  recordCutover,
+  recordCutoverDetails
+} from './state.ts'
+import type { StepRun } from './stepRun.ts'
+import { RewindSignal } from './topicRestarts.ts'
 
 /** Timeout for the master's responses to requests in flight, ms. */
 const RESPONSES_MS = 1_000
@@ -21,12 +28,10 @@ const RESPONSES_MS = 1_000
 const LAST_BYTES_MS = 5_000
 /** Time within which a write in progress reaches the master's log, ms. */
 const WRITE_QUIESCE_MS = 50
-/** Maximum number of concurrent requests to the master. */
-const CONCURRENCY = 64
 /** Id of a master that was replaced, so that no client finds it. */
-const REPLACED_ID = '99'
+export const REPLACED_ID = '99'
 /** Value of `brokerPermission` that denies reads and writes. */
-const NO_PERMISSION = '0'
+export const NO_PERMISSION = '0'
 /** Settings of the master that change. */
 const CHANGED = [
   'brokerIP1',
@@ -41,28 +46,31 @@ const CHANGED = [
 /**
  * The cutover, in which this group replaces the RocketMQ master that it replicates:
  *
+ *   verified: both sides are compared, and nothing is changed yet
+ *       │
  *   announced: the master registers this broker's address as its own; the relay forwards to it
  *       │ clients have refreshed their routes
  *   fenced: the master's DLedger peers have another name, in case they are elected
  *       │
  *   held: requests are queued; the master rejects writes, and its last bytes arrive
+ *       │ settings, offsets and the ends of all queues are compared again
  *       │ one entry: unresolved half messages, and the marker that the cutover is complete
  *   taken
  */
 export class Cutover {
-  readonly #broker: Dependencies
+  readonly #broker: ClusterContext
   readonly #masters: Masters
   readonly #master: RemoteBroker
   readonly #follower: Follower
   readonly #relay: MasterRelay
   readonly #term: LeaderTerm
-  /** Current step, as a sentence. */
-  step = 'the master is being reconfigured'
+  readonly #run: StepRun
 
   constructor(
-    broker: Dependencies,
-    o: { masters: Masters; follower: Follower; relay: MasterRelay }
+    broker: ClusterContext,
+    o: { masters: Masters; follower: Follower; relay: MasterRelay; run: StepRun }
   ) {
+    this.#run = o.run
     this.#broker = broker
     this.#masters = o.masters
     this.#master = o.masters.current
@@ -72,14 +80,23 @@ export class Cutover {
   }
 
   /** Rejects on any failure. `restoreSettings` then returns the master to service. */
-  async run(): Promise<void> {
+  async run(depth: VerifyDepth): Promise<void> {
     const { store, config, platform, logger, address } = this.#broker
     const { clock } = platform
     const master = this.#master
+    const follower = this.#follower
+    const { progress } = this.#run
+    const names = await this.#names()
+    const findings = await verifyCopy(this.#broker, { master, follower, depth, progress })
+    this.#run.assertEqual(findings.report(clock.wallMs()))
+
+    progress('the master is being reconfigured')
+    await this.#assertLeader()
     const settings = await master.settings()
     const own = Object.fromEntries(CHANGED.map(key => [key, settings.get(key) ?? '']))
-    const names = await this.#names()
-    await store.execute(recordChanged({ master: master.address, settings: own, names }))
+    const original = { master: master.address, settings: own, names }
+    await store.execute(recordChanged(original))
+    follower.isUrgent = true
     // Setting brokerPermission makes it register immediately.
     const { address: brokerIP1, port } = parseHostText(address)!
     const { brokerPermission = '' } = own
@@ -89,44 +106,77 @@ export class Cutover {
     })
     // Clients get the same time as when a member stops: they refresh their routes every 30 s.
     const { shutdownGraceMs } = config.settings
-    this.step = `clients move to this broker, which takes ${shutdownGraceMs / 1000} s`
-    const movedMs = clock.monotonicMs() + shutdownGraceMs
-    const read = master.messages.bind(master)
-    const halves = new HalfMessages(read)
-    const different = await this.#differentTopics()
-    await pause(clock, movedMs - clock.monotonicMs())
+    progress(`clients move to this broker, which takes ${shutdownGraceMs / 1000} s`)
+    await pause(clock, shutdownGraceMs)
+    const halves = new HalfMessages(master.messages.bind(master))
+    await this.#assertLeader()
+    await follower.catchUp()
     await this.#assertLeader()
     for (const [address, name] of Object.entries(names))
       await rename(this.#broker, this.#masters.at(address), name + REPLACED_SUFFIX)
     await halves.poll(await master.shared())
 
-    this.step = 'the last messages are copied'
+    progress('the last messages are copied')
     const heldMs = clock.monotonicMs()
     this.#relay.hold()
     while (this.#relay.isBusy && clock.monotonicMs() - heldMs < RESPONSES_MS) await pause(clock, 1)
     await this.#assertLeader()
     await master.configure({ brokerRole: 'SLAVE', slaveReadEnable: 'true' })
-    const end = await this.#endOfLog()
-    const copy = await this.#follower.awaitCopiedTo(end, clock.monotonicMs() + LAST_BYTES_MS)
-    await this.#assertMasterIsLeader()
-    const shared = await master.shared()
-    const [open, popped, ends] = await Promise.all([
-      halves.poll(shared),
-      readPopped(shared, read, clock.wallMs()),
-      this.#ends(different)
-    ])
-    await copy.alignQueueEnds(ends.flat())
-    await copy.copySettings(shared, popped)
-    if (hasTimers(settings)) {
-      await copy.timersRead(await master.timersReadMs())
-      await copy.endDelivered()
-    }
-    await copy.finish(copy.unresolved(open), recordCutover(master.address))
+    await this.#finish({ original, halves, findings, hasTimers: hasTimers(settings) })
     logger.info('This group has replaced a RocketMQ master', {
       master: master.address,
       brokerName: own['brokerName'] ?? '',
       clientsWaitedMs: Math.round(clock.monotonicMs() - heldMs)
     })
+  }
+
+  /** Copies the rest from a master that accepts no more writes, and replaces it. */
+  async #finish(o: {
+    original: ChangedSettings
+    halves: HalfMessages
+    findings: Findings
+    hasTimers: boolean
+  }): Promise<void> {
+    const { store, config, platform } = this.#broker
+    const { clock } = platform
+    const master = this.#master
+    const { original, halves, findings } = o
+    const end = await this.#endOfLog()
+    const copy = await this.#follower.awaitCopiedTo(end, clock.monotonicMs() + LAST_BYTES_MS)
+    await this.#assertMasterIsLeader()
+    const source = await remoteSnapshot(master, topic => store.queues.queueIds(topic))
+    const [stored, popped, bootTime] = await Promise.all([
+      halves.poll(source),
+      readPopped(source, master.messages.bind(master), clock.wallMs()),
+      master.bootTime()
+    ])
+    await copy.align(source, true).catch((error: unknown) => {
+      throw error instanceof RewindSignal ? new Error(`${error.message}: try again`) : error
+    })
+    const target = storeSnapshot(store, config.settings.delayLevelsMs.length)
+    compareState({ before: source, target, after: source }, findings)
+    const open = copy.unresolved(stored)
+    const logged = copy.openTransactions(source)
+    findings.counts.openTransactions = open.length
+    if (open.length < logged)
+      findings.differ(
+        'pending',
+        'transactions',
+        `${logged} are open, but RocketMQ returns ${open.length}. It returns none before its first transaction check`
+      )
+    const verification = findings.report(clock.wallMs())
+    this.#run.assertEqual(verification)
+    if (popped.length > 0) await copy.copySettings(source, popped)
+    if (o.hasTimers) {
+      await copy.timers.read(await master.timersReadMs())
+      await copy.timers.endDelivered()
+    }
+    const position = store.lookups.endPosition
+    const masterPosition = copy.position
+    await store.execute(
+      recordCutoverDetails({ original, position, masterPosition, bootTime, verification })
+    )
+    await copy.finish(open, recordCutover(master.address))
   }
 
   /**
@@ -159,39 +209,6 @@ export class Cutover {
       return [broker.address, settings.get('brokerName') ?? ''] as const
     })
     return Object.fromEntries(await Promise.all(names))
-  }
-
-  /**
-   * Returns the topics whose queues end at other offsets than the master's: their messages have all
-   * expired from its log, or the topic was recreated and has received no message since.
-   */
-  async #differentTopics(): Promise<string[]> {
-    const { tables, queues } = this.#broker.store
-    const topics = [...tables.topics.keys()]
-    const before = topics.map(
-      topic => new Map(queues.queueIds(topic).map(id => [id, queues.maxOffset(topic, id)]))
-    )
-    const ends = await this.#ends(topics)
-    return topics.filter((topic, at) =>
-      ends[at]!.some(
-        ({ queueId, offset }) =>
-          offset < (before[at]!.get(queueId) ?? 0) ||
-          (offset > 0 && queues.maxOffset(topic, queueId) === 0)
-      )
-    )
-  }
-
-  async #ends(
-    topics: readonly string[]
-  ): Promise<Awaited<ReturnType<RemoteBroker['queueEnds']>>[]> {
-    const found = []
-    for (let at = 0; at < topics.length; at += CONCURRENCY)
-      found.push(
-        ...(await Promise.all(
-          topics.slice(at, at + CONCURRENCY).map(topic => this.#master.queueEnds(topic))
-        ))
-      )
-    return found
   }
 
   /**
@@ -260,7 +277,7 @@ export async function retire(broker: ClusterContext, masters: Masters): Promise<
 }
 
 /** Changes settings only if they differ: RocketMQ rewrites its file and re-registers each time. */
-async function change(
+export async function change(
   broker: RemoteBroker,
   desired: Readonly<Record<string, string>>
 ): Promise<void> {
@@ -273,7 +290,7 @@ async function change(
  * Waits for all changes, then rejects if one has failed. A broker that is down must not block the
  * others.
  */
-async function all(changes: readonly Promise<void>[]): Promise<void> {
+export async function all(changes: readonly Promise<void>[]): Promise<void> {
   for (const result of await Promise.allSettled(changes))
     if (result.status === 'rejected') throw result.reason
 }

@@ -160,6 +160,16 @@ export {
   type QueueTable,
   queueTableOf
 } from './messageQueue.ts'
+export type {
+  CopyProgress,
+  Difference,
+  MigrationStatus,
+  MigrationStep,
+  RollbackReport,
+  StepStatus,
+  VerifyDepth,
+  VerifyReport
+} from './migration.ts'
 export { BatchAck, BatchAckMessageRequestBody } from './pop.ts'
 export {
   type AccountQuotas,

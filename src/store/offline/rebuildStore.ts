@@ -5,6 +5,7 @@
 import { join } from 'node:path'
 import type { Logger, Platform } from '../../platform/index.ts'
 import { openForReading, readHardState, UnusableLogError } from '../../raft/index.ts'
+import type { OpenedStore } from '../openedStore.ts'
 import { openOffline } from '../openStore.ts'
 import type { StoreOptions } from '../options.ts'
 import { lockStore } from '../storeLock.ts'
@@ -22,6 +23,8 @@ export interface RebuildOptions extends Pick<StoreOptions, 'openState'> {
   readonly everything: boolean
   /** Called after each applied entry. `lastIndex`: the last one to apply. */
   progress?(index: number, lastIndex: number): void
+  /** Called with the rebuilt store before it is closed. */
+  inspect?(store: Pick<OpenedStore, 'tables' | 'queues' | 'reader'>): Promise<void>
 }
 
 export interface RebuildReport {
@@ -92,6 +95,7 @@ export async function rebuildStore(options: RebuildOptions): Promise<RebuildRepo
   try {
     await store.start()
     await store.repairDerived()
+    await options.inspect?.(store)
     const { damage, appliedIndex } = store.runtime()
     return {
       appliedIndex,

@@ -208,21 +208,48 @@ const backupDone: Handler<ClusterContext> = {
   }
 }
 
-const takeOver: Handler<ClusterContext> = {
-  code: RaftRequestCode.RAFT_TAKE_OVER,
+const NO_MIGRATION =
+  'this group copies no master: rocketmqMaster is not in the configuration file of this broker'
+
+/** Returns a handler that starts a step of a live migration, by default the one in the request. */
+function migrationStep(code: number, fixedStep?: 'cutover'): Handler<ClusterContext> {
+  return {
+    code,
+    aboutThisMember: true,
+    needsLeader: false,
+    servedAfterRemoval: true,
+    async handle(request, _caller, { migration, store }) {
+      const { leaderId } = store.raft
+      if (migration === null)
+        return raftResponse({ refusal: 'notCopying', text: NO_MIGRATION, leaderId })
+      const { step = '', id = '', depth = 'sample', rateLimit = '' } = request.extFields ?? {}
+      if (id !== '' && !ID.test(id)) return invalidParameter(request, 'id: use up to 32 letters')
+      if (depth !== 'all' && depth !== 'sample')
+        return invalidParameter(request, `depth = ${depth}: use all or sample`)
+      const named = fixedStep ?? (step === 'verify' || step === 'rollback' ? step : null)
+      if (named !== null) return raftResponse({ ...migration.start(named, id, depth), leaderId })
+      if (step !== 'copy' || !WHOLE_NUMBER.test(rateLimit))
+        return invalidParameter(request, 'step: use verify, rollback, or copy with a rateLimit')
+      return raftResponse({ ...(await migration.limitRate(Number(rateLimit))), leaderId })
+    }
+  }
+}
+
+const migrationStatus: Handler<ClusterContext> = {
+  code: RaftRequestCode.MIGRATION_STATUS,
   aboutThisMember: true,
   needsLeader: false,
   servedAfterRemoval: true,
-  async handle(_request, _caller, { migration, store }) {
-    const { leaderId } = store.raft
-    if (migration === null)
-      return raftResponse({ refusal: 'notCopying', text: 'this group copies no master', leaderId })
-    return raftResponse({ ...(await migration.takeOver()), leaderId })
+  async handle(_request, _caller, { migration }) {
+    if (migration === null) return systemError(NO_MIGRATION)
+    return success(Buffer.from(JSON.stringify(await migration.report())))
   }
 }
 
 export const raftAdminHandlers: readonly Handler<ClusterContext>[] = [
-  takeOver,
+  migrationStep(RaftRequestCode.RAFT_TAKE_OVER, 'cutover'),
+  migrationStep(RaftRequestCode.MIGRATION_STEP),
+  migrationStatus,
   raftStatus,
   changeMember,
   transferLeader,

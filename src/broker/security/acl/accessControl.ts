@@ -82,6 +82,11 @@ export class AccessControl implements Accounts {
     return this.#rules.accounts.get(accessKey)
   }
 
+  /** Returns the access keys of all accounts. */
+  names(): string[] {
+    return [...this.#rules.accounts.keys()]
+  }
+
   trusts(host: Buffer): boolean {
     return this.#rules.whiteAddresses.some(rule => isListed(host, rule))
   }

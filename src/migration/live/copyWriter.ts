@@ -1,0 +1,98 @@
+import { type Clock, pause } from '../../platform/index.ts'
+import { NotLeaderError } from '../../raft/index.ts'
+import type { Command, Store } from '../../store/index.ts'
+import { type Copies, failureOf } from '../../store/parts.ts'
+
+/** Maximum number of commands in flight. */
+const COMMANDS_IN_FLIGHT_MAX = 1_000
+/** Pause while the store applies backpressure, ms. */
+const BUSY_MS = 20
+
+/**
+ * Writes a copy into this leader's log. Writes nothing after the leadership has ended or a write
+ * was rejected, because every member would halt at a queue with a gap.
+ */
+export class CopyWriter {
+  readonly #store: Store
+  readonly #clock: Clock
+  readonly #term: number
+  /** Writes that are not applied yet. */
+  #writes: Promise<unknown>[] = []
+  #isBroken = false
+
+  /** `term`: the one in which this node is the leader and all earlier proposals are applied. */
+  constructor(store: Store, clock: Clock, term: number) {
+    this.#store = store
+    this.#clock = clock
+    this.#term = term
+  }
+
+  /** Proposes messages and a command as one entry. Resolves when the store has accepted it. */
+  async append(copies: Copies, command: Command): Promise<void> {
+    for (;;) {
+      this.#assertLeader()
+      const rejection = this.#offer(copies, command)
+      if (rejection === null) return
+      if (rejection !== 'busy') {
+        this.#isBroken = true
+        throw rejection === 'diskFull'
+          ? new Error('the disk is full')
+          : failureOf(rejection, this.#store.raft.leaderId)
+      }
+      await this.applied()
+      await pause(this.#clock, BUSY_MS)
+    }
+  }
+
+  /** Proposes a command. Await `applied` before messages that depend on it. */
+  propose(command: Command): void {
+    this.#assertLeader()
+    this.#track(this.#store.execute(command))
+  }
+
+  /** Proposes commands, and resolves when they and all earlier writes are applied. */
+  async execute(commands: Iterable<Command>): Promise<void> {
+    for (const command of commands) {
+      this.propose(command)
+      if (this.#writes.length >= COMMANDS_IN_FLIGHT_MAX) await this.applied()
+    }
+    await this.applied()
+  }
+
+  /** Resolves when everything written is applied. */
+  async applied(): Promise<void> {
+    const writes = this.#writes
+    this.#writes = []
+    await Promise.all(writes)
+  }
+
+  #offer(copies: Copies, command: Command): ReturnType<Store['appendCopies']> {
+    let rejection: ReturnType<Store['appendCopies']> = null
+    const written = new Promise<void>((resolve, reject) => {
+      const failed = (reason: string): void => reject(failureOf(reason, this.#store.raft.leaderId))
+      const waiter = {
+        queueOffset: 0,
+        physicalOffset: 0,
+        storeTimestamp: 0,
+        stored: resolve,
+        failed
+      }
+      rejection = this.#store.appendCopies(copies, command, waiter)
+    })
+    if (rejection === null) this.#track(written)
+    return rejection
+  }
+
+  #track(written: Promise<unknown>): void {
+    // Reported by `applied`, which may run later.
+    written.catch(() => {
+      this.#isBroken = true
+    })
+    this.#writes.push(written)
+  }
+
+  #assertLeader(): void {
+    const { leaderId, term } = this.#store.raft
+    if (this.#isBroken || term !== this.#term) throw new NotLeaderError(leaderId)
+  }
+}

@@ -1,0 +1,198 @@
+import type { ClusterContext } from '../../broker/index.ts'
+import {
+  isSystemTopic,
+  RequestCode,
+  type RollbackReport,
+  SYSTEM_GROUP_PREFIX,
+  SystemTopic
+} from '../../protocol/index.ts'
+import type { ConsumerOffset } from '../../store/index.ts'
+import type { SharedSettings } from '../files/sourceSettings.ts'
+import { hasTimers } from '../live/follower.ts'
+import type { Master } from '../live/masters.ts'
+import type { CutoverRecord } from '../live/state.ts'
+import { queueCount } from '../queueRanges.ts'
+import { namesText } from '../verify/findings.ts'
+import { type Snapshot, storeSnapshot } from '../verify/side.ts'
+import type { StepProgress } from '../verify/verifyCopy.ts'
+import { forEachConcurrently } from '../workers.ts'
+import { PendingMessages } from './pendingMessages.ts'
+import { type NewMessages, returnQueue } from './queueReturn.ts'
+import { Resender } from './resend.ts'
+import { SettingsReturn } from './settingsReturn.ts'
+
+/** System topics to which clients send. */
+const CLIENT_TOPICS: readonly string[] = [SystemTopic.TRACE, SystemTopic.BENCHMARK]
+
+/** A queue with the offsets of its consumer groups. */
+interface QueuePlan extends NewMessages {
+  readonly offsets: readonly ConsumerOffset[]
+}
+
+/**
+ * Sends a RocketMQ broker that accepts writes what the group has stored since the cutover. The
+ * group must not serve clients meanwhile. It can be repeated.
+ */
+export async function returnData(
+  broker: ClusterContext,
+  { broker: master, settings: masterSettings }: Master,
+  cutover: CutoverRecord,
+  progress: StepProgress
+): Promise<RollbackReport> {
+  const { store, config, platform } = broker
+  const { clock } = platform
+  const { delayLevelsMs } = config.settings
+  const timeMs = Math.round(clock.wallMs())
+  const pending = new PendingMessages(store, cutover.position)
+  const snapshot = await pending.find(() => takeSnapshot(broker))
+  if (pending.timerCount > 0 && !hasTimers(masterSettings))
+    throw new Error(
+      `${pending.timerCount} timer messages are pending, which this RocketMQ cannot store: wait until they are delivered, or cancel them`
+    )
+  const original = await master.shared()
+  const { plans, recreated } = await planQueues(broker, snapshot, original, cutover.position)
+
+  progress('changing topics and groups')
+  const settings = new SettingsReturn(master, original)
+  const groups = await settings.putGroups(snapshot)
+  // Pending messages need their topics too.
+  await settings.putTopics(snapshot)
+  for (const { topic, queueId, first, end } of plans) {
+    const known = snapshot.topics.get(topic)!
+    if (first < end || recreated.has(topic) || known.order)
+      await settings.openTopic(known, Math.max(queueCount(known), queueId + 1))
+  }
+
+  const resender = new Resender(master, clock)
+  // Each message is sent, and read back.
+  const total = 2 * plans.reduce((sum, { first, end }) => sum + end - first, 0)
+  let done = 0
+  const context = {
+    store,
+    master,
+    resender,
+    cutover,
+    isPendingHere: pending.has.bind(pending),
+    step: () => progress('sending and comparing messages', ++done, total)
+  }
+  const offsets: ConsumerOffset[] = []
+  let [messages, renumberedQueues] = [0, 0]
+  await forEachConcurrently(plans, async plan => {
+    const { topic, queueId, first, end } = plan
+    const later = plan.offsets.map(({ offset }) => offset).filter(offset => offset >= first)
+    const isNeeded = first < end || (later.length > 0 && settings.isReadable(topic, queueId))
+    const queue = isNeeded ? await returnQueue(plan, later, context) : null
+    messages += queue?.messages ?? 0
+    if (queue?.isRenumbered) renumberedQueues += 1
+    for (const own of plan.offsets)
+      offsets.push({ ...own, offset: queue?.offsets.get(own.offset) ?? own.offset })
+  })
+
+  progress('sending pending messages and consumer offsets')
+  const delayedMessages = await pending.sendDelayed(resender, delayLevelsMs)
+  const openTransactions = await pending.sendHalves(resender, master)
+  const topics = await settings.putTopics(snapshot)
+  await putOffsets(master, offsets)
+  const notes = [
+    recreated.size > 0 &&
+      `RocketMQ keeps the messages from before these topics were recreated; the existing groups skip them: ${namesText([...recreated])}`,
+    renumberedQueues > 0 &&
+      'Some offsets have changed: reset those that broadcasting consumers or applications store themselves'
+  ].filter(note => note !== false)
+  return {
+    master: master.address,
+    timeMs,
+    durationMs: Math.round(clock.wallMs() - timeMs),
+    messages,
+    renumberedQueues,
+    consumerOffsets: offsets.length,
+    topics,
+    groups,
+    delayedMessages,
+    openTransactions,
+    notes
+  }
+}
+
+/** Returns the store's state, with groups rewound to the first message that they have in flight. */
+function takeSnapshot({ store, config }: ClusterContext): Snapshot {
+  const snapshot = storeSnapshot(store, config.settings.delayLevelsMs.length)
+  const offsets = snapshot.offsets.map(own => {
+    const [inFlight] = store.tables.pops.ranges(own)
+    return { ...own, offset: Math.min(own.offset, inFlight?.[0] ?? own.offset) }
+  })
+  return { ...snapshot, offsets }
+}
+
+async function planQueues(
+  { store }: ClusterContext,
+  snapshot: Snapshot,
+  original: SharedSettings,
+  cutoverPosition: number
+): Promise<{ plans: QueuePlan[]; recreated: Set<string> }> {
+  const [own, earlier] = [byQueue(snapshot.offsets), byQueue(original.offsets)]
+  const plans: QueuePlan[] = []
+  const recreated = new Set<string>()
+  for (const [topic, ranges] of snapshot.ranges) {
+    if (isSystemTopic(topic) && !(CLIENT_TOPICS.includes(topic) && original.topics.has(topic)))
+      continue
+    // Deleting it in RocketMQ would leave its old queues on the followers of a DLedger group.
+    const isRecreated = store.tables.topicEpochs.isDeleted(topic, cutoverPosition - 1)
+    if (isRecreated && original.topics.has(topic)) recreated.add(topic)
+    for (const [queueId, range] of ranges) {
+      const found = await store.lookups.offsetByPosition(topic, queueId, cutoverPosition)
+      const first = Math.min(found, range.end)
+      const name = `${topic}/${queueId}`
+      const offsets = new Map(own.get(name)?.map(offset => [offset.group, offset]))
+      if (isRecreated)
+        for (const old of [...(earlier.get(name) ?? []), ...offsets.values()]) {
+          const offset = Math.max(first, offsets.get(old.group)?.offset ?? 0)
+          offsets.set(old.group, { ...old, offset })
+        }
+      const isContinued = first > range.first
+      plans.push({
+        topic,
+        queueId,
+        first,
+        end: range.end,
+        isContinued,
+        offsets: [...offsets.values()]
+      })
+    }
+  }
+  return { plans, recreated }
+}
+
+/** Groups the offsets of clients' groups by `topic/queueId`. */
+function byQueue(offsets: readonly ConsumerOffset[]): Map<string, ConsumerOffset[]> {
+  const found = new Map<string, ConsumerOffset[]>()
+  for (const offset of offsets) {
+    if (offset.group.startsWith(SYSTEM_GROUP_PREFIX)) continue
+    const name = `${offset.topic}/${offset.queueId}`
+    if (!found.has(name)) found.set(name, [])
+    found.get(name)!.push(offset)
+  }
+  return found
+}
+
+/** Commits offsets, and reads them back. */
+async function putOffsets(
+  master: Master['broker'],
+  offsets: readonly ConsumerOffset[]
+): Promise<void> {
+  const missing = async (): Promise<ConsumerOffset[]> => {
+    const { offsets: stored, groups } = await master.shared()
+    const key = (o: ConsumerOffset): string => `${o.group} ${o.topic}/${o.queueId} ${o.offset}`
+    const known = new Set(stored.map(key))
+    const names = new Set(groups.map(({ groupName }) => groupName))
+    // RocketMQ 5 rejects the offsets of a deleted group.
+    return offsets.filter(offset => names.has(offset.group) && !known.has(key(offset)))
+  }
+  await forEachConcurrently(await missing(), async ({ group, topic, queueId, offset }) => {
+    const fields = { consumerGroup: group, topic, queueId, commitOffset: offset }
+    await master.request(RequestCode.UPDATE_CONSUMER_OFFSET, fields)
+  })
+  const [wrong] = await missing()
+  if (wrong !== undefined)
+    throw new Error(`RocketMQ has not kept the offset of ${wrong.group} in ${wrong.topic}`)
+}

@@ -1,0 +1,146 @@
+/**
+ * The rollback, in which the RocketMQ brokers that this group has replaced take over again:
+ *
+ *   sending: the group leaves the routes and rejects clients; RocketMQ accepts writes under its
+ *       │    other name, and gets what was stored since the cutover. A failure undoes this stage
+ *   switching: RocketMQ's brokers get their original settings. A failure is retried
+ *       │
+ *   done: the group stays out of service
+ */
+import { type ClusterContext, jobCount } from '../../broker/index.ts'
+import { reasonOf } from '../../platform/index.ts'
+import { TopicPerm, topicKindOf } from '../../protocol/index.ts'
+import { NotLeaderError } from '../../raft/index.ts'
+import type { Master, Masters } from '../live/masters.ts'
+import { rename } from '../live/rename.ts'
+import { type CutoverRecord, cutoverOf, recordRollback, rollbackOf } from '../live/state.ts'
+import { all, change, NO_PERMISSION, REPLACED_ID } from '../live/takeOver.ts'
+import { namesText } from '../verify/findings.ts'
+import type { StepProgress } from '../verify/verifyCopy.ts'
+import { returnData } from './dataReturn.ts'
+
+/** Rejects on any failure. `settleRollback` then undoes or completes it. */
+export async function rollBack(
+  broker: ClusterContext,
+  masters: Masters,
+  progress: StepProgress
+): Promise<void> {
+  const { store, logger, term } = broker
+  if (rollbackOf(store)?.stage === 'done') return
+  const cutover = cutoverOf(store)
+  if (cutover === null)
+    throw new Error('version 0.2.0 made this cutover, and recorded too little: use exportStore')
+  assertReturnable(broker)
+  const master = await findMaster(masters, cutover)
+
+  progress('the group leaves the routes')
+  await store.execute(recordRollback({ stage: 'sending' }))
+  // Sends that were accepted before that took effect are applied after this.
+  await store.execute({ type: 'commitOffsets', offsets: [] })
+  // Producers do not send to a broker without write permission, but it accepts their messages.
+  await master.broker.configure({
+    brokerPermission: String(TopicPerm.read),
+    ...(isRetired(master) ? { brokerRole: cutover.original.settings['brokerRole']! } : {})
+  })
+  const report = await returnData(broker, master, cutover, progress)
+  if (!(await masters.leads(master.broker)))
+    throw new Error(`${master.broker.address} is no longer the leader of its DLedger group`)
+
+  progress("RocketMQ's brokers get their settings back")
+  if (!term.isActive) throw new NotLeaderError(store.raft.leaderId)
+  await store.execute(recordRollback({ stage: 'switching', report }))
+  await settleRollback(broker, masters)
+  logger.info('This group was rolled back to RocketMQ', {
+    master: report.master,
+    messages: report.messages
+  })
+}
+
+/** Completes a rollback that has sent everything, and undoes any other. */
+export async function settleRollback(broker: ClusterContext, masters: Masters): Promise<void> {
+  const { store } = broker
+  const state = rollbackOf(store)
+  if (state === null || state.stage === 'done') return
+  const { master: address, settings, names } = cutoverOf(store)!.original
+  const { brokerName = '', brokerPermission = '', brokerId = '', brokerRole = '' } = settings
+  const members = Object.entries({ ...names, [address]: brokerName })
+  if (state.stage === 'sending') {
+    // RocketMQ may be down, which must not keep this group out of service.
+    await Promise.allSettled(
+      members.map(async ([member]) => {
+        const remote = masters.at(member)
+        const hasOwnRole = (await remote.settings()).get('brokerId') !== REPLACED_ID
+        await change(remote, {
+          brokerPermission: NO_PERMISSION,
+          ...(hasOwnRole ? {} : { brokerRole: 'SLAVE' })
+        })
+      })
+    )
+    await store.execute(recordRollback(null))
+    return
+  }
+  await all(
+    members.map(async ([member, name]) => {
+      const remote = masters.at(member)
+      await rename(broker, remote, name)
+      // After an election, DLedger has assigned the roles.
+      const hasOwnRole = (await remote.settings()).get('brokerId') !== REPLACED_ID
+      await change(remote, {
+        ...(hasOwnRole ? {} : { brokerId, brokerRole }),
+        ...(member === address ? { slaveReadEnable: settings['slaveReadEnable']! } : {}),
+        brokerPermission
+      })
+    })
+  )
+  await store.execute(recordRollback({ ...state, stage: 'done' }))
+}
+
+/** Whether a broker has the role and id that the cutover gave it. */
+function isRetired({ settings }: Master): boolean {
+  return settings.get('brokerId') === REPLACED_ID
+}
+
+/** Throws if the rollback would lose or corrupt something. */
+function assertReturnable({ store, consumers }: ClusterContext): void {
+  const { tables } = store
+  const connected = consumers.groups().filter(({ members }) => members.size > 0)
+  if (connected.length > 0)
+    throw new Error(
+      `stop the consumers first, because offsets may change. Connected groups: ${namesText(connected.map(({ name }) => name))}`
+    )
+  const special = [...tables.topics.values()]
+    .filter(topic => !['ordinary', 'internal'].includes(topicKindOf(topic)))
+    .map(topic => `${topic.topicName} (${topicKindOf(topic)})`)
+  if (special.length > 0)
+    throw new Error(
+      `only ordinary topics can be rolled back: delete ${namesText(special)}, or use exportStore`
+    )
+  if (tables.light.isOn)
+    throw new Error('light message queues cannot be rolled back this way: use exportStore')
+  if (jobCount(tables) > 0)
+    throw new Error('RocketMQ has no recurring jobs: remove them with mqadmin removeRepeatingJob')
+}
+
+/** Returns the RocketMQ broker that can accept writes. Rejects unless all of them are running. */
+async function findMaster(
+  masters: Masters,
+  { original, bootTime }: CutoverRecord
+): Promise<Master> {
+  for (const address of [original.master, ...Object.keys(original.names)])
+    await masters
+      .at(address)
+      .settings()
+      .catch((error: unknown) => {
+        throw new Error(`all RocketMQ brokers must be running: ${reasonOf(error)}`)
+      })
+  const master = await masters.locate()
+  const { broker, settings, member } = master
+  if (settings.get('brokerRole') !== 'SLAVE') return master
+  if (member !== null && !isRetired(master))
+    throw new Error(`${broker.address} was elected, but does not accept writes yet: try again`)
+  if (member === null && (await broker.bootTime()) !== bootTime)
+    throw new Error(
+      `${broker.address} was restarted as a slave, so it would deliver no delayed messages: set brokerId=0 and brokerRole=${original.settings['brokerRole']} in its file, change nothing else, and restart it`
+    )
+  return master
+}

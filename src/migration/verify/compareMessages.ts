@@ -1,0 +1,139 @@
+import { crc32 } from 'node:zlib'
+import {
+  ByteRange,
+  decodeProperties,
+  getPropertiesRange,
+  getQueueOffset,
+  getTotalSize,
+  MessageProperty,
+  putPhysicalOffset,
+  type VerifyDepth
+} from '../../protocol/index.ts'
+import { forEachConcurrently } from '../workers.ts'
+import type { QueueSpan } from './compareState.ts'
+import type { Findings } from './findings.ts'
+import type { ReadMessages } from './side.ts'
+
+/** Messages that one worker compares in a row. */
+const SLICE_MESSAGES = 4_096
+/** Messages that are requested at once. RocketMQ returns at most 32 by default. */
+const READ_MESSAGES = 256
+/** A sample has this many runs of messages in each queue, including its first and last. */
+const SAMPLE_RUNS = 8
+const SAMPLE_RUN_MESSAGES = 8
+/** Concurrent reads; each holds at most two messages of the maximum size. */
+const WORKERS = 16
+/** Properties that a copy may get, so that its light message queues have no gaps. */
+const LIGHT_PROPERTIES: readonly string[] = [
+  MessageProperty.INNER_MULTI_DISPATCH,
+  MessageProperty.INNER_MULTI_QUEUE_OFFSET
+]
+
+export interface MessageComparison {
+  readonly source: ReadMessages
+  readonly target: ReadMessages
+  readonly depth: VerifyDepth
+  readonly findings: Findings
+  /** Called with numbers of messages. May throw to end the comparison. */
+  progress(done: number, total: number): void
+}
+
+/** Compares the messages that the source can read with the target's, byte by byte. */
+export async function compareMessages(
+  spans: readonly QueueSpan[],
+  comparison: MessageComparison
+): Promise<void> {
+  const { depth, progress } = comparison
+  let total = 0
+  for (const { first, end } of slicesOf(spans, depth)) total += end - first
+  let done = 0
+  /** One difference per queue is enough. */
+  const different = new Set<string>()
+  const compare = async (slice: QueueSpan): Promise<void> => {
+    const name = `${slice.topic}/${slice.queueId}`
+    const text = different.has(name) ? null : await compareSlice(slice, comparison)
+    if (text !== null && !different.has(name)) {
+      different.add(name)
+      comparison.findings.differ('message', name, text)
+    }
+    done += slice.end - slice.first
+    progress(done, total)
+  }
+  await forEachConcurrently(slicesOf(spans, depth), compare, WORKERS)
+}
+
+function* slicesOf(spans: readonly QueueSpan[], depth: VerifyDepth): Iterable<QueueSpan> {
+  for (const span of spans) {
+    const { first, end } = span
+    if (depth === 'all' || end - first <= SAMPLE_RUNS * SAMPLE_RUN_MESSAGES) {
+      for (let at = first; at < end; at += SLICE_MESSAGES)
+        yield { ...span, first: at, end: Math.min(end, at + SLICE_MESSAGES) }
+      continue
+    }
+    const step = (end - first - SAMPLE_RUN_MESSAGES) / (SAMPLE_RUNS - 1)
+    for (let run = 0; run < SAMPLE_RUNS; run++) {
+      const at = first + Math.round(run * step)
+      yield { ...span, first: at, end: at + SAMPLE_RUN_MESSAGES }
+    }
+  }
+}
+
+/** Returns the first difference; null if there is none. */
+async function compareSlice(
+  { topic, queueId, first, end }: QueueSpan,
+  { source, target, findings }: MessageComparison
+): Promise<string | null> {
+  const name = `${topic}/${queueId}`
+  let copies: Buffer[] = []
+  for (let offset = first; offset < end; ) {
+    const bytes = await source(topic, queueId, offset, Math.min(READ_MESSAGES, end - offset))
+    if (bytes === null || bytes.length === 0) {
+      const reason = bytes === null ? 'does not let clients read' : 'did not return'
+      findings.note(`Messages that RocketMQ ${reason} were not compared`, name)
+      return null
+    }
+    for (const message of splitMessages(bytes)) {
+      // RocketMQ skips messages that have just expired.
+      const found = getQueueOffset(message, 0)
+      if (found < offset) return `RocketMQ returns offset ${found} for ${offset}`
+      if (found >= end) return null
+      if (found > offset) copies = []
+      offset = found
+      if (copies.length === 0) {
+        const count = Math.min(READ_MESSAGES, end - offset)
+        copies = splitMessages((await target(topic, queueId, offset, count)) ?? Buffer.alloc(0))
+        copies.reverse()
+      }
+      const copy = copies.pop()
+      if (copy === undefined) return `offset ${offset} is missing in the copy`
+      putPhysicalOffset(message, 0, 0)
+      putPhysicalOffset(copy, 0, 0)
+      const crc = crc32(message)
+      const isSame = message.equals(copy) || differsInLightQueuesOnly(message, copy)
+      findings.addMessage(message.length, crc, isSame ? crc : crc32(copy))
+      if (!isSame) return `offset ${offset} has another message in the copy`
+      offset += 1
+    }
+  }
+  return null
+}
+
+/** Returns views of consecutive stored messages. */
+export function splitMessages(bytes: Buffer): Buffer[] {
+  const messages: Buffer[] = []
+  for (let at = 0; at < bytes.length; at += getTotalSize(bytes, at))
+    messages.push(bytes.subarray(at, at + getTotalSize(bytes, at)))
+  return messages
+}
+
+function differsInLightQueuesOnly(message: Buffer, copy: Buffer): boolean {
+  const [a, b] = [message, copy].map(bytes => {
+    const range = new ByteRange()
+    getPropertiesRange(bytes, 0, range)
+    const properties = decodeProperties(bytes, range.start, range.end)
+    for (const name of LIGHT_PROPERTIES) properties.delete(name)
+    // Without the lengths of the message and of its properties.
+    return { head: bytes.subarray(4, range.start - 2), properties: JSON.stringify([...properties]) }
+  })
+  return a!.head.equals(b!.head) && a!.properties === b!.properties
+}

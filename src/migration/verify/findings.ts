@@ -1,0 +1,73 @@
+import type { Difference, VerifyDepth, VerifyReport } from '../../protocol/index.ts'
+
+/** Maximum number of differences that a report lists. */
+const LISTED_MAX = 100
+/** Maximum number of names in a note. */
+const NAMES_MAX = 10
+
+/** Collects the result of a verification. */
+export class Findings {
+  readonly counts = {
+    topics: 0,
+    groups: 0,
+    accounts: 0,
+    consumerOffsets: 0,
+    queues: 0,
+    messages: 0,
+    bytes: 0,
+    delayedMessages: 0,
+    openTransactions: 0
+  }
+  differenceCount = 0
+  readonly #differences: Difference[] = []
+  /** Names by the text of their note. */
+  readonly #notes = new Map<string, Set<string>>()
+  #sourceSum = 0
+  #targetSum = 0
+  readonly #head: Pick<VerifyReport, 'source' | 'target' | 'timeMs' | 'depth'>
+
+  constructor(head: { source: string; target: string; timeMs: number; depth: VerifyDepth }) {
+    this.#head = head
+  }
+
+  differ(kind: Difference['kind'], subject: string, text: string): void {
+    this.differenceCount += 1
+    if (this.#differences.length < LISTED_MAX) this.#differences.push({ kind, subject, text })
+  }
+
+  /** Records what was not compared. The names of notes with the same text are listed together. */
+  note(text: string, name?: string): void {
+    const names = this.#notes.get(text) ?? new Set()
+    this.#notes.set(text, name === undefined ? names : names.add(name))
+  }
+
+  addMessage(bytes: number, sourceCrc: number, targetCrc: number): void {
+    this.counts.messages += 1
+    this.counts.bytes += bytes
+    this.#sourceSum = (this.#sourceSum + sourceCrc) >>> 0
+    this.#targetSum = (this.#targetSum + targetCrc) >>> 0
+  }
+
+  report(nowMs: number): VerifyReport {
+    const hex = (sum: number): string => sum.toString(16).padStart(8, '0')
+    return {
+      ...this.#head,
+      timeMs: Math.round(this.#head.timeMs),
+      durationMs: Math.round(nowMs - this.#head.timeMs),
+      ...this.counts,
+      sourceChecksum: hex(this.#sourceSum),
+      targetChecksum: hex(this.#targetSum),
+      differenceCount: this.differenceCount,
+      differences: [...this.#differences],
+      notes: [...this.#notes].map(([text, names]) =>
+        names.size === 0 ? text : `${text}: ${namesText([...names])}`
+      )
+    }
+  }
+}
+
+/** Lists the first names, and counts the others. */
+export function namesText(names: readonly string[]): string {
+  const more = names.length - NAMES_MAX
+  return names.slice(0, NAMES_MAX).join(', ') + (more > 0 ? ` and ${more} more` : '')
+}

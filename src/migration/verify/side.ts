@@ -1,0 +1,111 @@
+import { isSystemTopic, ResponseCode } from '../../protocol/index.ts'
+import {
+  type ConsumerOffset,
+  REPAIR_TIMEOUT_MS,
+  REQUEST_MODES,
+  type Store,
+  type TopicSettings
+} from '../../store/index.ts'
+import type { SharedSettings } from '../files/sourceSettings.ts'
+import { BrokerRejection, type RemoteBroker } from '../live/remoteBroker.ts'
+import { queueIdsOf, type TopicRanges } from '../queueRanges.ts'
+import { forEachConcurrently } from '../workers.ts'
+
+/** The settings of a broker and the ranges of its queues at one time. */
+export interface Snapshot extends SharedSettings {
+  /** By topic. */
+  readonly ranges: ReadonlyMap<string, TopicRanges>
+}
+
+/**
+ * Returns up to `count` consecutive stored messages from `offset` on, which the caller may modify.
+ * The result is empty if there is none at that offset, and null if clients may not read the queue.
+ */
+export type ReadMessages = (
+  topic: string,
+  queueId: number,
+  offset: number,
+  count: number
+) => Promise<Buffer | null>
+
+export type ReadableStore = Pick<Store, 'tables' | 'reader'> & {
+  readonly queues: Pick<Store['queues'], 'minOffset' | 'maxOffset' | 'queueIds'>
+}
+
+export function storeOffsets({ tables }: Pick<Store, 'tables'>): ConsumerOffset[] {
+  return [...tables.offsets].flatMap(([key, queues]) => {
+    const at = key.lastIndexOf('@')
+    const [topic, group] = [key.slice(0, at), key.slice(at + 1)]
+    return [...queues].map(([queueId, offset]) => ({ group, topic, queueId, offset }))
+  })
+}
+
+/** `levels`: the number of delay levels. */
+export function storeSnapshot(store: ReadableStore, levels: number): Snapshot {
+  const { tables, queues } = store
+  const topics = new Map<string, TopicSettings>(tables.topics)
+  const offsets = storeOffsets(store)
+  const ranges = new Map<string, TopicRanges>()
+  for (const [topic, ids] of queueIdsOf({ topics, offsets }, name => queues.queueIds(name))) {
+    const rangeOf = (id: number) => ({
+      first: queues.minOffset(topic, id),
+      end: queues.maxOffset(topic, id)
+    })
+    ranges.set(topic, new Map([...ids].map(id => [id, rangeOf(id)])))
+  }
+  return {
+    topics,
+    groups: [...tables.groups.values()],
+    offsets,
+    delays: new Map(Array.from({ length: levels }, (_, i) => [i + 1, tables.delayProgress(i + 1)])),
+    modes: new Map(REQUEST_MODES.entries(tables)),
+    ranges
+  }
+}
+
+/** Reads with the code that serves pulls. */
+export function storeReader({ reader }: ReadableStore): ReadMessages {
+  return async (topic, queueId, offset, maxMessages) => {
+    const result = reader.pull({
+      topic,
+      queueId,
+      offset,
+      maxMessages,
+      isBulk: true,
+      isPeek: true,
+      tagHashes: null,
+      repairTimeoutMs: REPAIR_TIMEOUT_MS
+    })
+    // The chunks are valid in this tick only.
+    return Buffer.concat((result instanceof Promise ? await result : result).chunks)
+  }
+}
+
+/** `more` returns the ids of further queues that a topic may have. */
+export async function remoteSnapshot(
+  broker: RemoteBroker,
+  more: (topic: string) => Iterable<number>
+): Promise<Snapshot> {
+  const settings = await broker.shared()
+  const ranges = new Map<string, TopicRanges>()
+  await forEachConcurrently(queueIdsOf(settings, more), async ([topic, ids]) => {
+    ranges.set(topic, await broker.ranges(settings.topics.get(topic)!, ids))
+  })
+  return { ...settings, ranges }
+}
+
+/** Reads by pulls. `topics` are the broker's own. */
+export function remoteReader(broker: RemoteBroker, { topics }: SharedSettings): ReadMessages {
+  return async (topic, queueId, offset, count) => {
+    if (queueId >= (topics.get(topic)?.readQueueNums ?? 0)) return null
+    try {
+      return (await broker.pull(topic, queueId, offset, count)).bytes
+    } catch (error) {
+      const isForbidden =
+        error instanceof BrokerRejection &&
+        (error.code === ResponseCode.NO_PERMISSION || isSystemTopic(topic))
+      if (isForbidden) return null
+      throw error
+    }
+  }
+}

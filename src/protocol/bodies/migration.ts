@@ -1,0 +1,102 @@
+/** Plain JSON bodies of the requests for a live migration (docs/start/migration.md). */
+
+/** How many messages a verification compares: every one, or some of each queue. */
+export type VerifyDepth = 'all' | 'sample'
+
+/** Something that clients would see differently on the two sides. */
+export interface Difference {
+  readonly kind: 'topic' | 'group' | 'account' | 'offset' | 'queue' | 'message' | 'pending'
+  /** A name, such as `Orders/3` for a queue. */
+  readonly subject: string
+  readonly text: string
+}
+
+/** The comparison of a RocketMQ broker with its copy. The numbers count what was compared. */
+export interface VerifyReport {
+  readonly source: string
+  readonly target: string
+  /** Start, ms since 1970. */
+  readonly timeMs: number
+  readonly durationMs: number
+  readonly depth: VerifyDepth
+  readonly topics: number
+  readonly groups: number
+  readonly accounts: number
+  readonly consumerOffsets: number
+  readonly queues: number
+  readonly messages: number
+  readonly bytes: number
+  /** Sums of the messages' CRC-32, without their log positions, as 8 hexadecimal digits. */
+  readonly sourceChecksum: string
+  readonly targetChecksum: string
+  /** Pending messages in delay levels. */
+  readonly delayedMessages: number
+  readonly openTransactions: number
+  readonly differenceCount: number
+  /** The first hundred. */
+  readonly differences: readonly Difference[]
+  /** What could not be compared. */
+  readonly notes: readonly string[]
+}
+
+/** What a rollback has sent to RocketMQ. */
+export interface RollbackReport {
+  /** The RocketMQ broker that accepts writes. */
+  readonly master: string
+  /** Start, ms since 1970. */
+  readonly timeMs: number
+  readonly durationMs: number
+  /** Messages since the cutover, each of which was read back from RocketMQ and compared. */
+  readonly messages: number
+  /** Queues in which some of them have other offsets now. */
+  readonly renumberedQueues: number
+  readonly consumerOffsets: number
+  /** Topics and groups that were created, changed or deleted. */
+  readonly topics: number
+  readonly groups: number
+  /** Pending messages in delay levels, and timer messages. */
+  readonly delayedMessages: number
+  readonly openTransactions: number
+  readonly notes: readonly string[]
+}
+
+export type MigrationStep = 'verify' | 'cutover' | 'rollback'
+
+/** The last step that a leader has started. */
+export interface StepStatus {
+  /** The caller's `id`. */
+  readonly id: string
+  readonly step: MigrationStep
+  readonly state: 'running' | 'done' | 'failed'
+  /** What it is doing, or why it has failed. */
+  readonly text: string
+  /** Progress of that activity in messages; both 0 if it is not counted. */
+  readonly done: number
+  readonly total: number
+  readonly verification: VerifyReport | null
+}
+
+/** A leader's progress in the RocketMQ master's log. Positions are in bytes. */
+export interface CopyProgress {
+  /** The master's oldest byte, the next one to copy, and its end: 0 if it does not respond. */
+  readonly start: number
+  readonly position: number
+  readonly end: number
+  /** Whether the copy has reached the end of the log once, and is still close to it. */
+  readonly isCaughtUp: boolean
+  /** MiB per second; 0 if there is no limit. */
+  readonly rateLimit: number
+  /** Why the copy is interrupted; null if it is not. */
+  readonly problem: string | null
+}
+
+/** Response to MIGRATION_STATUS. `copy` and `run` are null unless the member leads. */
+export interface MigrationStatus {
+  readonly phase: 'copying' | 'replaced' | 'rollingBack' | 'rolledBack'
+  readonly master: string
+  readonly copy: CopyProgress | null
+  readonly run: StepStatus | null
+  /** The verification with which the group has replaced the master. */
+  readonly cutover: VerifyReport | null
+  readonly rollback: RollbackReport | null
+}
