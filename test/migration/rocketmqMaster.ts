@@ -242,16 +242,23 @@ export class RocketMqMaster {
       .map(([name, maxOffset]) => {
         const queueId = Number(name.slice(topic.length + 1))
         const queued = maxOffset - (this.notQueued > 0 ? 1 : 0)
-        const ends = { minOffset: 0, maxOffset: queued, lastUpdateTimestamp: 0 }
+        const minOffset = this.#queue(topic, queueId)[0]?.queueOffset ?? maxOffset
+        const ends = { minOffset, maxOffset: queued, lastUpdateTimestamp: 0 }
         return [{ topic, brokerName, queueId }, ends] as [MessageQueue, typeof ends]
       })
     return respond(TopicStatsTable.encode({ offsetTable, topicPutTps: 0 }))
   }
 
+  /** Returns the messages of a queue that have not expired. */
+  #queue(topic: string, queueId: number): RecordedLog['records'] {
+    return this.#log.records.filter(
+      record => record.topic === topic && record.queueId === queueId && record.at >= this.minOffset
+    )
+  }
+
   #pull({ extFields }: RemotingCommand): RemotingCommand {
     const { topic, queueId, queueOffset, maxMsgNums } = extFields ?? {}
-    const found = this.#log.records
-      .filter(record => record.topic === topic && record.queueId === Number(queueId))
+    const found = this.#queue(topic!, Number(queueId))
       .filter(record => record.queueOffset >= Number(queueOffset))
       .slice(0, Number(maxMsgNums))
     const next = (found.at(-1)?.queueOffset ?? Number(queueOffset) - 1) + 1

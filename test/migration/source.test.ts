@@ -196,17 +196,19 @@ for (const [moment, key, value, options] of [
       const group = await startCluster(t, 3, copySettings(master.address))
       const first = await leaderOf(group)
       await caughtUp(first)
-      if (value === 'SLAVE') {
-        // The last bytes do not arrive before the leader is dead.
-        master.sendTo(0)
-        await new TestClient(t, master.address).send('Fill0', 'the last one', { queueId: 3 })
-      }
       let killed: Promise<void> | null = null
       let restored: Map<string, string> | null = null
       master.configured = () => {
-        if (master.settings.get(key) === value)
-          killed ??= group.kill(first).then(() => master.sendTo(Number.POSITIVE_INFINITY))
-        else if (killed !== null) restored ??= new Map(master.settings)
+        if (master.settings.get(key) !== value) {
+          if (killed !== null) restored ??= new Map(master.settings)
+        } else if (killed === null) {
+          if (value === 'SLAVE') {
+            // The last bytes do not arrive before the leader is dead.
+            master.sendTo(0)
+            master.add('Fill0', 3, Buffer.from('the last one'), '')
+          }
+          killed = group.kill(first).then(() => master.sendTo(Number.POSITIVE_INFINITY))
+        }
       }
       const other = group.brokers.find(broker => broker !== first)!
       t.match(await mqadmin('raftPromote', '-b', other.address), /has replaced/)
@@ -249,7 +251,11 @@ t.test('a master that is late with its queues keeps all messages in the copy', a
   await caughtUp(broker)
   const { queues } = broker.store
   const before = queues.minOffset('Fill0', 3)
-  master.notQueued = 1
+  master.configured = () => {
+    if (master.settings.get('brokerRole') !== 'SLAVE') return
+    master.notQueued = 1
+    master.configured = () => {}
+  }
   const promoted = mqadmin('raftPromote', '-b', broker.address)
   await until(() => master.settings.get('brokerRole') === 'SLAVE')
   await pause(platform.clock, 200)

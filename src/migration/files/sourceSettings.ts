@@ -123,7 +123,10 @@ export function parseSettings(files: SettingsFiles): SharedSettings {
     delays: new Map(DelayOffsetSerializeWrapper.decode(files.delays).offsetTable),
     modes: new Map(
       [...modes].flatMap(([topic, groups]) =>
-        [...groups].map(([group, mode]) => [`${topic}@${group}`, mode] as const)
+        [...groups].map(
+          ([group, { mode, popShareQueueNum }]) =>
+            [`${topic}@${group}`, { mode, popShareQueueNum }] as const
+        )
       )
     )
   }
