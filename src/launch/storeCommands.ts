@@ -205,7 +205,11 @@ const exportStoreCommand: Command = {
         root,
         logDirectory: args.get('l') ?? undefined,
         settings: await group.files(),
-        read: group.messages.bind(group)
+        async *read(topic, queueId, offset) {
+          // A queue that clients may not read fails the export only if it has new messages.
+          const range = await group.range(topic, queueId)
+          if (range === null || range.end > offset) yield* group.messages(topic, queueId, offset)
+        }
       })
       context.write(`Added ${messages} messages, and all settings. Start the RocketMQ broker.\n`)
     } finally {

@@ -48,7 +48,7 @@ function sharedSettings(release: Release): Record<string, string> {
 }
 
 /** These keep RocketMQ small and cheap, and keep it from rejecting requests on a busy machine. */
-const FRUGAL = {
+export const FRUGAL = {
   mappedFileSizeConsumeQueue: '60000',
   maxHashSlotNum: '500000',
   maxIndexNum: '4000000',
@@ -68,7 +68,7 @@ const FRUGAL = {
   timerPutMessageThreadNum: '1',
   registerBrokerTimeoutMills: '60000'
 }
-const JAVA_OPTIONS = [
+export const JAVA_OPTIONS = [
   '-XX:TieredStopAtLevel=1',
   '-XX:+UseSerialGC',
   '-XX:-UsePerfData',

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import process from 'node:process'
 import { createInterface } from 'node:readline'
 import { promisify } from 'node:util'
+import type { Credentials } from '../../src/protocol/index.ts'
 
 /** Programs with RocketMQ's Java client and its default settings, for any version of it. */
 const SOURCES = 'test/interop/failover'
@@ -92,9 +93,9 @@ export class DefaultClients {
   readonly #results: DefaultResult[] = []
   readonly #ended: Promise<unknown>
 
-  private constructor(version: string, nameServer: string, started: () => void) {
+  private constructor(version: string, nameServer: string, keys: string[], started: () => void) {
     this.version = version
-    const args = [...defaultClientArgs(version, 'Main'), nameServer, prefixOf(version)]
+    const args = [...defaultClientArgs(version, 'Main'), nameServer, prefixOf(version), ...keys]
     this.#child = spawn('java', args, { stdio: ['pipe', 'pipe', 'inherit'] })
     this.#ended = new Promise(resolve => this.#child.once('exit', resolve))
     createInterface({ input: this.#child.stdout! }).on('line', line => {
@@ -104,9 +105,14 @@ export class DefaultClients {
   }
 
   /** Resolves when each application has received a message. Rejects if the process ends before. */
-  static start(version: string, nameServer: string): Promise<DefaultClients> {
+  static start(
+    version: string,
+    nameServer: string,
+    account?: Credentials
+  ): Promise<DefaultClients> {
+    const keys = account === undefined ? [] : [account.accessKey, account.secretKey]
     return new Promise((resolve, reject) => {
-      const clients = new DefaultClients(version, nameServer, () => resolve(clients))
+      const clients = new DefaultClients(version, nameServer, keys, () => resolve(clients))
       void clients.#ended.then(() => reject(new Error(`the client ${version} has ended`)))
     })
   }

@@ -48,5 +48,5 @@ export function isCopying({ tables }: Store, isConfigured: boolean): boolean {
 
 /** Returns whether a rollback to RocketMQ has begun. The group then serves no clients. */
 export function isRollingBack({ tables }: Store): boolean {
-  return tables.values(NAMESPACE).has(MigrationValue.ROLLBACK)
+  return MigrationValue.ADDRESSES.has(tables, MigrationValue.ROLLBACK)
 }

@@ -12,7 +12,7 @@ const COMPARED = [MessageProperty.UNIQ_KEY, MessageProperty.TAGS, MessagePropert
 export interface NewMessages extends QueueRef {
   readonly first: number
   readonly end: number
-  /** Whether the group still has the message before `first`, so that RocketMQ's queue ended there. */
+  /** Whether the group has the message before `first`, so that RocketMQ's queue ended there. */
   readonly isContinued: boolean
 }
 

@@ -20,6 +20,15 @@
       <artifactId>rocketmq-client</artifactId>
       <version>${rocketmq.version}</version>
     </dependency>
+    <!-- Since 5.3.3, the client has these classes itself, and they come first on the class path. -->
+    <dependency>
+      <groupId>org.apache.rocketmq</groupId>
+      <artifactId>rocketmq-acl</artifactId>
+      <version>4.9.8</version>
+      <exclusions>
+        <exclusion><groupId>org.apache.rocketmq</groupId><artifactId>*</artifactId></exclusion>
+      </exclusions>
+    </dependency>
   </dependencies>
 
   <build>

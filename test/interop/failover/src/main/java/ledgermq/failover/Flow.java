@@ -44,7 +44,7 @@ final class Flow {
         this.isOrdered = isOrdered;
         this.pauseMs = pauseMs;
         this.send = send;
-        consumer = new DefaultMQPushConsumer(topic + "Consumer");
+        consumer = new DefaultMQPushConsumer(null, topic + "Consumer", Main.account);
     }
 
     /** Returns when the first message has arrived. */

@@ -4,6 +4,8 @@ import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.util.ArrayList;
 import java.util.List;
+import org.apache.rocketmq.acl.common.AclClientRPCHook;
+import org.apache.rocketmq.acl.common.SessionCredentials;
 import org.apache.rocketmq.client.exception.MQClientException;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.client.producer.LocalTransactionState;
@@ -13,10 +15,11 @@ import org.apache.rocketmq.client.producer.TransactionMQProducer;
 import org.apache.rocketmq.common.message.Message;
 import org.apache.rocketmq.common.message.MessageExt;
 import org.apache.rocketmq.common.message.MessageQueue;
+import org.apache.rocketmq.remoting.RPCHook;
 
 /**
- * {@code Main NAMESERVERS PREFIX}: three applications with the client's default settings, on the topics PREFIXPlain, PREFIXOrdered and
- * PREFIXTransactions. Each line "mark" on the standard input begins a new interval, the end of the input ends the sends. Prints one line
+ * {@code Main NAMESERVERS PREFIX [ACCESS_KEY SECRET_KEY]}: three applications with the client's default settings, on the topics
+ * PREFIXPlain, PREFIXOrdered and PREFIXTransactions. Each line "mark" on the standard input begins a new interval, the end of the input ends the sends. Prints one line
  * of JSON for each application when its consumer has everything, or after {@link #COMPLETE_MS}.
  */
 public final class Main {
@@ -25,6 +28,9 @@ public final class Main {
     private static final int ROUTE_ATTEMPTS = 20;
     /** One of so many transactions is left open, so that the broker has to ask. */
     private static final int DOUBT = 20;
+
+    /** Signs the requests; null if the brokers need no account. */
+    static RPCHook account;
 
     private Main() {}
 
@@ -41,6 +47,7 @@ public final class Main {
 
     private static void run(String[] args) throws Exception {
         String nameServers = args[0];
+        if (args.length > 2) account = new AclClientRPCHook(new SessionCredentials(args[2], args[3]));
         List<Flow> flows = new ArrayList<>();
         flows.add(plain(nameServers, args[1] + "Plain"));
         flows.add(ordered(nameServers, args[1] + "Ordered"));
@@ -57,7 +64,7 @@ public final class Main {
     }
 
     private static Flow plain(String nameServers, String topic) throws Exception {
-        DefaultMQProducer producer = started(new DefaultMQProducer(topic + "Producer"), nameServers, topic);
+        DefaultMQProducer producer = started(new DefaultMQProducer(null, topic + "Producer", account), nameServers, topic);
         return new Flow(topic, false, PAUSE_MS, number -> {
             Message message = new Message(topic, String.valueOf(number).getBytes());
             return producer.send(message).getSendStatus() == SendStatus.SEND_OK;
@@ -66,7 +73,7 @@ public final class Main {
 
     /** All messages go to one queue. A send to a chosen queue has one attempt; the application repeats it. */
     private static Flow ordered(String nameServers, String topic) throws Exception {
-        DefaultMQProducer producer = started(new DefaultMQProducer(topic + "Producer"), nameServers, topic);
+        DefaultMQProducer producer = started(new DefaultMQProducer(null, topic + "Producer", account), nameServers, topic);
         return new Flow(topic, true, PAUSE_MS * 2, number -> {
             Message message = new Message(topic, String.valueOf(number).getBytes());
             return producer.send(message, (queues, body, key) -> smallest(queues), null).getSendStatus() == SendStatus.SEND_OK;
@@ -78,7 +85,7 @@ public final class Main {
     }
 
     private static Flow transactions(String nameServers, String topic) throws Exception {
-        TransactionMQProducer producer = new TransactionMQProducer(topic + "Producer");
+        TransactionMQProducer producer = new TransactionMQProducer(null, topic + "Producer", account);
         producer.setTransactionListener(new TransactionListener() {
             @Override
             public LocalTransactionState executeLocalTransaction(Message message, Object number) {

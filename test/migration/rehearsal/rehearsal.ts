@@ -1,0 +1,202 @@
+/** One seed of `main.ts`. */
+import assert from 'node:assert/strict'
+import { KVTable, RequestCode } from '../../../src/protocol/index.ts'
+import { Dice } from '../../differential/dice.ts'
+import { until } from '../../docs/recipes/machines.ts'
+import { DefaultClients, topicsOf } from '../../interop/defaultClients.ts'
+import { History } from './history.ts'
+import type { Runbook } from './runbook.ts'
+import { APPLICATION, NAME_SERVER, SEGMENT_BYTES, type Source } from './source.ts'
+import { TRAFFIC, Traffic } from './traffic.ts'
+import { copyDifferences, readView, rollbackDifferences, type View } from './views.ts'
+import { Wire } from './wire.ts'
+
+export const JAVA_CLIENT = '4.9.8'
+const STEPS = 60
+/** Keeps the new members small, and their cutover short. */
+const SMALL = 'mappedFileSizeCommitLog=8388608\n'
+const SHORT_CUTOVER = 'shutdownGraceSeconds=4\n'
+const SAMPLE_ADMIN = { accessKey: 'rocketmq2', secretKey: '12345678' }
+
+export class Rehearsal {
+  readonly #runbook: Runbook
+  readonly #source: Source
+  readonly #dice: Dice
+  readonly #hasJava: boolean
+  readonly #wire = new Wire()
+  readonly #history: History
+  readonly #traffic = new Traffic()
+
+  constructor(runbook: Runbook, source: Source, seed: number, hasJava: boolean) {
+    this.#runbook = runbook
+    this.#source = source
+    this.#dice = new Dice(seed)
+    this.#hasJava = hasJava
+    // DLedger mode has no timer wheel.
+    this.#history = new History(this.#wire, this.#dice, !source.is4 && source.kind !== 'dledger')
+    runbook.settings = SMALL + (hasJava ? '' : SHORT_CUTOVER)
+  }
+
+  /** Rejects at the first difference. */
+  async run(rounds: number): Promise<void> {
+    await this.#source.start()
+    await this.#makeHistory()
+    await this.#traffic.start()
+    for (let round = 0; round < rounds; round++) await this.#rollBack(await this.#replace())
+    await this.#traffic.stop()
+    await this.#import()
+    assert.deepEqual(this.#runbook.page.untaken().filter(isMigration), [], 'lines that never ran')
+    log([...this.#history.counts].map(([name, count]) => `${count} ${name}`).join(', '))
+  }
+
+  /** Waits until RocketMQ accepts writes, and continues the history there. */
+  #attachToRocketMq(except = ''): Promise<true> {
+    return until('RocketMQ accepts writes', async () => {
+      await this.#wire.find(address => this.#source.machineOf(address) && address !== except)
+      await this.#history.createTopic(TRAFFIC, 2)
+      await this.#history.attach()
+      return true as const
+    })
+  }
+
+  async #makeHistory(): Promise<void> {
+    const [wire, source, history] = [this.#wire, this.#source, this.#history]
+    await this.#attachToRocketMq()
+    await this.#allRegistered()
+    log('RocketMQ runs')
+    await history.run(STEPS, false)
+    if (this.#dice.chance(0.5)) {
+      await history.fillSegment()
+      await history.run(STEPS / 4, false)
+      const end = await this.#runtime('commitLogMaxOffset')
+      source.age(end)
+      // A master first looks for expired files a minute after its start.
+      await until(
+        'expiry',
+        async () => (await this.#runtime('commitLogMinOffset')) > end - SEGMENT_BYTES
+      )
+      log('segments have expired')
+    }
+    // When 4.9 deletes a topic, it drops the queue of half messages too unless that has a topic.
+    await until('the first transaction check', async () =>
+      String((await wire.call(RequestCode.GET_ALL_TOPIC_CONFIG)).body).includes('TRANS_HALF')
+    )
+    await history.run(STEPS)
+    if (source.machines.length > 1 && this.#dice.chance(0.5)) await this.#elect()
+    await history.run(STEPS / 2)
+    if (this.#hasJava)
+      for (const topic of topicsOf(JAVA_CLIENT)) await history.createTopic(topic, 4)
+  }
+
+  async #elect(): Promise<void> {
+    const { address } = this.#wire
+    await this.#source.suspend(address, () => this.#attachToRocketMq(address))
+    await this.#allRegistered()
+    await this.#attachToRocketMq()
+    log(`${this.#wire.address} was elected`)
+  }
+
+  async #allRegistered(): Promise<void> {
+    const { length } = this.#source.machines
+    await until(
+      'all brokers',
+      async () => new Set((await this.#wire.brokers()).values()).size === length
+    )
+  }
+
+  async #runtime(key: string): Promise<number> {
+    const { body } = await this.#wire.call(RequestCode.GET_BROKER_RUNTIME_INFO)
+    return Number(KVTable.decode(body).table.get(key))
+  }
+
+  /** Resolves to RocketMQ's view before the cutover. */
+  async #replace(): Promise<View> {
+    const [runbook, wire, history, traffic] = [
+      this.#runbook,
+      this.#wire,
+      this.#history,
+      this.#traffic
+    ]
+    const java = this.#hasJava
+      ? await until('Java clients', () =>
+          DefaultClients.start(JAVA_CLIENT, NAME_SERVER, APPLICATION)
+        )
+      : null
+    assert.match(await runbook.prepare(), /Nothing prevents/)
+    await runbook.start(0, 1, 2)
+    await runbook.run('migrate copy')
+    await history.run(STEPS / 2)
+    log(await runbook.run('migrate verify'))
+    await history.run(STEPS / 4)
+    const before = await readView(wire)
+    const failed = traffic.failures.length
+    log(await runbook.run('migrate cutover'))
+    await wire.find(address => !this.#source.machineOf(address))
+    assert.deepEqual(copyDifferences(before, await readView(wire)), [], 'after the cutover')
+    await this.#checkAccounts()
+    await traffic.flows()
+    assert.deepEqual(traffic.failures.slice(failed), [], 'sends during the cutover')
+    await history.attach()
+    await history.run(STEPS)
+    for (const result of (await java?.results()) ?? []) {
+      log(JSON.stringify(result))
+      assert.deepEqual([result.missing, result.disorders], [0, 0], 'lost, and out of order')
+    }
+    return before
+  }
+
+  async #checkAccounts(): Promise<void> {
+    if (!this.#source.is4) return
+    const code = RequestCode.DELETE_TOPIC_IN_BROKER
+    for (const account of [SAMPLE_ADMIN, APPLICATION]) {
+      const response = await this.#wire.attempt(code, { topic: 'Unknown' }, null, account)
+      assert.notEqual(response.code, 0, `${account.accessKey} is no admin`)
+    }
+  }
+
+  async #rollBack(cutover: View): Promise<void> {
+    const [runbook, wire, traffic] = [this.#runbook, this.#wire, this.#traffic]
+    await traffic.stopConsumer()
+    const repeated = traffic.repeated.length
+    const before = await readView(wire)
+    log(await runbook.run('migrate rollback'))
+    assert.match(await runbook.run('migrate status'), /is rolled back/)
+    await wire.find(address => this.#source.machineOf(address))
+    const after = await readView(wire)
+    assert.deepEqual(rollbackDifferences(cutover, before, after), [], 'after the rollback')
+    await runbook.wipe()
+    await traffic.startConsumer()
+    await traffic.flows()
+    assert.deepEqual(traffic.repeated.slice(repeated), [], 'delivered again after the rollback')
+    log(`${traffic.acknowledged.size} sends were acknowledged and delivered`)
+    await this.#history.attach()
+    await this.#history.run(STEPS / 2)
+  }
+
+  async #import(): Promise<void> {
+    const [runbook, wire, source] = [this.#runbook, this.#wire, this.#source]
+    await runbook.prepare()
+    await runbook.run("sed -i '/^rocketmqMaster=/d'")
+    for (const machine of runbook.members.slice(1))
+      await machine.run(runbook.page.line("sed -i '/^rocketmqMaster=/d'"))
+    const before = await readView(wire)
+    await source.stopBrokers()
+    const store = { '/mnt/rocketmq/store': `${source.machineOf(wire.address)!.root}/store` }
+    log(await runbook.run('importStore -s /mnt/rocketmq/store', store))
+    await runbook.start(0, 1, 2)
+    await wire.find(address => !source.machineOf(address))
+    await runbook.members[0]!.run(runbook.page.block('raftAddMember'))
+    assert.deepEqual(copyDifferences(before, await readView(wire)), [], 'after the import')
+    await this.#checkAccounts()
+    assert.deepEqual(await this.#history.settle(), [], 'delayed messages and transactions')
+  }
+}
+
+function isMigration(line: string): boolean {
+  return /mqadmin (migrate|importStore)/.test(line)
+}
+
+function log(text: string): void {
+  const seconds = String(Math.round(performance.now() / 1000)).padStart(3)
+  console.log(text.trimEnd().replace(/^/gm, `# ${seconds} s  `))
+}
