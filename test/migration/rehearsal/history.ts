@@ -17,6 +17,7 @@ const GROUPS = ['Reader0', 'Reader1', 'Reader2']
 /** The topic of delayed and transactional messages. It is never deleted. */
 const PENDING = 'Pending'
 const PRODUCERS = 'Writers'
+const HEARTBEAT_MS = 20_000
 const [COMPRESSED, PREPARED, COMMIT, ROLLBACK] = [1, 4, 8, 12]
 
 export class History {
@@ -40,6 +41,8 @@ export class History {
     this.#dice = dice
     this.#hasTimers = hasTimers
     wire.client.onRequest(RequestCode.CHECK_TRANSACTION_STATE, check => this.#check(check))
+    // RocketMQ disconnects a producer that has sent no heartbeat for two minutes.
+    setInterval(() => this.heartbeat().catch(() => {}), HEARTBEAT_MS).unref()
   }
 
   /** Continues at the current master, which may lack the latest changes after an election. */

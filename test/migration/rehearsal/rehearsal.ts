@@ -8,7 +8,7 @@ import { History } from './history.ts'
 import type { Runbook } from './runbook.ts'
 import { APPLICATION, NAME_SERVER, SEGMENT_BYTES, type Source } from './source.ts'
 import { TRAFFIC, Traffic } from './traffic.ts'
-import { copyDifferences, readView, rollbackDifferences, type View } from './views.ts'
+import { copyDifferences, readQueue, readView, rollbackDifferences, type View } from './views.ts'
 import { Wire } from './wire.ts'
 
 export const JAVA_CLIENT = '4.9.8'
@@ -16,6 +16,8 @@ const STEPS = 60
 /** Keeps the new members small, and their cutover short. */
 const SMALL = 'mappedFileSizeCommitLog=8388608\n'
 const SHORT_CUTOVER = 'shutdownGraceSeconds=4\n'
+/** The last byte of `bornTimestamp` in a stored message. */
+const BORN_TIME_END = 47
 const SAMPLE_ADMIN = { accessKey: 'rocketmq2', secretKey: '12345678' }
 
 export class Rehearsal {
@@ -126,7 +128,9 @@ export class Rehearsal {
     await runbook.start(0, 1, 2)
     await runbook.run('migrate copy')
     await history.run(STEPS / 2)
+    await this.#disturbCopy()
     log(await runbook.run('migrate verify'))
+    await this.#checkRefusal()
     await history.run(STEPS / 4)
     const before = await readView(wire)
     const failed = traffic.failures.length
@@ -143,6 +147,38 @@ export class Rehearsal {
       assert.deepEqual([result.missing, result.disorders], [0, 0], 'lost, and out of order')
     }
     return before
+  }
+
+  /** Kills a member of the new group, or makes the old one elect another leader. */
+  async #disturbCopy(): Promise<void> {
+    const runbook = this.#runbook
+    const choice = this.#dice.int(0, 3)
+    if (choice === 0) {
+      const n = this.#dice.int(0, 2)
+      await runbook.members[n]!.kill()
+      await this.#history.run(STEPS / 2)
+      await runbook.start(n)
+      log(`n${n} was killed`)
+    } else if (choice === 1 && this.#source.machines.length > 1 && !this.#hasJava) {
+      await this.#elect()
+      await this.#history.run(STEPS / 2)
+      await this.#traffic.flows()
+    }
+  }
+
+  /** Changes one byte of a message that is copied already, which must prevent the cutover. */
+  async #checkRefusal(): Promise<void> {
+    const [runbook, wire, source] = [this.#runbook, this.#wire, this.#source]
+    const first = (await readQueue(wire, TRAFFIC, 0)).messages[0]!
+    const position = first.physicalOffset + BORN_TIME_END
+    source.invert(wire.address, position)
+    const line = runbook.page.line('migrate cutover')
+    const { status, output } = await runbook.members[0]!.attempt(line)
+    source.invert(wire.address, position)
+    assert.match(output, /DIFFERENCE: message Traffic\/0: offset \d+ has another message/)
+    assert.equal(status, 1)
+    assert.equal((await wire.brokers()).get(0), wire.address, 'RocketMQ stays in the routes')
+    log('a changed byte prevents the cutover')
   }
 
   async #checkAccounts(): Promise<void> {

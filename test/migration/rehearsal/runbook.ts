@@ -61,6 +61,7 @@ export class Runbook {
     const start = async (n: number): Promise<void> => {
       const line = this.page.line('mqbroker -c /etc/ledgermq/broker-n0.conf', { n0: `n${n}` })
       const machine = this.members[n]!
+      await machine.run('touch broker.log; cat broker.log >>earlier.log; rm broker.log')
       await machine.run(`${line.replace(/#.*/, '')} >broker.log 2>&1 &`)
       await until(`n${n} starts`, () => machine.run('grep "boot success" broker.log'))
     }
@@ -74,10 +75,8 @@ export class Runbook {
   /** Stops the members, and deletes their stores and files. */
   async wipe(): Promise<void> {
     await this.stop()
-    for (const machine of this.members) {
+    for (const machine of this.members)
       for (const path of ['/var/lib/ledgermq/store', FILES])
         rmSync(machine.localize(path), { recursive: true, force: true })
-      await machine.run('cat broker.log >>earlier.log; rm broker.log')
-    }
   }
 }

@@ -1,6 +1,6 @@
 /** A real RocketMQ on machines of its own, from the artifacts in Maven Central. */
 import type { ChildProcess } from 'node:child_process'
-import { readdirSync, utimesSync, writeFileSync } from 'node:fs'
+import { closeSync, openSync, readSync, writeSync, readdirSync, utimesSync, writeFileSync } from 'node:fs'
 import { Children } from '../../../bench/harness/system.ts'
 import {
   ended,
@@ -127,11 +127,25 @@ export class Source {
   /** Makes the files of the log that end before `position` old enough to be deleted. */
   age(position: number): void {
     const old = new Date(Date.now() - WEEK_MS)
-    for (const [at, { root }] of this.machines.entries()) {
-      const log = `${root}/store/${this.kind === 'dledger' ? `dledger-n${at}/data` : 'commitlog'}`
+    for (const log of this.machines.map(machine => this.#logOf(machine)))
       for (const name of readdirSync(log))
         if (Number(name) + SEGMENT_BYTES <= position) utimesSync(`${log}/${name}`, old, old)
-    }
+  }
+
+  /** Inverts a byte in the log of a running broker, which maps its files into memory. */
+  invert(address: string, position: number): void {
+    const at = position % SEGMENT_BYTES
+    const name = String(position - at).padStart(20, '0')
+    const file = openSync(`${this.#logOf(this.machineOf(address)!)}/${name}`, 'r+')
+    const byte = Buffer.alloc(1)
+    readSync(file, byte, 0, 1, at)
+    writeSync(file, Buffer.of(~byte[0]!), 0, 1, at)
+    closeSync(file)
+  }
+
+  #logOf(machine: Machine): string {
+    const ledger = `dledger-n${this.machines.indexOf(machine)}/data`
+    return `${machine.root}/store/${this.kind === 'dledger' ? ledger : 'commitlog'}`
   }
 
   #settings(at: number): Record<string, unknown> {

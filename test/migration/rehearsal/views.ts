@@ -115,6 +115,11 @@ export function copyDifferences(before: View, after: View): string[] {
   for (const [name, { messages, end }] of before.queues) {
     const copy = after.queues.get(name)
     if (copy === undefined) continue
+    // An import begins a queue that RocketMQ has no files for where its consumers are.
+    const isAtConsumer = [...before.offsets].some(
+      ([key, offset]) => key.startsWith(`${name} `) && offset === copy.end
+    )
+    if (end === 0 && copy.messages.length === 0 && isAtConsumer) continue
     if (growsByItself(name) ? copy.end < end : copy.end !== end)
       found.push(`${name} ends at ${copy.end}, not ${end}`)
     const byOffset = new Map(copy.messages.map(message => [message.offset, message]))
