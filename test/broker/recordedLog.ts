@@ -25,6 +25,8 @@ interface StoredRecord {
   queueOffset: number
   at: number
   size: number
+  /** Whether its queue was deleted. */
+  isDeleted?: boolean
 }
 
 /** The log of a real RocketMQ broker, to which messages can be added. */
@@ -44,9 +46,26 @@ export class RecordedLog {
   /** Next offsets of all queues, as `topic/queueId`. */
   get ends(): Map<string, number> {
     const ends = new Map<string, number>()
-    for (const { topic, queueId, queueOffset } of this.records)
-      ends.set(`${topic}/${queueId}`, queueOffset + 1)
+    for (const { topic, queueId, queueOffset, isDeleted } of this.records)
+      if (!isDeleted) ends.set(`${topic}/${queueId}`, queueOffset + 1)
     return ends
+  }
+
+  /** Deletes a topic's queues, or one of them. As in RocketMQ, the log does not show it. */
+  deleteQueues(topic: string, queueId?: number): void {
+    for (const record of this.records)
+      if (record.topic === topic && record.queueId === (queueId ?? record.queueId))
+        record.isDeleted = true
+  }
+
+  /** Rebuilds a queue as a replica has it, which never learns that its topic was deleted. */
+  dispatchAsReplica(topic: string, queueId: number): void {
+    let end = 0
+    for (const record of this.records) {
+      if (record.topic !== topic || record.queueId !== queueId) continue
+      record.isDeleted = record.queueOffset > 0 && record.queueOffset < end
+      if (!record.isDeleted) record.queueOffset = end++
+    }
   }
 
   /**

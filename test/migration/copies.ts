@@ -33,12 +33,18 @@ export async function caughtUp(broker: Broker): Promise<void> {
 
 /** Returns what the command prints. */
 export async function mqadmin(...line: string[]): Promise<string> {
+  return (await attempt(...line)).text
+}
+
+/** Returns the command's exit status, and what it prints. */
+export async function attempt(...line: string[]): Promise<{ status: number; text: string }> {
   let text = ''
   const print = (part: string): void => {
     text += part
   }
-  await runMqadmin(line, { platform, env: {}, stdout: print, stderr: print }, STORE_COMMANDS)
-  return text
+  const io = { platform, env: {}, stdout: print, stderr: print }
+  const status = await runMqadmin(line, io, STORE_COMMANDS)
+  return { status, text }
 }
 
 /** Topics that RocketMQ keeps for itself. */

@@ -55,12 +55,14 @@ export class RocketMqMaster {
   readonly asked: number[] = []
   /** Called when its settings have changed. */
   configured: () => void = () => {}
+  /** Returns the remark with which a request is rejected; null to serve it. */
+  rejects: (request: RemotingCommand) => string | null = () => null
   /** Client ids by the connections of their heartbeats, as in `ConsumerGroupInfo`. */
   readonly #consumers = new Map<Connection, string>()
   /** Slaves get no bytes from here on. */
   #sendsTo = Number.POSITIVE_INFINITY
   readonly #config: Recorded['config']
-  readonly #log: RecordedLog
+  readonly log: RecordedLog
   readonly #server: RemotingServer
   readonly #slaves = new Map<Socket, number>()
   #ha: Listener | null = null
@@ -77,7 +79,7 @@ export class RocketMqMaster {
     port = 0
   ) {
     const { clock, network } = platform
-    this.#log = log
+    this.log = log
     this.#config = config
     this.settings = new Map(Object.entries({ ...SETTINGS, ...settings }))
     this.#server = new RemotingServer({ clock, network, logger: silentLogger, port })
@@ -102,7 +104,7 @@ export class RocketMqMaster {
 
   /** Starts it anew after `stop`, with the settings in its file and `lines` after them. */
   async again(t: Test, lines: string): Promise<RocketMqMaster> {
-    const recorded = { log: this.#log, config: this.#config }
+    const recorded = { log: this.log, config: this.#config }
     const settings = Object.fromEntries([...this.settings, ...readConfigText(lines)])
     const master = new RocketMqMaster(recorded, settings, Number(settings['listenPort']))
     await master.start()
@@ -112,7 +114,7 @@ export class RocketMqMaster {
 
   /** Next offsets of all queues, as `topic/queueId`. */
   get ends(): Map<string, number> {
-    return this.#log.ends
+    return this.log.ends
   }
 
   async stop(): Promise<void> {
@@ -122,14 +124,14 @@ export class RocketMqMaster {
 
   /** Stores a message as `RecordedLog.add`, and sends it to the slaves. */
   add(...message: Parameters<RecordedLog['add']>): number {
-    const queueOffset = this.#log.add(...message)
+    const queueOffset = this.log.add(...message)
     for (const slave of this.#slaves.keys()) this.#serve(slave)
     return queueOffset
   }
 
   /** Position of the last message. */
   get lastPosition(): number {
-    return this.#log.records.at(-1)!.at
+    return this.log.records.at(-1)!.at
   }
 
   /** Ids of connected consumers, one for each connection. */
@@ -167,6 +169,10 @@ export class RocketMqMaster {
       [RequestCode.GET_TIMER_CHECK_POINT, () => this.#file('timercheck')],
       [RequestCode.GET_TOPIC_STATS_INFO, request => this.#topicStats(request)],
       [RequestCode.PULL_MESSAGE, request => this.#pull(request)],
+      [RequestCode.GET_MIN_OFFSET, request => this.#offset(request, 'first')],
+      [RequestCode.GET_MAX_OFFSET, request => this.#offset(request, 'end')],
+      [RequestCode.QUERY_CONSUME_QUEUE, request => this.#unit(request)],
+      [RequestCode.SEND_MESSAGE, request => this.#send(request)],
       [RequestCode.SEND_MESSAGE_V2, request => this.#send(request)]
     ]
     for (const [code, handle] of handlers) this.#server.handle(code, this.#noted(handle))
@@ -178,7 +184,10 @@ export class RocketMqMaster {
   #noted(handle: Handle): RequestHandler {
     return (request, connection) => {
       this.asked.push(request.code)
-      return handle(request, connection)
+      const remark = this.rejects(request)
+      return remark === null
+        ? handle(request, connection)
+        : response(ResponseCode.SYSTEM_ERROR, remark)
     }
   }
 
@@ -203,7 +212,7 @@ export class RocketMqMaster {
     const table = new Map([
       ['dispatchBehindBytes', String(this.notQueued)],
       ['commitLogMinOffset', String(this.minOffset)],
-      ['commitLogMaxOffset', String(this.committed ?? this.#log.end)]
+      ['commitLogMaxOffset', String(this.committed ?? this.log.end)]
     ])
     return respond(KVTable.encode({ table }))
   }
@@ -237,11 +246,14 @@ export class RocketMqMaster {
   #topicStats({ extFields }: RemotingCommand): RemotingCommand {
     const { topic = '' } = extFields ?? {}
     const { brokerName } = SETTINGS
-    const offsetTable = [...this.ends]
+    const { topicConfigTable } = TopicConfigSerializeWrapper.decode(this.#config('topics.json')!)
+    const length = topicConfigTable.get(topic)?.writeQueueNums ?? 0
+    const empty = Array.from({ length }, (_, queueId) => [`${topic}/${queueId}`, 0] as const)
+    const offsetTable = [...new Map([...empty, ...this.ends])]
       .filter(([name]) => name.startsWith(`${topic}/`))
       .map(([name, maxOffset]) => {
         const queueId = Number(name.slice(topic.length + 1))
-        const queued = maxOffset - (this.notQueued > 0 ? 1 : 0)
+        const queued = Math.max(0, maxOffset - (this.notQueued > 0 ? 1 : 0))
         const minOffset = this.#queue(topic, queueId)[0]?.queueOffset ?? maxOffset
         const ends = { minOffset, maxOffset: queued, lastUpdateTimestamp: 0 }
         return [{ topic, brokerName, queueId }, ends] as [MessageQueue, typeof ends]
@@ -251,9 +263,24 @@ export class RocketMqMaster {
 
   /** Returns the messages of a queue that have not expired. */
   #queue(topic: string, queueId: number): RecordedLog['records'] {
-    return this.#log.records.filter(
-      record => record.topic === topic && record.queueId === queueId && record.at >= this.minOffset
+    return this.log.records
+      .filter(record => record.topic === topic && record.queueId === queueId)
+      .filter(({ at, isDeleted }) => at >= this.minOffset && !isDeleted)
+  }
+
+  #offset({ extFields }: RemotingCommand, which: 'first' | 'end'): RemotingCommand {
+    const { topic = '', queueId } = extFields ?? {}
+    const end = this.ends.get(`${topic}/${queueId}`) ?? 0
+    const first = this.#queue(topic, Number(queueId))[0]?.queueOffset ?? end
+    return response(ResponseCode.SUCCESS, null, texts({ offset: { first, end }[which] }))
+  }
+
+  #unit({ extFields }: RemotingCommand): RemotingCommand {
+    const { topic = '', queueId, index } = extFields ?? {}
+    const units = this.#queue(topic, Number(queueId)).filter(
+      each => each.queueOffset === Number(index)
     )
+    return respond(JSON.stringify({ queueData: units.map(({ at }) => ({ physicOffset: at })) }))
   }
 
   #pull({ extFields }: RemotingCommand): RemotingCommand {
@@ -262,7 +289,7 @@ export class RocketMqMaster {
       .filter(record => record.queueOffset >= Number(queueOffset))
       .slice(0, Number(maxMsgNums))
     const next = (found.at(-1)?.queueOffset ?? Number(queueOffset) - 1) + 1
-    const bytes = found.map(({ at, size }) => this.#log.bytes.subarray(at, at + size))
+    const bytes = found.map(({ at, size }) => this.log.bytes.subarray(at, at + size))
     const code = found.length > 0 ? ResponseCode.SUCCESS : ResponseCode.PULL_NOT_FOUND
     const fields = { nextBeginOffset: next, minOffset: 0, maxOffset: next, suggestWhichBrokerId: 0 }
     return response(code, null, texts(fields), Buffer.concat(bytes))
@@ -271,7 +298,7 @@ export class RocketMqMaster {
   #send({ extFields, body }: RemotingCommand): RemotingCommand {
     if (this.settings.get('brokerRole') === 'SLAVE')
       return response(ResponseCode.SERVICE_NOT_AVAILABLE, 'service not available now')
-    const { b: topic = '', e: queueId = '0', i: properties = '' } = extFields ?? {}
+    const { b = '', e = '0', i = '', topic = b, queueId = e, properties = i } = extFields ?? {}
     const queueOffset = this.add(topic, Number(queueId), body ?? Buffer.alloc(0), properties)
     return response(ResponseCode.SUCCESS, null, texts({ msgId: 'x', queueId, queueOffset }))
   }
@@ -287,7 +314,7 @@ export class RocketMqMaster {
         filled = 0
         if (this.#slaves.has(socket)) return
         const from = getInt64(capacity, 0)
-        const { end } = this.#log
+        const { end } = this.log
         const lastSegment = end - (end % SEGMENT_BYTES)
         this.#slaves.set(socket, from === 0 ? lastSegment : from)
         this.#serve(socket)
@@ -298,9 +325,9 @@ export class RocketMqMaster {
 
   /** Sends what the slave lacks, or a heartbeat. */
   #serve(slave: Socket): void {
-    const { bytes } = this.#log
+    const { bytes } = this.log
     let from = this.#slaves.get(slave)!
-    const end = Math.max(from, Math.min(this.#log.end, this.#sendsTo))
+    const end = Math.max(from, Math.min(this.log.end, this.#sendsTo))
     do {
       const left = SEGMENT_BYTES - (from % SEGMENT_BYTES)
       const size = Math.min(FRAME_BYTES_MAX, left, end - from)

@@ -1,6 +1,7 @@
 import type { Logger, Platform } from '../../platform/index.ts'
 import type { VerifyDepth } from '../../protocol/index.ts'
 import type { LogScan } from './logScan.ts'
+import type { QueueStarts } from './servedQueues.ts'
 import type { SourceSettings } from './sourceSettings.ts'
 
 export type ImportPart = 'reading' | 'writing' | 'queues' | 'verifying'
@@ -18,6 +19,7 @@ export interface ImportSource {
 export interface ImportPlan {
   readonly settings: SourceSettings
   readonly scan: LogScan
+  readonly queueStarts: QueueStarts
   /** Bytes beyond the end of the log that the queues refer to. */
   readonly missingBytes: number
 }

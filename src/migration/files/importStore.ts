@@ -18,7 +18,8 @@ import { verifyImport } from '../verify/verifyImport.ts'
 import { commandEntries, EntryBuilder, NO_PAIR, propertyPair } from './entries.ts'
 import type { ImportOptions, ImportPlan, ImportSource } from './importOptions.ts'
 import { LightPlacements } from './lightPlacements.ts'
-import { isRocketMqStateTopic, scanLog } from './logScan.ts'
+import { isQueued, isRocketMqStateTopic, scanLog } from './logScan.ts'
+import { readQueueStarts, ServedQueues } from './servedQueues.ts'
 import { SourceError, SourceLog } from './sourceLog.ts'
 import { readSettings } from './sourceSettings.ts'
 
@@ -35,7 +36,8 @@ export async function planImport(source: ImportSource): Promise<ImportPlan> {
   const { disk } = source.platform
   const settings = await readSettings(disk, source.root)
   const log = await SourceLog.open(disk, source.root, source.logDirectory)
-  const scan = await scanLog(log, settings, bytes =>
+  const queueStarts = await readQueueStarts(disk, source.root, log, settings)
+  const scan = await scanLog(log, settings, queueStarts, bytes =>
     source.progress('reading', percentOf(bytes, log.bytes))
   )
   const end = Math.max(scan.endPosition, log.lastPosition)
@@ -45,7 +47,7 @@ export async function planImport(source: ImportSource): Promise<ImportPlan> {
     throw new SourceError(
       `the log ends at ${end}, but the queues have messages up to ${settings.queuedTo}: specify all directories of the log with -l`
     )
-  return { settings, scan, missingBytes }
+  return { settings, scan, queueStarts, missingBytes }
 }
 
 /**
@@ -179,11 +181,13 @@ class MessageSelector {
   renewed: readonly string[] = []
   readonly #light = new LightPlacements(() => 0)
   readonly #plan: ImportPlan
+  readonly #served: ServedQueues
   #halves = 0
   #timers = 0
 
   constructor(plan: ImportPlan) {
     this.#plan = plan
+    this.#served = new ServedQueues(plan.queueStarts)
   }
 
   takes(bytes: Buffer, message: StoredMessageView, byte: number): boolean {
@@ -202,9 +206,10 @@ class MessageSelector {
     }
     const topic = bytes.toString('utf8', message.topicStart, message.topicEnd)
     const queue = scan.queues.get(topic)?.get(message.queueId)
-    this.queueOffset = message.queueOffset
-    if (queue === undefined || byte < queue.sinceByte || message.queueOffset < queue.first)
-      return false
+    if (queue === undefined || !isQueued(topic, message.sysFlag)) return false
+    const offset = this.#served.place(topic, message)
+    if (offset === null || byte < queue.sinceByte || offset < queue.first) return false
+    this.queueOffset = offset
     if (scan.hasLightQueues) {
       message.scanProperties()
       const placement = this.#light.assign(topic, message)

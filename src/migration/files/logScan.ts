@@ -10,6 +10,7 @@ import {
 } from '../../store/parts.ts'
 import { firstOpenHalf, LoggedTransactions } from './loggedTransactions.ts'
 import { PopsInFlight } from './popsInFlight.ts'
+import { type QueueStarts, ServedQueues } from './servedQueues.ts'
 import { SourceError, type SourceLog } from './sourceLog.ts'
 import type { SourceSettings } from './sourceSettings.ts'
 import { readTimer } from './sourceTimer.ts'
@@ -76,9 +77,10 @@ export interface LogScan {
 export async function scanLog(
   log: SourceLog,
   settings: SourceSettings,
+  queueStarts: QueueStarts,
   progress: (bytes: number) => void
 ): Promise<LogScan> {
-  const scanner = new Scanner(settings)
+  const scanner = new Scanner(settings, new ServedQueues(queueStarts))
   for await (const { bytes, starts, firstByte } of log.blocks()) {
     for (const at of starts) scanner.see(bytes, at, firstByte + at)
     progress(firstByte + starts.at(-1)!)
@@ -88,6 +90,7 @@ export async function scanLog(
 
 class Scanner {
   readonly #settings: SourceSettings
+  readonly #served: ServedQueues
   readonly #queues = new Map<string, Map<number, SourceQueue>>()
   readonly #transactions = new LoggedTransactions()
   /**
@@ -106,7 +109,8 @@ class Scanner {
   #firstTimeMs = 0
   #lastTimeMs = 0
 
-  constructor(settings: SourceSettings) {
+  constructor(settings: SourceSettings, served: ServedQueues) {
+    this.#served = served
     this.#settings = settings
   }
 
@@ -128,8 +132,13 @@ class Scanner {
   }
 
   #seeOrdinary(topic: string, byte: number): void {
-    const { queueId, queueOffset, sysFlag, storeTimestamp: lastTimeMs } = this.#message
+    const { queueId, sysFlag, storeTimestamp: lastTimeMs } = this.#message
     if (!isQueued(topic, sysFlag)) return
+    const queueOffset = this.#served.place(topic, this.#message)
+    if (queueOffset === null) {
+      this.#unknown += 1
+      return
+    }
     if (topic === SCHEDULE_TOPIC && queueOffset < (this.#settings.delays.get(queueId + 1) ?? 0))
       return
     this.#importedBytes += this.#message.size

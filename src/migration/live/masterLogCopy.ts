@@ -1,5 +1,5 @@
 import type { Clock, Logger } from '../../platform/index.ts'
-import { MessageProperty, SystemTopic } from '../../protocol/index.ts'
+import { isSystemTopic, MessageProperty, SystemTopic } from '../../protocol/index.ts'
 import { ENTRY_HEADER_BYTES, entryBytesMax } from '../../raft/index.ts'
 import type { Command, ConsumerOffset, QueueRef, Store } from '../../store/index.ts'
 import {
@@ -22,6 +22,7 @@ import { CopiedTimers, UNIQUE_KEY_NAME } from './copiedTimers.ts'
 import { CopyWriter } from './copyWriter.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
 import { clientGroupOffsets, settingsChanges } from './settingsChanges.ts'
+import { StaleQueues } from './staleQueues.ts'
 import { recordCopied } from './state.ts'
 import { TopicRestarts } from './topicRestarts.ts'
 
@@ -37,10 +38,10 @@ const QUEUES_PER_COMMAND = 200
 export class MasterLogCopy {
   readonly timers: CopiedTimers
   readonly #store: Store
-  readonly #logger: Logger
   readonly #master: RemoteBroker
   readonly #writer: CopyWriter
   readonly #restarts: TopicRestarts
+  readonly #stale: StaleQueues
   readonly #entryBytesMax: number
   readonly #recordAt: RecordReader
   /** Next offsets by topic and queue id, where they differ from the store's. */
@@ -52,8 +53,8 @@ export class MasterLogCopy {
   #restPosition: number
   /** Whether the master's topics were fetched since the last bytes arrived. */
   #knowsTopics = false
-  /** Queues that are known since then to ignore offsets that they already have. */
-  readonly #overlapping = new Set<string>()
+  /** Whether this master was seen to have the same queues as the one that was copied before. */
+  #isAligned = false
   /** Next byte of the master's log to copy. */
   position: number
   /**
@@ -80,8 +81,8 @@ export class MasterLogCopy {
     isLedger: boolean
   }) {
     this.#store = o.store
-    this.#logger = o.logger
     this.#master = o.master
+    this.#stale = new StaleQueues(o)
     this.#writer = new CopyWriter(o.store, o.clock, o.term)
     this.#restarts = new TopicRestarts({ ...o, writer: this.#writer })
     this.timers = new CopiedTimers(o.store, this.#writer)
@@ -100,7 +101,7 @@ export class MasterLogCopy {
   async copy(bytes: Buffer): Promise<void> {
     this.#rest = this.#rest.length === 0 ? bytes : Buffer.concat([this.#rest, bytes])
     this.#knowsTopics = false
-    this.#overlapping.clear()
+    this.#stale.forget()
     let before: number
     do {
       before = this.position
@@ -223,6 +224,7 @@ export class MasterLogCopy {
           empty.push({ topic, queueId, offset: end })
     }
     if (rewind !== null) throw rewind
+    this.#isAligned = true
     for (let at = 0; at < empty.length; at += QUEUES_PER_COMMAND) {
       const some = empty.slice(at, at + QUEUES_PER_COMMAND)
       await this.#writer.execute([{ type: 'beginQueues', queues: some }])
@@ -236,11 +238,13 @@ export class MasterLogCopy {
     const { queues } = this.#store
     for (const [queueId, { first, end }] of ranges) {
       const ownEnd = queues.maxOffset(topic, queueId)
-      if (end < ownEnd) return true
+      if (end < ownEnd || (ownEnd > 0 && first > ownEnd)) return true
       // A new DLedger leader may not know a topic at first, which then counted as deleted.
       const beginsLate = first < end && (ownEnd === 0 || first < queues.minOffset(topic, queueId))
-      if (beginsLate && (await this.#restarts.hasEarlier(topic, queueId, this.position)))
-        return true
+      const isChecked = this.#isAligned || first >= ownEnd || isSystemTopic(topic)
+      const isOther =
+        beginsLate || (!isChecked && (await this.#stale.differsAt(topic, queueId, first)))
+      if (isOther && (await this.#restarts.hasEarlier(topic, queueId, this.position))) return true
     }
     return false
   }
@@ -257,10 +261,9 @@ export class MasterLogCopy {
     this.timers.see(topic, this.#message)
     if (this.#restarts.isObsolete(topic, queueId, physicalOffset)) return null
     const next = this.#next(topic, queueId)
-    if (queueOffset === next && this.#store.tables.topics.has(topic))
-      return this.#addOrdinary(topic)
-    // An earlier leader has already copied it again.
-    return isRepeated && queueOffset < next ? null : this.#takeUnexpected(topic)
+    const isExpected = queueOffset === next && (next > 0 || !this.#restarts.has(topic))
+    if (isExpected && this.#store.tables.topics.has(topic)) return this.#addOrdinary(topic)
+    return this.#takeUnexpected(topic)
   }
 
   /** Processes a message that does not continue a queue of the store. */
@@ -275,8 +278,15 @@ export class MasterLogCopy {
     // The topic was deleted later.
     if (!tables.topics.has(topic)) return
     const before = this.#next(topic, queueId)
+    const mayBeAppended = before > 0 && (queueOffset === 0 || queueOffset > before)
+    if (mayBeAppended && (await this.#stale.isAt(topic, this.#message, before))) {
+      await this.#addOrdinary(topic)
+      return
+    }
     if (queueOffset < before) {
-      if (await this.#overlaps(topic)) return
+      // An earlier leader may have copied it again already.
+      if (physicalOffset < this.#copiedTo || (await this.#stale.overlaps(topic, this.#message)))
+        return
       await this.#flush()
       await this.#restart(topic, physicalOffset, queueId)
     } else if (queueOffset > before && before > 0) {
@@ -286,33 +296,15 @@ export class MasterLogCopy {
     }
     if (this.#restarts.isObsolete(topic, queueId, physicalOffset)) return
     const next = this.#next(topic, queueId)
-    if (next === 0 && queueOffset > 0) {
+    const offset = next === 0 ? await this.#stale.firstOffset(topic, this.#message) : queueOffset
+    if (next === 0 && offset > 0) {
       await this.#flush()
-      const queues = [{ topic, queueId, offset: queueOffset }]
-      await this.#writer.execute([{ type: 'beginQueues', queues }])
-    } else if (queueOffset !== next)
+      await this.#writer.execute([{ type: 'beginQueues', queues: [{ topic, queueId, offset }] }])
+    } else if (offset !== next)
       throw new SourceError(
         `${topic}, queue ${queueId}: the master's log has no messages ${next} to ${queueOffset - 1}`
       )
     await this.#addOrdinary(topic)
-  }
-
-  /**
-   * Whether the master's queue has an earlier message at the offset of the current one. A DLedger
-   * follower keeps the queues of a deleted topic, and serves them once it is elected.
-   */
-  async #overlaps(topic: string): Promise<boolean> {
-    const { queueId, queueOffset, physicalOffset } = this.#message
-    const name = `${topic}/${queueId}`
-    if (this.#overlapping.has(name)) return true
-    const first = await this.#master.queueStart(topic, queueId)
-    if (first === null || first >= physicalOffset) return false
-    this.#overlapping.add(name)
-    this.#logger.warn(
-      'LMQ8005: The RocketMQ master serves messages of a deleted topic instead of newer ones; the copy does the same',
-      { topic, queueId, queueOffset }
-    )
-    return true
   }
 
   async #restart(topic: string, position: number, queueId: number | null): Promise<void> {

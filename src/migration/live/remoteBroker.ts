@@ -184,7 +184,12 @@ export class RemoteBroker {
   async queueStart(topic: string, queueId: number): Promise<number | null> {
     const range = await this.range(topic, queueId)
     if (range === null || range.first >= range.end) return null
-    const fields = { topic, queueId, index: range.first, count: 1 }
+    return this.positionAt(topic, queueId, range.first)
+  }
+
+  /** Returns the log position of the message at an offset; null if there is none. */
+  async positionAt(topic: string, queueId: number, index: number): Promise<number | null> {
+    const fields = { topic, queueId, index, count: 1 }
     const { code, body } = await this.call(RequestCode.QUERY_CONSUME_QUEUE, fields)
     if (code !== ResponseCode.SUCCESS || body === null) return null
     return QueryConsumeQueueResponseBody.decode(body).queueData?.[0]?.physicOffset ?? null

@@ -56,6 +56,10 @@ export class TopicRestarts {
     this.#restarts = new Map(RESTARTS.entries(o.store.tables))
   }
 
+  has(topic: string): boolean {
+    return this.#restarts.has(topic)
+  }
+
   /** Whether the message at this position is known to be missing from the master's queue. */
   isObsolete(topic: string, queueId: number, position: number): boolean {
     return position < (this.#restarts.get(topic)?.since[queueId] ?? 0)

@@ -7,6 +7,7 @@ import {
   getTotalSize,
   MessageProperty,
   putPhysicalOffset,
+  putQueueOffset,
   type VerifyDepth
 } from '../../protocol/index.ts'
 import { forEachConcurrently } from '../workers.ts'
@@ -28,6 +29,10 @@ const LIGHT_PROPERTIES: readonly string[] = [
   MessageProperty.INNER_MULTI_DISPATCH,
   MessageProperty.INNER_MULTI_QUEUE_OFFSET
 ]
+
+/** See live/staleQueues.ts. */
+const STALE_NOTE =
+  'Since an election, RocketMQ mixes these queues with those of a deleted topic, and so does the copy'
 
 export interface MessageComparison {
   readonly source: ReadMessages
@@ -85,6 +90,11 @@ async function compareSlice(
 ): Promise<string | null> {
   const name = `${topic}/${queueId}`
   let copies: Buffer[] = []
+  const readCopies = async (offset: number): Promise<Buffer | undefined> => {
+    const bytes = await target(topic, queueId, offset, Math.min(READ_MESSAGES, end - offset))
+    copies = splitMessages(bytes ?? Buffer.alloc(0)).reverse()
+    return copies.pop()
+  }
   for (let offset = first; offset < end; ) {
     const bytes = await source(topic, queueId, offset, Math.min(READ_MESSAGES, end - offset))
     if (bytes === null || bytes.length === 0) {
@@ -93,29 +103,34 @@ async function compareSlice(
       return null
     }
     for (const message of splitMessages(bytes)) {
-      // RocketMQ skips messages that have just expired.
       const found = getQueueOffset(message, 0)
-      if (found < offset) return `RocketMQ returns offset ${found} for ${offset}`
-      if (found >= end) return null
-      if (found > offset) copies = []
-      offset = found
-      if (copies.length === 0) {
-        const count = Math.min(READ_MESSAGES, end - offset)
-        copies = splitMessages((await target(topic, queueId, offset, count)) ?? Buffer.alloc(0))
-        copies.reverse()
+      if (offset >= end) return null
+      let copy = copies.pop() ?? (await readCopies(offset))
+      if (found !== offset && isSame(message, copy)) findings.note(STALE_NOTE, name)
+      else if (found > offset) {
+        // RocketMQ skips messages that have just expired.
+        if (found >= end) return null
+        offset = found
+        copy = await readCopies(offset)
       }
-      const copy = copies.pop()
       if (copy === undefined) return `offset ${offset} is missing in the copy`
-      putPhysicalOffset(message, 0, 0)
-      putPhysicalOffset(copy, 0, 0)
+      const isEqual = isSame(message, copy)
       const crc = crc32(message)
-      const isSame = message.equals(copy) || differsInLightQueuesOnly(message, copy)
-      findings.addMessage(message.length, crc, isSame ? crc : crc32(copy))
-      if (!isSame) return `offset ${offset} has another message in the copy`
+      findings.addMessage(message.length, crc, isEqual ? crc : crc32(copy))
+      if (!isEqual) return `offset ${offset} has another message in the copy`
       offset += 1
     }
   }
   return null
+}
+
+/** Compares two stored messages without their positions and offsets, which it overwrites. */
+function isSame(message: Buffer, copy: Buffer | undefined): boolean {
+  if (copy === undefined) return false
+  putPhysicalOffset(message, 0, 0)
+  putPhysicalOffset(copy, 0, 0)
+  putQueueOffset(message, 0, getQueueOffset(copy, 0))
+  return message.equals(copy) || differsInLightQueuesOnly(message, copy)
 }
 
 /** Returns views of consecutive stored messages. */

@@ -119,11 +119,7 @@ export class Rehearsal {
       this.#history,
       this.#traffic
     ]
-    const java = this.#hasJava
-      ? await until('Java clients', () =>
-          DefaultClients.start(JAVA_CLIENT, NAME_SERVER, APPLICATION)
-        )
-      : null
+    const java = await this.#startJava()
     assert.match(await runbook.prepare(), /Nothing prevents/)
     await runbook.start(0, 1, 2)
     await runbook.run('migrate copy')
@@ -142,11 +138,13 @@ export class Rehearsal {
     assert.deepEqual(traffic.failures.slice(failed), [], 'sends during the cutover')
     await history.attach()
     await history.run(STEPS)
-    for (const result of (await java?.results()) ?? []) {
-      log(JSON.stringify(result))
-      assert.deepEqual([result.missing, result.disorders], [0, 0], 'lost, and out of order')
-    }
+    await checkJava(java)
     return before
+  }
+
+  async #startJava(): Promise<DefaultClients | null> {
+    if (!this.#hasJava) return null
+    return until('Java clients', () => DefaultClients.start(JAVA_CLIENT, NAME_SERVER, APPLICATION))
   }
 
   /** Kills a member of the new group, or makes the old one elect another leader. */
@@ -205,8 +203,10 @@ export class Rehearsal {
     await traffic.flows()
     assert.deepEqual(traffic.repeated.slice(repeated), [], 'delivered again after the rollback')
     log(`${traffic.acknowledged.size} sends were acknowledged and delivered`)
+    const java = await this.#startJava()
     await this.#history.attach()
     await this.#history.run(STEPS / 2)
+    await checkJava(java)
   }
 
   async #import(): Promise<void> {
@@ -225,6 +225,14 @@ export class Rehearsal {
     assert.deepEqual(copyDifferences(before, await readView(wire)), [], 'after the import')
     await this.#checkAccounts()
     assert.deepEqual(await this.#history.settle(), [], 'delayed messages and transactions')
+  }
+}
+
+/** Ends the Java clients. Rejects unless they have received each message, in order. */
+async function checkJava(java: DefaultClients | null): Promise<void> {
+  for (const result of (await java?.results()) ?? []) {
+    log(JSON.stringify(result))
+    assert.deepEqual([result.missing, result.disorders], [0, 0], 'lost, and out of order')
   }
 }
 

@@ -1,6 +1,14 @@
 /** A real RocketMQ on machines of its own, from the artifacts in Maven Central. */
 import type { ChildProcess } from 'node:child_process'
-import { closeSync, openSync, readSync, writeSync, readdirSync, utimesSync, writeFileSync } from 'node:fs'
+import {
+  closeSync,
+  openSync,
+  readdirSync,
+  readSync,
+  utimesSync,
+  writeFileSync,
+  writeSync
+} from 'node:fs'
 import { Children } from '../../../bench/harness/system.ts'
 import {
   ended,

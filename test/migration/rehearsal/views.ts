@@ -77,7 +77,9 @@ export async function readQueue(
     })
     const next = Number(extFields?.['nextBeginOffset'])
     if (Number.isNaN(next)) throw new Error(`${topic}/${queueId}: ${code} ${remark}`)
-    if (code === ResponseCode.SUCCESS) messages.push(...decodeStoredMessages(body!))
+    const found = code === ResponseCode.SUCCESS ? decodeStoredMessages(body!) : []
+    // After an election, RocketMQ may serve a message at another offset than its own.
+    messages.push(...found.map((each, at) => ({ ...each, queueOffset: next - found.length + at })))
     if (next <= queueOffset) return { messages, end: Number(extFields!['maxOffset']) }
     queueOffset = next
   }

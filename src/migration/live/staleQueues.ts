@@ -1,0 +1,75 @@
+import type { Clock, Logger } from '../../platform/index.ts'
+import { getStoreTimestamp } from '../../protocol/index.ts'
+import type { Store } from '../../store/index.ts'
+import type { StoredMessageView } from '../../store/parts.ts'
+import { storeReader } from '../verify/side.ts'
+import { BrokerRejection, type RemoteBroker } from './remoteBroker.ts'
+
+/**
+ * A replica of RocketMQ keeps the queues of a deleted topic, and serves them once it is elected. If
+ * the topic was recreated, `ConsumeQueue.putMessagePositionInfo` has ignored its new messages with
+ * offsets that the queue had already, and has appended all others and any with offset 0. So the
+ * offset in a message may not be the one at which clients find it. The copy follows the queue.
+ */
+export class StaleQueues {
+  readonly #store: Store
+  readonly #master: RemoteBroker
+  readonly #clock: Clock
+  readonly #logger: Logger
+  /** Queues that ignore offsets which they already have, as far as known since `forget`. */
+  readonly #overlapping = new Set<string>()
+  /** The master's log is in its queues up to this position. */
+  #dispatched = 0
+
+  constructor(o: { store: Store; master: RemoteBroker; clock: Clock; logger: Logger }) {
+    this.#store = o.store
+    this.#master = o.master
+    this.#clock = o.clock
+    this.#logger = o.logger
+  }
+
+  /** Forgets what the master has reported: a topic may have been deleted since. */
+  forget(): void {
+    this.#overlapping.clear()
+  }
+
+  /** Whether the master's queue has an earlier message at the offset of this one. */
+  async overlaps(topic: string, message: StoredMessageView): Promise<boolean> {
+    const { queueId, queueOffset, physicalOffset } = message
+    const name = `${topic}/${queueId}`
+    if (this.#overlapping.has(name)) return true
+    const first = await this.#master.queueStart(topic, queueId)
+    if (first === null || first >= physicalOffset) return false
+    this.#overlapping.add(name)
+    this.#logger.warn(
+      'LMQ8005: The RocketMQ master serves messages of a deleted topic instead of newer ones; the copy does the same',
+      { topic, queueId, queueOffset }
+    )
+    return true
+  }
+
+  /** Whether the master's queue has the message at this offset. */
+  async isAt(topic: string, message: StoredMessageView, offset: number): Promise<boolean> {
+    const { queueId, physicalOffset } = message
+    if (this.#dispatched <= physicalOffset)
+      this.#dispatched = await this.#master.awaitDispatched(physicalOffset + 1, this.#clock)
+    return (await this.#master.positionAt(topic, queueId, offset)) === physicalOffset
+  }
+
+  /** Returns the offset at which a queue begins whose first copied message is this one. */
+  async firstOffset(topic: string, message: StoredMessageView): Promise<number> {
+    const { queueId, queueOffset } = message
+    const { first = queueOffset } = (await this.#master.range(topic, queueId)) ?? {}
+    return first !== queueOffset && (await this.isAt(topic, message, first)) ? first : queueOffset
+  }
+
+  /** Whether the two sides have messages of different times at this offset. */
+  async differsAt(topic: string, queueId: number, offset: number): Promise<boolean> {
+    const own = await storeReader(this.#store)(topic, queueId, offset, 1)
+    const pulled = await this.#master.pull(topic, queueId, offset, 1).catch((error: unknown) => {
+      if (!(error instanceof BrokerRejection)) throw error
+    })
+    if (!own?.length || !pulled?.bytes.length || pulled.next !== offset + 1) return false
+    return getStoreTimestamp(own, 0) !== getStoreTimestamp(pulled.bytes, 0)
+  }
+}

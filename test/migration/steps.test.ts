@@ -1,0 +1,117 @@
+import { readdirSync } from 'node:fs'
+import t, { type Test } from 'tap'
+import { type AuditEvent, RequestCode, ResponseCode } from '../../src/protocol/index.ts'
+import { newDirectory, startBroker, TestClient, until } from '../broker/helpers.ts'
+import { attempt, caughtUp, copyOf, copySettings, mqadmin } from './copies.ts'
+import { DLedgerGroup } from './dledgerGroup.ts'
+import { RocketMqMaster } from './rocketmqMaster.ts'
+
+const NO_ACCOUNT = 'AclException: No accessKey is configured'
+
+/** Starts a master, and a group that has caught up with it. */
+async function copied(t: Test) {
+  const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')
+  const events: AuditEvent[] = []
+  const auditFiles = (_: string, line: string): void => void events.push(JSON.parse(line))
+  const broker = await startBroker(t, copySettings(master.address), { auditFiles })
+  await caughtUp(broker)
+  const migrate = (step: string, ...more: string[]) =>
+    attempt('migrate', step, '-b', broker.address, ...more)
+  return { master, broker, events, migrate }
+}
+
+t.test('the check writes the files of a group, and changes nothing', async t => {
+  const group = await DLedgerGroup.start(t)
+  const directory = newDirectory()
+  const line = ['migrate', 'check', '-b', group.addresses, '-o', directory, '-m']
+  t.match(await attempt(...line, '10.0.0.1,10.0.0.1'), { status: 1, text: /n1 needs 10.0.0.1:/ })
+  t.match(await attempt(...line, '10.0.0.1,10.0.0.2'), { status: 0, text: /Nothing prevents/ })
+  t.strictSame(readdirSync(directory).sort(), ['broker-n0.conf', 'broker-n1.conf', 'rocketmq'])
+  t.equal(readdirSync(`${directory}/rocketmq`).length, 3)
+  t.notOk(group.leader.asked.includes(RequestCode.UPDATE_BROKER_CONFIG))
+})
+
+t.test('a DLedger group that rejects the account is reported as such', async t => {
+  const group = await DLedgerGroup.start(t)
+  for (const { broker } of group.members) broker.rejects = () => NO_ACCOUNT
+  const broker = await copyOf(t, group.addresses)
+  await until(() => broker.migration?.problem?.includes(NO_ACCOUNT) === true)
+  t.match(broker.migration?.problem, /innerClientAuthenticationCredentials/)
+  t.notMatch(broker.migration?.problem, /not respond/)
+  const check = await attempt('migrate', 'check', '-b', group.addresses)
+  t.match(check, { status: 1, text: /No accessKey/ })
+})
+
+t.test('a message that differs fails the verification, and prevents the cutover', async t => {
+  const { master, broker, events, migrate } = await copied(t)
+  t.match(await migrate('verify', '-a'), { status: 0, text: /No differences/ })
+  const { at } = master.log.records.findLast(({ topic }) => topic === 'Fill1')!
+  master.log.bytes[at + 90]! ^= 1
+  const text = /DIFFERENCE: message Fill1\/\d: offset \d+ has another message/
+  t.match(await migrate('verify'), { status: 1, text })
+  t.match(await migrate('cutover'), { status: 1, text })
+  t.match(await attempt('raftPromote', '-b', broker.address), { status: 1, text: /copy differs/ })
+  t.notOk(master.asked.includes(RequestCode.UPDATE_BROKER_CONFIG), 'the master is unchanged')
+  t.equal(broker.migration?.isCopying, true)
+  t.match(
+    events.find(({ action }) => action === 'MIGRATION_CUTOVER'),
+    { outcome: 'failed' }
+  )
+})
+
+t.test('a queue that the master has and its log does not show prevents the cutover', async t => {
+  const { master, migrate } = await copied(t)
+  const last = master.log.records.findLast(({ topic }) => topic === 'Fill1')!
+  master.log.records.push({ ...last, queueOffset: last.queueOffset + 1 })
+  t.match(await migrate('cutover'), { status: 1, text: /DIFFERENCE: queue Fill1\/\d: ends at/ })
+})
+
+t.test(
+  'a cutover that succeeds has no failure in the audit trail, and can be repeated',
+  async t => {
+    const { broker, events, migrate } = await copied(t)
+    t.match(await attempt('raftPromote', '-b', broker.address), { status: 0 })
+    await until(() => events.some(({ action }) => action === 'MIGRATION_CUTOVER'))
+    t.strictSame(
+      events.map(({ action, outcome }) => `${action} ${outcome}`),
+      ['RAFT_TAKE_OVER done', 'MIGRATION_CUTOVER done']
+    )
+    t.match(await attempt('raftPromote', '-b', broker.address), { status: 0 })
+    const { text } = await migrate('cutover', '--format', 'json')
+    t.match(JSON.parse(text)[0], { succeeded: true, verification: { differenceCount: 0 } })
+  }
+)
+
+t.test('a rollback returns each new message once, also after a failed attempt', async t => {
+  const { master, broker, migrate } = await copied(t)
+  const original = new Map(master.settings)
+  t.match(await migrate('rollback'), { status: 1, text: /has not replaced/ })
+  await migrate('cutover')
+  const client = new TestClient(t, broker.address)
+  const send = async (body: string) => (await client.send('Fill1', body)).code
+  for (const body of ['a', 'b', 'c']) await send(body)
+
+  const consumer = new TestClient(t, broker.address, 'consumer')
+  await consumer.heartbeat('CG', { Fill1: {} })
+  t.match(await migrate('rollback'), { status: 1, text: /stop the consumers first.+CG/ })
+  await consumer.remoting.close()
+  await until(() => (broker.consumers.find('CG')?.members.size ?? 0) === 0)
+
+  master.rejects = ({ body }) => (String(body) === 'c' ? 'the disk is full' : null)
+  t.match(await migrate('rollback'), { status: 1, text: /the disk is full/ })
+  await until(() => master.settings.get('brokerPermission') === '0')
+  while (!/has replaced/.test(await mqadmin('migrate', 'status', '-b', broker.address)));
+  t.equal(await send('d'), ResponseCode.SUCCESS, 'the group serves again')
+
+  master.rejects = () => null
+  t.match(await migrate('rollback'), { status: 0, text: /all read back/ })
+  const returned = await new TestClient(t, master.address).read('Fill1', 0, 50)
+  t.strictSame(
+    returned.map(({ body }) => String(body)),
+    ['a', 'b', 'c', 'd']
+  )
+  t.strictSame(master.settings, original)
+  t.not(await send('e'), ResponseCode.SUCCESS, 'the group accepts nothing more')
+  t.match(await migrate('rollback'), { status: 0 }, 'it can be repeated')
+  t.match(await migrate('cutover'), { status: 1, text: /is rolled back/ })
+})
