@@ -101,7 +101,7 @@ export class MasterLogCopy {
   async copy(bytes: Buffer): Promise<void> {
     this.#rest = this.#rest.length === 0 ? bytes : Buffer.concat([this.#rest, bytes])
     this.#knowsTopics = false
-    this.#stale.forget()
+    this.#stale.reset()
     let before: number
     do {
       before = this.position

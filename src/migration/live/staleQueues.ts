@@ -16,7 +16,7 @@ export class StaleQueues {
   readonly #master: RemoteBroker
   readonly #clock: Clock
   readonly #logger: Logger
-  /** Queues that ignore offsets which they already have, as far as known since `forget`. */
+  /** Queues that ignore offsets which they already have, as far as known since `reset`. */
   readonly #overlapping = new Set<string>()
   /** The master's log is in its queues up to this position. */
   #dispatched = 0
@@ -28,8 +28,8 @@ export class StaleQueues {
     this.#logger = o.logger
   }
 
-  /** Forgets what the master has reported: a topic may have been deleted since. */
-  forget(): void {
+  /** Discards what the master has reported: a topic may have been deleted since. */
+  reset(): void {
     this.#overlapping.clear()
   }
 
