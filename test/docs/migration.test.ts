@@ -6,7 +6,9 @@ function linesOf(path: string): string[] {
   const lines = readFileSync(path, 'utf8').split('\n')
   return lines
     .map(line => line.replace(/ +#.*/, '').trim())
-    .filter(line => /^(export|sed|mqbroker|mqadmin (migrate|importStore|raftAddMember)) /.test(line))
+    .filter(line =>
+      /^(export|sed|mqbroker|mqadmin (migrate|importStore|raftAddMember)) /.test(line)
+    )
 }
 
 t.test('the Chinese runbook has the command lines that the rehearsal runs', async t => {

@@ -76,6 +76,17 @@ t.test('a queue that begins again leaves the other queues of its topic complete'
   t.strictSame([found[0], found[2]], [kept, expected[2]])
 })
 
+t.test('a queue whose messages have all expired continues at its next offset', async t => {
+  const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')
+  master.minOffset = master.log.end
+  const expected = adder(master)(0)
+  const broker = await copyOf(t, master.address)
+  await cutOver(t, broker)
+  const client = new TestClient(t, broker.address)
+  t.strictSame((await client.read(TOPIC, 0, 50))[0]?.body.toString(), expected[0]![0])
+  t.equal(broker.store.queues.minOffset(TOPIC, 3), master.ends.get(`${TOPIC}/3`))
+})
+
 for (const [count, isExpired, isCopiedBefore] of [
   [3, false, false],
   [3, true, false],

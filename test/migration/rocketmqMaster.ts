@@ -254,7 +254,8 @@ export class RocketMqMaster {
       .map(([name, maxOffset]) => {
         const queueId = Number(name.slice(topic.length + 1))
         const queued = Math.max(0, maxOffset - (this.notQueued > 0 ? 1 : 0))
-        const minOffset = this.#queue(topic, queueId)[0]?.queueOffset ?? maxOffset
+        // RocketMQ 4 does not advance it if all messages of the queue have expired.
+        const minOffset = this.#queue(topic, queueId)[0]?.queueOffset ?? 0
         const ends = { minOffset, maxOffset: queued, lastUpdateTimestamp: 0 }
         return [{ topic, brokerName, queueId }, ends] as [MessageQueue, typeof ends]
       })
@@ -271,15 +272,15 @@ export class RocketMqMaster {
   #offset({ extFields }: RemotingCommand, which: 'first' | 'end'): RemotingCommand {
     const { topic = '', queueId } = extFields ?? {}
     const end = this.ends.get(`${topic}/${queueId}`) ?? 0
-    const first = this.#queue(topic, Number(queueId))[0]?.queueOffset ?? end
+    const first = this.#queue(topic, Number(queueId))[0]?.queueOffset ?? 0
     return response(ResponseCode.SUCCESS, null, texts({ offset: { first, end }[which] }))
   }
 
   #unit({ extFields }: RemotingCommand): RemotingCommand {
     const { topic = '', queueId, index } = extFields ?? {}
-    const units = this.#queue(topic, Number(queueId)).filter(
-      each => each.queueOffset === Number(index)
-    )
+    const units = this.log.records
+      .filter(each => each.topic === topic && each.queueId === Number(queueId) && !each.isDeleted)
+      .filter(({ queueOffset }) => queueOffset === Number(index))
     return respond(JSON.stringify({ queueData: units.map(({ at }) => ({ physicOffset: at })) }))
   }
 

@@ -214,7 +214,7 @@ export class Follower {
   async #align({ broker, settings }: Master, copy: MasterLogCopy): Promise<void> {
     const { store, platform } = this.#broker
     await broker.awaitDispatched(copy.position, platform.clock)
-    const snapshot = await remoteSnapshot(broker, topic => store.queues.queueIds(topic))
+    const snapshot = await remoteSnapshot(broker, store)
     await copy.align(snapshot, false)
     await copyUsers(this.#broker, broker, settings)
   }

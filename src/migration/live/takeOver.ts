@@ -144,7 +144,7 @@ export class Cutover {
     const end = await this.#endOfLog()
     const copy = await this.#follower.awaitCopiedTo(end, clock.monotonicMs() + LAST_BYTES_MS)
     await this.#assertMasterIsLeader()
-    const source = await remoteSnapshot(master, topic => store.queues.queueIds(topic))
+    const source = await remoteSnapshot(master, store)
     const [stored, popped, bootTime] = await Promise.all([
       halves.poll(source),
       readPopped(source, master.messages.bind(master), clock.wallMs()),

@@ -98,7 +98,7 @@ async function compareSlice(
   for (let offset = first; offset < end; ) {
     const bytes = await source(topic, queueId, offset, Math.min(READ_MESSAGES, end - offset))
     if (bytes === null || bytes.length === 0) {
-      const reason = bytes === null ? 'does not let clients read' : 'did not return'
+      const reason = bytes === null ? 'does not let clients read' : 'no longer has (expired)'
       findings.note(`Messages that RocketMQ ${reason} were not compared`, name)
       return null
     }

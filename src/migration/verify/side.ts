@@ -81,15 +81,26 @@ export function storeReader({ reader }: ReadableStore): ReadMessages {
   }
 }
 
-/** `more` returns the ids of further queues that a topic may have. */
+/** The `copy` may know queues that the broker no longer lists. */
 export async function remoteSnapshot(
   broker: RemoteBroker,
-  more: (topic: string) => Iterable<number>
+  { queues }: Pick<ReadableStore, 'queues'>
 ): Promise<Snapshot> {
-  const settings = await broker.shared()
+  const [settings, log] = await Promise.all([broker.shared(), broker.log()])
   const ranges = new Map<string, TopicRanges>()
-  await forEachConcurrently(queueIdsOf(settings, more), async ([topic, ids]) => {
-    ranges.set(topic, await broker.ranges(settings.topics.get(topic)!, ids))
+  const idsByTopic = queueIdsOf(settings, topic => queues.queueIds(topic))
+  await forEachConcurrently(idsByTopic, async ([topic, ids]) => {
+    const found = new Map(await broker.ranges(settings.topics.get(topic)!, ids))
+    // RocketMQ 4 advances a queue's first offset only to a message that exists, so it still lists
+    // the messages of a queue that once expired completely (`ConsumeQueue.correctMinOffset`).
+    for (const [queueId, { first, end }] of log.start > 0 ? found : []) {
+      const ownFirst = queues.minOffset(topic, queueId)
+      const begin = ownFirst < queues.maxOffset(topic, queueId) ? Math.min(ownFirst, end) : end
+      if (first >= begin) continue
+      const before = await broker.positionAt(topic, queueId, begin - 1)
+      if (before !== null && before < log.start) found.set(queueId, { first: begin, end })
+    }
+    ranges.set(topic, found)
   })
   return { ...settings, ranges }
 }

@@ -27,7 +27,7 @@ export async function verifyCopy(
   const timeMs = platform.clock.wallMs()
   const findings = new Findings({ source: master.address, target, timeMs, depth })
   progress('comparing topics, groups, offsets and queues')
-  const snapshot = () => remoteSnapshot(master, topic => store.queues.queueIds(topic))
+  const snapshot = () => remoteSnapshot(master, store)
   const before = await snapshot()
   const halves = await new HalfMessages(master.messages.bind(master)).poll(before)
   const copy = await follower.catchUp()

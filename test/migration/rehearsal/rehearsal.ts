@@ -6,9 +6,16 @@ import { until } from '../../docs/recipes/machines.ts'
 import { DefaultClients, topicsOf } from '../../interop/defaultClients.ts'
 import { History } from './history.ts'
 import type { Runbook } from './runbook.ts'
-import { APPLICATION, NAME_SERVER, SEGMENT_BYTES, type Source } from './source.ts'
+import { APPLICATION, BROKER_NAME, NAME_SERVER, SEGMENT_BYTES, type Source } from './source.ts'
 import { TRAFFIC, Traffic } from './traffic.ts'
-import { copyDifferences, readQueue, readView, rollbackDifferences, type View } from './views.ts'
+import {
+  copyDifferences,
+  readQueue,
+  readView,
+  rollbackDifferences,
+  since,
+  type View
+} from './views.ts'
 import { Wire } from './wire.ts'
 
 export const JAVA_CLIENT = '4.9.8'
@@ -190,9 +197,12 @@ export class Rehearsal {
 
   async #rollBack(cutover: View): Promise<void> {
     const [runbook, wire, traffic] = [this.#runbook, this.#wire, this.#traffic]
+    const isRestarted = this.#source.kind === 'dledger' && this.#dice.chance(0.5)
+    if (isRestarted) await this.#restartRocketMq()
     await traffic.stopConsumer()
     const repeated = traffic.repeated.length
-    const before = await readView(wire)
+    // Another leader may serve older messages differently: it has the queues of deleted topics.
+    const before = isRestarted ? since(cutover, await readView(wire)) : await readView(wire)
     log(await runbook.run('migrate rollback'))
     assert.match(await runbook.run('migrate status'), /is rolled back/)
     await wire.find(address => this.#source.machineOf(address))
@@ -207,6 +217,17 @@ export class Rehearsal {
     await this.#history.attach()
     await this.#history.run(STEPS / 2)
     await checkJava(java)
+  }
+
+  /** Restarts the replaced DLedger group with the files that RocketMQ has rewritten. */
+  async #restartRocketMq(): Promise<void> {
+    await this.#source.stopBrokers()
+    this.#source.startBrokers()
+    const leader = await until('the replaced group', async () => {
+      const brokers = await this.#wire.brokers(`${BROKER_NAME}-replaced`)
+      return new Set(brokers.values()).size === this.#source.machines.length && brokers.get(0)
+    })
+    log(`RocketMQ was restarted, and ${leader} leads`)
   }
 
   async #import(): Promise<void> {

@@ -182,6 +182,20 @@ export function rollbackDifferences(cutover: View, before: View, after: View): s
   return found
 }
 
+/** Returns a view without the messages of an earlier one, and without the offsets among them. */
+export function since(earlier: View, { settings, queues, offsets }: View): View {
+  const view: View = { settings, queues: new Map(), offsets: new Map() }
+  for (const [name, { messages, end }] of queues) {
+    const known = new Set(earlier.queues.get(name)?.messages.map(({ content }) => content))
+    view.queues.set(name, { messages: messages.filter(({ content }) => !known.has(content)), end })
+  }
+  for (const [key, offset] of offsets) {
+    const { messages, end } = view.queues.get(key.split(' ')[0]!)!
+    if (offset >= (messages[0]?.offset ?? end)) view.offsets.set(key, offset)
+  }
+  return view
+}
+
 /** Returns the first item that keeps `part` from being a subsequence of `whole`. */
 function firstMissing(part: readonly string[], whole: readonly string[]): string | undefined {
   let at = 0

@@ -21,10 +21,10 @@ export class Wire {
   address = ''
 
   /** Returns the registered brokers by id. */
-  async brokers(): Promise<ReadonlyMap<number, string>> {
+  async brokers(name = BROKER_NAME): Promise<ReadonlyMap<number, string>> {
     const query = request(RequestCode.GET_BROKER_CLUSTER_INFO, {})
     const { body } = await this.client.invoke(NAME_SERVER, query, TIMEOUT_MS)
-    return ClusterInfo.decode(body).brokerAddrTable.get(BROKER_NAME)?.brokerAddrs ?? new Map()
+    return ClusterInfo.decode(body).brokerAddrTable.get(name)?.brokerAddrs ?? new Map()
   }
 
   /** Waits until the name server lists a master that is accepted, and uses it from then on. */
