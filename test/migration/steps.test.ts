@@ -103,7 +103,14 @@ t.test('a rollback returns each new message once, also after a failed attempt', 
   while (!/has replaced/.test(await mqadmin('migrate', 'status', '-b', broker.address)));
   t.equal(await send('d'), ResponseCode.SUCCESS, 'the group serves again')
 
-  master.rejects = () => null
+  // RocketMQ is busy once for each message, and stores the last one nevertheless.
+  const tried = new Set<string>()
+  master.rejects = ({ code, body, extFields }) => {
+    if (code !== RequestCode.SEND_MESSAGE || tried.has(String(body))) return null
+    tried.add(String(body))
+    if (String(body) === 'd') master.add('Fill1', 0, body!, extFields!['properties']!)
+    return '[PC_SYNCHRONIZED]broker busy, start flow control for a while'
+  }
   t.match(await migrate('rollback'), { status: 0, text: /all read back/ })
   const returned = await new TestClient(t, master.address).read('Fill1', 0, 50)
   t.strictSame(

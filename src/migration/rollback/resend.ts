@@ -1,5 +1,6 @@
 import { type Clock, pause } from '../../platform/index.ts'
 import {
+  decodeStoredMessages,
   MessageProperty,
   MessageSysFlag,
   propertiesText,
@@ -17,7 +18,9 @@ const STORED: readonly number[] = [
   ResponseCode.FLUSH_SLAVE_TIMEOUT,
   ResponseCode.SLAVE_NOT_AVAILABLE
 ]
-/** Attempts while RocketMQ responds with SYSTEM_BUSY, and the pause between them in ms. */
+/** Remark of the SYSTEM_ERROR with which RocketMQ 4 reports a slow store. */
+const BUSY = /broker busy/
+/** Attempts while RocketMQ is busy, and the pause between them in ms. */
 const BUSY_ATTEMPTS = 100
 const BUSY_MS = 100
 /** Keeps RocketMQ from turning a retry into a dead letter. */
@@ -90,7 +93,8 @@ export class Resender {
     for (let attempt = 1; ; attempt++) {
       const response = await this.#master.call(RequestCode.SEND_MESSAGE, fields, message.body)
       if (STORED.includes(response.code)) return
-      if (response.code !== ResponseCode.SYSTEM_BUSY || attempt === BUSY_ATTEMPTS) {
+      const isBusy = response.code === ResponseCode.SYSTEM_BUSY || BUSY.test(response.remark ?? '')
+      if (!isBusy || attempt === BUSY_ATTEMPTS) {
         const rejection = new BrokerRejection(
           this.#master.address,
           RequestCode.SEND_MESSAGE,
@@ -99,6 +103,16 @@ export class Resender {
         throw new Error(`a message for ${topic}/${queueId} was not stored: ${rejection.message}`)
       }
       await pause(this.clock, BUSY_MS)
+      if (ORIGIN in added && (await this.#lastOrigin(topic, queueId)) === added[ORIGIN]) return
     }
+  }
+
+  /** A DLedger leader also reports that it is busy if its followers confirm a message too late. */
+  async #lastOrigin(topic: string, queueId: number): Promise<string | undefined> {
+    const master = this.#master
+    await master.awaitDispatched((await master.log()).end, this.clock)
+    const { end = 0 } = (await master.range(topic, queueId)) ?? {}
+    const { bytes } = await master.pull(topic, queueId, Math.max(0, end - 1), 1)
+    return decodeStoredMessages(bytes)[0]?.properties.get(ORIGIN)
   }
 }
