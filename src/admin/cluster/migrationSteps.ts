@@ -67,17 +67,20 @@ export class MigratingGroup {
   async awaitCopy(): Promise<MigrationStatus> {
     const { clock } = this.#context.platform
     const estimate = new Estimate()
+    let stuckAt = -1
     for (let workedMs = clock.monotonicMs(); ; await pause(clock, POLL_MS)) {
       const status = await this.status()
       const { phase, copy, run } = status
       if (phase !== 'copying' || copy?.isCaughtUp || run?.state === 'running') return status
       const nowMs = clock.monotonicMs()
       if (copy === null || copy.problem !== null) {
+        stuckAt = copy?.position ?? stuckAt
         if (nowMs - workedMs > PROBLEM_WAIT_MS)
           throw new CommandError(copy?.problem ?? 'the leader does not copy')
         continue
       }
-      workedMs = nowMs
+      // A problem that recurs at the same position is cleared for a moment by each new attempt.
+      if (copy.position !== stuckAt) workedMs = nowMs
       this.#showCopy(copy, estimate.of(nowMs, copy.position, copy.end))
     }
   }

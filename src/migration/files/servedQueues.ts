@@ -12,12 +12,12 @@ import type { SourceSettings } from './sourceSettings.ts'
 /** By topic and queue id. */
 export type QueueStarts = ReadonlyMap<string, ReadonlyMap<number, QueueStart>>
 
-/** Returns the first message of each queue that has one; nothing unless the log is DLedger's. */
+/** Returns where each queue begins; nothing unless the log is DLedger's. */
 export async function readQueueStarts(
   disk: Disk,
   root: string,
   log: SourceLog,
-  { queueEnds }: SourceSettings
+  { queueEnds, queuedTo, wasAborted }: SourceSettings
 ): Promise<QueueStarts> {
   const starts = new Map<string, Map<number, QueueStart>>()
   const files = new QueueFiles(disk, root, log)
@@ -27,6 +27,9 @@ export async function readQueueStarts(
     for (const [queueId, end] of ends) {
       const start = await files.start(topic, queueId, end)
       if (start !== null) starts.get(topic)!.set(queueId, start)
+      // All its messages have expired. After a crash, the queue may just be behind the log.
+      else if (end > 0 && !wasAborted)
+        starts.get(topic)!.set(queueId, { offset: end, position: queuedTo })
     }
   })
   return starts

@@ -243,7 +243,8 @@ export class MasterLogCopy {
       const beginsLate = first < end && (ownEnd === 0 || first < queues.minOffset(topic, queueId))
       const isChecked = this.#isAligned || first >= ownEnd || isSystemTopic(topic)
       const isOther =
-        beginsLate || (!isChecked && (await this.#stale.differsAt(topic, queueId, first)))
+        beginsLate ||
+        (!isChecked && (await this.#stale.differs(topic, queueId, { first, end }, this.position)))
       if (isOther && (await this.#restarts.hasEarlier(topic, queueId, this.position))) return true
     }
     return false
@@ -297,6 +298,7 @@ export class MasterLogCopy {
     if (this.#restarts.isObsolete(topic, queueId, physicalOffset)) return
     const next = this.#next(topic, queueId)
     const offset = next === 0 ? await this.#stale.firstOffset(topic, this.#message) : queueOffset
+    if (offset === null) return
     if (next === 0 && offset > 0) {
       await this.#flush()
       await this.#writer.execute([{ type: 'beginQueues', queues: [{ topic, queueId, offset }] }])

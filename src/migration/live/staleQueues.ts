@@ -2,6 +2,7 @@ import type { Clock, Logger } from '../../platform/index.ts'
 import { getStoreTimestamp } from '../../protocol/index.ts'
 import type { Store } from '../../store/index.ts'
 import type { StoredMessageView } from '../../store/parts.ts'
+import type { QueueRange } from '../queueRanges.ts'
 import { storeReader } from '../verify/side.ts'
 import { BrokerRejection, type RemoteBroker } from './remoteBroker.ts'
 
@@ -50,21 +51,57 @@ export class StaleQueues {
 
   /** Whether the master's queue has the message at this offset. */
   async isAt(topic: string, message: StoredMessageView, offset: number): Promise<boolean> {
-    const { queueId, physicalOffset } = message
-    if (this.#dispatched <= physicalOffset)
-      this.#dispatched = await this.#master.awaitDispatched(physicalOffset + 1, this.#clock)
-    return (await this.#master.positionAt(topic, queueId, offset)) === physicalOffset
+    return (await this.#positionAt(topic, message, offset)) === message.physicalOffset
   }
 
-  /** Returns the offset at which a queue begins whose first copied message is this one. */
-  async firstOffset(topic: string, message: StoredMessageView): Promise<number> {
-    const { queueId, queueOffset } = message
-    const { first = queueOffset } = (await this.#master.range(topic, queueId)) ?? {}
-    return first !== queueOffset && (await this.isAt(topic, message, first)) ? first : queueOffset
+  /**
+   * Returns the offset at which a queue begins whose first copied message is this one; null if the
+   * master's queue has ignored the message.
+   */
+  async firstOffset(topic: string, message: StoredMessageView): Promise<number | null> {
+    const { queueId, queueOffset, physicalOffset } = message
+    const there = await this.#positionAt(topic, message, queueOffset)
+    if (there === physicalOffset) return queueOffset
+    if (there !== null && there < physicalOffset && queueOffset > 0) return null
+    let { first = 0, end = 0 } = (await this.#master.range(topic, queueId)) ?? {}
+    while (first < end) {
+      const middle = Math.floor((first + end) / 2)
+      const position = await this.#positionAt(topic, message, middle)
+      if (position === physicalOffset) return middle
+      if (position === null || position < physicalOffset) first = middle + 1
+      else end = middle
+    }
+    return queueOffset
+  }
+
+  /** Reads the queue of a message, once the master has dispatched that message. */
+  async #positionAt(
+    topic: string,
+    { queueId, physicalOffset }: StoredMessageView,
+    offset: number
+  ): Promise<number | null> {
+    if (this.#dispatched <= physicalOffset)
+      this.#dispatched = await this.#master.awaitDispatched(physicalOffset + 1, this.#clock)
+    return this.#master.positionAt(topic, queueId, offset)
+  }
+
+  /**
+   * Whether the copy, which has reached `position`, has followed a broker with another queue: the
+   * master's begins with another message, or has more of them before that position.
+   */
+  async differs(
+    topic: string,
+    queueId: number,
+    { first, end }: QueueRange,
+    position: number
+  ): Promise<boolean> {
+    const ownEnd = this.#store.queues.maxOffset(topic, queueId)
+    const next = end > ownEnd ? await this.#master.positionAt(topic, queueId, ownEnd) : null
+    return (next !== null && next < position) || this.#differsAt(topic, queueId, first)
   }
 
   /** Whether the two sides have messages of different times at this offset. */
-  async differsAt(topic: string, queueId: number, offset: number): Promise<boolean> {
+  async #differsAt(topic: string, queueId: number, offset: number): Promise<boolean> {
     const own = await storeReader(this.#store)(topic, queueId, offset, 1)
     const pulled = await this.#master.pull(topic, queueId, offset, 1).catch((error: unknown) => {
       if (!(error instanceof BrokerRejection)) throw error
