@@ -12,6 +12,8 @@ import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import t, { type Test } from 'tap'
 import { planImport } from '../../src/migration/index.ts'
+import { putQueueOffset } from '../../src/protocol/index.ts'
+import { RecordedLog } from '../broker/recordedLog.ts'
 import { imported, platform, recorded, VECTORS } from './imports.ts'
 
 const progress = (): void => {}
@@ -48,6 +50,22 @@ t.test('or in storePathDLedgerCommitLog', async t => {
   })
   const { scan } = await planImport({ ...source, logDirectory: join(root, 'elsewhere') })
   t.ok(scan.messages > 100, `${scan.messages} messages`)
+})
+
+t.test('a gap in a queue is rejected, unless its topic was recreated later', async t => {
+  const root = ledgerNode(t, 'dledger-n0/data')
+  const file = join(root, 'dledger-n0/data', '0'.repeat(20))
+  const bytes = readFileSync(file)
+  const { records } = new RecordedLog([bytes], true)
+  const queue = records.filter(({ topic, queueId }) => topic === 'CapTopic' && queueId === 0)
+  const plan = (...offsets: number[]) => {
+    for (const [at, record] of queue.slice(-2).entries())
+      putQueueOffset(bytes, record.at, offsets[at]!)
+    writeFileSync(file, bytes)
+    return planImport({ platform, root, progress })
+  }
+  await t.rejects(plan(1_000, 1_001), { message: /queue 0: the log has no messages \d+ to 999/ })
+  t.match((await plan(1_000, 0)).scan.queues.get('CapTopic')?.get(0), { first: 0, next: 1 })
 })
 
 t.test('a log on two disks', async t => {

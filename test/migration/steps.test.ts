@@ -2,6 +2,7 @@ import { readdirSync } from 'node:fs'
 import t, { type Test } from 'tap'
 import { type AuditEvent, RequestCode, ResponseCode } from '../../src/protocol/index.ts'
 import { newDirectory, startBroker, TestClient, until } from '../broker/helpers.ts'
+import { thorough } from '../helpers/needs.ts'
 import { attempt, caughtUp, copyOf, copySettings, mqadmin } from './copies.ts'
 import { DLedgerGroup } from './dledgerGroup.ts'
 import { RocketMqMaster } from './rocketmqMaster.ts'
@@ -121,4 +122,12 @@ t.test('a rollback returns each new message once, also after a failed attempt', 
   t.not(await send('e'), ResponseCode.SUCCESS, 'the group accepts nothing more')
   t.match(await migrate('rollback'), { status: 0 }, 'it can be repeated')
   t.match(await migrate('cutover'), { status: 1, text: /is rolled back/ })
+})
+
+t.test('the command ends if the copy keeps failing at the same message', thorough, async t => {
+  const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')
+  master.log.bytes[master.lastPosition + 4]! ^= 0xff
+  const broker = await copyOf(t, master.address)
+  const copy = await attempt('migrate', 'copy', '-b', broker.address)
+  t.match(copy, { status: 1, text: /is not copied: .*message/ })
 })

@@ -80,7 +80,7 @@ export class MigratingGroup {
         continue
       }
       // A problem that recurs at the same position is cleared for a moment by each new attempt.
-      if (copy.position !== stuckAt) workedMs = nowMs
+      if (copy.position > stuckAt) workedMs = nowMs
       this.#showCopy(copy, estimate.of(nowMs, copy.position, copy.end))
     }
   }

@@ -51,6 +51,8 @@ export interface SourceQueue {
   sinceByte: number
   /** Store time of its last message. */
   lastTimeMs: number
+  /** The first offsets that the log lacks. That is harmless if the topic was deleted later. */
+  gap?: string
 }
 
 export interface LogScan {
@@ -155,10 +157,11 @@ class Scanner {
     } else if (queue === undefined || queueOffset < queue.next) {
       const next = queueOffset + 1
       queues.set(queueId, { first: queueOffset, next, sinceByte: byte, lastTimeMs })
-    } else
-      throw new SourceError(
-        `${topic}, queue ${queueId}: the log has no messages ${queue.next} to ${queueOffset - 1}: use the store of another replica`
-      )
+    } else {
+      queue.gap ??= `${queue.next} to ${queueOffset - 1}`
+      queue.next = queueOffset + 1
+      queue.lastTimeMs = lastTimeMs
+    }
   }
 
   #seeTimer(byte: number): void {
@@ -206,7 +209,11 @@ class Scanner {
         if (this.#isDeleted(topic, queueId, queue)) {
           queues.delete(queueId)
           this.#unknown += count
-        } else messages += count
+        } else if (queue.gap === undefined) messages += count
+        else
+          throw new SourceError(
+            `${topic}, queue ${queueId}: the log has no messages ${queue.gap}: use the store of another replica`
+          )
       }
     }
     return {
