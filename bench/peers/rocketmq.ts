@@ -65,7 +65,8 @@ export class RocketMq implements System {
   readonly #version: string
   readonly #mode: 'dledger' | 'controller'
   readonly #children = new Children()
-  #directory = ''
+  #directory: string
+  readonly #isKept: boolean
   #namesrvAddress = ''
   #admin: Admin | null = null
   readonly #heap: string
@@ -73,14 +74,20 @@ export class RocketMq implements System {
   /** Processes of the brokers by port. */
   readonly #brokers = new Map<number, { child: ChildProcess; start(): ChildProcess }>()
 
-  /** `heap`: of each broker. `more`: lines for their configuration. */
+  /**
+   * `heap`: of each broker. `more`: lines for their configuration. `directory`: for the stores, which
+   * are then kept.
+   */
   constructor({
     version = VERSION,
     mode = 'dledger' as 'dledger' | 'controller',
     heap = '1g',
     more = [] as readonly string[],
-    security = 'open' as Security
+    security = 'open' as Security,
+    directory = ''
   } = {}) {
+    this.#directory = directory
+    this.#isKept = directory !== ''
     this.security = security
     this.#mode = mode
     const kind = mode === 'dledger' ? 'DLedger, no fsync' : 'controller, fsync'
@@ -93,7 +100,7 @@ export class RocketMq implements System {
   async start(): Promise<string | null> {
     const classPath = await resolveClassPath(this.#version)
     if ('reason' in classPath) return classPath.reason
-    this.#directory = await makeDirectory('rocketmq')
+    this.#directory ||= await makeDirectory('rocketmq')
     await writeLogging(this.#directory)
     if (this.security !== 'open')
       await writeFile(join(this.#directory, 'conf/plain_acl.yml'), ACCOUNTS)
@@ -190,7 +197,8 @@ controllerStorePath=${this.#directory}/controller
   async stop(): Promise<void> {
     await this.#admin?.close()
     await this.#children.stop()
-    if (this.#directory !== '') await rm(this.#directory, { recursive: true, force: true })
+    if (this.#directory !== '' && !this.#isKept)
+      await rm(this.#directory, { recursive: true, force: true })
   }
 
   #java(classPath: string, heap: string, main: string, config: string): ChildProcess {

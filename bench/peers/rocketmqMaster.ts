@@ -14,6 +14,8 @@ function portOf(address: string): string {
 }
 
 export interface MasterOptions {
+  /** A directory for the store, which is then kept. Default: a temporary one. */
+  readonly directory?: string
   /** Largest heap of the broker. */
   readonly heap?: string
   /** Settings of the broker besides those that it needs here. */
@@ -39,6 +41,7 @@ export class RocketMqMaster {
   readonly #settings: Readonly<Record<string, string>>
   readonly #javaOptions: readonly string[]
   #master: ChildProcess | null = null
+  #isKept: boolean = false
 
   private constructor(
     directory: string,
@@ -59,10 +62,11 @@ export class RocketMqMaster {
   static async start(version: string, options: MasterOptions = {}): Promise<RocketMqMaster> {
     const classPath = await resolveClassPath(version)
     if ('reason' in classPath) throw new Error(classPath.reason)
-    const directory = await makeDirectory('rocketmq-master')
+    const directory = options.directory ?? (await makeDirectory('rocketmq-master'))
     await writeLogging(directory)
     const firstPort = await freePorts(PORTS, options.portsFrom)
     const system = new RocketMqMaster(directory, firstPort, classPath.text, options)
+    system.#isKept = options.directory !== undefined
     await system.#java('namesrv.NamesrvStartup', '256m', {
       listenPort: portOf(system.nameServer),
       kvConfigPath: join(directory, 'kvConfig.json')
@@ -150,6 +154,6 @@ export class RocketMqMaster {
 
   async stop(signal?: NodeJS.Signals): Promise<void> {
     await this.#children.stop(signal)
-    await rm(this.#directory, { recursive: true, force: true })
+    if (!this.#isKept) await rm(this.#directory, { recursive: true, force: true })
   }
 }
