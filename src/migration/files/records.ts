@@ -16,7 +16,7 @@ import {
 export const LEDGER_HEADER_BYTES = 48
 const LEDGER_BLANK_BYTES = 8
 const LEDGER_BLANK = -1
-const LEDGER_MESSAGE = 1
+export const LEDGER_MESSAGE = 1
 const LEDGER_MAGIC_MAX = 3
 
 /**

@@ -1,7 +1,13 @@
 import { type Clock, pause } from '../../platform/index.ts'
-import { LEDGER_HEADER_BYTES, type LedgerEntry, ledgerBytes } from '../files/records.ts'
+import {
+  LEDGER_HEADER_BYTES,
+  LEDGER_MESSAGE,
+  type LedgerEntry,
+  ledgerBytes
+} from '../files/records.ts'
 import type { LedgerMember } from './ledgerMember.ts'
 import { type LogLink, START_OVER } from './logLink.ts'
+import { ReadAhead } from './readAhead.ts'
 import { ReceiveQueue } from './receiveQueue.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
 
@@ -11,6 +17,12 @@ const POLL_MS = 50
 const REQUESTS_MAX = 64
 /** Bytes requested ahead, assuming that entries are no larger than the last ones. */
 const AHEAD_BYTES = 8 * 1024 * 1024
+/** Pulled bytes after which an entry is fetched, and all of them are delivered. */
+const RUN_BYTES_MAX = 1024 * 1024
+/** Fewer pulled messages in a row than this do not pay for the round trip that ends them. */
+const RUN_MESSAGES_MIN = 32
+/** Backlog from which messages are pulled ahead, bytes. */
+const BACKLOG_BYTES_MIN = 128 * 1024
 /** Minimum size of an entry: its header, and a message without topic and body. */
 const ENTRY_BYTES_MIN = LEDGER_HEADER_BYTES + 91
 /** Minimum number of bytes that DLedger leaves at the end of a file (`MIN_BLANK_LEN`). */
@@ -19,10 +31,13 @@ const BLANK_BYTES_MIN = 8
 type EntryResponse = Awaited<ReturnType<LedgerMember['entry']>>
 
 /**
- * Replicates the log of a DLedger group by fetching entries one by one from its leader, because
- * DLedger pushes its log to members only. The leader also returns entries that may still be
- * truncated, so the link reads only up to the end that the broker exposes to consumers, which is
- * that of the last committed entry.
+ * Replicates the log of a DLedger group from its leader. DLedger pushes its log to members only,
+ * and returns one entry per request to others. So most entries are rebuilt from pulled messages
+ * (`ReadAhead`), which contain their positions. Each run of those ends with a fetched entry, which
+ * confirms the index and position, and supplies the term.
+ *
+ * The leader also returns entries that may still be truncated, so the link reads only up to the end
+ * that the broker exposes to consumers, which is that of the last committed entry.
  */
 export class LedgerLink implements LogLink {
   readonly start: number
@@ -40,13 +55,15 @@ export class LedgerLink implements LogLink {
   #committed = 0
   /** Size of the largest entry in the last batch. */
   #entryBytes = AHEAD_BYTES
-  /** Pending requests for the next entries, starting at `#index`. */
-  #inFlight: Promise<EntryResponse>[] = []
+  /** Number of entries to fetch at once. */
+  #window = 1
+  readonly #readAhead: ReadAhead
 
   private constructor(o: LedgerLinkOptions, first: EntryLocation) {
     this.#clock = o.clock
     this.#broker = o.broker
     this.#member = o.member
+    this.#readAhead = new ReadAhead(o.broker)
     this.#index = first.index
     this.#position = first.position
     this.start = first.position
@@ -84,37 +101,52 @@ export class LedgerLink implements LogLink {
 
   async #run(): Promise<void> {
     while (!this.#receiveQueue.hasFailed) {
-      if (this.#receiveQueue.isFull) await pause(this.#clock, POLL_MS)
+      if (this.#receiveQueue.isFull) await this.#receiveQueue.drained()
       else if (this.#position >= this.#committed) await this.#poll()
       else await this.#fetch()
     }
   }
 
   async #fetch(): Promise<void> {
-    this.#requestAhead()
-    // The others arrive meanwhile.
-    const first = this.#inFlight.splice(0, Math.ceil(this.#inFlight.length / 2))
-    this.#receiveQueue.add(this.#take(await Promise.all(first)))
+    const from = this.#position
+    this.#readAhead.isEnabled = this.#committed - from >= BACKLOG_BYTES_MIN
+    const entries: LedgerEntry[] = []
+    while (this.#takePulled(entries, from + RUN_BYTES_MAX) === 'missing') {
+      const response = this.#readAhead.nextResponse()
+      if (response === null) break
+      await response
+    }
+    const isPredicted = entries.length >= RUN_MESSAGES_MIN || this.#position - from >= RUN_BYTES_MAX
+    this.#window = isPredicted ? 1 : Math.min(2 * this.#window, REQUESTS_MAX)
+    // Request only entries that exist: for any other, the leader logs an error.
+    const leftBytes = Math.min(this.#committed - this.#position, AHEAD_BYTES)
+    const length = Math.min(this.#window, Math.ceil(leftBytes / this.#entryBytes))
+    const requests = Array.from({ length }, (_, i) => this.#member.entry(this.#index + i))
+    this.#takeFetched(entries, await Promise.all(requests))
+    this.#receiveQueue.add(ledgerBytes(entries, from))
     this.#receiveQueue.deliver()
-    this.#requestAhead()
   }
 
-  /** Requests only entries that exist: for any other, the leader logs an error. */
-  #requestAhead(): void {
-    const leftBytes = Math.min(this.#committed - this.#position, AHEAD_BYTES)
-    const desired = Math.min(REQUESTS_MAX, Math.ceil(leftBytes / this.#entryBytes))
-    while (this.#inFlight.length < desired) {
-      const response = this.#member.entry(this.#index + this.#inFlight.length)
-      // Reported by `#fetch`.
-      response.catch(() => {})
-      this.#inFlight.push(response)
+  /** Adds pulled messages to `entries` until one is missing, or the next must be fetched. */
+  #takePulled(entries: LedgerEntry[], end: number): 'missing' | 'complete' {
+    // `#check` needs the term of the last entry that was copied earlier.
+    const copiedEnd = this.#copied.position - LEDGER_HEADER_BYTES
+    const limit = this.#position < this.#copied.position ? copiedEnd : Number.POSITIVE_INFINITY
+    while (this.#position < end) {
+      const pos = this.#position
+      const size = LEDGER_HEADER_BYTES + this.#readAhead.sizeAt(pos + LEDGER_HEADER_BYTES)
+      if (size === LEDGER_HEADER_BYTES) return 'missing'
+      if (pos + size >= Math.min(limit, this.#committed)) break
+      const body = this.#readAhead.take(pos + LEDGER_HEADER_BYTES)
+      entries.push({ magic: LEDGER_MESSAGE, size, index: this.#index, term: this.term, pos, body })
+      this.#index += 1
+      this.#position += size
     }
+    return 'complete'
   }
 
   /** Polls the end of the committed entries, and pauses if nothing is new. */
   async #poll(): Promise<void> {
-    // An entry that was uncommitted when it was requested may have been replaced since.
-    this.#inFlight = []
     const before = this.#committed
     this.#committed = (await this.#broker.log()).end
     if (this.#committed > before) return
@@ -126,26 +158,22 @@ export class LedgerLink implements LogLink {
       throw new Error(`the DLedger group has another leader: ${leader ?? 'none yet'}`)
   }
 
-  #take(found: readonly EntryResponse[]): Buffer {
-    const from = this.#position
-    const entries: LedgerEntry[] = []
+  #takeFetched(entries: LedgerEntry[], found: readonly EntryResponse[]): void {
+    const before = entries.length
     this.#entryBytes = ENTRY_BYTES_MIN
     for (const entry of found) {
-      if (typeof entry === 'string' || entry.pos + entry.size > this.#committed) {
-        // They are requested again once they are committed.
-        this.#inFlight = []
-        break
-      }
+      // It is requested again once it is committed.
+      if (typeof entry === 'string' || entry.pos + entry.size > this.#committed) break
       this.#check(entry)
+      this.#readAhead.see(entry.body, entry.pos + LEDGER_HEADER_BYTES)
       entries.push(entry)
       this.#index += 1
       this.#position = entry.pos + entry.size
       this.#entryBytes = Math.max(this.#entryBytes, entry.size)
       this.term = Math.max(this.term, entry.term)
     }
-    if (entries.length === 0)
+    if (entries.length === before)
       throw new Error(`the DLedger group has no entry ${this.#index}, which was committed`)
-    return ledgerBytes(entries, from)
   }
 
   #check(entry: LedgerEntry): void {

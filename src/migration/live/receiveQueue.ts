@@ -14,6 +14,7 @@ export class ReceiveQueue {
   #hasUpdates = false
   #failure: Error | null = null
   #reader: Reader | null = null
+  #drained: (() => void) | null = null
 
   /** Whether no more should be sent before the next `read`. */
   get isFull(): boolean {
@@ -22,6 +23,13 @@ export class ReceiveQueue {
 
   get hasFailed(): boolean {
     return this.#failure !== null
+  }
+
+  /** Resolves after the next `read`, or a failure. One call at a time. */
+  drained(): Promise<void> {
+    return new Promise(resolve => {
+      this.#drained = resolve
+    })
   }
 
   /** Adds bytes for the next `deliver`. */
@@ -51,6 +59,7 @@ export class ReceiveQueue {
   fail(error: Error): void {
     this.#failure ??= error
     this.#reader?.reject(error)
+    this.#drained?.()
     this.#reader = null
   }
 
@@ -71,5 +80,6 @@ export class ReceiveQueue {
     this.#waitingBytes -= bytes.length
     this.#hasUpdates = this.#waitingBytes > 0
     reader.resolve(bytes)
+    this.#drained?.()
   }
 }
