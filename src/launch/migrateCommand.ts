@@ -36,7 +36,7 @@ const OPTIONS: Readonly<Record<string, readonly string[]>> = {
 export const migrateCommand: Command = {
   name: 'migrate',
   description:
-    'Replace a running RocketMQ master or DLedger group, in the steps check, copy, verify and cutover; undo it with rollback; show its status. See docs/start/migration.md.',
+    'Replace a running RocketMQ master, DLedger group or controller group, in the steps check, copy, verify and cutover; undo it with rollback; show its status. See docs/start/migration.md.',
   argument: 'step',
   options: [
     required(

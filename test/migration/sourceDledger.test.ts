@@ -75,7 +75,7 @@ t.test(
     const promoted = mqadmin('raftPromote', '-b', broker.address)
     await until(() => group.leader.settings.get('listenPort') === broker.address.split(':')[1])
     group.lead('n2')
-    t.match(await promoted, /remains the master: .+ is no longer the leader of its DLedger group/)
+    t.match(await promoted, /remains the master: .+ is no longer the leader of its group/)
     await until(
       () => group.members[0]!.broker.settings.get('listenPort') === old[0]!.get('listenPort')
     )

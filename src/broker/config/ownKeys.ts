@@ -21,7 +21,7 @@ export const ownKeys = {
   rocketmqMaster: stringKey(
     '',
     'start',
-    'listenPort, as host:port, of a running RocketMQ master, or of all members of a DLedger group, separated by ";". This group copies it until mqadmin migrate cutover replaces it, and needs the key for a rollback (docs/start/migration.md).'
+    'listenPort, as host:port, of a running RocketMQ master, or of all brokers of a DLedger group or of a name in controller mode, separated by ";". This group copies it until mqadmin migrate cutover replaces it, and needs the key for a rollback (docs/start/migration.md).'
   ),
   rocketmqCopyRate: intKey(
     0,

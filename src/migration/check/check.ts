@@ -13,7 +13,9 @@ import {
   readPlainAcl,
   SAMPLE_SECRET_KEY
 } from '../live/accounts.ts'
+import { hasController } from '../live/controller.ts'
 import { LedgerMember, peersOf } from '../live/ledgerMember.ts'
+import { popProblem } from '../live/loggedPops.ts'
 import { namesText } from '../verify/findings.ts'
 import {
   type ClientKind,
@@ -43,7 +45,7 @@ export interface CheckOptions
   extends Pick<GroupPlan, 'members' | 'directory' | 'storeDirectory' | 'rateLimit'> {
   readonly platform: Platform
   readonly client: RemotingClient
-  /** A RocketMQ master, or one or all members of a DLedger group. */
+  /** A RocketMQ master, or one or all brokers of a group. */
   readonly addresses: readonly string[]
   readonly credentials: Credentials | null
 }
@@ -87,7 +89,7 @@ export async function checkMigration(
   const brokers = await findOldBrokers(options.addresses, client, options.credentials)
   const master = brokers.find(({ isMaster }) => isMaster) ?? brokers[0]!
   const { remote, settings } = master
-  const isController = settings.get('enableControllerMode') === 'true'
+  const isController = hasController(settings)
   const source = isLedger(settings) ? 'dledger' : 'master'
   const problems = await brokerProblems(brokers, options)
   const shared = await remote.shared().catch((error: unknown) => {
@@ -165,15 +167,15 @@ async function brokerProblems(
   { client, members }: CheckOptions
 ): Promise<string[]> {
   const { settings } = brokers[0]!
-  if (settings.get('enableControllerMode') === 'true')
-    return [
-      'a master in controller mode cannot be copied while it runs: drain it, or import its store'
-    ]
-  const problems: string[] = []
+  const problems = [popProblem(settings)].filter(problem => problem !== null)
+  if (hasController(settings) && brokers.some(({ version }) => /^V5_(0_\d|1_0)/.test(version)))
+    problems.push(
+      'controller mode before 5.1.1 has another replication protocol: upgrade RocketMQ, or import the store'
+    )
   if (!brokers.some(({ isMaster }) => isMaster))
     problems.push('no broker accepts writes: name the master, or wait for an election')
   const expected = isLedger(settings) ? peersOf(settings).length : 1
-  if (brokers.length !== expected)
+  if (brokers.length !== expected && !hasController(settings))
     problems.push(
       `${brokers.length} brokers were found, not ${expected}: name one master, or start all members of the DLedger group`
     )
@@ -213,7 +215,7 @@ function settingWarnings(settings: ReadonlyMap<string, string>): string[] {
     warnings.push(
       'RocketMQ has flushDiskType=ASYNC_FLUSH. The new group syncs its disks before it acknowledges a send, unless you add that line'
     )
-  if (settings.get('brokerRole') === 'SYNC_MASTER' && !isLedger(settings))
+  if (settings.get('brokerRole') === 'SYNC_MASTER' && !isLedger(settings) && !hasController(settings))
     warnings.push(
       'A SYNC_MASTER counts the copy as a slave. If it has no other, sends get FLUSH_SLAVE_TIMEOUT or SLAVE_NOT_AVAILABLE while the copy is behind'
     )

@@ -13,6 +13,7 @@ import {
 } from '../../protocol/index.ts'
 import type { RemotingClient } from '../../remoting/index.ts'
 import type { SharedSettings } from '../files/sourceSettings.ts'
+import { hasController, readReplicas } from '../live/controller.ts'
 import { LedgerMember, peersOf } from '../live/ledgerMember.ts'
 import { RemoteBroker } from '../live/remoteBroker.ts'
 import { forEachConcurrently } from '../workers.ts'
@@ -34,7 +35,7 @@ export interface ClientKind {
   readonly consumerGroups: string[]
 }
 
-/** Returns the broker at `addresses`, and the other members if it is in a DLedger group. */
+/** Returns the broker at `addresses`, and the other members if it is in a group. */
 export async function findOldBrokers(
   addresses: readonly string[],
   client: RemotingClient,
@@ -59,6 +60,16 @@ export async function findOldBrokers(
   }
   const named = await Promise.all(addresses.map(inspect))
   const { settings } = named[0]!
+  if (hasController(settings))
+    return Promise.all(
+      (await readReplicas(settings, at)).map(address =>
+        inspect(address).catch((error: unknown) => {
+          throw new Error(
+            `the controller could elect ${address}: start it, or remove it with RocketMQ's mqadmin cleanBrokerMetadata (${reasonOf(error)})`
+          )
+        })
+      )
+    )
   if (!isLedger(settings) || named.length === peersOf(settings).length) return named
   const failures: string[] = []
   for (const nameServer of (settings.get('namesrvAddr') ?? '').split(';')) {

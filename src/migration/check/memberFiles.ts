@@ -9,7 +9,7 @@ export const RAFT_PORT_OFFSET = 30_000
 export const ACL_FILE = 'conf/plain_acl.yml'
 /** Keys that describe a machine, a role or RocketMQ's way of storing. */
 const NOT_INHERITED =
-  /^(rocketmqHome|brokerIP\d|brokerId|brokerRole|brokerPermission|brokerConfigPath|configBlackList|listenPort|bindAddress|ha[A-Z].*|storePath.*|dLeger.*|enableDLegerCommitLog|preferredLeaderId|inSyncReplicas|slaveReadEnable|flushDiskType|mappedFileSize.*|metricsPromExporter.*|innerClientAuthenticationCredentials)$/
+  /^(rocketmqHome|brokerIP\d|brokerId|brokerRole|brokerPermission|brokerConfigPath|configBlackList|listenPort|bindAddress|ha[A-Z].*|storePath.*|dLeger.*|enableDLegerCommitLog|enableControllerMode|preferredLeaderId|inSyncReplicas|slaveReadEnable|flushDiskType|mappedFileSize.*|metricsPromExporter.*|innerClientAuthenticationCredentials)$/
 
 /** A member of the new group. */
 export interface NewMember {

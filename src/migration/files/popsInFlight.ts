@@ -10,6 +10,8 @@ const SWEEP_SIZE = 10_000
 
 interface Batch extends Omit<ConsumerOffset, 'offset'> {
   readonly revivedMs: number
+  /** Log position of its checkpoint. */
+  readonly position: number
   readonly left: Set<number>
 }
 
@@ -23,7 +25,7 @@ export class PopsInFlight {
   #sweepSize = SWEEP_SIZE
 
   /** Adds a record of the revive topic, stored at `timeMs`. `tags`: ck, ack or bAck. */
-  add(tags: string, body: Buffer, timeMs: number): void {
+  add(tags: string, body: Buffer, timeMs: number, position = 0): void {
     let record: JsonValue
     try {
       record = parseLenientJson(body.toString('utf8'))
@@ -40,7 +42,7 @@ export class PopsInFlight {
     if (tags === 'ck') {
       const left = unackedOffsets(fields, start)
       const revivedMs = Number(fields['pt']) + Number(fields['it']) + REVIVE_LAG_MS
-      if (left.size > 0) this.#batches.set(key, { group, topic, queueId, revivedMs, left })
+      if (left.size > 0) this.#batches.set(key, { group, topic, queueId, revivedMs, position, left })
       if (this.#batches.size >= this.#sweepSize) this.#evictRevived(timeMs)
       return
     }
@@ -57,8 +59,25 @@ export class PopsInFlight {
    */
   first(timeMs: number): ConsumerOffset[] {
     this.#evictRevived(timeMs)
+    return this.#firstOf(this.#batches.values())
+  }
+
+  /** Returns the same of the messages that `first` considers revived at `timeMs`. */
+  overdue(timeMs: number): ConsumerOffset[] {
+    return this.#firstOf([...this.#batches.values()].filter(({ revivedMs }) => revivedMs < timeMs))
+  }
+
+  /** Returns the position of the oldest checkpoint in flight at `timeMs`; infinite if none is. */
+  oldestPosition(timeMs: number): number {
+    this.#evictRevived(timeMs)
+    let oldest = Number.POSITIVE_INFINITY
+    for (const { position } of this.#batches.values()) oldest = Math.min(oldest, position)
+    return oldest
+  }
+
+  #firstOf(batches: Iterable<Batch>): ConsumerOffset[] {
     const found = new Map<string, ConsumerOffset>()
-    for (const { group, topic, queueId, left } of this.#batches.values()) {
+    for (const { group, topic, queueId, left } of batches) {
       const key = [group, topic, queueId].join('\0')
       const offset = Math.min(...left, found.get(key)?.offset ?? Number.POSITIVE_INFINITY)
       found.set(key, { group, topic, queueId, offset })

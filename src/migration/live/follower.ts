@@ -3,14 +3,16 @@ import { pause, reasonOf } from '../../platform/index.ts'
 import { getPhysicalOffset } from '../../protocol/index.ts'
 import { remoteSnapshot } from '../verify/side.ts'
 import { copyUsers } from './accounts.ts'
+import { hasController } from './controller.ts'
 import { HaLink } from './haLink.ts'
 import { LedgerLink } from './ledgerLink.ts'
 import { type LogLink, START_OVER } from './logLink.ts'
 import { MasterLogCopy } from './masterLogCopy.ts'
 import type { Master, Masters } from './masters.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
+import { ReplicaLink } from './replicaLink.ts'
 import { HalfMessages } from './sourceQueues.ts'
-import { copiedTerm, copiedTo, rateLimitOf, recordCopied, recordTerm } from './state.ts'
+import { copiedTerm, copiedTo, popsFrom, rateLimitOf, recordCopied, recordTerm } from './state.ts'
 import { RewindSignal, rewindPosition } from './topicRestarts.ts'
 
 /** A transient problem. */
@@ -42,6 +44,8 @@ export class Follower {
   hasCaughtUp = false
   /** Whether the rate limit is lifted, because clients wait for the copy. */
   isUrgent = false
+  /** Whether a cutover makes the master reject writes. */
+  isFenced = false
   /** The latest copy; null before the first connection. */
   copy: MasterLogCopy | null = null
   /** Time of the last data from the master, ms since 1970. */
@@ -152,7 +156,8 @@ export class Follower {
     const log = await broker.log()
     const copiedTo = await this.#begin(log)
     await copyUsers(this.#broker, broker, settings)
-    const earliest = Math.min(await oldestTransaction(broker), rewindPosition(store))
+    const pops = hasTimers(settings) ? (popsFrom(store) ?? 0) : Number.POSITIVE_INFINITY
+    const earliest = Math.min(await oldestTransaction(broker), rewindPosition(store), pops)
     const link = await this.#open(
       master,
       Math.min(copiedTo, Math.max(earliest, log.start)),
@@ -179,7 +184,7 @@ export class Follower {
     while (!this.#isStopped) {
       if (clock.monotonicMs() - settingsMs >= SETTINGS_MS) {
         await copy.copySettings()
-        if (hasTimers(settings)) await copy.timers.read(await broker.timersReadMs())
+        if (hasTimers(settings)) await copy.copyTimerProgress()
         settingsMs = clock.monotonicMs()
       }
       await this.#copyNext(link, copy)
@@ -227,12 +232,12 @@ export class Follower {
   ): LogLink | Promise<LogLink> {
     const { platform, store } = this.#broker
     const { clock, network } = platform
-    if (member !== null) {
-      const copied = { position: copiedTo, term: copiedTerm(store) }
-      return LedgerLink.open({ clock, broker, member, position, copied })
-    }
+    const copied = { position: copiedTo, term: copiedTerm(store) }
+    if (member !== null) return LedgerLink.open({ clock, broker, member, position, copied })
     const port = Number(settings.get('haListenPort'))
-    return new HaLink({ clock, network, host: broker.host, port, position })
+    const options = { clock, network, host: broker.host, port, position }
+    if (!hasController(settings)) return new HaLink({ ...options, isLearner: false })
+    return ReplicaLink.open({ ...options, broker, copied, isFenced: () => this.isFenced })
   }
 
   /** Returns the position in the master's log at which the copy continues. */

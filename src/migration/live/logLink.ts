@@ -14,7 +14,7 @@ export interface LogLink {
   wake(): void
   /** Reports to the master that everything before `position` is stored here. */
   report(position: number): void
-  /** Highest term of DLedger in which the bytes were written; 0 for a log without terms. */
+  /** Highest DLedger term or controller epoch of the bytes so far; 0 for a log without either. */
   readonly term: number
   /** Whether the log ends at `position`, with no uncommitted entries after it. */
   endsAt(position: number): Promise<boolean>

@@ -20,6 +20,7 @@ import type { TopicRanges } from '../queueRanges.ts'
 import type { Snapshot } from '../verify/side.ts'
 import { CopiedTimers, UNIQUE_KEY_NAME } from './copiedTimers.ts'
 import { CopyWriter } from './copyWriter.ts'
+import { LoggedPops } from './loggedPops.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
 import { clientGroupOffsets, settingsChanges } from './settingsChanges.ts'
 import { StaleQueues } from './staleQueues.ts'
@@ -33,10 +34,11 @@ const QUEUES_PER_COMMAND = 200
 /**
  * Copies the log of a running RocketMQ master into this leader's log, as `importStore` does for a
  * stopped one. Each entry records the progress, so that the next leader resumes there. Half
- * messages and POP records are skipped: they are fetched from the master at the end.
+ * messages are fetched from the master at the end, and POP records only move consumer offsets.
  */
 export class MasterLogCopy {
   readonly timers: CopiedTimers
+  readonly pops: LoggedPops
   readonly #store: Store
   readonly #master: RemoteBroker
   readonly #writer: CopyWriter
@@ -58,8 +60,8 @@ export class MasterLogCopy {
   /** Next byte of the master's log to copy. */
   position: number
   /**
-   * The log before this byte was copied earlier, and is read only for transaction outcomes and
-   * restarted topics.
+   * The log before this byte was copied earlier, and is read only for transaction outcomes, POP
+   * records and restarted topics.
    */
   readonly #copiedTo: number
   readonly #transactions = new LoggedTransactions()
@@ -86,6 +88,7 @@ export class MasterLogCopy {
     this.#writer = new CopyWriter(o.store, o.clock, o.term)
     this.#restarts = new TopicRestarts({ ...o, writer: this.#writer })
     this.timers = new CopiedTimers(o.store, this.#writer)
+    this.pops = new LoggedPops(o.store)
     this.#entryBytesMax = entryBytesMax(o.segmentBytes)
     this.position = o.position
     this.#restPosition = o.position
@@ -123,7 +126,7 @@ export class MasterLogCopy {
     const message = this.#message
     for (const at of starts) {
       message.read(bytes, at, bytes.length)
-      const written = this.#take(bytes.toString('utf8', message.topicStart, message.topicEnd))
+      const written = this.#take(bytes)
       if (written !== null) await written
     }
     const position = this.position + end
@@ -168,6 +171,12 @@ export class MasterLogCopy {
     await this.#writer.execute(this.#restarts.retain(settings.topics))
     // The store has them all by now, and some topics may be deleted.
     this.#ends.clear()
+  }
+
+  /** Records what the timer wheel of a 5.x master has delivered, and the POP records that remain. */
+  async copyTimerProgress(): Promise<void> {
+    await this.timers.read(await this.#master.timersReadMs())
+    await this.#writer.execute(this.pops.progress(this.position, this.#message.storeTimestamp))
   }
 
   /** Returns the number of transactions that are open according to the master's log. */
@@ -251,10 +260,15 @@ export class MasterLogCopy {
   }
 
   /** Processes the current message. Returns null if there are no writes to await. */
-  #take(topic: string): Promise<void> | null {
-    const { queueId, queueOffset, physicalOffset, sysFlag } = this.#message
+  #take(bytes: Buffer): Promise<void> | null {
+    const { queueId, queueOffset, physicalOffset, sysFlag, topicStart, topicEnd } = this.#message
+    const topic = bytes.toString('utf8', topicStart, topicEnd)
     this.#message.scanProperties()
     this.#transactions.see(topic, this.#message, physicalOffset)
+    if (isReviveTopic(topic === TIMER_TOPIC ? readTimer(this.#message).topic : topic)) {
+      this.pops.see(bytes, this.#message)
+      return null
+    }
     const isRepeated = physicalOffset < this.#copiedTo
     if (isRepeated && !this.#restarts.isRepeated(topic, physicalOffset)) return null
     if (topic === TIMER_TOPIC) return this.#takeTimer()
@@ -353,7 +367,7 @@ export class MasterLogCopy {
   async #takeTimer(): Promise<void> {
     const message = this.#message
     const { topic, recalls, isRolled, slotMs, dueMs } = readTimer(message)
-    if (isReviveTopic(topic) || slotMs < this.timers.readMs) return
+    if (slotMs < this.timers.readMs) return
     if (recalls !== '' || isRolled) await this.#flush()
     if (recalls !== '') await this.timers.end(topic, recalls.slice(recalls.lastIndexOf('+') + 1))
     else {

@@ -1,8 +1,9 @@
 import type { ClusterContext } from '../../broker/index.ts'
 import { reasonOf } from '../../platform/index.ts'
+import { hasController, readReplicas } from './controller.ts'
 import { LedgerMember, peersOf } from './ledgerMember.ts'
 import { BrokerRejection, RemoteBroker } from './remoteBroker.ts'
-import { changedSettings } from './state.ts'
+import { changedSettings, REPLACED_ID } from './state.ts'
 
 type Dependencies = Pick<ClusterContext, 'config' | 'store' | 'client'>
 
@@ -14,7 +15,10 @@ export interface Master {
   readonly member: LedgerMember | null
 }
 
-/** The brokers listed in rocketmqMaster: one master, or all members of a DLedger group. */
+/**
+ * The brokers listed in rocketmqMaster: one master, or all brokers of a DLedger group or of a
+ * replica group in controller mode.
+ */
 export class Masters {
   readonly #context: Dependencies
   readonly brokers: readonly RemoteBroker[]
@@ -37,7 +41,7 @@ export class Masters {
     return master
   }
 
-  /** Returns the only broker, or the DLedger group's leader, whatever its settings. */
+  /** Returns the only broker, or the one that was elected, whatever its settings. */
   locate(): Promise<Master> {
     return this.brokers.length === 1 ? this.#inspect(this.brokers[0]!) : this.#leader()
   }
@@ -52,10 +56,26 @@ export class Masters {
     return new RemoteBroker(address, client, config.settings.innerCredentials)
   }
 
-  /** Whether a broker is the leader of its DLedger group; true if it is not in one. */
+  /** Whether a broker is the one that was elected; true if it is not in a group. */
   async leads(broker: RemoteBroker): Promise<boolean> {
-    const { member } = await this.#inspect(broker)
-    return member === null || (await member.leaderId()) === member.id
+    const { member, settings } = await this.#inspect(broker)
+    if (member !== null) return (await member.leaderId()) === member.id
+    if (!hasController(settings)) return true
+    if (!hasMasterId(settings)) return false
+    const others = this.brokers.filter(other => other !== broker)
+    const results = await Promise.allSettled(others.map(other => other.settings()))
+    return !results.some(result => result.status === 'fulfilled' && hasMasterId(result.value))
+  }
+
+  /** Rejects if a controller could elect a broker that is not listed. */
+  async assertComplete(): Promise<void> {
+    const settings = await this.current.settings()
+    if (!hasController(settings)) return
+    const replicas = await readReplicas(settings, address => this.#remote(address))
+    if (replicas.length > this.brokers.length)
+      throw new Error(
+        `the controller knows the brokers ${replicas.join(', ')}: list all of them in rocketmqMaster, or remove lost ones with RocketMQ's mqadmin cleanBrokerMetadata`
+      )
   }
 
   async #inspect(broker: RemoteBroker): Promise<Master> {
@@ -69,10 +89,15 @@ export class Masters {
     const results = await Promise.allSettled(this.brokers.map(broker => this.#inspect(broker)))
     const found = results.flatMap(result => (result.status === 'fulfilled' ? [result.value] : []))
     const portProblems: string[] = []
+    const elected = found.filter(({ settings }) => hasController(settings) && hasMasterId(settings))
+    if (elected.length === 1) return elected[0]!
+    if (elected.length > 1)
+      throw new Error(`${elected.map(({ broker }) => broker.address).join(' and ')} are both masters`)
     for (const master of found) {
+      if (hasController(master.settings)) continue
       if (master.member === null)
         throw new Error(
-          `${master.broker.address} is not in a DLedger group: rocketmqMaster must list one master, or the members of one such group`
+          `${master.broker.address} is not in a DLedger group or in controller mode: rocketmqMaster must list one master, or the brokers of one such group`
         )
       const { address } = master.member
       const leaderId = await master.member.leaderId().catch((error: unknown) => {
@@ -87,11 +112,18 @@ export class Masters {
       return isRejected ? reason : `${this.brokers[at]!.address} does not respond (${reason})`
     })
     const summary =
-      found.length > 0
-        ? 'the DLedger group has no leader'
-        : 'no member of the DLedger group can be read'
+      found.length === 0
+        ? 'no member of the group can be read'
+        : hasController(found[0]!.settings)
+          ? 'the controller has elected no master'
+          : 'the DLedger group has no leader'
     throw new Error([summary, ...problems, ...portProblems].join('; '))
   }
+}
+
+/** Whether a broker in controller mode is the master, or was when a cutover replaced it. */
+function hasMasterId(settings: ReadonlyMap<string, string>): boolean {
+  return ['0', REPLACED_ID].includes(settings.get('brokerId') ?? '')
 }
 
 /**
@@ -104,10 +136,6 @@ function checkMaster(
   named: number
 ): void {
   const { values } = config
-  if (settings.get('enableControllerMode') === 'true')
-    throw new Error(
-      'it runs with a controller, whose slaves speak another protocol: see docs/start/migration.md for alternatives'
-    )
   const members = peersOf(settings).length
   if (member !== null && members !== named)
     throw new Error(
@@ -117,7 +145,7 @@ function checkMaster(
   if (settings.get('brokerRole') === 'SLAVE' && changedSettings(store) === null)
     throw new Error(
       member === null
-        ? 'it is a slave: specify its master'
+        ? `it is a slave: specify ${hasController(settings) ? 'all brokers of its name' : 'its master'}`
         : 'it was elected, but does not accept writes yet'
     )
   for (const key of ['brokerClusterName', 'brokerName', 'messageDelayLevel'] as const) {

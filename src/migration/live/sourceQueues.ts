@@ -43,8 +43,11 @@ export class HalfMessages {
   }
 }
 
-/** Resolves to the first messages that POP consumers have in flight. */
-export async function readPopped(
+/**
+ * Resolves to the first messages that the master should have revived by now for POP consumers, but
+ * has not. `LoggedPops` knows the others.
+ */
+export async function readOverduePops(
   settings: SharedSettings,
   read: QueueReader,
   nowMs: number
@@ -55,9 +58,9 @@ export async function readPopped(
     for (let queueId = 0; queueId < readQueueNums; queueId++) {
       const begin = offsetOf(settings, REVIVE_GROUP, topicName, queueId)
       for await (const bytes of read(topicName, queueId, begin))
-        for (const { properties, body, storeTimestamp } of decodeStoredMessages(bytes))
-          pops.add(properties.get('TAGS') ?? '', body, storeTimestamp)
+        for (const { properties, body } of decodeStoredMessages(bytes))
+          pops.add(properties.get('TAGS') ?? '', body, 0)
     }
   }
-  return pops.first(nowMs)
+  return pops.overdue(nowMs)
 }

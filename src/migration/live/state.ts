@@ -9,7 +9,10 @@ const ROLLBACKS = new ValueMap(NAMESPACE, jsonValues<RollbackState>())
 const CUTOVER = 'cutover'
 const RATE_LIMIT = 'rateLimit'
 const TERM = 'term'
+const POPS_FROM = 'popsFrom'
 const ANNOUNCED = 'announced'
+/** Id of a master that was replaced, so that no client finds it. */
+export const REPLACED_ID = '99'
 
 /** Returns the next byte of the master's log to copy; null before the first. */
 export function copiedTo({ tables }: Store): number | null {
@@ -20,13 +23,25 @@ export function recordCopied(position: number): Command {
   return NUMBERS.put(POSITION, position)
 }
 
-/** Returns the highest DLedger term in the log that is copied; 0 if it has none. */
+/** Returns the highest term or epoch of the log that is copied; 0 if it has none. */
 export function copiedTerm({ tables }: Store): number {
   return NUMBERS.get(tables, TERM) ?? 0
 }
 
 export function recordTerm(term: number): Command {
   return NUMBERS.put(TERM, term)
+}
+
+/**
+ * Returns a position in the master's log before which no POP checkpoint is in flight; null if none
+ * was recorded.
+ */
+export function popsFrom({ tables }: Store): number | null {
+  return NUMBERS.get(tables, POPS_FROM) ?? null
+}
+
+export function recordPopsFrom(position: number): Command {
+  return NUMBERS.put(POPS_FROM, position)
 }
 
 /** Whether the group has replaced the master. */

@@ -7,14 +7,16 @@ import type { Findings } from '../verify/findings.ts'
 import { remoteSnapshot, storeSnapshot } from '../verify/side.ts'
 import { verifyCopy } from '../verify/verifyCopy.ts'
 import { type Follower, hasTimers } from './follower.ts'
+import { popProblem } from './loggedPops.ts'
 import type { MasterRelay } from './masterRelay.ts'
 import type { Masters } from './masters.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
 import { rename } from './rename.ts'
-import { HalfMessages, readPopped } from './sourceQueues.ts'
+import { HalfMessages, readOverduePops } from './sourceQueues.ts'
 import {
   type ChangedSettings,
   changedSettings,
+  REPLACED_ID,
   recordChanged,
   recordCutover,
   recordCutoverDetails
@@ -28,8 +30,6 @@ const RESPONSES_MS = 1_000
 const LAST_BYTES_MS = 5_000
 /** Time within which a write in progress reaches the master's log, ms. */
 const WRITE_QUIESCE_MS = 50
-/** Id of a master that was replaced, so that no client finds it. */
-export const REPLACED_ID = '99'
 /** Value of `brokerPermission` that denies reads and writes. */
 export const NO_PERMISSION = '0'
 /** Settings of the master that change. */
@@ -50,7 +50,7 @@ const CHANGED = [
  *       │
  *   announced: the master registers this broker's address as its own; the relay forwards to it
  *       │ clients have refreshed their routes
- *   fenced: the master's DLedger peers have another name, in case they are elected
+ *   fenced: the other brokers of its group have another name, in case they are elected
  *       │
  *   held: requests are queued; the master rejects writes, and its last bytes arrive
  *       │ settings, offsets and the ends of all queues are compared again
@@ -87,6 +87,9 @@ export class Cutover {
     const follower = this.#follower
     const { progress } = this.#run
     const names = await this.#names()
+    await this.#masters.assertComplete()
+    const problem = popProblem(await master.settings())
+    if (problem !== null) throw new Error(problem)
     const findings = await verifyCopy(this.#broker, { master, follower, depth, progress })
     this.#run.assertEqual(findings.report(clock.wallMs()))
 
@@ -121,6 +124,7 @@ export class Cutover {
     this.#relay.hold()
     while (this.#relay.isBusy && clock.monotonicMs() - heldMs < RESPONSES_MS) await pause(clock, 1)
     await this.#assertLeader()
+    follower.isFenced = true
     await master.configure({ brokerRole: 'SLAVE', slaveReadEnable: 'true' })
     await this.#finish({ original, halves, findings, hasTimers: hasTimers(settings) })
     logger.info('This group has replaced a RocketMQ master', {
@@ -145,9 +149,9 @@ export class Cutover {
     const copy = await this.#follower.awaitCopiedTo(end, clock.monotonicMs() + LAST_BYTES_MS)
     await this.#assertMasterIsLeader()
     const source = await remoteSnapshot(master, store)
-    const [stored, popped, bootTime] = await Promise.all([
+    const [stored, overdue, bootTime] = await Promise.all([
       halves.poll(source),
-      readPopped(source, master.messages.bind(master), clock.wallMs()),
+      readOverduePops(source, master.messages.bind(master), clock.wallMs()),
       master.bootTime()
     ])
     await copy.align(source, true).catch((error: unknown) => {
@@ -166,6 +170,7 @@ export class Cutover {
       )
     const verification = findings.report(clock.wallMs())
     this.#run.assertEqual(verification)
+    const popped = [...overdue, ...copy.pops.first(clock.wallMs())]
     if (popped.length > 0) await copy.copySettings(source, popped)
     if (o.hasTimers) {
       await copy.timers.read(await master.timersReadMs())
@@ -194,17 +199,17 @@ export class Cutover {
   async #assertMasterIsLeader(): Promise<void> {
     if (this.#masters.current !== this.#master || !(await this.#masters.leads(this.#master)))
       throw new Error(
-        `${this.#master.address} is no longer the leader of its DLedger group: try again`
+        `${this.#master.address} is no longer the leader of its group: try again`
       )
   }
 
-  /** Returns the names of the other members of the master's DLedger group, by address. */
+  /** Returns the names of the other members of the master's group, by address. */
   async #names(): Promise<Record<string, string>> {
     const others = this.#masters.brokers.filter(broker => broker !== this.#master)
     const names = others.map(async broker => {
       const settings = await broker.settings().catch((error: unknown) => {
         // It could return later, be elected, and serve clients under the same name.
-        throw new Error(`all members of the DLedger group must be running: ${reasonOf(error)}`)
+        throw new Error(`all members of the old group must be running: ${reasonOf(error)}`)
       })
       return [broker.address, settings.get('brokerName') ?? ''] as const
     })

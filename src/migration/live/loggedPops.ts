@@ -1,0 +1,52 @@
+import { ByteRange, getBodyRange, MessageProperty } from '../../protocol/index.ts'
+import type { Command, ConsumerOffset, Store } from '../../store/index.ts'
+import { propertyOf, type StoredMessageView } from '../../store/parts.ts'
+import { PopsInFlight } from '../files/popsInFlight.ts'
+import { popsFrom, recordPopsFrom } from './state.ts'
+
+const deliveredName = Buffer.from(MessageProperty.TIMER_DEQUEUE_MS)
+
+/** With this setting, RocketMQ keeps POP checkpoints in RocksDB, where no request reads them. */
+export function popProblem(settings: ReadonlyMap<string, string>): string | null {
+  if (settings.get('popConsumerKVServiceEnable') !== 'true') return null
+  return "popConsumerKVServiceEnable=true hides the messages that POP consumers have in flight, which would be skipped: set it to false with RocketMQ's mqadmin updateBrokerConfig, then run its exportPopRecord"
+}
+
+/**
+ * Tracks the messages that POP consumers have in flight at a running master. Its checkpoints and
+ * acknowledgements wait in the timer wheel until the invisible time ends, so only the log shows
+ * them. The store records where the oldest is, and the next copy reads the log from there.
+ */
+export class LoggedPops {
+  readonly #store: Store
+  readonly #pops = new PopsInFlight()
+  readonly #body = new ByteRange()
+
+  constructor(store: Store) {
+    this.#store = store
+  }
+
+  /** Adds a record for a revive topic, whose properties have been scanned. */
+  see(bytes: Buffer, message: StoredMessageView): void {
+    // The timer wheel has delivered a record that was seen before.
+    if (propertyOf(message, deliveredName) !== null) return
+    getBodyRange(bytes, message.at, this.#body)
+    const tags = bytes.toString('latin1', message.tagsStart, message.tagsEnd)
+    const body = bytes.subarray(this.#body.start, this.#body.end)
+    this.#pops.add(tags, body, message.storeTimestamp, message.physicalOffset)
+  }
+
+  /** Returns the first message of each queue that is in flight at `timeMs`. */
+  first(timeMs: number): ConsumerOffset[] {
+    return this.#pops.first(timeMs)
+  }
+
+  /**
+   * Returns the commands that record the start of the next copy. This one is at `position`, which
+   * the master wrote at `timeMs`.
+   */
+  *progress(position: number, timeMs: number): Iterable<Command> {
+    const from = Math.min(position, this.#pops.oldestPosition(timeMs))
+    if (from > (popsFrom(this.#store) ?? -1)) yield recordPopsFrom(from)
+  }
+}

@@ -1,0 +1,100 @@
+import { type Clock, pause } from '../../platform/index.ts'
+import { readEpochs, readReplicatedEnd } from './controller.ts'
+import { HaLink, type HaLinkOptions } from './haLink.ts'
+import { type LogLink, START_OVER } from './logLink.ts'
+import type { RemoteBroker } from './remoteBroker.ts'
+
+/** Poll interval while the slaves lack what the master has sent, ms. */
+const POLL_MS = 20
+const NOTHING = Buffer.alloc(0)
+
+export interface ReplicaLinkOptions extends Omit<HaLinkOptions, 'isLearner'> {
+  readonly broker: RemoteBroker
+  /** End of the copy, and the master's epoch when it was made; 0 if nothing is copied. */
+  readonly copied: { readonly position: number; readonly term: number }
+  /** Whether a cutover has made the master a slave in name. */
+  isFenced(): boolean
+}
+
+/**
+ * Replicates the log of a master in controller mode. The controller may elect any in-sync slave,
+ * and the log then continues where that one's ends. The copy cannot be truncated, so the link
+ * returns only what all in-sync slaves have. Its `term` is the master's epoch.
+ */
+export class ReplicaLink implements LogLink {
+  readonly start: number
+  term: number
+  readonly #link: HaLink
+  readonly #clock: Clock
+  readonly #broker: RemoteBroker
+  readonly #isFenced: () => boolean
+  /** Bytes that have arrived, from `#position` on. */
+  #held: Buffer = NOTHING
+  #position: number
+  #replicatedEnd = 0
+
+  private constructor(o: ReplicaLinkOptions, term: number) {
+    this.#link = new HaLink({ ...o, isLearner: true })
+    this.#clock = o.clock
+    this.#broker = o.broker
+    this.#isFenced = o.isFenced
+    this.start = o.position
+    this.#position = o.position
+    this.term = term
+  }
+
+  /** Rejects if the master's log does not continue the copy. */
+  static async open(o: ReplicaLinkOptions): Promise<ReplicaLink> {
+    const { position, term } = o.copied
+    const epochs = await readEpochs(o.broker)
+    const next = epochs.find(({ epoch }) => epoch > term)
+    if (term > 0 && next !== undefined && next.startOffset < position)
+      throw new Error(`an election has lost messages that were copied: ${START_OVER}`)
+    const last = epochs.at(-1)?.epoch ?? 0
+    if (last < term) throw new Error(`it is a deposed master, of epoch ${last} instead of ${term}`)
+    return new ReplicaLink(o, last)
+  }
+
+  async read(bytesMax?: number): Promise<Buffer> {
+    if (this.#held.length === 0) this.#held = await this.#link.read(bytesMax)
+    if (this.#held.length === 0) return NOTHING
+    const heldEnd = this.#position + this.#held.length
+    if (heldEnd > this.#replicatedEnd && !this.#isFenced())
+      await this.#poll().catch((error: unknown) => {
+        if (!this.#isFenced()) throw error
+      })
+    // A fenced master no longer reports its slaves, and the cutover needs its whole log.
+    if (this.#isFenced()) this.#replicatedEnd = heldEnd
+    const bytes = this.#held.subarray(0, Math.max(0, this.#replicatedEnd - this.#position))
+    this.#held = this.#held.subarray(bytes.length)
+    this.#position += bytes.length
+    if (bytes.length === 0) await pause(this.#clock, POLL_MS)
+    return bytes
+  }
+
+  async #poll(): Promise<void> {
+    // A master can be elected again without closing its connections.
+    const epoch = (await readEpochs(this.#broker)).at(-1)?.epoch ?? 0
+    const end = await readReplicatedEnd(this.#broker)
+    if (end === null) throw new Error('the controller has elected another master')
+    this.term = epoch
+    this.#replicatedEnd = end
+  }
+
+  wake(): void {
+    this.#link.wake()
+  }
+
+  report(position: number): void {
+    this.#link.report(position)
+  }
+
+  endsAt(): Promise<boolean> {
+    return Promise.resolve(this.#held.length === 0)
+  }
+
+  close(): void {
+    this.#held = NOTHING
+    this.#link.close()
+  }
+}
