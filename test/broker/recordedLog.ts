@@ -70,7 +70,7 @@ export class RecordedLog {
 
   /**
    * Returns the queue offset of the new message. `given` contains the fields of a committed
-   * transaction.
+   * transaction, or the offset in a recreated queue.
    */
   add(
     topic: string,
@@ -78,10 +78,10 @@ export class RecordedLog {
     body: Buffer,
     properties: string,
     given: Partial<
-      Pick<StoredFields, 'sysFlag' | 'bornTimestamp' | 'preparedTransactionOffset'>
+      Pick<StoredFields, 'queueOffset' | 'sysFlag' | 'bornTimestamp' | 'preparedTransactionOffset'>
     > = {}
   ): number {
-    const queueOffset = this.ends.get(`${topic}/${queueId}`) ?? 0
+    const queueOffset = given.queueOffset ?? this.ends.get(`${topic}/${queueId}`) ?? 0
     const head = this.#headerBytes
     const message = Buffer.alloc(1024 + body.length + properties.length)
     const size = writeStoredMessage(message, head, {
