@@ -61,7 +61,8 @@ interface Users {
   readonly acls: Map<string, AclInfo>
 }
 
-async function readUsers(broker: RemoteBroker, settings: Settings): Promise<Users> {
+/** Reads the users of a broker with `authenticationEnabled`, and their policies. */
+export async function readUsers(broker: RemoteBroker, settings: Settings): Promise<Users> {
   const listed = await broker.request(RequestCode.AUTH_LIST_USER)
   const users = new Map<string, UserInfo>()
   await forEachConcurrently(listed?.length ? UserInfos.decode(listed) : [], async user => {
@@ -79,7 +80,8 @@ async function readUsers(broker: RemoteBroker, settings: Settings): Promise<User
   return { users, acls: new Map(acls.map(acl => [acl.subject ?? '', acl])) }
 }
 
-function hasUser({ auth }: Dependencies, user: UserInfo): boolean {
+/** Whether this group has the user, with the same password, type and status. */
+export function hasUser({ auth }: Dependencies, user: UserInfo): boolean {
   const own = auth.user(user.username)
   return (
     own !== undefined &&
@@ -90,7 +92,7 @@ function hasUser({ auth }: Dependencies, user: UserInfo): boolean {
 }
 
 /** Returns policies in a form that does not depend on their order or spelling. */
-function rulesOf(acl: AclInfo | undefined): Set<string> {
+export function rulesOf(acl: AclInfo | undefined): Set<string> {
   const rules = (acl?.policies ?? []).flatMap(({ policyType, entries }) =>
     entries.map(({ resource, actions, sourceIps, decision }) => {
       const words = [policyType ?? 'Custom', decision, ...[...actions].sort()]
