@@ -76,6 +76,7 @@ export const migrateCommand: Command = {
     if (step === 'check') return check(context, rateLimit)
     if (step !== 'copy' && step !== 'status') return perform(context, step as MigrationStep)
     const group = new MigratingGroup(context, args.required('b'))
+    if (step === 'copy') await group.awaitAccount()
     if (args.has('r')) await group.limitRate(rateLimit)
     const status = await (step === 'copy' ? group.awaitCopy() : group.status())
     context.show({ step, ...status }, () => statusText(status))

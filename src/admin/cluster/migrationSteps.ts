@@ -20,6 +20,8 @@ const LEADER_WAIT_MS = 60_000
 const PROBLEM_WAIT_MS = 15_000
 /** The remaining time follows from the progress in about this period, ms. */
 const RATE_WINDOW_MS = 10_000
+/** Attempts a second apart while the account is rejected: a new group's first leader creates it. */
+const ACCOUNT_ATTEMPTS = 8
 const UNKNOWN_OUTCOME = 2
 const MIB = 1024 * 1024
 
@@ -52,6 +54,19 @@ export class MigratingGroup {
       const { body } = await this.#context.admin.invoke(leader, RaftRequestCode.MIGRATION_STATUS)
       return JSON.parse(String(body)) as MigrationStatus
     })
+  }
+
+  /** Waits until a group that has just been started knows the account. */
+  async awaitAccount(): Promise<void> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return void (await this.status())
+      } catch (error) {
+        if (!isRejection(error, ResponseCode.NO_PERMISSION) || attempt === ACCOUNT_ATTEMPTS)
+          throw error
+      }
+      await pause(this.#context.platform.clock, 1_000)
+    }
   }
 
   /** Sets the limit of the copy in MiB per second; 0 lifts it. */
