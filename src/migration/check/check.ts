@@ -13,7 +13,7 @@ import {
   readPlainAcl,
   SAMPLE_SECRET_KEY
 } from '../live/accounts.ts'
-import { hasController } from '../live/controller.ts'
+import { epochProblem, hasController, readEpochs } from '../live/controller.ts'
 import { LedgerMember, peersOf } from '../live/ledgerMember.ts'
 import { popProblem } from '../live/loggedPops.ts'
 import { namesText } from '../verify/findings.ts'
@@ -34,6 +34,8 @@ import {
   type NewMember,
   RAFT_PORT_OFFSET
 } from './memberFiles.ts'
+
+import { readNameServers } from './nameServerFiles.ts'
 
 const MIB = 1024 * 1024
 /** Rates of a copy on two shared cores (docs/start/migration.md), MiB per second. */
@@ -112,6 +114,7 @@ export async function checkMigration(
     ...(shared === null ? [] : topicWarnings(shared, problems)),
     ...(clients === null ? [] : clientWarnings(clients))
   ]
+  const nameServerFiles = await readNameServers(settings, options, warnings)
   const plan: GroupPlan = {
     ...options,
     settings,
@@ -125,6 +128,8 @@ export async function checkMigration(
     problems.push(`the new members cannot use RocketMQ's settings: ${reasonOf(error)}`)
   }
   const { start, end } = await remote.log()
+  const early = isController ? epochProblem(await readEpochs(remote), Math.max(0, start)) : null
+  if (early !== null) problems.push(`${remote.address}: ${early}`)
   const logBytes = end - Math.max(0, start)
   const expectedRate = Math.min(
     MEASURED_RATES[source],
@@ -156,6 +161,7 @@ export async function checkMigration(
   if (problems.length > 0 || members.length === 0) return { report, files }
   for (const member of members) files.set(`broker-${member.id}.conf`, memberFile(plan, member))
   if (acl !== null) files.set(ACL_FILE, aclFile(acl))
+  for (const [name, text] of nameServerFiles) files.set(name, text)
   // RocketMQ rewrites its file at the cutover.
   for (const { remote, settings } of brokers)
     files.set(`rocketmq/${remote.address.replaceAll(':', '-')}.conf`, writePropertiesFile(settings))
@@ -208,6 +214,7 @@ function settingWarnings(settings: ReadonlyMap<string, string>): string[] {
   const warnings: string[] = []
   for (const [key, value] of settings) {
     const spec = keySpec(key)
+    if (key === 'enableControllerMode') continue
     if (spec?.effect === 'missing' && ![String(spec.default), ''].includes(value.trim()))
       warnings.push(`${key}=${value} is not supported. ${spec.doc}`)
   }
@@ -215,7 +222,11 @@ function settingWarnings(settings: ReadonlyMap<string, string>): string[] {
     warnings.push(
       'RocketMQ has flushDiskType=ASYNC_FLUSH. The new group syncs its disks before it acknowledges a send, unless you add that line'
     )
-  if (settings.get('brokerRole') === 'SYNC_MASTER' && !isLedger(settings) && !hasController(settings))
+  if (
+    settings.get('brokerRole') === 'SYNC_MASTER' &&
+    !isLedger(settings) &&
+    !hasController(settings)
+  )
     warnings.push(
       'A SYNC_MASTER counts the copy as a slave. If it has no other, sends get FLUSH_SLAVE_TIMEOUT or SLAVE_NOT_AVAILABLE while the copy is behind'
     )

@@ -62,7 +62,7 @@ export async function findOldBrokers(
   const { settings } = named[0]!
   if (hasController(settings))
     return Promise.all(
-      (await readReplicas(settings, at)).map(address =>
+      (await readReplicas(settings, at)).addresses.map(address =>
         inspect(address).catch((error: unknown) => {
           throw new Error(
             `the controller could elect ${address}: start it, or remove it with RocketMQ's mqadmin cleanBrokerMetadata (${reasonOf(error)})`

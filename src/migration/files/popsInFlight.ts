@@ -42,7 +42,8 @@ export class PopsInFlight {
     if (tags === 'ck') {
       const left = unackedOffsets(fields, start)
       const revivedMs = Number(fields['pt']) + Number(fields['it']) + REVIVE_LAG_MS
-      if (left.size > 0) this.#batches.set(key, { group, topic, queueId, revivedMs, position, left })
+      if (left.size > 0)
+        this.#batches.set(key, { group, topic, queueId, revivedMs, position, left })
       if (this.#batches.size >= this.#sweepSize) this.#evictRevived(timeMs)
       return
     }

@@ -1,5 +1,5 @@
 /** Requests that are specific to a replica group in controller mode (RocketMQ 5.1.1 or later). */
-import { reasonOf } from '../../platform/index.ts'
+import { type Clock, pause, reasonOf } from '../../platform/index.ts'
 import {
   EpochEntryCache,
   HARuntimeInfo,
@@ -10,21 +10,33 @@ import type { RemoteBroker } from './remoteBroker.ts'
 
 type Settings = ReadonlyMap<string, string>
 
+/** A broker asks the controller for its role every 5 s (`syncBrokerMetadataPeriod`). */
+const ELECTION_MS = 30_000
+const ELECTION_POLL_MS = 200
+
 /** `BrokerReplicasInfo.ReplicasInfo` */
-type Replicas = Partial<Record<'inSyncReplicas' | 'notInSyncReplicas', { brokerAddress: string }[]>>
+interface ReplicasInfo {
+  readonly masterAddress?: string | null
+  readonly inSyncReplicas?: readonly { brokerAddress: string }[]
+  readonly notInSyncReplicas?: readonly { brokerAddress: string }[]
+}
+
+/** The controller's view of a broker name. */
+export interface Replicas {
+  /** Null if none is elected. */
+  readonly master: string | null
+  /** All brokers that it could elect, running or not. */
+  readonly addresses: readonly string[]
+}
+
+type Connect = (address: string) => RemoteBroker
 
 export function hasController(settings: Settings): boolean {
   return settings.get('enableControllerMode') === 'true'
 }
 
-/**
- * Returns the addresses of all brokers that the controller could elect, running or not. `at`
- * returns a client for an address.
- */
-export async function readReplicas(
-  settings: Settings,
-  at: (address: string) => RemoteBroker
-): Promise<string[]> {
+/** Asks the controllers of a broker with these settings about its name. */
+export async function readReplicas(settings: Settings, at: Connect): Promise<Replicas> {
   const name = settings.get('brokerName') ?? ''
   const problems: string[] = []
   for (const address of (settings.get('controllerAddr') ?? '').split(';')) {
@@ -37,11 +49,13 @@ export async function readReplicas(
       const names = Buffer.from(JSON.stringify([name]))
       const body = await leader.request(RequestCode.CONTROLLER_GET_SYNC_STATE_DATA, {}, names)
       const { replicasInfoTable } = parseLenientJson(String(body)) as {
-        replicasInfoTable?: Record<string, Replicas>
+        replicasInfoTable?: Record<string, ReplicasInfo>
       }
-      const { inSyncReplicas = [], notInSyncReplicas = [] } = replicasInfoTable?.[name] ?? {}
+      const info = replicasInfoTable?.[name] ?? {}
+      const { masterAddress, inSyncReplicas = [], notInSyncReplicas = [] } = info
       const replicas = [...inSyncReplicas, ...notInSyncReplicas].map(each => each.brokerAddress)
-      if (replicas.length > 0) return [...new Set(replicas)].sort()
+      if (replicas.length > 0)
+        return { master: masterAddress || null, addresses: [...new Set(replicas)].sort() }
       problems.push(`${leader.address} does not know it`)
     } catch (error) {
       problems.push(`${address}: ${reasonOf(error)}`)
@@ -50,20 +64,37 @@ export async function readReplicas(
   throw new Error(`no controller of controllerAddr lists ${name} (${problems.join('; ')})`)
 }
 
+/** Resolves when the controller has elected a master for the name of a broker. */
+export async function awaitElection(settings: Settings, at: Connect, clock: Clock): Promise<void> {
+  const deadlineMs = clock.monotonicMs() + ELECTION_MS
+  while ((await readReplicas(settings, at)).master === null) {
+    if (clock.monotonicMs() > deadlineMs) throw new Error('the controller elects no master')
+    await pause(clock, ELECTION_POLL_MS)
+  }
+}
+
+/** Returns why a master cannot send its log from `position` on; null if it can. */
+export function epochProblem(
+  [first]: EpochEntryCache['epochList'],
+  position: number
+): string | null {
+  if (first === undefined || first.startOffset <= position) return null
+  return `its log before ${first.startOffset} is from before controller mode, and is not sent to replicas: wait until it has expired, or import the store`
+}
+
 /** Returns where each master's epoch begins in a broker's log, the oldest first. */
 export async function readEpochs(broker: RemoteBroker): Promise<EpochEntryCache['epochList']> {
   return EpochEntryCache.decode(await broker.request(RequestCode.GET_BROKER_EPOCH_CACHE)).epochList
 }
 
 /**
- * Returns the end of the log that the master and all its in-sync slaves have; null if the broker is
- * a slave.
+ * Returns the end of the log that the master and all its in-sync slaves have; null if one of those
+ * is not connected. Rejects if the broker is a slave.
  */
 export async function readReplicatedEnd(broker: RemoteBroker): Promise<number | null> {
   const status = HARuntimeInfo.decode(await broker.request(RequestCode.GET_BROKER_HA_STATUS))
-  if (!status.master) return null
+  if (!status.master) throw new Error('the controller has elected another master')
   const ends = status.haConnectionInfo.flatMap(each => (each.inSync ? [each.slaveAckOffset] : []))
-  // An in-sync slave that is not connected can still be elected.
-  if (ends.length < status.inSyncSlaveNums) return 0
+  if (ends.length < status.inSyncSlaveNums) return null
   return Math.min(status.masterCommitLogMaxOffset, ...ends)
 }

@@ -71,7 +71,7 @@ export class Masters {
   async assertComplete(): Promise<void> {
     const settings = await this.current.settings()
     if (!hasController(settings)) return
-    const replicas = await readReplicas(settings, address => this.#remote(address))
+    const { addresses: replicas } = await readReplicas(settings, address => this.at(address))
     if (replicas.length > this.brokers.length)
       throw new Error(
         `the controller knows the brokers ${replicas.join(', ')}: list all of them in rocketmqMaster, or remove lost ones with RocketMQ's mqadmin cleanBrokerMetadata`
@@ -92,7 +92,9 @@ export class Masters {
     const elected = found.filter(({ settings }) => hasController(settings) && hasMasterId(settings))
     if (elected.length === 1) return elected[0]!
     if (elected.length > 1)
-      throw new Error(`${elected.map(({ broker }) => broker.address).join(' and ')} are both masters`)
+      throw new Error(
+        `${elected.map(({ broker }) => broker.address).join(' and ')} are both masters`
+      )
     for (const master of found) {
       if (hasController(master.settings)) continue
       if (master.member === null)

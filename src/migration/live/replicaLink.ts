@@ -1,5 +1,5 @@
 import { type Clock, pause } from '../../platform/index.ts'
-import { readEpochs, readReplicatedEnd } from './controller.ts'
+import { epochProblem, readEpochs, readReplicatedEnd } from './controller.ts'
 import { HaLink, type HaLinkOptions } from './haLink.ts'
 import { type LogLink, START_OVER } from './logLink.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
@@ -23,7 +23,7 @@ export interface ReplicaLinkOptions extends Omit<HaLinkOptions, 'isLearner'> {
  */
 export class ReplicaLink implements LogLink {
   readonly start: number
-  term: number
+  readonly term: number
   readonly #link: HaLink
   readonly #clock: Clock
   readonly #broker: RemoteBroker
@@ -47,6 +47,8 @@ export class ReplicaLink implements LogLink {
   static async open(o: ReplicaLinkOptions): Promise<ReplicaLink> {
     const { position, term } = o.copied
     const epochs = await readEpochs(o.broker)
+    const problem = epochProblem(epochs, o.position)
+    if (problem !== null) throw new Error(problem)
     const next = epochs.find(({ epoch }) => epoch > term)
     if (term > 0 && next !== undefined && next.startOffset < position)
       throw new Error(`an election has lost messages that were copied: ${START_OVER}`)
@@ -73,12 +75,12 @@ export class ReplicaLink implements LogLink {
   }
 
   async #poll(): Promise<void> {
-    // A master can be elected again without closing its connections.
-    const epoch = (await readEpochs(this.#broker)).at(-1)?.epoch ?? 0
     const end = await readReplicatedEnd(this.#broker)
-    if (end === null) throw new Error('the controller has elected another master')
-    this.term = epoch
-    this.#replicatedEnd = end
+    // If it was a slave in between, it may have truncated the bytes that are held here.
+    const epoch = (await readEpochs(this.#broker)).at(-1)?.epoch ?? 0
+    if (epoch !== this.term) throw new Error('the controller has held an election')
+    // An in-sync slave that is not connected can still be elected.
+    this.#replicatedEnd = end ?? this.#replicatedEnd
   }
 
   wake(): void {

@@ -104,6 +104,7 @@ export interface CutoverRecord {
   readonly masterPosition: number
   /** See `RemoteBroker.bootTime`. */
   readonly bootTime: string
+  readonly hasController: boolean
   readonly verification: VerifyReport
 }
 

@@ -6,6 +6,7 @@ import { compareState } from '../verify/compareState.ts'
 import type { Findings } from '../verify/findings.ts'
 import { remoteSnapshot, storeSnapshot } from '../verify/side.ts'
 import { verifyCopy } from '../verify/verifyCopy.ts'
+import { hasController } from './controller.ts'
 import { type Follower, hasTimers } from './follower.ts'
 import { popProblem } from './loggedPops.ts'
 import type { MasterRelay } from './masterRelay.ts'
@@ -126,7 +127,7 @@ export class Cutover {
     await this.#assertLeader()
     follower.isFenced = true
     await master.configure({ brokerRole: 'SLAVE', slaveReadEnable: 'true' })
-    await this.#finish({ original, halves, findings, hasTimers: hasTimers(settings) })
+    await this.#finish({ original, halves, findings, settings })
     logger.info('This group has replaced a RocketMQ master', {
       master: master.address,
       brokerName: own['brokerName'] ?? '',
@@ -139,7 +140,7 @@ export class Cutover {
     original: ChangedSettings
     halves: HalfMessages
     findings: Findings
-    hasTimers: boolean
+    settings: ReadonlyMap<string, string>
   }): Promise<void> {
     const { store, config, platform } = this.#broker
     const { clock } = platform
@@ -172,14 +173,21 @@ export class Cutover {
     this.#run.assertEqual(verification)
     const popped = [...overdue, ...copy.pops.first(clock.wallMs())]
     if (popped.length > 0) await copy.copySettings(source, popped)
-    if (o.hasTimers) {
+    if (hasTimers(o.settings)) {
       await copy.timers.read(await master.timersReadMs())
       await copy.timers.endDelivered()
     }
     const position = store.lookups.endPosition
     const masterPosition = copy.position
     await store.execute(
-      recordCutoverDetails({ original, position, masterPosition, bootTime, verification })
+      recordCutoverDetails({
+        original,
+        position,
+        masterPosition,
+        bootTime,
+        hasController: hasController(o.settings),
+        verification
+      })
     )
     await copy.finish(open, recordCutover(master.address))
   }
@@ -198,9 +206,7 @@ export class Cutover {
 
   async #assertMasterIsLeader(): Promise<void> {
     if (this.#masters.current !== this.#master || !(await this.#masters.leads(this.#master)))
-      throw new Error(
-        `${this.#master.address} is no longer the leader of its group: try again`
-      )
+      throw new Error(`${this.#master.address} is no longer the leader of its group: try again`)
   }
 
   /** Returns the names of the other members of the master's group, by address. */

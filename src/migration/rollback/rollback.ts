@@ -11,13 +11,26 @@ import { type ClusterContext, jobCount } from '../../broker/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import { TopicPerm, topicKindOf } from '../../protocol/index.ts'
 import { NotLeaderError } from '../../raft/index.ts'
+import {
+  awaitElection,
+  hasController,
+  readReplicas,
+  readReplicatedEnd
+} from '../live/controller.ts'
 import type { Master, Masters } from '../live/masters.ts'
 import { rename } from '../live/rename.ts'
-import { type CutoverRecord, cutoverOf, REPLACED_ID, recordRollback, rollbackOf } from '../live/state.ts'
+import {
+  type CutoverRecord,
+  cutoverOf,
+  REPLACED_ID,
+  recordRollback,
+  rollbackOf
+} from '../live/state.ts'
 import { all, change, NO_PERMISSION } from '../live/takeOver.ts'
 import { namesText } from '../verify/findings.ts'
 import type { StepProgress } from '../verify/verifyCopy.ts'
 import { returnData } from './dataReturn.ts'
+import { returnUsers } from './usersReturn.ts'
 
 /** Rejects on any failure. `settleRollback` then undoes or completes it. */
 export async function rollBack(
@@ -42,9 +55,19 @@ export async function rollBack(
     brokerPermission: String(TopicPerm.read),
     ...(isRetired(master) ? { brokerRole: cutover.original.settings['brokerRole']! } : {})
   })
+  const isWaiting = master.settings.get('allAckInSyncStateSet') === 'true'
+  if (
+    hasController(master.settings) &&
+    isWaiting &&
+    (await readReplicatedEnd(master.broker)) === null
+  )
+    throw new Error(
+      `${master.broker.address} would wait for a slave that is not connected: set its allAckInSyncStateSet to false with RocketMQ's mqadmin updateBrokerConfig`
+    )
+  for (const address of addressesOf(cutover)) await returnUsers(broker, masters.at(address))
   const report = await returnData(broker, master, cutover, progress)
   if (!(await masters.leads(master.broker)))
-    throw new Error(`${master.broker.address} is no longer the leader of its DLedger group`)
+    throw new Error(`${master.broker.address} is no longer the leader of its group`)
 
   progress("RocketMQ's brokers get their settings back")
   if (!term.isActive) throw new NotLeaderError(store.raft.leaderId)
@@ -79,20 +102,30 @@ export async function settleRollback(broker: ClusterContext, masters: Masters): 
     await store.execute(recordRollback(null))
     return
   }
-  await all(
-    members.map(async ([member, name]) => {
-      const remote = masters.at(member)
-      await rename(broker, remote, name)
-      // After an election, DLedger has assigned the roles.
-      const hasOwnRole = (await remote.settings()).get('brokerId') !== REPLACED_ID
-      await change(remote, {
-        ...(hasOwnRole ? {} : { brokerId, brokerRole }),
-        ...(member === address ? { slaveReadEnable: settings['slaveReadEnable']! } : {}),
-        brokerPermission
-      })
+  const restore = async ([member, name]: readonly [string, string]): Promise<void> => {
+    const remote = masters.at(member)
+    await rename(broker, remote, name)
+    // After an election, DLedger or the controller has assigned the roles.
+    const hasOwnRole = (await remote.settings()).get('brokerId') !== REPLACED_ID
+    await change(remote, {
+      ...(hasOwnRole ? {} : { brokerId, brokerRole }),
+      ...(member === address ? { slaveReadEnable: settings['slaveReadEnable']! } : {}),
+      brokerPermission
     })
-  )
+  }
+  if (cutoverOf(store)!.hasController) {
+    // The controller considers renamed brokers dead. It must not elect one of the slaves, which
+    // have not copied the topics and offsets of the rollback.
+    await restore([address, brokerName])
+    const restored = await masters.at(address).settings()
+    await awaitElection(restored, each => masters.at(each), broker.platform.clock)
+  }
+  await all(members.map(restore))
   await store.execute(recordRollback({ ...state, stage: 'done' }))
+}
+
+function addressesOf({ original }: CutoverRecord): string[] {
+  return [original.master, ...Object.keys(original.names)]
 }
 
 /** Whether a broker has the role and id that the cutover gave it. */
@@ -122,17 +155,24 @@ function assertReturnable({ store, consumers }: ClusterContext): void {
 }
 
 /** Returns the RocketMQ broker that can accept writes. Rejects unless all of them are running. */
-async function findMaster(
-  masters: Masters,
-  { original, bootTime }: CutoverRecord
-): Promise<Master> {
-  for (const address of [original.master, ...Object.keys(original.names)])
+async function findMaster(masters: Masters, cutover: CutoverRecord): Promise<Master> {
+  const { original, bootTime } = cutover
+  for (const address of addressesOf(cutover))
     await masters
       .at(address)
       .settings()
       .catch((error: unknown) => {
         throw new Error(`all RocketMQ brokers must be running: ${reasonOf(error)}`)
       })
+  if (cutover.hasController) {
+    const replaced = masters.at(original.master)
+    if ((await replaced.bootTime()) !== bootTime)
+      throw new Error(
+        `${replaced.address} was restarted, and accepts no writes under another name in controller mode: use exportStore`
+      )
+    const named = new Map([...(await replaced.settings()), ...Object.entries(original.settings)])
+    await readReplicas(named, address => masters.at(address))
+  }
   const master = await masters.locate()
   const { broker, settings, member } = master
   if (settings.get('brokerRole') !== 'SLAVE') return master
