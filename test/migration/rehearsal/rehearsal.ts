@@ -1,10 +1,11 @@
 /** One seed of `main.ts`. */
 import assert from 'node:assert/strict'
-import { KVTable, RequestCode } from '../../../src/protocol/index.ts'
+import { KVTable, RequestCode, request } from '../../../src/protocol/index.ts'
 import { Dice } from '../../differential/dice.ts'
 import { until } from '../../docs/recipes/machines.ts'
 import { DefaultClients, topicsOf } from '../../interop/defaultClients.ts'
 import { History } from './history.ts'
+import { POPPED, Pops } from './pops.ts'
 import type { Runbook } from './runbook.ts'
 import { APPLICATION, BROKER_NAME, NAME_SERVER, SEGMENT_BYTES, type Source } from './source.ts'
 import { TRAFFIC, Traffic } from './traffic.ts'
@@ -16,6 +17,7 @@ import {
   since,
   type View
 } from './views.ts'
+import { assertUser, createApplication, createUser } from './users.ts'
 import { Wire } from './wire.ts'
 
 export const JAVA_CLIENT = '4.9.8'
@@ -35,14 +37,16 @@ export class Rehearsal {
   readonly #wire = new Wire()
   readonly #history: History
   readonly #traffic = new Traffic()
+  readonly #pops: Pops | null
+  #users = 0
 
   constructor(runbook: Runbook, source: Source, seed: number, hasJava: boolean) {
     this.#runbook = runbook
     this.#source = source
     this.#dice = new Dice(seed)
     this.#hasJava = hasJava
-    // DLedger mode has no timer wheel.
-    this.#history = new History(this.#wire, this.#dice, !source.is4 && source.kind !== 'dledger')
+    this.#history = new History(this.#wire, this.#dice, !source.is4)
+    this.#pops = source.is4 ? null : new Pops(this.#wire, this.#dice)
     runbook.settings = SMALL + (hasJava ? '' : SHORT_CUTOVER)
   }
 
@@ -54,6 +58,7 @@ export class Rehearsal {
     for (let round = 0; round < rounds; round++) await this.#rollBack(await this.#replace())
     await this.#traffic.stop()
     await this.#import()
+    await this.#replaceNameServer()
     assert.deepEqual(this.#runbook.page.untaken().filter(isMigration), [], 'lines that never ran')
     log([...this.#history.counts].map(([name, count]) => `${count} ${name}`).join(', '))
   }
@@ -73,6 +78,10 @@ export class Rehearsal {
     await this.#attachToRocketMq()
     await this.#allRegistered()
     log('RocketMQ runs')
+    if (!source.is4) {
+      for (const { address } of source.machines) await createApplication(`${address}:10911`)
+      await history.createTopic(POPPED, 2)
+    }
     await history.run(STEPS, false)
     if (this.#dice.chance(0.5)) {
       await history.fillSegment()
@@ -128,6 +137,7 @@ export class Rehearsal {
     ]
     const java = await this.#startJava()
     assert.match(await runbook.prepare(), /Nothing prevents/)
+    await this.#pops?.run()
     await runbook.start(0, 1, 2)
     await runbook.run('migrate copy')
     await history.run(STEPS / 2)
@@ -135,6 +145,7 @@ export class Rehearsal {
     log(await runbook.run('migrate verify'))
     await this.#checkRefusal()
     await history.run(STEPS / 4)
+    await this.#pops?.run()
     const before = await readView(wire)
     const failed = traffic.failures.length
     log(await runbook.run('migrate cutover'))
@@ -143,6 +154,7 @@ export class Rehearsal {
     await this.#checkAccounts()
     await traffic.flows()
     assert.deepEqual(traffic.failures.slice(failed), [], 'sends during the cutover')
+    await this.#pops?.drain()
     await history.attach()
     await history.run(STEPS)
     await checkJava(java)
@@ -187,7 +199,7 @@ export class Rehearsal {
   }
 
   async #checkAccounts(): Promise<void> {
-    if (!this.#source.is4) return
+    if (!this.#source.is4) return assertUser(this.#wire, APPLICATION)
     const code = RequestCode.DELETE_TOPIC_IN_BROKER
     for (const account of [SAMPLE_ADMIN, APPLICATION]) {
       const response = await this.#wire.attempt(code, { topic: 'Unknown' }, null, account)
@@ -199,6 +211,9 @@ export class Rehearsal {
     const [runbook, wire, traffic] = [this.#runbook, this.#wire, this.#traffic]
     const isRestarted = this.#source.kind === 'dledger' && this.#dice.chance(0.5)
     if (isRestarted) await this.#restartRocketMq()
+    const user = { accessKey: `user${++this.#users}`, secretKey: 'secret-of-user' }
+    if (!this.#source.is4) await createUser(wire, user)
+    await this.#pops?.run()
     await traffic.stopConsumer()
     const repeated = traffic.repeated.length
     // Another leader may serve older messages differently: it has the queues of deleted topics.
@@ -209,6 +224,8 @@ export class Rehearsal {
     const after = await readView(wire)
     assert.deepEqual(rollbackDifferences(cutover, before, after), [], 'after the rollback')
     await runbook.wipe()
+    if (!this.#source.is4) await assertUser(wire, user)
+    await this.#pops?.drain()
     await traffic.startConsumer()
     await traffic.flows()
     assert.deepEqual(traffic.repeated.slice(repeated), [], 'delivered again after the rollback')
@@ -244,8 +261,27 @@ export class Rehearsal {
     await wire.find(address => !source.machineOf(address))
     await runbook.members[0]!.run(runbook.page.block('raftAddMember'))
     assert.deepEqual(copyDifferences(before, await readView(wire)), [], 'after the import')
-    await this.#checkAccounts()
+    // The users of 5.x are in RocksDB, which the import does not read.
+    if (source.is4) await this.#checkAccounts()
     assert.deepEqual(await this.#history.settle(), [], 'delayed messages and transactions')
+  }
+
+  async #replaceNameServer(): Promise<void> {
+    const { page, workstation, members } = this.#runbook
+    const { client } = this.#wire
+    const entry = { namespace: 'Own', key: 'clé' }
+    const put = request(RequestCode.PUT_KV_CONFIG, { ...entry, value: '值 "1"' })
+    await client.invoke(NAME_SERVER, put, 20_000)
+    await this.#source.stopNameServer()
+    await members[0]!.run(`cp -r /etc/ledgermq/namesrv ${workstation.root}/etc/*/`)
+    await workstation.run(`${page.line('mqnamesrv -c /etc/ledgermq')} >namesrv.log 2>&1 &`)
+    await this.#wire.find()
+    const found = await client.invoke(
+      NAME_SERVER,
+      request(RequestCode.GET_KV_CONFIG, entry),
+      20_000
+    )
+    assert.equal(found.extFields?.['value'], '值 "1"', "the name server's KV configuration")
   }
 }
 

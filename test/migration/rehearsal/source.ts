@@ -19,7 +19,7 @@ import {
 import { FRUGAL, JAVA_OPTIONS } from '../../differential/servers.ts'
 import type { Machine } from '../../docs/recipes/machines.ts'
 
-export type SourceKind = 'dledger' | 'master'
+export type SourceKind = 'dledger' | 'master' | 'controller'
 export const CLUSTER = 'DefaultCluster'
 export const BROKER_NAME = 'broker-a'
 export const NAME_SERVER = '10.0.0.1:9876'
@@ -66,6 +66,25 @@ const SETTINGS = {
   sendMessageThreadPoolNums: 4
 }
 
+const AUTH = 'org.apache.rocketmq.auth'
+/** Access control of RocketMQ 5.3 and later. */
+const USERS = {
+  authenticationEnabled: true,
+  authenticationProvider: `${AUTH}.authentication.provider.DefaultAuthenticationProvider`,
+  authenticationMetadataProvider: `${AUTH}.authentication.provider.LocalAuthenticationMetadataProvider`,
+  authorizationEnabled: true,
+  authorizationProvider: `${AUTH}.authorization.provider.DefaultAuthorizationProvider`,
+  authorizationMetadataProvider: `${AUTH}.authorization.provider.LocalAuthorizationMetadataProvider`,
+  initAuthenticationUser: JSON.stringify({ username: ADMIN.accessKey, password: ADMIN.secretKey }),
+  innerClientAuthenticationCredentials: JSON.stringify(ADMIN)
+}
+/** The name server hosts the controller. */
+const CONTROLLER = `enableControllerInNamesrv=true
+controllerDLegerGroup=controller
+controllerDLegerPeers=n0-10.0.0.1:9878
+controllerDLegerSelfId=n0
+`
+
 export class Source {
   readonly release: string
   readonly kind: SourceKind
@@ -74,13 +93,14 @@ export class Source {
   readonly #workstation: Machine
   readonly #children = new Children()
   readonly #brokers = new Map<Machine, ChildProcess>()
+  #nameServer: ChildProcess | null = null
   #classPath = ''
 
   constructor(release: string, kind: SourceKind, workstation: Machine, machines: Machine[]) {
     this.release = release
     this.kind = kind
     this.#workstation = workstation
-    this.machines = machines.slice(0, kind === 'master' ? 1 : 3)
+    this.machines = machines.slice(0, { master: 1, controller: 2, dledger: 3 }[kind])
   }
 
   get is4(): boolean {
@@ -93,7 +113,9 @@ export class Source {
     if ('reason' in classPath) throw new Error(classPath.reason)
     this.#classPath = classPath.text
     for (const { root } of [this.#workstation, ...this.machines]) await writeLogging(root)
-    this.#java(this.#workstation, [], 'namesrv.NamesrvStartup')
+    const file = `${this.#workstation.root}/conf/namesrv.conf`
+    writeFileSync(file, `orderMessageEnable=true\n${this.kind === 'controller' ? CONTROLLER : ''}`)
+    this.#nameServer = this.#java(this.#workstation, [], 'namesrv.NamesrvStartup', '-c', file)
     for (const [at, { root }] of this.machines.entries()) {
       writeFileSync(`${root}/conf/plain_acl.yml`, ACCOUNTS)
       const lines = Object.entries(this.#settings(at)).map(([key, value]) => `${key}=${value}\n`)
@@ -114,6 +136,10 @@ export class Source {
   /** Ends the brokers as `mqshutdown broker` does. */
   async stopBrokers(): Promise<void> {
     await Promise.all([...this.#brokers.values()].map(child => ended(child, 'SIGTERM')))
+  }
+
+  stopNameServer(): Promise<void> {
+    return ended(this.#nameServer!, 'SIGTERM')
   }
 
   stop(): Promise<void> {
@@ -161,6 +187,11 @@ export class Source {
     const peers = this.machines.map(({ address }, n) => `n${n}-${address}:40911`)
     const ofKind = {
       master: {},
+      controller: {
+        enableControllerMode: true,
+        controllerAddr: '10.0.0.1:9878',
+        allAckInSyncStateSet: true
+      },
       dledger: {
         enableDLegerCommitLog: true,
         dLegerGroup: BROKER_NAME,
@@ -174,7 +205,7 @@ export class Source {
       brokerIP2: address,
       storePathRootDir: `${root}/store`,
       storePathCommitLog: `${root}/store/commitlog`,
-      aclEnable: this.is4,
+      ...(this.is4 ? { aclEnable: true } : USERS),
       ...ofKind[this.kind]
     }
   }
