@@ -1,0 +1,108 @@
+import { readFileSync } from 'node:fs'
+import t from 'tap'
+import { runMqadmin } from '../../src/admin/index.ts'
+import { STORE_COMMANDS } from '../../src/launch/storeCommands.ts'
+import { propertiesText, RequestCode, response } from '../../src/protocol/index.ts'
+import { halt, newDirectory, platform } from '../broker/helpers.ts'
+import { json } from './controlledGroup.ts'
+import { attempt, caughtUp, copyOf } from './copies.ts'
+import { RocketMqMaster } from './rocketmqMaster.ts'
+
+const HOUR_MS = 3_600_000
+
+t.test('POP messages in flight are not skipped, also after a restart of the copy', async t => {
+  const master = await RocketMqMaster.start(t, 'master-5.3.3.tgz')
+  master.settings.set('timerWheelEnable', 'true')
+  const popTime = Math.round(platform.clock.wallMs())
+  /** Both kinds of records wait in the timer wheel until the invisible time ends. */
+  const record = (tags: string, fields: object): void => {
+    const body = { c: 'gpop', t: 'Popped', q: 0, so: 0, pt: popTime, ...fields }
+    const properties = propertiesText([
+      ['TAGS', tags],
+      ['REAL_TOPIC', 'rmq_sys_REVIVE_LOG_DefaultCluster'],
+      ['TIMER_OUT_MS', String(popTime + HOUR_MS)]
+    ])
+    master.add('rmq_sys_wheel_timer', 0, Buffer.from(JSON.stringify(body)), properties)
+  }
+  record('ck', { it: HOUR_MS, n: 4 })
+  record('ack', { ao: 0 })
+  const settings = { storePathRootDir: newDirectory() }
+  const first = await copyOf(t, master.address, settings)
+  await caughtUp(first)
+  await halt(first)
+  const broker = await copyOf(t, master.address, settings)
+  await caughtUp(broker)
+
+  master.settings.set('popConsumerKVServiceEnable', 'true')
+  const rejected = { status: 1, text: /popConsumerKVServiceEnable=true hides/ }
+  t.match(await attempt('migrate', 'check', '-b', master.address), rejected)
+  t.match(await attempt('migrate', 'cutover', '-b', broker.address), rejected)
+  master.settings.delete('popConsumerKVServiceEnable')
+
+  t.match(await attempt('migrate', 'cutover', '-b', broker.address), { status: 0 })
+  t.equal(broker.store.tables.consumerOffset('gpop', 'Popped', 0), 1)
+})
+
+t.test('users and policies are copied, and their changes are rolled back', async t => {
+  const master = await RocketMqMaster.start(t, 'master-5.3.3.tgz')
+  const secured = { authenticationEnabled: 'true', authorizationEnabled: 'true' }
+  for (const [key, value] of Object.entries(secured)) master.settings.set(key, value)
+  const user = (username: string, userType = 'Normal') => ({
+    username,
+    password: `secret-of-${username}`,
+    userType
+  })
+  const aclOf = (name: string, resource: string) => {
+    const entries = [{ resource, actions: ['Pub'], sourceIps: [], decision: 'Allow' }]
+    return { subject: `User:${name}`, policies: [{ policyType: 'Custom', entries }] }
+  }
+  const users = [user('root', 'Super'), user('kept'), user('revoked')]
+  master.handle(RequestCode.AUTH_LIST_USER, () => json(users))
+  master.handle(RequestCode.AUTH_LIST_ACL, () => json([aclOf('kept', 'Topic:Plain')]))
+  const changes: string[] = []
+  for (const name of ['CREATE_USER', 'UPDATE_USER', 'DELETE_USER', 'CREATE_ACL', 'DELETE_ACL'] as const)
+    master.handle(RequestCode[`AUTH_${name}`], ({ extFields }) => {
+      changes.push(`${name} ${extFields?.['username'] ?? extFields?.['subject']}`)
+      return response(0)
+    })
+  const root = { accessKey: 'root', secretKey: 'secret-of-root' }
+  const broker = await copyOf(t, master.address, {
+    ...secured,
+    innerClientAuthenticationCredentials: JSON.stringify(root)
+  })
+  const env = { LEDGERMQ_ACCESS_KEY: root.accessKey, LEDGERMQ_SECRET_KEY: root.secretKey }
+  const io = { platform, env, stdout: () => {}, stderr: () => {} }
+  const migrate = (step: string) =>
+    runMqadmin(['migrate', step, '-b', broker.address], io, STORE_COMMANDS)
+  t.equal(await migrate('copy'), 0)
+  t.equal(await migrate('cutover'), 0)
+  const { auth } = broker
+  t.equal(auth.user('kept')?.password, 'secret-of-kept')
+  t.equal(auth.acl('User:kept')?.policies[0]?.entries[0]?.resource, 'Topic:Plain')
+
+  await auth.deleteUser('revoked')
+  await auth.putUser('added', () => user('added'))
+  await auth.putAcl('User:kept', aclOf('kept', 'Topic:Later'))
+  t.equal(await migrate('rollback'), 0)
+  t.strictSame(changes, [
+    'CREATE_USER added',
+    'DELETE_ACL User:kept',
+    'CREATE_ACL User:kept',
+    'DELETE_USER revoked'
+  ])
+})
+
+t.test("the check gives a new name server the old one's KV file", async t => {
+  const master = await RocketMqMaster.start(t, 'master-5.3.3.tgz')
+  master.settings.set('namesrvAddr', `${master.address};127.0.0.1:1`)
+  const kept = 'kvConfigPath=/home/mq/namesrv/kvConfig.json\norderMessageEnable=true\n'
+  const body = Buffer.from(`${kept}enableControllerInNamesrv=true\n`)
+  master.handle(RequestCode.GET_NAMESRV_CONFIG, () => response(0, null, null, body))
+  const directory = newDirectory()
+  t.match(await attempt('migrate', 'check', '-b', master.address, '-m', 'a', '-o', directory), {
+    status: 0,
+    text: /No file is written for the name server 127.0.0.1:1/
+  })
+  const file = readFileSync(`${directory}/namesrv/${master.address.replace(':', '-')}.conf`, 'utf8')
+  t.equal(file.replace(/^#.*\n/, ''), kept)
+})

@@ -1,0 +1,65 @@
+import t from 'tap'
+import { RequestCode } from '../../src/protocol/index.ts'
+import { TestClient, until } from '../broker/helpers.ts'
+import { ControlledGroup } from './controlledGroup.ts'
+import { attempt, caughtUp, copyOf, differences } from './copies.ts'
+
+t.test('a group replaces brokers in controller mode, and is rolled back', async t => {
+  const group = await ControlledGroup.start(t)
+  const broker = await copyOf(t, group.addresses)
+  const migrate = (step: string) => attempt('migrate', step, '-b', broker.address)
+  const end = () => broker.store.queues.maxOffset('Plain', 0)
+  await caughtUp(broker)
+  t.strictSame(group.learners, [true], 'the copy cannot be elected')
+
+  group.master.add('Plain', 0, Buffer.from('replicated'), '')
+  group.replicated = group.master.log.end
+  group.master.add('Plain', 0, Buffer.from('on the master only'), '')
+  await until(() => end() > 150)
+  const polls = () => group.master.asked.filter(code => code === RequestCode.GET_BROKER_HA_STATUS)
+  const { length } = polls()
+  await until(() => polls().length > length + 1)
+  t.equal(end(), 151, 'what an election could truncate is not copied')
+
+  group.replicated = null
+  group.elect()
+  group.master.add('Plain', 0, Buffer.from('after the election'), '')
+  await until(() => end() === 153)
+  t.notMatch(differences(broker, group.master).join(), /Plain/)
+
+  group.lost.push('127.0.0.1:1')
+  t.match(await migrate('cutover'), { status: 1, text: /the controller knows .+127.0.0.1:1\b/ })
+  group.lost.pop()
+  const original = group.brokers.map(({ settings }) => new Map(settings))
+  t.match(await migrate('cutover'), { status: 0 })
+  await new TestClient(t, broker.address).send('Plain', 'after the cutover')
+
+  const [slave, master] = group.brokers
+  group.hasMaster = false
+  const rollback = migrate('rollback')
+  await until(() => master.settings.get('brokerId') === '0')
+  t.equal(slave.settings.get('brokerName'), 'broker-a-replaced', 'the slave cannot be elected')
+  group.hasMaster = true
+  t.match(await rollback, { status: 0 })
+  t.equal(master.ends.get('Plain/0'), 154)
+  t.strictSame([slave.settings, master.settings], original)
+})
+
+t.test('the copy stops if an election has lost messages that it has', async t => {
+  const group = await ControlledGroup.start(t)
+  const broker = await copyOf(t, group.addresses)
+  await caughtUp(broker)
+  group.elect(group.master.lastPosition)
+  await until(() => /an election has lost messages/.test(broker.migration?.problem ?? ''))
+  t.pass()
+})
+
+t.test('the check finds all brokers, and rejects a log from before controller mode', async t => {
+  const group = await ControlledGroup.start(t)
+  const check = () => attempt('migrate', 'check', '-b', group.brokers[1].address)
+  t.match(await check(), { status: 0, text: new RegExp(`master +${group.master.address}`) })
+  group.epochs[0]!.startOffset = group.master.lastPosition
+  t.match(await check(), { status: 1, text: /from before controller mode/ })
+  const broker = await copyOf(t, group.addresses)
+  await until(() => /from before controller mode/.test(broker.migration?.problem ?? ''))
+})
