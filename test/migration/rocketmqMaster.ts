@@ -181,6 +181,11 @@ export class RocketMqMaster {
     this.settings.set('listenPort', String(this.#server.port))
   }
 
+  /** Serves a further request. */
+  handle(code: number, handle: Handle): void {
+    this.#server.handle(code, this.#noted(handle))
+  }
+
   #noted(handle: Handle): RequestHandler {
     return (request, connection) => {
       this.asked.push(request.code)

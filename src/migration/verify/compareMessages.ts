@@ -2,6 +2,7 @@ import { crc32 } from 'node:zlib'
 import {
   ByteRange,
   decodeProperties,
+  getPhysicalOffset,
   getPropertiesRange,
   getQueueOffset,
   getTotalSize,
@@ -14,14 +15,8 @@ import { forEachConcurrently } from '../workers.ts'
 import type { QueueSpan } from './compareState.ts'
 import type { Findings } from './findings.ts'
 import type { ReadMessages } from './side.ts'
+import { allSlices, type Slice, sampleSlices } from './slices.ts'
 
-/** Messages that one worker compares in a row. */
-const SLICE_MESSAGES = 4_096
-/** Messages that are requested at once. RocketMQ returns at most 32 by default. */
-const READ_MESSAGES = 256
-/** A sample has this many runs of messages in each queue, including its first and last. */
-const SAMPLE_RUNS = 8
-const SAMPLE_RUN_MESSAGES = 8
 /** Concurrent reads; each holds at most two messages of the maximum size. */
 const WORKERS = 16
 /** Properties that a copy may get, so that its light message queues have no gaps. */
@@ -29,6 +24,7 @@ const LIGHT_PROPERTIES: readonly string[] = [
   MessageProperty.INNER_MULTI_DISPATCH,
   MessageProperty.INNER_MULTI_QUEUE_OFFSET
 ]
+const UNREADABLE = 'Messages that RocketMQ does not let clients read were not compared'
 
 /** See live/staleQueues.ts. */
 const STALE_NOTE =
@@ -50,61 +46,47 @@ export async function compareMessages(
 ): Promise<void> {
   const { depth, progress } = comparison
   let total = 0
-  for (const { first, end } of slicesOf(spans, depth)) total += end - first
+  for (const { first, end } of depth === 'all' ? spans : sampleSlices(spans)) total += end - first
   let done = 0
-  /** One difference per queue is enough. */
-  const different = new Set<string>()
-  const compare = async (slice: QueueSpan): Promise<void> => {
+  /** Queues that are unreadable or differ. One difference per queue is enough. */
+  const ended = new Set<string>()
+  const compare = async (slice: Slice): Promise<void> => {
     const name = `${slice.topic}/${slice.queueId}`
-    const text = different.has(name) ? null : await compareSlice(slice, comparison)
-    if (text !== null && !different.has(name)) {
-      different.add(name)
-      comparison.findings.differ('message', name, text)
+    const text = ended.has(name) ? null : await compareSlice(slice, comparison)
+    if (text !== null && !ended.has(name)) {
+      ended.add(name)
+      if (text === UNREADABLE) comparison.findings.note(text, name)
+      else comparison.findings.differ('message', name, text)
     }
     done += slice.end - slice.first
     progress(done, total)
   }
-  await forEachConcurrently(slicesOf(spans, depth), compare, WORKERS)
+  await forEachConcurrently((depth === 'all' ? allSlices : sampleSlices)(spans), compare, WORKERS)
 }
 
-function* slicesOf(spans: readonly QueueSpan[], depth: VerifyDepth): Iterable<QueueSpan> {
-  for (const span of spans) {
-    const { first, end } = span
-    if (depth === 'all' || end - first <= SAMPLE_RUNS * SAMPLE_RUN_MESSAGES) {
-      for (let at = first; at < end; at += SLICE_MESSAGES)
-        yield { ...span, first: at, end: Math.min(end, at + SLICE_MESSAGES) }
-      continue
-    }
-    const step = (end - first - SAMPLE_RUN_MESSAGES) / (SAMPLE_RUNS - 1)
-    for (let run = 0; run < SAMPLE_RUNS; run++) {
-      const at = first + Math.round(run * step)
-      yield { ...span, first: at, end: at + SAMPLE_RUN_MESSAGES }
-    }
-  }
-}
-
-/** Returns the first difference; null if there is none. */
+/** Returns the first difference or UNREADABLE; null if there is none. */
 async function compareSlice(
-  { topic, queueId, first, end }: QueueSpan,
+  { topic, queueId, first, end, locate }: Slice,
   { source, target, findings }: MessageComparison
 ): Promise<string | null> {
   const name = `${topic}/${queueId}`
   let copies: Buffer[] = []
   const readCopies = async (offset: number): Promise<Buffer | undefined> => {
-    const bytes = await target(topic, queueId, offset, Math.min(READ_MESSAGES, end - offset))
+    const bytes = await target(topic, queueId, offset, end - offset)
     copies = splitMessages(bytes ?? Buffer.alloc(0)).reverse()
     return copies.pop()
   }
   for (let offset = first; offset < end; ) {
-    const bytes = await source(topic, queueId, offset, Math.min(READ_MESSAGES, end - offset))
-    if (bytes === null || bytes.length === 0) {
-      const reason = bytes === null ? 'does not let clients read' : 'no longer has (expired)'
-      findings.note(`Messages that RocketMQ ${reason} were not compared`, name)
+    const bytes = await source(topic, queueId, offset, end - offset)
+    if (bytes === null) return UNREADABLE
+    if (bytes.length === 0) {
+      findings.note('Messages that RocketMQ no longer has (expired) were not compared', name)
       return null
     }
     for (const message of splitMessages(bytes)) {
       const found = getQueueOffset(message, 0)
       if (offset >= end) return null
+      if (offset === end - 1) locate(offset, getPhysicalOffset(message, 0))
       let copy = copies.pop() ?? (await readCopies(offset))
       if (found !== offset && isSame(message, copy)) findings.note(STALE_NOTE, name)
       else if (found > offset) {
