@@ -13,6 +13,9 @@ import type { RemoteBroker } from './remoteBroker.ts'
 
 /** Poll interval for new entries, ms. */
 const POLL_MS = 50
+/** A poll is expensive (`RemoteBroker.log`), so the next one waits this many times its duration. */
+const POLL_REST_FACTOR = 4
+const POLL_REST_MS_MAX = 500
 /** Maximum number of requests in flight: 256 MiB if all messages suddenly have the maximum size. */
 const REQUESTS_MAX = 64
 /** Bytes requested ahead, assuming that entries are no larger than the last ones. */
@@ -53,6 +56,7 @@ export class LedgerLink implements LogLink {
   #position: number
   /** End of the committed entries. */
   #committed = 0
+  #nextPollMs = 0
   /** Size of the largest entry in the last batch. */
   #entryBytes = AHEAD_BYTES
   /** Number of entries to fetch at once. */
@@ -148,10 +152,16 @@ export class LedgerLink implements LogLink {
   /** Polls the end of the committed entries, and pauses if nothing is new. */
   async #poll(): Promise<void> {
     const before = this.#committed
+    const clock = this.#clock
+    const restMs = this.#nextPollMs - clock.monotonicMs()
+    if (restMs >= 1) await pause(clock, restMs)
+    const startMs = clock.monotonicMs()
     this.#committed = (await this.#broker.log()).end
+    const nowMs = clock.monotonicMs()
+    this.#nextPollMs = nowMs + Math.min(POLL_REST_FACTOR * (nowMs - startMs), POLL_REST_MS_MAX)
     if (this.#committed > before) return
     this.#receiveQueue.deliver()
-    await pause(this.#clock, POLL_MS)
+    await pause(clock, POLL_MS)
     // A deposed leader may miss the next leader's entries for a long time.
     const leader = await this.#member.leaderId()
     if (leader !== this.#member.id)

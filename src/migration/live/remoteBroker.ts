@@ -87,7 +87,10 @@ export class RemoteBroker {
     await this.request(RequestCode.UPDATE_BROKER_CONFIG, {}, body)
   }
 
-  /** Returns the range of its log, and the number of bytes not yet dispatched to the queues. */
+  /**
+   * Returns the range of its log, and the number of bytes not yet dispatched to the queues. Poll
+   * sparingly: RocketMQ 5 scans its whole timer wheel for each response.
+   */
   async log(): Promise<{ start: number; end: number; notQueued: number }> {
     const { table } = KVTable.decode(await this.#body(RequestCode.GET_BROKER_RUNTIME_INFO))
     return {
