@@ -7,7 +7,7 @@ function linesOf(path: string): string[] {
   return lines
     .map(line => line.replace(/ +#.*/, '').trim())
     .filter(line =>
-      /^(export|sed|mqbroker|mqadmin (migrate|importStore|raftAddMember)) /.test(line)
+      /^(export|sed|mqbroker|mqnamesrv|mqadmin (migrate|importStore|raftAddMember)) /.test(line)
     )
 }
 
