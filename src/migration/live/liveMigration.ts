@@ -22,6 +22,7 @@ import { verifyCopy } from '../verify/verifyCopy.ts'
 import { Follower, NOT_CONNECTED } from './follower.ts'
 import { MasterRelay } from './masterRelay.ts'
 import { Masters } from './masters.ts'
+import { RecentLogRange } from './recentLogRange.ts'
 import {
   changedSettings,
   cutoverOf,
@@ -35,8 +36,6 @@ import { Cutover, restoreSettings, retire } from './takeOver.ts'
 
 /** Maximum replication lag at which a cutover may begin, bytes. */
 const BEHIND_BYTES_MAX = 16 * 1024 * 1024
-/** Commands poll the progress more often than the master is asked for the end of its log, ms. */
-const LOG_RANGE_MS = 2_000
 const RETRY_MS = 1_000
 /** How long a step waits until an earlier one is undone or complete, ms. */
 const RECOVERY_MS = 15_000
@@ -61,12 +60,13 @@ class LiveMigration implements Migration {
   #relay: MasterRelay | null = null
   /** The last step that this node has started. */
   #run: StepRun | null = null
-  #logRange: { untilMs: number; range: { start: number; end: number } } | null = null
+  readonly #logRange: RecentLogRange
 
   constructor(broker: ClusterContext, submit: Submit) {
     this.#broker = broker
     this.#submit = submit
     this.#masters = new Masters(broker)
+    this.#logRange = new RecentLogRange(broker.platform.clock, () => this.#masters.current.log())
   }
 
   get master(): string {
@@ -166,24 +166,13 @@ class LiveMigration implements Migration {
   async #progress(): Promise<CopyProgress | null> {
     const follower = this.#follower
     if (follower === null) return null
-    const log = await this.#recentLogRange()
+    const log = await this.#logRange.get(this.#run?.status.state !== 'running')
     const { position, rateLimit, hasCaughtUp } = follower
     const { problem } = this
     const { start = 0, end = 0 } = log ?? {}
     const isClose = log !== null && end - position <= BEHIND_BYTES_MAX
     const isCaughtUp = hasCaughtUp && isClose && problem === null
     return { start, position, end, isCaughtUp, rateLimit, problem }
-  }
-
-  /** Resolves to null if the master does not respond. */
-  async #recentLogRange(): Promise<{ start: number; end: number } | null> {
-    const { clock } = this.#broker.platform
-    const known = this.#logRange
-    const isStepRunning = this.#run?.status.state === 'running'
-    if (known !== null && (isStepRunning || clock.monotonicMs() < known.untilMs)) return known.range
-    const range = await this.#masters.current.log().catch(() => null)
-    this.#logRange = range && { untilMs: clock.monotonicMs() + LOG_RANGE_MS, range }
-    return range
   }
 
   async limitRate(rateLimit: number): Promise<StepResult> {

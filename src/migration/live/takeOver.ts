@@ -97,6 +97,7 @@ export class Cutover {
     progress('the master is being reconfigured')
     await this.#assertLeader()
     const settings = await master.settings()
+    const bootTime = await master.bootTime()
     const own = Object.fromEntries(CHANGED.map(key => [key, settings.get(key) ?? '']))
     const original = { master: master.address, settings: own, names }
     await store.execute(recordChanged(original))
@@ -127,7 +128,7 @@ export class Cutover {
     await this.#assertLeader()
     follower.isFenced = true
     await master.configure({ brokerRole: 'SLAVE', slaveReadEnable: 'true' })
-    await this.#finish({ original, halves, findings, settings })
+    await this.#finish({ original, halves, findings, settings, bootTime })
     logger.info('This group has replaced a RocketMQ master', {
       master: master.address,
       brokerName: own['brokerName'] ?? '',
@@ -141,19 +142,19 @@ export class Cutover {
     halves: HalfMessages
     findings: Findings
     settings: ReadonlyMap<string, string>
+    bootTime: string
   }): Promise<void> {
     const { store, config, platform } = this.#broker
     const { clock } = platform
     const master = this.#master
-    const { original, halves, findings } = o
+    const { original, halves, findings, bootTime } = o
     const end = await this.#endOfLog()
     const copy = await this.#follower.awaitCopiedTo(end, clock.monotonicMs() + LAST_BYTES_MS)
     await this.#assertMasterIsLeader()
     const source = await remoteSnapshot(master, store)
-    const [stored, overdue, bootTime] = await Promise.all([
+    const [stored, overdue] = await Promise.all([
       halves.poll(source),
-      readOverduePops(source, master.messages.bind(master), clock.wallMs()),
-      master.bootTime()
+      readOverduePops(source, master.messages.bind(master), clock.wallMs())
     ])
     await copy.align(source, true).catch((error: unknown) => {
       throw error instanceof RewindSignal ? new Error(`${error.message}: try again`) : error

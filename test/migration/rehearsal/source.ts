@@ -55,7 +55,7 @@ const SETTINGS = {
   maxIndexNum: 100_000,
   flushIntervalCommitLog: 500,
   flushIntervalConsumeQueue: 1_000,
-  timerFlushIntervalMs: 1_000,
+  timerFlushIntervalMs: 10_000,
   messageDelayLevel: LEVELS_SECONDS.map(seconds => `${seconds}s`).join(' '),
   transactionCheckInterval: 3_000,
   transactionCheckMax: 10_000,
@@ -78,15 +78,6 @@ const USERS = {
   initAuthenticationUser: JSON.stringify({ username: ADMIN.accessKey, password: ADMIN.secretKey }),
   innerClientAuthenticationCredentials: JSON.stringify(ADMIN)
 }
-/**
- * Optimizes only long loops fully. Without that, RocketMQ 5 needs most of a second to scan its
- * timer wheel for GET_BROKER_RUNTIME_INFO.
- */
-const HOT_LOOPS = [
-  '-XX:TieredStopAtLevel=4',
-  ...['Invocation', 'MinInvocation', 'Compile'].map(name => `-XX:Tier4${name}Threshold=2000000000`),
-  '-XX:Tier4BackEdgeThreshold=500000'
-]
 /** The name server hosts the controller. */
 const CONTROLLER = `enableControllerInNamesrv=true
 controllerDLegerGroup=controller
@@ -221,7 +212,6 @@ export class Source {
 
   #java({ root }: Machine, prefix: string[], main: string, ...args: string[]): ChildProcess {
     const options = ['-Xmx256m', `-Duser.home=${root}`, ...JAVA_17_FLAGS, ...JAVA_OPTIONS]
-    if (!this.is4) options.push(...HOT_LOOPS)
     const java = ['java', ...options, '-cp', this.#classPath, `org.apache.rocketmq.${main}`]
     const [program, ...rest] = [...prefix, ...java, ...args]
     return this.#children.spawn(program!, rest, `${root}/rocketmq.log`, { ROCKETMQ_HOME: root })
