@@ -38,7 +38,8 @@ const LOGS: Record<string, (n: number) => number> = {
   'one queue': () => 0,
   '32 queues in batches': n => (n >> 2) % 32,
   '500 queues': n => n % 500,
-  'queues that begin late, and a sparse one': n => (n % 5_000 === 0 ? 0 : 1 + (n >> 15) * 8 + (n % 8))
+  'queues that begin late, and a sparse one': n =>
+    n % 5_000 === 0 ? 0 : 1 + (n >> 15) * 8 + (n % 8)
 }
 
 for (const [name, queueOf] of Object.entries(LOGS))

@@ -60,7 +60,13 @@ t.test('users and policies are copied, and their changes are rolled back', async
   master.handle(RequestCode.AUTH_LIST_USER, () => json(users))
   master.handle(RequestCode.AUTH_LIST_ACL, () => json([aclOf('kept', 'Topic:Plain')]))
   const changes: string[] = []
-  for (const name of ['CREATE_USER', 'UPDATE_USER', 'DELETE_USER', 'CREATE_ACL', 'DELETE_ACL'] as const)
+  for (const name of [
+    'CREATE_USER',
+    'UPDATE_USER',
+    'DELETE_USER',
+    'CREATE_ACL',
+    'DELETE_ACL'
+  ] as const)
     master.handle(RequestCode[`AUTH_${name}`], ({ extFields }) => {
       changes.push(`${name} ${extFields?.['username'] ?? extFields?.['subject']}`)
       return response(0)

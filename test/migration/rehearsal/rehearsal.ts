@@ -9,6 +9,7 @@ import { POPPED, Pops } from './pops.ts'
 import type { Runbook } from './runbook.ts'
 import { APPLICATION, BROKER_NAME, NAME_SERVER, SEGMENT_BYTES, type Source } from './source.ts'
 import { TRAFFIC, Traffic } from './traffic.ts'
+import { assertUser, createApplication, createUser } from './users.ts'
 import {
   copyDifferences,
   readQueue,
@@ -17,7 +18,6 @@ import {
   since,
   type View
 } from './views.ts'
-import { assertUser, createApplication, createUser } from './users.ts'
 import { Wire } from './wire.ts'
 
 export const JAVA_CLIENT = '4.9.8'
