@@ -173,7 +173,7 @@ export class MasterLogCopy {
     this.#ends.clear()
   }
 
-  /** Records what the timer wheel of a 5.x master has delivered, and the POP records that remain. */
+  /** Records what the master's timer wheel has delivered, and the POP records that remain. */
   async copyTimerProgress(): Promise<void> {
     await this.timers.read(await this.#master.timersReadMs())
     await this.#writer.execute(this.pops.progress(this.position, this.#message.storeTimestamp))
