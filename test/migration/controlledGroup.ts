@@ -55,6 +55,7 @@ export class ControlledGroup {
     for (const broker of group.brokers) {
       broker.settings.set('enableControllerMode', 'true')
       broker.settings.set('controllerAddr', `127.0.0.1:${controller.port}`)
+      broker.settings.set('controllerHeartBeatTimeoutMills', '10')
       broker.settings.set('haListenPort', String(ha.port))
       broker.handle(RequestCode.GET_BROKER_EPOCH_CACHE, () => json({ epochList: group.epochs }))
       broker.handle(RequestCode.GET_BROKER_HA_STATUS, () => group.#status(broker))

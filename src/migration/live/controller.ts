@@ -12,6 +12,8 @@ type Settings = ReadonlyMap<string, string>
 
 /** A broker asks the controller for its role every 5 s (`syncBrokerMetadataPeriod`). */
 const ELECTION_MS = 30_000
+/** Default of `controllerHeartBeatTimeoutMills`. The controller checks it every 5 s. */
+const HEARTBEAT_MS = 10_000
 const ELECTION_POLL_MS = 200
 
 /** `BrokerReplicasInfo.ReplicasInfo` */
@@ -64,8 +66,13 @@ export async function readReplicas(settings: Settings, at: Connect): Promise<Rep
   throw new Error(`no controller of controllerAddr lists ${name} (${problems.join('; ')})`)
 }
 
-/** Resolves when the controller has elected a master for the name of a broker. */
+/**
+ * Resolves when the controller has lastingly elected a broker that was just renamed. When the
+ * heartbeats under its last name time out, the controller closes its connection, and then holds an
+ * election because of that.
+ */
 export async function awaitElection(settings: Settings, at: Connect, clock: Clock): Promise<void> {
+  await pause(clock, 2 * Number(settings.get('controllerHeartBeatTimeoutMills') ?? HEARTBEAT_MS))
   const deadlineMs = clock.monotonicMs() + ELECTION_MS
   while ((await readReplicas(settings, at)).master === null) {
     if (clock.monotonicMs() > deadlineMs) throw new Error('the controller elects no master')
