@@ -2,8 +2,9 @@ import { readFileSync } from 'node:fs'
 import t from 'tap'
 import { runMqadmin } from '../../src/admin/index.ts'
 import { STORE_COMMANDS } from '../../src/launch/storeCommands.ts'
+import { RemoteBroker } from '../../src/migration/live/remoteBroker.ts'
 import { propertiesText, RequestCode, response } from '../../src/protocol/index.ts'
-import { halt, newDirectory, platform } from '../broker/helpers.ts'
+import { halt, newDirectory, platform, TestClient } from '../broker/helpers.ts'
 import { json } from './controlledGroup.ts'
 import { attempt, caughtUp, copyOf } from './copies.ts'
 import { RocketMqMaster } from './rocketmqMaster.ts'
@@ -111,4 +112,13 @@ t.test("the check gives a new name server the old one's KV file", async t => {
   })
   const file = readFileSync(`${directory}/namesrv/${master.address.replace(':', '-')}.conf`, 'utf8')
   t.equal(file.replace(/^#.*\n/, ''), kept)
+})
+
+t.test('callers share the expensive request for the end of the log', async t => {
+  const master = await RocketMqMaster.start(t, 'master-5.3.3.tgz')
+  const remote = new RemoteBroker(master.address, new TestClient(t, master.address).remoting, null)
+  await Promise.all(Array.from({ length: 32 }, () => remote.log()))
+  t.strictSame(master.asked, [RequestCode.GET_BROKER_RUNTIME_INFO])
+  master.add('Plain', 0, Buffer.from('later'), '')
+  t.equal((await remote.log()).end, master.log.end)
 })

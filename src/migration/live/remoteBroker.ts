@@ -42,6 +42,12 @@ const ACCOUNT_PROBLEM = /AclException|accessKey|authentica|authoriz|signature|cr
 
 type Fields = Readonly<Record<string, string | number | boolean>>
 
+interface LogState {
+  readonly start: number
+  readonly end: number
+  readonly notQueued: number
+}
+
 /** A broker has responded with an error. */
 export class BrokerRejection extends Error {
   override readonly name = 'BrokerRejection'
@@ -64,6 +70,8 @@ export class RemoteBroker {
   readonly #client: RemotingClient
   readonly #credentials: Credentials | null
   #hasModes = true
+  #lastLog: Promise<unknown> = Promise.resolve()
+  #nextLog: Promise<LogState> | null = null
 
   /** `credentials` sign the requests; null if the broker requires none. */
   constructor(address: string, client: RemotingClient, credentials: Credentials | null) {
@@ -89,9 +97,20 @@ export class RemoteBroker {
 
   /**
    * Returns the range of its log, and the number of bytes not yet dispatched to the queues. Poll
-   * sparingly: RocketMQ 5 scans its whole timer wheel for each response.
+   * sparingly: RocketMQ 5 scans its whole timer wheel for each response. Calls during a request
+   * share the next one.
    */
-  async log(): Promise<{ start: number; end: number; notQueued: number }> {
+  log(): Promise<LogState> {
+    this.#nextLog ??= this.#lastLog.then(() => {
+      this.#nextLog = null
+      const state = this.#readLog()
+      this.#lastLog = state.catch(() => {})
+      return state
+    })
+    return this.#nextLog
+  }
+
+  async #readLog(): Promise<LogState> {
     const { table } = KVTable.decode(await this.#body(RequestCode.GET_BROKER_RUNTIME_INFO))
     return {
       start: Number(table.get('commitLogMinOffset')),
