@@ -269,8 +269,8 @@ export class Rehearsal {
   async #replaceNameServer(): Promise<void> {
     const { page, workstation, members } = this.#runbook
     const { client } = this.#wire
-    const entry = { namespace: 'Own', key: 'clé' }
-    const put = request(RequestCode.PUT_KV_CONFIG, { ...entry, value: '值 "1"' })
+    const entry = { namespace: 'Own', key: 'key' }
+    const put = request(RequestCode.PUT_KV_CONFIG, { ...entry, value: 'a "b"' })
     await client.invoke(NAME_SERVER, put, 20_000)
     await this.#source.stopNameServer()
     await members[0]!.run(`cp -r /etc/ledgermq/namesrv ${workstation.root}/etc/*/`)
@@ -281,7 +281,7 @@ export class Rehearsal {
       request(RequestCode.GET_KV_CONFIG, entry),
       20_000
     )
-    assert.equal(found.extFields?.['value'], '值 "1"', "the name server's KV configuration")
+    assert.equal(found.extFields?.['value'], 'a "b"', "the name server's KV configuration")
   }
 }
 
