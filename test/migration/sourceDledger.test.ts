@@ -131,7 +131,7 @@ t.test('all members must be known and run', async t => {
   await caughtUp(whole)
   await group.members[2]!.broker.stop()
   const rejected = await mqadmin('raftPromote', '-b', whole.address)
-  t.match(rejected, /all members of the DLedger group must be running/)
+  t.match(rejected, /all members of the old group must be running/)
   t.equal(group.leader.settings.get('brokerRole'), 'SYNC_MASTER')
 })
 
