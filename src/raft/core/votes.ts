@@ -328,7 +328,8 @@ export function receiveVoteReply(s: RaftState, from: NodeId, m: VoteReplyMessage
  */
 export function receiveTimeoutNow(s: RaftState, from: NodeId, m: TimeoutNowMessage): void {
   if (m.term !== s.term || s.role.kind !== 'follower' || s.role.leaderId !== from) return
-  if (!mayLead(s) || !s.intact || s.isSaving) {
+  // On a healthy disk, the new vote is saved right after the running save.
+  if (!mayLead(s) || !s.intact || (s.isSaving && s.syncMs >= s.slowDiskMs)) {
     s.report(
       'warn',
       `LMQ1024: ${from} is transferring leadership here, but this node may not campaign now`
