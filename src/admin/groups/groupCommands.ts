@@ -8,6 +8,7 @@ import {
 } from '../../client/index.ts'
 import {
   DLQ_PREFIX,
+  GROUP_FIELDS,
   GroupRetryPolicy,
   languageName,
   type OffsetWrapper,
@@ -35,19 +36,6 @@ import { configsOf } from '../topics/staticTopicCommands.ts'
 import { deleteTopicEverywhere, hasTopic, parseAttributes } from '../topics/topicCommands.ts'
 import { routeOrNull } from '../topics/topicQueries.ts'
 import { keyProgressOf, printKeys } from './keyCommands.ts'
-
-/** The fields of a group in RocketMQ 4.9, in the order that it prints them. */
-const GROUP_FIELDS = [
-  'groupName',
-  'consumeEnable',
-  'consumeFromMinEnable',
-  'consumeBroadcastEnable',
-  'retryQueueNums',
-  'retryMaxTimes',
-  'brokerId',
-  'whichBrokerWhenConsumeSlowly',
-  'notifyConsumerIdsChangedEnable'
-] as const
 
 export const updateSubGroup: Command = {
   name: 'updateSubGroup',

@@ -1,21 +1,16 @@
 /** Gives a RocketMQ broker the topics and groups that a group has now. */
-import { isSystemTopic, RequestCode, SystemTopic, TopicPerm } from '../../protocol/index.ts'
+import {
+  GROUP_FIELDS,
+  isSystemTopic,
+  RequestCode,
+  SystemTopic,
+  TopicPerm
+} from '../../protocol/index.ts'
 import type { GroupSettings, TopicSettings } from '../../store/index.ts'
 import type { SharedSettings } from '../files/sourceSettings.ts'
 import { BrokerRejection, type RemoteBroker } from '../live/remoteBroker.ts'
 
 const TOPIC_KEYS = ['readQueueNums', 'writeQueueNums', 'perm', 'order'] as const
-/** The settings of a group that all versions of RocketMQ have. */
-const GROUP_KEYS = [
-  'consumeEnable',
-  'consumeFromMinEnable',
-  'consumeBroadcastEnable',
-  'retryQueueNums',
-  'retryMaxTimes',
-  'brokerId',
-  'whichBrokerWhenConsumeSlowly',
-  'notifyConsumerIdsChangedEnable'
-] as const
 const READ_WRITE = TopicPerm.read | TopicPerm.write
 
 /** Tracks the settings of a RocketMQ broker while they are changed. */
@@ -70,7 +65,7 @@ export class SettingsReturn {
     for (const group of groups) {
       const known: GroupSettings | undefined = left.get(group.groupName)
       left.delete(group.groupName)
-      if (GROUP_KEYS.every(key => known?.[key] === group[key])) continue
+      if (GROUP_FIELDS.every(key => known?.[key] === group[key])) continue
       const body = Buffer.from(JSON.stringify(group))
       await this.#master.request(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, body)
       count += 1

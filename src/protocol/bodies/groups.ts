@@ -159,3 +159,16 @@ export const QuerySubscriptionResponseBody = bean('QuerySubscriptionResponseBody
   topic: optional(text())
 })
 export type QuerySubscriptionResponseBody = Of<typeof QuerySubscriptionResponseBody>
+
+/** The fields of a group in RocketMQ 4.9, in the order that it prints them. 5.x has them too. */
+export const GROUP_FIELDS = [
+  'groupName',
+  'consumeEnable',
+  'consumeFromMinEnable',
+  'consumeBroadcastEnable',
+  'retryQueueNums',
+  'retryMaxTimes',
+  'brokerId',
+  'whichBrokerWhenConsumeSlowly',
+  'notifyConsumerIdsChangedEnable'
+] as const

@@ -100,6 +100,7 @@ export {
 } from './gateway.ts'
 export {
   DeleteSubscriptionGroupListRequestBody,
+  GROUP_FIELDS,
   GroupForbidden,
   GroupList,
   GroupRetryPolicy,
