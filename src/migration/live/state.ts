@@ -96,7 +96,7 @@ export function recordRateLimit(rateLimit: number): Command {
   return NUMBERS.put(RATE_LIMIT, rateLimit)
 }
 
-/** What a rollback needs to know about the cutover. */
+/** The state at the cutover, kept for a rollback. */
 export interface CutoverRecord {
   readonly original: ChangedSettings
   /** The ends of this group's log and of the master's. */

@@ -4,7 +4,7 @@ import { forEachConcurrently } from '../workers.ts'
 import type { CopyWriter } from './copyWriter.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
 
-/** What is known about a topic whose copy was restarted. Positions are in the master's log. */
+/** The state of a topic whose copy was restarted. Positions are in the master's log. */
 interface Restart {
   /** By queue id: messages before this position are no longer in the master's queue. */
   readonly since: Readonly<Record<number, number>>

@@ -35,11 +35,11 @@ export interface VerifyReport {
   readonly differenceCount: number
   /** The first hundred. */
   readonly differences: readonly Difference[]
-  /** What could not be compared. */
+  /** Items that could not be compared. */
   readonly notes: readonly string[]
 }
 
-/** What a rollback has sent to RocketMQ. */
+/** Summary of the data that a rollback has sent to RocketMQ. */
 export interface RollbackReport {
   /** The RocketMQ broker that accepts writes. */
   readonly master: string
@@ -68,7 +68,7 @@ export interface StepStatus {
   readonly id: string
   readonly step: MigrationStep
   readonly state: 'running' | 'done' | 'failed'
-  /** What it is doing, or why it has failed. */
+  /** The step's current activity, or the reason for its failure. */
   readonly text: string
   /** Progress of that activity in messages; both 0 if it is not counted. */
   readonly done: number

@@ -14,7 +14,7 @@ const RATE = { senderMs: 400, looseMs: 100 }
 /** The fault begins after this many deliveries. */
 const WARM_UP_DELIVERIES = 40
 
-/** What the clients saw while a fault lasted. */
+/** The clients' measurements during a fault. */
 export interface Result {
   readonly acknowledged: number
   readonly failed: number

@@ -1,4 +1,4 @@
-/** What clients can read from a broker. It shares no code with the verification of src/migration. */
+/** Reads a broker as clients do. Shares no code with the verification of src/migration. */
 import { crc32 } from 'node:zlib'
 import {
   ConsumerOffsetSerializeWrapper,
@@ -17,7 +17,7 @@ const BODY_FLAGS = 0x703
 
 export interface Seen {
   readonly offset: number
-  /** What a consumer notices, which a rollback keeps too. */
+  /** The parts that a consumer sees, and that a rollback keeps. */
   readonly content: string
   /** The rest: times and all properties. */
   readonly details: string

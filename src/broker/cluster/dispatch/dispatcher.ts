@@ -262,8 +262,8 @@ export class Dispatcher {
 
   /**
    * Forwards the request to the next leader if leadership was lost before it had any effect. Turns
-   * a reached limit or a timeout into a response. Rethrows other errors for the server to log: the
-   * stack traces of a burst of timeouts would stall a leader that is already slow.
+   * a reached limit or a store error into a response, because the stack traces of a burst of
+   * timeouts would stall a leader that is already slow. Rethrows other errors to the server.
    */
   #afterError(
     handler: Handler,
