@@ -42,6 +42,11 @@ export interface Handler<Context = CoreContext> {
    * longer.
    */
   heldMs?(request: RemotingCommand): number
+  /**
+   * Handles a retry of a request that this member accepted as leader, of which its successor knows
+   * nothing. Returns false if the request is none, and must be forwarded.
+   */
+  takesRetry?(request: RemotingCommand, caller: Caller): boolean
   /** A property, so that the compiler rejects a handler that needs more than it is given. */
   readonly handle: (request: RemotingCommand, caller: Caller, broker: Context) => HandlerResult
 }

@@ -230,6 +230,20 @@ t.test('a send that took too long is repeated', async t => {
   t.equal(a.broker.store.queues.maxOffset('T', 0), before + 2)
 })
 
+t.test('a former leader responds to the retry of a send that it committed too late', async t => {
+  const a = await stage(t)
+  const client = a.client()
+  const offset = a.broker.store.queues.maxOffset('T', 0)
+  const late = client.send('T', 'late', keyed('K1'))
+  await inLog(a, 1)
+  t.match(await late, { code: ResponseCode.SYSTEM_ERROR })
+  a.node.commit()
+  await until(() => a.broker.store.queues.maxOffset('T', 0) > offset)
+  a.node.follow()
+  const retried = await client.send('T', 'late', keyed('K1'))
+  t.strictSame([retried.code, retried.extFields?.['queueOffset']], [0, String(offset)])
+})
+
 t.test('a new leader knows which sends its predecessor may not have acknowledged', async t => {
   const a = await stage(t)
   const client = a.client()

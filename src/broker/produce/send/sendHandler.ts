@@ -51,6 +51,12 @@ export function sendHandlers(path: SendPath): Handler<ProduceContext>[] {
   return codes.map(code => ({
     code,
     needsLeader: true,
+    takesRetry(request, { connection }) {
+      if (path.open.size === 0) return false
+      const header = new SendHeader()
+      sendHeaderFromCommand(request, header)
+      return path.open.take(header, request.body ?? EMPTY, connection)
+    },
     handle: (request, caller, broker) =>
       new GeneralSend(path, arrivals, request, caller, broker, null).run()
   }))
