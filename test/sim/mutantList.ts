@@ -723,6 +723,22 @@ export const MUTANTS: readonly Mutant[] = [
     'if (true)'
   ),
   one(
+    'L8',
+    'a former leader whose links drop large packets wins again',
+    'golden',
+    `${CORE}/votes.js`,
+    'const padded = pre &&',
+    'const padded = false &&'
+  ),
+  one(
+    'L9',
+    'a leader whose disk hangs stays if no follower has caught up',
+    'golden',
+    `${CORE}/transfer.js`,
+    'if (!hasFaster ||',
+    'if (true ||'
+  ),
+  one(
     'S1',
     'queues that a killed process left to the page cache count as synced',
     'cluster',

@@ -22,6 +22,7 @@ export class ElectionTimeout {
   #gaps: Gap[] = []
   /** Length of the current gap; null if it is not measured. */
   #gapTicks: number | null = null
+  #isInterrupted = false
 
   constructor(configuredTicks: number) {
     this.#configuredTicks = configuredTicks
@@ -38,11 +39,24 @@ export class ElectionTimeout {
   contact(ticksAgo: number, nowTick: number): void {
     const gapTicks = (this.#gapTicks ?? 0) - ticksAgo
     this.#gapTicks = ticksAgo
+    if (gapTicks <= 0 && ticksAgo > 0) return
+    const ticksMax = this.#isInterrupted
+      ? this.ticks / 2 + this.#configuredTicks
+      : GAP_FACTOR_MAX * this.ticks
+    this.#isInterrupted = false
     if (2 * gapTicks <= this.#configuredTicks) return
-    const ticks = Math.min(gapTicks, GAP_FACTOR_MAX * this.ticks)
+    const ticks = Math.min(gapTicks, Math.ceil(ticksMax))
     const expiryTick = nowTick + MEMORY_TIMEOUTS * this.#configuredTicks + 4 * ticks
     this.#gaps.push({ ticks, expiryTick })
     this.#update(nowTick)
+  }
+
+  /**
+   * Records that a connection or the leader was replaced during the current gap. Its length then
+   * follows from the timeout itself, which would double with each failure, so it only adds a step.
+   */
+  interruptGap(): void {
+    this.#isInterrupted = true
   }
 
   /** Discards the current gap, because a process has exited: no timeout would have bridged it. */

@@ -68,6 +68,11 @@ export class LeaderBackoff {
     return nowTick < failures.untilTick + MEMORY_BACKOFFS * this.#initialTicks ? failures.count : 0
   }
 
+  /** Whether a member that does not lead now has failed recently, or was the last known leader. */
+  hasLostTerm(id: NodeId, nowTick: number): boolean {
+    return this.#leader?.id === id || this.failuresOf(id, nowTick) > 0
+  }
+
   /** Returns the rest of the member's backoff; 0 if it has none. */
   remainingTicks(id: NodeId, nowTick: number): number {
     return Math.max(0, (this.#failures.get(id)?.untilTick ?? 0) - nowTick)

@@ -172,6 +172,8 @@ export interface VoteMessage {
    * Set in a leadership transfer: the voter grants its vote even if it has an active leader (R-E4).
    */
   readonly force: boolean
+  /** Whether the frame is padded beyond any MTU (R-E16). Older versions ignore the padding. */
+  readonly padded: boolean
 }
 
 export const VoteReason = {

@@ -30,6 +30,7 @@ import { RaftState } from './state.ts'
 import {
   isTransferDue,
   startTransfer,
+  stepDownIfDiskHangs,
   stepDownIfStuck,
   transferIfDegraded,
   transferTick,
@@ -253,6 +254,7 @@ export class Raft implements RaftCore {
       case 'leader':
         heartbeats(s, role, count)
         if (!checkQuorum(s, role) || stepDownIfStuck(s, role, count)) return
+        if (stepDownIfDiskHangs(s, role)) return
         transferTick(s, role, count)
         membershipTick(s, role, count)
         return
@@ -325,6 +327,7 @@ export class Raft implements RaftCore {
     const s = this.#s
     linkOf(s, peer).linked = false
     linkDownInCampaign(s, peer)
+    s.electionTimeout.interruptGap()
     if (s.role.kind === 'leader') progressOf(s, s.role, peer)?.linkDown(s.log.lastIndex)
   }
 

@@ -55,6 +55,7 @@ export function becomeFollower(s: RaftState, term: number, leaderId: NodeId | nu
     s.term = term
     s.provedIndex = 0
     s.vote = null
+    s.electionTimeout.interruptGap()
     s.saveHardState()
   }
   s.role = followerRole(leaderId)
@@ -101,6 +102,7 @@ export function becomeCandidate(
   s.term++
   s.provedIndex = 0
   s.vote = s.selfId
+  s.electionTimeout.interruptGap()
   const ownVoteSeq = s.saveHardState()
   s.role = {
     kind: 'candidate',

@@ -109,6 +109,27 @@ export function stepDownIfStuck(s: RaftState, role: LeaderRole, count: number): 
   return true
 }
 
+/**
+ * R-T5: followers that are far behind get their entries from this node's disk. If that hangs, none
+ * catches up for a transfer, so the leader steps down. Each own failure doubles the limit, because
+ * the others may be unable to win without its log.
+ */
+export function stepDownIfDiskHangs(s: RaftState, role: LeaderRole): boolean {
+  if (s.syncMs < HUNG_FACTOR * s.slowDiskMs || role.transfer !== null) return false
+  const failures = s.backoff.failuresOf(s.selfId, s.nowTick)
+  if (s.syncMs < HUNG_FACTOR * s.slowDiskMs * 2 ** failures) return false
+  const hasFaster = [...role.progress.values()].some(
+    p => p.voter && isInContact(s, p) && isMuchSlower(s, s.syncMs, latencyMs(s, p))
+  )
+  if (!hasFaster || replacement(s, role) !== undefined) return false
+  s.report(
+    'warn',
+    `LMQ1020: this node's storage is degraded (${s.syncMs} ms for a sync), and no follower has caught up: stepping down`
+  )
+  becomeFollower(s, s.term, null)
+  return true
+}
+
 export function transferTick(s: RaftState, role: LeaderRole, count: number): void {
   role.backlogTicks = hasLinkBacklog(s, role) ? role.backlogTicks + count : 0
   if (role.transfer !== null) {
@@ -226,14 +247,13 @@ function voterProgress(s: RaftState, role: LeaderRole, id: NodeId): Progress | u
   return voter === undefined ? undefined : role.progress.get(voter.uid)
 }
 
+function isInContact(s: RaftState, p: Progress): boolean {
+  return p.linked && p.sinceContactTicks < s.ticks.election
+}
+
 /** Whether the follower responds and accepts entries, at any speed. */
 function isAvailable(s: RaftState, p: Progress): boolean {
-  return (
-    p.linked &&
-    p.state === 'replicate' &&
-    p.sinceContactTicks < s.ticks.election &&
-    p.result === AppendResult.ok
-  )
+  return isInContact(s, p) && p.state === 'replicate' && p.result === AppendResult.ok
 }
 
 /** Whether the follower is available, has its state, and has no much slower disk than this node. */

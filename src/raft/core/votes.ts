@@ -118,7 +118,9 @@ function voteMessage(
 ): VoteMessage {
   const { selfId: candidateId } = s
   const { selfUid: candidateUid } = s.options
-  return { type: 'vote', term, candidateId, candidateUid, lastIndex, lastTerm, pre, force }
+  // R-E16: a node that failed as leader must show that its links carry more than small packets.
+  const padded = pre && s.intact && s.backoff.hasLostTerm(candidateId, s.nowTick)
+  return { type: 'vote', term, candidateId, candidateUid, lastIndex, lastTerm, pre, force, padded }
 }
 
 function requestVotes(s: RaftState, role: CampaignRole, pre: boolean): void {

@@ -36,7 +36,12 @@ const vote = codec('Vote', {
   lastIndex: ['uint64', 4],
   lastTerm: ['uint64', 5],
   pre: ['bool', 6],
-  force: ['bool', 7]
+  force: ['bool', 7],
+  padded: ['bool', 8]
+})
+/** A field of Vote that no version decodes. It is longer than a jumbo frame of 9000 bytes. */
+const VOTE_PADDING = codec('VotePadding', { padding: ['string', 9] }).encode({
+  padding: '0'.repeat(10_000)
 })
 
 const voteReply = codec('VoteReply', {
@@ -105,8 +110,13 @@ export function encodeMessage(message: Message): EncodedMessage {
       return { type: FrameType.appendReply, header: encodeAppendReply(message) }
     case 'keepAlive':
       return { type: FrameType.keepAlive, header: keepAlive.encode(message) }
-    case 'vote':
-      return { type: FrameType.vote, header: vote.encode(message) }
+    case 'vote': {
+      const header = vote.encode(message)
+      return {
+        type: FrameType.vote,
+        header: message.padded ? Buffer.concat([header, VOTE_PADDING]) : header
+      }
+    }
     case 'voteReply':
       return { type: FrameType.voteReply, header: voteReply.encode(message) }
     case 'timeoutNow':

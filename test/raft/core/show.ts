@@ -36,7 +36,7 @@ export function showMessage(m: Message): string {
     case 'keepAlive':
       return `keepAlive t${m.term}`
     case 'vote':
-      return `${m.pre ? 'preVote' : 'vote'} t${m.term} last=${m.lastIndex}/t${m.lastTerm}${m.force ? ' force' : ''}`
+      return `${m.pre ? 'preVote' : 'vote'} t${m.term} last=${m.lastIndex}/t${m.lastTerm}${m.force ? ' force' : ''}${m.padded ? ' padded' : ''}`
     case 'voteReply':
       return (
         `${m.pre ? 'preVoteReply' : 'voteReply'} t${m.term} ` +

@@ -19,7 +19,8 @@ const replay = process.env['RAFT_CORE_SEED']
  * In 78770, a follower whose disk hung kept a leader with a wrong MTU in its term (R-T4).
  */
 const REGRESSION_SEEDS = [
-  1_101_917, 1_126_666, 1_267_679, 167, 33_706, 36_060, 54_949, 54_639, 78_770
+  1_101_917, 1_126_666, 1_267_679, 167, 33_706, 36_060, 54_949, 54_639, 78_770, 93_626, 101_454,
+  114_358
 ]
 
 /** Seconds of CPU time, which take much longer on a busy machine. */

@@ -209,7 +209,8 @@ export class TimedCluster {
     if (stream.isStuck) return
     const isOpen = (): boolean => c.requests === queue || c.replies === queue
     const bytes = FRAME_HEAD_BYTES + wireBytes(packet.entries)
-    if (this.#drops(packet.from, packet.to) || (from.dropsLarge && bytes > MTU_BYTES)) {
+    const isLarge = bytes > MTU_BYTES || (packet.message.type === 'vote' && packet.message.padded)
+    if (this.#drops(packet.from, packet.to) || (from.dropsLarge && isLarge)) {
       stream.isStuck = true
       const dialer = this.hosts.get(c.dialer)!
       const silenceMs = Math.max(SILENCE_MS, dialer.node.core?.electionTimeoutMs ?? 0)

@@ -114,7 +114,8 @@ const messages: Message[] = [
     lastIndex: 1,
     lastTerm: 2,
     pre: true,
-    force: true
+    force: true,
+    padded: true
   },
   {
     type: 'voteReply',
@@ -144,6 +145,11 @@ function asFrame(message: Message, payload = Buffer.alloc(0)): Frame {
   const { type, header } = encodeMessage(message)
   return { type, flags: 0, header: Buffer.from(header), payload }
 }
+
+t.test('a padded vote is longer than a jumbo frame', async t => {
+  const padded = messages.find(message => message.type === 'vote' && message.padded)!
+  t.ok(encodeMessage(padded).header.length > 9_000)
+})
 
 for (const message of messages) {
   t.test(`a message of type ${message.type} comes back field by field`, async t => {
