@@ -65,7 +65,10 @@ export interface ClientOptions {
    * `traceTopicEnable=true` have; or name a topic of your own. Default false.
    */
   trace?: boolean | { readonly topic: string }
-  /** Timeout of short calls to name servers and brokers, ms. Default 3000. */
+  /**
+   * Timeout of short calls to name servers and brokers, ms. Default 3000; for an `Admin` 5000, and
+   * 65000 for changes, which wait for the group's disks.
+   */
   callTimeoutMs?: number
   /** Interval between route updates, ms. A failing server causes one at once. Default 30000. */
   routePollIntervalMs?: number
@@ -93,6 +96,8 @@ export interface ResolvedOptions {
   /** null if tracing is off. A null topic means RocketMQ's own. */
   readonly trace: { readonly topic: string | null } | null
   readonly callTimeoutMs: number
+  /** Timeout of the requests that wait for a commit, ms; null if they have no longer one. */
+  readonly writeTimeoutMs: number | null
   readonly routePollIntervalMs: number
   readonly heartbeatIntervalMs: number
 }
@@ -118,6 +123,7 @@ export function resolveOptions(options: ClientOptions): ResolvedOptions {
     namespace: resolveNamespace(options.namespace),
     trace: resolveTrace(options.trace),
     callTimeoutMs: positive('callTimeoutMs', options.callTimeoutMs, 3_000),
+    writeTimeoutMs: null,
     routePollIntervalMs: positive('routePollIntervalMs', options.routePollIntervalMs, 30_000),
     heartbeatIntervalMs: positive('heartbeatIntervalMs', options.heartbeatIntervalMs, 30_000)
   }

@@ -1,5 +1,6 @@
 import { ClientInstance } from '../cluster/instance.ts'
 import { anyAddress, leaderAddress, type TopicRoute, withoutReplaced } from '../cluster/route.ts'
+import { WRITE_TIMEOUT_MS } from '../cluster/writes.ts'
 import { ClientError } from '../errors.ts'
 import { type ClientOptions, resolveOptions } from '../options.ts'
 import { pause } from '../sleeper.ts'
@@ -68,7 +69,10 @@ export class Admin {
   readonly #instance: ClientInstance
 
   constructor(options: ClientOptions) {
-    const resolved = resolveOptions({ callTimeoutMs: ADMIN_TIMEOUT_MS, ...options })
+    const resolved = {
+      ...resolveOptions({ callTimeoutMs: ADMIN_TIMEOUT_MS, ...options }),
+      writeTimeoutMs: options.callTimeoutMs === undefined ? WRITE_TIMEOUT_MS : null
+    }
     // An admin client belongs to no group: it sends no heartbeats, and no tool lists it as a
     // member.
     this.#instance = new ClientInstance(resolved, { producerGroups: [], consumer: null })

@@ -15,6 +15,7 @@ import {
 } from '../../remoting/index.ts'
 import { asError, ClientError, type ClientErrorCode, rejectionError } from '../errors.ts'
 import type { ResolvedOptions } from '../options.ts'
+import { WRITES } from './writes.ts'
 
 /** Largest request code that a binary header can hold. Those of POP are larger. */
 const BINARY_CODE_MAX = 0x7fff
@@ -46,6 +47,7 @@ export class Caller {
   readonly #credentials: Credentials | null
   readonly #serializeType: number
   readonly #timeoutMs: number
+  readonly #writeTimeoutMs: number | null
 
   constructor(options: ResolvedOptions) {
     this.remoting = new RemotingClient({
@@ -56,6 +58,7 @@ export class Caller {
     this.#credentials = options.credentials
     this.#serializeType = options.binaryHeaders ? SerializeType.ROCKETMQ : SerializeType.JSON
     this.#timeoutMs = options.callTimeoutMs
+    this.#writeTimeoutMs = options.writeTimeoutMs
   }
 
   /** Resolves to the response, whatever its code. */
@@ -66,7 +69,8 @@ export class Caller {
     options: CallOptions = {}
   ): Promise<RemotingCommand> {
     const command = this.command(code, fields, options.body ?? null)
-    return this.send(address, command, options.timeoutMs ?? this.#timeoutMs)
+    const writeTimeoutMs = WRITES.has(code) ? this.#writeTimeoutMs : null
+    return this.send(address, command, writeTimeoutMs ?? options.timeoutMs ?? this.#timeoutMs)
   }
 
   /** Resolves to the response if its code is SUCCESS, else rejects with REFUSED. */
