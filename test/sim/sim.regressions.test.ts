@@ -10,6 +10,8 @@ t.setTimeout(600_000)
 const RECALL_SEED = 4_100_321
 /** After a power loss, the route still names the former leader, which is replaying its log. */
 const STALE_STATS_SEED = 4_100_821
+/** A former leader on a thin link campaigns beside two members that stall. */
+const THIN_LINK_SEED = 59
 
 t.test('a message delivered before a clock step cannot be recalled', thorough, async t => {
   const cut = { untilMs: 4_500, faults: null, senders: new Set(['timed']) }
@@ -23,4 +25,10 @@ t.test('statistics of a recovering member do not count as a fallen offset', thor
   const { violations, faults } = await runSeed(STALE_STATS_SEED, undefined, cut)
   t.strictSame(violations, [])
   t.equal(faults['powerLossAll all'], 1)
+})
+
+t.test('padded pre-votes do not fill a thin link', thorough, async t => {
+  const { violations, faults } = await runSeed(THIN_LINK_SEED)
+  t.strictSame(violations, [])
+  t.equal(faults['lasting thinLink'], 1)
 })

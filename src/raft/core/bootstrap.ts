@@ -43,7 +43,7 @@ export function receiveHello(s: RaftState, peer: NodeId, hello: HelloFacts): boo
 export function linkOf(s: RaftState, peer: NodeId): PeerLink {
   let link = s.links.get(peer)
   if (link === undefined) {
-    link = { uid: '', incarnation: 0, linked: false, empty: false, hello: null }
+    link = { uid: '', incarnation: 0, linked: false, empty: false, hello: null, paddedTerm: 0 }
     s.links.set(peer, link)
   }
   return link

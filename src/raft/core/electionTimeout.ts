@@ -4,6 +4,8 @@ const FACTOR_MAX = 60
 const MEMORY_TIMEOUTS = 60
 /** A longer gap counts as this multiple of the current timeout, so one outage has little effect. */
 const GAP_FACTOR_MAX = 4
+/** An interrupted gap adds at most this many configured timeouts. */
+const STEP_TIMEOUTS = 3
 
 interface Gap {
   readonly ticks: number
@@ -41,7 +43,7 @@ export class ElectionTimeout {
     this.#gapTicks = ticksAgo
     if (gapTicks <= 0 && ticksAgo > 0) return
     const ticksMax = this.#isInterrupted
-      ? this.ticks / 2 + this.#configuredTicks
+      ? (this.ticks + STEP_TIMEOUTS * this.#configuredTicks) / 2
       : GAP_FACTOR_MAX * this.ticks
     this.#isInterrupted = false
     if (2 * gapTicks <= this.#configuredTicks) return

@@ -311,7 +311,9 @@ export class Raft implements RaftCore {
   #linkUp(peer: NodeId, hello: HelloFacts): void {
     const s = this.#s
     if (!receiveHello(s, peer, hello)) return
-    linkOf(s, peer).linked = true
+    const link = linkOf(s, peer)
+    link.linked = true
+    link.paddedTerm = 0
     requestVoteOnLinkUp(s, peer)
     if (s.role.kind !== 'leader') return
     const p = progressOf(s, s.role, peer)

@@ -145,6 +145,8 @@ export interface PeerLink {
   empty: boolean
   /** Its last Hello, for the leader's first guess at its log. */
   hello: HelloFacts | null
+  /** Term of the last padded pre-vote on this connection (R-E16); 0 if there was none. */
+  paddedTerm: number
 }
 
 /** A non-member's request to be added. */

@@ -98,7 +98,10 @@ function pollVoters(s: RaftState): void {
   const last = lastIntactEntry(s)
   for (const { id, uid } of votersToPoll(s)) {
     if (s.isLinked(id) && s.links.get(id)?.uid === uid)
-      s.send(id, voteMessage(s, s.term + 1, last.index, last.term, true, false))
+      s.send(id, {
+        ...voteMessage(s, s.term + 1, last.index, last.term, true, false),
+        padded: false
+      })
   }
   s.waitForRound()
 }
@@ -115,12 +118,10 @@ function voteMessage(
   lastTerm: number,
   pre: boolean,
   force: boolean
-): VoteMessage {
+): Omit<VoteMessage, 'padded'> {
   const { selfId: candidateId } = s
   const { selfUid: candidateUid } = s.options
-  // R-E16: a node that failed as leader must show that its links carry more than small packets.
-  const padded = pre && s.intact && s.backoff.hasLostTerm(candidateId, s.nowTick)
-  return { type: 'vote', term, candidateId, candidateUid, lastIndex, lastTerm, pre, force, padded }
+  return { type: 'vote', term, candidateId, candidateUid, lastIndex, lastTerm, pre, force }
 }
 
 function requestVotes(s: RaftState, role: CampaignRole, pre: boolean): void {
@@ -131,7 +132,13 @@ function requestVotes(s: RaftState, role: CampaignRole, pre: boolean): void {
 function requestVote(s: RaftState, role: CampaignRole, to: NodeId, pre: boolean): void {
   if (!s.isLinked(to)) return
   const term = pre ? s.term + 1 : s.term
-  s.send(to, voteMessage(s, term, role.lastIndex, role.lastTerm, pre, role.force && !pre))
+  const message = voteMessage(s, term, role.lastIndex, role.lastTerm, pre, role.force && !pre)
+  // R-E16: a node that failed as leader must show that its links carry large packets. Later rounds
+  // wait behind this one, and padding them too could fill a thin link.
+  const link = s.links.get(to)!
+  const padded = pre && link.paddedTerm < term && s.backoff.hasLostTerm(s.selfId, s.nowTick)
+  if (padded) link.paddedTerm = term
+  s.send(to, { ...message, padded })
 }
 
 /** Requests the vote of a voter that became reachable during a campaign. */

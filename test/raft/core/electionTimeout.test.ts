@@ -23,5 +23,5 @@ t.test('the timeout doubles while the same leader is heard again too late', asyn
 })
 
 t.test('leaders that are replaced one after another only add a step each', async t => {
-  t.strictSame(growth(true), [1, 3, 5, 7, 9])
+  t.strictSame(growth(true), [1, 3, 6, 9, 12])
 })
