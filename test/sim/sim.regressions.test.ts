@@ -12,6 +12,8 @@ const RECALL_SEED = 4_100_321
 const STALE_STATS_SEED = 4_100_821
 /** A former leader on a thin link campaigns beside two members that stall. */
 const THIN_LINK_SEED = 59
+/** Retention moves delayed messages to the timer topic while the clocks are 11 minutes ahead. */
+const RELOCATED_DELAY_SEED = 271
 
 t.test('a message delivered before a clock step cannot be recalled', thorough, async t => {
   const cut = { untilMs: 4_500, faults: null, senders: new Set(['timed']) }
@@ -31,4 +33,10 @@ t.test('padded pre-votes do not fill a thin link', thorough, async t => {
   const { violations, faults } = await runSeed(THIN_LINK_SEED)
   t.strictSame(violations, [])
   t.equal(faults['lasting thinLink'], 1)
+})
+
+t.test('a relocated delay ends in time after the clocks were set back', thorough, async t => {
+  const { violations, faults } = await runSeed(RELOCATED_DELAY_SEED)
+  t.strictSame(violations, [])
+  t.ok(faults['clocksJump all']! > 0 && faults['trim leader']! > 0)
 })

@@ -1,5 +1,11 @@
-import { decodeStoredMessage, MessageProperty } from '../../../protocol/index.ts'
+import {
+  ByteRange,
+  decodeStoredMessage,
+  getPropertiesRange,
+  MessageProperty
+} from '../../../protocol/index.ts'
 import type { Store, TimerRef } from '../../../store/index.ts'
+import { withoutLevelTime } from '../../produce/validation/delivery.ts'
 import { dueTime } from '../../produce/validation/timedSend.ts'
 
 /** Maximum number of timers inspected at once. */
@@ -14,12 +20,14 @@ const INTAKE_MS = 5_000
  */
 export class MisdatedTimers {
   readonly #store: Store
+  readonly #delayLevelsMs: readonly number[]
   /** The correction that `#from` belongs to. */
   #correction: object | null = null
   /** The first timer that has not been inspected. */
   #from: TimerRef = { dueMs: 0, position: 0 }
 
-  constructor(store: Store) {
+  constructor(store: Store, delayLevelsMs: readonly number[]) {
+    this.#delayLevelsMs = delayLevelsMs
     this.#store = store
   }
 
@@ -35,25 +43,45 @@ export class MisdatedTimers {
     this.#correction = correction
     const timers = await lookups.timers(this.#from, storeClock.storeMs(), TIMERS_MAX)
     const due: TimerRef[] = []
-    for (const timer of timers) if (await this.#isDue(timer)) due.push(timer)
+    let last: TimerRef | undefined
+    for (const timer of timers) {
+      const verdict = await this.#verdict(timer)
+      if (verdict === 'later') break
+      if (verdict === 'due') due.push(timer)
+      last = timer
+    }
     if (due.length > 0) await deliver(due)
-    const last = timers.at(-1)
     if (last !== undefined) this.#from = { dueMs: last.dueMs, position: last.position + 1 }
-    return timers.length === TIMERS_MAX
+    return timers.length === TIMERS_MAX && last === timers.at(-1)
   }
 
-  /** Resolves to whether the timer is misdated, and its delay is over. */
-  async #isDue({ dueMs, position }: TimerRef): Promise<boolean> {
+  /** Resolves to `due` if the timer is misdated and its delay is over, and to `later` if unknown. */
+  async #verdict({ dueMs, position }: TimerRef): Promise<'due' | 'correct' | 'later'> {
     const { storeClock, lookups } = this.#store
-    const correctedMs = storeClock.correction()?.wallMs
-    if (correctedMs === undefined || dueMs > storeClock.storeMs()) return false
+    const correction = storeClock.correction()
+    if (correction === null || dueMs > storeClock.storeMs()) return 'correct'
     const bytes = await lookups.messageAt(position)
-    if (bytes === null) return false
+    if (bytes === null) return 'correct'
     const { properties, storeTimestamp } = decodeStoredMessage(bytes)
-    const { TIMER_DELAY_SEC, TIMER_DELAY_MS } = MessageProperty
-    if (!properties.has(TIMER_DELAY_SEC) && !properties.has(TIMER_DELAY_MS)) return false
+    const { DELAY, TIMER_DELAY_SEC, TIMER_DELAY_MS } = MessageProperty
+    if (hasLeftLevel(bytes)) {
+      // Its delay began before it was relocated, so it is over a whole delay after that.
+      const levels = this.#delayLevelsMs
+      const delayMs = levels[Number(properties.get(DELAY)) - 1] ?? levels.at(-1) ?? 0
+      if (storeTimestamp + delayMs <= storeClock.storeMs()) return 'due'
+      return delayMs < correction.aheadMs ? 'later' : 'correct'
+    }
+    if (!properties.has(TIMER_DELAY_SEC) && !properties.has(TIMER_DELAY_MS)) return 'correct'
     const beganMs = dueMs - (dueTime(properties, 0) ?? 0)
     // Delays from before the error began in the past; those after it, long before their store time.
-    return beganMs > correctedMs && Math.abs(storeTimestamp - beganMs) <= INTAKE_MS
+    const isMisdated =
+      beganMs > correction.wallMs && Math.abs(storeTimestamp - beganMs) <= INTAKE_MS
+    return isMisdated ? 'due' : 'correct'
   }
+}
+
+function hasLeftLevel(stored: Buffer): boolean {
+  const range = new ByteRange()
+  getPropertiesRange(stored, 0, range)
+  return withoutLevelTime(stored.subarray(range.start, range.end)) !== null
 }

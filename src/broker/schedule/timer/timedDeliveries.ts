@@ -42,7 +42,7 @@ export class TimedDeliveries {
   constructor(broker: Needs, term: LeaderTerm) {
     const { store } = broker
     this.#broker = broker
-    this.#misdated = new MisdatedTimers(store)
+    this.#misdated = new MisdatedTimers(store, broker.config.settings.delayLevelsMs)
     this.#work = new DueWork(broker, term, {
       name: 'timer messages',
       timeMs: () => store.storeClock.wallMs(),
