@@ -128,6 +128,7 @@ export {
   segmentAt,
   segmentOffset
 } from './logicalQueues.ts'
+export { POP_CODES, PULL_CODES } from './longPolls.ts'
 export { membershipProof } from './membershipProof.ts'
 export { BatchReader, encodeBatch } from './messageBatch.ts'
 export {

@@ -29,6 +29,7 @@ import {
 import { RemotingServer } from '../../src/remoting/index.ts'
 
 const KEY = 'secret'
+const POPS = ['POP_MESSAGE', 'POP_LITE_MESSAGE', 'NOTIFICATION'] as const
 const { clock } = createRealPlatform()
 
 /**
@@ -63,6 +64,8 @@ async function startMember(
     released.then(() => response(ResponseCode.SUCCESS, 'stored'))
   )
   server.handle(RequestCode.PULL_MESSAGE, () => null)
+  for (const name of POPS)
+    server.handle(RequestCode[name], () => released.then(() => response(ResponseCode.SUCCESS)))
   await server.start()
   t.after(() => server.stop())
   return { address: `127.0.0.1:${server.port}`, release, stop: () => server.stop() }
@@ -219,6 +222,22 @@ t.test('the broker takes over when no request is pending, and pulls are reissued
   }
   t.match(decodeCommand(frame!), { opaque: 4 }, 'what came later is for the broker')
 })
+
+for (const name of POPS)
+  t.test(`a client is served while the handover waits for its ${name}`, async t => {
+    const member = await startMember(t)
+    const client = await Client.connect(t, [member.address])
+    client.send(RequestCode[name], 1)
+    client.send(RequestCode.HEART_BEAT, 2)
+    t.match(await client.answer(), { opaque: 2 })
+    const handedOver = client.handOver()
+    t.notOk(client.accepted.isPaused())
+    client.send(RequestCode.HEART_BEAT, 3)
+    t.match(await client.answer(), { opaque: 3 })
+    member.release()
+    t.match(await client.answer(), { opaque: 1, code: ResponseCode.SUCCESS })
+    await handedOver
+  })
 
 t.test('a client without a word, or with a TLS handshake, waits for the broker', async t => {
   const member = await startMember(t)

@@ -13,8 +13,8 @@ import {
   INTRODUCTION,
   introductionRequest
 } from '../../protocol/introduction.ts'
+import { POP_CODES, PULL_CODES } from '../../protocol/longPolls.ts'
 import { pullAgain } from '../../protocol/pullAgain.ts'
-import { RequestCode } from '../../protocol/requestCodes.ts'
 import { ResponseCode } from '../../protocol/responseCodes.ts'
 
 /**
@@ -31,14 +31,6 @@ const WAIT_MS = 10_000
 const RELAY_HEADER_PREFIXES = [CHALLENGE, INTRODUCTION].map(code => `{"code":${code},`)
 /** First byte of a TLS handshake; no frame begins with it. */
 const TLS_HANDSHAKE = 0x16
-
-/** Long-polling requests that the client repeats immediately if they find no messages. */
-const PULLS: ReadonlySet<number> = new Set([
-  RequestCode.PULL_MESSAGE,
-  RequestCode.LITE_PULL_MESSAGE
-])
-/** Long-polling requests whose response must not be lost. */
-const POPS: ReadonlySet<number> = new Set([RequestCode.POP_MESSAGE, RequestCode.NOTIFICATION])
 
 /** Receives a client's connection together with the bytes already read from it. */
 export type HandOff = (client: net.Socket, received: Buffer) => void
@@ -243,8 +235,9 @@ export class SupervisorRelay {
       return
     }
     const waiting = [...this.#pending.values()]
-    if (!waiting.some(({ code }) => POPS.has(code))) this.#client.pause()
-    if (waiting.some(({ code }) => !PULLS.has(code)) || this.#responses.pendingBytes > 0) return
+    if (!waiting.some(({ code }) => POP_CODES.has(code))) this.#client.pause()
+    if (waiting.some(({ code }) => !PULL_CODES.has(code)) || this.#responses.pendingBytes > 0)
+      return
     const retryResponses = waiting.flatMap(pull => encodeCommand(pullAgain(pull)))
     this.#client.pause()
     this.#disconnectMember()

@@ -3,6 +3,8 @@ import { reasonOf } from '../../platform/index.ts'
 import {
   HeartbeatData,
   isOneway,
+  POP_CODES,
+  PULL_CODES,
   pullAgain,
   type RemotingCommand,
   RequestCode,
@@ -14,16 +16,6 @@ import type { Masters } from './masters.ts'
 
 /** Longer than the clients' long-polling time, ms. */
 const TIMEOUT_MS = 60_000
-const PULLS: ReadonlySet<number> = new Set([
-  RequestCode.PULL_MESSAGE,
-  RequestCode.LITE_PULL_MESSAGE
-])
-/** Long-polling requests. */
-const LONG_POLLS: ReadonlySet<number> = new Set([
-  ...PULLS,
-  RequestCode.POP_MESSAGE,
-  RequestCode.NOTIFICATION
-])
 /**
  * Requests that are also handled locally: the group that replaces the master must know the clients
  * and locks.
@@ -124,7 +116,7 @@ export class MasterRelay {
     const link = this.#linkOf(caller.connection)
     if (isOneway(request)) link.oneway({ ...request })
     else {
-      const isWaiting = LONG_POLLS.has(request.code)
+      const isWaiting = PULL_CODES.has(request.code) || POP_CODES.has(request.code)
       if (!isWaiting) this.#inFlight += 1
       link.call({ ...request }, TIMEOUT_MS, this.#receiver(handler, request, caller, isWaiting))
     }
@@ -196,7 +188,7 @@ export class MasterRelay {
         done()
         connection.respond(
           request,
-          PULLS.has(request.code)
+          PULL_CODES.has(request.code)
             ? pullAgain(request)
             : response(ResponseCode.SERVICE_NOT_AVAILABLE, message)
         )
