@@ -48,7 +48,7 @@ t.test('the log as a 4.9.7 member reports it', async t => {
     const chunks: Buffer[] = []
     const until = END - link.start
     while (chunks.reduce((sum, { length }) => sum + length, 0) < until)
-      chunks.push(await link.read())
+      chunks.push(Buffer.from(await link.read()))
     t.equal(await link.endsAt(END), true)
     link.close()
     const bytes = Buffer.concat(chunks)

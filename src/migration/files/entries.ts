@@ -27,9 +27,9 @@ export class ImportedMessages implements DatedProposal {
   readonly #bytes: Buffer
   #end = ENTRY_HEADER_BYTES
 
-  /** `capacity` is the size limit of the messages, in bytes. */
-  constructor(capacity: number) {
-    this.#bytes = Buffer.allocUnsafeSlow(ENTRY_HEADER_BYTES + capacity)
+  /** `memory` holds the entry's header and the messages. */
+  constructor(memory: Buffer) {
+    this.#bytes = memory
   }
 
   get bytes(): Buffer {
@@ -77,10 +77,16 @@ export class EntryBuilder {
   readonly #bytesMax: number
   readonly #capacityMax: number
   #entry: ImportedMessages | null = null
+  /** The memory that entries use in turn; empty if each gets its own. */
+  readonly #reused: Buffer[]
 
-  /** `bytesMax`: size to which entries grow; `entryBytesMax`: limit for a single message. */
-  constructor(bytesMax: number, entryBytesMax: number) {
-    this.#bytesMax = bytesMax - ENTRY_HEADER_BYTES
+  /**
+   * `bytesMax`: size to which entries grow; `entryBytesMax`: limit for a single message. With
+   * `reusesMemory`, an entry that was returned is valid only until the next `add`.
+   */
+  constructor(bytesMax: number, entryBytesMax: number, reusesMemory = false) {
+    this.#bytesMax = bytesMax
+    this.#reused = reusesMemory ? [0, 1].map(() => Buffer.allocUnsafeSlow(bytesMax)) : []
     this.#capacityMax = entryBytesMax - ENTRY_HEADER_BYTES
   }
 
@@ -92,9 +98,14 @@ export class EntryBuilder {
         `a message has ${message.size} bytes, more than a segment of the log holds: increase mappedFileSizeCommitLog`
       )
     const full = this.#entry?.hasCapacity(needed) === true ? null : this.take()
-    this.#entry ??= new ImportedMessages(Math.max(this.#bytesMax, needed))
+    this.#entry ??= new ImportedMessages(this.#memoryFor(ENTRY_HEADER_BYTES + needed))
     this.#entry.add(message, queueOffset, pair)
     return full
+  }
+
+  #memoryFor(bytes: number): Buffer {
+    if (bytes > this.#bytesMax) return Buffer.allocUnsafeSlow(bytes)
+    return this.#reused.reverse()[0] ?? Buffer.allocUnsafeSlow(this.#bytesMax)
   }
 
   /** Returns the entry that was filled last, null if there is none. */

@@ -5,6 +5,8 @@ import { type Copies, failureOf } from '../../store/parts.ts'
 
 /** Maximum number of commands in flight. */
 const COMMANDS_IN_FLIGHT_MAX = 1_000
+/** Maximum number of entries with messages in flight. Each has about 1 MiB. */
+const ENTRIES_IN_FLIGHT_MAX = 16
 /** Pause while the store applies backpressure, ms. */
 const BUSY_MS = 20
 
@@ -27,8 +29,9 @@ export class CopyWriter {
     this.#term = term
   }
 
-  /** Proposes messages and a command as one entry. Resolves when the store has accepted it. */
+  /** Proposes messages and a command as one entry. Resolves when the store has copied them. */
   async append(copies: Copies, command: Command): Promise<void> {
+    while (this.#writes.length >= ENTRIES_IN_FLIGHT_MAX) await this.#writes.shift()
     for (;;) {
       this.#assertLeader()
       const rejection = this.#offer(copies, command)

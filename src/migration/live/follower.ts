@@ -1,5 +1,5 @@
 import type { ClusterContext } from '../../broker/index.ts'
-import { pause, reasonOf } from '../../platform/index.ts'
+import { endOfTick, pause, reasonOf } from '../../platform/index.ts'
 import { getPhysicalOffset } from '../../protocol/index.ts'
 import { remoteSnapshot } from '../verify/side.ts'
 import { copyUsers } from './accounts.ts'
@@ -23,6 +23,8 @@ const SETTINGS_MS = 10_000
 const MIB = 1024 * 1024
 /** A limited copy writes this share of a second's bytes at once. */
 const RATE_STEPS_PER_SECOND = 10
+/** A copy with a backlog waits for all of its writes only this often, ms. */
+const COMMIT_MS = 1_000
 
 /** A caller of `catchUp`. */
 interface Waiter {
@@ -205,13 +207,24 @@ export class Follower {
     const { store, platform } = this.#broker
     const { clock } = platform
     const bytesPerSecond = (this.isUrgent ? 0 : this.rateLimit * MIB) || Number.POSITIVE_INFINITY
-    const bytes = await link.read(Math.ceil(bytesPerSecond / RATE_STEPS_PER_SECOND))
-    const nextMs = clock.monotonicMs() + (1000 * bytes.length) / bytesPerSecond
-    this.receivedMs = clock.wallMs()
-    if (link.term > copiedTerm(store)) await store.execute(recordTerm(link.term))
-    await copy.copy(bytes)
-    if (bytes.length > 0) link.report(copy.position)
-    const aheadMs = nextMs - clock.monotonicMs()
+    const bytesMax = Math.ceil(bytesPerSecond / RATE_STEPS_PER_SECOND)
+    let bytes = await link.read(bytesMax)
+    const startMs = clock.monotonicMs()
+    let count = 0
+    for (;;) {
+      this.receivedMs = clock.wallMs()
+      if (link.term > copiedTerm(store)) await store.execute(recordTerm(link.term))
+      await copy.copy(bytes, link.waitingBytes)
+      count += bytes.length
+      const isLate = clock.monotonicMs() - startMs >= COMMIT_MS
+      if (link.waitingBytes === 0 || count >= bytesMax || isLate) break
+      // Lets the entries so far, and heartbeats, go out to the followers.
+      await endOfTick(clock)
+      bytes = await link.read(bytesMax - count)
+    }
+    await copy.commit()
+    if (count > 0) link.report(copy.position)
+    const aheadMs = startMs + (1000 * count) / bytesPerSecond - clock.monotonicMs()
     if (aheadMs >= 1) await pause(clock, aheadMs)
   }
 

@@ -88,7 +88,7 @@ export class HaLink implements LogLink {
     this.#socket.onConnect(() => (o.isLearner ? this.#shakeHands() : this.report(this.#reported)))
     this.#socket.onData({
       nextSpace: () => this.#buffer,
-      received: bytes => this.#received(Buffer.from(this.#buffer.subarray(0, bytes)))
+      received: bytes => this.#received(this.#buffer.subarray(0, bytes))
     })
     this.#socket.onClose(error =>
       this.#fail(error ?? new Error('the master closed the connection'))
@@ -101,6 +101,10 @@ export class HaLink implements LogLink {
     const bytes = await this.#receiveQueue.read(bytesMax)
     if (!this.#receiveQueue.isFull) this.#socket.resume()
     return bytes
+  }
+
+  get waitingBytes(): number {
+    return this.#receiveQueue.waitingBytes
   }
 
   wake(): void {

@@ -87,6 +87,10 @@ export class LedgerLink implements LogLink {
     return this.#receiveQueue.read(bytesMax)
   }
 
+  get waitingBytes(): number {
+    return this.#receiveQueue.waitingBytes
+  }
+
   wake(): void {
     this.#receiveQueue.deliver()
   }

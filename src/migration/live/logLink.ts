@@ -7,9 +7,12 @@ export interface LogLink {
   readonly start: number
   /**
    * Resolves to the next bytes of the log, or periodically to an empty buffer while it is idle.
-   * Rejects if the connection is lost. Only one call may be pending.
+   * They are valid until the next call. Rejects if the connection is lost. Only one call may be
+   * pending.
    */
   read(bytesMax?: number): Promise<Buffer>
+  /** Number of bytes that have arrived and were not read yet. */
+  readonly waitingBytes: number
   /** Makes the pending or next `read` resolve, even without bytes. */
   wake(): void
   /** Reports to the master that everything before `position` is stored here. */

@@ -12,7 +12,7 @@ import { EntryBuilder, ImportedMessages, NO_PAIR, propertyPair } from '../files/
 import { type LightPlacement, LightPlacements } from '../files/lightPlacements.ts'
 import { firstOpenHalf, LoggedTransactions } from '../files/loggedTransactions.ts'
 import { isQueued, isReviveTopic, isRocketMqStateTopic } from '../files/logScan.ts'
-import { ledgerRecordAt, type RecordReader, recordAt } from '../files/records.ts'
+import { ledgerRecordAt, recordAt } from '../files/records.ts'
 import { SourceError } from '../files/sourceLog.ts'
 import type { SharedSettings } from '../files/sourceSettings.ts'
 import { readTimer } from '../files/sourceTimer.ts'
@@ -21,14 +21,15 @@ import type { Snapshot } from '../verify/side.ts'
 import { CopiedTimers, UNIQUE_KEY_NAME } from './copiedTimers.ts'
 import { CopyWriter } from './copyWriter.ts'
 import { LoggedPops } from './loggedPops.ts'
+import { RecordBuffer } from './recordBuffer.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
 import { clientGroupOffsets, settingsChanges } from './settingsChanges.ts'
 import { StaleQueues } from './staleQueues.ts'
 import { recordCopied } from './state.ts'
 import { TopicRestarts } from './topicRestarts.ts'
 
-/** Space reserved for a property that is added to a message, bytes. */
-const PAIR_BYTES = 64
+/** Space for the command that records an entry's progress, bytes. */
+const PROGRESS_BYTES = 128
 const QUEUES_PER_COMMAND = 200
 
 /**
@@ -44,20 +45,18 @@ export class MasterLogCopy {
   readonly #writer: CopyWriter
   readonly #restarts: TopicRestarts
   readonly #stale: StaleQueues
-  readonly #entryBytesMax: number
-  readonly #recordAt: RecordReader
+  readonly #records: RecordBuffer
   /** Next offsets by topic and queue id, where they differ from the store's. */
   readonly #ends = new Map<string, Map<number, number>>()
   readonly #message = new StoredMessageView()
-  #builder = new EntryBuilder(0, 0)
-  /** Bytes of the log that are not copied yet, and the position of the first. */
-  #rest: Buffer = Buffer.alloc(0)
-  #restPosition: number
-  /** Whether the master's topics were fetched since the last bytes arrived. */
+  readonly #builder: EntryBuilder
+  /** End of the bytes that had arrived when `#knowsTopics` was last reset. */
+  #arrivedTo = 0
+  /** Whether the master's topics were fetched since then. */
   #knowsTopics = false
   /** Whether this master was seen to have the same queues as the one that was copied before. */
   #isAligned = false
-  /** Next byte of the master's log to copy. */
+  /** The master's log before this byte is in the store. */
   position: number
   /**
    * The log before this byte was copied earlier, and is read only for transaction outcomes, POP
@@ -89,47 +88,38 @@ export class MasterLogCopy {
     this.#restarts = new TopicRestarts({ ...o, writer: this.#writer })
     this.timers = new CopiedTimers(o.store, this.#writer)
     this.pops = new LoggedPops(o.store)
-    this.#entryBytesMax = entryBytesMax(o.segmentBytes)
+    const bytesMax = entryBytesMax(o.segmentBytes)
+    const entryBytes = Math.min(BATCH_BYTES_TARGET, bytesMax) - PROGRESS_BYTES
+    this.#builder = new EntryBuilder(entryBytes, bytesMax, true)
     this.position = o.position
-    this.#restPosition = o.position
     this.#copiedTo = o.copiedTo
     this.#light = new LightPlacements(name => o.store.tables.light.find(name)?.maxOffset ?? 0)
-    this.#recordAt = o.isLedger ? ledgerRecordAt : recordAt
+    this.#records = new RecordBuffer(o.isLedger ? ledgerRecordAt : recordAt, o.position)
   }
 
   /**
-   * Accepts the next bytes of the log and copies the complete messages. Rejects with SourceError if
+   * Accepts the next bytes of the log, and begins to store the complete messages. `waitingBytes`
+   * more have arrived already. Call `commit` before any other method. Rejects with SourceError if
    * they cannot be copied, with RewindSignal, or like `Store.execute`.
    */
-  async copy(bytes: Buffer): Promise<void> {
-    this.#rest = this.#rest.length === 0 ? bytes : Buffer.concat([this.#rest, bytes])
-    this.#knowsTopics = false
-    this.#stale.reset()
-    let before: number
-    do {
-      before = this.position
-      // The unused end of a file may reach beyond what has arrived.
-      const done = Math.min(this.position - this.#restPosition, this.#rest.length)
-      this.#rest = this.#rest.subarray(done)
-      this.#restPosition += done
-      if (this.#restPosition === this.position) await this.#copyRecords(this.#rest)
-    } while (this.position > before)
-  }
-
-  /** Copies the complete records in `bytes`, and advances `position` past them. */
-  async #copyRecords(bytes: Buffer): Promise<void> {
-    const { starts, end } = this.#recordsIn(bytes)
-    if (end === 0) return
-    const neededBytes = ENTRY_HEADER_BYTES + bytes.length + starts.length * PAIR_BYTES
-    const entryBytes = Math.min(BATCH_BYTES_TARGET, this.#entryBytesMax, neededBytes)
-    this.#builder = new EntryBuilder(entryBytes, this.#entryBytesMax)
-    const message = this.#message
+  async copy(part: Buffer, waitingBytes: number): Promise<void> {
+    const { bytes, starts } = this.#records.add(part)
+    if (this.#records.end > this.#arrivedTo) {
+      this.#arrivedTo = this.#records.end + waitingBytes
+      this.#knowsTopics = false
+      this.#stale.reset()
+    }
     for (const at of starts) {
-      message.read(bytes, at, bytes.length)
+      this.#message.read(bytes, at, bytes.length)
       const written = this.#take(bytes)
       if (written !== null) await written
     }
-    const position = this.position + end
+  }
+
+  /** Resolves when the store has the messages so far, and `position` is past them. */
+  async commit(): Promise<void> {
+    const { position } = this.#records
+    if (position === this.position) return
     const last = this.#builder.take()
     if (last !== null) await this.#writer.append(last, this.#progress(position))
     else if (position > this.#copiedTo) this.#writer.propose(this.#progress(position))
@@ -140,20 +130,6 @@ export class MasterLogCopy {
 
   #progress(position: number): Command {
     return recordCopied(Math.max(position, this.#copiedTo))
-  }
-
-  #recordsIn(bytes: Buffer): { starts: number[]; end: number } {
-    const starts: number[] = []
-    let at = 0
-    for (;;) {
-      const record = this.#recordAt(bytes, at, this.position + at)
-      if (record === 'end')
-        throw new SourceError(`the master's log has no valid message at ${this.position + at}`)
-      if (record === null) return { starts, end: at }
-      if ('blankEnd' in record) return { starts, end: record.blankEnd }
-      if (record.messageAt !== null) starts.push(record.messageAt)
-      at = record.next
-    }
   }
 
   /**
@@ -196,7 +172,7 @@ export class MasterLogCopy {
   /** Appends the unresolved half messages and a command as one entry. */
   async finish(halves: readonly Buffer[], command: Command): Promise<void> {
     const bytes = halves.reduce((sum, half) => sum + half.length, ENTRY_HEADER_BYTES)
-    const entry = new ImportedMessages(bytes)
+    const entry = new ImportedMessages(Buffer.allocUnsafeSlow(bytes))
     let queueOffset = this.#store.queues.maxOffset(SystemTopic.TRANS_HALF, 0)
     for (const half of halves) {
       this.#message.read(half, 0, half.length)

@@ -1,5 +1,7 @@
 /** Unread bytes above which the sender is backpressured. */
 const WAITING_BYTES_MAX = 16 * 1024 * 1024
+/** Size of the reused buffers, and so of the largest read. */
+const BLOCK_BYTES = 256 * 1024
 
 interface Reader {
   readonly bytesMax: number
@@ -9,7 +11,11 @@ interface Reader {
 
 /** Buffers received parts of a log until they are copied. */
 export class ReceiveQueue {
-  #chunks: Buffer[] = []
+  /** The waiting bytes begin at `#readAt` in the first block, and end at `#writeAt` in the last. */
+  readonly #blocks: Buffer[] = []
+  #readAt = 0
+  #writeAt = BLOCK_BYTES
+  readonly #spares: Buffer[] = []
   #waitingBytes = 0
   #hasUpdates = false
   #failure: Error | null = null
@@ -19,6 +25,10 @@ export class ReceiveQueue {
   /** Whether no more should be sent before the next `read`. */
   get isFull(): boolean {
     return this.#waitingBytes > WAITING_BYTES_MAX
+  }
+
+  get waitingBytes(): number {
+    return this.#waitingBytes
   }
 
   get hasFailed(): boolean {
@@ -32,9 +42,18 @@ export class ReceiveQueue {
     })
   }
 
-  /** Adds bytes for the next `deliver`. */
+  /** Copies bytes for the next `deliver`. */
   add(bytes: Buffer): void {
-    this.#chunks.push(bytes)
+    for (let at = 0; at < bytes.length; ) {
+      if (this.#writeAt === BLOCK_BYTES) {
+        this.#blocks.push(this.#spares.pop() ?? Buffer.allocUnsafeSlow(BLOCK_BYTES))
+        this.#writeAt = 0
+      }
+      const some = bytes.subarray(at, at + BLOCK_BYTES - this.#writeAt)
+      this.#blocks.at(-1)!.set(some, this.#writeAt)
+      this.#writeAt += some.length
+      at += some.length
+    }
     this.#waitingBytes += bytes.length
   }
 
@@ -45,11 +64,15 @@ export class ReceiveQueue {
   }
 
   /**
-   * Resolves to what has arrived, up to `bytesMax`. Rejects if the connection is lost. One call at
-   * a time.
+   * Resolves to the next bytes, up to `bytesMax`. They are valid until the next call. Rejects if
+   * the connection is lost. One call at a time.
    */
   read(bytesMax = Number.POSITIVE_INFINITY): Promise<Buffer> {
     if (this.#failure !== null) return Promise.reject(this.#failure)
+    if (this.#readAt === BLOCK_BYTES) {
+      this.#spares.push(this.#blocks.shift()!)
+      this.#readAt = 0
+    }
     return new Promise((resolve, reject) => {
       this.#reader = { bytesMax, resolve, reject }
       this.#resolve()
@@ -66,16 +89,9 @@ export class ReceiveQueue {
   #resolve(): void {
     const reader = this.#reader
     if (reader === null || !this.#hasUpdates) return
-    const bytes = Buffer.allocUnsafe(Math.min(reader.bytesMax, this.#waitingBytes))
-    let count = 0
-    for (let at = 0; at < bytes.length; ) {
-      const chunk = this.#chunks[count]!
-      const copied = chunk.copy(bytes, at)
-      at += copied
-      if (copied === chunk.length) count += 1
-      else this.#chunks[count] = chunk.subarray(copied)
-    }
-    this.#chunks.splice(0, count)
+    const end = this.#readAt + Math.min(reader.bytesMax, this.#waitingBytes)
+    const bytes = this.#blocks[0]?.subarray(this.#readAt, end) ?? Buffer.alloc(0)
+    this.#readAt += bytes.length
     this.#reader = null
     this.#waitingBytes -= bytes.length
     this.#hasUpdates = this.#waitingBytes > 0

@@ -83,6 +83,12 @@ export class ReplicaLink implements LogLink {
     this.#replicatedEnd = end ?? this.#replicatedEnd
   }
 
+  /** Counts only those that are known to be replicated. */
+  get waitingBytes(): number {
+    const arrived = this.#held.length + this.#link.waitingBytes
+    return Math.max(0, Math.min(arrived, this.#replicatedEnd - this.#position))
+  }
+
   wake(): void {
     this.#link.wake()
   }
